@@ -20,7 +20,7 @@ use crate::{
 
 mod perform;
 
-pub use perform::{Performed, take_step};
+pub use perform::{Anchored, Performed, take_step};
 
 #[derive(Debug, Default)]
 pub struct PassReport {
@@ -174,7 +174,11 @@ async fn take_steps(cluster: &impl Cluster, steps: BTreeMap<String, Step>, concu
         let failed = step.error.is_some() || performed.failed();
         let totals = performed.totals().unwrap_or_else(|| step.assessment.totals.clone());
         let mut assessment = *step.assessment;
-        assessment.follow(performed.anchored);
+        match &performed.anchored {
+            Anchored::NotWritten => {}
+            Anchored::Released => assessment.follow(None),
+            Anchored::On(claim) => assessment.follow(Some(claim)),
+        }
         report.pools.insert(pool, PoolOutcome { assessment, totals, failed });
     }
 }

@@ -213,7 +213,13 @@ fn no_files_import_one_another_in_a_circle() {
     let reaches = |from: &Module, to: &Module| {
         let (mut reached, mut next) = (BTreeSet::from([from]), vec![from]);
         while let Some(from) = next.pop() {
-            next.extend(imports.iter().filter(|(one, _)| one == from).map(|(_, other)| other).filter(|other| reached.insert(other)));
+            next.extend(
+                imports
+                    .range((from.clone(), Vec::new())..)
+                    .take_while(|(one, _)| one == from)
+                    .map(|(_, other)| other)
+                    .filter(|other| reached.insert(other)),
+            );
         }
         reached.contains(to)
     };
@@ -227,7 +233,8 @@ fn no_files_import_one_another_in_a_circle() {
 /// The path of a module, without `crate`.
 type Module = Vec<String>;
 
-/// Which shipped module imports which. A module may use its own ancestors; that is no import.
+/// Which shipped module imports which. A module shares its types with its children; that is no import. It shares
+/// functions only if it calls none of its children.
 fn imports() -> BTreeSet<(Module, Module)> {
     let sources = sources();
     let module = |source: &Source| -> Option<Module> {
@@ -249,15 +256,22 @@ fn imports() -> BTreeSet<(Module, Module)> {
         let starts = starts.filter(|(start, _)| !code[..*start].ends_with([':', '_']));
         let used = starts.flat_map(|(start, _)| paths(&code[start..]).0).map(|path| resolve(from, &path));
         for mut to in children.chain(used) {
+            let mut is_function = false;
             while !to.is_empty() && !modules.contains_key(&to) {
-                to.pop();
+                is_function = to.pop().is_some_and(|item| item != "self" && !item.starts_with(char::is_uppercase));
             }
-            if !from.starts_with(&to) {
+            if !from.starts_with(&to) || is_function && modules.get(&to).is_some_and(|parent| calls_children(parent)) {
                 found.insert((from.clone(), to));
             }
         }
     }
     found
+}
+
+fn calls_children(parent: &Source) -> bool {
+    let code = || parent.text.lines().filter(|line| !line.starts_with("pub use ") && !line.trim_start().starts_with("//"));
+    let mut children = code().filter_map(|line| line.rsplit_once("mod ")?.1.strip_suffix(';'));
+    children.any(|child| code().any(|line| contains(line, &format!("{child}::"))))
 }
 
 /// The path from the crate's root.
@@ -317,7 +331,8 @@ fn every_file_of_code_is_compiled() {
     let sources = sources();
     let text_of = |path: &str| sources.iter().find(|source| source.path == path).map(|source| source.text.as_str());
     // A file outside its parent's folder is named there.
-    let is_named = |path: &str| sources.iter().any(|source| source.text.contains(&format!("#[path = \"../{path}\"]")));
+    let named: Vec<&str> = sources.iter().flat_map(|source| source.text.lines()).filter(|line| line.starts_with("#[path")).collect();
+    let is_named = |path: &str| named.contains(&format!("#[path = \"../{path}\"]").as_str());
     let found =
         sources.iter().filter(|source| source.is_rust() && !is_root(&source.path) && !is_named(&source.path)).filter_map(|source| {
             let (directory, name) = source.path.strip_suffix(".rs").unwrap().rsplit_once('/').unwrap();

@@ -19,7 +19,7 @@ use crate::{
     cluster::Cluster,
     effect::Kind,
     kube::{session::Session, stop::Stop},
-    pass::{decided, take_step},
+    pass::{Anchored, decided, take_step},
     rotation::{decide::schedules, scene::Config, step::Step},
     view::View,
 };
@@ -79,7 +79,7 @@ async fn undo(session: &Session, config: &Config, pool: &str, shown: &InFlight) 
     if let Some(failure) = performed.aborted {
         return Err(failure.into());
     }
-    if !performed.errors.is_empty() || performed.anchored != Some(None) {
+    if !performed.errors.is_empty() || performed.anchored != Anchored::Released {
         let why = if performed.errors.is_empty() { "something else changed meanwhile".into() } else { performed.errors.join("; ") };
         return Err(fail(ExitCode::Failed, &format!("the rollback did not get to its end, and the next pass goes on with it: {why}")));
     }

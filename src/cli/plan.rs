@@ -84,7 +84,7 @@ async fn plan(reach: &ReachArgs, config: &Config, only: &OnlyArgs, output: Outpu
     let screen = Screen::stdout(!output.no_headers);
     let text = render(&plan, only.pool.is_some(), output.output, screen, Reader::Here);
     let is_judged = plan.errors.is_empty() && plan.pools.iter().all(|pool| pool.step.error.is_none());
-    Ok(match super::print(&text) {
+    Ok(match super::exit::print(&text) {
         ExitCode::Done if !is_judged => ExitCode::Failed,
         code => code,
     })

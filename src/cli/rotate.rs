@@ -57,7 +57,7 @@ async fn rotate(args: &RotateArgs, stop: &Stop) -> Result<ExitCode, Ended> {
     let change = told(&decision, claim, now, Reader::Here).map_err(|why| fail(ExitCode::Failed, &why))?;
     let request = (keys::ROTATE_REQUESTED, Some(&*to_annotation(now)));
     args.consent.write(&reached, &change, (Kind::NodeClaim, &claim.metadata), request).await?;
-    Ok(super::print(&format!("NodeClaim {} is asked for; `noderotation plan` shows its turn.\n", claim.metadata.name)))
+    Ok(super::exit::print(&format!("NodeClaim {} is asked for; `noderotation plan` shows its turn.\n", claim.metadata.name)))
 }
 
 fn find<'a>(view: &'a View, name: &str) -> Option<&'a NodeClaim> {

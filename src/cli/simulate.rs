@@ -2,7 +2,7 @@
 
 use std::{io::IsTerminal, num::NonZeroUsize, path::PathBuf};
 
-use chrono::{DurationRound, TimeDelta};
+use chrono::TimeDelta;
 use clap::{Args, ValueEnum};
 use serde_json::Value;
 
@@ -14,8 +14,7 @@ use super::{
     typed,
 };
 use crate::{
-    api::time::{Time, later},
-    clock::wall,
+    api::time::Time,
     world::scenario::{forecast::Forecast, invent::Numbers},
 };
 
@@ -225,7 +224,7 @@ fn print(told: &ToldArgs, forecast: &Forecast) -> ExitCode {
         return fail(ExitCode::Failed, &format!("writing {}: {why}", path.display())).tell();
     }
     let screen = Screen::stdout(true);
-    super::print(&match told.output {
+    super::exit::print(&match told.output {
         Format::Text => text::text(forecast, told.timeline, screen),
         Format::Wide => text::text(forecast, true, screen),
         Format::Json => structured(forecast, false),
@@ -246,11 +245,6 @@ impl FleetArgs {
             max_unavailable: self.max_unavailable.unwrap_or(ordinary.max_unavailable),
         }
     }
-}
-
-fn next_midnight() -> Time {
-    let (now, day) = (wall(), TimeDelta::days(1));
-    later(now, day).duration_trunc(day).unwrap_or(now)
 }
 
 #[cfg(test)]

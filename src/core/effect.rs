@@ -11,6 +11,7 @@ use crate::api::{
 };
 
 mod claim;
+mod guard;
 mod node;
 mod patch;
 mod placeholder;

@@ -208,14 +208,14 @@ impl View {
 }
 
 impl View {
-    /// The View's copy of an object: `None` if it was not read whole, `Some(None)` if there is no such object.
-    pub fn copy_of(&self, target: &Target) -> Option<Option<Fresh>> {
+    /// The View's copy of an object, if it was read whole.
+    pub fn copy_of(&self, target: &Target) -> Option<Fresh> {
         let name = &target.name;
         match target.kind {
-            Kind::NodePool => self.pools.get(name).map(|pool| Some(Fresh::NodePool(pool.clone()))),
-            Kind::NodeClaim => self.claims.get(name).map(|claim| Some(Fresh::NodeClaim(claim.clone()))),
-            Kind::Node => self.facts.nodes.get(name)?.as_ref().map(|node| Some(Fresh::Node(node.clone()))),
-            Kind::Pod => Some(self.placeholders.get(name).map(|pod| Fresh::Pod(pod.clone()))),
+            Kind::NodePool => self.pools.get(name).cloned().map(Fresh::NodePool),
+            Kind::NodeClaim => self.claims.get(name).cloned().map(Fresh::NodeClaim),
+            Kind::Node => self.facts.nodes.get(name)?.clone().map(Fresh::Node),
+            Kind::Pod => self.placeholders.get(name).cloned().map(Fresh::Pod),
         }
     }
 

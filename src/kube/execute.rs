@@ -37,6 +37,11 @@ pub struct Executor<'a> {
     pub pass: &'a str,
 }
 
+enum Sent {
+    Clear(Outcome),
+    Doubtful(Doubt),
+}
+
 /// A write of this pass that may be stored, although its answer says otherwise or never came.
 struct Doubt {
     before: Option<Fresh>,
@@ -68,8 +73,8 @@ impl Executor<'_> {
                 return Err(doubt.failure());
             }
             let new = match self.write(target, verdict, fresh).await? {
-                Ok(outcome) => return Ok(outcome),
-                Err(new) => new.after(doubt.take()),
+                Sent::Clear(outcome) => return Ok(outcome),
+                Sent::Doubtful(new) => new.after(doubt.take()),
             };
             self.api.pause(UNCLEAR_PAUSE * new.lost).await;
             doubt = Some(new);
@@ -95,7 +100,7 @@ impl Executor<'_> {
         if ours { Outcome::landed(doubt.before, fresh) } else { Outcome::Already }
     }
 
-    async fn write(&self, target: &Target, verdict: Verdict, before: Option<Fresh>) -> Result<Result<Outcome, Doubt>, Failure> {
+    async fn write(&self, target: &Target, verdict: Verdict, before: Option<Fresh>) -> Result<Sent, Failure> {
         let deletes = if let Verdict::Delete { uid } = &verdict { Some(uid.clone()) } else { None };
         let version = before.as_ref().map(|before| before.meta().resource_version.clone());
         let (verb, request) = request(target, &verdict, Mode::Real { version });
@@ -103,7 +108,7 @@ impl Executor<'_> {
         let error = match self.api.write(request).await {
             Ok(body) => {
                 let after = self.after(target, deletes.is_some(), &body).map_err(|why| Failure::Call { attempted, why })?;
-                return Ok(Ok(Outcome::landed(before, after)));
+                return Ok(Sent::Clear(Outcome::landed(before, after)));
             }
             Err(error) => error,
         };
@@ -111,13 +116,13 @@ impl Executor<'_> {
         let lost = u32::from(error.is_unclear());
         match error {
             // Somebody has deleted it, or a proxy delivered this delete twice.
-            CallError::Status { code: 404, .. } if deletes.is_some() => Ok(Ok(Outcome::landed(before, None))),
-            CallError::Status { code: 404, .. } if !creates => Ok(Ok(Outcome::Gone)),
-            CallError::Status { code: 409, words, .. } => Ok(Err(Doubt { before, deletes, lost, attempted, why: words })),
+            CallError::Status { code: 404, .. } if deletes.is_some() => Ok(Sent::Clear(Outcome::landed(before, None))),
+            CallError::Status { code: 404, .. } if !creates => Ok(Sent::Clear(Outcome::Gone)),
+            CallError::Status { code: 409, words, .. } => Ok(Sent::Doubtful(Doubt { before, deletes, lost, attempted, why: words })),
             // The credentials or the server's load are the reason, not this write.
             CallError::Status { code: 401 | 429, .. } => Err(error.failure(&attempted)),
-            CallError::Status { code: status @ 400..500, words, .. } if lost == 0 => Ok(Ok(Outcome::Refused { status, words })),
-            error if lost > 0 => Ok(Err(Doubt { before, deletes, lost, attempted, why: error.to_string() })),
+            CallError::Status { code: status @ 400..500, words, .. } if lost == 0 => Ok(Sent::Clear(Outcome::Refused { status, words })),
+            error if lost > 0 => Ok(Sent::Doubtful(Doubt { before, deletes, lost, attempted, why: error.to_string() })),
             error => Err(error.failure(&attempted)),
         }
     }

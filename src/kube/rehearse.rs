@@ -13,7 +13,7 @@ use super::{
     execute::{Mode, fresh, read, request},
 };
 use crate::{
-    effect::{Effect, Fresh, Target, Verdict, rehearse as judge},
+    effect::{Effect, Fresh, Kind, Target, Verdict, rehearse as judge},
     view::Answer,
 };
 
@@ -22,12 +22,14 @@ const TRIES: u32 = 3;
 
 /// Asks whether the API server would do this, for the pass with this id. The `known` copy of the object saves a read.
 /// If the object has changed since, the dry run conflicts, and the object is read again.
-pub async fn rehearse(api: &Api, pass: &str, effect: &Effect, mut known: Option<Option<Fresh>>) -> Answer {
+pub async fn rehearse(api: &Api, pass: &str, effect: &Effect, mut known: Option<Fresh>) -> Answer {
     let target = effect.target();
     let mut last = String::new();
-    for _ in 0..TRIES {
+    for tried in 0..TRIES {
         let found = match known.take() {
-            Some(known) => known,
+            Some(known) => Some(known),
+            // The View has all placeholders.
+            None if tried == 0 && target.kind == Kind::Pod => None,
             None => match read(api, &target).await {
                 Ok(found) => found,
                 Err(failure) => return Answer::Unknown(failure.to_string()),

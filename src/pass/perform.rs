@@ -12,6 +12,15 @@ use crate::{
     },
 };
 
+/// The pool's anchor after the last write on it.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub enum Anchored {
+    #[default]
+    NotWritten,
+    Released,
+    On(String),
+}
+
 #[derive(Debug, Default)]
 pub struct Performed {
     pub errors: Vec<String>,
@@ -21,8 +30,7 @@ pub struct Performed {
     pub conditions: Vec<Notice>,
     /// The annotation with the pool's totals, if a write has changed them.
     counted: Option<String>,
-    /// The pool's anchor after the last write on it; `None` without such a write.
-    pub anchored: Option<Option<String>>,
+    pub anchored: Anchored,
 }
 
 impl Performed {
@@ -125,7 +133,9 @@ impl Performed {
         self.conditions.extend(later.conditions);
         self.aborted = self.aborted.or(later.aborted);
         self.counted = later.counted.or(self.counted);
-        self.anchored = later.anchored.or(self.anchored);
+        if later.anchored != Anchored::NotWritten {
+            self.anchored = later.anchored;
+        }
         self
     }
 
@@ -135,7 +145,7 @@ impl Performed {
             if before.as_ref().is_none_or(|before| before.metadata.annotation(keys::TOTALS) != counted) {
                 self.counted = counted.map(str::to_owned);
             }
-            self.anchored = Some(anchor(&pool.metadata).map(str::to_owned));
+            self.anchored = anchor(&pool.metadata).map_or(Anchored::Released, |claim| Anchored::On(claim.into()));
         }
     }
 

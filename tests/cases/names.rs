@@ -7,7 +7,8 @@ use noderotation::{
         keys,
         quantity::Resources,
     },
-    surge::{self, Reservation},
+    rotation::placeholder::request::{self, Reservation},
+    surge,
 };
 use serde_json::{Value, json};
 
@@ -41,7 +42,7 @@ fn pods_pinned_by_label_or_by_name_are_not_in_the_request() {
     let by_name = json!({"affinity": {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [{"matchFields": [field]}]}}}});
     let pods = [pod("p1", by_label), pod("p2", by_name), pod("p3", json!({}))];
     let node = node(json!({"kubernetes.io/hostname": "ip-10-0-0-7"}));
-    let request = surge::request(Reservation::Pods, &NodeClaim::default(), &node, &pods).unwrap().request;
+    let request = request::request(Reservation::Pods, &NodeClaim::default(), &node, &pods).unwrap().request;
     assert_eq!(json!(request.to_api()), json!({"cpu": "1"}));
 }
 

@@ -10,8 +10,11 @@ use noderotation::{
     },
     effect::{ClaimWrite, Effect},
     pods::blockers::blockers,
+    rotation::placeholder::{
+        mutation, ready,
+        request::{self, Reservation},
+    },
     rotation::step::Step,
-    surge::{self, Reservation},
 };
 use serde_json::{Value, json};
 
@@ -202,9 +205,9 @@ fn t10_another_projects_daemonset_counts_as_karpenter_counts_it() {
             "spec": {"containers": [{"name": "agent", "resources": {"requests": {"cpu": "100m"}}}]}}))
         .unwrap()
     };
-    let request = |pod: Pod| json!(surge::request(Reservation::Pods, &claim, &node, &[pod]).unwrap().request.to_api());
+    let request = |pod: Pod| json!(request::request(Reservation::Pods, &claim, &node, &[pod]).unwrap().request.to_api());
     assert_eq!((request(owned("apps/v1")), request(owned("apps.kruise.io/v1alpha1"))), (json!({}), json!({"cpu": "100m"})));
-    let reapable = |pod: Pod| surge::reapable(&claim, at(STARTED), "web-0", &[pod], "rotation");
+    let reapable = |pod: Pod| ready::reapable(&claim, at(STARTED), "web-0", &[pod], "rotation");
     assert_eq!((reapable(owned("apps/v1")), reapable(owned("apps.kruise.io/v1alpha1"))), (true, false));
 }
 
@@ -261,12 +264,15 @@ fn t13_changes_of_the_placeholder_by_admission_are_found_before_a_start() {
     let returned =
         |patch: &Value| -> Pod { serde_json::from_value(crate::fleet::merged(serde_json::to_value(&sent).unwrap(), patch)).unwrap() };
     let spot = returned(&json!({"spec": {"nodeSelector": {"scheduling.cast.ai/spot": "true"}}}));
-    assert_eq!(surge::mutated(&sent, &spot).as_deref(), Some("nodeSelector scheduling.cast.ai/spot=true added"));
+    assert_eq!(mutation::mutated(&sent, &spot).as_deref(), Some("nodeSelector scheduling.cast.ai/spot=true added"));
     let raised = returned(&json!({"spec": {"priorityClassName": "default-high"}}));
-    assert_eq!(surge::mutated(&sent, &raised).as_deref(), Some(r#"priorityClassName: "noderotation-surge" sent, "default-high" returned"#));
-    assert_eq!(surge::disowned(&sent, &spot), None);
+    assert_eq!(
+        mutation::mutated(&sent, &raised).as_deref(),
+        Some(r#"priorityClassName: "noderotation-surge" sent, "default-high" returned"#)
+    );
+    assert_eq!(mutation::disowned(&sent, &spot), None);
     let bare = returned(&json!({"metadata": {"labels": {keys::SURGE_FOR: null}}}));
-    assert_eq!(surge::disowned(&sent, &bare), Some("label noderotation.io/surge-for"));
+    assert_eq!(mutation::disowned(&sent, &bare), Some("label noderotation.io/surge-for"));
     let renamed = returned(&json!({"metadata": {"annotations": {keys::SURGE_FOR: "web-2"}}}));
-    assert_eq!(surge::disowned(&sent, &renamed), Some("annotation noderotation.io/surge-for"));
+    assert_eq!(mutation::disowned(&sent, &renamed), Some("annotation noderotation.io/surge-for"));
 }

@@ -3,13 +3,14 @@
 use noderotation::api::pod::Pod;
 use noderotation::{
     api::karpenter::{Node, NodeClaim, NodePool},
-    surge::{self, Reservation},
+    rotation::placeholder::request::{self, Reservation},
+    surge,
 };
 use serde_json::{Value, json};
 
 use crate::fleet::placeholder_settings;
 
-fn request(reservation: Reservation, node_memory: &str) -> surge::SurgeRequest {
+fn request(reservation: Reservation, node_memory: &str) -> request::SurgeRequest {
     let pods: Vec<Pod> = serde_json::from_value(json!([
         {"metadata": {"name": "trainer", "namespace": "ml"}, "spec": {"containers": [{"name": "a", "resources": {
             "requests": {"cpu": "1500m", "memory": "2950Mi", "example.com/gpu": 2, "hugepages-2Mi": "64Mi"},
@@ -22,7 +23,7 @@ fn request(reservation: Reservation, node_memory: &str) -> surge::SurgeRequest {
     let claim: NodeClaim = serde_json::from_value(json!({"metadata": {"name": "gpu-1"}, "status": {"allocatable": allocatable}})).unwrap();
     let node: Node =
         serde_json::from_value(json!({"metadata": {"name": "n1"}, "status": {"allocatable": {"memory": node_memory}}})).unwrap();
-    surge::request(reservation, &claim, &node, &pods).unwrap()
+    request::request(reservation, &claim, &node, &pods).unwrap()
 }
 
 /// Writes the numbers of a Pod's quantities as strings, as the API server does.

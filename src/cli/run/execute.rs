@@ -8,17 +8,15 @@ use std::{
 use chrono::TimeDelta;
 use http::Uri;
 
-use super::{
-    super::{
-        ExitCode,
-        reach::{LogClock, start},
-    },
-    RunArgs,
-};
+use super::RunArgs;
 use crate::{
     api::{
         state::{State, anchor},
         time::{Time, format_duration},
+    },
+    cli::{
+        ExitCode,
+        reach::{LogClock, start},
     },
     cluster::{Cluster, Failure},
     kube::{

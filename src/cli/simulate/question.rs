@@ -5,12 +5,12 @@ use std::{
     num::NonZeroUsize,
 };
 
-use chrono::{SubsecRound, TimeDelta};
+use chrono::{DurationRound, SubsecRound, TimeDelta};
 
 use super::{
     SimulateArgs,
     files::{self, Found},
-    next_midnight, whatif,
+    whatif,
 };
 use crate::{
     api::{
@@ -18,6 +18,7 @@ use crate::{
         time::{Time, later},
     },
     cli::objects::names,
+    clock::wall,
     policy::{Policy, resolve::governing},
     rotation::scene::Config,
     world::{
@@ -165,4 +166,9 @@ fn what_ifs(args: &SimulateArgs, scenario: &Scenario) -> Vec<String> {
     }
     told.extend(scenario.outages.iter().map(|outage| format!("what if no pass runs {}", show(outage))));
     told
+}
+
+pub fn next_midnight() -> Time {
+    let (now, day) = (wall(), TimeDelta::days(1));
+    later(now, day).duration_trunc(day).unwrap_or(now)
 }

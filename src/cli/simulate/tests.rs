@@ -1,9 +1,13 @@
 use std::fs;
 
+use chrono::DurationRound;
 use clap::Parser;
 
 use super::*;
-use crate::api::time::to_annotation;
+use crate::{
+    api::time::{later, to_annotation},
+    clock::wall,
+};
 
 mod fleets;
 
@@ -338,7 +342,7 @@ fn an_empty_list_of_budgets_says_that_no_workload_has_one() {
 
 #[test]
 fn it_begins_at_the_next_midnight() {
-    let begin = next_midnight();
+    let begin = question::next_midnight();
     let now = wall();
     assert_eq!(begin.duration_trunc(TimeDelta::days(1)), Ok(begin));
     assert!(begin > now - TimeDelta::seconds(10) && begin <= later(now, TimeDelta::days(1)));

@@ -2,11 +2,14 @@
 
 use chrono::TimeDelta;
 
-use super::{Patch, Verdict};
+use super::{
+    Patch, Verdict,
+    guard::{self, Guard},
+};
 use crate::api::{
     karpenter::NodePool,
     keys,
-    meta::{Meta, Stamp},
+    meta::Meta,
     state::{State, anchor},
     time::{Time, format_duration, parse_duration, to_annotation},
     totals::Totals,
@@ -92,81 +95,71 @@ impl End {
 
 impl PoolWrite {
     pub(super) fn words(&self, pool: &str) -> (String, String) {
-        let free = "no rotation is anchored";
-        let (words, condition) = match self {
+        let words = match self {
             Self::Anchor { claim, is_fallback, .. } => {
-                let rotation = if *is_fallback { "forceful fallback" } else { "rotation" };
-                (format!("anchor the {rotation} of {claim}, if nothing is anchored"), format!("{free}, and the pool is not being deleted"))
+                format!("anchor the {} of {claim}, if nothing is anchored", if *is_fallback { "forceful fallback" } else { "rotation" })
             }
-            Self::MirrorDraining { claim, .. } => (format!("note that {claim} drains"), format!("the anchor names {claim}")),
-            Self::Release { claim, .. } => {
-                (format!("release the anchor on {claim} and count the outcome"), format!("the anchor names {claim}"))
-            }
-            Self::SettleWindows { missed, .. } => (
-                format!("note that closed windows are judged, {missed} missed"),
-                format!("{free}, and the note is the one that was judged"),
-            ),
-            Self::NoteNoNode { claim, .. } => ("note that no node came".into(), format!("the anchor names {claim}")),
-            Self::DropOrphans => ("remove leftovers of a rotation".into(), free.into()),
-            Self::ForgetWriter => ("remove the signature of the last pass".into(), free.into()),
+            Self::MirrorDraining { claim, .. } => format!("note that {claim} drains"),
+            Self::Release { claim, .. } => format!("release the anchor on {claim} and count the outcome"),
+            Self::SettleWindows { missed, .. } => format!("note that closed windows are judged, {missed} missed"),
+            Self::NoteNoNode { .. } => "note that no node came".into(),
+            Self::DropOrphans => "remove leftovers of a rotation".into(),
+            Self::ForgetWriter => "remove the signature of the last pass".into(),
         };
-        (format!("NodePool {pool}: {words}"), condition)
+        (format!("NodePool {pool}: {words}"), guard::words(&self.guards()))
+    }
+
+    fn guards(&self) -> Vec<Guard<'_>> {
+        match self {
+            Self::Anchor { at, .. } => vec![Guard::Unanchored, Guard::Open(*at)],
+            Self::MirrorDraining { claim, .. } | Self::Release { claim, .. } | Self::NoteNoNode { claim, .. } => {
+                vec![Guard::AnchoredOn(claim)]
+            }
+            Self::SettleWindows { from, .. } => vec![Guard::Unanchored, Guard::Settled(from.as_deref())],
+            Self::DropOrphans | Self::ForgetWriter => vec![Guard::Unanchored],
+        }
+    }
+
+    /// Whether a repeated request finds its own write, after which the guards need not hold.
+    fn is_done(&self, meta: &Meta, pass: &str) -> bool {
+        match self {
+            Self::Anchor { claim, is_fallback, .. } => {
+                anchor(meta) == Some(claim) && *is_fallback == (meta.annotation(keys::ROTATION_MODE) == Some(keys::MODE_FORCEFUL_FALLBACK))
+            }
+            Self::Release { .. } => anchor(meta).is_none() && meta.is_signed(pass),
+            Self::SettleWindows { to, .. } => meta.annotation(keys::WINDOW_SETTLED_AT) == Some(to),
+            Self::NoteNoNode { at, .. } => meta.annotation(keys::NO_NODE_AT) == Some(&to_annotation(*at)),
+            Self::ForgetWriter => meta.annotation(keys::WRITTEN_BY).is_none(),
+            Self::MirrorDraining { .. } | Self::DropOrphans => false,
+        }
     }
 
     pub(super) fn judge(&self, pool: &NodePool, pass: &str) -> Verdict {
         let meta = &pool.metadata;
-        let anchor = anchor(meta);
-        let patch = match self {
-            Self::Anchor { claim, at, failed_at, is_fallback } => unanchored(meta, claim, *is_fallback, *at).map(|()| {
+        if self.is_done(meta, pass) {
+            return Verdict::Already;
+        }
+        if let Some(verdict) = guard::check(&self.guards(), meta) {
+            return verdict;
+        }
+        Verdict::from(match self {
+            Self::Anchor { claim, at, failed_at, is_fallback } => {
                 let patch = if *is_fallback { start_fallback(meta, claim, *at, pass) } else { start(meta, claim, pass) };
                 keep_pause(meta, patch, *failed_at, *at)
-            }),
-            Self::MirrorDraining { claim, at, surge } => anchored_on(meta, claim).and_then(|()| mirror(meta, *at, *surge, pass)),
-            Self::NoteNoNode { at, .. } if meta.annotation(keys::NO_NODE_AT) == Some(&to_annotation(*at)) => Err(Verdict::Already),
-            Self::NoteNoNode { claim, at } => anchored_on(meta, claim).map(|()| Patch::of(meta).set(keys::NO_NODE_AT, to_annotation(*at))),
-            // A repeated request of this pass finds its own release: no anchor, and its signature.
-            Self::Release { .. } if anchor.is_none() && meta.is_signed(pass) => Err(Verdict::Already),
-            Self::Release { claim, end, at } => anchored_on(meta, claim).map(|()| release(pool, *end, *at, pass)),
-            Self::SettleWindows { to, .. } if meta.annotation(keys::WINDOW_SETTLED_AT) == Some(to) => Err(Verdict::Already),
-            Self::ForgetWriter if meta.annotation(keys::WRITTEN_BY).is_none() => Err(Verdict::Already),
-            Self::SettleWindows { .. } | Self::DropOrphans | Self::ForgetWriter if anchor.is_some() => {
-                Err(Verdict::NotMine("a rotation is anchored".into()))
             }
-            Self::SettleWindows { from, to, missed } => settle_windows(meta, from.as_deref(), to, *missed),
-            Self::DropOrphans => Ok(Patch::of(meta).clear_all(meta, &keys::ROTATION_SCOPED)),
-            Self::ForgetWriter => Ok(Patch::of(meta).clear(keys::WRITTEN_BY)),
-        };
-        patch.map_or_else(|verdict| verdict, Verdict::from)
+            Self::MirrorDraining { at, surge, .. } => mirror(meta, *at, *surge, pass),
+            Self::Release { end, at, .. } => release(pool, *end, *at, pass),
+            Self::SettleWindows { to, missed, .. } => settle_windows(meta, to, *missed),
+            Self::NoteNoNode { at, .. } => Patch::of(meta).set(keys::NO_NODE_AT, to_annotation(*at)),
+            Self::DropOrphans => Patch::of(meta).clear_all(meta, &keys::ROTATION_SCOPED),
+            Self::ForgetWriter => Patch::of(meta).clear(keys::WRITTEN_BY),
+        })
     }
 }
 
 /// Whether the mirror says that the anchored rotation's NodeClaim was draining.
 fn is_draining(pool: &Meta) -> bool {
     pool.annotation(keys::ACTIVE_ROTATION_STATE) == Some(State::Draining.as_str())
-}
-
-/// Nothing may be anchored, and nobody may have frozen the pool since the pass looked. If this very start is anchored:
-/// `Already`.
-fn unanchored(meta: &Meta, claim: &str, fallback: bool, at: Time) -> Result<(), Verdict> {
-    let mode = meta.annotation(keys::ROTATION_MODE);
-    match anchor(meta) {
-        None if meta.is_deleting() => Err(Verdict::NotMine("the NodePool is being deleted".into())),
-        None => match meta.stamp(keys::FREEZE) {
-            Stamp::At(until) if at < until => Err(Verdict::NotMine(format!("the pool is frozen until {}", to_annotation(until)))),
-            Stamp::Unreadable => Err(Verdict::NotMine("the pool is frozen".into())),
-            Stamp::At(_) | Stamp::Absent => Ok(()),
-        },
-        Some(anchor) if anchor == claim && fallback == (mode == Some(keys::MODE_FORCEFUL_FALLBACK)) => Err(Verdict::Already),
-        Some(anchor) => Err(Verdict::NotMine(format!("the rotation of {anchor} is anchored already"))),
-    }
-}
-
-fn anchored_on(meta: &Meta, claim: &str) -> Result<(), Verdict> {
-    match anchor(meta) {
-        Some(anchor) if anchor == claim => Ok(()),
-        Some(anchor) => Err(Verdict::NotMine(format!("the anchor names {anchor}, not {claim}"))),
-        None => Err(Verdict::NotMine(format!("the anchor on {claim} is released already"))),
-    }
 }
 
 /// Leftovers of an earlier rotation would falsify the outcome of this one, so the same write removes them.
@@ -196,17 +189,17 @@ fn last_failure(meta: &Meta, failed_at: Time, at: Time) -> Time {
     meta.stamp(keys::LAST_FAILURE_AT).time().filter(|stored| *stored <= at).map_or(failed_at, |stored| stored.max(failed_at))
 }
 
-fn mirror(meta: &Meta, at: Time, surge: Option<(TimeDelta, SurgePath)>, pass: &str) -> Result<Patch, Verdict> {
+fn mirror(meta: &Meta, at: Time, surge: Option<(TimeDelta, SurgePath)>, pass: &str) -> Patch {
     let is_dated = meta.stamp(keys::DRAINING_AT).time().is_some_and(|since| since <= at);
     if is_draining(meta) && is_dated {
-        return Err(Verdict::Already);
+        return Patch::of(meta);
     }
     let patch = Patch::signed(meta, pass).set(keys::ACTIVE_ROTATION_STATE, State::Draining.as_str());
     let patch = if is_dated { patch } else { patch.set(keys::DRAINING_AT, to_annotation(at)) };
-    Ok(match (surge, meta.annotation(keys::SURGE_WAIT)) {
+    match (surge, meta.annotation(keys::SURGE_WAIT)) {
         (Some((wait, path)), None) => patch.set(keys::SURGE_WAIT, format_duration(wait)).set(keys::SURGE_PATH, path.as_str()),
         _ => patch,
-    })
+    }
 }
 
 /// One write removes the anchor and counts the outcome, so each outcome counts once.
@@ -238,15 +231,12 @@ fn release(pool: &NodePool, end: End, at: Time, pass: &str) -> Patch {
 }
 
 /// One write moves the note and the total, so each window counts once.
-fn settle_windows(meta: &Meta, from: Option<&str>, to: &str, missed: u64) -> Result<Patch, Verdict> {
-    if meta.annotation(keys::WINDOW_SETTLED_AT) != from {
-        return Err(Verdict::NotMine("another pass has judged the windows".into()));
-    }
+fn settle_windows(meta: &Meta, to: &str, missed: u64) -> Patch {
     let patch = Patch::of(meta).set(keys::WINDOW_SETTLED_AT, to);
     if missed == 0 {
-        return Ok(patch);
+        return patch;
     }
     let mut totals = Totals::of(meta).unwrap_or_default();
     totals.window_missed = totals.window_missed.saturating_add(missed);
-    Ok(patch.set(keys::TOTALS, totals.to_annotation()))
+    patch.set(keys::TOTALS, totals.to_annotation())
 }

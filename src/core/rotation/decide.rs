@@ -1,5 +1,4 @@
-//! From the View to the steps: the sweep, then one step per NodePool. Pure; the rules for one pool stand in
-//! [`super::step`].
+//! From the View to the steps: the sweep, then one step per NodePool.
 
 use std::{
     any::Any,
@@ -9,11 +8,14 @@ use std::{
 };
 
 use super::{
+    assess,
     gates::at_most,
+    held,
+    placeholder::{self, shortage},
     scene::{Config, Scene},
-    shortage,
     step::{Gate, GateCode, Planned, Step},
     sweep::sweep,
+    turns, windows,
 };
 use crate::{
     api::{karpenter::NodeClaim, state::anchor, time::Time},
@@ -57,7 +59,7 @@ pub fn decide(view: &View, now: Time, config: &Config, schedules: &Schedules) ->
     let (mut steps, mut errors, mut needs) = (BTreeMap::new(), BTreeMap::new(), BTreeSet::new());
     for (name, pool) in &view.pools {
         let claims = claims.get(name.as_str()).map_or(&[][..], Vec::as_slice);
-        let step = || super::step(&Scene::new((view, now, config), (pool, claims), schedule, in_flight));
+        let step = || step(&Scene::new((view, now, config), (pool, claims), schedule, in_flight));
         // One pool's bug must not stop the others.
         match std::panic::catch_unwind(AssertUnwindSafe(step)) {
             Ok(Ok(step)) => drop(steps.insert(name.clone(), step)),
@@ -76,6 +78,24 @@ pub fn decide(view: &View, now: Time, config: &Config, schedules: &Schedules) ->
         errors.insert(unreadable.name.clone(), format!("NodePool {}: {}", unreadable.name, unreadable.why));
     }
     Decision { sweep: sweep(view, now), steps, errors, needs }
+}
+
+fn step(scene: &Scene<'_>) -> Result<Step, Missing> {
+    let seen = assess::assess(scene)?;
+    let mut next = match scene.anchor() {
+        Some(claim) => placeholder::next(scene, &seen, claim)?,
+        None => match turns::closed(scene, &seen)? {
+            Some(closed) => closed,
+            None => turns::first(scene, &seen, &|candidate, claim| placeholder::start(scene, candidate, claim))?,
+        },
+    };
+    held::look_ahead(scene, &seen, &mut next)?;
+    next.conditions.extend(assess::conditions(scene, &seen));
+    let aside = match scene.policy {
+        Some(policy) => windows::settlement(scene, policy, &seen)?,
+        None => None,
+    };
+    Ok(Step::new(seen, aside.into_iter().collect(), next))
 }
 
 fn words(panic: &(dyn Any + Send)) -> &str {

@@ -34,6 +34,7 @@ use super::{
 };
 use crate::{api::state::State, view::Missing};
 
+mod affinity;
 mod attempt;
 mod draining;
 mod ending;
@@ -41,10 +42,15 @@ mod expired;
 mod failed;
 mod fallback;
 mod gone;
+pub mod mutation;
 mod pending;
+pub(super) mod pods;
+pub mod ready;
 mod rehearsal;
 mod replacement;
+pub mod request;
 mod rollback;
+pub(super) mod shortage;
 mod start;
 mod ungoverned;
 

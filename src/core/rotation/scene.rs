@@ -14,7 +14,6 @@ use crate::{
         karpenter::{NodeClaim, NodePool},
         keys,
         meta::Stamp,
-        pod::Pod,
         state::anchor,
         time::{Time, later},
     },
@@ -22,7 +21,7 @@ use crate::{
     effect::Effect,
     policy::{Policy, Settings, resolve::governing},
     schedule::window::Schedule,
-    surge::placeholder::{PlaceholderSettings, claim_of, placeholder_name},
+    surge::PlaceholderSettings,
     view::View,
 };
 
@@ -167,14 +166,5 @@ impl<'a> Scene<'a> {
         let since = self.pool.metadata.stamp(key).time()?;
         let until = later(since, length);
         (since <= self.horizon() && self.now < until).then_some(until)
-    }
-
-    pub fn placeholder(&self, claim: &str) -> Option<&'a Pod> {
-        self.view.placeholders.get(&placeholder_name(claim)).map(Deref::deref)
-    }
-
-    /// All placeholders that name a rotation, by name.
-    pub fn placeholders_of(&self, claim: &str) -> impl Iterator<Item = (&'a String, &'a Pod)> {
-        self.view.placeholders.iter().filter(move |(_, pod)| claim_of(pod) == Some(claim)).map(|(name, pod)| (name, &**pod))
     }
 }

@@ -222,13 +222,12 @@ impl Assessment {
         self.census.retain(|_, count| *count > 0);
     }
 
-    /// Follows the anchor after the step's last write on the pool (`None`: it was not written).
-    pub fn follow(&mut self, anchored: Option<Option<String>>) {
-        match anchored {
-            None => {}
-            Some(None) => self.in_flight = None,
-            Some(Some(claim)) if self.in_flight.as_ref().is_some_and(|in_flight| in_flight.claim == claim) => {}
-            Some(Some(claim)) => {
+    /// Follows the anchor after the step's last write on the pool.
+    pub fn follow(&mut self, anchor: Option<&str>) {
+        match anchor.map(str::to_owned) {
+            None => self.in_flight = None,
+            Some(claim) if self.in_flight.as_ref().is_some_and(|in_flight| in_flight.claim == claim) => {}
+            Some(claim) => {
                 let waiting_for = "its surge was asked for in this pass".into();
                 self.in_flight = Some(InFlight { claim, node: None, state: State::Pending, since: None, begun: None, waiting_for });
             }

@@ -5,6 +5,7 @@ use std::{collections::BTreeSet, ops::Deref};
 
 use super::{
     notice::{Notice, Regarding},
+    placeholder::pods::leftovers,
     step::{Planned, Say},
 };
 use crate::{
@@ -16,15 +17,14 @@ use crate::{
         state::{State, anchor},
         time::Time,
     },
-    effect::{ClaimWrite, Effect, NodeWrite, Owner, PlaceholderWrite, PoolWrite, is_marked},
-    surge::{claim_of, surge_for_label},
+    effect::{ClaimWrite, Effect, NodeWrite, Owner, PoolWrite, is_marked},
     view::View,
 };
 
 pub fn sweep(view: &View, now: Time) -> Vec<Planned> {
     let anchored: BTreeSet<String> = view.pools.values().filter_map(|pool| anchor(&pool.metadata).map(str::to_owned)).collect();
-    let mut effects = Vec::new();
-    placeholders(view, &anchored, &mut effects);
+    let pods = leftovers(view, &anchored).filter(|(pod, ..)| !is_of_unreadable_pool(view, &pod.metadata));
+    let mut effects = pods.map(|(pod, effect, say)| swept_away(view, effect, pod.metadata.label(keys::NODEPOOL_LABEL)).say(say)).collect();
     nodes(view, &anchored, &mut effects);
     claims(view, &anchored, now, &mut effects);
     pools(view, &mut effects);
@@ -35,26 +35,6 @@ pub fn sweep(view: &View, now: Time) -> Vec<Planned> {
 fn is_of_unreadable_pool(view: &View, meta: &Meta) -> bool {
     let pool = meta.label(keys::NODEPOOL_LABEL);
     view.unreadable.iter().any(|unreadable| unreadable.kind == "NodePool" && pool == Some(unreadable.name.as_str()))
-}
-
-fn placeholders(view: &View, anchored: &BTreeSet<String>, effects: &mut Vec<Planned>) {
-    for (name, pod) in &view.placeholders {
-        let meta = &pod.metadata;
-        if is_of_unreadable_pool(view, meta) {
-            continue;
-        }
-        // The annotation decides. If somebody removed it, the label has the name.
-        let by_label = || meta.label(keys::SURGE_FOR).filter(|label| !anchored.iter().any(|claim| surge_for_label(claim) == **label));
-        let Some(claim) = claim_of(pod).map_or_else(by_label, |claim| Some(claim).filter(|claim| !anchored.contains(*claim))) else {
-            continue;
-        };
-        let effect =
-            Effect::Placeholder(PlaceholderWrite::Delete { namespace: meta.namespace.clone(), name: name.clone(), claim: claim.into() });
-        effects.push(
-            swept_away(view, effect, meta.label(keys::NODEPOOL_LABEL))
-                .say(Say::Log(format!("deleted the placeholder {name} of {claim}, whose rotation is not in flight"))),
-        );
-    }
 }
 
 /// A Node belongs to the rotation that its `surge-for` names, else to that of its own claim.

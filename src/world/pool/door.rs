@@ -21,7 +21,7 @@ impl PoolWorld {
         match target.kind {
             // The View has only those that are marked, and of them the metadata.
             Kind::Node => self.nodes.get(&target.name).map(|node| Fresh::Node(node.clone())),
-            Kind::NodePool | Kind::NodeClaim | Kind::Pod => self.view.copy_of(target).flatten(),
+            Kind::NodePool | Kind::NodeClaim | Kind::Pod => self.view.copy_of(target),
         }
     }
 

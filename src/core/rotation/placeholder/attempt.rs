@@ -1,7 +1,12 @@
 //! The three writes of an attempt: the claim is `pending`, its Node is protected and cordoned, and its placeholder
 //! exists. Each pass checks them again.
 
-use super::ending::{REFUSED, delete_placeholder, given_up, refusal, step_aside};
+use super::{
+    affinity::{Dropped, affinity},
+    ending::{REFUSED, delete_placeholder, given_up, refusal, step_aside},
+    pods::placeholder_of,
+    request::{self, BeyondBand, Limited, Reservation, SurgeRequest},
+};
 use crate::{
     api::{
         events::Reason,
@@ -20,7 +25,7 @@ use crate::{
         scene::Scene,
         step::{Move, Planned},
     },
-    surge::{self, BeyondBand, Doubt, Dropped, Limited, Reservation, SurgeRequest, placeholder_name},
+    surge::{self, Doubt, placeholder_name},
     view::Missing,
 };
 
@@ -36,8 +41,13 @@ pub struct Surge {
     pub notices: Vec<Notice>,
 }
 
-/// The surge for a claim. The inner error names an object that can't be read.
-pub fn surge(scene: &Scene<'_>, claim: &NodeClaim) -> Result<Result<Surge, String>, Missing> {
+pub enum Sizing {
+    Done(Surge),
+    /// Names an object that is gone or can't be read.
+    Failed(String),
+}
+
+pub fn surge(scene: &Scene<'_>, claim: &NodeClaim) -> Result<Sizing, Missing> {
     surge_of(reservation(scene), scene, claim)
 }
 
@@ -46,24 +56,24 @@ pub fn reservation(scene: &Scene<'_>) -> Reservation {
     if scene.settings().whole_node_reservation { Reservation::WholeNode } else { Reservation::Pods }
 }
 
-/// The same, as large as this.
-pub fn surge_of(reservation: Reservation, scene: &Scene<'_>, claim: &NodeClaim) -> Result<Result<Surge, String>, Missing> {
-    let Some(name) = claim.node() else { return Ok(Err(format!("NodeClaim {} has no Node", claim.metadata.name))) };
+pub fn surge_of(reservation: Reservation, scene: &Scene<'_>, claim: &NodeClaim) -> Result<Sizing, Missing> {
+    let Some(name) = claim.node() else { return Ok(Sizing::Failed(format!("NodeClaim {} has no Node", claim.metadata.name))) };
     let (node, pods) = Missing::both(scene.view.node(name), scene.view.pods_on(name))?;
-    let Some(node) = node else { return Ok(Err(format!("Node {name} of NodeClaim {} is gone", claim.metadata.name))) };
+    let Some(node) = node else { return Ok(Sizing::Failed(format!("Node {name} of NodeClaim {} is gone", claim.metadata.name))) };
     if let Some(why) = limits::of_pods(pods) {
-        return Ok(Err(format!("Node {name} can't be judged: {why}")));
+        return Ok(Sizing::Failed(format!("Node {name} can't be judged: {why}")));
     }
     let daemons = pods.iter().filter(|pod| is_daemonset(pod));
     let pods: Vec<Pod> = moving(pods, claim, node).into_iter().chain(daemons).cloned().collect();
-    Ok(fit(reservation, scene, claim, node, &pods).map_err(|error| format!("pool {}: {error}", scene.name())))
+    Ok(fit(reservation, scene, claim, node, &pods)
+        .map_or_else(|error| Sizing::Failed(format!("pool {}: {error}", scene.name())), Sizing::Done))
 }
 
 fn fit(reservation: Reservation, scene: &Scene<'_>, claim: &NodeClaim, node: &Node, pods: &[Pod]) -> Result<Surge, UnreadableQuantity> {
     let mut reservation = reservation;
-    let mut clamp = surge::request(reservation, claim, node, pods)?;
-    if reservation == Reservation::Pods && surge::is_crowded(claim, &clamp.request, pods.len()) {
-        let whole = surge::request(Reservation::WholeNode, claim, node, pods)?;
+    let mut clamp = request::request(reservation, claim, node, pods)?;
+    if reservation == Reservation::Pods && request::is_crowded(claim, &clamp.request, pods.len()) {
+        let whole = request::request(Reservation::WholeNode, claim, node, pods)?;
         if surge::headroom(scene.pool, &whole.request, scene.claims.len())?.is_empty() {
             (reservation, clamp) = (Reservation::WholeNode, whole);
         }
@@ -72,7 +82,7 @@ fn fit(reservation: Reservation, scene: &Scene<'_>, claim: &NodeClaim, node: &No
     let claims = if scene.pool.spec.limits.is_some() { scene.claims } else { &[] };
     let shortfall: Vec<String> = surge::headroom(scene.pool, &clamp.request, claims.len())?.iter().map(ToString::to_string).collect();
     let settings = scene.settings();
-    let affinity = surge::affinity(scene.pool, claim, node, &settings.required, &settings.preferred, pods);
+    let affinity = affinity(scene.pool, claim, node, &settings.required, &settings.preferred, pods);
     let mut pod = surge::placeholder(&scene.config.placeholder, scene.pool, &claim.metadata.name, &clamp.request, affinity.node_affinity);
     if reservation == Reservation::WholeNode {
         pod.metadata.annotations.insert(keys::RESERVATION.into(), keys::WHOLE_NODE.into());
@@ -159,7 +169,7 @@ pub fn hold(scene: &Scene<'_>, claim: &NodeClaim, from: &'static [State]) -> Vec
 pub fn create_placeholder(scene: &Scene<'_>, claim: &NodeClaim, surge: &Surge) -> Planned {
     let name = &claim.metadata.name;
     let create = Effect::Placeholder(PlaceholderWrite::Create { pod: surge.pod.clone(), claim: name.clone() });
-    let is_new = scene.placeholder(name).is_none();
+    let is_new = placeholder_of(scene.view, name).is_none();
     let created = is_new.then(|| delete_placeholder(scene, &placeholder_name(name), name));
     Planned::new(create).refused(Some(refusal(scene, claim)), created.into_iter().chain(step_aside(scene, claim)).collect())
 }

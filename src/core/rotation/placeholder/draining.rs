@@ -3,6 +3,7 @@
 
 use super::{
     ending::{delete_claim, delete_placeholder, give_up},
+    pods::placeholders_of,
     replacement,
 };
 use crate::{
@@ -35,7 +36,7 @@ pub fn draining(scene: &Scene<'_>, claim: &NodeClaim) -> Result<Move, Missing> {
         return Ok(postponed(scene, claim, &hold.why));
     } else if replacement::is_proven(scene, claim)? {
         let mut next = Move::new("drain", format!("deletes NodeClaim {name}, whose surge was Ready"));
-        next.effects.extend(scene.placeholders_of(name).map(|(pod, _)| delete_placeholder(scene, pod, name)));
+        next.effects.extend(placeholders_of(scene.view, name).map(|pod| delete_placeholder(scene, pod, name)));
         next.effects.push(delete_claim(scene, claim));
         next
     } else {
@@ -73,7 +74,7 @@ pub fn unproven(scene: &Scene<'_>, claim: &NodeClaim, why: &str) -> Move {
 pub fn drain(scene: &Scene<'_>, claim: &NodeClaim) -> Result<Move, Missing> {
     let name = &claim.metadata.name;
     let mut next = Move::new("await-drain", "");
-    next.effects = scene.placeholders_of(name).map(|(pod, _)| delete_placeholder(scene, pod, name)).collect();
+    next.effects = placeholders_of(scene.view, name).map(|pod| delete_placeholder(scene, pod, name)).collect();
     let Some(since) = claim.metadata.deletion_timestamp.filter(|_| scene.policy.is_some()) else {
         return Ok(next.waiting(format!("NodeClaim {name} drains")));
     };

@@ -1,6 +1,7 @@
 //! The writes that end a rotation, whatever its state: marks and placeholder go, the anchor is released, the outcome is
 //! counted. And the consequences of a refusal.
 
+use super::pods::placeholders_of;
 use crate::{
     api::{events::Reason, karpenter::NodeClaim, keys, state::State},
     effect::{ClaimWrite, Effect, End, NodeWrite, Owner, PlaceholderWrite, PoolWrite},
@@ -40,7 +41,7 @@ pub fn restore(scene: &Scene<'_>, node: &str, claim: &str) -> Planned {
 }
 
 pub fn cleanup(scene: &Scene<'_>, claim: &str) -> Vec<Planned> {
-    let placeholders = scene.placeholders_of(claim).map(|(name, _)| delete_placeholder(scene, name, claim));
+    let placeholders = placeholders_of(scene.view, claim).map(|name| delete_placeholder(scene, name, claim));
     let marked = scene.view.marked.values().filter(|node| node.metadata.annotation(keys::SURGE_FOR) == Some(claim));
     placeholders.chain(marked.map(|node| restore(scene, &node.metadata.name, claim))).collect()
 }

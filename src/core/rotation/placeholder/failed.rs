@@ -1,7 +1,10 @@
 //! `failed` with an anchor. Only a pass that died leaves that: after the failure and before its count, or after the
 //! anchor of a retry and before its attempt.
 
-use super::{attempt, ending::end};
+use super::{
+    attempt::{self, Sizing},
+    ending::end,
+};
 use crate::{
     api::{
         karpenter::NodeClaim,
@@ -35,7 +38,7 @@ pub fn retry(scene: &Scene<'_>, claim: &NodeClaim) -> Result<Move, Missing> {
     if scene.rules().backoff_until(claim).is_none()
         && held::veto(scene, claim)?.is_none()
         && held::irreplaceable(scene, claim)?.is_none()
-        && let Ok(surge) = attempt::surge(scene, claim)?
+        && let Sizing::Done(surge) = attempt::surge(scene, claim)?
         && surge.shortfall.is_none()
         && surge.obstacle.is_none()
     {

@@ -4,10 +4,12 @@
 use chrono::TimeDelta;
 
 use super::{
-    attempt,
+    attempt::{self, Sizing},
     ending::{delete_claim, delete_placeholder, leave, refusal, step_aside},
-    rehearsal,
+    pods::placeholder_of,
+    ready, rehearsal,
     replacement::{self, Replacement, started},
+    request::Reservation,
     rollback::{Cause, rollback},
 };
 use crate::{
@@ -27,7 +29,7 @@ use crate::{
         scene::Scene,
         step::{Action, Move, Planned, Say},
     },
-    surge::{self, PlaceholderState, Reservation, placeholder_name},
+    surge::{PlaceholderState, placeholder_name},
     view::{FAILED_SCHEDULING, Missing, NOMINATED},
 };
 
@@ -41,7 +43,7 @@ pub fn pending(scene: &Scene<'_>, claim: &NodeClaim) -> Result<Move, Missing> {
         return rollback(scene, claim, Cause::Timeout(timeout));
     }
     let name = &claim.metadata.name;
-    let (pod_name, pod) = (placeholder_name(name), scene.placeholder(name));
+    let (pod_name, pod) = (placeholder_name(name), placeholder_of(scene.view, name));
     let (state, size) = (PlaceholderState::of(pod), size(scene, pod));
     let host = state.node().and_then(|node| scene.claim_on(node));
     let mut next = Move::new("await-surge", "");
@@ -131,7 +133,7 @@ fn misplaced(
         return Ok(Some((format!("the placeholder's node {node} is being removed itself"), size)));
     }
     // If nodes live shortly, a node that came for this attempt may be due from its first second on.
-    let is_due = !surge::came_after(host, started(scene.now, &claim.metadata))
+    let is_due = !ready::came_after(host, started(scene.now, &claim.metadata))
         && scene.census.as_ref().is_some_and(|census| census.triggered.contains(&host.metadata.name));
     // The Pods would move twice. Not every version of Karpenter accepts a term that keeps a Pod off a node. But a Pod
     // as large as a whole node finds no room beside others.
@@ -141,7 +143,8 @@ fn misplaced(
 
 /// Whether a placeholder as large as a whole node can follow one of this size.
 fn whole_node_fits(scene: &Scene<'_>, claim: &NodeClaim, size: Reservation) -> Result<bool, Missing> {
-    Ok(size == Reservation::Pods && attempt::surge_of(Reservation::WholeNode, scene, claim)?.is_ok_and(|surge| surge.shortfall.is_none()))
+    Ok(size == Reservation::Pods
+        && matches!(attempt::surge_of(Reservation::WholeNode, scene, claim)?, Sizing::Done(surge) if surge.shortfall.is_none()))
 }
 
 /// Whether Karpenter has begun to replace the node. Old versions say so by a taint alone.
@@ -159,8 +162,8 @@ fn create(scene: &Scene<'_>, claim: &NodeClaim, anew: Option<(String, Reservatio
     let name = &claim.metadata.name;
     let reservation = anew.as_ref().map_or_else(|| attempt::reservation(scene), |(_, reservation)| *reservation);
     let surge = match attempt::surge_of(reservation, scene, claim)? {
-        Ok(surge) => surge,
-        Err(error) => {
+        Sizing::Done(surge) => surge,
+        Sizing::Failed(error) => {
             next.error = Some(error.clone());
             return Ok(next.waiting(error));
         }
@@ -202,7 +205,7 @@ fn unbound(scene: &Scene<'_>, claim: &NodeClaim, pod: &str, created: Option<Time
         .any(|(reporter, said)| [FAILED_SCHEDULING, "InsufficientCapacityError"].contains(&said.reason.as_str()) && reporter != SCHEDULER);
     // Karpenter drops Events when it has many, so a new NodeClaim is an answer, too.
     let is_silent =
-        created.is_some_and(|created| scene.now - created >= SILENCE && !scene.claims.iter().any(|came| surge::came_after(came, created)));
+        created.is_some_and(|created| scene.now - created >= SILENCE && !scene.claims.iter().any(|came| ready::came_after(came, created)));
     let (reason, message) = if has_failed {
         (Reason::SurgeUnschedulable, format!("The placeholder {pod} has no Node yet. {words}"))
     } else if is_silent {
@@ -224,7 +227,7 @@ fn unlisted_taint(scene: &Scene<'_>, claim: &NodeClaim) -> Result<Option<Notice>
     let started = started(scene.now, &claim.metadata);
     let template = &scene.pool.spec.template.spec;
     let listed = |key: &str| template.taints.iter().chain(&template.startup_taints).any(|taint| taint.key == key);
-    for name in scene.claims.iter().filter(|came| surge::came_after(came, started)).filter_map(|came| came.node()) {
+    for name in scene.claims.iter().filter(|came| ready::came_after(came, started)).filter_map(|came| came.node()) {
         let taints = scene.view.node(name)?.map(|node| node.spec.taints.as_slice()).unwrap_or_default();
         let unlisted = taints.iter().filter(|taint| taint.effect != "PreferNoSchedule" && !listed(&taint.key));
         if let Some(taint) = unlisted.into_iter().find(|taint| !KNOWN.iter().any(|known| taint.key.starts_with(known))) {

@@ -1,12 +1,12 @@
 //! The rehearsal: before a rotation changes anything, the API server tries all its writes by dry run, up to the
 //! deletion at its end.
 
+use super::mutation;
 use crate::{
     api::{events::Reason, karpenter::NodeClaim},
     candidates::Bucket,
     effect::{ClaimWrite, Effect, Fresh, PlaceholderWrite},
     rotation::{notice::Notice, scene::Scene, step::Move},
-    surge,
     view::{Answer, Missing},
 };
 
@@ -27,10 +27,10 @@ pub fn start(scene: &Scene<'_>, claim: &NodeClaim, mut next: Move) -> Result<Mov
         if let (Effect::Placeholder(PlaceholderWrite::Create { pod, .. }), Answer::Agreed { after: Some(after) }) = (write, answer)
             && let Fresh::Pod(created) = after.as_ref()
         {
-            if let Some(lost) = surge::disowned(pod, created) {
+            if let Some(lost) = mutation::disowned(pod, created) {
                 return refused(disowned(scene, claim, lost));
             }
-            next.conditions.extend(surge::mutated(pod, created).map(|how| {
+            next.conditions.extend(mutation::mutated(pod, created).map(|how| {
                 scene.notice(
                     Reason::SurgeMutated,
                     format!("The placeholder for NodeClaim {name} would not be created as it was sent: {how}"),

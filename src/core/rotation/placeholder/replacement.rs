@@ -1,5 +1,6 @@
 //! The replacement of the old node, as far as it has come.
 
+use super::{pods::placeholder_of, ready};
 use crate::{
     api::{
         karpenter::{Node, NodeClaim},
@@ -31,12 +32,12 @@ pub enum Replacement {
 
 /// The state of the placeholder's node.
 pub fn of(scene: &Scene<'_>, claim: &NodeClaim) -> Result<Replacement, Missing> {
-    let placeholder = scene.placeholder(&claim.metadata.name);
+    let placeholder = placeholder_of(scene.view, &claim.metadata.name);
     let host = match surge::PlaceholderState::of(placeholder) {
         surge::PlaceholderState::Running { node } => scene.view.node(&node)?,
         _ => None,
     };
-    let node = match surge::ready(placeholder, host, claim.node().unwrap_or_default(), scene.name()) {
+    let node = match ready::ready(placeholder, host, claim.node().unwrap_or_default(), scene.name()) {
         Ok(node) => node,
         Err(words) => return Ok(Replacement::Awaited(words)),
     };
@@ -54,7 +55,7 @@ pub fn is_proven(scene: &Scene<'_>, claim: &NodeClaim) -> Result<bool, Missing> 
     for name in marked(scene, claim) {
         if scene.claim_on(name).is_some_and(|host| host.is("Initialized") && !host.metadata.is_deleting())
             && let Some(host) = scene.view.node(name)?
-            && surge::ready::unusable(host, scene.name()).is_none()
+            && ready::unusable(host, scene.name()).is_none()
             && misfit(scene, claim, host).or_else(|missing| scene.view.failure(missing).map(Some))?.is_none()
         {
             return Ok(true);

@@ -3,8 +3,11 @@
 use chrono::TimeDelta;
 
 use super::{
+    affinity,
     attempt::begin,
     ending::{REFUSED, back_off, cleanup, give_up, given_up, refusal, released},
+    pods::placeholder_of,
+    ready,
     replacement::{self, Replacement, started},
 };
 use crate::{
@@ -42,7 +45,7 @@ pub enum Cause {
 /// that.
 pub fn rollback(scene: &Scene<'_>, claim: &NodeClaim, cause: Cause) -> Result<Move, Missing> {
     let (name, started) = (&claim.metadata.name, started(scene.now, &claim.metadata));
-    let pod = scene.placeholder(name);
+    let pod = placeholder_of(scene.view, name);
     let state = PlaceholderState::of(pod);
     let has_ordered = pod.is_some() || claim.metadata.annotation(keys::SURGE_CLAIM).is_some();
     if !has_ordered && let Some(hold) = held::veto(scene, claim)? {
@@ -50,7 +53,7 @@ pub fn rollback(scene: &Scene<'_>, claim: &NodeClaim, cause: Cause) -> Result<Mo
         let why = format!("its node is still held: {}", hold.why);
         return Ok(Move { effects: back_off(scene, claim, &why), ..Move::new("release", format!("leaves NodeClaim {name} alone: {why}")) });
     }
-    let is_full = state == PlaceholderState::Unbound && pod.is_some_and(surge::affinity::is_reserved);
+    let is_full = state == PlaceholderState::Unbound && pod.is_some_and(affinity::is_reserved);
     let hint =
         if is_full { ". A full capacity reservation has no room for a replacement: let the NodePool also use on-demand" } else { "" };
     let missing = match replacement::of(scene, claim)? {
@@ -73,7 +76,7 @@ pub fn rollback(scene: &Scene<'_>, claim: &NodeClaim, cause: Cause) -> Result<Mo
     // If the claim is being deleted, or has moved on, this write fails and nothing is touched.
     next.effects.push(begin(scene, claim, &[State::Pending]));
     let came: Vec<&NodeClaim> =
-        scene.claims.iter().copied().filter(|came| surge::came_after(came, started) && came.node().is_some()).collect();
+        scene.claims.iter().copied().filter(|came| ready::came_after(came, started) && came.node().is_some()).collect();
     // A rollback that is repeated must get further than this write.
     let is_noted = scene.pool.metadata.stamp(keys::NO_NODE_AT).time().is_some_and(|noted| started < noted && noted <= scene.now);
     if !is_noted && came.is_empty() && state == PlaceholderState::Unbound && cause != Cause::Operator {
@@ -109,7 +112,7 @@ fn may_reap(scene: &Scene<'_>, claim: &NodeClaim, came: &NodeClaim, state: &Plac
         || state.node() == Some(node)
         || (*state == PlaceholderState::Unbound && scene.view.events_about(&surge::placeholder_name(name))?.values().any(nominates));
     let (started, namespace) = (started(scene.now, &claim.metadata), &scene.config.placeholder.namespace);
-    Ok(is_ours && surge::reapable(came, started, name, scene.view.pods_on(node)?, namespace))
+    Ok(is_ours && ready::reapable(came, started, name, scene.view.pods_on(node)?, namespace))
 }
 
 /// Names a node that has had half of `readyTimeout` to become Ready. Every healthy node is not Ready for a while.

@@ -1,6 +1,9 @@
 //! The start of one candidate's rotation: headroom, rehearsal, anchor, and at once the first attempt.
 
-use super::{attempt, fallback, rehearsal};
+use super::{
+    attempt::{self, Sizing},
+    fallback, rehearsal,
+};
 use crate::{
     api::{
         events::Reason,
@@ -31,8 +34,8 @@ pub fn start(scene: &Scene<'_>, candidate: &Candidate, claim: &NodeClaim) -> Res
         return Ok(passed);
     }
     let surge = match attempt::surge(scene, claim)? {
-        Ok(surge) => surge,
-        Err(error) => return Ok(Move::failed(error)),
+        Sizing::Done(surge) => surge,
+        Sizing::Failed(error) => return Ok(Move::failed(error)),
     };
     if let Some(obstacle) = &surge.obstacle {
         let message = format!("NodeClaim {} is not replaced: {obstacle}. Lower minValues to 1, or remove it.", candidate.claim);

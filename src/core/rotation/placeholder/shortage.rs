@@ -5,10 +5,7 @@ use std::collections::BTreeMap;
 
 use chrono::TimeDelta;
 
-use super::{
-    notice::{Notice, Regarding},
-    step::{Gate, GateCode, Step},
-};
+use super::pods::placeholder_of;
 use crate::{
     api::{
         events::Reason,
@@ -18,7 +15,10 @@ use crate::{
     },
     effect::Effect,
     pods::node_of,
-    surge::placeholder_name,
+    rotation::{
+        notice::{Notice, Regarding},
+        step::{Gate, GateCode, Step},
+    },
     view::View,
 };
 
@@ -43,7 +43,7 @@ pub fn hold_back(steps: &mut BTreeMap<String, Step>, view: &View, now: Time) {
     let mut starts: Vec<_> = steps.iter_mut().filter(|(_, step)| orders(step)).collect();
     // Pools take turns, so that one with a fault of its own doesn't speak for all.
     starts.sort_by_key(|(name, _)| view.pools.get(*name).and_then(|pool| pool.metadata.stamp(keys::LAST_FAILURE_AT).time()));
-    let is_waiting = |claim: &str| view.placeholders.get(&placeholder_name(claim)).is_some_and(|pod| node_of(pod).is_none());
+    let is_waiting = |claim: &str| placeholder_of(view, claim).is_some_and(|pod| node_of(pod).is_none());
     let trying = view.pools.iter().find(|(_, pool)| anchor(&pool.metadata).is_some_and(is_waiting)).map(|(name, _)| name);
     let Some(trying) = trying.or(starts.first().map(|(name, _)| *name)) else { return };
     let detail = format!("attempts in {} NodePools got no node, and none has come since: NodePool {trying} tries for all", failed.len());

@@ -1,0 +1,79 @@
+//! The conditions of writes on NodePools and NodeClaims. One list of guards gives a write both its words and its check.
+
+use super::Verdict;
+use crate::api::{
+    keys,
+    meta::{Meta, Stamp},
+    state::{State, anchor},
+    time::{Time, to_annotation},
+};
+
+#[derive(Clone, Copy)]
+pub enum Guard<'a> {
+    Unanchored,
+    AnchoredOn(&'a str),
+    /// The pool may start a rotation at this time.
+    Open(Time),
+    /// The value of `window-settled-at`.
+    Settled(Option<&'a str>),
+    In(&'a [State]),
+    Deleting,
+    Staying,
+    Reversible,
+    Uid(&'a str),
+}
+
+impl Guard<'_> {
+    fn words(&self) -> String {
+        match self {
+            Self::Unanchored => "no rotation is anchored".into(),
+            Self::AnchoredOn(claim) => format!("the anchor names {claim}"),
+            Self::Open(_) => "the pool is not being deleted or frozen".into(),
+            Self::Settled(_) => "the note is the one that was judged".into(),
+            Self::In(states) => format!("its state is {}", states.iter().map(|state| state.name()).collect::<Vec<_>>().join(" or ")),
+            Self::Deleting => "it is being deleted".into(),
+            Self::Staying => "it is not being deleted".into(),
+            Self::Reversible => "it neither drains nor is expired".into(),
+            Self::Uid(_) => "it is the same object".into(),
+        }
+    }
+
+    /// Why it does not hold.
+    fn objection(self, meta: &Meta) -> Option<String> {
+        let is_deleting = meta.is_deleting();
+        let found = || {
+            let state = State::of(meta);
+            let state = if state == State::None { "without a state" } else { state.as_str() };
+            format!("the NodeClaim is {state}{}", if is_deleting { " and being deleted" } else { "" })
+        };
+        match self {
+            Self::Unanchored => anchor(meta).map(|anchor| format!("the rotation of {anchor} is anchored already")),
+            Self::AnchoredOn(claim) => match anchor(meta) {
+                Some(anchor) => (anchor != claim).then(|| format!("the anchor names {anchor}, not {claim}")),
+                None => Some(format!("the anchor on {claim} is released already")),
+            },
+            Self::Open(_) if is_deleting => Some("the NodePool is being deleted".into()),
+            Self::Open(at) => match meta.stamp(keys::FREEZE) {
+                Stamp::At(until) => (at < until).then(|| format!("the pool is frozen until {}", to_annotation(until))),
+                Stamp::Unreadable => Some("the pool is frozen".into()),
+                Stamp::Absent => None,
+            },
+            Self::Settled(note) => (meta.annotation(keys::WINDOW_SETTLED_AT) != note).then(|| "another pass has judged the windows".into()),
+            Self::In(states) => (!states.contains(&State::of(meta))).then(found),
+            Self::Deleting => (!is_deleting).then(found),
+            Self::Staying => is_deleting.then(found),
+            // The drain begins with the deletion, not with the state.
+            Self::Reversible => matches!((State::of(meta), is_deleting), (State::Expired, _) | (State::Draining, true)).then(found),
+            Self::Uid(uid) => (meta.uid != uid).then(|| format!("another NodeClaim has taken the name (UID {}, not {uid})", meta.uid)),
+        }
+    }
+}
+
+pub fn words(guards: &[Guard<'_>]) -> String {
+    guards.iter().map(Guard::words).collect::<Vec<_>>().join(", and ")
+}
+
+/// The verdict of the first guard that does not hold.
+pub fn check(guards: &[Guard<'_>], meta: &Meta) -> Option<Verdict> {
+    guards.iter().find_map(|guard| guard.objection(meta)).map(Verdict::NotMine)
+}

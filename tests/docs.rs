@@ -37,6 +37,18 @@ fn table(head: &[&str], rows: impl IntoIterator<Item = Vec<String>>) -> String {
     std::iter::once(line(&head)).chain([rule]).chain(rows.into_iter().map(|row| line(&row))).collect()
 }
 
+/// One table for each heading, so that rows don't repeat what they have in common.
+fn tables(head: &[&str], rows: impl IntoIterator<Item = (String, Vec<String>)>) -> String {
+    let mut groups: Vec<(String, Vec<Vec<String>>)> = Vec::new();
+    for (heading, row) in rows {
+        match groups.iter_mut().find(|(other, _)| *other == heading) {
+            Some((_, rows)) => rows.push(row),
+            None => groups.push((heading, vec![row])),
+        }
+    }
+    groups.into_iter().map(|(heading, rows)| format!("## {heading}\n\n{}", table(head, rows))).collect::<Vec<_>>().join("\n")
+}
+
 /// Compares a document's table with the code's, or writes it.
 fn check(document: &str, table: &str) {
     let path = root().join("docs").join(document);
@@ -70,26 +82,28 @@ fn metrics_are_documented() {
             Kind::Counter => "counter",
             Kind::Histogram => "histogram",
         };
-        let labels: Vec<String> = metric.labels.iter().map(|label| code(label)).collect();
-        vec![code(metric.name), kind.into(), labels.join(", "), metric.help.into()]
+        let heading = if metric.labels.contains(&"nodepool") { "With the label `nodepool`" } else { "About the pass" };
+        let labels: Vec<&str> = metric.labels.iter().copied().filter(|label| *label != "nodepool").collect();
+        let name = if labels.is_empty() { metric.name.into() } else { format!("{}{{{}}}", metric.name, labels.join(",")) };
+        (heading.into(), vec![code(&name), kind.into(), metric.help.into()])
     });
-    check("metrics.md", &table(&["Metric", "Type", "Labels", "Meaning"], rows));
+    check("metrics.md", &tables(&["Metric", "Type", "Meaning"], rows));
 }
 
 #[test]
 fn events_are_documented() {
     let rows = REASONS.iter().map(|about| {
         let kind = match about.kind {
-            EventKind::Normal => "Normal",
-            EventKind::Warning => "Warning",
+            EventKind::Normal => " (Normal)",
+            EventKind::Warning => "",
         };
         let lasting = match about.lasting {
-            Lasting::Transition => "once",
-            Lasting::Condition => "while it lasts",
+            Lasting::Transition => "Changes",
+            Lasting::Condition => "Conditions",
         };
-        vec![code(about.name), about.on.into(), kind.into(), lasting.into(), about.meaning.into()]
+        (format!("{lasting} of a {}", about.on), vec![code(about.name) + kind, about.meaning.into()])
     });
-    check("events.md", &table(&["Reason", "About", "Type", "Told", "Meaning"], rows));
+    check("events.md", &tables(&["Reason", "Meaning"], rows));
 }
 
 #[test]
@@ -188,6 +202,11 @@ fn every_command_is_run_by_a_test() {
     assert!(by_none.is_empty(), "\nhave a test run it (tests/cluster/delivery/commands.rs says which can):\n  {}\n", by_none.join("\n  "));
     for (command, why) in BY_NOBODY {
         assert!(commands.iter().any(|other| other.text == command), "no page has {command:?} any more ({why})");
+    }
+    for command in commands.iter().filter(|command| command.run_by() == Some(RunBy::Nobody)) {
+        let page = fs::read_to_string(root().join(&command.page)).unwrap();
+        let marked = page.lines().any(|line| line.contains(&command.text) && line.contains("no test runs"));
+        assert!(marked, "say \"no test runs\" on the line of {command:?}");
     }
     let checks = fs::read_to_string(root().join("tests/tools/test")).unwrap();
     for command in commands.iter().filter(|command| command.run_by() == Some(RunBy::Checks)) {

@@ -21,34 +21,34 @@ macro_rules! keys {
 }
 
 keys! {
-    ACTIVE_ROTATION = "noderotation.io/active-rotation", "NodePool", "NodeClaim name", "The anchor: which rotation is in flight, and the serial gate.";
-    ACTIVE_ROTATION_STATE = "noderotation.io/active-rotation-state", "NodePool", "`draining`", "Mirror of the phase, by which the completion tells success from force-expiry.";
+    ACTIVE_ROTATION = "noderotation.io/active-rotation", "NodePool", "NodeClaim name", "The rotation in flight. This anchor is written first and removed last.";
+    ACTIVE_ROTATION_STATE = "noderotation.io/active-rotation-state", "NodePool", "`draining`", "Tells our deletion from an expiry.";
     DRAINING_AT = "noderotation.io/draining-at", "NodePool", "RFC 3339", "When the drain began.";
     SURGE_WAIT = "noderotation.io/surge-wait", "NodePool", "Go duration", "How long the surge took.";
     ROTATION_MODE = "noderotation.io/rotation-mode", "NodePool", "`forceful-fallback`", "Marks a rotation without a surge.";
-    SURGE_PATH = "noderotation.io/surge-path", "NodePool", "`provisioned`, `absorbed`", "Whether the surge brought a new node, or fit on one that was there.";
-    LAST_FAILURE_AT = "noderotation.io/last-failure-at", "NodePool", "RFC 3339", "Start of the pause after a failure (gate B).";
+    SURGE_PATH = "noderotation.io/surge-path", "NodePool", "`provisioned`, `absorbed`", "Whether a new node came.";
+    LAST_FAILURE_AT = "noderotation.io/last-failure-at", "NodePool", "RFC 3339", "Start of the pause after a failure.";
     NO_NODE_AT = "noderotation.io/no-node-at", "NodePool", "RFC 3339", "When an attempt last failed without any new node. The next success removes it.";
-    LAST_ROTATION_AT = "noderotation.io/last-rotation-at", "NodePool", "RFC 3339", "Start of the cooldown after a success (gate A).";
-    TOTALS = "noderotation.io/totals", "NodePool", "JSON", "The durable counters that every pass exports.";
+    LAST_ROTATION_AT = "noderotation.io/last-rotation-at", "NodePool", "RFC 3339", "Start of the cooldown after a success.";
+    TOTALS = "noderotation.io/totals", "NodePool", "JSON", "The counters for metrics.";
     WINDOW_SETTLED_AT = "noderotation.io/window-settled-at", "NodePool", "RFC 3339, policy UID/generation", "Up to when closed windows have been judged, and under which policy.";
     FREEZE = "noderotation.io/freeze", "NodePool, Lease", "RFC 3339", "Set by the operator: no start before this time. On the Lease it holds for all pools.";
     ABORT = "noderotation.io/abort", "NodePool", "NodeClaim name", "Set by the operator: the rotation of this NodeClaim is undone, unless its node drains already.";
-    STATE = "noderotation.io/state", "NodeClaim", "`pending`, `draining`, `failed`, `expired`", "Where this claim's rotation is.";
-    STARTED_AT = "noderotation.io/started-at", "NodeClaim", "RFC 3339", "Start of the attempt: `readyTimeout` counts from here.";
-    FAILED_AT = "noderotation.io/failed-at", "NodeClaim", "RFC 3339", "When the last attempt failed: the backoff counts from here.";
-    RETRY_COUNT = "noderotation.io/retry-count", "NodeClaim", "integer", "Failed attempts so far: escalates the backoff.";
-    SURGE_CLAIM = "noderotation.io/surge-claim", "NodeClaim", "NodeClaim name", "The claim that the placeholder brought up.";
+    STATE = "noderotation.io/state", "NodeClaim", "`pending`, `draining`, `failed`, `expired`", "`expired` means that somebody else deleted it first.";
+    STARTED_AT = "noderotation.io/started-at", "NodeClaim", "RFC 3339", "`readyTimeout` counts from here.";
+    FAILED_AT = "noderotation.io/failed-at", "NodeClaim", "RFC 3339", "`retryBackoff` counts from here.";
+    RETRY_COUNT = "noderotation.io/retry-count", "NodeClaim", "integer", "Failed attempts.";
+    SURGE_CLAIM = "noderotation.io/surge-claim", "NodeClaim", "NodeClaim name", "The replacement.";
     ROTATE_REQUESTED = "noderotation.io/rotate-requested", "NodeClaim", "RFC 3339", "Set by the operator: due from this time on, whatever its age.";
-    SURGE_FOR = "noderotation.io/surge-for", "Pod, Node", "NodeClaim name", "Which rotation a placeholder or a frozen Node belongs to.";
+    SURGE_FOR = "noderotation.io/surge-for", "Pod, Node", "NodeClaim name", "The rotation that it belongs to.";
     RESERVATION = "noderotation.io/reservation", "Pod", "`whole-node`", "The placeholder is as large as a whole node.";
     DO_NOT_DISRUPT_OWNED = "noderotation.io/do-not-disrupt-owned", "Node", "`true`", "We set `karpenter.sh/do-not-disrupt` here.";
-    DO_NOT_DISRUPT_WAS = "noderotation.io/do-not-disrupt-was", "Node", "any", "The operator's own `karpenter.sh/do-not-disrupt`, which is put back byte for byte.";
+    DO_NOT_DISRUPT_WAS = "noderotation.io/do-not-disrupt-was", "Node", "any", "Your own value, which is put back.";
     CORDONED = "noderotation.io/cordoned", "Node", "`true`", "We cordoned this Node.";
-    MARKED = "noderotation.io/marked", "Node (label)", "`true`", "Finds every Node that carries a marker of ours.";
-    WRITTEN_BY = "noderotation.io/written-by", "NodePool, NodeClaim", "pass id", "Which pass wrote last, while a rotation is in flight: tells a repeated request from a lost race.";
+    MARKED = "noderotation.io/marked", "Node (label)", "`true`", "The Node has our annotations.";
+    WRITTEN_BY = "noderotation.io/written-by", "NodePool, NodeClaim", "pass id", "The last writer during a rotation.";
     LAST_PASS = "noderotation.io/last-pass", "Lease", "JSON", "How the last pass ended, for `status`.";
-    FREEZES_SEEN = "noderotation.io/freezes-seen", "Lease", "JSON", "The freezes that the last pass saw, so that the next one notices a removal.";
+    FREEZES_SEEN = "noderotation.io/freezes-seen", "Lease", "JSON", "Lets the next pass notice a removed freeze.";
 }
 
 /// Only in a View, never stored: this pool's [`FREEZE`] is that of the Lease.

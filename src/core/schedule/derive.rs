@@ -1,4 +1,4 @@
-//! The age threshold, derived from windows and lifetimes. `docs/policies.md` explains the symbols E, tGP, P, K, A, G
+//! The age threshold, derived from windows and lifetimes. `docs/findings.md` explains the symbols E, tGP, P, K, A, G
 //! and C.
 
 use chrono::TimeDelta;

@@ -9,16 +9,12 @@ use std::{
 /// The first word of a command in the middle of a text.
 const PROGRAMS: [&str; 8] = ["kubectl ", "noderotation ", "make ", "cargo ", "skopeo ", "sed ", "curl ", ".ci/"];
 
-/// Commands that no test runs, and the reason.
-pub const BY_NOBODY: [(&str, &str); 10] = [
+/// Commands that no test runs, and the reason. Their pages must say so.
+pub const BY_NOBODY: [(&str, &str); 6] = [
     ("cargo install --locked --path .", "writes outside the project; the images have the same build"),
-    ("make test", "runs all the others"),
-    ("make verify", "runs `make test` and more"),
-    ("cargo test --lib rehearsal", "is a part of `cargo test`"),
-    ("cargo test --test cluster lease:: -- --nocapture", "is a part of `make test`"),
-    ("make matrix PAIR=1.0.8/1.31.0", "builds Kubernetes for ten minutes"),
+    ("docker build --tag YOUR/REPOSITORY/noderotation:0.1.0 .", "needs an engine, and Docker Hub"),
+    ("docker push YOUR/REPOSITORY/noderotation:0.1.0", "needs an engine"),
     ("make bench", "measures, so it wants the machine for itself"),
-    ("cargo bench --bench simulate", "is a part of `make bench`"),
     ("make bench-cluster", "measures, too, and fills a cluster for half an hour"),
     ("make advisories", "the advisory database can't be reached from everywhere"),
 ];
@@ -43,6 +39,8 @@ pub enum RunBy {
     Image,
     /// `tests/tools/test`, as one of its checks.
     Checks,
+    /// The command runs tests itself.
+    Itself,
     /// None. [`BY_NOBODY`] has the reason.
     Nobody,
 }
@@ -54,8 +52,10 @@ impl Command {
         if self.page == Path::new("docs/uninstall.md") {
             return Some(RunBy::Removal);
         }
-        // Docker needs an engine, and Docker Hub.
-        if begins(&["docker "]) || BY_NOBODY.iter().any(|(command, _)| self.text == *command) {
+        if begins(&["make test", "make verify", "make matrix PAIR=", "cargo test --"]) {
+            return Some(RunBy::Itself);
+        }
+        if BY_NOBODY.iter().any(|(command, _)| self.text == *command) {
             return Some(RunBy::Nobody);
         }
         if begins(&["kubectl ", "noderotation ", "oncall "]) {

@@ -77,7 +77,7 @@ fuzz: ## Put broken objects (COUNT=1000000 of them, from SEED=1 on) through whol
 kill: ## Kill passes on a real control plane at KILLS=500 random moments; every invariant must hold
 	@tests/tools/build
 	@NODEROTATION_KILLS=$(or $(KILLS),500) NODEROTATION_KILL_SEED=$(or $(SEED),9) \
-	  cargo test --quiet --workspace --test cluster kill:: -- --nocapture
+	  cargo test --quiet --workspace --test cluster kill:: -- --ignored --nocapture
 
 .PHONY: matrix
 matrix: ## Test each pair of Karpenter and Kubernetes versions; PAIR=1.0.8/1.31.0 tests one

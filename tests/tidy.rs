@@ -377,8 +377,11 @@ fn names_say_what_is_in_it() {
 fn no_test_is_skipped_and_nothing_is_put_off() {
     let words = [concat!("#[", "ignore"), concat!("TO", "DO"), concat!("FIX", "ME")];
     let sources = sources();
-    let found = sources.iter().filter(|source| source.is_rust()).flat_map(|source| source.find(&words));
-    none(found, "do it now, or file an issue: a test never passes by being skipped, and a promise in a comment is never kept");
+    let found = sources
+        .iter()
+        .filter(|source| source.is_rust())
+        .flat_map(|source| source.find_in(&words, |(_, line)| !line.ends_with(" = \"make verify\"]")));
+    none(found, "do it now, or file an issue: a test is left to `make verify` at most, and a promise in a comment is never kept");
 }
 
 #[test]

@@ -24,6 +24,7 @@ const DO_NOT_DISRUPT: &str = "karpenter.sh/do-not-disrupt";
 const THEIRS: &str = "30m";
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
 async fn requests_of_operators_are_done_and_their_annotations_are_kept() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("noderotation.prom");

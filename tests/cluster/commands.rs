@@ -4,7 +4,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     process::Stdio,
-    time::{Duration, Instant},
+    time::Instant,
 };
 
 use control_plane::{Options, Pool};
@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use tokio::process::Command;
 
 use crate::{
-    passes::{Pass, Passes},
+    passes::{CADENCE, Pass, Passes},
     policy::{policy, with},
     pools::{LIMIT, allow, fill},
 };
@@ -52,8 +52,9 @@ fn action(pass: &Pass, pool: &str) -> String {
 #[tokio::test(flavor = "multi_thread")]
 async fn plan_says_what_the_next_pass_does_through_a_whole_rotation() {
     let passes = Passes::start(Options::default()).await.with(&["--log-format", "json"]);
-    let pool = Pool::new("web").label("rotate", "web").expire_after("720h").termination_grace_period("10m");
-    fill(&passes.plane, &pool, 2, 1).await;
+    let pool = Pool::new("web").label("rotate", "web").expire_after("336h").termination_grace_period("1h");
+    fill(&passes.plane, &pool, 2, 2).await;
+    simulate_forecasts_the_cluster_and_writes_nothing(&passes).await;
     passes.plane.apply_objects(&[with(policy("web"), "surge.cooldownAfter", json!("1h"))]).await.unwrap();
 
     let mut predicted = BTreeSet::new();
@@ -83,7 +84,7 @@ async fn passes_with_plans(passes: &Passes, predicted: &mut BTreeSet<String>) {
         let looks: &mut u32 = waited.entry(planned.clone()).or_default();
         *looks += 1;
         if planned.starts_with("await-") && *looks > 2 {
-            tokio::time::sleep(Duration::from_millis(500)).await;
+            tokio::time::sleep(CADENCE).await;
             continue;
         }
         let pass = passes.pass().await;
@@ -171,11 +172,7 @@ async fn a_pending_rotation_can_be_aborted_under_passes_and_a_draining_one_can_n
     allow(plane, &workload, 5).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn simulate_forecasts_the_cluster_and_writes_nothing() {
-    let passes = Passes::start(Options::default()).await;
-    let pool = Pool::new("web").label("rotate", "web").expire_after("336h").termination_grace_period("1h");
-    fill(&passes.plane, &pool, 2, 1).await;
+async fn simulate_forecasts_the_cluster_and_writes_nothing(passes: &Passes) {
     let windows = json!([{"timezone": "UTC", "days": ["Wed", "Sat"], "start": "02:00", "end": "06:00"}]);
     let weekly = with(with(policy("web"), "maintenanceWindows", windows), "ageThreshold", json!("auto"));
     passes.plane.apply_objects(&[with(weekly, "surge.cooldownAfter", json!("1h"))]).await.unwrap();

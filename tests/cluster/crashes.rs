@@ -75,7 +75,7 @@ async fn a_rollback_is_finished_and_counted_once_after_a_crash_at_any_write() {
     let (passes, proxy) = quick().await;
     let pool = Pool::new("web").label("rotate", "web");
     // Each Node is tried once.
-    fleet(&passes, &pool, u32::try_from(DEATHS.len()).unwrap(), "5").await;
+    fleet(&passes, &pool, u32::try_from(DEATHS.len().div_ceil(one_in(3))).unwrap(), "5").await;
     passes.plane.install(&pool.clone().registration_delay("24h")).await.unwrap();
     let once = with(policy("web"), "surge.retryBackoff", json!("10h"));
 
@@ -190,7 +190,8 @@ impl Crashes<'_> {
                 self.freeze(json!("2100-01-01T00:00:00Z")).await;
             }
             assert!(start.elapsed() < LIMIT, "{:?}: {left:#?}\n{logs}\n{}", self.death, self.passes.plane.describe_state().await);
-            tokio::time::sleep(Duration::from_millis(200)).await;
+            // A pass that lives had nothing to write: it waits for the cluster.
+            tokio::time::sleep(Duration::from_millis(if pass.code.is_some() { 1000 } else { 200 })).await;
         }
     }
 

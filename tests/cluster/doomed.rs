@@ -24,6 +24,7 @@ fn workload(name: &str) -> Workload {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
 async fn a_rotation_that_cannot_end_well_buys_no_node_and_fails_no_pool() {
     let passes = Passes::start(Options { pod_ready_delay: Duration::ZERO, ..Options::default() }).await;
     let old: [String; 7] = join_all(POOLS.map(|name| fill(&passes, name))).await.try_into().unwrap();

@@ -93,6 +93,7 @@ fn urgent(pool: &str, fallback: bool) -> Value {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
 async fn a_forceful_fallback_replaces_late_nodes_and_a_static_pool_starts_nothing() {
     let passes = Passes::start(Options::default()).await;
     let plane = &passes.plane;

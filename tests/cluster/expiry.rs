@@ -21,6 +21,7 @@ fn once(name: &str) -> Value {
 /// - `gone`: between two passes. It is gone before the next one.
 /// - `failed`: after its second attempt began and the pass was killed.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
 async fn a_node_claim_that_somebody_else_deletes_counts_as_expired_and_the_next_is_replaced() {
     let passes = Passes::start(Options::default()).await;
     let proxy = FaultyProxy::start_calm(&passes.plane).await;

@@ -16,6 +16,7 @@ use crate::{
 };
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
 async fn each_rotation_brings_one_node_even_if_the_second_delete_is_late() {
     let passes = Passes::start(Options { pod_ready_delay: Duration::from_secs(2), ..Options::default() }).await;
     let proxy = FaultyProxy::start_calm(&passes.plane).await;

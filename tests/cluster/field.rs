@@ -1,4 +1,4 @@
-//! Cases C04, C06, C09, C12, C17 and C23, as far as only a real API server and Karpenter can show them. Each has its
+//! Cases C04, C06, C09, C12 and C23, as far as only a real API server and Karpenter can show them. Each has its
 //! own pool on one control plane.
 
 use std::time::Duration;
@@ -23,7 +23,8 @@ use crate::{
 };
 
 #[tokio::test(flavor = "multi_thread")]
-async fn c04_c06_c09_c12_c17_c23_on_the_real_api_server_and_karpenter() {
+#[ignore = "make verify"]
+async fn c04_c06_c09_c12_c23_on_the_real_api_server_and_karpenter() {
     let passes = Passes::start(Options { pod_ready_delay: Duration::ZERO, ..Options::default() }).await.with(&["--log-format", "json"]);
     futures::join!(
         async { drop(fill_and_stall(&passes.plane, &pool("tight"), 1, 1).await) },
@@ -53,7 +54,6 @@ async fn c04_c06_c09_c12_c17_c23_on_the_real_api_server_and_karpenter() {
     c04_the_attempt_tells_karpenters_words_and_leaves_nothing(&passes).await;
     let history = chronicle.history().await;
     c12_the_replacement_is_where_the_volumes_are(&passes, &history).await;
-    c17_six_digits(&passes).await;
     passes.assert_rights_sufficed();
 }
 
@@ -182,23 +182,4 @@ async fn c23_a_pool_closed_by_nodes_0(passes: &Passes, summary: &Value) {
     assert_eq!(summary["action"], "gated", "{summary}");
     let told = passes.told("InsufficientHeadroom", "nodes: 1 requested").await;
     assert!(matches!(told.as_slice(), [note] if note.contains("-1 remaining of limit 0")), "{told:?}");
-}
-
-/// The stored Lease has times with six digits. The API server refuses any other form.
-async fn c17_six_digits(passes: &Passes) {
-    let lease = passes.plane.run_kubectl(&["get", "lease", "noderotation", "-n", NAMESPACE, "-o", "json"], "").await.unwrap();
-    let lease: Value = serde_json::from_str(&lease).unwrap();
-    let renewed = lease["spec"]["renewTime"].as_str().unwrap();
-    assert_eq!(renewed.len(), "2026-11-30T07:00:00.000000Z".len(), "{renewed}");
-    let with_time = |time: &str| {
-        json!({"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": {"name": "digits", "namespace": "default"},
-            "spec": {"holderIdentity": "x", "renewTime": time}})
-        .to_string()
-    };
-    let arguments = ["create", "--validate=false", "--dry-run=server", "-f", "-"];
-    for refused in ["2026-11-30T07:00:00Z", "2026-11-30T07:00:00.5Z", "2026-11-30T07:00:00.123456789Z"] {
-        let answer = passes.plane.run_kubectl(&arguments, &with_time(refused)).await;
-        assert!(answer.is_err_and(|error| error.to_string().contains("parsing time")), "{refused}");
-    }
-    passes.plane.run_kubectl(&arguments, &with_time("2026-11-30T07:00:00.123456+00:00")).await.unwrap();
 }

@@ -28,6 +28,7 @@ fn rival(name: &str) -> Value {
 const POOLS: [&str; 4] = ["pending", "draining", "broken", "tied"];
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
 async fn a_deleted_policy_undoes_rotations_and_an_invalid_one_only_stops_new_ones() {
     let passes = Passes::start(Options::default()).await;
     let plane = &passes.plane;

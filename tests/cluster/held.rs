@@ -21,6 +21,7 @@ const STARTING: &str = "example.com/starting";
 /// - `endless` has two Nodes. One is held, and its drain would never end.
 /// - `drifted` has two Nodes. Karpenter is replacing one of them.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
 async fn held_nodes_and_those_that_karpenter_replaces_let_the_others_go_first() {
     let passes = Passes::start(Options { pod_ready_delay: Duration::ZERO, ..Options::default() }).await.with(&["--log-format", "json"]);
     let plane = &passes.plane;

@@ -29,6 +29,7 @@ fn asked(variable: &str) -> Option<u64> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
 async fn passes_killed_at_random_moments_leave_correct_objects_and_counters() {
     let (kills, seed) = (asked("NODEROTATION_KILLS").unwrap_or(KILLS), asked("NODEROTATION_KILL_SEED").unwrap_or(9));
     let passes = Passes::start(Options { pod_ready_delay: Duration::ZERO, ..Options::default() }).await;

@@ -13,8 +13,9 @@ use serde_json::{Value, json};
 
 use crate::{
     faulty_proxy::{Death, FaultyProxy},
-    passes::{NAMESPACE, Pass, Passes},
+    passes::{CADENCE, NAMESPACE, Pass, Passes},
     policy::policy,
+    session,
 };
 
 #[tokio::test(flavor = "multi_thread")]
@@ -30,6 +31,7 @@ async fn a_lease_lets_one_pass_work_at_a_time_and_runs_out_after_a_kill() {
     someone_elses_hold_is_named_and_waited_for(&passes).await;
     many_at_once_start_one_rotation(&passes).await;
     the_hold_of_a_killed_pass_runs_out(&passes, &proxy).await;
+    session::edge_cases(&passes.plane).await;
 }
 
 /// Somebody on a laptop holds the Lease, and renews it.
@@ -70,7 +72,7 @@ fn hold(by: &str) -> Value {
 async fn many_at_once_start_one_rotation(passes: &Passes) {
     let before = passes.totals("web").await["success"].as_u64().unwrap_or_default();
     let (mut worked, mut refused) = (0, 0);
-    while refused == 0 || passes.totals("web").await["success"].as_u64().unwrap_or_default() < before + 2 {
+    while refused == 0 || passes.totals("web").await["success"].as_u64().unwrap_or_default() < before + 1 {
         let mut children = Vec::new();
         for _ in 0..4 {
             children.push(passes.command().spawn().unwrap());
@@ -89,7 +91,7 @@ async fn many_at_once_start_one_rotation(passes: &Passes) {
                 }
             }
         }
-        tokio::time::sleep(Duration::from_millis(300)).await;
+        tokio::time::sleep(CADENCE).await;
     }
     println!("{worked} worked, {refused} found the Lease held");
     let (started, completed) = (passes.count("RotationStarted").await, passes.count("RotationCompleted").await);

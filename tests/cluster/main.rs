@@ -1,7 +1,7 @@
 //! Tests of the program on a real control plane: etcd, the API server, and Karpenter with its KWOK provider. Each pass
 //! is a process with the ServiceAccount and the rights of `kustomize/without-cronjob`.
 //!
-//! Tests start in the order of their names. The longest is in `asked`, so that none waits for it at the end.
+//! `make test` runs one test of each main behaviour. Variants and long trials are marked for `make verify`.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "a test fails by panicking")]
 
@@ -39,7 +39,7 @@ mod scenes;
 #[allow(dead_code, reason = "shared with the embedded world's own tests")]
 #[path = "../world/served.rs"]
 mod served;
-mod shell;
+mod session;
 mod storm;
 mod tenants;
 mod trouble;

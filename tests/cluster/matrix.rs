@@ -1,5 +1,4 @@
-//! Rotations on other versions of Karpenter and Kubernetes. `make matrix` runs the first test on each pair of versions,
-//! and `make test` the second one: one rotation on the oldest Karpenter.
+//! Rotations on other versions of Karpenter and Kubernetes. `make matrix` runs this test on each pair of versions.
 
 use std::time::Duration;
 
@@ -13,11 +12,11 @@ use crate::{
     pools::{LIMIT, allow, fill, fill_and_stall, is_deleting, pool},
 };
 
-const OLDEST_KARPENTER: &str = "1.0.8";
 const POD_READY_DELAY: Duration = Duration::from_secs(2);
 
 /// One NodePool for each case.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
 async fn nodes_are_replaced_rolled_back_expired_and_blocked_on_this_pair_of_versions() {
     let passes = Passes::start(Options { pod_ready_delay: POD_READY_DELAY, ..Options::default() }).await;
     let plane = &passes.plane;
@@ -55,16 +54,6 @@ async fn nodes_are_replaced_rolled_back_expired_and_blocked_on_this_pair_of_vers
     ];
     passes.until_totals(&expected).await;
     passes.assert_settled(&expected).await;
-    passes.assert_rights_sufficed();
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_node_is_replaced_on_the_oldest_karpenter() {
-    let options = Options { karpenter_version: Some(OLDEST_KARPENTER), pod_ready_delay: POD_READY_DELAY, ..Options::default() };
-    let passes = Passes::start(options).await;
-    let workload = fill(&passes.plane, &pool("web"), 1, 1).await;
-    replace(&passes, &workload, 1).await;
-    passes.assert_settled(&[("web", json!({"success": 1}))]).await;
     passes.assert_rights_sufficed();
 }
 

@@ -12,6 +12,8 @@ use serde_json::Value;
 use tokio::process::Command;
 
 pub const NAMESPACE: &str = "node-rotation-system";
+/// The pause between passes. They are the largest cost of a test, so it is no shorter than their `--cadence`.
+pub const CADENCE: Duration = Duration::from_secs(2);
 const PREFIX: &str = "noderotation.io/";
 
 /// A control plane on which the program is installed.
@@ -89,7 +91,7 @@ impl Passes {
                 let logs: Vec<&str> = passes.iter().rev().take(20).rev().map(|pass| pass.log.as_str()).collect();
                 panic!("not within {timeout:?}: {what}\n{}\n{}", logs.join(""), self.plane.describe_state().await);
             }
-            tokio::time::sleep(Duration::from_secs(1)).await;
+            tokio::time::sleep(CADENCE).await;
         }
     }
 

@@ -152,6 +152,7 @@ pub fn volume(name: &str, term: &Value) -> [Value; 2] {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
 async fn no_moved_pod_waits_for_a_node_and_no_node_too_many_comes() {
     let folder = tempfile::tempdir().unwrap();
     let passes = Passes::start(Options { pod_ready_delay: Duration::ZERO, ..options(folder.path()) }).await;

@@ -22,6 +22,7 @@ pub const SLOW: &str = "slow";
 pub const US: &str = "system:serviceaccount:node-rotation-system:noderotation";
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
 async fn counters_agree_with_the_audit_log_despite_lost_requests() {
     let seed = std::env::var("NODEROTATION_STORM_SEED").ok().and_then(|seed| seed.parse().ok()).unwrap_or(20_261_130);
     println!("NODEROTATION_STORM_SEED={seed}");

@@ -39,6 +39,7 @@ fn objects(tenant: &str, node: &Value) -> Vec<Value> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
 async fn another_pool_rotates_beside_very_large_objects() {
     let passes = Passes::start(Options { pod_ready_delay: Duration::ZERO, ..Options::default() }).await.with(&["--log-format", "json"]);
     let (plane, pools) = (&passes.plane, [&TENANTS[..], &["web"]].concat());

@@ -17,6 +17,7 @@ const POOLS: [&str; 4] = ["hook", "bare", "owned", "mute"];
 const US: &str = "system:serviceaccount:node-rotation-system:noderotation";
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
 async fn t24_t25_t26_t27_broken_or_strict_admission_changes_no_node() {
     let passes = Passes::start(Options::default()).await.with(&["--log-format", "json"]);
     let plane = &passes.plane;

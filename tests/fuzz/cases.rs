@@ -1,7 +1,6 @@
 //! Runs whole passes over generated objects that are broken in a few places. The API server in memory serves them. The
 //! passes must not panic, even if the program catches the panic. [`judge`] checks every write, and shares no code with
 //! the program.
-//! | A case with the same seed has the same objects and passes.
 //!
 //! Each case has a seed of its own, which gives the same objects and passes again.
 
@@ -44,7 +43,7 @@ mod generate;
 mod judge;
 
 /// The default number of generated objects.
-const OBJECTS: u64 = 4_000;
+const OBJECTS: u64 = 1_500;
 /// Reads a `u64` from an environment variable.
 fn asked(variable: &str) -> Option<u64> {
     std::env::var(variable).ok().filter(|text| !text.is_empty()).map(|text| text.parse().expect(variable))

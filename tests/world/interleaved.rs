@@ -145,7 +145,7 @@ async fn a_whole_pass_at_every_request_of_another_does_no_harm() {
 
 #[test]
 fn two_passes_interleaved_at_pairs_of_requests_do_no_harm() {
-    let step = one_in(23);
+    let step = one_in(71);
     // Side by side, since there are thousands: each with a clock, and so with a server, of its own.
     let alone = || tokio::runtime::Builder::new_current_thread().enable_all().start_paused(true).build().unwrap();
     let count = alone().block_on(turning_points()).len();

@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use chrono::TimeDelta;
+use control_plane::one_in;
 use noderotation::{
     api::{
         events::Reason::{self, CleanupRefused, DeleteRefused, NodePoolRefused, SurgeRefused},
@@ -150,7 +151,7 @@ fn scenario(trouble: Trouble, refusal: Refusal) -> Scenario {
 #[test]
 fn a_write_that_is_refused_for_ever_stops_no_other_node() {
     for (write, trouble, reason) in WRITES {
-        for status in [403, 422] {
+        for status in [403, 422].into_iter().step_by(one_in(2)) {
             let Told { log, notices, .. } = play(&scenario(trouble, Refusal { write, status }), None, None);
             let is_quoted = |notice: &&Notice| notice.message.contains(&format!("({status}): ")) && notice.message.ends_with(WORDS);
             let told: BTreeSet<&str> = notices.iter().filter(is_quoted).map(|notice| notice.reason).collect();

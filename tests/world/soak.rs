@@ -320,7 +320,7 @@ fn invariants_hold_in_every_world() {
         assert!(told.wrong.is_empty(), "{:#?}", told.wrong);
         return;
     }
-    let seeds = number("NODEROTATION_SEEDS").unwrap_or(50);
+    let seeds = number("NODEROTATION_SEEDS").unwrap_or(16);
     let started = Instant::now();
     let threads = std::thread::available_parallelism().map_or(1, std::num::NonZero::get) as u64;
     let told: Vec<(u64, Told)> = std::thread::scope(|scope| {

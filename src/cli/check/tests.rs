@@ -170,7 +170,6 @@ fn a_pool_at_its_limit_is_told() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(2000))]
 
     /// Any damage to a file is told, and never a panic.
     #[test]

@@ -177,6 +177,7 @@ fn is_ours_alone(problem: &str) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
 async fn check_and_the_api_server_accept_the_same_objects() {
     let plane = ControlPlane::start(Options::default()).await.unwrap();
     nodepools::change_templates(&plane).await;

@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use control_plane::{ControlPlane, Options, Pool};
+use noderotation::api::keys;
 use serde_json::{Value, json};
 
 use super::{
     kustomizations::{over, with_lines},
     root,
 };
-use crate::shell::placeholder;
 
 const SPEC: &str = "spec must stay as it is";
 const METADATA: &str = "metadata.finalizers and metadata.ownerReferences must stay as they are";
@@ -105,4 +105,22 @@ pub async fn refused_as(plane: &ControlPlane, user: &[&str], arguments: &[&str],
         other => other.map(|_| false),
     };
     plane.wait_for(message, Duration::from_secs(30), tried).await.unwrap();
+}
+
+/// A Pod that fits on no Node.
+fn placeholder(claim: &str) -> Value {
+    json!({
+        "apiVersion": "v1", "kind": "Pod",
+        "metadata": {
+            "name": "noderotation-surge-x", "namespace": keys::DEFAULT_NAMESPACE,
+            "labels": {keys::SURGE_FOR: claim}, "annotations": {keys::SURGE_FOR: claim},
+        },
+        "spec": {
+            "nodeSelector": {"no": "where"}, "automountServiceAccountToken": false, "priorityClassName": keys::SURGE_PRIORITY_CLASS,
+            "securityContext": {"runAsNonRoot": true, "runAsUser": 65534, "seccompProfile": {"type": "RuntimeDefault"}},
+            "containers": [{"name": "pause", "image": "registry.k8s.io/pause:3.10", "securityContext": {
+                "allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]},
+            }, "resources": {"requests": {"cpu": "500m"}}}],
+        },
+    })
 }

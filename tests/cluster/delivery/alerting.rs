@@ -59,6 +59,7 @@ fn each_alert_fires_when_it_should_and_only_then() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
 async fn alerts_reach_a_webhook_when_passes_fail_and_end_after_the_repair() {
     let options = Options { pod_ready_delay: Duration::ZERO, ..Options::default() };
     let (passes, gateway) = tokio::join!(Passes::start(options), Pushgateway::start());

@@ -4,7 +4,7 @@
 
 use std::{collections::BTreeMap, path::PathBuf, time::Duration};
 
-use control_plane::{ControlPlane, Options, Pool, Pushgateway};
+use control_plane::{ControlPlane, Options, Pool, Pushgateway, one_in};
 use noderotation::api::keys::PROGRAM;
 use serde_json::{Value, json};
 
@@ -15,7 +15,7 @@ use super::{
     list, root,
 };
 use crate::{
-    passes::{NAMESPACE, Pass, Passes},
+    passes::{CADENCE, NAMESPACE, Pass, Passes},
     policy::policy,
 };
 
@@ -32,7 +32,7 @@ async fn the_shipped_manifests_are_accepted_and_their_pods_rotate_nodes() {
     passes.plane.apply_objects(&[policy("web")]).await.unwrap();
     let overlay = |name: &str| root().join("kustomize/overlays").join(name);
     let folders: [PathBuf; 4] = [root().join("kustomize/base"), overlay("eks-auto-mode"), overlay("pushgateway"), all.path().into()];
-    for (number, folder) in folders.iter().enumerate() {
+    for (number, folder) in folders.iter().enumerate().step_by(one_in(3)) {
         println!("{}", folder.display());
         passes.plane.apply_kustomization(folder).await.unwrap();
         // The first Job starts by its schedule, at the full minute. The others start by hand, to save time.
@@ -154,12 +154,13 @@ async fn played(passes: &Passes, gateway: &Pushgateway, pod: &Value) {
         assert_eq!(code, Some(0), "{log}");
         assert!(log.starts_with('{') && !log.contains("push"), "JSON lines, and no failed push: {log}");
         assert!(start.elapsed() < Duration::from_secs(150), "no node is rotated: {log}\n{}", passes.plane.describe_state().await);
-        tokio::time::sleep(Duration::from_secs(1)).await;
+        tokio::time::sleep(CADENCE).await;
     }
 }
 
 /// Case F08: the Pods of all overlays make Karpenter launch a node.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
 async fn karpenter_launches_a_node_for_a_pass_and_for_the_pushgateway() {
     let plane = ControlPlane::start(Options { pod_ready_delay: Duration::ZERO, ..Options::default() }).await.unwrap();
     plane.install(&Pool::new("web")).await.unwrap();
@@ -175,6 +176,7 @@ async fn karpenter_launches_a_node_for_a_pass_and_for_the_pushgateway() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
 async fn viewers_may_read_and_operators_may_run_passes() {
     let plane = ControlPlane::start(Options { pod_ready_delay: Duration::ZERO, ..Options::default() }).await.unwrap();
     plane.apply_kustomization(&root().join("kustomize/overlays/people")).await.unwrap();
@@ -206,7 +208,7 @@ async fn viewers_may_read_and_operators_may_run_passes() {
             break;
         }
         assert!(start.elapsed() < Duration::from_secs(150), "no node is rotated: {told}");
-        tokio::time::sleep(Duration::from_secs(1)).await;
+        tokio::time::sleep(CADENCE).await;
     }
     gitops::stops_survive_as_documented(&plane, &pool, &impersonating(&plane, "noderotation:operators")).await;
 }

@@ -3,7 +3,7 @@
 
 use std::{path::Path, process::Command, time::Duration};
 
-use control_plane::{ControlPlane, Options};
+use control_plane::{ControlPlane, Options, one_in};
 use serde_json::json;
 
 use super::{blocks, list, root};
@@ -104,7 +104,7 @@ async fn every_kustomization_is_accepted_and_each_component_changes_only_its_set
     }
 
     let alone = COMPONENTS.map(|component| vec![component]);
-    for components in alone.into_iter().chain([COMPONENTS.to_vec(), Vec::new()]) {
+    for components in alone.into_iter().step_by(one_in(COMPONENTS.len())).chain([COMPONENTS.to_vec(), Vec::new()]) {
         let folder = composed(&components);
         accepted(&plane, folder.path());
         plane.apply_kustomization(folder.path()).await.unwrap();
@@ -120,7 +120,7 @@ async fn under_other_names(plane: &ControlPlane) {
     plane.run_kubectl(&["create", "namespace", "platform-ops"], "").await.unwrap();
     for line in ["namespace: platform-ops", "namePrefix: eu-", "labels: [{pairs: {team: ops}, includeSelectors: true}]"] {
         let alone = ["base", "overlays/eks-auto-mode", "overlays/monitoring", "overlays/people", "overlays/pushgateway"].map(over);
-        for folder in alone.into_iter().chain([composed(&COMPONENTS)]) {
+        for folder in [composed(&COMPONENTS)].into_iter().chain(alone).step_by(one_in(6)) {
             accepted(plane, with_lines(folder, line).path());
         }
     }

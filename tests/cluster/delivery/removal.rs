@@ -81,6 +81,7 @@ async fn installed(passes: &Passes) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
 async fn the_program_can_be_removed_during_rotations_without_leftovers() {
     let passes = Passes::start(Options { pod_ready_delay: Duration::ZERO, ..Options::default() }).await;
     passes.plane.apply_kustomization(&root().join("kustomize/base")).await.unwrap();

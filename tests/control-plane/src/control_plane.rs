@@ -65,8 +65,7 @@ impl ControlPlane {
     /// Starts everything and waits until it works. The first start on a machine builds the programs, which takes
     /// minutes. Later starts take some seconds.
     pub async fn start(options: Options) -> Result<ControlPlane, Error> {
-        let karpenter = options.karpenter_version;
-        let programs = tokio::task::spawn_blocking(move || Programs::built(karpenter))
+        let programs = tokio::task::spawn_blocking(Programs::built)
             .await
             .map_err(std::io::Error::other)
             .attempt(|| "build the programs of the control plane".into())??;

@@ -9,9 +9,6 @@ pub struct Options {
     /// Starts Karpenter and creates its CRDs (default). Without it, only the API server, its controllers, the scheduler
     /// and kwok run.
     pub karpenter: bool,
-    /// Version of Karpenter, such as `1.0.8`. The default is the environment variable `KARPENTER`, or the version in
-    /// `tests/tools/go.mod`. `KUBERNETES` does the same for Kubernetes.
-    pub karpenter_version: Option<&'static str>,
     /// Time from the moment at which a Pod gets its Node until it is Ready, also for placeholders (default: 5 s). Many
     /// mistakes in a rotation only show if Pods need time. Only whole seconds count. A Pod may take one second longer,
     /// because Kubernetes' times have no fractions.
@@ -38,7 +35,6 @@ impl Default for Options {
     fn default() -> Options {
         Options {
             karpenter: true,
-            karpenter_version: None,
             pod_ready_delay: Duration::from_secs(5),
             instance_types: None,
             batch_idle: Duration::from_secs(1),

@@ -14,12 +14,10 @@ pub(crate) struct Programs {
 impl Programs {
     /// Builds missing programs and returns their folder, which the script prints last. The first build on a machine
     /// takes minutes, later calls some milliseconds.
-    pub(crate) fn built(karpenter_version: Option<&str>) -> Result<Programs, Error> {
+    pub(crate) fn built() -> Result<Programs, Error> {
         let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tools/build");
         let command = script.display().to_string();
-        let mut build = Command::new(script);
-        build.envs(karpenter_version.map(|version| ("KARPENTER", version)));
-        let output = build.stdin(Stdio::null()).stderr(Stdio::inherit()).output().attempt(|| format!("run {command}"))?;
+        let output = Command::new(script).stdin(Stdio::null()).stderr(Stdio::inherit()).output().attempt(|| format!("run {command}"))?;
         if output.status.success() {
             return Ok(Programs { root: PathBuf::from(String::from_utf8_lossy(&output.stdout).trim()) });
         }

@@ -167,6 +167,7 @@ proptest! {
 }
 
 #[test]
+#[ignore = "make verify"]
 fn a_whole_year_is_what_the_clock_on_the_wall_says() {
     let entries =
         [window("America/Los_Angeles", &[Mon, Tue, Wed, Thu, Fri], "21:00-05:00"), window("Australia/Lord_Howe", &[Sun], "01:45-02:15")];

@@ -1,0 +1,125 @@
+//! Leases and Events at the limits of a real API server. No API server in memory can prove this.
+
+use std::{collections::BTreeSet, path::Path, time::Duration};
+
+use control_plane::ControlPlane;
+use noderotation::{
+    api::{events::Reason, keys},
+    cluster::{Cluster, Failure},
+    effect::{Effect, PoolWrite},
+    kube::{
+        connect::{Target, connect},
+        session::{Session, Terms},
+        stop::Stop,
+    },
+    rotation::notice::{Notice, Regarding},
+};
+use serde_json::json;
+
+async fn open(kubeconfig: &Path) -> Result<Session, Failure> {
+    let target = Target { kubeconfig: Some(kubeconfig.into()), ..Target::default() };
+    let terms = Terms {
+        namespace: keys::DEFAULT_NAMESPACE.into(),
+        deadline: Duration::from_secs(50),
+        request_timeout: None,
+        apart: chrono::TimeDelta::MAX,
+        stop: Stop::never(),
+    };
+    Session::open(connect(&target).await.unwrap(), terms).await
+}
+
+async fn lease(plane: &ControlPlane) -> serde_json::Value {
+    let text = plane.run_kubectl(&["get", "lease", "noderotation", "-n", keys::DEFAULT_NAMESPACE, "-o", "json"], "").await.unwrap();
+    serde_json::from_str::<serde_json::Value>(&text).unwrap()["spec"].clone()
+}
+
+pub async fn edge_cases(plane: &ControlPlane) {
+    let kubeconfig = plane.kubeconfig_for(keys::DEFAULT_NAMESPACE, keys::PROGRAM).await.unwrap();
+    // A new Lease, because one without a time counts from its creation.
+    plane.run_kubectl(&["delete", "lease", "noderotation", "-n", keys::DEFAULT_NAMESPACE], "").await.unwrap();
+    leases(plane, &kubeconfig).await;
+    broken_leases(plane, &kubeconfig).await;
+    let mut session = open(&kubeconfig).await.unwrap();
+    assert_eq!(session.take_lease(Duration::ZERO).await, Ok(None));
+    events(plane, &session, "other", "uid").await;
+    session.close(None).await;
+    assert_eq!(lease(plane).await["holderIdentity"], "");
+    let audit = std::fs::read_to_string(plane.audit_log()).unwrap();
+    assert!(audit.contains(concat!("\"userAgent\":\"noderotation/", env!("CARGO_PKG_VERSION"))));
+}
+
+async fn leases(plane: &ControlPlane, kubeconfig: &Path) {
+    let (mut first, mut second) = (open(kubeconfig).await.unwrap(), open(kubeconfig).await.unwrap());
+    assert_eq!(first.take_lease(Duration::ZERO).await, Ok(None));
+    let held = second.take_lease(Duration::ZERO).await.unwrap().unwrap();
+    let stored = lease(plane).await;
+    assert_eq!((&stored["holderIdentity"], &stored["leaseDurationSeconds"]), (&json!(held.by), &json!(60)));
+    let anchor = Effect::Pool("web".into(), PoolWrite::Anchor { claim: "x".into(), at: second.now(), failed_at: None, is_fallback: false });
+    assert!(matches!(second.apply(&anchor).await, Err(Failure::LeaseLost(_))));
+    first.close(None).await;
+    assert_eq!(second.take_lease(Duration::from_secs(3)).await, Ok(None));
+    second.close(None).await;
+}
+
+/// Broken Leases: some are stored by the API server, and some are refused.
+async fn broken_leases(plane: &ControlPlane, kubeconfig: &Path) {
+    let store = async |metadata: serde_json::Value, spec: serde_json::Value| {
+        let mut lease = json!({"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": metadata, "spec": spec});
+        lease["metadata"]["name"] = json!("noderotation");
+        lease["metadata"]["namespace"] = json!(keys::DEFAULT_NAMESPACE);
+        plane.run_kubectl(&["replace", "--validate=false", "-f", "-"], &lease.to_string()).await.map_err(|error| error.to_string())
+    };
+    let take = async || {
+        let mut session = open(kubeconfig).await.unwrap();
+        let held = session.take_lease(Duration::ZERO).await.unwrap();
+        session.close(None).await;
+        held
+    };
+    for (field, value) in [
+        ("leaseDurationSeconds", json!(0)),
+        ("leaseDurationSeconds", json!(-20)),
+        ("leaseDurationSeconds", json!("20")),
+        ("leaseDurationSeconds", json!(4_000_000_000_u64)),
+        ("renewTime", json!("soon")),
+        ("renewTime", json!("2026-11-30T07:00:00Z")),
+        ("renewTime", json!("2026-11-30T07:00:00.5Z")),
+        ("leaseTransitions", json!(-1)),
+    ] {
+        let stored = store(json!({}), json!({"holderIdentity": "ghost", field: value})).await;
+        assert!(stored.is_err(), "{field}: {value}");
+    }
+    let long_ago = "2026-01-01T00:00:00.000000+05:00";
+    // Without a time, a Lease counts from its creation. A duration that no pass has counts as 130 s.
+    store(json!({}), json!({"holderIdentity": "ghost", "leaseDurationSeconds": 86_400})).await.unwrap();
+    assert_eq!(take().await.map(|held| held.by), Some("ghost".into()));
+    store(json!({}), json!({"holderIdentity": "ghost", "leaseDurationSeconds": i32::MAX, "renewTime": long_ago})).await.unwrap();
+    assert_eq!(take().await, None);
+    store(json!({}), json!({"holderIdentity": "ghost", "acquireTime": long_ago})).await.unwrap();
+    assert_eq!(take().await, None);
+    let future = json!({"holderIdentity": "ghost", "leaseDurationSeconds": 2, "renewTime": "2999-01-01T00:00:00.000000Z"});
+    store(json!({}), future).await.unwrap();
+    assert_eq!(take().await, None, "a time in the far future comes from a wrong clock");
+    // A Lease that is being deleted is used until it is gone. Labels of others stay.
+    let metadata = json!({"labels": {"team": "a"}, "finalizers": ["example.com/slow"]});
+    store(metadata, json!({"holderIdentity": "", "leaseTransitions": 7})).await.unwrap();
+    plane.run_kubectl(&["delete", "lease", "noderotation", "-n", keys::DEFAULT_NAMESPACE, "--wait=false"], "").await.unwrap();
+    assert_eq!(take().await, None);
+    let label = ["get", "lease", "noderotation", "-n", keys::DEFAULT_NAMESPACE, "-o", "jsonpath={.metadata.labels.team}"];
+    assert_eq!(plane.run_kubectl(&label, "").await.unwrap(), "a");
+    assert_eq!(lease(plane).await["leaseTransitions"], 8);
+    store(json!({"labels": {"team": "a"}}), json!({"holderIdentity": ""})).await.unwrap();
+    assert_eq!(take().await, None, "the Lease is gone, and a new one is created");
+}
+
+async fn events(plane: &ControlPlane, session: &Session, claim: &str, uid: &str) {
+    let regarding = Regarding { kind: "NodeClaim", name: claim.into(), uid: uid.into() };
+    let condition = Notice::new(Reason::ShortLead, regarding.clone(), "web", "x".repeat(3000));
+    let transition = Notice::new(Reason::RotationExpired, Regarding { uid: String::new(), ..regarding }, "web", "gone".into());
+    for _ in 0..2 {
+        session.tell(&[condition.clone(), transition.clone()]).await;
+    }
+    let selector = format!("--field-selector=involvedObject.name={claim},reportingComponent={}", keys::REPORTING_CONTROLLER);
+    let text = plane.run_kubectl(&["get", "events", "-n", "default", &selector, "-o", "jsonpath={.items[*].reason}"], "").await.unwrap();
+    assert_eq!(BTreeSet::from_iter(text.split(' ')), BTreeSet::from(["RotationExpired", "ShortLead"]));
+    assert_eq!(text.split(' ').count(), 2);
+}

@@ -260,6 +260,3 @@ impl PassReport {
         }
     }
 }
-
-#[cfg(test)]
-pub(crate) mod tests;

@@ -8,8 +8,6 @@ use noderotation::{
 };
 use serde_json::{Value, json};
 
-use crate::fleet::{Fleet, at, policy};
-
 const NOW: &str = "2026-12-04T18:00:00Z";
 
 /// The annotation `last-failure-at` that an effect leaves.
@@ -26,7 +24,7 @@ fn left(effect: &Effect, annotations: Value) -> Value {
 /// counted.
 #[test]
 fn t14_a_failure_time_in_the_future_does_not_end_all_pauses() {
-    let (failed_at, at) = (at("2026-12-04T17:50:00Z"), at(NOW));
+    let (failed_at, at) = (parse_annotation("2026-12-04T17:50:00Z").unwrap(), parse_annotation(NOW).unwrap());
     let effects = [
         Effect::Pool("web".into(), PoolWrite::Release { claim: "web-1".into(), end: End::Failed { failed_at }, at }),
         Effect::Pool("web".into(), PoolWrite::Anchor { claim: "web-1".into(), at, failed_at: Some(failed_at), is_fallback: false }),
@@ -40,26 +38,6 @@ fn t14_a_failure_time_in_the_future_does_not_end_all_pauses() {
         annotations[keys::LAST_FAILURE_AT] = json!("2026-12-04T17:55:00Z");
         assert_eq!(left(effect, annotations), "2026-12-04T17:55:00Z", "{effect}");
     }
-}
-
-/// The same after a crash between a failure and its count: the failure is still counted, though the wrong time is later
-/// than it.
-#[test]
-fn t14_a_failure_before_a_crash_is_counted_despite_a_future_time() {
-    let counted = |last_failure: &str, failed_at: &str| {
-        let annotations = json!({keys::STATE: "failed", keys::FAILED_AT: failed_at, keys::RETRY_COUNT: "1"});
-        let step = Fleet::under(&policy(&json!({})))
-            .pool(json!({"metadata": {"name": "web", "annotations": {keys::ACTIVE_ROTATION: "web-1", keys::LAST_FAILURE_AT: last_failure}},
-                "spec": {"template": {"spec": {"expireAfter": "336h", "terminationGracePeriod": "1h"}}}}))
-            .claim("web", "web-1", "2026-11-25T00:00:00Z", &json!({"metadata": {"annotations": annotations}}), &json!({}))
-            .step("web", NOW);
-        step.action.code
-    };
-    assert_eq!(counted("2099-01-01T00:00:00Z", "2026-12-04T17:50:00Z"), "account");
-    assert_eq!(counted("2026-12-04T17:40:00Z", "2026-12-04T17:50:00Z"), "account");
-    assert_ne!(counted("2026-12-04T17:50:00Z", "2026-12-04T17:50:00Z"), "account");
-    // A wrong time must not count as a new failure in every pass.
-    assert_ne!(counted("2099-01-01T00:00:00Z", "2099-01-01T00:00:00Z"), "account");
 }
 
 /// The window closest to an instant, as start and end in UTC.

@@ -1,29 +1,13 @@
 //! C17: `MicroTime` needs exactly six fractional digits. Times from a `Date` header have whole seconds, and a library
-//! that drops zeros would print none. tests/cluster/field.rs shows how an API server answers other forms.
+//! that drops zeros would print none. tests/cluster/session.rs shows how an API server answers other forms.
 
 use chrono::TimeDelta;
-use noderotation::api::time::{parse_annotation, to_annotation, to_micro};
+use noderotation::api::time::parse_annotation;
 
 use crate::{
     program::{Kubeconfig, ended},
     server::{Server, now},
 };
-
-#[test]
-fn times_in_requests_always_have_six_digits() {
-    let date = parse_annotation("2026-11-30T07:00:00Z").unwrap();
-    for (nanoseconds, expected) in [
-        (0, "2026-11-30T07:00:00.000000Z"),
-        (500_000_000, "2026-11-30T07:00:00.500000Z"),
-        (123_456_789, "2026-11-30T07:00:00.123456Z"),
-        (999_999_999, "2026-11-30T07:00:00.999999Z"),
-    ] {
-        let now = date + TimeDelta::nanoseconds(nanoseconds);
-        assert_eq!(to_micro(now), expected);
-        assert_eq!(to_annotation(now), "2026-11-30T07:00:00Z", "annotations have whole seconds");
-        assert!(parse_annotation(expected).is_some(), "reading is lenient");
-    }
-}
 
 #[tokio::test]
 async fn every_lease_that_is_sent_has_six_digits() {

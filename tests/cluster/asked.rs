@@ -13,9 +13,10 @@ use serde_json::{Value, json};
 
 use crate::{
     chronicle::{Chronicle, History},
+    hard_places::once,
     metrics::sample,
     passes::{Passes, annotation},
-    policy::{policy, with},
+    policy::with,
     pools::{is_deleting, name, pool},
 };
 
@@ -115,11 +116,6 @@ async fn fill_with_host(passes: &Passes) -> String {
 
 async fn node_of(passes: &Passes, claim: &str) -> String {
     passes.claim(claim).await.unwrap()["status"]["nodeName"].as_str().unwrap().to_owned()
-}
-
-/// A policy whose pool rests after one success.
-fn once(name: &str) -> Value {
-    with(policy(name), "surge.cooldownAfter", json!("1h"))
 }
 
 /// A policy under which nodes without a deadline are never due.

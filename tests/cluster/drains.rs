@@ -5,15 +5,11 @@ use noderotation::api::time::parse_annotation;
 use serde_json::{Value, json};
 
 use crate::{
+    hard_places::once,
     passes::{Pass, Passes},
-    policy::{policy, with},
+    policy::with,
     pools::{LIMIT, allow, fill, is_deleting, name, pool, said},
 };
-
-/// A policy whose pool rests after one success.
-fn once(name: &str) -> Value {
-    with(policy(name), "surge.cooldownAfter", json!("1h"))
-}
 
 /// True if a pass exported this sample.
 fn exports(pass: &Pass, metric: &str, pool: &str, value: i64) -> bool {

@@ -178,16 +178,8 @@ impl Passes {
 
     /// All writes of the program, oldest first, as `verb resource name`. Reads and dry runs are left out.
     pub fn writes(&self) -> Vec<String> {
-        let log = std::fs::read_to_string(self.plane.audit_log()).unwrap();
-        let events = log.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
-        let ours = events.filter(|event| event["user"]["username"] == format!("system:serviceaccount:{NAMESPACE}:noderotation"));
-        // Only the body of a delete shows if it is a dry run.
-        let rehearsed = |event: &Value| {
-            event["requestURI"].as_str().is_some_and(|uri| uri.contains("dryRun")) || event["requestObject"]["dryRun"].is_array()
-        };
-        let writes = ours.filter(|event| !rehearsed(event) && !matches!(event["verb"].as_str(), Some("get" | "list")));
-        let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-        writes.map(|event| [&event["verb"], &event["objectRef"]["resource"], &event["objectRef"]["name"]].map(text).join(" ")).collect()
+        let writes = self.requests().into_iter().filter(|request| request.is_write() && !request.is_dry_run);
+        writes.map(|write| format!("{} {} {}", write.verb, write.resource, write.name)).collect()
     }
 
     /// The verbs of the program's writes to one object, oldest first.

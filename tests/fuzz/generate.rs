@@ -1,5 +1,7 @@
 //! Generates clusters in any state of a rotation, and then breaks them.
 
+use std::collections::BTreeMap;
+
 use rand::{Rng, rngs::StdRng, seq::IndexedRandom};
 use serde_json::{Value, json};
 
@@ -8,7 +10,6 @@ use crate::{
     api::keys,
     effect::Kind,
     fleet::{Fleet, Object, ago, days, fleet, hours, mins},
-    pass::tests::broken::states,
 };
 
 /// The objects of one case, by their paths.
@@ -30,6 +31,32 @@ pub fn objects(random: &mut StdRng) -> Vec<(String, Value)> {
 pub fn paths(fleet: &Fleet) -> Vec<(String, Value)> {
     let objects = fleet.objects.iter().map(|((kind, name), object)| (path(*kind, &object.0, name), object.0.clone()));
     objects.chain(fleet.policies.iter().map(|(name, policy)| (policy_path(name), policy.clone()))).collect()
+}
+
+/// A rotation of `a` in every state, beside `c`, which the operator wants rotated half an hour from now.
+fn states() -> BTreeMap<&'static str, Fleet> {
+    let noted = |object: Object| object.note("example.com/note", "mine");
+    let with_c = |fleet: Fleet| {
+        let asked = ago(mins(-30));
+        let fleet = fleet.claim("c", |claim| claim.age(days(1)).note(keys::ROTATE_REQUESTED, asked));
+        fleet.change(Kind::Node, "node-a", noted).change(Kind::Node, "node-c", noted)
+    };
+    let draining = || {
+        let fleet = fleet().mirrored("a", mins(1)).claim("a", |claim| claim.state("draining")).host("b", |claim| claim);
+        fleet.change(Kind::Node, "node-b", |node| node.frozen("a").note("example.com/note", "mine"))
+    };
+    let failed =
+        |fleet: Fleet| fleet.claim("a", |claim| claim.state("failed").note(keys::FAILED_AT, ago(mins(5))).note(keys::RETRY_COUNT, "1"));
+    BTreeMap::from([
+        ("fresh", with_c(fleet().claim("a", |claim| claim))),
+        ("pending", with_c(fleet().awaiting(mins(3)))),
+        ("draining, not deleted yet", with_c(draining().change(Kind::Node, "node-a", |node| node.held("a")))),
+        ("draining", with_c(draining().change(Kind::NodeClaim, "a", |claim| claim.deleting(mins(1))))),
+        ("failed", with_c(failed(fleet()))),
+        ("failed, anchored", with_c(failed(fleet().anchored("a")))),
+        ("expired", with_c(fleet().anchored("a").claim("a", |claim| claim.state("expired").deleting(mins(1))))),
+        ("fallback", with_c(draining().note(keys::ROTATION_MODE, keys::MODE_FORCEFUL_FALLBACK))),
+    ])
 }
 
 fn begin(random: &mut StdRng) -> Fleet {

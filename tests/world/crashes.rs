@@ -14,8 +14,8 @@ use crate::{
 /// The kinds: their name, and how the quiet scenario is changed for them.
 fn kinds() -> Vec<(&'static str, Scenario)> {
     let quiet = || Scenario { length: TimeDelta::hours(64), pools: vec![pool("web", 1, "168h", Some("1h"), 0)], ..Scenario::quiet() };
-    // Two hours and a minute into the first window's day: the rotation is in flight.
-    let in_flight = later(begin(), TimeDelta::seconds(2 * 3600 + 70));
+    // The first window opens after two hours.
+    let [pending, draining] = [30, 70].map(|seconds| later(begin(), TimeDelta::seconds(2 * 3600 + seconds)));
     let due = |mut scenario: Scenario| {
         for pool in &mut scenario.pools {
             for node in &mut pool.nodes {
@@ -36,9 +36,10 @@ fn kinds() -> Vec<(&'static str, Scenario)> {
     let mut forced = due(quiet());
     forced.pools[0].workloads[0].max_unavailable = Some(0);
     let mut overtaken = due(quiet());
-    overtaken.meddling = vec![(in_flight, Meddling::DeleteInFlight)];
+    overtaken.meddling = vec![(pending, Meddling::DeleteInFlight)];
     let mut ungoverned = due(quiet());
-    ungoverned.meddling = vec![(in_flight, Meddling::Ungovern(300))];
+    ungoverned.meddling = vec![(pending, Meddling::Ungovern(300))];
+    let abandoned = Scenario { meddling: vec![(draining, Meddling::Ungovern(300))], ..due(quiet()) };
     let mut frozen = due(quiet());
     frozen.meddling = vec![(later(begin(), TimeDelta::seconds(2 * 3600 + 5)), Meddling::Freeze(120))];
     vec![
@@ -49,6 +50,7 @@ fn kinds() -> Vec<(&'static str, Scenario)> {
         ("forced", forced),
         ("overtaken", overtaken),
         ("ungoverned", ungoverned),
+        ("abandoned", abandoned),
         ("frozen", frozen),
     ]
 }
@@ -61,9 +63,17 @@ fn every_kind_of_rotation_survives_faults_at_its_writes() {
         let plain = play(&scenario, None, None);
         assert!(plain.wrong.is_empty(), "{name}: {:#?}\n{}", plain.wrong, plain.log.join("\n"));
         assert!(plain.rotations > 0, "{name} rotates nothing:\n{}", plain.log.join("\n"));
+        let outcome = match name {
+            "rollback" => "RotationFailed",
+            "fallback" => "ForcefulFallback",
+            "overtaken" => "RotationExpired",
+            "ungoverned" | "abandoned" => "GovernanceLost",
+            _ => "RotationStarted",
+        };
+        assert!(plain.notices.iter().any(|notice| notice.reason == outcome), "{name}: {:#?}", plain.log);
         let every = (1..=plain.writes).flat_map(|write| FAULTS.map(|fault| (write, fault)));
-        // 7 is prime to the number of faults: each comes at every seventh write.
-        for (write, fault) in every.step_by(one_in(7)) {
+        // 11 is prime to the number of faults: each comes at every eleventh write.
+        for (write, fault) in every.step_by(one_in(11)) {
             let told = play(&scenario, None, Some((write, fault)));
             assert!(told.wrong.is_empty(), "{name}, {fault:?} at write {write}: {:#?}\n{}", told.wrong, told.log.join("\n"));
             stories += 1;

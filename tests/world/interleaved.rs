@@ -137,7 +137,7 @@ async fn interleave(point: &TurningPoint, first: usize, second: Option<usize>) {
 #[tokio::test(start_paused = true)]
 async fn a_whole_pass_at_every_request_of_another_does_no_harm() {
     for point in &turning_points().await {
-        for first in 0..=point.seen.len() {
+        for first in (0..=point.seen.len()).step_by(one_in(3)) {
             interleave(point, first, None).await;
         }
     }

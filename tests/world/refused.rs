@@ -22,12 +22,12 @@ use crate::{
 
 /// The node that is replaced first. Only writes about its rotation are refused, unless the rotation can do without
 /// them.
-const FIRST: &str = "web-2";
+pub const FIRST: &str = "web-2";
 const OTHERS: [&str; 2] = ["web-0", "web-1"];
 
 /// The trouble during the first rotation, so that all kinds of writes are needed.
 #[derive(Debug, Clone, Copy, PartialEq)]
-enum Trouble {
+pub enum Trouble {
     None,
     /// For two hours, new nodes never become Ready.
     NeverReady,
@@ -122,8 +122,8 @@ impl Refusal {
     }
 }
 
-fn scenario(trouble: Trouble, refusal: Refusal) -> Scenario {
-    let mut scenario = Scenario { refusal: Some(refusal), vandal: true, calm: false, length: TimeDelta::hours(11), ..Scenario::quiet() };
+pub fn scenario(trouble: Trouble, refusal: Option<Refusal>) -> Scenario {
+    let mut scenario = Scenario { refusal, vandal: true, calm: false, length: TimeDelta::hours(11), ..Scenario::quiet() };
     scenario.config.rehearse = true;
     scenario.pools = vec![pool("web", 3, "168h", Some("1h"), 5)];
     scenario.policy["ageThreshold"] = json!("9h");
@@ -152,7 +152,7 @@ fn scenario(trouble: Trouble, refusal: Refusal) -> Scenario {
 fn a_write_that_is_refused_for_ever_stops_no_other_node() {
     for (write, trouble, reason) in WRITES {
         for status in [403, 422].into_iter().step_by(one_in(2)) {
-            let Told { log, notices, .. } = play(&scenario(trouble, Refusal { write, status }), None, None);
+            let Told { log, notices, .. } = play(&scenario(trouble, Some(Refusal { write, status })), None, None);
             let is_quoted = |notice: &&Notice| notice.message.contains(&format!("({status}): ")) && notice.message.ends_with(WORDS);
             let told: BTreeSet<&str> = notices.iter().filter(is_quoted).map(|notice| notice.reason).collect();
             assert!(told.contains(reason.about().name), "{write}, {status}: {told:?}");

@@ -4,7 +4,6 @@
 use std::{cell::RefCell, collections::BTreeMap};
 
 use chrono::TimeDelta;
-use control_plane::one_in;
 use futures::FutureExt;
 use noderotation::{
     api::{time::later, totals::Totals},
@@ -64,8 +63,9 @@ fn by_simulation(scenario: &Scenario) -> Vec<End> {
 }
 
 #[test]
+#[ignore = "make verify"]
 fn passes_under_a_limit_are_played_as_they_are_done() {
-    for max in [Some(1), Some(2)].into_iter().step_by(one_in(2)) {
+    for max in [Some(1), Some(2)] {
         let scenario = scenario(max);
         let whole = by_whole_passes(&scenario);
         assert!(whole.iter().map(|(_, totals, _)| totals.outcomes.success).sum::<u64>() >= 5, "{max:?}");

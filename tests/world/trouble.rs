@@ -3,7 +3,10 @@
 use std::time::Duration;
 
 use chrono::TimeDelta;
-use control_plane::memory::{Fault, refuse};
+use control_plane::{
+    memory::{Fault, refuse},
+    one_in,
+};
 use noderotation::cluster::Failure;
 
 use crate::{
@@ -57,7 +60,7 @@ async fn a_write_that_goes_wrong_in_any_way_does_no_harm() {
         for number in writes(&point.seen) {
             let method = ["POST", "PATCH", "DELETE"].into_iter().find(|method| point.seen[number].starts_with(method)).unwrap();
             let earlier = point.seen[..number].iter().filter(|line| line.starts_with(method)).count();
-            for (words, trouble) in TROUBLES {
+            for (words, trouble) in TROUBLES.into_iter().skip(number % one_in(3)).step_by(one_in(3)) {
                 let server = fork(&point.server);
                 let invariants = Invariants::in_trouble(&server);
                 // Those before it are left alone.

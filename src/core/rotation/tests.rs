@@ -5,6 +5,7 @@ pub mod check;
 pub mod fleet;
 
 mod broken;
+mod cases;
 mod census;
 mod draining;
 mod expired;
@@ -17,7 +18,6 @@ mod held;
 pub mod judge;
 mod nodes;
 mod pending;
-mod properties;
 mod rehearsal;
 mod rollback;
 mod start;

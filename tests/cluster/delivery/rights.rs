@@ -137,21 +137,9 @@ fn slow_drains() -> Value {
 type Asked = BTreeSet<(String, String, String)>;
 fn audited(passes: &Passes) -> (Asked, Asked) {
     let (mut granted, mut refused) = (BTreeSet::new(), BTreeSet::new());
-    let log = std::fs::read_to_string(passes.plane.audit_log()).unwrap();
-    // The last line may be incomplete.
-    for event in log.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok()) {
-        if event["user"]["username"] != ACCOUNT || event["objectRef"].is_null() {
-            continue;
-        }
-        let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-        let object = &event["objectRef"];
-        let resource = [text(&object["resource"]), text(&object["subresource"])].join("/");
-        let asked = (text(&event["verb"]), text(&object["apiGroup"]), resource.trim_end_matches('/').to_owned());
-        if event["responseStatus"]["code"] == 403 {
-            refused.insert(asked)
-        } else {
-            granted.insert(asked)
-        };
+    for request in passes.requests().into_iter().filter(|request| !request.resource.is_empty()) {
+        let list = if request.code == 403 { &mut refused } else { &mut granted };
+        list.insert((request.verb, request.group, request.resource));
     }
     (granted, refused)
 }

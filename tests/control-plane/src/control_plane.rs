@@ -4,7 +4,6 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use base64::{Engine, engine::general_purpose::STANDARD};
 use kube::Client;
 use kube::config::{KubeConfigOptions, Kubeconfig};
 
@@ -12,7 +11,6 @@ use crate::components::{self, Ports};
 use crate::credentials;
 use crate::directory::RunDirectory;
 use crate::error::{Attempt, Error};
-use crate::loopback;
 use crate::options::Options;
 use crate::process::Process;
 use crate::programs::Programs;
@@ -171,28 +169,6 @@ impl ControlPlane {
         let path = self.directory.path().join(format!("{namespace}.{service_account}.kubeconfig"));
         let certificate = components::certificate(self.directory.path());
         credentials::write_kubeconfig(&path, self.ports.api, &certificate, service_account, &token)
-    }
-
-    /// Makes etcd forget all old versions of objects, as it does by itself after minutes. A list that began earlier
-    /// can't be continued some seconds later.
-    pub async fn forget_old_versions(&self) -> Result<(), Error> {
-        let attempt = || "make etcd forget old versions".to_owned();
-        let key = STANDARD.encode("compact_rev_key");
-        let put = async |value: &str| {
-            let pair = serde_json::json!({"key": key, "value": STANDARD.encode(value)}).to_string();
-            loopback::post(self.ports.etcd, "/v3/kv/put", &pair).await.attempt(attempt)
-        };
-        // This write makes a new version, so that all earlier ones are old.
-        let (_, answer) = put("0").await?;
-        let answer: serde_json::Value = serde_json::from_str(&answer).map_err(std::io::Error::other).attempt(attempt)?;
-        let revision = answer["header"]["revision"].as_str().unwrap_or_default();
-        // The API server reads here which versions it may forget. It does so every few seconds.
-        put(revision).await?;
-        let compaction = serde_json::json!({"revision": revision, "physical": true}).to_string();
-        match loopback::post(self.ports.etcd, "/v3/kv/compaction", &compaction).await.attempt(attempt)? {
-            (200, _) => Ok(()),
-            (code, why) => Err(std::io::Error::other(format!("{code}: {why}"))).attempt(attempt),
-        }
     }
 
     /// From now on new Nodes register, but don't become Ready. [`ControlPlane::release_new_nodes`] ends this for all,

@@ -61,6 +61,7 @@ fn a_budget_that_allows_nothing_is_named() {
         held_by_budget(json!({}), json!({"metadata": {"generation": 3}, "status": {"disruptionsAllowed": 1}})),
         ["Pod shop/a: PodDisruptionBudget web has not been judged since its last change"]
     );
+    assert!(held_by_budget(json!({}), json!({"status": null}))[0].contains("has not been judged"));
     let condition = json!({"type": "DisruptionAllowed", "status": "False", "reason": "SyncFailed", "message": "no controller", "lastTransitionTime": NOW});
     assert_eq!(
         held_by_budget(json!({}), json!({"status": {"conditions": [condition]}})),

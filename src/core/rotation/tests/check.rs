@@ -101,6 +101,13 @@ fn render(decision: &Decision) -> String {
     lines.join("\n")
 }
 
+/// Names for the ways back that most writes have.
+const WAYS_BACK: [(&str, &str); 3] = [
+    ("give up", "release web from a at 2026-12-02T03:00:00Z: WithoutOutcome, unsign web"),
+    ("step aside", "restore node-a from a, back off a at 2026-12-02T03:00:00Z, give up"),
+    ("clean up", "delete the placeholder rotation/noderotation-surge-a of a, step aside"),
+];
+
 fn effect(planned: &Planned) -> String {
     let mut text = words(&planned.effect);
     if planned.gone_is_fine {
@@ -113,7 +120,8 @@ fn effect(planned: &Planned) -> String {
         text += &format!(" | refused: {}", notice.reason);
     }
     if !planned.instead().is_empty() {
-        text += &format!(" | instead: {}", planned.instead().iter().map(|planned| words(&planned.effect)).collect::<Vec<_>>().join(", "));
+        let writes = planned.instead().iter().map(|planned| words(&planned.effect)).collect::<Vec<_>>().join(", ");
+        text += &format!(" | instead: {}", WAYS_BACK.iter().fold(writes, |writes, (name, long)| writes.replace(long, name)));
     }
     if let Some(say) = &planned.say {
         text += &format!(" | says {}", says(say));

@@ -32,7 +32,7 @@ fn a_delete_that_was_lost_is_issued_again() {
     web: drain: deletes NodeClaim a, whose surge was Ready
       mirror draining of a on web at 2026-12-02T03:00:00Z
       delete the placeholder rotation/noderotation-surge-a of a | gone is fine
-      delete claim a (uid-a) | gone is fine | refused: DeleteRefused | instead: delete the placeholder rotation/noderotation-surge-a of a, restore node-b from a, restore node-a from a, back off a at 2026-12-02T03:00:00Z, release web from a at 2026-12-02T03:00:00Z: WithoutOutcome, unsign web
+      delete claim a (uid-a) | gone is fine | refused: DeleteRefused | instead: delete the placeholder rotation/noderotation-surge-a of a, restore node-b from a, step aside
     ");
 }
 

@@ -45,9 +45,9 @@ fn an_accounted_failure_past_its_backoff_is_tried_again() {
     asks budgets in shop
     asks node-a
     web: retry: tries NodeClaim a again
-      begin a from [Failed] at 2026-12-02T03:00:00Z | refused: SurgeRefused | instead: release web from a at 2026-12-02T03:00:00Z: WithoutOutcome, unsign web
-      hold node-a for a | gone is fine | refused: SurgeRefused | instead: restore node-a from a, back off a at 2026-12-02T03:00:00Z, release web from a at 2026-12-02T03:00:00Z: WithoutOutcome, unsign web
-      create the placeholder of a (cpu 1) | refused: SurgeRefused | instead: delete the placeholder rotation/noderotation-surge-a of a, restore node-a from a, back off a at 2026-12-02T03:00:00Z, release web from a at 2026-12-02T03:00:00Z: WithoutOutcome, unsign web
+      begin a from [Failed] at 2026-12-02T03:00:00Z | refused: SurgeRefused | instead: give up
+      hold node-a for a | gone is fine | refused: SurgeRefused | instead: step aside
+      create the placeholder of a (cpu 1) | refused: SurgeRefused | instead: clean up
     ");
 }
 

@@ -23,8 +23,8 @@ fn less_than_t_rot_before_the_deadline_it_starts() {
     asks budgets in shop
     web: forceful-fallback: deletes NodeClaim a on Node node-a, age 334h41m1s, deadline 2026-12-02T04:18:59Z: less than t_rot 1h19m is left, and forcefulFallback is enabled
       anchor web on a as fallback at 2026-12-02T03:00:00Z | says ForcefulFallback
-      mark a draining from [None, Pending, Failed, Expired] | refused: SurgeRefused | instead: restore node-a from a, back off a at 2026-12-02T03:00:00Z, release web from a at 2026-12-02T03:00:00Z: WithoutOutcome, unsign web
-      delete claim a (uid-a) | gone is fine | refused: DeleteRefused | instead: restore node-a from a, back off a at 2026-12-02T03:00:00Z, release web from a at 2026-12-02T03:00:00Z: WithoutOutcome, unsign web
+      mark a draining from [None, Pending, Failed, Expired] | refused: SurgeRefused | instead: step aside
+      delete claim a (uid-a) | gone is fine | refused: DeleteRefused | instead: step aside
     ");
     assert_snapshot!(action(&near(mins(79)), now()), @"start: starts the rotation of NodeClaim a on Node node-a, age 334h41m, deadline 2026-12-02T04:19:00Z");
     assert_snapshot!(action(&near(mins(-1)), now()), @"forceful-fallback: deletes NodeClaim a on Node node-a, age 336h1m, deadline 2026-12-02T02:59:00Z: less than t_rot 1h19m is left, and forcefulFallback is enabled");
@@ -46,8 +46,8 @@ fn once_begun_it_is_resumed_whatever_the_state() {
     asks budgets in shop
     web: forceful-fallback: deletes NodeClaim a without a surge
       mirror draining of a on web at 2026-12-02T03:00:00Z
-      mark a draining from [None, Pending, Failed, Expired] | refused: SurgeRefused | instead: restore node-a from a, back off a at 2026-12-02T03:00:00Z, release web from a at 2026-12-02T03:00:00Z: WithoutOutcome, unsign web
-      delete claim a (uid-a) | gone is fine | refused: DeleteRefused | instead: restore node-a from a, back off a at 2026-12-02T03:00:00Z, release web from a at 2026-12-02T03:00:00Z: WithoutOutcome, unsign web
+      mark a draining from [None, Pending, Failed, Expired] | refused: SurgeRefused | instead: step aside
+      delete claim a (uid-a) | gone is fine | refused: DeleteRefused | instead: step aside
     ");
     for state in ["pending", "draining", "failed", "expired", "garbage"] {
         assert_eq!(action(&begun(|claim| claim.state(state)), now()), "forceful-fallback: deletes NodeClaim a without a surge", "{state}");

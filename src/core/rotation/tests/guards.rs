@@ -31,7 +31,7 @@ fn term(key: &str, operator: &str, value: &str) -> Value {
 }
 
 #[track_caller]
-fn assert_tells(fleet: &Fleet, words: &[&str]) {
+pub fn assert_tells(fleet: &Fleet, words: &[&str]) {
     let told = check(fleet, now());
     assert!(words.iter().all(|words| told.contains(words)), "{words:?}\n{told}");
 }

@@ -6,11 +6,11 @@ use super::{check::*, fleet::*};
 use crate::{api::keys, effect::Kind, view::PodEvent};
 use serde_json::json;
 
-fn placed(change: impl FnOnce(Object) -> Object) -> Fleet {
+pub fn placed(change: impl FnOnce(Object) -> Object) -> Fleet {
     fleet().awaiting(mins(5)).placeholder("a", change)
 }
 
-fn surged(change: impl FnOnce(Object) -> Object) -> Fleet {
+pub fn surged(change: impl FnOnce(Object) -> Object) -> Fleet {
     placed(|pod| pod.on("node-b").phase("Running")).host("b", change)
 }
 
@@ -22,9 +22,9 @@ fn an_anchor_alone_begins_the_attempt() {
     asks budgets in shop
     asks node-a
     web: await-surge: its placeholder is created
-      begin a from [None, Pending] at 2026-12-02T03:00:00Z | refused: SurgeRefused | instead: release web from a at 2026-12-02T03:00:00Z: WithoutOutcome, unsign web
-      hold node-a for a | gone is fine | refused: SurgeRefused | instead: restore node-a from a, back off a at 2026-12-02T03:00:00Z, release web from a at 2026-12-02T03:00:00Z: WithoutOutcome, unsign web
-      create the placeholder of a (cpu 1) | refused: SurgeRefused | instead: delete the placeholder rotation/noderotation-surge-a of a, restore node-a from a, back off a at 2026-12-02T03:00:00Z, release web from a at 2026-12-02T03:00:00Z: WithoutOutcome, unsign web
+      begin a from [None, Pending] at 2026-12-02T03:00:00Z | refused: SurgeRefused | instead: give up
+      hold node-a for a | gone is fine | refused: SurgeRefused | instead: step aside
+      create the placeholder of a (cpu 1) | refused: SurgeRefused | instead: clean up
       wakes 2026-12-02T03:15:01Z
     ");
 }
@@ -37,9 +37,9 @@ fn a_missing_placeholder_is_created_and_everything_re_asserted() {
     asks budgets in shop
     asks node-a
     web: await-surge: its placeholder is created
-      begin a from [None, Pending] at 2026-12-02T03:00:00Z | refused: SurgeRefused | instead: release web from a at 2026-12-02T03:00:00Z: WithoutOutcome, unsign web
-      hold node-a for a | gone is fine | refused: SurgeRefused | instead: restore node-a from a, back off a at 2026-12-02T03:00:00Z, release web from a at 2026-12-02T03:00:00Z: WithoutOutcome, unsign web
-      create the placeholder of a (cpu 1) | refused: SurgeRefused | instead: delete the placeholder rotation/noderotation-surge-a of a, restore node-a from a, back off a at 2026-12-02T03:00:00Z, release web from a at 2026-12-02T03:00:00Z: WithoutOutcome, unsign web
+      begin a from [None, Pending] at 2026-12-02T03:00:00Z | refused: SurgeRefused | instead: give up
+      hold node-a for a | gone is fine | refused: SurgeRefused | instead: step aside
+      create the placeholder of a (cpu 1) | refused: SurgeRefused | instead: clean up
       wakes 2026-12-02T03:10:01Z
     ");
 }
@@ -50,8 +50,8 @@ fn a_freeze_holds_what_escalates_and_nothing_else() {
     assert_snapshot!(check(&fleet().awaiting(mins(5)).note(keys::FREEZE, until), now()), @r"
     asks nodes of web
     web: await-surge: the surge for a is held until 2026-12-02T04:00:00Z (frozen); the attempt times out at 2026-12-02T03:10:00Z
-      begin a from [None, Pending] at 2026-12-02T03:00:00Z | refused: SurgeRefused | instead: release web from a at 2026-12-02T03:00:00Z: WithoutOutcome, unsign web
-      hold node-a for a | gone is fine | refused: SurgeRefused | instead: restore node-a from a, back off a at 2026-12-02T03:00:00Z, release web from a at 2026-12-02T03:00:00Z: WithoutOutcome, unsign web
+      begin a from [None, Pending] at 2026-12-02T03:00:00Z | refused: SurgeRefused | instead: give up
+      hold node-a for a | gone is fine | refused: SurgeRefused | instead: step aside
       wakes 2026-12-02T03:10:01Z
     ");
     assert_snapshot!(action(&surged(|claim| claim).note(keys::FREEZE, "some day"), now()), @r"await-surge: the surge for a is held until the freeze is mended or removed; the attempt times out at 2026-12-02T03:10:00Z");
@@ -79,10 +79,10 @@ fn an_ended_placeholder_is_replaced_in_the_same_attempt() {
     asks nodes of web
     asks node-a, pods on node-a
     web: await-surge: its placeholder ended (Failed: Evicted: low on memory), so it is created anew
-      begin a from [None, Pending] at 2026-12-02T03:00:00Z | refused: SurgeRefused | instead: release web from a at 2026-12-02T03:00:00Z: WithoutOutcome, unsign web
-      hold node-a for a | gone is fine | refused: SurgeRefused | instead: delete the placeholder rotation/noderotation-surge-a of a, restore node-a from a, back off a at 2026-12-02T03:00:00Z, release web from a at 2026-12-02T03:00:00Z: WithoutOutcome, unsign web
+      begin a from [None, Pending] at 2026-12-02T03:00:00Z | refused: SurgeRefused | instead: give up
+      hold node-a for a | gone is fine | refused: SurgeRefused | instead: clean up
       delete the placeholder rotation/noderotation-surge-a of a | gone is fine
-      create the placeholder of a (cpu 1) | refused: SurgeRefused | instead: delete the placeholder rotation/noderotation-surge-a of a, restore node-a from a, back off a at 2026-12-02T03:00:00Z, release web from a at 2026-12-02T03:00:00Z: WithoutOutcome, unsign web
+      create the placeholder of a (cpu 1) | refused: SurgeRefused | instead: clean up
       wakes 2026-12-02T03:10:01Z
     ");
 }
@@ -92,8 +92,8 @@ fn a_terminating_placeholder_holds_the_name() {
     assert_snapshot!(check(&placed(|pod| pod.deleting(secs(5))), now()), @r"
     asks nodes of web
     web: await-surge: the earlier placeholder noderotation-surge-a is terminating
-      begin a from [None, Pending] at 2026-12-02T03:00:00Z | refused: SurgeRefused | instead: release web from a at 2026-12-02T03:00:00Z: WithoutOutcome, unsign web
-      hold node-a for a | gone is fine | refused: SurgeRefused | instead: delete the placeholder rotation/noderotation-surge-a of a, restore node-a from a, back off a at 2026-12-02T03:00:00Z, release web from a at 2026-12-02T03:00:00Z: WithoutOutcome, unsign web
+      begin a from [None, Pending] at 2026-12-02T03:00:00Z | refused: SurgeRefused | instead: give up
+      hold node-a for a | gone is fine | refused: SurgeRefused | instead: clean up
       wakes 2026-12-02T03:10:01Z
     ");
 }
@@ -143,11 +143,11 @@ fn a_placeholder_on_a_node_that_is_due_makes_way_for_one_as_large_as_a_node() {
     asks nodes of web
     asks node-a, pods on node-a
     web: await-surge: the placeholder's node node-b is due itself, so one as large as a whole node takes its place
-      begin a from [None, Pending] at 2026-12-02T03:00:00Z | refused: SurgeRefused | instead: release web from a at 2026-12-02T03:00:00Z: WithoutOutcome, unsign web
-      hold node-a for a | gone is fine | refused: SurgeRefused | instead: delete the placeholder rotation/noderotation-surge-a of a, restore node-a from a, back off a at 2026-12-02T03:00:00Z, release web from a at 2026-12-02T03:00:00Z: WithoutOutcome, unsign web
+      begin a from [None, Pending] at 2026-12-02T03:00:00Z | refused: SurgeRefused | instead: give up
+      hold node-a for a | gone is fine | refused: SurgeRefused | instead: clean up
       note that b came for a
       delete the placeholder rotation/noderotation-surge-a of a | gone is fine
-      create the placeholder of a (cpu 4) | refused: SurgeRefused | instead: delete the placeholder rotation/noderotation-surge-a of a, restore node-a from a, back off a at 2026-12-02T03:00:00Z, release web from a at 2026-12-02T03:00:00Z: WithoutOutcome, unsign web
+      create the placeholder of a (cpu 4) | refused: SurgeRefused | instead: clean up
       wakes 2026-12-02T03:10:01Z
     ");
     let whole = due.clone().change(Kind::Pod, "noderotation-surge-a", |pod| pod.note(keys::RESERVATION, "whole-node"));
@@ -166,8 +166,8 @@ fn a_bound_placeholder_that_does_not_run_is_told_with_the_reason_and_its_claim_n
     assert_snapshot!(check(&fleet.host("b", |claim| claim), now()), @r"
     asks nodes of web
     web: await-surge: the placeholder is bound to Node node-b and not Running: image pause: ErrImagePull: no such host
-      begin a from [None, Pending] at 2026-12-02T03:00:00Z | refused: SurgeRefused | instead: release web from a at 2026-12-02T03:00:00Z: WithoutOutcome, unsign web
-      hold node-a for a | gone is fine | refused: SurgeRefused | instead: delete the placeholder rotation/noderotation-surge-a of a, restore node-a from a, back off a at 2026-12-02T03:00:00Z, release web from a at 2026-12-02T03:00:00Z: WithoutOutcome, unsign web
+      begin a from [None, Pending] at 2026-12-02T03:00:00Z | refused: SurgeRefused | instead: give up
+      hold node-a for a | gone is fine | refused: SurgeRefused | instead: clean up
       note that b came for a
       wakes 2026-12-02T03:10:01Z
     ");
@@ -180,8 +180,8 @@ fn a_running_placeholder_on_a_node_that_is_not_ready_waits() {
     asks nodes of web
     asks node-b
     web: await-surge: the placeholder's node node-b is not Ready
-      begin a from [None, Pending] at 2026-12-02T03:00:00Z | refused: SurgeRefused | instead: release web from a at 2026-12-02T03:00:00Z: WithoutOutcome, unsign web
-      hold node-a for a | gone is fine | refused: SurgeRefused | instead: delete the placeholder rotation/noderotation-surge-a of a, restore node-a from a, back off a at 2026-12-02T03:00:00Z, release web from a at 2026-12-02T03:00:00Z: WithoutOutcome, unsign web
+      begin a from [None, Pending] at 2026-12-02T03:00:00Z | refused: SurgeRefused | instead: give up
+      hold node-a for a | gone is fine | refused: SurgeRefused | instead: clean up
       note that b came for a
       wakes 2026-12-02T03:10:01Z
     ");
@@ -199,14 +199,14 @@ fn a_ready_surge_drains_the_old_node() {
     asks node-a, pods on node-a, pods on node-b
     asks budgets in shop
     web: drain: Node node-b (provisioned) is Ready after 5m: NodeClaim a is deleted and drains
-      begin a from [None, Pending] at 2026-12-02T03:00:00Z | refused: SurgeRefused | instead: release web from a at 2026-12-02T03:00:00Z: WithoutOutcome, unsign web
-      hold node-a for a | gone is fine | refused: SurgeRefused | instead: delete the placeholder rotation/noderotation-surge-a of a, restore node-a from a, back off a at 2026-12-02T03:00:00Z, release web from a at 2026-12-02T03:00:00Z: WithoutOutcome, unsign web
+      begin a from [None, Pending] at 2026-12-02T03:00:00Z | refused: SurgeRefused | instead: give up
+      hold node-a for a | gone is fine | refused: SurgeRefused | instead: clean up
       note that b came for a
       freeze node-b for a
       mirror draining of a on web at 2026-12-02T03:00:00Z, surge provisioned 5m
-      mark a draining from [Pending] | refused: SurgeRefused | instead: delete the placeholder rotation/noderotation-surge-a of a, restore node-a from a, back off a at 2026-12-02T03:00:00Z, release web from a at 2026-12-02T03:00:00Z: WithoutOutcome, unsign web | says log: the surge for NodeClaim a is Ready on Node node-b after 5m: draining
+      mark a draining from [Pending] | refused: SurgeRefused | instead: clean up | says log: the surge for NodeClaim a is Ready on Node node-b after 5m: draining
       delete the placeholder rotation/noderotation-surge-a of a | gone is fine
-      delete claim a (uid-a) | gone is fine | refused: DeleteRefused | instead: delete the placeholder rotation/noderotation-surge-a of a, restore node-a from a, back off a at 2026-12-02T03:00:00Z, release web from a at 2026-12-02T03:00:00Z: WithoutOutcome, unsign web
+      delete claim a (uid-a) | gone is fine | refused: DeleteRefused | instead: clean up
     ");
 }
 
@@ -218,14 +218,14 @@ fn a_node_that_was_there_before_may_take_the_placeholder_too() {
     asks node-a, pods on node-a, pods on node-b
     asks budgets in shop
     web: drain: Node node-b (absorbed) is Ready after 5m: NodeClaim a is deleted and drains
-      begin a from [None, Pending] at 2026-12-02T03:00:00Z | refused: SurgeRefused | instead: release web from a at 2026-12-02T03:00:00Z: WithoutOutcome, unsign web
-      hold node-a for a | gone is fine | refused: SurgeRefused | instead: delete the placeholder rotation/noderotation-surge-a of a, restore node-a from a, back off a at 2026-12-02T03:00:00Z, release web from a at 2026-12-02T03:00:00Z: WithoutOutcome, unsign web
+      begin a from [None, Pending] at 2026-12-02T03:00:00Z | refused: SurgeRefused | instead: give up
+      hold node-a for a | gone is fine | refused: SurgeRefused | instead: clean up
       note that b came for a
       freeze node-b for a
       mirror draining of a on web at 2026-12-02T03:00:00Z, surge absorbed 5m
-      mark a draining from [Pending] | refused: SurgeRefused | instead: delete the placeholder rotation/noderotation-surge-a of a, restore node-a from a, back off a at 2026-12-02T03:00:00Z, release web from a at 2026-12-02T03:00:00Z: WithoutOutcome, unsign web | says log: the surge for NodeClaim a is Ready on Node node-b after 5m: draining
+      mark a draining from [Pending] | refused: SurgeRefused | instead: clean up | says log: the surge for NodeClaim a is Ready on Node node-b after 5m: draining
       delete the placeholder rotation/noderotation-surge-a of a | gone is fine
-      delete claim a (uid-a) | gone is fine | refused: DeleteRefused | instead: delete the placeholder rotation/noderotation-surge-a of a, restore node-a from a, back off a at 2026-12-02T03:00:00Z, release web from a at 2026-12-02T03:00:00Z: WithoutOutcome, unsign web
+      delete claim a (uid-a) | gone is fine | refused: DeleteRefused | instead: clean up
     ");
 }
 
@@ -255,8 +255,8 @@ fn a_node_that_is_gone_waits_for_the_timeout_and_is_told() {
     asks budgets in shop
     asks node-a
     web: await-surge: Node node-a of NodeClaim a is gone
-      begin a from [None, Pending] at 2026-12-02T03:00:00Z | refused: SurgeRefused | instead: release web from a at 2026-12-02T03:00:00Z: WithoutOutcome, unsign web
-      hold node-a for a | gone is fine | refused: SurgeRefused | instead: restore node-a from a, back off a at 2026-12-02T03:00:00Z, release web from a at 2026-12-02T03:00:00Z: WithoutOutcome, unsign web
+      begin a from [None, Pending] at 2026-12-02T03:00:00Z | refused: SurgeRefused | instead: give up
+      hold node-a for a | gone is fine | refused: SurgeRefused | instead: step aside
       error: Node node-a of NodeClaim a is gone
       wakes 2026-12-02T03:10:01Z
     ");

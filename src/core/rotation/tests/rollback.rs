@@ -21,11 +21,11 @@ fn without_any_surge_the_node_is_restored_and_the_attempt_failed() {
     assert_snapshot!(check(&timed_out().placeholder("a", |pod| pod), now()), @"
     asks nodes of web
     web: rollback: readyTimeout 15m has passed without a Ready surge for NodeClaim a
-      begin a from [Pending] at 2026-12-02T03:00:00Z | refused: SurgeRefused | instead: release web from a at 2026-12-02T03:00:00Z: WithoutOutcome, unsign web
+      begin a from [Pending] at 2026-12-02T03:00:00Z | refused: SurgeRefused | instead: give up
       note on web that no node came
       delete the placeholder rotation/noderotation-surge-a of a | gone is fine
       restore node-a from a | gone is fine
-      mark a failed at 2026-12-02T03:00:00Z | refused: SurgeRefused | instead: release web from a at 2026-12-02T03:00:00Z: WithoutOutcome, unsign web | says RotationFailed: no Ready surge within readyTimeout 15m: the placeholder has no node yet
+      mark a failed at 2026-12-02T03:00:00Z | refused: SurgeRefused | instead: give up | says RotationFailed: no Ready surge within readyTimeout 15m: the placeholder has no node yet
       release web from a at 2026-12-02T03:00:00Z: Failed at 2026-12-02T03:00:00Z | says the outcome
       unsign web | gone is fine
     ");
@@ -43,61 +43,24 @@ fn the_induced_claim_is_reaped_where_its_node_is_empty() {
     asks nodes of web
     asks pods on node-b
     web: rollback: readyTimeout 15m has passed without a Ready surge for NodeClaim a
-      begin a from [Pending] at 2026-12-02T03:00:00Z | refused: SurgeRefused | instead: release web from a at 2026-12-02T03:00:00Z: WithoutOutcome, unsign web
+      begin a from [Pending] at 2026-12-02T03:00:00Z | refused: SurgeRefused | instead: give up
       reap claim b (uid-b) | gone is fine | says log: reaped NodeClaim b, which the failed attempt on a brought up
       delete the placeholder rotation/noderotation-surge-a of a | gone is fine
       restore node-a from a | gone is fine
-      mark a failed at 2026-12-02T03:00:00Z | refused: SurgeRefused | instead: release web from a at 2026-12-02T03:00:00Z: WithoutOutcome, unsign web | says RotationFailed: no Ready surge within readyTimeout 15m: the placeholder is bound to node node-b and doesn't run yet
+      mark a failed at 2026-12-02T03:00:00Z | refused: SurgeRefused | instead: give up | says RotationFailed: no Ready surge within readyTimeout 15m: the placeholder is bound to node node-b and doesn't run yet
       release web from a at 2026-12-02T03:00:00Z: Failed at 2026-12-02T03:00:00Z | says the outcome
       unsign web | gone is fine
     ");
 }
 
 #[test]
-fn an_induced_claim_whose_node_serves_others_is_left() {
-    let fleet = timed_out().placeholder("a", |pod| pod.on("node-b")).host("b", |claim| claim).pod("shop", "node-b", |pod| pod);
-    assert_snapshot!(check(&fleet, now()), @"
-    asks nodes of web
-    asks pods on node-b
-    web: rollback: readyTimeout 15m has passed without a Ready surge for NodeClaim a
-      begin a from [Pending] at 2026-12-02T03:00:00Z | refused: SurgeRefused | instead: release web from a at 2026-12-02T03:00:00Z: WithoutOutcome, unsign web
-      delete the placeholder rotation/noderotation-surge-a of a | gone is fine
-      restore node-a from a | gone is fine
-      mark a failed at 2026-12-02T03:00:00Z | refused: SurgeRefused | instead: release web from a at 2026-12-02T03:00:00Z: WithoutOutcome, unsign web | says RotationFailed: no Ready surge within readyTimeout 15m: the placeholder is bound to node node-b and doesn't run yet
-      release web from a at 2026-12-02T03:00:00Z: Failed at 2026-12-02T03:00:00Z | says the outcome
-      unsign web | gone is fine
-    ");
-}
-
-#[test]
-fn a_claim_older_than_the_attempt_is_left() {
-    let fleet = timed_out().placeholder("a", |pod| pod.on("node-b")).host("b", |claim| claim.age(mins(16)));
-    assert_snapshot!(check(&fleet, now()), @"
-    asks nodes of web
-    web: rollback: readyTimeout 15m has passed without a Ready surge for NodeClaim a
-      begin a from [Pending] at 2026-12-02T03:00:00Z | refused: SurgeRefused | instead: release web from a at 2026-12-02T03:00:00Z: WithoutOutcome, unsign web
-      delete the placeholder rotation/noderotation-surge-a of a | gone is fine
-      restore node-a from a | gone is fine
-      mark a failed at 2026-12-02T03:00:00Z | refused: SurgeRefused | instead: release web from a at 2026-12-02T03:00:00Z: WithoutOutcome, unsign web | says RotationFailed: no Ready surge within readyTimeout 15m: the placeholder is bound to node node-b and doesn't run yet
-      release web from a at 2026-12-02T03:00:00Z: Failed at 2026-12-02T03:00:00Z | says the outcome
-      unsign web | gone is fine
-    ");
-}
-
-#[test]
-fn the_noted_claim_is_reaped_though_its_placeholder_is_gone() {
-    let fleet = timed_out().change(Kind::NodeClaim, "a", |claim| claim.note(keys::SURGE_CLAIM, "b")).host("b", |claim| claim);
-    assert_snapshot!(check(&fleet, now()), @"
-    asks nodes of web
-    asks pods on node-b
-    web: rollback: readyTimeout 15m has passed without a Ready surge for NodeClaim a
-      begin a from [Pending] at 2026-12-02T03:00:00Z | refused: SurgeRefused | instead: release web from a at 2026-12-02T03:00:00Z: WithoutOutcome, unsign web
-      reap claim b (uid-b) | gone is fine | says log: reaped NodeClaim b, which the failed attempt on a brought up
-      restore node-a from a | gone is fine
-      mark a failed at 2026-12-02T03:00:00Z | refused: SurgeRefused | instead: release web from a at 2026-12-02T03:00:00Z: WithoutOutcome, unsign web | says RotationFailed: no Ready surge within readyTimeout 15m: there is no placeholder
-      release web from a at 2026-12-02T03:00:00Z: Failed at 2026-12-02T03:00:00Z | says the outcome
-      unsign web | gone is fine
-    ");
+fn only_a_new_and_empty_node_of_the_placeholder_is_reaped() {
+    let reaps = |fleet: Fleet| check(&fleet, now()).contains("reap claim b");
+    let on = |node| timed_out().placeholder("a", |pod| pod.on(node)).host("b", |claim| claim);
+    assert!(!reaps(on("node-b").pod("shop", "node-b", |pod| pod)));
+    assert!(!reaps(on("node-b").host("b", |claim| claim.age(mins(16)))));
+    assert!(!reaps(on("node-c").host("c", |claim| claim)), "Karpenter launched two for one Pod");
+    assert!(reaps(timed_out().change(Kind::NodeClaim, "a", |claim| claim.note(keys::SURGE_CLAIM, "b")).host("b", |claim| claim)));
 }
 
 /// Case F02.

@@ -14,9 +14,9 @@ fn a_due_claim_and_open_gates_start_a_rotation() {
     asks budgets in shop
     web: start: starts the rotation of NodeClaim a on Node node-a, age 144h, deadline 2026-12-10T03:00:00Z
       anchor web on a | says RotationStarted
-      begin a from [None, Failed] at 2026-12-02T03:00:00Z | refused: SurgeRefused | instead: release web from a at 2026-12-02T03:00:00Z: WithoutOutcome, unsign web
-      hold node-a for a | gone is fine | refused: SurgeRefused | instead: restore node-a from a, back off a at 2026-12-02T03:00:00Z, release web from a at 2026-12-02T03:00:00Z: WithoutOutcome, unsign web
-      create the placeholder of a (cpu 1) | refused: SurgeRefused | instead: delete the placeholder rotation/noderotation-surge-a of a, restore node-a from a, back off a at 2026-12-02T03:00:00Z, release web from a at 2026-12-02T03:00:00Z: WithoutOutcome, unsign web
+      begin a from [None, Failed] at 2026-12-02T03:00:00Z | refused: SurgeRefused | instead: give up
+      hold node-a for a | gone is fine | refused: SurgeRefused | instead: step aside
+      create the placeholder of a (cpu 1) | refused: SurgeRefused | instead: clean up
     ");
 }
 
@@ -29,9 +29,9 @@ fn a_failed_claim_past_its_backoff_starts_again_and_keeps_its_pause() {
     asks budgets in shop
     web: start: starts the rotation of NodeClaim a on Node node-a, age 144h, deadline 2026-12-10T03:00:00Z
       anchor web on a after the failure at 2026-12-02T02:29:00Z | says RotationStarted
-      begin a from [None, Failed] at 2026-12-02T03:00:00Z | refused: SurgeRefused | instead: release web from a at 2026-12-02T03:00:00Z: WithoutOutcome, unsign web
-      hold node-a for a | gone is fine | refused: SurgeRefused | instead: restore node-a from a, back off a at 2026-12-02T03:00:00Z, release web from a at 2026-12-02T03:00:00Z: WithoutOutcome, unsign web
-      create the placeholder of a (cpu 1) | refused: SurgeRefused | instead: delete the placeholder rotation/noderotation-surge-a of a, restore node-a from a, back off a at 2026-12-02T03:00:00Z, release web from a at 2026-12-02T03:00:00Z: WithoutOutcome, unsign web
+      begin a from [None, Failed] at 2026-12-02T03:00:00Z | refused: SurgeRefused | instead: give up
+      hold node-a for a | gone is fine | refused: SurgeRefused | instead: step aside
+      create the placeholder of a (cpu 1) | refused: SurgeRefused | instead: clean up
     ");
     assert_snapshot!(action(&failed(mins(29)), now()), @r"idle: no eligible candidate");
 }
@@ -68,9 +68,9 @@ fn the_clamp_is_told_with_the_start() {
     asks budgets in shop
     web: start: starts the rotation of NodeClaim a on Node node-a, age 144h, deadline 2026-12-10T03:00:00Z
       anchor web on a | says RotationStarted
-      begin a from [None, Failed] at 2026-12-02T03:00:00Z | refused: SurgeRefused | instead: release web from a at 2026-12-02T03:00:00Z: WithoutOutcome, unsign web
-      hold node-a for a | gone is fine | refused: SurgeRefused | instead: restore node-a from a, back off a at 2026-12-02T03:00:00Z, release web from a at 2026-12-02T03:00:00Z: WithoutOutcome, unsign web
-      create the placeholder of a (cpu 900m) | refused: SurgeRefused | instead: delete the placeholder rotation/noderotation-surge-a of a, restore node-a from a, back off a at 2026-12-02T03:00:00Z, release web from a at 2026-12-02T03:00:00Z: WithoutOutcome, unsign web
+      begin a from [None, Failed] at 2026-12-02T03:00:00Z | refused: SurgeRefused | instead: give up
+      hold node-a for a | gone is fine | refused: SurgeRefused | instead: step aside
+      create the placeholder of a (cpu 900m) | refused: SurgeRefused | instead: clean up
       ! Normal SurgeClamped on NodeClaim a (cpu): cpu: the Pods request 1, Karpenter plans with 900m beside the DaemonSets: the placeholder requests that much
     ");
 }
@@ -118,9 +118,9 @@ fn a_claim_that_lives_no_longer_than_its_lead_is_told_and_due_at_once() {
     asks budgets in shop
     web: start: starts the rotation of NodeClaim a on Node node-a, age 1h, deadline 2026-12-10T02:00:00Z
       anchor web on a | says RotationStarted
-      begin a from [None, Failed] at 2026-12-02T03:00:00Z | refused: SurgeRefused | instead: release web from a at 2026-12-02T03:00:00Z: WithoutOutcome, unsign web
-      hold node-a for a | gone is fine | refused: SurgeRefused | instead: restore node-a from a, back off a at 2026-12-02T03:00:00Z, release web from a at 2026-12-02T03:00:00Z: WithoutOutcome, unsign web
-      create the placeholder of a (cpu 1) | refused: SurgeRefused | instead: delete the placeholder rotation/noderotation-surge-a of a, restore node-a from a, back off a at 2026-12-02T03:00:00Z, release web from a at 2026-12-02T03:00:00Z: WithoutOutcome, unsign web
+      begin a from [None, Failed] at 2026-12-02T03:00:00Z | refused: SurgeRefused | instead: give up
+      hold node-a for a | gone is fine | refused: SurgeRefused | instead: step aside
+      create the placeholder of a (cpu 1) | refused: SurgeRefused | instead: clean up
       ! Warning ShortLead on NodeClaim a: expireAfter 192h is not longer than the lead time 193h19m: the node is rotated at the first opportunity. Raise expireAfter, or add maintenance windows.
     ");
 }

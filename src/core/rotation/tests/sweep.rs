@@ -77,9 +77,9 @@ fn bookkeeping_without_a_state_is_cleared_and_does_not_hold_a_start() {
     sweep: clear a | gone is fine
     web: start: starts the rotation of NodeClaim a on Node node-a, age 144h, deadline 2026-12-10T03:00:00Z
       anchor web on a | says RotationStarted
-      begin a from [None, Failed] at 2026-12-02T03:00:00Z | refused: SurgeRefused | instead: release web from a at 2026-12-02T03:00:00Z: WithoutOutcome, unsign web
-      hold node-a for a | gone is fine | refused: SurgeRefused | instead: restore node-a from a, back off a at 2026-12-02T03:00:00Z, release web from a at 2026-12-02T03:00:00Z: WithoutOutcome, unsign web
-      create the placeholder of a (cpu 1) | refused: SurgeRefused | instead: delete the placeholder rotation/noderotation-surge-a of a, restore node-a from a, back off a at 2026-12-02T03:00:00Z, release web from a at 2026-12-02T03:00:00Z: WithoutOutcome, unsign web
+      begin a from [None, Failed] at 2026-12-02T03:00:00Z | refused: SurgeRefused | instead: give up
+      hold node-a for a | gone is fine | refused: SurgeRefused | instead: step aside
+      create the placeholder of a (cpu 1) | refused: SurgeRefused | instead: clean up
     ");
 }
 

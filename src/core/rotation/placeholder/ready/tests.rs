@@ -81,6 +81,7 @@ fn only_an_induced_claim_that_holds_nothing_is_reaped() {
     let idle = [placeholder("n2", "Running"), owned("apps/v1", "DaemonSet"), owned("v1", "Node"), pod(json!({"name": "job"}), "Succeeded")];
     assert!(reapable(&new, started, "old", &idle, "rotation"));
 
+    assert!(!reapable(&new, started, "old", &[owned("apps.kruise.io/v1alpha1", "DaemonSet")], "rotation"), "no DaemonSet for Karpenter");
     let mut busy = idle.to_vec();
     busy.push(owned("apps/v1", "ReplicaSet"));
     assert!(!reapable(&new, started, "old", &busy, "rotation"));

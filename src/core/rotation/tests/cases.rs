@@ -1,0 +1,109 @@
+//! Cases of `tests/cases/README.md` that need a whole step.
+
+use serde_json::{Value, json};
+
+use super::{
+    check::*,
+    fleet::*,
+    guards::assert_tells,
+    pending::{placed, surged},
+};
+use crate::{
+    api::keys,
+    effect::Kind,
+    rotation::placeholder::mutation::{disowned, mutated},
+};
+
+fn requesting(cpu: &str) -> Fleet {
+    let containers = json!([{"name": "app", "resources": {"requests": {"cpu": cpu}}}]);
+    fleet().claim("a", |claim| claim.age(days(8))).change(Kind::Pod, "app-a", |pod| pod.spec("containers", containers))
+}
+
+#[test]
+fn c01_a_node_is_due_after_its_age_threshold_and_not_earlier() {
+    let aged = |minutes| fleet().claim("a", |claim| claim.age(hours(119) + mins(minutes)).spec("terminationGracePeriod", json!("24h0m0s")));
+    assert_eq!([41, 42].map(|minutes| only_step(&aged(minutes), now()).action.code), ["idle", "start"]);
+}
+
+#[test]
+fn c04_a_start_that_may_lack_room_is_tried_with_a_warning() {
+    let fleet = requesting("2")
+        .patch(Kind::NodePool, "web", json!({"spec": {"limits": {"cpu": "48"}}, "status": {"resources": {"cpu": "45"}}}))
+        .patch(Kind::NodeClaim, "a", json!({"status": {"capacity": {"cpu": "4"}}}));
+    assert_tells(&fleet, &["web: start", "HeadroomDoubtful", "cpu: 2 requested, 3 remaining of limit 48"]);
+}
+
+#[test]
+fn c08_a_rollback_names_the_image_that_cannot_be_pulled() {
+    let status = json!({"containerStatuses": [{"name": "pause", "image": "pause", "state": {"waiting": {"reason": "ErrImagePull"}}}]});
+    let fleet = fleet().awaiting(mins(16)).placeholder("a", |pod| pod.on("node-b"));
+    assert_tells(&fleet.patch(Kind::Pod, "noderotation-surge-a", json!({"status": status})), &["RotationFailed", "pause: ErrImagePull"]);
+}
+
+#[test]
+fn c12_a_zone_that_the_pool_no_longer_allows_is_reported_if_the_policy_asks_for_it() {
+    let spec = json!({"requirements": [{"key": keys::ZONE_LABEL, "operator": "In", "values": ["b"]}]});
+    let fleet = requesting("1").patch(Kind::NodePool, "web", json!({"spec": {"template": {"spec": spec}}}));
+    assert_tells(&fleet, &["web: start", "RequirementDropped", "zone a: not asked of the replacement"]);
+    assert_eq!(only_step(&fleet.surge("matchNodeRequirements", json!({"required": []})), now()).conditions, []);
+}
+
+#[test]
+fn t01_t02_a_cordoned_or_tainted_node_is_no_replacement() {
+    let with = |spec: Value| surged(|claim| claim).patch(Kind::Node, "node-b", json!({"spec": spec}));
+    let tainted = |effect| with(json!({"taints": [{"key": "disk", "effect": effect}]}));
+    assert_tells(&with(json!({"unschedulable": true})), &["web: await-surge", "takes no other Pods: it is cordoned"]);
+    for effect in ["NoSchedule", "NoExecute"] {
+        assert_tells(&tainted(effect), &["web: await-surge", &format!("it has the taint disk:{effect}")]);
+    }
+    assert_tells(&tainted("PreferNoSchedule"), &["web: drain"]);
+}
+
+/// It would block the drain of this Node, while another Node could still come in time.
+#[test]
+fn t03_a_placeholder_on_a_node_that_is_being_deleted_is_created_again() {
+    for phase in ["Pending", "Running"] {
+        let fleet = placed(|pod| pod.on("node-b").phase(phase)).host("b", |claim| claim.deleting(secs(1)));
+        assert_tells(&fleet, &["node-b is being removed itself", "\n  delete the placeholder", "\n  create the placeholder"]);
+    }
+}
+
+#[test]
+fn t06_after_an_unreadable_candidate_the_next_one_is_tried() {
+    assert_tells(&requesting("1 Gi").claim("b", |claim| claim), &["anchor web on b", "error: pool web: Pod shop/app-a"]);
+}
+
+#[test]
+fn t07_a_node_without_allocatable_limits_the_request_and_gives_no_warning() {
+    let fleet = requesting("5").patch(Kind::Node, "node-a", json!({"status": {"allocatable": null}}));
+    assert_tells(&fleet, &["SurgeClamped", "(cpu 4)"]);
+    assert_eq!(only_step(&fleet, now()).conditions.len(), 1);
+}
+
+#[test]
+fn t09_two_claims_of_one_node_are_rotated_one_after_the_other() {
+    let fleet = requesting("1").claim("twin", |claim| claim).patch(Kind::NodeClaim, "twin", json!({"status": {"nodeName": "node-a"}}));
+    assert_tells(&fleet, &["anchor web on a"]);
+    assert!(!check(&fleet.anchored("a"), now()).contains("twin"));
+}
+
+#[test]
+fn t13_changes_of_the_placeholder_by_admission_are_found() {
+    let name = "noderotation-surge-a";
+    let pod = |patch| placed(|pod| pod).patch(Kind::Pod, name, patch).load().placeholders[name].clone();
+    let (sent, spot) = (pod(json!({})), pod(json!({"spec": {"nodeSelector": {"spot": "true"}}})));
+    assert_eq!((mutated(&sent, &spot).as_deref(), disowned(&sent, &spot)), (Some("nodeSelector spot=true added"), None));
+    assert!(mutated(&sent, &pod(json!({"spec": {"priorityClassName": "high"}}))).unwrap().ends_with("\"high\" returned"));
+    let renamed = pod(json!({"metadata": {"annotations": {keys::SURGE_FOR: "b"}}}));
+    assert_eq!(disowned(&sent, &renamed), Some("annotation noderotation.io/surge-for"));
+}
+
+#[test]
+fn t14_a_failure_before_a_crash_is_counted_once_despite_a_future_time() {
+    let is_counted = |(last, failed)| {
+        let fleet = fleet().anchored("a").note(keys::LAST_FAILURE_AT, ago(mins(last)));
+        let fleet = fleet.claim("a", |claim| claim.state("failed").note(keys::FAILED_AT, ago(mins(failed))).note(keys::RETRY_COUNT, "1"));
+        only_step(&fleet, now()).action.code == "account"
+    };
+    assert_eq!([(-999, 10), (20, 10), (10, 10), (-999, -999)].map(is_counted), [true, true, false, false]);
+}

@@ -1,0 +1,91 @@
+//! A rotation is stopped at one of its writes. Then the write is refused, or an annotation of ours gets a broken value.
+
+use chrono::TimeDelta;
+use control_plane::one_in;
+use futures::FutureExt;
+use noderotation::{
+    api::{keys, time::later},
+    cluster::Cluster,
+    effect::Kind,
+};
+
+use crate::{
+    door::{Door, Fault},
+    ledger::Ledger,
+    operator::Operator,
+    refused::{FIRST, Trouble, scenario},
+};
+
+/// The last write before each state.
+const STATES: [(Trouble, &str); 9] = [
+    (Trouble::None, "windows are judged"),
+    (Trouble::None, "anchor the rotation"),
+    (Trouble::None, "create the placeholder"),
+    (Trouble::None, ": draining"),
+    (Trouble::None, "so that it drains"),
+    (Trouble::NeverReady, "one retry more"),
+    (Trouble::NeverReady, "release the anchor"),
+    (Trouble::Deleted, ": expired"),
+    (Trouble::Late, ": draining"),
+];
+
+fn door(trouble: Trouble, fault: Option<(u64, Fault)>) -> Door {
+    let scenario = scenario(trouble, None);
+    let pools = scenario.pools();
+    let ledger = Ledger::of(&pools, true, false);
+    let door = Door::new(pools, scenario.config, ledger, 1);
+    door.fault_at.set(fault);
+    if trouble == Trouble::Deleted {
+        door.pass().now_or_never().unwrap();
+        door.pools["web"].borrow_mut().delete_claim(FIRST);
+    }
+    door
+}
+
+/// Runs passes for up to three hours, until a write has these words. Returns its number.
+fn until(door: &Door, words: &str) -> Option<u64> {
+    (0..60).find_map(|_| {
+        door.pass().now_or_never().unwrap();
+        let found = door.ledger.borrow().log.iter().zip(1..).find_map(|(line, number)| line.contains(words).then_some(number));
+        if found.is_none() {
+            door.advance(later(door.now(), TimeDelta::minutes(3)));
+        }
+        found
+    })
+}
+
+#[test]
+fn no_broken_value_blocks_a_pool_for_good() {
+    let (huge, node) = ("9".repeat(10_000), format!("node-{FIRST}"));
+    let values = ["", "-1", "2999-01-01T00:00:00Z", "{\"success\":\"three\"", &huge];
+    let objects = [(Kind::NodePool, "web"), (Kind::NodeClaim, FIRST), (Kind::Node, &node)];
+    // A freeze that can't be read stops the pool on purpose.
+    let ours = keys::ANNOTATIONS.iter().map(|key| key.key).filter(|key| *key != keys::FREEZE);
+    let broken = ours.flat_map(|key| objects.map(|object| values.map(|value| (key, object, value)))).flatten();
+    let step = one_in(23);
+    for (index, (trouble, words)) in STATES.into_iter().enumerate() {
+        let write = until(&door(trouble, None), words).expect(words);
+        for (key, (kind, name), value) in broken.clone().skip(index % step).step_by(step) {
+            let door = door(trouble, Some((write, Fault::DieAfter)));
+            until(&door, words);
+            door.pools["web"].borrow_mut().annotate(kind, name, key, Some(value));
+            let next = until(&door, "anchor the rotation of web-1");
+            assert!(next.is_some(), "after {words:?}, {key} of {name} is {value:.40}: {:#?}", door.ledger.borrow().log);
+        }
+    }
+}
+
+#[test]
+fn a_start_that_is_refused_anywhere_fails_the_pool_leaves_no_mark_and_says_so() {
+    let anchor = until(&door(Trouble::None, None), "anchor the rotation").unwrap();
+    for write in anchor..anchor + 4 {
+        let door = door(Trouble::None, Some((write, Fault::Refuse)));
+        let report = door.pass().now_or_never().unwrap();
+        assert!(report.failed() && report.pools["web"].failed && report.pools["web"].assessment.in_flight.is_none());
+        assert!(door.pools["web"].borrow().view.marked.is_empty());
+        let told: Vec<&str> = door.told.borrow().iter().map(|notice| notice.reason).collect();
+        let expected: &[&str] =
+            if write == anchor { &["NodePoolRefused"] } else { &["RotationStarted", "RotationReleased", "SurgeRefused"] };
+        assert!(told.starts_with(expected), "{write}: {told:?}");
+    }
+}

@@ -33,6 +33,7 @@ const POOLS: [&str; 4] = ["late", "unregistered", "unready", "shared"];
 /// `late` gets no NodeClaim. `unregistered` gets one that never registers. `unready` and `shared` get a Node that never
 /// becomes Ready, and a Pod of somebody else runs on that of `shared`.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
 async fn an_attempt_without_a_replacement_is_undone_and_repeated() {
     // Times have whole seconds. A NodeClaim counts as new only if its second is later than the start of the attempt.
     let passes = Passes::start(Options::default()).await;

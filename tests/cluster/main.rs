@@ -2,11 +2,13 @@
 //! is a process with the ServiceAccount and the rights of `kustomize/without-cronjob`.
 //!
 //! `make test` runs one test of each main behaviour. Variants and long trials are marked for `make verify`.
+//! Tests start in the order of their names. The longest is in `basics`, so that none waits for it at the end.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "a test fails by panicking")]
 
 mod asked;
 mod audit;
+mod basics;
 mod chronicle;
 mod commands;
 mod crashes;
@@ -34,7 +36,6 @@ mod placement;
 mod policy;
 mod pools;
 mod refusals;
-mod rotation;
 mod scenes;
 #[allow(dead_code, reason = "shared with the embedded world's own tests")]
 #[path = "../world/served.rs"]

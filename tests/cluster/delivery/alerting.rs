@@ -37,25 +37,35 @@ fn quick_rules() -> String {
 
 #[test]
 fn each_alert_fires_when_it_should_and_only_then() {
-    let output =
-        Command::new("promtool").args(["test", "rules", "alerts.yaml"]).current_dir(root().join("tests/cluster/delivery")).output();
-    let output = output.expect("promtool is missing: `make tools` installs it");
-    let text = String::from_utf8_lossy(&output.stdout) + String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{text}");
     let rules: Value =
         serde_yaml_ng::from_str(&std::fs::read_to_string(root().join("kustomize/overlays/monitoring/rules.yaml")).unwrap()).unwrap();
     let tests: Value =
         serde_yaml_ng::from_str(&std::fs::read_to_string(root().join("tests/cluster/delivery/alerts.yaml")).unwrap()).unwrap();
-    let checks = tests["tests"].as_array().unwrap().iter().flat_map(|test| test["alert_rule_test"].as_array().unwrap());
-    let checks: Vec<(&str, bool)> =
-        checks.map(|check| (check["alertname"].as_str().unwrap(), check["exp_alerts"].as_array().unwrap().is_empty())).collect();
+    let folder = tempfile::tempdir().unwrap();
+    // Each rule alone: promtool evaluates all rules in every case, and one of them looks back a whole day.
+    let mut unchecked = tests["tests"].as_array().unwrap().clone();
     for rule in rules["groups"][0]["rules"].as_array().unwrap() {
-        let name = rule["alert"].as_str().unwrap();
-        assert!(
-            checks.contains(&(name, true)) && checks.contains(&(name, false)),
-            "{name} needs both a case that fires and one that does not"
-        );
+        let (mut cases, mut silent) = (Vec::new(), Vec::new());
+        for case in &mut unchecked {
+            let checks = case["alert_rule_test"].as_array_mut().unwrap().extract_if(.., |check| check["alertname"] == rule["alert"]);
+            let checks: Vec<Value> = checks.collect();
+            silent.extend(checks.iter().map(|check| check["exp_alerts"] == json!([])));
+            if !checks.is_empty() {
+                let mut case = case.clone();
+                case["alert_rule_test"] = checks.into();
+                cases.push(case);
+            }
+        }
+        assert!(silent.contains(&true) && silent.contains(&false), "{} needs both a case that fires and one that does not", rule["alert"]);
+        let write = |name: &str, content: Value| std::fs::write(folder.path().join(name), content.to_string()).unwrap();
+        write("rule", json!({"groups": [{"name": "one", "rules": [rule]}]}));
+        write("cases", json!({"rule_files": ["rule"], "evaluation_interval": tests["evaluation_interval"], "tests": cases}));
+        let output = Command::new("promtool").args(["test", "rules", "cases"]).current_dir(&folder).output();
+        let output = output.expect("promtool is missing: `make tools` installs it");
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&[output.stdout, output.stderr].concat()));
     }
+    unchecked.retain(|case| case["alert_rule_test"] != json!([]));
+    assert!(unchecked.is_empty(), "no such alerts: {unchecked:#?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -35,7 +35,8 @@ fn kinds() -> Vec<(&'static str, Scenario)> {
     }
     let mut forced = due(quiet());
     forced.pools[0].workloads[0].max_unavailable = Some(0);
-    let mut overtaken = due(quiet());
+    // Karpenter launches a node for the deleted one, beside that for the placeholder.
+    let mut overtaken = Scenario { calm: false, ..due(quiet()) };
     overtaken.meddling = vec![(pending, Meddling::DeleteInFlight)];
     let mut ungoverned = due(quiet());
     ungoverned.meddling = vec![(pending, Meddling::Ungovern(300))];

@@ -107,3 +107,11 @@ fn t14_a_failure_before_a_crash_is_counted_once_despite_a_future_time() {
     };
     assert_eq!([(-999, 10), (20, 10), (10, 10), (-999, -999)].map(is_counted), [true, true, false, false]);
 }
+
+#[test]
+fn before_a_blackout_a_node_is_replaced_early_but_not_its_replacement() {
+    let blackouts = json!([{"timezone": "UTC", "from": "2026-12-03", "to": "2026-12-11"}]);
+    let fleet = fleet().policy("weekly", json!({}), |spec| spec["blackouts"] = blackouts);
+    let code = |age| only_step(&fleet.clone().claim("a", |claim| claim.age(age)), now()).action.code;
+    assert_eq!([days(5), mins(1)].map(code), ["start", "idle"]);
+}

@@ -7,6 +7,7 @@ use noderotation::{
     api::{keys, time::later},
     cluster::Cluster,
     effect::Kind,
+    pass::{look, take_step},
 };
 
 use crate::{
@@ -88,4 +89,13 @@ fn a_start_that_is_refused_anywhere_fails_the_pool_leaves_no_mark_and_says_so() 
             if write == anchor { &["NodePoolRefused"] } else { &["RotationStarted", "RotationReleased", "SurgeRefused"] };
         assert!(told.starts_with(expected), "{write}: {told:?}");
     }
+}
+
+#[tokio::test]
+async fn a_step_ends_at_a_write_whose_condition_no_longer_holds() {
+    let door = door(Trouble::None, None);
+    let step = look(&door, &door.config).await.unwrap().decision.steps.remove("web").unwrap();
+    door.pools["web"].borrow_mut().annotate(Kind::NodePool, "web", keys::FREEZE, Some("soon"));
+    assert!(step.starts.is_some() && !take_step(&door, &step).await.failed());
+    assert!(!door.ledger.borrow().log.concat().contains(FIRST));
 }

@@ -107,7 +107,8 @@ sbom: $(CARGO_CYCLONEDX) ## List every crate in the program that `make image` bu
 .PHONY: lint
 lint: licences scripts ## Check format, lints, scripts, the release workflow, licences and dependencies
 	cargo fmt --all --check
-	cargo clippy --workspace --all-targets --test cluster -- -D warnings
+	cargo clippy --workspace --all-targets -- -D warnings
+	cargo clippy --workspace --test cluster -- -D warnings
 	cargo clippy --no-default-features -- -D warnings
 
 .PHONY: scripts

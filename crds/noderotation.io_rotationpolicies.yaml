@@ -91,6 +91,9 @@ spec:
                     rule: self.from <= self.to
                 maxItems: 64
                 type: array
+              driftInWindows:
+                description: 'Whether Karpenter may replace drifted nodes only while a rotation may start. Default: false.'
+                type: boolean
               maintenanceWindows:
                 description: 'When rotations may start: inside any of these windows.'
                 items:
@@ -211,6 +214,21 @@ spec:
               surge:
                 description: How a node is replaced.
                 properties:
+                  atOnce:
+                    description: 'Nodes that Karpenter replaces at a time, also for driftInWindows: a number, or a share of the pool. Default: 10%.'
+                    maxLength: 5
+                    x-kubernetes-int-or-string: true
+                    x-kubernetes-validations:
+                    - message: must be a number of nodes from 1 to 99999, or a share from 1% to 100%
+                      rule: 'type(self) == int ? self > 0 && self < 100000 : self.matches(''^([1-9][0-9]*|[1-9][0-9]?%|100%)$'')'
+                  by:
+                    description: |-
+                      Placeholder replaces one node of a pool at a time. Karpenter replaces atOnce nodes, as if they had drifted.
+                      Default: Placeholder.
+                    enum:
+                    - Placeholder
+                    - Karpenter
+                    type: string
                   cooldownAfter:
                     description: 'How long nothing starts on a pool after a success; may be 0s. Default: 10m.'
                     maxLength: 32
@@ -289,11 +307,11 @@ spec:
                           rule: self.all(key, key != 'kubernetes.io/hostname')
                     type: object
                   maxUnavailable:
-                    description: 'How many nodes of a pool are replaced at a time; only 1. Default: 1.'
+                    description: 'How many nodes of a pool a placeholder replaces at a time; only 1. Default: 1.'
                     format: int64
                     type: integer
                     x-kubernetes-validations:
-                    - message: 'must be 1: nodes of a pool are replaced one at a time'
+                    - message: 'must be 1: for more nodes at a time, use surge.by and surge.atOnce'
                       rule: self == 1
                   provisioningEstimate:
                     description: 'How long a replacement is expected to take, for forecasts only. Default: the shorter of 5m and readyTimeout.'
@@ -329,6 +347,13 @@ spec:
                     description: 'Whether the replacement is a whole empty node, so that a part-filled one can''t stand in for it. Default: false.'
                     type: boolean
                 type: object
+                x-kubernetes-validations:
+                - message: 'cooldownAfter doesn''t apply with by: Karpenter: remove it'
+                  rule: '!(has(self.cooldownAfter) && has(self.by) && self.by == ''Karpenter'')'
+                - message: 'matchNodeRequirements doesn''t apply with by: Karpenter: remove it'
+                  rule: '!(has(self.matchNodeRequirements) && has(self.by) && self.by == ''Karpenter'')'
+                - message: 'wholeNodeReservation doesn''t apply with by: Karpenter: remove it'
+                  rule: '!(has(self.wholeNodeReservation) && has(self.by) && self.by == ''Karpenter'')'
               suspend:
                 description: 'Whether every start is stopped; a rotation in flight goes on. Default: false.'
                 type: boolean

@@ -185,7 +185,7 @@ async fn take_steps(cluster: &impl Cluster, steps: BTreeMap<String, Step>, concu
 
 fn summarize(pool: &str, step: &Step) {
     let assessment = &step.assessment;
-    if !assessment.governed && assessment.in_flight.is_none() {
+    if !assessment.governed && assessment.flights().next().is_none() {
         tracing::debug!(nodepool = pool, "no RotationPolicy matches this pool");
         return;
     }
@@ -206,7 +206,7 @@ async fn write_status(cluster: &impl Cluster, view: &View, now: Time, report: &m
         }
         let governed = report.pools.values().map(|outcome| &outcome.assessment).filter(|seen| seen.conflict.is_empty());
         let governed: Vec<_> = governed.filter(|seen| seen.policy.as_deref() == Some(policy.name.as_str())).collect();
-        let rotating = governed.iter().filter(|seen| seen.in_flight.is_some()).count();
+        let rotating = governed.iter().filter(|seen| seen.flights().next().is_some()).count();
         let tied = report.pools.values().filter(|outcome| outcome.assessment.conflict.contains(&policy.name));
         let tied: Vec<String> = tied.map(|outcome| outcome.assessment.pool.clone()).collect();
         let status = status::status(policy, governed.len(), rotating, &tied, now);

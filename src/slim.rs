@@ -39,7 +39,10 @@ impl Slimmer {
         // It differs from claim to claim.
         claim.metadata.labels.remove(keys::HOSTNAME_LABEL);
         (claim.metadata.finalizers, claim.metadata.owner_references) = (Vec::new(), Vec::new());
-        claim.metadata.annotations.retain(|key, _| key.starts_with(keys::PREFIX));
+        claim
+            .metadata
+            .annotations
+            .retain(|key, _| key.starts_with(keys::PREFIX) || [keys::HASH, keys::HASH_VERSION].contains(&key.as_str()));
         claim.status.conditions.shrink_to_fit();
         self.labels.share(&mut claim.metadata.labels);
         self.labels.share(&mut claim.metadata.annotations);
@@ -169,7 +172,7 @@ mod tests {
         let annotations = json!({"annotations": {"noderotation.io/state": "pending", "karpenter.sh/nodepool-hash": "1"}});
         let [a, b, c] = [("a", "8"), ("b", "8"), ("c", "16")].map(|(name, cpu)| slimmer.claim(claim(name, cpu, annotations.clone())));
         assert_eq!((a.pool(), a.metadata.labels.len()), (Some("web"), 2));
-        assert_eq!(a.metadata.annotations.keys().collect::<Vec<_>>(), ["noderotation.io/state"]);
+        assert_eq!(a.metadata.annotations.keys().collect::<Vec<_>>(), ["karpenter.sh/nodepool-hash", "noderotation.io/state"]);
         assert_eq!(a.status.conditions.len(), 5, "a rule may read any of them");
         assert!(std::ptr::eq(&*a.spec.requirements, &*c.spec.requirements) && std::ptr::eq(&*a.metadata.labels, &*c.metadata.labels));
         assert!(std::ptr::eq(&*a.status.capacity, &*b.status.capacity));

@@ -11,7 +11,7 @@ use kube::{
     api::{DeleteParams, ListParams, Patch, PatchParams, PostParams},
     core::Request,
 };
-use noderotation::api::keys::{DO_NOT_DISRUPT, PREFIX, WINDOW_SETTLED_AT};
+use noderotation::api::keys::{DO_NOT_DISRUPT, HASH, HASH_WAS, LAST_ROTATION_AT, PREFIX, WINDOW_SETTLED_AT};
 use serde_json::{Value, json};
 
 use crate::objects;
@@ -28,7 +28,7 @@ pub struct Fleet {
     pods: usize,
 }
 
-/// The three measured cases.
+/// The measured cases.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Mood {
     /// The next window is days away, and no node is due.
@@ -37,6 +37,8 @@ pub enum Mood {
     Gated,
     /// A window is open, all nodes are due, and each pool starts a rotation.
     Rotating,
+    /// The same, but one pool marks up to 50 NodeClaims.
+    Marking,
 }
 
 impl Fleet {
@@ -45,8 +47,9 @@ impl Fleet {
         let plane = ControlPlane::start(Options::default()).await.unwrap();
         plane.apply_kustomization(&Path::new(env!("CARGO_MANIFEST_DIR")).join("kustomize/without-cronjob")).await.unwrap();
         let pools = (0..POOLS).map(|number| Pool::new(&pool(number)).expire_after("720h").termination_grace_period("1h"));
-        let objects: Vec<Value> = pools.flat_map(|pool| pool.objects()).collect();
-        plane.apply_objects(&objects).await.unwrap();
+        for pool in pools {
+            plane.install(&pool.clone().label("name", pool.name())).await.unwrap();
+        }
         plane.stop_controllers();
         Self { plane, claims: 0, pods: 0 }
     }
@@ -102,11 +105,17 @@ impl Fleet {
         let window = |days: &[&str], end: &str| json!([{"timezone": "Europe/Berlin", "days": days, "start": "00:00", "end": end}]);
         match mood {
             Mood::Outside => spec["maintenanceWindows"] = window(&[later], "04:00"),
-            Mood::Gated | Mood::Rotating => {
+            Mood::Gated | Mood::Rotating | Mood::Marking => {
                 spec["maintenanceWindows"] = window(&all, "24:00");
                 spec["ageThreshold"] = json!("1s");
                 spec["suspend"] = json!(mood == Mood::Gated);
             }
+        }
+        if mood == Mood::Marking {
+            (spec["nodePoolSelector"], spec["surge"]["by"]) = (json!({"matchLabels": {"name": pool(0)}}), json!("Karpenter"));
+            // As after the first node of a window.
+            let notes = [format!("{HASH}={}", objects::HASH), format!("{LAST_ROTATION_AT}={started}")];
+            self.plane.run_kubectl(&["annotate", "--overwrite", "nodepool", &pool(0), &notes[0], &notes[1]], "").await.unwrap();
         }
         let policy = json!({"apiVersion": "noderotation.io/v1alpha1", "kind": "RotationPolicy", "metadata": {"name": "all"}, "spec": spec});
         self.plane.run_kubectl(&["delete", "rotationpolicy", "--all"], "").await.unwrap();
@@ -186,6 +195,9 @@ async fn restore(client: &Client, path: &str) {
             continue;
         }
         let mut patch = json!({"metadata": {"annotations": annotations, "labels": labels}});
+        if annotations.get(HASH_WAS).is_some() {
+            patch["metadata"]["annotations"][HASH] = json!(objects::HASH);
+        }
         if path.ends_with("nodes") {
             patch["spec"] = json!({"unschedulable": null, "taints": null});
         }

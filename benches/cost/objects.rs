@@ -4,6 +4,9 @@
 use control_plane::INSTANCE_TYPE;
 use serde_json::{Value, json};
 
+/// The hash of every template.
+pub const HASH: &str = "9723487234523452345";
+
 /// The number of possible instance types in a NodeClaim, as Karpenter lists them.
 const INSTANCE_TYPES: usize = 110;
 /// The number of images on a Node. A kubelet reports at most 50 by default, and most Nodes have fewer.
@@ -28,7 +31,7 @@ pub fn claim(pool: &str, name: &str) -> Value {
     json!({
         "apiVersion": "karpenter.sh/v1", "kind": "NodeClaim",
         "metadata": {"name": name, "generateName": format!("{pool}-"), "labels": labels(pool, name), "annotations": {
-            "karpenter.sh/nodepool-hash": "9723487234523452345", "karpenter.sh/nodepool-hash-version": "v3",
+            "karpenter.sh/nodepool-hash": HASH, "karpenter.sh/nodepool-hash-version": "v3",
             "karpenter.kwok.sh/nodeclass-hash": "2348734523452345234", "karpenter.kwok.sh/nodeclass-hash-version": "v4",
         }, "finalizers": ["karpenter.sh/termination"]},
         "spec": {
@@ -86,7 +89,7 @@ pub fn node(pool: &str, name: &str) -> Value {
         "apiVersion": "v1", "kind": "Node",
         "metadata": {"name": name, "labels": labels(pool, name), "annotations": {
             "node.alpha.kubernetes.io/ttl": "0", "volumes.kubernetes.io/controller-managed-attach-detach": "true",
-            "karpenter.sh/nodepool-hash": "9723487234523452345", "karpenter.sh/nodepool-hash-version": "v3",
+            "karpenter.sh/nodepool-hash": HASH, "karpenter.sh/nodepool-hash-version": "v3",
             "csi.volume.kubernetes.io/nodeid": format!(r#"{{"csi.example.com":"{name}","file.csi.example.com":"{name}"}}"#),
         }},
         "spec": {"providerID": format!("kwok://{name}")},

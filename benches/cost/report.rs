@@ -96,6 +96,12 @@ pub fn verdict(seen: &[Seen], without_pods: &Seen, program: &str) -> ExitCode {
     verdict.number(&format!("idle at {last} claims: peak RSS in MB"), large.pass.memory as f64 / 1000.0, MEMORY as f64 / 1000.0);
     let ratio = large.pass.memory as f64 / without_pods.pass.memory as f64;
     verdict.number(&format!("idle: peak RSS with {} Pods / without", large.pods), ratio, WITH_PODS);
+    let marking = at(Mood::Marking, last);
+    verdict.number(
+        &format!("marks at {last} claims, {} writes: wall / deadline", writes(marking)),
+        marking.pass.wall.as_secs_f64() / 45.0,
+        0.5,
+    );
     let small = at(Mood::Outside, first);
     verdict.number(&format!("idle at {first} claims: CPU in ms"), small.pass.cpu.as_secs_f64() * 1e3, SMALL.0.as_secs_f64() * 1e3);
     verdict.number(&format!("idle at {first} claims: peak RSS in MB"), small.pass.memory as f64 / 1000.0, SMALL.1 as f64 / 1000.0);

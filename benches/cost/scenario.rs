@@ -59,7 +59,7 @@ pub async fn bench(flags: &Flags) -> ExitCode {
         if claims == flags.sizes[0] {
             println!("bench: mean sizes in bytes: {:?}", stage.fleet.sizes().await);
         }
-        for mood in [Mood::Outside, Mood::Gated, Mood::Rotating] {
+        for mood in [Mood::Outside, Mood::Gated, Mood::Rotating, Mood::Marking] {
             seen.push(stage.measure(mood, claims, claims * flags.pods).await);
             report::print(&seen[seen.len() - 1]);
         }
@@ -78,7 +78,7 @@ impl Stage {
         // After a pass that starts rotations, its changes must be undone. Otherwise the next pass has other work.
         for _ in 0..=self.runs {
             passes.push(self.pass(&self.kubeconfig));
-            self.settle(mood).await;
+            self.settle(mood, true).await;
             lists.push(self.raw(&self.kubeconfig));
         }
         // Counting takes time, so it has its own runs.
@@ -88,7 +88,7 @@ impl Stage {
         self.wire.take();
         self.pass(&counted);
         let (traffic, requests) = (self.wire.take(), mark.since().await);
-        self.settle(mood).await;
+        self.settle(mood, false).await;
         let mark = Mark::end(&log);
         self.raw(&counted);
         let (raw_traffic, raw_requests) = (self.wire.take(), mark.since().await.len());
@@ -96,9 +96,12 @@ impl Stage {
         Seen { mood, claims, pods, pass, raw, requests, traffic, raw_requests, raw_traffic }
     }
 
-    async fn settle(&self, mood: Mood) {
-        if mood == Mood::Rotating {
+    async fn settle(&self, mood: Mood, is_repeated: bool) {
+        if matches!(mood, Mood::Rotating | Mood::Marking) {
             self.fleet.reset().await;
+        }
+        if mood == Mood::Marking && is_repeated {
+            self.fleet.turn(mood).await;
         }
     }
 

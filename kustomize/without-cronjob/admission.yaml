@@ -30,18 +30,29 @@ spec:
     - name: old
       expression: dyn(oldObject)
   validations:
-    - message: spec must stay as it is, except for spec.unschedulable of a Node
+    - message: spec must stay as it is, except for the cordon and taints of a Node, and the budgets of a NodePool
       expression: >-
-        [variables.new, variables.old].all(version, version.spec.all(key, key == 'unschedulable'
+        [variables.new, variables.old].all(version, version.spec.all(key, key in ['unschedulable', 'taints', 'disruption']
         || variables.new.spec[?key] == variables.old.spec[?key]))
     - message: metadata.finalizers and metadata.ownerReferences must stay as they are
       expression: >-
         ['finalizers', 'ownerReferences'].all(field, variables.new.metadata[?field] == variables.old.metadata[?field])
-    - message: metadata.annotations and metadata.labels must stay as they are, except for noderotation.io/* and karpenter.sh/do-not-disrupt
+    - message: metadata.annotations and metadata.labels must stay as they are, except for noderotation.io/*, karpenter.sh/do-not-disrupt and the hash of a NodeClaim
       expression: >-
         ['annotations', 'labels'].all(field, [variables.new, variables.old].all(version,
         version.metadata[?field].orValue({}).all(key, key.startsWith('noderotation.io/') || key == 'karpenter.sh/do-not-disrupt'
+        || key == 'karpenter.sh/nodepool-hash' && field == 'annotations' && request.resource.resource == 'nodeclaims'
         || variables.new.metadata[?field][?key] == variables.old.metadata[?field][?key])))
+    - message: spec must stay as it is, except for the taint noderotation.io/due:PreferNoSchedule
+      expression: >-
+        [[variables.new, variables.old].map(version, version.spec.?taints.orValue([])
+        .filter(taint, taint.key != 'noderotation.io/due' || taint.effect != 'PreferNoSchedule'))].all(both, both[0] == both[1])
+    - message: spec must stay as it is, except for budgets with the one reason Drifted
+      expression: >-
+        [variables.new, variables.old].all(version, version.spec.?disruption.orValue({}).all(key, key == 'budgets'
+        || variables.new.spec.?disruption[?key] == variables.old.spec.?disruption[?key]))
+        && [[variables.new, variables.old].map(version, version.spec.?disruption.?budgets.orValue([])
+        .filter(budget, budget.?reasons.orValue([]) != ['Drifted']))].all(both, both[0] == both[1])
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

@@ -11,15 +11,15 @@ rules:
   - apiGroups: [noderotation.io]
     resources: [rotationpolicies/status]
     verbs: [patch]
-  # Write the state of a rotation into annotations.
+  # Write the state of a rotation into annotations, and the budgets of driftInWindows.
   - apiGroups: [karpenter.sh]
     resources: [nodepools]
     verbs: [get, list, patch]
-  # The same, and delete the old NodeClaim when its replacement is Ready.
+  # Write annotations, and delete the old NodeClaim when its replacement is Ready.
   - apiGroups: [karpenter.sh]
     resources: [nodeclaims]
     verbs: [get, list, patch, delete]
-  # Cordon the old node, and protect both nodes of a rotation from consolidation.
+  # Cordon or taint old nodes, and protect both nodes of a rotation from consolidation.
   - apiGroups: [""]
     resources: [nodes]
     verbs: [get, list, patch]

@@ -13,6 +13,7 @@ use super::{
 use crate::{
     api::{
         keys,
+        marks::Marks,
         meta::Meta,
         state::{State, anchor},
     },
@@ -32,6 +33,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 /// The rollback that a rotation's timeout would make: the node that came for it is removed where it is empty, the
 /// placeholder deleted, the old node uncordoned and unprotected, and the attempt counted as failed, with its pause and
 /// backoff. Once the old node drains it is refused: its deletion can't be taken back. Waits for a pass that is at work.
+/// With surge.by: Karpenter, all marks are taken back; Karpenter finishes the replacements that it has begun.
 #[derive(Debug, Args)]
 #[command(
     after_help = "To keep it from starting again after its pause, freeze the pool first:\n  noderotation freeze web --for 2h && noderotation abort web"
@@ -79,6 +81,11 @@ async fn undo(session: &Session, config: &Config, pool: &str, shown: &InFlight) 
     if let Some(failure) = performed.aborted {
         return Err(failure.into());
     }
+    if performed.errors.is_empty() && anchor(&shown.pool) != Some(&claim) {
+        let has_begun = step.assessment.marked.iter().any(|flight| flight.begun.is_some());
+        let rest = if has_begun { " Karpenter finishes the replacements that it has begun." } else { "" };
+        return Ok(super::exit::print(&format!("The marks on NodePool {pool} are taken back.{rest}\n")));
+    }
     if !performed.errors.is_empty() || performed.anchored != Anchored::Released {
         let why = if performed.errors.is_empty() { "something else changed meanwhile".into() } else { performed.errors.join("; ") };
         return Err(fail(ExitCode::Failed, &format!("the rollback did not get to its end, and the next pass goes on with it: {why}")));
@@ -115,7 +122,16 @@ fn unchanged(why: &str) -> Ended {
 /// The claim whose rotation can still be undone; else the reason.
 fn abortable<'a>(view: &'a View, pool: &str) -> Result<&'a str, String> {
     let meta = &view.pools.get(pool).ok_or_else(|| format!("there is no NodePool {pool}"))?.metadata;
-    let name = anchor(meta).ok_or_else(|| format!("no rotation is in flight on NodePool {pool}"))?;
+    let marks = Marks::of(meta).unwrap_or_default();
+    let marked =
+        view.claims.iter().filter(|(name, claim)| claim.is_marked() && !claim.metadata.is_deleting() && marks.claims.contains_key(*name));
+    if let Some((name, _)) = marked.min_by_key(|(name, claim)| claim.is("DisruptionReason") || marks.claims[*name].begun.is_some()) {
+        return Ok(name);
+    }
+    let name = anchor(meta).ok_or_else(|| match marks.in_flight() {
+        0 => format!("no rotation is in flight on NodePool {pool}"),
+        count => format!("Karpenter is replacing {count} NodeClaims, and that can't be taken back. A freeze stops further ones"),
+    })?;
     if meta.annotation(keys::ROTATION_MODE).is_some() {
         return Err(format!("NodeClaim {name} is deleted without a surge (forceful fallback): that can't be taken back"));
     }
@@ -130,7 +146,7 @@ fn abortable<'a>(view: &'a View, pool: &str) -> Result<&'a str, String> {
 }
 
 fn lines(step: &Step) -> Vec<String> {
-    step.effects.iter().map(|planned| planned.effect.to_string()).collect()
+    step.aside.iter().chain(&step.effects).map(|planned| planned.effect.to_string()).collect()
 }
 
 fn told(pool: &str, step: &Step) -> String {

@@ -19,7 +19,7 @@ use crate::{
 };
 
 mod deep;
-mod forecast;
+pub(super) mod forecast;
 mod model;
 mod table;
 

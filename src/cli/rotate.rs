@@ -1,5 +1,7 @@
 //! `rotate`: asks for the rotation of one node, whatever its age.
 
+mod pool;
+
 use std::ops::Deref;
 
 use clap::Args;
@@ -24,19 +26,24 @@ use crate::{
     view::View,
 };
 
-/// Ask for a node to be rotated next, whatever its age
+/// Ask for a node, or all nodes of a NodePool, to be rotated whatever their age
 ///
-/// The node is rotated like any other: inside a window, make-before-break, one node of the pool at a time. It comes
-/// before nodes that are due by age. This command only writes the request on the NodeClaim; the next passes carry it
-/// out.
+/// The node is rotated like any other: inside a window, make-before-break. A single node comes before those that are
+/// due by age. This command only writes the request on the NodeClaim or NodePool; the next passes carry it out.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Examples:\n  noderotation rotate ip-10-0-1-17.eu-central-1.compute.internal\n  noderotation rotate web-7xk2p --yes"
+    after_help = "Examples:\n  noderotation rotate ip-10-0-1-17.eu-central-1.compute.internal\n  noderotation rotate web-7xk2p --yes\n  noderotation rotate --pool web"
 )]
 pub struct RotateArgs {
     /// A Node, or its NodeClaim
-    #[arg(value_name = "NODE|CLAIM")]
-    name: String,
+    #[arg(value_name = "NODE|CLAIM", required_unless_present = "pool", conflicts_with_all = ["pool", "cancel"])]
+    name: Option<String>,
+    /// Restart this NodePool: every node that exists now is due
+    #[arg(long, value_name = "POOL")]
+    pool: Option<String>,
+    /// Withdraw the restart of --pool
+    #[arg(long, requires = "pool")]
+    cancel: bool,
 
     #[command(flatten)]
     consent: ConsentArgs,
@@ -51,9 +58,13 @@ pub fn run(args: RotateArgs) -> ExitCode {
 
 async fn rotate(args: &RotateArgs, stop: &Stop) -> Result<ExitCode, Ended> {
     let reached = args.reach.client(stop).await?;
+    if let Some(name) = &args.pool {
+        return pool::restart(args, &reached, name).await;
+    }
+    let name = args.name.as_deref().unwrap_or_default();
     let Look { view, decision, now } = pass::look(&reached.session().await?, &args.reach.setup.config()).await?;
-    let claim = find(&view, &args.name)
-        .ok_or_else(|| fail(ExitCode::Failed, &format!("there is no NodeClaim and no Node of one named {}", args.name)))?;
+    let claim =
+        find(&view, name).ok_or_else(|| fail(ExitCode::Failed, &format!("there is no NodeClaim and no Node of one named {name}")))?;
     let change = told(&decision, claim, now, Reader::Here).map_err(|why| fail(ExitCode::Failed, &why))?;
     let request = (keys::ROTATE_REQUESTED, Some(&*to_annotation(now)));
     args.consent.write(&reached, &change, (Kind::NodeClaim, &claim.metadata), request).await?;
@@ -78,7 +89,7 @@ fn told(decision: &Decision, claim: &NodeClaim, now: Time, reader: Reader) -> Re
     let Some(policy) = &seen.policy else {
         return Err(format!("no RotationPolicy governs NodePool {pool}: NodeClaim {name} would never be rotated; nothing was changed"));
     };
-    if seen.in_flight.as_ref().is_some_and(|flight| flight.claim == *name) {
+    if seen.flights().any(|flight| flight.claim == *name) {
         return Err(format!("NodeClaim {name} is being rotated already; nothing was changed"));
     }
     let node = claim.node().map(|node| format!(" (Node {node})")).unwrap_or_default();

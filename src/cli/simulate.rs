@@ -14,7 +14,7 @@ use super::{
     typed,
 };
 use crate::{
-    api::time::Time,
+    api::{budget::Nodes, time::Time},
     world::scenario::{forecast::Forecast, invent::Numbers},
 };
 
@@ -106,6 +106,9 @@ struct PolicyArgs {
     /// Use one policy for all pools with this window, such as "Wed,Sat 02:00-06:00 Europe/Berlin"; may be repeated
     #[arg(long = "window", value_name = "WINDOW", value_parser = whatif::window)]
     windows: Vec<Value>,
+    /// Let Karpenter replace so many nodes at a time (surge.by and surge.atOnce of all policies): a number or a share
+    #[arg(long, value_name = "NODES", value_parser = whatif::at_once)]
+    at_once: Option<Nodes>,
 }
 
 #[derive(Debug, Args)]
@@ -123,6 +126,12 @@ struct TrialArgs {
     #[arg(long, value_name = "HOURS", value_parser = whatif::hours)]
     fail_capacity: Vec<When>,
 
+    /// The templates of all NodePools change on this day or at this instant; shows it with driftInWindows and without
+    #[arg(long, value_name = "DAY", value_parser = typed::instant)]
+    drift_at: Option<Time>,
+    /// A new node is Ready after about this long
+    #[arg(long, value_name = "DURATION", value_parser = typed::span)]
+    provisioning: Option<TimeDelta>,
     /// Every drain takes at least this long
     #[arg(long, value_name = "DURATION", value_parser = typed::span)]
     drain: Option<TimeDelta>,
@@ -174,6 +183,7 @@ const EXAMPLES: &str = "\
 Examples:
   noderotation simulate
   noderotation simulate --nodes 200 --pools 5 --expire-after 480h --window \"Sat,Sun 01:00-05:00 Europe/Berlin\"
+  noderotation simulate --nodes 500 --pools 1 --at-once 10% --provisioning 1m
   noderotation simulate --from-cluster --html forecast.html
   kubectl get nodepools,nodeclaims,nodes,pods,pdb -A -o yaml | noderotation simulate -f -
   noderotation simulate --fail-capacity 02:00-03:00 --drain 45m --outage 6h      what if?
@@ -214,7 +224,7 @@ fn forecast(args: &SimulateArgs, found: Found) -> Result<Forecast, String> {
     if is_watched {
         eprint!("\r\u{1b}[K");
     }
-    Ok(Forecast { with_daily_windows, ..forecast })
+    Ok(Forecast { with_daily_windows, drift: scenario.drift(), ..forecast })
 }
 
 fn print(told: &ToldArgs, forecast: &Forecast) -> ExitCode {

@@ -1,12 +1,15 @@
 //! Types of what the program reads and writes: the used parts of Karpenter's objects, our annotations and labels, time
 //! and quantities.
 
+pub mod budget;
+pub mod cron;
 pub mod events;
 pub mod json;
 pub mod karpenter;
 pub mod keys;
 pub mod labels;
 pub mod line;
+pub mod marks;
 pub mod meta;
 pub mod pod;
 pub mod quantity;

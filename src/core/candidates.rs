@@ -7,9 +7,9 @@ use serde::Serialize;
 
 use crate::{
     api::{
-        karpenter::NodeClaim,
+        karpenter::{NodeClaim, NodePool},
         keys,
-        state::retry_count,
+        state::{Due, retry_count},
         time::{Time, later},
     },
     policy::Settings,
@@ -23,13 +23,12 @@ mod census;
 mod due;
 
 pub use census::{Around, Census};
-pub use due::Due;
 
 /// The class of a claim. Each claim is in the first bucket that fits, in this order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Bucket {
-    /// Its rotation is anchored.
+    /// Its rotation is anchored, or it is marked.
     InFlight,
     Deleting,
     /// `expired`.
@@ -74,9 +73,15 @@ pub struct Rules<'a> {
     pub schedule: &'a Schedule,
     pub cadence: TimeDelta,
     pub now: Time,
+    pool: &'a NodePool,
+    restart: Option<Time>,
 }
 
-impl Rules<'_> {
+impl<'a> Rules<'a> {
+    pub fn new(pool: &'a NodePool, settings: &'a Settings, schedule: &'a Schedule, cadence: TimeDelta, now: Time) -> Self {
+        Self { settings, schedule, cadence, now, pool, restart: pool.metadata.stamp(keys::RESTART_REQUESTED).time() }
+    }
+
     /// The derivation for one claim, by its own lifetime.
     pub fn derivation(&self, claim: &NodeClaim) -> Derivation {
         let lifetime = Lifetime { expire_after: claim.spec.expire_after(), grace: claim.spec.grace() };

@@ -21,7 +21,7 @@ pub use claim::ClaimWrite;
 pub use node::{NodeWrite, Owner, is_marked};
 pub use patch::Patch;
 pub use placeholder::PlaceholderWrite;
-pub use pool::{End, Ended, PoolWrite, SurgePath};
+pub use pool::{End, Ended, PoolWrite, Record, SurgePath};
 
 /// One write on the object of this name.
 #[derive(Debug, Clone, PartialEq)]

@@ -4,7 +4,7 @@
 use chrono::{NaiveDate, TimeDelta, WeekdaySet};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 
-use crate::api::{keys, zone::Zone};
+use crate::api::{budget::Nodes, keys, zone::Zone};
 
 pub mod read;
 pub mod resolve;
@@ -35,6 +35,13 @@ pub struct Problem {
     pub message: String,
 }
 
+/// The way in which a node gets its replacement.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize)]
+pub enum Way {
+    Placeholder,
+    Karpenter,
+}
+
 /// A claim is due when it is older.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AgeThreshold {
@@ -53,6 +60,9 @@ pub struct Settings {
     /// `spec.blackouts` without wrong ones.
     pub blackouts: Vec<Blackout>,
     pub suspend: bool,
+    pub drift_in_windows: bool,
+    pub by: Way,
+    pub at_once: Nodes,
     pub ready_timeout: TimeDelta,
     pub cooldown_after: TimeDelta,
     pub failure_pause: TimeDelta,
@@ -98,6 +108,16 @@ pub struct Blackout {
 }
 
 impl Settings {
+    /// Whether passes rely on Karpenter's replacement of drifted nodes.
+    pub fn uses_drift(&self) -> bool {
+        self.by == Way::Karpenter || self.drift_in_windows
+    }
+
+    /// Lets Karpenter replace so many nodes at a time. It knows no cooldown.
+    pub fn by_karpenter(&mut self, at_once: Nodes) {
+        (self.by, self.at_once, self.cooldown_after) = (Way::Karpenter, at_once, TimeDelta::zero());
+    }
+
     /// The default of `failurePause`: as long as the cooldown, but at least ten minutes.
     pub fn default_failure_pause(cooldown_after: TimeDelta) -> TimeDelta {
         cooldown_after.max(TimeDelta::minutes(10))
@@ -115,6 +135,9 @@ impl Default for Settings {
             windows: Vec::new(),
             blackouts: Vec::new(),
             suspend: false,
+            drift_in_windows: false,
+            by: Way::Placeholder,
+            at_once: Nodes::DEFAULT,
             ready_timeout: TimeDelta::minutes(15),
             cooldown_after,
             failure_pause: Self::default_failure_pause(cooldown_after),

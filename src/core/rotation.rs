@@ -1,5 +1,5 @@
 //! One step for each NodePool and pass, as data. [`assess`] looks at the pool, and [`gates`] say whether a node may
-//! start. [`placeholder`] replaces the node.
+//! start. [`placeholder`] or `karpenter` replaces the node.
 //!
 //! No anchor refers to leftovers of passes that died: [`sweep`] removes them before anything else.
 //!
@@ -9,12 +9,17 @@
 pub mod announce;
 pub mod assess;
 pub mod decide;
+mod drain;
+mod drift;
 pub mod gates;
 mod held;
+mod karpenter;
 mod losses;
 pub mod notice;
 pub mod placeholder;
+mod restart;
 pub mod scene;
+mod startup;
 pub mod step;
 pub mod sweep;
 mod turns;

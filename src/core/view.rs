@@ -35,6 +35,8 @@ pub struct View {
     pub in_flight_elsewhere: usize,
     /// NodePools that this View leaves out, and whose names come first.
     pub pools_before: usize,
+    /// NodeClaims that a View of one pool leaves out. They are Ready, and not due.
+    pub claims_left_out: usize,
     /// Answers to the questions of steps.
     pub facts: Facts,
 }
@@ -65,6 +67,8 @@ pub enum Need {
     Volume(String, String),
     /// The newest Event of each reporter about a Pod of ours.
     EventsAbout(String),
+    /// Karpenter's Events about NodeClaims with this reason.
+    ClaimEvents(&'static str),
     /// Whether the API server would agree to a write, asked by server-side dry run.
     Rehearsal(Rehearsal),
 }
@@ -78,6 +82,7 @@ impl fmt::Display for Need {
             Self::BudgetsIn(namespace) => write!(formatter, "the PodDisruptionBudgets in namespace {namespace}"),
             Self::Volume(namespace, claim) => write!(formatter, "the volume of PersistentVolumeClaim {namespace}/{claim}"),
             Self::EventsAbout(pod) => write!(formatter, "the Events about Pod {pod}"),
+            Self::ClaimEvents(reason) => write!(formatter, "the Events {reason}"),
             Self::Rehearsal(write) => write!(formatter, "the rehearsal of {}", write.0),
         }
     }
@@ -127,6 +132,11 @@ pub const NOMINATED: &str = "Nominated";
 /// The reason where it can't plan one, and where the scheduler finds none.
 pub const FAILED_SCHEDULING: &str = "FailedScheduling";
 
+/// The reason of Karpenter's Event about a NodeClaim that it deletes.
+pub const TERMINATING: &str = "DisruptionTerminating";
+/// The reason where it leaves one alone.
+pub const BLOCKED: &str = "DisruptionBlocked";
+
 /// `spec.nodeName` of a Pod that is not scheduled.
 pub const NO_NODE: &str = "";
 
@@ -161,6 +171,8 @@ pub struct Facts {
     pub volumes: BTreeMap<(String, String), Volume>,
     /// By Pod: the newest Event of each reporter, by reporter.
     pub events: BTreeMap<String, BTreeMap<String, PodEvent>>,
+    /// By reason: the newest message about each NodeClaim, by UID.
+    pub claim_events: BTreeMap<&'static str, BTreeMap<String, String>>,
     pub rehearsals: BTreeMap<Rehearsal, Answer>,
     /// Needs without an answer, with the reason. The node or the pool that has one can't be judged.
     pub failed: BTreeMap<Need, String>,
@@ -194,6 +206,10 @@ impl View {
     pub fn volume(&self, namespace: &str, claim: &str) -> Result<&Volume, Missing> {
         let key = (namespace.to_owned(), claim.to_owned());
         self.facts.volumes.get(&key).ok_or_else(|| Missing::one(Need::Volume(key.0, key.1)))
+    }
+
+    pub fn claim_events(&self, reason: &'static str) -> Result<&BTreeMap<String, String>, Missing> {
+        self.facts.claim_events.get(reason).ok_or_else(|| Missing::one(Need::ClaimEvents(reason)))
     }
 
     /// The reason why one of these facts will not come. If all may still come, they stay missing.

@@ -106,7 +106,7 @@ fn log(Notice { regarding, pool, reason, kind, message, .. }: &Notice) {
 /// itself.
 async fn already_said(api: &Api) -> BTreeSet<String> {
     let list = List::of("Event", events(NAMESPACE)).where_field(format!("reportingController={REPORTING_CONTROLLER}")).metadata();
-    let list = list.limited(format!("namespace {NAMESPACE}"));
+    let list = list.limited(format!("namespace {NAMESPACE}")).in_full_pages();
     match list.read(api, |raw| json::direct::<Node>(raw).map(|event| event.metadata.name)).await {
         Ok(listed) => listed.items.into_iter().collect(),
         Err(failure) => {

@@ -112,6 +112,16 @@ impl Reader<'_> {
                 let answer = rehearse(api, self.pass, &write.0, view.copy_of(&write.0.target())).await;
                 Box::new(|facts| drop(facts.rehearsals.insert(write, answer)))
             }
+            Need::ClaimEvents(reason) => {
+                let list = List::of("Event", events("default")).where_field(format!("regarding.kind=NodeClaim,reason={reason}"));
+                let said = |event: Event| Some((last_seen(&event), event.regarding?.uid?, one_line(&event.note?).into_owned()));
+                let mut said =
+                    whole(api, &list.limited("namespace default".into()).in_full_pages(), |raw| json::from_slice(raw).map(said)).await?;
+                said.sort();
+                Box::new(move |facts| {
+                    drop(facts.claim_events.insert(reason, said.into_iter().flatten().map(|(_, uid, note)| (uid, note)).collect()))
+                })
+            }
             Need::EventsAbout(pod) => {
                 let uid = view.placeholders.get(&pod).map(|pod| format!(",regarding.uid={}", pod.metadata.uid)).unwrap_or_default();
                 let list = List::of("Event", events(self.namespace)).where_field(format!("regarding.kind=Pod,regarding.name={pod}{uid}"));

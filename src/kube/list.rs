@@ -92,9 +92,15 @@ impl List {
         self
     }
 
-    /// Within [`super::limits`]. Whole objects come in small pages.
+    /// Within [`super::limits`]. It comes in small pages.
     pub fn limited(mut self, owner: String) -> Self {
-        (self.params.limit, self.owner) = (Some(if self.metadata_only { PAGE } else { SMALL_PAGE }), Some(owner));
+        (self.params.limit, self.owner) = (Some(SMALL_PAGE), Some(owner));
+        self
+    }
+
+    /// For small objects.
+    pub fn in_full_pages(mut self) -> Self {
+        self.params.limit = Some(PAGE);
         self
     }
 

@@ -48,7 +48,9 @@ impl Performed {
 pub async fn take_step(cluster: &impl Cluster, step: &Step) -> Performed {
     let mut performed = Performed::default();
     for planned in &step.aside {
-        performed = performed.then(alone(cluster, planned).await);
+        if performed.aborted.is_none() {
+            performed = performed.then(alone(cluster, planned).await);
+        }
     }
     if performed.aborted.is_none() {
         performed = performed.then(perform(cluster, &step.effects).await);
@@ -110,7 +112,7 @@ async fn one(cluster: &impl Cluster, planned: &Planned, performed: &mut Performe
     match told(planned, &outcome) {
         None => {}
         Some(Told::Log(line)) => tracing::info!("{line}"),
-        Some(Told::Notice(notice)) => cluster.tell(std::slice::from_ref(&notice)).await,
+        Some(Told::Notices(notices)) => cluster.tell(&notices).await,
     }
     match outcome {
         Outcome::Landed { .. } | Outcome::Already => After::Next,

@@ -148,6 +148,10 @@ pub struct Model {
     pub one_in_refused: u32,
     /// From then on no Node and no kubelet fails; `None` for never.
     pub sound_from: Option<Time>,
+    /// When the template of the pool changes.
+    pub drift_at: Option<Time>,
+    /// Whether Karpenter compares hashes. A managed one may not.
+    pub compares_hashes: bool,
 }
 
 impl Default for Model {
@@ -166,6 +170,8 @@ impl Default for Model {
             one_in_never_ready: 0,
             one_in_refused: 0,
             sound_from: None,
+            drift_at: None,
+            compares_hashes: true,
         }
     }
 }

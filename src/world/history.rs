@@ -74,9 +74,13 @@ pub enum Event {
     Started,
     /// Its surge was Ready, and it was deleted and drains.
     Draining,
+    /// Karpenter deleted it for drift, without a mark of ours.
+    Drifted,
     /// It was deleted in the window without a surge.
     Fallback,
     Completed,
+    /// Its mark was taken back.
+    Unmarked,
     /// An attempt was undone.
     Failed,
     /// Its rotation ended because somebody else, such as Karpenter at its deadline, deleted it.

@@ -33,6 +33,7 @@ use crate::{
 };
 
 pub mod door;
+mod drift;
 mod excerpt;
 mod host;
 mod karpenter;
@@ -67,6 +68,9 @@ pub struct PoolWorld {
     pub workloads: Vec<Workload>,
     agent: pod::Pod,
     hosts: Hosts,
+    drift: drift::Drift,
+    /// Whether all NodeClaims have the lifetimes of the template.
+    is_uniform: bool,
     /// NodeClaims that passes or operators have written on.
     written: BTreeSet<String>,
     /// NodeClaims that are not being deleted, by [`excerpt::place`].
@@ -108,6 +112,8 @@ enum Due {
     Force(u32),
     Gone(u32),
     Consolidate(u32),
+    ChangeTemplate,
+    Disrupt,
 }
 
 impl PoolWorld {
@@ -131,6 +137,8 @@ impl PoolWorld {
             workloads: Vec::new(),
             agent: pods::agent(spec.daemons),
             hosts: Hosts::default(),
+            drift: drift::Drift::default(),
+            is_uniform: true,
             written: BTreeSet::new(),
             by_deadline: BTreeSet::new(),
             sizes: FxHashMap::default(),
@@ -151,6 +159,7 @@ impl PoolWorld {
         let mut pool = world.spec.pool.clone();
         world.stamp(&mut pool.metadata);
         world.view.pools.insert(world.name.clone(), pool);
+        world.hash_template();
         world.settle_in();
         world
     }
@@ -192,6 +201,7 @@ impl PoolWorld {
                 node.spec.unschedulable = edits.cordoned;
             });
         }
+        self.compare_hash(&edits.claim);
         if let Some(host) = self.host_of.get(&edits.claim).copied().filter(|_| edits.deleting) {
             self.delete(host);
         }
@@ -278,6 +288,8 @@ impl PoolWorld {
             Due::Force(host) => self.force(host),
             Due::Gone(host) => self.terminated(host),
             Due::Consolidate(host) => self.consolidate(host),
+            Due::ChangeTemplate => self.change_template(),
+            Due::Disrupt => self.disrupt(),
         }
     }
 
@@ -292,7 +304,9 @@ impl PoolWorld {
             self.view.marked.insert(name.into(), node.clone());
         }
         if let Some(id) = self.host_of.get(name).copied() {
-            self.hosts.change(id, |host| host.cordoned = node.spec.unschedulable);
+            self.hosts.change(id, |host| {
+                (host.cordoned, host.avoided) = (node.spec.unschedulable, node.spec.taints.iter().any(|taint| taint.key == keys::DUE))
+            });
             self.emptied(id);
         }
         self.look_for_room();

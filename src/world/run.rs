@@ -19,6 +19,7 @@ use crate::{
     pass::{Look, decided, take_step},
     policy::Policy,
     rotation::{
+        decide,
         decide::{Decision, Schedules, grant},
         scene::Config,
         step::{GateCode, Step},
@@ -101,7 +102,7 @@ impl Passes {
         watched.iter_mut().for_each(|watched| watched.next = self.wait(watched, until));
         while let Some(now) = watched.iter().filter_map(|watched| watched.next).min() {
             let mut due: Vec<&mut Watched<'_>> = watched.iter_mut().filter(|watched| watched.next == Some(now)).collect();
-            let in_flight = pools.iter().filter(|pool| is_rotating(&pool.borrow())).count();
+            let in_flight = self.config.max_in_flight.map_or(0, |_| pools.iter().map(|pool| decide::in_flight(&pool.borrow().view)).sum());
             // Simulated clusters answer at once.
             self.pass(&mut due, in_flight, shortcuts).now_or_never();
             due.into_iter().for_each(|watched| watched.next = self.wait(watched, until));
@@ -170,17 +171,22 @@ impl Passes {
     async fn decide(&self, watched: &mut Watched<'_>, in_flight: usize, shortcuts: bool) -> Decision {
         let pool = watched.pool;
         let (now, is_rotating) = (pool.borrow().now, is_rotating(&pool.borrow()));
-        pool.borrow_mut().view.in_flight_elsewhere = in_flight - usize::from(is_rotating);
+        let elsewhere = if in_flight > 0 { in_flight - decide::in_flight(&pool.borrow().view) } else { 0 };
+        pool.borrow_mut().view.in_flight_elsewhere = elsewhere;
         let needs_all = watched.needs_all(now);
         watched.schedules.take_if(|(day, _)| *day != now.date_naive());
         let (_, schedules) = watched.schedules.get_or_insert_with(|| (now.date_naive(), self.calendar.at(&pool.borrow().view, now)));
         let may_start = !is_rotating && !watched.has_completed;
-        let excerpt = if shortcuts && !needs_all { pool.borrow().excerpt(may_start) } else { None };
+        let for_marks = (shortcuts && !needs_all).then(|| pool.borrow().excerpt_for_marks(schedules, self.config.cadence)).flatten();
+        let left_out = for_marks.as_ref().map(|(claims, _)| pool.borrow().view.claims.len() - claims.len());
+        let excerpt = for_marks.or_else(|| (shortcuts && !needs_all).then(|| pool.borrow().excerpt(may_start))?);
         if let Some((claims, facts)) = excerpt {
+            pool.borrow_mut().view.claims_left_out = left_out.unwrap_or(0);
             let all = std::mem::replace(&mut pool.borrow_mut().view.claims, claims);
             let mut decision = self.look(pool, facts, schedules).await;
             pool.borrow_mut().view.claims = all;
-            if decision.steps.values_mut().next().is_some_and(|step| pool.borrow().accepts(step)) {
+            pool.borrow_mut().view.claims_left_out = 0;
+            if left_out.is_some() || decision.steps.values_mut().next().is_some_and(|step| pool.borrow().accepts(step)) {
                 return decision;
             }
         }

@@ -16,7 +16,7 @@ use chrono::WeekdaySet;
 
 use super::{
     fleet::{Model, PoolSpec, seconds},
-    history::{Condition, Entry, MostDown, Moved},
+    history::{Condition, Entry, Event, MostDown, Moved, is_open},
     pool::PoolWorld,
     run::{Calendar, Passes, run},
 };
@@ -29,7 +29,7 @@ use crate::{
     policy::{Policy, resolve::governing},
     rotation::scene::Config,
     schedule::{
-        derive::{Derivation, Lifetime},
+        derive::Derivation,
         window::{Occurrence, Schedule},
     },
 };
@@ -117,6 +117,23 @@ impl Scenario {
         Some(fates.fold(Daily::default(), |sum, fate| Daily { ended: sum.ended + fate.ended, expired: sum.expired + fate.expired }))
     }
 
+    /// The change of the templates, without `driftInWindows` and with it.
+    pub fn drift(&self) -> Vec<forecast::Drifted> {
+        let play = |drift_in_windows| {
+            let (mut other, mut sum) = (self.clone(), forecast::Drifted { drift_in_windows, ..Default::default() });
+            other.policies.values_mut().for_each(|policy| policy.settings.drift_in_windows = drift_in_windows);
+            let rules = other.rules();
+            for ((index, _), played) in other.histories(&rules, other.with_passes(), &|_| {}) {
+                for entry in played.history.iter().filter(|entry| entry.event == Event::Drifted) {
+                    *if is_open(&rules[index].open, entry.at) { &mut sum.in_window } else { &mut sum.elsewhere } += 1;
+                    sum.last = sum.last.max(Some(entry.at));
+                }
+            }
+            sum
+        };
+        self.model.drift_at.iter().flat_map(|_| [false, true]).map(play).collect()
+    }
+
     /// The futures of pools, by index and whether with passes.
     fn histories(
         &self,
@@ -146,9 +163,9 @@ impl Scenario {
         played.into_inner().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The limit on rotations in flight, if it limits anything: a pool has one at most.
+    /// The limit on rotations in flight, if it limits anything: by placeholder, a pool has one at most.
     pub fn limit(&self) -> Option<usize> {
-        self.config.max_in_flight.filter(|max| *max < self.pools.len())
+        self.config.max_in_flight.filter(|max| *max < self.pools.len() || self.policies.values().any(|policy| policy.settings.uses_drift()))
     }
 
     /// Pools that are played together with passes: one by one, or all at once under a limit.
@@ -203,14 +220,13 @@ impl Scenario {
         let is_played = |open: &Occurrence| open.end > self.from && open.start < self.until;
         let known = schedule.occurrences.iter().copied().filter(is_played);
         let open = known.flat_map(|known| schedule.blackouts.left_of(known)).filter(is_played).collect();
-        let template = &pool.pool.spec.template.spec;
-        let lifetime = Lifetime { expire_after: template.expire_after(), grace: template.grace() };
+
         let mut settings = policy.map(|policy| policy.settings.clone()).unwrap_or_default();
         settings.provisioning_estimate = pool.start.or(settings.provisioning_estimate);
         if self.model.drain > 0 {
             settings.drain_estimate = Some(seconds(self.model.drain));
         }
-        let derivation = Derivation::of(&settings, &schedule, lifetime, self.config.cadence);
+        let derivation = Derivation::of_pool(&settings, &schedule, &pool.pool, pool.nodes.len(), self.config.cadence);
         Rule { pool, tied, policy, schedule, open: Arc::new(open), derivation }
     }
 

@@ -15,6 +15,7 @@ mod crashes;
 mod delivery;
 mod doomed;
 mod drains;
+mod drift;
 mod expiry;
 mod facts;
 mod failures;
@@ -26,6 +27,7 @@ mod hard_places;
 mod held;
 mod kill;
 mod lease;
+mod marks;
 mod matrix;
 mod metrics;
 #[allow(dead_code, reason = "shared with the embedded world's own tests")]

@@ -231,6 +231,28 @@ async fn tells(passes: &Passes) {
     assert!(unready.iter().all(|claim| !claim["metadata"]["annotations"].to_string().contains("noderotation.io")), "{unready:#?}");
 }
 
+/// Cases F09 to F12 and F17 by marks. F18 is about a field that they forbid.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn marks_need_no_rule_of_ours_for_these_situations() {
+    let folder = tempfile::tempdir().unwrap();
+    let passes = Passes::start(Options { pod_ready_delay: Duration::ZERO, ..options(folder.path()) }).await;
+    let rows = ROWS.iter().filter(|row| ["choice", "label", "type", "slots", "slot", "port", "apart"].contains(&row.name));
+    let places: Vec<_> = rows.map(|row| (row, 0, (row.place)(Place::new(row.name, "places"), true))).collect();
+    let others = [Place::new("unready", "places"), Place::new("limited", "places").limits(2)];
+    let due = join_all(places.iter().map(|(.., place)| place).chain(&others).map(|place| place.fill(&passes.plane))).await.concat();
+    lose_the_node_class(&passes).await;
+    taint_new_nodes(&passes.plane, &["limited"]).await;
+    let chronicle = Chronicle::begin(&passes.plane);
+    passes.plane.apply_objects(&[crate::marks::by_karpenter("places", 1)]).await.unwrap();
+    passes.kubectl(&format!("annotate nodeclaim {} noderotation.io/rotate-requested=2000-01-01T00:00:00Z", due.join(" "))).await;
+    passes.until("the taint is told", LIMIT, async |_| passes.count("StartupTaintUnlisted").await == 1).await;
+    passes.kubectl("delete deployment limited").await;
+    passes.until_totals(&places.iter().map(|(row, ..)| (row.name, json!({"success": 1}))).collect::<Vec<_>>()).await;
+    compare(&chronicle.history().await, &places);
+    assert_eq!(passes.told("RotationStarted", "unready").await, [""; 0]);
+}
+
 /// The NodePool is not Ready, as if its NodeClass had lost its subnets.
 async fn lose_the_node_class(passes: &Passes) {
     let patch = json!({"spec": {"template": {"spec": {"nodeClassRef": {"name": "nowhere"}}}}}).to_string();
@@ -386,7 +408,8 @@ struct Measured {
 impl Measured {
     fn of(history: &History, place: &Place) -> Self {
         let pool = place.pool.name();
-        let old = history.rotations(pool);
+        let is_deleted = |claim: &&str| history.named("NodeClaim", claim).any(|version| version.gone);
+        let old: Vec<_> = history.claims(pool).into_iter().filter(is_deleted).collect();
         let [old] = &old[..] else { panic!("{pool}: {old:?}") };
         let deleted = history.deleted_at(old);
         let is_of_pool = |pod: &Value| pod["spec"]["nodeSelector"]["karpenter.sh/nodepool"] == pool;

@@ -69,6 +69,7 @@ async fn simulated_and_real_clusters_have_the_same_history() {
 
 /// Compares the world with itself, after one delay has changed.
 #[test]
+#[ignore = "make verify"]
 fn a_wrong_delay_of_more_than_a_cadence_is_found() {
     let mut scenes = scene::scenes();
     scenes.retain(|scene| ["plain", "wide", "held"].contains(&scene.name));

@@ -18,7 +18,7 @@ use sha2::{Digest, Sha256};
 use crate::recorded::{LEASE, Recorded, VERSIONS, file, pool, root};
 
 /// The number of released lines, and their SHA-256. A release raises the number.
-const RELEASED: (usize, &str) = (998, "5b094577155e69b94b3e907915d73e485b1d13f9a64c9412857e01365375f39b");
+const RELEASED: (usize, &str) = (1051, "c42d68d3fcc3c1227c2460f569c3e6e4c124b80f2408c19c6d9af4fd8cecc8fb");
 
 type Lines = BTreeSet<String>;
 

@@ -272,7 +272,7 @@ impl Cluster for Door {
             let one = |pool: &PoolWorld| match need {
                 Need::NodesOfPool(name) => pool.name == *name,
                 Need::Node(name) | Need::PodsOn(name) => pool.nodes.contains_key(name),
-                Need::BudgetsIn(_) | Need::Volume(..) => true,
+                Need::BudgetsIn(_) | Need::Volume(..) | Need::ClaimEvents(_) => true,
                 Need::EventsAbout(pod) => pool.view.placeholders.contains_key(pod),
                 Need::Rehearsal(rehearsal) => {
                     self.of(&rehearsal.0.target(), Some(&rehearsal.0)).is_some_and(|of| of.borrow().name == pool.name)
@@ -376,6 +376,6 @@ fn none(need: &Need, facts: &mut Facts) {
             let gone = noderotation::view::Answer::Unknown("there is no such object".into());
             facts.rehearsals.insert(rehearsal.clone(), gone);
         }
-        Need::BudgetsIn(_) => {}
+        Need::BudgetsIn(_) | Need::ClaimEvents(_) => {}
     }
 }

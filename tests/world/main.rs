@@ -13,6 +13,7 @@ mod held;
 mod interleaved;
 mod invariants;
 mod ledger;
+mod marks;
 mod operator;
 mod refused;
 mod scenario;

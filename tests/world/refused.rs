@@ -83,6 +83,7 @@ fn kind(effect: &Effect) -> (&'static str, bool) {
             PoolWrite::Release { .. } => ("NodePool: release", false),
             PoolWrite::SettleWindows { .. } => ("NodePool: settle windows", false),
             PoolWrite::NoteNoNode { .. } => ("NodePool: note that no node came", false),
+            PoolWrite::Record(_) | PoolWrite::Budgets { .. } | PoolWrite::Note { .. } => unreachable!("no placeholder needs it"),
             PoolWrite::DropOrphans => ("NodePool: drop orphans", false),
             PoolWrite::ForgetWriter => ("NodePool: forget the writer", false),
         },
@@ -93,6 +94,7 @@ fn kind(effect: &Effect) -> (&'static str, bool) {
             ClaimWrite::MarkFailed { .. } => ("NodeClaim: failed", false),
             ClaimWrite::BackOff { .. } => ("NodeClaim: back off", false),
             ClaimWrite::MarkExpired { .. } => ("NodeClaim: expired", false),
+            ClaimWrite::Mark { .. } | ClaimWrite::Unmark { .. } => unreachable!("no placeholder needs it"),
             ClaimWrite::Clear => ("NodeClaim: clear", false),
             ClaimWrite::Delete { .. } => ("NodeClaim: delete", true),
             ClaimWrite::Reap { .. } => ("NodeClaim: delete the new one", false),
@@ -100,6 +102,7 @@ fn kind(effect: &Effect) -> (&'static str, bool) {
         Effect::Node(_, write) => match write {
             NodeWrite::Hold { .. } => ("Node: hold", true),
             NodeWrite::Freeze { .. } => ("Node: freeze the new one", false),
+            NodeWrite::Taint { .. } => unreachable!("no placeholder needs it"),
             NodeWrite::Restore { .. } => ("Node: restore", false),
         },
         Effect::Placeholder(PlaceholderWrite::Create { .. }) => ("placeholder: create", true),

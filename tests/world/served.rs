@@ -15,7 +15,7 @@ use noderotation::{
         time::{Time, later},
     },
     effect::{ClaimWrite, Effect, Kind, Patch, Target},
-    view::{Facts, Need},
+    view::{Facts, Need, TERMINATING},
     world::pool::PoolWorld,
 };
 use serde_json::{Value, json};
@@ -94,6 +94,7 @@ impl Models for Served {
             }
             "/api/v1/pods" => all(&pods),
             path if path.ends_with("/events") && !path.contains("/default/") => all(&events),
+            path if path.ends_with("/events") => all(&terminating),
             // Only placeholders are looked for in a namespace.
             path if path.ends_with("/pods") => all(&|pool| pool.view.placeholders.values().map(value).collect()),
             _ => None,
@@ -159,15 +160,23 @@ fn events(pool: &PoolWorld) -> Vec<Value> {
     about.collect()
 }
 
-/// The part of a merge patch that the models keep: annotations, our label and the cordon.
+fn terminating(pool: &PoolWorld) -> Vec<Value> {
+    let event = |(uid, note)| json!({"metadata": {"name": uid}, "regarding": {"kind": "NodeClaim", "uid": uid}, "reason": TERMINATING, "note": note});
+    pool.claim_events(TERMINATING).into_iter().map(event).collect()
+}
+
+/// The part of a merge patch that the models keep: annotations, labels, taints and the cordon.
 fn typed(patch: &Value) -> Patch {
     let annotations = patch["metadata"]["annotations"].as_object().into_iter().flatten();
     let mut typed = annotations.fold(Patch::default(), |typed, (key, value)| match value.as_str() {
         Some(value) => typed.set(key.clone(), value),
         None => typed.clear(key.clone()),
     });
-    if let Some(mark) = patch["metadata"]["labels"].get(keys::MARKED) {
-        typed = typed.label(keys::MARKED, mark.as_str());
+    for (key, value) in patch["metadata"]["labels"].as_object().into_iter().flatten() {
+        typed = typed.label(key, value.as_str());
+    }
+    if let Some(taints) = patch["spec"].get("taints") {
+        typed = typed.taints(json::from_value(taints).unwrap());
     }
     match patch["spec"].get("unschedulable") {
         Some(cordoned) => typed.cordon(*cordoned == json!(true)),

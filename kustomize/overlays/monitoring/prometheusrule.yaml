@@ -37,7 +37,7 @@ spec:
             severity: warning
           annotations:
             summary: "A rotation of {{ $labels.nodepool }} was rolled back"
-            description: "No replacement was Ready within readyTimeout. All changes were undone, and the program tries again after a pause."
+            description: "No replacement was Ready in time. All changes were undone, and the program tries again after a pause."
             runbook_url: docs/runbook.md#noderotationrotationfailed
         - alert: NoderotationRotationExpired
           expr: increase(noderotation_completed_total{outcome="expired"}[1h]) > 0
@@ -55,7 +55,7 @@ spec:
             severity: warning
           annotations:
             summary: "A drain of {{ $labels.nodepool }} takes longer than estimated"
-            description: "A Pod or a PodDisruptionBudget blocks it, and the Event DrainBlocked names it. No other node of the pool is replaced until the drain ends."
+            description: "A Pod or a PodDisruptionBudget blocks it, and the Event DrainBlocked names it. Other nodes of the pool may have to wait until the drain ends."
             runbook_url: docs/runbook.md#noderotationdrainblocked
         - alert: NoderotationDrainStuck
           expr: max_over_time(noderotation_drain_stuck[5m]) > 0
@@ -63,7 +63,7 @@ spec:
             severity: critical
           annotations:
             summary: "A drain of {{ $labels.nodepool }} hangs"
-            description: "It takes longer than terminationGracePeriod or drainTimeout. Look at the instance, its volumes and finalizers. No other node of the pool is replaced until the drain ends."
+            description: "It takes longer than terminationGracePeriod or drainTimeout. Look at the instance, its volumes and finalizers. Other nodes of the pool may have to wait until the drain ends."
             runbook_url: docs/runbook.md#noderotationdrainstuck
         - alert: NoderotationWindowMissed
           expr: increase(noderotation_window_missed_total[1h]) > 0
@@ -89,7 +89,7 @@ spec:
             severity: warning
           annotations:
             summary: "{{ $value }} nodes of {{ $labels.nodepool }} live too short for their policy"
-            description: "They can't get the windows that the policy promises. Add windows, or lower minRotationChances. If you raise expireAfter instead, Karpenter replaces every node of the pool at any hour, unless it has the disruption budget {nodes: '0', reasons: [Drifted]}."
+            description: "They can't get the windows that the policy promises. Add windows, or lower minRotationChances. If you raise expireAfter instead, Karpenter replaces every node of the pool at any hour, unless the policy has driftInWindows, or the pool has the disruption budget {nodes: '0', reasons: [Drifted]}."
             runbook_url: docs/runbook.md#noderotationshortlead
         - alert: NoderotationRetries
           expr: max_over_time(noderotation_retry_count[5m]) >= 3
@@ -146,7 +146,7 @@ spec:
             severity: critical
           annotations:
             summary: "A rotation of {{ $labels.nodepool }} has taken {{ $value | humanizeDuration }}, longer than any should"
-            description: "It neither succeeds nor fails. No other node of the pool is replaced until it ends."
+            description: "It neither succeeds nor fails. Other nodes of the pool may have to wait until it ends."
             runbook_url: docs/runbook.md#noderotationstalled
         - alert: NoderotationDeadlineNear
           expr: (noderotation_next_deadline_timestamp > 0) - time() < noderotation_t_rot_bound_seconds
@@ -157,3 +157,30 @@ spec:
             summary: "Karpenter will expire a node of {{ $labels.nodepool }} in {{ $value | humanizeDuration }}"
             description: "A rotation may take longer than that. So the node may end outside the windows, before its replacement is Ready."
             runbook_url: docs/runbook.md#noderotationdeadlinenear
+        - alert: NoderotationMarkIgnored
+          expr: max_over_time(noderotation_mark_ignored[5m]) > 0
+          for: 15m
+          labels:
+            severity: warning
+          annotations:
+            summary: "Karpenter ignores the marks on {{ $labels.nodepool }}"
+            description: "The pool goes on by placeholder, one node at a time."
+            runbook_url: docs/runbook.md#noderotationmarkignored
+        - alert: NoderotationDriftNotHeld
+          expr: max_over_time(noderotation_drift_not_held[5m]) > 0
+          for: 15m
+          labels:
+            severity: warning
+          annotations:
+            summary: "Drifted nodes of {{ $labels.nodepool }} are replaced at any hour"
+            description: "Another tool owns the budgets of the NodePool, or their list is full."
+            runbook_url: docs/runbook.md#noderotationdriftnotheld
+        - alert: NoderotationEndlessDrift
+          expr: max_over_time(noderotation_drift_endless[5m]) > 0
+          for: 15m
+          labels:
+            severity: warning
+          annotations:
+            summary: "New nodes of {{ $labels.nodepool }} drift, too"
+            description: "Drifted nodes are not replaced until a new node stays without drift."
+            runbook_url: docs/runbook.md#noderotationendlessdrift

@@ -22,7 +22,7 @@ use crate::{
         resolve::{Constraint, constraints, governing},
     },
     schedule::{
-        derive::{Derivation, Lifetime},
+        derive::Derivation,
         findings::{Code, Finding, Level, blackout_cuts_lives, findings},
         window::Schedule,
     },
@@ -108,9 +108,7 @@ fn twice(policies: &[Judged]) -> impl Iterator<Item = Diagnostic> + '_ {
 
 impl OnPool {
     fn new(Judged { policy, schedule, .. }: &Judged, pool: &NodePool, nodes: usize, terms: &Terms) -> Self {
-        let template = &pool.spec.template.spec;
-        let lifetime = Lifetime { expire_after: template.expire_after(), grace: template.grace() };
-        let derivation = Derivation::of(&policy.settings, schedule, lifetime, terms.cadence);
+        let derivation = Derivation::of_pool(&policy.settings, schedule, pool, nodes, terms.cadence);
         let mut found = findings(policy, schedule, pool, nodes, &derivation, true);
         found.extend(blackout_cuts_lives(pool, schedule, policy.settings.min_rotation_chances, terms.now, terms.cadence, &derivation));
         Self { pool: None, policy: policy.name.clone(), derivation, findings: found }

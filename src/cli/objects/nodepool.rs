@@ -5,7 +5,8 @@ use serde_json::Value;
 use super::envelope::{self, ANNOTATION, LABEL, is_subdomain, kind};
 use crate::{
     api::{
-        keys,
+        budget::Nodes,
+        cron, keys,
         quantity::Quantity,
         time::{format_duration, parse_duration},
     },
@@ -60,9 +61,31 @@ pub fn problems(pool: &Value) -> Vec<Problem> {
             let has_weight = spec.value("weight", "", &kind("", |_| Some(()))).is_some();
             spec.rule("limits", "", "must have only nodes beside spec.replicas", !is_static || limits.keys().all(|key| key == "nodes"));
             spec.rule("weight", "", "is not allowed beside spec.replicas: remove it", !(is_static && has_weight));
-            spec.object("disruption", "", |disruption| disruption.allow(&["budgets", "consolidateAfter", "consolidationPolicy"]));
+            spec.object("disruption", "", |disruption| {
+                disruption.objects("budgets", [""; 2], 0..=50, "must be a list of objects such as {nodes: 10%}", budget);
+                disruption.allow(&["consolidateAfter", "consolidationPolicy"]);
+            });
         });
     })
+}
+
+fn budget(fields: &mut Reader<'_>) -> Option<()> {
+    let nodes = kind("must be a number or a share, in quotes: \"5\", \"10%\"", |value| {
+        value.as_str()?.parse().ok().filter(|nodes| !matches!(nodes, Nodes::Percent(101..)))
+    });
+    fields.value("nodes", "", &nodes);
+    let reason = kind("must be Drifted, Empty, Underutilized or Unhealthy", |value| {
+        text(value, |reason| ["Drifted", "Empty", "Underutilized", "Unhealthy"].contains(&reason))
+    });
+    fields.list("reasons", "", &List { item: reason, ..TEXTS });
+    fields.value("schedule", "", &kind("must be five fields of cron, such as \"0 9 * * mon-fri\"", |value| text(value, cron::is_schedule)));
+    fields.value(
+        "duration",
+        "",
+        &kind("must be hours and minutes, such as 8h30m", |value| duration(value.as_str()?).filter(|span| span.num_seconds() % 60 == 0)),
+    );
+    fields.rule("duration", "", "schedule and duration must be set together", fields.has("schedule") == fields.has("duration"));
+    Some(())
 }
 
 fn template(template: &mut Reader<'_>) {

@@ -131,3 +131,13 @@ fn deep_nesting_is_refused() {
     let thread = std::thread::Builder::new().stack_size(8 << 20).spawn(refused).unwrap();
     assert!(thread.join().unwrap());
 }
+
+#[test]
+fn wrong_budgets_are_named() {
+    let budgets = json!([{"nodes": 0}, {"reasons": ["drifted"]}, {"schedule": "@daily"}, {"nodes": "5%", "schedule": "0 9 * * mon", "duration": "8h"}]);
+    let spec = json!({"template": {"spec": {}}, "disruption": {"budgets": budgets}});
+    let problems =
+        nodepool::problems(&json!({"apiVersion": "karpenter.sh/v1", "kind": "NodePool", "metadata": {"name": "a"}, "spec": spec}));
+    let paths: Vec<_> = problems.iter().map(|problem| problem.path.trim_start_matches("spec.disruption.budgets")).collect();
+    assert_eq!(paths, ["[0].nodes", "[1].reasons[0]", "[2].duration"]);
+}

@@ -12,6 +12,8 @@ use crate::{
         screen::{Screen, Styled, Tone},
         when::{Reader, short},
     },
+    policy::Way,
+    rotation::step::Drift,
     schedule::findings::Level,
 };
 
@@ -46,7 +48,15 @@ fn one(pool: &Pool, now: Time, screen: Screen, reader: Reader) -> String {
     }
     let census = pool.census.iter().map(|(bucket, count)| format!("{count} {bucket}")).collect::<Vec<_>>().join(", ");
     field("Claims", if census.is_empty() { "none" } else { &census });
-    if let Some(flight) = &pool.in_flight {
+    if let Some(derived) = pool.derivation.as_ref().filter(|_| pool.by == Some(Way::Karpenter)) {
+        field("By", &format!("Karpenter, up to {} at a time", derived.derivation.at_once));
+    }
+    match pool.drift {
+        Drift::Open => field("Drift", "Karpenter may replace drifted nodes now"),
+        Drift::Closed | Drift::Endless => field("Drift", "held back"),
+        Drift::Off | Drift::NotHeld => {}
+    }
+    for flight in pool.in_flight.iter().filter(|flight| flight.by == Way::Placeholder).chain(&pool.marked).take(LISTED) {
         let node = flight.node.as_deref().unwrap_or("no Node");
         field("In flight", &format!("{} on {node}, {}: {}", flight.claim, flight.state.name(), flight.waiting_for));
     }
@@ -92,9 +102,9 @@ fn candidates(pool: &Pool, now: Time, screen: Screen, reader: Reader) -> String 
     let at = |time: Option<Time>| time.map_or("never".into(), |time| reader.here(time, now));
     let rows = pool.candidates.iter().take(LISTED).map(|due| {
         let why = if due.asked_for { "asked for".into() } else { at(due.triggered_at) };
-        [due.claim.clone(), due.node.clone(), short(due.age), why, at(due.deadline)].map(Styled::plain).into()
+        [due.claim.clone(), due.node.clone(), short(due.age), why, at(due.deadline), due.reason.to_string()].map(Styled::plain).into()
     });
-    let headers = ["CLAIM", "NODE", "AGE", "TRIGGERED", "DEADLINE"];
+    let headers = ["CLAIM", "NODE", "AGE", "TRIGGERED", "DEADLINE", "REASON"];
     let text = section("Candidates, in order", &headers, rows.collect(), screen);
     match pool.candidates.len().saturating_sub(LISTED) {
         0 => text,

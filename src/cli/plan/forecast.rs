@@ -4,18 +4,25 @@
 use serde::Serialize;
 
 use crate::{
-    api::{karpenter::NodeClaim, state::State, time::Time},
+    api::{
+        budget::Nodes,
+        karpenter::NodeClaim,
+        marks,
+        state::{Due, State},
+        time::Time,
+    },
     candidates::{Candidate, Rules, urgency},
-    policy::Policy,
+    policy::{Policy, Settings},
     rotation::{
         scene::Config,
-        step::{Assessment, Gate},
+        step::{Assessment, Drift, Gate},
     },
-    schedule::window::{Occurrence, Schedule},
+    schedule::{
+        derive::Derivation,
+        window::{Occurrence, Schedule},
+    },
     view::View,
 };
-
-const WINDOWS: usize = 3;
 
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct Forecast {
@@ -29,18 +36,28 @@ pub struct Forecast {
     pub lost: usize,
 }
 
-/// The open window and the next ones, three in all.
-pub fn forecast(view: &View, seen: &Assessment, policy: &Policy, now: Time, config: &Config) -> Vec<Forecast> {
+/// The open window and the next ones, so many in all.
+pub fn forecast(view: &View, seen: &Assessment, policy: &Policy, now: Time, config: &Config, windows: usize) -> Vec<Forecast> {
+    let Some(pool) = view.pools.get(&seen.pool) else { return Vec::new() };
     let schedule = Schedule::under(&policy.settings, now);
-    let rules = Rules { settings: &policy.settings, schedule: &schedule, cadence: config.cadence, now };
-    let in_flight = seen.in_flight.as_ref().map(|flight| flight.claim.as_str());
-    let claims = view.claims_of(&seen.pool).filter(|claim| in_flight != Some(claim.metadata.name.as_str()));
+    let rules = Rules::new(pool, &policy.settings, &schedule, config.cadence, now);
+
+    let claims = view.claims_of(&seen.pool).filter(|claim| seen.flights().all(|flight| flight.claim != claim.metadata.name));
     let stays = |claim: &&NodeClaim| !claim.metadata.is_deleting() && State::of(&claim.metadata) != State::Expired;
     let mut waiting = rules.upcoming(&claims.filter(stays).collect::<Vec<_>>());
-    let coming: Vec<Occurrence> = schedule.occurrences.iter().filter(|window| window.end > now).take(WINDOWS + 1).copied().collect();
+    let coming: Vec<Occurrence> = schedule.occurrences.iter().filter(|window| window.end > now).take(windows + 1).copied().collect();
+    // Karpenter replaces drifted nodes, whichever way the others go. No placeholder launches nodes for them.
+    let mut settings = policy.settings.clone();
+    if waiting.iter().any(|candidate| candidate.due == Due::Drift) && matches!(seen.drift, Drift::Open | Drift::Closed) {
+        let at_once = settings.at_once.of(seen.census.values().sum()).min(marks::QUEUE + 1);
+        settings.by_karpenter(Nodes::Count(u32::try_from(at_once).unwrap_or(1)));
+    } else {
+        waiting.retain(|candidate| candidate.due != Due::Drift);
+    }
+    let derivation = Derivation::of_pool(&settings, &schedule, pool, seen.census.values().sum(), config.cadence);
     let mut forecasts = Vec::new();
-    for (index, window) in coming.iter().take(WINDOWS).enumerate() {
-        let capacity = admitted(seen, policy, &schedule, *window, now);
+    for (index, window) in coming.iter().take(windows).enumerate() {
+        let capacity = admitted(seen, &settings, &derivation, &schedule, *window, now);
         let is_alive = |candidate: &Candidate, at: Time| candidate.deadline.is_none_or(|deadline| deadline > at);
         let is_due = |candidate: &Candidate| candidate.triggered_at < window.end && is_alive(candidate, window.start.max(now));
         waiting.sort_by(|a, b| urgency(a).cmp(&urgency(b)).then_with(|| a.claim.cmp(&b.claim)));
@@ -60,12 +77,14 @@ pub fn forecast(view: &View, seen: &Assessment, policy: &Policy, now: Time, conf
 }
 
 /// The starts that a window admits after the last gate has opened.
-fn admitted(seen: &Assessment, policy: &Policy, schedule: &Schedule, window: Occurrence, now: Time) -> usize {
+fn admitted(seen: &Assessment, settings: &Settings, derivation: &Derivation, schedule: &Schedule, window: Occurrence, now: Time) -> usize {
     // Nobody knows when another rotation ends, so the open window promises nothing then.
     let forbids = |gate: &Gate| gate.is_lasting() || (gate.until.is_none() && window.start <= now);
-    let Some(derivation) = seen.derivation.filter(|_| !seen.gates.iter().any(forbids)) else { return 0 };
+    if seen.gates.iter().any(forbids) {
+        return 0;
+    }
     let from = seen.gates.iter().filter_map(|gate| gate.until).fold(now, Time::max);
     let parts = schedule.blackouts.left_of(window);
-    let starts = parts.iter().map(|part| derivation.starts_in(part.end - part.start.max(from), &policy.settings));
+    let starts = parts.iter().map(|part| derivation.starts_in(part.end - part.start.max(from), settings));
     starts.map(|starts| usize::try_from(starts).unwrap_or_default()).sum()
 }

@@ -10,16 +10,17 @@ use crate::{
     api::{
         quantity::{Quantity, Resources},
         shared::Shared,
+        state,
         time::{Time, duration},
         zone::Zone,
     },
-    candidates::{self, Bucket, Candidate},
+    candidates::{Bucket, Candidate},
     pass::Look,
-    policy::Policy,
+    policy::{Policy, Way},
     rotation::{
         notice::Notice,
         scene::Config,
-        step::{Assessment, Gate, InFlight, Planned, Step},
+        step::{Assessment, Drift, Gate, InFlight, Planned, Step},
     },
     schedule::{
         derive::Derivation,
@@ -60,7 +61,12 @@ pub struct Pool {
     pub due: usize,
     /// NodeClaims that a start could take now, in order.
     pub candidates: Vec<Due>,
+    /// The first rotation in flight.
     pub in_flight: Option<InFlight>,
+    /// All that Karpenter is replacing.
+    pub marked: Vec<InFlight>,
+    pub by: Option<Way>,
+    pub drift: Drift,
     pub next_deadline: Option<Time>,
     pub findings: Vec<Shared<Finding>>,
     /// Conditions that the next pass tells as Events, beside findings and gates.
@@ -100,6 +106,7 @@ pub struct Due {
     pub triggered_at: Option<Time>,
     pub deadline: Option<Time>,
     pub asked_for: bool,
+    pub reason: state::Due,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize)]
@@ -165,7 +172,10 @@ impl Pool {
             census: seen.census.iter().map(|(bucket, count)| (bucket.to_string(), *count)).collect(),
             due: [Bucket::Eligible, Bucket::InBackoff, Bucket::Held, Bucket::Unwritable].map(bucket).iter().sum(),
             candidates: seen.candidates.iter().map(|candidate| Due::of(candidate, now)).collect(),
-            in_flight: seen.in_flight.clone(),
+            in_flight: seen.flights().next().cloned(),
+            marked: seen.marked.clone(),
+            by: policy.map(|policy| policy.settings.by),
+            drift: seen.drift,
             next_deadline: seen.next_deadline,
             findings: seen.findings.clone(),
             events: events(step),
@@ -177,7 +187,7 @@ impl Pool {
                 wake_at: step.wake_at,
                 error: step.error.clone(),
             },
-            forecast: policy.map(|policy| forecast(view, seen, policy, now, config)).unwrap_or_default(),
+            forecast: policy.map(|policy| forecast(view, seen, policy, now, config, 3)).unwrap_or_default(),
         }
     }
 }
@@ -198,7 +208,15 @@ impl Window {
 impl Due {
     fn of(candidate: &Candidate, now: Time) -> Self {
         let Candidate { claim, node, created, deadline, triggered_at, due } = candidate.clone();
-        Self { claim, node, age: now - created, triggered_at: Some(triggered_at), deadline, asked_for: due == candidates::Due::Asked }
+        Self {
+            claim,
+            node,
+            age: now - created,
+            triggered_at: Some(triggered_at),
+            deadline,
+            asked_for: due == state::Due::Asked,
+            reason: due,
+        }
     }
 }
 
@@ -214,7 +232,7 @@ fn events(step: &Step) -> Vec<Event> {
     let is_told = |notice: &Notice| {
         seen.findings.iter().any(|finding| finding.code.name() == notice.reason)
             || seen.gates.iter().any(|gate| notice.message.contains(&gate.detail))
-            || seen.in_flight.as_ref().is_some_and(|flight| flight.waiting_for == notice.message)
+            || seen.flights().any(|flight| flight.waiting_for == notice.message)
     };
     let others = step.conditions.iter().filter(|notice| !is_told(notice));
     others.map(|notice| Event { reason: notice.reason, message: notice.message.clone() }).collect()

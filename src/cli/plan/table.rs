@@ -58,7 +58,13 @@ fn row(pool: &Pool, wide: bool, narrow: bool, now: Time, reader: Reader) -> Vec<
         text(derived.map(|derived| derived.capacity.to_string())),
         text(pool.in_flight.as_ref().map(|flight| {
             let state = flight.state.name();
-            if narrow { state.into() } else { format!("{} {state}", flight.claim) }
+            if pool.marked.len() > 1 {
+                format!("{} by Karpenter", pool.marked.len())
+            } else if narrow {
+                state.into()
+            } else {
+                format!("{} {state}", flight.claim)
+            }
         })),
         Styled(due, if pool.due > 0 { Tone::Doubtful } else { Tone::Plain }),
         text(pool.next_deadline.map(|deadline| if narrow { distance(deadline, now) } else { reader.here(deadline, now) })),

@@ -66,7 +66,7 @@ fn no_window_promises_a_start_that_a_gate_forbids() {
         let (mut view, now, config) = (fixture::view(), fixture::at(fixture::NOW), fixture::config());
         change(view.pools.get_mut("web").unwrap());
         let seen = &decide(&view, now, &config, &schedules(&view, now)).steps["web"].assessment;
-        let windows = forecast::forecast(&view, seen, &view.policies["nights"], now, &config);
+        let windows = forecast::forecast(&view, seen, &view.policies["nights"], now, &config, 3);
         windows.iter().map(|window| window.claims.len()).collect::<Vec<_>>()
     };
     let frozen = |until: &str| promised(&|pool| drop(pool.metadata.annotations.insert(keys::FREEZE.into(), until.into())));

@@ -193,7 +193,8 @@ async fn go_on_in_flight(args: &RunArgs, mut session: Session, why: &Failure) ->
     }
     let look = pass::look(&session, &args.config()).await;
     for step in look.iter().flat_map(|look| look.decision.steps.values()).filter(|step| needs_no_clock(step)) {
-        let errors = pass::take_step(&session, step).await.errors.join("; ");
+        // The writes beside the rotation may open a budget.
+        let errors = pass::take_step(&session, &Step { aside: Vec::new(), ..step.clone() }).await.errors.join("; ");
         tracing::info!(nodepool = step.assessment.pool, action = step.action.code, errors, "{}", step.action.detail);
     }
     let last = LastPass::new(session.now(), ExitCode::Failed as u8, std::iter::empty(), &why.to_string());
@@ -203,8 +204,9 @@ async fn go_on_in_flight(args: &RunArgs, mut session: Session, why: &Failure) ->
 
 /// A rotation that has begun needs no window, and a wrong time can only roll it back early. But a wrong time could end a
 /// freeze, begin a retry, or allow a deletion without a replacement.
-fn needs_no_clock(Step { assessment, action, .. }: &Step) -> bool {
+fn needs_no_clock(Step { assessment, action, starts, .. }: &Step) -> bool {
     match (action.code, assessment.in_flight.as_ref().map(|flight| flight.state)) {
+        _ if starts.is_some() => false,
         ("complete" | "rollback" | "await-drain", Some(_)) => true,
         ("await-surge" | "drain", Some(State::Pending | State::Draining)) => assessment.freeze_until.is_none(),
         _ => false,

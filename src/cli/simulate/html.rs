@@ -169,12 +169,16 @@ fn timeline(forecast: &Forecast, id: usize, pool: &PoolForecast, with: &[&Entry]
             "\n<div class=\"lane\" role=\"group\" aria-label=\"{label}, {name}\"><span>{label}</span><div class=\"track\">{background}{marks}</div></div>"
         )
     };
-    let lanes = [
+    let drifted = [(Event::Drifted, "rotated", "replaced for drift")];
+    let mut lanes = vec![
         lane("Replaced", with, &[(Event::Draining, "rotated", "replaced")]),
         lane("Failed", with, &troubles),
         lane("Expired", with, &expired),
         lane("Expired without noderotation", &without, &expired),
     ];
+    if without.iter().any(|entry| entry.event == Event::Drifted) {
+        lanes.extend([lane("Drifted", with, &drifted), lane("Drifted without noderotation", &without, &drifted)]);
+    }
     let blackouts = if closed.is_empty() { String::new() } else { format!("\n<p>Blackouts: {}.</p>", escaped(&closed.join("; "))) };
     format!(
         r#"<div class="timeline">

@@ -15,11 +15,11 @@ use super::{
 use crate::{
     api::{
         karpenter::NodePool,
-        time::{Time, later},
+        time::{Time, later, to_annotation},
     },
     cli::objects::names,
     clock::wall,
-    policy::{Policy, resolve::governing},
+    policy::{Policy, Way, resolve::governing},
     rotation::scene::Config,
     world::{
         fleet::{Model, PoolSpec},
@@ -45,11 +45,21 @@ pub fn scenario(args: &SimulateArgs, mut found: Found) -> Result<Scenario, Strin
     let policies = policies(args, found.policies, is_read, &mut assumed)?;
     let suspended = policies.values().filter(|policy| policy.settings.suspend);
     assumed.extend(suspended.map(|policy| format!("the policy {} is suspended: nothing starts under it", policy.name)));
-    let pools = pools(args, found.objects, &policies, from, &mut assumed)?;
+    let marking = policies.values().filter(|policy| policy.settings.by == Way::Karpenter);
+    assumed.extend(
+        marking
+            .map(|policy| format!("under the policy {}, Karpenter replaces the nodes (atOnce {})", policy.name, policy.settings.at_once)),
+    );
+    let mut pools = pools(args, found.objects, &policies, from, &mut assumed)?;
+    pools.iter_mut().for_each(|pool| pool.start = pool.start.filter(|_| args.trial.provisioning.is_none()));
+    if let Some(at) = args.trial.drift_at.filter(|at| !(from..until).contains(at)) {
+        let [at, from, until] = [at, from, until].map(to_annotation);
+        return Err(format!("--drift-at {at} must lie in the forecast, from {from} to {until} (--from, --days)"));
+    }
     let mut scenario = Scenario {
         pools,
         policies,
-        model: Model { drain: args.trial.drain.map_or(0, |drain| drain.num_seconds()), ..Model::default() },
+        model: Model { drain: args.trial.drain.map_or(0, |drain| drain.num_seconds()), drift_at: args.trial.drift_at, ..Model::default() },
         // The forecast has the advice. Passes would work it out again and again.
         config: Config { advise: false, max_in_flight: args.trial.max_in_flight.map(NonZeroUsize::get), ..args.setup.config() },
         from,
@@ -94,6 +104,10 @@ fn policies(
     // Passes recognise a version of a policy by these; files have none.
     let named = policies.into_iter().map(|(name, mut policy)| {
         policy.generation = policy.generation.max(1);
+        policy.settings.provisioning_estimate = args.trial.provisioning.or(policy.settings.provisioning_estimate);
+        if let Some(at_once) = args.policy.at_once {
+            policy.settings.by_karpenter(at_once);
+        }
         if policy.uid.is_empty() {
             policy.uid.clone_from(&name);
         }
@@ -157,6 +171,7 @@ fn what_ifs(args: &SimulateArgs, scenario: &Scenario) -> Vec<String> {
             told.push(format!("what if no instance is to be had {count} times, first {}, last {}", show(first), show(last)));
         }
     }
+    told.extend(args.trial.drift_at.map(|at| format!("what if the templates of all NodePools change at {}", to_annotation(at))));
     if let Some(drain) = args.trial.drain {
         told.push(format!("what if every drain takes {} or longer", crate::api::time::format_duration(drain)));
     }

@@ -347,3 +347,24 @@ fn it_begins_at_the_next_midnight() {
     assert_eq!(begin.duration_trunc(TimeDelta::days(1)), Ok(begin));
     assert!(begin > now - TimeDelta::seconds(10) && begin <= later(now, TimeDelta::days(1)));
 }
+
+#[test]
+fn with_the_at_once_of_the_finding_no_node_expires() {
+    let play = |at_once| {
+        let fleet = ["--nodes", "60", "--pools", "1", "--expire-after", "120h", "--days", "3", "--pods-per-node", "2"];
+        small(&[&fleet[..], &["--window", "daily 00:00-02:00", "--at-once", at_once]].concat()).pools.remove(0)
+    };
+    let one = play("1");
+    let (_, advised) = one.findings[0].message.split_once("set surge.atOnce to ").unwrap();
+    let enough = play(advised);
+    assert!(one.with.expired > 0 && enough.with.expired == 0 && enough.findings.is_empty(), "{enough:?}");
+}
+
+#[test]
+fn a_change_of_the_templates_is_shown_in_windows_and_at_any_hour() {
+    let forecast = small(&["--days", "2", "--drift-at", "2026-12-01T12:00:00Z"]);
+    let ways: Vec<_> = forecast.drift.iter().map(|way| (way.drift_in_windows, way.in_window, way.elsewhere)).collect();
+    assert_eq!(ways, [(false, 0, 6), (true, 6, 0)]);
+    assert!(html::page(&forecast).contains("true, Karpenter replaces 6 drifted nodes inside windows and 0 at other hours"));
+    assert!(told(&["--drift-at", "2001-01-01"]).unwrap_err().contains("must lie in the forecast"));
+}

@@ -119,7 +119,13 @@ pub fn remarks(forecast: &Forecast) -> Vec<String> {
             }
         }
     }
-    told.into_iter().map(|(remark, pools)| format!("{}: {remark}", pools.join(", "))).collect()
+    let drift = forecast.drift.iter().map(|drift| {
+        let last =
+            drift.last.map(|last| format!(", the last on {}", forecast.zone.local(last).format("%a %Y-%m-%d %H:%M"))).unwrap_or_default();
+        let (way, nodes) = (drift.drift_in_windows, counted(drift.in_window, "drifted node", "drifted nodes"));
+        format!("With driftInWindows: {way}, Karpenter replaces {nodes} inside windows and {} at other hours{last}.", drift.elsewhere)
+    });
+    told.into_iter().map(|(remark, pools)| format!("{}: {remark}", pools.join(", "))).chain(drift).collect()
 }
 
 fn remarks_on(forecast: &Forecast, pool: &PoolForecast) -> Vec<String> {

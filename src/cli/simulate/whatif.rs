@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 
 use crate::{
     api::{
+        budget::Nodes,
         time::{Time, later},
         zone::Zone,
     },
@@ -34,6 +35,10 @@ fn between(text: &str) -> Option<Result<When, String>> {
         (Ok(_), Ok(_)) => Err("the second instant has to be later than the first".into()),
         (Err(why), _) | (_, Err(why)) => Err(why.into()),
     })
+}
+
+pub fn at_once(text: &str) -> Result<Nodes, &'static str> {
+    (read::AT_ONCE.read)(&text.into()).ok_or(read::AT_ONCE.message)
 }
 
 /// An outage: `6h`, or `FROM/TO`.

@@ -1,24 +1,26 @@
 //! The data that `status` tells, in the shape that JSON has.
 
+use std::collections::BTreeMap;
+
 use chrono::{SubsecRound, TimeDelta};
 use serde::Serialize;
 
 use crate::{
     api::{
         events::Reason,
-        karpenter::NodeClaim,
+        karpenter::{NodeClaim, NodePool},
         keys,
-        state::{State, retry_count},
+        state::{Due, State, retry_count},
         time::{Time, later},
-        totals::{Outcomes, Totals},
+        totals::Outcomes,
     },
     candidates::Rules,
     kube::lease::{LastPass, Record, freezes::Freeze},
     pass::Look,
-    policy::Policy,
+    policy::{Policy, Way},
     rotation::{
         scene::Config,
-        step::{Drain, InFlight, Step},
+        step::{Assessment, Drain, InFlight, Step},
     },
     schedule::window::Schedule,
     view::View,
@@ -26,6 +28,8 @@ use crate::{
 
 /// Passes are overdue after this many cadences: the next pass makes up for a single one that is skipped or hangs.
 const MISSED: i32 = 3;
+const NOTED: [Reason; 5] =
+    [Reason::RestartPending, Reason::MarkIgnored, Reason::DisruptionBlocked, Reason::DriftNotHeld, Reason::EndlessDrift];
 
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -38,6 +42,8 @@ pub struct Status {
     pub failed: Vec<Failed>,
     /// NodeClaims that are due, and whose nodes can't be drained now.
     pub held: Vec<Held>,
+    /// Restarts, and trouble with marks or drift.
+    pub notes: Vec<Note>,
     /// Freezes that hold, and those that were removed before their time.
     pub freezes: Vec<Frozen>,
     /// Totals of the governed pools.
@@ -88,6 +94,16 @@ pub struct Flight {
     pub blocked: bool,
     /// The drain takes longer than its bound.
     pub stuck: bool,
+    pub by: Way,
+    /// Why the node is due.
+    pub reason: Option<Due>,
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize)]
+pub struct Note {
+    pub pool: String,
+    pub reason: &'static str,
+    pub message: String,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize)]
@@ -121,6 +137,8 @@ pub struct OfPool {
     pub window_missed: u64,
     pub last_rotation_at: Option<Time>,
     pub last_failure_at: Option<Time>,
+    /// NodeClaims that are due, by their reason.
+    pub due: BTreeMap<Due, usize>,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize)]
@@ -134,22 +152,39 @@ impl Status {
     pub fn of(Look { view, decision, now }: &Look, lease: Result<Option<Record>, String>, config: &Config) -> Self {
         let now = now.trunc_subsecs(0);
         let steps = &decision.steps;
-        let in_flight = steps.values().filter_map(|step| Some(Flight::of(view, step, step.assessment.in_flight.clone()?, now))).collect();
+        let in_flight: Vec<_> =
+            steps.values().flat_map(|step| step.assessment.flights().map(|flight| Flight::of(view, step, flight.clone(), now))).collect();
+        let notes = steps.values().flat_map(|step| &step.conditions).filter(|notice| {
+            NOTED.iter().any(|reason| reason.about().name == notice.reason)
+                && in_flight.iter().all(|flight| flight.waiting_for != notice.message)
+        });
+        let notes =
+            notes.map(|notice| Note { pool: notice.pool.clone(), reason: notice.reason, message: notice.message.clone() }).collect();
         let mut failed = Vec::new();
         for (name, step) in steps {
             let policy = step.assessment.policy.as_ref().and_then(|policy| view.policies.get(policy));
             let anchored = step.assessment.in_flight.as_ref().map(|flight| flight.claim.as_str());
             let claims = view.claims_of(name).filter(|claim| anchored != Some(claim.metadata.name.as_str()));
-            failed.extend(claims.filter_map(|claim| Failed::of(name, claim, policy, now, config)));
+            failed.extend(claims.filter_map(|claim| Failed::of(view.pools.get(name)?, claim, policy, now, config)));
         }
         let held = steps.values().flat_map(|step| &step.conditions).filter(|notice| notice.reason == Reason::NodeHeld.about().name);
         let held =
             held.map(|notice| Held { pool: notice.pool.clone(), claim: notice.subject.clone(), why: notice.message.clone() }).collect();
         let governed = steps.iter().filter(|(_, step)| step.assessment.governed);
-        let outcomes = governed.map(|(name, step)| OfPool::of(view, name, &step.assessment.totals)).collect();
+        let outcomes = governed.map(|(name, step)| OfPool::of(view, name, &step.assessment)).collect();
         let freezes = lease.clone().ok().flatten().unwrap_or_default().freezes_seen.updated(view, now).0.into_iter();
         let freezes = freezes.filter(|(pool, _)| steps.contains_key(pool)).map(|(pool, freeze)| Frozen { pool, freeze }).collect();
-        Self { now, passes: Passes::of(lease, now, config.cadence), in_flight, failed, held, freezes, outcomes, cadence: config.cadence }
+        Self {
+            now,
+            passes: Passes::of(lease, now, config.cadence),
+            in_flight,
+            failed,
+            held,
+            notes,
+            freezes,
+            outcomes,
+            cadence: config.cadence,
+        }
     }
 }
 
@@ -181,6 +216,7 @@ impl Flight {
         let claim = view.claims.get(&flight.claim);
         let settings = seen.policy.as_ref().and_then(|policy| view.policies.get(policy)).map(|policy| &policy.settings);
         let until = match flight.state {
+            State::Pending if flight.by == Way::Karpenter => None,
             State::None | State::Pending => {
                 flight.since.zip(settings).map(|(since, settings)| later(since.min(now), settings.ready_timeout))
             }
@@ -199,24 +235,26 @@ impl Flight {
             waiting_for: Some(flight.waiting_for).filter(|waits| !waits.is_empty()).unwrap_or_else(next),
             until,
             deadline: claim.and_then(|claim| claim.deadline()),
-            blocked: seen.drain >= Drain::Blocked,
-            stuck: seen.drain == Drain::Stuck,
+            blocked: flight.drain >= Drain::Blocked,
+            stuck: flight.drain == Drain::Stuck,
+            by: flight.by,
+            reason: flight.due,
         }
     }
 }
 
 impl Failed {
-    fn of(pool: &str, claim: &NodeClaim, policy: Option<&Policy>, now: Time, config: &Config) -> Option<Self> {
+    fn of(pool: &NodePool, claim: &NodeClaim, policy: Option<&Policy>, now: Time, config: &Config) -> Option<Self> {
         let state = State::of(&claim.metadata);
         if !matches!(state, State::Failed | State::Expired) {
             return None;
         }
         let backoff_until = policy.filter(|_| state == State::Failed).and_then(|policy| {
             let schedule = Schedule::under(&policy.settings, now);
-            Rules { settings: &policy.settings, schedule: &schedule, cadence: config.cadence, now }.backoff_until(claim)
+            Rules::new(pool, &policy.settings, &schedule, config.cadence, now).backoff_until(claim)
         });
         Some(Self {
-            pool: pool.into(),
+            pool: pool.metadata.name.clone(),
             claim: claim.metadata.name.clone(),
             state,
             attempts: retry_count(&claim.metadata),
@@ -228,7 +266,7 @@ impl Failed {
 }
 
 impl OfPool {
-    fn of(view: &View, pool: &str, totals: &Totals) -> Self {
+    fn of(view: &View, pool: &str, Assessment { totals, due, .. }: &Assessment) -> Self {
         let stamp = |key| view.pools.get(pool).and_then(|pool| pool.metadata.stamp(key).time());
         Self {
             pool: pool.into(),
@@ -236,6 +274,7 @@ impl OfPool {
             window_missed: totals.window_missed,
             last_rotation_at: stamp(keys::LAST_ROTATION_AT),
             last_failure_at: stamp(keys::LAST_FAILURE_AT),
+            due: due.clone(),
         }
     }
 }

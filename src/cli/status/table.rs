@@ -28,6 +28,7 @@ pub fn text(status: &Status, wide: bool, screen: Screen, reader: Reader) -> Stri
     if wide {
         headers.push("NEXT");
     }
+    headers.push("REASON");
     let rows = status.in_flight.iter().map(|one| flight(one, wide, now, reader)).collect();
     text.push_str(&screen.table_without(&headers, rows, &["ATTEMPT"]));
     for flight in &status.in_flight {
@@ -39,8 +40,12 @@ pub fn text(status: &Status, wide: bool, screen: Screen, reader: Reader) -> Stri
         let headers = ["POOL", "NOT ROTATED", "STATE", "ATTEMPTS", "LAST FAILED", "AGAIN", "DEADLINE"];
         let _ = write!(text, "\n{}", screen.table(&headers, rows));
     }
-    for (index, held) in status.held.iter().enumerate() {
-        let line = format!("{}: {}", screen.paint(&held.pool, Tone::Strong), held.why);
+    let due = status.outcomes.iter().filter(|of| !of.due.is_empty());
+    let due =
+        due.map(|of| (&of.pool, of.due.iter().map(|(reason, count)| format!("{count} due by {reason}")).collect::<Vec<_>>().join(", ")));
+    let held = status.held.iter().map(|held| (&held.pool, held.why.clone()));
+    for (index, (pool, words)) in due.chain(held).chain(status.notes.iter().map(|note| (&note.pool, note.message.clone()))).enumerate() {
+        let line = format!("{}: {words}", screen.paint(pool, Tone::Strong));
         let _ = writeln!(text, "{}{}", if index == 0 { "\n" } else { "" }, screen.wrap(&line, 2));
     }
     text.push_str(&freezes(status, screen));
@@ -92,6 +97,7 @@ fn flight(flight: &Flight, wide: bool, now: Time, reader: Option<Reader>) -> Vec
     if wide {
         row.push(Styled::plain(flight.next));
     }
+    row.push(Styled::plain(flight.reason.map_or("-".into(), |reason| reason.to_string())));
     row
 }
 

@@ -45,9 +45,16 @@ reasons! {
     ForcefulFallback, "NodePool", Warning, Transition, "A node near its deadline was drained without a replacement.";
     GovernanceLost, "NodePool", Warning, Transition, "The pool lost its policy, so its rotation was rolled back.";
     RotationReleased, "NodePool", Warning, Transition, "A rotation ended uncounted: a write was refused, the node stayed held, or only annotations asked for the deletion.";
-    RotationFailed, "NodeClaim", Warning, Transition, "An attempt was rolled back.";
+    RotationFailed, "NodeClaim", Warning, Transition, "An attempt was rolled back, or Karpenter gave it up.";
     RotationExpired, "NodeClaim", Warning, Transition, "Somebody else deleted the NodeClaim first.";
     RotationSwept, "NodeClaim", Warning, Transition, "The NodePool doesn't name this rotation, so it was marked as failed.";
+    MarkRemoved, "NodePool", Normal, Transition, "A mark was taken back, or its NodeClaim went for another reason. No outcome is counted.";
+    MarkIgnored, "NodePool", Warning, Condition, "A marked NodeClaim did not become Drifted. The pool goes on by placeholder.";
+    DisruptionBlocked, "NodePool", Warning, Condition, "Karpenter doesn't begin to replace a node; the message quotes it.";
+    DriftNotHeld, "NodePool", Warning, Condition, "driftInWindows can't write the NodePool's budgets.";
+    EndlessDrift, "NodePool", Warning, Condition, "New nodes drift, too, so drifted nodes are not replaced.";
+    RestartPending, "NodePool", Normal, Condition, "A restart of the pool has nodes left.";
+    RestartCompleted, "NodePool", Normal, Transition, "The last node from before a restart is gone.";
     PolicyConflict, "NodePool", Warning, Condition, "Several policies match equally well. Nothing starts.";
     PolicyInvalid, "NodePool", Warning, Condition, "The policy has a wrong field. Nothing starts.";
     InsufficientHeadroom, "NodePool", Warning, Condition, "spec.limits has no room for the replacement. Smaller nodes go first.";

@@ -18,9 +18,12 @@ use super::{
 
 /// Follows each advice to change a NodePool's template. Karpenter hashes all of the template but `requirements`, and a
 /// node with an older hash has drifted. A whole sentence, without its last full stop.
-pub const TEMPLATE_DRIFT: &str = "After a change of spec.template, Karpenter replaces every node of the pool, at any hour. To prevent \
-    that, first add {nodes: \"0\", reasons: [Drifted]} to spec.disruption.budgets, beside the default {nodes: 10%}, until the old nodes \
-    are gone";
+pub const TEMPLATE_DRIFT: &str = "After a change of spec.template, Karpenter replaces every node of the pool, at any hour. With \
+    driftInWindows: true in the policy, it does so in the windows. Or first add {nodes: \"0\", reasons: [Drifted]} to \
+    spec.disruption.budgets, beside the default {nodes: 10%}, until the old nodes are gone";
+
+/// A condition of NodeClaims, and the reason of a disruption.
+pub const DRIFTED: &str = "Drifted";
 
 /// The longest life of a node in EKS Auto Mode, with its drain.
 pub const AUTO_MODE_CAP: TimeDelta = TimeDelta::days(21);
@@ -29,11 +32,40 @@ pub const AUTO_MODE_CAP: TimeDelta = TimeDelta::days(21);
 pub type RawResources = BTreeMap<String, Value>;
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default)]
+#[serde(from = "Stored")]
 pub struct NodePool {
     pub metadata: Meta,
     pub spec: Shared<NodePoolSpec>,
     pub status: Shared<NodePoolStatus>,
+    /// The field managers of `spec.disruption.budgets`, and whether each uses server-side apply.
+    #[serde(skip)]
+    pub budget_managers: Vec<(String, bool)>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, expecting = "a NodePool")]
+struct Stored {
+    metadata: Managed,
+    spec: Shared<NodePoolSpec>,
+    status: Shared<NodePoolStatus>,
+}
+
+/// `managedFields` is large, so it is read of NodePools alone.
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+struct Managed {
+    #[serde(flatten)]
+    meta: Meta,
+    managed_fields: Value,
+}
+
+impl From<Stored> for NodePool {
+    fn from(Stored { metadata, spec, status }: Stored) -> Self {
+        let entries = metadata.managed_fields.as_array().into_iter().flatten();
+        let entries = entries.filter(|entry| entry["fieldsV1"]["f:spec"]["f:disruption"]["f:budgets"].is_object());
+        let managers = entries.filter_map(|entry| Some((entry["manager"].as_str()?.to_owned(), entry["operation"] == "Apply")));
+        Self { budget_managers: managers.collect(), metadata: metadata.meta, spec, status }
+    }
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -44,6 +76,9 @@ pub struct NodePoolSpec {
     pub limits: Option<RawResources>,
     /// Set on a static pool: the number of nodes it always has.
     pub replicas: Option<i64>,
+    /// [`crate::api::budget`] reads it.
+    #[serde(skip_serializing_if = "Value::is_null")]
+    pub disruption: Value,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -160,14 +195,14 @@ pub struct NodeStatus {
     pub conditions: Vec<Condition>,
 }
 
-fn is_true(conditions: &[Condition], kind: &str) -> bool {
-    conditions.iter().any(|condition| condition.kind == kind && condition.status == "True")
+fn holding<'a>(conditions: &'a [Condition], kind: &str) -> Option<&'a Condition> {
+    conditions.iter().find(|condition| condition.kind == kind && condition.status == "True")
 }
 
 impl Node {
     /// Whether its kubelet says `Ready=True`.
     pub fn is_ready(&self) -> bool {
-        is_true(&self.status.conditions, "Ready")
+        holding(&self.status.conditions, "Ready").is_some()
     }
 
     /// Whether Karpenter has begun to replace or to end it.
@@ -195,7 +230,22 @@ impl NodeClaim {
 
     /// Whether a condition is `True`.
     pub fn is(&self, condition: &str) -> bool {
-        is_true(&self.status.conditions, condition)
+        self.condition(condition).is_some()
+    }
+
+    /// A condition that is `True`.
+    pub fn condition(&self, kind: &str) -> Option<&Condition> {
+        holding(&self.status.conditions, kind)
+    }
+
+    /// Whether this program has changed its hash, so that Karpenter replaces it.
+    pub fn is_marked(&self) -> bool {
+        self.metadata.annotation(keys::HASH_WAS).is_some()
+    }
+
+    /// Since when it is drifted without a mark.
+    pub fn drifted_at(&self) -> Option<Time> {
+        self.condition(DRIFTED).filter(|_| !self.is_marked())?.last_transition_time.or(self.metadata.creation_timestamp)
     }
 
     /// When Karpenter will expire it: creation + `expireAfter`.

@@ -34,6 +34,11 @@ keys! {
     WINDOW_SETTLED_AT = "noderotation.io/window-settled-at", "NodePool", "RFC 3339, policy UID/generation", "Up to when closed windows have been judged, and under which policy.";
     FREEZE = "noderotation.io/freeze", "NodePool, Lease", "RFC 3339", "Set by the operator: no start before this time. On the Lease it holds for all pools.";
     ABORT = "noderotation.io/abort", "NodePool", "NodeClaim name", "Set by the operator: the rotation of this NodeClaim is undone, unless its node drains already.";
+    RESTART_REQUESTED = "noderotation.io/restart-requested", "NodePool", "RFC 3339", "Set by the operator: every older NodeClaim is due. It goes with the last of them.";
+    MARKS = "noderotation.io/marks", "NodePool", "JSON", "The NodeClaims that Karpenter is to replace, and its progress.";
+    DRIFT_BUDGETS = "noderotation.io/drift-budgets", "NodePool", "JSON", "Our entries in `spec.disruption.budgets`.";
+    DRIFT_WATCH = "noderotation.io/drift-watch", "NodePool", "JSON", "New nodes that drifted, too.";
+    HASH_WAS = "noderotation.io/hash-was", "NodeClaim", "version/hash", "`karpenter.sh/nodepool-hash` before the mark.";
     STATE = "noderotation.io/state", "NodeClaim", "`pending`, `draining`, `failed`, `expired`", "`expired` means that somebody else deleted it first.";
     STARTED_AT = "noderotation.io/started-at", "NodeClaim", "RFC 3339", "`readyTimeout` counts from here.";
     FAILED_AT = "noderotation.io/failed-at", "NodeClaim", "RFC 3339", "`retryBackoff` counts from here.";
@@ -46,6 +51,7 @@ keys! {
     DO_NOT_DISRUPT_WAS = "noderotation.io/do-not-disrupt-was", "Node", "any", "Your own value, which is put back.";
     CORDONED = "noderotation.io/cordoned", "Node", "`true`", "We cordoned this Node.";
     MARKED = "noderotation.io/marked", "Node (label)", "`true`", "The Node has our annotations.";
+    DUE = "noderotation.io/due", "Node (label, taint)", "`true`", "`PreferNoSchedule`: Karpenter replaces this node in the open window.";
     WRITTEN_BY = "noderotation.io/written-by", "NodePool, NodeClaim", "pass id", "The last writer during a rotation.";
     LAST_PASS = "noderotation.io/last-pass", "Lease", "JSON", "How the last pass ended, for `status`.";
     FREEZES_SEEN = "noderotation.io/freezes-seen", "Lease", "JSON", "Lets the next pass notice a removed freeze.";
@@ -56,6 +62,10 @@ pub const FROZEN_BY_LEASE: &str = "noderotation.io/frozen-by-lease";
 
 /// Karpenter's own annotation that blocks voluntary disruption of a Node or Pod.
 pub const DO_NOT_DISRUPT: &str = "karpenter.sh/do-not-disrupt";
+/// Karpenter's hash of a NodePool's template, on the NodePool and on its NodeClaims.
+pub const HASH: &str = "karpenter.sh/nodepool-hash";
+/// Karpenter compares only hashes of the same version.
+pub const HASH_VERSION: &str = "karpenter.sh/nodepool-hash-version";
 /// Set by the kubelet on the copy of a static Pod.
 pub const MIRROR: &str = "kubernetes.io/config.mirror";
 /// Karpenter's label that names the NodePool of a claim, Node or (ours) placeholder.

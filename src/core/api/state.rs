@@ -1,6 +1,6 @@
 //! The state of a claim's rotation, from its annotation.
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use crate::api::{keys, meta::Meta};
 
@@ -58,4 +58,27 @@ pub fn retry_count(claim: &Meta) -> u32 {
 /// The NodeClaim whose rotation by placeholder is in flight. Tools that can't remove an annotation leave it empty.
 pub fn anchor(pool: &Meta) -> Option<&str> {
     pool.annotation(keys::ACTIVE_ROTATION).filter(|claim| !claim.trim().is_empty())
+}
+
+/// The reason why a NodeClaim is to be replaced.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Due {
+    /// An operator has asked for it.
+    #[serde(rename = "request")]
+    Asked,
+    /// An operator has asked for all nodes of its pool.
+    Restart,
+    /// It is older than the age threshold.
+    Age,
+    /// It would lose its chances to a blackout.
+    Blackout,
+    /// Karpenter calls it drifted, and replaces it without a start of ours.
+    Drift,
+}
+
+impl std::fmt::Display for Due {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.serialize(formatter)
+    }
 }

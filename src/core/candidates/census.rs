@@ -4,16 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use chrono::TimeDelta;
 
-use super::{
-    Bucket, Candidate, Rules,
-    due::{Due, Life},
-    soonest, urgency,
-};
+use super::{Bucket, Candidate, Rules, due::Life, soonest, urgency};
 use crate::api::{
     karpenter::{Node, NodeClaim},
     keys,
+    marks::{Mark, Marks},
     shared::Shared,
-    state::{State, retry_count},
+    state::{Due, State, retry_count},
     time::{Time, later},
 };
 
@@ -25,6 +22,7 @@ pub struct Around<'a> {
     /// The metadata of the pool's Nodes, if it was read. It is used only if a claim is triggered.
     pub nodes: Option<&'a BTreeMap<String, Shared<Node>>>,
     pub in_flight: Option<&'a str>,
+    pub marks: &'a Marks,
 }
 
 /// The claims of one pool, counted and sorted.
@@ -40,6 +38,10 @@ pub struct Census {
     pub triggered: BTreeSet<String>,
     /// How many of these could still be rotated: neither being deleted nor `expired`.
     pub due: usize,
+    /// The triggered claims that are not being deleted, by their reason.
+    pub reasons: BTreeMap<Due, usize>,
+    /// The reason of the anchored claim.
+    pub anchored: Option<Due>,
     /// The triggered claims that are opted out, by name.
     pub opted_out: BTreeSet<String>,
     /// When the claims that are eligible or in backoff were triggered, in order. A window that closes leaves them
@@ -86,7 +88,8 @@ impl Rules<'_> {
         let mut left = share.saturating_sub(claims.iter().filter(created).count());
         let all = census.candidates.len();
         census.candidates.retain(|candidate| {
-            let goes = candidate.due == Due::Asked || left > 0 || self.saves_an_end(candidate, longest.t_rot, gap.to);
+            let goes =
+                !matches!(candidate.due, Due::Age | Due::Blackout) || left > 0 || self.saves_an_end(candidate, longest.t_rot, gap.to);
             left = left.saturating_sub(usize::from(goes));
             goes
         });
@@ -122,8 +125,15 @@ impl Rules<'_> {
             census.due += usize::from(!matches!(bucket, Bucket::Deleting | Bucket::Terminal | Bucket::Disrupting));
             census.opted_out.extend((bucket == Bucket::OptedOut).then(|| name.clone()));
         }
+        let due = life.trigger.filter(|_| is_triggered).map(|trigger| trigger.due);
+        if around.in_flight == Some(name) {
+            census.anchored = due;
+        }
         if claim.metadata.is_deleting() {
             return;
+        }
+        if let Some(due) = due {
+            *census.reasons.entry(due).or_default() += 1;
         }
         census.next_deadline = soonest(census.next_deadline, life.deadline);
         census.short_lead.extend(life.is_short_lead.then(|| name.clone()));
@@ -145,7 +155,7 @@ impl Rules<'_> {
     fn bucket(&self, claim: &NodeClaim, is_triggered: bool, around: Around<'_>) -> Bucket {
         let meta = &claim.metadata;
         let state = State::of(meta);
-        if around.in_flight == Some(meta.name.as_str()) {
+        if around.in_flight == Some(meta.name.as_str()) || around.marks.claims.get(&meta.name).is_some_and(Mark::is_in_flight) {
             return Bucket::InFlight;
         }
         if meta.is_deleting() {

@@ -7,31 +7,25 @@ use crate::{
     api::{
         karpenter::{NodeClaim, NodeClaimSpec},
         keys,
+        state::Due,
         time::{Time, later},
     },
     schedule::derive::Derivation,
 };
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Due {
-    /// An operator has asked for it.
-    Asked,
-    /// It is older than the age threshold.
-    Age,
-    /// It would lose its chances to a blackout.
-    Blackout,
-}
-
 /// The time from which a reason holds; `None` for never.
 type Since = fn(&Rules<'_>, &Life<'_>) -> Option<Time>;
 
 /// A claim is due for the first reason that holds.
-const REASONS: [(Due, Since); 3] = [
+const REASONS: [(Due, Since); 5] = [
     // First, because such a claim goes before all others, whatever its age.
     (Due::Asked, |_, life| requested_at(life.claim)),
+    (Due::Restart, |rules, life| rules.restart.filter(|at| life.claim.metadata.creation_timestamp < Some(*at))),
     (Due::Age, |_, life| life.old_at),
-    // Last, because a blackout only brings forward what age would do.
+    // A blackout only brings forward what age would do.
     (Due::Blackout, before_blackout),
+    // Last, because only the other reasons let this program start.
+    (Due::Drift, |rules, life| rules.settings.drift_in_windows.then(|| life.claim.drifted_at())?),
 ];
 
 #[derive(Debug, Clone, Copy)]
@@ -114,8 +108,8 @@ impl Rules<'_> {
     fn trigger(&self, life: &Life<'_>) -> Option<Trigger> {
         let triggers = REASONS.iter().filter_map(|(due, since)| {
             let at = since(self, life)?;
-            // A request holds at its instant, the other reasons past it.
-            Some(Trigger { at, due: *due, is_past: at < self.now || (at == self.now && *due == Due::Asked) })
+            // An age counts past its instant, an event at it.
+            Some(Trigger { at, due: *due, is_past: at < self.now || (at == self.now && !matches!(due, Due::Age | Due::Blackout)) })
         });
         triggers
             .reduce(|first, next| if first.is_past || first.at <= next.at { Trigger { at: first.at.min(next.at), ..first } } else { next })
@@ -129,12 +123,12 @@ impl Rules<'_> {
         let mut queue: Vec<(Time, &mut Life<'_>)> = staying.filter_map(|life| Some((life.latest_start()?, life))).collect();
         queue.sort_by_key(|(latest, _)| *latest);
         let (last, youngest) = queue.last().filter(|(latest, _)| blackout.start < *latest)?;
-        let derivation = self.derivation(youngest.claim);
+        let derivation = self.derivation(youngest.claim).in_pool(self.settings, self.schedule, self.pool, queue.len());
         // No turn saves a node from a blackout that is longer than its life.
         if self.schedule.outlasting_gap(self.now, derivation.expire_after? - derivation.t_rot).is_some_and(|gap| gap.from < *last) {
             return None;
         }
-        let (pace, mut next) = (derivation.pace(self.settings, self.cadence), Time::MAX_UTC);
+        let (pace, mut next) = (derivation.pace(self.settings, self.schedule), Time::MAX_UTC);
         for (latest, life) in queue.into_iter().rev() {
             next = self.schedule.open_time_before(next.min(latest), pace);
             life.turn = Some(next);
@@ -152,7 +146,7 @@ fn requested_at(claim: &NodeClaim) -> Option<Time> {
 /// due before its replacement would live until a window that the claim itself doesn't see: without that gain, new nodes
 /// would be replaced again and again.
 fn before_blackout(rules: &Rules<'_>, life: &Life<'_>) -> Option<Time> {
-    let Rules { settings, schedule, cadence, now } = rules;
+    let Rules { settings, schedule, cadence, now, .. } = rules;
     if schedule.blackouts.is_empty() {
         return None;
     }

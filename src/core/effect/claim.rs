@@ -5,7 +5,7 @@ use super::{
     guard::{self, Guard},
 };
 use crate::api::{
-    keys,
+    keys, marks,
     meta::{Meta, Stamp},
     state::{RETRY_COUNT_MAX, State, retry_count},
     time::{Time, to_annotation},
@@ -49,6 +49,15 @@ pub enum ClaimWrite {
     Reap {
         uid: String,
     },
+    /// Replaces this hash, so that Karpenter takes the NodeClaim as drifted.
+    Mark {
+        hash: String,
+    },
+    /// Writes this hash in place of the mark. With a time and a number of retries, the NodeClaim is `failed`.
+    Unmark {
+        hash: String,
+        failed: Option<(Time, u32)>,
+    },
 }
 
 impl ClaimWrite {
@@ -63,6 +72,8 @@ impl ClaimWrite {
             Self::BackOff { .. } => "failed, so that other nodes go first",
             Self::Delete { .. } => "delete, so that it drains",
             Self::Reap { .. } => "delete, since the attempt that brought it failed",
+            Self::Mark { .. } => "mark, so that Karpenter replaces it",
+            Self::Unmark { .. } => "take the mark back",
         };
         (format!("NodeClaim {claim}: {words}"), guard::words(&self.guards()))
     }
@@ -76,6 +87,8 @@ impl ClaimWrite {
             Self::Clear => vec![Guard::Reversible],
             Self::Delete { uid } => vec![Guard::In(&[State::Draining]), Guard::Uid(uid)],
             Self::Reap { uid } => vec![Guard::Uid(uid)],
+            Self::Mark { hash } => vec![Guard::In(&[State::None, State::Failed]), Guard::Staying, Guard::Unchanged(keys::HASH, Some(hash))],
+            Self::Unmark { .. } => vec![Guard::Staying],
         }
     }
 
@@ -86,7 +99,8 @@ impl ClaimWrite {
             Self::MarkFailed { .. } | Self::BackOff { .. } => State::of(claim) == State::Failed && claim.is_signed(pass),
             Self::MarkExpired { .. } => State::of(claim) == State::Expired,
             Self::Delete { uid } | Self::Reap { uid } => claim.uid == *uid && claim.is_deleting(),
-            Self::BeginAttempt { .. } | Self::NoteSurgeClaim { .. } | Self::Clear => false,
+            Self::BeginAttempt { .. } | Self::NoteSurgeClaim { .. } | Self::Clear | Self::Unmark { .. } => false,
+            Self::Mark { .. } => claim.annotation(keys::HASH) == Some(marks::HASH),
         }
     }
 
@@ -111,6 +125,11 @@ impl ClaimWrite {
             Self::MarkExpired { .. } => end_attempt(claim, patch.set(keys::STATE, State::Expired.as_str())),
             Self::Clear => Patch::of(claim).clear_all(claim, &[keys::STATE, keys::STARTED_AT, keys::SURGE_CLAIM, keys::WRITTEN_BY]),
             Self::Delete { uid } | Self::Reap { uid } => return Verdict::Delete { uid: uid.clone() },
+            Self::Mark { hash } => {
+                let was = format!("{}/{hash}", claim.annotation(keys::HASH_VERSION).unwrap_or_default());
+                Patch::of(claim).set(keys::HASH, marks::HASH).set(keys::HASH_WAS, was).clear_all(claim, &[keys::STATE])
+            }
+            Self::Unmark { hash, failed } => unmark(claim, hash, *failed),
         })
     }
 }
@@ -125,6 +144,16 @@ fn begin(claim: &Meta, at: Time, patch: Patch) -> Verdict {
     }
     let patch = patch.set(keys::STARTED_AT, to_annotation(at));
     Verdict::Patch(if state == State::Pending { patch } else { patch.set(keys::STATE, State::Pending.as_str()) })
+}
+
+/// A hash that somebody else has written meanwhile stays.
+fn unmark(claim: &Meta, hash: &str, failed: Option<(Time, u32)>) -> Patch {
+    let patch = Patch::of(claim).note(claim, keys::HASH_WAS, None);
+    let patch = if claim.annotation(keys::HASH) == Some(marks::HASH) { patch.set(keys::HASH, hash) } else { patch };
+    let notes = failed.into_iter().flat_map(|(at, retries)| {
+        [(keys::STATE, State::Failed.as_str().into()), (keys::FAILED_AT, to_annotation(at)), (keys::RETRY_COUNT, retries.to_string())]
+    });
+    notes.fold(patch, |patch, (key, value)| patch.note(claim, key, Some(value)))
 }
 
 fn failed(patch: Patch, at: Time) -> Patch {

@@ -3,6 +3,7 @@
 use super::Verdict;
 use crate::api::{
     keys,
+    marks::Marks,
     meta::{Meta, Stamp},
     state::{State, anchor},
     time::{Time, to_annotation},
@@ -21,6 +22,9 @@ pub enum Guard<'a> {
     Staying,
     Reversible,
     Uid(&'a str),
+    /// An annotation, and its value.
+    Unchanged(&'a str, Option<&'a str>),
+    Recorded(&'a Marks),
 }
 
 impl Guard<'_> {
@@ -35,6 +39,8 @@ impl Guard<'_> {
             Self::Staying => "it is not being deleted".into(),
             Self::Reversible => "it neither drains nor is expired".into(),
             Self::Uid(_) => "it is the same object".into(),
+            Self::Unchanged(key, _) => format!("{key} is unchanged"),
+            Self::Recorded(_) => format!("{} is unchanged", keys::MARKS),
         }
     }
 
@@ -59,6 +65,8 @@ impl Guard<'_> {
                 Stamp::Absent => None,
             },
             Self::Settled(note) => (meta.annotation(keys::WINDOW_SETTLED_AT) != note).then(|| "another pass has judged the windows".into()),
+            Self::Unchanged(key, value) => (meta.annotation(key) != value).then(|| format!("{key} has changed")),
+            Self::Recorded(marks) => (Marks::of(meta).unwrap_or_default() != *marks).then(|| format!("{} has changed", keys::MARKS)),
             Self::In(states) => (!states.contains(&State::of(meta))).then(found),
             Self::Deleting => (!is_deleting).then(found),
             Self::Staying => is_deleting.then(found),
@@ -70,6 +78,9 @@ impl Guard<'_> {
 }
 
 pub fn words(guards: &[Guard<'_>]) -> String {
+    if guards.is_empty() {
+        return "it exists".into();
+    }
     guards.iter().map(Guard::words).collect::<Vec<_>>().join(", and ")
 }
 

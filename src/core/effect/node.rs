@@ -1,7 +1,9 @@
-//! Writes on a Node: protection from voluntary disruption, cordon, and their removal. Only marks of this program are
+//! Writes on a Node: protection from voluntary disruption, cordon, taint, and their removal. Only marks of this program are
 //! ever removed.
 
 use std::collections::BTreeSet;
+
+use k8s_openapi::api::core::v1::Taint;
 
 use super::{Patch, Verdict};
 use crate::api::{karpenter::Node, keys, meta::Meta};
@@ -18,6 +20,10 @@ pub enum NodeWrite {
     /// Removes the marks, the cordon and the protection of this owner.
     Restore {
         owner: Owner,
+    },
+    /// Adds or removes our taint. A label goes with it, because lists of metadata show no taints.
+    Taint {
+        is_due: bool,
     },
 }
 
@@ -41,6 +47,8 @@ impl NodeWrite {
                 "protect from voluntary disruption, and cordon unless it is cordoned",
                 format!("it belongs to no rotation but that of {claim}"),
             ),
+            Self::Taint { is_due: true } => ("taint, so that moving Pods avoid it", "it exists".into()),
+            Self::Taint { is_due: false } => ("remove our taint", "it exists".into()),
             Self::Restore { .. } => ("remove our marks, cordon and protection", "its marks are this rotation's".into()),
         };
         (format!("Node {node}: {words}"), condition)
@@ -51,6 +59,7 @@ impl NodeWrite {
             Self::Freeze { claim } => belongs_to(&node.metadata, claim).unwrap_or_else(|| freeze(node, claim).into()),
             Self::Hold { claim } => belongs_to(&node.metadata, claim).unwrap_or_else(|| hold(node, claim).into()),
             Self::Restore { owner } => restore(node, owner),
+            Self::Taint { is_due } => taint(node, *is_due),
         }
     }
 }
@@ -96,6 +105,20 @@ fn freeze(node: &Node, claim: &str) -> Patch {
 fn hold(node: &Node, claim: &str) -> Patch {
     let patch = freeze(node, claim);
     if node.spec.unschedulable { patch } else { patch.set(keys::CORDONED, TRUE).cordon(true) }
+}
+
+fn taint(node: &Node, is_due: bool) -> Verdict {
+    let (ours, mut taints): (Vec<_>, Vec<_>) = node.spec.taints.iter().cloned().partition(|taint| taint.key == keys::DUE);
+    if [!ours.is_empty(), node.metadata.label(keys::DUE).is_some()] == [is_due; 2] {
+        return Verdict::Already;
+    }
+    taints.extend(is_due.then(|| Taint {
+        key: keys::DUE.into(),
+        value: Some(TRUE.into()),
+        effect: "PreferNoSchedule".into(),
+        time_added: None,
+    }));
+    Patch::of(&node.metadata).label(keys::DUE, is_due.then_some(TRUE)).taints(taints).into()
 }
 
 fn restore(node: &Node, owner: &Owner) -> Verdict {

@@ -2,13 +2,18 @@
 
 use std::collections::BTreeMap;
 
+use k8s_openapi::api::core::v1::Taint;
 use serde::{Serialize, Serializer};
 use serde_json::{Value, json};
 
-use crate::api::{karpenter::Node, keys, meta::Meta};
+use crate::api::{
+    karpenter::{Node, NodePool},
+    keys,
+    meta::Meta,
+};
 
-/// A merge patch of annotations, labels and a Node's `spec.unschedulable`: nothing else is ever changed. It is sent as
-/// JSON.
+/// A merge patch of annotations, labels, a Node's cordon and taints, and a NodePool's budgets: nothing else is ever
+/// changed. It is sent as JSON.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Patch {
     version: String,
@@ -16,6 +21,8 @@ pub struct Patch {
     annotations: BTreeMap<String, Option<String>>,
     labels: BTreeMap<String, Option<String>>,
     unschedulable: Option<bool>,
+    taints: Option<Vec<Taint>>,
+    budgets: Option<Vec<Value>>,
 }
 
 impl Patch {
@@ -58,8 +65,30 @@ impl Patch {
         self
     }
 
+    /// Sets (`Some`) or removes (`None`) an annotation, unless the object has it so.
+    pub fn note(mut self, meta: &Meta, key: &str, value: Option<String>) -> Self {
+        if meta.annotation(key) != value.as_deref() {
+            self.annotations.insert(key.into(), value);
+        }
+        self
+    }
+
+    /// Replaces the whole list.
+    pub fn taints(self, taints: Vec<Taint>) -> Self {
+        Self { taints: Some(taints), ..self }
+    }
+
+    /// Replaces the whole list.
+    pub fn budgets(self, budgets: Vec<Value>) -> Self {
+        Self { budgets: Some(budgets), ..self }
+    }
+
     pub fn is_empty(&self) -> bool {
-        self.annotations.is_empty() && self.labels.is_empty() && self.unschedulable.is_none()
+        self.annotations.is_empty()
+            && self.labels.is_empty()
+            && self.unschedulable.is_none()
+            && self.taints.is_none()
+            && self.budgets.is_none()
     }
 
     /// Does it to the metadata of an object, whatever its version.
@@ -75,9 +104,20 @@ impl Patch {
     }
 
     /// Does it to a Node.
-    pub fn merge_node(self, node: &mut Node) {
+    pub fn merge_node(mut self, node: &mut Node) {
+        if let Some(taints) = self.taints.take() {
+            node.spec.taints = taints;
+        }
         node.spec.unschedulable = self.unschedulable.unwrap_or(node.spec.unschedulable);
         self.merge(&mut node.metadata);
+    }
+
+    /// Does it to a NodePool.
+    pub fn merge_pool(mut self, pool: &mut NodePool) {
+        if let Some(budgets) = self.budgets.take() {
+            (pool.spec.disruption, pool.budget_managers) = (json!({"budgets": budgets}), Vec::new());
+        }
+        self.merge(&mut pool.metadata);
     }
 
     pub fn to_value(&self) -> Value {
@@ -90,6 +130,12 @@ impl Patch {
         if let Some(cordoned) = self.unschedulable {
             // As kubectl does, which leaves no `false` behind.
             patch["spec"] = json!({"unschedulable": cordoned.then_some(true)});
+        }
+        if let Some(taints) = &self.taints {
+            patch["spec"]["taints"] = json!(taints);
+        }
+        if let Some(budgets) = &self.budgets {
+            patch["spec"]["disruption"]["budgets"] = json!(budgets);
         }
         patch
     }

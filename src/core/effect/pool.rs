@@ -1,16 +1,20 @@
-//! Writes on a NodePool: the anchor of a rotation, its mirror, its outcome with the durable totals.
+//! Writes on a NodePool: the anchor of a rotation, its mirror, the record of marks, outcomes, and budgets.
 
 use chrono::TimeDelta;
+use serde_json::Value;
 
 use super::{
     Patch, Verdict,
     guard::{self, Guard},
 };
 use crate::api::{
+    budget,
     karpenter::NodePool,
     keys,
+    marks::{Mark, Marks},
     meta::Meta,
-    state::{State, anchor},
+    shared::Shared,
+    state::{Due, State, anchor},
     time::{Time, format_duration, parse_duration, to_annotation},
     totals::Totals,
 };
@@ -19,20 +23,86 @@ use crate::api::{
 pub enum PoolWrite {
     /// Anchors a rotation. If the NodeClaim had failed at `failed_at`, the pause after that failure stays. A forceful
     /// fallback is also counted, and drains from now on.
-    Anchor { claim: String, at: Time, failed_at: Option<Time>, is_fallback: bool },
+    Anchor {
+        claim: String,
+        at: Time,
+        failed_at: Option<Time>,
+        is_fallback: bool,
+    },
     /// Mirrors `draining`. `surge` says how long the surge took, and where it found room.
-    MirrorDraining { claim: String, at: Time, surge: Option<(TimeDelta, SurgePath)> },
+    MirrorDraining {
+        claim: String,
+        at: Time,
+        surge: Option<(TimeDelta, SurgePath)>,
+    },
     /// Removes the anchor with all that belongs to it, and counts the outcome.
-    Release { claim: String, end: End, at: Time },
+    Release {
+        claim: String,
+        end: End,
+        at: Time,
+    },
     /// Notes in `to` up to when closed windows have been judged, and counts the missed ones. `from` is the note that
     /// was judged.
-    SettleWindows { from: Option<String>, to: String, missed: u64 },
+    SettleWindows {
+        from: Option<String>,
+        to: String,
+        missed: u64,
+    },
     /// Notes that the attempt on `claim` got no node at all.
-    NoteNoNode { claim: String, at: Time },
+    NoteNoNode {
+        claim: String,
+        at: Time,
+    },
     /// Removes keys of a rotation that have no anchor.
     DropOrphans,
     /// Removes `written-by`.
     ForgetWriter,
+    Record(Shared<Record>),
+    /// Replaces our entries in `spec.disruption.budgets`, unless another field manager keeps the list.
+    Budgets {
+        entries: Vec<Value>,
+    },
+    /// Changes one annotation; `None` is its absence.
+    Note {
+        key: &'static str,
+        from: Option<String>,
+        to: Option<String>,
+    },
+}
+
+/// One write changes the record of marks and counts the outcomes, so each outcome counts once.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Record {
+    pub from: Marks,
+    pub to: Marks,
+    pub outcomes: Vec<(Ended, Mark)>,
+    pub at: Time,
+}
+
+impl Record {
+    fn starts(&self) -> bool {
+        self.to.claims.iter().any(|(name, mark)| mark.due != Due::Drift && !self.from.claims.contains_key(name))
+    }
+
+    fn patch(&self, meta: &Meta) -> Patch {
+        let (mut patch, mut totals) =
+            (Patch::of(meta).note(meta, keys::MARKS, self.to.to_annotation()), Totals::of(meta).unwrap_or_default());
+        if meta
+            .annotation(keys::ABORT)
+            .is_some_and(|name| self.from.claims.contains_key(name) && !self.to.claims.contains_key(name) && anchor(meta) != Some(name))
+        {
+            patch = patch.clear(keys::ABORT);
+        }
+        for (ended, mark) in &self.outcomes {
+            let wait =
+                mark.deleted.zip(if mark.due == Due::Drift { mark.begun } else { Some(mark.at) }).map(|(deleted, start)| deleted - start);
+            patch = count(meta, patch, &mut totals, *ended, (wait, mark.deleted), self.at);
+            if *ended == Ended::Failure {
+                patch = patch.set(keys::LAST_FAILURE_AT, to_annotation(self.at));
+            }
+        }
+        patch
+    }
 }
 
 /// Where the surge found its room (`surge-path`).
@@ -105,6 +175,11 @@ impl PoolWrite {
             Self::NoteNoNode { .. } => "note that no node came".into(),
             Self::DropOrphans => "remove leftovers of a rotation".into(),
             Self::ForgetWriter => "remove the signature of the last pass".into(),
+            Self::Record(record) => {
+                format!("record {} NodeClaims for Karpenter, and count {} outcomes", record.to.claims.len(), record.outcomes.len())
+            }
+            Self::Budgets { entries } => format!("set our budgets for drift to {}", Value::from(entries.clone())),
+            Self::Note { key, to, .. } => format!("{} {key}", if to.is_some() { "write" } else { "remove" }),
         };
         (format!("NodePool {pool}: {words}"), guard::words(&self.guards()))
     }
@@ -117,6 +192,10 @@ impl PoolWrite {
             }
             Self::SettleWindows { from, .. } => vec![Guard::Unanchored, Guard::Settled(from.as_deref())],
             Self::DropOrphans | Self::ForgetWriter => vec![Guard::Unanchored],
+            Self::Record(record) if record.starts() => vec![Guard::Recorded(&record.from), Guard::Open(record.at)],
+            Self::Record(record) => vec![Guard::Recorded(&record.from)],
+            Self::Budgets { .. } => Vec::new(),
+            Self::Note { key, from, .. } => vec![Guard::Unchanged(key, from.as_deref())],
         }
     }
 
@@ -130,8 +209,14 @@ impl PoolWrite {
             Self::SettleWindows { to, .. } => meta.annotation(keys::WINDOW_SETTLED_AT) == Some(to),
             Self::NoteNoNode { at, .. } => meta.annotation(keys::NO_NODE_AT) == Some(&to_annotation(*at)),
             Self::ForgetWriter => meta.annotation(keys::WRITTEN_BY).is_none(),
-            Self::MirrorDraining { .. } | Self::DropOrphans => false,
+            Self::Record(record) => meta.annotation(keys::MARKS) == record.to.to_annotation().as_deref(),
+            Self::Note { key, to, .. } => meta.annotation(key) == to.as_deref(),
+            Self::MirrorDraining { .. } | Self::DropOrphans | Self::Budgets { .. } => false,
         }
+    }
+
+    pub fn changes(&self, pool: &NodePool) -> bool {
+        matches!(self.judge(pool, ""), Verdict::Patch(_))
     }
 
     pub(super) fn judge(&self, pool: &NodePool, pass: &str) -> Verdict {
@@ -153,6 +238,9 @@ impl PoolWrite {
             Self::NoteNoNode { at, .. } => Patch::of(meta).set(keys::NO_NODE_AT, to_annotation(*at)),
             Self::DropOrphans => Patch::of(meta).clear_all(meta, &keys::ROTATION_SCOPED),
             Self::ForgetWriter => Patch::of(meta).clear(keys::WRITTEN_BY),
+            Self::Record(record) => record.patch(meta),
+            Self::Budgets { entries } => budgets(pool, entries),
+            Self::Note { key, to, .. } => Patch::of(meta).note(meta, key, to.clone()),
         })
     }
 }
@@ -205,29 +293,46 @@ fn mirror(meta: &Meta, at: Time, surge: Option<(TimeDelta, SurgePath)>, pass: &s
 /// One write removes the anchor and counts the outcome, so each outcome counts once.
 fn release(pool: &NodePool, end: End, at: Time, pass: &str) -> Patch {
     let meta = &pool.metadata;
-    let mut totals = Totals::of(meta).unwrap_or_default();
     let mut patch = Patch::signed(meta, pass).clear_all(meta, &keys::ROTATION_SCOPED);
-    let ended = end.counts(pool);
-    match ended {
-        Ended::Success => {
-            totals.outcomes.success = totals.outcomes.success.saturating_add(1);
-            if let Some(wait) = meta.annotation(keys::SURGE_WAIT).and_then(parse_duration) {
-                totals.surge_wait.observe(wait);
-            }
-            // A `draining-at` that can't be used costs the histogram its sample, not the outcome.
-            if let Some(since) = meta.stamp(keys::DRAINING_AT).time().filter(|since| *since <= at) {
-                totals.drain.observe(at - since);
-            }
-            patch = patch.set(keys::LAST_ROTATION_AT, to_annotation(at)).clear_all(meta, &[keys::NO_NODE_AT]);
-        }
-        Ended::Failure => totals.outcomes.failure = totals.outcomes.failure.saturating_add(1),
-        Ended::Expired => totals.outcomes.expired = totals.outcomes.expired.saturating_add(1),
-        Ended::Nothing => {}
-    }
     if let End::Failed { failed_at } = end {
         patch = patch.set(keys::LAST_FAILURE_AT, to_annotation(last_failure(meta, failed_at, at)));
     }
-    if ended == Ended::Nothing { patch } else { patch.set(keys::TOTALS, totals.to_annotation()) }
+    let times = (meta.annotation(keys::SURGE_WAIT).and_then(parse_duration), meta.stamp(keys::DRAINING_AT).time());
+    count(meta, patch, &mut Totals::of(meta).unwrap_or_default(), end.counts(pool), times, at)
+}
+
+/// Adds an outcome, with the length of its surge and the beginning of its drain.
+fn count(
+    meta: &Meta,
+    mut patch: Patch,
+    totals: &mut Totals,
+    ended: Ended,
+    (wait, drain): (Option<TimeDelta>, Option<Time>),
+    at: Time,
+) -> Patch {
+    let counter = match ended {
+        Ended::Success => {
+            wait.into_iter().for_each(|wait| totals.surge_wait.observe(wait));
+            // A time that can't be used costs the histogram its sample, not the outcome.
+            drain.into_iter().filter(|since| *since <= at).for_each(|since| totals.drain.observe(at - since));
+            patch = patch.set(keys::LAST_ROTATION_AT, to_annotation(at)).clear_all(meta, &[keys::NO_NODE_AT]);
+            &mut totals.outcomes.success
+        }
+        Ended::Failure => &mut totals.outcomes.failure,
+        Ended::Expired => &mut totals.outcomes.expired,
+        Ended::Nothing => return patch,
+    };
+    *counter = counter.saturating_add(1);
+    patch.set(keys::TOTALS, totals.to_annotation())
+}
+
+/// An equal entry of somebody else's stays theirs: people switch drift off like that.
+fn budgets(pool: &NodePool, entries: &[Value]) -> Patch {
+    let (meta, mut all) = (&pool.metadata, budget::of_others(pool));
+    let ours: Vec<Value> = entries.iter().filter(|entry| !all.contains(entry) && budget::obstacle(pool).is_none()).cloned().collect();
+    all.extend(ours.clone());
+    let patch = Patch::of(meta).note(meta, keys::DRIFT_BUDGETS, (!ours.is_empty()).then(|| Value::from(ours).to_string()));
+    if all == budget::all(pool) || budget::owner(pool).is_some() { patch } else { patch.budgets(all) }
 }
 
 /// One write moves the note and the total, so each window counts once.

@@ -14,13 +14,13 @@ use self::kinds::{
     READY_TIMEOUT, REASON, RETRY_BACKOFF, START, ZONE,
 };
 use super::{Blackout, Policy, Problem, Settings, Window};
-use crate::api::line::one_line;
+use crate::{api::line::one_line, policy::Way};
 
 mod fields;
 mod kinds;
 
 pub use fields::{Fields, Kind, List, Reader, is_unknown};
-pub use kinds::{duration, is_label_key};
+pub use kinds::{AT_ONCE, duration, is_label_key};
 
 /// Reads one object; everything that is wrong with it becomes a [`Problem`].
 pub fn policy(object: &Value) -> Policy {
@@ -85,7 +85,12 @@ fn spec(spec: &mut impl Fields, chosen: &mut Option<LabelSelector>, settings: &m
         blackout,
     );
     spec.set(&mut settings.suspend, "suspend", "Whether every start is stopped; a rotation in flight goes on. Default: false.", &BOOLEAN);
-    spec.object("surge", "How a node is replaced.", |fields| surge(fields, settings));
+    let help = "Whether Karpenter may replace drifted nodes only while a rotation may start. Default: false.";
+    spec.set(&mut settings.drift_in_windows, "driftInWindows", help, &BOOLEAN);
+    spec.object("surge", "How a node is replaced.", |fields| {
+        surge(fields, settings);
+        way(fields, settings);
+    });
     spec.object("prePull", "Reserved: pulling images ahead is not supported.", |fields| {
         fields.value("enabled", "Only false. Default: false.", &NEVER);
     });
@@ -144,7 +149,7 @@ fn blackout(blackout: &mut impl Fields) -> Option<Blackout> {
 }
 
 fn surge(surge: &mut impl Fields, settings: &mut Settings) {
-    surge.value("maxUnavailable", "How many nodes of a pool are replaced at a time; only 1. Default: 1.", &ONE);
+    surge.value("maxUnavailable", "How many nodes of a pool a placeholder replaces at a time; only 1. Default: 1.", &ONE);
     surge.set(
         &mut settings.ready_timeout,
         "readyTimeout",
@@ -209,6 +214,25 @@ fn surge(surge: &mut impl Fields, settings: &mut Settings) {
         let help = "Whether such a node is drained inside the window without a replacement at hand. Default: false.";
         fallback.set(&mut settings.forceful_fallback, "enabled", help, &BOOLEAN);
     });
+}
+
+fn way(surge: &mut impl Fields, settings: &mut Settings) {
+    let help = "Placeholder replaces one node of a pool at a time. Karpenter replaces atOnce nodes, as if they had drifted.\nDefault: Placeholder.";
+    surge.set(&mut settings.by, "by", help, &kinds::WAY);
+    let help = "Nodes that Karpenter replaces at a time, also for driftInWindows: a number, or a share of the pool. Default: 10%.";
+    surge.set(&mut settings.at_once, "atOnce", help, &AT_ONCE);
+    for name in ["cooldownAfter", "matchNodeRequirements", "wholeNodeReservation"] {
+        let cel = format!("!(has(self.{name}) && has(self.by) && self.by == 'Karpenter')");
+        surge.rule(
+            name,
+            &cel,
+            &format!("{name} doesn't apply with by: Karpenter: remove it"),
+            !(surge.has(name) && settings.by == Way::Karpenter),
+        );
+    }
+    if settings.by == Way::Karpenter {
+        settings.by_karpenter(settings.at_once);
+    }
 }
 
 fn unique(mut keys: Vec<String>) -> Vec<String> {

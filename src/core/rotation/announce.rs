@@ -17,7 +17,7 @@ use crate::{
 /// An Event with its log line, or a log line alone.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Told {
-    Notice(Notice),
+    Notices(Vec<Notice>),
     Log(String),
 }
 
@@ -27,6 +27,7 @@ pub fn told(planned: &Planned, outcome: &Outcome) -> Option<Told> {
     let say = planned.say.as_deref()?;
     let notice = match say {
         Say::Log(line) => return Some(Told::Log(line.clone())),
+        Say::Notices(notices) => return Some(Told::Notices(notices.clone())),
         Say::Notice(notice) => notice.clone(),
         Say::Failed { claim, pool, why } => {
             let retries = match after {
@@ -57,5 +58,5 @@ pub fn told(planned: &Planned, outcome: &Outcome) -> Option<Told> {
             }
         }
     };
-    Some(Told::Notice(notice))
+    Some(Told::Notices(vec![notice]))
 }

@@ -10,7 +10,7 @@ use super::{
 use crate::{
     api::{events::Reason, keys, meta::Stamp, shared::Shared, state::State, totals::Totals},
     schedule::{
-        derive::{Derivation, Lifetime},
+        derive::Derivation,
         findings::{Finding, all_opted_out, blackout_cuts_chances, blackout_outlasts_nodes, findings},
     },
     view::Missing,
@@ -30,10 +30,9 @@ pub fn assess(scene: &Scene<'_>) -> Result<Box<Assessment>, Missing> {
         // The census looks at the Nodes if they are known.
         scene.view.nodes_of_pool(scene.name())?;
     }
-    let spec = &scene.pool.spec.template.spec;
-    let lifetime = Lifetime { expire_after: spec.expire_after(), grace: spec.grace() };
-    let derivation = Derivation::of(&policy.settings, scene.schedule, lifetime, scene.config.cadence);
-    let of_template = findings(policy, scene.schedule, scene.pool, census.claims, &derivation, scene.config.advise);
+    let nodes = census.claims + scene.view.claims_left_out;
+    let derivation = Derivation::of_pool(&policy.settings, scene.schedule, scene.pool, nodes, scene.config.cadence);
+    let of_template = findings(policy, scene.schedule, scene.pool, nodes, &derivation, scene.config.advise);
     let of_claims = all_opted_out(scene.pool, census.due, &census.opted_out).into_iter().chain(blackouts(scene, &derivation));
     let findings: Vec<Shared<Finding>> = of_template.into_iter().chain(of_claims).map(Into::into).collect();
     Ok(Box::new(Assessment {
@@ -51,6 +50,7 @@ pub fn assess(scene: &Scene<'_>) -> Result<Box<Assessment>, Missing> {
         next_change: census.next_change,
         outstanding: census.outstanding.clone(),
         census: census.buckets.clone(),
+        due: census.reasons.clone(),
         candidates: census.candidates.clone(),
         ..seen
     }))
@@ -85,7 +85,8 @@ fn in_flight(scene: &Scene<'_>, name: &str) -> InFlight {
     let node = claim.and_then(|claim| claim.node()).map(str::to_owned);
     // Without a surge there is no attempt. Without the claim only the time of the drain is left.
     let begun = started.or(draining).or(since);
-    InFlight { claim: name.into(), node, state, since, begun, waiting_for: String::new() }
+    let due = scene.census.as_ref().and_then(|census| census.anchored);
+    InFlight { node, state, since, begun, due, ..InFlight::anchored(name.into(), String::new()) }
 }
 
 /// The conditions that hold on the pool, independent of its step.

@@ -8,19 +8,27 @@ use std::{
 };
 
 use super::{
-    assess,
+    assess, drift,
     gates::at_most,
     held,
+    karpenter::{self, Followed},
     placeholder::{self, shortage},
+    restart,
     scene::{Config, Scene},
-    step::{Gate, GateCode, Planned, Step},
+    step::{Assessment, Drift, Gate, GateCode, Move, Planned, Step},
     sweep::sweep,
     turns, windows,
 };
 use crate::{
-    api::{karpenter::NodeClaim, state::anchor, time::Time},
-    candidates::{Candidate, urgency},
-    policy::Policy,
+    api::{
+        karpenter::{NodeClaim, NodePool},
+        marks::Marks,
+        state::anchor,
+        time::Time,
+    },
+    candidates::{Candidate, soonest, urgency},
+    effect::{ClaimWrite, Effect},
+    policy::{Policy, Way},
     schedule::window::Schedule,
     view::{Missing, Need, View},
 };
@@ -49,7 +57,7 @@ pub const ROUNDS: usize = 24;
 
 /// Decides the whole pass. A pool whose facts are missing has an error in place of a step.
 pub fn decide(view: &View, now: Time, config: &Config, schedules: &Schedules) -> Decision {
-    let in_flight = in_flight(view);
+    let in_flight = in_flight(view) + view.in_flight_elsewhere;
     let mut claims: BTreeMap<&str, Vec<&NodeClaim>> = BTreeMap::new();
     for claim in view.claims.values() {
         claims.entry(claim.pool().unwrap_or_default()).or_default().push(claim);
@@ -81,21 +89,42 @@ pub fn decide(view: &View, now: Time, config: &Config, schedules: &Schedules) ->
 }
 
 fn step(scene: &Scene<'_>) -> Result<Step, Missing> {
-    let seen = assess::assess(scene)?;
-    let mut next = match scene.anchor() {
-        Some(claim) => placeholder::next(scene, &seen, claim)?,
-        None => match turns::closed(scene, &seen)? {
-            Some(closed) => closed,
-            None => turns::first(scene, &seen, &|candidate, claim| placeholder::start(scene, candidate, claim))?,
-        },
-    };
+    let mut seen = assess::assess(scene)?;
+    let endless = drift::endless::watch(scene, &mut seen);
+    let followed = karpenter::follow(scene, &mut seen)?;
+    let (mut next, ahead) = Missing::both(rotate(scene, &seen, &followed), placeholder::ahead::launch(scene, &followed.marks))?;
     held::look_ahead(scene, &seen, &mut next)?;
     next.conditions.extend(assess::conditions(scene, &seen));
-    let aside = match scene.policy {
-        Some(policy) => windows::settlement(scene, policy, &seen)?,
-        None => None,
+    let mut aside = Vec::from_iter(scene.policy.map_or(Ok(None), |policy| windows::settlement(scene, policy, &seen))?);
+    let mut beside = [drift::budgets(scene, &mut seen), followed.beside, ahead, endless, restart::progress(scene)];
+    // The budget closes first, and opens last: Karpenter begins at once.
+    beside.rotate_left(usize::from(seen.drift == Drift::Open));
+    for Move { effects, conditions, wake_at, .. } in beside {
+        aside.extend(effects);
+        next.conditions.extend(conditions);
+        next.wake_at = soonest(next.wake_at, wake_at);
+    }
+    Ok(Step::new(seen, aside, next))
+}
+
+/// Goes on with the rotation by placeholder, or starts by the policy's way.
+fn rotate(scene: &Scene<'_>, seen: &Assessment, followed: &Followed) -> Result<Move, Missing> {
+    let by_placeholder = |candidate: &_, claim: &_| placeholder::start(scene, candidate, claim);
+    let start = || match turns::closed(scene, seen)? {
+        Some(closed) => Ok(closed),
+        None if scene.settings().by == Way::Karpenter || !seen.marked.is_empty() => karpenter::next(scene, seen, followed, &by_placeholder),
+        None => turns::first(scene, seen, turns::looked_at(scene, seen), &by_placeholder),
     };
-    Ok(Step::new(seen, aside.into_iter().collect(), next))
+    let Some(claim) = scene.anchor() else { return start() };
+    let mut next = placeholder::next(scene, seen, claim)?;
+    // The wait for a held node may take days, and must not stop a large pool.
+    if scene.settings().by == Way::Karpenter && placeholder::needs_no_node(scene, &next, claim) {
+        let mut marks = start()?;
+        next.effects.append(&mut marks.effects);
+        (next.starts, next.wake_at) = (marks.starts.take(), soonest(next.wake_at, marks.wake_at));
+        next.absorb(marks);
+    }
+    Ok(next)
 }
 
 fn words(panic: &(dyn Any + Send)) -> &str {
@@ -116,17 +145,24 @@ pub fn grant(steps: &mut BTreeMap<String, Step>, in_flight: usize, config: &Conf
     let Some(max) = config.max_in_flight else { return };
     let mut starts: Vec<(String, Candidate)> = steps.iter().filter_map(|(pool, step)| Some((pool.clone(), step.starts.clone()?))).collect();
     starts.sort_by(|(pool_a, a), (pool_b, b)| urgency(a).cmp(&urgency(b)).then_with(|| pool_a.cmp(pool_b)));
-    for (pool, candidate) in starts.into_iter().skip(max.saturating_sub(in_flight)) {
+    let mut left = max.saturating_sub(in_flight);
+    for (pool, candidate) in starts {
         let Some(step) = steps.get_mut(&pool) else { continue };
+        let marks = step.effects.iter().filter(|planned| matches!(planned.effect, Effect::Claim(_, ClaimWrite::Mark { .. }))).count();
+        if let Some(rest) = left.checked_sub(marks.max(1)) {
+            left = rest;
+            continue;
+        }
         let detail =
             format!("{}: more urgent candidates of other pools take the places that are left for {}", at_most(max), candidate.claim);
         step.hold_back(Gate::new(GateCode::MaxInFlight, detail));
     }
 }
 
-fn in_flight(view: &View) -> usize {
-    let here = view.pools.values().filter(|pool| anchor(&pool.metadata).is_some()).count();
-    here + view.in_flight_elsewhere
+/// The rotations in flight in the pools of a View.
+pub fn in_flight(view: &View) -> usize {
+    let of = |pool: &NodePool| usize::from(anchor(&pool.metadata).is_some()) + Marks::of(&pool.metadata).unwrap_or_default().in_flight();
+    view.pools.values().map(|pool| of(pool)).sum()
 }
 
 #[cfg(test)]

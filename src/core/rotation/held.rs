@@ -135,8 +135,23 @@ pub fn budgets(scene: &Scene<'_>, namespaces: &BTreeSet<&str>) -> Result<(), Mis
 
 /// Whether a held node gets its turn all the same: at its last chance, or if an operator asked for it.
 pub fn may_start(scene: &Scene<'_>, claim: &NodeClaim, hold: &Hold) -> bool {
-    let is_last = last_chance(scene, claim).is_some_and(|last| last <= scene.now);
-    matches!(hold.by, By::Work | By::Protection) && (is_last || scene.rules().is_asked_for(claim))
+    matches!(hold.by, By::Work | By::Protection) && (is_last_chance(scene, claim) || scene.rules().is_asked_for(claim))
+}
+
+pub fn is_last_chance(scene: &Scene<'_>, claim: &NodeClaim) -> bool {
+    last_chance(scene, claim).is_some_and(|last| last <= scene.now)
+}
+
+/// Whether only budgets hold a judged node, which allow a disruption as soon as their Pods are healthy again.
+pub fn is_passing(scene: &Scene<'_>, claim: &NodeClaim, hold: &Hold) -> bool {
+    let pods = scene.view.pods_on(claim.node().unwrap_or_default()).unwrap_or_default();
+    let budgets =
+        pods.iter().flat_map(|pod| blockers::beside(pod, &scene.view.facts.budgets).iter().filter(|budget| blockers::selects(budget, pod)));
+    matches!(hold.by, By::Work | By::Protection)
+        && budgets
+            .map(|budget| budget.status.as_ref())
+            .all(|status| status.is_some_and(|status| status.expected_pods > status.desired_healthy))
+        && blockers::holding(pods.iter(), &Default::default(), |pod| volumes::local(scene, pod).ok()?, scene.now).is_none()
 }
 
 /// Whether a drain would end even if nobody lifts the hold.

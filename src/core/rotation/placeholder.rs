@@ -32,9 +32,10 @@ use super::{
     scene::Scene,
     step::{Assessment, GateCode, Move},
 };
-use crate::{api::state::State, view::Missing};
+use crate::{api::state::State, effect::Effect, view::Missing};
 
 mod affinity;
+pub mod ahead;
 mod attempt;
 mod draining;
 mod ending;
@@ -84,4 +85,11 @@ pub fn next(scene: &Scene<'_>, seen: &Assessment, name: &str) -> Result<Move, Mi
         State::Failed => failed::release(scene, claim),
         State::Expired => expired::clean_up(scene, claim),
     })
+}
+
+/// Whether the rotation of this NodeClaim only waits: for its drain, or for the end of a hold.
+pub fn needs_no_node(scene: &Scene<'_>, next: &Move, name: &str) -> bool {
+    matches!(next.action.code, "await-drain" | "await-surge")
+        && pods::placeholder_of(scene.view, name).is_none()
+        && next.effects.iter().all(|planned| !matches!(planned.effect, Effect::Placeholder(_)))
 }

@@ -1,6 +1,6 @@
 //! One pool's part of the View, with its policy: the input of every state's function.
 
-use std::{ops::Deref, sync::LazyLock};
+use std::{cell::OnceCell, ops::Deref, sync::LazyLock};
 
 use chrono::TimeDelta;
 
@@ -13,6 +13,7 @@ use crate::{
         events::Reason,
         karpenter::{NodeClaim, NodePool},
         keys,
+        marks::Marks,
         meta::Stamp,
         state::anchor,
         time::{Time, later},
@@ -66,6 +67,9 @@ pub struct Scene<'a> {
     pub census: Option<Census>,
     /// Rotations in flight in the whole cluster.
     pub in_flight: usize,
+    /// Empty if the record can't be read.
+    pub marks: Marks,
+    size: OnceCell<usize>,
 }
 
 impl<'a> Scene<'a> {
@@ -80,15 +84,23 @@ impl<'a> Scene<'a> {
         let policy = governing.first().copied();
         let tied = if governing.len() > 1 { governing } else { Vec::new() };
         let schedule = schedule(policy);
-        let mut scene = Self { view, now, config, pool, claims, tied, policy, schedule, census: None, in_flight };
+        let marks = Marks::of(&pool.metadata).unwrap_or_default();
+        let mut scene =
+            Self { view, now, config, pool, claims, tied, policy, schedule, census: None, in_flight, marks, size: OnceCell::new() };
         let nodes = view.facts.nodes_of_pool.get(scene.name()).map(AsRef::as_ref);
-        let around = Around { nodes, in_flight: scene.anchor() };
+        let around = Around { nodes, in_flight: scene.anchor(), marks: &scene.marks };
         scene.census = policy.map(|_| scene.rules().census(claims, around));
         scene
     }
 
     pub fn name(&self) -> &'a str {
         &self.pool.metadata.name
+    }
+
+    /// The nodes of which a share is taken. A node and its replacement count as one.
+    pub fn size(&self) -> usize {
+        self.view.claims_left_out
+            + *self.size.get_or_init(|| self.claims.iter().filter(|claim| claim.is("Initialized") && !claim.metadata.is_deleting()).count())
     }
 
     pub fn regarding(&self) -> Regarding {
@@ -144,7 +156,7 @@ impl<'a> Scene<'a> {
     }
 
     pub fn rules(&self) -> Rules<'a> {
-        Rules { settings: self.settings(), schedule: self.schedule, cadence: self.config.cadence, now: self.now }
+        Rules::new(self.pool, self.settings(), self.schedule, self.config.cadence, self.now)
     }
 
     /// The freeze that holds now. One that can't be read lasts until the operator mends it.

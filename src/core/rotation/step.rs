@@ -6,9 +6,17 @@ use serde::Serialize;
 
 use super::notice::{Notice, Regarding};
 use crate::{
-    api::{events::Reason, karpenter::NodePool, shared::Shared, state::State, time::Time, totals::Totals},
+    api::{
+        events::Reason,
+        karpenter::NodePool,
+        shared::Shared,
+        state::{Due, State},
+        time::Time,
+        totals::Totals,
+    },
     candidates::{Bucket, Candidate},
     effect::{Effect, PoolWrite},
+    policy::Way,
     schedule::{derive::Derivation, findings::Finding, window::Occurrence},
 };
 
@@ -90,6 +98,7 @@ pub enum OnRefused {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Say {
     Notice(Notice),
+    Notices(Vec<Notice>),
     /// A log line alone.
     Log(String),
     /// `RotationFailed`, with the retry count that the write has produced.
@@ -137,8 +146,16 @@ pub struct Assessment {
     pub retry_count: u32,
     /// The next moment at which a NodeClaim changes its bucket by time alone.
     pub next_change: Option<Time>,
+    /// The rotation by placeholder.
     pub in_flight: Option<InFlight>,
+    /// The rotations by Karpenter.
+    pub marked: Vec<InFlight>,
+    /// The worst of them all.
     pub drain: Drain,
+    /// NodeClaims that are due and not being deleted, by their reason.
+    pub due: BTreeMap<Due, usize>,
+    pub is_mark_ignored: bool,
+    pub drift: Drift,
     /// The durable totals as they were read.
     pub totals: Totals,
 }
@@ -189,6 +206,16 @@ impl Gate {
         Self { code, detail, until: None }
     }
 
+    /// Whether it takes marks back. The other gates only space out starts.
+    pub fn stops_karpenter(&self) -> bool {
+        !matches!(self.code, GateCode::StillDraining | GateCode::MaxInFlight | GateCode::Cooldown | GateCode::Staggered)
+    }
+
+    /// Karpenter replaces drifted nodes of static pools, too.
+    pub fn stops_drift(&self) -> bool {
+        self.stops_karpenter() && self.code != GateCode::StaticPool
+    }
+
     /// Whether it stays closed until somebody acts. No forecast counts on a window behind it, and none counts as missed.
     pub fn is_lasting(&self) -> bool {
         self.until.is_none() && !matches!(self.code, GateCode::StillDraining | GateCode::MaxInFlight | GateCode::NoLaunches)
@@ -207,9 +234,40 @@ pub struct InFlight {
     #[serde(skip)]
     pub begun: Option<Time>,
     pub waiting_for: String,
+    pub by: Way,
+    #[serde(rename = "reason")]
+    pub due: Option<Due>,
+    #[serde(skip)]
+    pub drain: Drain,
+}
+
+/// The state of `driftInWindows`.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Drift {
+    #[default]
+    Off,
+    Open,
+    Closed,
+    /// Closed, because new nodes drift, too.
+    Endless,
+    /// The budgets can't be written.
+    NotHeld,
+}
+
+impl InFlight {
+    /// A rotation by placeholder of which nothing else is known.
+    pub fn anchored(claim: String, waiting_for: String) -> Self {
+        let (state, by, drain) = (State::Pending, Way::Placeholder, Drain::AsExpected);
+        Self { claim, node: None, state, since: None, begun: None, waiting_for, by, due: None, drain }
+    }
 }
 
 impl Assessment {
+    pub fn flights(&self) -> impl Iterator<Item = &InFlight> {
+        self.in_flight.iter().chain(&self.marked)
+    }
+
     /// Moves these candidates to their right bucket.
     fn leave_out(&mut self, left_out: &BTreeMap<String, Bucket>) {
         self.candidates.retain(|candidate| !left_out.contains_key(&candidate.claim));
@@ -229,7 +287,7 @@ impl Assessment {
             Some(claim) if self.in_flight.as_ref().is_some_and(|in_flight| in_flight.claim == claim) => {}
             Some(claim) => {
                 let waiting_for = "its surge was asked for in this pass".into();
-                self.in_flight = Some(InFlight { claim, node: None, state: State::Pending, since: None, begun: None, waiting_for });
+                self.in_flight = Some(InFlight::anchored(claim, waiting_for));
             }
         }
     }
@@ -242,9 +300,9 @@ impl Step {
         seen.gates.extend(gate);
         seen.leave_out(&left_out);
         if let Some(in_flight) = &mut seen.in_flight {
-            in_flight.waiting_for = waiting_for;
+            (in_flight.waiting_for, in_flight.drain) = (waiting_for, drain);
         }
-        seen.drain = drain;
+        seen.drain = seen.flights().map(|flight| flight.drain).max().unwrap_or_default();
         Self { assessment: seen, action, aside, effects, starts, conditions, wake_at, error }
     }
 
@@ -253,7 +311,7 @@ impl Step {
         let Move { action, gate, .. } = Move::gated(gate);
         self.assessment.gates.extend(gate);
         (self.action, self.starts, self.wake_at, self.error) = (action, None, None, None);
-        self.aside.clear();
+        self.aside.retain(|planned| !matches!(planned.effect, Effect::Pool(_, PoolWrite::SettleWindows { .. })));
         self.effects.clear();
     }
 }

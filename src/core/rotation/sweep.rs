@@ -13,6 +13,7 @@ use crate::{
         events::Reason,
         karpenter::NodeClaim,
         keys,
+        marks::Marks,
         meta::Meta,
         state::{State, anchor},
         time::Time,
@@ -22,7 +23,9 @@ use crate::{
 };
 
 pub fn sweep(view: &View, now: Time) -> Vec<Planned> {
-    let anchored: BTreeSet<String> = view.pools.values().filter_map(|pool| anchor(&pool.metadata).map(str::to_owned)).collect();
+    let mut anchored: BTreeSet<String> = view.pools.values().filter_map(|pool| anchor(&pool.metadata).map(str::to_owned)).collect();
+    let marks = view.pools.values().flat_map(|pool| Marks::of(&pool.metadata).unwrap_or_default().claims);
+    anchored.extend(marks.filter(|(_, mark)| mark.ordered).map(|(name, _)| name));
     let pods = leftovers(view, &anchored).filter(|(pod, ..)| !is_of_unreadable_pool(view, &pod.metadata));
     let mut effects = pods.map(|(pod, effect, say)| swept_away(view, effect, pod.metadata.label(keys::NODEPOOL_LABEL)).say(say)).collect();
     nodes(view, &anchored, &mut effects);
@@ -98,7 +101,10 @@ fn is_stateless_leftover(claim: &NodeClaim) -> bool {
 
 fn pools(view: &View, effects: &mut Vec<Planned>) {
     for pool in view.pools.values().filter(|pool| anchor(&pool.metadata).is_none()) {
-        if keys::ROTATION_SCOPED.iter().any(|key| pool.metadata.annotation(key).is_some()) {
+        let is_marked = |claim| Marks::of(&pool.metadata).is_some_and(|marks| marks.claims.contains_key(claim));
+        if keys::ROTATION_SCOPED.iter().any(|key| pool.metadata.annotation(key).is_some())
+            && !pool.metadata.annotation(keys::ABORT).is_some_and(is_marked)
+        {
             effects.push(Planned::on_pool(pool, PoolWrite::DropOrphans).gone_is_fine());
         }
         if pool.metadata.annotation(keys::WRITTEN_BY).is_some() {

@@ -12,6 +12,7 @@ use crate::{
     api::{
         karpenter::NodeClaim,
         keys,
+        state::Due,
         time::{Time, format_duration, to_annotation},
     },
     candidates::{Candidate, soonest},
@@ -22,6 +23,8 @@ use crate::{
 const URGENT: usize = 4 * TOGETHER;
 /// Candidates that are rehearsed in one round.
 const REHEARSED_TOGETHER: usize = 5;
+
+pub type Turn<'a> = (&'a Candidate, &'a NodeClaim);
 
 /// A way's answer for one candidate. A move without `starts` passes, and says why.
 pub type Start<'a> = &'a dyn Fn(&Candidate, &NodeClaim) -> Result<Move, Missing>;
@@ -43,9 +46,9 @@ pub fn closed(scene: &Scene<'_>, seen: &Assessment) -> Result<Option<Move>, Miss
 }
 
 /// Starts the first candidate that can be replaced now.
-pub fn first(scene: &Scene<'_>, seen: &Assessment, start: Start<'_>) -> Result<Move, Missing> {
+pub fn first<'a>(scene: &Scene<'_>, seen: &Assessment, turns: impl Iterator<Item = Turn<'a>>, start: Start<'_>) -> Result<Move, Missing> {
     let (mut moves, mut held) = (Vec::new(), Vec::new());
-    let free = looked_at(scene, seen).map(|(candidate, claim)| match held::hold(scene, claim) {
+    let free = turns.map(|(candidate, claim)| match held::hold(scene, claim) {
         Ok(None) => start(candidate, claim),
         Ok(Some(hold)) => {
             // Nodes that may have to be given up again go last, and take turns.
@@ -68,11 +71,12 @@ pub fn first(scene: &Scene<'_>, seen: &Assessment, start: Start<'_>) -> Result<M
 }
 
 /// The urgent candidates, and in each pass another batch of the rest. So held nodes can't hide a free one for good.
-pub fn looked_at<'a>(scene: &Scene<'a>, seen: &'a Assessment) -> impl Iterator<Item = (&'a Candidate, &'a NodeClaim)> {
-    let batches = seen.candidates.len().saturating_sub(URGENT).div_ceil(TOGETHER).max(1);
+pub fn looked_at<'a>(scene: &Scene<'a>, seen: &'a Assessment) -> impl Iterator<Item = Turn<'a>> {
+    let ours = seen.candidates.iter().filter(|candidate| candidate.due != Due::Drift);
+    let batches = ours.clone().count().saturating_sub(URGENT).div_ceil(TOGETHER).max(1);
     let pass = usize::try_from(scene.now.timestamp() / scene.config.cadence.num_seconds().max(60)).unwrap_or_default();
-    let batch = seen.candidates.iter().skip(URGENT + pass % batches * TOGETHER).take(TOGETHER);
-    seen.candidates.iter().take(URGENT).chain(batch).filter_map(|candidate| Some((candidate, scene.claim(&candidate.claim)?)))
+    let batch = ours.clone().skip(URGENT + pass % batches * TOGETHER).take(TOGETHER);
+    ours.take(URGENT).chain(batch).filter_map(|candidate| Some((candidate, scene.claim(&candidate.claim)?)))
 }
 
 /// Takes turns until one starts. The first mostly does, so it asks for its facts alone; the others ask in batches.
@@ -100,14 +104,17 @@ fn idle(scene: &Scene<'_>, seen: &Assessment, passed: &[Move]) -> Move {
         let gate = passed.gate.as_ref().map(|gate| gate.code);
         (passed.error.is_none(), gate != Some(GateCode::Headroom), gate.is_none(), passed.conditions.is_empty())
     };
-    let next = passed.iter().min_by_key(weight).cloned().unwrap_or_else(Move::idle);
+    let next = passed.iter().min_by_key(weight).cloned().unwrap_or_else(|| match seen.due.get(&Due::Drift) {
+        Some(count) => Move::new("idle", format!("drifted NodeClaims, which are left to Karpenter: {count}")),
+        None => Move::idle(),
+    });
     let has_more = seen.candidates.len() > URGENT + TOGETHER && next.gate.is_none();
     Move { wake_at: soonest(wake(seen), has_more.then(|| scene.horizon())), ..next }
 }
 
 /// The next moment at which time alone lets a pool start a rotation, or settle a window. Behind a closed gate it makes
 /// no difference which claims are due.
-fn wake(seen: &Assessment) -> Option<Time> {
+pub fn wake(seen: &Assessment) -> Option<Time> {
     let gates = seen.gates.iter().filter_map(|gate| gate.until);
     let window = seen.window.map(|window| window.end).into_iter().chain(seen.next_window);
     let change = seen.next_change.filter(|_| seen.gates.is_empty());

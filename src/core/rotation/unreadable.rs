@@ -4,6 +4,7 @@ use super::{notice::Notice, scene::Scene};
 use crate::api::{
     events::Reason,
     keys,
+    marks::Marks,
     meta::{Meta, Stamp},
     time::parse_duration,
     totals::Totals,
@@ -23,6 +24,12 @@ pub fn notices(scene: &Scene<'_>, totals: &Totals) -> Vec<Notice> {
     // Unreadable totals restart at zero.
     if *totals == Totals::default() && Totals::of(pool).is_err() {
         broken.push((pool, keys::TOTALS, "the totals restart at zero"));
+    }
+    if scene.marks == Marks::default() && Marks::of(pool).is_none() {
+        broken.push((pool, keys::MARKS, "all marks are taken back"));
+    }
+    if pool.stamp(keys::RESTART_REQUESTED) == Stamp::Unreadable {
+        broken.push((pool, keys::RESTART_REQUESTED, "it is not an RFC 3339 time, and counts as not asked for"));
     }
     if pool.annotation(keys::SURGE_WAIT).is_some_and(|wait| parse_duration(wait).is_none()) {
         broken.push((pool, keys::SURGE_WAIT, "the histogram loses this sample"));

@@ -25,7 +25,7 @@ use crate::{
 /// The write that notes up to which time windows are judged. An always open schedule needs none. During a rotation,
 /// they wait for its end.
 pub fn settlement(scene: &Scene<'_>, policy: &Policy, assessment: &Assessment) -> Result<Option<Planned>, Missing> {
-    if scene.schedule.always_open || scene.anchor().is_some() {
+    if scene.schedule.always_open || scene.anchor().is_some() || scene.marks.in_flight() > 0 {
         return Ok(None);
     }
     let meta = &scene.pool.metadata;

@@ -6,8 +6,8 @@ use serde::Serialize;
 
 use super::window::Schedule;
 use crate::{
-    api::time::duration,
-    policy::{AgeThreshold, Settings},
+    api::{budget, karpenter::NodePool, marks, time::duration},
+    policy::{AgeThreshold, Settings, Way},
 };
 
 /// The default of `provisioningEstimate`.
@@ -16,6 +16,8 @@ const PROVISIONING: TimeDelta = TimeDelta::minutes(5);
 const DRAIN: TimeDelta = TimeDelta::minutes(10);
 /// A rotation has three transitions, and a pass sees each at most one pass late. The fourth is for round trips.
 const BUFFER_PASSES: i64 = 4;
+/// Karpenter looks for nodes to replace this often.
+const POLL: TimeDelta = TimeDelta::seconds(10);
 
 /// The lifetime of a claim, or of a pool's template.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -59,6 +61,10 @@ pub struct Derivation {
     pub chances: Option<i64>,
     /// `C`: starts that one occurrence admits; 0 if no window ever opens.
     pub capacity: i64,
+    /// Nodes at a time: `atOnce`, as far as the NodePool's budgets allow it.
+    pub at_once: i64,
+    #[serde(skip)]
+    pub cadence: TimeDelta,
 }
 
 impl Derivation {
@@ -73,8 +79,25 @@ impl Derivation {
             (estimate, _) => estimate.unwrap_or(DRAIN).min(grace),
         };
         let t_rot_est = provisioning + drain_estimate;
-        let known = Self { period: Some(cadence), t_rot, t_rot_est, drain_estimate, drain_bound, ..Self::default() };
+        let known = Self { period: Some(cadence), t_rot, t_rot_est, drain_estimate, drain_bound, at_once: 1, cadence, ..Self::default() };
         known.under(settings, schedule, lifetime.expire_after)
+    }
+
+    /// By the template of a pool with so many nodes.
+    pub fn of_pool(settings: &Settings, schedule: &Schedule, pool: &NodePool, nodes: usize, cadence: TimeDelta) -> Self {
+        let spec = &pool.spec.template.spec;
+        Self::of(settings, schedule, Lifetime { expire_after: spec.expire_after(), grace: spec.grace() }, cadence)
+            .in_pool(settings, schedule, pool, nodes)
+    }
+
+    /// The same with as many nodes at a time as this pool allows.
+    pub fn in_pool(self, settings: &Settings, schedule: &Schedule, pool: &NodePool, nodes: usize) -> Self {
+        if settings.by == Way::Placeholder {
+            return self;
+        }
+        let allowed = budget_in_windows(schedule, pool, nodes).map_or(usize::MAX, |(allowed, _)| allowed);
+        let at_once = i64::try_from(settings.at_once.of(nodes).min(allowed).clamp(1, marks::MOST)).unwrap_or(1);
+        Self { at_once, ..self }.under(settings, schedule, self.expire_after)
     }
 
     /// The same rotations under other windows, or for nodes with another `expireAfter`.
@@ -92,13 +115,22 @@ impl Derivation {
             (AgeThreshold::Override(age), Some(period)) => floor_ratio(lifetime - t_rot - age, period),
         });
         // If windows never close, each start counts as an occurrence.
-        let capacity = if schedule.always_open { 1 } else { schedule.shortest.map_or(0, |shortest| self.starts_in(shortest, settings)) };
+        let capacity =
+            if schedule.always_open { self.at_once } else { schedule.shortest.map_or(0, |shortest| self.starts_in(shortest, settings)) };
         Self { expire_after, period, min_rotation_chances, lead_time, age_threshold, chances, capacity, ..*self }
     }
 
     /// The starts that this much open time admits: `ceil(D / service)`.
     pub fn starts_in(&self, open: TimeDelta, settings: &Settings) -> i64 {
-        floor_ratio(open - TimeDelta::milliseconds(1), self.t_rot_est + settings.cooldown_after) + 1
+        if settings.by == Way::Placeholder || open <= TimeDelta::zero() {
+            return floor_ratio(open - TimeDelta::milliseconds(1), self.t_rot_est + settings.cooldown_after) + 1;
+        }
+        // One node goes first, and the last drain begins inside the window.
+        let rounds =
+            floor_ratio(open - (self.provisioning_estimate() + self.cadence) * 2, self.t_rot_est + times(self.cadence, BUFFER_PASSES));
+        let is_in_series = usize::try_from(self.at_once).is_ok_and(|at_once| at_once <= marks::QUEUE + 1);
+        let launches = if is_in_series { floor_ratio(open, self.provisioning_estimate() + POLL) } else { i64::MAX };
+        (1 + rounds * self.at_once).min(launches).max(1)
     }
 
     /// The part of `t_rot_est` until the replacement is Ready.
@@ -107,14 +139,32 @@ impl Derivation {
     }
 
     /// The expected time from one start to the next, if each pass comes late.
-    pub fn pace(&self, settings: &Settings, cadence: TimeDelta) -> TimeDelta {
-        self.t_rot_est + settings.cooldown_after + times(cadence, BUFFER_PASSES)
+    pub fn pace(&self, settings: &Settings, schedule: &Schedule) -> TimeDelta {
+        let alone = self.t_rot_est + settings.cooldown_after + times(self.cadence, BUFFER_PASSES);
+        if self.at_once == 1 {
+            return alone;
+        }
+        schedule.shortest.unwrap_or(alone) / i32::try_from(self.capacity.max(1)).unwrap_or(i32::MAX)
     }
 
     /// Whether the node lives too short for K chances at any age (`E <= leadTime`).
     pub fn is_short_lead(&self) -> bool {
         self.expire_after.zip(self.lead_time).is_some_and(|(lifetime, lead)| lifetime <= lead)
     }
+}
+
+/// The drifted nodes that a pool's own budgets allow at a time, with the entry that decides: at the best hour of the
+/// worst window, for one week.
+pub(super) fn budget_in_windows(schedule: &Schedule, pool: &NodePool, nodes: usize) -> Option<(usize, serde_json::Value)> {
+    let entries = budget::of_others(pool);
+    // The schedule begins a week ago.
+    let first = schedule.occurrences.first()?.start;
+    let week = first + TimeDelta::weeks(1)..first + TimeDelta::weeks(2);
+    let best = schedule.occurrences.iter().take_while(|window| window.start < week.end).filter_map(|window| {
+        let hours = (0..24).map(|hour| window.start.max(week.start) + TimeDelta::hours(hour)).take_while(|at| *at < window.end);
+        hours.filter_map(|at| budget::strictest(&entries, nodes.max(1), at)).max_by_key(|(allowed, _)| *allowed)
+    });
+    best.min_by_key(|(allowed, _)| *allowed).map(|(allowed, entry)| (allowed, entry.clone()))
 }
 
 /// `floor(span / unit)`; a unit of 0 counts as a millisecond.

@@ -6,12 +6,13 @@ use serde_json::json;
 use super::{derive::Derivation, window::Schedule};
 use crate::{
     api::karpenter::NodePool,
-    policy::{Policy, Settings},
+    policy::{Policy, Settings, Way},
 };
 
 mod advice;
 mod checks;
 mod claims;
+mod karpenter;
 
 use advice::RHYTHM;
 pub use claims::{all_opted_out, blackout_cuts_chances, blackout_cuts_lives, blackout_outlasts_nodes};
@@ -65,6 +66,8 @@ findings! {
     RetryBackoffShort, Warn, retry_backoff_short, "retryBackoff is shorter than readyTimeout.";
     ThroughputBelowArrival, Warn, throughput_below_arrival, "The windows admit fewer starts than nodes come due.";
     ThroughputBurstShortfall, Warn, throughput_burst_shortfall, "More nodes than K windows admit starts.";
+    AtOnceAboveBudget, Warn, at_once_above_budget, "The NodePool's budgets allow fewer nodes than atOnce.";
+    BudgetForbidsDrift, Warn, budget_forbids_drift, "A budget of the NodePool allows no drift in a window.";
     RotationSpansNextWindow, Warn, rotation_spans_next_window, "One rotation is expected to last into the next window.";
     ProvisioningEstimateAboveReadyTimeout, Warn, provisioning_estimate_clamped, "provisioningEstimate is above readyTimeout and is clamped to it.";
     DrainEstimateAboveTGP, Warn, drain_estimate_clamped, "drainEstimate is above terminationGracePeriod and is clamped to it.";
@@ -116,7 +119,12 @@ pub fn findings(
     // EKS refuses such a NodePool, so no other finding may hide this one.
     found.retain(|finding| finding.code == Code::HardCapExceeded || !RHYTHM.contains(&finding.code) || Some(finding.code) == worst);
     if let Some(finding) = found.iter_mut().find(|finding| advise && Some(finding.code) == worst) {
-        finding.message = format!("{}: {}", finding.message, on.advice(finding.code));
+        let advice = match on.enough_at_once(finding.code) {
+            Some(at_once) if policy.settings.by == Way::Karpenter => format!("set {at_once}"),
+            Some(at_once) => format!("set surge.by to Karpenter and {at_once}. Otherwise, {}", on.advice(finding.code)),
+            None => on.advice(finding.code),
+        };
+        finding.message = format!("{}: {advice}", finding.message);
     }
     found
 }

@@ -185,6 +185,11 @@ impl Schedule {
         (now < last.end).then_some(last)
     }
 
+    /// The part of the open window between blackouts in which `now` lies.
+    pub fn open_part(&self, now: Time) -> Option<Occurrence> {
+        self.blackouts.left_of(self.open_at(now)?).into_iter().find(|part| part.start <= now && now < part.end)
+    }
+
     /// The next opening of a window outside of blackouts.
     pub fn next_start(&self, after: Time) -> Option<Time> {
         if !self.blackouts.is_empty() && !self.always_open {

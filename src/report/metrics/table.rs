@@ -4,9 +4,9 @@ use chrono::TimeDelta;
 
 use super::{Extent, Metric, POOL_LABEL, PoolOutcome, Source, Stage};
 use crate::{
-    api::time::Time,
+    api::{state::Due, time::Time},
     candidates::Bucket,
-    rotation::step::{Drain, GateCode},
+    rotation::step::{Drain, Drift, GateCode},
     schedule::{derive::Derivation, findings::Level},
 };
 
@@ -21,11 +21,27 @@ pub const METRICS: &[Metric] = &[
     gauge("noderotation_held", "NodeClaims that are due, and whose nodes can't be drained now. 0 while no window is open.", |pool| {
         count(bucket(pool, Bucket::Held))
     }),
-    gauge("noderotation_in_progress", "1 while a rotation is in flight.", |pool| flag(pool.assessment.in_flight.is_some())),
+    gauge("noderotation_in_progress", "1 while a rotation is in flight.", |pool| flag(pool.assessment.flights().next().is_some())),
+    gauge("noderotation_marked", "NodeClaims that Karpenter is replacing.", |pool| count(pool.assessment.marked.len())),
+    gauge("noderotation_mark_ignored", "1 since Karpenter ignored a mark, until it replaces a marked node.", |pool| {
+        flag(pool.assessment.is_mark_ignored)
+    }),
+    gauge("noderotation_drift_not_held", "1 while driftInWindows can't use the NodePool's budgets.", |pool| {
+        flag(pool.assessment.drift == Drift::NotHeld)
+    }),
+    gauge("noderotation_drift_endless", "1 while drifted nodes stay because new nodes drift, too.", |pool| {
+        flag(pool.assessment.drift == Drift::Endless)
+    }),
+    // A label for the reason would take its name away from `--grouping`.
+    gauge("noderotation_due_by_age", "NodeClaims due by their age.", |pool| due(pool, Due::Age)),
+    gauge("noderotation_due_by_blackout", "NodeClaims due before a blackout.", |pool| due(pool, Due::Blackout)),
+    gauge("noderotation_due_by_request", "NodeClaims due by a request.", |pool| due(pool, Due::Asked)),
+    gauge("noderotation_due_by_restart", "NodeClaims due by a restart.", |pool| due(pool, Due::Restart)),
+    gauge("noderotation_due_by_drift", "NodeClaims due by drift alone.", |pool| due(pool, Due::Drift)),
     gauge(
         "noderotation_in_progress_since_timestamp",
         "When the rotation in flight began, in Unix seconds; 0 without one, and in the pass that begins it.",
-        |pool| instant(pool.assessment.in_flight.as_ref().and_then(|in_flight| in_flight.begun)),
+        |pool| instant(pool.assessment.flights().filter_map(|flight| flight.begun).min()),
     ),
     gauge("noderotation_window_active", "1 while a maintenance window of the pool's policy is open.", |pool| {
         flag(pool.assessment.window.is_some())
@@ -169,6 +185,10 @@ const fn gauge(name: &'static str, help: &'static str, read: fn(&PoolOutcome) ->
 
 fn bucket(pool: &PoolOutcome, bucket: Bucket) -> usize {
     pool.assessment.census.get(&bucket).copied().unwrap_or(0)
+}
+
+fn due(pool: &PoolOutcome, reason: Due) -> f64 {
+    count(pool.assessment.due.get(&reason).copied().unwrap_or(0))
 }
 
 fn count(count: usize) -> f64 {

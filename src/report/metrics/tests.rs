@@ -30,6 +30,8 @@ fn pass(extent: Extent) -> PassFacts {
 
 fn derivation() -> Derivation {
     Derivation {
+        at_once: 1,
+        cadence: TimeDelta::minutes(1),
         expire_after: Some(TimeDelta::days(14)),
         period: Some(TimeDelta::days(4)),
         t_rot: TimeDelta::minutes(79),
@@ -59,6 +61,9 @@ fn busy() -> Assessment {
         next_deadline: Some(at("2030-01-09T00:00:00Z")),
         retry_count: 4,
         in_flight: Some(InFlight {
+            by: crate::policy::Way::Placeholder,
+            drain: Default::default(),
+            due: None,
             claim: "web-1".into(),
             node: None,
             state: State::Draining,

@@ -53,7 +53,7 @@ impl PoolWorld {
         match target.kind {
             Kind::NodePool => {
                 if let Some(pool) = self.view.pools.get_mut(name) {
-                    patch.merge(&mut pool.metadata);
+                    patch.merge_pool(pool);
                     pool.metadata.resource_version = version;
                 }
             }
@@ -63,6 +63,7 @@ impl PoolWorld {
                     patch.merge(&mut claim.metadata);
                     claim.metadata.resource_version = version;
                 }
+                self.compare_hash(name);
             }
             Kind::Node => self.with_node(name, |node| patch.merge_node(node)),
             // No effect patches a Pod.
@@ -81,7 +82,7 @@ impl PoolWorld {
             answer(Need::Node(node.into()));
             answer(Need::PodsOn(node.into()));
         }
-        for (name, pod) in &self.view.placeholders {
+        for (name, pod) in self.view.placeholders.iter().take(1) {
             let PlaceholderState::Running { node } = PlaceholderState::of(Some(pod)) else {
                 answer(Need::EventsAbout(name.clone()));
                 if let Some((_, newest)) = self.hosts.iter().next_back() {
@@ -129,6 +130,7 @@ impl PoolWorld {
                 let said = answer.map(|said| ("karpenter".into(), *said));
                 facts.events.insert(pod.clone(), said.into_iter().collect());
             }
+            Need::ClaimEvents(reason) => facts.claim_events.entry(reason).or_default().extend(self.claim_events(reason)),
             Need::Rehearsal(rehearsal) => {
                 facts.rehearsals.insert(rehearsal.clone(), Answer::Agreed { after: None });
             }
@@ -144,6 +146,14 @@ impl PoolWorld {
             reason if reason == Reason::RotationExpired.about().name => Event::Overtaken,
             reason if reason == Reason::ForcefulFallback.about().name => Event::Fallback,
             reason if reason == Reason::WindowMissed.about().name => Event::WindowMissed,
+            reason if reason == Reason::MarkRemoved.about().name => Event::Unmarked,
+            // The model ends an instance a moment after the estimated drain.
+            reason
+                if reason == Reason::DrainBlocked.about().name
+                    && self.hosts.leaving().any(|host| host.ending && notice.subject.split(':').next() == Some(&host.claim)) =>
+            {
+                return;
+            }
             reason => {
                 self.conditions.entry(reason).or_insert_with(|| Condition { reason, first: self.now, message: notice.message.clone() });
                 return;

@@ -3,10 +3,24 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
+use chrono::TimeDelta;
+
 use super::{PoolWorld, pods::Phase};
 use crate::{
-    api::{karpenter::NodeClaim, keys, shared::Shared, time::Time},
-    rotation::{notice::Notice, step::Step},
+    api::{
+        karpenter::NodeClaim,
+        keys,
+        shared::Shared,
+        time::{Time, later},
+    },
+    candidates::Rules,
+    pods::node_of,
+    policy::{Way, resolve::governing},
+    rotation::{
+        decide::Schedules,
+        notice::Notice,
+        step::{Drift, Step},
+    },
     view::Facts,
     world::history::is_open,
 };
@@ -18,6 +32,9 @@ impl PoolWorld {
     /// The NodeClaims that passes or operators have written on, those that came during the attempt in flight, and the
     /// placeholder's. If a rotation `may_start`, the most urgent ones, too. `None` if that can't be enough.
     pub fn excerpt(&self, may_start: bool) -> Option<(BTreeMap<String, Shared<NodeClaim>>, Facts)> {
+        if self.view.policies.values().any(|policy| policy.settings.uses_drift()) || self.has(keys::RESTART_REQUESTED) {
+            return None;
+        }
         let claim = |name: &String| self.view.claims.get(name);
         let claim_on = |node: &String| claim(&self.hosts.get(*self.host_of.get(node)?)?.claim);
         let written = self.written.iter().filter_map(claim);
@@ -43,6 +60,30 @@ impl PoolWorld {
         let mut facts = self.foreseen(may_start);
         facts.nodes_of_pool.insert(self.name.clone(), Arc::new(nodes));
         Some((claims, facts))
+    }
+
+    /// The same for a pool that Karpenter rotates: the NodeClaims that are due, the next one, and those that come or go.
+    pub fn excerpt_for_marks(&self, schedules: &Schedules, cadence: TimeDelta) -> Option<(BTreeMap<String, Shared<NodeClaim>>, Facts)> {
+        let pool = self.view.pools.get(&self.name)?;
+        let policy =
+            *governing(&self.view.policies, &pool.metadata.labels).first().filter(|policy| policy.settings.by == Way::Karpenter)?;
+        let needs_all = [keys::RESTART_REQUESTED, keys::DRIFT_WATCH, keys::ACTIVE_ROTATION].into_iter().any(|key| self.has(key));
+        let counts_nodes = pool.spec.limits.as_ref().is_some_and(|limits| limits.contains_key("nodes"));
+        if needs_all || counts_nodes || !self.is_uniform || !policy.settings.blackouts.is_empty() {
+            return None;
+        }
+        let rules = Rules::new(pool, &policy.settings, schedules.get(&policy.name)?, cadence, self.now);
+        let age = rules.derivation(self.view.claims.values().next()?).age_threshold?;
+        let due = self.by_deadline.iter().take_while(|(_, created, _)| *created <= Some(later(self.now, -age))).count();
+        let oldest = self.by_deadline.iter().take(due + 1).map(|(.., claim)| claim);
+        let longest = TimeDelta::seconds(self.model.launch.end() + self.model.register.end());
+        let newest =
+            self.by_deadline.iter().rev().take_while(|(_, created, _)| *created >= Some(self.now - longest)).map(|(.., claim)| claim);
+        let nodes = self.view.placeholders.values().filter_map(|pod| node_of(pod)).chain(self.view.marked.keys().map(String::as_str));
+        let ids = nodes.filter_map(|node| self.host_of.get(node)).chain(self.drift.hosts.iter().map(|(_, id)| id));
+        let hosts = ids.filter_map(|id| self.hosts.get(*id)).chain(self.hosts.leaving()).chain(self.hosts.unready());
+        let names = oldest.chain(newest).chain(&self.written).chain(hosts.map(|host| &host.claim));
+        Some((names.filter_map(|name| Some((name.clone(), self.view.claims.get(name)?.clone()))).collect(), self.foreseen(false)))
     }
 
     /// The NodeClaims with the first deadlines, up to the first one that nothing holds. Empty outside of windows.
@@ -74,7 +115,15 @@ impl PoolWorld {
 
     /// Whether only time can change this step, whatever Karpenter does meanwhile.
     pub fn waits_for_time(&self, step: &Step) -> bool {
-        is_paused(step) && self.written.is_empty() && self.view.marked.is_empty()
+        is_paused(step)
+            && self.written.is_empty()
+            && self.view.marked.is_empty()
+            && !self.has(keys::MARKS)
+            && step.assessment.drift != Drift::Open
+    }
+
+    fn has(&self, key: &str) -> bool {
+        self.view.pools.values().any(|pool| pool.metadata.annotation(key).is_some())
     }
 }
 

@@ -38,6 +38,10 @@ pub(super) struct Host {
     pub used: Size,
     pub stage: Stage,
     pub cordoned: bool,
+    /// Whether it has a `PreferNoSchedule` taint. Karpenter plans no Pod for it then.
+    pub avoided: bool,
+    /// Whether Karpenter has begun to replace it.
+    pub disrupted: bool,
     pub deleting: Option<Time>,
     /// Whether its Pods are gone, and the instance ends.
     pub ending: bool,
@@ -53,9 +57,9 @@ impl Host {
         self.room - self.used
     }
 
-    /// Whether it is neither cordoned nor being deleted.
+    /// Whether it is neither cordoned nor leaving.
     pub fn is_open(&self) -> bool {
-        !self.cordoned && self.deleting.is_none()
+        !self.cordoned && !self.disrupted && self.deleting.is_none()
     }
 
     /// Whether the scheduler may use it.
@@ -71,6 +75,8 @@ pub(super) struct Hosts {
     ids: BTreeSet<u32>,
     /// Those that are open, by the cpu that is left.
     open: BTreeSet<(i64, Reverse<u32>)>,
+    /// The same for those that are avoided.
+    avoided: BTreeSet<(i64, Reverse<u32>)>,
     leaving: BTreeSet<u32>,
     unready: BTreeSet<u32>,
     /// The capacity of those that are not leaving.
@@ -105,20 +111,22 @@ impl Hosts {
         self.unready.iter().filter_map(|id| self.by_id.get(id))
     }
 
-    /// Those that are open and have so much cpu left: the one with the most first, then the oldest.
+    /// Those that are open and have so much cpu left: the one with the most first, then the oldest. Avoided ones
+    /// come last.
     pub fn open(&self, cpu: i64) -> impl Iterator<Item = (u32, &Host)> {
-        let open = self.open.range((cpu, Reverse(u32::MAX))..).rev();
+        let open = [&self.open, &self.avoided].into_iter().flat_map(move |hosts| hosts.range((cpu, Reverse(u32::MAX))..).rev());
         open.filter_map(|(_, Reverse(id))| Some((*id, self.by_id.get(id)?)))
     }
 
-    /// The oldest one that is open, has so much cpu left, and `fits`.
-    pub fn oldest(&self, cpu: i64, fits: impl Fn(u32, &Host) -> bool) -> Option<u32> {
+    /// The oldest one from `first` on that is open, has so much cpu left, and `fits`.
+    pub fn oldest(&self, cpu: i64, first: u32, fits: impl Fn(u32, &Host) -> bool) -> Option<u32> {
         let (mut oldest, mut below) = (None, i64::MAX);
         // Hosts with the same room stand together, the oldest first: after one that fits, the others are skipped.
         while cpu < below {
             let mut rest = self.open.range((cpu, Reverse(u32::MAX))..(below, Reverse(u32::MAX))).rev();
             let is_too_young = |id: u32| oldest.is_some_and(|oldest| oldest < id);
-            let found = rest.find(|(_, Reverse(id))| is_too_young(*id) || self.get(*id).is_some_and(|host| fits(*id, host)));
+            let found =
+                rest.find(|(_, Reverse(id))| is_too_young(*id) || (first <= *id && self.get(*id).is_some_and(|host| fits(*id, host))));
             let Some(&(free, Reverse(id))) = found else { break };
             (oldest, below) = (Some(id.min(oldest.unwrap_or(id))), free);
         }
@@ -172,7 +180,7 @@ impl Hosts {
             self.staying += host.capacity;
         }
         if let Some(cpu) = host.free {
-            self.open.insert((cpu, Reverse(id)));
+            if host.avoided { &mut self.avoided } else { &mut self.open }.insert((cpu, Reverse(id)));
         }
     }
 
@@ -183,7 +191,7 @@ impl Hosts {
             self.staying -= host.capacity;
         }
         if let Some(cpu) = host.free {
-            self.open.remove(&(cpu, Reverse(id)));
+            if host.avoided { &mut self.avoided } else { &mut self.open }.remove(&(cpu, Reverse(id)));
         }
     }
 }
@@ -193,12 +201,18 @@ impl Hosts {
 struct Counted {
     capacity: Size,
     leaving: bool,
+    avoided: bool,
     /// The cpu that is left on one that is open.
     free: Option<i64>,
 }
 
 impl Counted {
     fn of(host: &Host) -> Self {
-        Self { capacity: host.capacity, leaving: host.deleting.is_some(), free: host.is_open().then(|| host.free().cpu) }
+        Self {
+            capacity: host.capacity,
+            leaving: host.disrupted || host.deleting.is_some(),
+            avoided: host.avoided,
+            free: host.is_open().then(|| host.free().cpu),
+        }
     }
 }

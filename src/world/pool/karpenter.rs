@@ -79,6 +79,7 @@ impl PoolWorld {
         let mut spec = template.spec.clone();
         if (&spec.expire_after, &spec.termination_grace_period) != (&expire_after, &grace) {
             (spec.expire_after, spec.termination_grace_period) = (expire_after, grace);
+            self.is_uniform &= (spec.expire_after(), spec.grace()) == (template.spec.expire_after(), template.spec.grace());
         }
         let mut metadata = Meta {
             name: claim.clone(),
@@ -87,6 +88,7 @@ impl PoolWorld {
             creation_timestamp: Some(created),
             ..Meta::default()
         };
+        self.add_hash(&mut metadata.annotations);
         self.stamp(&mut metadata);
         let status = Shared::default();
         let object = NodeClaim { metadata, spec, status };
@@ -111,6 +113,8 @@ impl PoolWorld {
                 used: Size::default(),
                 stage: Stage::Claimed,
                 cordoned: false,
+                avoided: false,
+                disrupted: false,
                 deleting: None,
                 ending: false,
                 forced: false,
@@ -202,6 +206,7 @@ impl PoolWorld {
         let claim = host.claim.clone();
         self.stage(id, Stage::Ready);
         self.tell(&claim, Event::Ready, String::new());
+        self.follow_commands();
         self.emptied(id);
     }
 
@@ -385,6 +390,7 @@ impl PoolWorld {
         let is_protected = || self.nodes.get(&host.node).is_some_and(|node| node.metadata.annotation(keys::DO_NOT_DISRUPT) == Some("true"));
         let is_static = self.spec.pool.spec.replicas.is_some();
         if host.deleting.is_some()
+            || self.is_commanded(id)
             || host.stage != Stage::Ready
             || !host.pods.is_empty()
             || self.pending.iter().any(|pod| self.pods.get(pod).is_some_and(|pod| pod.request.fits(host.room)))

@@ -6,6 +6,7 @@ use k8s_openapi::api::core::v1::{NodeAffinity, NodeSelectorRequirement};
 
 use super::{
     Due, PoolWorld,
+    host::Host,
     pods::{Owner, Phase, Pod},
 };
 use crate::{
@@ -19,10 +20,10 @@ const WELL_KNOWN: [&str; 4] = [keys::NODEPOOL_LABEL, keys::ZONE_LABEL, keys::CAP
 
 /// Pods that Karpenter plans for one node.
 #[derive(Default)]
-struct Planned {
+pub(super) struct Planned {
     sum: Size,
     zone: Option<usize>,
-    pods: Vec<u32>,
+    pub pods: Vec<u32>,
 }
 
 impl PoolWorld {
@@ -37,25 +38,51 @@ impl PoolWorld {
     /// gets a new node. Karpenter knows nothing of preemption.
     pub(super) fn provision(&mut self) {
         self.provisioning = false;
-        if self.unavailable_until.is_some_and(|until| self.now < until) || !self.is_pool_ready() {
+        if !self.can_launch() {
             return;
         }
+        let (planned, mut answered) = self.plan(self.homeless().collect());
+        for new in planned {
+            let answer = self.launch(&new);
+            answered.extend(new.pods.into_iter().map(|id| (id, answer)));
+        }
+        for (id, answer) in answered {
+            if let Some(pod) = self.pods.get_mut(&id).filter(|pod| matches!(pod.owner, Owner::Placeholder(_))) {
+                let nominated = answer.and_then(|host| self.hosts.get(host)).map(|host| (NOMINATED, format!("nodeclaim/{}", host.claim)));
+                let (reason, message) = nominated.unwrap_or((FAILED_SCHEDULING, String::new()));
+                pod.answer = Some(PodEvent { reason: reason.into(), message }.into());
+            }
+        }
+    }
+
+    /// Pending Pods, and those of nodes that are going.
+    pub(super) fn homeless(&self) -> impl Iterator<Item = u32> {
         let leaving = self.hosts.leaving().flat_map(|host| host.pods.iter().copied());
-        let leaving = leaving.filter(|id| self.is_rescheduled(*id));
-        let wanted: Vec<u32> = self.pending.iter().copied().chain(leaving).collect();
+        self.pending.iter().copied().chain(leaving.filter(|id| self.is_rescheduled(*id)))
+    }
+
+    /// The new nodes for these Pods, and the other Pods, each with the host that it is nominated for.
+    pub(super) fn plan(&self, wanted: Vec<u32>) -> (Vec<Planned>, Vec<(u32, Option<u32>)>) {
         let mut taken: BTreeMap<u32, Planned> = BTreeMap::new();
         let mut planned: Vec<Planned> = Vec::new();
-        // Each Pod with the host that it is nominated for.
         let mut answered: Vec<(u32, Option<u32>)> = Vec::new();
         let is_offered = |sum: Size| self.spec.instances.iter().rev().any(|size| sum.fits(size.allocatable() - self.spec.daemons));
+        // Hosts that were too full for a Pod are so for the next one of its kind.
+        let mut last: Option<(Size, u32)> = None;
         for id in wanted {
             let Some(pod) = self.pods.get(&id).filter(|pod| pod.tolerates && !pod.ignored) else { continue };
             let volume = self.zone_of(pod);
-            let fitting = self.hosts.oldest(pod.request.cpu, |id, host| {
+            let fits = |id, host: &Host| {
                 let others = taken.get(&id);
                 let room = host.free() - others.map(|others| others.sum).unwrap_or_default();
                 pod.request.fits(room) && self.may_run(pod, volume, host) && others.is_none_or(|others| !self.conflicts(pod, &others.pods))
-            });
+            };
+            let is_plain =
+                volume.is_none() && matches!(pod.owner, Owner::Workload(workload) if !self.workloads[workload].spec.is_exclusive());
+            let first = last.filter(|(request, _)| *request == pod.request).map_or(0, |(_, host)| host);
+            let same = Some(first).filter(|id| self.hosts.get(*id).is_some_and(|host| fits(*id, host)));
+            let fitting = same.or_else(|| self.hosts.oldest(pod.request.cpu, first, fits));
+            last = is_plain.then(|| (pod.request, fitting.unwrap_or(u32::MAX))).or(last);
             if let Some(host) = fitting {
                 let others = taken.entry(host).or_default();
                 others.sum += pod.request;
@@ -82,17 +109,11 @@ impl PoolWorld {
                 None => answered.push((id, None)),
             }
         }
-        for new in planned {
-            let answer = self.launch(&new);
-            answered.extend(new.pods.into_iter().map(|id| (id, answer)));
-        }
-        for (id, answer) in answered {
-            if let Some(pod) = self.pods.get_mut(&id).filter(|pod| matches!(pod.owner, Owner::Placeholder(_))) {
-                let nominated = answer.and_then(|host| self.hosts.get(host)).map(|host| (NOMINATED, format!("nodeclaim/{}", host.claim)));
-                let (reason, message) = nominated.unwrap_or((FAILED_SCHEDULING, String::new()));
-                pod.answer = Some(PodEvent { reason: reason.into(), message }.into());
-            }
-        }
+        (planned, answered)
+    }
+
+    pub(super) fn can_launch(&self) -> bool {
+        self.unavailable_until.is_none_or(|until| until <= self.now) && self.is_pool_ready()
     }
 
     fn is_pool_ready(&self) -> bool {
@@ -125,15 +146,17 @@ impl PoolWorld {
     }
 
     /// Launches a node; `None` if no instance fits, or the limits allow none.
-    fn launch(&mut self, new: &Planned) -> Option<u32> {
-        let daemons = self.spec.daemons;
-        let fitting = self.spec.instances.iter().copied().find(|size| new.sum.fits(size.allocatable() - daemons) && self.is_allowed(*size));
-        let capacity = fitting?;
+    pub(super) fn launch(&mut self, new: &Planned) -> Option<u32> {
+        let capacity = self.instance_for(new)?;
         let zone = match new.zone {
             Some(zone) => zone,
             None => self.between(&(0..=i64::try_from(self.spec.zones.len()).unwrap_or(1) - 1)) as usize,
         };
         Some(self.launch_instance(capacity, zone))
+    }
+
+    pub(super) fn instance_for(&self, new: &Planned) -> Option<Size> {
+        self.spec.instances.iter().copied().find(|size| new.sum.fits(size.allocatable() - self.spec.daemons) && self.is_allowed(*size))
     }
 
     pub(super) fn launch_instance(&mut self, capacity: Size, zone: usize) -> u32 {

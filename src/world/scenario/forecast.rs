@@ -31,9 +31,21 @@ pub struct Forecast {
     /// The nodes that would end with noderotation if each window opened every day. `None` if it does, or if that wasn't
     /// asked.
     pub with_daily_windows: Option<Daily>,
+    /// A change of the templates, without `driftInWindows` and with it. Empty unless that was asked.
+    pub drift: Vec<Drifted>,
     /// The zone for people: that of the first window.
     #[serde(skip)]
     pub zone: Zone,
+}
+
+/// The nodes that Karpenter replaces for drift, in all pools together.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Drifted {
+    pub drift_in_windows: bool,
+    pub in_window: usize,
+    pub elsewhere: usize,
+    pub last: Option<Time>,
 }
 
 /// The nodes that end if each window opens every day, in all pools together.
@@ -110,6 +122,7 @@ impl Forecast {
             timeline,
             timeline_without,
             with_daily_windows: None,
+            drift: Vec::new(),
             zone: scenario.zone(),
         }
     }
@@ -168,7 +181,7 @@ impl Fate {
                 Event::Gone | Event::LaunchFailed => count = count.saturating_sub(1),
                 Event::Consolidated => fate.removed_empty += 1,
                 Event::Forced => fate.forced += 1,
-                Event::Draining | Event::Expired | Event::Deleted if known.insert(&entry.claim) => {
+                Event::Draining | Event::Drifted | Event::Expired | Event::Deleted if known.insert(&entry.claim) => {
                     fate.ended += 1;
                     *if is_open(open, entry.at) { &mut fate.in_window } else { &mut fate.elsewhere } += 1;
                     if entry.event == Event::Expired {

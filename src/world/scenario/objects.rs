@@ -12,6 +12,7 @@ use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use super::invent::{DAEMONS, INSTANCE, Numbers, fitting};
 use crate::{
     api::{
+        budget,
         karpenter::{Node, NodeClaim, NodePool},
         keys,
         pod::Pod,
@@ -181,6 +182,9 @@ impl Objects {
 
     fn pool(&self, name: &str, workloads: &mut Workloads<'_>, from: Time, late: &mut usize) -> Option<PoolSpec> {
         let mut pool = self.pools.get(name)?.clone();
+        // Without noderotation the pool has none of its budgets.
+        pool.spec.disruption = serde_json::json!({"budgets": budget::of_others(&pool)});
+        pool.budget_managers.retain(|_| self.pools.get(name).is_some_and(|stored| budget::owner(stored).is_some()));
         pool.metadata.annotations.retain(|key, _| !is_ours(key));
         let all: Vec<&NodeClaim> = self.claims.values().map(Deref::deref).filter(|claim| claim.pool() == Some(name)).collect();
         let claims: Vec<&NodeClaim> = all.iter().copied().filter(|claim| claim.deadline().is_none_or(|deadline| deadline > from)).collect();
@@ -248,7 +252,8 @@ impl Objects {
         let is_frozen_by_us = meta.annotations.contains_key(keys::DO_NOT_DISRUPT_OWNED);
         let is_from_pass = |key: &str| is_ours(key) || (is_frozen_by_us && key == keys::DO_NOT_DISRUPT);
         let mut on_claim = (*claim.metadata.annotations).clone();
-        on_claim.retain(|key, _| !is_from_pass(key));
+        on_claim.retain(|key, _| !is_from_pass(key) && ![keys::HASH, keys::HASH_VERSION].contains(&key.as_str()));
+        on_claim.extend(claim.drifted_at().map(|_| (keys::HASH.to_owned(), "earlier".to_owned())));
         let cordoned = node.is_some_and(|node| node.spec.unschedulable) && !meta.annotations.contains_key(keys::CORDONED);
         let mut on_node = (*meta.annotations).clone();
         on_node.retain(|key, _| !is_from_pass(key));
@@ -273,5 +278,5 @@ fn daemons(pods: &[&Pod]) -> Size {
 }
 
 fn is_ours(key: &str) -> bool {
-    key.starts_with(keys::PREFIX) && ![keys::FREEZE, keys::ROTATE_REQUESTED].contains(&key)
+    key.starts_with(keys::PREFIX) && ![keys::FREEZE, keys::ROTATE_REQUESTED, keys::RESTART_REQUESTED].contains(&key)
 }

@@ -15,8 +15,9 @@ use crate::{
 const DAILY: TimeDelta = TimeDelta::days(45);
 
 /// The events that are counted, in words.
-const COUNTED: [(Event, &str); 7] = [
+const COUNTED: [(Event, &str); 8] = [
     (Event::Draining, "rotated"),
+    (Event::Drifted, "replaced for drift"),
     (Event::Fallback, "replaced without a surge"),
     (Event::Failed, "failed"),
     (Event::Expired, "expired"),

@@ -401,9 +401,14 @@ fn passes_on_excerpts_make_the_same_history_as_passes_on_all_nodeclaims() {
         |scenario| scenario.pools[0].nodes.iter_mut().step_by(2).for_each(|node| node.expire_after = Some("400h".into())),
         |scenario| scenario.pools[0].pool.spec.limits = read(json!({"nodes": 30})),
     ];
-    for (index, trouble) in troubles.into_iter().enumerate() {
+    let by_karpenter = [0, 2, 4].map(|index| (troubles[index], true));
+    for (index, (trouble, is_marked)) in troubles.map(|trouble| (trouble, false)).into_iter().chain(by_karpenter).enumerate() {
         let mut scenario = Scenario { pools: Numbers { nodes: 30, pools: 1, pods_per_node: 2, ..numbers() }.fleet(day(0)), ..scenario() };
         trouble(&mut scenario);
+        if is_marked {
+            scenario.policies.get_mut("weekly").unwrap().settings.by_karpenter("25%".parse().unwrap());
+            scenario.pools[0].pool.spec.disruption = json!({"budgets": []});
+        }
         let history = |shortcuts| {
             let model = Arc::new(Model { drain: 600, ..scenario.model.clone() });
             let pools = [PoolWorld::new(scenario.pools[0].clone(), &scenario.policies, model, 1, day(0))

@@ -17,12 +17,16 @@ const KEYS: &str = "metadata.annotations and metadata.labels must stay as they a
 
 /// The kind of an object, a patch, and a part of the answer. Changes of a NodeClaim's spec are missing, because
 /// Karpenter's CRD refuses them for everybody.
-fn patches() -> [(&'static str, Value, &'static str); 9] {
+fn patches() -> [(&'static str, Value, &'static str); 13] {
     [
         ("nodes", json!({"spec": {"taints": [{"key": "a", "effect": "NoExecute"}]}}), SPEC),
         ("nodes", json!({"metadata": {"finalizers": null}}), METADATA),
         ("nodes", json!({"metadata": {"labels": {"team": "a"}}}), KEYS),
         ("nodes", json!({"metadata": {"labels": {"karpenter.sh/nodepool": null}}}), KEYS),
+        ("nodes", json!({"spec": {"taints": [{"key": "noderotation.io/due", "effect": "NoExecute"}]}}), SPEC),
+        ("nodepools", json!({"spec": {"disruption": {"budgets": [{"nodes": "100%"}]}}}), SPEC),
+        ("nodepools", json!({"spec": {"disruption": {"consolidateAfter": "0s"}}}), SPEC),
+        ("nodepools", json!({"metadata": {"annotations": {"karpenter.sh/nodepool-hash": "1"}}}), KEYS),
         ("nodepools", json!({"spec": {"weight": 7}}), SPEC),
         ("nodepools", json!({"spec": {"limits": null}}), SPEC),
         ("nodepools", json!({"metadata": {"annotations": {"team": "a"}}}), KEYS),

@@ -181,7 +181,7 @@ tests:
         severity: warning
       exp_annotations:
         summary: A rotation of web was rolled back
-        description: No replacement was Ready within readyTimeout. All changes were undone, and the program tries again after a pause.
+        description: No replacement was Ready in time. All changes were undone, and the program tries again after a pause.
         runbook_url: docs/runbook.md#noderotationrotationfailed
   - eval_time: 90m
     alertname: NoderotationRotationFailed
@@ -375,7 +375,7 @@ tests:
         severity: warning
       exp_annotations:
         summary: A drain of web takes longer than estimated
-        description: A Pod or a PodDisruptionBudget blocks it, and the Event DrainBlocked names it. No other node of the pool is replaced until the drain ends.
+        description: A Pod or a PodDisruptionBudget blocks it, and the Event DrainBlocked names it. Other nodes of the pool may have to wait until the drain ends.
         runbook_url: docs/runbook.md#noderotationdrainblocked
   - eval_time: 62m
     alertname: NoderotationDrainBlocked
@@ -387,7 +387,7 @@ tests:
         severity: warning
       exp_annotations:
         summary: A drain of web takes longer than estimated
-        description: A Pod or a PodDisruptionBudget blocks it, and the Event DrainBlocked names it. No other node of the pool is replaced until the drain ends.
+        description: A Pod or a PodDisruptionBudget blocks it, and the Event DrainBlocked names it. Other nodes of the pool may have to wait until the drain ends.
         runbook_url: docs/runbook.md#noderotationdrainblocked
   - eval_time: 70m
     alertname: NoderotationDrainBlocked
@@ -408,7 +408,7 @@ tests:
         severity: warning
       exp_annotations:
         summary: A drain of web takes longer than estimated
-        description: A Pod or a PodDisruptionBudget blocks it, and the Event DrainBlocked names it. No other node of the pool is replaced until the drain ends.
+        description: A Pod or a PodDisruptionBudget blocks it, and the Event DrainBlocked names it. Other nodes of the pool may have to wait until the drain ends.
         runbook_url: docs/runbook.md#noderotationdrainblocked
   - eval_time: 41m
     alertname: NoderotationDrainBlocked
@@ -420,7 +420,7 @@ tests:
         severity: warning
       exp_annotations:
         summary: A drain of web takes longer than estimated
-        description: A Pod or a PodDisruptionBudget blocks it, and the Event DrainBlocked names it. No other node of the pool is replaced until the drain ends.
+        description: A Pod or a PodDisruptionBudget blocks it, and the Event DrainBlocked names it. Other nodes of the pool may have to wait until the drain ends.
         runbook_url: docs/runbook.md#noderotationdrainblocked
   - eval_time: 42m
     alertname: NoderotationDrainBlocked
@@ -432,7 +432,7 @@ tests:
         severity: warning
       exp_annotations:
         summary: A drain of web takes longer than estimated
-        description: A Pod or a PodDisruptionBudget blocks it, and the Event DrainBlocked names it. No other node of the pool is replaced until the drain ends.
+        description: A Pod or a PodDisruptionBudget blocks it, and the Event DrainBlocked names it. Other nodes of the pool may have to wait until the drain ends.
         runbook_url: docs/runbook.md#noderotationdrainblocked
   - eval_time: 43m
     alertname: NoderotationDrainBlocked
@@ -444,7 +444,7 @@ tests:
         severity: warning
       exp_annotations:
         summary: A drain of web takes longer than estimated
-        description: A Pod or a PodDisruptionBudget blocks it, and the Event DrainBlocked names it. No other node of the pool is replaced until the drain ends.
+        description: A Pod or a PodDisruptionBudget blocks it, and the Event DrainBlocked names it. Other nodes of the pool may have to wait until the drain ends.
         runbook_url: docs/runbook.md#noderotationdrainblocked
   - eval_time: 44m
     alertname: NoderotationDrainBlocked
@@ -456,7 +456,7 @@ tests:
         severity: warning
       exp_annotations:
         summary: A drain of web takes longer than estimated
-        description: A Pod or a PodDisruptionBudget blocks it, and the Event DrainBlocked names it. No other node of the pool is replaced until the drain ends.
+        description: A Pod or a PodDisruptionBudget blocks it, and the Event DrainBlocked names it. Other nodes of the pool may have to wait until the drain ends.
         runbook_url: docs/runbook.md#noderotationdrainblocked
 - name: 'NoderotationDrainBlocked: all is well'
   interval: 1m
@@ -486,8 +486,7 @@ tests:
         severity: critical
       exp_annotations:
         summary: A drain of web hangs
-        description: It takes longer than terminationGracePeriod or drainTimeout. Look at the instance, its volumes and finalizers. No other node of the pool is replaced
-          until the drain ends.
+        description: It takes longer than terminationGracePeriod or drainTimeout. Look at the instance, its volumes and finalizers. Other nodes of the pool may have to wait until the drain ends.
         runbook_url: docs/runbook.md#noderotationdrainstuck
   - eval_time: 62m
     alertname: NoderotationDrainStuck
@@ -499,8 +498,7 @@ tests:
         severity: critical
       exp_annotations:
         summary: A drain of web hangs
-        description: It takes longer than terminationGracePeriod or drainTimeout. Look at the instance, its volumes and finalizers. No other node of the pool is replaced
-          until the drain ends.
+        description: It takes longer than terminationGracePeriod or drainTimeout. Look at the instance, its volumes and finalizers. Other nodes of the pool may have to wait until the drain ends.
         runbook_url: docs/runbook.md#noderotationdrainstuck
   - eval_time: 70m
     alertname: NoderotationDrainStuck
@@ -521,8 +519,7 @@ tests:
         severity: critical
       exp_annotations:
         summary: A drain of web hangs
-        description: It takes longer than terminationGracePeriod or drainTimeout. Look at the instance, its volumes and finalizers. No other node of the pool is replaced
-          until the drain ends.
+        description: It takes longer than terminationGracePeriod or drainTimeout. Look at the instance, its volumes and finalizers. Other nodes of the pool may have to wait until the drain ends.
         runbook_url: docs/runbook.md#noderotationdrainstuck
   - eval_time: 41m
     alertname: NoderotationDrainStuck
@@ -534,8 +531,7 @@ tests:
         severity: critical
       exp_annotations:
         summary: A drain of web hangs
-        description: It takes longer than terminationGracePeriod or drainTimeout. Look at the instance, its volumes and finalizers. No other node of the pool is replaced
-          until the drain ends.
+        description: It takes longer than terminationGracePeriod or drainTimeout. Look at the instance, its volumes and finalizers. Other nodes of the pool may have to wait until the drain ends.
         runbook_url: docs/runbook.md#noderotationdrainstuck
   - eval_time: 42m
     alertname: NoderotationDrainStuck
@@ -547,8 +543,7 @@ tests:
         severity: critical
       exp_annotations:
         summary: A drain of web hangs
-        description: It takes longer than terminationGracePeriod or drainTimeout. Look at the instance, its volumes and finalizers. No other node of the pool is replaced
-          until the drain ends.
+        description: It takes longer than terminationGracePeriod or drainTimeout. Look at the instance, its volumes and finalizers. Other nodes of the pool may have to wait until the drain ends.
         runbook_url: docs/runbook.md#noderotationdrainstuck
   - eval_time: 43m
     alertname: NoderotationDrainStuck
@@ -560,8 +555,7 @@ tests:
         severity: critical
       exp_annotations:
         summary: A drain of web hangs
-        description: It takes longer than terminationGracePeriod or drainTimeout. Look at the instance, its volumes and finalizers. No other node of the pool is replaced
-          until the drain ends.
+        description: It takes longer than terminationGracePeriod or drainTimeout. Look at the instance, its volumes and finalizers. Other nodes of the pool may have to wait until the drain ends.
         runbook_url: docs/runbook.md#noderotationdrainstuck
   - eval_time: 44m
     alertname: NoderotationDrainStuck
@@ -573,8 +567,7 @@ tests:
         severity: critical
       exp_annotations:
         summary: A drain of web hangs
-        description: It takes longer than terminationGracePeriod or drainTimeout. Look at the instance, its volumes and finalizers. No other node of the pool is replaced
-          until the drain ends.
+        description: It takes longer than terminationGracePeriod or drainTimeout. Look at the instance, its volumes and finalizers. Other nodes of the pool may have to wait until the drain ends.
         runbook_url: docs/runbook.md#noderotationdrainstuck
 - name: 'NoderotationDrainStuck: all is well'
   interval: 1m
@@ -607,7 +600,7 @@ tests:
         severity: warning
       exp_annotations:
         summary: 2 nodes of web live too short for their policy
-        description: "They can't get the windows that the policy promises. Add windows, or lower minRotationChances. If you raise expireAfter instead, Karpenter replaces every node of the pool at any hour, unless it has the disruption budget {nodes: '0', reasons: [Drifted]}."
+        description: "They can't get the windows that the policy promises. Add windows, or lower minRotationChances. If you raise expireAfter instead, Karpenter replaces every node of the pool at any hour, unless the policy has driftInWindows, or the pool has the disruption budget {nodes: '0', reasons: [Drifted]}."
         runbook_url: docs/runbook.md#noderotationshortlead
   - eval_time: 62m
     alertname: NoderotationShortLead
@@ -619,7 +612,7 @@ tests:
         severity: warning
       exp_annotations:
         summary: 2 nodes of web live too short for their policy
-        description: "They can't get the windows that the policy promises. Add windows, or lower minRotationChances. If you raise expireAfter instead, Karpenter replaces every node of the pool at any hour, unless it has the disruption budget {nodes: '0', reasons: [Drifted]}."
+        description: "They can't get the windows that the policy promises. Add windows, or lower minRotationChances. If you raise expireAfter instead, Karpenter replaces every node of the pool at any hour, unless the policy has driftInWindows, or the pool has the disruption budget {nodes: '0', reasons: [Drifted]}."
         runbook_url: docs/runbook.md#noderotationshortlead
   - eval_time: 70m
     alertname: NoderotationShortLead
@@ -640,7 +633,7 @@ tests:
         severity: warning
       exp_annotations:
         summary: 2 nodes of web live too short for their policy
-        description: "They can't get the windows that the policy promises. Add windows, or lower minRotationChances. If you raise expireAfter instead, Karpenter replaces every node of the pool at any hour, unless it has the disruption budget {nodes: '0', reasons: [Drifted]}."
+        description: "They can't get the windows that the policy promises. Add windows, or lower minRotationChances. If you raise expireAfter instead, Karpenter replaces every node of the pool at any hour, unless the policy has driftInWindows, or the pool has the disruption budget {nodes: '0', reasons: [Drifted]}."
         runbook_url: docs/runbook.md#noderotationshortlead
   - eval_time: 41m
     alertname: NoderotationShortLead
@@ -652,7 +645,7 @@ tests:
         severity: warning
       exp_annotations:
         summary: 2 nodes of web live too short for their policy
-        description: "They can't get the windows that the policy promises. Add windows, or lower minRotationChances. If you raise expireAfter instead, Karpenter replaces every node of the pool at any hour, unless it has the disruption budget {nodes: '0', reasons: [Drifted]}."
+        description: "They can't get the windows that the policy promises. Add windows, or lower minRotationChances. If you raise expireAfter instead, Karpenter replaces every node of the pool at any hour, unless the policy has driftInWindows, or the pool has the disruption budget {nodes: '0', reasons: [Drifted]}."
         runbook_url: docs/runbook.md#noderotationshortlead
   - eval_time: 42m
     alertname: NoderotationShortLead
@@ -664,7 +657,7 @@ tests:
         severity: warning
       exp_annotations:
         summary: 2 nodes of web live too short for their policy
-        description: "They can't get the windows that the policy promises. Add windows, or lower minRotationChances. If you raise expireAfter instead, Karpenter replaces every node of the pool at any hour, unless it has the disruption budget {nodes: '0', reasons: [Drifted]}."
+        description: "They can't get the windows that the policy promises. Add windows, or lower minRotationChances. If you raise expireAfter instead, Karpenter replaces every node of the pool at any hour, unless the policy has driftInWindows, or the pool has the disruption budget {nodes: '0', reasons: [Drifted]}."
         runbook_url: docs/runbook.md#noderotationshortlead
   - eval_time: 43m
     alertname: NoderotationShortLead
@@ -676,7 +669,7 @@ tests:
         severity: warning
       exp_annotations:
         summary: 2 nodes of web live too short for their policy
-        description: "They can't get the windows that the policy promises. Add windows, or lower minRotationChances. If you raise expireAfter instead, Karpenter replaces every node of the pool at any hour, unless it has the disruption budget {nodes: '0', reasons: [Drifted]}."
+        description: "They can't get the windows that the policy promises. Add windows, or lower minRotationChances. If you raise expireAfter instead, Karpenter replaces every node of the pool at any hour, unless the policy has driftInWindows, or the pool has the disruption budget {nodes: '0', reasons: [Drifted]}."
         runbook_url: docs/runbook.md#noderotationshortlead
   - eval_time: 44m
     alertname: NoderotationShortLead
@@ -688,7 +681,7 @@ tests:
         severity: warning
       exp_annotations:
         summary: 2 nodes of web live too short for their policy
-        description: "They can't get the windows that the policy promises. Add windows, or lower minRotationChances. If you raise expireAfter instead, Karpenter replaces every node of the pool at any hour, unless it has the disruption budget {nodes: '0', reasons: [Drifted]}."
+        description: "They can't get the windows that the policy promises. Add windows, or lower minRotationChances. If you raise expireAfter instead, Karpenter replaces every node of the pool at any hour, unless the policy has driftInWindows, or the pool has the disruption budget {nodes: '0', reasons: [Drifted]}."
         runbook_url: docs/runbook.md#noderotationshortlead
 - name: 'NoderotationShortLead: all is well'
   interval: 1m
@@ -1062,7 +1055,7 @@ tests:
         severity: critical
       exp_annotations:
         summary: A rotation of web has taken 1h 30m 0s, longer than any should
-        description: It neither succeeds nor fails. No other node of the pool is replaced until it ends.
+        description: It neither succeeds nor fails. Other nodes of the pool may have to wait until it ends.
         runbook_url: docs/runbook.md#noderotationstalled
   - eval_time: 130m
     alertname: NoderotationStalled
@@ -1074,7 +1067,7 @@ tests:
         severity: critical
       exp_annotations:
         summary: A rotation of web has taken 2h 5m 0s, longer than any should
-        description: It neither succeeds nor fails. No other node of the pool is replaced until it ends.
+        description: It neither succeeds nor fails. Other nodes of the pool may have to wait until it ends.
         runbook_url: docs/runbook.md#noderotationstalled
 - name: it has ended
   interval: 1m
@@ -1094,7 +1087,7 @@ tests:
         severity: critical
       exp_annotations:
         summary: A rotation of web has taken 1h 34m 0s, longer than any should
-        description: It neither succeeds nor fails. No other node of the pool is replaced until it ends.
+        description: It neither succeeds nor fails. Other nodes of the pool may have to wait until it ends.
         runbook_url: docs/runbook.md#noderotationstalled
   - eval_time: 110m
     alertname: NoderotationStalled
@@ -1134,7 +1127,7 @@ tests:
         severity: critical
       exp_annotations:
         summary: A rotation of web has taken 1h 32m 0s, longer than any should
-        description: It neither succeeds nor fails. No other node of the pool is replaced until it ends.
+        description: It neither succeeds nor fails. Other nodes of the pool may have to wait until it ends.
         runbook_url: docs/runbook.md#noderotationstalled
   - eval_time: 120m
     alertname: NoderotationStalled
@@ -1146,7 +1139,7 @@ tests:
         severity: critical
       exp_annotations:
         summary: A rotation of web has taken 1h 55m 0s, longer than any should
-        description: It neither succeeds nor fails. No other node of the pool is replaced until it ends.
+        description: It neither succeeds nor fails. Other nodes of the pool may have to wait until it ends.
         runbook_url: docs/runbook.md#noderotationstalled
 - name: somebody pushes a time in the future while a rotation is stalled
   interval: 1m
@@ -1166,7 +1159,7 @@ tests:
         severity: critical
       exp_annotations:
         summary: A rotation of web has taken 1h 37m 0s, longer than any should
-        description: It neither succeeds nor fails. No other node of the pool is replaced until it ends.
+        description: It neither succeeds nor fails. Other nodes of the pool may have to wait until it ends.
         runbook_url: docs/runbook.md#noderotationstalled
 - name: a pool that never expires has no bound, and a day is taken
   interval: 1m
@@ -1189,7 +1182,7 @@ tests:
         severity: critical
       exp_annotations:
         summary: A rotation of web has taken 1d 0h 15m 0s, longer than any should
-        description: It neither succeeds nor fails. No other node of the pool is replaced until it ends.
+        description: It neither succeeds nor fails. Other nodes of the pool may have to wait until it ends.
         runbook_url: docs/runbook.md#noderotationstalled
 - name: the deadline comes nearer than a rotation
   interval: 1m
@@ -1272,3 +1265,42 @@ tests:
         summary: No rotation of web starts until somebody repairs it
         description: Its policy is invalid, the NodePool is not Ready, or a Pod of the last drain has no node. The log of a pass names the cause.
         runbook_url: docs/runbook.md#noderotationneedsrepair
+- name: 'NoderotationMarkIgnored: from minute 10 on'
+  interval: 1m
+  input_series: [{series: 'noderotation_mark_ignored{nodepool="web"}', values: 0x9 1x49}]
+  alert_rule_test:
+  - {eval_time: 24m, alertname: NoderotationMarkIgnored, exp_alerts: []}
+  - eval_time: 26m
+    alertname: NoderotationMarkIgnored
+    exp_alerts:
+    - exp_labels: {nodepool: web, severity: warning}
+      exp_annotations:
+        summary: Karpenter ignores the marks on web
+        description: The pool goes on by placeholder, one node at a time.
+        runbook_url: docs/runbook.md#noderotationmarkignored
+- name: 'NoderotationDriftNotHeld: from minute 10 on'
+  interval: 1m
+  input_series: [{series: 'noderotation_drift_not_held{nodepool="web"}', values: 0x9 1x49}]
+  alert_rule_test:
+  - {eval_time: 24m, alertname: NoderotationDriftNotHeld, exp_alerts: []}
+  - eval_time: 26m
+    alertname: NoderotationDriftNotHeld
+    exp_alerts:
+    - exp_labels: {nodepool: web, severity: warning}
+      exp_annotations:
+        summary: Drifted nodes of web are replaced at any hour
+        description: Another tool owns the budgets of the NodePool, or their list is full.
+        runbook_url: docs/runbook.md#noderotationdriftnotheld
+- name: 'NoderotationEndlessDrift: from minute 10 on'
+  interval: 1m
+  input_series: [{series: 'noderotation_drift_endless{nodepool="web"}', values: 0x9 1x49}]
+  alert_rule_test:
+  - {eval_time: 24m, alertname: NoderotationEndlessDrift, exp_alerts: []}
+  - eval_time: 26m
+    alertname: NoderotationEndlessDrift
+    exp_alerts:
+    - exp_labels: {nodepool: web, severity: warning}
+      exp_annotations:
+        summary: New nodes of web drift, too
+        description: Drifted nodes are not replaced until a new node stays without drift.
+        runbook_url: docs/runbook.md#noderotationendlessdrift

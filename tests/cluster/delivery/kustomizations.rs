@@ -35,7 +35,7 @@ const CHANGES: [(&str, usize, &str); 13] = [
     ("cadence", 1, r#"{"name":"NODEROTATION_CADENCE","value":"2m"}"#),
     ("cluster-label", 1, r#"{"name":"NODEROTATION_GROUPING","value":"cluster=blue"}"#),
     ("max-in-flight", 1, r#"{"name":"NODEROTATION_MAX_IN_FLIGHT","value":"2"}"#),
-    ("runbook-links", 16, r#""runbook_url":"https://git.example.com/noderotation/docs/runbook.md#noderotation"#),
+    ("runbook-links", 19, r#""runbook_url":"https://git.example.com/noderotation/docs/runbook.md#noderotation"#),
     ("monitoring-namespace", 1, r#""values":["monitoring"]"#),
     ("eks-auto-mode", 1, "CriticalAddonsOnly"),
     ("none", 0, "settings"),

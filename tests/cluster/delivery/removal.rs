@@ -121,6 +121,22 @@ async fn the_program_can_be_removed_during_rotations_without_leftovers() {
     assert_eq!(passes.leftovers().await, Vec::<String>::new());
 }
 
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn the_script_removes_marks_taints_and_budgets() {
+    let passes = crate::marks::start().await;
+    crate::pools::fill(&passes.plane, &crate::pools::pool("web"), 1, 1).await;
+    passes.plane.stop_karpenter();
+    let fields = "get nodes,nodeclaims,nodepools -o jsonpath={.items[*].spec}{.items[*].metadata.annotations}{.items[*].metadata.labels}";
+    let before = passes.kubectl(fields).await;
+    passes.restart(crate::policy::with(crate::marks::by_karpenter("web", 1), "driftInWindows", true.into())).await;
+    passes.idle(1).await;
+    let during = passes.kubectl(fields).await;
+    assert!(["PreferNoSchedule", "hash-was", "Drifted"].iter().all(|word| during.contains(word)), "{during}");
+    shell(&passes, &documented().clean_up);
+    assert_eq!(passes.kubectl(fields).await, before);
+}
+
 /// No keys, cordons and Events are left, and the operator's own annotations are back.
 async fn nothing_left(passes: &Passes) {
     assert_eq!(passes.leftovers().await, Vec::<String>::new());

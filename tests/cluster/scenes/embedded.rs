@@ -173,5 +173,6 @@ fn pool(scene: &Scene, model: &Model) -> PoolWorld {
 
 fn with_a_uid(mut object: serde_json::Value) -> serde_json::Value {
     object["metadata"]["uid"] = "".into();
+    object["metadata"]["annotations"]["karpenter.sh/nodepool-hash"] = "1".into();
     object
 }

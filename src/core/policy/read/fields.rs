@@ -71,6 +71,10 @@ pub trait Fields: Sized {
     /// wrong anyway.
     fn rule(&mut self, name: &str, cel: &str, message: &str, holds: bool);
 
+    fn has(&self, _name: &str) -> bool {
+        false
+    }
+
     /// Replaces a default by the field's value.
     fn set<T>(&mut self, setting: &mut T, name: &'static str, help: &str, kind: &Kind<T>) {
         if let Some(value) = self.value(name, help, kind) {
@@ -165,6 +169,10 @@ fn problem(path: &str, value: Option<&Value>, message: &str) -> Problem {
 }
 
 impl Fields for Reader<'_> {
+    fn has(&self, name: &str) -> bool {
+        self.fields.get(name).is_some_and(|value| !value.is_null())
+    }
+
     fn require(&mut self, names: &'static [&'static str]) {
         self.required = names;
     }

@@ -5,8 +5,8 @@ use serde_json::Value;
 
 use super::fields::{Kind, List, Rule};
 use crate::{
-    api::{keys, line::one_line, time::parse_duration, zone::Zone},
-    policy::AgeThreshold,
+    api::{budget::Nodes, keys, line::one_line, time::parse_duration, zone::Zone},
+    policy::{AgeThreshold, Way},
 };
 
 pub const BOOLEAN: Kind<bool> =
@@ -19,7 +19,11 @@ pub const ONE: Kind<i64> = Kind {
     schema: r#"{"type": "integer", "format": "int64"}"#,
     message: "must be 1",
     read: Value::as_i64,
-    rule: Some(Rule { cel: "self == 1", message: "must be 1: nodes of a pool are replaced one at a time", holds: |count| *count == 1 }),
+    rule: Some(Rule {
+        cel: "self == 1",
+        message: "must be 1: for more nodes at a time, use surge.by and surge.atOnce",
+        holds: |count| *count == 1,
+    }),
 };
 /// A number below 1 is left to the findings, which say what follows from it. More than a million chances count as a
 /// million, so that no formula overflows.
@@ -28,6 +32,31 @@ pub const CHANCES: Kind<i64> = Kind {
     message: "must be a whole number, at least 1",
     read: |value| value.as_i64().map(|chances| chances.clamp(-1_000_000, 1_000_000)),
     rule: None,
+};
+
+pub const WAY: Kind<Way> = Kind {
+    schema: r#"{"type": "string", "enum": ["Placeholder", "Karpenter"]}"#,
+    message: "must be Placeholder or Karpenter",
+    read: |value| [Way::Placeholder, Way::Karpenter].into_iter().find(|way| *value == serde_json::json!(way)),
+    rule: None,
+};
+
+const SOME_NODES: &str = "must be a number of nodes from 1 to 99999, or a share from 1% to 100%";
+
+pub const AT_ONCE: Kind<Nodes> = Kind {
+    schema: r#"{"x-kubernetes-int-or-string": true, "maxLength": 5}"#,
+    message: SOME_NODES,
+    read: |value| {
+        let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+        text.parse()
+            .ok()
+            .filter(|nodes: &Nodes| nodes.to_string() == text && matches!(nodes, Nodes::Count(1..100_000) | Nodes::Percent(1..=100)))
+    },
+    rule: Some(Rule {
+        cel: "type(self) == int ? self > 0 && self < 100000 : self.matches('^([1-9][0-9]*|[1-9][0-9]?%|100%)$')",
+        message: SOME_NODES,
+        holds: |_| true,
+    }),
 };
 
 pub const DURATION: Kind<TimeDelta> = Kind {

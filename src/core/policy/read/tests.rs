@@ -93,6 +93,9 @@ fn the_policy_of_the_seeds_is_read_whole() {
         }))
         .unwrap(),
         settings: Settings {
+            by: crate::policy::Way::Placeholder,
+            at_once: crate::api::budget::Nodes::Percent(10),
+            drift_in_windows: false,
             age_threshold: AgeThreshold::Override(span("240h")),
             min_rotation_chances: 3,
             windows: vec![
@@ -150,15 +153,16 @@ fn a_wrong_field_is_named_and_the_others_are_read() {
         "prePull": {"enabled": true},
         "pause": true,
     }));
-    let fields = "nodePoolSelector, ageThreshold, minRotationChances, maintenanceWindows, blackouts, suspend, surge, prePull";
+    let fields =
+        "nodePoolSelector, ageThreshold, minRotationChances, maintenanceWindows, blackouts, suspend, driftInWindows, surge, prePull";
     let surge = "maxUnavailable, readyTimeout, cooldownAfter, failurePause, retryBackoff, provisioningEstimate, drainEstimate, drainTimeout, \
-                 matchNodeRequirements, wholeNodeReservation, forcefulFallback";
+                 matchNodeRequirements, wholeNodeReservation, forcefulFallback, by, atOnce";
     let hostname = "kubernetes.io/hostname names the very node that is to be replaced: leave it out";
     let required = "spec.surge.matchNodeRequirements.required";
     let expected = [
         "spec.ageThreshold: \"14d\": must be auto, or whole hours, minutes and seconds, such as 240h: no days, no fractions".into(),
         "spec.minRotationChances: 2.5: must be a whole number, at least 1".into(),
-        "spec.surge.maxUnavailable: 2: must be 1: nodes of a pool are replaced one at a time".into(),
+        "spec.surge.maxUnavailable: 2: must be 1: for more nodes at a time, use surge.by and surge.atOnce".into(),
         "spec.surge.readyTimeout: \"0s\": must be longer than 0, such as 15m".into(),
         format!("spec.surge.cooldownAfter: 600: {DURATION}"),
         format!("spec.surge.retryBackoff: \"1.5h\": {DURATION}"),
@@ -412,5 +416,19 @@ fn what_is_longer_than_the_api_server_takes_is_named() {
             "spec.surge.readyTimeout",
             "spec.surge.matchNodeRequirements.preferred",
         ]
+    );
+}
+
+#[test]
+fn karpenter_takes_a_number_or_a_share_and_no_field_of_the_placeholder() {
+    let of = |at_once: Value| with(json!({"surge": {"by": "Karpenter", "atOnce": at_once}}));
+    assert_eq!([json!(4), json!("4"), json!("25%"), Value::Null].map(|right| of(right).settings.at_once.of(13)), [4, 4, 4, 2]);
+    for wrong in [json!(0), json!("0%"), json!("101%"), json!(1.5), json!("+4"), json!(-1)] {
+        assert_eq!(problems(&of(wrong.clone())), [format!("spec.surge.atOnce: {wrong}: {}", AT_ONCE.message)]);
+    }
+    let mixed = with(json!({"surge": {"by": "Karpenter", "wholeNodeReservation": false}}));
+    assert_eq!(
+        problems(&mixed),
+        ["spec.surge.wholeNodeReservation: false: wholeNodeReservation doesn't apply with by: Karpenter: remove it"]
     );
 }

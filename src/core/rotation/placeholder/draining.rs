@@ -7,21 +7,13 @@ use super::{
     replacement,
 };
 use crate::{
-    api::{
-        events::Reason,
-        karpenter::NodeClaim,
-        keys,
-        time::{format_duration, later, to_annotation},
-    },
+    api::{karpenter::NodeClaim, keys, time::later},
     effect::PoolWrite,
-    pods::{
-        blockers::{self, Blockers},
-        limits,
-    },
     rotation::{
-        held::{self, budgets},
+        drain::watch,
+        held::{self},
         scene::Scene,
-        step::{Drain, Move, Planned},
+        step::{Move, Planned},
     },
     view::Missing,
 };
@@ -70,58 +62,9 @@ pub fn unproven(scene: &Scene<'_>, claim: &NodeClaim, why: &str) -> Move {
     Move { effects, ..Move::new("release", format!("does not delete NodeClaim {}: {why}", claim.metadata.name)) }
 }
 
-/// Watches a drain. Nothing is forced; the Pods that block are named.
+/// Watches the drain, and removes placeholders that are left.
 pub fn drain(scene: &Scene<'_>, claim: &NodeClaim) -> Result<Move, Missing> {
     let name = &claim.metadata.name;
-    let mut next = Move::new("await-drain", "");
-    next.effects = placeholders_of(scene.view, name).map(|pod| delete_placeholder(scene, pod, name)).collect();
-    let Some(since) = claim.metadata.deletion_timestamp.filter(|_| scene.policy.is_some()) else {
-        return Ok(next.waiting(format!("NodeClaim {name} drains")));
-    };
-    let derivation = scene.rules().derivation(claim);
-    let elapsed = scene.now - since;
-    let (estimate, bound) = (derivation.drain_estimate, derivation.drain_bound);
-    if elapsed <= estimate {
-        next.wake_at = Some(later(since, estimate + chrono::TimeDelta::seconds(1)));
-        return Ok(next.waiting(format!("NodeClaim {name} drains since {}", to_annotation(since))));
-    }
-    let found = blockers(scene, claim).or_else(|missing| scene.view.failure(missing).map(unjudged))?;
-    let blockers = &found.summary;
-    // With other blockers it is another condition, which is told anew.
-    let subject = format!("{name}: {blockers}");
-    let forced = match claim.spec.grace() {
-        Some(grace) => format!("Karpenter ends it by force at {}", to_annotation(later(since, grace))),
-        None => "Karpenter never ends it by force, since terminationGracePeriod is unset".into(),
-    };
-    let drains =
-        format!("NodeClaim {name} drains for {} (estimate {}): {blockers}. {forced}.", format_duration(elapsed), format_duration(estimate));
-    next.tell(scene.notice(Reason::DrainBlocked, drains.clone()).on(&subject));
-    next.drain = Drain::Blocked;
-    if elapsed > bound {
-        let stuck = format!(
-            "NodeClaim {name} drains for {}, past its bound {}: {blockers}. The gate stays held; nothing is forced.",
-            format_duration(elapsed),
-            format_duration(bound)
-        );
-        next.tell(scene.notice(Reason::DrainStuck, stuck).on(&subject));
-        next.drain = Drain::Stuck;
-    } else {
-        next.wake_at = Some(later(since, bound + chrono::TimeDelta::seconds(1)));
-    }
-    Ok(next.waiting(drains.replace(blockers, &found.all())))
-}
-
-fn blockers(scene: &Scene<'_>, claim: &NodeClaim) -> Result<Blockers, Missing> {
-    let pods = match claim.node() {
-        Some(node) => scene.view.pods_on(node)?,
-        None => &[],
-    };
-    budgets(scene, &blockers::namespaces(pods, scene.now))?;
-    let budgets = &scene.view.facts.budgets;
-    let excess = limits::of_budgets(pods, |pod| blockers::beside(pod, budgets));
-    Ok(excess.map_or_else(|| blockers::blockers(pods, budgets, claim, scene.now), unjudged))
-}
-
-fn unjudged(why: String) -> Blockers {
-    Blockers { pods: Vec::new(), summary: format!("the node can't be judged: {why}") }
+    let effects = placeholders_of(scene.view, name).map(|pod| delete_placeholder(scene, pod, name)).collect();
+    Ok(Move { effects, ..watch(scene, claim)? })
 }

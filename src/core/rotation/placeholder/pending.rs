@@ -15,7 +15,7 @@ use super::{
 use crate::{
     api::{
         events::Reason,
-        karpenter::{Node, NodeClaim, TEMPLATE_DRIFT},
+        karpenter::{Node, NodeClaim},
         keys,
         meta::Stamp,
         pod::Pod,
@@ -25,8 +25,8 @@ use crate::{
     effect::{ClaimWrite, Effect, NodeWrite, PoolWrite, SurgePath},
     rotation::{
         held::{self, Hold},
-        notice::Notice,
         scene::Scene,
+        startup::unlisted_taint,
         step::{Action, Move, Planned, Say},
     },
     surge::{PlaceholderState, placeholder_name},
@@ -186,7 +186,9 @@ const SCHEDULER: &str = "default-scheduler";
 
 /// The placeholder has no node yet. Nothing is wrong while Karpenter is bringing one.
 fn unbound(scene: &Scene<'_>, claim: &NodeClaim, pod: &str, created: Option<Time>, next: Move) -> Result<Move, Missing> {
-    if let Some(unlisted) = unlisted_taint(scene, claim)? {
+    let started = started(scene.now, &claim.metadata);
+    let new = scene.claims.iter().filter(|came| ready::came_after(came, started)).filter_map(|came| came.node());
+    if let Some(unlisted) = unlisted_taint(scene, new)? {
         // Karpenter's own words are about the next node, which may be beyond the limits.
         return Ok(next.waiting_on(unlisted));
     }
@@ -219,31 +221,6 @@ fn unbound(scene: &Scene<'_>, claim: &NodeClaim, pod: &str, created: Option<Time
         return Ok(next.waiting(format!("the placeholder {pod} has no Node yet")));
     };
     Ok(next.waiting_on(scene.notice_on(claim, reason, message.trim_end().to_owned())))
-}
-
-/// A new node has a taint that keeps the placeholder out and that the NodePool doesn't list.
-fn unlisted_taint(scene: &Scene<'_>, claim: &NodeClaim) -> Result<Option<Notice>, Missing> {
-    const KNOWN: [&str; 4] = ["readiness.k8s.io/", "node.kubernetes.io/", "node.cloudprovider.kubernetes.io/", "karpenter.sh/"];
-    let started = started(scene.now, &claim.metadata);
-    let template = &scene.pool.spec.template.spec;
-    let listed = |key: &str| template.taints.iter().chain(&template.startup_taints).any(|taint| taint.key == key);
-    for name in scene.claims.iter().filter(|came| ready::came_after(came, started)).filter_map(|came| came.node()) {
-        let taints = scene.view.node(name)?.map(|node| node.spec.taints.as_slice()).unwrap_or_default();
-        let unlisted = taints.iter().filter(|taint| taint.effect != "PreferNoSchedule" && !listed(&taint.key));
-        if let Some(taint) = unlisted.into_iter().find(|taint| !KNOWN.iter().any(|known| taint.key.starts_with(known))) {
-            let message = format!(
-                "The new Node {name} has the taint {}:{}, which NodePool {} doesn't list, so Karpenter launches more nodes for the same Pods. \
-                 If an agent removes the taint, add it to spec.template.spec.startupTaints: {{key: {}, effect: {}}}. {TEMPLATE_DRIFT}.",
-                taint.key,
-                taint.effect,
-                scene.name(),
-                taint.key,
-                taint.effect
-            );
-            return Ok(Some(scene.notice(Reason::StartupTaintUnlisted, message).on(taint.key.clone())));
-        }
-    }
-    Ok(None)
 }
 
 /// Drains the old node. The placeholder is deleted right before the old NodeClaim; else Karpenter would plan the

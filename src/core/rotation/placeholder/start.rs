@@ -48,7 +48,7 @@ pub fn start(scene: &Scene<'_>, candidate: &Candidate, claim: &NodeClaim) -> Res
         return Ok(Move::idle());
     }
     let mut next = Move { starts: Some(candidate.clone()), ..Move::new("start", format!("starts the rotation of {why}")) };
-    next.effects.push(anchored(scene, claim, false, format!("Rotation of {why}")));
+    next.effects.push(anchored(scene, claim, false, format!("Rotation of {why}; reason: {}", candidate.due)));
     let from = &[State::None, State::Failed];
     match veto {
         None => attempt::attempt(scene, claim, from, surge, &mut next),

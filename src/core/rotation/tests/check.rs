@@ -82,6 +82,7 @@ fn asks(need: &Need) -> String {
         Need::PodsOn(node) => format!("pods on {node}"),
         Need::BudgetsIn(namespace) => format!("budgets in {namespace}"),
         Need::Volume(_, claim) => format!("volume of {claim}"),
+        Need::ClaimEvents(_) => need.to_string(),
         Need::EventsAbout(pod) => format!("events about {pod}"),
         Need::Rehearsal(rehearsal) => format!("rehearsal: {}", words(&rehearsal.0)),
     }
@@ -140,6 +141,7 @@ fn says(say: &Say) -> String {
         }
         Say::Failed { why, .. } => format!("RotationFailed: {why}"),
         Say::Notice(notice) => notice.reason.into(),
+        Say::Notices(notices) => notices.iter().map(|notice| notice.reason).collect::<Vec<_>>().join(", "),
         Say::Log(line) => format!("log: {line}"),
     }
 }

@@ -336,6 +336,7 @@ impl Fleet {
                 Need::Volume(namespace, claim) => {
                     drop(facts.volumes.insert((namespace.clone(), claim.clone()), self.volume.clone().unwrap_or(Volume::Unbound)))
                 }
+                Need::ClaimEvents(reason) => drop(facts.claim_events.insert(reason, BTreeMap::new())),
                 Need::EventsAbout(pod) => {
                     facts.events.insert(pod.clone(), self.said.get(pod).cloned().unwrap_or_default());
                 }

@@ -5,8 +5,7 @@ use serde_json::json;
 
 use super::{check::*, fleet::*};
 use crate::{
-    api::keys,
-    candidates::Due,
+    api::{keys, state::Due},
     effect::{Effect, Kind, PoolWrite},
     rotation::scene::Config,
 };

@@ -96,6 +96,9 @@ pub fn words(effect: &Effect) -> String {
             format!("release {pool} from {claim} at {}: {end}", stamp(at))
         }
         Effect::Pool(pool, PoolWrite::NoteNoNode { .. }) => format!("note on {pool} that no node came"),
+        Effect::Pool(_, PoolWrite::Record(_) | PoolWrite::Budgets { .. } | PoolWrite::Note { .. })
+        | Effect::Claim(_, ClaimWrite::Mark { .. } | ClaimWrite::Unmark { .. })
+        | Effect::Node(_, NodeWrite::Taint { .. }) => effect.to_string(),
         Effect::Pool(pool, PoolWrite::DropOrphans) => format!("drop orphans of {pool}"),
         Effect::Pool(pool, PoolWrite::ForgetWriter) => format!("unsign {pool}"),
         Effect::Claim(claim, ClaimWrite::BeginAttempt { from, at }) => format!("begin {claim} from {from:?} at {}", stamp(at)),

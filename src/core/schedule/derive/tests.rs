@@ -34,6 +34,8 @@ fn derive(days: &str, fields: &str, lifetime: Lifetime) -> Derivation {
 #[test]
 fn the_worked_example_comes_out_as_the_docs_say() {
     let example = Derivation {
+        at_once: 1,
+        cadence: MINUTE,
         expire_after: Some(span("336h")),
         period: Some(span("96h")),
         t_rot: span("1h19m"),

@@ -82,7 +82,9 @@ impl On<'_> {
                 let advice = works.iter().map(ToString::to_string).collect::<Vec<_>>().join(", and ");
                 if works.iter().any(|change| matches!(change, Change::Life(_))) { format!("{advice}. {TEMPLATE_DRIFT}") } else { advice }
             }
-            None if self.claims > 1 => "a NodePool replaces its nodes one after the other, which is too slow for so many".into(),
+            None if self.claims > 1 && self.derivation.at_once == 1 => {
+                "a NodePool replaces its nodes one after the other, which is too slow for so many".into()
+            }
             None => "no small change is enough".into(),
         }
     }

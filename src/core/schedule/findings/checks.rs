@@ -10,7 +10,7 @@ use crate::{
         keys,
         time::{format_duration as show, to_annotation},
     },
-    policy::AgeThreshold,
+    policy::{AgeThreshold, Way},
     schedule::derive::Derivation,
 };
 
@@ -149,7 +149,7 @@ impl On<'_> {
         let told = required.chain([keys::ZONE_LABEL]).filter_map(|key| {
             let choice = self.pool.choice(key);
             let volumes = if key == keys::ZONE_LABEL { ", and a node whose Pods have PersistentVolumes is not replaced" } else { "" };
-            (choice > 1).then(|| {
+            (choice > 1 && self.settings.by == Way::Placeholder).then(|| {
                 format!(
                     "minValues of {key} is {choice}: a replacement is not asked for the old node's value{volumes}; set it to 1, or remove it"
                 )

@@ -238,7 +238,7 @@ fn whoever_follows_the_advice_has_no_finding_left() {
                     let rank = advice::RHYTHM.iter().position(|code| finding.starts_with(code.name()));
                     assert!(last < Some(rank), "one step back: {finding}");
                     last = Some(rank);
-                    let advice = finding.rsplit_once(": ").unwrap().1;
+                    let advice = finding.rsplit_once(": ").unwrap().1.rsplit(". Otherwise, ").next().unwrap();
                     if claims == 400 && advice.starts_with("a NodePool replaces its nodes one after the other") {
                         break;
                     }

@@ -1,0 +1,95 @@
+//! Endless drift: in some clouds new nodes drift, too, and Karpenter would replace nodes all night.
+
+use chrono::{SubsecRound, TimeDelta};
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    api::{
+        events::Reason,
+        karpenter::{DRIFTED, NodeClaim},
+        keys,
+        time::{Time, format_duration, later, to_annotation},
+    },
+    effect::PoolWrite,
+    rotation::{
+        scene::Scene,
+        step::{Assessment, Drift, Move, Planned},
+    },
+};
+
+/// A node that drifts at a greater age has a reason of its own.
+const YOUNG: TimeDelta = TimeDelta::hours(3);
+/// Drift that goes sooner was a cache that lagged. The budget closes before that: Karpenter wouldn't wait.
+const STAYS: TimeDelta = TimeDelta::minutes(5);
+const IN_A_ROW: usize = 2;
+
+/// The record of a pool with drift. It outlives the nodes that it names.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Watch {
+    /// The hash of the template.
+    template: String,
+    /// Later nodes count as new. Earlier ones may be young and drifted only because a new machine image came out.
+    since: Time,
+    /// The last new nodes that drifted: creation, name, and time of the drift.
+    drifted: Vec<(Time, String, Time)>,
+    stopped_at: Option<Time>,
+}
+
+/// The write that keeps the record. It notes endless drift in `seen`.
+pub fn watch(scene: &Scene<'_>, seen: &mut Assessment) -> Move {
+    let from = scene.pool.metadata.annotation(keys::DRIFT_WATCH);
+    let watch = scene.settings().drift_in_windows.then(|| Watch::updated(scene, from)).flatten();
+    let (mut next, to) = (Move::default(), watch.as_ref().and_then(|watch| serde_json::to_string(watch).ok()));
+    if to.as_deref() != from {
+        next.effects.push(Planned::on_pool(scene.pool, PoolWrite::Note { key: keys::DRIFT_WATCH, from: from.map(str::to_owned), to }));
+    }
+    if let Some(watch @ Watch { stopped_at: Some(at), .. }) = &watch {
+        let newest = watch.drifted.iter().rev().filter_map(|(_, name, _)| scene.claim(name));
+        let why =
+            newest.filter_map(|claim| Some(format!(" (NodeClaim {}: {})", claim.metadata.name, claim.condition(DRIFTED)?.reason))).next();
+        let message = format!(
+            "Drifted nodes are not replaced since {}, because two new nodes in a row drifted, too{}. Compare them with the NodePool and \
+             its NodeClass. It ends when a new node has no drift for {}, or when the template changes. Ageing nodes go by placeholder.",
+            to_annotation(*at),
+            why.unwrap_or_default(),
+            format_duration(watch.proof()),
+        );
+        next.tell(scene.notice(Reason::EndlessDrift, message));
+        (seen.drift, next.wake_at) = (Drift::Endless, Some(later(scene.now, STAYS)));
+    }
+    next
+}
+
+impl Watch {
+    fn updated(scene: &Scene<'_>, stored: Option<&str>) -> Option<Self> {
+        let (now, pool) = (scene.now.trunc_subsecs(0), &scene.pool.metadata);
+        let template = pool.annotation(keys::HASH).unwrap_or_default();
+        let has_drift = scene.claims.iter().any(|claim| claim.drifted_at().is_some());
+        let is_recent = |watch: &Self| now - pool.stamp(keys::LAST_ROTATION_AT).time().unwrap_or_default().max(watch.since) <= YOUNG;
+        let stored = stored.and_then(|text| serde_json::from_str::<Self>(text).ok());
+        let stored = stored.filter(|watch| watch.template == template && watch.since <= scene.horizon() && (has_drift || is_recent(watch)));
+        let mut watch =
+            stored.or_else(|| has_drift.then(|| Self { template: template.into(), since: now, drifted: Vec::new(), stopped_at: None }))?;
+
+        let created = |claim: &NodeClaim| claim.metadata.creation_timestamp;
+        watch.drifted.retain(|(_, name, _)| scene.claim(name).is_none());
+        let present = scene.claims.iter().filter_map(|claim| Some((created(claim)?, claim.drifted_at()?, &claim.metadata.name)));
+        let new = present.filter(|(created, drifted, _)| watch.since <= *created && *drifted - *created <= YOUNG);
+        watch.drifted.extend(new.map(|(created, drifted, name)| (created, name.clone(), drifted)));
+        let sound = scene.claims.iter().filter(|claim| claim.is("Launched") && !claim.is(DRIFTED)).filter_map(|claim| created(claim));
+        let proof = watch.proof();
+        let sound = sound.filter(|created| now - *created >= proof).max();
+        watch.drifted.retain(|(created, ..)| Some(*created) > sound);
+        watch.drifted.sort();
+        watch.drifted.drain(..watch.drifted.len().saturating_sub(IN_A_ROW));
+        watch.stopped_at = watch.stopped_at.or(Some(now)).filter(|_| watch.drifted.len() == IN_A_ROW);
+        Some(watch)
+    }
+
+    /// The age at which a node has stayed without drift: well past that at which the others drifted.
+    fn proof(&self) -> TimeDelta {
+        let ages = self.drifted.iter().map(|(created, _, drifted)| (*drifted - *created).clamp(TimeDelta::zero(), YOUNG));
+        (ages.max().unwrap_or_default() * 2 + STAYS).min(YOUNG)
+    }
+}

@@ -1,0 +1,30 @@
+//! Finds a taint on new nodes that keeps Pods out, and that the NodePool doesn't list.
+
+use crate::{
+    api::{events::Reason, karpenter::TEMPLATE_DRIFT},
+    rotation::{notice::Notice, scene::Scene},
+    view::Missing,
+};
+
+pub fn unlisted_taint<'a>(scene: &Scene<'_>, nodes: impl IntoIterator<Item = &'a str>) -> Result<Option<Notice>, Missing> {
+    const KNOWN: [&str; 4] = ["readiness.k8s.io/", "node.kubernetes.io/", "node.cloudprovider.kubernetes.io/", "karpenter.sh/"];
+    let template = &scene.pool.spec.template.spec;
+    let listed = |key: &str| template.taints.iter().chain(&template.startup_taints).any(|taint| taint.key == key);
+    for name in nodes {
+        let taints = scene.view.node(name)?.map(|node| node.spec.taints.as_slice()).unwrap_or_default();
+        let unlisted = taints.iter().filter(|taint| taint.effect != "PreferNoSchedule" && !listed(&taint.key));
+        if let Some(taint) = unlisted.into_iter().find(|taint| !KNOWN.iter().any(|known| taint.key.starts_with(known))) {
+            let message = format!(
+                "The new Node {name} has the taint {}:{}, which NodePool {} doesn't list, so Karpenter launches more nodes for the same Pods. \
+                 If an agent removes the taint, add it to spec.template.spec.startupTaints: {{key: {}, effect: {}}}. {TEMPLATE_DRIFT}.",
+                taint.key,
+                taint.effect,
+                scene.name(),
+                taint.key,
+                taint.effect
+            );
+            return Ok(Some(scene.notice(Reason::StartupTaintUnlisted, message).on(taint.key.clone())));
+        }
+    }
+    Ok(None)
+}

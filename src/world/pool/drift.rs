@@ -1,0 +1,237 @@
+//! Karpenter's replacement of drifted nodes: one command after another within the NodePool's budgets, each with its new
+//! nodes first.
+
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, BTreeSet, VecDeque},
+};
+
+use chrono::TimeDelta;
+use k8s_openapi::api::core::v1::Taint;
+
+use super::{
+    Due, PoolWorld,
+    host::{Labels, Stage},
+    provisioning::Planned,
+};
+use crate::{
+    api::{
+        budget,
+        karpenter::{Condition, DRIFTED},
+        keys,
+        time::Time,
+    },
+    view::{BLOCKED, TERMINATING},
+    world::history::Event,
+};
+
+/// Seconds between two looks that find nothing to do.
+const POLL: i64 = 10;
+/// A command whose nodes aren't initialized by then is given up.
+const PATIENCE: TimeDelta = TimeDelta::minutes(10);
+/// The API server keeps Events for this long.
+const KEPT: TimeDelta = TimeDelta::hours(1);
+
+const UNINITIALIZED: &str = "a Pod would go to a node that is not initialized";
+
+#[derive(Clone, Default)]
+pub(super) struct Drift {
+    /// The annotations with the hash of the template. Empty if no rule could notice them.
+    hash: Labels,
+    /// Drifted hosts, by the time of their drift.
+    pub hosts: BTreeSet<(Time, u32)>,
+    commands: BTreeMap<u32, Command>,
+    /// The words of the last Event `DisruptionBlocked` about a host.
+    blocked: BTreeMap<u32, &'static str>,
+    /// The UIDs of NodeClaims that commands have deleted.
+    terminated: VecDeque<(Time, String)>,
+    is_polling: bool,
+    /// The pool's serial at the last look that found nothing to do.
+    looked: u64,
+}
+
+#[derive(Clone)]
+struct Command {
+    begun: Time,
+    replacements: Vec<u32>,
+    event: Event,
+}
+
+impl PoolWorld {
+    pub(super) fn hash_template(&mut self) {
+        let is_used = self.view.policies.values().any(|policy| policy.settings.uses_drift());
+        if is_used || self.model.drift_at.is_some() || self.spec.pool.metadata.annotation(keys::HASH).is_some() {
+            self.change_template();
+        }
+        if let Some(at) = self.model.drift_at {
+            self.at(at, Due::ChangeTemplate);
+        }
+    }
+
+    /// Gives the pool a new hash.
+    pub fn change_template(&mut self) {
+        self.drift.hash =
+            [(keys::HASH.to_owned(), self.serial.to_string()), (keys::HASH_VERSION.to_owned(), "v3".to_owned())].into_iter().collect();
+        self.view.pools.values_mut().for_each(|pool| pool.metadata.annotations.extend((*self.drift.hash).clone()));
+        Vec::from_iter(self.view.claims.keys().cloned()).iter().for_each(|claim| self.compare_hash(claim));
+    }
+
+    pub(super) fn add_hash(&self, annotations: &mut Labels) {
+        if annotations.is_empty() {
+            annotations.clone_from(&self.drift.hash);
+        } else {
+            annotations.extend((*self.drift.hash).clone());
+        }
+    }
+
+    /// Sets or removes the condition `Drifted`.
+    pub(super) fn compare_hash(&mut self, name: &str) {
+        let Some(hash) = self.drift.hash.get(keys::HASH).filter(|_| self.model.compares_hashes) else { return };
+        let Some((claim, &id)) = self.view.claims.get(name).zip(self.host_of.get(name)) else { return };
+        let is_drifted = claim.metadata.annotation(keys::HASH).is_some_and(|own| own != hash);
+        match claim.condition(DRIFTED).and_then(|drifted| drifted.last_transition_time) {
+            None if is_drifted => self.drift.hosts.insert((self.now, id)),
+            Some(since) if !is_drifted => self.drift.hosts.remove(&(since, id)),
+            _ => return,
+        };
+        self.set_condition(id, DRIFTED, is_drifted.then_some("NodePoolDrifted"));
+        if !std::mem::replace(&mut self.drift.is_polling, true) {
+            self.after(POLL / 2, Due::Disrupt);
+        }
+    }
+
+    fn set_condition(&mut self, id: u32, kind: &str, reason: Option<&str>) {
+        let version = self.next().to_string();
+        let Some(claim) = self.hosts.get(id).and_then(|host| self.view.claims.get_mut(&host.claim)) else { return };
+        let holds = Condition { kind: kind.into(), status: "True".into(), last_transition_time: Some(self.now), ..Condition::default() };
+        claim.status.conditions.retain(|condition| condition.kind != kind);
+        claim.status.conditions.extend(reason.map(|reason| Condition { reason: reason.into(), ..holds }));
+        claim.metadata.resource_version = version;
+        self.note_change();
+    }
+
+    /// Begins at most one command.
+    pub(super) fn disrupt(&mut self) {
+        self.follow_commands();
+        let is_new = self.drift.looked != self.serial;
+        if is_new {
+            self.drift.hosts.retain(|(_, id)| self.hosts.get(*id).is_some_and(|host| host.deleting.is_none()));
+        }
+        let allowed =
+            self.view.pools.get(&self.name).map_or(0, |pool| budget::allowed(&budget::all(pool), self.hosts.staying().1, self.now));
+        // Karpenter waits until each of its NodeClaims has an instance.
+        let is_synced = self.hosts.iter().next_back().is_none_or(|(_, host)| host.stage > Stage::Claimed);
+        let may_begin = is_synced && self.hosts.leaving().filter(|host| !host.ending).count() < allowed;
+        // Protections and shortages also end by time alone.
+        let has_begun = may_begin && (is_new || self.now.timestamp() % 60 < POLL) && self.command();
+        self.drift.is_polling = !(self.drift.hosts.is_empty() && self.drift.commands.is_empty());
+        if self.drift.is_polling {
+            self.after(if has_begun || !is_synced { 1 } else { POLL }, Due::Disrupt);
+        }
+        self.drift.looked = if has_begun || !is_synced { 0 } else { self.serial };
+    }
+
+    fn command(&mut self) -> bool {
+        let waiting = self.drift.hosts.iter().filter_map(|(_, id)| Some((*id, self.hosts.get(*id)?)));
+        let mut waiting: Vec<_> = waiting
+            .filter(|(_, host)| host.stage == Stage::Ready && !host.disrupted)
+            .map(|(id, host)| (id, !host.pods.is_empty()))
+            .collect();
+        waiting.sort_by_key(|(_, has_pods)| *has_pods);
+        self.drift.blocked.clear();
+        let others: Vec<u32> = self.homeless().collect();
+        let mut queued = 0;
+        for (id, _) in waiting {
+            // Karpenter tries them all, mostly in vain.
+            if queued == 2 {
+                self.drift.blocked.insert(id, UNINITIALIZED);
+                continue;
+            }
+            self.hosts.change(id, |host| host.disrupted = true);
+            let planned = self.replacements(id, &others);
+            self.hosts.change(id, |host| host.disrupted = false);
+            queued += usize::from(matches!(planned, Err(UNINITIALIZED)));
+            match planned {
+                Ok(planned) if planned.iter().all(|new| self.can_launch() && self.instance_for(new).is_some()) => {
+                    let replacements = planned.iter().filter_map(|new| self.launch(new)).collect();
+                    let is_marked =
+                        self.hosts.get(id).and_then(|host| self.view.claims.get(&host.claim)).is_some_and(|claim| claim.is_marked());
+                    let event = if is_marked { Event::Draining } else { Event::Drifted };
+                    self.drift.commands.insert(id, Command { begun: self.now, replacements, event });
+                    self.set_disrupted(id, true);
+                    self.follow_commands();
+                    return true;
+                }
+                planned => drop(self.drift.blocked.insert(id, planned.err().unwrap_or("no instance is to be had within the limits"))),
+            }
+        }
+        false
+    }
+
+    /// The new nodes that a command needs. With a grace period, held Pods stop no command, and get no node.
+    fn replacements(&self, id: u32, others: &[u32]) -> Result<Vec<Planned>, &'static str> {
+        let host = self.hosts.get(id).ok_or("it is gone")?;
+        let has_grace = self.view.claims.get(&host.claim).is_some_and(|claim| claim.spec.grace().is_some());
+        if self.nodes.get(&host.node).is_some_and(|node| node.metadata.annotation(keys::DO_NOT_DISRUPT) == Some("true"))
+            || (!has_grace && host.pods.iter().any(|pod| !self.may_evict(*pod) || self.protection(*pod).is_some()))
+        {
+            return Err("the node or one of its Pods is protected");
+        }
+        let mut wanted: Vec<u32> = host.pods.iter().filter(|pod| self.is_rescheduled(**pod)).chain(others).copied().collect();
+        wanted.sort_by_cached_key(|id| (Reverse(self.pods.get(id).map(|pod| (pod.request.cpu, pod.request.memory))), *id));
+        let (planned, placed) = self.plan(wanted);
+        let is_ready = |place: &Option<u32>| place.and_then(|id| self.hosts.get(id)).is_some_and(|host| host.stage == Stage::Ready);
+        match placed.iter().find(|(pod, place)| host.pods.contains(pod) && !is_ready(place)) {
+            Some((_, Some(_))) => Err(UNINITIALIZED),
+            Some((_, None)) => Err("a Pod fits no node"),
+            None => Ok(planned),
+        }
+    }
+
+    fn set_disrupted(&mut self, id: u32, is_disrupted: bool) {
+        self.set_condition(id, "DisruptionReason", is_disrupted.then_some(DRIFTED));
+        self.hosts.change(id, |host| host.disrupted = is_disrupted);
+        let Some(node) = self.hosts.get(id).map(|host| host.node.clone()) else { return };
+        self.with_node(&node, |node| {
+            node.spec.taints.retain(|taint| taint.key != keys::DISRUPTED_TAINT);
+            node.spec.taints.extend(is_disrupted.then(|| Taint {
+                key: keys::DISRUPTED_TAINT.into(),
+                effect: "NoSchedule".into(),
+                ..Taint::default()
+            }));
+        });
+    }
+
+    /// Deletes the NodeClaims whose replacements are initialized, and gives commands up.
+    pub(super) fn follow_commands(&mut self) {
+        for (id, command) in std::mem::take(&mut self.drift.commands) {
+            let Some(host) = self.hosts.get(id).filter(|host| host.deleting.is_none()) else { continue };
+            match command.replacements.iter().map(|new| self.hosts.get(*new).map(|host| host.stage)).min().unwrap_or(Some(Stage::Ready)) {
+                Some(Stage::Ready) => {
+                    let claim = host.claim.clone();
+                    self.drift.terminated.drain(..self.drift.terminated.partition_point(|(at, _)| self.now - *at >= KEPT));
+                    self.drift.terminated.extend(self.view.claims.get(&claim).map(|claim| (self.now, claim.metadata.uid.clone())));
+                    self.tell(&claim, command.event, String::new());
+                    self.delete(id);
+                }
+                Some(_) if self.now - command.begun <= PATIENCE => drop(self.drift.commands.insert(id, command)),
+                _ => self.set_disrupted(id, false),
+            }
+        }
+    }
+
+    pub(super) fn is_commanded(&self, id: u32) -> bool {
+        self.drift.commands.iter().any(|(old, command)| *old == id || command.replacements.contains(&id))
+    }
+
+    /// The messages of Karpenter's Events with this reason, by the UID of their NodeClaim.
+    pub fn claim_events(&self, reason: &str) -> Vec<(String, String)> {
+        let uid = |id: &u32| Some(self.view.claims.get(&self.hosts.get(*id)?.claim)?.metadata.uid.clone());
+        let kept = self.drift.terminated.iter().filter(|(at, _)| self.now - *at < KEPT);
+        match reason {
+            TERMINATING => kept.map(|(_, uid)| (uid.clone(), DRIFTED.to_owned())).collect(),
+            BLOCKED => self.drift.blocked.iter().filter_map(|(id, why)| Some((uid(id)?, (*why).to_owned()))).collect(),
+            _ => Vec::new(),
+        }
+    }
+}

@@ -1,0 +1,248 @@
+//! Replacement by real Karpenter. `make verify` runs all of it on the oldest version, too.
+
+mod trouble;
+
+use std::{
+    collections::BTreeSet,
+    time::{Duration, Instant},
+};
+
+use chrono::{DurationRound, TimeDelta};
+use control_plane::{Options, Pool, Workload};
+use futures::future::join_all;
+use noderotation::api::time::Time;
+use serde_json::{Value, json};
+
+use crate::{
+    chronicle::{Chronicle, History},
+    passes::{Passes, annotation},
+    policy::{policy, with},
+    pools::{LIMIT, fill, pool},
+};
+
+pub async fn start() -> Passes {
+    Passes::start(Options { pod_ready_delay: Duration::ZERO, ..Options::default() }).await
+}
+
+/// A policy under which no node is due by age.
+pub fn by_placeholder(name: &str) -> Value {
+    with(policy(name), "ageThreshold", json!("100h"))
+}
+
+pub fn by_karpenter(name: &str, at_once: u32) -> Value {
+    with(by_placeholder(name), "surge", json!({"by": "Karpenter", "atOnce": at_once, "readyTimeout": "3m", "provisioningEstimate": "20s"}))
+}
+
+/// The same policy with a daily window of an hour, which ends at this time.
+pub fn ending(mut policy: Value, end: Time) -> Value {
+    let window = &mut policy["spec"]["maintenanceWindows"][0];
+    [window["start"], window["end"]] = [end - TimeDelta::hours(1), end].map(|time| json!(time.format("%R").to_string()));
+    policy
+}
+
+/// A pool whose budget doesn't limit `atOnce`.
+pub fn wide(pool: Pool, consolidate_after: &str) -> Pool {
+    pool.spec(
+        "disruption",
+        json!({"consolidationPolicy": "WhenEmpty", "consolidateAfter": consolidate_after, "budgets": [{"nodes": "100%"}]}),
+    )
+}
+
+impl Passes {
+    /// The output of a command, which must succeed.
+    pub async fn says(&self, words: &str) -> String {
+        let mut words = words.split(' ');
+        let mut command = self.with_its_rights(words.next().unwrap());
+        command.args(words);
+        let said = self.finish(command).await;
+        assert_eq!(said.code, Some(0), "{said:?}");
+
+        said.log + &said.stdout
+    }
+
+    /// Applies a policy, and restarts the pool of its name.
+    pub async fn restart(&self, policy: Value) -> String {
+        let command = format!("rotate --yes --pool {}", crate::pools::name(&policy));
+        self.plane.apply_objects(&[policy]).await.unwrap();
+        // Times have whole seconds, and the youngest node must be older than the request.
+        tokio::time::sleep(Duration::from_secs(2)).await;
+        self.says(&command).await
+    }
+
+    pub async fn is_restarted(&self, pool: &str) -> bool {
+        self.pool_annotation(pool, "restart-requested").await.is_none()
+    }
+
+    pub async fn until_restarted(&self, pool: &str) {
+        self.until("the pool is restarted", LIMIT * 2, async |_| self.is_restarted(pool).await).await;
+        self.idle(1).await;
+    }
+
+    /// The first whole minute that is at least so many seconds ahead.
+    pub async fn minute_after(&self, seconds: i64) -> Time {
+        (self.server_time().await + TimeDelta::seconds(seconds + 60)).duration_trunc(TimeDelta::minutes(1)).unwrap()
+    }
+}
+
+impl History {
+    /// The number of Pods that a pool ever had.
+    fn pods(&self, pool: &str) -> usize {
+        let pods = self.of("Pod").filter(|pod| pod.object["spec"]["nodeSelector"]["karpenter.sh/nodepool"] == pool);
+        pods.map(|pod| pod.name()).collect::<BTreeSet<_>>().len()
+    }
+
+    fn most_marks(&self, pool: &str) -> usize {
+        let is_marked =
+            |claim: &Value| claim["metadata"]["labels"]["karpenter.sh/nodepool"] == pool && annotation(claim, "hash-was").is_some();
+        self.sets("NodeClaim", is_marked).iter().map(BTreeSet::len).max().unwrap()
+    }
+
+    /// The times at which NodeClaims of a pool were deleted.
+    pub fn deletions(&self, pool: &str) -> Vec<Time> {
+        let last = self.claims(pool).into_iter().filter_map(|claim| self.named("NodeClaim", claim).next_back());
+        last.filter_map(|claim| claim.object["metadata"]["deletionTimestamp"].as_str()?.parse().ok()).collect()
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn karpenter_replaces_marked_nodes_behind_our_budget() {
+    let passes = start().await;
+    fill(&passes.plane, &pool("web"), 2, 5).await;
+    let chronicle = Chronicle::begin(&passes.plane);
+    let shown = passes.restart(with(by_karpenter("web", 1), "driftInWindows", json!(true))).await;
+    assert!(shown.contains("2 nodes, up to 1 at a time") && shown.contains("The last day is"), "{shown}");
+    // Otherwise the first node may be gone before anybody has looked.
+    passes.plane.stop_karpenter();
+    passes.idle(1).await;
+    let metrics = passes.says("run --metrics-file -").await;
+    assert!(
+        ["marked", "in_progress"].iter().all(|name| metrics.contains(&format!("noderotation_{name}{{nodepool=\"web\"}} 1"))),
+        "{metrics}"
+    );
+    let status: Value = serde_json::from_str(&passes.says("status -o json").await).unwrap();
+    assert_eq!([&status["inFlight"][0]["by"], &status["inFlight"][0]["reason"]], ["Karpenter", "restart"]);
+    assert_eq!(
+        passes.pool("web").await["spec"]["disruption"]["budgets"],
+        json!([{"nodes": "10%"}, {"nodes": "1", "reasons": ["Drifted"]}])
+    );
+    passes.plane.start_karpenter().unwrap();
+    passes.until_restarted("web").await;
+    passes.kubectl("delete rotationpolicy web").await;
+    passes.idle(1).await;
+    passes.assert_settled(&[("web", json!({"success": 2}))]).await;
+    let history = chronicle.history().await;
+    assert_eq!((history.pods("web"), history.rotations("web").len()), (20, 0));
+    passes.assert_rights_sufficed();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn twelve_nodes_go_four_at_a_time_and_each_pod_moves_once() {
+    let passes = Passes::start(Options::default()).await;
+    let pools = ["marks", "placeholder"];
+    for name in pools {
+        fill(&passes.plane, &wide(pool(name), "Never"), 12, 20).await;
+    }
+    let chronicle = Chronicle::begin(&passes.plane);
+    tokio::join!(passes.restart(by_karpenter("marks", 4)), passes.restart(by_placeholder("placeholder")));
+    let (begun, mut times) = (Instant::now(), [None; 2]);
+    while times.contains(&None) && begun.elapsed() < LIMIT * 3 {
+        passes.idle(1).await;
+        for (name, time) in pools.iter().zip(&mut times) {
+            *time = time.or(passes.is_restarted(name).await.then(|| begun.elapsed()));
+        }
+        // Passes are rarer than Karpenter's looks, as under the CronJob.
+        tokio::time::sleep(Duration::from_secs(15)).await;
+    }
+    println!("12 nodes by Karpenter, and by placeholder without a cooldown: {times:.0?}");
+    passes.assert_settled(&pools.map(|name| (name, json!({"success": 12})))).await;
+    let history = chronicle.history().await;
+    assert_eq!((history.pods("marks"), history.most_marks("marks")), (120, 4));
+    assert!(history.ready_min("marks") >= 40);
+}
+
+/// Karpenter alone begins few replacements while a node is starting. It also removes empty nodes at once here.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn placeholders_launch_the_nodes_of_a_queue_side_by_side() {
+    let passes = start().await;
+    passes.plane.install(&wide(pool("web"), "0s")).await.unwrap();
+    for (name, cpu) in [("large", "4"), ("small", "1")] {
+        passes.plane.deploy(&Workload::new(name, "web").cpu(cpu).replicas(10).without_budget()).await.unwrap();
+    }
+    passes.plane.hold_new_nodes().unwrap();
+    // As after the first node of a window.
+    passes.kubectl(&format!("annotate nodepool web noderotation.io/last-rotation-at={}", passes.server_time().await.to_rfc3339())).await;
+    let chronicle = Chronicle::begin(&passes.plane);
+    passes.restart(by_karpenter("web", 10)).await;
+    passes.idle(1).await;
+    tokio::time::sleep(Duration::from_secs(45)).await;
+    let alone = passes.claims("web").await.len() - 10;
+    passes.until("all nodes are launched", LIMIT, async |_| passes.claims("web").await.len() >= 20).await;
+    assert!(chronicle.history().await.deletions("web").is_empty());
+    passes.plane.release_new_nodes().unwrap();
+    passes.until_restarted("web").await;
+    passes.assert_settled(&[("web", json!({"success": 10}))]).await;
+    let history = chronicle.history().await;
+    println!("Karpenter alone launched {alone} of 10; {} new nodes in all", history.claims("web").len() - 10);
+    assert!(alone < 7 && history.pods("web") == 40, "{}", history.pods("web"));
+}
+
+/// Case K09.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn pods_of_nearly_empty_nodes_move_once() {
+    let passes = start().await;
+    passes.plane.install(&wide(pool("web"), "15s")).await.unwrap();
+    let filler = Workload::new("filler", "web").cpu("5").without_budget();
+    passes.plane.deploy(&filler.clone().replicas(8)).await.unwrap();
+    let workloads: Vec<_> = (0..12).map(|index| Workload::new(&format!("app-{index}"), "web").replicas(2).cpu("800m")).collect();
+    join_all(workloads.iter().map(async |workload| passes.plane.deploy(workload).await.unwrap())).await;
+    passes.plane.deploy(&filler.replicas(0)).await.unwrap();
+    let chronicle = Chronicle::begin(&passes.plane);
+    passes.restart(by_karpenter("web", 3)).await;
+    passes.until_restarted("web").await;
+    passes.assert_settled(&[("web", json!({"success": 8}))]).await;
+    let moves = chronicle.history().await.pods("web") - 24;
+    println!("{moves} moves of 24 Pods");
+    assert!((24..=27).contains(&moves));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn a_restart_stops_at_the_end_of_a_window_and_in_a_freeze() {
+    let passes = start().await;
+    passes.plane.install(&wide(pool("web"), "Never")).await.unwrap();
+    passes.plane.deploy(&Workload::new("web", "web").cpu("5").replicas(20).max_unavailable(8)).await.unwrap();
+    let (chronicle, end) = (Chronicle::begin(&passes.plane), passes.minute_after(70).await);
+    let rest = async || {
+        passes.until("no mark is left", LIMIT, async |_| passes.pool_annotation("web", "marks").await.is_none()).await;
+        let deletions = chronicle.history().await.deletions("web");
+        passes.wait_for_karpenter().await;
+        assert_eq!(chronicle.history().await.deletions("web"), deletions);
+        assert!(!passes.kubectl("get nodes -o json").await.contains("noderotation.io") && !passes.is_restarted("web").await);
+        deletions
+    };
+    passes.restart(ending(by_karpenter("web", 1), end)).await;
+    let in_window = rest().await;
+    assert!(!in_window.is_empty() && in_window.iter().all(|deleted| *deleted < end), "{in_window:?}, {end}");
+
+    passes.plane.apply_objects(&[by_karpenter("web", 4)]).await.unwrap();
+    passes.until("it goes on", LIMIT, async |_| passes.totals("web").await["success"] != in_window.len()).await;
+    passes.says("plan web").await;
+    passes.says("freeze web --for 1h --yes").await;
+    let before = rest().await.len();
+    assert!(passes.says("status").await.contains(&format!("{} of 20 NodeClaims", 20 - before)));
+    assert!(passes.restart(by_karpenter("web", 8)).await.contains("replaced once more"));
+    passes.says("unfreeze web --yes").await;
+    passes.until_restarted("web").await;
+    passes.assert_settled(&[("web", json!({"success": 20 + before}))]).await;
+}
+
+impl Passes {
+    /// Runs passes for as long as Karpenter protects a node that got Pods, and then takes to look at it.
+    pub async fn wait_for_karpenter(&self) {
+        let begun = Instant::now();
+        self.until("Karpenter has looked", LIMIT, async |_| begun.elapsed() > Duration::from_secs(35)).await;
+    }
+}

@@ -1,0 +1,105 @@
+//! `driftInWindows`.
+
+use chrono::TimeDelta;
+use noderotation::{
+    api::{keys, time::later},
+    effect::Kind,
+    world::history::Event,
+};
+use serde_json::{Value, json};
+
+use super::night::Night;
+use crate::{
+    operator::Operator,
+    scenario::{Scenario, begin},
+};
+
+/// The template changes at 01:55. No node is due by age.
+pub fn drifted(nodes: usize, change: impl FnOnce(&mut Scenario)) -> Night {
+    Night::new(nodes, &json!({"driftInWindows": true, "ageThreshold": "300h", "surge": {"atOnce": 1}}), |scenario| {
+        scenario.model.drift_at = Some(later(begin(), TimeDelta::minutes(115)));
+        change(scenario);
+    })
+}
+
+fn closed() -> Value {
+    json!({"nodes": "0", "reasons": ["Drifted"]})
+}
+
+#[test]
+fn drift_waits_for_the_window_and_for_the_end_of_a_freeze() {
+    let night = drifted(6, |_| ());
+    night.note(keys::FREEZE, Some("2026-12-01T02:30:00Z"));
+    night.until("04:00");
+    assert_eq!((night.times(Event::Drifted)[0].as_str(), night.settled()), ("02:30", [6, 0, 0]));
+    assert_eq!((night.told("RotationStarted", "reason: drift"), night.budgets()), (6, json!([{"nodes": "100%"}, closed()])));
+    night.pool().view.policies.clear();
+    night.pass();
+    assert_eq!(night.budgets(), json!([{"nodes": "100%"}]));
+}
+
+#[test]
+fn without_passes_drift_ends_with_the_window_or_at_a_blackout() {
+    let blackout = json!([{"timezone": "America/Sao_Paulo", "from": "2026-12-01", "to": "2026-12-01"}]);
+    for (blackouts, end) in [(Value::Null, "03:55".."04:02"), (blackout, "02:55".."03:02")] {
+        let night = drifted(100, |scenario| scenario.policy["blackouts"] = blackouts);
+        night.until("02:00");
+        night.pool().advance(later(begin(), TimeDelta::hours(23)));
+        assert!(end.contains(&night.times(Event::Drifted).pop().unwrap().as_str()), "{:?}", night.times(Event::Drifted));
+    }
+}
+
+#[test]
+fn the_budget_follows_a_change_of_the_clock() {
+    let night = drifted(0, |scenario| scenario.policy["maintenanceWindows"][0]["timezone"] = json!("Europe/Berlin"));
+    for (time, end) in [
+        ("2027-03-27T01:00:00Z", json!("0 3 27 3 *")),
+        ("2027-03-29T00:00:00Z", json!("0 2 29 3 *")),
+        ("2027-03-29T02:00:00Z", Value::Null),
+    ] {
+        night.pool().advance(time.parse().unwrap());
+        night.pass();
+        assert_eq!(night.budgets()[2]["schedule"], end);
+    }
+}
+
+#[test]
+fn budgets_of_others_stay_as_they_are() {
+    let for_git = r#"argocd owns spec.disruption.budgets. Leave"#;
+    for (budgets, managers, reason, words) in [
+        (json!([closed()]), vec![], "BudgetForbidsDrift", r#"{"nodes":"0","reasons":["Drifted"]}"#),
+        (json!([{"nodes": "10%"}]), vec![("argocd".into(), true)], "DriftNotHeld", for_git),
+        (json!([{"nodes": "5"}]), vec![("helm".into(), false)], "DriftNotHeld", "0 4 * * 0,1,2,3,4,5,6"),
+        (json!(vec![json!({"nodes": "1"}); 49]), vec![], "DriftNotHeld", "is full"),
+    ] {
+        let night = drifted(2, |scenario| {
+            let pool = &mut scenario.pools[0].pool;
+            (pool.spec.disruption["budgets"], pool.budget_managers) = (budgets.clone(), managers);
+        });
+        night.until("04:01");
+        assert_eq!(night.budgets(), budgets);
+        night.pool().view.policies.clear();
+        night.pass();
+        assert!(night.budgets() == budgets && night.told(reason, words) > 0, "{words}");
+    }
+}
+
+#[test]
+fn endless_drift_stops_after_two_new_nodes_until_one_stays_sound() {
+    let night = drifted(6, |scenario| scenario.policy["surge"]["by"] = json!("Karpenter"));
+    night.each_minute("02:40", || {
+        let claims = Vec::from_iter(night.pool().view.claims.keys().cloned());
+        claims.iter().for_each(|claim| night.pool().annotate(Kind::NodeClaim, claim, keys::HASH, Some("other")));
+    });
+    assert!(night.count(Event::Launched) == 2 && night.told("EndlessDrift", "NodePoolDrifted") > 0);
+    night.pool().annotate(Kind::NodeClaim, "web-5", keys::ROTATE_REQUESTED, Some("2026-12-01T00:00:00Z"));
+    night.until("04:05");
+    assert_eq!((night.told("RotationCompleted", "surge"), night.settled()), (1, [7, 0, 0]));
+}
+
+#[test]
+fn young_nodes_that_drift_with_all_others_are_no_endless_drift() {
+    let night = drifted(4, |scenario| scenario.pools[0].nodes.iter_mut().for_each(|node| node.created = begin()));
+    night.until("03:00");
+    assert_eq!(night.settled(), [4, 0, 0]);
+}

@@ -1,0 +1,169 @@
+//! One pool whose nodes are all due, shortly before its window from 02:00 to 04:00.
+
+use std::{
+    cell::{Cell, RefCell, RefMut},
+    collections::BTreeSet,
+};
+
+use chrono::TimeDelta;
+use futures::FutureExt;
+use noderotation::{
+    api::{
+        budget, keys,
+        marks::Marks,
+        time::{Time, later},
+        totals::Totals,
+    },
+    cluster::{Cluster, Failure},
+    effect::{Effect, Kind, Outcome},
+    pass::{carry_out, decided},
+    rotation::{
+        decide::{Schedules, schedules},
+        notice::Notice,
+        scene::Config,
+    },
+    view::{Need, View},
+    world::{
+        history::Event,
+        pool::{PoolWorld, door::PoolDoor},
+    },
+};
+use serde_json::{Value, json};
+
+use crate::{
+    operator::Operator,
+    scenario::{Scenario, begin, pool},
+};
+
+pub struct Night {
+    pub world: RefCell<PoolWorld>,
+    pub config: Config,
+    pub schedules: Schedules,
+    pub notices: RefCell<Vec<Notice>>,
+    pub writes: Cell<usize>,
+    /// The pass that makes this write dies right after it.
+    pub dies_after: usize,
+    pub refuses: fn(&Effect) -> bool,
+}
+
+impl Night {
+    pub fn new(nodes: usize, policy: &Value, change: impl FnOnce(&mut Scenario)) -> Self {
+        let mut scenario = Scenario { pools: vec![pool("web", nodes, "336h", Some("1h"), 0)], ..Scenario::quiet() };
+        let window =
+            json!({"timezone": "UTC", "days": ["Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun"], "start": "02:00", "end": "04:00"});
+        scenario.policy = json!({"nodePoolSelector": {}, "maintenanceWindows": [window], "ageThreshold": "10h"});
+        json_patch::merge(&mut scenario.policy, policy);
+        scenario.pools[0].pool.spec.disruption = json!({"budgets": [{"nodes": "100%"}]});
+        change(&mut scenario);
+        let world = scenario.pools().remove("web").unwrap();
+        world.borrow_mut().advance(later(begin(), TimeDelta::minutes(110)));
+        let (schedules, config) = (schedules(&world.borrow().view, begin()), Config { advise: false, ..scenario.config });
+        Self { world, config, schedules, notices: RefCell::default(), writes: Cell::new(0), dies_after: usize::MAX, refuses: |_| false }
+    }
+
+    pub fn pool(&self) -> RefMut<'_, PoolWorld> {
+        self.world.borrow_mut()
+    }
+
+    pub fn note(&self, key: &str, value: Option<&str>) {
+        self.pool().annotate(Kind::NodePool, "web", key, value);
+    }
+
+    pub fn pass(&self) {
+        let pass = async { carry_out(self, 1, decided(self, self.load().await.unwrap(), &self.config, &self.schedules).await).await };
+        assert!(pass.now_or_never().unwrap().pools.values().all(|pool| !pool.assessment.unjudged));
+        self.pool().schedule();
+    }
+
+    /// Runs passes until this time of the day.
+    pub fn until(&self, time: &str) {
+        self.each_minute(time, || ());
+    }
+
+    pub fn each_minute(&self, time: &str, mut before_the_pass: impl FnMut()) {
+        while self.now().format("%R").to_string() != time {
+            let next = later(self.now(), TimeDelta::minutes(1));
+            self.pool().advance(next);
+            before_the_pass();
+            self.pass();
+        }
+    }
+
+    pub fn marked(&self) -> Vec<String> {
+        self.pool().view.claims.iter().filter(|(_, claim)| claim.is_marked()).map(|(name, _)| name.clone()).collect()
+    }
+
+    /// Marked NodeClaims with which Karpenter has not begun.
+    pub fn waiting(&self) -> Vec<String> {
+        self.marked().into_iter().filter(|name| !self.pool().view.claims[name].is("DisruptionReason")).collect()
+    }
+
+    pub fn times(&self, event: Event) -> Vec<String> {
+        self.pool().history.iter().filter(|entry| entry.event == event).map(|entry| entry.at.format("%R").to_string()).collect()
+    }
+
+    pub fn count(&self, event: Event) -> usize {
+        self.times(event).len()
+    }
+
+    pub fn told(&self, reason: &str, words: &str) -> usize {
+        self.notices.borrow().iter().filter(|notice| notice.reason == reason && notice.message.contains(words)).count()
+    }
+
+    pub fn budgets(&self) -> Value {
+        budget::all(&self.pool().view.pools["web"]).into()
+    }
+
+    /// Successes, failures and expired nodes. No mark may be left, and each replacement must be one success.
+    #[track_caller]
+    pub fn settled(&self) -> [u64; 3] {
+        let replaced = self.count(Event::Draining) + self.count(Event::Drifted);
+        let pool = self.pool();
+        let meta = &pool.view.pools["web"].metadata;
+        assert_eq!(Marks { ignored_at: None, ..Marks::of(meta).unwrap() }, Marks::default());
+        assert!(
+            pool.view
+                .claims
+                .values()
+                .all(|claim| !claim.is_marked() && claim.metadata.annotation(keys::HASH) == meta.annotation(keys::HASH))
+        );
+        assert!(pool.nodes.values().all(|node| node.spec.taints.is_empty() && node.metadata.label(keys::DUE).is_none()));
+        assert!(pool.view.placeholders.is_empty() && pool.view.marked.is_empty());
+        let outcomes = Totals::of(meta).unwrap().outcomes;
+        assert_eq!(outcomes.success, replaced as u64);
+        [outcomes.success, outcomes.failure, outcomes.expired]
+    }
+}
+
+impl Cluster for Night {
+    fn now(&self) -> Time {
+        self.pool().now
+    }
+
+    async fn load(&self) -> Result<View, Failure> {
+        Ok(self.pool().view.clone())
+    }
+
+    async fn read(&self, view: &mut View, needs: &BTreeSet<Need>) {
+        PoolDoor(&self.world).read(view, needs).await;
+    }
+
+    async fn apply(&self, effect: &Effect) -> Result<Outcome, Failure> {
+        if (self.refuses)(effect) {
+            return Ok(Outcome::Refused { status: 403, words: "no".into() });
+        }
+        let outcome = PoolDoor(&self.world).apply(effect).await?;
+        if matches!(outcome, Outcome::Landed { .. }) && self.writes.replace(self.writes.get() + 1) + 1 == self.dies_after {
+            return Err(Failure::Interrupted("its next write".into()));
+        }
+        Ok(outcome)
+    }
+
+    async fn tell(&self, notices: &[Notice]) {
+        self.notices.borrow_mut().extend_from_slice(notices);
+    }
+
+    async fn write_status(&self, _: &str, _: &str, _: &Value) -> Result<(), Failure> {
+        Ok(())
+    }
+}

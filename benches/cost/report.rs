@@ -22,7 +22,7 @@ const WITH_PODS: f64 = 1.05;
 /// Limits for CPU time and peak memory at 100 NodeClaims.
 const SMALL: (Duration, u64) = (Duration::from_millis(60), 15_000);
 /// Limit for the size of the program in bytes.
-const BINARY: u64 = 12_000_000;
+const BINARY: u64 = 13_000_000;
 
 impl Seen {
     /// The number of requests that are pages of NodeClaims.

@@ -34,7 +34,7 @@ async fn a_new_template_is_applied_in_the_window() {
     // With `kubectl apply`, the API server credits its default budget to kubectl.
     let apply = async |life: &str| {
         let list = json!({"apiVersion": "v1", "kind": "List", "items": pool("web").expire_after(life).objects()});
-        plane.run_kubectl(&["apply", "-f", "-"], &list.to_string()).await.unwrap();
+        plane.run_kubectl(&["apply", "--validate=false", "-f", "-"], &list.to_string()).await.unwrap();
     };
     apply("720h").await;
     for pool in [wide(pool("control"), "Never"), wide(pool("owned"), "Never")] {

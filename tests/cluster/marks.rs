@@ -185,7 +185,8 @@ async fn placeholders_launch_the_nodes_of_a_queue_side_by_side() {
     passes.assert_settled(&[("web", json!({"success": 10}))]).await;
     let history = chronicle.history().await;
     println!("Karpenter alone launched {alone} of 10; {} new nodes in all", history.claims("web").len() - 10);
-    assert!(alone < 7 && history.pods("web") == 40, "{}", history.pods("web"));
+    // While a placeholder has the room of a first replacement, a Pod may fall back to a tainted node.
+    assert!(alone < 7 && history.pods("web") <= 44, "{}", history.pods("web"));
 }
 
 /// Case K09.

@@ -74,7 +74,7 @@ struct Row {
 
 #[rustfmt::skip]
 const ROWS: [Row; 17] = [
-    Row { name: "slots", situation: "20 Pods. The cheapest node for their requests has 8 Pod slots", new: [1, 1],
+    Row { name: "slots", situation: "20 Pods. The cheapest node for their requests has too few Pod slots", new: [1, 1],
         place: |place, special| place.types(&["few-slots", "slots"]).pods(if special { 20 } else { 5 }, "100m") },
     Row { name: "slot", situation: "The other node has room, but only one free Pod slot", new: [1, 0],
         place: |place, special| place.types(&["slots"]).pods(2, "1").beside(|other| other.replicas(if special { 28 } else { 20 }).cpu("50m")) },
@@ -235,10 +235,16 @@ async fn tells(passes: &Passes) {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
 async fn marks_need_no_rule_of_ours_for_these_situations() {
-    let folder = tempfile::tempdir().unwrap();
-    let passes = Passes::start(Options { pod_ready_delay: Duration::ZERO, ..options(folder.path()) }).await;
+    let passes = crate::marks::start().await;
     let rows = ROWS.iter().filter(|row| ["choice", "label", "type", "slots", "slot", "port", "apart"].contains(&row.name));
-    let places: Vec<_> = rows.map(|row| (row, 0, (row.place)(Place::new(row.name, "places"), true))).collect();
+    // The oldest provider has only its own instance types, with 16 Pod slots for each cpu.
+    let place = |row: &Row, place: Place| match row.name {
+        "slots" => place.types(&["c-1x-amd64-linux", "c-2x-amd64-linux"]).pods(20, "20m"),
+        "slot" => place.types(&["c-2x-amd64-linux"]).pods(2, "100m").beside(|other| other.replicas(31).cpu("10m")),
+        "type" => place.types(&[INSTANCE_TYPE, "m-8x-amd64-linux"]).selects(TYPE, "m-8x-amd64-linux"),
+        _ => (row.place)(place, true),
+    };
+    let places: Vec<_> = rows.map(|row| (row, 0, place(row, Place::new(row.name, "places")))).collect();
     let others = [Place::new("unready", "places"), Place::new("limited", "places").limits(2)];
     let due = join_all(places.iter().map(|(.., place)| place).chain(&others).map(|place| place.fill(&passes.plane))).await.concat();
     lose_the_node_class(&passes).await;

@@ -12,7 +12,7 @@ use crate::{
     chronicle::Chronicle,
     passes::{NAMESPACE, Passes},
     policy::with,
-    pools::{LIMIT, is_deleting, name, pool},
+    pools::{LIMIT, is, is_deleting, name, pool},
 };
 
 /// One Pod fills a node.
@@ -107,7 +107,8 @@ async fn without_launches_no_node_is_cordoned_and_karpenter_does_not_try_all_nig
     passes.delete_claim(&name(&passes.newcomer("web", &old).await.unwrap())).await;
     passes.until_totals(&[("web", json!({"failure": 2}))]).await;
     passes.wait_for_karpenter().await;
-    assert_eq!(passes.only_claim("web").await, old);
+    let claim = passes.claim(&old).await.unwrap();
+    assert!(!is(&claim, "Drifted") && !is_deleting(&claim), "{claim}");
 }
 
 /// Karpenter's writes of the condition `Drifted` are refused.

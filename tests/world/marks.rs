@@ -72,7 +72,8 @@ fn slow_and_many() -> Night {
 #[test]
 fn placeholders_launch_the_nodes_of_a_queue_side_by_side() {
     let night = slow_and_many();
-    // One after the other they take 45 minutes.
+    night.until("02:08");
+    assert_eq!((night.count(Event::Launched), night.count(Event::Ready)), (9, 1));
     night.until("02:25");
     assert_eq!(night.settled(), [9, 0, 0]);
     assert!(night.count(Event::Launched) <= 12, "{:?}", night.times(Event::Launched));
@@ -215,6 +216,16 @@ fn attempts_that_karpenter_gives_up_pause_the_pool() {
     assert_eq!((night.marked().len(), night.told("RotationFailed", "Attempt 1 on NodeClaim web-0")), (0, 1));
     night.until("04:20");
     assert_eq!(night.settled(), [0, night.count(Event::Launched) as u64, 0]);
+}
+
+#[test]
+fn a_new_attempt_between_two_passes_shows_that_the_first_has_failed() {
+    let night = bad_image();
+    night.until("02:03");
+    night.pool().view.claims.get_mut("web-0").unwrap().status.conditions.last_mut().unwrap().last_transition_time =
+        "2026-12-01T02:03:30Z".parse().ok();
+    night.until("02:06");
+    assert_eq!((night.marked().len(), night.told("RotationFailed", "has begun another")), (0, 1));
 }
 
 #[test]

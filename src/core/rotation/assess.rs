@@ -30,7 +30,8 @@ pub fn assess(scene: &Scene<'_>) -> Result<Box<Assessment>, Missing> {
         // The census looks at the Nodes if they are known.
         scene.view.nodes_of_pool(scene.name())?;
     }
-    let nodes = census.claims + scene.view.claims_left_out;
+    // Many replacements at a time would bring findings that go with them.
+    let nodes = if policy.settings.uses_drift() { scene.size() } else { census.claims };
     let derivation = Derivation::of_pool(&policy.settings, scene.schedule, scene.pool, nodes, scene.config.cadence);
     let of_template = findings(policy, scene.schedule, scene.pool, nodes, &derivation, scene.config.advise);
     let of_claims = all_opted_out(scene.pool, census.due, &census.opted_out).into_iter().chain(blackouts(scene, &derivation));

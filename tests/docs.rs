@@ -3,10 +3,7 @@
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a test may panic anywhere")]
 
-use std::{
-    fs,
-    path::{Path, PathBuf},
-};
+use std::{fs, path::Path};
 
 #[allow(dead_code, reason = "shared with the tests that run the commands")]
 #[path = "cluster/delivery/commands.rs"]
@@ -15,20 +12,16 @@ mod commands;
 use commands::{BY_NOBODY, RunBy, commands, pages};
 use noderotation::{
     api::{
-        events::{Kind as EventKind, Lasting, REASONS},
+        events::{Kind, Lasting, REASONS},
         keys::ANNOTATIONS,
     },
-    report::metrics::{Kind, METRICS},
+    report::metrics::METRICS,
     schedule::findings::{FINDINGS, Level},
 };
 
 /// Before and after a table that comes from the code.
 const BEGIN: &str = "<!-- table from the code -->\n";
 const END: &str = "<!-- end of table -->\n";
-
-fn root() -> PathBuf {
-    PathBuf::from(env!("CARGO_MANIFEST_DIR"))
-}
 
 fn table(head: &[&str], rows: impl IntoIterator<Item = Vec<String>>) -> String {
     let line = |cells: &[String]| format!("| {} |\n", cells.iter().map(|cell| cell.replace('|', "\\|")).collect::<Vec<_>>().join(" | "));
@@ -49,21 +42,23 @@ fn tables(head: &[&str], rows: impl IntoIterator<Item = (String, Vec<String>)>) 
     groups.into_iter().map(|(heading, rows)| format!("## {heading}\n\n{}", table(head, rows))).collect::<Vec<_>>().join("\n")
 }
 
-/// Compares a document's table with the code's, or writes it.
 fn check(document: &str, table: &str) {
-    let path = root().join("docs").join(document);
-    let text = fs::read_to_string(&path).unwrap();
-    let (before, rest) = text.split_once(BEGIN).unwrap_or_else(|| panic!("docs/{document} has no {BEGIN}"));
-    let (written, after) = rest.split_once(END).unwrap_or_else(|| panic!("docs/{document} has no {END}"));
+    check_between(&format!("docs/{document}"), [BEGIN, END], table);
+}
+
+/// Compares a part of a document with the code's table, or writes it.
+fn check_between(path: &str, [begin, end]: [&str; 2], table: &str) {
+    let text = fs::read_to_string(path).unwrap();
+    let (before, rest) = text.split_once(begin).unwrap_or_else(|| panic!("{path} has no {begin}"));
+    let (written, after) = rest.split_once(end).unwrap_or_else(|| panic!("{path} has no {end}"));
     if std::env::var_os("UPDATE_DOCS").is_some() {
-        fs::write(&path, format!("{before}{BEGIN}{table}{END}{after}")).unwrap();
-        return;
+        return fs::write(path, [before, begin, table, end, after].concat()).unwrap();
     }
     let wanted: Vec<&str> = table.lines().filter(|row| !written.lines().any(|other| other == *row)).collect();
     let stale: Vec<&str> = written.lines().filter(|row| !table.lines().any(|other| other == *row)).collect();
     assert!(
         written == table,
-        "\ndocs/{document} differs from the code; `UPDATE_DOCS=1 cargo test --test docs` writes its table.\nmissing:\n  {}\nstale:\n  {}\n",
+        "\n{path} differs from the code; `UPDATE_DOCS=1 cargo test --test docs` writes its table.\nmissing:\n  {}\nstale:\n  {}\n",
         wanted.join("\n  "),
         stale.join("\n  ")
     );
@@ -76,16 +71,11 @@ fn code(text: &str) -> String {
 #[test]
 fn metrics_are_documented() {
     let rows = METRICS.iter().map(|metric| {
-        let kind = match metric.kind() {
-            Kind::Gauge => "gauge",
-            Kind::Untyped => "untyped",
-            Kind::Counter => "counter",
-            Kind::Histogram => "histogram",
-        };
+        let kind = format!("{:?}", metric.kind()).to_lowercase();
         let heading = if metric.labels.contains(&"nodepool") { "With the label `nodepool`" } else { "About the pass" };
         let labels: Vec<&str> = metric.labels.iter().copied().filter(|label| *label != "nodepool").collect();
         let name = if labels.is_empty() { metric.name.into() } else { format!("{}{{{}}}", metric.name, labels.join(",")) };
-        (heading.into(), vec![code(&name), kind.into(), metric.help.into()])
+        (heading.into(), vec![code(&name), kind, metric.help.into()])
     });
     check("metrics.md", &tables(&["Metric", "Type", "Meaning"], rows));
 }
@@ -94,8 +84,8 @@ fn metrics_are_documented() {
 fn events_are_documented() {
     let rows = REASONS.iter().map(|about| {
         let kind = match about.kind {
-            EventKind::Normal => " (Normal)",
-            EventKind::Warning => "",
+            Kind::Normal => " (Normal)",
+            Kind::Warning => "",
         };
         let lasting = match about.lasting {
             Lasting::Transition => "Changes",
@@ -133,7 +123,9 @@ fn settings_are_documented() {
         // An image's digest is too long for a table.
         let value = flag.get_default_values().first().map(|value| code(value.to_str().unwrap().split('@').next().unwrap()));
         let variable = flag.get_env().unwrap().to_str().unwrap();
-        vec![format!("`--{}`", flag.get_long().unwrap()), code(variable), value.unwrap_or(in_words.into()), meaning.into()]
+        let long = flag.get_long().unwrap();
+        assert_eq!(variable, format!("NODEROTATION_{}", long.to_uppercase().replace('-', "_")));
+        vec![format!("`--{long}`"), code(variable), value.unwrap_or(in_words.into()), meaning.into()]
     });
     check("commands.md", &table(&["Flag", "Variable", "Default", "Meaning"], rows));
 }
@@ -141,9 +133,9 @@ fn settings_are_documented() {
 /// Each name of an enum without fields, from its source: the program itself needs no list of them.
 #[test]
 fn the_runbook_explains_every_gate_and_group() {
-    let runbook = fs::read_to_string(root().join("docs/runbook.md")).unwrap().replace('-', "");
+    let runbook = fs::read_to_string("docs/runbook.md").unwrap().replace('-', "");
     for (file, name) in [("rotation/step.rs", "GateCode"), ("candidates.rs", "Bucket")] {
-        let source = fs::read_to_string(root().join("src/core").join(file)).unwrap();
+        let source = fs::read_to_string(format!("src/core/{file}")).unwrap();
         let lines = source.split_once(&format!("enum {name} {{\n")).unwrap().1.lines().take_while(|line| *line != "}");
         for variant in lines.filter(|line| !line.contains("//")).filter_map(|line| line.trim().strip_suffix(',')) {
             assert!(runbook.contains(&code(&variant.to_lowercase())), "docs/runbook.md lacks {name}::{variant}");
@@ -153,16 +145,11 @@ fn the_runbook_explains_every_gate_and_group() {
 
 #[test]
 fn every_link_leads_to_a_file() {
-    let broken: Vec<String> = pages(&root())
-        .into_iter()
-        .map(|page| root().join(page))
-        .flat_map(|path| {
-            let text = fs::read_to_string(&path).unwrap();
-            let broken: Vec<String> =
-                links(&text).filter(|link| !leads_somewhere(&path, link)).map(|link| format!("{}: {link}", path.display())).collect();
-            broken
-        })
-        .collect();
+    let mut broken = Vec::new();
+    for page in pages(Path::new(env!("CARGO_MANIFEST_DIR"))) {
+        let text = fs::read_to_string(&page).unwrap();
+        broken.extend(links(&text).filter(|link| !leads_somewhere(&page, link)).map(|link| format!("{}: {link}", page.display())));
+    }
     assert!(broken.is_empty(), "\ncorrect the link, or write the file:\n  {}\n", broken.join("\n  "));
 }
 
@@ -192,7 +179,7 @@ fn anchor(line: &str) -> Option<String> {
 
 #[test]
 fn every_command_is_run_by_a_test() {
-    let commands = commands(&root());
+    let commands = commands(Path::new(env!("CARGO_MANIFEST_DIR")));
     assert!(commands.len() > 50, "{commands:#?}");
     let by_none: Vec<String> = commands
         .iter()
@@ -204,11 +191,11 @@ fn every_command_is_run_by_a_test() {
         assert!(commands.iter().any(|other| other.text == command), "no page has {command:?} any more ({why})");
     }
     for command in commands.iter().filter(|command| command.run_by() == Some(RunBy::Nobody)) {
-        let page = fs::read_to_string(root().join(&command.page)).unwrap();
+        let page = fs::read_to_string(&command.page).unwrap();
         let marked = page.lines().any(|line| line.contains(&command.text) && line.contains("no test runs"));
         assert!(marked, "say \"no test runs\" on the line of {command:?}");
     }
-    let checks = fs::read_to_string(root().join("tests/tools/test")).unwrap();
+    let checks = fs::read_to_string("tests/tools/test").unwrap();
     for command in commands.iter().filter(|command| command.run_by() == Some(RunBy::Checks)) {
         assert!(checks.contains(&command.text), "tests/tools/test doesn't run {:?}", command.text);
     }
@@ -216,7 +203,7 @@ fn every_command_is_run_by_a_test() {
 
 #[test]
 fn the_policy_to_copy_is_valid() {
-    let text = fs::read_to_string(root().join("README.md")).unwrap();
+    let text = fs::read_to_string("README.md").unwrap();
     let blocks: Vec<&str> = text.split("```").filter(|block| block.contains("kind: RotationPolicy\n")).collect();
     assert_eq!(blocks.len(), 1);
     let yaml = blocks[0].strip_prefix("yaml\n").unwrap();
@@ -229,19 +216,11 @@ const FORECAST: &str = "$ cargo run --no-default-features -- simulate --from 202
 
 #[test]
 fn the_forecast_in_the_readme_is_true() {
-    let mut command = assert_cmd::Command::new(assert_cmd::cargo::cargo_bin!("noderotation"));
+    let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_noderotation"));
     let output = command.env_clear().args(["simulate", "--from", "2026-12-01"]).output().unwrap();
     let told = String::from_utf8(output.stdout).unwrap();
     let lines: Vec<&str> = told.lines().map(str::trim_end).collect();
     let place = |word: &str| lines.iter().position(|line| line.contains(word)).unwrap_or_else(|| panic!("no {word} in\n{told}"));
     let sample = [&lines[..1], &["[...]", ""], &lines[place("WITH NODEROTATION")..]].concat().join("\n");
-    let path = root().join("README.md");
-    let readme = fs::read_to_string(&path).unwrap();
-    let (before, rest) = readme.split_once(FORECAST).unwrap_or_else(|| panic!("README.md has no {FORECAST}"));
-    let (written, after) = rest.split_once("\n```").unwrap();
-    if std::env::var_os("UPDATE_DOCS").is_some() {
-        fs::write(&path, format!("{before}{FORECAST}{sample}\n```{after}")).unwrap();
-        return;
-    }
-    assert!(written == sample, "README.md differs; `UPDATE_DOCS=1 cargo test --test docs` writes what it really says:\n{sample}");
+    check_between("README.md", [FORECAST, "\n```"], &sample);
 }

@@ -2,21 +2,13 @@
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a test may panic anywhere")]
 
-use std::{
-    collections::BTreeSet,
-    fs,
-    path::{Path, PathBuf},
-};
+use std::{collections::BTreeSet, fs, path::Path};
 
 use noderotation::{cli::setup::DEFAULT_PLACEHOLDER_IMAGE, report::metrics::METRICS};
 use serde_json::Value;
 
-fn root() -> PathBuf {
-    PathBuf::from(env!("CARGO_MANIFEST_DIR"))
-}
-
 fn read(path: &str) -> String {
-    fs::read_to_string(root().join(path)).unwrap_or_else(|error| panic!("{path}: {error}"))
+    fs::read_to_string(path).unwrap_or_else(|error| panic!("{path}: {error}"))
 }
 
 /// All documents of a YAML file.
@@ -42,7 +34,7 @@ fn the_operators_rules_are_the_plain_ones() {
     let head = &object[..object.find("\nspec:\n").unwrap() + "\nspec:\n".len()];
     let wanted = format!("{head}{indented}");
     if std::env::var_os("UPDATE_RULES").is_some() {
-        fs::write(root().join(PROMETHEUS_RULE), wanted).unwrap();
+        fs::write(PROMETHEUS_RULE, wanted).unwrap();
         return;
     }
     assert!(object == wanted, "{PROMETHEUS_RULE} differs from {RULES}; UPDATE_RULES=1 cargo test --test monitoring writes it anew");
@@ -71,34 +63,18 @@ fn copies_of_manifests_are_true() {
     assert_eq!(one, all[..1]);
 }
 
-/// Every expression of the alerts and the dashboard, with where it stands.
-fn expressions() -> Vec<(String, String)> {
-    fn walk(value: &Value, title: &str, found: &mut Vec<(String, String)>) {
-        let title = value["title"].as_str().unwrap_or(title);
-        match value {
-            Value::Object(fields) => {
-                for (key, field) in fields {
-                    match field {
-                        Value::String(text) if key == "expr" => found.push((title.into(), text.clone())),
-                        field => walk(field, title, found),
-                    }
-                }
-            }
-            Value::Array(items) => items.iter().for_each(|item| walk(item, title, found)),
-            _ => {}
-        }
-    }
-    let mut found: Vec<(String, String)> =
-        alerts().iter().map(|alert| (alert["alert"].as_str().unwrap().into(), alert["expr"].as_str().unwrap().into())).collect();
-    walk(&serde_json::from_str(&read(DASHBOARD)).unwrap(), "", &mut found);
-    found
+/// Every expression of alerts or of a dashboard, with the name of its alert or panel.
+fn expressions<'a>(value: &'a Value, place: &'a str) -> Vec<(&'a str, &'a str)> {
+    let place = value["title"].as_str().or(value["alert"].as_str()).unwrap_or(place);
+    let inner = value.as_array().into_iter().flatten().chain(value.as_object().into_iter().flat_map(|fields| fields.values()));
+    inner.flat_map(|inner| expressions(inner, place)).chain(value["expr"].as_str().map(|text| (place, text))).collect()
 }
 
 #[test]
 fn every_series_that_is_asked_for_is_one_of_ours() {
     let names: BTreeSet<&str> = METRICS.iter().map(|metric| metric.name).collect();
     let mut asked = BTreeSet::new();
-    for (place, expression) in expressions() {
+    for (place, expression) in expressions(&[alerts().into(), read(DASHBOARD).parse::<Value>().unwrap()].into(), "") {
         for word in expression.split(|letter: char| !letter.is_alphanumeric() && letter != '_') {
             let family = ["_bucket", "_sum", "_count"].iter().find_map(|suffix| word.strip_suffix(suffix));
             let family = family.filter(|family| names.contains(family)).unwrap_or(word);
@@ -141,7 +117,7 @@ fn actions_are_pinned_by_commit_and_images_by_digest() {
         let digits = name.split_once(by).map_or("", |(_, after)| after.split(' ').next().unwrap());
         assert!(digits.len() == length && digits.chars().all(|digit| digit.is_ascii_hexdigit()), "{name}");
     };
-    for entry in fs::read_dir(root().join(".github/workflows")).unwrap() {
+    for entry in fs::read_dir(".github/workflows").unwrap() {
         let text = fs::read_to_string(entry.unwrap().path()).unwrap();
         let actions = text.lines().filter_map(|line| line.split_once("uses: ")).map(|(_, action)| action);
         actions.filter(|action| !action.starts_with("./")).for_each(|action| pinned(action, "@", 40));
@@ -155,18 +131,13 @@ fn actions_are_pinned_by_commit_and_images_by_digest() {
 
 #[test]
 fn every_policy_to_copy_is_valid() {
-    let folder = root().join("kustomize/policies");
-    let mut names = BTreeSet::new();
-    for entry in fs::read_dir(&folder).unwrap() {
-        let path = entry.unwrap().path();
-        let policy: Value = documents(path.strip_prefix(root()).unwrap().to_str().unwrap()).remove(0);
-        assert_eq!(policy["spec"]["surge"]["readyTimeout"], "20m", "{}: Karpenter gives a registration 15 minutes", path.display());
-        let read = noderotation::policy::read::policy(&serde_json::from_value(policy).unwrap());
-        assert_eq!(read.problems, [], "{}", path.display());
-        names.insert(path.file_name().unwrap().to_string_lossy().into_owned());
+    for entry in fs::read_dir("kustomize/policies").unwrap() {
+        let path = entry.unwrap().path().display().to_string();
+        let policy = &documents(&path)[0];
+        assert_eq!(policy["spec"]["surge"]["readyTimeout"], "20m", "{path}: Karpenter gives a registration 15 minutes");
+        assert_eq!(noderotation::policy::read::policy(policy).problems, [], "{path}");
+        assert!(read("docs/install.md").contains(&path), "docs/install.md lacks {path}");
     }
-    let linked = read("docs/install.md");
-    assert!(names.iter().all(|name| linked.contains(&format!("kustomize/policies/{name}"))), "docs/install.md lists {names:?}");
 }
 
 /// One right: where, group, resource (with the name it is restricted to), verb.
@@ -215,7 +186,7 @@ fn commands_name_files_that_are_there() {
     for page in ["README.md", "docs/install.md", "docs/uninstall.md", "docs/runbook.md"] {
         for line in read(page).lines().filter(|line| line.trim_start().starts_with("kubectl") || line.starts_with("sed")) {
             let files = line.split_whitespace().filter(|word| word.starts_with("kustomize/") && !word.contains('*'));
-            missing.extend(files.filter(|file| !Path::new(&root()).join(file).exists()).map(|file| format!("{page}: {file}")));
+            missing.extend(files.filter(|file| !Path::new(file).exists()).map(|file| format!("{page}: {file}")));
         }
     }
     assert_eq!(missing, Vec::<String>::new());

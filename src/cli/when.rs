@@ -80,11 +80,7 @@ pub fn short(span: TimeDelta) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::api::time::parse_annotation;
-
-    fn at(text: &str) -> Time {
-        parse_annotation(text).unwrap()
-    }
+    use crate::fixture::at;
 
     #[test]
     fn a_moment_is_told_in_both_zones_and_from_now() {

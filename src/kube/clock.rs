@@ -100,41 +100,16 @@ impl Clock {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::api::time::parse_annotation;
+    use crate::fixture::at;
 
-    fn at(text: &str) -> Time {
-        parse_annotation(text).unwrap()
-    }
-
-    /// The clock's time, without the moments that the test itself takes.
-    fn second(clock: &Clock) -> Time {
-        DateTime::from_timestamp(clock.now().timestamp(), 0).unwrap()
-    }
-
-    #[test]
-    fn the_first_date_sets_the_clock_and_later_ones_only_move_it_forward() {
-        let clock = Clock::local();
-        assert!(!clock.is_of_server());
-        clock.hear("Mon, 30 Nov 2026 07:00:00 GMT");
-        assert!(clock.is_of_server());
-        assert_eq!(second(&clock), at("2026-11-30T07:00:00Z"));
-        clock.hear("Mon, 30 Nov 2026 06:59:58 GMT");
-        assert_eq!(second(&clock), at("2026-11-30T07:00:00Z"));
-        clock.hear("Mon, 30 Nov 2026 08:00:00 GMT");
-        assert_eq!(second(&clock), at("2026-11-30T08:00:00Z"));
-    }
-
-    #[test]
-    fn a_date_before_the_local_clock_counts_when_it_is_the_first() {
-        let clock = Clock::local();
-        clock.hear("Thu, 01 Jan 1998 00:00:00 GMT");
-        assert_eq!(second(&clock), at("1998-01-01T00:00:00Z"));
-    }
-
-    #[test]
-    fn an_unreadable_date_leaves_the_local_clock() {
+    #[tokio::test(start_paused = true)]
+    async fn the_first_date_sets_the_clock_and_later_ones_only_move_it_forward() {
         let clock = Clock::local();
         clock.hear("yesterday");
         assert!(!clock.is_of_server());
+        for (heard, now) in [("07:00:00", "07:00:00"), ("06:59:58", "07:00:00"), ("08:00:00", "08:00:00")] {
+            clock.hear(&format!("Thu, 01 Jan 1998 {heard} GMT"));
+            assert_eq!((clock.now(), clock.is_of_server()), (at(&format!("1998-01-01T{now}Z")), true));
+        }
     }
 }

@@ -252,20 +252,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_proxy_exempts_the_server_and_this_host_needs_none() {
-        let env = |name: &str| match name {
-            "HTTPS_PROXY" => Some("proxy.example:3128".to_owned()),
-            "no_proxy" => Some(".internal,10.0.0.0/8".to_owned()),
-            _ => None,
+    fn the_proxy_of_the_servers_scheme_comes_first_unless_the_server_is_exempt() {
+        let proxy = |server: &str, variables: &str| {
+            env_proxy(&server.parse().unwrap(), |name| {
+                variables.split(' ').find_map(|one| Some(one.strip_prefix(name)?.strip_prefix('=')?.into()))
+            })
         };
-        let proxy = |server: &'static str| env_proxy(&Uri::from_static(server), env);
-        assert_eq!(proxy("https://api.example:6443"), Some("http://proxy.example:3128".into()));
-        assert_eq!(proxy("https://api.internal:6443"), None);
-        assert_eq!(proxy("https://10.1.2.3:6443"), None);
-        assert_eq!(proxy("https://127.0.0.1:6443"), None);
-        assert_eq!(proxy("https://localhost:6443"), None);
-        assert_eq!(proxy("https://[::1]:6443"), None);
-        assert_eq!(proxy("http://api.example:8080"), None);
+        let (secure, both) = ("HTTPS_PROXY=proxy:3128 no_proxy=.internal,10.0.0.0/8", "http_proxy=plain ALL_PROXY=socks5://all");
+        assert_eq!(proxy("https://api:6443", secure).unwrap(), "http://proxy:3128");
+        for host in ["api.internal", "10.1.2.3", "127.0.0.1", "localhost", "[::1]"] {
+            assert_eq!(proxy(&format!("https://{host}:6443"), secure), None, "{host}");
+        }
+        assert_eq!(proxy("http://api", secure), None);
+        assert_eq!(proxy("http://api", both).unwrap(), "http://plain");
+        assert_eq!(proxy("https://api", both).unwrap(), "socks5://all");
+        assert_eq!(proxy("https://api", "ALL_PROXY=socks4://all"), None);
     }
 
     #[tokio::test]
@@ -297,42 +298,23 @@ mod tests {
     }
 
     #[test]
-    fn a_proxys_password_is_in_no_error() {
-        let mut config = Config::new(Uri::from_static("https://api.example"));
-        config.proxy_url = Some(Uri::from_static("socks4://me:secret@proxy.example"));
-        assert_eq!(check(&config).unwrap_err().to_string(), "the proxy's address must begin with http://, https:// or socks5://");
-    }
-
-    #[test]
-    fn credentials_go_over_tls_or_to_this_machine() {
-        let judged = |server: &'static str, token: Option<&str>| {
+    fn credentials_go_over_tls_or_to_this_machine_and_into_no_error() {
+        let judged = |server, user, proxy: Option<_>| {
             let mut config = Config::new(Uri::from_static(server));
-            config.auth_info.token = token.map(|token| token.to_owned().into());
-            check(&config).is_ok()
+            (config.auth_info, config.proxy_url) = (serde_saphyr::from_str(user).unwrap(), proxy.map(Uri::from_static));
+            check(&config)
         };
-        assert!(
-            judged("https://api.example", Some("t")) && judged("http://127.0.0.1:8001", Some("t")) && judged("http://api.example", None)
-        );
-        assert!(!judged("http://api.example", Some("t")));
-
-        let mut oidc = Config::new(Uri::from_static("http://api.example"));
-        oidc.auth_info = serde_json::from_str(r#"{"auth-provider": {"name": "oidc", "config": {"id-token": "t"}}}"#).unwrap();
-        let mut by_proxy = Config::new(Uri::from_static("http://localhost"));
-        (by_proxy.auth_info.token, by_proxy.proxy_url) = (trimmed("t"), Some(Uri::from_static("http://proxy.example")));
-        for config in [oidc, by_proxy] {
-            assert!(matches!(check(&config), Err(ConnectError::Unencrypted(_))), "{}", config.cluster_url);
+        let (token, oidc) = ("token: t", "auth-provider: {name: oidc, config: {id-token: t}}");
+        for (server, user) in [("https://api", token), ("http://127.0.0.1:8001", token), ("http://api", "{}")] {
+            judged(server, user, None).unwrap();
         }
-    }
-
-    #[test]
-    fn the_proxy_of_the_servers_scheme_comes_before_all_proxy() {
-        let proxy = |server: &'static str, all: &str| {
-            let variables = [("http_proxy", "plain"), ("ALL_PROXY", all)];
-            env_proxy(&Uri::from_static(server), |name| variables.iter().find(|(key, _)| *key == name).map(|(_, value)| (*value).into()))
-        };
-        assert_eq!(proxy("http://api.example", "socks5://all").as_deref(), Some("http://plain"));
-        assert_eq!(proxy("https://api.example", "socks5://all").as_deref(), Some("socks5://all"));
-        assert_eq!(proxy("https://api.example", "socks4://all"), None);
+        for (server, user, proxy) in
+            [("http://api", token, None), ("http://api", oidc, None), ("http://localhost", token, Some("http://proxy"))]
+        {
+            assert!(matches!(judged(server, user, proxy), Err(ConnectError::Unencrypted(_))), "{server}, {user}");
+        }
+        let why = judged("https://api", "{}", Some("socks4://me:secret@proxy")).unwrap_err();
+        assert_eq!(why.to_string(), "the proxy's address must begin with http://, https:// or socks5://");
     }
 
     #[test]

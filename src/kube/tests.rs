@@ -3,18 +3,14 @@
 use std::time::Duration;
 
 use chrono::TimeDelta;
-use control_plane::memory::ApiServer;
+use control_plane::memory::{ApiServer, Fault};
 
 use super::{
     call::Api,
     session::{Session, Terms},
     stop::Stop,
 };
-use crate::api::time::{Time, parse_annotation};
-
-pub fn at(text: &str) -> Time {
-    parse_annotation(text).unwrap()
-}
+pub use crate::fixture::at;
 
 /// An empty one, on a Monday morning.
 pub fn server() -> ApiServer {
@@ -37,4 +33,14 @@ pub fn terms() -> Terms {
 
 pub fn api(client: kube::Client) -> Api {
     Api::new(client, &terms())
+}
+
+/// Somebody else stores this object right before the request.
+pub fn put_first(path: &'static str, object: serde_json::Value) -> Fault {
+    Fault::First(Box::new(move |store| store.put(path, object)))
+}
+
+/// The same fault for several requests in a row.
+pub fn times(count: usize, fault: impl Fn() -> Fault) -> Vec<Fault> {
+    std::iter::repeat_with(fault).take(count).collect()
 }

@@ -63,39 +63,11 @@ pub fn path(job: &str, labels: &[Grouping]) -> String {
 mod tests {
     use super::*;
 
-    fn labels(texts: &[&str]) -> Vec<Grouping> {
-        texts.iter().map(|text| text.parse().unwrap()).collect()
-    }
-
-    #[test]
-    fn values_reach_the_gateway_whatever_they_contain() {
-        let path = path("noderotation", &labels(&["cluster=blue", "where=a b%=é", "zone=eu/1", "none=", "dot=..", "_x1=v1.2-3_4~5"]));
-        assert_eq!(
-            path,
-            "metrics/job/noderotation/cluster/blue/where/a%20b%25%3D%C3%A9/zone@base64/ZXUvMQ/none@base64/=/dot@base64/Li4/_x1/v1.2-3_4~5"
-        );
-    }
-
-    #[test]
-    fn names_of_our_own_series_are_refused_and_listed() {
-        for name in reserved_labels() {
-            let error = format!("{name}=x").parse::<Grouping>().unwrap_err();
-            assert!(error.ends_with("reserved are: job, le, nodepool, outcome, phase, stage, version"), "{error}");
-        }
-    }
-
     #[test]
     fn names_that_are_no_label_names_are_refused() {
         for name in ["", "1a", "a-b", "a.b", "__meta", "é", "a b"] {
             let error = format!("{name}=x").parse::<Grouping>().unwrap_err();
             assert!(error.contains("is not a label name"), "{error}");
         }
-        assert_eq!("cluster".parse::<Grouping>().unwrap_err(), "\"cluster\" is not NAME=VALUE, such as cluster=blue");
-    }
-
-    #[test]
-    fn a_name_given_twice_is_refused() {
-        assert_eq!(repeated(&labels(&["a=1", "b=1"])), None);
-        assert_eq!(repeated(&labels(&["a=1", "b=1", "a=2"])), Some("a"));
     }
 }

@@ -81,37 +81,18 @@ fn field(writer: &mut Writer<'_>, field: &Field, value: &dyn fmt::Debug) -> fmt:
 
 #[cfg(test)]
 mod tests {
-    use std::{
-        io::{self, Write},
-        sync::{Arc, Mutex},
-    };
 
     use super::*;
     use crate::api::time::parse_annotation;
-
-    #[derive(Clone, Default)]
-    struct Written(Arc<Mutex<Vec<u8>>>);
-
-    impl Write for Written {
-        fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-            self.0.lock().unwrap().write(bytes)
-        }
-
-        fn flush(&mut self) -> io::Result<()> {
-            Ok(())
-        }
-    }
 
     fn now() -> Time {
         parse_annotation("2030-01-02T03:04:05.678Z").unwrap()
     }
 
     fn lines(format: LogFormat, log: impl FnOnce()) -> String {
-        let written = Written::default();
-        let writer = written.clone();
-        let subscriber = subscriber(format, DEFAULT_FILTER.parse().unwrap(), false, now, move || writer.clone());
-        tracing::subscriber::with_default(subscriber, log);
-        String::from_utf8(written.0.lock().unwrap().clone()).unwrap()
+        let file = tempfile::NamedTempFile::new().unwrap();
+        tracing::subscriber::with_default(subscriber(format, DEFAULT_FILTER.parse().unwrap(), false, now, file.reopen().unwrap()), log);
+        std::fs::read_to_string(file).unwrap()
     }
 
     #[test]

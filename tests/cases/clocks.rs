@@ -25,18 +25,15 @@ fn left(effect: &Effect, annotations: Value) -> Value {
 #[test]
 fn t14_a_failure_time_in_the_future_does_not_end_all_pauses() {
     let (failed_at, at) = (parse_annotation("2026-12-04T17:50:00Z").unwrap(), parse_annotation(NOW).unwrap());
-    let effects = [
-        Effect::Pool("web".into(), PoolWrite::Release { claim: "web-1".into(), end: End::Failed { failed_at }, at }),
-        Effect::Pool("web".into(), PoolWrite::Anchor { claim: "web-1".into(), at, failed_at: Some(failed_at), is_fallback: false }),
-        Effect::Pool("web".into(), PoolWrite::Anchor { claim: "web-1".into(), at, failed_at: Some(failed_at), is_fallback: true }),
-    ];
-    for effect in &effects {
-        let anchor = if matches!(effect, Effect::Pool(_, PoolWrite::Release { .. })) { json!("web-1") } else { Value::Null };
-        let mut annotations = json!({keys::LAST_FAILURE_AT: "2099-01-01T00:00:00Z", keys::ACTIVE_ROTATION: anchor});
-        annotations.as_object_mut().unwrap().retain(|_, value| !value.is_null());
-        assert_eq!(left(effect, annotations.clone()), "2026-12-04T17:50:00Z", "{effect}");
-        annotations[keys::LAST_FAILURE_AT] = json!("2026-12-04T17:55:00Z");
-        assert_eq!(left(effect, annotations), "2026-12-04T17:55:00Z", "{effect}");
+    let anchor = |is_fallback| (PoolWrite::Anchor { claim: "web-1".into(), at, failed_at: Some(failed_at), is_fallback }, json!({}));
+    let release =
+        (PoolWrite::Release { claim: "web-1".into(), end: End::Failed { failed_at }, at }, json!({keys::ACTIVE_ROTATION: "web-1"}));
+    for (write, mut annotations) in [release, anchor(false), anchor(true)] {
+        let effect = Effect::Pool("web".into(), write);
+        for (stored, kept) in [("2099-01-01T00:00:00Z", "2026-12-04T17:50:00Z"), ("2026-12-04T17:55:00Z", "2026-12-04T17:55:00Z")] {
+            annotations[keys::LAST_FAILURE_AT] = json!(stored);
+            assert_eq!(left(&effect, annotations.clone()), kept, "{effect}");
+        }
     }
 }
 

@@ -1,21 +1,13 @@
 //! NodePools as people keep them in Git, and clusters as `kubectl` prints them.
 
-use std::{
-    io::Write,
-    process::{Command, Stdio},
-};
+use std::{io::Write, process::Stdio};
 
 use control_plane::{one_in, peak_memory};
 use noderotation::api::karpenter::TEMPLATE_DRIFT;
 use serde_json::{Value, json};
 
-const POLICY: &str = r#"apiVersion: noderotation.io/v1alpha1
-kind: RotationPolicy
-metadata: {name: nights}
-spec:
-  nodePoolSelector: {}
-  maintenanceWindows: [{timezone: UTC, days: [Mon, Tue, Wed, Thu, Fri, Sat, Sun], start: "01:00", end: "05:00"}]
-"#;
+use crate::program::{Ended, POLICY, fed, noderotation};
+
 const AUTO_MODE: &str = "nodeClassRef: {group: eks.amazonaws.com}";
 
 /// A NodePool whose template has these fields in line 5, and the policy.
@@ -25,29 +17,25 @@ fn pool(fields: &str) -> String {
     )
 }
 
-fn run(arguments: &str, text: &str) -> (i32, String) {
-    let output =
-        assert_cmd::Command::new(env!("CARGO_BIN_EXE_noderotation")).args(arguments.split(' ')).write_stdin(text).output().unwrap();
-    (output.status.code().unwrap(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
+const CHECK: &str = "check --at 2026-12-01 -";
+
+fn check(text: &str) -> Ended {
+    fed(CHECK, text)
 }
 
-fn check(text: &str) -> (i32, String) {
-    run("check --at 2026-12-01 -", text)
+fn simulate(text: &str) -> Ended {
+    fed("simulate --from 2026-12-01 --nodes 3 --days 12 -f -", text)
 }
 
-fn simulate(text: &str) -> (i32, String) {
-    run("simulate --from 2026-12-01 --nodes 3 --days 12 -f -", text)
-}
-
-#[track_caller]
-fn says((code, said): (i32, String), expected: i32, words: &str) {
-    assert!(code == expected && said.contains(words), "expected {expected} and {words:?}, but it is {code}:\n{said}");
+/// As `>` in PowerShell writes it.
+pub fn utf16(text: &str) -> Vec<u8> {
+    format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes).collect()
 }
 
 #[test]
 fn l01_absent_and_null_fields_have_their_defaults() {
     let both = |fields: &str| [check, simulate].map(|command| command(&pool(fields)));
-    says(check(&pool("")), 0, "E 720h");
+    check(&pool("")).exits(0).prints("E 720h");
     assert_eq!(both(""), both("expireAfter: 720h"));
     assert_eq!(both("expireAfter: null, taints: ~, requirements: , nodeClassRef: null"), both(""));
     assert_eq!(both(AUTO_MODE), both(&format!("{AUTO_MODE}, expireAfter: 336h, terminationGracePeriod: 24h")));
@@ -58,20 +46,20 @@ fn l02_a_dropped_field_is_named_with_its_place_and_the_value_that_counts() {
     let moved = pool("").replace("  template", "  disruption: {expireAfter: 336h}\n  template");
     for text in [moved.replace("sh/v1", "sh/v1beta1"), moved, pool("expiresAfter: 336h"), pool("expire_after: 336h")] {
         let words = "the API server drops this field, and 720h counts: write it as spec.template.spec.expireAfter. After a change";
-        says(check(&text), 1, words);
-        says(simulate(&text), 0, words);
+        check(&text).exits(1).prints(words);
+        simulate(&text).exits(0).prints(words);
     }
-    says(check(&pool("").replace("kind: NodePool", "kind: Nodepool")), 0, "is NodePool meant?");
-    says(check(&pool("kubelet: {}")), 0, "warning: NodePool web: spec.template.spec.kubelet: {}: no such field");
+    check(&pool("").replace("kind: NodePool", "kind: Nodepool")).exits(0).prints("is NodePool meant?");
+    check(&pool("kubelet: {}")).exits(0).prints("warning: NodePool web: spec.template.spec.kubelet: {}: no such field");
 }
 
 #[test]
 fn l03_l10_advice_warns_of_drift_and_stays_within_the_cap_of_auto_mode() {
     let over = check(&pool(&format!("{AUTO_MODE}, expireAfter: 490h")));
-    says(over, 1, &format!("= 514h, over the 504h that EKS Auto Mode allows: set expireAfter to 480h. {TEMPLATE_DRIFT}"));
+    over.exits(1).prints(&format!("= 514h, over the 504h that EKS Auto Mode allows: set expireAfter to 480h. {TEMPLATE_DRIFT}"));
     let until = |day| check(&format!("{}  blackouts: [{{timezone: UTC, from: 2026-12-19, to: {day}}}]\n", pool(AUTO_MODE)));
-    says(until("2027-01-07"), 0, "EKS Auto Mode allows no expireAfter above 480h: shorten the blackout");
-    says(until("2027-01-02"), 0, &format!("h avoids it. {TEMPLATE_DRIFT}"));
+    until("2027-01-07").exits(0).prints("EKS Auto Mode allows no expireAfter above 480h: shorten the blackout");
+    until("2027-01-02").exits(0).prints(&format!("h avoids it. {TEMPLATE_DRIFT}"));
 }
 
 #[test]
@@ -79,22 +67,20 @@ fn l04_a_wrong_duration_is_refused_with_the_right_form() {
     for (wrong, right) in [("30d", "write 720h"), ("1.5h", "write 1h30m"), ("336hr", "such as 336h"), ("${x}", "fill in the template")] {
         let text = pool(&format!("expireAfter: {wrong:?}"));
         for words in ["-:5:34: ", right] {
-            says(check(&text), 1, words);
-            says(simulate(&text), 2, words);
+            check(&text).exits(1).prints(words);
+            simulate(&text).exits(2).logs(words);
         }
     }
 }
 
 #[test]
 fn l07_glued_and_pasted_documents_get_the_remedy() {
-    says(
-        check(&pool("").replace("---\n", "")),
-        1,
-        "-:6:1: error: duplicate mapping key `apiVersion`: is a `---` missing before this line?",
-    );
-    says(simulate(&pool("").replace("\n---", "---")), 2, "a `---` must have a line of its own");
-    says(check(&format!("```yaml\n{POLICY}```\n")), 1, "line 1: this is neither YAML nor JSON");
-    says(check(&POLICY.replacen(' ', "\u{a0}", 1)), 1, "line 1: replace the no-break space");
+    check(&pool("").replace("---\n", ""))
+        .exits(1)
+        .prints("-:6:1: error: duplicate mapping key `apiVersion`: is a `---` missing before this line?");
+    simulate(&pool("").replace("\n---", "---")).exits(2).logs("a `---` must have a line of its own");
+    check(&format!("```yaml\n{POLICY}```\n")).exits(1).prints("line 1: this is neither YAML nor JSON");
+    check(&POLICY.replacen(' ', "\u{a0}", 1)).exits(1).prints("line 1: replace the no-break space");
 }
 
 #[test]
@@ -122,8 +108,8 @@ fn text_of_a_file_begins_no_line_and_hides_nothing() {
     for text in
         [blackout, format!("{POLICY}  {forged}: 1\n"), pool(&format!("{forged}: 1")), POLICY.replace("nights", "'::stop-commands::y'")]
     {
-        let said = format!("\n{}\n{}", check(&text).1, simulate(&text).1);
-        assert!(said.contains("stop-commands") && !said.contains("\n::") && !said.contains('\u{1b}'), "{said}");
+        let both = [check(&text), simulate(&text)].map(|ended| ended.never_says("\n::").never_says("\u{1b}").to_string()).concat();
+        assert!(both.contains("stop-commands"), "{both}");
     }
 }
 
@@ -135,9 +121,7 @@ fn memory_for(nodes: usize, [head, tail]: [&str; 2], item: fn(Value) -> String) 
     let metadata = json!({"name": "p", "ownerReferences": [{"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "NODE", "uid": "u"}]});
     let pod =
         item(json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": {"nodeName": "NODE", "containers": [container]}}));
-    let mut program = Command::new(env!("CARGO_BIN_EXE_noderotation"));
-    program.args("simulate --from 2026-12-01 --days 1 -f -".split(' ')).stdin(Stdio::piped()).stdout(Stdio::piped());
-    let mut child = program.spawn().unwrap();
+    let mut child = noderotation("simulate --from 2026-12-01 --days 1 -f -").stdin(Stdio::piped()).spawn().unwrap();
     let (memory, of_node) = (peak_memory(child.id()), node + &pod.repeat(20));
     let items = (0..nodes).map(|number| of_node.replace("NODE", &format!("n{number}")));
     for text in [head.into()].into_iter().chain(items).chain([tail.into()]) {
@@ -154,4 +138,52 @@ fn l21_a_large_cluster_is_read_from_a_pipe_in_little_memory() {
     let json = memory_for(nodes, ["{\"items\": [", "{}], \"kind\": \"List\"}"], |item| format!("{item},"));
     // 300 MB for 5,000 nodes.
     assert!(yaml.max(json) < 50_000_000 + 50_000 * nodes as u64, "{yaml} and {json} bytes");
+}
+
+/// T22: the same policy with carriage returns, a byte order mark, aliases, as JSON, in a `List`, and among empty
+/// documents.
+#[test]
+fn t22_other_forms_of_the_same_yaml_give_the_same_policy() {
+    let plain = check(POLICY).exits(0);
+    let aliased = POLICY.replace("[{", "[&w {").replace("}]", "}, *w]");
+    let listed = format!("apiVersion: v1\nkind: List\nitems:\n- {}", POLICY.trim().replace('\n', "\n  "));
+    let json = serde_json::to_string(&serde_yaml_ng::from_str::<Value>(POLICY).unwrap()).unwrap();
+    let tabbed = json.replace(",\"", ",\n\t\"");
+    let variants = [
+        POLICY.replace('\n', "\r\n"),
+        format!("\u{feff}{POLICY}"),
+        aliased,
+        listed,
+        json,
+        tabbed,
+        format!("---\n# none\n---\n{POLICY}---\n...\n"),
+    ];
+    for variant in variants {
+        assert_eq!(check(&variant), plain, "{variant}");
+    }
+}
+
+/// T23: YAML that means something else than it seems to. `check` refuses it quickly and names the place. It never
+/// guesses.
+#[test]
+fn t23_ambiguous_yaml_is_refused_with_its_place() {
+    let levels = (1..10).map(|level| format!("l{level}: &l{level} [{}]\n", format!("*l{},", level - 1).repeat(10)));
+    let bomb = format!("l0: &l0 x\n{}", String::from_iter(levels));
+    for (broken, told) in [
+        (POLICY.replace(" {name: nights}", "\n\tname: nights"), "-:4:2: error: tabs disallowed"),
+        (POLICY.replace("nights", "a, name: b"), "-:3:21: error: duplicate mapping key `name`: remove one of the two"),
+        (POLICY.replace("nights", "no"), "metadata.name: false"),
+        (POLICY.replace("\"01:00\"", "\u{201c}01:00\u{201d}"), "spec.maintenanceWindows[0].start"),
+        (POLICY.replace(" UTC", "\u{a0}UTC"), "spec.maintenanceWindows[0].timezone: missing"),
+        (POLICY.replace("nights", "{{ .Values.name }}"), "-:3:19: error: a key must be text: if this is a template, render it first"),
+        (POLICY.replace("nodePoolSelector: {}", "nodePoolSelector:"), "spec.nodePoolSelector"),
+        (format!("a: {}", "[".repeat(20_000)), "recursion limit exceeded"),
+        ("[".repeat(100_000), "recursion limit exceeded"),
+        ("- ".repeat(130), "recursion limit exceeded"),
+        (bomb, "too large or too complex"),
+    ] {
+        check(&broken).exits(1).prints(told);
+    }
+    assert_eq!(fed(CHECK, utf16(POLICY)), check(POLICY));
+    fed(CHECK, &utf16(POLICY)[2..]).exits(2).logs("it is not UTF-8 text: save it as UTF-8");
 }

@@ -5,12 +5,11 @@
 
 mod bodies;
 mod clocks;
-mod events;
 mod files;
 mod hangs;
 mod idle;
 mod laptop;
-mod micro_time;
 mod program;
+mod pushgateway;
 mod server;
 mod surroundings;

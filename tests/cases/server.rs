@@ -1,201 +1,157 @@
-//! An API server made of sockets and bytes, for errors below HTTP. It gives the answers of a test, or stops answering.
+//! The API server in memory behind a socket on loopback, and a kubeconfig for it. A test may replace its answers, also by
+//! bytes that no HTTP library would send.
 
 use std::{
+    io::{self, BufRead, BufReader, Read, Write},
+    net::TcpListener,
+    process::Command,
     sync::{Arc, Mutex},
+    thread,
     time::Duration,
 };
 
-use chrono::TimeDelta;
-use noderotation::api::time::Time;
+use control_plane::memory::ApiServer;
+use futures::FutureExt;
+use noderotation::clock::wall;
+use rustls::{ServerConfig, ServerConnection, StreamOwned};
 use serde_json::{Value, json};
-use tokio::{
-    io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt},
-    net::TcpListener,
-};
-use tokio_rustls::{TlsAcceptor, rustls};
+use tempfile::NamedTempFile;
 
-/// The server's time, a minute ahead of the local clock.
-#[allow(clippy::disallowed_methods, reason = "a program that runs as a process knows no other time")]
-pub fn now() -> Time {
-    chrono::Utc::now() + TimeDelta::minutes(1)
-}
+use crate::program::{Ended, ended, noderotation};
 
-/// The same as a `Date` header.
-pub fn http_date(time: Time) -> String {
-    time.format("%a, %d %b %Y %H:%M:%S GMT").to_string()
-}
+pub const LEASE: &str = "/apis/coordination.k8s.io/v1/namespaces/node-rotation-system/leases/noderotation";
 
-#[derive(Debug, Clone)]
-pub struct Request {
-    pub method: String,
-    pub path: String,
-    pub authorization: Option<String>,
-    pub body: Value,
-}
-
-/// The answer to a request.
 pub enum Reply {
-    Json(u16, Value),
-    /// Another body, with these headers.
-    Text(u16, String, &'static str),
-    /// No answer.
-    Silence,
-    /// The head and a part of the body, and then no more.
-    Stall,
-    /// These bytes, head included. Each piece comes after a pause, and then the connection is closed.
-    Raw(Vec<Vec<u8>>, Duration),
+    /// A status with any further headers, and a body.
+    Text(&'static str, String),
+    /// This beginning of an answer, and then no more.
+    Stall(&'static str),
+    /// These bytes, head included. Each piece comes after a pause.
+    Raw(Vec<String>, Duration),
 }
 
-type Answer = dyn Fn(&Request) -> Option<Reply> + Send + Sync;
+/// Gets the head of a request, and the body of the cluster's answer. `None` leaves that answer as it is.
+type Replace = dyn Fn(&str, &str) -> Option<Reply> + Send + Sync;
 
-/// A server on loopback. It ends with the test.
-#[derive(Clone)]
 pub struct Server {
     pub port: u16,
-    state: Arc<State>,
-}
-
-struct State {
-    requests: Mutex<Vec<Request>>,
-    lease: Mutex<Option<Value>>,
-    /// The test's own answers. They win over those of the cluster.
-    answer: Box<Answer>,
+    pub url: String,
+    pub cluster: ApiServer,
+    pub kubeconfig: NamedTempFile,
+    heads: Arc<Mutex<Vec<String>>>,
 }
 
 impl Server {
-    /// Serves an empty cluster, with the test's own answers.
-    pub async fn start(answer: impl Fn(&Request) -> Option<Reply> + Send + Sync + 'static) -> Self {
-        Self::serve(None, answer).await
+    pub fn healthy() -> Self {
+        Self::start(|_, _| None)
     }
 
-    /// The same with TLS.
-    pub async fn start_tls(config: rustls::ServerConfig, answer: impl Fn(&Request) -> Option<Reply> + Send + Sync + 'static) -> Self {
-        Self::serve(Some(TlsAcceptor::from(Arc::new(config))), answer).await
+    pub fn start(replace: impl Fn(&str, &str) -> Option<Reply> + Send + Sync + 'static) -> Self {
+        Self::serve(None, Arc::new(replace))
     }
 
-    async fn serve(tls: Option<TlsAcceptor>, answer: impl Fn(&Request) -> Option<Reply> + Send + Sync + 'static) -> Self {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let port = listener.local_addr().unwrap().port();
-        let state = Arc::new(State { requests: Mutex::default(), lease: Mutex::default(), answer: Box::new(answer) });
-        let server = Self { port, state };
-        let serving = server.clone();
-        tokio::spawn(async move {
-            while let Ok((stream, _)) = listener.accept().await {
-                let (server, tls) = (serving.clone(), tls.clone());
-                tokio::spawn(async move {
-                    match tls {
-                        None => server.connection(stream).await,
-                        Some(tls) => {
-                            if let Ok(stream) = tls.accept(stream).await {
-                                server.connection(stream).await;
-                            }
-                        }
-                    }
+    pub fn serve(tls: Option<Arc<ServerConfig>>, replace: Arc<Replace>) -> Self {
+        let (listener, kubeconfig) = (TcpListener::bind("127.0.0.1:0").unwrap(), NamedTempFile::new().unwrap());
+        let (cluster, heads) = (ApiServer::empty(), Arc::default());
+        cluster.store(|store| store.now = Some(wall()));
+        let (port, scheme) = (listener.local_addr().unwrap().port(), if tls.is_some() { "https" } else { "http" });
+        let served = Served { cluster: cluster.clone(), heads: Arc::clone(&heads), replace };
+        thread::spawn(move || {
+            for stream in listener.incoming().flatten() {
+                let (served, tls) = (served.clone(), tls.clone());
+                thread::spawn(move || match tls {
+                    None => served.answer(stream),
+                    Some(tls) => served.answer(StreamOwned::new(ServerConnection::new(tls).unwrap(), stream)),
                 });
             }
         });
-        server
+        Self { port, url: format!("{scheme}://127.0.0.1:{port}"), cluster, kubeconfig, heads }.reached_by(json!({}))
     }
 
-    /// All requests so far.
-    pub fn requests(&self) -> Vec<Request> {
-        self.state.requests.lock().unwrap().clone()
+    /// Stores objects under their paths.
+    pub fn with(self, objects: impl IntoIterator<Item = Value>) -> Self {
+        self.cluster.store(|store| objects.into_iter().for_each(|object| store.put(&path(&object), object)));
+        self
     }
 
-    /// The stored Lease.
-    pub fn lease(&self) -> Value {
-        self.state.lease.lock().unwrap().clone().unwrap_or_default()
+    /// Writes the kubeconfig with these fields of its cluster.
+    pub fn reached_by(self, cluster: Value) -> Self {
+        self.configured(cluster, json!({"token": "t"}))
     }
 
-    async fn connection(&self, mut stream: impl AsyncRead + AsyncWrite + Unpin) {
-        while let Some(request) = read(&mut stream).await {
-            self.state.requests.lock().unwrap().push(request.clone());
-            let reply = (self.state.answer)(&request).unwrap_or_else(|| self.cluster(&request));
-            let (code, body, kind) = match reply {
-                Reply::Json(code, body) => (code, body.to_string(), "content-type: application/json".to_owned()),
-                Reply::Text(code, headers, body) => (code, body.to_owned(), headers),
-                Reply::Silence => return tokio::time::sleep(Duration::from_secs(600)).await,
-                Reply::Stall => {
-                    let head = "HTTP/1.1 200 OK\r\ncontent-type: application/json\r\ncontent-length: 1000\r\n\r\n{\"items\": [";
-                    stream.write_all(head.as_bytes()).await.unwrap();
-                    return tokio::time::sleep(Duration::from_secs(600)).await;
-                }
-                Reply::Raw(pieces, pause) => {
-                    for piece in pieces {
-                        if !pause.is_zero() {
-                            tokio::time::sleep(pause).await;
-                        }
-                        if stream.write_all(&piece).await.is_err() || stream.flush().await.is_err() {
-                            return;
-                        }
-                    }
-                    let _ = stream.shutdown().await;
-                    return;
-                }
-            };
-            let head = format!("HTTP/1.1 {code} X\r\ndate: {}\r\n{kind}\r\ncontent-length: {}\r\n\r\n", http_date(now()), body.len());
-            if stream.write_all(format!("{head}{body}").as_bytes()).await.is_err() {
-                return;
-            }
-        }
+    /// Writes the kubeconfig with this user.
+    pub fn used_by(self, user: Value) -> Self {
+        self.configured(json!({}), user)
     }
 
-    /// A cluster with nothing but the Lease.
-    fn cluster(&self, request: &Request) -> Reply {
-        let mut lease = self.state.lease.lock().unwrap();
-        let is_lease = request.path.contains("/leases");
-        match request.method.as_str() {
-            "POST" if is_lease => {
-                let mut created = request.body.clone();
-                created["metadata"]["resourceVersion"] = json!("1");
-                *lease = Some(created.clone());
-                Reply::Json(201, created)
-            }
-            "PATCH" if is_lease => {
-                let mut patched = lease.clone().unwrap_or_default();
-                for part in ["/spec", "/metadata/annotations"] {
-                    for (key, value) in request.body.pointer(part).and_then(Value::as_object).into_iter().flatten() {
-                        let (outer, inner) = part[1..].split_once('/').unwrap_or((&part[1..], ""));
-                        let into = if inner.is_empty() { &mut patched[outer] } else { &mut patched[outer][inner] };
-                        into[key] = value.clone();
-                    }
-                }
-                *lease = Some(patched.clone());
-                Reply::Json(200, patched)
-            }
-            "GET" if is_lease => match lease.clone() {
-                Some(lease) => Reply::Json(200, lease),
-                None => Reply::Json(404, json!({"kind": "Status", "code": 404, "reason": "NotFound", "message": "no Lease"})),
-            },
-            "GET" => Reply::Json(200, json!({"kind": "List", "metadata": {}, "items": []})),
-            _ => Reply::Json(200, request.body.clone()),
-        }
+    fn configured(self, mut cluster: Value, user: Value) -> Self {
+        cluster.as_object_mut().unwrap().entry("server").or_insert(json!(self.url));
+        let config = json!({
+            "current-context": "c", "contexts": [{"name": "c", "context": {"cluster": "c", "user": "u"}}],
+            "clusters": [{"name": "c", "cluster": cluster}], "users": [{"name": "u", "user": user}],
+        });
+        std::fs::write(&self.kubeconfig, config.to_string()).unwrap();
+        self
+    }
+
+    pub fn command(&self, line: &str) -> Command {
+        let mut command = noderotation(line);
+        command.env("KUBECONFIG", self.kubeconfig.path());
+        command
+    }
+
+    pub fn run(&self, line: &str) -> Ended {
+        ended(&mut self.command(line))
+    }
+
+    /// The number of requests with these words in their head.
+    pub fn heard(&self, words: &str) -> usize {
+        self.heads.lock().unwrap().iter().filter(|head| head.contains(words)).count()
+    }
+
+    #[track_caller]
+    pub fn assert_only_the_lease_was_written(&self) {
+        let log = self.cluster.log();
+        assert!(log.iter().all(|request| request.starts_with("GET") || request.contains("/leases")), "{log:#?}");
     }
 }
 
-/// Reads one request; `None` at the end of the connection.
-async fn read(stream: &mut (impl AsyncRead + Unpin)) -> Option<Request> {
-    let mut bytes = Vec::new();
-    let head = loop {
-        if let Some(end) = bytes.windows(4).position(|four| four == b"\r\n\r\n") {
-            break String::from_utf8(bytes.drain(..end + 4).collect()).unwrap();
-        }
-        if stream.read_buf(&mut bytes).await.unwrap_or(0) == 0 {
-            return None;
-        }
-    };
-    let header = |name: &str| {
-        let of = head.lines().filter_map(|line| line.split_once(": ")).find(|(key, _)| key.eq_ignore_ascii_case(name));
-        of.map(|(_, value)| value.to_owned())
-    };
-    let length = header("content-length").map_or(0, |length| length.parse().unwrap());
-    while bytes.len() < length {
-        if stream.read_buf(&mut bytes).await.unwrap_or(0) == 0 {
-            return None;
-        }
+/// The part of a server that its threads keep. They outlive the test, and the kubeconfig must not.
+#[derive(Clone)]
+struct Served {
+    cluster: ApiServer,
+    heads: Arc<Mutex<Vec<String>>>,
+    replace: Arc<Replace>,
+}
+
+impl Served {
+    /// Answers one request, and closes the connection.
+    fn answer(&self, mut stream: impl Read + Write) -> Option<()> {
+        let (mut reader, mut head) = (BufReader::new(&mut stream), String::new());
+        while reader.read_line(&mut head).ok()? > "\r\n".len() {}
+        let mut body = vec![0; head.lines().find_map(|line| line.strip_prefix("content-length: ")?.parse().ok()).unwrap_or(0)];
+        reader.read_exact(&mut body).ok()?;
+        self.heads.lock().unwrap().push(head.clone());
+
+        let mut words = head.split(' ');
+        let request = http::Request::builder().method(words.next()?).uri(words.next()?).body(body.into()).ok()?;
+        let (answer, body) = self.cluster.clone().answer(request).now_or_never()?.ok()?.into_parts();
+        let body = String::from_utf8(body.collect_bytes().now_or_never()?.ok()?.into()).ok()?;
+        let date = answer.headers["date"].to_str().ok()?;
+        let mut send = |bytes: &str| stream.write_all(bytes.as_bytes()).and_then(|()| stream.flush()).ok();
+        let (status, body) = match (self.replace)(&head, &body) {
+            None => (answer.status.as_str(), body),
+            Some(Reply::Text(status, body)) => (status, body),
+            Some(Reply::Stall(beginning)) => return send(beginning).map(|()| drop(io::copy(&mut stream, &mut io::sink()))),
+            Some(Reply::Raw(pieces, pause)) => return pieces.iter().inspect(|_| thread::sleep(pause)).try_for_each(|piece| send(piece)),
+        };
+        send(&format!("HTTP/1.1 {status}\r\ndate: {date}\r\nconnection: close\r\ncontent-length: {}\r\n\r\n{body}", body.len()))
     }
-    let mut line = head.lines().next()?.split(' ');
-    let (method, path) = (line.next()?.to_owned(), line.next()?.to_owned());
-    let body = serde_json::from_slice(&bytes).unwrap_or_default();
-    Some(Request { method, path, authorization: header("authorization"), body })
+}
+
+fn path(object: &Value) -> String {
+    let [version, kind, name] = [&object["apiVersion"], &object["kind"], &object["metadata"]["name"]].map(|text| text.as_str().unwrap());
+    let namespace = object["metadata"]["namespace"].as_str().map(|name| format!("/namespaces/{name}")).unwrap_or_default();
+    let plural = format!("{}s", kind.to_lowercase()).replace("ys", "ies");
+    format!("/{}/{version}{namespace}/{plural}/{name}", if version == "v1" { "api" } else { "apis" })
 }

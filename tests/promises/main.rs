@@ -3,6 +3,12 @@
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a test may panic anywhere")]
 
 mod lease;
+#[allow(dead_code, reason = "the cases use the rest")]
+#[path = "../cases/program.rs"]
+mod program;
 mod recorded;
+#[allow(dead_code, reason = "the cases use the rest")]
+#[path = "../cases/server.rs"]
+mod server;
 mod stored;
 mod surface;

@@ -11,17 +11,17 @@ fn of<'a>(list: &'a Value, pool: &str) -> &'a Value {
     list.as_array().unwrap().iter().find(|one| one["pool"] == pool || one["name"] == pool).unwrap_or(&Value::Null)
 }
 
-#[tokio::test]
-async fn policies_states_wishes_and_the_last_pass_are_read() {
+#[test]
+fn policies_states_wishes_and_the_last_pass_are_read() {
     for version in VERSIONS {
-        let cluster = Recorded::now(version).await;
-        let status: Value = serde_json::from_str(&cluster.ok("status -o json").await.stdout).unwrap();
+        let cluster = Recorded::now(version);
+        let status: Value = serde_json::from_str(&cluster.ok("status -o json").stdout).unwrap();
         assert_eq!(status["passes"]["last"]["exitCode"], 0);
         for (list, state) in [("inFlight", "pending"), ("inFlight", "draining"), ("failed", "failed"), ("failed", "expired")] {
             assert_eq!(of(&status[list], state)["state"], state, "{version}: {status:#}");
         }
         assert!(of(&status["failed"], "failed")["backoffUntil"].is_string(), "{version}: {status:#}");
-        let text = cluster.ok("plan -o json").await.stdout;
+        let text = cluster.ok("plan -o json").stdout;
         assert!(!text.contains("Unreadable") && !text.contains("invalid-policy"), "{version}: {text}");
         let plan: Value = serde_json::from_str(&text).unwrap();
         assert_eq!(of(&plan["pools"], "frozen")["gates"][0]["code"], "frozen");
@@ -30,34 +30,34 @@ async fn policies_states_wishes_and_the_last_pass_are_read() {
     }
 }
 
-#[tokio::test]
-async fn rotations_go_on_to_their_end_and_leave_no_mark() {
+#[test]
+fn rotations_go_on_to_their_end_and_leave_no_mark() {
     for version in VERSIONS {
-        let cluster = Recorded::now(version).await;
-        cluster.ok("run").await;
+        let cluster = Recorded::now(version);
+        cluster.ok("run");
         assert_eq!(["pending", "ready", "draining"].map(|name| cluster.drains(name)), [false, true, true], "{version}");
         assert_eq!(["frozen", "failed", "expired"].map(|name| cluster.in_flight(name)), [None, None, None], "{version}");
 
         for drained in ["ready", "draining"].map(|name| cluster.in_flight(name).unwrap()) {
-            cluster.server.store(|store| store.objects.remove(&drained));
+            cluster.server().store(|store| store.objects.remove(&drained));
         }
         cluster.annotate(&cluster.in_flight("pending").unwrap(), "started-at", Some("2020-01-01T00:00:00Z"));
-        let log = cluster.ok("run").await.log;
+        let log = cluster.ok("run").log;
         for (name, outcome) in [("pending", "failure"), ("ready", "success"), ("draining", "success")] {
             let totals: Value = serde_json::from_str(&cluster.annotation(&pool(name), "totals").unwrap()).unwrap();
             assert_eq!((cluster.in_flight(name), &totals[outcome]), (None, &json!(1)), "{version}, {name}: {log}");
         }
-        let left = cluster.server.store(|store| json!(store.objects).to_string());
+        let left = cluster.server().store(|store| json!(store.objects).to_string());
         for mark in ["io/surge-for", "io/marked", "io/cordoned", "io/do-not-disrupt-owned"] {
             assert!(!left.contains(mark), "{version}: {mark}: {log}");
         }
     }
 }
 
-#[tokio::test]
-async fn each_pushed_series_goes_on_and_counters_keep_their_values() {
+#[test]
+fn each_pushed_series_goes_on_and_counters_keep_their_values() {
     for version in VERSIONS {
-        let now = Recorded::now(version).await.ok("run --metrics-file -").await.stdout;
+        let now = Recorded::now(version).ok("run --metrics-file -").stdout;
         for line in file(&format!("stored/{version}.prom")).lines().filter(|line| !line.contains("HELP") && !line.contains("version=")) {
             let is_durable = line.starts_with("# TYPE") || line.contains("_total{") || line.starts_with("noderotation_duration_");
             let kept = if is_durable { format!("{line}\n") } else { format!("{} ", line.rsplit_once(' ').unwrap().0) };
@@ -66,36 +66,36 @@ async fn each_pushed_series_goes_on_and_counters_keep_their_values() {
     }
 }
 
-#[tokio::test]
-async fn the_lease_of_a_pass_at_work_is_respected() {
+#[test]
+fn the_lease_of_a_pass_at_work_is_respected() {
     for (version, seconds) in VERSIONS.into_iter().zip([20, 55]) {
-        let cluster = Recorded::now(version).await;
+        let cluster = Recorded::now(version);
         cluster.change(LEASE, |lease| {
             lease["spec"]["holderIdentity"] = json!("old");
             lease["spec"]["leaseDurationSeconds"] = json!(seconds);
         });
-        assert!(cluster.ok("run").await.log.contains("the Lease is held by old") && !cluster.drains("ready"));
+        assert!(cluster.ok("run").log.contains("the Lease is held by old") && !cluster.drains("ready"));
     }
 }
 
-#[tokio::test]
-async fn while_the_clocks_are_apart_rotations_in_flight_go_on_and_none_starts() {
-    let cluster = Recorded::at(VERSIONS[0], wall() + TimeDelta::hours(1)).await;
+#[test]
+fn while_the_clocks_are_apart_rotations_in_flight_go_on_and_none_starts() {
+    let cluster = Recorded::at(VERSIONS[0], wall() + TimeDelta::hours(1));
     cluster.annotate(&pool("frozen"), "freeze", None);
     // Only a clock says that this freeze is over.
     for (freeze, drains) in [(Some("2020-01-01T00:00:00Z"), false), (None, true)] {
         cluster.annotate(&pool("ready"), "freeze", freeze);
-        let ended = cluster.run("run").await;
+        let ended = cluster.run("run");
         assert!(ended.code == 1 && ended.log.contains("apart: set the wrong one right"), "{ended:?}");
         assert_eq!((cluster.drains("ready"), cluster.in_flight("frozen")), (drains, None), "{ended:?}");
     }
 }
 
-#[tokio::test]
-async fn a_pool_that_is_not_ready_still_has_a_metric_to_alert_on() {
-    let cluster = Recorded::now(VERSIONS[1]).await;
+#[test]
+fn a_pool_that_is_not_ready_still_has_a_metric_to_alert_on() {
+    let cluster = Recorded::now(VERSIONS[1]);
     cluster.change(&pool("failed"), |pool| pool["status"]["conditions"] = json!([{"type": "Ready", "status": "False"}]));
-    let metrics = cluster.ok("run --metrics-file -").await.stdout;
+    let metrics = cluster.ok("run --metrics-file -").stdout;
     let broken: Vec<&str> = metrics.lines().filter(|line| line.starts_with("noderotation_needs_repair") && line.ends_with('1')).collect();
     assert_eq!(broken, ["noderotation_needs_repair{nodepool=\"failed\"} 1"]);
 }

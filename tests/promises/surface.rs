@@ -15,7 +15,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-use crate::recorded::{LEASE, Recorded, VERSIONS, file, pool, root};
+use crate::recorded::{LEASE, Recorded, VERSIONS, file, pool};
 
 /// The number of released lines, and their SHA-256. A release raises the number.
 const RELEASED: (usize, &str) = (1051, "c42d68d3fcc3c1227c2460f569c3e6e4c124b80f2408c19c6d9af4fd8cecc8fb");
@@ -28,9 +28,9 @@ fn no_released_line_is_changed_or_removed() {
     assert_eq!(format!("{:x}", Sha256::digest(released)), RELEASED.1, "put the line back, and keep what it names");
 }
 
-#[tokio::test]
-async fn nothing_is_gone_or_has_another_type() {
-    let mut present = outputs().await;
+#[test]
+fn nothing_is_gone_or_has_another_type() {
+    let mut present = outputs();
     present.extend(command_line().into_iter().chain(names()));
     schema("crd ", &documents(CRD)[0]["spec"]["versions"][0]["schema"]["openAPIV3Schema"], &mut present);
     for folder in ["crds", "cronjob", "kustomize", "docs/runbook"] {
@@ -46,7 +46,7 @@ async fn nothing_is_gone_or_has_another_type() {
     let (gone, new) = (lacking(&promised, &present), lacking(&present, &promised));
     assert!(gone.is_empty(), "people rely on these; keep them, by an alias if need be:\n{gone}");
     if std::env::var_os("UPDATE_SURFACE").is_some() {
-        return fs::write(root().join("tests/promises/surface.txt"), text + &new).unwrap();
+        return fs::write("tests/promises/surface.txt", text + &new).unwrap();
     }
     assert!(new.is_empty() || std::env::var_os("NODEROTATION_ALL").is_none(), "UPDATE_SURFACE=1 appends these:\n{new}");
 }
@@ -88,18 +88,18 @@ fn names() -> Lines {
 }
 
 /// The exit codes and JSON fields of commands, on inputs that fill their lists.
-async fn outputs() -> Lines {
+fn outputs() -> Lines {
     let mut lines = Lines::new();
-    let mut note = async |cluster: &Recorded, line: &str| {
-        let (ended, command) = (cluster.run(line).await, line.split(' ').next().unwrap());
+    let mut note = |cluster: &Recorded, line: &str| {
+        let (ended, command) = (cluster.run(line), line.split(' ').next().unwrap());
         lines.insert(format!("exit {} of {line}", ended.code));
         let text = if command == "run" { ended.log } else { ended.stdout };
         for value in serde_json::Deserializer::from_str(&text).into_iter() {
             fields(&format!("json {command} $"), &value.unwrap(), &mut lines);
         }
     };
-    note(&Recorded::now(VERSIONS[0]).await, "run --log-format json").await;
-    let cluster = Recorded::at(VERSIONS[0], parse_annotation("2027-01-06T03:00:00Z").unwrap()).await;
+    note(&Recorded::now(VERSIONS[0]), "run --log-format json");
+    let cluster = Recorded::at(VERSIONS[0], parse_annotation("2027-01-06T03:00:00Z").unwrap());
     for line in [
         "plan -o json",
         "status -o json",
@@ -111,7 +111,7 @@ async fn outputs() -> Lines {
         "plan --context missing",
         "freeze ready",
     ] {
-        note(&cluster, line).await;
+        note(&cluster, line);
     }
     cluster.annotate(&pool("pending"), "active-rotation", None);
     cluster.annotate(&pool("frozen"), "freeze", Some("soon"));
@@ -119,8 +119,8 @@ async fn outputs() -> Lines {
     cluster.change(policy, |policy| policy["spec"]["nodePoolSelector"]["matchLabels"]["rotate"] = json!("expired"));
     for renewed in ["2027-01-06T03:00:00Z", "2027-01-06T02:00:00Z"] {
         cluster.change(LEASE, |lease| lease["spec"] = json!({"holderIdentity": "a", "renewTime": renewed}));
-        note(&cluster, "plan -o json").await;
-        note(&cluster, "status -o json").await;
+        note(&cluster, "plan -o json");
+        note(&cluster, "status -o json");
     }
     lines
 }
@@ -156,13 +156,13 @@ fn schema(path: &str, of: &Value, lines: &mut Lines) {
 
 /// Each path, the objects and alerts in each file, and the parts and settings of each kustomization.
 fn files(path: &Path, lines: &mut Lines) {
-    if let Ok(entries) = fs::read_dir(root().join(path)) {
+    if let Ok(entries) = fs::read_dir(path) {
         return entries.for_each(|entry| files(&path.join(entry.unwrap().file_name()), lines));
     }
     let name = path.display();
     lines.insert(format!("file {name}"));
     if path.extension().is_some_and(|extension| extension == "yaml") {
-        for object in objects(&root().join(path)) {
+        for object in objects(path) {
             let [kind, namespace, own] = [&object["kind"], &object["metadata"]["namespace"], &object["metadata"]["name"]].map(text);
             // These can't be changed in a cluster.
             let fixed = ["/value", "/preemptionPolicy", "/roleRef/name"].into_iter().filter_map(|field| object.pointer(field));
@@ -180,7 +180,7 @@ fn files(path: &Path, lines: &mut Lines) {
 fn objects(path: &Path) -> Vec<Value> {
     let path = if path.is_dir() { path.join("kustomization.yaml") } else { path.to_owned() };
     let own = documents(&fs::read_to_string(&path).unwrap());
-    let resources = items(&own[0]["resources"]).filter(|_| !path.starts_with(root().join("kustomize/components")));
+    let resources = items(&own[0]["resources"]).filter(|_| !path.starts_with("kustomize/components"));
     resources.flat_map(|resource| objects(&path.with_file_name(text(resource)))).chain(own.clone()).collect()
 }
 

@@ -35,13 +35,7 @@ fn terms() -> Terms {
     Terms { now: parse_annotation("2026-11-30T07:00:00Z").unwrap(), cadence: TimeDelta::minutes(1), nodes: 0, pool: None }
 }
 
-type File = (&'static str, String);
-
-fn file(name: &'static str, text: &str) -> File {
-    (name, text.into())
-}
-
-fn judge(files: &[File], terms: &Terms) -> judge::Verdict {
+fn judge(files: &[(&str, &str)], terms: &Terms) -> judge::Verdict {
     let mut input = Input::default();
     for (name, text) in files {
         input.add(name, Text::new(text.as_bytes()).unwrap()).unwrap();
@@ -49,13 +43,13 @@ fn judge(files: &[File], terms: &Terms) -> judge::Verdict {
     super::judge(input, terms)
 }
 
-fn told(files: &[File]) -> String {
+fn told(files: &[(&str, &str)]) -> String {
     show::text(&judge(files, &terms()), &terms(), PIPE)
 }
 
 #[test]
 fn a_good_policy_tells_its_windows_and_its_pools_what_follows() {
-    insta::assert_snapshot!(told(&[file("policy.yaml", POLICY), file("pools.yaml", POOL)]));
+    insta::assert_snapshot!(told(&[("policy.yaml", POLICY), ("pools.yaml", POOL)]));
 }
 
 #[test]
@@ -65,22 +59,22 @@ fn each_problem_has_its_place_and_what_would_be_right() {
         .replace("02:00", "2:00")
         .replace("[Wed, Sat]", "[Wed, Saturday]")
         .replace("spec:", "spec:\n  minRotationChance: 2\n  surge:\n    readyTimeout: 1.5h");
-    insta::assert_snapshot!(told(&[file("policy.yaml", &text), file("broken.yaml", "a: [\n")]));
+    insta::assert_snapshot!(told(&[("policy.yaml", &text), ("broken.yaml", "a: [\n")]));
 }
 
 #[test]
 fn conflicts_findings_and_doubles_are_told_where_they_are_to_be_mended() {
     let saturdays = POLICY.replace("[Wed, Sat]", "[Sat]").replace("nights", "saturdays");
     let tied = format!("{POLICY}{POOL}---\n{saturdays}---\n{saturdays}");
-    insta::assert_snapshot!(told(&[file("all.yaml", &tied)]));
+    insta::assert_snapshot!(told(&[("all.yaml", &tied)]));
     let fatal = format!("{}{}", saturdays, POOL.replace("      terminationGracePeriod: 1h\n", ""));
-    insta::assert_snapshot!(told(&[file("fatal.yaml", &fatal)]));
+    insta::assert_snapshot!(told(&[("fatal.yaml", &fatal)]));
 }
 
 #[test]
 fn json_has_the_documented_shape() {
-    insta::assert_snapshot!(show::json(&judge(&[file("p.yaml", POLICY), file("n.yaml", POOL)], &terms()), &terms()));
-    let broken = judge(&[file("broken.yaml", &POLICY.replace("06:00", "6:00"))], &terms());
+    insta::assert_snapshot!(show::json(&judge(&[("p.yaml", POLICY), ("n.yaml", POOL)], &terms()), &terms()));
+    let broken = judge(&[("broken.yaml", &POLICY.replace("06:00", "6:00"))], &terms());
     let told: serde_json::Value = serde_json::from_str(&show::json(&broken, &terms())).unwrap();
     let expected = serde_json::json!([{
         "file": "broken.yaml", "line": 11, "column": 12, "severity": "error", "code": "InvalidField", "object": "RotationPolicy nights",
@@ -91,7 +85,7 @@ fn json_has_the_documented_shape() {
 
 #[test]
 fn ci_systems_get_each_diagnostic_with_its_place() {
-    let told = judge(&[file("a,b.yaml", &format!("{POLICY}  suspend: 5%\n"))], &terms()).diagnostics;
+    let told = judge(&[("a,b.yaml", &format!("{POLICY}  suspend: 5%\n"))], &terms()).diagnostics;
     let message = r#"RotationPolicy nights: spec.suspend: "5%": must be true or false"#;
     assert_eq!(ci::github(&told), format!("::error file=a%2Cb.yaml,line=12,col=12,title=InvalidField::{}\n", message.replace('%', "%25")));
     let sarif: serde_json::Value = serde_json::from_str(&ci::sarif(&told)).unwrap();
@@ -106,20 +100,20 @@ fn ci_systems_get_each_diagnostic_with_its_place() {
 fn a_lifetime_on_the_command_line_stands_for_a_pool() {
     let pool = serde_json::from_value(serde_json::json!({"spec": {"template": {"spec": {"expireAfter": "72h"}}}})).unwrap();
     let terms = Terms { pool: Some(pool), nodes: 500, ..terms() };
-    insta::assert_snapshot!(show::text(&judge(&[file("policy.yaml", POLICY)], &terms), &terms, PIPE));
+    insta::assert_snapshot!(show::text(&judge(&[("policy.yaml", POLICY)], &terms), &terms, PIPE));
 }
 
 #[test]
 fn a_blackout_that_nodes_do_not_outlive_is_told() {
     let blackout = "  blackouts:\n    - {timezone: Europe/Berlin, from: \"2026-12-19\", to: \"2027-01-04\", reason: holidays}\n";
-    insta::assert_snapshot!(told(&[file("all.yaml", &format!("{POLICY}{blackout}{POOL}"))]));
+    insta::assert_snapshot!(told(&[("all.yaml", &format!("{POLICY}{blackout}{POOL}"))]));
     // Without a NodePool nobody knows how long nodes live.
-    assert!(!told(&[file("policy.yaml", &format!("{POLICY}{blackout}"))]).contains("BlackoutCutsChances"));
+    assert!(!told(&[("policy.yaml", &format!("{POLICY}{blackout}"))]).contains("BlackoutCutsChances"));
 }
 
 #[test]
 fn only_times_at_which_something_may_start_are_told() {
-    let with = |fields: &str| told(&[file("policy.yaml", &format!("{POLICY}{fields}"))]);
+    let with = |fields: &str| told(&[("policy.yaml", &format!("{POLICY}{fields}"))]);
     // The blackout begins in the middle of the second window.
     insta::assert_snapshot!(with(
         "  blackouts:\n    - {timezone: America/New_York, from: \"2026-12-04\", to: \"2026-12-12\", reason: sale}\n"
@@ -134,7 +128,7 @@ fn only_times_at_which_something_may_start_are_told() {
 #[test]
 fn files_under_which_nothing_would_ever_rotate_end_with_2() {
     let codes = |text: &str| {
-        let verdict = judge(&[file("all.yaml", text)], &terms());
+        let verdict = judge(&[("all.yaml", text)], &terms());
         (verdict.exit_code(), verdict.diagnostics.into_iter().map(|told| (told.code, told.line)).collect::<Vec<_>>())
     };
     let idle = |code, line| (ExitCode::Usage, vec![(code, line)]);
@@ -159,7 +153,7 @@ fn a_pool_at_its_limit_is_told() {
         let pool = format!("{POOL}status: {{resources: {{{used}}}}}\n")
             .replace("spec:\n  template", &format!("spec:\n  limits: {{{limits}}}\n  template"));
         let terms = Terms { nodes, ..terms() };
-        let verdict = judge(&[file("all.yaml", &format!("{POLICY}{pool}"))], &terms);
+        let verdict = judge(&[("all.yaml", &format!("{POLICY}{pool}"))], &terms);
         verdict.diagnostics.into_iter().map(|told| told.message).collect::<Vec<_>>()
     };
     let full = |room: &str| vec![format!("no replacement fits, so nothing starts ({room}): raise the limits by at least one node")];
@@ -176,7 +170,7 @@ proptest! {
     fn no_damage_panics(at in 0..POLICY.len() + POOL.len(), remove in 0..40usize, insert in "[-a-z:\\[\\]{}&*<\"' \n0-9~!|>#%@`,.\\PC]{0,6}") {
         let text = format!("{POLICY}{POOL}");
         let damaged = format!("{}{insert}{}", &text[..at], &text[(at + remove).min(text.len())..]);
-        let verdict = judge(&[file("damaged.yaml", &damaged)], &terms());
+        let verdict = judge(&[("damaged.yaml", &damaged)], &terms());
         show::text(&verdict, &terms(), PIPE);
     }
 }

@@ -126,6 +126,5 @@ mod tests {
         fs::File::create(folder.join("huge")).unwrap().set_len(BYTES + 1).unwrap();
         assert!(names(folder, &["huge"]).unwrap_err().starts_with("reading huge: it has more than 4 GiB"));
         assert!(names(folder, &["none"]).unwrap_err().starts_with("there is no .yaml, .yml or .json file in "));
-        assert!(names(folder, &["missing.yaml"]).unwrap_err().starts_with("reading missing.yaml: No such file"));
     }
 }

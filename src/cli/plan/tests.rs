@@ -50,17 +50,6 @@ fn colour_only_where_it_is_asked_for() {
 }
 
 #[test]
-fn the_writes_told_are_the_writes_of_the_decision() {
-    let decision = fixture::look().decision;
-    for pool in plan(None).pools {
-        let step = &decision.steps[&pool.name];
-        let told: Vec<String> = pool.step.effects.iter().map(|write| write.what.clone()).collect();
-        let decided: Vec<String> = step.aside.iter().chain(&step.effects).map(|planned| planned.effect.to_string()).collect();
-        assert_eq!((pool.step.action, told), (step.action.code, decided));
-    }
-}
-
-#[test]
 fn no_window_promises_a_start_that_a_gate_forbids() {
     let promised = |change: &dyn Fn(&mut NodePool)| {
         let (mut view, now, config) = (fixture::view(), fixture::at(fixture::NOW), fixture::config());

@@ -7,6 +7,7 @@ use super::*;
 use crate::{
     api::time::{later, to_annotation},
     clock::wall,
+    world::history::Event,
 };
 
 mod fleets;
@@ -18,63 +19,57 @@ struct Typed {
     args: SimulateArgs,
 }
 
-const SMALL: [&str; 8] = ["--nodes", "6", "--pools", "2", "--from", "2026-12-01", "--days", "9"];
-
-fn typed(arguments: &[&str]) -> SimulateArgs {
-    Typed::parse_from([&["simulate"], arguments].concat()).args
+/// The forecast from 1 December for 9 days, unless these flags say otherwise. A value lasts until the next flag.
+fn told(flags: &str) -> Result<Forecast, String> {
+    let line = format!("simulate --from 2026-12-01 --days 9 {flags}").replace(" --", "\n--");
+    forecast(&Typed::parse_from(line.lines().flat_map(|flag| flag.trim().splitn(2, ' '))).args, Found::default())
 }
 
-fn told(arguments: &[&str]) -> Result<Forecast, String> {
-    forecast(&typed(arguments), Found::default())
-}
-
-fn small(more: &[&str]) -> Forecast {
-    told(&[&SMALL, more].concat()).unwrap()
+fn small(flags: &str) -> Forecast {
+    told(&format!("--nodes 6 --pools 2 {flags}")).unwrap()
 }
 
 const SCREEN: Screen = Screen { width: Some(100), height: None, colour: false, headers: true };
 
 /// A forecast for a file with this text.
-fn of_yaml(text: &str, more: &[&str]) -> Result<Forecast, String> {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("fleet.yaml");
-    fs::write(&path, text).unwrap();
-    let path = path.to_str().unwrap();
-    let told = told(&[&["-f", path, "--from", "2026-12-01", "--days", "9"], more].concat());
-    told.map_err(|why| why.replace(path, "fleet.yaml"))
+fn of_yaml(text: &str, flags: &str) -> Result<Forecast, String> {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    fs::write(&file, text).unwrap();
+    let path = file.path().to_str().unwrap();
+    told(&format!("--filename {path} {flags}")).map_err(|why| why.replace(path, "fleet.yaml"))
 }
 
 #[test]
 fn the_text_ends_with_the_answer() {
-    let text = text::text(&small(&[]), false, SCREEN);
+    let text = text::text(&small(""), false, SCREEN);
     assert!(text.lines().all(|line| line.chars().count() <= 100), "{text}");
     insta::assert_snapshot!(text);
 }
 
 #[test]
 fn every_event_is_a_line_where_it_is_asked_for() {
-    let forecast = small(&["--pools", "1", "--nodes", "2"]);
+    let forecast = small("--pools 1 --nodes 2");
     insta::assert_snapshot!(text::text(&forecast, true, Screen { width: None, ..SCREEN }));
 }
 
 #[test]
 fn json_has_the_documented_shape() {
-    insta::assert_snapshot!(structured(&small(&["--nodes", "2", "--days", "5"]), false));
+    insta::assert_snapshot!(structured(&small("--nodes 2 --days 5"), false));
 }
 
 #[test]
 fn rare_windows_have_a_price_and_the_answer_ends_with_the_remedy() {
-    let answer = |window| text::text(&small(&["--days", "40", "--window", window]), false, SCREEN).lines().last().unwrap().to_owned();
+    let answer = |window| text::text(&small(&format!("--days 40 --window {window}")), false, SCREEN).lines().last().unwrap().to_owned();
     assert_eq!(answer("Wed,Sat 02:00-06:00 Europe/Berlin"), "2.1 times the drains. With a window every night: 1.2 times.");
     assert_eq!(answer("daily 02:00-06:00 Europe/Berlin"), "1.2 times the drains.");
     // One node expires before the first window opens at ten.
-    let by_day = text::price(&small(&["--days", "40", "--window", "Wed,Sat 10:00-12:00 Europe/Berlin"])).unwrap();
+    let by_day = text::price(&small("--days 40 --window Wed,Sat 10:00-12:00 Europe/Berlin")).unwrap();
     assert_eq!(by_day, "2.1 times the drains. With a window every day: 1.2 times, and Karpenter expires 0 nodes instead of 1.");
 }
 
 #[test]
 fn a_long_forecast_is_told_by_the_week() {
-    let forecast = small(&["--days", "60", "--nodes", "2"]);
+    let forecast = small("--days 60 --nodes 2");
     assert!(forecast.stretches(None).len() < 10);
     assert!(text::text(&forecast, false, SCREEN).contains("week of Mon 07 Dec 2026"));
 }
@@ -83,7 +78,7 @@ fn a_long_forecast_is_told_by_the_week() {
 fn the_page_is_one_file_without_network_and_escapes_what_it_tells() {
     let pool =
         "apiVersion: karpenter.sh/v1\nkind: NodePool\nmetadata: {name: '<script>alert(1)</script>&\"'}\nspec: {limits: {nodes: 60}}\n";
-    let forecast = of_yaml(pool, &["--nodes", "3"]).unwrap();
+    let forecast = of_yaml(pool, "--nodes 3").unwrap();
     let page = html::page(&forecast);
     assert!(!page.contains("<script"), "{page}");
     assert!(!page.contains("http:") && !page.contains("https:"));
@@ -114,7 +109,7 @@ fn windows_and_times_are_read_as_people_write_them() {
 
 #[test]
 fn what_ifs_are_told_with_their_times() {
-    let told = small(&["--fail-capacity", "02:00-03:00", "--drain", "45m", "--outage", "6h"]).assumed;
+    let told = small("--fail-capacity 02:00-03:00 --drain 45m --outage 6h").assumed;
     assert_eq!(
         told[3..],
         [
@@ -123,10 +118,10 @@ fn what_ifs_are_told_with_their_times() {
             "what if no pass runs Tue 2026-12-01 01:00 to Tue 2026-12-01 07:00 Europe/Berlin",
         ]
     );
-    let limited = |max| small(&["--max-in-flight", max]);
+    let limited = |max| small(&format!("--max-in-flight {max}"));
     assert_eq!(limited("1").assumed[3..], ["what if no more than 1 rotation is in flight in the cluster"]);
-    assert_eq!(limited("2"), small(&[]));
-    let between = small(&["--outage", "2026-12-02T01:00:00Z/2026-12-02T02:00:00Z", "--fail-capacity", "23:30-00:30 UTC"]).assumed;
+    assert_eq!(limited("2"), small(""));
+    let between = small("--outage 2026-12-02T01:00:00Z/2026-12-02T02:00:00Z --fail-capacity 23:30-00:30 UTC").assumed;
     assert_eq!(between[4], "what if no pass runs Wed 2026-12-02 02:00 to Wed 2026-12-02 03:00 Europe/Berlin");
     assert!(between[3].starts_with("what if no instance is to be had 10 times, first Tue 2026-12-01 00:30"), "{between:?}");
 }
@@ -155,14 +150,14 @@ spec:
 
 #[test]
 fn a_pool_that_no_policy_selects_is_told_and_fares_as_without() {
-    let forecast = of_yaml(FLEET, &[]).unwrap();
+    let forecast = of_yaml(FLEET, "").unwrap();
     assert_eq!(forecast.pools[0].policy, None);
     let text = text::text(&forecast, false, SCREEN);
     assert!(text.contains("web: no policy selects this NodePool, so it is not rotated"), "{text}");
     assert_eq!(forecast.pools[0].with, forecast.pools[0].without);
-    let with = of_yaml(FLEET, &["--window", "Wed,Sat 02:00-06:00"]).unwrap();
+    let with = of_yaml(FLEET, "--window Wed,Sat 02:00-06:00").unwrap();
     assert_eq!(with.pools[0].policy.as_deref(), Some("windows"));
-    let suspended = of_yaml(&FLEET.replace("  nodePoolSelector", "  suspend: true\n  nodePoolSelector"), &[]).unwrap();
+    let suspended = of_yaml(&FLEET.replace("  nodePoolSelector", "  suspend: true\n  nodePoolSelector"), "").unwrap();
     assert_eq!(suspended.assumed[1], "the policy other is suspended: nothing starts under it");
     // On 2 December, and its replacement a week later.
     assert_eq!(with.pools[0].outcomes.success, 2);
@@ -171,7 +166,7 @@ fn a_pool_that_no_policy_selects_is_told_and_fares_as_without() {
 #[test]
 fn each_policy_governs_a_made_up_pool_and_each_pool_has_a_policy() {
     let governing = |policies: &str| -> Vec<Option<String>> {
-        let forecast = told(&["--policy", policies, "--from", "2026-12-01", "--days", "1", "--pools", "1"]).unwrap();
+        let forecast = told(&format!("--policy {policies} --days 1 --pools 1")).unwrap();
         forecast.pools.into_iter().map(|pool| pool.policy).collect()
     };
     assert_eq!(governing("kustomize/policies/eks-auto-mode.yaml"), [Some("eks-auto-mode".to_owned())]);
@@ -181,14 +176,14 @@ fn each_policy_governs_a_made_up_pool_and_each_pool_has_a_policy() {
 #[test]
 fn a_pool_known_by_its_claims_alone_is_under_the_policy() {
     let (_, claim) = FLEET.split_once("- apiVersion: karpenter.sh/v1\n  kind: NodeClaim").unwrap();
-    let forecast = of_yaml(&format!("kind: List\nitems:\n- apiVersion: karpenter.sh/v1\n  kind: NodeClaim{claim}"), &[]).unwrap();
+    let forecast = of_yaml(&format!("kind: List\nitems:\n- apiVersion: karpenter.sh/v1\n  kind: NodeClaim{claim}"), "").unwrap();
     assert_eq!(forecast.pools[0].policy.as_deref(), Some("other"));
     assert_eq!(forecast.assumed[2], "the labels of these NodePools are those that the policies select");
 }
 
 #[test]
 fn no_fleet_is_made_up_in_place_of_output_that_kubectl_failed_to_give() {
-    let why = |text: &str| of_yaml(text, &[]).unwrap_err();
+    let why = |text: &str| of_yaml(text, "").unwrap_err();
     assert_eq!(why("\n"), "fleet.yaml is empty");
     assert_eq!(why("NAME   NODECLASS\nweb    default\n"), "fleet.yaml is a table: add `-o yaml` to the kubectl command");
     let node = "apiVersion: v1\nkind: Node\nmetadata: {name: a, creationTimestamp: 2026-11-25T00:00:00Z}\n";
@@ -197,14 +192,14 @@ fn no_fleet_is_made_up_in_place_of_output_that_kubectl_failed_to_give() {
         assert_eq!(why(text), "there is no NodePool in fleet.yaml: is it the output of `kubectl get -o yaml`?");
     }
     // A policy alone is for a fleet that is made up.
-    assert_eq!(of_yaml(policy, &["--nodes", "4"]).unwrap().pools.len(), 4);
+    assert_eq!(of_yaml(policy, "--nodes 4").unwrap().pools.len(), 4);
     let wrong = why(&FLEET.replace("noderotation.io", "noderotations.io"));
     assert!(wrong.ends_with("apiVersion: \"noderotations.io/v1alpha1\": must be noderotation.io/v1alpha1"), "{wrong}");
 }
 
 #[test]
 fn what_cannot_be_read_is_named_with_its_place_and_what_would_be_right() {
-    let wrong = |from: &str, to: &str| of_yaml(&FLEET.replacen(from, to, 1), &[]).unwrap_err();
+    let wrong = |from: &str, to: &str| of_yaml(&FLEET.replacen(from, to, 1), "").unwrap_err();
     let told = [
         wrong("expireAfter: 336h", "expireAfter: 14d"),
         wrong(
@@ -215,9 +210,9 @@ fn what_cannot_be_read_is_named_with_its_place_and_what_would_be_right() {
         wrong("start: \"02:00\"", "start: 2am"),
         wrong("items:", "items: ["),
         wrong("name: web-1, ", ""),
-        told(&["-f", "there-is-no-such-file.yaml"]).unwrap_err(),
-        told(&["--policy", "kustomize/base/kustomization.yaml"]).unwrap_err(),
-        told(&["--nodes", "2", "--pools", "3"]).unwrap_err(),
+        told("--filename there-is-no-such-file.yaml").unwrap_err(),
+        told("--policy kustomize/base/kustomization.yaml").unwrap_err(),
+        told("--nodes 2 --pools 3").unwrap_err(),
     ];
     insta::assert_snapshot!(told.join("\n"));
 }
@@ -244,15 +239,15 @@ spec: {maxUnavailable: 1, selector: {matchLabels: {app: cart}}}
 fn numbers_that_nobody_could_mean_are_refused_or_passed_over() {
     let fleet = format!("{FLEET}{WORKLOAD}");
     // The size of a workload is the number of its Pods, not its controller's `replicas`.
-    let many = of_yaml(&fleet.replace("replicas: 2}", "replicas: 2000000000}"), &[]);
-    assert_eq!(many, of_yaml(&fleet, &[]));
+    let many = of_yaml(&fleet.replace("replicas: 2}", "replicas: 2000000000}"), "");
+    assert_eq!(many, of_yaml(&fleet, ""));
     for (amount, told) in [
         (r#""18446744073709551615%""#, r#"spec.maxUnavailable: "18446744073709551615%""#),
         (r#""101%""#, r#"spec.maxUnavailable: "101%""#),
         ("some", r#"spec.maxUnavailable: "some""#),
         ("-1", "spec.maxUnavailable: -1"),
     ] {
-        let why = of_yaml(&fleet.replace("maxUnavailable: 1", &format!("maxUnavailable: {amount}")), &[]).unwrap_err();
+        let why = of_yaml(&fleet.replace("maxUnavailable: 1", &format!("maxUnavailable: {amount}")), "").unwrap_err();
         let right = format!("PodDisruptionBudget cart: {told}: a whole number from 0 on, or a percentage such as \"50%\"");
         assert!(why.ends_with(&right), "{why}");
     }
@@ -263,10 +258,8 @@ fn no_replacement_starts_if_the_only_gpu_of_a_pool_is_in_use() {
     let gpu = r#"cpu: "4", nvidia.com/gpu: "1""#;
     let fleet = format!("{FLEET}{WORKLOAD}").replace(r#"cpu: "4""#, gpu).replace("cpu: 500m", r#"cpu: 500m, nvidia.com/gpu: "1""#);
     let told = |limit: &str| {
-        let forecast = of_yaml(
-            &fleet.replace("spec: {template:", &format!("spec: {{limits: {limit}, template:")),
-            &["--window", "Wed,Sat 02:00-06:00"],
-        );
+        let forecast =
+            of_yaml(&fleet.replace("spec: {template:", &format!("spec: {{limits: {limit}, template:")), "--window Wed,Sat 02:00-06:00");
         let pool = forecast.unwrap().pools.remove(0);
         (pool.with.expired, pool.outcomes.success, pool.conditions.into_iter().map(|condition| condition.reason).collect::<Vec<_>>())
     };
@@ -277,11 +270,11 @@ fn no_replacement_starts_if_the_only_gpu_of_a_pool_is_in_use() {
 #[test]
 fn starts_are_as_long_as_those_that_nodeclaims_show() {
     let started = r#"status: {conditions: [{type: Initialized, status: "True", lastTransitionTime: "2026-11-25T00:03:10Z"}], "#;
-    let forecast = of_yaml(&FLEET.replace("status: {", started), &["--window", "Wed,Sat 02:00-06:00"]).unwrap();
+    let forecast = of_yaml(&FLEET.replace("status: {", started), "--window Wed,Sat 02:00-06:00").unwrap();
     let expected = "a new node is Ready after about 3m30s (as its NodeClaims show), and a drain takes at least 10m (drainEstimate)";
     assert_eq!(forecast.assumed.last().unwrap(), expected);
     let at = |event| forecast.timeline.iter().find(|entry| entry.event == event).unwrap().at;
-    let start = at(crate::world::history::Event::Ready) - at(crate::world::history::Event::Launched);
+    let start = at(Event::Ready) - at(Event::Launched);
     assert!((TimeDelta::seconds(180)..TimeDelta::seconds(240)).contains(&start), "{start}");
 }
 
@@ -299,32 +292,19 @@ spec:
 
 #[test]
 fn before_a_blackout_that_nodes_cannot_outlive_their_ends_stay_spread() {
-    let folder = tempfile::tempdir().unwrap();
-    let policy = folder.path().join("policy.yaml");
-    fs::write(&policy, CHRISTMAS).unwrap();
-    let told = |from: &str, lifetime: &str| {
-        let shape = ["--nodes", "14", "--pools", "1", "--days", "34", "--from", from, "--expire-after", lifetime];
-        let forecast = told(&[&shape[..], &["--policy", policy.to_str().unwrap()]].concat()).unwrap();
-        let expired =
-            forecast.stretches(None).into_iter().map(|day| day.outside.of(crate::world::history::Event::Expired)).max().unwrap_or_default();
+    let told = |lifetime| {
+        let forecast = of_yaml(CHRISTMAS, &format!("--nodes 14 --pools 1 --days 34 --from 2026-12-08 --expire-after {lifetime}")).unwrap();
+        let expired = forecast.stretches(None).into_iter().map(|day| day.outside.of(Event::Expired)).max().unwrap_or_default();
         let blackout = forecast.pools[0].conditions.iter().find(|condition| condition.reason == "BlackoutCutsChances").cloned();
         (expired, blackout.map(|condition| (to_annotation(condition.first), condition.message)))
     };
-    let (most, finding) = told("2026-12-08", "336h");
+    let (most, finding) = told("336h");
     assert!(most <= 5, "{most} nodes end in one night");
     let message = "All 14 nodes of this pool end between 19 December and 4 January: they live 14 days, and no window opens for 19 days. \
                    expireAfter: 480h avoids it.";
     assert_eq!(finding, Some(("2026-12-08T00:00:00Z".into(), format!("{message} {}.", crate::api::karpenter::TEMPLATE_DRIFT))));
     // The advice was tried.
-    assert_eq!(told("2026-12-08", "480h").0, 0);
-}
-
-#[test]
-fn json_as_kubectl_prints_it_is_read_too() {
-    let yaml: Vec<serde_json::Value> =
-        serde_yaml_ng::Deserializer::from_str(FLEET).map(|document| serde::Deserialize::deserialize(document).unwrap()).collect();
-    let json: Vec<String> = yaml.iter().map(|value| format!("{value:#}")).collect();
-    assert_eq!(of_yaml(&json.join("\n"), &[]), of_yaml(FLEET, &[]));
+    assert_eq!(told("480h").0, 0);
 }
 
 /// `kubectl get --raw` prints such a list where there is none.
@@ -333,7 +313,7 @@ fn an_empty_list_of_budgets_says_that_no_workload_has_one() {
     let (fleet, _) = FLEET.split_once("---\n").unwrap();
     let pod = "---\napiVersion: v1\nkind: Pod\nmetadata: {name: cart, namespace: shop}\nspec: {nodeName: node-1}\n";
     let is_assumed = |budgets: &str| {
-        let forecast = of_yaml(&format!("{fleet}{pod}{budgets}"), &[]).unwrap();
+        let forecast = of_yaml(&format!("{fleet}{pod}{budgets}"), "").unwrap();
         forecast.assumed.iter().any(|line| line.starts_with("there is no PodDisruptionBudget in what was given"))
     };
     assert!(is_assumed("") && is_assumed("---\napiVersion: v1\nkind: List\nitems: []\n"));
@@ -351,8 +331,8 @@ fn it_begins_at_the_next_midnight() {
 #[test]
 fn with_the_at_once_of_the_finding_no_node_expires() {
     let play = |at_once| {
-        let fleet = ["--nodes", "60", "--pools", "1", "--expire-after", "120h", "--days", "3", "--pods-per-node", "2"];
-        small(&[&fleet[..], &["--window", "daily 00:00-02:00", "--at-once", at_once]].concat()).pools.remove(0)
+        let fleet = "--nodes 60 --pools 1 --expire-after 120h --days 3 --pods-per-node 2";
+        small(&format!("{fleet} --window daily 00:00-02:00 --at-once {at_once}")).pools.remove(0)
     };
     let one = play("1");
     let (_, advised) = one.findings[0].message.split_once("set surge.atOnce to ").unwrap();
@@ -362,9 +342,9 @@ fn with_the_at_once_of_the_finding_no_node_expires() {
 
 #[test]
 fn a_change_of_the_templates_is_shown_in_windows_and_at_any_hour() {
-    let forecast = small(&["--days", "2", "--drift-at", "2026-12-01T12:00:00Z"]);
+    let forecast = small("--days 2 --drift-at 2026-12-01T12:00:00Z");
     let ways: Vec<_> = forecast.drift.iter().map(|way| (way.drift_in_windows, way.in_window, way.elsewhere)).collect();
     assert_eq!(ways, [(false, 0, 6), (true, 6, 0)]);
     assert!(html::page(&forecast).contains("true, Karpenter replaces 6 drifted nodes inside windows and 0 at other hours"));
-    assert!(told(&["--drift-at", "2001-01-01"]).unwrap_err().contains("must lie in the forecast"));
+    assert!(told("--drift-at 2001-01-01").unwrap_err().contains("must lie in the forecast"));
 }

@@ -17,27 +17,20 @@ fn blocked() -> Notice {
     notice(Reason::DrainBlocked, "NodePool", "web", "pool-1")
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_event_says_everything_that_the_api_wants() {
     let fake = server();
     let session = session(&fake).await;
     session.tell(&[blocked()]).await;
     let path = fake.store(|store| store.objects.keys().find(|path| path.starts_with(EVENTS)).cloned()).unwrap();
     let mut event = fake.get(&path).unwrap();
-    assert_eq!(event["eventTime"].as_str().unwrap().len(), "2026-11-30T07:00:00.000000Z".len());
-    assert!(event["reportingInstance"].as_str().is_some_and(|instance| !instance.is_empty()));
-    for field in ["eventTime", "reportingInstance"] {
-        event[field] = Value::Null;
-    }
-    for field in ["uid", "creationTimestamp", "resourceVersion"] {
-        event["metadata"].as_object_mut().unwrap().remove(field).unwrap();
-    }
+    assert_ne!(event["reportingInstance"].take().as_str().unwrap(), "");
+    assert_eq!(event["metadata"].take()["namespace"], "default");
     assert_eq!(
         event,
         json!({
             "apiVersion": "events.k8s.io/v1", "kind": "Event", "action": "Assess", "reason": "DrainBlocked", "type": "Warning",
-            "metadata": {"name": path[EVENTS.len() + 1..], "namespace": "default"},
-            "eventTime": null, "reportingController": "noderotation.io/noderotation", "reportingInstance": null,
+            "metadata": null, "eventTime": "2026-11-30T07:00:00.000000Z", "reportingController": "noderotation.io/noderotation", "reportingInstance": null,
             "regarding": {"apiVersion": "karpenter.sh/v1", "kind": "NodePool", "name": "web", "uid": "pool-1"}, "note": "7 of 8 cpu",
         })
     );
@@ -56,24 +49,27 @@ async fn a_condition_is_told_once_while_the_server_remembers_it_and_a_transition
     assert_eq!(posts, [2, 1]);
 }
 
-#[tokio::test]
-async fn conditions_differ_by_object_reason_and_subject_but_not_by_message() {
-    let named = |notice: &Notice, pass: &str| name(notice, pass, at("2026-11-30T07:00:00Z"), 0);
+fn named(notice: &Notice, pass: &str) -> String {
+    name(notice, pass, at("2026-11-30T07:00:00Z"), 0)
+}
+
+#[test]
+fn conditions_differ_by_object_reason_and_subject_but_not_by_message() {
     let first = named(&blocked(), "1");
     assert_eq!(named(&Notice { message: "8 of 8 cpu".into(), ..blocked() }, "2"), first);
-    let others = [
+    let all = [
+        first,
         named(&blocked().on("freeze"), "1"),
         named(&notice(Reason::DrainStuck, "NodePool", "web", "pool-1"), "1"),
         named(&notice(Reason::DrainBlocked, "NodePool", "web", "pool-2"), "1"),
     ];
-    assert_eq!(BTreeSet::from_iter(others).len(), 3);
+    assert_eq!(BTreeSet::from_iter(all).len(), 4);
 }
 
-#[tokio::test]
-async fn an_expired_rotation_has_one_name_whoever_tells_it() {
-    let named =
-        |uid: &str, pass: &str| name(&notice(Reason::RotationExpired, "NodeClaim", "web-a", uid), pass, at("2026-11-30T07:00:00Z"), 0);
-    assert_eq!(named("claim-1", "1"), named("", "2"));
+#[test]
+fn an_expired_rotation_has_one_name_whoever_tells_it() {
+    let expired = |uid| notice(Reason::RotationExpired, "NodeClaim", "web-a", uid);
+    assert_eq!(named(&expired("claim-1"), "1"), named(&expired(""), "2"));
 }
 
 #[tokio::test]
@@ -96,8 +92,7 @@ fn long_texts_and_names_are_cut_to_what_the_api_takes() {
     assert!(note.len() <= NOTE && note.ends_with('…'));
     assert_eq!(cut("short", NOTE), "short");
     let long = notice(Reason::DrainBlocked, "NodePool", &format!("{}.{}", "a".repeat(199), "b".repeat(53)), "pool-1");
-    let name = name(&long, "1", at("2026-11-30T07:00:00Z"), 0);
-    assert_eq!(name.len(), 199 + 1 + 16);
+    assert_eq!(named(&long, "1").len(), 199 + 1 + 16);
 }
 
 #[tokio::test]

@@ -1,6 +1,6 @@
 use std::time::Duration;
 
-use control_plane::memory::{ApiServer, Fault, Store, refuse};
+use control_plane::memory::{ApiServer, Fault, refuse};
 use serde_json::json;
 
 use super::*;
@@ -11,7 +11,7 @@ use crate::{
     kube::{
         session::{Session, Terms},
         stop::{Signal, Stop},
-        tests::{at, server, session, terms},
+        tests::{at, put_first, server, session, terms, times},
     },
 };
 
@@ -55,13 +55,12 @@ async fn run(session: &Session, effect: &Effect) -> String {
     session.apply(effect).await.map_or_else(|failure| failure.to_string(), |outcome| brief(&outcome))
 }
 
-/// Annotates the pool, as a rival would.
-fn rival(key: &'static str, value: &'static str) -> Fault {
-    Fault::First(Box::new(move |store| {
-        let mut pool = store.objects[POOL].clone();
-        pool["metadata"]["annotations"][key] = json!(value);
-        store.put(POOL, pool);
-    }))
+/// A pass whose next requests with this method have these faults.
+async fn meeting(method: &'static str, faults: impl IntoIterator<Item = Fault>) -> (ApiServer, Session) {
+    let fake = fake();
+    let session = session(&fake).await;
+    faults.into_iter().for_each(|fault| fake.fault(method, fault));
+    (fake, session)
 }
 
 #[tokio::test]
@@ -74,114 +73,47 @@ async fn a_patch_lands_with_what_stood_before_and_after() {
     assert_eq!(run(&session, &anchor()).await, "Already");
 }
 
-#[tokio::test]
-async fn a_conflict_is_judged_again_on_the_new_copy() {
-    let fake = fake();
-    let session = session(&fake).await;
-    fake.fault("PATCH", rival("team", "a"));
-    assert_eq!(run(&session, &anchor()).await, "landed 4 > 5");
-    fake.store(|store| store.put(POOL, json!({"metadata": {"name": "web"}})));
-    fake.fault("PATCH", rival(keys::ACTIVE_ROTATION, "web-b"));
-    assert!(run(&session, &anchor()).await.starts_with("Raced("));
-}
-
-#[tokio::test]
-async fn a_write_whose_answer_is_lost_has_landed_with_what_stood_before_it() {
-    let fake = fake();
-    let session = session(&fake).await;
-    fake.fault("PATCH", Fault::LoseAnswer);
-    assert_eq!(run(&session, &anchor()).await, "landed 1 > 4");
-    assert_eq!(fake.sent("PATCH").len(), 1);
-}
-
-#[tokio::test]
-async fn a_write_that_a_proxy_delivers_twice_has_landed() {
-    let fake = fake();
-    let session = session(&fake).await;
-    fake.fault("PATCH", Fault::Twice);
-    assert_eq!(run(&session, &anchor()).await, "landed 1 > 4");
-}
-
-#[tokio::test]
-async fn a_conflict_after_which_a_rival_has_done_the_same_is_not_ours() {
-    let fake = fake();
-    let session = session(&fake).await;
-    let theirs = |store: &mut Store| {
-        let annotations = json!({keys::ACTIVE_ROTATION: "web-a", keys::WRITTEN_BY: "rival"});
-        store.put(POOL, json!({"metadata": {"name": "web", "annotations": annotations}}));
-    };
-    fake.fault("PATCH", Fault::First(Box::new(theirs)));
-    assert_eq!(run(&session, &anchor()).await, "Already");
-}
-
-#[tokio::test]
-async fn five_conflicts_in_a_row_are_a_lost_race() {
-    let fake = fake();
-    let session = session(&fake).await;
-    for _ in 0..5 {
-        fake.fault("PATCH", rival("team", "a"));
+#[tokio::test(start_paused = true)]
+async fn each_fault_of_a_patch_has_its_outcome_after_so_many_tries() {
+    let rival = |annotations| put_first(POOL, json!({"metadata": {"name": "web", "annotations": annotations}}));
+    let anchored = |claim| vec![rival(json!({keys::ACTIVE_ROTATION: claim, keys::WRITTEN_BY: "rival"}))];
+    let refused = |code| vec![refuse(code, "no")];
+    for (case, faults, tries, outcome) in [
+        ("a lost answer", vec![Fault::LoseAnswer], 1, "landed 1 > 4"),
+        ("a proxy delivers it twice", vec![Fault::Twice], 1, "landed 1 > 4"),
+        ("a conflict", vec![rival(json!({}))], 2, "landed 4 > 5"),
+        ("five conflicts", times(5, || rival(json!({}))), 5, r#"Raced("5 conflicts in a row, the last: the object has been modified")"#),
+        ("a rival did the same", anchored("web-a"), 1, "Already"),
+        ("a rival chose another claim", anchored("web-b"), 1, "Raced("),
+        ("malformed", refused(400), 1, r#"Refused { status: 400, words: "no" }"#),
+        ("forbidden", refused(403), 1, r#"Refused { status: 403, words: "no" }"#),
+        ("invalid", refused(422), 1, r#"Refused { status: 422, words: "no" }"#),
+        ("not found", refused(404), 1, "Gone"),
+        ("a failing server", times(3, || refuse(500, "no")), 3, "patch NodePool web: HTTP 500: no"),
+        ("throttled", vec![Fault::Throttle(0)], 2, "landed 1 > 4"),
+        ("throttled beyond the deadline", vec![Fault::Throttle(3600)], 1, "patch NodePool web: HTTP 429: slow down"),
+    ] {
+        let (fake, session) = meeting("PATCH", faults).await;
+        let (told, sent) = (run(&session, &anchor()).await, fake.sent("PATCH").len());
+        assert!(told.starts_with(outcome) && sent == tries, "{case}: {told}, after {sent} tries");
     }
-    assert_eq!(run(&session, &anchor()).await, "Raced(\"5 conflicts in a row, the last: the object has been modified\")");
-    assert_eq!(fake.sent("PATCH").len(), 5);
 }
 
-#[tokio::test]
-async fn a_refusal_is_for_good_and_a_missing_object_is_gone() {
-    let fake = fake();
-    let session = session(&fake).await;
-    for code in [403, 422, 400] {
-        fake.fault("PATCH", refuse(code, "no"));
-        assert_eq!(run(&session, &anchor()).await, format!("Refused {{ status: {code}, words: \"no\" }}"));
-        assert_eq!(fake.sent("PATCH").len(), 1);
-    }
-    fake.fault("PATCH", refuse(404, "gone"));
-    assert_eq!(run(&session, &anchor()).await, "Gone");
-    fake.store(|store| store.objects.remove(POOL));
-    assert_eq!(run(&session, &anchor()).await, "Gone");
-}
-
-#[tokio::test]
-async fn a_throttled_write_is_sent_again_and_a_failing_one_only_thrice() {
-    let fake = fake();
-    let session = session(&fake).await;
-    fake.fault("PATCH", Fault::Throttle(0));
-    assert_eq!(run(&session, &anchor()).await, "landed 1 > 4");
-    fake.store(|store| store.put(POOL, json!({"metadata": {"name": "web"}})));
-    fake.log();
-    for _ in 0..3 {
-        fake.fault("PATCH", refuse(500, "webhook failed"));
-    }
-    assert_eq!(run(&session, &anchor()).await, "patch NodePool web: HTTP 500: webhook failed");
-    assert_eq!(fake.sent("PATCH").len(), 3);
-    fake.fault("PATCH", Fault::Throttle(3600));
-    assert_eq!(run(&session, &anchor()).await, "patch NodePool web: HTTP 429: slow down");
-    assert_eq!(fake.sent("PATCH").len(), 1);
-}
-
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_delete_lands_whichever_way_its_answer_goes() {
     for fault in [None, Some(Fault::LoseAnswer), Some(Fault::LoseRequest), Some(refuse(504, "timeout"))] {
-        let fake = fake();
-        let session = session(&fake).await;
-        if let Some(fault) = fault {
-            fake.fault("DELETE", fault);
-        }
-        assert!(run(&session, &delete()).await.starts_with("landed - > "));
-        assert!(fake.get(CLAIM).unwrap()["metadata"]["deletionTimestamp"].is_string());
+        let told = run(&meeting("DELETE", fault).await.1, &delete()).await;
+        assert!(told.starts_with("landed - > ") && told.ends_with(" deleting"), "{told}");
     }
-    let fake = fake();
-    let session = session(&fake).await;
-    fake.fault("DELETE", Fault::First(Box::new(|store| drop(store.objects.remove(CLAIM)))));
-    assert_eq!(run(&session, &delete()).await, "landed - > -");
-    assert_eq!(run(&session, &delete()).await, "Gone");
+    let (_, session) = meeting("DELETE", [Fault::First(Box::new(|store| store.objects.clear()))]).await;
+    for (effect, outcome) in [(delete(), "landed - > -"), (delete(), "Gone"), (anchor(), "Gone")] {
+        assert_eq!(run(&session, &effect).await, outcome);
+    }
 }
 
 #[tokio::test]
 async fn a_delete_never_meets_another_object_of_the_name() {
-    let fake = fake();
-    let session = session(&fake).await;
-    let successor = |store: &mut Store| store.put(CLAIM, json!({"metadata": {"name": "web-a", "uid": "claim-2"}}));
-    fake.fault("DELETE", Fault::First(Box::new(successor)));
+    let (fake, session) = meeting("DELETE", [put_first(CLAIM, json!({"metadata": {"name": "web-a", "uid": "claim-2"}}))]).await;
     assert_eq!(run(&session, &delete()).await, "landed - > -");
     assert!(fake.get(CLAIM).unwrap()["metadata"]["deletionTimestamp"].is_null());
 }
@@ -193,18 +125,12 @@ async fn a_created_placeholder_is_ours_even_when_its_answer_is_lost_or_it_is_sen
     }});
     let effect = Effect::Placeholder(PlaceholderWrite::Create { pod: serde_json::from_value(pod).unwrap(), claim: "web-a".into() });
     for fault in [None, Some(Fault::LoseAnswer), Some(Fault::LoseRequest), Some(Fault::Twice)] {
-        let fake = fake();
-        let session = session(&fake).await;
-        if let Some(fault) = fault {
-            fake.fault("POST", fault);
-        }
+        let (_, session) = meeting("POST", fault).await;
         assert_eq!(run(&session, &effect).await, "landed - > 4");
         assert_eq!(run(&session, &effect).await, "Already");
     }
-    let fake = fake();
-    let session = session(&fake).await;
-    fake.fault("POST", refuse(404, "namespaces \"ns\" not found"));
-    assert_eq!(run(&session, &effect).await, "Refused { status: 404, words: \"namespaces \\\"ns\\\" not found\" }");
+    let (_, session) = meeting("POST", [refuse(404, "no such namespace")]).await;
+    assert_eq!(run(&session, &effect).await, r#"Refused { status: 404, words: "no such namespace" }"#);
 }
 
 #[tokio::test]
@@ -225,18 +151,18 @@ async fn nothing_is_written_after_a_signal_without_the_lease_or_past_the_deadlin
     assert_eq!(fake.sent("PATCH"), [""; 0]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_call_that_hangs_is_named() {
-    let fake = fake();
-    let terms = Terms { request_timeout: Some(Duration::from_millis(50)), ..terms() };
-    let mut session = Session::open(fake.client(), terms).await.unwrap();
-    assert_eq!(session.take_lease(Duration::ZERO).await, Ok(None));
-    fake.fault("GET", Fault::Hang);
-    assert_eq!(run(&session, &anchor()).await, "get NodePool web: no complete answer within 50ms");
-    for _ in 0..3 {
-        fake.fault("PATCH", Fault::Hang);
+    for (request_timeout, read, write) in [(None, 15, 10), (Some(Duration::from_secs(2)), 2, 2)] {
+        let fake = fake();
+        let mut session = Session::begin(fake.client(), Terms { request_timeout, ..terms() });
+        session.take_lease(Duration::ZERO).await.unwrap();
+        let began = tokio::time::Instant::now();
+        ["GET", "PATCH", "PATCH", "PATCH"].into_iter().for_each(|method| fake.fault(method, Fault::Hang));
+        assert_eq!(run(&session, &anchor()).await, format!("get NodePool web: no complete answer within {read}s"));
+        assert_eq!(began.elapsed().as_secs(), read);
+        assert_eq!(run(&session, &anchor()).await, format!("patch NodePool web: no complete answer within {write}s"));
     }
-    assert_eq!(run(&session, &anchor()).await, "patch NodePool web: no complete answer within 50ms");
 }
 
 #[tokio::test]
@@ -251,27 +177,8 @@ async fn a_late_first_delivery_that_makes_the_second_conflict_has_landed() {
     fake.store(|store| store.put(NODE, plain));
     // The first delivery is lost on its way, and arrives while the second is sent.
     fake.fault("PATCH", Fault::LoseRequest);
-    fake.fault("PATCH", Fault::First(Box::new(move |store| store.put(NODE, frozen))));
+    fake.fault("PATCH", put_first(NODE, frozen));
     assert_eq!(run(&session, &effect).await, "landed - > 5");
-}
-
-#[tokio::test]
-async fn a_signal_ends_a_read_that_hangs() {
-    let fake = fake();
-    let (signal, stop) = Stop::by_hand();
-    let mut session = Session::open(fake.client(), Terms { stop, ..terms() }).await.unwrap();
-    assert_eq!(session.take_lease(Duration::ZERO).await, Ok(None));
-    fake.fault("GET", Fault::Hang);
-    let effect = anchor();
-    let later = async {
-        tokio::time::sleep(Duration::from_millis(50)).await;
-        signal.send_replace(Some(Signal::Terminate));
-    };
-    let (outcome, ()) = futures::join!(run(&session, &effect), later);
-    assert_eq!(outcome, "interrupted by a signal, before get NodePool web");
-    session.close(None).await;
-    let lease = fake.get("/apis/coordination.k8s.io/v1/namespaces/ns/leases/noderotation").unwrap();
-    assert_eq!(lease["spec"]["holderIdentity"], "", "it is released all the same");
 }
 
 #[test]

@@ -120,47 +120,31 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-
-    fn at(text: &str) -> Time {
-        parse_annotation(text).unwrap()
-    }
-
-    fn held_until(spec: Value, now: &str) -> Option<Time> {
-        let lease = json!({"metadata": {"resourceVersion": "7", "creationTimestamp": "2026-11-30T06:00:00Z"}, "spec": spec});
-        Record::read(&lease).held(at(now)).map(|held| held.until)
-    }
+    use crate::fixture::at;
 
     #[test]
-    fn it_is_held_until_its_own_duration_is_over() {
-        let spec = json!({"holderIdentity": "b", "renewTime": "2026-11-30T07:00:00.000000Z", "leaseDurationSeconds": 15});
-        assert_eq!(held_until(spec.clone(), "2026-11-30T07:00:14.999Z"), Some(at("2026-11-30T07:00:15Z")));
-        assert_eq!(held_until(spec, "2026-11-30T07:00:15Z"), None);
-    }
-
-    #[test]
-    fn without_a_time_it_counts_from_its_creation() {
-        let acquired = json!({"holderIdentity": "b", "renewTime": null, "acquireTime": "2026-11-30T07:00:00Z", "leaseDurationSeconds": 15});
-        assert_eq!(held_until(acquired, "2026-11-30T07:00:01Z"), Some(at("2026-11-30T07:00:15Z")));
-        assert_eq!(held_until(json!({"holderIdentity": "b"}), "2026-11-30T06:02:09Z"), Some(at("2026-11-30T06:02:10Z")));
-        assert_eq!(held_until(json!({"holderIdentity": "b"}), "2026-11-30T06:02:10Z"), None);
-    }
-
-    #[test]
-    fn a_duration_that_no_pass_has_counts_as_the_longest_one() {
-        for seconds in [json!(null), json!(0), json!(-5), json!(131), json!(u64::MAX), json!("20"), json!(1.5), json!({})] {
-            let spec = json!({"holderIdentity": "b", "renewTime": "2026-11-30T07:00:00Z", "leaseDurationSeconds": seconds});
-            assert_eq!(held_until(spec, "2026-11-30T07:00:01Z"), Some(at("2026-11-30T07:02:10Z")), "{seconds}");
+    fn a_hold_ends_after_its_duration_or_the_longest_one() {
+        let time = |clock: &str| at(&format!("2026-11-30T{clock}Z"));
+        let spec = |holder, field: &str, seconds: Value| json!({"holderIdentity": holder, field: time("07:00:00"), "leaseDurationSeconds": seconds});
+        let renewed = |seconds| spec("b", "renewTime", seconds);
+        let cases = [
+            (renewed(json!(15)), "07:00:14.999", Some("07:00:15")),
+            (renewed(json!(15)), "07:00:15", None),
+            (spec("b", "acquireTime", json!(15)), "07:00:01", Some("07:00:15")),
+            // Without a time, it counts from its creation.
+            (json!({"holderIdentity": "b", "renewTime": null}), "06:02:09", Some("06:02:10")),
+            (json!({"holderIdentity": "b"}), "06:02:10", None),
+            (spec("", "renewTime", json!(55)), "07:00:00", None),
+            (json!({}), "06:00:00", None),
+            // Two API servers' clocks may differ a little, but not by an hour.
+            (renewed(json!(55)), "06:59:00", Some("07:00:55")),
+            (renewed(json!(55)), "06:00:00", None),
+        ];
+        let of_no_pass = [json!(null), json!(0), json!(-5), json!(131), json!(u64::MAX), json!("20"), json!(1.5), json!({})];
+        for (spec, now, until) in cases.into_iter().chain(of_no_pass.map(|seconds| (renewed(seconds), "07:00:01", Some("07:02:10")))) {
+            let record = Record::read(&json!({"metadata": {"creationTimestamp": time("06:00:00")}, "spec": spec}));
+            assert_eq!(record.held(time(now)).map(|held| held.until), until.map(time), "{spec} at {now}");
         }
-    }
-
-    #[test]
-    fn it_is_free_without_a_holder_or_with_a_time_from_the_far_future() {
-        let spec = |holder: &str, renewed: &str| json!({"holderIdentity": holder, "renewTime": renewed, "leaseDurationSeconds": 55});
-        assert_eq!(held_until(spec("", "2026-11-30T07:00:00Z"), "2026-11-30T07:00:00Z"), None);
-        assert_eq!(held_until(json!({}), "2026-11-30T07:00:00Z"), None);
-        assert_eq!(held_until(spec("b", "2026-11-30T08:00:00Z"), "2026-11-30T07:00:00Z"), None);
-        // Two API servers' clocks may differ a little.
-        assert_eq!(held_until(spec("b", "2026-11-30T07:01:00Z"), "2026-11-30T07:00:00Z"), Some(at("2026-11-30T07:01:55Z")));
     }
 
     #[test]

@@ -4,7 +4,7 @@ use serde_json::json;
 use super::*;
 use crate::kube::{
     session::Session,
-    tests::{at, server, terms},
+    tests::{at, put_first, server, terms},
 };
 
 const PATH: &str = "/apis/coordination.k8s.io/v1/namespaces/ns/leases/noderotation";
@@ -27,30 +27,26 @@ async fn take(fake: &ApiServer, identity: &str) -> Result<Lease, Held> {
     }
 }
 
-/// The spec as it is stored, with times to the second: the clock's fractions are the test's own.
 fn stored(fake: &ApiServer) -> Value {
-    let mut spec = fake.get(PATH).unwrap()["spec"].clone();
-    for key in ["acquireTime", "renewTime"] {
-        let text = spec[key].as_str().unwrap().to_owned();
-        assert_eq!(text.len(), "2026-11-30T07:00:00.000000Z".len(), "six digits");
-        spec[key] = json!(text[..19]);
-    }
-    spec
+    fake.get(PATH).unwrap()["spec"].take()
 }
+
+/// C17: a `MicroTime` needs exactly six digits, also if all are zeros.
+const NOW: &str = "2026-11-30T07:00:00.000000Z";
 
 fn clock(fake: &ApiServer, text: &str) {
     fake.store(|store| store.now = Some(at(text)));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn it_lasts_for_the_pass_and_10s_more_and_names_its_holder() {
     let fake = server();
     let (api, mut alice) = (api(&fake), lease("alice"));
     let Ok(Taken::Ours { until, .. }) = alice.take(&api, LENGTH, Duration::ZERO).await else { panic!("not taken") };
-    assert!((at("2026-11-30T07:00:45Z")..at("2026-11-30T07:00:46Z")).contains(&until), "{until}");
+    assert_eq!(until, at("2026-11-30T07:00:45Z"));
     let expected = json!({
         "holderIdentity": "alice", "leaseDurationSeconds": 55, "leaseTransitions": 0,
-        "acquireTime": "2026-11-30T07:00:00", "renewTime": "2026-11-30T07:00:00",
+        "acquireTime": NOW, "renewTime": NOW,
     });
     assert_eq!(stored(&fake), expected);
     clock(&fake, "2026-11-30T07:00:54Z");
@@ -73,13 +69,22 @@ async fn an_expired_one_changes_hands_once() {
     assert_eq!((&stored(&fake)["holderIdentity"], &stored(&fake)["leaseTransitions"]), (&json!(holder), &json!(1)));
 }
 
-#[tokio::test]
-async fn a_released_one_is_free_at_once() {
-    let fake = server();
-    take(&fake, "alice").await.unwrap().release(&api(&fake), None).await;
-    assert_eq!((&stored(&fake)["holderIdentity"], &stored(&fake)["leaseDurationSeconds"]), (&json!(""), &json!(1)));
+#[tokio::test(start_paused = true)]
+async fn a_released_one_is_free_at_once_and_keeps_what_others_wrote_before_or_meanwhile() {
+    let metadata = json!({"labels": {"team": "a"}, "annotations": {"note": "x"}});
+    let fake = server().with(PATH, json!({"metadata": metadata, "spec": {"strategy": "OldestEmulationVersion", "leaseTransitions": 7}}));
+    let (api, alice) = (api(&fake), take(&fake, "alice").await.unwrap());
+    lease("operator").annotate(&api, "meanwhile", Some("y")).await.unwrap();
+    alice.release(&api, None).await;
+    let left = json!({
+        "metadata": {"labels": {"team": "a"}, "annotations": {"note": "x", "meanwhile": "y"}, "resourceVersion": "4"},
+        "spec": {
+            "holderIdentity": "", "leaseDurationSeconds": 1, "leaseTransitions": 8,
+            "acquireTime": NOW, "renewTime": NOW, "strategy": "OldestEmulationVersion",
+        },
+    });
+    assert_eq!(fake.get(PATH), Some(left));
     take(&fake, "bob").await.unwrap();
-    assert_eq!(stored(&fake)["leaseTransitions"], 1);
 }
 
 /// A command that is no pass leaves the word as it was.
@@ -101,8 +106,8 @@ async fn taking_it_survives_a_lost_answer_and_a_rival() {
     assert_eq!(stored(&fake)["holderIdentity"], "");
 
     let fake = server();
-    let rival = json!({"metadata": {}, "spec": {"holderIdentity": "bob", "renewTime": "2026-11-30T07:00:00.000000Z"}});
-    fake.fault("POST", Fault::First(Box::new(|store| store.put(PATH, rival))));
+    let rival = json!({"metadata": {}, "spec": {"holderIdentity": "bob", "renewTime": NOW}});
+    fake.fault("POST", put_first(PATH, rival));
     assert_eq!(take(&fake, "alice").await.err().unwrap().by, "bob");
 }
 
@@ -124,7 +129,7 @@ async fn one_that_another_has_taken_is_not_given_back() {
     assert_eq!(stored(&fake)["holderIdentity"], "bob");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_waiting_pass_takes_it_as_soon_as_it_is_free() {
     let fake = server();
     let alice = take(&fake, "alice").await.unwrap();
@@ -136,17 +141,6 @@ async fn a_waiting_pass_takes_it_as_soon_as_it_is_free() {
     let (taken, ()) = futures::join!(bob.take(&api, LENGTH, Duration::from_secs(10)), release);
     assert!(matches!(taken, Ok(Taken::Ours { .. })));
     assert_eq!(stored(&fake)["holderIdentity"], "bob");
-}
-
-#[tokio::test]
-async fn what_others_wrote_on_it_stays() {
-    let metadata = json!({"labels": {"team": "a"}, "annotations": {"note": "x"}});
-    let spec = json!({"holderIdentity": "", "strategy": "OldestEmulationVersion", "leaseTransitions": 7});
-    let fake = server().with(PATH, json!({"metadata": metadata, "spec": spec}));
-    take(&fake, "alice").await.unwrap().release(&api(&fake), None).await;
-    let left = fake.get(PATH).unwrap();
-    assert_eq!((&left["metadata"]["labels"], &left["metadata"]["annotations"]), (&json!({"team": "a"}), &json!({"note": "x"})));
-    assert_eq!((&left["spec"]["strategy"], &left["spec"]["leaseTransitions"]), (&json!("OldestEmulationVersion"), &json!(8)));
 }
 
 #[tokio::test(start_paused = true)]
@@ -164,14 +158,4 @@ async fn a_waiting_pass_outlasts_the_hold_of_a_killed_one_but_not_a_second_hold(
     };
     let (held, ()) = futures::join!(waiting.take_lease(Duration::from_secs(2)), another);
     assert_eq!(held.unwrap().unwrap().by, "bob");
-}
-
-#[tokio::test]
-async fn one_that_was_annotated_meanwhile_is_given_back() {
-    let fake = server();
-    let alice = take(&fake, "alice").await.unwrap();
-    lease("operator").annotate(&api(&fake), crate::api::keys::FREEZE, Some("2030-01-07T06:00:00Z")).await.unwrap();
-    alice.release(&api(&fake), None).await;
-    let left = Record::read(&fake.get(PATH).unwrap());
-    assert_eq!((left.holder.as_str(), left.freeze.as_deref()), ("", Some("2030-01-07T06:00:00Z")));
 }

@@ -49,15 +49,18 @@ async fn an_answer_that_cannot_be_used_is_never_quoted() {
     }
 }
 
-#[tokio::test]
-async fn a_token_beside_a_plugin_is_used_as_kubectl_does() {
-    let mut user = AuthInfo { exec: Some(shell("exit 1")), token: Some("static".to_owned().into()), ..AuthInfo::default() };
-    resolve(&mut user).await.unwrap();
-    assert_eq!(user.token.unwrap().expose_secret(), "static");
+#[tokio::test(start_paused = true)]
+async fn a_plugin_that_hangs_is_killed() {
+    let (sleep, began) = (format!("sleep 600.{}", std::process::id()), tokio::time::Instant::now());
+    let error = token(shell(&format!("exec {sleep}"))).await.unwrap_err();
+    assert!(error.ends_with("it did not end within 15s") && began.elapsed().as_secs() == 15, "{error}");
+    // The signal is sent, but the process needs a moment to end.
+    let processes = || std::process::Command::new("ps").args(["-eo", "args"]).output().unwrap().stdout;
+    assert!((0..500).any(|_| !String::from_utf8_lossy(&processes()).contains(&sleep)));
 }
 
 #[tokio::test]
-async fn a_certificate_beside_a_plugin_is_used_too() {
+async fn a_certificate_beside_a_plugin_wins() {
     let user = json!({"exec": shell("exit 1"), "client-certificate-data": "UEVN", "client-key-data": "S0VZ"});
     let mut user: AuthInfo = serde_json::from_value(user).unwrap();
     resolve(&mut user).await.unwrap();

@@ -2,10 +2,10 @@ use super::*;
 use crate::{
     api::{
         state::State,
-        time::parse_annotation,
         totals::{Outcomes, Totals},
     },
     candidates::Bucket as Census,
+    fixture::at,
     rotation::step::{Assessment, Drain, InFlight},
     schedule::{
         derive::Derivation,
@@ -14,18 +14,16 @@ use crate::{
     },
 };
 
-fn at(text: &str) -> Time {
-    parse_annotation(text).unwrap()
+/// The metrics of a pass over one pool.
+fn told(extent: Extent, assessment: Assessment, totals: Totals) -> String {
+    let (finished, duration) = (at("2030-01-02T02:00:03Z"), TimeDelta::milliseconds(1250));
+    let pass = PassFacts { finished, duration, errors: [(Stage::Execute, 2)].into(), extent, version: "0.0.0" };
+    text(&pass, &[&PoolOutcome { assessment, totals, failed: false }]).unwrap()
 }
 
-fn pass(extent: Extent) -> PassFacts {
-    PassFacts {
-        finished: at("2030-01-02T02:00:03Z"),
-        duration: TimeDelta::milliseconds(1250),
-        errors: BTreeMap::from([(Stage::Execute, 2)]),
-        extent,
-        version: "0.0.0",
-    }
+/// The same for a pool that nothing has happened to.
+fn of_idle(derivation: Option<Derivation>) -> String {
+    told(Extent::Complete, Assessment { pool: "web".into(), governed: true, derivation, ..Assessment::default() }, Totals::default())
 }
 
 fn derivation() -> Derivation {
@@ -61,15 +59,10 @@ fn busy() -> Assessment {
         next_deadline: Some(at("2030-01-09T00:00:00Z")),
         retry_count: 4,
         in_flight: Some(InFlight {
-            by: crate::policy::Way::Placeholder,
-            drain: Default::default(),
-            due: None,
-            claim: "web-1".into(),
-            node: None,
             state: State::Draining,
             since: Some(at("2030-01-02T02:04:00Z")),
             begun: Some(at("2030-01-02T02:01:00Z")),
-            waiting_for: String::new(),
+            ..InFlight::anchored("web-1".into(), String::new())
         }),
         drain: Drain::Blocked,
         ..Assessment::default()
@@ -96,23 +89,17 @@ fn value<'a>(text: &'a str, series: &str) -> Option<&'a str> {
 
 #[test]
 fn everything_that_a_pass_saw_is_told() {
-    let (assessment, totals) = (busy(), totals());
-    let text = text(&pass(Extent::Complete), &[&PoolOutcome { assessment, totals, failed: false }]).unwrap();
+    let text = told(Extent::Complete, busy(), totals());
     insta::assert_snapshot!(text);
 }
 
 #[test]
 fn a_pool_that_nothing_happened_to_has_every_series_at_zero() {
-    let assessment = Assessment { pool: "web".into(), governed: true, ..Assessment::default() };
-    let text = text(&pass(Extent::Complete), &[&PoolOutcome { assessment, totals: Totals::default(), failed: false }]).unwrap();
-    let of_pool: Vec<&str> = samples(&text).into_iter().filter(|line| line.contains("nodepool=")).collect();
-    assert_eq!(of_pool.iter().filter(|line| !line.ends_with(" 0")).collect::<Vec<_>>(), Vec::<&&str>::new());
-    for outcome in ["success", "failure", "expired"] {
-        assert_eq!(value(&text, &format!("noderotation_completed_total{{nodepool=\"web\",outcome=\"{outcome}\"}}")), Some("0"));
+    let (idle, busy) = (of_idle(None), told(Extent::Complete, busy(), totals()));
+    for (series, _) in samples(&busy).iter().filter(|line| line.contains("nodepool=")).filter_map(|line| line.split_once(' ')) {
+        assert_eq!(value(&idle, series), Some("0"), "{series}");
     }
-    for metric in METRICS {
-        assert!(text.contains(&format!("# TYPE {} ", metric.name)), "{} has no series", metric.name);
-    }
+    assert_eq!(idle.matches("# TYPE ").count(), METRICS.len());
 }
 
 #[test]
@@ -127,8 +114,7 @@ fn a_template_that_never_expires_has_derived_gauges_of_zero() {
         "window_period_seconds",
     ];
     let values = |derivation| {
-        let assessment = Assessment { pool: "web".into(), governed: true, derivation: Some(derivation), ..Assessment::default() };
-        let text = text(&pass(Extent::Complete), &[&PoolOutcome { assessment, totals: Totals::default(), failed: false }]).unwrap();
+        let text = of_idle(Some(derivation));
         derived.map(|name| value(&text, &format!("noderotation_{name}{{nodepool=\"web\"}}")).unwrap().to_owned())
     };
     assert_eq!(values(never), ["0"; 6]);
@@ -139,31 +125,24 @@ fn a_template_that_never_expires_has_derived_gauges_of_zero() {
 
 #[test]
 fn a_pool_that_nothing_governs_has_no_series() {
-    let assessment = Assessment { governed: false, ..busy() };
-    let text = text(&pass(Extent::Complete), &[&PoolOutcome { assessment, totals: totals(), failed: false }]).unwrap();
+    let text = told(Extent::Complete, Assessment { governed: false, ..busy() }, totals());
     assert!(!text.contains("nodepool="), "{text}");
 }
 
 #[test]
 fn a_failed_pool_costs_only_the_time_of_success() {
-    let (assessment, totals) = (busy(), totals());
-    let pools = [&PoolOutcome { assessment, totals, failed: false }];
-    let complete = text(&pass(Extent::Complete), &pools).unwrap();
-    let failed = text(&pass(Extent::PoolsFailed), &pools).unwrap();
+    let [complete, failed] = [Extent::Complete, Extent::PoolsFailed].map(|extent| told(extent, busy(), totals()));
     let lost: Vec<&str> = samples(&complete).into_iter().filter(|line| !samples(&failed).contains(line)).collect();
     assert_eq!(lost, ["noderotation_pass_success_timestamp_seconds 1893549603"]);
 }
 
 #[test]
-fn a_pass_without_a_view_tells_only_of_itself_and_one_without_the_lease_nothing() {
-    let (assessment, totals) = (busy(), totals());
-    let pools = [&PoolOutcome { assessment, totals, failed: false }];
-    let text_without_view = text(&pass(Extent::NoView), &pools).unwrap();
+fn a_pass_without_a_view_tells_only_of_itself() {
+    let text_without_view = told(Extent::NoView, busy(), totals());
     let names: Vec<&str> = samples(&text_without_view).into_iter().map(|line| line.split(['{', ' ']).next().unwrap()).collect();
     let mut expected = vec!["noderotation_pass_timestamp_seconds", "noderotation_pass_duration_seconds"];
     expected.extend(["noderotation_pass_errors"; Stage::ALL.len()]);
     assert_eq!(names, expected);
-    assert_eq!(text(&pass(Extent::HeldElsewhere), &pools), None);
 }
 
 #[test]
@@ -177,15 +156,10 @@ fn edited_totals_still_give_a_histogram_that_only_grows() {
 
 #[test]
 fn every_metric_is_declared_once_and_named_by_the_rules() {
-    let mut names: Vec<&str> = METRICS.iter().map(|metric| metric.name).collect();
-    let declared = names.len();
-    names.sort_unstable();
-    names.dedup();
-    assert_eq!(names.len(), declared);
     for metric in METRICS {
+        assert_eq!(METRICS.iter().filter(|other| other.name == metric.name).count(), 1, "{}", metric.name);
         assert!(metric.name.starts_with("noderotation_"), "{}", metric.name);
         assert_eq!(metric.kind() == Kind::Counter, metric.name.ends_with("_total"), "{}", metric.name);
         assert!(metric.help.ends_with('.'), "{}", metric.name);
     }
-    assert_eq!(reserved_labels(), ["job", "le", "nodepool", "outcome", "phase", "stage", "version"]);
 }

@@ -23,7 +23,7 @@ const PAGE: usize = 500;
 
 /// The problem of one request.
 pub enum Fault<M = ()> {
-    /// Returns this answer, and stores nothing.
+    /// Returns this answer, and stores nothing. A text is sent as it is, without quotes.
     Answer(u16, Value),
     /// Returns 429 with this `Retry-After`, in seconds.
     Throttle(u64),
@@ -230,7 +230,7 @@ impl<M: Models> ApiServer<M> {
             if let Some(seconds) = retry_after {
                 response = response.header("Retry-After", seconds);
             }
-            Ok(response.body(Body::from(body.to_string().into_bytes()))?)
+            Ok(response.body(Body::from(body.as_str().map_or_else(|| body.to_string(), str::to_owned).into_bytes()))?)
         })
     }
 }

@@ -50,7 +50,7 @@ fn budget(field: &str, count: u32) -> Vec<Value> {
 
 fn forecast(objects: &[Vec<Value>], days: &str) -> Forecast {
     let list = json!({"apiVersion": "v1", "kind": "List", "items": objects.concat()});
-    of_yaml(&list.to_string(), &["--days", days, "--pods-per-node", "1"]).unwrap()
+    of_yaml(&list.to_string(), &format!("--days {days} --pods-per-node 1")).unwrap()
 }
 
 fn assumes(forecast: &Forecast, words: &str) -> bool {

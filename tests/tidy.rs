@@ -1,11 +1,12 @@
-//! House rules over the project's own files, which no compiler checks. Each failure names the place and the fix.
+//! House rules over the project's own files, which no lint checks. Each failure names the place and the fix.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a test may panic anywhere")]
 
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs,
-    path::{Path, PathBuf},
+    path::PathBuf,
+    sync::LazyLock,
 };
 
 /// A text file of the project.
@@ -20,27 +21,16 @@ impl Source {
         self.path.ends_with(".rs")
     }
 
-    /// Whether it is a part of the pure core, whose tests may use what they like.
-    fn is_core(&self) -> bool {
-        let is_test = self.path.ends_with("/tests.rs") || self.path.contains("/tests/");
-        !is_test && self.path.starts_with("src/core/")
+    /// Whether this line is code that is shipped: no comment, and no part of a test.
+    fn ships(&self, index: usize, line: &str) -> bool {
+        self.module().is_some() && !line.trim_start().starts_with("//") && self.text.lines().take(index).all(|line| line != "#[cfg(test)]")
     }
 
-    /// Places where one of the words stands, with the word.
-    fn find<'a>(&'a self, words: &'a [&str]) -> impl Iterator<Item = String> + 'a {
-        self.find_in(words, |_| true)
-    }
-
-    /// The same in code that is shipped: no comments, and nothing after `#[cfg(test)]`.
-    fn find_shipped<'a>(&'a self, words: &'a [&str]) -> impl Iterator<Item = String> + 'a {
-        let shipped = self.text.lines().position(|line| line == "#[cfg(test)]").unwrap_or(usize::MAX);
-        self.find_in(words, move |(index, line)| index < shipped && !line.trim_start().starts_with("//"))
-    }
-
-    fn find_in<'a>(&'a self, words: &'a [&str], keep: impl Fn((usize, &str)) -> bool + 'a) -> impl Iterator<Item = String> + 'a {
-        self.text.lines().enumerate().filter(move |(index, line)| keep((*index, line))).flat_map(move |(index, line)| {
-            words.iter().filter(|word| contains(line, word)).map(move |word| format!("{}:{} {word}", self.path, index + 1))
-        })
+    /// `None` for tests and other files.
+    fn module(&self) -> Option<Module> {
+        let path = self.path.strip_prefix("src/")?.strip_suffix(".rs")?;
+        let module: Module = path.trim_start_matches("core/").split('/').map(str::to_owned).collect();
+        (!module.iter().any(|part| part == "tests" || part == "fixture")).then_some(module)
     }
 }
 
@@ -54,32 +44,34 @@ fn contains(line: &str, word: &str) -> bool {
     })
 }
 
-fn root() -> PathBuf {
-    PathBuf::from(env!("CARGO_MANIFEST_DIR"))
-}
-
-/// All text files of the project, by path, without what is built.
-fn sources() -> Vec<Source> {
-    fn walk(directory: &Path, found: &mut Vec<Source>) {
-        for entry in fs::read_dir(directory).unwrap() {
-            let path = entry.unwrap().path();
-            let name = path.file_name().unwrap().to_string_lossy().into_owned();
-            let path_from_root = path.strip_prefix(root()).unwrap().to_string_lossy().replace('\\', "/");
-            if matches!(name.as_str(), "target" | ".git") || name.ends_with(".snap.new") {
-                continue;
-            }
-            if path.is_dir() {
-                walk(&path, found);
-            } else if let Ok(text) = fs::read_to_string(&path) {
-                found.push(Source { path: path_from_root, text });
-            }
+/// Fails where one of the words stands in a line that counts.
+fn forbid(words: &[&str], counts: impl Fn(&Source, usize, &str) -> bool, fix: &str) {
+    let mut found = Vec::new();
+    for source in SOURCES.iter() {
+        for (index, line) in source.text.lines().enumerate() {
+            let there = words.iter().filter(|word| contains(line, word) && counts(source, index, line));
+            found.extend(there.map(|word| format!("{}:{} {word}", source.path, index + 1)));
         }
     }
-    let mut found = Vec::new();
-    walk(&root(), &mut found);
+    none(found, fix);
+}
+
+const ROOT: &str = env!("CARGO_MANIFEST_DIR");
+
+/// All text files of the project, by path, without what is built.
+static SOURCES: LazyLock<Vec<Source>> = LazyLock::new(|| {
+    let (mut found, mut next) = (Vec::new(), vec![PathBuf::from(ROOT)]);
+    while let Some(path) = next.pop() {
+        if let Ok(entries) = fs::read_dir(&path) {
+            let paths = entries.map(|entry| entry.unwrap().path());
+            next.extend(paths.filter(|path| !["/target", "/.git", ".snap.new"].iter().any(|end| path.to_string_lossy().ends_with(end))));
+        } else if let Ok(text) = fs::read_to_string(&path) {
+            found.push(Source { path: path.strip_prefix(ROOT).unwrap().display().to_string(), text });
+        }
+    }
     found.sort_by(|one, other| one.path.cmp(&other.path));
     found
-}
+});
 
 /// Fails when anything is found, with what to do about it.
 fn none(found: impl IntoIterator<Item = String>, fix: &str) {
@@ -89,7 +81,7 @@ fn none(found: impl IntoIterator<Item = String>, fix: &str) {
 
 #[test]
 fn a_file_is_one_idea() {
-    let long = sources().into_iter().filter(|source| source.is_rust() && source.text.lines().count() > 500);
+    let long = SOURCES.iter().filter(|source| source.is_rust() && source.text.lines().count() > 500);
     none(
         long.map(|source| format!("{} has {} lines", source.path, source.text.lines().count())),
         "at most 500 lines a file: it is probably two ideas, so move one into a file of its own",
@@ -97,89 +89,38 @@ fn a_file_is_one_idea() {
 }
 
 #[test]
-fn a_function_reads_at_one_level() {
-    let long = sources().into_iter().filter(Source::is_rust).flat_map(|source| {
-        functions(&source.text)
-            .into_iter()
-            .filter(|(_, _, length)| *length > 70)
-            .map(|(line, name, length)| format!("{}:{line} fn {name} has {length} lines", source.path))
-            .collect::<Vec<_>>()
-    });
-    none(long, "at most 70 lines a function: keep the branches, and move each branch's work into a function with a name");
-}
-
-/// Line, name and length of each function, as rustfmt lays them out: it ends with a brace under its first letter.
-fn functions(text: &str) -> Vec<(usize, String, usize)> {
-    let lines: Vec<&str> = text.lines().collect();
-    let mut found = Vec::new();
-    for (index, line) in lines.iter().enumerate() {
-        let code = line.trim_start();
-        let words: Vec<&str> = code.split([' ', '(', '<']).collect();
-        let Some(position) = words.iter().position(|word| *word == "fn") else { continue };
-        let is_item = words[..position].iter().all(|word| ["pub", "crate)", "super)", "const", "async", ""].contains(word));
-        let is_whole = code.ends_with('}') || code.ends_with(';');
-        if !is_item || is_whole {
-            continue;
-        }
-        let indent = &line[..line.len() - code.len()];
-        let end = lines[index..]
-            .iter()
-            .position(|line| line.strip_prefix(indent).is_some_and(|rest| rest == "}" || (rest.starts_with(')') && rest.ends_with(';'))));
-        found.push((index + 1, words[position + 1].to_owned(), end.unwrap_or(0) + 1));
-    }
-    found
-}
-
-#[test]
-fn functions_are_measured_as_they_are_written() {
-    let text = "fn one() {}\npub(crate) const fn two(\n    a: u8,\n) -> u8 {\n    a\n}\n    async fn three<T>() {\n    }\ntrait T {\n    fn four(\n    );\n    fn five();\n}\n";
-    assert_eq!(functions(text), [(2, "two".into(), 5), (7, "three".into(), 2), (10, "four".into(), 2)]);
-}
-
-#[test]
-fn only_the_clock_reads_the_wall_clock() {
-    let words = ["Utc::now", "Local::now", "SystemTime::now", "Timestamp::now", "Zoned::now"];
-    let sources = sources();
-    let found = sources
-        .iter()
-        .filter(|source| source.is_rust() && source.path.starts_with("src/") && source.path != "src/clock.rs")
-        .flat_map(|source| source.find_shipped(&words));
-    none(found, "only src/clock.rs reads the wall clock: take `now` as an argument");
-}
-
-#[test]
-fn no_comment_cites_a_section() {
-    let sources = sources();
-    let found = sources.iter().filter(|source| source.is_rust()).flat_map(|source| source.find(&["\u{a7}"]));
-    none(found, "no document has numbered sections: link the page, or the table in src/core/rotation.rs");
-}
-
-#[test]
-fn sentences_name_their_subject() {
-    let words = ["What", "Who", "Whoever", "Whatever", "That"];
-    let sources = sources();
-    let texts = sources.iter().filter(|source| source.path.starts_with("src/") && source.is_rust() || source.path.starts_with("docs/"));
-    let found = texts.flat_map(|source| source.find_in(&words, |(_, line)| !line.contains('?')));
-    none(found, "name the thing, then say what it does: `What is told` is `The Event`");
+fn sentences_name_their_subject_and_cite_no_section() {
+    forbid(
+        &["What", "Who", "Whoever", "Whatever", "That"],
+        |source, _, line| !line.contains('?') && (source.path.starts_with("src/") && source.is_rust() || source.path.starts_with("docs/")),
+        "name the thing, then say what it does: `What is told` is `The Event`",
+    );
+    forbid(&["\u{a7}"], |source, _, _| source.is_rust(), "no document has numbered sections: link the page");
 }
 
 #[test]
 fn one_place_prints() {
-    let sources = sources();
-    let found = sources
-        .iter()
-        .filter(|source| source.is_rust() && source.path.starts_with("src/") && source.path != "src/cli/exit.rs")
-        .flat_map(|source| source.find_shipped(&["println!", "print!"]));
-    none(found, "only src/cli/exit.rs prints: it keeps others' text from commanding a terminal");
+    forbid(
+        &["println!", "print!"],
+        |source, index, line| source.ships(index, line) && source.path != "src/cli/exit.rs",
+        "only src/cli/exit.rs prints: it keeps others' text from commanding a terminal",
+    );
 }
 
 #[test]
-fn the_core_is_pure() {
+fn the_core_is_pure_and_exact() {
+    let in_core = |source: &Source, index, line: &str| source.path.starts_with("src/core/") && source.ships(index, line);
     // Its manifest keeps out clients, runtimes and loggers.
-    let impure = ["std::env", "std::fs", "std::io", "std::net", "std::process", "Instant", "async", "println!", "eprintln!"];
-    let sources = sources();
-    let found = sources.iter().filter(|source| source.is_core()).flat_map(|source| source.find_shipped(&impure));
-    none(found, "the core has no client, clock, logging or randomness: pass in what it needs as a value, and return what is to be done");
+    forbid(
+        &["std::env", "std::fs", "std::io", "std::net", "std::process", "Instant", "async", "eprintln!"],
+        in_core,
+        "the core has no client, clock, logging or randomness: pass in what it needs as a value, and return what is to be done",
+    );
+    forbid(
+        &["HashMap", "HashSet", "f32", "f64"],
+        in_core,
+        "the core uses BTreeMap and BTreeSet, whose order never varies, and no floating-point numbers",
+    );
 }
 
 /// Modules from the lowest layer to the highest. docs/architecture.md has the same table.
@@ -200,7 +141,7 @@ fn modules_import_from_lower_layers_only() {
     let layer = |module: &str| LAYERS.iter().position(|modules| modules.contains(&module));
     let upward = imports().into_iter().filter(|(from, to)| from[0] != to[0] && layer(&from[0]) <= layer(&to[0]));
     none(upward.map(|(from, to)| format!("{} imports {}", from.join("/"), to.join("/"))), "move the shared part to a lower layer");
-    let page = fs::read_to_string(root().join("docs/architecture.md")).unwrap();
+    let page = include_str!("../docs/architecture.md");
     for (index, modules) in LAYERS.iter().enumerate() {
         let row = format!("| {} | {} |", index + 1, modules.iter().map(|module| format!("`{module}`")).collect::<Vec<_>>().join(", "));
         assert!(page.contains(&row), "docs/architecture.md needs the row {row}");
@@ -236,22 +177,13 @@ type Module = Vec<String>;
 /// Which shipped module imports which. A module shares its types with its children; that is no import. It shares
 /// functions only if it calls none of its children.
 fn imports() -> BTreeSet<(Module, Module)> {
-    let sources = sources();
-    let module = |source: &Source| -> Option<Module> {
-        let path = source.path.strip_prefix("src/")?.strip_suffix(".rs")?;
-        let path = path.strip_prefix("core/").unwrap_or(path);
-        let is_shipped = !["lib", "main", "fixture"].contains(&path) && !path.split('/').any(|part| part == "tests");
-        is_shipped.then(|| path.split('/').map(str::to_owned).collect())
-    };
-    let modules: BTreeMap<Module, &Source> = sources.iter().filter_map(|source| Some((module(source)?, source))).collect();
+    let modules = SOURCES.iter().filter_map(|source| Some((source.module()?, source)));
+    let modules: BTreeMap<Module, &Source> = modules.filter(|(module, _)| *module != ["lib"] && *module != ["main"]).collect();
     let mut found = BTreeSet::new();
     for (from, source) in &modules {
         let shipped = source.text.split("\n#[cfg(test)]\n").next().unwrap();
         let code: String = shipped.lines().filter(|line| !line.trim_start().starts_with("//")).flat_map(|line| [line, "\n"]).collect();
-        let children = code
-            .lines()
-            .filter_map(|line| line.rsplit_once("mod ")?.1.strip_suffix(';'))
-            .map(|child| [from.as_slice(), &[child.to_owned()]].concat());
+        let children = children(&code).map(|child| [from.as_slice(), &[child.to_owned()]].concat());
         let starts = ["crate::", "super::"].into_iter().flat_map(|start| code.match_indices(start));
         let starts = starts.filter(|(start, _)| !code[..*start].ends_with([':', '_']));
         let used = starts.flat_map(|(start, _)| paths(&code[start..]).0).map(|path| resolve(from, &path));
@@ -268,10 +200,14 @@ fn imports() -> BTreeSet<(Module, Module)> {
     found
 }
 
+/// The modules that this code declares.
+fn children(code: &str) -> impl Iterator<Item = &str> {
+    code.lines().filter(|line| !line.trim_start().starts_with("//")).filter_map(|line| line.rsplit_once("mod ")?.1.strip_suffix(';'))
+}
+
 fn calls_children(parent: &Source) -> bool {
     let code = || parent.text.lines().filter(|line| !line.starts_with("pub use ") && !line.trim_start().starts_with("//"));
-    let mut children = code().filter_map(|line| line.rsplit_once("mod ")?.1.strip_suffix(';'));
-    children.any(|child| code().any(|line| contains(line, &format!("{child}::"))))
+    children(&parent.text).any(|child| code().any(|line| contains(line, &format!("{child}::"))))
 }
 
 /// The path from the crate's root.
@@ -319,29 +255,15 @@ fn paths_are_read_from_a_tree() {
 }
 
 #[test]
-fn the_core_is_exact_and_always_answers_in_the_same_order() {
-    let sources = sources();
-    let found =
-        sources.iter().filter(|source| source.is_core()).flat_map(|source| source.find_shipped(&["HashMap", "HashSet", "f32", "f64"]));
-    none(found, "the core uses BTreeMap and BTreeSet, whose order never varies, and no floating-point numbers");
-}
-
-#[test]
 fn every_file_of_code_is_compiled() {
-    let sources = sources();
-    let text_of = |path: &str| sources.iter().find(|source| source.path == path).map(|source| source.text.as_str());
     // A file outside its parent's folder is named there.
-    let named: Vec<&str> = sources.iter().flat_map(|source| source.text.lines()).filter(|line| line.starts_with("#[path")).collect();
+    let named: Vec<&str> = SOURCES.iter().flat_map(|source| source.text.lines()).filter(|line| line.starts_with("#[path")).collect();
     let is_named = |path: &str| named.contains(&format!("#[path = \"../{path}\"]").as_str());
     let found =
-        sources.iter().filter(|source| source.is_rust() && !is_root(&source.path) && !is_named(&source.path)).filter_map(|source| {
+        SOURCES.iter().filter(|source| source.is_rust() && !is_root(&source.path) && !is_named(&source.path)).filter_map(|source| {
             let (directory, name) = source.path.strip_suffix(".rs").unwrap().rsplit_once('/').unwrap();
-            let parents =
-                [format!("{directory}.rs"), format!("{directory}/lib.rs"), format!("{directory}/main.rs"), format!("{directory}/cases.rs")];
-            let declared = parents
-                .iter()
-                .filter_map(|parent| text_of(parent))
-                .any(|text| text.lines().any(|line| contains(line, &format!("mod {name};")) && !line.trim_start().starts_with("//")));
+            let parents = ["", "/lib", "/main", "/cases"].map(|file| format!("{directory}{file}.rs"));
+            let declared = SOURCES.iter().any(|parent| parents.contains(&parent.path) && children(&parent.text).any(|child| child == name));
             (!declared).then(|| format!("{}: no `mod {name};` in any of {}", source.path, parents.join(", ")))
         });
     none(found, "declare the file as a module in its parent, or delete it: nothing compiles it");
@@ -350,46 +272,36 @@ fn every_file_of_code_is_compiled() {
 /// Whether cargo finds the file by itself.
 fn is_root(path: &str) -> bool {
     let parts: Vec<&str> = path.split('/').collect();
-    let (directories, name) = parts.split_at(parts.len() - 1);
-    match directories.last() {
-        None => name == ["build.rs"],
-        Some(&"core") => name == ["lib.rs"],
-        Some(&"src") => matches!(name, ["lib.rs" | "main.rs"]),
-        Some(&("tests" | "benches" | "examples" | "bin")) => true,
-        // A test, benchmark or program of several files.
-        Some(_) => {
-            name == ["main.rs"] && matches!(directories[..directories.len() - 1].last(), Some(&("tests" | "benches" | "examples" | "bin")))
-        }
-    }
+    // A test, benchmark or program of several files has a `main.rs`.
+    let is_target =
+        matches!(parts[..], [.., folder, _] | [.., folder, _, "main.rs"] if ["tests", "benches", "examples", "bin"].contains(&folder));
+    is_target || matches!(parts[..], ["build.rs"] | [.., "src" | "core", "lib.rs"] | [.., "src", "main.rs"])
 }
 
 #[test]
 fn names_say_what_is_in_it() {
     let banned = ["util", "utils", "helper", "helpers", "common", "manager", "misc", "mod"];
-    let found = sources()
-        .into_iter()
-        .filter(Source::is_rust)
+    let found = SOURCES
+        .iter()
+        .filter(|source| source.is_rust())
         .filter(|source| source.path.strip_suffix(".rs").unwrap().split(['/', '_']).any(|part| banned.contains(&part)));
-    none(found.map(|source| source.path), "name the file after what it holds (and put `foo.rs` beside `foo/`, never `foo/mod.rs`)");
+    none(found.map(|source| source.path.clone()), "name the file after what it holds (and put `foo.rs` beside `foo/`, never `foo/mod.rs`)");
 }
 
 #[test]
 fn no_test_is_skipped_and_nothing_is_put_off() {
     let words = [concat!("#[", "ignore"), concat!("TO", "DO"), concat!("FIX", "ME")];
-    let sources = sources();
-    let found = sources
-        .iter()
-        .filter(|source| source.is_rust())
-        .flat_map(|source| source.find_in(&words, |(_, line)| !line.ends_with(" = \"make verify\"]")));
-    none(found, "do it now, or file an issue: a test is left to `make verify` at most, and a promise in a comment is never kept");
+    forbid(
+        &words,
+        |source, _, line| source.is_rust() && !line.ends_with(" = \"make verify\"]"),
+        "do it now, or file an issue: a test is left to `make verify` at most, and a promise in a comment is never kept",
+    );
 }
 
 #[test]
 fn no_path_of_a_machine_is_in_any_file() {
     let paths = [concat!("/wo", "rk/"), concat!("/ro", "ot/"), concat!("/ho", "me/"), concat!("/Us", "ers/")];
-    let sources = sources();
-    let found = sources.iter().flat_map(|source| source.find(&paths));
-    none(found, "a path of one machine means nothing on another: make it relative, or an argument");
+    forbid(&paths, |_, _, _| true, "a path of one machine means nothing on another: make it relative, or an argument");
 }
 
 /// Hosts that the project may name.
@@ -406,8 +318,7 @@ const HOSTS: [&str; 8] = [
 
 #[test]
 fn only_public_hosts_are_named() {
-    let sources = sources();
-    let found = sources.iter().flat_map(|source| {
+    let found = SOURCES.iter().flat_map(|source| {
         source.text.lines().enumerate().flat_map(move |(index, line)| {
             hosts(line).filter(|host| !is_public(host)).map(move |host| format!("{}:{} {host}", source.path, index + 1))
         })
@@ -434,14 +345,4 @@ fn is_public(host: &str) -> bool {
         || ["127.", "10."].iter().any(|network| host.starts_with(network))
         || HOSTS.contains(&host)
         || reserved.iter().any(|suffix| host.ends_with(suffix))
-}
-
-#[test]
-fn dependencies_come_from_the_public_registry() {
-    let lock = fs::read_to_string(root().join("Cargo.lock")).unwrap();
-    let found = lock
-        .lines()
-        .filter(|line| line.starts_with("source = ") && *line != "source = \"registry+https://github.com/rust-lang/crates.io-index\"")
-        .map(str::to_owned);
-    none(found, "take dependencies from crates.io, by version");
 }

@@ -2,9 +2,7 @@
 //! gives them defaults. The exact rules and words of the API server are tested on a real one
 //! (`tests/cluster/hard_places.rs`).
 
-use std::cell::Cell;
-
-use k8s_openapi::{api::core::v1::ResourceRequirements, apimachinery::pkg::api::resource::Quantity as Amount};
+use k8s_openapi::apimachinery::pkg::api::resource::Quantity as Amount;
 use noderotation::{
     api::{pod::Pod, quantity::Quantity},
     pods::requests::effective_requests,
@@ -27,45 +25,31 @@ pub const LIMITS: [LimitRange; 4] = [LimitRange::RefusesAll, LimitRange::Cpu("35
 /// The rules of the placeholders' namespace.
 #[derive(Default)]
 pub struct Admission {
-    /// How many placeholders each pool may have.
-    pub quota: Cell<Option<usize>>,
-    pub limits: Cell<Option<LimitRange>>,
+    /// Whether a ResourceQuota allows no Pod.
+    pub is_full: bool,
+    pub limits: Option<LimitRange>,
 }
 
 impl Admission {
-    /// Whether a pool with so many placeholders gets no other, however small.
-    pub fn refuses_all(&self, others: usize) -> bool {
-        self.admit(&Pod::default(), others).is_err()
-    }
-
-    /// The Pod as it would be stored beside so many others.
-    pub fn admit(&self, pod: &Pod, others: usize) -> Result<Pod, (u16, String)> {
-        if self.quota.get().is_some_and(|quota| others >= quota) {
-            return Err((403, "exceeded quota: placeholders".into()));
-        }
-        match self.limits.get() {
-            None => Ok(pod.clone()),
-            Some(LimitRange::RefusesAll) => Err((403, "maximum cpu usage per Pod is 1.  No limit is specified".into())),
-            Some(LimitRange::Cpu(most)) => {
-                let wanted = effective_requests(pod).unwrap().get("cpu");
-                if wanted.0 > Quantity::parse(most).unwrap().0 {
-                    return Err((422, format!("must be less than or equal to cpu limit of {most}")));
-                }
-                Ok(with_resources(pod, |resources| {
-                    drop(resources.limits.get_or_insert_default().insert("cpu".into(), Amount(most.into())))
-                }))
+    /// The Pod as it would be stored.
+    pub fn admit(&self, mut pod: Pod) -> Result<Pod, (u16, String)> {
+        let wanted = effective_requests(&pod).unwrap().get("cpu");
+        let resources =
+            pod.spec.iter_mut().flat_map(|spec| spec.containers.iter_mut()).map(|container| container.resources.get_or_insert_default());
+        match self.limits {
+            _ if self.is_full => return Err((403, "exceeded quota: placeholders".into())),
+            None => {}
+            Some(LimitRange::RefusesAll) => return Err((403, "maximum cpu usage per Pod is 1.  No limit is specified".into())),
+            Some(LimitRange::Cpu(most)) if wanted.0 > Quantity::parse(most).unwrap().0 => {
+                return Err((422, format!("must be less than or equal to cpu limit of {most}")));
             }
-            Some(LimitRange::Enlarges) => Ok(with_resources(pod, |resources| {
-                resources.requests.get_or_insert_default().insert("ephemeral-storage".into(), Amount("8Gi".into()));
-            })),
+            Some(LimitRange::Cpu(most)) => {
+                resources.for_each(|of| drop(of.limits.get_or_insert_default().insert("cpu".into(), Amount(most.into()))))
+            }
+            Some(LimitRange::Enlarges) => {
+                resources.for_each(|of| drop(of.requests.get_or_insert_default().insert("ephemeral-storage".into(), Amount("8Gi".into()))))
+            }
         }
+        Ok(pod)
     }
-}
-
-fn with_resources(pod: &Pod, change: impl Fn(&mut ResourceRequirements)) -> Pod {
-    let mut pod = pod.clone();
-    if let Some(spec) = &mut pod.spec {
-        spec.containers.iter_mut().for_each(|container| change(container.resources.get_or_insert_default()));
-    }
-    pod
 }

@@ -2,7 +2,6 @@
 
 use chrono::TimeDelta;
 use control_plane::one_in;
-use futures::FutureExt;
 use noderotation::{
     api::{keys, time::later},
     cluster::Cluster,
@@ -12,7 +11,6 @@ use noderotation::{
 
 use crate::{
     door::{Door, Fault},
-    ledger::Ledger,
     operator::Operator,
     refused::{FIRST, Trouble, scenario},
 };
@@ -31,13 +29,9 @@ const STATES: [(Trouble, &str); 9] = [
 ];
 
 fn door(trouble: Trouble, fault: Option<(u64, Fault)>) -> Door {
-    let scenario = scenario(trouble, None);
-    let pools = scenario.pools();
-    let ledger = Ledger::of(&pools, true, false);
-    let door = Door::new(pools, scenario.config, ledger, 1);
-    door.fault_at.set(fault);
+    let door = Door::new(&scenario(trouble, None), fault);
     if trouble == Trouble::Deleted {
-        door.pass().now_or_never().unwrap();
+        door.pass();
         door.pools["web"].borrow_mut().delete_claim(FIRST);
     }
     door
@@ -46,7 +40,7 @@ fn door(trouble: Trouble, fault: Option<(u64, Fault)>) -> Door {
 /// Runs passes for up to three hours, until a write has these words. Returns its number.
 fn until(door: &Door, words: &str) -> Option<u64> {
     (0..60).find_map(|_| {
-        door.pass().now_or_never().unwrap();
+        door.pass();
         let found = door.ledger.borrow().log.iter().zip(1..).find_map(|(line, number)| line.contains(words).then_some(number));
         if found.is_none() {
             door.advance(later(door.now(), TimeDelta::minutes(3)));
@@ -81,7 +75,7 @@ fn a_start_that_is_refused_anywhere_fails_the_pool_leaves_no_mark_and_says_so() 
     let anchor = until(&door(Trouble::None, None), "anchor the rotation").unwrap();
     for write in anchor..anchor + 4 {
         let door = door(Trouble::None, Some((write, Fault::Refuse)));
-        let report = door.pass().now_or_never().unwrap();
+        let report = door.pass();
         assert!(report.failed() && report.pools["web"].failed && report.pools["web"].assessment.in_flight.is_none());
         assert!(door.pools["web"].borrow().view.marked.is_empty());
         let told: Vec<&str> = door.told.borrow().iter().map(|notice| notice.reason).collect();

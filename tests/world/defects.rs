@@ -8,10 +8,7 @@ use noderotation::{
     world::pool::PoolWorld,
 };
 
-use crate::{
-    operator::Operator,
-    soak::{Told, story},
-};
+use crate::{operator::Operator, soak::story};
 
 /// A defect of the engine, planted in its View, its writes or its notices.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -118,12 +115,7 @@ impl Defect {
 #[test]
 fn every_planted_defect_is_caught_by_the_seeds_that_run() {
     for (defect, invariant) in DEFECTS {
-        let mut seeds = 0..200;
-        let caught = seeds.find_map(|seed| {
-            let Told { wrong, .. } = story(seed, Some(defect));
-            wrong.into_iter().find(|wrong| wrong.starts_with(invariant)).map(|wrong| (seed, wrong))
-        });
-        let Some((seed, wrong)) = caught else { panic!("{defect:?} was caught by none of 200 seeds") };
-        println!("{defect:?}: caught by seed {seed}: {wrong}");
+        let catches = |seed| story(seed, Some(defect)).wrong.iter().any(|wrong| wrong.starts_with(invariant));
+        assert!((0..200).any(catches), "{defect:?} was caught by none of 200 seeds");
     }
 }

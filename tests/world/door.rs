@@ -1,26 +1,31 @@
 //! Simulated pools as the cluster of passes, with faults: processes die, answers are lost, and others write in between.
 
 use std::{
-    borrow::Cow,
     cell::{Cell, RefCell},
     collections::{BTreeMap, BTreeSet},
-    pin::Pin,
 };
 
-use chrono::TimeDelta;
+use chrono::{NaiveDate, TimeDelta};
+use futures::FutureExt;
 use noderotation::{
     api::{
         keys,
+        pod::Pod,
         time::{Time, later},
     },
     cluster::{Cluster, Failure},
-    effect::{Effect, Fresh, Kind, Outcome, PlaceholderWrite, Target, Verdict, apply, rehearse},
-    pass::{PassReport, pass},
-    rotation::{notice::Notice, scene::Config},
-    view::{Answer, Facts, Need, View},
+    effect::{Effect, Fresh, Outcome, PlaceholderWrite, Verdict, apply, rehearse},
+    pass::{PassReport, carry_out, decided},
+    policy::Policy,
+    rotation::{
+        decide::{Schedules, schedules},
+        notice::Notice,
+        scene::Config,
+    },
+    view::{Answer, NO_NODE, Need, View},
     world::pool::PoolWorld,
 };
-use rand::Rng;
+use rand::{Rng, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 
 use crate::{
@@ -28,6 +33,7 @@ use crate::{
     defects::Defect,
     ledger::Ledger,
     refused::{Refusal, WORDS},
+    scenario::Scenario,
 };
 
 /// A fault at one write.
@@ -51,6 +57,8 @@ pub enum Fault {
     Stall,
 }
 
+const WHY: &str = "the world's fault";
+
 pub const FAULTS: [Fault; 8] =
     [Fault::DieBefore, Fault::DieAfter, Fault::LoseAnswer, Fault::Fail, Fault::Repeat, Fault::Refuse, Fault::Rival, Fault::Stall];
 
@@ -60,15 +68,17 @@ pub struct Door {
     pub ledger: RefCell<Ledger>,
     pub config: Config,
     admission: Admission,
+    /// Schedules take longer than all the rest of a pass, and change only with the day and the policies.
+    schedules: RefCell<(NaiveDate, BTreeMap<String, Policy>, Schedules)>,
     pub defect: Option<Defect>,
     /// A write that is refused for ever, also by dry run.
-    pub refusal: Option<Refusal>,
+    refusal: Option<Refusal>,
     /// Everything that passes told.
     pub told: RefCell<Vec<Notice>>,
     /// One write in so many meets a fault.
     pub one_in_faults: Cell<u32>,
     /// The fault at the write of this number.
-    pub fault_at: Cell<Option<(u64, Fault)>>,
+    fault_at: Cell<Option<(u64, Fault)>>,
     pub writes: Cell<u64>,
     dead: Cell<bool>,
     serial: Cell<u32>,
@@ -76,31 +86,25 @@ pub struct Door {
     rng: RefCell<Pcg64Mcg>,
 }
 
-fn interrupted() -> Failure {
-    Failure::Interrupted("the world's fault".into())
-}
-
-fn failed(effect: &Effect) -> Failure {
-    Failure::Call { attempted: effect.to_string(), why: "the world's fault".into() }
-}
-
 impl Door {
-    pub fn new(pools: BTreeMap<String, RefCell<PoolWorld>>, config: Config, ledger: Ledger, seed: u64) -> Self {
+    pub fn new(scenario: &Scenario, fault_at: Option<(u64, Fault)>) -> Self {
+        let pools = scenario.pools();
         Self {
+            ledger: RefCell::new(Ledger::of(&pools, scenario.vandal, scenario.calm && fault_at.is_none())),
             pools,
-            ledger: RefCell::new(ledger),
-            config,
+            config: scenario.config.clone(),
+            schedules: RefCell::default(),
             admission: Admission::default(),
             defect: None,
-            refusal: None,
+            refusal: scenario.refusal,
             told: RefCell::default(),
-            one_in_faults: Cell::new(0),
-            fault_at: Cell::new(None),
+            one_in_faults: Cell::new(scenario.one_in_faults),
+            fault_at: Cell::new(fault_at),
             writes: Cell::new(0),
             dead: Cell::new(false),
             serial: Cell::new(0),
             pass: Cell::new(0),
-            rng: RefCell::new(<Pcg64Mcg as rand::SeedableRng>::seed_from_u64(seed ^ 0xFA01)),
+            rng: RefCell::new(Pcg64Mcg::seed_from_u64(scenario.seed ^ 0xFA01)),
         }
     }
 
@@ -120,42 +124,50 @@ impl Door {
     }
 
     /// Changes the admission of placeholders, which a pass could notice.
-    pub fn rule(&self, change: impl FnOnce(&Admission)) {
-        change(&self.admission);
+    pub fn rule(&mut self, change: impl FnOnce(&mut Admission)) {
+        change(&mut self.admission);
         self.pools.values().for_each(|pool| pool.borrow_mut().note_change());
     }
 
-    /// Another process does one pass.
-    pub async fn pass(&self) -> PassReport {
-        self.serial.set(self.serial.get() + 1);
-        self.pass.set(self.serial.get());
+    /// Another process does one pass, and the ledger checks it.
+    pub fn pass(&self) -> PassReport {
         self.dead.set(false);
-        let admission = self.config.rehearse.then_some(&self.admission);
-        self.ledger.borrow_mut().begin(self.now(), &self.pools, admission);
-        let config = self.config.clone();
-        let report = pass(self, &config, 1).await;
+        let is_refused = self.config.rehearse && self.admission.admit(Pod::default()).is_err();
+        self.ledger.borrow_mut().begin(self.now(), &self.pools, is_refused);
+        let report = self.process();
         self.ledger.borrow_mut().end(&report, &self.pools);
-        for pool in self.pools.values() {
-            let now = pool.borrow().now;
-            pool.borrow_mut().advance(now);
-        }
+        self.advance(self.now());
         report
     }
 
-    /// The pool that an object belongs to.
-    fn of(&self, target: &Target, effect: Option<&Effect>) -> Option<&RefCell<PoolWorld>> {
-        if let Some(Effect::Placeholder(PlaceholderWrite::Create { pod, .. })) = effect {
-            return self.pools.get(pod.metadata.label(keys::NODEPOOL_LABEL)?);
-        }
-        self.pools.values().find(|pool| {
-            let pool = pool.borrow();
-            match target.kind {
-                Kind::NodePool => pool.name == target.name,
-                Kind::NodeClaim => pool.view.claims.contains_key(&target.name),
-                Kind::Node => pool.nodes.contains_key(&target.name),
-                Kind::Pod => pool.view.placeholders.contains_key(&target.name),
+    fn process(&self) -> PassReport {
+        self.serial.update(|serial| serial + 1);
+        self.pass.set(self.serial.get());
+        let pass = async {
+            let (view, day) = (self.load().await.unwrap(), self.now().date_naive());
+            if !matches!(&*self.schedules.borrow(), (then, policies, _) if *then == day && *policies == view.policies) {
+                self.schedules.replace((day, view.policies.clone(), schedules(&view, self.now())));
             }
-        })
+            let schedules = self.schedules.borrow().2.clone();
+            carry_out(self, 1, decided(self, view, &self.config, &schedules).await).await
+        };
+        pass.now_or_never().expect("nothing in the world waits")
+    }
+
+    fn rival(&self) {
+        let (ours, faults, at) = (self.pass.get(), self.one_in_faults.take(), self.fault_at.take());
+        self.process();
+        self.pass.set(ours);
+        self.one_in_faults.set(faults);
+        self.fault_at.set(at);
+    }
+
+    /// The pool that the effect's object belongs to.
+    fn of(&self, effect: &Effect) -> Option<&RefCell<PoolWorld>> {
+        match effect {
+            Effect::Placeholder(PlaceholderWrite::Create { pod, .. }) => self.pools.get(pod.metadata.label(keys::NODEPOOL_LABEL)?),
+            _ => self.pools.values().find(|pool| pool.borrow().fresh(&effect.target()).is_some()),
+        }
     }
 
     fn store(&self, effect: &Effect) -> Outcome {
@@ -164,7 +176,7 @@ impl Door {
         {
             return Outcome::Already;
         }
-        let Some(pool) = self.of(&effect.target(), Some(effect)) else { return Outcome::Gone };
+        let Some(pool) = self.of(effect) else { return Outcome::Gone };
         let id = format!("pass-{}", self.pass.get());
         if let Some(defect) = self.defect {
             defect.prepares(effect, &mut pool.borrow_mut());
@@ -188,35 +200,39 @@ impl Door {
     }
 
     /// The effect with the placeholder that admission makes of the one it creates.
-    fn admitted<'a>(&self, effect: &'a Effect, pool: &PoolWorld) -> Result<Cow<'a, Effect>, (u16, String)> {
+    fn admitted(&self, effect: &Effect, pool: &PoolWorld) -> Result<Effect, (u16, String)> {
         let verdict = rehearse(effect, pool.fresh(&effect.target()).as_ref(), "nobody");
-        if let Some(refusal) = self.refusal.as_ref().filter(|refusal| writes(&verdict) && refusal.meets(effect)) {
+        if let Some(refusal) = self.refusal.as_ref().filter(|refusal| writes(&verdict) && (refusal.meets)(effect)) {
             return Err((refusal.status, WORDS.into()));
         }
-        let Effect::Placeholder(PlaceholderWrite::Create { pod, claim }) = effect else { return Ok(Cow::Borrowed(effect)) };
-        if pool.fresh(&effect.target()).is_some() {
-            return Ok(Cow::Borrowed(effect));
+        let mut effect = effect.clone();
+        if let (Effect::Placeholder(PlaceholderWrite::Create { pod, .. }), Verdict::Create(_)) = (&mut effect, verdict) {
+            *pod = self.admission.admit(Pod::clone(pod))?.into();
         }
-        let pod = self.admission.admit(pod, pool.view.placeholders.len())?;
-        Ok(Cow::Owned(Effect::Placeholder(PlaceholderWrite::Create { pod: pod.into(), claim: claim.clone() })))
+        Ok(effect)
     }
 
     /// The API server's answer to a dry run.
-    fn rehearsed(&self, effect: &Effect, pool: &PoolWorld) -> Answer {
-        match self.admitted(effect, pool) {
-            Ok(Cow::Owned(Effect::Placeholder(PlaceholderWrite::Create { pod, .. }))) => {
+    fn rehearsed(&self, effect: &Effect) -> Answer {
+        match self.of(effect).map(|pool| self.admitted(effect, &pool.borrow())) {
+            None => Answer::Unknown("there is no such object".into()),
+            Some(Ok(Effect::Placeholder(PlaceholderWrite::Create { pod, .. }))) => {
                 Answer::Agreed { after: Some(Box::new(Fresh::Pod(pod))) }
             }
-            Ok(_) => Answer::Agreed { after: None },
-            Err((status, words)) => Answer::Refused { status, words },
+            Some(Ok(_)) => Answer::Agreed { after: None },
+            Some(Err((status, words))) => Answer::Refused { status, words },
         }
     }
 
     /// Whether this effect would write, as far as can be told without doing it.
     fn is_write(&self, effect: &Effect) -> bool {
-        let Some(pool) = self.of(&effect.target(), Some(effect)) else { return false };
+        let Some(pool) = self.of(effect) else { return false };
         let fresh = pool.borrow().fresh(&effect.target());
         writes(&apply(effect, fresh.as_ref(), "nobody"))
+    }
+
+    fn alive(&self) -> Result<(), Failure> {
+        if self.dead.get() { Err(Failure::Interrupted(WHY.into())) } else { Ok(()) }
     }
 
     fn fault(&self) -> Option<Fault> {
@@ -230,18 +246,6 @@ impl Door {
         let count = self.one_in_faults.get();
         let mut rng = self.rng.borrow_mut();
         (count > 0 && rng.random_ratio(1, count)).then(|| FAULTS[rng.random_range(0..FAULTS.len())])
-    }
-
-    async fn rival(&self) {
-        let (ours, faults, at) = (self.pass.get(), self.one_in_faults.take(), self.fault_at.take());
-        self.serial.set(self.serial.get() + 1);
-        self.pass.set(self.serial.get());
-        let config = self.config.clone();
-        let rival: Pin<Box<dyn Future<Output = PassReport> + '_>> = Box::pin(pass(self, &config, 1));
-        rival.await;
-        self.pass.set(ours);
-        self.one_in_faults.set(faults);
-        self.fault_at.set(at);
     }
 }
 
@@ -267,83 +271,53 @@ impl Cluster for Door {
     }
 
     async fn read(&self, view: &mut View, needs: &BTreeSet<Need>) {
+        let (pools, facts) = (|| self.pools.values().map(RefCell::borrow), &mut view.facts);
         for need in needs {
-            let pools = self.pools.values().map(RefCell::borrow);
-            let one = |pool: &PoolWorld| match need {
-                Need::NodesOfPool(name) => pool.name == *name,
-                Need::Node(name) | Need::PodsOn(name) => pool.nodes.contains_key(name),
-                Need::BudgetsIn(_) | Need::Volume(..) | Need::ClaimEvents(_) => true,
-                Need::EventsAbout(pod) => pool.view.placeholders.contains_key(pod),
-                Need::Rehearsal(rehearsal) => {
-                    self.of(&rehearsal.0.target(), Some(&rehearsal.0)).is_some_and(|of| of.borrow().name == pool.name)
+            match need {
+                Need::Rehearsal(rehearsal) => drop(facts.rehearsals.insert(rehearsal.clone(), self.rehearsed(&rehearsal.0))),
+                Need::BudgetsIn(namespace) => {
+                    drop(facts.budgets.insert(namespace.clone(), pools().flat_map(|pool| pool.budgets(namespace)).collect()))
                 }
-            };
-            let mut budgets = Vec::new();
-            let mut facts = std::mem::take(&mut view.facts);
-            let mut answered = false;
-            for pool in pools.filter(|pool| one(pool)) {
-                pool.answer(need, &mut facts);
-                answered = true;
-                if let Need::Rehearsal(rehearsal) = need {
-                    facts.rehearsals.insert(rehearsal.clone(), self.rehearsed(&rehearsal.0, &pool));
-                }
-                if let Need::BudgetsIn(namespace) = need {
-                    budgets.extend(facts.budgets.remove(namespace).unwrap_or_default());
+                Need::Volume(..) | Need::ClaimEvents(_) => pools().for_each(|pool| pool.answer(need, facts)),
+                Need::PodsOn(node) if node == NO_NODE => drop(facts.pods_on.insert(node.clone(), Default::default())),
+                Need::NodesOfPool(name) | Need::Node(name) | Need::PodsOn(name) | Need::EventsAbout(name) => {
+                    // Any pool can say that an object doesn't exist.
+                    let owner = pools().max_by_key(|pool| {
+                        pool.name == *name || pool.nodes.contains_key(name) || pool.view.placeholders.contains_key(name)
+                    });
+                    owner.unwrap().answer(need, facts);
                 }
             }
-            if let Need::BudgetsIn(namespace) = need {
-                facts.budgets.insert(namespace.clone(), budgets);
-            } else if !answered {
-                none(need, &mut facts);
-            }
-            view.facts = facts;
         }
     }
 
     async fn apply(&self, effect: &Effect) -> Result<Outcome, Failure> {
-        if self.dead.get() {
-            return Err(interrupted());
-        }
-        if !self.is_write(effect) {
-            return Ok(self.store(effect));
-        }
-        match self.fault() {
-            None => Ok(self.store(effect)),
-            Some(Fault::DieBefore) => {
-                self.dead.set(true);
-                Err(interrupted())
-            }
-            Some(Fault::DieAfter) => {
-                self.store(effect);
-                self.dead.set(true);
-                Err(interrupted())
-            }
-            Some(Fault::LoseAnswer) => {
-                self.store(effect);
-                Err(failed(effect))
-            }
-            Some(Fault::Fail) => Err(failed(effect)),
-            // A real client recognises its own write: by its signature, its UID or the placeholder's name.
-            Some(Fault::Repeat) => {
-                let first = self.store(effect);
-                Ok(match self.store(effect) {
-                    Outcome::Raced(_) | Outcome::Already | Outcome::Gone => first,
-                    second => second,
-                })
-            }
+        self.alive()?;
+        let fault = self.is_write(effect).then(|| self.fault()).flatten();
+        let failed = || Err(Failure::Call { attempted: effect.to_string(), why: WHY.into() });
+        match fault {
+            Some(Fault::DieBefore) => self.dead.set(true),
+            Some(Fault::Fail) => return failed(),
             Some(Fault::Refuse) => {
                 self.ledger.borrow_mut().refused();
-                Ok(Outcome::Refused { status: 403, words: "the world's fault".into() })
+                return Ok(Outcome::Refused { status: 403, words: WHY.into() });
             }
-            Some(Fault::Rival) => {
-                self.rival().await;
-                Ok(self.store(effect))
-            }
-            Some(Fault::Stall) => {
-                self.advance(later(self.now(), TimeDelta::seconds(90)));
-                Ok(self.store(effect))
-            }
+            Some(Fault::Rival) => self.rival(),
+            Some(Fault::Stall) => self.advance(later(self.now(), TimeDelta::seconds(90))),
+            _ => {}
         }
+        self.alive()?;
+        let outcome = self.store(effect);
+        match fault {
+            Some(Fault::DieAfter) => self.dead.set(true),
+            Some(Fault::LoseAnswer) => return failed(),
+            // A real client recognises its own write: by its signature, its UID or the placeholder's name.
+            Some(Fault::Repeat) if let second @ (Outcome::Landed { .. } | Outcome::Refused { .. }) = self.store(effect) => {
+                return Ok(second);
+            }
+            _ => {}
+        }
+        self.alive().map(|()| outcome)
     }
 
     async fn tell(&self, notices: &[Notice]) {
@@ -354,28 +328,10 @@ impl Cluster for Door {
     }
 
     async fn write_status(&self, _policy: &str, _version: &str, _status: &serde_json::Value) -> Result<(), Failure> {
-        if self.dead.get() { Err(interrupted()) } else { Ok(()) }
+        self.alive()
     }
 }
 
 fn writes(verdict: &Verdict) -> bool {
     matches!(verdict, Verdict::Patch(_) | Verdict::Create(_) | Verdict::Delete { .. })
-}
-
-/// Answers for an object that doesn't exist.
-fn none(need: &Need, facts: &mut Facts) {
-    match need {
-        Need::NodesOfPool(pool) => drop(facts.nodes_of_pool.insert(pool.clone(), Default::default())),
-        Need::Node(name) => drop(facts.nodes.insert(name.clone(), None)),
-        Need::PodsOn(name) => drop(facts.pods_on.insert(name.clone(), Vec::new())),
-        Need::Volume(namespace, claim) => {
-            drop(facts.volumes.insert((namespace.clone(), claim.clone()), noderotation::view::Volume::Unbound))
-        }
-        Need::EventsAbout(name) => drop(facts.events.insert(name.clone(), Default::default())),
-        Need::Rehearsal(rehearsal) => {
-            let gone = noderotation::view::Answer::Unknown("there is no such object".into());
-            facts.rehearsals.insert(rehearsal.clone(), gone);
-        }
-        Need::BudgetsIn(_) | Need::ClaimEvents(_) => {}
-    }
 }

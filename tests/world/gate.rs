@@ -2,10 +2,11 @@
 
 use std::sync::{Arc, Mutex};
 
-use http::{Request, Response};
+use http::Request;
 use kube::client::Body;
 use tokio::sync::watch;
-use tower::{BoxError, Service, ServiceExt};
+
+use crate::invariants::Invariants;
 
 const DRY: &[u8] = br#""dryRun":["All"]"#;
 
@@ -15,7 +16,6 @@ pub struct Gate {
     before: usize,
     seen: Arc<Mutex<Vec<String>>>,
     reached: watch::Sender<bool>,
-    ended: watch::Sender<bool>,
     open: watch::Sender<bool>,
 }
 
@@ -23,7 +23,7 @@ impl Gate {
     /// Holds the request with this number, counted from 0, and all later ones.
     pub fn before(number: usize) -> Self {
         let flag = || watch::Sender::new(false);
-        Self { before: number, seen: Arc::default(), reached: flag(), ended: flag(), open: flag() }
+        Self { before: number, seen: Arc::default(), reached: flag(), open: flag() }
     }
 
     /// Holds none.
@@ -31,22 +31,21 @@ impl Gate {
         Self::before(usize::MAX)
     }
 
-    /// A client whose requests go through it.
-    pub fn client<S>(&self, service: S) -> kube::Client
-    where
-        S: Service<Request<Body>, Response = Response<Body>, Error = BoxError> + Clone + Send + Sync + 'static,
-        S::Future: Send,
-    {
-        let gate = self.clone();
+    /// A client whose requests go through it, and are judged.
+    pub fn client(&self, invariants: &Invariants) -> kube::Client {
+        let shared = (self.clone(), invariants.clone());
         let held = move |request: Request<Body>| {
-            let (gate, service) = (gate.clone(), service.clone());
+            let (gate, invariants) = shared.clone();
             async move {
                 let (head, body) = request.into_parts();
                 let body = body.collect_bytes().await?;
                 // A DELETE has its options in the body.
                 let dry = if body.windows(DRY.len()).any(|part| part == DRY) { " dryRun=All" } else { "" };
-                gate.meet(format!("{} {}{dry}", head.method, head.uri)).await;
-                service.oneshot(Request::from_parts(head, Body::from(body))).await
+                let line = format!("{} {}{dry}", head.method, head.uri);
+                gate.meet(line.clone()).await;
+                let answer = invariants.server.clone().answer(Request::from_parts(head, Body::from(body))).await;
+                invariants.judge(&line);
+                answer
             }
         };
         kube::Client::new(tower::service_fn(held), "default")
@@ -66,18 +65,12 @@ impl Gate {
 
     /// The pass is over.
     pub fn end(&self) {
-        self.ended.send_replace(true);
         self.reached.send_replace(true);
     }
 
     /// Waits until the pass is held, or over.
     pub async fn reached(&self) {
         wait(&self.reached).await;
-    }
-
-    /// Waits until the pass is over.
-    pub async fn ended(&self) {
-        wait(&self.ended).await;
     }
 
     /// Lets it go on.

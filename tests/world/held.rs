@@ -1,20 +1,14 @@
 //! Fifteen of 26 nodes carry a database that no budget lets go. Karpenter ends none of the eleven others.
 
-use std::{cell::RefCell, collections::BTreeSet};
+use std::collections::BTreeSet;
 
-use chrono::TimeDelta;
-use noderotation::{
-    api::time::later,
-    world::{
-        fleet::{Placed, PlacedPod, PoolSpec, WorkloadSpec},
-        history::Event,
-        pool::PoolWorld,
-        run::{Calendar, Passes, run},
-        size::Size,
-    },
+use noderotation::world::{
+    fleet::{Placed, PlacedPod, PoolSpec, WorkloadSpec},
+    history::Event,
+    size::Size,
 };
 
-use crate::scenario::{Scenario, begin, pool};
+use crate::scenario::{Scenario, pool};
 
 const NODES: usize = 26;
 const HELD: usize = 15;
@@ -44,23 +38,12 @@ fn fleet(name: &str, grace: Option<&str>) -> PoolSpec {
 #[test]
 fn nodes_that_cannot_be_drained_cost_the_others_nothing() {
     let scenario = Scenario { pools: vec![fleet("timed", Some("1h")), fleet("endless", None)], ..Scenario::quiet() };
-    let worlds: Vec<RefCell<PoolWorld>> = scenario.pools().into_values().collect();
-    let passes = Passes { config: scenario.config, outages: Vec::new(), calendar: Calendar::default() };
-    run(&worlds, Some(&passes), later(begin(), TimeDelta::days(DAYS)));
-    for world in worlds.into_iter().map(RefCell::into_inner) {
+    for world in scenario.simulated(DAYS) {
         let of = |event: Event| -> BTreeSet<&str> {
             world.history.iter().filter(|entry| entry.event == event).map(|entry| entry.claim.as_str()).collect()
         };
         // A node with a database doesn't go by itself.
         let (expired, forced, gone) = (of(Event::Expired), of(Event::Forced), of(Event::Gone));
-        println!(
-            "{}: expired {}, forced {}, gone {}, completed {}",
-            world.name,
-            expired.len(),
-            forced.len(),
-            gone.len(),
-            of(Event::Completed).len()
-        );
         let others: Vec<&&str> = expired.difference(&forced).filter(|claim| gone.contains(*claim)).collect();
         assert!(others.is_empty(), "{}: {others:?}", world.name);
     }

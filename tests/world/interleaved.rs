@@ -2,7 +2,7 @@
 //! of its requests, another does a whole pass, or a part of one, and then the first goes on, believing that it is
 //! alone.
 
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
 use chrono::TimeDelta;
 use control_plane::one_in;
@@ -14,19 +14,15 @@ use noderotation::{
     },
     pass::{PassReport, pass},
     rotation::scene::Config,
-    world::{fleet::Model, pool::PoolWorld},
 };
-use serde_json::json;
 
 use crate::{
     gate::{Gate, writes},
     invariants::Invariants,
-    scenario::{begin, config, policies, pool},
+    scenario::{Scenario, begin, config, policy, pool},
     served::{Server, fork, look, serve},
 };
 
-/// The namespace of the Lease and the placeholders.
-const NAMESPACE: &str = "rotation";
 pub const LEASE: &str = "/apis/coordination.k8s.io/v1/namespaces/rotation/leases/noderotation";
 
 /// A server right before a pass that writes, and the requests of that pass.
@@ -35,20 +31,17 @@ pub struct TurningPoint {
     pub seen: Vec<String>,
 }
 
-pub fn terms() -> Terms {
-    Terms {
-        namespace: NAMESPACE.into(),
+/// One pass, as `run` does it; `None` if it can't take the Lease.
+pub async fn run(client: kube::Client) -> Option<PassReport> {
+    let config = Config { rehearse: true, ..config() };
+    let terms = Terms {
+        namespace: config.placeholder.namespace.clone(),
         deadline: Duration::from_secs(45),
         request_timeout: None,
         apart: TimeDelta::MAX,
         stop: Stop::never(),
-    }
-}
-
-/// One pass, as `run` does it; `None` if it can't take the Lease.
-pub async fn run(client: kube::Client) -> Option<PassReport> {
-    let mut session = Session::begin(client, terms());
-    let config = Config { rehearse: true, ..config() };
+    };
+    let mut session = Session::begin(client, terms);
     if session.take_lease(Duration::ZERO).await != Ok(None) {
         return None;
     }
@@ -59,27 +52,21 @@ pub async fn run(client: kube::Client) -> Option<PassReport> {
 
 /// Two nodes in an open window, of which one is due.
 fn due() -> Server {
-    let now = later(begin(), TimeDelta::hours(2));
-    let mut spec = pool("web", 2, "168h", Some("1h"), 0);
-    spec.nodes[0].created = later(begin(), -TimeDelta::hours(100));
-    let window = json!({"timezone": "UTC", "days": ["Tue", "Thu", "Sat"], "start": "02:00", "end": "04:00"});
-    let surge = json!({"readyTimeout": "10m", "cooldownAfter": "5m"});
-    let policy = json!({"nodePoolSelector": {}, "maintenanceWindows": [window], "surge": surge});
-    let server = serve(vec![PoolWorld::new(spec, &policies(&policy, 1), Arc::new(Model::default()), 7, now)], now);
-    let object = json!({"metadata": {"name": "weekly", "uid": "uid-weekly", "generation": 1}, "spec": policy});
-    server.with("/apis/noderotation.io/v1alpha1/rotationpolicies/weekly", object)
+    let mut scenario = Scenario { pools: vec![pool("web", 2, "168h", Some("1h"), 0)], ..Scenario::quiet() };
+    scenario.pools[0].nodes[0].created = later(begin(), -TimeDelta::hours(100));
+    let server = serve(vec![scenario.pools().remove("web").unwrap().into_inner()], later(begin(), TimeDelta::hours(2)));
+    look(&server, |_| ());
+    server.with("/apis/noderotation.io/v1alpha1/rotationpolicies/weekly", policy(&scenario.policy, 1))
 }
 
 /// Every pass that writes, from the start of a rotation to its end.
 pub async fn turning_points() -> Vec<TurningPoint> {
-    let server = due();
-    let invariants = Invariants::of(&server);
+    let invariants = Invariants::of(&due());
     let mut points = Vec::new();
     while !invariants.is_at_rest() {
-        look(&server, |_| ());
-        let before = fork(&server);
+        let before = fork(&invariants.server);
         let gate = Gate::open_to_all();
-        let report = run(gate.client(invariants.door())).await.unwrap();
+        let report = run(gate.client(&invariants)).await.unwrap();
         assert!(!report.failed(), "{report:?}");
         let seen = gate.seen();
         if !writes(&seen).is_empty() {
@@ -97,37 +84,33 @@ pub async fn turning_points() -> Vec<TurningPoint> {
 pub async fn to_rest(invariants: &Invariants, words: &str) {
     for _ in 0..40 {
         tokio::time::sleep(Duration::from_secs(60)).await;
-        run(Gate::open_to_all().client(invariants.door())).await;
+        run(Gate::open_to_all().client(invariants)).await;
         if invariants.is_at_rest() {
-            return invariants.assert_rest(words);
+            break;
         }
     }
-    invariants.assert(words);
-    panic!("{words}: it never comes to rest");
+    invariants.assert_rest(words);
 }
 
 /// Holds one pass before its `first` request while another takes the Lease and works, up to its `second` request if
 /// that is given; then the one goes on to its end, and then the other.
 async fn interleave(point: &TurningPoint, first: usize, second: Option<usize>) {
-    let server = fork(&point.server);
-    let invariants = Invariants::of(&server);
+    let invariants = Invariants::of(&point.server);
     let (one, other) = (Gate::before(first), Gate::before(second.unwrap_or(usize::MAX)));
     let running = async {
-        run(one.client(invariants.door())).await;
+        run(one.client(&invariants)).await;
         one.end();
+        other.open();
     };
     let rival = async {
         one.reached().await;
-        server.store(|store| store.objects.remove(LEASE));
-        run(other.client(invariants.door())).await;
+        invariants.server.store(|store| store.objects.remove(LEASE));
+        run(other.client(&invariants)).await;
         other.end();
     };
     let order = async {
-        one.reached().await;
         other.reached().await;
         one.open();
-        one.ended().await;
-        other.open();
     };
     tokio::join!(running, rival, order);
     let asked = point.seen.get(first).map_or("its end", String::as_str);

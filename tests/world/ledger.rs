@@ -6,7 +6,14 @@ use std::{
 };
 
 use noderotation::{
-    api::{events::Reason, karpenter::NodePool, keys, state::State, time::Time, totals::Totals},
+    api::{
+        events::Reason,
+        karpenter::NodePool,
+        keys,
+        state::State,
+        time::{Time, to_annotation},
+        totals::Totals,
+    },
     effect::{ClaimWrite, Effect, End, Fresh, PoolWrite},
     pass::PassReport,
     policy::resolve::governing,
@@ -16,7 +23,7 @@ use noderotation::{
     world::pool::PoolWorld,
 };
 
-use crate::{admission::Admission, operator::Operator};
+use crate::operator::Operator;
 
 /// A rotation in flight.
 #[derive(Debug, Default)]
@@ -28,13 +35,13 @@ struct Rotation {
     failed: bool,
 }
 
-/// Outcomes that were counted.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Counted {
-    Success,
-    Failure,
-    Expired,
+fn outcomes(Totals { outcomes, .. }: &Totals) -> [u64; 3] {
+    [outcomes.success, outcomes.failure, outcomes.expired]
 }
+
+const SUCCESS: [u64; 3] = [1, 0, 0];
+const FAILURE: [u64; 3] = [0, 1, 0];
+const EXPIRED: [u64; 3] = [0, 0, 1];
 
 /// The ledger.
 #[derive(Default)]
@@ -53,20 +60,21 @@ pub struct Ledger {
     /// Whether the pass under way met a refusal.
     refusal: bool,
     current: BTreeMap<String, Rotation>,
-    counted: BTreeMap<(String, Counted), u64>,
+    /// The [`outcomes`] of each pool, by its releases.
+    counted: BTreeMap<String, [u64; 3]>,
     deleted: BTreeSet<String>,
     /// By reason and claim: how often a transition landed, less how often it was told.
     landed: BTreeMap<(String, String), i64>,
     leftovers: BTreeSet<String>,
-    /// Pools in which a quota or a LimitRange refused every placeholder when the pass, which rehearses, began.
-    full: BTreeSet<String>,
+    /// Whether a quota or a LimitRange refused every placeholder when the pass, which rehearses, began.
+    is_refused: bool,
     /// Claims whose surge was Ready when the pass began.
     ready: BTreeSet<String>,
     pub rotations: u64,
 }
 
-pub fn anchor(pool: &NodePool) -> Option<&str> {
-    pool.metadata.annotation(keys::ACTIVE_ROTATION)
+pub fn anchor(pool: &PoolWorld) -> Option<&str> {
+    pool.view.pools[&pool.name].metadata.annotation(keys::ACTIVE_ROTATION)
 }
 
 impl Ledger {
@@ -88,12 +96,11 @@ impl Ledger {
     }
 
     /// A pass begins.
-    pub fn begin(&mut self, now: Time, pools: &BTreeMap<String, RefCell<PoolWorld>>, rehearses_under: Option<&Admission>) {
+    pub fn begin(&mut self, now: Time, pools: &BTreeMap<String, RefCell<PoolWorld>>, is_refused: bool) {
         self.began = Some(now);
         self.refusal = false;
         self.leftovers = leftovers(pools);
-        let is_full = |pool: &PoolWorld| rehearses_under.is_some_and(|rules| rules.refuses_all(pool.view.placeholders.len()));
-        self.full = pools.values().filter(|pool| is_full(&pool.borrow())).map(|pool| pool.borrow().name.clone()).collect();
+        self.is_refused = is_refused;
         let running = |pool: &PoolWorld| pool.view.claims.keys().filter(|claim| surge_runs(pool, claim)).cloned().collect::<Vec<_>>();
         self.ready = pools.values().flat_map(|pool| running(&pool.borrow())).collect();
     }
@@ -106,19 +113,18 @@ impl Ledger {
         }
         for (name, pool) in pools {
             let (claims, had) = (pool.borrow().view.claims.len(), self.nodes[name]);
-            let calm = self.calm;
             // Karpenter may replace a claim that it expires, too.
             let pool = pool.borrow();
-            let anchor = pool.view.pools[name].metadata.annotation(keys::ACTIVE_ROTATION);
+            let anchor = anchor(&pool);
             let leaving = pool.view.claims.values().filter(|claim| claim.metadata.is_deleting() && anchor != Some(&claim.metadata.name));
             let leaving = leaving.count();
-            self.demand(!calm || claims <= had + 1 + leaving, || format!("(3) pool {name} has {claims} claims, and had {had}"));
+            self.demand(!self.calm || claims <= had + 1 + leaving, || format!("(3) pool {name} has {claims} claims, and had {had}"));
         }
     }
 
     /// A write landed.
     pub fn landed(&mut self, effect: &Effect, before: Option<&NodePool>, after: Option<&Fresh>, pool: &PoolWorld) {
-        self.log.push(format!("{} {effect}", noderotation::api::time::to_annotation(pool.now)));
+        self.log.push(format!("{} {effect}", to_annotation(pool.now)));
         match effect {
             Effect::Pool(_, PoolWrite::Anchor { claim, is_fallback, .. }) => self.started(claim, *is_fallback, before, pool),
             Effect::Pool(_, PoolWrite::MirrorDraining { claim, surge, .. }) => {
@@ -146,7 +152,9 @@ impl Ledger {
             _ => {}
         }
         self.totals(effect, before, after, pool);
-        self.holds(pool);
+        for wrong in violations(pool, &self.operator) {
+            self.demand(self.vandal, || wrong);
+        }
     }
 
     fn note(&mut self, reason: Reason, claim: &str) {
@@ -156,7 +164,7 @@ impl Ledger {
     /// (1) and (4): nothing was in flight, a window was open when the pass began, nobody had stopped it.
     fn started(&mut self, claim: &str, fallback: bool, before: Option<&NodePool>, pool: &PoolWorld) {
         self.rotations += 1;
-        let there = before.and_then(anchor).map(str::to_owned);
+        let there = before.and_then(|pool| pool.metadata.annotation(keys::ACTIVE_ROTATION));
         self.demand(there.is_none(), || format!("(1) {claim} is anchored over {there:?}"));
         self.note(if fallback { Reason::ForcefulFallback } else { Reason::RotationStarted }, claim);
         let began = self.began.unwrap_or(pool.now);
@@ -173,7 +181,7 @@ impl Ledger {
         let freeze = object.metadata.stamp(keys::FREEZE);
         let frozen = freeze != noderotation::api::meta::Stamp::Absent && freeze.time().is_none_or(|until| began < until);
         self.demand(!frozen, || format!("(4) {claim} started although its pool is frozen"));
-        let refused = !fallback && self.full.contains(&pool.name);
+        let refused = !fallback && self.is_refused;
         self.demand(!refused, || format!("(4) {claim} started although its rehearsal was refused"));
         self.current.insert(pool.name.clone(), Rotation { claim: claim.into(), draining: fallback, failed: false });
     }
@@ -186,7 +194,7 @@ impl Ledger {
             return;
         }
         let object = &pool.view.pools[&pool.name];
-        let anchored = object.metadata.annotation(keys::ACTIVE_ROTATION) == Some(claim);
+        let anchored = anchor(pool) == Some(claim);
         self.demand(anchored, || format!("(5) {claim} is deleted without an anchor"));
         let fallback = object.metadata.annotation(keys::ROTATION_MODE).is_some();
         let noted = self.current.get(&pool.name).is_some_and(|rotation| rotation.claim == claim && rotation.draining);
@@ -205,26 +213,18 @@ impl Ledger {
             Effect::Pool(_, PoolWrite::Release { claim, end, .. }) => return self.released(claim, *end, &was_totals, &is_totals, pool),
             _ => {}
         }
-        let vandal = self.vandal;
-        self.demand(vandal || expected == is_totals, || format!("(6) {effect} moved totals from {was_totals:?} to {is_totals:?}"));
+        self.demand(self.vandal || expected == is_totals, || format!("(6) {effect} moved totals from {was_totals:?} to {is_totals:?}"));
     }
 
     fn released(&mut self, claim: &str, end: End, was: &Totals, is: &Totals, pool: &PoolWorld) {
-        let moved = [
-            (Counted::Success, is.outcomes.success.saturating_sub(was.outcomes.success)),
-            (Counted::Failure, is.outcomes.failure.saturating_sub(was.outcomes.failure)),
-            (Counted::Expired, is.outcomes.expired.saturating_sub(was.outcomes.expired)),
-        ];
-        let counted: Vec<Counted> = moved.iter().filter(|(_, by)| *by == 1).map(|(outcome, _)| *outcome).collect();
+        let counted = [0, 1, 2].map(|index| outcomes(is)[index].saturating_sub(outcomes(was)[index]));
+        self.counted.entry(pool.name.clone()).or_default().iter_mut().zip(counted).for_each(|(sum, by)| *sum += by);
         let rotation = self.current.remove(&pool.name).unwrap_or_default();
-        for outcome in &counted {
-            *self.counted.entry((pool.name.clone(), *outcome)).or_default() += 1;
-            match outcome {
-                Counted::Success => self.note(Reason::RotationCompleted, claim),
-                // Told by the write that marked it, or here if there was none.
-                Counted::Expired => self.note(Reason::RotationExpired, claim),
-                Counted::Failure => {}
-            }
+        match counted {
+            SUCCESS => self.note(Reason::RotationCompleted, claim),
+            // Told by the write that marked it, or here if there was none.
+            EXPIRED => self.note(Reason::RotationExpired, claim),
+            _ => {}
         }
         if self.vandal {
             return;
@@ -234,39 +234,16 @@ impl Ledger {
         let state = pool.view.claims.get(claim).map(|claim| State::of(&claim.metadata));
         let ours = pool.view.claims.get(claim).is_some_and(|claim| self.deleted.contains(&claim.metadata.uid));
         let words = || format!("(6) the release of {claim} ({end:?}; {rotation:?}; {state:?}) counted {counted:?}");
-        let right = match counted.as_slice() {
+        let right = match counted {
             // Governance that is lost ends a rotation without outcome, wherever it stands.
-            [] => matches!(end, End::WithoutOutcome | End::NoRetry) && (ungoverned || !(rotation.draining && gone)),
-            [Counted::Failure] => rotation.failed,
-            [Counted::Success] => rotation.draining && gone && !rotation.failed,
+            [0, 0, 0] => matches!(end, End::WithoutOutcome | End::NoRetry) && (ungoverned || !(rotation.draining && gone)),
+            FAILURE => rotation.failed,
+            SUCCESS => rotation.draining && gone && !rotation.failed,
             // A claim that somebody else deleted first is expired, even if we had marked it as draining.
-            [Counted::Expired] => (gone && !rotation.draining) || (state == Some(State::Expired) && !ours),
+            EXPIRED => (gone && !rotation.draining) || (state == Some(State::Expired) && !ours),
             _ => false,
         };
-        let words = (!right).then(words);
-        self.demand(right, || words.unwrap_or_default());
-    }
-
-    /// (1) and (3) after every write.
-    fn holds(&mut self, pool: &PoolWorld) {
-        if self.vandal {
-            return;
-        }
-        let in_flight = pool.view.claims.values().filter(|claim| matches!(State::of(&claim.metadata), State::Pending | State::Draining));
-        let in_flight = in_flight.count();
-        self.demand(in_flight <= 1, || format!("(1) {in_flight} rotations are in flight in pool {}", pool.name));
-        let touched: Vec<String> = pool
-            .nodes
-            .values()
-            .filter(|node| {
-                let ours = node.metadata.label(keys::MARKED).is_some();
-                let (value, cordoned) = self.operator.get(&node.metadata.name).cloned().unwrap_or_default();
-                let differs = node.metadata.annotation(keys::DO_NOT_DISRUPT) != value.as_deref() || node.spec.unschedulable != cordoned;
-                !ours && differs
-            })
-            .map(|node| node.metadata.name.clone())
-            .collect();
-        self.demand(touched.is_empty(), || format!("(3) not as the operator left them: {}", touched.join(", ")));
+        self.demand(right, words);
     }
 
     /// (7): told only what landed, and once.
@@ -282,8 +259,7 @@ impl Ledger {
             *left -= 1;
             let told = *left >= 0;
             let reason = notice.reason;
-            let vandal = self.vandal;
-            self.demand(told || vandal, || format!("(7) {reason} of {claim} is told and did not land, or was told before"));
+            self.demand(told || self.vandal, || format!("(7) {reason} of {claim} is told and did not land, or was told before"));
         }
     }
 
@@ -294,18 +270,36 @@ impl Ledger {
         for (name, pool) in pools {
             let pool = pool.borrow();
             let object = &pool.view.pools[name];
-            let anchor = object.metadata.annotation(keys::ACTIVE_ROTATION);
+            let anchor = anchor(&pool);
             self.demand(anchor.is_none(), || format!("(8) {anchor:?} is still in flight in pool {name} after a long rest"));
             if self.vandal {
                 continue;
             }
-            let totals = Totals::of(&object.metadata).unwrap_or_default();
-            let of = |outcome| self.counted.get(&(name.clone(), outcome)).copied().unwrap_or_default();
-            let really = (of(Counted::Success), of(Counted::Failure), of(Counted::Expired));
-            let says = (totals.outcomes.success, totals.outcomes.failure, totals.outcomes.expired);
+            let says = outcomes(&Totals::of(&object.metadata).unwrap_or_default());
+            let really = self.counted.get(name).copied().unwrap_or_default();
             self.demand(says == really, || format!("(6) pool {name} says {says:?}, and really it was {really:?}"));
         }
     }
+}
+
+/// Violations of (1) and (3), which hold after every write. `operator` is as in [`Ledger`].
+pub fn violations(pool: &PoolWorld, operator: &BTreeMap<String, (Option<String>, bool)>) -> Vec<String> {
+    let in_flight =
+        pool.view.claims.values().filter(|claim| matches!(State::of(&claim.metadata), State::Pending | State::Draining)).count();
+    let touched = pool.nodes.iter().filter(|(name, node)| {
+        let is = (node.metadata.annotation(keys::DO_NOT_DISRUPT).map(str::to_owned), node.spec.unschedulable);
+        node.metadata.label(keys::MARKED).is_none() && is != operator.get(*name).cloned().unwrap_or_default()
+    });
+    let touched = touched.map(|(name, _)| format!("(3) Node {name} is not as the operator left it"));
+    touched.chain((in_flight > 1).then(|| format!("(1) {in_flight} rotations are in flight in pool {}", pool.name))).collect()
+}
+
+/// The events of the pool's models, as lines of a log.
+pub fn history(pool: &PoolWorld) -> Vec<String> {
+    pool.history
+        .iter()
+        .map(|entry| format!("{} the world: {} {} {}", to_annotation(entry.at), entry.event, entry.claim, entry.detail))
+        .collect()
 }
 
 /// Whether the placeholder of a claim really runs, on a Node that is Ready.
@@ -323,7 +317,7 @@ fn leftovers(pools: &BTreeMap<String, RefCell<PoolWorld>>) -> BTreeSet<String> {
 
 /// The same in one pool.
 pub fn leftovers_of(pool: &PoolWorld) -> Vec<String> {
-    let anchor = anchor(&pool.view.pools[&pool.name]);
+    let anchor = anchor(pool);
     let is_left = |of: Option<&str>| of != anchor || anchor.is_none();
     let placeholders = pool.view.placeholders.iter().filter(|(_, pod)| is_left(claim_of(pod)));
     let marked = pool.nodes.values().filter(|node| node.metadata.label(keys::MARKED).is_some());

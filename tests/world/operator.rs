@@ -4,7 +4,6 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use noderotation::{
     effect::{Kind, Patch, Target},
-    policy::Policy,
     world::{history::Event, pool::PoolWorld},
 };
 
@@ -13,18 +12,15 @@ pub trait Operator {
     /// does.
     fn annotate(&mut self, kind: Kind, name: &str, key: &str, value: Option<&str>);
     fn cordon(&mut self, node: &str, cordoned: bool);
-    /// Replaces all policies.
-    fn govern(&mut self, policies: &BTreeMap<String, Policy>);
     /// Changes `maxUnavailable` of a workload's PodDisruptionBudget.
     fn allow(&mut self, workload: &str, away: u32);
     /// Scales a workload. Surplus Pods of a Deployment end in their grace: first those that are not Ready, then the
     /// youngest. Of a StatefulSet the Pods with the highest ordinals end, and their volumes stay.
-    fn scale(&mut self, workload: &str, replicas: u32);
+    fn scale(&mut self, index: usize, replicas: u32);
     /// Sets (`Some`) or removes (`None`) an annotation of a workload's Pod on this Node, if there is one.
     fn annotate_pod_on(&mut self, node: &str, key: &str, value: Option<&str>);
     /// Removes an annotation from all Pods of workloads.
     fn clear_pods_of(&mut self, key: &str);
-    fn delete_placeholders(&mut self);
     /// Deletes a workload's Pod on this Node, if there is one: its controller makes another.
     fn delete_pod_on(&mut self, node: &str);
     fn delete_claim(&mut self, claim: &str);
@@ -47,19 +43,13 @@ impl Operator for PoolWorld {
         self.patch(&target, Patch::default().cordon(cordoned));
     }
 
-    fn govern(&mut self, policies: &BTreeMap<String, Policy>) {
-        self.view.policies = policies.clone();
-        self.note_change();
-    }
-
     fn allow(&mut self, workload: &str, away: u32) {
         let Some(workload) = self.workloads.iter_mut().find(|known| known.spec.name == workload) else { return };
         Arc::make_mut(&mut workload.spec).max_unavailable = Some(away);
         self.note_change();
     }
 
-    fn scale(&mut self, workload: &str, replicas: u32) {
-        let Some(index) = self.workloads.iter().position(|known| known.spec.name == workload) else { return };
+    fn scale(&mut self, index: usize, replicas: u32) {
         let spec = Arc::make_mut(&mut self.workloads[index].spec);
         let before = std::mem::replace(&mut spec.replicas, replicas);
         if spec.sticky {
@@ -82,13 +72,6 @@ impl Operator for PoolWorld {
         pods.sort_unstable();
         for id in pods {
             self.annotate_pod(id, key, None);
-        }
-    }
-
-    fn delete_placeholders(&mut self) {
-        let names: Vec<String> = self.view.placeholders.keys().cloned().collect();
-        for name in names {
-            self.remove_placeholder(&name);
         }
     }
 

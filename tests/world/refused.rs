@@ -8,9 +8,14 @@ use control_plane::one_in;
 use noderotation::{
     api::{
         events::Reason::{self, CleanupRefused, DeleteRefused, NodePoolRefused, SurgeRefused},
+        keys,
         time::later,
     },
-    effect::{ClaimWrite, Effect, NodeWrite, PlaceholderWrite, PoolWrite},
+    effect::{
+        ClaimWrite,
+        Effect::{self, Claim, Node, Placeholder, Pool},
+        Kind, NodeWrite, PlaceholderWrite, PoolWrite,
+    },
     rotation::notice::Notice,
 };
 use serde_json::json;
@@ -43,86 +48,55 @@ pub enum Trouble {
     Late,
 }
 
-/// Without these, no rotation of the pool can be noted.
-const STOPS: [&str; 3] = ["NodePool: anchor", "NodePool: mirror the drain", "NodePool: release"];
 /// The API server's answer.
 pub const WORDS: &str = "kept by its owner";
 
-/// Each write, the trouble that needs it, and the Event that people read.
-const WRITES: [(&str, Trouble, Reason); 21] = [
-    ("NodePool: anchor", Trouble::None, NodePoolRefused),
-    ("NodePool: anchor a fallback", Trouble::Late, NodePoolRefused),
-    ("NodePool: mirror the drain", Trouble::None, NodePoolRefused),
-    ("NodePool: release", Trouble::None, NodePoolRefused),
-    ("NodePool: settle windows", Trouble::None, NodePoolRefused),
-    ("NodePool: drop orphans", Trouble::Leftovers, NodePoolRefused),
-    ("NodePool: forget the writer", Trouble::None, NodePoolRefused),
-    ("NodeClaim: pending", Trouble::None, SurgeRefused),
-    ("NodeClaim: note its replacement", Trouble::None, CleanupRefused),
-    ("NodeClaim: draining", Trouble::None, SurgeRefused),
-    ("NodeClaim: failed", Trouble::NeverReady, SurgeRefused),
-    ("NodeClaim: back off", Trouble::Unanchored, CleanupRefused),
-    ("NodeClaim: expired", Trouble::Deleted, CleanupRefused),
-    ("NodeClaim: clear", Trouble::Ungoverned, CleanupRefused),
-    ("NodeClaim: delete", Trouble::None, DeleteRefused),
-    ("NodeClaim: delete the new one", Trouble::NeverReady, CleanupRefused),
-    ("Node: hold", Trouble::None, SurgeRefused),
-    ("Node: freeze the new one", Trouble::None, CleanupRefused),
-    ("Node: restore", Trouble::None, CleanupRefused),
-    ("placeholder: create", Trouble::None, SurgeRefused),
-    ("placeholder: delete", Trouble::None, CleanupRefused),
-];
+type Meets = fn(&Effect) -> bool;
 
-/// The kind of a write, and whether it is needed to replace a node: then it is refused for the first node alone.
-fn kind(effect: &Effect) -> (&'static str, bool) {
-    match effect {
-        Effect::Pool(_, write) => match write {
-            PoolWrite::Anchor { is_fallback: false, .. } => ("NodePool: anchor", false),
-            PoolWrite::Anchor { is_fallback: true, .. } => ("NodePool: anchor a fallback", false),
-            PoolWrite::MirrorDraining { .. } => ("NodePool: mirror the drain", false),
-            PoolWrite::Release { .. } => ("NodePool: release", false),
-            PoolWrite::SettleWindows { .. } => ("NodePool: settle windows", false),
-            PoolWrite::NoteNoNode { .. } => ("NodePool: note that no node came", false),
-            PoolWrite::Record(_) | PoolWrite::Budgets { .. } | PoolWrite::Note { .. } => unreachable!("no placeholder needs it"),
-            PoolWrite::DropOrphans => ("NodePool: drop orphans", false),
-            PoolWrite::ForgetWriter => ("NodePool: forget the writer", false),
-        },
-        Effect::Claim(_, write) => match write {
-            ClaimWrite::BeginAttempt { .. } => ("NodeClaim: pending", true),
-            ClaimWrite::NoteSurgeClaim { .. } => ("NodeClaim: note its replacement", false),
-            ClaimWrite::MarkDraining { .. } => ("NodeClaim: draining", true),
-            ClaimWrite::MarkFailed { .. } => ("NodeClaim: failed", false),
-            ClaimWrite::BackOff { .. } => ("NodeClaim: back off", false),
-            ClaimWrite::MarkExpired { .. } => ("NodeClaim: expired", false),
-            ClaimWrite::Mark { .. } | ClaimWrite::Unmark { .. } => unreachable!("no placeholder needs it"),
-            ClaimWrite::Clear => ("NodeClaim: clear", false),
-            ClaimWrite::Delete { .. } => ("NodeClaim: delete", true),
-            ClaimWrite::Reap { .. } => ("NodeClaim: delete the new one", false),
-        },
-        Effect::Node(_, write) => match write {
-            NodeWrite::Hold { .. } => ("Node: hold", true),
-            NodeWrite::Freeze { .. } => ("Node: freeze the new one", false),
-            NodeWrite::Taint { .. } => unreachable!("no placeholder needs it"),
-            NodeWrite::Restore { .. } => ("Node: restore", false),
-        },
-        Effect::Placeholder(PlaceholderWrite::Create { .. }) => ("placeholder: create", true),
-        Effect::Placeholder(PlaceholderWrite::Delete { .. }) => ("placeholder: delete", false),
-    }
+/// A kind of write, and its name. With a claim, only the writes about its rotation.
+macro_rules! kind {
+    ($write:pat) => {
+        (stringify!($write), |effect| matches!(effect, $write))
+    };
+    ($write:pat, $claim:expr) => {
+        (stringify!($write), |effect| matches!(effect, $write) && effect.target().name.ends_with($claim))
+    };
 }
+
+/// Without the first so many of [`WRITES`], no rotation of the pool can be noted.
+const STOPS: usize = 3;
+
+/// Each write, the trouble that needs it, and the Event that people read.
+const WRITES: [((&str, Meets), Trouble, Reason); 21] = [
+    (kind!(Pool(_, PoolWrite::Anchor { is_fallback: false, .. })), Trouble::None, NodePoolRefused),
+    (kind!(Pool(_, PoolWrite::MirrorDraining { .. })), Trouble::None, NodePoolRefused),
+    (kind!(Pool(_, PoolWrite::Release { .. })), Trouble::None, NodePoolRefused),
+    (kind!(Pool(_, PoolWrite::Anchor { is_fallback: true, .. })), Trouble::Late, NodePoolRefused),
+    (kind!(Pool(_, PoolWrite::SettleWindows { .. })), Trouble::None, NodePoolRefused),
+    (kind!(Pool(_, PoolWrite::DropOrphans)), Trouble::Leftovers, NodePoolRefused),
+    (kind!(Pool(_, PoolWrite::ForgetWriter)), Trouble::None, NodePoolRefused),
+    (kind!(Claim(_, ClaimWrite::BeginAttempt { .. }), FIRST), Trouble::None, SurgeRefused),
+    (kind!(Claim(_, ClaimWrite::NoteSurgeClaim { .. })), Trouble::None, CleanupRefused),
+    (kind!(Claim(_, ClaimWrite::MarkDraining { .. }), FIRST), Trouble::None, SurgeRefused),
+    (kind!(Claim(_, ClaimWrite::MarkFailed { .. })), Trouble::NeverReady, SurgeRefused),
+    (kind!(Claim(_, ClaimWrite::BackOff { .. })), Trouble::Unanchored, CleanupRefused),
+    (kind!(Claim(_, ClaimWrite::MarkExpired { .. })), Trouble::Deleted, CleanupRefused),
+    (kind!(Claim(_, ClaimWrite::Clear)), Trouble::Ungoverned, CleanupRefused),
+    (kind!(Claim(_, ClaimWrite::Delete { .. }), FIRST), Trouble::None, DeleteRefused),
+    (kind!(Claim(_, ClaimWrite::Reap { .. })), Trouble::NeverReady, CleanupRefused),
+    (kind!(Node(_, NodeWrite::Hold { .. }), FIRST), Trouble::None, SurgeRefused),
+    (kind!(Node(_, NodeWrite::Freeze { .. })), Trouble::None, CleanupRefused),
+    (kind!(Node(_, NodeWrite::Restore { .. })), Trouble::None, CleanupRefused),
+    (kind!(Placeholder(PlaceholderWrite::Create { .. }), FIRST), Trouble::None, SurgeRefused),
+    (kind!(Placeholder(PlaceholderWrite::Delete { .. })), Trouble::None, CleanupRefused),
+];
 
 /// A write that the API server refuses for ever.
 #[derive(Debug, Clone, Copy)]
 pub struct Refusal {
-    write: &'static str,
+    pub meets: Meets,
     /// HTTP status.
     pub status: u16,
-}
-
-impl Refusal {
-    pub fn meets(self, effect: &Effect) -> bool {
-        let (write, is_needed) = kind(effect);
-        write == self.write && (!is_needed || effect.target().name.ends_with(FIRST))
-    }
 }
 
 pub fn scenario(trouble: Trouble, refusal: Option<Refusal>) -> Scenario {
@@ -140,8 +114,10 @@ pub fn scenario(trouble: Trouble, refusal: Option<Refusal>) -> Scenario {
             scenario.model.sound_from = Some(later(begin(), TimeDelta::minutes(30)));
         }
         Trouble::Deleted => scenario.meddling = in_flight(Meddling::DeleteInFlight),
-        Trouble::Unanchored => scenario.meddling = in_flight(Meddling::Spoil(0, 0, 0, "")),
-        Trouble::Leftovers => scenario.meddling = vec![(begin(), Meddling::Spoil(0, 0, 1, "draining"))],
+        Trouble::Unanchored => scenario.meddling = in_flight(Meddling::Spoil(Kind::NodePool, 0, keys::ACTIVE_ROTATION, "")),
+        Trouble::Leftovers => {
+            scenario.meddling = vec![(begin(), Meddling::Spoil(Kind::NodePool, 0, keys::ACTIVE_ROTATION_STATE, "draining"))]
+        }
         Trouble::Ungoverned => scenario.meddling = in_flight(Meddling::Ungovern(10)),
         Trouble::Late => {
             scenario.policy["surge"]["forcefulFallback"] = json!({"enabled": true});
@@ -153,14 +129,14 @@ pub fn scenario(trouble: Trouble, refusal: Option<Refusal>) -> Scenario {
 
 #[test]
 fn a_write_that_is_refused_for_ever_stops_no_other_node() {
-    for (write, trouble, reason) in WRITES {
+    for (index, ((write, meets), trouble, reason)) in WRITES.into_iter().enumerate() {
         for status in [403, 422].into_iter().step_by(one_in(2)) {
-            let Told { log, notices, .. } = play(&scenario(trouble, Some(Refusal { write, status })), None, None);
+            let Told { log, notices, .. } = play(&scenario(trouble, Some(Refusal { meets, status })), None, None);
             let is_quoted = |notice: &&Notice| notice.message.contains(&format!("({status}): ")) && notice.message.ends_with(WORDS);
             let told: BTreeSet<&str> = notices.iter().filter(is_quoted).map(|notice| notice.reason).collect();
             assert!(told.contains(reason.about().name), "{write}, {status}: {told:?}");
             let is_replaced = |claim: &str| log.iter().any(|line| line.ends_with(&format!("NodeClaim {claim}: delete, so that it drains")));
-            assert_eq!(OTHERS.map(is_replaced), [!STOPS.contains(&write); 2], "{write}, {status}: {log:#?}");
+            assert_eq!(OTHERS.map(is_replaced), [index >= STOPS; 2], "{write}, {status}: {log:#?}");
         }
     }
 }

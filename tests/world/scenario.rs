@@ -4,13 +4,18 @@ use std::{cell::RefCell, collections::BTreeMap, sync::Arc};
 
 use chrono::TimeDelta;
 use noderotation::{
-    api::time::{Time, later, parse_annotation},
+    api::{
+        keys,
+        time::{Time, later, parse_annotation},
+    },
     cli::setup::SetupArgs,
+    effect::Kind,
     policy::{Policy, read},
     rotation::scene::Config,
     world::{
         fleet::{Model, NodeSpec, PoolSpec, WorkloadSpec},
         pool::PoolWorld,
+        run::{Calendar, Passes, run},
         size::Size,
     },
 };
@@ -74,8 +79,12 @@ pub enum Meddling {
     Ask(usize),
     /// Takes the policies away, and gives them back after so many minutes.
     Ungovern(i64),
-    /// Changes the policy.
-    Edit(&'static str, Value),
+    /// Suspends the policy for 20 hours, or resumes it.
+    Suspend(bool),
+    /// Ends `Ungovern` and `Suspend`.
+    Govern,
+    LiftQuota,
+    LiftLimit,
     /// Allows no placeholder, by a ResourceQuota, for so many minutes.
     Quota(i64),
     /// Bounds the placeholders by a LimitRange, for so many minutes.
@@ -90,17 +99,16 @@ pub enum Meddling {
     ProtectPod(usize, Option<&'static str>),
     /// Does it so many seconds after the next rotation has begun.
     InFlight(i64, Box<Meddling>),
-    /// Writes something into one of our own annotations: kind of object (0 pool, 1 claim, 2 Node), its index, which
-    /// key.
-    Spoil(usize, usize, usize, &'static str),
+    /// Sets one of our own annotations, by key and value, on the object of this kind and index.
+    Spoil(Kind, usize, &'static str, &'static str),
+}
+
+pub fn policy(spec: &Value, generation: i64) -> Value {
+    json!({"metadata": {"name": "weekly", "uid": "uid-weekly", "generation": generation, "resourceVersion": "1"}, "spec": spec})
 }
 
 pub fn policies(spec: &Value, generation: i64) -> BTreeMap<String, Policy> {
-    let object = json!({
-        "metadata": {"name": "weekly", "uid": "uid-weekly", "generation": generation, "resourceVersion": generation.to_string()},
-        "spec": spec,
-    });
-    BTreeMap::from([("weekly".to_owned(), read::policy(&object))])
+    [("weekly".into(), read::policy(&policy(spec, generation)))].into()
 }
 
 impl Scenario {
@@ -111,11 +119,20 @@ impl Scenario {
         self.pools.iter().map(|spec| (spec.pool.metadata.name.clone(), world(spec))).collect()
     }
 
+    /// The pools after so many days of `simulate`.
+    pub fn simulated(&self, days: i64) -> Vec<PoolWorld> {
+        let worlds: Vec<_> = self.pools().into_values().collect();
+        let passes = Passes { config: self.config.clone(), outages: Vec::new(), calendar: Calendar::default() };
+        run(&worlds, Some(&passes), later(begin(), TimeDelta::days(days)));
+        worlds.into_iter().map(RefCell::into_inner).collect()
+    }
+
     /// Three part-filled nodes of one pool that are due one after another, and nothing that goes wrong.
     pub fn quiet() -> Self {
         Self {
             seed: 1,
-            config: config(),
+            // The search for advice is slow, and changes only the words of findings.
+            config: Config { advise: false, ..config() },
             policy: json!({
                 "nodePoolSelector": {},
                 "maintenanceWindows": [{"timezone": "UTC", "days": ["Tue", "Thu", "Sat"], "start": "02:00", "end": "04:00"}],
@@ -142,7 +159,7 @@ impl Scenario {
         let days = [["Tue", "Thu", "Sat"], ["Mon", "Wed", "Fri"]][usize::from(rng.random_bool(0.5))];
         let start = rng.random_range(0..24);
         let end = (start + rng.random_range(2..8)) % 24;
-        let zone = ["UTC", "Europe/Berlin", "America/St_Johns", "Asia/Kolkata"][rng.random_range(0..4)];
+        let zone = one_of(rng, ["UTC", "Europe/Berlin", "America/St_Johns", "Asia/Kolkata"]);
         let mut surge = json!({
             "readyTimeout": format!("{}m", rng.random_range(4..20)),
             "cooldownAfter": format!("{}m", rng.random_range(0..15)),
@@ -189,7 +206,7 @@ impl Scenario {
             model,
             trouble,
             length: TimeDelta::days(12),
-            one_in_faults: if calm { 0 } else { [0, 8, 20][rng.random_range(0..3)] },
+            one_in_faults: if calm { 0 } else { one_of(rng, [0, 8, 20]) },
             refusal: None,
             meddling,
             vandal: vandal && !calm,
@@ -202,13 +219,13 @@ impl Scenario {
 fn troubled(rng: &mut Pcg64Mcg, trouble: TimeDelta, calm: bool) -> Model {
     let mut model = Model { sound_from: Some(later(begin(), trouble)), ..Model::default() };
     if !calm {
-        model.one_in_never_ready = [0, 0, 3][rng.random_range(0..3)];
-        model.one_in_refused = [0, 0, 4][rng.random_range(0..3)];
+        model.one_in_never_ready = one_of(rng, [0, 0, 3]);
+        model.one_in_refused = one_of(rng, [0, 0, 4]);
         if rng.random_bool(0.3) {
             let from = later(begin(), TimeDelta::hours(rng.random_range(0..150)));
             model.no_capacity.push((from, later(from, TimeDelta::hours(rng.random_range(1..30)))));
         }
-        model.drain = [0, 0, 1500][rng.random_range(0..3)];
+        model.drain = one_of(rng, [0, 0, 1500]);
     }
     model
 }
@@ -221,22 +238,18 @@ fn meddling(rng: &mut Pcg64Mcg, trouble: TimeDelta, vandal: bool) -> Vec<(Time, 
             let what = match rng.random_range(0..17) {
                 0 => Meddling::Freeze(rng.random_range(1..600)),
                 1 => Meddling::Cordon(index, rng.random_bool(0.7)),
-                2 => Meddling::Protect(index, [Some("true"), Some("30m"), Some("false"), None][rng.random_range(0..4)]),
+                2 => Meddling::Protect(index, one_of(rng, [Some("true"), Some("30m"), Some("false"), None])),
                 3 => Meddling::Delete(index),
                 4 => Meddling::DeleteInFlight,
                 5 => Meddling::Ask(index),
                 6 => Meddling::Ungovern(rng.random_range(1..300)),
-                7 => Meddling::Edit("suspend", json!(rng.random_bool(0.5))),
+                7 => Meddling::Suspend(rng.random_bool(0.5)),
                 8 => Meddling::Quota(rng.random_range(1..3000)),
                 9..12 => Meddling::InFlight(rng.random_range(0..300), Box::new(in_flight(rng, index))),
                 12 => scale(rng, index),
                 13 => protect_pod(rng, index),
-                14 => Meddling::Limit(LIMITS[rng.random_range(0..LIMITS.len())], rng.random_range(1..3000)),
-                _ if vandal => {
-                    let value =
-                        ["", "nonsense", "2999-01-01T00:00:00Z", "-1", "draining", "web-0", "{}", "\u{1F600}"][rng.random_range(0..8)];
-                    Meddling::Spoil(rng.random_range(0..3), index, rng.random_range(0..64), value)
-                }
+                14 => Meddling::Limit(one_of(rng, LIMITS), rng.random_range(1..3000)),
+                _ if vandal => spoil(rng),
                 _ => Meddling::DeleteInFlight,
             };
             (at, what)
@@ -246,12 +259,21 @@ fn meddling(rng: &mut Pcg64Mcg, trouble: TimeDelta, vandal: bool) -> Vec<(Time, 
         let more = meddling.len() * 3;
         for _ in 0..more {
             let at = later(begin(), TimeDelta::minutes(rng.random_range(0..trouble.num_minutes())));
-            let value = ["", "nonsense", "2999-01-01T00:00:00Z", "-1", "draining", "web-0", "{}", "pending"][rng.random_range(0..8)];
-            meddling.push((at, Meddling::Spoil(rng.random_range(0..3), rng.random_range(0..4), rng.random_range(0..64), value)));
+            meddling.push((at, spoil(rng)));
         }
     }
     meddling.sort_by_key(|(at, _)| *at);
     meddling
+}
+
+fn spoil(rng: &mut Pcg64Mcg) -> Meddling {
+    let value = one_of(rng, ["", "nonsense", "2999-01-01T00:00:00Z", "-1", "draining", "web-0", "{}", "pending", "\u{1F600}"]);
+    let key = keys::ANNOTATIONS[rng.random_range(0..keys::ANNOTATIONS.len())].key;
+    Meddling::Spoil(one_of(rng, [Kind::NodePool, Kind::NodeClaim, Kind::Node]), rng.random_range(0..4), key, value)
+}
+
+fn one_of<T: Copy, const COUNT: usize>(rng: &mut Pcg64Mcg, choices: [T; COUNT]) -> T {
+    choices[rng.random_range(0..COUNT)]
 }
 
 /// Up, down or to nothing: a node takes seven of their Pods.
@@ -260,7 +282,7 @@ fn scale(rng: &mut Pcg64Mcg, index: usize) -> Meddling {
 }
 
 fn protect_pod(rng: &mut Pcg64Mcg, index: usize) -> Meddling {
-    Meddling::ProtectPod(index, [Some("true"), Some("30m"), Some("6h"), Some("false"), None][rng.random_range(0..5)])
+    Meddling::ProtectPod(index, one_of(rng, [Some("true"), Some("30m"), Some("6h"), Some("false"), None]))
 }
 
 /// A deed while a rotation is in flight.
@@ -276,8 +298,8 @@ fn in_flight(rng: &mut Pcg64Mcg, index: usize) -> Meddling {
         7 => Meddling::Ungovern(rng.random_range(1..90)),
         8..11 => scale(rng, index),
         11..13 => protect_pod(rng, index),
-        13 => Meddling::Limit(LIMITS[rng.random_range(0..LIMITS.len())], rng.random_range(1..90)),
-        _ => Meddling::Edit("suspend", json!(true)),
+        13 => Meddling::Limit(one_of(rng, LIMITS), rng.random_range(1..90)),
+        _ => Meddling::Suspend(true),
     }
 }
 

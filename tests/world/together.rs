@@ -1,22 +1,19 @@
 //! Pools under `--max-in-flight`, played by `simulate`, which leaves passes out, and by whole passes, one every minute
 //! over all of them.
 
-use std::{cell::RefCell, collections::BTreeMap};
+use std::collections::BTreeMap;
 
 use chrono::TimeDelta;
-use futures::FutureExt;
 use noderotation::{
     api::{time::later, totals::Totals},
     world::{
         history::{Entry, Event},
         pool::PoolWorld,
-        run::{Calendar, Passes, run},
     },
 };
 
 use crate::{
     door::Door,
-    ledger::Ledger,
     scenario::{Scenario, begin, pool},
 };
 
@@ -25,7 +22,7 @@ const DAYS: i64 = 3;
 
 /// Five pools, all of it due early, whose drains are long: a window of two hours is too short for what waits.
 fn scenario(max_in_flight: Option<usize>) -> Scenario {
-    let mut scenario = Scenario::quiet();
+    let mut scenario = Scenario { calm: false, ..Scenario::quiet() };
     scenario.pools = ["api", "batch", "data", "jobs", "web"].map(|name| pool(name, 2, "168h", Some("1h"), 25)).to_vec();
     scenario.model.drain = 45 * 60;
     scenario.config.max_in_flight = max_in_flight;
@@ -44,22 +41,13 @@ fn end(pool: PoolWorld) -> End {
 }
 
 fn by_whole_passes(scenario: &Scenario) -> Vec<End> {
-    let pools = scenario.pools();
-    let ledger = Ledger::of(&pools, false, false);
-    let door = Door::new(pools, scenario.config.clone(), ledger, scenario.seed);
+    let door = Door::new(scenario, None);
     for minute in 0..=DAYS * 24 * 60 {
         door.advance(later(begin(), TimeDelta::minutes(minute)));
-        door.pass().now_or_never().unwrap();
+        door.pass();
     }
     assert_eq!(door.ledger.into_inner().wrong, Vec::<String>::new());
     door.pools.into_values().map(|pool| end(pool.into_inner())).collect()
-}
-
-fn by_simulation(scenario: &Scenario) -> Vec<End> {
-    let worlds: Vec<RefCell<PoolWorld>> = scenario.pools().into_values().collect();
-    let passes = Passes { config: scenario.config.clone(), outages: Vec::new(), calendar: Calendar::default() };
-    run(&worlds, Some(&passes), later(begin(), TimeDelta::days(DAYS)));
-    worlds.into_iter().map(|pool| end(pool.into_inner())).collect()
 }
 
 #[test]
@@ -70,7 +58,7 @@ fn passes_under_a_limit_are_played_as_they_are_done() {
         let whole = by_whole_passes(&scenario);
         assert!(whole.iter().map(|(_, totals, _)| totals.outcomes.success).sum::<u64>() >= 5, "{max:?}");
         assert_eq!(max == Some(1), whole.iter().any(|(_, totals, _)| totals.window_missed > 0), "{max:?}");
-        for (told, whole) in by_simulation(&scenario).iter().zip(&whole) {
+        for (told, whole) in scenario.simulated(DAYS).into_iter().map(end).zip(whole) {
             assert_eq!(told, whole, "{max:?}");
         }
     }

@@ -13,25 +13,24 @@ use crate::{
     gate::{Gate, writes},
     interleaved::{LEASE, run, to_rest, turning_points},
     invariants::Invariants,
-    served::{Served, fork, leap},
+    served::{Served, leap},
 };
 
 #[tokio::test(start_paused = true)]
 async fn a_pass_that_was_suspended_until_its_lease_ended_writes_nothing_more() {
     for point in &turning_points().await {
         for number in writes(&point.seen) {
-            let server = fork(&point.server);
-            let invariants = Invariants::of(&server);
+            let invariants = Invariants::of(&point.server);
             // The last request before the write: its answer tells the time.
             let gate = Gate::before(number - 1);
             let suspension = async {
                 gate.reached().await;
-                leap(&server, TimeDelta::seconds(50));
+                leap(&invariants.server, TimeDelta::seconds(50));
                 let asked = gate.seen().len();
                 gate.open();
                 asked
             };
-            let (report, asked) = tokio::join!(run(gate.client(invariants.door())), suspension);
+            let (report, asked) = tokio::join!(run(gate.client(&invariants)), suspension);
             let words = format!("before {}", point.seen[number]);
             let report = report.unwrap();
             assert!(matches!(report.aborted, Some(Failure::LeaseLost(_))), "{words}: {report:?}");
@@ -61,12 +60,12 @@ async fn a_write_that_goes_wrong_in_any_way_does_no_harm() {
             let method = ["POST", "PATCH", "DELETE"].into_iter().find(|method| point.seen[number].starts_with(method)).unwrap();
             let earlier = point.seen[..number].iter().filter(|line| line.starts_with(method)).count();
             for (words, trouble) in TROUBLES.into_iter().skip(number % one_in(3)).step_by(one_in(3)) {
-                let server = fork(&point.server);
-                let invariants = Invariants::in_trouble(&server);
+                let mut invariants = Invariants::of(&point.server);
+                invariants.most_claims = usize::MAX;
                 // Those before it are left alone.
-                (0..earlier).for_each(|_| server.fault(method, Fault::First(Box::new(|_| ()))));
-                server.fault(method, trouble());
-                run(Gate::open_to_all().client(invariants.door())).await;
+                (0..earlier).for_each(|_| invariants.server.fault(method, Fault::First(Box::new(|_| ()))));
+                invariants.server.fault(method, trouble());
+                run(Gate::open_to_all().client(&invariants)).await;
                 to_rest(&invariants, &format!("{} {words}", point.seen[number])).await;
             }
         }
@@ -81,15 +80,14 @@ async fn after_a_death_between_the_two_deletes_the_next_pass_first_deletes_the_n
         let deletes: Vec<usize> = writes(&point.seen).into_iter().filter(|write| point.seen[*write].starts_with("DELETE")).collect();
         let [placeholder, claim] = deletes[..] else { continue };
         assert!(point.seen[placeholder].contains("/pods/") && point.seen[claim].contains("/nodeclaims/"), "{:?}", point.seen);
-        let server = fork(&point.server);
-        let invariants = Invariants::of(&server);
+        let invariants = Invariants::of(&point.server);
         let dying = Gate::before(claim);
         tokio::select! {
-            _ = run(dying.client(invariants.door())) => panic!("the pass survives"),
-            () = dying.reached() => server.store(|store| store.objects.remove(LEASE)),
+            _ = run(dying.client(&invariants)) => panic!("the pass survives"),
+            () = dying.reached() => invariants.server.store(|store| store.objects.remove(LEASE)),
         };
         let next = Gate::open_to_all();
-        run(next.client(invariants.door())).await;
+        run(next.client(&invariants)).await;
         let seen = next.seen();
         let first = writes(&seen).first().map(|write| &seen[*write]);
         assert_eq!(first, Some(&point.seen[claim]));

@@ -192,45 +192,21 @@ const LABELS: &[&str] = &[keys::NODEPOOL_LABEL, keys::HOSTNAME_LABEL, keys::ZONE
 
 /// Breaks the object.
 pub fn break_somewhere(random: &mut StdRng, object: &mut Value) {
-    match random.random_range(0..10) {
-        0..=2 => annotate(random, object),
-        3 => label(random, object),
+    let mostly_text = if random.random_bool(0.93) { json!(text(random)) } else { value(random, 1) };
+    let annotation = if random.random_bool(0.15) { keys::DO_NOT_DISRUPT } else { keys::ANNOTATIONS.choose(random).unwrap().key };
+    let (part, key, value) = match random.random_range(0..10) {
+        0..=2 => (&mut object["metadata"]["annotations"], annotation, mostly_text),
+        3 => (&mut object["metadata"]["labels"], *LABELS.choose(random).unwrap(), mostly_text),
         4 => {
-            let field = FIELDS.choose(random).copied().unwrap_or("/spec/x");
-            let value = value(random, 2);
-            put(object, field, value);
+            let (part, key) = FIELDS.choose(random).unwrap()[1..].split_once('/').unwrap();
+            (&mut object[part], key, value(random, 2))
         }
-        _ => change(random, object),
-    }
-}
-
-fn annotate(random: &mut StdRng, object: &mut Value) {
-    let ours = keys::ANNOTATIONS.choose(random).map_or(keys::STATE, |key| key.key);
-    let key = if random.random_bool(0.15) { keys::DO_NOT_DISRUPT } else { ours };
-    let value = if random.random_bool(0.93) { json!(text(random)) } else { value(random, 1) };
-    note(object, "annotations", key, value);
-}
-
-fn label(random: &mut StdRng, object: &mut Value) {
-    let key = LABELS.choose(random).copied().unwrap_or(keys::MARKED);
-    let value = if random.random_bool(0.93) { json!(text(random)) } else { value(random, 1) };
-    note(object, "labels", key, value);
-}
-
-fn note(object: &mut Value, part: &str, key: &str, value: Value) {
-    let part = &mut object["metadata"][part];
+        _ => return change(random, object),
+    };
     if !part.is_object() {
         *part = json!({});
     }
     part[key] = value;
-}
-
-fn put(object: &mut Value, pointer: &str, value: Value) {
-    let (part, key) = pointer[1..].split_once('/').unwrap_or(("spec", "x"));
-    if !object[part].is_object() {
-        object[part] = json!({});
-    }
-    object[part][key] = value;
 }
 
 /// Changes any value of the object: replaces, removes or doubles it, or changes its type.

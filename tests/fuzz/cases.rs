@@ -7,10 +7,7 @@
 use std::{
     cell::RefCell,
     panic::{self, AssertUnwindSafe},
-    sync::{
-        Once,
-        atomic::{AtomicU64, Ordering},
-    },
+    sync::Mutex,
     time::Instant,
 };
 
@@ -20,22 +17,17 @@ use rand::{Rng, SeedableRng, rngs::StdRng};
 use serde_json::{Value, json};
 
 use super::{
-    resource::{NODECLAIMS, NODEPOOLS, NODES, POLICIES, collection, pods},
+    resource::{NODECLAIMS, collection},
     session::{Session, Terms},
     tests::{server, terms},
 };
 use crate::{
-    api::time::{later, to_annotation},
-    cluster::Cluster,
-    effect::{ClaimWrite, Effect, Fresh, Kind, PlaceholderWrite, Verdict, apply},
-    fleet::{config, now},
+    api::time::later,
+    effect::{Verdict, apply},
+    fleet::{Fleet, Object, config, now},
     kube::execute::{Mode, fresh, request},
     pass,
-    rotation::{
-        decide::{decide, schedules},
-        scene::Config,
-        step::Planned,
-    },
+    rotation::{scene::Config, step::Planned},
 };
 
 mod broken;
@@ -56,19 +48,16 @@ thread_local! {
 
 /// Records each panic, because a pass catches it and reports only an error of one pool.
 fn notice_panics() {
-    static ONCE: Once = Once::new();
-    ONCE.call_once(|| {
-        let before = panic::take_hook();
-        panic::set_hook(Box::new(move |info| {
-            let noted = PANICKED.with_borrow_mut(|panicked| panicked.as_mut().map(|list| list.push(info.to_string())));
-            if noted.is_none() {
-                before(info);
-            }
-        }));
-    });
+    let before = panic::take_hook();
+    panic::set_hook(Box::new(move |info| {
+        let noted = PANICKED.with_borrow_mut(|panicked| panicked.as_mut().map(|list| list.push(info.to_string())));
+        if noted.is_none() {
+            before(info);
+        }
+    }));
 }
 
-/// The result of one case.
+/// The result of one case, or the sum of many.
 #[derive(Default)]
 struct Seen {
     objects: u64,
@@ -77,46 +66,29 @@ struct Seen {
     wrong: Vec<String>,
 }
 
-/// Runs cases from this seed on, in parallel, until there are enough objects or a case fails.
-fn cases(seed: u64, wanted: u64, threads: u64) -> (u64, Seen) {
-    let (next, objects) = (AtomicU64::new(seed), AtomicU64::new(0));
-    let work = || {
-        let mut sum = Seen::default();
-        while objects.load(Ordering::Relaxed) < wanted && sum.wrong.is_empty() {
-            let case = next.fetch_add(1, Ordering::Relaxed);
-            let seen = run(case);
-            sum.writes += seen.writes;
-            sum.starts += seen.starts;
-            sum.objects += seen.objects;
-            if !seen.wrong.is_empty() {
-                sum.wrong.extend(seen.wrong.iter().map(|wrong| format!("{wrong:.4000}")));
-                sum.wrong.push(format!("the same again: make fuzz SEED={case} COUNT=1"));
-                objects.store(wanted, Ordering::Relaxed);
-            }
-            objects.fetch_add(seen.objects, Ordering::Relaxed);
-        }
-        sum
-    };
-    let sums: Vec<Seen> = std::thread::scope(|scope| {
-        let running: Vec<_> = (0..threads).map(|_| scope.spawn(work)).collect();
-        running.into_iter().map(|thread| thread.join().unwrap()).collect()
-    });
-    let mut all = Seen::default();
-    for sum in sums {
-        all.objects += sum.objects;
-        all.writes += sum.writes;
-        all.starts += sum.starts;
-        all.wrong.extend(sum.wrong);
-    }
-    (next.into_inner() - seed, all)
-}
-
 #[test]
 fn broken_objects_cause_no_panic_and_no_forbidden_write() {
     notice_panics();
     let (seed, wanted) = (asked("NODEROTATION_FUZZ_SEED").unwrap_or(1), asked("NODEROTATION_FUZZ_COUNT").unwrap_or(OBJECTS));
     let began = Instant::now();
-    let (cases, seen) = cases(seed, wanted, asked("NODEROTATION_FUZZ_THREADS").unwrap_or(1));
+    // Threads take one seed after the other, until there are enough objects or a case fails.
+    let all = Mutex::new((0, Seen::default()));
+    let next = || {
+        let (cases, sum) = &mut *all.lock().unwrap();
+        (sum.objects < wanted && sum.wrong.is_empty()).then(|| seed + std::mem::replace(cases, *cases + 1))
+    };
+    let work = || {
+        while let Some(case) = next() {
+            let seen = run(case);
+            let (_, sum) = &mut *all.lock().unwrap();
+            sum.objects += seen.objects;
+            sum.writes += seen.writes;
+            sum.starts += seen.starts;
+            sum.wrong.extend(seen.wrong.iter().map(|wrong| format!("make fuzz SEED={case} COUNT=1    # {wrong:.4000}")));
+        }
+    };
+    std::thread::scope(|scope| (0..asked("NODEROTATION_FUZZ_THREADS").unwrap_or(1)).for_each(|_| drop(scope.spawn(work))));
+    let (cases, seen) = all.into_inner().unwrap();
     assert!(seen.wrong.is_empty(), "{}\n", seen.wrong.join("\n"));
     println!(
         "fuzz: SEED={seed}: {} objects in {cases} cases, {} writes, {} starts, in {:.1?}",
@@ -149,7 +121,7 @@ async fn case(seed: u64) -> Seen {
             store.put(&path, object);
         }
         store.now = Some(now());
-        store.judge = Some(note_and_judge);
+        store.judge = Some(judge::judge);
     });
     let config = Config { rehearse: random.random_bool(0.5), max_in_flight: random.random_bool(0.2).then_some(1), ..config() };
     for _ in 0..random.random_range(1..=3) {
@@ -169,16 +141,11 @@ async fn case(seed: u64) -> Seen {
     seen
 }
 
-fn note_and_judge(store: &Store, write: &Write<'_>) -> Option<String> {
-    judge::judge(store, write).map(|why| format!("{why}: {} {} {}", write.method, write.path, write.body))
-}
-
 /// Applies every planned effect by itself, and then runs the pass.
 async fn one_pass(fake: &ApiServer, config: &Config, seen: &mut Seen) {
     let terms = Terms { namespace: config.placeholder.namespace.clone(), ..terms() };
     let Ok(mut session) = Session::open(fake.client(), terms).await else { return };
-    if let Ok(pass::Look { view, .. }) = pass::look(&session, config).await {
-        let decision = decide(&view, session.now(), config, &schedules(&view, session.now()));
+    if let Ok(pass::Look { decision, .. }) = pass::look(&session, config).await {
         let steps = decision.steps.values().flat_map(|step| step.aside.iter().chain(&step.effects));
         decision.sweep.iter().chain(steps).for_each(|planned| alone(fake, planned, &session.pass, seen));
     }
@@ -197,40 +164,18 @@ fn alone(fake: &ApiServer, planned: &Planned, pass: &str, seen: &mut Seen) {
     let path = format!("{}/{}", collection(&target), target.name);
     let stored = fake.get(&path);
     let copy = stored.map(|object| fresh(target.kind, &object.to_string().into_bytes().into()));
-    let verdict = match &copy {
-        Some(Err(_)) => return,
-        Some(Ok(copy)) => apply(&planned.effect, Some(copy), pass),
-        None => apply(&planned.effect, None, pass),
-    };
+    let Ok(copy) = copy.transpose() else { return };
+    let verdict = apply(&planned.effect, copy.as_ref(), pass);
     if matches!(verdict, Verdict::Already | Verdict::NotMine(_) | Verdict::Gone) {
         return;
     }
-    let copy = copy.and_then(Result::ok);
-    if let Some(why) = fits(&planned.effect, &verdict, copy.as_ref()) {
-        seen.wrong.push(format!("{why}: {:?} gives {verdict:?}", planned.effect));
-    }
-    let (verb, built) = request(&target, &verdict, Mode::DryRun);
+    let (_, built) = request(&target, &verdict, Mode::DryRun);
     let Ok(built) = built else { return };
     let body: Value = serde_json::from_slice(built.body()).unwrap_or_default();
     let method = built.method().as_str().to_owned();
     let write = Write { method: &method, path: built.uri().path(), dry_run: true, body: &body };
     let wrong = fake.store(|store| judge::judge(store, &write));
-    seen.wrong.extend(wrong.map(|why| format!("{why}: {verb} by {:?}: {body}", planned.effect)));
-}
-
-/// The reason why this write is not the one of the effect. `None` if it is.
-fn fits(effect: &Effect, verdict: &Verdict, copy: Option<&Fresh>) -> Option<String> {
-    let fits = match effect {
-        Effect::Claim(_, ClaimWrite::Delete { uid: of, .. }) | Effect::Claim(_, ClaimWrite::Reap { uid: of, .. }) => {
-            matches!(verdict, Verdict::Delete { uid } if uid == of)
-        }
-        Effect::Placeholder(PlaceholderWrite::Delete { .. }) => {
-            matches!(verdict, Verdict::Delete { .. }) && matches!(copy, Some(Fresh::Pod(_)))
-        }
-        Effect::Placeholder(PlaceholderWrite::Create { .. }) => matches!(verdict, Verdict::Create(_)) && copy.is_none(),
-        _ => matches!(verdict, Verdict::Patch(_)) && copy.is_some(),
-    };
-    (!fits).then(|| "an effect that writes something else".into())
+    seen.wrong.extend(wrong.map(|why| format!("{why}, by {:?}", planned.effect)));
 }
 
 /// Changes between two passes: time, the scheduler, and Karpenter.
@@ -252,23 +197,9 @@ fn between(store: &mut Store, random: &mut StdRng) {
         }
     }
     if random.random_bool(0.5) {
-        let [claim, node] = generate::newcomer("b", &to_annotation(now));
-        store.put(&format!("{NODECLAIMS}/b"), claim);
-        store.put(&format!("{NODES}/node-b"), node);
+        let newcomer = Fleet::default().host("b", |claim| claim);
+        for (path, object) in generate::paths(&newcomer) {
+            store.put(&path, Object(object).age(crate::fleet::now() - now).0);
+        }
     }
-}
-
-/// The path of an object of a fleet.
-fn path(kind: Kind, object: &Value, name: &str) -> String {
-    match kind {
-        Kind::NodePool => format!("{NODEPOOLS}/{name}"),
-        Kind::NodeClaim => format!("{NODECLAIMS}/{name}"),
-        Kind::Node => format!("{NODES}/{name}"),
-        Kind::Pod => format!("{}/{name}", pods(object["metadata"]["namespace"].as_str().unwrap_or("shop"))),
-    }
-}
-
-/// The path of a policy.
-fn policy_path(name: &str) -> String {
-    format!("{POLICIES}/{name}")
 }

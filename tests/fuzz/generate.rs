@@ -1,15 +1,14 @@
 //! Generates clusters in any state of a rotation, and then breaks them.
 
-use std::collections::BTreeMap;
-
 use rand::{Rng, rngs::StdRng, seq::IndexedRandom};
 use serde_json::{Value, json};
 
-use super::{broken, path, policy_path};
+use super::broken;
 use crate::{
     api::keys,
-    effect::Kind,
-    fleet::{Fleet, Object, ago, days, fleet, hours, mins},
+    effect::{Kind, Target},
+    fleet::{Fleet, Object, ago, days, due, fleet, hours, merged, mins, surged},
+    kube::resource::{self, POLICIES},
 };
 
 /// The objects of one case, by their paths.
@@ -29,62 +28,49 @@ pub fn objects(random: &mut StdRng) -> Vec<(String, Value)> {
 
 /// The objects of a fleet, by their paths.
 pub fn paths(fleet: &Fleet) -> Vec<(String, Value)> {
-    let objects = fleet.objects.iter().map(|((kind, name), object)| (path(*kind, &object.0, name), object.0.clone()));
-    objects.chain(fleet.policies.iter().map(|(name, policy)| (policy_path(name), policy.clone()))).collect()
+    let objects = fleet.objects.iter().map(|((kind, name), Object(object))| {
+        let target =
+            Target { kind: *kind, namespace: object["metadata"]["namespace"].as_str().unwrap_or_default().into(), name: name.clone() };
+        (format!("{}/{name}", resource::collection(&target)), object.clone())
+    });
+    objects.chain(fleet.policies.iter().map(|(name, policy)| (format!("{POLICIES}/{name}"), policy.clone()))).collect()
 }
 
-/// A rotation of `a` in every state, beside `c`, which the operator wants rotated half an hour from now.
-fn states() -> BTreeMap<&'static str, Fleet> {
-    let noted = |object: Object| object.note("example.com/note", "mine");
-    let with_c = |fleet: Fleet| {
-        let asked = ago(mins(-30));
-        let fleet = fleet.claim("c", |claim| claim.age(days(1)).note(keys::ROTATE_REQUESTED, asked));
-        fleet.change(Kind::Node, "node-a", noted).change(Kind::Node, "node-c", noted)
-    };
-    let draining = || {
-        let fleet = fleet().mirrored("a", mins(1)).claim("a", |claim| claim.state("draining")).host("b", |claim| claim);
-        fleet.change(Kind::Node, "node-b", |node| node.frozen("a").note("example.com/note", "mine"))
-    };
-    let failed =
-        |fleet: Fleet| fleet.claim("a", |claim| claim.state("failed").note(keys::FAILED_AT, ago(mins(5))).note(keys::RETRY_COUNT, "1"));
-    BTreeMap::from([
-        ("fresh", with_c(fleet().claim("a", |claim| claim))),
-        ("pending", with_c(fleet().awaiting(mins(3)))),
-        ("draining, not deleted yet", with_c(draining().change(Kind::Node, "node-a", |node| node.held("a")))),
-        ("draining", with_c(draining().change(Kind::NodeClaim, "a", |claim| claim.deleting(mins(1))))),
-        ("failed", with_c(failed(fleet()))),
-        ("failed, anchored", with_c(failed(fleet().anchored("a")))),
-        ("expired", with_c(fleet().anchored("a").claim("a", |claim| claim.state("expired").deleting(mins(1))))),
-        ("fallback", with_c(draining().note(keys::ROTATION_MODE, keys::MODE_FORCEFUL_FALLBACK))),
-    ])
-}
-
+/// A rotation of `a` in any state. Most are beside `c`, which the operator wants rotated half an hour from now.
 fn begin(random: &mut StdRng) -> Fleet {
-    let states: Vec<Fleet> = states().into_values().collect();
-    match random.random_range(0..10) {
-        0 => fleet().awaiting(mins(3)).ungoverned(),
-        1 => fleet().awaiting(mins(20)).host("b", |claim| claim).placeholder("a", |pod| pod.on("node-b").phase("Running")),
-        2 => fleet().awaiting(mins(3)).host("b", |claim| claim).placeholder("a", |pod| pod.on("node-b").phase("Running")),
-        3 => fleet().awaiting(mins(3)).placeholder("a", |pod| pod.phase("Failed").on("node-b")).host("b", |claim| claim),
-        _ => states.choose(random).cloned().unwrap_or_else(fleet),
-    }
-}
-
-/// A new NodeClaim and its Node.
-pub fn newcomer(name: &str, created: &str) -> [Value; 2] {
-    let fleet = fleet().host(name, |claim| claim);
-    let of = |kind, name: String| {
-        let mut object = fleet.objects[&(kind, name)].0.clone();
-        object["metadata"]["creationTimestamp"] = json!(created);
-        object
+    let noted = |object: Object| object.note("example.com/note", "mine");
+    let draining = || {
+        due().mirrored("a", mins(1)).old_claim(|claim| claim.state("draining")).host("b", |claim| claim).change(
+            Kind::Node,
+            "node-b",
+            |node| noted(node.frozen("a")),
+        )
     };
-    [of(Kind::NodeClaim, name.into()), of(Kind::Node, format!("node-{name}"))]
+    let fleet = match random.random_range(0..12) {
+        0 => return fleet().awaiting(mins(3)).ungoverned(),
+        1 => return surged(mins(20)),
+        2 => return surged(mins(3)),
+        3 => return surged(mins(3)).placeholder("a", |pod| pod.phase("Failed").on("node-b")),
+        4 => due(),
+        5 => fleet().awaiting(mins(3)),
+        6 => draining().change(Kind::Node, "node-a", |node| node.held("a")),
+        7 => draining().old_claim(|claim| claim.deleting(mins(1))),
+        8 => draining().note(keys::ROTATION_MODE, keys::MODE_FORCEFUL_FALLBACK),
+        9 => due().old_claim(|claim| claim.failed(mins(5))),
+        10 => due().anchored("a").old_claim(|claim| claim.failed(mins(5))),
+        _ => due().anchored("a").old_claim(|claim| claim.state("expired").deleting(mins(1))),
+    };
+    fleet.claim("c", |claim| claim.age(days(1)).note(keys::ROTATE_REQUESTED, ago(mins(-30)))).change(Kind::Node, "node-a", noted).change(
+        Kind::Node,
+        "node-c",
+        noted,
+    )
 }
 
 /// Adds pools, NodeClaims, policies, and the marks of operators.
 fn richer(random: &mut StdRng, mut fleet: Fleet) -> Fleet {
     for name in ["d", "e", "f"] {
-        if random.random_bool(0.5) && !fleet.objects.contains_key(&(Kind::NodeClaim, name.to_owned())) {
+        if random.random_bool(0.5) {
             let (age, state) = (random.random_range(0..500), *["", "", "failed", "pending", "expired"].choose(random).unwrap_or(&""));
             fleet = fleet.claim(name, |claim| claim.age(hours(age)).state(state));
         }
@@ -170,12 +156,7 @@ fn pods(random: &mut StdRng, fleet: &mut Fleet) {
     let nodes: Vec<String> = fleet.objects.keys().filter(|(kind, _)| *kind == Kind::Node).map(|(_, name)| name.clone()).collect();
     for number in 0..random.random_range(0..6) {
         let (Some(shape), Some(node)) = (shapes.choose(random), nodes.choose(random)) else { continue };
-        let change = |mut pod: Object| {
-            crate::fleet::merge(&mut pod.0, shape);
-            pod.0["metadata"]["creationTimestamp"] = json!(ago(days(1)));
-            pod
-        };
-        *fleet = std::mem::take(fleet).pod(&format!("pod-{number}"), node, change);
+        *fleet = std::mem::take(fleet).pod(&format!("pod-{number}"), node, |pod| Object(merged(pod.0, shape)));
     }
 }
 
@@ -188,7 +169,6 @@ fn budgets(random: &mut StdRng) -> Vec<(String, Value)> {
             "selector": {"matchExpressions": [{"key": "app", "operator": "NotIn", "values": []}]}}}),
     ];
     let chosen = budgets.into_iter().filter(|_| random.random_bool(0.3));
-    let path =
-        |budget: &Value| format!("{}/{}", super::super::resource::budgets("shop"), budget["metadata"]["name"].as_str().unwrap_or("x"));
+    let path = |budget: &Value| format!("{}/{}", resource::budgets("shop"), budget["metadata"]["name"].as_str().unwrap_or("x"));
     chosen.map(|budget| (path(&budget), budget)).collect()
 }

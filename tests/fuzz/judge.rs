@@ -18,7 +18,7 @@ const NAMESPACE: &str = "rotation";
 
 /// The reason why a write is wrong. `None` if it is allowed.
 pub fn judge(store: &Store, write: &Write<'_>) -> Option<String> {
-    ruling(store, write).err()
+    ruling(store, write).err().map(|why| format!("{why}: {} {} {}", write.method, write.path, write.body))
 }
 
 type Ruling = Result<(), String>;
@@ -62,15 +62,11 @@ fn note<'a>(object: &'a Value, key: &str) -> Option<&'a str> {
     object["metadata"]["annotations"][key].as_str()
 }
 
-fn noted<'a>(write: &'a Write<'_>) -> impl Iterator<Item = (&'a String, &'a Value)> {
-    write.body["metadata"]["annotations"].as_object().into_iter().flatten()
-}
-
 /// Only annotations that the program may write on this kind.
 fn annotations(write: &Write<'_>, kind: &str, besides: &[&str]) -> Ruling {
     only(write.body, &["metadata"])?;
     only(&write.body["metadata"], &["resourceVersion", "annotations"])?;
-    for (key, value) in noted(write) {
+    for (key, value) in write.body["metadata"]["annotations"].as_object().into_iter().flatten() {
         must(value.is_string() || value.is_null(), "an annotation that is no text")?;
         let ours = keys::ANNOTATIONS.iter().any(|of| of.key == key && of.on.split(", ").any(|on| on == kind));
         must(ours && !besides.contains(&key.as_str()), &format!("the annotation {key} is not ours to write on a {kind}"))?;
@@ -113,7 +109,8 @@ fn claim(store: &Store, write: &Write<'_>, name: &str) -> Ruling {
     if write.dry_run {
         return Ok(());
     }
-    let ours = [keys::STATE, keys::STARTED_AT, keys::SURGE_CLAIM, keys::WRITTEN_BY].iter().any(|key| note(claim, key).is_some());
+    let ours =
+        [keys::STATE, keys::STARTED_AT, keys::SURGE_CLAIM, keys::WRITTEN_BY, keys::HASH_WAS].iter().any(|key| note(claim, key).is_some());
     must(ours || anchor_of(store, name).is_some(), "a write on a claim that no rotation is about")?;
     let begins = write.body["metadata"]["annotations"][keys::STATE] == "pending";
     must(!begins || anchor_of(store, name).is_some(), "an attempt without an anchor")
@@ -236,107 +233,51 @@ fn anchor_of<'a>(store: &'a Store, claim: &str) -> Option<&'a Value> {
     anchors(store).find(|(_, of)| *of == claim).map(|(pool, _)| pool)
 }
 
-#[cfg(test)]
-mod tests {
+/// The program makes none of these writes, so only this test shows that the judge would object.
+#[test]
+fn wrong_writes_are_found() {
     use serde_json::json;
 
-    use super::*;
-    use crate::{
-        fleet::{ago, days, fleet, mins, now},
-        kube::fuzz::generate,
-    };
+    use crate::{effect::Kind, fleet::*};
 
-    /// A NodeClaim that is due, one that is not, and the Node of the first. Then the changes of the test.
-    fn store(change: impl FnOnce(&mut Store)) -> Store {
-        let fleet = fleet().claim("a", |claim| claim).claim("c", |claim| claim.age(days(1)));
+    let refuses = |fleet: Fleet, object: &str, mut body: Value, why: &str| {
         let mut store = Store::default();
-        store.now = Some(now());
-        generate::paths(&fleet).into_iter().for_each(|(path, object)| store.put(&path, object));
-        change(&mut store);
-        store
+        store.now = Some(now() + fleet.delay);
+        super::generate::paths(&fleet).into_iter().for_each(|(path, object)| store.put(&path, object));
+        let (path, stored) = store.objects.iter().find(|(path, _)| path.ends_with(&format!("/{object}"))).unwrap();
+        body["metadata"]["resourceVersion"] = stored["metadata"]["resourceVersion"].clone();
+        let method = if body["preconditions"].is_null() { "PATCH" } else { "DELETE" };
+        assert_eq!(ruling(&store, &Write { method, path, dry_run: false, body: &body }), Err(why.into()));
+    };
+    let note = |key: &str, value: Option<&str>| json!({"metadata": {"annotations": {key: value}}});
+    for (fleet, why) in [
+        (fleet(), "a start of a claim that isn't there"),
+        (due().anchored("c"), "a second anchor"),
+        (due().note(keys::FREEZE, "tomorrow"), "a start although frozen"),
+        (due().note(keys::FREEZE, ago(days(-1))), "a start although frozen"),
+        (due().when(now() + hours(4)), "a start outside of every window"),
+        (due().ungoverned(), "a start that no one policy governs"),
+    ] {
+        refuses(fleet, "web", note(keys::ACTIVE_ROTATION, Some("a")), why);
     }
+    refuses(due(), "web", note(keys::FREEZE, None), "the annotation noderotation.io/freeze is not ours to write on a NodePool");
+    refuses(due(), "web", json!({"spec": {"limits": null}}), "fields that are not ours: [\"spec\"]");
 
-    fn annotate(store: &mut Store, path: &str, notes: Value) {
-        let mut object = store.objects[path].clone();
-        for (key, value) in notes.as_object().unwrap() {
-            object["metadata"]["annotations"][key] = value.clone();
-        }
-        store.put(path, object);
-    }
+    let (begun, delete) = (|| fleet().awaiting(mins(5)).claim("c", |claim| claim), |uid| json!({"preconditions": {"uid": uid}}));
+    refuses(begun(), "c", note(keys::STATE, Some("pending")), "a write on a claim that no rotation is about");
+    refuses(begun(), "a", delete("uid-b"), "an unconditional delete");
+    refuses(begun(), "a", delete("uid-a"), "a delete of a claim that does not drain");
+    refuses(begun(), "c", delete("uid-c"), "a delete of a claim older than the attempt");
+    refuses(due(), "a", delete("uid-a"), "a delete of a claim beside no rotation");
 
-    fn patched(store: &Store, path: &str, mut body: Value) -> Option<String> {
-        body["metadata"]["resourceVersion"] = store.objects[path]["metadata"]["resourceVersion"].clone();
-        judge(store, &Write { method: "PATCH", path, dry_run: false, body: &body })
-    }
-
-    fn notes(notes: Value) -> Value {
-        json!({"metadata": {"annotations": notes}})
-    }
-
-    const POOL: &str = "/apis/karpenter.sh/v1/nodepools/web";
-    const A: &str = "/apis/karpenter.sh/v1/nodeclaims/a";
-    const C: &str = "/apis/karpenter.sh/v1/nodeclaims/c";
-    const NODE: &str = "/api/v1/nodes/node-a";
-
-    #[test]
-    fn a_start_needs_an_open_window_a_policy_and_a_matching_node_claim() {
-        let anchor = |claim: &str| notes(json!({keys::ACTIVE_ROTATION: claim}));
-        assert_eq!(patched(&store(|_| ()), POOL, anchor("a")), None);
-        let wrong = |claim: &str, change: fn(&mut Store)| patched(&store(change), POOL, anchor(claim)).unwrap_or_default();
-        assert_eq!(wrong("nobody", |_| ()), "a start of a claim that isn't there");
-        assert_eq!(wrong("a", |store| annotate(store, POOL, json!({keys::ACTIVE_ROTATION: "c"}))), "a second anchor");
-        assert_eq!(wrong("a", |store| annotate(store, POOL, json!({keys::FREEZE: "tomorrow"}))), "a start although frozen");
-        assert_eq!(wrong("a", |store| annotate(store, POOL, json!({keys::FREEZE: "2099-01-01T00:00:00Z"}))), "a start although frozen");
-        assert_eq!(wrong("a", |store| store.now = parse_annotation("2026-12-02T07:00:00Z")), "a start outside of every window");
-        assert_eq!(
-            wrong("a", |store| store.objects.retain(|path, _| !path.contains("rotationpolicies"))),
-            "a start that no one policy governs"
-        );
-        assert_eq!(
-            patched(&store(|_| ()), POOL, notes(json!({keys::FREEZE: null}))).unwrap(),
-            "the annotation noderotation.io/freeze is not ours to write on a NodePool"
-        );
-        assert_eq!(patched(&store(|_| ()), POOL, json!({"spec": {"limits": null}})).unwrap(), "fields that are not ours: [\"spec\"]");
-    }
-
-    #[test]
-    fn a_claim_is_written_for_its_rotation_and_deleted_once_it_drains() {
-        let pending = notes(json!({keys::STATE: "pending"}));
-        let anchored =
-            |store: &mut Store| annotate(store, POOL, json!({keys::ACTIVE_ROTATION: "a", keys::ACTIVE_ROTATION_STATE: "draining"}));
-        assert_eq!(patched(&store(anchored), A, pending.clone()), None);
-        assert_eq!(patched(&store(anchored), C, pending.clone()).unwrap(), "a write on a claim that no rotation is about");
-        let delete = |store: &Store, path: &str, uid: &str| {
-            judge(store, &Write { method: "DELETE", path, dry_run: false, body: &json!({"preconditions": {"uid": uid}}) })
-                .unwrap_or_default()
-        };
-        let draining = |store: &mut Store| {
-            anchored(store);
-            annotate(store, A, json!({keys::STATE: "draining", keys::STARTED_AT: ago(mins(5))}));
-        };
-        assert_eq!(delete(&store(draining), A, "uid-a"), "");
-        assert_eq!(delete(&store(draining), A, "uid-b"), "an unconditional delete");
-        assert_eq!(delete(&store(anchored), A, "uid-a"), "a delete of a claim that does not drain");
-        assert_eq!(delete(&store(draining), C, "uid-c"), "a delete of a claim older than the attempt");
-        assert_eq!(delete(&store(|_| ()), A, "uid-a"), "a delete of a claim beside no rotation");
-    }
-
-    #[test]
-    fn a_node_gets_our_marks_and_keeps_the_operators() {
-        let anchored = |store: &mut Store| annotate(store, POOL, json!({keys::ACTIVE_ROTATION: "a"}));
-        let freeze = notes(json!({keys::DO_NOT_DISRUPT: "true", keys::DO_NOT_DISRUPT_OWNED: "true", keys::SURGE_FOR: "a"}));
-        assert_eq!(patched(&store(anchored), NODE, freeze.clone()), None);
-        assert_eq!(patched(&store(|_| ()), NODE, freeze.clone()).unwrap(), "a write on a Node that no rotation is about");
-        let operators = |store: &mut Store| {
-            anchored(store);
-            annotate(store, NODE, json!({keys::DO_NOT_DISRUPT: "30m"}));
-        };
-        assert_eq!(patched(&store(operators), NODE, freeze).unwrap(), "the operator's do-not-disrupt is lost");
-        assert_eq!(
-            patched(&store(operators), NODE, notes(json!({keys::DO_NOT_DISRUPT: null}))).unwrap(),
-            "an operator's do-not-disrupt is changed"
-        );
-        assert_eq!(patched(&store(anchored), NODE, json!({"spec": {"unschedulable": null}})).unwrap(), "an operator's cordon is lifted");
-        assert_eq!(patched(&store(anchored), NODE, json!({"spec": {"unschedulable": true}})).unwrap(), "a cordon that is not noted");
+    let freeze = Object(json!({})).frozen("a").0;
+    refuses(due(), "node-a", freeze.clone(), "a write on a Node that no rotation is about");
+    for (body, why) in [
+        (freeze, "the operator's do-not-disrupt is lost"),
+        (note(keys::DO_NOT_DISRUPT, None), "an operator's do-not-disrupt is changed"),
+        (json!({"spec": {"unschedulable": null}}), "an operator's cordon is lifted"),
+        (json!({"spec": {"unschedulable": true}}), "a cordon that is not noted"),
+    ] {
+        refuses(due().anchored("a").change(Kind::Node, "node-a", |node| node.note(keys::DO_NOT_DISRUPT, "30m")), "node-a", body, why);
     }
 }

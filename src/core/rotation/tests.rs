@@ -1,7 +1,14 @@
 //! The state machine, row by row: each test builds the smallest cluster that shows one rule, and compares the whole
-//! step.
+//! step: with a snapshot, or with the step of a similar cluster that has one.
 
-pub mod check;
+use chrono::TimeDelta;
+use insta::assert_snapshot;
+use serde_json::{Value, json};
+
+use self::{check::*, fleet::*};
+use crate::{api::keys, effect::Kind};
+
+mod check;
 pub mod fleet;
 
 mod broken;
@@ -15,8 +22,7 @@ mod gates;
 mod governance;
 mod guards;
 mod held;
-pub mod judge;
-mod nodes;
+mod judge;
 mod pending;
 mod rehearsal;
 mod rollback;

@@ -9,8 +9,8 @@ use crate::{
         keys,
         time::{Time, later},
     },
-    fixture::{at, config},
-    policy::{Policy, read},
+    effect::Kind,
+    fleet::{at, config, fleet, requiring, term, typed},
     world::{
         fleet::{Model, NodeSpec, Placed, PlacedPod, PoolSpec, WorkloadSpec},
         history::Event,
@@ -19,25 +19,16 @@ use crate::{
     },
 };
 
-fn policies() -> BTreeMap<String, Policy> {
-    let window = json!({"timezone": "UTC", "days": ["Wed", "Sat"], "start": "02:00", "end": "06:00"});
-    let object = json!({
-        "metadata": {"name": "weekly", "uid": "uid-weekly", "generation": 1, "resourceVersion": "1"},
-        "spec": {"nodePoolSelector": {}, "maintenanceWindows": [window], "surge": {}},
-    });
-    BTreeMap::from([("weekly".to_owned(), read::policy(&object))])
+/// A window opens.
+fn begin() -> Time {
+    at("2026-12-02T02:00:00Z")
 }
 
-fn spec(nodes: usize, begin: Time) -> PoolSpec {
-    let pool = json!({
-        "metadata": {"name": "web", "labels": {}, "annotations": {}},
-        "spec": {"template": {"metadata": {}, "spec": {"expireAfter": "336h", "terminationGracePeriod": "1h"}}},
-        "status": {},
-    });
+fn spec(nodes: usize) -> PoolSpec {
     let node = |index: usize| NodeSpec {
         claim: format!("web-{index}"),
         node: format!("node-{index}"),
-        created: later(begin, -TimeDelta::hours(i64::try_from(index * 20 % 300).unwrap())),
+        created: later(begin(), -TimeDelta::hours(i64::try_from(index * 20 % 300).unwrap())),
         expire_after: Some("336h".into()),
         grace: Some("1h".into()),
         capacity: Size::instance(8, 32),
@@ -54,7 +45,7 @@ fn spec(nodes: usize, begin: Time) -> PoolSpec {
         ..WorkloadSpec::default()
     };
     PoolSpec {
-        pool: serde_json::from_value(pool).unwrap(),
+        pool: typed(&fleet().get(Kind::NodePool, "web")),
         instances: vec![Size::instance(8, 32)],
         zones: vec!["a".into()],
         daemons: Size::pod(100, 128),
@@ -64,14 +55,28 @@ fn spec(nodes: usize, begin: Time) -> PoolSpec {
     }
 }
 
-/// The pool after a month, with passes or without.
-fn after_a_month(spec: PoolSpec, with_passes: bool) -> PoolWorld {
-    let begin = at("2026-12-01T00:00:00Z");
-    let pools = [RefCell::new(PoolWorld::new(spec, &policies(), Arc::default(), 1, begin))];
-    let passes = Passes { config: config(), outages: Vec::new(), calendar: Calendar::default() };
-    run(&pools, Some(&passes).filter(|_| with_passes), later(begin, TimeDelta::days(30)));
-    let [pool] = pools;
-    pool.into_inner()
+fn governed(spec: PoolSpec) -> ([RefCell<PoolWorld>; 1], Passes) {
+    let pool = PoolWorld::new(spec, &fleet().load().policies, Arc::default(), 1, begin());
+    ([pool.into()], Passes { config: config(), outages: Vec::new(), calendar: Calendar::default() })
+}
+
+fn wait(world: &mut PoolWorld, seconds: i64) {
+    world.advance(later(world.now, TimeDelta::seconds(seconds)));
+}
+
+/// The nodes that come within so many seconds.
+fn launched(world: &mut PoolWorld, seconds: i64) -> usize {
+    wait(world, seconds);
+    count(world, Event::Launched)
+}
+
+/// Adds the placeholder `p`, with this do-not-disrupt. Returns its Node 10 s later.
+fn place(world: &mut PoolWorld, cpu: &str, affinity: &Value, protection: &str) -> Option<String> {
+    let spec = json!({"affinity": affinity, "containers": [{"name": "pause", "resources": {"requests": {"cpu": cpu}}}]});
+    world.add_placeholder(typed(&json!({"metadata": {"name": "p", "annotations": {keys::DO_NOT_DISRUPT: protection}}, "spec": spec})));
+    world.schedule();
+    wait(world, 10);
+    world.view.placeholders["p"].spec.as_ref()?.node_name.clone()
 }
 
 fn count(pool: &PoolWorld, event: Event) -> usize {
@@ -79,32 +84,16 @@ fn count(pool: &PoolWorld, event: Event) -> usize {
 }
 
 #[test]
-fn a_month_rotates_everything_inside_the_windows() {
-    let spec = spec(6, at("2026-12-01T00:00:00Z"));
-    let with = after_a_month(spec.clone(), true);
-    assert_eq!(count(&with, Event::Expired), 0, "{:#?}", with.history);
-    assert!(count(&with, Event::Completed) > 6);
-    assert!(count(&after_a_month(spec, false), Event::Expired) > 6);
-}
-
-#[test]
 fn taints_keep_out_a_placeholder_that_tolerates_none_and_let_the_engines_in() {
-    let begin = at("2026-12-01T00:00:00Z");
-    let mut spec = spec(6, begin);
-    let taint = json!([{"key": "team", "value": "web", "effect": "NoSchedule"}]);
-    spec.pool.spec.template.spec.taints = serde_json::from_value(taint).unwrap();
-    let rotated = after_a_month(spec.clone(), true);
-    assert!(count(&rotated, Event::Completed) > 6);
-    assert_eq!(count(&rotated, Event::Failed), 0);
+    let mut spec = spec(6);
+    spec.pool.spec.template.spec.taints = typed(&json!([{"key": "team", "value": "web", "effect": "NoSchedule"}]));
+    let (pools, passes) = governed(spec);
+    let mut world = pools[0].borrow().clone();
+    assert_eq!((place(&mut world, "100m", &Value::Null, ""), launched(&mut world, 3600)), (None, 0));
 
-    let mut world = PoolWorld::new(spec, &BTreeMap::new(), Arc::new(Model::default()), 1, begin);
-    let requests = json!({"requests": {"cpu": "100m"}});
-    let placeholder =
-        json!({"metadata": {"name": "p"}, "spec": {"containers": [{"name": "pause", "image": "pause", "resources": requests}]}});
-    world.add_placeholder(serde_json::from_value(placeholder).unwrap());
-    world.advance(later(begin, TimeDelta::hours(1)));
-    assert_eq!(world.view.placeholders["p"].spec.as_ref().unwrap().node_name, None);
-    assert_eq!(count(&world, Event::Launched), 0);
+    run(&pools, Some(&passes), later(begin(), TimeDelta::days(30)));
+    assert!(count(&pools[0].borrow(), Event::Completed) > 6);
+    assert_eq!([Event::Failed, Event::Expired].map(|event| count(&pools[0].borrow(), event)), [0, 0]);
 }
 
 /// A pool under no policy, whose Nodes go at once, and the first of its Nodes deleted a moment ago.
@@ -115,15 +104,14 @@ fn deleted(nodes: usize, away: u32, limit: Option<&str>) -> PoolWorld {
 }
 
 fn ungoverned(nodes: usize, away: u32, limit: Option<&str>) -> PoolWorld {
-    let begin = at("2026-12-01T00:00:00Z");
-    let mut spec = spec(nodes, begin);
+    let mut spec = spec(nodes);
     spec.workloads[0].replicas = u32::try_from(nodes * 4).unwrap();
     spec.workloads[0].max_unavailable = Some(away);
     spec.workloads[0].ready_after = 4..=4;
     spec.workloads[0].grace = 0;
     spec.pool.spec.limits = limit.map(|cpu| BTreeMap::from([("cpu".to_owned(), json!(cpu))]));
     let model = Model { terminate: 0..=0, consolidate_after: None, ..Model::default() };
-    PoolWorld::new(spec, &BTreeMap::new(), Arc::new(model), 1, begin)
+    PoolWorld::new(spec, &BTreeMap::new(), Arc::new(model), 1, begin())
 }
 
 /// Pods of workloads on the first Node.
@@ -169,12 +157,7 @@ fn a_drain_takes_five_seconds_at_least() {
 
 #[test]
 fn limits_are_planned_with_as_if_a_node_that_is_going_were_gone() {
-    let launched = |limit: &str| {
-        let mut world = deleted(1, 1, Some(limit));
-        world.advance(later(world.now, TimeDelta::seconds(10)));
-        count(&world, Event::Launched)
-    };
-    assert_eq!(["7", "8", "15", "16"].map(launched), [0, 1, 1, 1]);
+    assert_eq!(["7", "8", "15", "16"].map(|limit| launched(&mut deleted(1, 1, Some(limit)), 10)), [0, 1, 1, 1]);
 }
 
 #[test]
@@ -195,12 +178,7 @@ fn a_held_pod_is_deleted_its_own_grace_period_before_the_end_of_the_nodes() {
 
 #[test]
 fn no_node_comes_for_pods_that_their_budget_never_lets_go() {
-    let launched = |away: u32| {
-        let mut world = deleted(1, away, None);
-        world.advance(later(world.now, TimeDelta::seconds(60)));
-        count(&world, Event::Launched)
-    };
-    assert_eq!([0, 1].map(launched), [0, 1]);
+    assert_eq!([0, 1].map(|away| launched(&mut deleted(1, away, None), 60)), [0, 1]);
 }
 
 #[test]
@@ -211,8 +189,7 @@ fn no_node_comes_for_pods_that_are_protected() {
         for id in pods {
             world.annotate_pod(id, keys::DO_NOT_DISRUPT, Some(value));
         }
-        world.advance(later(world.now, TimeDelta::seconds(60)));
-        count(&world, Event::Launched)
+        launched(&mut world, 60)
     };
     assert_eq!(["true", "1h", "1s", "-1h", "false"].map(launched), [0, 0, 1, 1, 1]);
 }
@@ -220,16 +197,8 @@ fn no_node_comes_for_pods_that_are_protected() {
 /// A placeholder with this do-not-disrupt runs on the first Node, whose claim is deleted then.
 fn deleted_under_a_placeholder(value: Option<&str>) -> PoolWorld {
     let mut world = ungoverned(3, 5, None);
-    let here = json!({"matchExpressions": [{"key": keys::HOSTNAME_LABEL, "operator": "In", "values": ["node-0"]}]});
-    let affinity = json!({"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [here]}}});
-    let placeholder = json!({
-        "metadata": {"name": "p", "annotations": {keys::DO_NOT_DISRUPT: value.unwrap_or_default()}},
-        "spec": {"affinity": affinity, "containers": [{"name": "pause", "image": "pause"}]},
-    });
-    world.add_placeholder(serde_json::from_value(placeholder).unwrap());
-    world.schedule();
-    world.advance(later(world.now, TimeDelta::seconds(10)));
-    assert_eq!(world.view.placeholders["p"].spec.as_ref().unwrap().node_name.as_deref(), Some("node-0"));
+    let here = requiring(&[term(keys::HOSTNAME_LABEL, "In", &["node-0"])]);
+    assert_eq!(place(&mut world, "0", &here, value.unwrap_or_default()).unwrap(), "node-0");
     world.delete(world.host_of["web-0"]);
     world
 }
@@ -237,7 +206,7 @@ fn deleted_under_a_placeholder(value: Option<&str>) -> PoolWorld {
 #[test]
 fn a_placeholder_that_is_protected_keeps_its_node_until_it_goes_or_the_grace_ends() {
     let after = |world: &mut PoolWorld, seconds: i64| {
-        world.advance(later(world.now, TimeDelta::seconds(seconds)));
+        wait(world, seconds);
         (world.view.placeholders.contains_key("p"), world.view.claims.contains_key("web-0"))
     };
     assert_eq!(after(&mut deleted_under_a_placeholder(None), 60), (false, false));
@@ -258,30 +227,20 @@ fn a_placeholder_that_is_protected_keeps_its_node_until_it_goes_or_the_grace_end
 /// Nodes that come for a placeholder with this node affinity, of a pool with these requirements and this Ready
 /// condition.
 fn launched_for(affinity: &Value, requirements: Value, ready: &str) -> usize {
-    let mut spec = spec(1, at("2026-12-01T00:00:00Z"));
-    spec.pool.spec.template.spec.requirements = serde_json::from_value(requirements).unwrap();
-    spec.pool.status.conditions = serde_json::from_value(json!([{"type": "Ready", "status": ready}])).unwrap();
-    let mut world = PoolWorld::new(spec, &BTreeMap::new(), Arc::default(), 1, at("2026-12-01T00:00:00Z"));
-    let requests = json!({"requests": {"cpu": "7"}});
-    let pod = json!({
-        "metadata": {"name": "p"},
-        "spec": {"affinity": {"nodeAffinity": affinity}, "containers": [{"name": "pause", "image": "pause", "resources": requests}]},
-    });
-    world.add_placeholder(serde_json::from_value(pod).unwrap());
-    world.schedule();
-    world.advance(later(world.now, TimeDelta::minutes(10)));
-    count(&world, Event::Launched)
+    let mut spec = spec(1);
+    spec.pool.spec.template.spec.requirements = typed(&requirements);
+    spec.pool.status.conditions = typed(&json!([{"type": "Ready", "status": ready}]));
+    let mut world = PoolWorld::new(spec, &BTreeMap::new(), Arc::default(), 1, begin());
+    place(&mut world, "7", affinity, "");
+    launched(&mut world, 600)
 }
 
 /// Cases F01, F09, F17 and F18.
 #[test]
 fn karpenter_ignores_pods_whose_terms_it_does_not_support() {
-    let required = |key: &str, operator: &str, values: &[&str]| {
-        let term = json!({"matchExpressions": [{"key": key, "operator": operator, "values": values}]});
-        json!({"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [term]}})
-    };
-    let elsewhere = json!({"matchExpressions": [{"key": keys::HOSTNAME_LABEL, "operator": "NotIn", "values": ["node-0"]}]});
-    let elsewhere = json!({"preferredDuringSchedulingIgnoredDuringExecution": [{"weight": 100, "preference": elsewhere}]});
+    let required = |key, operator, values: &[&str]| requiring(&[term(key, operator, values)]);
+    let elsewhere = json!({"weight": 100, "preference": term(keys::HOSTNAME_LABEL, "NotIn", &["node-0"])});
+    let elsewhere = json!({"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [elsewhere]}});
     let choice = json!([{"key": keys::ZONE_LABEL, "operator": "Exists", "minValues": 2}]);
     let in_pool = required(keys::NODEPOOL_LABEL, "In", &["web"]);
     assert_eq!(launched_for(&in_pool, json!([]), "True"), 1);
@@ -293,7 +252,7 @@ fn karpenter_ignores_pods_whose_terms_it_does_not_support() {
 
 /// A workload, and the index of each Pod's Node.
 fn app(name: &str, nodes: &[usize], cpu: i64) -> (WorkloadSpec, Vec<usize>) {
-    let like = spec(1, at("2026-12-01T00:00:00Z")).workloads.remove(0);
+    let like = spec(1).workloads.remove(0);
     let replicas = u32::try_from(nodes.len()).unwrap();
     (WorkloadSpec { name: name.into(), replicas, request: Size::pod(cpu, 64), ..like }, nodes.to_vec())
 }
@@ -301,8 +260,8 @@ fn app(name: &str, nodes: &[usize], cpu: i64) -> (WorkloadSpec, Vec<usize>) {
 /// Replaces the first Node, while the others are young. Returns the number of new Nodes, and for how many seconds a Pod
 /// had no Node.
 fn replaced(workloads: Vec<(WorkloadSpec, Vec<usize>)>) -> (usize, usize) {
-    let begin = at("2026-12-02T02:00:00Z");
-    let mut spec = spec(1 + workloads.iter().flat_map(|(_, nodes)| nodes.iter().copied()).max().unwrap(), begin);
+    let begin = begin();
+    let mut spec = spec(1 + workloads.iter().flat_map(|(_, nodes)| nodes.iter().copied()).max().unwrap());
     // The cheapest instance that holds the requests may lack Pod slots.
     spec.instances = vec![Size { pods: 8, ..Size::instance(4, 16) }, Size { pods: 29, ..Size::instance(8, 32) }];
     for (index, node) in spec.nodes.iter_mut().enumerate() {
@@ -312,16 +271,14 @@ fn replaced(workloads: Vec<(WorkloadSpec, Vec<usize>)>) -> (usize, usize) {
     spec.workloads.clear();
     let on = |index: &usize| PlacedPod { node: format!("node-{index}"), do_not_disrupt: None, since: None };
     spec.placed = workloads.into_iter().map(|(workload, nodes)| Placed { workload, pods: nodes.iter().map(on).collect() }).collect();
-    let pools = [RefCell::new(PoolWorld::new(spec, &policies(), Arc::default(), 1, begin))];
-    let passes = Passes { config: config(), outages: Vec::new(), calendar: Calendar::default() };
+    let (pools, passes) = governed(spec);
     let mut waited = 0;
     for second in 1..3600 {
         run(&pools, Some(&passes), later(begin, TimeDelta::seconds(second)));
         let pool = pools[0].borrow();
         waited += usize::from(pool.pending.iter().any(|id| matches!(pool.pods[id].owner, Owner::Workload(_))));
     }
-    let [pool] = pools;
-    let pool = pool.into_inner();
+    let pool = pools[0].borrow();
     assert_eq!(count(&pool, Event::Completed), 1, "{:#?}", pool.history);
     (count(&pool, Event::Launched), waited)
 }

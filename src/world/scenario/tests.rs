@@ -15,12 +15,11 @@ use crate::{
         time::{Time, later, to_api},
         zone::Zone,
     },
-    fixture::at,
-    policy::{Blackout, Policy, read},
-    rotation::scene::{Config, LookAhead},
-    surge::placeholder::PlaceholderSettings,
+    fleet::{at, config, fleet, typed},
+    policy::{Blackout, Policy},
+    rotation::scene::Config,
     world::{
-        fleet::{Model, Placed, PlacedPod},
+        fleet::{Model, Placed, PlacedPod, PoolSpec},
         history::Event,
         pool::PoolWorld,
         size::Size,
@@ -29,13 +28,13 @@ use crate::{
 
 const DAYS: i64 = 14;
 
-fn weekly(days: &[&str]) -> BTreeMap<String, Policy> {
-    let window = json!({"timezone": "UTC", "days": days, "start": "02:00", "end": "06:00"});
-    let object = json!({
-        "metadata": {"name": "weekly", "uid": "u", "generation": 1},
-        "spec": {"nodePoolSelector": {"matchLabels": {"workload": "api"}}, "maintenanceWindows": [window], "surge": {"readyTimeout": "20m"}},
-    });
-    BTreeMap::from([("weekly".to_owned(), read::policy(&object))])
+/// Wednesday and Saturday from 02:00, for the pools with these labels.
+fn weekly(labels: Value, end: &str) -> BTreeMap<String, Policy> {
+    fleet()
+        .policy("weekly", labels, |spec| spec["maintenanceWindows"][0]["end"] = json!(end))
+        .surge("readyTimeout", json!("20m"))
+        .load()
+        .policies
 }
 
 fn numbers() -> Numbers {
@@ -44,27 +43,14 @@ fn numbers() -> Numbers {
 
 /// Two pools, `api` under the policy and `data` under none.
 fn scenario() -> Scenario {
-    let from = at("2026-12-01T00:00:00Z");
-    let placeholder = PlaceholderSettings {
-        priority_class: "noderotation-surge".into(),
-        namespace: "rotation".into(),
-        image: "pause".into(),
-        pull_secrets: Vec::new(),
-    };
+    let from = day(0);
     Scenario {
         pools: numbers().fleet(from),
-        policies: weekly(&["Wed", "Sat"]),
+        policies: weekly(json!({"workload": "api"}), "06:00"),
         model: Model::default(),
-        config: Config {
-            cadence: TimeDelta::minutes(1),
-            placeholder,
-            rehearse: false,
-            max_in_flight: None,
-            look_ahead: LookAhead::Nowhere,
-            advise: false,
-        },
+        config: Config { advise: false, ..config() },
         from,
-        until: later(from, TimeDelta::days(DAYS)),
+        until: day(DAYS),
         seed: 1,
         outages: Vec::new(),
         assumed: Vec::new(),
@@ -134,24 +120,14 @@ fn drains_take_as_long_as_asked_for() {
     }
 }
 
-/// A pool whose budgets never allow an eviction.
-fn without_evictions() -> Scenario {
+#[test]
+fn budgets_block_a_drain_and_its_pods_count_when_they_go() {
     let mut pools = Numbers { max_unavailable: 0, grace: Some("6h".into()), ..numbers() }.fleet(day(0));
     pools.truncate(1);
-    Scenario { pools, ..scenario() }
-}
-
-#[test]
-fn a_drain_is_blocked_by_the_budgets_of_its_pods() {
-    let conditions = play(&without_evictions()).pools.remove(0).conditions;
+    let PoolForecast { conditions, with, .. } = play(&Scenario { pools, ..scenario() }).pools.remove(0);
     let blocked = conditions.iter().find(|condition| condition.reason == "DrainBlocked").unwrap();
     assert!(blocked.message.contains("PodDisruptionBudget"), "{}", blocked.message);
-}
-
-#[test]
-fn a_pod_counts_when_it_goes_not_when_its_drain_begins() {
     // Each drain ends by force, hours after the window.
-    let with = play(&without_evictions()).pools[0].with;
     assert!(with.forced > 0 && with.moved.outside >= 8 * with.forced);
     assert_eq!(with.moved.inside, 0);
 }
@@ -159,14 +135,9 @@ fn a_pod_counts_when_it_goes_not_when_its_drain_begins() {
 /// Five pools under one policy, whose drains leave a window room for few.
 fn busy(max_in_flight: Option<usize>) -> Scenario {
     let ordinary = scenario();
-    let window = json!({"timezone": "UTC", "days": ["Wed", "Sat"], "start": "02:00", "end": "04:00"});
-    let object = json!({
-        "metadata": {"name": "all", "uid": "u", "generation": 1},
-        "spec": {"nodePoolSelector": {}, "maintenanceWindows": [window], "surge": {"readyTimeout": "20m"}},
-    });
     Scenario {
         pools: Numbers { nodes: 15, pools: 5, ..Numbers::default() }.fleet(ordinary.from),
-        policies: BTreeMap::from([("all".to_owned(), read::policy(&object))]),
+        policies: weekly(json!({}), "04:00"),
         model: Model { drain: 45 * 60, ..Model::default() },
         config: Config { max_in_flight, ..ordinary.config },
         ..ordinary
@@ -227,12 +198,8 @@ fn days_add_up_to_the_whole() {
     assert_eq!(without, forecast.sum(|pool| pool.without.expired));
 }
 
-fn read<T: serde::de::DeserializeOwned>(object: Value) -> T {
-    serde_json::from_value(object).unwrap()
-}
-
 fn claim(name: &str, created: &str) -> crate::api::karpenter::NodeClaim {
-    read(json!({
+    typed(&json!({
         "metadata": {"name": name, "creationTimestamp": created, "labels": {"karpenter.sh/nodepool": "api"},
             "annotations": {"noderotation.io/state": "pending", "noderotation.io/rotate-requested": "2026-12-01T00:00:00Z"}},
         "spec": {"expireAfter": "336h", "terminationGracePeriod": "1h"},
@@ -241,7 +208,7 @@ fn claim(name: &str, created: &str) -> crate::api::karpenter::NodeClaim {
 }
 
 fn pod(name: &str, node: &str, owner: (&str, &str)) -> crate::api::pod::Pod {
-    read(json!({
+    typed(&json!({
         "metadata": {"name": name, "namespace": "shop", "labels": {"app": owner.1},
             "ownerReferences": [{"apiVersion": "apps/v1", "kind": owner.0, "name": owner.1, "uid": "u", "controller": true}]},
         "spec": {"nodeName": node, "containers": [{"name": "c", "resources": {"requests": {"cpu": "500m", "memory": "1Gi"}}}]},
@@ -257,22 +224,26 @@ fn objects() -> Objects {
     let node = json!({"metadata": {"name": "node-a", "creationTimestamp": "2026-11-25T00:00:00Z",
         "annotations": {"karpenter.sh/do-not-disrupt": "true"}, "labels": {"karpenter.sh/nodepool": "api"}}});
     Objects {
-        pools: BTreeMap::from([("api".into(), read(pool))]),
+        pools: BTreeMap::from([("api".into(), typed(&pool))]),
         claims: BTreeMap::from([
             ("a".into(), claim("a", "2026-11-25T00:00:00Z").into()),
             ("b".into(), claim("b", "2026-11-28T00:00:00Z").into()),
             ("old".into(), claim("old", "2026-11-01T00:00:00Z").into()),
         ]),
-        nodes: BTreeMap::from([("node-a".into(), read(node))]),
+        nodes: BTreeMap::from([("node-a".into(), typed(&node))]),
         pods: vec![
             pod("cart-1", "node-a", ("ReplicaSet", "cart")),
             pod("cart-2", "node-b", ("ReplicaSet", "cart")),
             pod("cart-3", "node-b", ("ReplicaSet", "cart")),
             pod("agent-1", "node-a", ("DaemonSet", "agent")),
         ],
-        budgets: Some(vec![read(budget)]),
+        budgets: Some(vec![typed(&budget)]),
         sampled: None,
     }
+}
+
+fn fleet_of(objects: Objects) -> (Vec<PoolSpec>, Vec<String>) {
+    objects.fleet(&numbers(), &Instead::default(), day(0))
 }
 
 fn nodes(pods: &[PlacedPod]) -> Vec<&str> {
@@ -281,7 +252,7 @@ fn nodes(pods: &[PlacedPod]) -> Vec<&str> {
 
 #[test]
 fn objects_become_a_fleet_and_what_is_left_out_is_told() {
-    let (pools, assumed) = objects().fleet(&numbers(), &Instead::default(), day(0));
+    let (pools, assumed) = fleet_of(objects());
     let [pool] = pools.as_slice() else { panic!("{pools:?}") };
     let named: Vec<(&str, &str)> = pool.nodes.iter().map(|node| (node.claim.as_str(), node.node.as_str())).collect();
     assert_eq!(named, [("a", "node-a"), ("b", "node-b")]);
@@ -298,7 +269,7 @@ fn objects_become_a_fleet_and_what_is_left_out_is_told() {
 
 #[test]
 fn what_an_operator_wrote_counts_in_the_forecast() {
-    let (pools, _) = objects().fleet(&numbers(), &Instead::default(), day(0));
+    let (pools, _) = fleet_of(objects());
     let forecast = play(&Scenario { pools, until: day(4), ..scenario() });
     let started: Vec<&str> =
         forecast.timeline.iter().filter(|entry| entry.event == Event::Started).map(|entry| entry.claim.as_str()).collect();
@@ -309,11 +280,11 @@ fn what_an_operator_wrote_counts_in_the_forecast() {
 #[test]
 fn missing_kinds_are_filled_in_and_told() {
     let bare = Objects { claims: BTreeMap::new(), pods: Vec::new(), nodes: BTreeMap::new(), budgets: None, ..objects() };
-    let (pools, assumed) = bare.fleet(&numbers(), &Instead::default(), day(0));
+    let (pools, assumed) = fleet_of(bare);
     assert_eq!(pools[0].nodes.len(), 8);
     assert_eq!(assumed.len(), 2, "{assumed:?}");
     let claims_only = Objects { pools: BTreeMap::new(), nodes: BTreeMap::new(), budgets: None, ..objects() };
-    let (pools, assumed) = claims_only.fleet(&numbers(), &Instead::default(), day(0));
+    let (pools, assumed) = fleet_of(claims_only);
     assert_eq!(pools[0].pool.spec.template.spec.expire_after.as_deref(), Some("336h"));
     assert_eq!(assumed.len(), 3, "{assumed:?}");
     let nodes_only = Objects { claims: BTreeMap::new(), ..objects() };
@@ -329,7 +300,7 @@ fn nodes_whose_pods_are_not_known_are_like_the_others() {
     let sampled = Some(std::collections::BTreeSet::from(["node-a".to_owned()]));
     let mut some = Objects { sampled, ..objects() };
     some.pods.retain(|pod| pod.spec.as_ref().is_some_and(|spec| spec.node_name.as_deref() == Some("node-a")));
-    let (pools, _) = some.fleet(&numbers(), &Instead::default(), day(0));
+    let (pools, _) = fleet_of(some);
     assert_eq!(nodes(&pools[0].placed[0].pods), ["node-a", "node-b"]);
 }
 
@@ -343,7 +314,7 @@ fn forced(value: &str, pods: &[usize]) -> Vec<String> {
         pod.metadata.annotations = BTreeMap::from([("karpenter.sh/do-not-disrupt".into(), value.into())]).into();
         pod.status.as_mut().unwrap().start_time = Some(to_api(later(day(0), -TimeDelta::hours(1))));
     }
-    let (pools, _) = objects.fleet(&numbers(), &Instead::default(), day(0));
+    let (pools, _) = fleet_of(objects);
     let budgets: Vec<Option<u32>> = pools[0].placed.iter().map(|placed| placed.workload.max_unavailable).collect();
     assert_eq!(budgets, [Some(1)]);
     let forecast = play(&Scenario { pools, until: day(3), ..scenario() });
@@ -374,9 +345,9 @@ fn what_protects_every_pod_of_a_workload_protects_those_that_follow() {
                 .map(|is| PlacedPod { node: "node-a".into(), do_not_disrupt: is.then(|| "true".into()), since: None })
                 .collect(),
         };
-        let (mut pools, _) = objects().fleet(&numbers(), &Instead::default(), day(0));
+        let (mut pools, _) = fleet_of(objects());
         pools[0].placed = pools[0].placed.drain(..).map(|placed| spec(placed.workload)).collect();
-        let mut world = PoolWorld::new(pools.remove(0), &weekly(&["Wed"]), Arc::default(), 1, day(0));
+        let mut world = PoolWorld::new(pools.remove(0), &BTreeMap::new(), Arc::default(), 1, day(0));
         let before: Vec<u32> = world.pods.keys().copied().collect();
         before.iter().for_each(|id| world.end_pod(*id, true));
         world.advance(day(1));
@@ -399,7 +370,7 @@ fn passes_on_excerpts_make_the_same_history_as_passes_on_all_nodeclaims() {
         |scenario| scenario.pools[0].workloads[0].max_unavailable = Some(0),
         |scenario| scenario.pools[0].workloads.iter_mut().for_each(|workload| workload.request = Size::pod(100, 100)),
         |scenario| scenario.pools[0].nodes.iter_mut().step_by(2).for_each(|node| node.expire_after = Some("400h".into())),
-        |scenario| scenario.pools[0].pool.spec.limits = read(json!({"nodes": 30})),
+        |scenario| scenario.pools[0].pool.spec.limits = typed(&json!({"nodes": 30})),
     ];
     let by_karpenter = [0, 2, 4].map(|index| (troubles[index], true));
     for (index, (trouble, is_marked)) in troubles.map(|trouble| (trouble, false)).into_iter().chain(by_karpenter).enumerate() {

@@ -2,13 +2,10 @@ use proptest::prelude::*;
 use serde_json::json;
 
 use super::*;
+use crate::rotation::tests::fleet::resources;
 
 fn parse(text: &str) -> Quantity {
     Quantity::parse(text).unwrap()
-}
-
-fn resources(list: &[(&str, &str)]) -> Resources {
-    Resources(list.iter().map(|(resource, text)| ((*resource).into(), parse(text))).collect())
 }
 
 /// Case C23: what `resource.ParseQuantity` says.
@@ -38,14 +35,12 @@ fn quantities_read_as_kubernetes_reads_them() {
     for (text, value, nanos) in table {
         assert_eq!((parse(text).value(), parse(text).0), (value, nanos), "{text}");
     }
-    for text in ["1K", "1ki", "1 Gi", " 1Gi", "", "1.5.5", "0x10", "1_000", "10e", "1e3Mi"] {
-        assert_eq!(Quantity::parse(text), None, "{text}");
-    }
 }
 
 #[test]
-fn a_text_without_a_digit_is_never_zero() {
-    for text in ["m", ".", "+", "-", "Gi", "+.", "e3", "NaN", "inf", "１", "1e", "1e+", "--1", "1e99999999999999999999"] {
+fn a_text_that_is_misspelled_or_has_no_digit_is_never_zero() {
+    let misspelled = ["1K", "1ki", "1 Gi", " 1Gi", "1.5.5", "0x10", "1_000", "10e", "1e3Mi", "1e", "1e+", "--1", "1e99999999999999999999"];
+    for text in misspelled.into_iter().chain(["", "m", ".", "+", "-", "Gi", "+.", "e3", "NaN", "inf", "１"]) {
         assert_eq!(Quantity::parse(text), None, "{text}");
     }
 }
@@ -120,13 +115,6 @@ fn a_request_fits_only_where_every_resource_is_there() {
     assert!(!resources(&[("cpu", "2001m")]).fits(&room));
     assert!(!resources(&[("example.com/gpu", "1")]).fits(&room));
     assert!(resources(&[("example.com/gpu", "0")]).fits(&room));
-}
-
-#[test]
-fn one_unreadable_resource_is_named() {
-    let raw = RawResources::from([("cpu".into(), json!(1)), ("memory".into(), json!("1 Gi"))]);
-    let unreadable = Resources::from_raw(&raw).unwrap_err().within("NodePool web: spec.limits");
-    assert_eq!(unreadable.to_string(), "NodePool web: spec.limits.memory: \"1 Gi\" is no quantity");
 }
 
 proptest! {

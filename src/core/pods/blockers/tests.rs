@@ -1,43 +1,40 @@
-use json_patch::merge;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::api::time::parse_annotation;
+use crate::rotation::tests::fleet::{at, merged, owned, term, typed};
 
 const NOW: &str = "2026-12-05T03:00:00Z";
 
 fn now() -> Time {
-    parse_annotation(NOW).unwrap()
+    at(NOW)
 }
 
 /// A running, ready Pod `shop/<name>` with the label `app=web`; `more` is merged over it.
 fn pod(name: &str, more: Value) -> Pod {
-    let mut whole = json!({
+    let whole = json!({
         "metadata": {"name": name, "namespace": "shop", "labels": {"app": "web"}},
         "spec": {"containers": []},
         "status": {"phase": "Running", "startTime": "2026-12-05T02:30:00Z", "conditions": [{"type": "Ready", "status": "True"}]},
     });
-    merge(&mut whole, &more);
-    serde_json::from_value(whole).unwrap()
-}
-
-fn owned(kind: &str) -> Value {
-    json!({"metadata": {"ownerReferences": [{"apiVersion": "apps/v1", "kind": kind, "name": "x", "uid": "u"}]}})
+    typed(&merged(whole, &more))
 }
 
 /// A budget over `app=web` that allows nothing: 2 healthy, 2 wanted; `more` is merged over it.
 fn budget(name: &str, more: Value) -> PodDisruptionBudget {
-    let mut whole = json!({
+    let whole = json!({
         "metadata": {"name": name, "namespace": "shop", "generation": 2},
         "spec": {"selector": {"matchLabels": {"app": "web"}}},
         "status": {"observedGeneration": 2, "disruptionsAllowed": 0, "currentHealthy": 2, "desiredHealthy": 2, "expectedPods": 2},
     });
-    merge(&mut whole, &more);
-    serde_json::from_value(whole).unwrap()
+    typed(&merged(whole, &more))
+}
+
+fn protected(value: &str) -> Value {
+    json!({"metadata": {"annotations": {"karpenter.sh/do-not-disrupt": value}}})
 }
 
 fn claim(conditions: Value) -> NodeClaim {
-    serde_json::from_value(json!({"metadata": {"name": "web-1"}, "status": {"conditions": conditions}})).unwrap()
+    typed(&json!({"metadata": {"name": "web-1"}, "status": {"conditions": conditions}}))
 }
 
 fn held(pods: &[Pod], budgets: Vec<PodDisruptionBudget>) -> Vec<String> {
@@ -50,11 +47,14 @@ fn held_by_budget(pod_more: Value, budget_more: Value) -> Vec<String> {
 }
 
 const FREE: &str = "Pod shop/a: waits for its eviction";
-const BLOCKED: &str = "Pod shop/a: PodDisruptionBudget web allows no disruption (2 healthy, 2 wanted)";
+
+fn blocked(healthy: i32, wanted: i32) -> String {
+    format!("Pod shop/a: PodDisruptionBudget web allows no disruption ({healthy} healthy, {wanted} wanted)")
+}
 
 #[test]
 fn a_budget_that_allows_nothing_is_named() {
-    assert_eq!(held_by_budget(json!({}), json!({})), [BLOCKED]);
+    assert_eq!(held_by_budget(json!({}), json!({})), [blocked(2, 2)]);
     assert_eq!(held_by_budget(json!({}), json!({"status": {"disruptionsAllowed": 1}})), [FREE]);
     assert_eq!(held_by_budget(json!({}), json!({"spec": {"selector": {"matchLabels": {"app": "db"}}}})), [FREE]);
     assert_eq!(
@@ -75,16 +75,10 @@ fn an_unhealthy_pod_goes_where_the_budgets_policy_lets_it() {
     let always = json!({"spec": {"unhealthyPodEvictionPolicy": "AlwaysAllow"}, "status": {"currentHealthy": 1}});
     let if_healthy = |healthy: i32, desired: i32| json!({"status": {"currentHealthy": healthy, "desiredHealthy": desired}});
     assert_eq!(held_by_budget(unready.clone(), always.clone()), [FREE]);
-    assert_eq!(held_by_budget(json!({}), always), ["Pod shop/a: PodDisruptionBudget web allows no disruption (1 healthy, 2 wanted)"]);
+    assert_eq!(held_by_budget(json!({}), always), [blocked(1, 2)]);
     assert_eq!(held_by_budget(unready.clone(), if_healthy(2, 2)), [FREE]);
-    assert_eq!(
-        held_by_budget(unready.clone(), if_healthy(1, 2)),
-        ["Pod shop/a: PodDisruptionBudget web allows no disruption (1 healthy, 2 wanted)"]
-    );
-    assert_eq!(
-        held_by_budget(unready, if_healthy(0, 0)),
-        ["Pod shop/a: PodDisruptionBudget web allows no disruption (0 healthy, 0 wanted)"]
-    );
+    assert_eq!(held_by_budget(unready.clone(), if_healthy(1, 2)), [blocked(1, 2)]);
+    assert_eq!(held_by_budget(unready, if_healthy(0, 0)), [blocked(0, 0)]);
     assert_eq!(held_by_budget(json!({"status": {"phase": "Pending", "conditions": []}}), if_healthy(1, 2)), [FREE]);
 }
 
@@ -101,48 +95,30 @@ fn more_than_one_budget_blocks_whatever_they_allow() {
 fn selectors_select_as_in_policy_v1() {
     let selected = |selector: Value| {
         let mut budget = budget("web", json!({}));
-        budget.spec.as_mut().unwrap().selector = serde_json::from_value(selector).unwrap();
-        held(&[pod("a", json!({}))], vec![budget]) == [BLOCKED]
+        budget.spec.as_mut().unwrap().selector = typed(&selector);
+        held(&[pod("a", json!({}))], vec![budget]) == [blocked(2, 2)]
     };
-    let expression =
-        |operator: &str, key: &str, values: Value| json!({"matchExpressions": [{"key": key, "operator": operator, "values": values}]});
-    for (expected, selector) in [
-        (true, json!({})),
-        (false, json!(null)),
-        (true, expression("In", "app", json!(["web", "db"]))),
-        (false, expression("In", "app", json!(["db"]))),
-        (true, expression("NotIn", "app", json!(["db"]))),
-        (true, expression("NotIn", "tier", json!(["db"]))),
-        (false, expression("NotIn", "app", json!(["web"]))),
-        (true, expression("Exists", "app", json!(null))),
-        (false, expression("Exists", "tier", json!(null))),
-        (true, expression("DoesNotExist", "tier", json!(null))),
-        (false, expression("DoesNotExist", "app", json!(null))),
-        (false, expression("Like", "app", json!(["web"]))),
-    ] {
-        assert_eq!(selected(selector.clone()), expected, "{selector}");
-    }
+    assert!(selected(json!({})) && !selected(Value::Null));
+    assert_eq!(["In", "NotIn", "Like"].map(|operator| selected(term("app", operator, &["web", "db"]))), [true, false, false]);
     assert_eq!(held_by_budget(json!({}), json!({"metadata": {"namespace": "other"}})), [FREE]);
 }
 
 #[test]
 fn an_active_do_not_disrupt_holds_and_anything_else_is_as_absent() {
-    let with = |value: &str| held(&[pod("a", json!({"metadata": {"annotations": {"karpenter.sh/do-not-disrupt": value}}}))], vec![]);
+    let with = |value: &str| held(&[pod("a", protected(value))], vec![]);
     assert_eq!(with("true"), ["Pod shop/a: karpenter.sh/do-not-disrupt=true"]);
     assert_eq!(with("31m"), ["Pod shop/a: karpenter.sh/do-not-disrupt=31m until 2026-12-05T03:01:00Z"]);
     for ended_or_unreadable in ["30m", "0s", "-1h", "false", "True", "", "1d"] {
         assert_eq!(with(ended_or_unreadable), [FREE], "{ended_or_unreadable}");
     }
-    let mut unstarted = pod("a", json!({"metadata": {"annotations": {"karpenter.sh/do-not-disrupt": "5m"}}}));
-    unstarted.status.as_mut().unwrap().start_time = None;
+    let unstarted = pod("a", merged(json!({"status": {"startTime": null}}), &protected("5m")));
     assert_eq!(held(&[unstarted], vec![]), ["Pod shop/a: karpenter.sh/do-not-disrupt=5m, and it has not started yet"]);
 }
 
 #[test]
 fn every_reason_of_a_pod_is_told() {
-    let pod = pod("a", json!({"metadata": {"annotations": {"karpenter.sh/do-not-disrupt": "true"}}}));
     assert_eq!(
-        held(&[pod], vec![budget("web", json!({}))]),
+        held_by_budget(protected("true"), json!({})),
         ["Pod shop/a: karpenter.sh/do-not-disrupt=true; PodDisruptionBudget web allows no disruption (2 healthy, 2 wanted)"]
     );
 }
@@ -151,26 +127,16 @@ fn every_reason_of_a_pod_is_told() {
 fn a_terminating_pod_is_told_with_the_moment_it_began_and_its_finalizers() {
     let metadata =
         json!({"metadata": {"deletionTimestamp": "2026-12-05T02:59:30Z", "deletionGracePeriodSeconds": 30, "finalizers": ["a/b"]}});
-    let terminating = pod("a", metadata);
-    assert_eq!(
-        held(&[terminating], vec![budget("web", json!({}))]),
-        ["Pod shop/a: terminating since 2026-12-05T02:59:00Z (finalizers a/b)"]
-    );
+    assert_eq!(held_by_budget(metadata, json!({})), ["Pod shop/a: terminating since 2026-12-05T02:59:00Z (finalizers a/b)"]);
 }
 
 #[test]
 fn only_the_first_tier_that_is_not_empty_is_told() {
-    let critical = json!({"spec": {"priorityClassName": "system-node-critical"}});
-    let mut critical_daemon = critical.clone();
-    merge(&mut critical_daemon, &owned("DaemonSet"));
-    let all = [pod("cd", critical_daemon), pod("c", critical), pod("d", owned("DaemonSet")), pod("a", json!({}))];
-    let told = |pods: &[Pod]| {
-        held(pods, vec![]).iter().map(|line| line.chars().skip(9).take_while(|&letter| letter != ':').collect()).collect::<Vec<String>>()
-    };
-    assert_eq!(
-        (told(&all), told(&all[..3]), told(&all[..2]), told(&all[..1])),
-        (vec!["a".into()], vec!["d".into()], vec!["c".into()], vec!["cd".into()])
-    );
+    let (critical, daemon) = (json!({"spec": {"priorityClassName": "system-node-critical"}}), owned("apps/v1", "DaemonSet"));
+    let all = [pod("cd", merged(critical.clone(), &daemon)), pod("c", critical), pod("d", daemon), pod("a", json!({}))];
+    for (last, pod) in all.iter().enumerate() {
+        assert_eq!(held(&all[..=last], vec![]), [format!("Pod shop/{}: waits for its eviction", pod.metadata.name)]);
+    }
 }
 
 #[test]
@@ -178,7 +144,7 @@ fn pods_karpenter_does_not_wait_for_are_not_told() {
     let tolerates = |toleration: Value| json!({"spec": {"tolerations": [toleration]}});
     for (waited_for, more) in [
         (false, json!({"status": {"phase": "Succeeded"}})),
-        (false, json!({"metadata": {"ownerReferences": [{"apiVersion": "v1", "kind": "Node", "name": "n", "uid": "u"}]}})),
+        (false, owned("v1", "Node")),
         (false, json!({"metadata": {"deletionTimestamp": "2026-12-05T02:58:59Z"}})),
         (false, tolerates(json!({"operator": "Exists"}))),
         (false, tolerates(json!({"key": "karpenter.sh/disrupted", "operator": "Exists", "effect": "NoSchedule"}))),

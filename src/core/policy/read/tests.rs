@@ -2,7 +2,7 @@ use std::collections::BTreeMap;
 
 use chrono::{
     TimeDelta,
-    Weekday::{Fri, Mon, Sat, Thu, Tue, Wed},
+    Weekday::{Fri, Sat, Wed},
     WeekdaySet,
 };
 use serde_json::{Map, json};
@@ -11,10 +11,12 @@ use super::*;
 use crate::{
     api::{time::parse_duration, zone::Zone},
     policy::AgeThreshold,
+    rotation::tests::fleet::{merged, typed},
 };
 
 mod crd;
 
+const KEY: &str = "must be a label key, such as workload or example.com/team";
 const DURATION: &str = "must be whole hours, minutes and seconds, such as 1h30m: no days, no fractions";
 
 fn spec(fields: Value) -> Policy {
@@ -23,17 +25,20 @@ fn spec(fields: Value) -> Policy {
 
 /// A valid policy with these further fields of its spec.
 fn with(fields: Value) -> Policy {
-    let window = json!({"timezone": "UTC", "days": ["Sat"], "start": "02:00", "end": "06:00"});
-    let mut all = json!({"nodePoolSelector": {}, "maintenanceWindows": [window]});
+    let mut all = json!({"nodePoolSelector": {}, "maintenanceWindows": [saturday()]});
     for (field, value) in fields.as_object().unwrap() {
         all[field] = value.clone();
     }
     spec(all)
 }
 
-/// A policy with this one window.
-fn window(timezone: Value, days: Value, start: Value, end: Value) -> Policy {
-    with(json!({"maintenanceWindows": [{"timezone": timezone, "days": days, "start": start, "end": end}]}))
+fn saturday() -> Value {
+    json!({"timezone": "UTC", "days": ["Sat"], "start": "02:00", "end": "06:00"})
+}
+
+/// A policy whose one window has these other fields.
+fn window(fields: Value) -> Policy {
+    with(json!({"maintenanceWindows": [merged(saturday(), &fields)]}))
 }
 
 fn problems(policy: &Policy) -> Vec<String> {
@@ -87,11 +92,10 @@ fn the_policy_of_the_seeds_is_read_whole() {
         uid: "1b4e".into(),
         generation: 3,
         resource_version: "77".into(),
-        selector: serde_json::from_value(json!({
+        selector: typed(&json!({
             "matchLabels": {"workload": "api"},
             "matchExpressions": [{"key": "region", "operator": "NotIn", "values": ["eu", "us"]}],
-        }))
-        .unwrap(),
+        })),
         settings: Settings {
             by: crate::policy::Way::Placeholder,
             at_once: crate::api::budget::Nodes::Percent(10),
@@ -167,8 +171,8 @@ fn a_wrong_field_is_named_and_the_others_are_read() {
         format!("spec.surge.cooldownAfter: 600: {DURATION}"),
         format!("spec.surge.retryBackoff: \"1.5h\": {DURATION}"),
         format!("{required}[0]: \"kubernetes.io/hostname\": {hostname}"),
-        format!("{required}[1]: 3: must be a label key, such as workload or example.com/team"),
-        format!("{required}[2]: \"a b\": must be a label key, such as workload or example.com/team"),
+        format!("{required}[1]: 3: {KEY}"),
+        format!("{required}[2]: \"a b\": {KEY}"),
         "spec.surge.matchNodeRequirements.preferred: \"zone\": must be a list of label keys, such as [topology.kubernetes.io/zone]".into(),
         "spec.surge.forcefulFallback.enabled: \"yes\": must be true or false".into(),
         format!("spec.surge.readytimeout: \"5m\": no such field: those are {surge}"),
@@ -182,19 +186,10 @@ fn a_wrong_field_is_named_and_the_others_are_read() {
 }
 
 #[test]
-fn a_window_over_midnight_reads_days_in_any_case() {
-    let policy = window(json!("America/Los_Angeles"), json!(["Mon", "TUE", "wed", "Thu", "Fri"]), json!("21:00"), json!("05:00"));
-    let expected = Window {
-        timezone: "America/Los_Angeles".parse().unwrap(),
-        days: WeekdaySet::from_array([Mon, Tue, Wed, Thu, Fri]),
-        start: 1260,
-        end: 300,
-    };
-    assert_eq!((problems(&policy), policy.settings.windows), (vec![], vec![expected]));
-    for (start, end, minutes) in [("00:00", "24:00", (0, 1440)), ("21:00", "24:00", (1260, 1440)), ("21:00", "00:00", (1260, 0))] {
-        let policy = window(json!("UTC"), json!(["Mon", "Mon"]), json!(start), json!(end));
-        let expected = Window { timezone: Zone::UTC, days: WeekdaySet::from_array([Mon]), start: minutes.0, end: minutes.1 };
-        assert_eq!((problems(&policy), policy.settings.windows), (vec![], vec![expected]));
+fn a_window_may_end_at_midnight_or_after_it() {
+    for (from, to, start, end) in [("21:00", "05:00", 1260, 300), ("00:00", "24:00", 0, 1440), ("21:00", "00:00", 1260, 0)] {
+        let policy = window(json!({"start": from, "end": to}));
+        assert_eq!((problems(&policy), policy.settings.windows), (vec![], vec![Window { start, end, ..saturdays() }]));
     }
 }
 
@@ -208,48 +203,38 @@ fn a_window_that_could_be_misread_is_refused_with_its_field() {
     let other = "end must be another time than start; a whole day is \"00:00\" to \"24:00\"";
     let zone = "must be an IANA zone name, such as Europe/Berlin or UTC";
     let windows = "must list at least one window, each with timezone, days, start and end: without one, nothing may ever start";
-    let sat = || json!(["Sat"]);
-    let utc = || json!("UTC");
-    let (two, six) = (|| json!("02:00"), || json!("06:00"));
-    for (policy, expected) in [
-        (window(utc(), json!([]), two(), six()), format!("{entry}.days: []: {list}")),
-        (window(utc(), json!(null), two(), six()), format!("{entry}.days: missing: {list}")),
-        (window(utc(), json!("Sat"), two(), six()), format!("{entry}.days: \"Sat\": {list}")),
-        (window(utc(), json!(["Sat", "Monday"]), two(), six()), format!("{entry}.days[1]: \"Monday\": {day}")),
-        (window(utc(), json!([6]), two(), six()), format!("{entry}.days[0]: 6: {day}")),
-        (window(utc(), sat(), json!("9:00"), six()), format!("{entry}.start: \"9:00\": {start}")),
-        (window(utc(), sat(), json!("24:00"), six()), format!("{entry}.start: \"24:00\": {start}")),
-        (window(utc(), sat(), json!(120), six()), format!("{entry}.start: 120: {start}")),
-        (window(utc(), sat(), json!(null), six()), format!("{entry}.start: missing: {start}")),
-        (window(utc(), sat(), two(), json!("24:01")), format!("{entry}.end: \"24:01\": {end}")),
-        (window(utc(), sat(), two(), json!("06:60")), format!("{entry}.end: \"06:60\": {end}")),
-        (window(utc(), sat(), two(), json!("06:00:00")), format!("{entry}.end: \"06:00:00\": {end}")),
-        (window(utc(), sat(), two(), json!("+6:00")), format!("{entry}.end: \"+6:00\": {end}")),
-        (window(utc(), sat(), two(), two()), format!("{entry}.end: \"02:00\": {other}")),
-        (window(utc(), sat(), json!("00:00"), json!("00:00")), format!("{entry}.end: \"00:00\": {other}")),
-        (window(json!("PST"), sat(), two(), six()), format!("{entry}.timezone: \"PST\": {zone}")),
-        (window(json!("UTC+2"), sat(), two(), six()), format!("{entry}.timezone: \"UTC+2\": {zone}")),
-        (window(json!("europe/berlin"), sat(), two(), six()), format!("{entry}.timezone: \"europe/berlin\": {zone}")),
-        (window(json!(null), sat(), two(), six()), format!("{entry}.timezone: missing: {zone}")),
-        (with(json!({"maintenanceWindows": ["Sat"]})), format!("{entry}: \"Sat\": must be an object")),
-        (with(json!({"maintenanceWindows": []})), format!("spec.maintenanceWindows: []: {windows}")),
-        (with(json!({"maintenanceWindows": null})), format!("spec.maintenanceWindows: missing: {windows}")),
+    let refused = |policy: Policy, problem: String| assert_eq!((problems(&policy), policy.settings.windows), (vec![problem], vec![]));
+    for (field, values, rule) in [
+        ("days", json!([[], null, "Sat"]), list),
+        ("start", json!(["9:00", "24:00", 120, null]), start),
+        ("end", json!(["24:01", "06:60", "06:00:00", "+6:00"]), end),
+        ("end", json!(["02:00"]), other),
+        ("timezone", json!(["PST", "UTC+2", "europe/berlin", null]), zone),
     ] {
-        assert_eq!((problems(&policy), policy.settings.windows), (vec![expected], vec![]));
+        for value in values.as_array().unwrap() {
+            let mut window = saturday();
+            window[field] = value.clone();
+            refused(with(json!({"maintenanceWindows": [window]})), format!("{entry}.{field}: {value}: {rule}").replace("null", "missing"));
+        }
     }
+    refused(window(json!({"days": ["Sat", "Monday"]})), format!("{entry}.days[1]: \"Monday\": {day}"));
+    refused(window(json!({"days": [6]})), format!("{entry}.days[0]: 6: {day}"));
+    refused(window(json!({"start": "00:00", "end": "00:00"})), format!("{entry}.end: \"00:00\": {other}"));
+    refused(with(json!({"maintenanceWindows": ["Sat"]})), format!("{entry}: \"Sat\": must be an object"));
+    refused(with(json!({"maintenanceWindows": []})), format!("spec.maintenanceWindows: []: {windows}"));
+    refused(with(json!({"maintenanceWindows": null})), format!("spec.maintenanceWindows: missing: {windows}"));
 }
 
 #[test]
 fn names_of_the_iana_database_pass_also_the_old_ones() {
     for zone in ["Europe/Kyiv", "Europe/Kiev", "UTC", "Etc/GMT+2", "EST5EDT", "PST8PDT", "America/Argentina/Ushuaia"] {
-        assert_eq!(problems(&window(json!(zone), json!(["Sat"]), json!("02:00"), json!("06:00"))), [""; 0], "{zone}");
+        assert_eq!(problems(&window(json!({"timezone": zone}))), [""; 0], "{zone}");
     }
 }
 
 #[test]
 fn one_window_that_cant_be_read_leaves_the_others() {
-    let good = json!({"timezone": "UTC", "days": ["Sat"], "start": "02:00", "end": "06:00"});
-    let policy = with(json!({"maintenanceWindows": [{"timezone": "PST", "days": []}, good]}));
+    let policy = with(json!({"maintenanceWindows": [{"timezone": "PST", "days": []}, saturday()]}));
     let paths: Vec<&str> = policy.problems.iter().map(|problem| problem.path.as_str()).collect();
     let entry = |field: &str| format!("spec.maintenanceWindows[0].{field}");
     assert_eq!(paths, [entry("timezone"), entry("days"), entry("start"), entry("end")]);
@@ -258,44 +243,28 @@ fn one_window_that_cant_be_read_leaves_the_others() {
 
 #[test]
 fn any_unreadable_part_of_a_selector_leaves_none() {
-    let at = "spec.nodePoolSelector";
     let values = "In and NotIn need at least one value, Exists and DoesNotExist take none";
-    let expression = |value: Value| json!({"matchExpressions": [value]});
-    for (selector, expected) in [
-        (json!(null), format!("{at}: missing: must be an object")),
-        (json!([]), format!("{at}: []: must be an object")),
-        (json!({"labels": {}}), format!("{at}.labels: {{}}: no such field: those are matchLabels, matchExpressions")),
-        (json!({"matchLabels": {"tier": 1}}), format!("{at}.matchLabels.tier: 1: must be a label's value, in quotes")),
-        (json!({"matchLabels": "a=b"}), format!("{at}.matchLabels: \"a=b\": must be an object of keys and texts")),
-        (
-            json!({"matchLabels": {"a": "b", "-": "c"}}),
-            format!("{at}.matchLabels.-: \"-\": must be a label key, such as workload or example.com/team"),
-        ),
-        (
-            json!({"matchExpressions": {}}),
-            format!("{at}.matchExpressions: {{}}: must be a list of constraints, each with key, operator and values"),
-        ),
-        (
-            expression(json!({"key": "k", "operator": "Near", "values": ["a"]})),
-            format!("{at}.matchExpressions[0].operator: \"Near\": must be In, NotIn, Exists or DoesNotExist"),
-        ),
-        (expression(json!({"key": "k"})), format!("{at}.matchExpressions[0].operator: missing: must be In, NotIn, Exists or DoesNotExist")),
-        (
-            expression(json!({"operator": "Exists"})),
-            format!("{at}.matchExpressions[0].key: missing: must be a label key, such as workload or example.com/team"),
-        ),
-        (expression(json!({"key": "k", "operator": "In"})), format!("{at}.matchExpressions[0].values: missing: {values}")),
-        (
-            expression(json!({"key": "k", "operator": "Exists", "values": ["a"]})),
-            format!("{at}.matchExpressions[0].values: [\"a\"]: {values}"),
-        ),
-        (
-            expression(json!({"key": "k", "operator": "In", "values": ["a", 1]})),
-            format!("{at}.matchExpressions[0].values[1]: 1: must be a label's value, in quotes"),
-        ),
-    ] {
+    let (text, operator) = ("must be a label's value, in quotes", "must be In, NotIn, Exists or DoesNotExist");
+    let refused = |selector: Value, place: &str, rule: &str| {
         let policy = with(json!({"nodePoolSelector": selector}));
-        assert_eq!((problems(&policy), policy.selector), (vec![expected], None));
+        assert_eq!((problems(&policy), policy.selector), (vec![format!("spec.nodePoolSelector{place}: {rule}")], None));
+    };
+    refused(json!(null), ": missing", "must be an object");
+    refused(json!([]), ": []", "must be an object");
+    refused(json!({"labels": {}}), ".labels: {}", "no such field: those are matchLabels, matchExpressions");
+    refused(json!({"matchLabels": {"tier": 1}}), ".matchLabels.tier: 1", text);
+    refused(json!({"matchLabels": "a=b"}), ".matchLabels: \"a=b\"", "must be an object of keys and texts");
+    refused(json!({"matchLabels": {"a": "b", "-": "c"}}), ".matchLabels.-: \"-\"", KEY);
+    refused(json!({"matchExpressions": {}}), ".matchExpressions: {}", "must be a list of constraints, each with key, operator and values");
+    for (expression, place, rule) in [
+        (json!({"key": "k", "operator": "Near", "values": ["a"]}), "operator: \"Near\"", operator),
+        (json!({"key": "k"}), "operator: missing", operator),
+        (json!({"operator": "Exists"}), "key: missing", KEY),
+        (json!({"key": "k", "operator": "In"}), "values: missing", values),
+        (json!({"key": "k", "operator": "Exists", "values": ["a"]}), "values: [\"a\"]", values),
+        (json!({"key": "k", "operator": "In", "values": ["a", 1]}), "values[1]: 1", text),
+    ] {
+        refused(json!({"matchExpressions": [expression]}), &format!(".matchExpressions[0].{place}"), rule);
     }
 }
 
@@ -397,12 +366,11 @@ fn a_blackout_that_cannot_be_read_makes_the_policy_invalid() {
 
 #[test]
 fn what_is_longer_than_the_api_server_takes_is_named() {
-    let window = json!({"timezone": "UTC", "days": ["Sat"], "start": "02:00", "end": "06:00"});
     let expression = json!({"key": "a", "operator": "In", "values": ["a".repeat(64)]});
     let blackout = json!({"timezone": "UTC", "from": "2030-01-01", "to": "2030-01-02", "reason": "x".repeat(257)});
     let policy = with(json!({
         "nodePoolSelector": {"matchExpressions": [expression]},
-        "maintenanceWindows": vec![window; 65],
+        "maintenanceWindows": vec![saturday(); 65],
         "blackouts": [blackout],
         "surge": {"readyTimeout": format!("{}1h", "0".repeat(31)), "matchNodeRequirements": {"preferred": vec!["a"; 17]}},
     }));

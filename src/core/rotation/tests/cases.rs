@@ -1,28 +1,16 @@
 //! Cases of `tests/cases/README.md` that need a whole step.
 
-use serde_json::{Value, json};
-
-use super::{
-    check::*,
-    fleet::*,
-    guards::assert_tells,
-    pending::{placed, surged},
-};
-use crate::{
-    api::keys,
-    effect::Kind,
-    rotation::placeholder::mutation::{disowned, mutated},
-};
+use super::*;
+use crate::rotation::placeholder::mutation::{disowned, mutated};
 
 fn requesting(cpu: &str) -> Fleet {
-    let containers = json!([{"name": "app", "resources": {"requests": {"cpu": cpu}}}]);
-    fleet().claim("a", |claim| claim.age(days(8))).change(Kind::Pod, "app-a", |pod| pod.spec("containers", containers))
+    fleet().claim("a", |claim| claim.age(days(8))).change(Kind::Pod, "app-a", |pod| pod.requesting(json!({"cpu": cpu})))
 }
 
 #[test]
 fn c01_a_node_is_due_after_its_age_threshold_and_not_earlier() {
     let aged = |minutes| fleet().claim("a", |claim| claim.age(hours(119) + mins(minutes)).spec("terminationGracePeriod", json!("24h0m0s")));
-    assert_eq!([41, 42].map(|minutes| only_step(&aged(minutes), now()).action.code), ["idle", "start"]);
+    assert_eq!([41, 42].map(|minutes| only_step(&aged(minutes)).action.code), ["idle", "start"]);
 }
 
 #[test]
@@ -43,14 +31,14 @@ fn c08_a_rollback_names_the_image_that_cannot_be_pulled() {
 #[test]
 fn c12_a_zone_that_the_pool_no_longer_allows_is_reported_if_the_policy_asks_for_it() {
     let spec = json!({"requirements": [{"key": keys::ZONE_LABEL, "operator": "In", "values": ["b"]}]});
-    let fleet = requesting("1").patch(Kind::NodePool, "web", json!({"spec": {"template": {"spec": spec}}}));
-    assert_tells(&fleet, &["web: start", "RequirementDropped", "zone a: not asked of the replacement"]);
-    assert_eq!(only_step(&fleet.surge("matchNodeRequirements", json!({"required": []})), now()).conditions, []);
+    let fleet = requesting("1").template(spec);
+    assert_tells(&fleet, &["web: start", "RequirementDropped", "zone a: not asked of the replacement, since NodePool web allows"]);
+    assert_eq!(only_step(&fleet.surge("matchNodeRequirements", json!({"required": []}))).conditions, []);
 }
 
 #[test]
 fn t01_t02_a_cordoned_or_tainted_node_is_no_replacement() {
-    let with = |spec: Value| surged(|claim| claim).patch(Kind::Node, "node-b", json!({"spec": spec}));
+    let with = |spec: Value| surged(mins(5)).patch(Kind::Node, "node-b", json!({"spec": spec}));
     let tainted = |effect| with(json!({"taints": [{"key": "disk", "effect": effect}]}));
     assert_tells(&with(json!({"unschedulable": true})), &["web: await-surge", "takes no other Pods: it is cordoned"]);
     for effect in ["NoSchedule", "NoExecute"] {
@@ -64,7 +52,7 @@ fn t01_t02_a_cordoned_or_tainted_node_is_no_replacement() {
 fn t03_a_placeholder_on_a_node_that_is_being_deleted_is_created_again() {
     for phase in ["Pending", "Running"] {
         let fleet = placed(|pod| pod.on("node-b").phase(phase)).host("b", |claim| claim.deleting(secs(1)));
-        assert_tells(&fleet, &["node-b is being removed itself", "\n  delete the placeholder", "\n  create the placeholder"]);
+        assert_tells(&fleet, &["node-b is being removed itself", "[delete the placeholder]", "\n  create the placeholder"]);
     }
 }
 
@@ -77,14 +65,14 @@ fn t06_after_an_unreadable_candidate_the_next_one_is_tried() {
 fn t07_a_node_without_allocatable_limits_the_request_and_gives_no_warning() {
     let fleet = requesting("5").patch(Kind::Node, "node-a", json!({"status": {"allocatable": null}}));
     assert_tells(&fleet, &["SurgeClamped", "(cpu 4)"]);
-    assert_eq!(only_step(&fleet, now()).conditions.len(), 1);
+    assert_eq!(only_step(&fleet).conditions.len(), 1);
 }
 
 #[test]
 fn t09_two_claims_of_one_node_are_rotated_one_after_the_other() {
     let fleet = requesting("1").claim("twin", |claim| claim).patch(Kind::NodeClaim, "twin", json!({"status": {"nodeName": "node-a"}}));
     assert_tells(&fleet, &["anchor web on a"]);
-    assert!(!check(&fleet.anchored("a"), now()).contains("twin"));
+    assert!(!check(&fleet.anchored("a")).contains("twin"));
 }
 
 #[test]
@@ -102,8 +90,8 @@ fn t13_changes_of_the_placeholder_by_admission_are_found() {
 fn t14_a_failure_before_a_crash_is_counted_once_despite_a_future_time() {
     let is_counted = |(last, failed)| {
         let fleet = fleet().anchored("a").note(keys::LAST_FAILURE_AT, ago(mins(last)));
-        let fleet = fleet.claim("a", |claim| claim.state("failed").note(keys::FAILED_AT, ago(mins(failed))).note(keys::RETRY_COUNT, "1"));
-        only_step(&fleet, now()).action.code == "account"
+        let fleet = fleet.claim("a", |claim| claim.failed(mins(failed)));
+        only_step(&fleet).action.code == "account"
     };
     assert_eq!([(-999, 10), (20, 10), (10, 10), (-999, -999)].map(is_counted), [true, true, false, false]);
 }
@@ -111,7 +99,7 @@ fn t14_a_failure_before_a_crash_is_counted_once_despite_a_future_time() {
 #[test]
 fn before_a_blackout_a_node_is_replaced_early_but_not_its_replacement() {
     let blackouts = json!([{"timezone": "UTC", "from": "2026-12-03", "to": "2026-12-11"}]);
-    let fleet = fleet().policy("weekly", json!({}), |spec| spec["blackouts"] = blackouts);
-    let code = |age| only_step(&fleet.clone().claim("a", |claim| claim.age(age)), now()).action.code;
+    let fleet = fleet().setting("blackouts", blackouts);
+    let code = |age| only_step(&fleet.clone().claim("a", |claim| claim.age(age))).action.code;
     assert_eq!([days(5), mins(1)].map(code), ["start", "idle"]);
 }

@@ -1,14 +1,11 @@
 //! A decision as stable lines of text, and what every check does for free.
 
 use super::{
-    fleet::{Fleet, config},
+    fleet::{Fleet, config, now},
     writes::words,
 };
 use crate::{
-    api::{
-        events::{Kind, Reason},
-        time::{Time, to_annotation},
-    },
+    api::{events::Reason, time::to_annotation},
     rotation::{
         decide::{self, Decision, ROUNDS},
         notice::Notice,
@@ -20,45 +17,61 @@ use crate::{
 
 /// Decides the fleet's pass, in rounds as a pass does: what was asked in each, the sweep, and the step of every pool.
 /// On the way it proves that the answer is always the same, also where the API server orders lists differently.
-pub fn check(fleet: &Fleet, now: Time) -> String {
-    let (view, asked) = read(fleet, now);
-    let text = asked + &render(&decide(&view, now, &config()));
-    assert_eq!(text.lines().last(), render(&decide(&view, now, &config())).lines().last());
-    let mut shuffled = view.clone();
-    shuffled.facts.pods_on.values_mut().for_each(|pods| pods.reverse());
-    shuffled.facts.budgets.values_mut().for_each(|budgets| budgets.reverse());
-    shuffled.unreadable.reverse();
-    assert_eq!(decide(&view, now, &config()), decide(&shuffled, now, &config()), "the order of lists must not matter");
-    text
+pub fn check(fleet: &Fleet) -> String {
+    let (mut view, asked) = read(fleet, &config());
+    let decision = decide(fleet, &view, &config());
+    view.facts.pods_on.values_mut().for_each(|pods| pods.reverse());
+    view.facts.budgets.values_mut().for_each(|budgets| budgets.reverse());
+    view.unreadable.reverse();
+    assert_eq!(decision, decide(fleet, &view, &config()), "the order of lists must not matter");
+    let text = (asked + &render(&decision)).replace(&format!("at {}", to_annotation(now())), "now");
+    NAMES.iter().fold(text, |text, (name, writes)| text.replace(writes, name))
+}
+
+#[track_caller]
+pub fn assert_tells(fleet: &Fleet, words: &[&str]) {
+    let told = check(fleet);
+    assert!(words.iter().all(|words| told.contains(words)), "{words:?}\n{told}");
+}
+
+/// The whole step of `variant` is that of `base`, but for these words.
+#[track_caller]
+pub fn assert_like(variant: &Fleet, base: &Fleet, differences: &[(&str, &str)]) {
+    let expected = differences.iter().fold(check(base), |text, (from, to)| {
+        assert!(text.contains(from), "{from:?}\n{text}");
+        text.replace(from, to)
+    });
+    assert_eq!(check(variant), expected);
 }
 
 /// Only the steps' first lines: for tables.
-pub fn action(fleet: &Fleet, now: Time) -> String {
-    let (view, _) = read(fleet, now);
-    let decision = decide(&view, now, &config());
+pub fn action(fleet: &Fleet) -> String {
+    let decision = decided(fleet, &config());
     let steps = decision.steps.values().map(|step| format!("{}: {}", step.action.code, step.action.detail));
     steps.chain(decision.errors.values().map(|error| format!("error: {error}"))).collect::<Vec<_>>().join("\n")
 }
 
 /// The step of the only pool.
-pub fn only_step(fleet: &Fleet, now: Time) -> Step {
-    let (view, _) = read(fleet, now);
-    let decision = decide(&view, now, &config());
+pub fn only_step(fleet: &Fleet) -> Step {
+    let decision = decided(fleet, &config());
     assert_eq!((decision.steps.len(), decision.errors.len()), (1, 0), "{:?}", decision.errors);
     decision.steps.into_values().next().unwrap()
 }
 
-/// Loads the View and reads the facts in rounds; answers what each asked for.
-pub fn read(fleet: &Fleet, now: Time) -> (View, String) {
-    read_with(fleet, now, &config())
+pub fn decided(fleet: &Fleet, config: &Config) -> Decision {
+    decide(fleet, &read(fleet, config).0, config)
 }
 
-/// The same under other flags.
-pub fn read_with(fleet: &Fleet, now: Time, config: &Config) -> (View, String) {
+pub fn buckets(step: &Step) -> String {
+    step.assessment.census.iter().map(|(bucket, count)| format!("{bucket} {count}")).collect::<Vec<_>>().join(", ")
+}
+
+/// Loads the View and reads the facts in rounds; answers what each asked for.
+pub fn read(fleet: &Fleet, config: &Config) -> (View, String) {
     let mut view = fleet.load();
     let mut asked = String::new();
     for _ in 0..=ROUNDS {
-        let needs = decide(&view, now, config).needs;
+        let needs = decide(fleet, &view, config).needs;
         if needs.is_empty() {
             return (view, asked);
         }
@@ -70,7 +83,8 @@ pub fn read_with(fleet: &Fleet, now: Time, config: &Config) -> (View, String) {
     panic!("the rounds do not suffice")
 }
 
-pub fn decide(view: &View, now: Time, config: &Config) -> Decision {
+pub fn decide(fleet: &Fleet, view: &View, config: &Config) -> Decision {
+    let now = now() + fleet.delay;
     decide::decide(view, now, config, &decide::schedules(view, now))
 }
 
@@ -94,7 +108,7 @@ fn render(decision: &Decision) -> String {
         lines.push(format!("{pool}: {}: {}", step.action.code, step.action.detail));
         lines.extend(step.aside.iter().map(|planned| format!("  aside: {}", effect(planned))));
         lines.extend(step.effects.iter().map(|planned| format!("  {}", effect(planned))));
-        lines.extend(step.conditions.iter().map(|notice| format!("  ! {}", told(notice))));
+        lines.extend(step.conditions.iter().map(|notice| format!("  ! {}", told(notice, &step.action.detail))));
         lines.extend(step.error.iter().map(|error| format!("  error: {error}")));
         lines.extend(step.wake_at.iter().map(|wake| format!("  wakes {}", to_annotation(*wake))));
     }
@@ -102,12 +116,19 @@ fn render(decision: &Decision) -> String {
     lines.join("\n")
 }
 
-/// Names for the ways back that most writes have.
-const WAYS_BACK: [(&str, &str); 3] = [
-    ("give up", "release web from a at 2026-12-02T03:00:00Z: WithoutOutcome, unsign web"),
-    ("step aside", "restore node-a from a, back off a at 2026-12-02T03:00:00Z, give up"),
+/// Names for the ways back and the writes that most steps have, so that a snapshot shows its own rule.
+const NAMES: [(&str, &str); 6] = [
+    ("give up", "release web from a now: WithoutOutcome, unsign web"),
+    ("step aside", "restore node-a from a, back off a now, give up"),
     ("clean up", "delete the placeholder rotation/noderotation-surge-a of a, step aside"),
+    ("[begin a]", "begin a from [None, Pending] now | refused: SurgeRefused | instead: give up"),
+    ("[hold node-a]", "hold node-a for a | gone is fine | refused: SurgeRefused"),
+    ("[delete the placeholder]", "delete the placeholder rotation/noderotation-surge-a of a | gone is fine"),
 ];
+
+/// The action on [`super::due`].
+pub const STARTS: &str = "start: starts the rotation of NodeClaim a on Node node-a, age 144h, deadline 2026-12-10T03:00:00Z";
+pub const IDLE: &str = "idle: no eligible candidate";
 
 fn effect(planned: &Planned) -> String {
     let mut text = words(&planned.effect);
@@ -122,7 +143,7 @@ fn effect(planned: &Planned) -> String {
     }
     if !planned.instead().is_empty() {
         let writes = planned.instead().iter().map(|planned| words(&planned.effect)).collect::<Vec<_>>().join(", ");
-        text += &format!(" | instead: {}", WAYS_BACK.iter().fold(writes, |writes, (name, long)| writes.replace(long, name)));
+        text += &format!(" | instead: {writes}");
     }
     if let Some(say) = &planned.say {
         text += &format!(" | says {}", says(say));
@@ -132,13 +153,8 @@ fn effect(planned: &Planned) -> String {
 
 fn says(say: &Say) -> String {
     match say {
-        Say::Released { announce_expired, .. } => {
-            if *announce_expired {
-                "the outcome, RotationExpired too".into()
-            } else {
-                "the outcome".into()
-            }
-        }
+        Say::Released { announce_expired: true, .. } => "the outcome, RotationExpired too".into(),
+        Say::Released { .. } => "the outcome".into(),
         Say::Failed { why, .. } => format!("RotationFailed: {why}"),
         Say::Notice(notice) => notice.reason.into(),
         Say::Notices(notices) => notices.iter().map(|notice| notice.reason).collect::<Vec<_>>().join(", "),
@@ -146,11 +162,9 @@ fn says(say: &Say) -> String {
     }
 }
 
-fn told(notice: &Notice) -> String {
-    let kind = match notice.kind {
-        Kind::Normal => "Normal",
-        Kind::Warning => "Warning",
-    };
+fn told(notice: &Notice, action: &str) -> String {
+    let kind = notice.kind;
+    let message = if notice.message == action { "[the words of the action]" } else { &notice.message };
     let subject = if notice.subject.is_empty() { String::new() } else { format!(" ({})", notice.subject) };
-    format!("{kind} {} on {} {}{subject}: {}", notice.reason, notice.regarding.kind, notice.regarding.name, notice.message)
+    format!("{kind:?} {} on {} {}{subject}: {message}", notice.reason, notice.regarding.kind, notice.regarding.name)
 }

@@ -10,6 +10,7 @@ use crate::{
     api::{
         karpenter::Node,
         keys,
+        quantity::{Quantity, Resources},
         shared::Shared,
         time::{Time, later, parse_annotation, to_annotation},
     },
@@ -80,13 +81,14 @@ impl Object {
         self
     }
 
+    pub fn unnote(mut self, key: &str) -> Self {
+        self.0["metadata"]["annotations"].as_object_mut().unwrap().remove(key);
+        self
+    }
+
     /// The state of its rotation; empty for none.
-    pub fn state(mut self, state: &str) -> Self {
-        if state.is_empty() {
-            self.0["metadata"]["annotations"].as_object_mut().unwrap().remove(keys::STATE);
-            return self;
-        }
-        self.note(keys::STATE, state)
+    pub fn state(self, state: &str) -> Self {
+        if state.is_empty() { self.unnote(keys::STATE) } else { self.note(keys::STATE, state) }
     }
 
     pub fn age(mut self, age: TimeDelta) -> Self {
@@ -114,9 +116,23 @@ impl Object {
         self
     }
 
-    pub fn phase(mut self, phase: &str) -> Self {
-        self.0["status"]["phase"] = json!(phase);
+    pub fn status(mut self, key: &str, value: Value) -> Self {
+        self.0["status"][key] = value;
         self
+    }
+
+    /// Gives a Pod one container.
+    pub fn requesting(self, requests: Value) -> Self {
+        self.spec("containers", json!([{"name": "app", "resources": {"requests": requests}}]))
+    }
+
+    /// Its first attempt failed that long ago.
+    pub fn failed(self, since: TimeDelta) -> Self {
+        self.state("failed").note(keys::FAILED_AT, ago(since)).note(keys::RETRY_COUNT, "1")
+    }
+
+    pub fn phase(self, phase: &str) -> Self {
+        self.status("phase", json!(phase))
     }
 
     /// Binds a Pod.
@@ -141,12 +157,15 @@ impl Object {
 /// The cluster.
 #[derive(Debug, Clone, Default)]
 pub struct Fleet {
+    /// The time of the pass, from [`now`].
+    pub delay: TimeDelta,
     pub policies: BTreeMap<String, Value>,
     pub objects: BTreeMap<(Kind, String), Object>,
     pub budgets: Vec<Value>,
     /// Behind every PersistentVolumeClaim.
     pub volume: Option<Volume>,
-    pub said: BTreeMap<String, BTreeMap<String, PodEvent>>,
+    /// Events about every placeholder, by their reporter.
+    pub said: BTreeMap<String, PodEvent>,
     pub unreadable: Vec<Unreadable>,
     pub failing: BTreeMap<Need, String>,
     /// Rehearsals with another answer than that the API server agrees, by kind of write and name.
@@ -158,7 +177,79 @@ pub fn fleet() -> Fleet {
     Fleet::default().policy("weekly", json!({"workload": "web"}), |_| ()).pool("web", |pool| pool)
 }
 
+/// The same with the claim `a`, which is due.
+pub fn due() -> Fleet {
+    fleet().claim("a", |claim| claim)
+}
+
+/// A rotation of `a` that began five minutes ago, with its placeholder.
+pub fn placed(change: impl FnOnce(Object) -> Object) -> Fleet {
+    fleet().awaiting(mins(5)).placeholder("a", change)
+}
+
+/// A rotation of `a` that began that long ago. Its placeholder runs on the new node of `b`.
+pub fn surged(since: TimeDelta) -> Fleet {
+    fleet().awaiting(since).placeholder("a", |pod| pod.on("node-b").phase("Running")).host("b", |claim| claim)
+}
+
 impl Fleet {
+    /// The same cluster for a pass at another time.
+    pub fn when(&self, time: Time) -> Self {
+        Self { delay: time - now(), ..self.clone() }
+    }
+
+    pub fn get(&self, kind: Kind, name: &str) -> Value {
+        self.objects[&(kind, name.into())].0.clone()
+    }
+
+    pub fn without(mut self, kind: Kind, name: &str) -> Self {
+        self.objects.remove(&(kind, name.into()));
+        self
+    }
+
+    /// Adds an Event about the placeholder.
+    pub fn event(mut self, reporter: &str, reason: &str, message: &str) -> Self {
+        self.said.insert(reporter.into(), PodEvent { reason: reason.into(), message: message.into() });
+        self
+    }
+
+    /// Adds an object that can't be read.
+    pub fn garbled(mut self, kind: &'static str, name: &str) -> Self {
+        let pool = (kind == "NodeClaim").then(|| "web".into());
+        self.unreadable.push(Unreadable { kind, name: name.into(), pool, why: "spec: a number".into() });
+        self
+    }
+
+    /// Adds a budget that lets the Pod `app-a` never go.
+    pub fn budgeted(mut self) -> Self {
+        let status = json!({"currentHealthy": 1, "desiredHealthy": 1, "disruptionsAllowed": 0, "expectedPods": 1});
+        let spec = json!({"selector": {"matchLabels": {"app": "a"}}});
+        self.budgets.push(json!({"metadata": {"name": "app", "namespace": "shop"}, "spec": spec, "status": status}));
+        self.change(Kind::Pod, "app-a", |pod| pod.label("app", "a"))
+    }
+
+    /// Sets a field in the spec of the policy `weekly`.
+    pub fn setting(mut self, key: &str, value: Value) -> Self {
+        self.policies.get_mut("weekly").unwrap()["spec"][key] = value;
+        self
+    }
+
+    /// Patches the spec of the template of `web`.
+    pub fn template(self, spec: Value) -> Self {
+        self.patch(Kind::NodePool, "web", json!({"spec": {"template": {"spec": spec}}}))
+    }
+
+    /// Changes the claim `a`, which most tests rotate.
+    pub fn old_claim(self, change: impl FnOnce(Object) -> Object) -> Self {
+        self.change(Kind::NodeClaim, "a", change)
+    }
+
+    /// Adds a pool, and in it a claim of the same name.
+    pub fn other_pool(self, name: &str, age: TimeDelta) -> Self {
+        let of_pool = |object: Object| object.label(keys::NODEPOOL_LABEL, name);
+        self.pool(name, |pool| pool).claim(name, |claim| of_pool(claim).age(age)).change(Kind::Node, &format!("node-{name}"), of_pool)
+    }
+
     /// Adds a policy for the pools with these labels.
     pub fn policy(mut self, name: &str, labels: Value, change: impl FnOnce(&mut Value)) -> Self {
         let window = json!({"timezone": "UTC", "days": ["Wed", "Sat"], "start": "02:00", "end": "06:00"});
@@ -182,15 +273,9 @@ impl Fleet {
     }
 
     fn add(mut self, kind: Kind, name: &str, object: Value, change: impl FnOnce(Object) -> Object) -> Self {
-        let mut object = object;
-        let defaults = json!({"name": name, "uid": format!("uid-{name}"), "resourceVersion": "1", "creationTimestamp": ago(days(1)),
-            "labels": {}, "annotations": {}});
-        for (key, value) in defaults.as_object().unwrap() {
-            if object["metadata"].get(key).is_none() {
-                object["metadata"][key] = value.clone();
-            }
-        }
-        self.objects.insert((kind, name.into()), change(Object(object)));
+        let metadata = json!({"name": name, "uid": format!("uid-{name}"), "resourceVersion": "1", "labels": {}, "annotations": {}});
+        let object = Object(merged(json!({"metadata": metadata}), &object)).age(days(1));
+        self.objects.insert((kind, name.into()), change(object));
         self
     }
 
@@ -226,20 +311,13 @@ impl Fleet {
 
     /// Applies a merge patch to an object.
     pub fn patch(self, kind: Kind, name: &str, patch: Value) -> Self {
-        self.change(kind, name, |mut object| {
-            merge(&mut object.0, &patch);
-            object
-        })
+        self.change(kind, name, |object| Object(merged(object.0, &patch)))
     }
 
     /// Adds a claim of `web`, six days old and so due, Ready, with its Node `node-<name>` and a Pod of 1 cpu on it.
     pub fn claim(self, name: &str, change: impl FnOnce(Object) -> Object) -> Self {
-        let node = format!("node-{name}");
-        let requests = json!({"requests": {"cpu": "1"}});
-        self.host(name, |claim| change(claim.age(days(6)))).pod(&format!("app-{name}"), &node, |mut pod| {
-            pod.0["spec"]["containers"] = json!([{"name": "app", "resources": requests}]);
-            pod
-        })
+        self.host(name, |claim| change(claim.age(days(6))))
+            .pod(&format!("app-{name}"), &format!("node-{name}"), |pod| pod.requesting(json!({"cpu": "1"})))
     }
 
     /// Adds a claim of `web`, a minute old, with an empty Node.
@@ -265,10 +343,9 @@ impl Fleet {
 
     /// Adds a running Pod.
     pub fn pod(self, name: &str, node: &str, change: impl FnOnce(Object) -> Object) -> Self {
-        let owner = json!({"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "app", "uid": "app"});
-        let object = json!({"metadata": {"namespace": "shop", "ownerReferences": [owner]}, "spec": {"nodeName": node, "containers": []},
+        let object = json!({"metadata": {"namespace": "shop"}, "spec": {"nodeName": node, "containers": []},
             "status": {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}});
-        self.add(Kind::Pod, name, object, change)
+        self.add(Kind::Pod, name, merged(object, &owned("apps/v1", "ReplicaSet")), change)
     }
 
     /// Adds the placeholder of a rotation of `web`, not bound yet.
@@ -288,19 +365,27 @@ impl Fleet {
         )
     }
 
+    fn all(&self, kind: Kind) -> impl Iterator<Item = (String, &Object)> {
+        self.objects.iter().filter(move |((of, _), _)| *of == kind).map(|((_, name), object)| (name.clone(), object))
+    }
+
     /// The answers to the lists.
     pub fn load(&self) -> View {
-        let of = |kind| self.objects.iter().filter(move |((of, _), _)| *of == kind).map(|((_, name), object)| (name.clone(), object));
         let has = |object: &Object, key: &str| object.0["metadata"]["labels"].get(key).is_some();
         View {
             policies: self.policies.iter().map(|(name, policy)| (name.clone(), read::policy(policy))).collect(),
-            pools: of(Kind::NodePool).map(|(name, object)| (name, typed(&object.0))).collect(),
-            claims: of(Kind::NodeClaim).map(|(name, object)| (name, typed(&object.0))).collect(),
-            placeholders: of(Kind::Pod)
+            pools: self.all(Kind::NodePool).map(|(name, object)| (name, typed(&object.0))).collect(),
+            claims: self.all(Kind::NodeClaim).map(|(name, object)| (name, typed(&object.0))).collect(),
+            placeholders: self
+                .all(Kind::Pod)
                 .filter(|(_, pod)| has(pod, keys::SURGE_FOR))
                 .map(|(name, object)| (name, typed(&object.0)))
                 .collect(),
-            marked: of(Kind::Node).filter(|(_, node)| has(node, keys::MARKED)).map(|(name, node)| (name, metadata(node).into())).collect(),
+            marked: self
+                .all(Kind::Node)
+                .filter(|(_, node)| has(node, keys::MARKED))
+                .map(|(name, node)| (name, metadata(node).into()))
+                .collect(),
             unreadable: self.unreadable.clone(),
             ..View::default()
         }
@@ -309,7 +394,7 @@ impl Fleet {
     /// Answers what is asked.
     pub fn answer(&self, view: &mut View, needs: &BTreeSet<Need>) {
         let facts = &mut view.facts;
-        let of = |kind| self.objects.iter().filter(move |((of, _), _)| *of == kind).map(|((_, name), object)| (name.clone(), object));
+
         for need in needs {
             if let Some(why) = self.failing.get(need) {
                 facts.failed.insert(need.clone(), why.clone());
@@ -317,7 +402,7 @@ impl Fleet {
             }
             match need {
                 Need::NodesOfPool(pool) => {
-                    let nodes = of(Kind::Node).filter(|(_, node)| node.0["metadata"]["labels"][keys::NODEPOOL_LABEL] == *pool);
+                    let nodes = self.all(Kind::Node).filter(|(_, node)| node.0["metadata"]["labels"][keys::NODEPOOL_LABEL] == *pool);
                     let nodes: BTreeMap<String, Shared<Node>> = nodes.map(|(name, node)| (name, metadata(node).into())).collect();
                     facts.nodes_of_pool.insert(pool.clone(), nodes.into());
                 }
@@ -326,7 +411,7 @@ impl Fleet {
                     facts.nodes.insert(name.clone(), node);
                 }
                 Need::PodsOn(node) => {
-                    let pods = of(Kind::Pod).filter(|(_, pod)| pod.0["spec"]["nodeName"] == *node).map(|(_, pod)| typed(&pod.0));
+                    let pods = self.all(Kind::Pod).filter(|(_, pod)| pod.0["spec"]["nodeName"] == *node).map(|(_, pod)| typed(&pod.0));
                     facts.pods_on.insert(node.clone(), pods.collect());
                 }
                 Need::BudgetsIn(namespace) => {
@@ -338,7 +423,7 @@ impl Fleet {
                 }
                 Need::ClaimEvents(reason) => drop(facts.claim_events.insert(reason, BTreeMap::new())),
                 Need::EventsAbout(pod) => {
-                    facts.events.insert(pod.clone(), self.said.get(pod).cloned().unwrap_or_default());
+                    facts.events.insert(pod.clone(), self.said.clone());
                 }
                 Need::Rehearsal(rehearsal) => {
                     let kind = match &rehearsal.0 {
@@ -353,6 +438,30 @@ impl Fleet {
             }
         }
     }
+}
+
+pub fn merged(mut object: Value, patch: &Value) -> Value {
+    merge(&mut object, patch);
+    object
+}
+
+/// A term of a selector, with one expression.
+pub fn term(key: &str, operator: &str, values: &[&str]) -> Value {
+    json!({"matchExpressions": [{"key": key, "operator": operator, "values": values}]})
+}
+
+/// The affinity of a Pod whose node must fit one of these terms.
+pub fn requiring(terms: &[Value]) -> Value {
+    json!({"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": terms}}})
+}
+
+/// A patch that gives a Pod its owner.
+pub fn owned(api_version: &str, kind: &str) -> Value {
+    json!({"metadata": {"ownerReferences": [{"apiVersion": api_version, "kind": kind, "name": "app", "uid": "app"}]}})
+}
+
+pub fn resources(list: &[(&str, &str)]) -> Resources {
+    Resources(list.iter().map(|(resource, text)| ((*resource).into(), Quantity::parse(text).unwrap())).collect())
 }
 
 pub fn typed<T: serde::de::DeserializeOwned>(object: &Value) -> T {

@@ -1,16 +1,13 @@
 //! Starts that can't end well, and the checks before each deletion.
 
-use serde_json::{Value, json};
-
-use super::{check::*, fleet::*};
+use super::*;
 use crate::{
-    api::keys,
-    effect::{ClaimWrite, Effect, Kind},
-    view::{NOMINATED, Need, PodEvent, Volume},
+    effect::{ClaimWrite, Effect},
+    view::{NOMINATED, Need, Volume},
 };
 
 /// Two due nodes; `a` is the older one.
-fn two() -> Fleet {
+pub fn two() -> Fleet {
     fleet().claim("a", |claim| claim.age(days(8))).claim("b", |claim| claim)
 }
 
@@ -22,18 +19,8 @@ fn protected(fleet: Fleet) -> Fleet {
     fleet.change(Kind::Pod, "app-a", |pod| pod.note(keys::DO_NOT_DISRUPT, "true"))
 }
 
-fn affinity(terms: Value) -> Value {
-    json!({"spec": {"affinity": {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": terms}}}}})
-}
-
-fn term(key: &str, operator: &str, value: &str) -> Value {
-    json!({"matchExpressions": [{"key": key, "operator": operator, "values": [value]}]})
-}
-
-#[track_caller]
-pub fn assert_tells(fleet: &Fleet, words: &[&str]) {
-    let told = check(fleet, now());
-    assert!(words.iter().all(|words| told.contains(words)), "{words:?}\n{told}");
+fn affinity(terms: &[Value]) -> Value {
+    json!({"spec": {"affinity": requiring(terms)}})
 }
 
 const A: &str = "starts the rotation of NodeClaim a";
@@ -41,21 +28,20 @@ const B: &str = "starts the rotation of NodeClaim b";
 
 #[test]
 fn a_node_whose_pod_fits_no_new_node_steps_aside() {
-    let template = |spec| two().patch(Kind::NodePool, "web", json!({"spec": {"template": {"spec": spec}}}));
-    let tainted = template(json!({"taints": [{"key": "team", "effect": "NoSchedule"}]}));
+    let tainted = two().template(json!({"taints": [{"key": "team", "effect": "NoSchedule"}]}));
     let tainted = tainted.patch(Kind::Pod, "app-b", json!({"spec": {"tolerations": [{"key": "team", "operator": "Exists"}]}}));
     assert_tells(&tainted, &[B, "PodFitsNoNewNode", "Pod shop/app-a: it doesn't tolerate the taint team:NoSchedule"]);
 
-    let moved = template(json!({"requirements": [{"key": keys::ZONE_LABEL, "operator": "In", "values": ["b"]}]}));
-    let zone = |operator, value| term(keys::ZONE_LABEL, operator, value);
-    assert_tells(&app(moved.clone(), affinity(json!([zone("In", "a")]))), &[B, "selects another value of topology.kubernetes.io/zone"]);
-    assert_tells(&app(moved.clone(), affinity(json!([zone("NotIn", "b")]))), &[B]);
-    assert_tells(&app(moved, affinity(json!([zone("In", "a"), zone("In", "b")]))), &[A]);
+    let moved = two().template(json!({"requirements": [{"key": keys::ZONE_LABEL, "operator": "In", "values": ["b"]}]}));
+    let zone = |operator, value| term(keys::ZONE_LABEL, operator, &[value]);
+    assert_tells(&app(moved.clone(), affinity(&[zone("In", "a")])), &[B, "selects another value of topology.kubernetes.io/zone"]);
+    assert_tells(&app(moved.clone(), affinity(&[zone("NotIn", "b")])), &[B]);
+    assert_tells(&app(moved, affinity(&[zone("In", "a"), zone("In", "b")])), &[A]);
 
-    let drifted = two().change(Kind::NodeClaim, "a", |claim| claim.label("team", "x").condition("Drifted", "True"));
+    let drifted = two().old_claim(|claim| claim.label("team", "x").condition("Drifted", "True"));
     let drifted = drifted.change(Kind::Node, "node-a", |node| node.label("team", "x"));
     assert_tells(&app(drifted.clone(), json!({"spec": {"nodeSelector": {"team": "x"}}})), &[B, "selects another value of team"]);
-    assert_tells(&app(drifted, affinity(json!([zone("In", "a")]))), &[A]);
+    assert_tells(&app(drifted, affinity(&[zone("In", "a")])), &[A]);
 }
 
 #[test]
@@ -81,9 +67,9 @@ fn a_volume_on_the_node_holds_it() {
     let mount = json!({"spec": {"volumes": [{"persistentVolumeClaim": {"claimName": "data"}}]}});
     let with =
         |term: Value| Fleet { volume: Some(Volume::Bound { name: "disk".into(), terms: vec![typed(&term)] }), ..app(two(), mount.clone()) };
-    assert_tells(&with(term(keys::HOSTNAME_LABEL, "In", "host")), &[B, "Pod shop/app-a: PersistentVolume disk can't follow"]);
-    assert_tells(&with(term("driver.example.com/node", "In", "node-a")), &[B]);
-    assert_tells(&with(term(keys::ZONE_LABEL, "In", "a")), &[A]);
+    assert_tells(&with(term(keys::HOSTNAME_LABEL, "In", &["host"])), &[B, "Pod shop/app-a: PersistentVolume disk can't follow"]);
+    assert_tells(&with(term("driver.example.com/node", "In", &["node-a"])), &[B]);
+    assert_tells(&with(term(keys::ZONE_LABEL, "In", &["a"])), &[A]);
 
     let waiting = |age, volume| {
         let fleet = two().note(keys::LAST_ROTATION_AT, ago(mins(11))).pod("db", "", |pod| pod.age(age));
@@ -96,7 +82,7 @@ fn a_volume_on_the_node_holds_it() {
 
 #[test]
 fn a_node_behind_a_limit_lets_the_others_go_first() {
-    let terms = |count| app(two(), affinity(json!(vec![term(keys::ZONE_LABEL, "In", "a"); count])));
+    let terms = |count| app(two(), affinity(&vec![term(keys::ZONE_LABEL, "In", &["a"]); count]));
     assert_tells(&terms(100), &[A]);
     assert_tells(&terms(101), &[B, "NodeUnjudged", "Pod shop/app-a has 101 scheduling terms"]);
     assert_tells(&app(two(), json!({"spec": {"tolerations": vec![json!({}); 10_000]}})), &[B, "10001 scheduling entries"]);
@@ -107,7 +93,7 @@ fn a_node_behind_a_limit_lets_the_others_go_first() {
 
     let unread = |fleet| Fleet { failing: [(Need::PodsOn("node-a".into()), "too large".into())].into(), ..fleet };
     assert_tells(&unread(two()), &[B, "can't be judged: the Pods on Node node-a: too large"]);
-    assert_tells(&unread(surged(16)), &["rollback: ", "restore node-a"]);
+    assert_tells(&unread(surged(mins(16))), &["rollback: ", "restore node-a"]);
 }
 
 #[test]
@@ -116,31 +102,26 @@ fn no_number_of_held_nodes_hides_a_free_one() {
         let pod = json!({"metadata": {"namespace": name, "annotations": {keys::DO_NOT_DISRUPT: "true"}}});
         fleet.claim(&name, |claim| claim.age(days(8))).patch(Kind::Pod, &format!("app-{name}"), pod)
     });
-    assert!((0..3).any(|pass| action(&held, now() + mins(pass)).contains(B)));
-}
-
-/// The replacement of `a` is Ready, so many minutes after the start.
-fn surged(minutes: i64) -> Fleet {
-    fleet().awaiting(mins(minutes)).placeholder("a", |pod| pod.on("node-b").phase("Running")).host("b", |claim| claim)
+    assert!((0..3).any(|pass| action(&held.when(now() + mins(pass))).contains(B)));
 }
 
 fn deletes(fleet: &Fleet) -> bool {
-    let effects = only_step(fleet, now()).effects;
+    let effects = only_step(fleet).effects;
     effects.iter().any(|planned| matches!(planned.effect, Effect::Claim(_, ClaimWrite::Delete { .. } | ClaimWrite::Reap { .. })))
 }
 
 /// `a` is in its last window, and has no grace period.
 fn last_chance(fleet: Fleet) -> Fleet {
-    fleet.change(Kind::NodeClaim, "a", |claim| claim.age(days(14) - mins(30)).spec("terminationGracePeriod", Value::Null))
+    fleet.old_claim(|claim| claim.age(days(14) - mins(30)).spec("terminationGracePeriod", Value::Null))
 }
 
 #[test]
 fn without_a_grace_period_a_held_node_is_cordoned_first_and_given_up_without_a_failure() {
     let held = |fleet| last_chance(protected(fleet));
-    let alone = held(fleet().claim("a", |claim| claim));
+    let alone = held(due());
     assert_tells(&held(two()), &[B]);
     for fleet in [&alone, &held(fleet().awaiting(mins(5)))] {
-        let told = check(fleet, now());
+        let told = check(fleet);
         assert!(told.contains("hold node-a") && !told.contains("create the placeholder"), "{told}");
     }
     assert_tells(&last_chance(fleet().awaiting(mins(5))), &["create the placeholder"]);
@@ -148,19 +129,18 @@ fn without_a_grace_period_a_held_node_is_cordoned_first_and_given_up_without_a_f
         &held(fleet().awaiting(mins(16))),
         &["release: leaves NodeClaim a alone: its node is still held", "back off a", "WithoutOutcome"],
     );
-    let again = alone.clone().change(Kind::NodeClaim, "a", |claim| claim.state("failed").note(keys::FAILED_AT, ago(mins(40))));
+    let again = alone.clone().old_claim(|claim| claim.state("failed").note(keys::FAILED_AT, ago(mins(40))));
     assert_tells(&again, &["anchor web on a |"]);
     assert_tells(&again.anchored("a"), &["NoRetry"]);
 
     let job = |fleet| app(fleet, json!({"spec": {"restartPolicy": "Never"}}));
     assert_tells(&job(alone), &["create the placeholder"]);
-    assert!(deletes(&job(held(surged(5)))) && !deletes(&held(surged(5))));
+    assert!(deletes(&job(held(surged(mins(5))))) && !deletes(&held(surged(mins(5)))));
 }
 
 #[test]
 fn each_check_stops_the_deletion_of_the_old_claim() {
-    let resumed =
-        surged(5).change(Kind::NodeClaim, "a", |claim| claim.state("draining")).change(Kind::Node, "node-b", |node| node.frozen("a"));
+    let resumed = surged(mins(5)).old_claim(|claim| claim.state("draining")).change(Kind::Node, "node-b", |node| node.frozen("a"));
     let taint = |key| json!({"spec": {"taints": [{"key": key, "effect": "NoSchedule"}]}});
     let faults = [
         (Kind::Pod, "app-a", json!({"metadata": {"annotations": {keys::DO_NOT_DISRUPT: "true"}}})),
@@ -172,7 +152,7 @@ fn each_check_stops_the_deletion_of_the_old_claim() {
         (Kind::Node, "node-b", json!({"status": {"allocatable": {"pods": "1"}}})),
         (Kind::NodeClaim, "b", json!({"metadata": {"deletionTimestamp": ago(secs(1))}})),
     ];
-    for good in [surged(5), resumed.clone()].map(|fleet| fleet.pod("there", "node-b", |pod| pod)) {
+    for good in [surged(mins(5)), resumed.clone()].map(|fleet| fleet.pod("there", "node-b", |pod| pod)) {
         assert!(deletes(&good));
         for (kind, name, fault) in &faults {
             assert!(!deletes(&good.clone().patch(*kind, name, fault.clone())), "{fault}");
@@ -180,10 +160,10 @@ fn each_check_stops_the_deletion_of_the_old_claim() {
     }
     assert!(!deletes(&resumed.clone().change(Kind::Node, "node-b", |node| node.frozen("other"))));
     let starting = resumed.change(Kind::NodeClaim, "b", |claim| claim.condition("Initialized", "False"));
-    assert_eq!([0, 11].map(|later| only_step(&starting, now() + mins(later)).action.code), ["await-surge", "release"]);
-    assert_tells(&protected(surged(16)), &["RotationFailed", "the old node is held: Pod shop/app-a"]);
+    assert_eq!([0, 11].map(|later| only_step(&starting.when(now() + mins(later))).action.code), ["await-surge", "release"]);
+    assert_tells(&protected(surged(mins(16))), &["RotationFailed", "the old node is held: Pod shop/app-a"]);
 
-    let fallback = last_chance(fleet().claim("a", |claim| claim).surge("forcefulFallback", json!({"enabled": true})));
+    let fallback = last_chance(due().surge("forcefulFallback", json!({"enabled": true})));
     for good in [fallback.clone(), fallback.anchored("a").note(keys::ROTATION_MODE, keys::MODE_FORCEFUL_FALLBACK)] {
         assert!(deletes(&good) && !deletes(&protected(good)));
     }
@@ -192,13 +172,11 @@ fn each_check_stops_the_deletion_of_the_old_claim() {
 #[test]
 fn a_rollback_deletes_only_the_node_that_came_for_its_placeholder() {
     let nominated = |claim: &str| {
-        let mut fleet = fleet().awaiting(mins(16)).placeholder("a", |pod| pod).host("b", |claim| claim.condition("Initialized", "Unknown"));
-        let said = PodEvent { reason: NOMINATED.into(), message: format!("Pod should schedule on: nodeclaim/{claim}") };
-        fleet.said.insert("noderotation-surge-a".into(), [("karpenter".into(), said)].into());
-        fleet
+        let fleet = fleet().awaiting(mins(16)).placeholder("a", |pod| pod).host("b", |claim| claim.condition("Initialized", "Unknown"));
+        fleet.event("karpenter", NOMINATED, &format!("Pod should schedule on: nodeclaim/{claim}"))
     };
     assert!(deletes(&nominated("b")) && !deletes(&nominated("bb")));
-    assert!(!check(&nominated("bb"), now()).contains("SurgeNodeNotReady"));
+    assert!(!check(&nominated("bb")).contains("SurgeNodeNotReady"));
     let serving = nominated("b").pod("there", "node-b", |pod| pod).change(Kind::NodeClaim, "b", |claim| claim.age(mins(14)));
     assert!(!deletes(&serving));
     assert_tells(&serving, &["SurgeNodeNotReady on NodePool web (b)"]);
@@ -206,21 +184,20 @@ fn a_rollback_deletes_only_the_node_that_came_for_its_placeholder() {
 
 #[test]
 fn an_anchor_opens_no_gate_and_an_empty_one_is_none() {
-    assert!(action(&two().anchored("a"), now() + hours(5)).starts_with("release: leaves NodeClaim a alone: the next maintenance window"));
+    assert!(
+        action(&two().anchored("a").when(now() + hours(5))).starts_with("release: leaves NodeClaim a alone: the next maintenance window")
+    );
     assert_tells(&two().anchored(""), &["sweep: drop orphans of web", A]);
 }
 
 /// So many pools, each with a due node.
 fn pools(count: usize) -> Fleet {
-    (0..count).map(|index| format!("p{index:02}")).fold(fleet(), |fleet, name| {
-        let of_pool = |object: Object| object.label(keys::NODEPOOL_LABEL, &name);
-        fleet.pool(&name, |pool| pool).claim(&name, of_pool).change(Kind::Node, &format!("node-{name}"), of_pool)
-    })
+    (0..count).fold(fleet(), |fleet, index| fleet.other_pool(&format!("p{index:02}"), days(6)))
 }
 
 #[test]
 fn many_pools_begin_a_window_in_groups() {
-    let starts = |minute| action(&pools(25), at("2026-12-02T02:00:00Z") + mins(minute)).matches("starts the rotation").count();
+    let starts = |minute| action(&pools(25).when(at("2026-12-02T02:00:00Z") + mins(minute))).matches("starts the rotation").count();
     assert_eq!([0, 1, 2, 3, 4].map(starts), [5, 10, 15, 20, 25]);
 }
 
@@ -233,7 +210,7 @@ fn while_no_node_comes_one_pool_tries_for_all() {
             })
         })
     };
-    let starts = |fleet: Fleet| action(&fleet, now()).matches("starts the rotation").count();
+    let starts = |fleet: Fleet| action(&fleet).matches("starts the rotation").count();
     assert_eq!(
         [failed(2), failed(3), failed(3).awaiting(mins(1)).placeholder("a", |pod| pod), failed(3).host("new", |claim| claim)].map(starts),
         [5, 1, 0, 5]
@@ -244,13 +221,11 @@ fn while_no_node_comes_one_pool_tries_for_all() {
 
 #[test]
 fn karpenter_is_not_called_silent_if_it_lacks_capacity_or_launches_a_node() {
-    let mut waiting = fleet().awaiting(mins(5)).placeholder("a", |pod| pod.age(mins(5)));
+    let waiting = placed(|pod| pod.age(mins(5)));
     assert_tells(&waiting, &["SurgeIgnored"]);
     let starting = json!({"spec": {"taints": [{"key": "readiness.k8s.io/network", "effect": "NoSchedule"}]}});
-    assert_eq!(only_step(&waiting.clone().host("b", |claim| claim).patch(Kind::Node, "node-b", starting), now()).conditions, []);
-    let said = PodEvent { reason: "InsufficientCapacityError".into(), message: "sold out".into() };
-    waiting.said.insert("noderotation-surge-a".into(), [("karpenter".into(), said)].into());
-    assert_tells(&waiting, &["SurgeUnschedulable", "karpenter: sold out"]);
+    assert_eq!(only_step(&waiting.clone().host("b", |claim| claim).patch(Kind::Node, "node-b", starting)).conditions, []);
+    assert_tells(&waiting.event("karpenter", "InsufficientCapacityError", "sold out"), &["SurgeUnschedulable", "karpenter: sold out"]);
 }
 
 #[test]
@@ -258,13 +233,13 @@ fn volumes_block_a_drain_only_while_karpenter_waits_for_them() {
     let blames = |reason: &str| {
         let fleet = fleet().mirrored("a", mins(20)).host("a", |claim| claim.state("draining").deleting(mins(20)));
         let status = json!({"status": {"conditions": [{"type": "VolumesDetached", "status": "False", "reason": reason}]}});
-        action(&fleet.patch(Kind::NodeClaim, "a", status), now()).contains("VolumesDetached is False")
+        action(&fleet.patch(Kind::NodeClaim, "a", status)).contains("VolumesDetached is False")
     };
     assert!(blames("AwaitingVolumeDetachment") && !blames("TerminationGracePeriodElapsed"));
 }
 
 #[test]
 fn an_annotation_begins_no_line_of_its_own() {
-    let told = action(&two().anchored("a\n::stop-commands::"), now());
+    let told = action(&two().anchored("a\n::stop-commands::"));
     assert!(told.contains("stop-commands") && !told.contains('\n'), "{told}");
 }

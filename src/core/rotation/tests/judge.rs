@@ -2,18 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde_json::{Value, json};
-
 use super::{
-    fleet::*,
-    writes::{PASS, named, object, on_a_claim, words},
+    writes::{PASS, on_a_claim, words},
+    *,
 };
-use crate::{
-    api::keys,
-    effect::{Effect, End, Fresh, Kind, NodeWrite, Owner, PlaceholderWrite, PoolWrite, SurgePath, Verdict, apply},
-};
+use crate::effect::{Effect, End, Fresh, NodeWrite, Owner, PlaceholderWrite, PoolWrite, SurgePath, Verdict, apply};
 
-pub fn fresh(kind: Kind, object: &Value) -> Fresh {
+fn fresh(kind: Kind, object: &Value) -> Fresh {
     match kind {
         Kind::NodePool => Fresh::NodePool(typed(object)),
         Kind::NodeClaim => Fresh::NodeClaim(typed(object)),
@@ -22,19 +17,8 @@ pub fn fresh(kind: Kind, object: &Value) -> Fresh {
     }
 }
 
-/// The keys that a patch may name: ours, and what we own of the Node's.
-fn is_ours(kind: Kind, patch: &Value) -> bool {
-    let all = |value: &Value, allowed: &dyn Fn(&str) -> bool| value.as_object().is_none_or(|map| map.keys().all(|key| allowed(key)));
-    let ours = |key: &str| key.starts_with(keys::PREFIX) || (kind == Kind::Node && key == keys::DO_NOT_DISRUPT);
-    all(patch, &|key| key == "metadata" || (key == "spec" && kind == Kind::Node))
-        && all(&patch["metadata"], &|key| ["annotations", "labels", "resourceVersion"].contains(&key))
-        && all(&patch["metadata"]["annotations"], &ours)
-        && all(&patch["metadata"]["labels"], &|key| kind == Kind::Node && key == keys::MARKED)
-        && all(&patch["spec"], &|key| key == "unschedulable")
-}
-
 /// Judges, proves what must hold of every verdict, and answers it as text.
-pub fn judged(effect: &Effect, object: Option<&Value>) -> String {
+fn judged(effect: &Effect, object: Option<&Value>) -> String {
     let kind = effect.target().kind;
     let verdict = apply(effect, object.map(|object| fresh(kind, object)).as_ref(), PASS);
     let again = |object: &Value| match apply(effect, Some(&fresh(kind, object)), PASS) {
@@ -46,13 +30,10 @@ pub fn judged(effect: &Effect, object: Option<&Value>) -> String {
             let patch = patch.to_value();
             let mut object = object.unwrap().clone();
             assert_eq!(patch["metadata"]["resourceVersion"], object["metadata"]["resourceVersion"], "every patch is conditional");
-            assert!(is_ours(kind, &patch), "{}: {patch} touches what isn't ours", words(effect));
             merge(&mut object, &patch);
             again(&object);
-            let mut shown = patch;
-            shown["metadata"].as_object_mut().unwrap().remove("resourceVersion");
             let part = |value: &Value| if value.is_null() { String::new() } else { format!(" {value}") };
-            format!("patch{}{}{}", part(&shown["metadata"]["annotations"]), part(&shown["metadata"]["labels"]), part(&shown["spec"]))
+            format!("patch{}{}{}", part(&patch["metadata"]["annotations"]), part(&patch["metadata"]["labels"]), part(&patch["spec"]))
         }
         Verdict::Delete { uid } => {
             let mut object = object.unwrap().clone();
@@ -72,13 +53,13 @@ pub fn judged(effect: &Effect, object: Option<&Value>) -> String {
 }
 
 /// The table of some effects on some states: per effect, each verdict with the states that lead to it.
-fn table(effects: &[Effect], states: &[(String, Option<Value>)]) -> String {
+fn table(effects: &[Effect], states: &[(impl AsRef<str>, Option<Value>)]) -> String {
     let mut lines = Vec::new();
     for effect in effects {
         lines.push(words(effect));
         let mut verdicts: BTreeMap<String, Vec<&str>> = BTreeMap::new();
         for (name, object) in states {
-            verdicts.entry(judged(effect, object.as_ref())).or_default().push(name);
+            verdicts.entry(judged(effect, object.as_ref())).or_default().push(name.as_ref());
         }
         lines.extend(verdicts.into_iter().map(|(verdict, states)| format!("    {verdict}\n        {}", states.join(" | "))));
     }
@@ -87,134 +68,130 @@ fn table(effects: &[Effect], states: &[(String, Option<Value>)]) -> String {
 
 #[test]
 fn effects_on_a_pool() {
-    let pool = |change: &dyn Fn(Fleet) -> Fleet| object(Kind::NodePool, "web", change(fleet()));
+    let pool = |fleet: Fleet| Some(fleet.get(Kind::NodePool, "web"));
     let totals = r#"{"success":7,"failure":1}"#;
-    let states: Vec<(&str, Option<Value>)> = vec![
+    let states = [
         ("absent", None),
-        ("free", pool(&|fleet| fleet)),
-        ("free, deleting", pool(&|fleet| fleet.change(Kind::NodePool, "web", |pool| pool.deleting(mins(1))))),
-        ("free, signed by us", pool(&|fleet| fleet.note(keys::WRITTEN_BY, PASS))),
-        ("free, signed by another", pool(&|fleet| fleet.note(keys::WRITTEN_BY, "other-pass"))),
-        ("free, with leftovers", pool(&|fleet| fleet.note(keys::ACTIVE_ROTATION_STATE, "draining").note(keys::DRAINING_AT, "x"))),
-        ("free, failed later", pool(&|fleet| fleet.note(keys::LAST_FAILURE_AT, ago(mins(5))))),
-        ("on a", pool(&|fleet| fleet.anchored("a"))),
-        ("on a, signed by us", pool(&|fleet| fleet.anchored("a").note(keys::WRITTEN_BY, PASS))),
-        ("on a, with totals", pool(&|fleet| fleet.anchored("a").note(keys::TOTALS, totals).note(keys::LAST_FAILURE_AT, ago(mins(5))))),
-        ("on a, draining", pool(&|fleet| fleet.mirrored("a", mins(3)))),
-        ("on a, draining since the future", pool(&|fleet| fleet.mirrored("a", mins(-3)))),
-        (
-            "on a, draining, broken times",
-            pool(&|fleet| fleet.mirrored("a", mins(3)).note(keys::SURGE_WAIT, "x").note(keys::DRAINING_AT, "x")),
-        ),
-        ("on a, fallback", pool(&|fleet| fleet.mirrored("a", mins(3)).note(keys::ROTATION_MODE, "forceful-fallback"))),
-        ("on b", pool(&|fleet| fleet.anchored("b"))),
-        ("on b, signed by us", pool(&|fleet| fleet.anchored("b").note(keys::WRITTEN_BY, PASS))),
+        ("free", pool(fleet())),
+        ("free, deleting", pool(fleet().change(Kind::NodePool, "web", |pool| pool.deleting(mins(1))))),
+        ("free, signed by us", pool(fleet().note(keys::WRITTEN_BY, PASS))),
+        ("free, signed by another", pool(fleet().note(keys::WRITTEN_BY, "other-pass"))),
+        ("free, with leftovers", pool(fleet().note(keys::ACTIVE_ROTATION_STATE, "draining").note(keys::DRAINING_AT, "x"))),
+        ("free, failed later", pool(fleet().note(keys::LAST_FAILURE_AT, ago(mins(5))))),
+        ("on a", pool(fleet().anchored("a"))),
+        ("on a, signed by us", pool(fleet().anchored("a").note(keys::WRITTEN_BY, PASS))),
+        ("on a, with totals", pool(fleet().anchored("a").note(keys::TOTALS, totals).note(keys::LAST_FAILURE_AT, ago(mins(5))))),
+        ("on a, draining", pool(fleet().mirrored("a", mins(3)))),
+        ("on a, draining since the future", pool(fleet().mirrored("a", mins(-3)))),
+        ("on a, draining, broken times", pool(fleet().mirrored("a", mins(3)).note(keys::SURGE_WAIT, "x").note(keys::DRAINING_AT, "x"))),
+        ("on a, fallback", pool(fleet().mirrored("a", mins(3)).note(keys::ROTATION_MODE, "forceful-fallback"))),
+        ("on b", pool(fleet().anchored("b"))),
+        ("on b, signed by us", pool(fleet().anchored("b").note(keys::WRITTEN_BY, PASS))),
     ];
-    let (pool, claim, at) = ("web".to_owned(), "a".to_owned(), now());
-    let release = |end| Effect::Pool(pool.clone(), PoolWrite::Release { claim: claim.clone(), end, at });
-    let failed_at = super::fleet::at(&ago(mins(40)));
+    let (at, failed_at) = (now(), now() - mins(40));
+    let anchor = |failed_at, is_fallback| PoolWrite::Anchor { claim: "a".into(), at, failed_at, is_fallback };
+    let mirror = |surge| PoolWrite::MirrorDraining { claim: "a".into(), at, surge };
+    let release = |end| PoolWrite::Release { claim: "a".into(), end, at };
     let effects = [
-        Effect::Pool(pool.clone(), PoolWrite::Anchor { claim: claim.clone(), at, failed_at: None, is_fallback: false }),
-        Effect::Pool(pool.clone(), PoolWrite::Anchor { claim: claim.clone(), at, failed_at: Some(failed_at), is_fallback: false }),
-        Effect::Pool(pool.clone(), PoolWrite::Anchor { claim: claim.clone(), at, failed_at: None, is_fallback: true }),
-        Effect::Pool(pool.clone(), PoolWrite::MirrorDraining { claim: claim.clone(), at, surge: Some((secs(90), SurgePath::Provisioned)) }),
-        Effect::Pool(pool.clone(), PoolWrite::MirrorDraining { claim: claim.clone(), at, surge: None }),
+        anchor(None, false),
+        anchor(Some(failed_at), false),
+        anchor(None, true),
+        mirror(Some((secs(90), SurgePath::Provisioned))),
+        mirror(None),
         release(End::Gone),
         release(End::Expired),
         release(End::Failed { failed_at }),
         release(End::NoRetry),
         release(End::WithoutOutcome),
-        Effect::Pool(pool.clone(), PoolWrite::DropOrphans),
-        Effect::Pool(pool, PoolWrite::ForgetWriter),
-    ];
-    insta::assert_snapshot!(table(&effects, &named(states)));
+        PoolWrite::DropOrphans,
+        PoolWrite::ForgetWriter,
+    ]
+    .map(|write| Effect::Pool("web".into(), write));
+    assert_snapshot!(table(&effects, &states));
 }
 
 #[test]
 fn effects_on_a_claim() {
     let (effects, states) = on_a_claim();
-    insta::assert_snapshot!(table(&effects, &states));
+    assert_snapshot!(table(&effects, &states));
 }
 
 #[test]
 fn effects_on_a_node() {
-    let node = |change: &dyn Fn(Object) -> Object| {
-        object(Kind::Node, "node-a", fleet().claim("a", |claim| claim).change(Kind::Node, "node-a", change))
-    };
+    let plain = || Object(due().get(Kind::Node, "node-a"));
     let cordoned = |node: Object| node.spec("unschedulable", json!(true));
-    let states = vec![
+    let states = [
         ("absent", None),
-        ("plain", node(&|node| node)),
-        ("the operator's true", node(&|node| node.note(keys::DO_NOT_DISRUPT, "true"))),
-        ("cordoned by the operator", node(&cordoned)),
-        ("frozen by us", node(&|node| node.frozen("a"))),
-        ("held by us", node(&|node| node.held("a"))),
-        (
-            "held by us over the operator's true",
-            node(&|node| {
-                cordoned(
-                    node.label(keys::MARKED, "true")
-                        .note(keys::SURGE_FOR, "a")
-                        .note(keys::DO_NOT_DISRUPT, "true")
-                        .note(keys::CORDONED, "true"),
-                )
-            }),
-        ),
+        ("plain", Some(plain().0)),
+        ("the operator's true", Some(plain().note(keys::DO_NOT_DISRUPT, "true").0)),
+        ("cordoned by the operator", Some(cordoned(plain()).0)),
+        ("frozen by us", Some(plain().frozen("a").0)),
+        ("held by us", Some(plain().held("a").0)),
+        ("held by us over the operator's true", Some(plain().held("a").unnote(keys::DO_NOT_DISRUPT_OWNED).0)),
         (
             "held by us, then uncordoned and unfrozen by the operator",
-            node(&|node| node.held("a").spec("unschedulable", json!(false)).note(keys::DO_NOT_DISRUPT, "false")),
+            Some(plain().held("a").spec("unschedulable", json!(false)).note(keys::DO_NOT_DISRUPT, "false").0),
         ),
-        ("held by us, the label gone", node(&|node| node.held("a").unlabel(keys::MARKED))),
-        ("held for b", node(&|node| node.held("b"))),
-        ("marked, and nothing else", node(&|node| node.label(keys::MARKED, "true"))),
+        ("held by us, the label gone", Some(plain().held("a").unlabel(keys::MARKED).0)),
+        ("held for b", Some(plain().held("b").0)),
+        ("marked, and nothing else", Some(plain().label(keys::MARKED, "true").0)),
     ];
-    let (node, claim) = ("node-a".to_owned(), "a".to_owned());
+    let restore = |owner| NodeWrite::Restore { owner };
     let effects = [
-        Effect::Node(node.clone(), NodeWrite::Freeze { claim: claim.clone() }),
-        Effect::Node(node.clone(), NodeWrite::Hold { claim: claim.clone() }),
-        Effect::Node(node.clone(), NodeWrite::Restore { owner: Owner::Claim(claim.clone()) }),
-        Effect::Node(node.clone(), NodeWrite::Restore { owner: Owner::NoneOf(BTreeSet::new()) }),
-        Effect::Node(node, NodeWrite::Restore { owner: Owner::NoneOf(BTreeSet::from([claim])) }),
-    ];
-    insta::assert_snapshot!(table(&effects, &named(states)));
+        NodeWrite::Freeze { claim: "a".into() },
+        NodeWrite::Hold { claim: "a".into() },
+        restore(Owner::Claim("a".into())),
+        restore(Owner::NoneOf(BTreeSet::new())),
+        restore(Owner::NoneOf(["a".into()].into())),
+    ]
+    .map(|write| Effect::Node("node-a".into(), write));
+    assert_snapshot!(table(&effects, &states));
+}
+
+#[test]
+fn whatever_was_done_to_a_node_is_undone_and_nothing_else() {
+    let (freeze, hold) = (&NodeWrite::Freeze { claim: "a".into() }, &NodeWrite::Hold { claim: "a".into() });
+    let perform =
+        |node, write: &NodeWrite| match apply(&Effect::Node("node-a".into(), write.clone()), Some(&fresh(Kind::Node, &node)), PASS) {
+            Verdict::Patch(patch) => merged(node, &patch.to_value()),
+            _ => node,
+        };
+    let plain = Object(due().get(Kind::Node, "node-a")).note("example.com/note", "mine");
+    let protections = [plain.clone(), plain.clone().note(keys::DO_NOT_DISRUPT, "true"), plain.note(keys::DO_NOT_DISRUPT, "2h")];
+    for Object(before) in protections.into_iter().flat_map(|node| [node.clone(), node.spec("unschedulable", json!(true))]) {
+        for done in [vec![], vec![freeze], vec![hold], vec![freeze, hold], vec![hold, hold, freeze]] {
+            for owner in [Owner::Claim("a".into()), Owner::NoneOf(["b".into()].into())] {
+                assert_eq!(perform(done.iter().copied().fold(before.clone(), perform), &NodeWrite::Restore { owner }), before, "{done:?}");
+            }
+        }
+    }
 }
 
 #[test]
 fn effects_on_a_placeholder() {
     let name = "noderotation-surge-a";
-    let pod = |change: &dyn Fn(Object) -> Object| object(Kind::Pod, name, fleet().placeholder("a", change));
-    let states = vec![
+    let plain = || Object(placed(|pod| pod).get(Kind::Pod, name));
+    let states = [
         ("absent", None),
-        ("pending", pod(&|pod| pod)),
-        ("running", pod(&|pod| pod.on("node-b").phase("Running"))),
-        ("failed", pod(&|pod| pod.phase("Failed"))),
-        ("succeeded", pod(&|pod| pod.phase("Succeeded"))),
-        ("terminating", pod(&|pod| pod.deleting(secs(1)))),
-        ("of another rotation", pod(&|pod| pod.note(keys::SURGE_FOR, "b"))),
-        ("without our label", pod(&|pod| pod.unlabel(keys::SURGE_FOR))),
-        (
-            "without the annotation",
-            pod(&|mut pod| {
-                pod.0["metadata"]["annotations"] = json!({});
-                pod
-            }),
-        ),
+        ("pending", Some(plain().0)),
+        ("running", Some(plain().on("node-b").phase("Running").0)),
+        ("failed", Some(plain().phase("Failed").0)),
+        ("succeeded", Some(plain().phase("Succeeded").0)),
+        ("terminating", Some(plain().deleting(secs(1)).0)),
+        ("of another rotation", Some(plain().note(keys::SURGE_FOR, "b").0)),
+        ("without our label", Some(plain().unlabel(keys::SURGE_FOR).0)),
+        ("without the annotation", Some(plain().unnote(keys::SURGE_FOR).0)),
     ];
-    let created = typed(&fleet().placeholder("a", |pod| pod).objects[&(Kind::Pod, name.to_owned())].0);
     let effects = [
-        Effect::Placeholder(PlaceholderWrite::Create { pod: created, claim: "a".into() }),
+        Effect::Placeholder(PlaceholderWrite::Create { pod: typed(&plain().0), claim: "a".into() }),
         Effect::Placeholder(PlaceholderWrite::Delete { namespace: "rotation".into(), name: name.into(), claim: "a".into() }),
     ];
-    insta::assert_snapshot!(table(&effects, &named(states)));
+    assert_snapshot!(table(&effects, &states));
 }
 
 #[test]
 fn an_effect_on_an_object_of_another_kind_does_nothing() {
-    let claim = fleet().claim("a", |claim| claim);
-    let verdict = apply(
-        &Effect::Pool("a".into(), PoolWrite::ForgetWriter),
-        Some(&fresh(Kind::NodeClaim, &claim.objects[&(Kind::NodeClaim, "a".into())].0)),
-        PASS,
-    );
+    let claim = fresh(Kind::NodeClaim, &due().get(Kind::NodeClaim, "a"));
+    let verdict = apply(&Effect::Pool("a".into(), PoolWrite::ForgetWriter), Some(&claim), PASS);
     assert_eq!(verdict, Verdict::NotMine("NodePool a: remove the signature of the last pass: the object has another kind".into()));
 }

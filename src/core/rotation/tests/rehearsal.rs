@@ -1,24 +1,13 @@
 //! Rehearsals: what the API server would refuse is never begun.
 
-use insta::assert_snapshot;
-use serde_json::json;
+use super::*;
+use crate::{effect::Fresh, rotation::scene::Config, view::Answer};
 
-use super::{check::*, fleet::*};
-use crate::{
-    effect::{Fresh, Kind},
-    rotation::scene::Config,
-    view::{Answer, View},
-};
-
-fn rehearsing() -> Config {
-    Config { rehearse: true, ..config() }
-}
-
-fn due() -> Fleet {
-    ["a", "b", "c", "d"].iter().enumerate().fold(fleet(), |fleet, (younger, name)| {
-        let age = days(7) - mins(i64::try_from(younger).unwrap());
-        fleet.claim(name, |claim| claim.age(age))
-    })
+fn four() -> Fleet {
+    ["a", "b", "c", "d"]
+        .iter()
+        .zip(0..)
+        .fold(fleet(), |fleet, (name, younger)| fleet.claim(name, |claim| claim.age(days(7) - mins(younger))))
 }
 
 fn refused() -> Answer {
@@ -27,16 +16,15 @@ fn refused() -> Answer {
 
 /// The questions and the step of the pool, in words.
 fn rehearsed(fleet: &Fleet) -> String {
-    let (view, asked): (View, String) = read_with(fleet, now(), &rehearsing());
-    let decision = decide(&view, now(), &rehearsing());
-    let step = &decision.steps["web"];
+    let config = Config { rehearse: true, ..config() };
+    let (view, asked) = read(fleet, &config);
+    let step = &decide(fleet, &view, &config).steps["web"];
     let told = step.conditions.iter().map(|notice| format!("! {} {}\n", notice.reason, notice.message));
-    let census: Vec<String> = step.assessment.census.iter().map(|(bucket, count)| format!("{bucket} {count}")).collect();
     format!(
         "{asked}{}: {}\n{}\n{}{} writes",
         step.action.code,
         step.action.detail,
-        census.join(", "),
+        buckets(step),
         told.collect::<String>(),
         step.effects.len()
     )
@@ -44,7 +32,7 @@ fn rehearsed(fleet: &Fleet) -> String {
 
 #[test]
 fn a_start_is_asked_for_in_full_within_the_rounds() {
-    assert_snapshot!(rehearsed(&due()), @"
+    assert_snapshot!(rehearsed(&four()), @"
     asks nodes of web
     asks node-a, pods on node-a
     asks budgets in shop
@@ -75,7 +63,7 @@ fn a_refused_write_gives_the_turn_to_the_next_and_is_told_with_the_servers_words
         ("create", "noderotation-surge-a", "SurgeRefused", "Pod: create the placeholder for a"),
         ("delete", "a", "DeleteRefused", "NodeClaim a: delete, so that it drains"),
     ] {
-        let mut fleet = due();
+        let mut fleet = four();
         fleet.answers.insert((kind, name.into()), refused());
         let words = format!("No rotation of NodeClaim a starts, since the API server would refuse it (403): {write}: no, says the policy");
         let told = rehearsed(&fleet);
@@ -89,7 +77,7 @@ fn a_refused_write_gives_the_turn_to_the_next_and_is_told_with_the_servers_words
 
 #[test]
 fn what_cannot_be_told_goes_on() {
-    let mut fleet = due();
+    let mut fleet = four();
     for (kind, name) in [("stamp", "a"), ("hold", "node-a"), ("create", "noderotation-surge-a"), ("delete", "a")] {
         fleet.answers.insert((kind, name.into()), Answer::Unknown("dry run is not supported".into()));
     }
@@ -98,15 +86,16 @@ fn what_cannot_be_told_goes_on() {
 
 #[test]
 fn a_placeholder_that_would_be_changed_is_told_with_both_numbers() {
-    let mut fleet = due();
-    let marks = json!({crate::api::keys::SURGE_FOR: "a"});
+    let returning = |pod: &Value| {
+        let answer = Answer::Agreed { after: Some(Box::new(Fresh::Pod(typed(pod)))) };
+        rehearsed(&Fleet { answers: [(("create", "noderotation-surge-a".into()), answer)].into(), ..four() })
+    };
+    let marks = json!({keys::SURGE_FOR: "a"});
     let mut pod = json!({"metadata": {"name": "noderotation-surge-a", "labels": marks, "annotations": marks}, "spec": {
-        "priorityClassName": crate::api::keys::SURGE_PRIORITY_CLASS, "containers": [
+        "priorityClassName": keys::SURGE_PRIORITY_CLASS, "containers": [
         {"name": "pause", "resources": {"requests": {"cpu": "1"}}}, {"name": "sidecar", "resources": {"requests": {"cpu": "100m"}}},
     ]}});
-    let after = Answer::Agreed { after: Some(Box::new(Fresh::Pod(typed(&pod)))) };
-    fleet.answers.insert(("create", "noderotation-surge-a".into()), after);
-    let told = rehearsed(&fleet);
+    let told = returning(&pod);
     assert!(
         told.contains("! SurgeMutated The placeholder for NodeClaim a would not be created as it was sent: cpu: 1 sent, 1100m returned"),
         "{told}"
@@ -115,9 +104,7 @@ fn a_placeholder_that_would_be_changed_is_told_with_both_numbers() {
 
     // Without its label no pass would ever find it again.
     pod["metadata"]["labels"] = json!({});
-    let after = Answer::Agreed { after: Some(Box::new(Fresh::Pod(typed(&pod)))) };
-    fleet.answers.insert(("create", "noderotation-surge-a".into()), after);
-    let told = rehearsed(&fleet);
+    let told = returning(&pod);
     assert!(told.contains("! SurgeRefused ") && told.contains("without its label noderotation.io/surge-for"), "{told}");
     assert!(told.contains("start: starts the rotation of NodeClaim b"), "{told}");
 }
@@ -139,7 +126,7 @@ fn a_fallback_rehearses_its_own_writes() {
 
 #[test]
 fn a_placeholder_stays_until_its_claim_can_be_deleted() {
-    let mut fleet = fleet().awaiting(mins(5)).placeholder("a", |pod| pod.on("node-b").phase("Running")).host("b", |claim| claim);
+    let mut fleet = surged(mins(5));
     assert!(rehearsed(&fleet).contains("drain: Node node-b (provisioned) is Ready after 5m"));
     fleet.answers.insert(("delete", "a".into()), refused());
     let told = rehearsed(&fleet);

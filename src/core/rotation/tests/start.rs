@@ -1,51 +1,33 @@
 //! Starts: no anchor, every gate open.
 
-use insta::assert_snapshot;
-
-use super::{check::*, fleet::*};
-use crate::{api::keys, effect::Kind};
-use serde_json::json;
+use super::*;
 
 #[test]
 fn a_due_claim_and_open_gates_start_a_rotation() {
-    assert_snapshot!(check(&fleet().claim("a", |claim| claim), now()), @"
+    assert_snapshot!(check(&due()), @"
     asks nodes of web
     asks node-a, pods on node-a
     asks budgets in shop
     web: start: starts the rotation of NodeClaim a on Node node-a, age 144h, deadline 2026-12-10T03:00:00Z
       anchor web on a | says RotationStarted
-      begin a from [None, Failed] at 2026-12-02T03:00:00Z | refused: SurgeRefused | instead: give up
-      hold node-a for a | gone is fine | refused: SurgeRefused | instead: step aside
+      begin a from [None, Failed] now | refused: SurgeRefused | instead: give up
+      [hold node-a] | instead: step aside
       create the placeholder of a (cpu 1) | refused: SurgeRefused | instead: clean up
     ");
 }
 
 #[test]
 fn a_failed_claim_past_its_backoff_starts_again_and_keeps_its_pause() {
-    let failed = |since| fleet().claim("a", |claim| claim.state("failed").note(keys::FAILED_AT, ago(since)).note(keys::RETRY_COUNT, "1"));
-    assert_snapshot!(check(&failed(mins(31)), now()), @"
-    asks nodes of web
-    asks node-a, pods on node-a
-    asks budgets in shop
-    web: start: starts the rotation of NodeClaim a on Node node-a, age 144h, deadline 2026-12-10T03:00:00Z
-      anchor web on a after the failure at 2026-12-02T02:29:00Z | says RotationStarted
-      begin a from [None, Failed] at 2026-12-02T03:00:00Z | refused: SurgeRefused | instead: give up
-      hold node-a for a | gone is fine | refused: SurgeRefused | instead: step aside
-      create the placeholder of a (cpu 1) | refused: SurgeRefused | instead: clean up
-    ");
-    assert_snapshot!(action(&failed(mins(29)), now()), @r"idle: no eligible candidate");
+    let failed = |since| fleet().claim("a", |claim| claim.failed(since));
+    assert_like(&failed(mins(31)), &due(), &[("anchor web on a", "anchor web on a after the failure at 2026-12-02T02:29:00Z")]);
+    assert_eq!(action(&failed(mins(29))), IDLE);
 }
 
 #[test]
 fn no_headroom_no_start_and_the_numbers_are_told() {
-    let limited = |cpu: &str| {
-        let limits = json!({"cpu": cpu});
-        fleet().claim("a", |claim| claim).change(Kind::NodePool, "web", |mut pool| {
-            pool.0["status"] = json!({"resources": {"cpu": "4"}});
-            pool.spec("limits", limits)
-        })
-    };
-    assert_snapshot!(check(&limited("4500m"), now()), @"
+    let limited =
+        |cpu: &str| due().patch(Kind::NodePool, "web", json!({"spec": {"limits": {"cpu": cpu}}, "status": {"resources": {"cpu": "4"}}}));
+    assert_snapshot!(check(&limited("4500m")), @"
     asks nodes of web
     asks node-a, pods on node-a
     asks budgets in shop
@@ -53,26 +35,15 @@ fn no_headroom_no_start_and_the_numbers_are_told() {
       ! Warning InsufficientHeadroom on NodePool web: No rotation starts: the surge for a does not fit spec.limits: cpu: 1 requested, 500m remaining of limit 4500m. Raise the limits of NodePool web by at least one node.
       wakes 2026-12-02T06:00:00Z
     ");
-    assert_snapshot!(action(&limited("5"), now()), @r"start: starts the rotation of NodeClaim a on Node node-a, age 144h, deadline 2026-12-10T03:00:00Z");
+    assert_eq!(action(&limited("5")), STARTS);
 }
 
 #[test]
 fn the_clamp_is_told_with_the_start() {
-    let fleet = fleet().claim("a", |mut claim| {
-        claim.0["status"]["allocatable"] = json!({"cpu": "900m"});
-        claim
-    });
-    assert_snapshot!(check(&fleet, now()), @"
-    asks nodes of web
-    asks node-a, pods on node-a
-    asks budgets in shop
-    web: start: starts the rotation of NodeClaim a on Node node-a, age 144h, deadline 2026-12-10T03:00:00Z
-      anchor web on a | says RotationStarted
-      begin a from [None, Failed] at 2026-12-02T03:00:00Z | refused: SurgeRefused | instead: give up
-      hold node-a for a | gone is fine | refused: SurgeRefused | instead: step aside
-      create the placeholder of a (cpu 900m) | refused: SurgeRefused | instead: clean up
-      ! Normal SurgeClamped on NodeClaim a (cpu): cpu: the Pods request 1, Karpenter plans with 900m beside the DaemonSets: the placeholder requests that much
-    ");
+    let fleet = due().old_claim(|claim| claim.status("allocatable", json!({"cpu": "900m"})));
+    let told = "\n  ! Normal SurgeClamped on NodeClaim a (cpu): cpu: the Pods request 1, Karpenter plans with 900m beside the DaemonSets: \
+                the placeholder requests that much";
+    assert_eq!(check(&fleet), check(&due()).replace("(cpu 1)", "(cpu 900m)") + told);
 }
 
 #[test]
@@ -81,7 +52,7 @@ fn a_quantity_that_cannot_be_read_fails_the_pool_and_no_other() {
         .pool("other", |pool| pool)
         .claim("a", |claim| claim)
         .change(Kind::NodePool, "web", |pool| pool.spec("limits", json!({"cpu": "many"})));
-    assert_snapshot!(check(&fleet, now()), @r#"
+    assert_snapshot!(check(&fleet), @r#"
     asks nodes of web
     asks node-a, pods on node-a
     asks budgets in shop
@@ -97,13 +68,13 @@ fn a_quantity_that_cannot_be_read_fails_the_pool_and_no_other() {
 fn a_fact_that_cannot_be_read_fails_the_pool_alone() {
     let mut fleet = fleet().pool("other", |pool| pool).claim("a", |claim| claim);
     fleet.failing.insert(crate::view::Need::PodsOn("node-a".into()), "timeout".into());
-    assert_snapshot!(check(&fleet, now()), @"
+    assert_snapshot!(check(&fleet), @"
     asks nodes of web
     asks node-a, pods on node-a
     other: idle: no eligible candidate
       wakes 2026-12-02T06:00:00Z
     web: idle: The node of NodeClaim a can't be judged: the Pods on Node node-a: timeout. It is not replaced until that changes. Other nodes go first.
-      ! Warning NodeUnjudged on NodePool web (a): The node of NodeClaim a can't be judged: the Pods on Node node-a: timeout. It is not replaced until that changes. Other nodes go first.
+      ! Warning NodeUnjudged on NodePool web (a): [the words of the action]
       error: the Pods on Node node-a: timeout
       wakes 2026-12-02T06:00:00Z
     ");
@@ -111,30 +82,21 @@ fn a_fact_that_cannot_be_read_fails_the_pool_alone() {
 
 #[test]
 fn a_claim_that_lives_no_longer_than_its_lead_is_told_and_due_at_once() {
-    let fleet = fleet().claim("a", |claim| claim.age(hours(1)).spec("expireAfter", json!("192h")));
-    assert_snapshot!(check(&fleet, now()), @"
-    asks nodes of web
-    asks node-a, pods on node-a
-    asks budgets in shop
-    web: start: starts the rotation of NodeClaim a on Node node-a, age 1h, deadline 2026-12-10T02:00:00Z
-      anchor web on a | says RotationStarted
-      begin a from [None, Failed] at 2026-12-02T03:00:00Z | refused: SurgeRefused | instead: give up
-      hold node-a for a | gone is fine | refused: SurgeRefused | instead: step aside
-      create the placeholder of a (cpu 1) | refused: SurgeRefused | instead: clean up
-      ! Warning ShortLead on NodeClaim a: expireAfter 192h is not longer than the lead time 193h19m: the node is rotated at the first opportunity. Raise expireAfter, or add maintenance windows.
-    ");
+    let fleet = due().old_claim(|claim| claim.age(hours(1)).spec("expireAfter", json!("192h")));
+    let start = check(&due()).replace("144h, deadline 2026-12-10T03", "1h, deadline 2026-12-10T02");
+    assert_tells(&fleet, &[&start, "! Warning ShortLead on NodeClaim a: expireAfter 192h is not longer than the lead time 193h19m"]);
 }
 
 #[test]
 fn an_idle_pool_wakes_when_the_next_claim_is_due_or_the_window_ends() {
     let due_in = |span| fleet().claim("a", |claim| claim.age(days(5) + hours(22) + mins(41) - span));
-    assert_snapshot!(check(&due_in(mins(5)), now()), @r"
+    assert_snapshot!(check(&due_in(mins(5))), @r"
     web: idle: no eligible candidate
       wakes 2026-12-02T03:05:01Z
     ");
-    assert_snapshot!(action(&due_in(secs(0)), now()), @r"idle: no eligible candidate");
-    assert_snapshot!(action(&due_in(secs(-1)), now()), @r"start: starts the rotation of NodeClaim a on Node node-a, age 142h41m1s, deadline 2026-12-10T04:18:59Z");
-    assert_snapshot!(check(&fleet(), now()), @r"
+    assert_eq!(action(&due_in(secs(0))), IDLE);
+    assert_snapshot!(action(&due_in(secs(-1))), @r"start: starts the rotation of NodeClaim a on Node node-a, age 142h41m1s, deadline 2026-12-10T04:18:59Z");
+    assert_snapshot!(check(&fleet()), @r"
     web: idle: no eligible candidate
       wakes 2026-12-02T06:00:00Z
     ");
@@ -142,16 +104,12 @@ fn an_idle_pool_wakes_when_the_next_claim_is_due_or_the_window_ends() {
 
 #[test]
 fn an_ungoverned_pool_has_nothing_to_do() {
-    assert_snapshot!(check(&fleet().ungoverned().claim("a", |claim| claim), now()), @r"web: ungoverned: no RotationPolicy matches this pool");
+    assert_snapshot!(check(&fleet().ungoverned().claim("a", |claim| claim)), @r"web: ungoverned: no RotationPolicy matches this pool");
 }
 
 #[test]
 fn an_earlier_placeholder_needs_no_room_but_a_pod_with_its_label_does() {
-    let large = |pod: Object| pod.spec("containers", json!([{"name": "app", "resources": {"requests": {"cpu": "2"}}}]));
-    let fleet = fleet().claim("a", |claim| claim);
-    assert!(
-        check(&fleet.clone().placeholder("gone", |pod| large(pod).on("node-a").note(keys::DO_NOT_DISRUPT, "true")), now())
-            .contains("of a (cpu 1)")
-    );
-    assert!(check(&fleet.pod("other", "node-a", |pod| large(pod).label(keys::SURGE_FOR, "gone")), now()).contains("of a (cpu 3)"));
+    let large = |pod: Object| pod.requesting(json!({"cpu": "2"}));
+    assert_tells(&due().placeholder("gone", |pod| large(pod).on("node-a").note(keys::DO_NOT_DISRUPT, "true")), &["of a (cpu 1)"]);
+    assert_tells(&due().pod("other", "node-a", |pod| large(pod).label(keys::SURGE_FOR, "gone")), &["of a (cpu 3)"]);
 }

@@ -1,27 +1,22 @@
 //! Wishes of operators: a claim by name, a limit for the cluster, a policy that waits, windows that are counted.
 
-use insta::assert_snapshot;
-use serde_json::json;
-
-use super::{check::*, fleet::*};
+use super::*;
 use crate::{
-    api::{keys, state::Due},
-    effect::{Effect, Kind, PoolWrite},
+    api::state::Due,
+    effect::{Effect, PoolWrite},
     rotation::scene::Config,
 };
 
 #[test]
 fn an_asked_for_claim_goes_first_whatever_its_age_and_lifetime() {
     let asked = |at: String| {
-        fleet().claim("old", |claim| claim).claim("young", |claim| {
-            let mut claim = claim.age(mins(5)).note(keys::ROTATE_REQUESTED, at);
-            claim.0["spec"]["expireAfter"] = json!("Never");
-            claim
-        })
+        fleet()
+            .claim("old", |claim| claim)
+            .claim("young", |claim| claim.age(mins(5)).note(keys::ROTATE_REQUESTED, at).spec("expireAfter", json!("Never")))
     };
-    assert!(action(&asked(ago(mins(0))), now()).starts_with("start: starts the rotation of NodeClaim young"));
-    assert!(action(&asked(ago(-mins(1))), now()).starts_with("start: starts the rotation of NodeClaim old"));
-    let unreadable = check(&asked("soon".into()), now());
+    assert!(action(&asked(ago(mins(0)))).starts_with("start: starts the rotation of NodeClaim young"));
+    assert!(action(&asked(ago(-mins(1)))).starts_with("start: starts the rotation of NodeClaim old"));
+    let unreadable = check(&asked("soon".into()));
     assert!(unreadable.contains("starts the rotation of NodeClaim old"));
     assert_eq!(unreadable.matches("StateUnreadable").count(), 1, "{unreadable}");
 }
@@ -30,7 +25,7 @@ fn an_asked_for_claim_goes_first_whatever_its_age_and_lifetime() {
 fn a_candidate_keeps_the_first_reason_that_holds() {
     let due = |asked: String| {
         let fleet = fleet().claim("old", |claim| claim.note(keys::ROTATE_REQUESTED, asked));
-        only_step(&fleet, now()).starts.unwrap().due
+        only_step(&fleet).starts.unwrap().due
     };
     assert_eq!([ago(mins(0)), ago(-mins(1))].map(due), [Due::Asked, Due::Age]);
 }
@@ -38,28 +33,16 @@ fn a_candidate_keeps_the_first_reason_that_holds() {
 #[test]
 fn asking_opens_no_gate() {
     let fleet = fleet().claim("a", |claim| claim.age(mins(5)).note(keys::ROTATE_REQUESTED, ago(days(1))));
-    assert!(action(&fleet, at("2026-12-02T01:59:59Z")).starts_with("gated: no start (window-closed)"));
+    assert!(action(&fleet.when(at("2026-12-02T01:59:59Z"))).starts_with("gated: no start (window-closed)"));
 }
 
 /// Three pools with a due claim each: `b`'s deadline is nearest, then `c`'s, then `a`'s.
 fn three() -> Fleet {
-    [("a", 6), ("b", 8), ("c", 7)].into_iter().fold(
-        Fleet::default().policy("weekly", json!({"workload": "web"}), |_| ()),
-        |fleet, (name, age)| {
-            let fleet = fleet.pool(name, |pool| pool).claim(&format!("claim-{name}"), |claim| claim.age(days(age)));
-            let owned = |mut object: Object| {
-                object.0["metadata"]["labels"][keys::NODEPOOL_LABEL] = json!(name);
-                object
-            };
-            fleet.change(Kind::NodeClaim, &format!("claim-{name}"), owned).change(Kind::Node, &format!("node-claim-{name}"), owned)
-        },
-    )
+    fleet().without(Kind::NodePool, "web").other_pool("a", days(6)).other_pool("b", days(8)).other_pool("c", days(7))
 }
 
 fn starts(fleet: &Fleet, max_in_flight: Option<usize>) -> Vec<String> {
-    let config = Config { max_in_flight, ..config() };
-    let (view, _) = read_with(fleet, now(), &config);
-    let decision = decide(&view, now(), &config);
+    let decision = decided(fleet, &Config { max_in_flight, ..config() });
     let steps = decision.steps.iter().map(|(pool, step)| {
         let anchors =
             step.effects.iter().any(|planned| matches!(planned.effect, Effect::Pool(_, PoolWrite::Anchor { is_fallback: false, .. })));
@@ -77,65 +60,49 @@ fn starts_are_granted_across_pools_by_deadline() {
 
 #[test]
 fn what_is_in_flight_takes_its_place_and_is_never_held() {
-    let busy = three().change(Kind::NodePool, "a", |pool| pool.note(keys::ACTIVE_ROTATION, "claim-a"));
+    let busy = three().change(Kind::NodePool, "a", |pool| pool.note(keys::ACTIVE_ROTATION, "a"));
     assert_eq!(starts(&busy, Some(2)), ["a await-surge", "b start, anchors", "c gated"]);
     assert_eq!(starts(&busy, Some(1)), ["a await-surge", "b gated", "c gated"]);
     // So does one in a pool that is decided elsewhere.
     let config = Config { max_in_flight: Some(1), ..config() };
-    let (mut view, _) = read_with(&three(), now(), &config);
+    let (mut view, _) = read(&three(), &config);
     view.in_flight_elsewhere = 1;
-    let decision = decide(&view, now(), &config);
+    let decision = decide(&three(), &view, &config);
     assert!(decision.steps.values().all(|step| step.action.code == "gated" && step.wake_at.is_some()), "{decision:?}");
 }
 
 #[test]
 fn a_suspended_policy_starts_nothing_and_finishes_what_is_in_flight() {
-    let suspended = |fleet: Fleet| {
-        let mut fleet = fleet;
-        fleet.policies.get_mut("weekly").unwrap()["spec"]["suspend"] = json!(true);
-        fleet
-    };
-    assert_snapshot!(action(&suspended(fleet().claim("a", |claim| claim)), now()), @"gated: no start (suspended): suspended: spec.suspend of RotationPolicy weekly is true");
-    assert!(action(&suspended(fleet().awaiting(mins(5))), now()).starts_with("await-surge"));
+    let suspended = |fleet: Fleet| fleet.setting("suspend", json!(true));
+    assert_snapshot!(action(&suspended(due())), @"gated: no start (suspended): suspended: spec.suspend of RotationPolicy weekly is true");
+    assert!(action(&suspended(fleet().awaiting(mins(5)))).starts_with("await-surge"));
 }
 
-/// The windows that a pass at this time counts as missed.
-fn missed(fleet: &Fleet, time: &str) -> Vec<(String, u64)> {
-    let (view, _) = read_with(fleet, at(time), &config());
-    let decision = decide(&view, at(time), &config());
-    let aside = decision.steps["web"].aside.iter();
-    aside
-        .filter_map(|planned| {
-            if let Effect::Pool(_, PoolWrite::SettleWindows { to, missed, .. }) = &planned.effect {
-                Some((to.clone(), *missed))
-            } else {
-                None
-            }
-        })
-        .collect()
+/// The number of windows that a pass at this time counts as missed; `None` if it settles none.
+fn missed(fleet: &Fleet, time: &str) -> Option<u64> {
+    let aside = only_step(&fleet.when(at(time))).aside;
+    let Effect::Pool(_, PoolWrite::SettleWindows { to, missed, .. }) = &aside.first()?.effect else { panic!("{aside:?}") };
+    assert_eq!((aside.len(), to), (1, &format!("{time} uid-weekly/1")));
+    Some(*missed)
 }
 
 #[test]
 fn windows_that_closed_while_no_pass_ran_count_once_each() {
-    let due = fleet().claim("a", |claim| claim);
-    let settled = |stamp: &str| due.clone().note(keys::WINDOW_SETTLED_AT, stamp);
+    let settled = |stamp: &str| due().note(keys::WINDOW_SETTLED_AT, stamp);
     // Wednesday's and Saturday's window both closed before this pass, on Sunday.
     let sunday = "2026-12-06T12:00:00Z";
-    assert_eq!(missed(&due, sunday), [(format!("{sunday} uid-weekly/1"), 2)]);
+    assert_eq!(missed(&due(), sunday), Some(2));
     // Once noted, they are never counted again.
-    assert_eq!(missed(&settled(&format!("{sunday} uid-weekly/1")), sunday), []);
+    assert_eq!(missed(&settled(&format!("{sunday} uid-weekly/1")), sunday), None);
     // A first install and an edited policy begin to count now.
-    assert_eq!(missed(&settled(""), sunday), [(format!("{sunday} uid-weekly/1"), 0)]);
-    assert_eq!(missed(&settled("2026-12-02T03:00:00Z uid-weekly/7"), sunday), [(format!("{sunday} uid-weekly/1"), 0)]);
+    assert_eq!(missed(&settled(""), sunday), Some(0));
+    assert_eq!(missed(&settled("2026-12-02T03:00:00Z uid-weekly/7"), sunday), Some(0));
     // A rotation in flight defers it; a rotation in that window settles it.
-    assert_eq!(missed(&due.clone().anchored("a"), sunday), []);
-    assert_eq!(missed(&due.clone().note(keys::LAST_ROTATION_AT, "2026-12-02T03:00:00Z"), sunday), [(format!("{sunday} uid-weekly/1"), 1)]);
+    assert_eq!(missed(&due().anchored("a"), sunday), None);
+    assert_eq!(missed(&due().note(keys::LAST_ROTATION_AT, "2026-12-02T03:00:00Z"), sunday), Some(1));
     // A freeze that outlasted the close silences it, also once it is over.
-    assert_eq!(missed(&due.clone().note(keys::FREEZE, "2026-12-06T00:00:00Z"), sunday), [(format!("{sunday} uid-weekly/1"), 0)]);
-    assert_eq!(missed(&due.clone().note(keys::FREEZE, "2026-12-05T00:00:00Z"), sunday), [(format!("{sunday} uid-weekly/1"), 1)]);
+    assert_eq!(missed(&due().note(keys::FREEZE, "2026-12-06T00:00:00Z"), sunday), Some(0));
+    assert_eq!(missed(&due().note(keys::FREEZE, "2026-12-05T00:00:00Z"), sunday), Some(1));
     // Nothing was due.
-    assert_eq!(
-        missed(&fleet().claim("a", |claim| claim.age(mins(5))), "2026-12-02T06:00:00Z"),
-        [("2026-12-02T06:00:00Z uid-weekly/1".into(), 0)]
-    );
+    assert_eq!(missed(&fleet().claim("a", |claim| claim.age(mins(5))), "2026-12-02T06:00:00Z"), Some(0));
 }

@@ -14,60 +14,45 @@ use crate::{
 
 pub const PASS: &str = "this-pass";
 
-pub fn object(kind: Kind, name: &str, fleet: Fleet) -> Option<Value> {
-    Some(fleet.objects[&(kind, name.to_owned())].0.clone())
-}
-
-pub fn named(states: Vec<(&str, Option<Value>)>) -> Vec<(String, Option<Value>)> {
-    states.into_iter().map(|(name, object)| (name.to_owned(), object)).collect()
-}
-
 /// Every effect on a claim, and the states that it can be found in.
 pub fn on_a_claim() -> ([Effect; 11], Vec<(String, Option<Value>)>) {
+    let plain = || Object(due().get(Kind::NodeClaim, "a"));
     let mut states = vec![("absent".to_owned(), None)];
     for state in ["none", "pending", "draining", "failed", "expired", "odd"] {
         for deleting in [false, true] {
             for signed in [false, true] {
-                let claim = fleet().claim("a", |claim| {
-                    let claim = if state == "none" { claim } else { claim.state(state) };
-                    let claim = if deleting { claim.deleting(mins(1)) } else { claim };
-                    if signed { claim.note(keys::WRITTEN_BY, PASS) } else { claim }
-                });
+                let claim = if state == "none" { plain() } else { plain().state(state) };
+                let claim = if deleting { claim.deleting(mins(1)) } else { claim };
+                let claim = if signed { claim.note(keys::WRITTEN_BY, PASS) } else { claim };
                 let words = [(deleting, " deleting"), (signed, " signed")].map(|(is, word)| if is { word } else { "" });
-                states.push((format!("{state}{}{}", words[0], words[1]), object(Kind::NodeClaim, "a", claim)));
+                states.push((format!("{state}{}{}", words[0], words[1]), Some(claim.0)));
             }
         }
     }
-    let claim = |change: &dyn Fn(Object) -> Object| object(Kind::NodeClaim, "a", fleet().claim("a", change));
-    let begun = |claim: Object| claim.state("pending").note(keys::SURGE_CLAIM, "b").note(keys::RETRY_COUNT, "2");
-    states.extend(named(vec![
-        ("pending for long", claim(&|claim| begun(claim).note(keys::STARTED_AT, ago(mins(5))))),
-        ("pending since the future", claim(&|claim| begun(claim).note(keys::STARTED_AT, ago(mins(-5))))),
-        ("pending since nonsense", claim(&|claim| begun(claim).note(keys::STARTED_AT, "x").note(keys::RETRY_COUNT, "x"))),
-        ("failed with an old start", claim(&|claim| begun(claim).state("failed").note(keys::STARTED_AT, ago(mins(5))))),
-        (
-            "another of the name",
-            claim(&|mut claim| {
-                claim.0["metadata"]["uid"] = json!("uid-new");
-                claim.state("draining")
-            }),
-        ),
-    ]));
-    let (name, uid, at) = ("a".to_owned(), "uid-a".to_owned(), now());
-    let effects = [
-        Effect::Claim(name.clone(), ClaimWrite::BeginAttempt { from: &[State::None, State::Pending], at }),
-        Effect::Claim(name.clone(), ClaimWrite::BeginAttempt { from: &[State::None, State::Failed], at }),
-        Effect::Claim(name.clone(), ClaimWrite::NoteSurgeClaim { induced: "b".into() }),
-        Effect::Claim(name.clone(), ClaimWrite::MarkDraining { from: &[State::Pending] }),
-        Effect::Claim(name.clone(), ClaimWrite::MarkFailed { at }),
-        Effect::Claim(name.clone(), ClaimWrite::MarkExpired { from: &[State::None, State::Pending] }),
-        Effect::Claim(name.clone(), ClaimWrite::MarkExpired { from: &[State::Failed] }),
-        Effect::Claim(name.clone(), ClaimWrite::Clear),
-        Effect::Claim(name.clone(), ClaimWrite::BackOff { from: &[State::Pending, State::Draining], at }),
-        Effect::Claim(name.clone(), ClaimWrite::Delete { uid: uid.clone() }),
-        Effect::Claim(name, ClaimWrite::Reap { uid }),
+    let begun = |at: &str| plain().state("pending").note(keys::SURGE_CLAIM, "b").note(keys::RETRY_COUNT, "2").note(keys::STARTED_AT, at);
+    let others = [
+        ("pending for long", begun(&ago(mins(5))).0),
+        ("pending since the future", begun(&ago(mins(-5))).0),
+        ("pending since nonsense", begun("x").note(keys::RETRY_COUNT, "x").0),
+        ("failed with an old start", begun(&ago(mins(5))).state("failed").0),
+        ("another of the name", merged(plain().state("draining").0, &json!({"metadata": {"uid": "uid-new"}}))),
     ];
-    (effects, states)
+    states.extend(others.map(|(name, claim)| (name.into(), Some(claim))));
+    let (uid, at) = ("uid-a".to_owned(), now());
+    let writes = [
+        ClaimWrite::BeginAttempt { from: &[State::None, State::Pending], at },
+        ClaimWrite::BeginAttempt { from: &[State::None, State::Failed], at },
+        ClaimWrite::NoteSurgeClaim { induced: "b".into() },
+        ClaimWrite::MarkDraining { from: &[State::Pending] },
+        ClaimWrite::MarkFailed { at },
+        ClaimWrite::MarkExpired { from: &[State::None, State::Pending] },
+        ClaimWrite::MarkExpired { from: &[State::Failed] },
+        ClaimWrite::Clear,
+        ClaimWrite::BackOff { from: &[State::Pending, State::Draining], at },
+        ClaimWrite::Delete { uid: uid.clone() },
+        ClaimWrite::Reap { uid },
+    ];
+    (writes.map(|write| Effect::Claim("a".into(), write)), states)
 }
 
 /// The write with all that it carries.
@@ -96,9 +81,6 @@ pub fn words(effect: &Effect) -> String {
             format!("release {pool} from {claim} at {}: {end}", stamp(at))
         }
         Effect::Pool(pool, PoolWrite::NoteNoNode { .. }) => format!("note on {pool} that no node came"),
-        Effect::Pool(_, PoolWrite::Record(_) | PoolWrite::Budgets { .. } | PoolWrite::Note { .. })
-        | Effect::Claim(_, ClaimWrite::Mark { .. } | ClaimWrite::Unmark { .. })
-        | Effect::Node(_, NodeWrite::Taint { .. }) => effect.to_string(),
         Effect::Pool(pool, PoolWrite::DropOrphans) => format!("drop orphans of {pool}"),
         Effect::Pool(pool, PoolWrite::ForgetWriter) => format!("unsign {pool}"),
         Effect::Claim(claim, ClaimWrite::BeginAttempt { from, at }) => format!("begin {claim} from {from:?} at {}", stamp(at)),
@@ -123,5 +105,6 @@ pub fn words(effect: &Effect) -> String {
         Effect::Placeholder(PlaceholderWrite::Delete { namespace, name, claim }) => {
             format!("delete the placeholder {namespace}/{name} of {claim}")
         }
+        _ => effect.to_string(),
     }
 }

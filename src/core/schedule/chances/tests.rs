@@ -3,20 +3,21 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::{
-    api::{time::parse_annotation, zone::Zone},
+    api::zone::Zone,
     policy::{Blackout, Window},
+    rotation::tests::fleet::at,
     schedule::window::Closure,
 };
 
 const EVERY_DAY: [Weekday; 7] = [Mon, Tue, Wed, Thu, Fri, Sat, Sun];
 const CADENCE: TimeDelta = TimeDelta::minutes(1);
 
-fn at(text: &str) -> Time {
-    parse_annotation(text).unwrap()
-}
-
 fn blackout(zone: &str, from: &str, to: &str) -> Blackout {
     Blackout { timezone: zone.parse().unwrap(), from: from.parse().unwrap(), to: to.parse().unwrap(), reason: "stock taking".into() }
+}
+
+fn year_end() -> Blackout {
+    blackout("UTC", "2026-12-19", "2027-01-04")
 }
 
 fn window(days: &[Weekday], start: u16, end: u16) -> Window {
@@ -30,11 +31,6 @@ fn twice_a_week(blackouts: &[Blackout]) -> Schedule {
 
 fn now() -> Time {
     at("2026-12-01T00:00:00Z")
-}
-
-fn instants_of(blackout: &Blackout) -> (Time, Time) {
-    let closure = Closure::of(blackout).unwrap();
-    (closure.start, closure.end)
 }
 
 #[test]
@@ -52,7 +48,8 @@ fn a_blackout_lasts_from_its_first_midnight_to_the_last_one_after_it() {
         ("America/Havana", "2025-11-02", "2025-11-02", "2025-11-02T00:00:00-04:00", "2025-11-03T00:00:00-05:00"),
         ("America/Havana", "2025-11-01", "2025-11-01", "2025-11-01T00:00:00-04:00", "2025-11-02T00:00:00-05:00"),
     ] {
-        assert_eq!(instants_of(&blackout(zone, from, to)), (at(start), at(end)), "{zone} {from}");
+        let closure = Closure::of(&blackout(zone, from, to)).unwrap();
+        assert_eq!((closure.start, closure.end), (at(start), at(end)), "{zone} {from}");
     }
     // A whole day that a zone skipped has no length.
     assert_eq!(Closure::of(&blackout("Pacific/Apia", "2011-12-30", "2011-12-30")), None);
@@ -60,11 +57,7 @@ fn a_blackout_lasts_from_its_first_midnight_to_the_last_one_after_it() {
 
 #[test]
 fn of_overlapping_blackouts_the_one_that_ends_last_covers() {
-    let schedule = twice_a_week(&[
-        blackout("UTC", "2026-12-22", "2026-12-26"),
-        blackout("UTC", "2026-12-19", "2027-01-04"),
-        blackout("UTC", "2026-12-24", "2026-12-24"),
-    ]);
+    let schedule = twice_a_week(&[blackout("UTC", "2026-12-22", "2026-12-26"), year_end(), blackout("UTC", "2026-12-24", "2026-12-24")]);
     let until = |instant| schedule.blackouts.covering(at(instant)).map(|closure| (closure.end, closure.reason.clone()));
     assert_eq!(until("2026-12-18T23:59:59.999Z"), None);
     for inside in ["2026-12-19T00:00:00Z", "2026-12-24T12:00:00Z", "2027-01-04T23:59:59.999Z"] {
@@ -82,7 +75,7 @@ fn period_and_lengths_stay_those_of_the_windows() {
 #[test]
 fn a_holiday_takes_the_chances_inside_and_makes_due_before() {
     // Windows: Wed 2, Sat 5, Wed 9, Sat 12, Wed 16 | Sat 19 to Sat 2 closed | Wed 6 January.
-    let schedule = twice_a_week(&[blackout("UTC", "2026-12-19", "2027-01-04")]);
+    let schedule = twice_a_week(&[year_end()]);
     let latest = at("2026-12-30T00:00:00Z");
     let left = |now| schedule.chances(at(now), latest, CADENCE);
     assert_eq!(left("2026-12-09T05:59:59Z"), Some(3));
@@ -113,7 +106,7 @@ fn a_part_of_an_occurrence_is_a_chance_and_what_begins_too_late_is_none() {
 
 #[test]
 fn where_windows_never_close_chances_are_passes() {
-    let always = Schedule::of(&[window(&EVERY_DAY, 0, 24)], now()).without(&[blackout("UTC", "2026-12-19", "2027-01-04")], now());
+    let always = Schedule::of(&[window(&EVERY_DAY, 0, 24)], now()).without(&[year_end()], now());
     assert!(always.always_open);
     let latest = at("2026-12-30T00:00:00Z");
     assert_eq!(always.chances(at("2026-12-18T23:58:00Z"), latest, CADENCE), Some(2));
@@ -125,7 +118,7 @@ fn where_windows_never_close_chances_are_passes() {
 
 #[test]
 fn the_opening_after_a_blackout_is_known_within_the_schedule() {
-    let holiday = [blackout("UTC", "2026-12-19", "2027-01-04")];
+    let holiday = [year_end()];
     let (windows, always) = (twice_a_week(&holiday), Schedule::of(&[window(&EVERY_DAY, 0, 24)], now()).without(&holiday, now()));
     let after = |latest| (windows.opening_after(at(latest)), always.opening_after(at(latest)));
     let both = |windows, always| (Some(at(windows)), Some(at(always)));
@@ -133,6 +126,7 @@ fn the_opening_after_a_blackout_is_known_within_the_schedule() {
     assert_eq!(after("2026-12-16T02:00:00Z"), both("2027-01-06T02:00:00Z", "2026-12-16T02:00:00Z"));
     assert_eq!(after("2026-12-25T00:00:00Z"), both("2027-01-06T02:00:00Z", "2027-01-05T00:00:00Z"));
     assert_eq!(after("2028-02-01T00:00:00Z"), (None, None));
+    assert_eq!(windows.next_start(at("2026-12-16T03:00:00Z")), Some(at("2027-01-06T02:00:00Z")));
 }
 
 #[test]
@@ -144,7 +138,7 @@ fn chances_trigger_nothing_where_no_blackout_is_ahead() {
     assert_eq!(by_chances(&twice_a_week(&[blackout("UTC", "2026-11-20", "2026-11-30")]), latest), (None, None));
     assert_eq!(by_chances(&twice_a_week(&[blackout("UTC", "2028-02-01", "2028-02-02")]), latest), (None, None));
     // Nor for a deadline beyond what the schedule knows.
-    let holiday = twice_a_week(&[blackout("UTC", "2026-12-19", "2027-01-04")]);
+    let holiday = twice_a_week(&[year_end()]);
     assert_eq!(by_chances(&holiday, at("2028-06-01T00:00:00Z")), (None, None));
     // Everything is closed as far back as is known.
     let closed = twice_a_week(&[blackout("UTC", "2026-01-01", "2027-12-31")]);
@@ -183,10 +177,4 @@ proptest! {
             prop_assert_eq!(few, now >= low.min(latest + CADENCE), "{}", low);
         }
     }
-}
-
-#[test]
-fn the_next_window_is_the_next_one_outside_of_blackouts() {
-    let schedule = twice_a_week(&[blackout("UTC", "2026-12-19", "2027-01-04")]);
-    assert_eq!(schedule.next_start(at("2026-12-16T03:00:00Z")), Some(at("2027-01-06T02:00:00Z")));
 }

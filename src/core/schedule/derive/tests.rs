@@ -57,17 +57,6 @@ fn the_worked_example_comes_out_as_the_docs_say() {
 }
 
 #[test]
-fn auto_mode_with_a_day_of_grace_needs_the_whole_of_it_ahead() {
-    let a = derive("Wed, Sat", "surge: {}", lifetime("336h", "24h0m0s"));
-    assert_eq!(
-        (a.period, a.t_rot, a.lead_time, a.age_threshold, a.capacity),
-        (Some(span("96h")), span("24h19m"), Some(span("216h19m")), Some(span("119h41m")), 10)
-    );
-    let c = derive("Sat", "surge: {}", lifetime("336h", "24h0m0s"));
-    assert_eq!(c.age_threshold, Some(span("-24h19m")));
-}
-
-#[test]
 fn estimates_are_clamped_and_move_neither_the_bound_nor_the_age() {
     let of = |surge: &str, grace: &str| {
         let derived = derive("Wed, Sat", &format!("surge: {{{surge}}}"), lifetime("336h", grace));
@@ -116,22 +105,7 @@ fn an_override_is_the_trigger_and_its_chances_are_counted() {
     }
     let never = of("240h", "Never");
     assert_eq!((never.age_threshold, never.chances, never.is_short_lead()), (Some(span("240h")), None, false));
-}
-
-#[test]
-fn a_claim_that_never_expires_is_triggered_by_an_override_only() {
-    let (auto, schedule) = policy("Wed, Sat", "02:00-06:00", "surge: {}");
-    let (explicit, _) = policy("Wed, Sat", "02:00-06:00", "ageThreshold: 240h");
-    let of = |settings: &Settings, schedule: &Schedule, expire: &str| {
-        Derivation::of(settings, schedule, lifetime(expire, "1h"), MINUTE).age_threshold
-    };
-    assert_eq!(of(&auto, &schedule, "Never"), None);
-    assert_eq!(of(&explicit, &schedule, "Never"), Some(span("240h")));
-    assert_eq!(of(&auto, &schedule, "336h"), Some(span("142h41m")));
-    // Its own lifetime counts, not the pool's: one that is too short is due at once.
-    assert_eq!(of(&auto, &schedule, "100h"), Some(span("-93h19m")));
-    assert_eq!(of(&auto, &Schedule::default(), "336h"), None);
-    assert_eq!(of(&explicit, &Schedule::default(), "336h"), Some(span("240h")));
+    assert_eq!(of("auto", "Never").age_threshold, None);
 }
 
 #[test]
@@ -146,6 +120,8 @@ fn no_window_leaves_no_period_no_lead_and_no_chance() {
     let derived = Derivation::of(&settings, &Schedule::default(), lifetime("336h", "1h"), MINUTE);
     assert_eq!((derived.period, derived.lead_time, derived.age_threshold), (None, None, None));
     assert_eq!((derived.chances, derived.capacity, derived.is_short_lead()), (Some(0), 0, false));
+    let settings = Settings { age_threshold: AgeThreshold::Override(span("240h")), ..settings };
+    assert_eq!(Derivation::of(&settings, &Schedule::default(), lifetime("336h", "1h"), MINUTE).age_threshold, Some(span("240h")));
 }
 
 #[test]

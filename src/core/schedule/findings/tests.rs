@@ -4,24 +4,22 @@ use serde_json::{Value, json};
 
 use super::*;
 use crate::{
-    api::{karpenter::TEMPLATE_DRIFT, time::parse_annotation},
+    api::karpenter::TEMPLATE_DRIFT,
     policy::read,
+    rotation::tests::fleet::{at, merged, typed},
     schedule::derive::Lifetime,
 };
 
 /// The findings on a pool whose template lives 336h with an hour of grace, under a policy with Wed and Sat 02:00-06:00
 /// in Tokyo, as `Code: message`. The given fields replace those of the policy's spec and of the pool's.
 fn found(spec: Value, pool: Value, claims: usize) -> Vec<String> {
-    let mut policy = json!({
+    let policy = json!({
         "nodePoolSelector": {},
         "maintenanceWindows": [{"timezone": "Asia/Tokyo", "days": ["Wed", "Sat"], "start": "02:00", "end": "06:00"}],
     });
-    merge(&mut policy, &spec);
-    let mut object = json!({"spec": {"template": {"spec": {"expireAfter": "336h", "terminationGracePeriod": "1h"}}}});
-    merge(&mut object, &pool);
-    let pool: NodePool = serde_json::from_value(object).unwrap();
-    let policy = read::policy(&json!({"spec": policy}));
-    let schedule = Schedule::of(&policy.settings.windows, parse_annotation("2026-12-01T00:00:00Z").unwrap());
+    let pool: NodePool = typed(&merged(template("336h", "1h"), &pool));
+    let policy = read::policy(&json!({"spec": merged(policy, &spec)}));
+    let schedule = Schedule::of(&policy.settings.windows, at("2026-12-01T00:00:00Z"));
     let template = &pool.spec.template.spec;
     let lifetime = Lifetime { expire_after: template.expire_after(), grace: template.grace() };
     let derivation = Derivation::of(&policy.settings, &schedule, lifetime, TimeDelta::minutes(1));
@@ -40,12 +38,8 @@ fn names(spec: Value, pool: Value, claims: usize) -> Vec<String> {
     found(spec, pool, claims).iter().map(|text| text.split(':').next().unwrap().to_owned()).collect()
 }
 
-fn template(expire_after: &str, grace: &str) -> Value {
+fn template(expire_after: &str, grace: impl serde::Serialize) -> Value {
     json!({"spec": {"template": {"spec": {"expireAfter": expire_after, "terminationGracePeriod": grace}}}})
-}
-
-fn surge(fields: Value) -> Value {
-    json!({"surge": fields})
 }
 
 const NONE: [&str; 0] = [];
@@ -65,22 +59,44 @@ fn no_windows() {
 }
 
 #[test]
-fn k_below_one() {
-    assert_eq!(
-        found(json!({"minRotationChances": 0}), json!({}), 6),
-        ["KBelowOne: minRotationChances is 0: set it to at least 1, better 2"]
-    );
-}
-
-#[test]
-fn k_below_two() {
-    assert_eq!(
-        found(json!({"minRotationChances": 1}), json!({}), 6),
-        [
-            "KBelowTwo: minRotationChances is 1, and a node that misses its one window expires at an hour nobody chose: set minRotationChances to 2"
-        ]
-    );
-    assert_eq!(found(json!({"minRotationChances": 2}), json!({}), 6), NONE);
+fn a_setting_just_beyond_its_bound() {
+    for (path, beyond_and_within, finding) in [
+        ("minRotationChances", json!([0, 2]), "KBelowOne: minRotationChances is 0: set it to at least 1, better 2"),
+        (
+            "minRotationChances",
+            json!([1, 2]),
+            "KBelowTwo: minRotationChances is 1, and a node that misses its one window expires at an hour nobody chose: \
+             set minRotationChances to 2",
+        ),
+        (
+            "ageThreshold",
+            json!(["142h42m", "142h41m"]),
+            "OverrideGBelowK: ageThreshold 142h42m guarantees G = 1 chances, floor((expireAfter 336h - t_rot 1h19m - 142h42m) / P 96h \
+             (from the opening of 2026-11-27T17:00:00Z to that of 2026-12-01T17:00:00Z)), fewer than minRotationChances 2: set \
+             ageThreshold to auto",
+        ),
+        (
+            "surge.retryBackoff",
+            json!(["14m59s", "15m"]),
+            "RetryBackoffShort: retryBackoff 14m59s is shorter than readyTimeout 15m: a node is tried again sooner than its attempt \
+             may take; raise it to 15m or more",
+        ),
+        (
+            "surge.provisioningEstimate",
+            json!(["15m1s", "15m"]),
+            "ProvisioningEstimateAboveReadyTimeout: provisioningEstimate 15m1s is above readyTimeout 15m, which is taken instead: \
+             lower it to 15m",
+        ),
+        (
+            "surge.drainEstimate",
+            json!(["1h1s", "1h"]),
+            "DrainEstimateAboveTGP: drainEstimate 1h1s is above terminationGracePeriod 1h, which is taken instead: lower it to 1h",
+        ),
+    ] {
+        let spec = |index: usize| path.rsplit('.').fold(beyond_and_within[index].clone(), |value, field| json!({field: value}));
+        assert_eq!(found(spec(0), json!({}), 5), [finding]);
+        assert_eq!(found(spec(1), json!({}), 5), NONE, "{path}");
+    }
 }
 
 #[test]
@@ -133,17 +149,6 @@ fn override_g_below_one() {
 }
 
 #[test]
-fn override_g_below_k() {
-    assert_eq!(
-        found(json!({"ageThreshold": "142h42m"}), json!({}), 6),
-        ["OverrideGBelowK: ageThreshold 142h42m guarantees G = 1 chances, floor((expireAfter 336h - t_rot 1h19m - 142h42m) / P 96h \
-             (from the opening of 2026-11-27T17:00:00Z to that of 2026-12-01T17:00:00Z)), fewer than minRotationChances 2: set \
-             ageThreshold to auto"]
-    );
-    assert_eq!(found(json!({"ageThreshold": "142h41m"}), json!({}), 6), NONE);
-}
-
-#[test]
 fn a_very_aggressive() {
     assert_eq!(
         found(json!({}), template("289h18m", "1h"), 6),
@@ -155,18 +160,14 @@ fn a_very_aggressive() {
 
 #[test]
 fn grace_unset() {
-    assert_eq!(
-        found(json!({}), json!({"spec": {"template": {"spec": {"terminationGracePeriod": null}}}}), 6),
-        ["TGPUnset: terminationGracePeriod of the NodePool is unset: a drain may last for ever, and drainTimeout 1h stands for it \
-             in every formula; set it in the NodePool's template, unless Pods with karpenter.sh/do-not-disrupt must finish their work: \
-             Karpenter ends them when it is over"]
-    );
-    assert_eq!(
-        found(json!({}), template("336h", "soon"), 6),
-        ["TGPUnset: terminationGracePeriod of the NodePool can't be read (\"soon\"): a drain may last for ever, and drainTimeout 1h \
-             stands for it in every formula; set it in the NodePool's template, unless Pods with karpenter.sh/do-not-disrupt must finish their work: \
-             Karpenter ends them when it is over"]
-    );
+    for (grace, state) in [(None, "is unset"), (Some("soon"), "can't be read (\"soon\")")] {
+        let expected = format!(
+            "TGPUnset: terminationGracePeriod of the NodePool {state}: a drain may last for ever, and drainTimeout 1h stands for it in \
+             every formula; set it in the NodePool's template, unless Pods with karpenter.sh/do-not-disrupt must finish their work: \
+             Karpenter ends them when it is over"
+        );
+        assert_eq!(found(json!({}), template("336h", grace), 6), [expected]);
+    }
     assert_eq!(found(json!({}), template("336h", "0s"), 6), NONE);
 }
 
@@ -183,7 +184,7 @@ fn hard_cap_exceeded() {
              expireAfter to 479h"]
     );
     assert_eq!(found(json!({}), auto_mode(template("480h", "24h")), 6), NONE);
-    let unset = |expire: &str| json!({"spec": {"template": {"spec": {"expireAfter": expire, "terminationGracePeriod": null}}}});
+    let unset = |expire| template(expire, Value::Null);
     assert_eq!(names(json!({}), auto_mode(unset("480h1m")), 6), ["HardCapExceeded"]);
     assert_eq!(names(json!({}), auto_mode(unset("Never")), 6), ["HardCapExceeded"]);
     assert_eq!(names(json!({}), auto_mode(unset("720h")), 400), ["HardCapExceeded", "ThroughputBelowArrival"]);
@@ -254,16 +255,6 @@ fn whoever_follows_the_advice_has_no_finding_left() {
 }
 
 #[test]
-fn retry_backoff_short() {
-    assert_eq!(
-        found(surge(json!({"retryBackoff": "14m59s"})), json!({}), 6),
-        ["RetryBackoffShort: retryBackoff 14m59s is shorter than readyTimeout 15m: a node is tried again sooner than its attempt \
-             may take; raise it to 15m or more"]
-    );
-    assert_eq!(found(surge(json!({"retryBackoff": "15m"})), json!({}), 6), NONE);
-}
-
-#[test]
 fn throughput_below_arrival() {
     assert_eq!(
         found(json!({}), json!({}), 15),
@@ -313,25 +304,6 @@ fn rotation_spans_next_window() {
              that starts late costs the next window a start; leave more time between them, or join them"]
     );
     assert_eq!(found(second("04:25"), json!({}), 6), NONE);
-}
-
-#[test]
-fn provisioning_estimate_above_ready_timeout() {
-    assert_eq!(
-        found(surge(json!({"provisioningEstimate": "15m1s"})), json!({}), 6),
-        ["ProvisioningEstimateAboveReadyTimeout: provisioningEstimate 15m1s is above readyTimeout 15m, which is taken instead: \
-             lower it to 15m"]
-    );
-    assert_eq!(found(surge(json!({"provisioningEstimate": "15m"})), json!({}), 6), NONE);
-}
-
-#[test]
-fn drain_estimate_above_grace() {
-    assert_eq!(
-        found(surge(json!({"drainEstimate": "1h1s"})), json!({}), 5),
-        ["DrainEstimateAboveTGP: drainEstimate 1h1s is above terminationGracePeriod 1h, which is taken instead: lower it to 1h"]
-    );
-    assert_eq!(found(surge(json!({"drainEstimate": "1h"})), json!({}), 5), NONE);
 }
 
 #[test]

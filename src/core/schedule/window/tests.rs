@@ -1,15 +1,11 @@
 use chrono::Weekday::{self, Fri, Mon, Sat, Sun, Thu, Tue, Wed};
 
 use super::*;
-use crate::api::time::parse_annotation;
+use crate::rotation::tests::fleet::at;
 
 mod oracle;
 
 const EVERY_DAY: [Weekday; 7] = [Mon, Tue, Wed, Thu, Fri, Sat, Sun];
-
-fn at(text: &str) -> Time {
-    parse_annotation(text).unwrap()
-}
 
 /// An entry, as `("America/New_York", &[Sun], "02:00-03:00")`.
 fn window(zone: &str, days: &[Weekday], times: &str) -> Window {

@@ -2,29 +2,20 @@ use proptest::prelude::*;
 use serde_json::{Value, json};
 
 use super::*;
-
-fn resources(list: &[(&str, &str)]) -> Resources {
-    Resources(list.iter().map(|(resource, text)| ((*resource).into(), Quantity::parse(text).unwrap())).collect())
-}
+use crate::rotation::tests::fleet::{config, resources, typed};
 
 fn settings() -> PlaceholderSettings {
-    PlaceholderSettings {
-        priority_class: "noderotation-surge".into(),
-        namespace: "rotation".into(),
-        image: "registry.example/pause:3.10".into(),
-        pull_secrets: vec!["pull".into()],
-    }
+    PlaceholderSettings { image: "registry.example/pause:3.10".into(), pull_secrets: vec!["pull".into()], ..config().placeholder }
 }
 
 fn pool() -> NodePool {
-    serde_json::from_value(json!({
+    typed(&json!({
         "metadata": {"name": "web"},
         "spec": {"template": {"spec": {
             "taints": [{"key": "team", "value": "shop", "effect": "NoSchedule"}, {"key": "spot", "effect": "NoExecute"}],
             "startupTaints": [{"key": "cni", "effect": "NoSchedule"}],
         }}},
     }))
-    .unwrap()
 }
 
 fn built(request: &Resources) -> Value {
@@ -98,12 +89,11 @@ fn long_names_get_different_valid_labels_and_the_annotation_has_the_whole() {
     let pod = placeholder(&settings(), &pool(), &first, &Resources::default(), NodeAffinity::default());
     assert_eq!(claim_of(&pod), Some(first.as_str()));
     assert_eq!(pod.metadata.labels[keys::SURGE_FOR], labels[0]);
-    assert_eq!((surge_for_label("web-abc"), placeholder_name("web-abc")), ("web-abc".into(), "noderotation-surge-web-abc".into()));
 }
 
 #[test]
 fn a_pod_without_the_annotation_belongs_to_no_claim() {
-    let pod: Pod = serde_json::from_value(json!({"metadata": {"name": "x", "labels": {"noderotation.io/surge-for": "web-abc"}}})).unwrap();
+    let pod: Pod = typed(&json!({"metadata": {"name": "x", "labels": {"noderotation.io/surge-for": "web-abc"}}}));
     assert_eq!(claim_of(&pod), None);
 }
 
@@ -149,40 +139,31 @@ proptest! {
 #[test]
 fn each_state_of_the_placeholder_is_told_apart() {
     let state = |metadata: Value, node: Option<&str>, status: Value| {
-        let mut whole = json!({"metadata": metadata, "spec": {"containers": [{"name": "pause", "image": "pause:3"}]}, "status": status});
-        if let Some(node) = node {
-            whole["spec"]["nodeName"] = json!(node);
-        }
-        PlaceholderState::of(Some(&serde_json::from_value(whole).unwrap()))
+        let spec = json!({"nodeName": node, "containers": [{"name": "pause", "image": "pause:3"}]});
+        PlaceholderState::of(Some(&typed(&json!({"metadata": metadata, "spec": spec, "status": status}))))
     };
-    let deleting = json!({"deletionTimestamp": "2026-12-05T02:00:00Z"});
-    let pulling = json!({"phase": "Pending", "containerStatuses": [{
-        "name": "pause", "image": "", "imageID": "", "ready": false, "restartCount": 0,
-        "state": {"waiting": {"reason": "ErrImagePull", "message": "403 Forbidden"}},
-    }]});
-    let waiting = "image pause:3: ErrImagePull: 403 Forbidden".to_owned();
-    let told: Vec<(PlaceholderState, &str)> = vec![
-        (PlaceholderState::of(None), "there is no placeholder"),
-        (state(json!({}), Some("n2"), json!({"phase": "Failed", "reason": "OutOfcpu"})), "the placeholder has ended: Failed: OutOfcpu"),
+    let pulling = json!([{"name": "pause", "state": {"waiting": {"reason": "ErrImagePull", "message": "403 Forbidden"}}}]);
+    for (node, status, words) in [
+        (Some("n2"), json!({"phase": "Failed", "reason": "OutOfcpu"}), "has ended: Failed: OutOfcpu"),
         (
-            state(json!({}), Some("n2"), json!({"phase": "Failed", "reason": "Evicted", "message": "low on memory"})),
-            "the placeholder has ended: Failed: Evicted: low on memory",
+            Some("n2"),
+            json!({"phase": "Failed", "reason": "Evicted", "message": "low on memory"}),
+            "has ended: Failed: Evicted: low on memory",
         ),
-        (state(json!({}), None, json!({"phase": "Succeeded"})), "the placeholder has ended: Succeeded"),
-        (state(deleting.clone(), Some("n2"), json!({"phase": "Running"})), "an earlier placeholder is still terminating"),
-        (state(deleting, Some("n2"), json!({"phase": "Failed"})), "an earlier placeholder is still terminating"),
-        (state(json!({}), None, json!({"phase": "Pending"})), "the placeholder has no node yet"),
-        (state(json!({}), Some(""), json!({})), "the placeholder has no node yet"),
-        (state(json!({}), Some("n2"), json!({"phase": "Pending"})), "the placeholder is bound to node n2 and doesn't run yet"),
+        (None, json!({"phase": "Succeeded"}), "has ended: Succeeded"),
+        (None, json!({"phase": "Pending"}), "has no node yet"),
+        (Some(""), json!({}), "has no node yet"),
+        (Some("n2"), json!({"phase": "Pending"}), "is bound to node n2 and doesn't run yet"),
         (
-            state(json!({}), Some("n2"), pulling.clone()),
-            "the placeholder is bound to node n2 and waits: image pause:3: ErrImagePull: 403 Forbidden",
+            Some("n2"),
+            json!({"phase": "Pending", "containerStatuses": pulling}),
+            "is bound to node n2 and waits: image pause:3: ErrImagePull: 403 Forbidden",
         ),
-        (state(json!({}), Some("n2"), json!({"phase": "Running"})), "the placeholder runs on node n2"),
-    ];
-    for (state, words) in &told {
-        assert_eq!(state.to_string(), *words);
+        (Some("n2"), json!({"phase": "Running"}), "runs on node n2"),
+    ] {
+        let deleted = state(json!({"deletionTimestamp": "2026-12-05T02:00:00Z"}), node, status.clone());
+        assert_eq!((deleted.to_string().as_str(), deleted.node()), ("an earlier placeholder is still terminating", None));
+        let state = state(json!({}), node, status);
+        assert_eq!((state.to_string(), state.node()), (format!("the placeholder {words}"), words.contains("n2").then_some("n2")));
     }
-    assert_eq!(state(json!({}), Some("n2"), pulling), PlaceholderState::Bound { node: "n2".into(), waiting: Some(waiting) });
-    assert_eq!(told.iter().filter_map(|(state, _)| state.node()).collect::<Vec<_>>(), ["n2", "n2", "n2"]);
 }

@@ -1,25 +1,27 @@
 use serde_json::json;
 
 use super::*;
-use crate::api::quantity::Quantity;
+use crate::{
+    api::quantity::Quantity,
+    rotation::tests::fleet::{resources, typed},
+};
 
 fn pods() -> Vec<Pod> {
-    serde_json::from_value(json!([
+    typed(&json!([
         {"metadata": {"name": "trainer", "namespace": "ml"}, "spec": {"containers": [{"name": "a", "resources": {
             "requests": {"cpu": "1500m", "memory": "2950Mi", "example.com/gpu": "2", "hugepages-2Mi": "64Mi"},
             "limits": {"example.com/gpu": "2", "hugepages-2Mi": "64Mi"}}}]}},
         {"metadata": {"name": "agent", "namespace": "ml", "ownerReferences": [{"apiVersion": "apps/v1", "kind": "DaemonSet", "name": "agent", "uid": "u"}]},
          "spec": {"containers": [{"name": "a", "resources": {"requests": {"cpu": "100m", "memory": "100Mi"}}}]}},
     ]))
-    .unwrap()
 }
 
 fn node() -> Node {
-    serde_json::from_value(json!({"metadata": {"name": "n1"}, "status": {"allocatable": {"memory": "3060Mi"}}})).unwrap()
+    typed(&json!({"metadata": {"name": "n1"}, "status": {"allocatable": {"memory": "3060Mi"}}}))
 }
 
 fn claim(allocatable: serde_json::Value) -> NodeClaim {
-    serde_json::from_value(json!({"metadata": {"name": "gpu-1"}, "status": {"allocatable": allocatable}})).unwrap()
+    typed(&json!({"metadata": {"name": "gpu-1"}, "status": {"allocatable": allocatable}}))
 }
 
 /// Case C09, end to end: summed, clamped, and valid as a Pod.
@@ -29,7 +31,7 @@ fn the_request_is_what_the_pods_need_within_what_karpenter_plans_with() {
     let clamp = request(Reservation::Pods, &claim, &node(), &pods()).unwrap();
     let quantity = |text| Quantity::parse(text).unwrap();
     let request = [("cpu", "1500m"), ("example.com/gpu", "2"), ("hugepages-2Mi", "64Mi"), ("memory", "2933Mi")];
-    assert_eq!(clamp.request.0, request.map(|(resource, text)| (resource.to_owned(), quantity(text))).into());
+    assert_eq!(clamp.request, resources(&request));
     let memory = Limited { resource: "memory".into(), wanted: quantity("2950Mi"), limit: quantity("2933Mi") };
     assert_eq!((clamp.clamped, clamp.refused), (vec![memory], vec![]));
 }
@@ -42,9 +44,6 @@ fn an_unreadable_quantity_names_pool_object_and_path() {
         r#"NodeClaim gpu-1: status.allocatable.memory: "3033 Mi" is no quantity"#
     );
     let mut broken = pods();
-    broken[1] = serde_json::from_value(json!({"metadata": {"name": "agent", "namespace": "ml",
-        "ownerReferences": [{"apiVersion": "apps/v1", "kind": "DaemonSet", "name": "agent", "uid": "u"}]},
-        "spec": {"containers": [], "overhead": {"cpu": "?"}}}))
-    .unwrap();
+    broken[1].spec = typed(&json!({"containers": [], "overhead": {"cpu": "?"}}));
     assert_eq!(told(&claim(json!({})), &broken), r#"Pod ml/agent: spec.overhead.cpu: "?" is no quantity"#);
 }

@@ -70,8 +70,6 @@ enum Command {
     /// Print the RotationPolicy CustomResourceDefinition as YAML
     Crd,
     Completion(completion::CompletionArgs),
-    #[command(skip)]
-    Complete(completion::Question),
 }
 
 /// Commands that need a cluster.
@@ -89,22 +87,21 @@ enum OnCluster {
 
 impl Cli {
     /// Parses the command line. If the program runs as a plugin of kubectl (a file named `kubectl-noderotation`), help
-    /// shows `kubectl noderotation`.
+    /// shows `kubectl noderotation`. Help, mistakes and a shell's question for completions end the process.
     pub fn typed() -> Self {
         let arguments: Vec<_> = std::env::args_os().collect();
         if let Some(question) = completion::Question::of(&arguments) {
-            return Self { command: Command::Complete(question) };
+            std::process::exit(question.answer() as i32);
         }
         let is_empty = |flag: &clap::Arg| flag.get_env().and_then(std::env::var_os).is_some_and(|value| value.is_empty());
-        let command = Self::command_as(arguments.first().map(AsRef::as_ref))
-            .mut_subcommands(|command| command.mut_args(|flag| if is_empty(&flag) { flag.env(None) } else { flag }));
+        // Help must not show the values of variables: they may hold a password.
+        let prepared = |flag| if is_empty(&flag) { flag.env(None) } else { flag.hide_env_values(true) };
+        let mut command = Self::command().mut_subcommands(|command| command.mut_args(prepared));
+        let name = arguments.first().and_then(|program| std::path::Path::new(program).file_stem()?.to_str());
+        if name.is_some_and(|name| name.starts_with("kubectl-")) {
+            command = command.bin_name("kubectl noderotation");
+        }
         command.try_get_matches().and_then(|matches| Self::from_arg_matches(&matches)).unwrap_or_else(|error| exit::usage(&error))
-    }
-
-    fn command_as(program: Option<&std::ffi::OsStr>) -> clap::Command {
-        let name = program.and_then(|program| std::path::Path::new(program).file_stem()?.to_str());
-        let command = Self::command();
-        if name.is_some_and(|name| name.starts_with("kubectl-")) { command.bin_name("kubectl noderotation") } else { command }
     }
 
     pub fn execute(self) -> ExitCode {
@@ -115,7 +112,6 @@ impl Cli {
             Command::Simulate(args) => simulate::run(*args),
             Command::Crd => print(CRD),
             Command::Completion(args) => completion::run(args),
-            Command::Complete(question) => question.answer(),
         }
     }
 }
@@ -127,10 +123,10 @@ impl OnCluster {
             Self::Run(args) => run::run(*args),
             Self::Plan(args) => plan::run(args),
             Self::Status(args) => status::run(args),
-            Self::Freeze(args) => freeze::freeze(args),
-            Self::Unfreeze(args) => freeze::unfreeze(args),
-            Self::Rotate(args) => rotate::run(args),
-            Self::Abort(args) => abort::run(args),
+            Self::Freeze(args) => args.consent.run(async |reached| freeze::freeze(&args, reached).await),
+            Self::Unfreeze(args) => args.consent.run(async |reached| freeze::unfreeze(&args, reached).await),
+            Self::Rotate(args) => args.consent.run(async |reached| rotate::rotate(&args, reached).await),
+            Self::Abort(args) => args.consent.run(async |reached| abort::abort(&args, reached).await),
         }
     }
 }

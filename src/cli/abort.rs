@@ -4,12 +4,7 @@ use std::time::Duration;
 
 use clap::Args;
 
-use super::{
-    ExitCode,
-    consent::ConsentArgs,
-    exit::{Ended, fail},
-    reach::{self, ReachArgs},
-};
+use super::{consent::ConsentArgs, exit::Ended, reach::Reached};
 use crate::{
     api::{
         keys,
@@ -19,7 +14,7 @@ use crate::{
     },
     cluster::Cluster,
     effect::Kind,
-    kube::{session::Session, stop::Stop},
+    kube::session::Session,
     pass::{Anchored, decided, take_step},
     rotation::{decide::schedules, scene::Config, step::Step},
     view::View,
@@ -44,32 +39,24 @@ pub struct AbortArgs {
     pool: String,
 
     #[command(flatten)]
-    consent: ConsentArgs,
-
-    #[command(flatten)]
-    reach: ReachArgs,
-}
-
-pub fn run(args: AbortArgs) -> ExitCode {
-    reach::run(async |stop| abort(&args, stop).await)
+    pub consent: ConsentArgs,
 }
 
 /// Writes the request on the NodePool: from now on, every pass undoes the rotation. Then takes the pool's step itself,
 /// so that it also works while no passes run.
-async fn abort(args: &AbortArgs, stop: &Stop) -> Result<ExitCode, Ended> {
-    let (reached, config) = (args.reach.client(stop).await?, args.reach.setup.config());
-    let shown = decide(&reached.session().await?, &config, &args.pool).await?;
+pub async fn abort(args: &AbortArgs, reached: &Reached) -> Result<String, Ended> {
+    let shown = decide(&reached.session().await?, &reached.config, &args.pool).await?;
     let request = (keys::ABORT, Some(shown.claim.as_str()));
-    let mut session = args.consent.write(&reached, &told(&args.pool, &shown.step), (Kind::NodePool, &shown.pool), request).await?;
+    let mut session = args.consent.write(reached, &told(&args.pool, &shown.step), (Kind::NodePool, &shown.pool), request).await?;
     if let Some(held) = session.take_lease(PATIENCE).await? {
-        return Ok(super::exit::print(&format!("The next pass ends the rotation on NodePool {}: {held}\n", args.pool)));
+        return Ok(format!("The next pass ends the rotation on NodePool {}: {held}", args.pool));
     }
-    let ended = undo(&session, &config, &args.pool, &shown).await;
+    let ended = undo(&session, &reached.config, &args.pool, &shown).await;
     session.close(None).await;
     ended
 }
 
-async fn undo(session: &Session, config: &Config, pool: &str, shown: &InFlight) -> Result<ExitCode, Ended> {
+async fn undo(session: &Session, config: &Config, pool: &str, shown: &InFlight) -> Result<String, Ended> {
     let InFlight { claim, step, .. } = decide(session, config, pool).await?;
     if claim != shown.claim {
         return Err(unchanged(&format!("another rotation is in flight on NodePool {pool} than was shown: look again")));
@@ -84,13 +71,13 @@ async fn undo(session: &Session, config: &Config, pool: &str, shown: &InFlight) 
     if performed.errors.is_empty() && anchor(&shown.pool) != Some(&claim) {
         let has_begun = step.assessment.marked.iter().any(|flight| flight.begun.is_some());
         let rest = if has_begun { " Karpenter finishes the replacements that it has begun." } else { "" };
-        return Ok(super::exit::print(&format!("The marks on NodePool {pool} are taken back.{rest}\n")));
+        return Ok(format!("The marks on NodePool {pool} are taken back.{rest}"));
     }
     if !performed.errors.is_empty() || performed.anchored != Anchored::Released {
         let why = if performed.errors.is_empty() { "something else changed meanwhile".into() } else { performed.errors.join("; ") };
-        return Err(fail(ExitCode::Failed, &format!("the rollback did not get to its end, and the next pass goes on with it: {why}")));
+        return Err(format!("the rollback did not get to its end, and the next pass goes on with it: {why}").into());
     }
-    Ok(super::exit::print(&format!("The rotation on NodePool {pool} is ended and undone.\n")))
+    Ok(format!("The rotation on NodePool {pool} is ended and undone."))
 }
 
 /// A rotation that can still be undone, and the step that undoes it.
@@ -116,7 +103,7 @@ async fn decide(session: &Session, config: &Config, name: &str) -> Result<InFlig
 }
 
 fn unchanged(why: &str) -> Ended {
-    fail(ExitCode::Failed, &format!("nothing was changed: {why}"))
+    format!("nothing was changed: {why}").into()
 }
 
 /// The claim whose rotation can still be undone; else the reason.
@@ -151,9 +138,7 @@ fn lines(step: &Step) -> Vec<String> {
 
 fn told(pool: &str, step: &Step) -> String {
     let mut text = format!("NodePool {pool}: {}", step.action.detail);
-    for (number, line) in lines(step).iter().enumerate() {
-        text.push_str(&format!("\n{:>3}. {line}", number + 1));
-    }
+    text.extend(lines(step).iter().zip(1..).map(|(line, number)| format!("\n{number:>3}. {line}")));
     text
 }
 

@@ -1,13 +1,13 @@
 //! Consent of the operator: a command shows the change, asks, and writes an annotation. The next passes obey it.
 
-use std::io::{IsTerminal, Write};
+use std::io::IsTerminal;
 
 use clap::Args;
 
 use super::{
     ExitCode,
-    exit::{Ended, fail},
-    reach::Reached,
+    exit::{Ended, fail, print, say},
+    reach::{ReachArgs, Reached},
 };
 use crate::{
     api::meta::Meta,
@@ -18,19 +18,27 @@ use crate::{
 /// Karpenter and passes write NodePools and NodeClaims all the time: a conflict says little.
 const TRIES: usize = 5;
 
-/// The flag that answers in advance.
-#[derive(Debug, Clone, Copy, Args)]
+/// The flags of all commands that steer passes.
+#[derive(Debug, Args)]
 pub struct ConsentArgs {
     /// Do it without asking
     #[arg(short, long)]
     yes: bool,
+
+    #[command(flatten)]
+    reach: ReachArgs,
 }
 
 impl ConsentArgs {
+    /// Runs a command, and prints the sentence that it ends with.
+    pub fn run(&self, command: impl AsyncFnOnce(&Reached) -> Result<String, Ended>) -> ExitCode {
+        self.reach.run(async |reached| Ok(print(&(command(reached).await? + "\n"))))
+    }
+
     /// Shows the change, asks, and sets an annotation (`None` removes it) of the NodePool or NodeClaim that was shown.
     /// Ends if the answer is no, if the object is gone, or if somebody else has changed this annotation meanwhile.
     pub async fn write(
-        self,
+        &self,
         reached: &Reached,
         change: &str,
         (kind, shown): (Kind, &Meta),
@@ -45,7 +53,7 @@ impl ConsentArgs {
         for _ in 0..TRIES {
             match session.annotate(&target, &seen, key, value).await? {
                 Written::Landed => return Ok(session),
-                Written::Gone => return Err(fail(ExitCode::Failed, &format!("{target} is gone; nothing was changed"))),
+                Written::Gone => return Err(unchanged(format!("{target} is gone")).into()),
                 Written::Changed => {}
             }
             let view = session.load_as_stored().await?;
@@ -58,11 +66,11 @@ impl ConsentArgs {
                 None => break,
             }
         }
-        Err(fail(ExitCode::Failed, &format!("{target} has changed since it was shown; nothing was changed: look again")))
+        Err(format!("{target} has changed since it was shown; nothing was changed: look again").into())
     }
 
-    pub fn ask(self, change: &str) -> Result<(), Ended> {
-        super::exit::say(change);
+    pub fn ask(&self, change: &str) -> Result<(), Ended> {
+        say(change);
         if self.yes {
             return Ok(());
         }
@@ -70,7 +78,6 @@ impl ConsentArgs {
             return Err(fail(ExitCode::Usage, "nothing was changed: there is no terminal to ask on; give --yes to do it without asking"));
         }
         eprint!("Go on? [y/N] ");
-        let _ = std::io::stderr().flush();
         let mut answer = String::new();
         let read = std::io::stdin().read_line(&mut answer);
         if read.is_ok() && ["y", "yes"].contains(&answer.trim().to_lowercase().as_str()) {
@@ -78,4 +85,8 @@ impl ConsentArgs {
         }
         Err(fail(ExitCode::Failed, "nothing was changed: the answer was not yes"))
     }
+}
+
+pub fn unchanged(why: String) -> String {
+    why + "; nothing was changed"
 }

@@ -53,7 +53,13 @@ impl Ended {
 
 impl From<Failure> for Ended {
     fn from(failure: Failure) -> Self {
-        fail(ExitCode::Failed, &failure.to_string())
+        failure.to_string().into()
+    }
+}
+
+impl From<String> for Ended {
+    fn from(why: String) -> Self {
+        Self { code: ExitCode::Failed, why }
     }
 }
 

@@ -8,7 +8,7 @@ use super::{
     consent::ConsentArgs,
     exit::{Ended, fail},
     only::exists,
-    reach::{self, ReachArgs, Reached},
+    reach::Reached,
     typed,
     when::Reader,
 };
@@ -55,10 +55,7 @@ pub struct FreezeArgs {
     span: Option<TimeDelta>,
 
     #[command(flatten)]
-    consent: ConsentArgs,
-
-    #[command(flatten)]
-    reach: ReachArgs,
+    pub consent: ConsentArgs,
 }
 
 /// Let rotations start on a NodePool again
@@ -73,10 +70,7 @@ pub struct UnfreezeArgs {
     all: bool,
 
     #[command(flatten)]
-    consent: ConsentArgs,
-
-    #[command(flatten)]
-    reach: ReachArgs,
+    pub consent: ConsentArgs,
 }
 
 /// The end of a freeze without --until and --for.
@@ -84,43 +78,30 @@ fn without_end() -> Time {
     DateTime::from_timestamp(253_402_300_799, 0).unwrap_or(Time::MAX_UTC)
 }
 
-pub fn freeze(args: FreezeArgs) -> ExitCode {
-    reach::run(async |stop| {
-        let reached = args.reach.client(stop).await?;
+pub async fn freeze(args: &FreezeArgs, reached: &Reached) -> Result<String, Ended> {
+    let session = reached.session().await?;
+    let now = session.now();
+    let until = args.until.or_else(|| args.span.map(|span| later(now, span))).unwrap_or_else(without_end);
+    let stamp = to_annotation(until);
+    if until <= now {
+        return Err(fail(ExitCode::Usage, &format!("{stamp} has passed: nothing would be frozen")));
+    }
+    let Some(name) = &args.pool else {
+        let span = span(until, lease(&session, reached).await?.freeze.as_deref(), Reader::at(now));
+        args.consent.ask(&format!("All NodePools: no rotation starts {span}. Drains that have begun go on."))?;
         let session = reached.session().await?;
-        let now = session.now();
-        let until = args.until.or_else(|| args.span.map(|span| later(now, span))).unwrap_or_else(without_end);
-        let stamp = to_annotation(until);
-        if until <= now {
-            return Err(fail(ExitCode::Usage, &format!("{stamp} has passed: nothing would be frozen")));
-        }
-        let Some(name) = &args.pool else {
-            let span = span(until, lease(&session, &args.reach).await?.freeze.as_deref(), now, Reader::Here);
-            args.consent.ask(&format!("All NodePools: no rotation starts {span}. Drains that have begun go on."))?;
-            let session = reached.session().await?;
-            let held = session.annotate_lease(keys::FREEZE, Some(&stamp)).await?.held(session.now());
-            let pass = if held.is_some() { " A pass is at work, and may still take one step in each." } else { "" };
-            return Ok(super::exit::print(&format!("All NodePools are frozen until {stamp}.{pass}\n")));
-        };
-        let pool = find(&session, name).await?;
-        let change = told(&pool, until, now, Reader::Here);
-        args.consent.write(&reached, &change, (Kind::NodePool, &pool.metadata), (keys::FREEZE, Some(&stamp))).await?;
-        Ok(super::exit::print(&format!("NodePool {name} is frozen until {stamp}.\n")))
-    })
+        let held = session.annotate_lease(keys::FREEZE, Some(&stamp)).await?.held(session.now());
+        let pass = if held.is_some() { " A pass is at work, and may still take one step in each." } else { "" };
+        return Ok(format!("All NodePools are frozen until {stamp}.{pass}"));
+    };
+    let pool = find(&session, name).await?;
+    let change = told(&pool, until, Reader::at(now));
+    args.consent.write(reached, &change, (Kind::NodePool, &pool.metadata), (keys::FREEZE, Some(&stamp))).await?;
+    Ok(format!("NodePool {name} is frozen until {stamp}."))
 }
 
-pub fn unfreeze(args: UnfreezeArgs) -> ExitCode {
-    reach::run(async |stop| {
-        let reached = args.reach.client(stop).await?;
-        let done = match &args.pool {
-            Some(name) => unfreeze_pool(&args, &reached, name).await?,
-            None => unfreeze_all(&args, &reached).await?.into(),
-        };
-        Ok(super::exit::print(&format!("{done}\n")))
-    })
-}
-
-async fn unfreeze_pool(args: &UnfreezeArgs, reached: &Reached, name: &str) -> Result<String, Ended> {
+pub async fn unfreeze(args: &UnfreezeArgs, reached: &Reached) -> Result<String, Ended> {
+    let Some(name) = &args.pool else { return Ok(unfreeze_all(args, reached).await?.into()) };
     let session = reached.session().await?;
     let pool = find(&session, name).await?;
     let of_all = session.lease().await.ok().flatten().and_then(|lease| lease.freeze);
@@ -136,7 +117,7 @@ async fn unfreeze_pool(args: &UnfreezeArgs, reached: &Reached, name: &str) -> Re
 }
 
 async fn unfreeze_all(args: &UnfreezeArgs, reached: &Reached) -> Result<&'static str, Ended> {
-    let Some(frozen) = lease(&reached.session().await?, &args.reach).await?.freeze else {
+    let Some(frozen) = lease(&reached.session().await?, reached).await?.freeze else {
         return Ok("There is no freeze of all NodePools; nothing was changed.");
     };
     args.consent.ask(&format!("All NodePools: the freeze ({frozen}) is removed; rotations may start again."))?;
@@ -155,19 +136,19 @@ async fn forget(session: &Session, is_ended: impl Fn(&str, &Freeze) -> bool) {
 }
 
 /// A missing Lease is not created: in a wrong namespace, it would seem to stop passes that never read it.
-async fn lease(session: &Session, reach: &ReachArgs) -> Result<Record, Ended> {
+async fn lease(session: &Session, reached: &Reached) -> Result<Record, Ended> {
     let missing =
-        format!("there is no Lease in {}: no pass has ever run here, or passes have another namespace (-n)", reach.setup.namespace);
-    session.lease().await?.ok_or_else(|| fail(ExitCode::Failed, &missing))
+        format!("there is no Lease in {}: no pass has ever run here, or passes have another namespace (-n)", reached.terms.namespace);
+    session.lease().await?.ok_or(missing.into())
 }
 
-fn span(until: Time, before: Option<&str>, now: Time, reader: Reader) -> String {
-    let end = if until == without_end() { "until you unfreeze it".to_owned() } else { format!("until {}", reader.here(until, now)) };
+fn span(until: Time, before: Option<&str>, reader: Reader) -> String {
+    let end = if until == without_end() { "until you unfreeze it".to_owned() } else { format!("until {}", reader.here(until)) };
     end + &before.map(|before| format!(" (it was frozen until {before})")).unwrap_or_default()
 }
 
-fn told(pool: &NodePool, until: Time, now: Time, reader: Reader) -> String {
-    let (name, span) = (&pool.metadata.name, span(until, pool.metadata.annotation(keys::FREEZE), now, reader));
+fn told(pool: &NodePool, until: Time, reader: Reader) -> String {
+    let (name, span) = (&pool.metadata.name, span(until, pool.metadata.annotation(keys::FREEZE), reader));
     let draining = pool.metadata.annotation(keys::ACTIVE_ROTATION_STATE) == Some("draining");
     let flight = match anchor(&pool.metadata) {
         None => String::new(),
@@ -179,8 +160,8 @@ fn told(pool: &NodePool, until: Time, now: Time, reader: Reader) -> String {
 
 async fn find(session: &Session, name: &str) -> Result<Shared<NodePool>, Ended> {
     let view = session.load_as_stored().await?;
-    exists(&view, "NodePool", name, &view.pools).map_err(|missing| fail(ExitCode::Failed, &missing))?;
-    let unreadable = || fail(ExitCode::Failed, &format!("NodePool {name} can't be read; `noderotation plan` says why"));
+    exists(&view, "NodePool", name, &view.pools)?;
+    let unreadable = || format!("NodePool {name} can't be read; `noderotation plan` says why").into();
     view.pools.get(name).cloned().ok_or_else(unreadable)
 }
 
@@ -195,8 +176,8 @@ mod tests {
     #[test]
     fn what_a_freeze_means_is_told_for_the_pool_as_it_is() {
         let view = view();
-        let reader = Reader::In(Zone::UTC);
-        let told = |pool: &str, until: Time| told(&view.pools[pool], until, at(NOW), reader);
+        let reader = Reader { now: at(NOW), zone: Some(Zone::UTC) };
+        let told = |pool: &str, until: Time| told(&view.pools[pool], until, reader);
         assert_eq!(told("web", without_end()), "NodePool web: no rotation starts until you unfreeze it.");
         assert_eq!(
             told("batch", at("2026-12-05T04:00:00Z")),

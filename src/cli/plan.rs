@@ -8,13 +8,12 @@ use super::{
     ExitCode,
     exit::Ended,
     only::OnlyArgs,
-    reach::{self, ReachArgs},
+    reach::{ReachArgs, Reached},
     screen::{Format, OutputArgs, Screen, structured},
     when::Reader,
 };
 use crate::{
     api::keys::SURGE_PRIORITY_CLASS,
-    kube::stop::Stop,
     rotation::scene::{Config, LookAhead},
 };
 
@@ -42,11 +41,11 @@ pub struct PlanArgs {
     rehearse: bool,
 
     /// The --priority-class of passes, for --rehearse
-    #[arg(long, value_name = "NAME", default_value = SURGE_PRIORITY_CLASS, env = "NODEROTATION_PRIORITY_CLASS", hide_env_values = true)]
+    #[arg(long, value_name = "NAME", default_value = SURGE_PRIORITY_CLASS, env = "NODEROTATION_PRIORITY_CLASS")]
     priority_class: String,
 
     /// The --max-in-flight of passes [default: no limit]
-    #[arg(long, value_name = "N", env = "NODEROTATION_MAX_IN_FLIGHT", hide_env_values = true)]
+    #[arg(long, value_name = "N", env = "NODEROTATION_MAX_IN_FLIGHT")]
     max_in_flight: Option<NonZeroUsize>,
 
     #[command(flatten)]
@@ -68,21 +67,21 @@ pub fn run(args: PlanArgs) -> ExitCode {
     let look_ahead = args.only.pool.clone().map_or(LookAhead::Nowhere, LookAhead::In);
     let mut config = Config { rehearse: args.rehearse, max_in_flight, look_ahead, ..args.reach.setup.config() };
     config.placeholder.priority_class = args.priority_class;
-    reach::run(async |stop| plan(&args.reach, &config, &args.only, args.output, stop).await)
+    args.reach.run(async |reached| plan(reached, &config, &args.only, args.output).await)
 }
 
 /// Prints the plan of a pass with these settings.
 pub fn dry_run(reach: &ReachArgs, config: &Config) -> ExitCode {
-    reach::run(async |stop| plan(reach, config, &OnlyArgs::default(), OutputArgs::default(), stop).await)
+    reach.run(async |reached| plan(reached, config, &OnlyArgs::default(), OutputArgs::default()).await)
 }
 
-async fn plan(reach: &ReachArgs, config: &Config, only: &OnlyArgs, output: OutputArgs, stop: &Stop) -> Result<ExitCode, Ended> {
-    let (look, lease) = reach.client(stop).await?.look(config, only).await?;
+async fn plan(reached: &Reached, config: &Config, only: &OnlyArgs, output: OutputArgs) -> Result<ExitCode, Ended> {
+    let (look, lease) = reached.look(config, only).await?;
     let mut plan = Plan::of(&look, config);
     // Operators without the right to read Leases still get the plan.
     plan.lease_holder = lease.ok().flatten().and_then(|record| record.held(look.now)).map(|held| held.to_string());
     let screen = Screen::stdout(!output.no_headers);
-    let text = render(&plan, only.pool.is_some(), output.output, screen, Reader::Here);
+    let text = render(&plan, only.pool.is_some(), output.output, screen, Reader::at(plan.now));
     let is_judged = plan.errors.is_empty() && plan.pools.iter().all(|pool| pool.step.error.is_none());
     Ok(match super::exit::print(&text) {
         ExitCode::Done if !is_judged => ExitCode::Failed,

@@ -6,7 +6,6 @@ use std::{
     time::Duration,
 };
 
-use chrono::TimeDelta;
 use clap::Args;
 use http::Uri;
 
@@ -14,6 +13,7 @@ use super::{
     ExitCode,
     exit::{Ended, fail, wants_json},
     only::OnlyArgs,
+    screen::has_colour,
     setup::SetupArgs,
     typed,
 };
@@ -54,20 +54,20 @@ pub struct ConnectionArgs {
     /// The kubeconfig to use instead of $KUBECONFIG or ~/.kube/config
     ///
     /// In a Pod, without this flag and without a kubeconfig, the Pod's own ServiceAccount is used.
-    #[arg(long, value_name = "FILE", env = "NODEROTATION_KUBECONFIG", hide_env_values = true, help_heading = CONNECTION)]
+    #[arg(long, value_name = "FILE", env = "NODEROTATION_KUBECONFIG", help_heading = CONNECTION)]
     kubeconfig: Option<PathBuf>,
 
     /// The context of the kubeconfig to use instead of its current one
-    #[arg(long, value_name = "NAME", env = "NODEROTATION_CONTEXT", hide_env_values = true, help_heading = CONNECTION)]
+    #[arg(long, value_name = "NAME", env = "NODEROTATION_CONTEXT", help_heading = CONNECTION)]
     context: Option<String>,
 
     /// The user to impersonate, such as system:serviceaccount:NAMESPACE:NAME
-    #[arg(long = "as", value_name = "USER", env = "NODEROTATION_AS", hide_env_values = true, help_heading = CONNECTION)]
+    #[arg(long = "as", value_name = "USER", env = "NODEROTATION_AS", help_heading = CONNECTION)]
     impersonate: Option<String>,
 
     /// How long one request to the API server may take [default: 15s to read, 10s to write]
-    #[arg(long, value_name = "DURATION", value_parser = typed::span, env = "NODEROTATION_REQUEST_TIMEOUT", hide_env_values = true, help_heading = CONNECTION)]
-    request_timeout: Option<TimeDelta>,
+    #[arg(long, value_name = "DURATION", value_parser = typed::timeout, env = "NODEROTATION_REQUEST_TIMEOUT", help_heading = CONNECTION)]
+    request_timeout: Option<Duration>,
 }
 
 /// An operator's way to the cluster. Nothing was sent yet.
@@ -75,7 +75,8 @@ pub struct Reached {
     client: kube::Client,
     /// The server's URL, for errors.
     server: Uri,
-    terms: Terms,
+    pub terms: Terms,
+    pub config: Config,
 }
 
 /// The clock of log lines: the local one, until the API server's time is known.
@@ -90,15 +91,23 @@ impl ReachArgs {
         reach(&Target { kubeconfig, context, impersonate }).await
     }
 
-    /// The same for an operator's command.
-    pub async fn client(&self, stop: &Stop) -> Result<Reached, Ended> {
-        let (client, server) = self.connect().await.map_err(|error| fail(ExitCode::NotConnected, &chain(&error)))?;
-        Ok(Reached { client, server, terms: self.terms(BUDGET, stop) })
+    /// Runs an operator's command until it ends or a signal comes.
+    pub fn run(&self, command: impl AsyncFnOnce(&Reached) -> Result<ExitCode, Ended>) -> ExitCode {
+        start(if wants_json() { LogFormat::Json } else { LogFormat::Text }, FILTER, async |stop, _| {
+            let ended = match self.connect().await {
+                Ok((client, server)) => {
+                    command(&Reached { client, server, terms: self.terms(BUDGET, stop), config: self.setup.config() }).await
+                }
+                Err(error) => Err(fail(ExitCode::NotConnected, &chain(&error))),
+            };
+            let code = ended.unwrap_or_else(Ended::tell);
+            stop.requested().map_or(code, ExitCode::from)
+        })
     }
 
     /// How a session uses the cluster.
     pub fn terms(&self, deadline: Duration, stop: &Stop) -> Terms {
-        let request_timeout = self.connection.request_timeout.map(|limit| limit.to_std().unwrap_or_default());
+        let request_timeout = self.connection.request_timeout;
         Terms { namespace: self.setup.namespace.clone(), deadline, request_timeout, apart: TRUSTED, stop: stop.clone() }
     }
 }
@@ -116,8 +125,7 @@ impl Reached {
         let (proven, look, lease) = futures::join!(session.preflight(), pass::look(&session, config), session.lease());
         // The preflight says better what is missing.
         proven.map_err(|error| self.not_ready(&error))?;
-        let look = only.select(look?).map_err(|missing| fail(ExitCode::Failed, &missing))?;
-        Ok((look, lease))
+        Ok((only.select(look?)?, lease))
     }
 
     /// A session that has sent no request yet.
@@ -130,21 +138,13 @@ impl Reached {
     }
 }
 
-/// Runs an operator's command until it ends or a signal comes.
-pub fn run(command: impl AsyncFnOnce(&Stop) -> Result<ExitCode, Ended>) -> ExitCode {
-    start(if wants_json() { LogFormat::Json } else { LogFormat::Text }, FILTER, async |stop, _| {
-        let ended = command(stop).await.unwrap_or_else(Ended::tell);
-        stop.requested().map_or(ended, ExitCode::from)
-    })
-}
-
 /// Starts the log and the runtime, and runs a command to its end. `filter` holds unless the environment has another.
 pub fn start(format: LogFormat, filter: &str, command: impl AsyncFnOnce(&Stop, &LogClock) -> ExitCode) -> ExitCode {
     let clock = LogClock::default();
     let (local, heard) = (Clock::local(), Arc::clone(&clock));
     let now = move || heard.get().map_or_else(|| local.now(), |clock| clock.now());
     let given = std::env::var(log::FILTER_VARIABLE).ok().filter(|given| !given.is_empty());
-    if let Err(error) = log::init(format, given.as_deref().unwrap_or(filter), now) {
+    if let Err(error) = log::init(format, given.as_deref().unwrap_or(filter), has_colour(&std::io::stderr()), now) {
         return fail(ExitCode::Usage, &chain(&error)).tell();
     }
     let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {

@@ -7,22 +7,16 @@ use std::ops::Deref;
 use clap::Args;
 
 use super::{
-    ExitCode,
-    consent::ConsentArgs,
-    exit::{Ended, fail},
-    reach::{self, ReachArgs},
+    consent::{ConsentArgs, unchanged},
+    exit::Ended,
+    reach::Reached,
     when::Reader,
 };
 use crate::{
-    api::{
-        karpenter::NodeClaim,
-        keys,
-        time::{Time, to_annotation},
-    },
+    api::{karpenter::NodeClaim, keys, time::to_annotation},
     effect::Kind,
-    kube::stop::Stop,
     pass::{self, Look},
-    rotation::{decide::Decision, step::GateCode},
+    rotation::decide::Decision,
     view::View,
 };
 
@@ -46,29 +40,20 @@ pub struct RotateArgs {
     cancel: bool,
 
     #[command(flatten)]
-    consent: ConsentArgs,
-
-    #[command(flatten)]
-    reach: ReachArgs,
+    pub consent: ConsentArgs,
 }
 
-pub fn run(args: RotateArgs) -> ExitCode {
-    reach::run(async |stop| rotate(&args, stop).await)
-}
-
-async fn rotate(args: &RotateArgs, stop: &Stop) -> Result<ExitCode, Ended> {
-    let reached = args.reach.client(stop).await?;
+pub async fn rotate(args: &RotateArgs, reached: &Reached) -> Result<String, Ended> {
     if let Some(name) = &args.pool {
-        return pool::restart(args, &reached, name).await;
+        return pool::restart(args, reached, name).await;
     }
     let name = args.name.as_deref().unwrap_or_default();
-    let Look { view, decision, now } = pass::look(&reached.session().await?, &args.reach.setup.config()).await?;
-    let claim =
-        find(&view, name).ok_or_else(|| fail(ExitCode::Failed, &format!("there is no NodeClaim and no Node of one named {name}")))?;
-    let change = told(&decision, claim, now, Reader::Here).map_err(|why| fail(ExitCode::Failed, &why))?;
+    let Look { view, decision, now } = pass::look(&reached.session().await?, &reached.config).await?;
+    let claim = find(&view, name).ok_or_else(|| format!("there is no NodeClaim and no Node of one named {name}"))?;
+    let change = told(&decision, claim, Reader::at(now)).map_err(unchanged)?;
     let request = (keys::ROTATE_REQUESTED, Some(&*to_annotation(now)));
-    args.consent.write(&reached, &change, (Kind::NodeClaim, &claim.metadata), request).await?;
-    Ok(super::exit::print(&format!("NodeClaim {} is asked for; `noderotation plan` shows its turn.\n", claim.metadata.name)))
+    args.consent.write(reached, &change, (Kind::NodeClaim, &claim.metadata), request).await?;
+    Ok(format!("NodeClaim {} is asked for; `noderotation plan` shows its turn.", claim.metadata.name))
 }
 
 fn find<'a>(view: &'a View, name: &str) -> Option<&'a NodeClaim> {
@@ -76,38 +61,31 @@ fn find<'a>(view: &'a View, name: &str) -> Option<&'a NodeClaim> {
 }
 
 /// The effect of the request; the error says why it would have none.
-fn told(decision: &Decision, claim: &NodeClaim, now: Time, reader: Reader) -> Result<String, String> {
+fn told(decision: &Decision, claim: &NodeClaim, reader: Reader) -> Result<String, String> {
     let name = &claim.metadata.name;
     if claim.metadata.is_deleting() {
-        return Err(format!("NodeClaim {name} is being deleted already; nothing was changed"));
+        return Err(format!("NodeClaim {name} is being deleted already"));
     }
     let pool = claim.pool().unwrap_or_default();
-    let Some(step) = decision.steps.get(pool) else {
-        return Err(format!("NodeClaim {name} belongs to no NodePool that can be judged; nothing was changed"));
-    };
-    let seen = &step.assessment;
-    let Some(policy) = &seen.policy else {
-        return Err(format!("no RotationPolicy governs NodePool {pool}: NodeClaim {name} would never be rotated; nothing was changed"));
-    };
+    let seen = &decision.steps.get(pool).ok_or_else(|| format!("NodeClaim {name} belongs to no NodePool that can be judged"))?.assessment;
+    let policy = seen
+        .policy
+        .as_ref()
+        .ok_or_else(|| format!("no RotationPolicy governs NodePool {pool}: NodeClaim {name} would never be rotated"))?;
     if seen.flights().any(|flight| flight.claim == *name) {
-        return Err(format!("NodeClaim {name} is being rotated already; nothing was changed"));
+        return Err(format!("NodeClaim {name} is being rotated already"));
     }
     let node = claim.node().map(|node| format!(" (Node {node})")).unwrap_or_default();
-    let mut text = format!(
+    let asked = format!(
         "NodeClaim {name}{node} of NodePool {pool} is asked for under policy {policy}: it is rotated before those that are due by age."
     );
-    match (seen.window, seen.next_window) {
-        (Some(window), _) => text.push_str(&format!("\nThe window is open until {}.", reader.here(window.end, now))),
-        (None, Some(next)) => text.push_str(&format!("\nThe next window opens {}.", reader.here(next, now))),
-        (None, None) => text.push_str("\nNo window ever opens: nothing will start."),
-    }
-    for gate in seen.gates.iter().filter(|gate| gate.code != GateCode::WindowClosed) {
-        text.push_str(&format!("\nNothing starts yet: {}.", gate.detail));
-    }
-    if let Some(flight) = &seen.in_flight {
-        text.push_str(&format!("\nFirst the rotation of NodeClaim {} has to end.", flight.claim));
-    }
-    Ok(text)
+    let window = match (seen.window, seen.next_window) {
+        (Some(window), _) => format!("The window is open until {}.", reader.here(window.end)),
+        (None, Some(next)) => format!("The next window opens {}.", reader.here(next)),
+        (None, None) => "No window ever opens: nothing will start.".into(),
+    };
+    let first = seen.in_flight.as_ref().map(|flight| format!("First the rotation of NodeClaim {} has to end.", flight.claim));
+    Ok([asked, window].into_iter().chain(pool::closed_gates(seen)).chain(first).collect::<Vec<_>>().join("\n"))
 }
 
 #[cfg(test)]
@@ -118,14 +96,14 @@ mod tests {
     #[test]
     fn what_a_wish_comes_to_is_told_or_why_it_comes_to_nothing() {
         let Look { view, decision, now } = look();
-        let told = |name: &str| told(&decision, find(&view, name).unwrap(), now, Reader::In(Zone::UTC));
+        let told = |name: &str| told(&decision, find(&view, name).unwrap(), Reader { now, zone: Some(Zone::UTC) });
         assert_eq!(
             told("node-web-4").unwrap(),
             "NodeClaim web-4 (Node node-web-4) of NodePool web is asked for under policy nights: it is rotated before those that are due by age.\n\
              The window is open until Sat 05:00 (in 3h)."
         );
         assert!(told("api-1").unwrap().contains("The next window opens Mon 01:00 (in 1d23h)."));
-        assert_eq!(told("batch-1").unwrap_err(), "NodeClaim batch-1 is being rotated already; nothing was changed");
+        assert_eq!(told("batch-1").unwrap_err(), "NodeClaim batch-1 is being rotated already");
         assert!(told("alone-1").unwrap_err().starts_with("no RotationPolicy governs NodePool alone"));
         assert!(find(&view, "nobody").is_none());
     }

@@ -1,8 +1,7 @@
 //! `run`: one pass.
 
-use std::{ffi::OsString, num::NonZeroUsize, path::PathBuf};
+use std::{ffi::OsString, num::NonZeroUsize, path::PathBuf, time::Duration};
 
-use chrono::TimeDelta;
 use clap::{
     Args,
     builder::{BoolishValueParser, NonEmptyStringValueParser},
@@ -29,46 +28,46 @@ mod execute;
 #[command(after_long_help = EXIT_CODES)]
 pub struct RunArgs {
     /// Print the plan instead, as `noderotation plan` does, and write nothing to the cluster
-    #[arg(long, env = "NODEROTATION_DRY_RUN", hide_env_values = true, value_parser = BoolishValueParser::new())]
+    #[arg(long, env = "NODEROTATION_DRY_RUN", value_parser = BoolishValueParser::new())]
     dry_run: bool,
 
     /// With --dry-run: try the writes of a start by server-side dry run; needs the rights of a pass
     ///
     /// A real pass always tries them before a start.
-    #[arg(long, requires = "dry_run", env = "NODEROTATION_REHEARSE", hide_env_values = true, value_parser = BoolishValueParser::new())]
+    #[arg(long, requires = "dry_run", env = "NODEROTATION_REHEARSE", value_parser = BoolishValueParser::new())]
     rehearse: bool,
 
     #[command(flatten)]
     reach: ReachArgs,
 
     /// How long the whole pass may take, up to 2m; nothing is written after it
-    #[arg(long, value_name = "DURATION", default_value = "45s", value_parser = typed::span, env = "NODEROTATION_DEADLINE", hide_env_values = true)]
-    deadline: TimeDelta,
+    #[arg(long, value_name = "DURATION", default_value = "45s", value_parser = typed::timeout, env = "NODEROTATION_DEADLINE")]
+    deadline: Duration,
 
     /// How long to wait for the Lease while another run holds it [default: not at all]
     ///
     /// If the run that holds it now may take longer, its end is awaited: it may have been killed.
-    #[arg(long, value_name = "DURATION", value_parser = typed::span, env = "NODEROTATION_WAIT_FOR_LEASE", hide_env_values = true)]
-    wait_for_lease: Option<TimeDelta>,
+    #[arg(long, value_name = "DURATION", value_parser = typed::timeout, env = "NODEROTATION_WAIT_FOR_LEASE")]
+    wait_for_lease: Option<Duration>,
 
     /// How many NodePools to work on side by side
-    #[arg(long, value_name = "N", default_value = "8", value_parser = at_least_one, env = "NODEROTATION_CONCURRENCY", hide_env_values = true)]
+    #[arg(long, value_name = "N", default_value = "8", value_parser = at_least_one, env = "NODEROTATION_CONCURRENCY")]
     concurrency: NonZeroUsize,
 
     /// How many rotations may be in flight in the cluster, granted by earliest deadline [default: one in each NodePool]
-    #[arg(long, value_name = "N", value_parser = at_least_one, env = "NODEROTATION_MAX_IN_FLIGHT", hide_env_values = true)]
+    #[arg(long, value_name = "N", value_parser = at_least_one, env = "NODEROTATION_MAX_IN_FLIGHT")]
     max_in_flight: Option<NonZeroUsize>,
 
     /// The image of placeholder Pods: anything that does nothing until it is ended
-    #[arg(long, value_name = "IMAGE", default_value = DEFAULT_PLACEHOLDER_IMAGE, value_parser = NonEmptyStringValueParser::new(), env = "NODEROTATION_PLACEHOLDER_IMAGE", hide_env_values = true)]
+    #[arg(long, value_name = "IMAGE", default_value = DEFAULT_PLACEHOLDER_IMAGE, value_parser = NonEmptyStringValueParser::new(), env = "NODEROTATION_PLACEHOLDER_IMAGE")]
     placeholder_image: String,
 
     /// The PriorityClass of placeholder Pods
-    #[arg(long, value_name = "NAME", default_value = SURGE_PRIORITY_CLASS, value_parser = NonEmptyStringValueParser::new(), env = "NODEROTATION_PRIORITY_CLASS", hide_env_values = true)]
+    #[arg(long, value_name = "NAME", default_value = SURGE_PRIORITY_CLASS, value_parser = NonEmptyStringValueParser::new(), env = "NODEROTATION_PRIORITY_CLASS")]
     priority_class: String,
 
     /// A Secret in the namespace by which the placeholder's image is pulled; may be repeated, or separated by commas
-    #[arg(long = "image-pull-secret", value_name = "NAME", value_delimiter = ',', value_parser = NonEmptyStringValueParser::new(), env = "NODEROTATION_IMAGE_PULL_SECRET", hide_env_values = true)]
+    #[arg(long = "image-pull-secret", value_name = "NAME", value_delimiter = ',', value_parser = NonEmptyStringValueParser::new(), env = "NODEROTATION_IMAGE_PULL_SECRET")]
     image_pull_secrets: Vec<String>,
 
     #[command(flatten)]
@@ -79,27 +78,20 @@ pub struct RunArgs {
 #[command(next_help_heading = "Reporting")]
 struct ReportingArgs {
     /// The Pushgateway that metrics are pushed to, such as http://pushgateway.monitoring:9091
-    #[arg(long, value_name = "URL", env = "NODEROTATION_PUSHGATEWAY", hide_env_values = true)]
+    #[arg(long, value_name = "URL", env = "NODEROTATION_PUSHGATEWAY")]
     pushgateway: Option<String>,
 
     /// A label of the pushed group besides job="noderotation", such as cluster=blue; may be repeated, or separated by
     /// commas
-    #[arg(
-        long,
-        value_name = "NAME=VALUE",
-        value_delimiter = ',',
-        requires = "pushgateway",
-        env = "NODEROTATION_GROUPING",
-        hide_env_values = true
-    )]
+    #[arg(long, value_name = "NAME=VALUE", value_delimiter = ',', requires = "pushgateway", env = "NODEROTATION_GROUPING")]
     grouping: Vec<Grouping>,
 
     /// A file that metrics are written to, for a textfile collector; - is standard output
-    #[arg(long, value_name = "FILE", env = "NODEROTATION_METRICS_FILE", hide_env_values = true)]
+    #[arg(long, value_name = "FILE", env = "NODEROTATION_METRICS_FILE")]
     metrics_file: Option<PathBuf>,
 
     /// The shape of log lines, which go to standard error; NODEROTATION_LOG=debug tells more
-    #[arg(long, value_name = "FORMAT", value_enum, default_value_t, env = "NODEROTATION_LOG_FORMAT", hide_env_values = true)]
+    #[arg(long, value_name = "FORMAT", value_enum, default_value_t, env = "NODEROTATION_LOG_FORMAT")]
     log_format: LogFormat,
 }
 

@@ -3,9 +3,11 @@
 use std::io::IsTerminal;
 
 use clap::{Args, ValueEnum};
-use comfy_table::{Attribute, Cell, Color, ColumnConstraint, ContentArrangement, Row, Table, Width, presets::NOTHING};
+use comfy_table::{Attribute, Cell, Color, ColumnConstraint, ContentArrangement, Table, Width, presets::NOTHING};
 use serde::Serialize;
 use textwrap::{Options, WordSplitter, core::display_width};
+
+use crate::api::{time::Time, zone::Zone};
 
 /// Spaces between two columns.
 const GAP: u16 = 2;
@@ -58,13 +60,10 @@ pub struct Screen {
 }
 
 impl Screen {
-    /// Standard output. Pipes get no colour, and neither do terminals if `NO_COLOR` is set.
     pub fn stdout(headers: bool) -> Self {
-        let terminal = std::io::stdout().is_terminal();
-        let no_colour = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
-        let size = terminal.then(terminal_size::terminal_size).flatten();
-        let size = size.map(|(terminal_size::Width(width), terminal_size::Height(height))| (width, height));
-        Self { width: size.map(|size| size.0), height: size.map(|size| size.1), colour: terminal && !no_colour, headers }
+        let size = std::io::stdout().is_terminal().then(terminal_size::terminal_size).flatten();
+        let (width, height) = size.map(|(width, height)| (width.0, height.0)).unzip();
+        Self { width, height, colour: has_colour(&std::io::stdout()), headers }
     }
 
     /// Whether tables need shorter cells.
@@ -103,9 +102,7 @@ impl Screen {
         if self.headers {
             table.set_header(headers.iter().map(|header| Cell::new(header).add_attribute(Attribute::Bold)));
         }
-        for row in rows {
-            table.add_row(Row::from(row.into_iter().map(Styled::cell)));
-        }
+        table.add_rows(rows.into_iter().map(|row| row.into_iter().map(Styled::cell)));
         for column in table.column_iter_mut() {
             column.set_padding((0, GAP));
         }
@@ -158,6 +155,11 @@ impl Screen {
     }
 }
 
+/// Pipes get no colour, and neither do terminals if `NO_COLOR` is set.
+pub fn has_colour(stream: &impl IsTerminal) -> bool {
+    stream.is_terminal() && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty())
+}
+
 /// The length of each column's longest word, with the gap to the next column.
 fn words(headers: &[&str], rows: &[Vec<Styled>]) -> Vec<u16> {
     let longest = |text: &str| text.split_whitespace().map(display_width).max().unwrap_or_default();
@@ -169,25 +171,18 @@ fn words(headers: &[&str], rows: &[Vec<Styled>]) -> Vec<u16> {
 /// Escapes control characters, so that text from the cluster can't command a terminal. Our own colours stay, and
 /// [`CLEAR`] at the very start.
 pub fn printable(text: &str) -> String {
-    let mut rest = text.strip_prefix(CLEAR).unwrap_or(text);
-    let mut printable = text[..text.len() - rest.len()].to_owned();
-    while let Some(at) = rest.find(|letter: char| letter.is_control() && !matches!(letter, '\n' | '\t')) {
-        let (before, command) = rest.split_at(at);
-        printable.push_str(before);
-        let colour = command.strip_prefix("\u{1b}[").and_then(|codes| codes.split_once('m'));
-        rest = match colour.filter(|(codes, _)| COLOURS.contains(codes)) {
-            Some((codes, after)) => {
-                printable.push_str(&format!("\u{1b}[{codes}m"));
-                after
-            }
-            None => {
-                let mut letters = command.chars();
-                printable.extend(letters.next().into_iter().flat_map(char::escape_default));
-                letters.as_str()
-            }
-        };
+    let begin = if text.starts_with(CLEAR) { CLEAR.len() } else { 0 };
+    let is_colour =
+        |rest: &str| rest.strip_prefix("\u{1b}[").and_then(|rest| rest.split_once('m')).is_some_and(|(codes, _)| COLOURS.contains(&codes));
+    let mut printable = String::with_capacity(text.len());
+    for (at, letter) in text.char_indices() {
+        if !letter.is_control() || matches!(letter, '\n' | '\t') || at < begin || is_colour(&text[at..]) {
+            printable.push(letter);
+        } else {
+            printable.extend(letter.escape_default());
+        }
     }
-    printable + rest
+    printable
 }
 
 /// The meaning of a colour. The text says the same in words.
@@ -209,8 +204,13 @@ pub enum Tone {
 pub struct Styled(pub String, pub Tone);
 
 impl Styled {
-    pub fn plain(text: impl Into<String>) -> Self {
-        Self(text.into(), Tone::Plain)
+    pub fn plain(text: impl ToString) -> Self {
+        Self(text.to_string(), Tone::Plain)
+    }
+
+    /// A number of troubles, in this tone unless it is zero.
+    pub fn count(count: u64, tone: Tone) -> Self {
+        Self(count.to_string(), if count > 0 { tone } else { Tone::Plain })
     }
 
     fn cell(self) -> Cell {
@@ -224,6 +224,15 @@ impl Styled {
             Tone::Faint => cell.add_attribute(Attribute::Dim),
         }
     }
+}
+
+pub fn or_dash(text: Option<impl ToString>) -> Styled {
+    text.map_or(Styled::plain("-"), Styled::plain)
+}
+
+/// `Sat 2030-01-05 02:00`.
+pub fn minute(zone: Zone, time: Time) -> String {
+    zone.local(time).format("%a %Y-%m-%d %H:%M").to_string()
 }
 
 /// `1 node`, `2 nodes`.

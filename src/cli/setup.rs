@@ -17,11 +17,11 @@ pub const DEFAULT_PLACEHOLDER_IMAGE: &str =
 #[derive(Debug, Clone, Args)]
 pub struct SetupArgs {
     /// Where the program's Lease and its placeholder Pods live
-    #[arg(short, long, value_name = "NAME", default_value = DEFAULT_NAMESPACE, value_parser = NonEmptyStringValueParser::new(), env = "NODEROTATION_NAMESPACE", hide_env_values = true)]
+    #[arg(short, long, value_name = "NAME", default_value = DEFAULT_NAMESPACE, value_parser = NonEmptyStringValueParser::new(), env = "NODEROTATION_NAMESPACE")]
     pub namespace: String,
 
     /// How often passes are started; deadlines leave room for four of them
-    #[arg(long, value_name = "DURATION", default_value = "1m", value_parser = typed::span, env = "NODEROTATION_CADENCE", hide_env_values = true)]
+    #[arg(long, value_name = "DURATION", default_value = "1m", value_parser = typed::span, env = "NODEROTATION_CADENCE")]
     pub cadence: TimeDelta,
 }
 

@@ -142,7 +142,7 @@ struct TrialArgs {
 
     /// How many rotations passes let be in flight in the cluster, granted by earliest deadline [default: one in each
     /// NodePool]
-    #[arg(long, value_name = "N", env = "NODEROTATION_MAX_IN_FLIGHT", hide_env_values = true)]
+    #[arg(long, value_name = "N", env = "NODEROTATION_MAX_IN_FLIGHT")]
     max_in_flight: Option<NonZeroUsize>,
 
     /// The seed for random times: how long instances, Pods and drains take

@@ -8,7 +8,7 @@ use super::{
     ExitCode,
     exit::Ended,
     only::OnlyArgs,
-    reach::{self, ReachArgs},
+    reach::{ReachArgs, Reached},
     screen::{CLEAR, Format, OutputArgs, Screen, structured},
     when::Reader,
 };
@@ -47,12 +47,11 @@ pub struct StatusArgs {
 }
 
 pub fn run(args: StatusArgs) -> ExitCode {
-    reach::run(async |stop| status(args, stop).await)
+    args.reach.run(async |reached| status(&args, reached).await)
 }
 
-async fn status(args: StatusArgs, stop: &Stop) -> Result<ExitCode, Ended> {
-    let reached = args.reach.client(stop).await?;
-    let config = Config { look_ahead: LookAhead::Everywhere, ..args.reach.setup.config() };
+async fn status(args: &StatusArgs, reached: &Reached) -> Result<ExitCode, Ended> {
+    let (stop, config) = (&reached.terms.stop, Config { look_ahead: LookAhead::Everywhere, ..reached.config.clone() });
     let mut shown = false;
     loop {
         let status = match reached.look(&config, &args.only).await {
@@ -67,7 +66,7 @@ async fn status(args: StatusArgs, stop: &Stop) -> Result<ExitCode, Ended> {
         };
         // The terminal may have another size by now.
         let screen = Screen::stdout(!args.output.no_headers);
-        let text = render(&status, args.output.output, screen, Reader::Here);
+        let text = render(&status, args.output.output, screen, Reader::at(status.now));
         let text = if args.watch && screen.width.is_some() { format!("{CLEAR}{}", screen.cut(&text)) } else { text };
         let printed = super::exit::print(&text);
         shown = true;
@@ -79,10 +78,7 @@ async fn status(args: StatusArgs, stop: &Stop) -> Result<ExitCode, Ended> {
 
 /// Waits; `true` if a signal has come.
 async fn pause(stop: &Stop) -> bool {
-    tokio::select! {
-        () = tokio::time::sleep(PAUSE) => false,
-        _ = stop.wait() => true,
-    }
+    tokio::time::timeout(PAUSE, stop.wait()).await.is_ok()
 }
 
 pub fn render(status: &Status, format: Format, screen: Screen, reader: Reader) -> String {

@@ -13,6 +13,11 @@ pub fn span(text: &str) -> Result<TimeDelta, &'static str> {
     if span.is_zero() { Err("it must be longer than 0s") } else { Ok(span) }
 }
 
+/// The same for timers.
+pub fn timeout(text: &str) -> Result<std::time::Duration, &'static str> {
+    Ok(span(text)?.to_std().unwrap_or_default())
+}
+
 /// An instant, or the midnight in UTC that a day begins with.
 pub fn instant(text: &str) -> Result<Time, &'static str> {
     let day = NaiveDate::parse_from_str(text, "%Y-%m-%d").ok().and_then(|day| day.and_hms_opt(0, 0, 0));

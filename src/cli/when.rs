@@ -1,55 +1,48 @@
 //! Times for people: in the window's zone, in the reader's zone, and as a distance from now.
 
-use chrono::{DateTime, Local, TimeDelta, TimeZone};
+use chrono::{Local, TimeDelta};
 
 use crate::api::{time::Time, zone::Zone};
 
-/// The reader's time zone.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Reader {
-    /// The zone of this machine.
-    Here,
-    #[cfg(test)]
-    In(Zone),
+/// When and where a text is read.
+#[derive(Clone, Copy)]
+pub struct Reader {
+    pub now: Time,
+    /// `None`: the zone of this machine.
+    pub zone: Option<Zone>,
 }
 
 impl Reader {
+    pub fn at(now: Time) -> Self {
+        Self { now, zone: None }
+    }
+
     /// `Sat 02:00`; with the date in place of the day if it is more than six days away.
-    fn clock(self, time: Time, now: Time) -> String {
-        match self {
-            Self::Here => clock(&time.with_timezone(&Local), now),
-            #[cfg(test)]
-            Self::In(zone) => clock(&zone.local(time), now),
-        }
+    fn clock(self, time: Time, zone: Option<Zone>) -> String {
+        let local = zone.map_or_else(|| time.with_timezone(&Local).fixed_offset(), |zone| zone.local(time));
+        local.format(if (time - self.now).abs() > TimeDelta::days(6) { "%Y-%m-%d %H:%M" } else { "%a %H:%M" }).to_string()
     }
 
     /// `Sat 02:00 Europe/Berlin (Sat 08:00 here), in 3h`.
-    pub fn moment(self, time: Time, zone: Zone, now: Time) -> String {
-        let (own, here) = (clock(&zone.local(time), now), self.clock(time, now));
-        let here = if own == here { String::new() } else { format!(" ({here} here)") };
-        format!("{own} {zone}{here}, {}", distance(time, now))
+    pub fn moment(self, time: Time, zone: Zone) -> String {
+        self.in_both_zones(time, zone, zone.name(), [" ", ", "])
     }
 
     /// The same on three short lines, the zone by its city.
-    pub fn moment_in_lines(self, time: Time, zone: Zone, now: Time) -> String {
-        let (own, here) = (clock(&zone.local(time), now), self.clock(time, now));
-        let here = if own == here { String::new() } else { format!("({here} here)\n") };
-        let city = zone.name().rsplit('/').next().unwrap_or_default();
-        format!("{own} {city}\n{here}{}", distance(time, now))
+    pub fn moment_in_lines(self, time: Time, zone: Zone) -> String {
+        self.in_both_zones(time, zone, zone.name().rsplit('/').next().unwrap_or_default(), ["\n"; 2])
+    }
+
+    fn in_both_zones(self, time: Time, zone: Zone, name: &str, [gap, last_gap]: [&str; 2]) -> String {
+        let (own, here) = (self.clock(time, Some(zone)), self.clock(time, self.zone));
+        let here = if own == here { String::new() } else { format!("{gap}({here} here)") };
+        format!("{own} {name}{here}{last_gap}{}", distance(time, self.now))
     }
 
     /// `Sat 08:00 (in 3h)`, in the reader's zone.
-    pub fn here(self, time: Time, now: Time) -> String {
-        format!("{} ({})", self.clock(time, now), distance(time, now))
+    pub fn here(self, time: Time) -> String {
+        format!("{} ({})", self.clock(time, self.zone), distance(time, self.now))
     }
-}
-
-fn clock<Z: TimeZone>(time: &DateTime<Z>, now: Time) -> String
-where
-    Z::Offset: std::fmt::Display,
-{
-    let far = (time.to_utc() - now).abs() > TimeDelta::days(6);
-    time.format(if far { "%Y-%m-%d %H:%M" } else { "%a %H:%M" }).to_string()
 }
 
 /// `in 3h`, `5m ago`, `now`.
@@ -86,9 +79,10 @@ mod tests {
     fn a_moment_is_told_in_both_zones_and_from_now() {
         let (now, time) = (at("2026-12-04T22:00:00Z"), at("2026-12-05T01:00:00Z"));
         let berlin = "Europe/Berlin".parse().unwrap();
-        assert_eq!(Reader::In("Asia/Tokyo".parse().unwrap()).moment(time, berlin, now), "Sat 02:00 Europe/Berlin (Sat 10:00 here), in 3h");
-        assert_eq!(Reader::In(berlin).moment(time, berlin, now), "Sat 02:00 Europe/Berlin, in 3h");
-        assert_eq!(Reader::In(berlin).here(at("2026-12-20T01:00:00Z"), now), "2026-12-20 02:00 (in 15d3h)");
+        let [in_tokyo, in_berlin] = ["Asia/Tokyo".parse().ok(), Some(berlin)].map(|zone| Reader { now, zone });
+        assert_eq!(in_tokyo.moment(time, berlin), "Sat 02:00 Europe/Berlin (Sat 10:00 here), in 3h");
+        assert_eq!(in_berlin.moment(time, berlin), "Sat 02:00 Europe/Berlin, in 3h");
+        assert_eq!(in_berlin.here(at("2026-12-20T01:00:00Z")), "2026-12-20 02:00 (in 15d3h)");
     }
 
     #[test]

@@ -64,10 +64,7 @@ pub struct Api {
     pub writable_until: Option<Time>,
     pub(super) received: Ledger,
     pub(super) kept: Ledger,
-    stop: Stop,
-    max_apart: TimeDelta,
-    read_limit: Duration,
-    write_limit: Duration,
+    pub terms: Terms,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -131,7 +128,7 @@ impl From<kube::core::request::Error> for CallError {
 
 impl Api {
     /// For a pass that begins now. It has no Lease yet.
-    pub fn new(client: kube::Client, terms: &Terms) -> Self {
+    pub fn new(client: kube::Client, terms: Terms) -> Self {
         Self {
             client,
             clock: Arc::new(Clock::local()),
@@ -139,11 +136,7 @@ impl Api {
             writable_until: None,
             received: Ledger::new(RECEIVED),
             kept: Ledger::new(KEPT),
-            stop: terms.stop.clone(),
-            max_apart: terms.apart,
-            read_limit: terms.request_timeout.unwrap_or(READ_LIMIT),
-            // A longer write could outlast the Lease.
-            write_limit: terms.request_timeout.unwrap_or(WRITE_LIMIT).min(WRITE_LIMIT),
+            terms,
         }
     }
 
@@ -164,9 +157,9 @@ impl Api {
             self.may_go_on()?;
             let body = tokio::select! {
                 biased;
-                _ = self.stop.wait() => Err(CallError::Interrupted),
+                () = self.terms.stop.wait() => Err(CallError::Interrupted),
                 () = tokio::time::sleep_until(self.deadline) => Err(CallError::Deadline),
-                answer = self.exchange(&request, self.read_limit, bytes) => answer,
+                answer = self.exchange(&request, self.terms.request_timeout.unwrap_or(READ_LIMIT), bytes) => answer,
             };
             match body.and_then(|body| parse(&body)) {
                 Err(error) if error.is_momentary() && self.may_repeat(&error, tries).await => tries += 1,
@@ -196,14 +189,15 @@ impl Api {
     pub async fn write_without_lease(&self, request: Built) -> Result<Bytes, CallError> {
         self.may_go_on()?;
         let apart = self.clock.apart();
-        if apart > self.max_apart {
+        if apart > self.terms.apart {
             return Err(CallError::ClocksApart(apart));
         }
-        self.send(&request?, self.write_limit).await
+        // A longer write could outlast the Lease.
+        self.send(&request?, self.terms.request_timeout.unwrap_or(WRITE_LIMIT).min(WRITE_LIMIT)).await
     }
 
     fn may_go_on(&self) -> Result<(), CallError> {
-        if self.stop.requested().is_some() {
+        if self.terms.stop.requested().is_some() {
             return Err(CallError::Interrupted);
         }
         if Instant::now() >= self.deadline { Err(CallError::Deadline) } else { Ok(()) }
@@ -242,7 +236,7 @@ impl Api {
         }
         tokio::select! {
             () = tokio::time::sleep(pause) => true,
-            _ = self.stop.wait() => false,
+            () = self.terms.stop.wait() => false,
         }
     }
 }
@@ -261,16 +255,8 @@ async fn collect(mut body: kube::client::Body, limit: usize) -> Result<Bytes, Ca
 
 /// An error with all its causes, each said once.
 pub fn chain(error: &dyn StdError) -> String {
-    let mut words = error.to_string();
-    let mut cause = error.source();
-    while let Some(error) = cause {
-        let text = error.to_string();
-        if !words.contains(&text) {
-            words = format!("{words}: {text}");
-        }
-        cause = error.source();
-    }
-    words
+    let causes = std::iter::successors(error.source(), |&cause| cause.source()).map(ToString::to_string);
+    causes.fold(error.to_string(), |words, cause| if words.contains(&cause) { words } else { format!("{words}: {cause}") })
 }
 
 /// The moment after this span; a year from now at most.

@@ -12,7 +12,7 @@ use tokio::sync::OnceCell;
 
 use super::{
     call::{Api, CallError},
-    list::List,
+    list::{List, PAGE},
     resource::{create, events},
 };
 use crate::{
@@ -38,38 +38,37 @@ const NAME: usize = 200;
 const AT_ONCE: usize = 4;
 
 #[derive(Debug, Default)]
-pub struct Said {
+pub struct Teller {
+    /// The `reportingInstance` of Events.
+    instance: String,
+    pass: String,
     /// Names of our Events on the API server, read when the pass first has a condition to tell.
     names: OnceCell<BTreeSet<String>>,
     /// The first answer that forbids an Event.
     refusal: OnceCell<String>,
 }
 
-pub struct Teller<'a> {
-    pub api: &'a Api,
-    pub said: &'a Said,
-    /// The `reportingInstance` of Events.
-    pub instance: &'a str,
-    pub pass: &'a str,
-}
+impl Teller {
+    pub fn new(instance: &str, pass: &str) -> Self {
+        Self { instance: instance.into(), pass: pass.into(), ..Self::default() }
+    }
 
-impl Teller<'_> {
     /// Logs all notices, then writes the Events that don't exist yet. Somebody else may have created an Event with the
     /// name of ours, so the log must not depend on Events.
-    pub async fn tell(&self, notices: &[Notice]) {
-        let now = self.api.clock.now();
-        let named = notices.iter().enumerate().map(|(index, notice)| (name(notice, self.pass, now, index), notice));
+    pub async fn tell(&self, api: &Api, notices: &[Notice]) {
+        let now = api.clock.now();
+        let named = notices.iter().enumerate().map(|(index, notice)| (name(notice, &self.pass, now, index), notice));
         let named: BTreeMap<String, &Notice> = named.collect();
         named.values().for_each(|notice| log(notice));
         let lasts = notices.iter().any(|notice| notice.lasting == Lasting::Condition);
-        let said = if lasts { self.said.names.get_or_init(|| already_said(self.api)).await.clone() } else { BTreeSet::new() };
+        let said = if lasts { self.names.get_or_init(|| already_said(api)).await.clone() } else { BTreeSet::new() };
         let due = named.into_iter().filter(|(name, _)| !said.contains(name));
-        stream::iter(due).for_each_concurrent(AT_ONCE, |(name, notice)| self.write(name, notice, now)).await;
+        stream::iter(due).for_each_concurrent(AT_ONCE, |(name, notice)| self.write(api, name, notice, now)).await;
     }
 
-    async fn write(&self, name: String, notice: &Notice, now: Time) {
+    async fn write(&self, api: &Api, name: String, notice: &Notice, now: Time) {
         let attempted = format!("tell {} of {} {}", notice.reason, notice.regarding.kind, notice.regarding.name);
-        match self.api.write(create(&events(NAMESPACE), &event(&name, notice, self.instance, now))).await {
+        match api.write(create(&events(NAMESPACE), &event(&name, notice, &self.instance, now))).await {
             Err(error) if error.code() != Some(409) => {
                 self.note(&error);
                 tracing::warn!("{}", error.failure(&attempted));
@@ -80,17 +79,17 @@ impl Teller<'_> {
 
     /// The answer of the API server, if it forbids our Events. Most passes have none to write. So if they were forbidden
     /// `before`, a dry run asks again. Its Event is empty, because rights are checked first.
-    pub async fn refusal(&self, before: bool) -> Option<String> {
-        if before && !self.said.refusal.initialized() {
+    pub async fn refusal(&self, api: &Api, before: bool) -> Option<String> {
+        if before && !self.refusal.initialized() {
             let request = Request::new(events(NAMESPACE)).create(&PostParams { dry_run: true, field_manager: None }, b"{}".into());
-            self.api.write(request).await.err().inspect(|error| self.note(error));
+            api.write(request).await.err().inspect(|error| self.note(error));
         }
-        self.said.refusal.get().cloned()
+        self.refusal.get().cloned()
     }
 
     fn note(&self, error: &CallError) {
         if error.code() == Some(403) {
-            let _ = self.said.refusal.set(cut(&error.to_string(), NOTE));
+            let _ = self.refusal.set(cut(&error.to_string(), NOTE));
         }
     }
 }
@@ -102,11 +101,15 @@ fn log(Notice { regarding, pool, reason, kind, message, .. }: &Notice) {
     }
 }
 
+/// The Events about cluster-scoped objects that have these fields. Tenants may write Events there, too.
+pub fn list(fields: String) -> List {
+    List::of("Event", events(NAMESPACE)).where_field(fields).limited(format!("namespace {NAMESPACE}"), PAGE)
+}
+
 /// The names of our Events that the API server still has. Empty if they can't be listed: then each write finds out by
 /// itself.
 async fn already_said(api: &Api) -> BTreeSet<String> {
-    let list = List::of("Event", events(NAMESPACE)).where_field(format!("reportingController={REPORTING_CONTROLLER}")).metadata();
-    let list = list.limited(format!("namespace {NAMESPACE}")).in_full_pages();
+    let list = list(format!("reportingController={REPORTING_CONTROLLER}")).metadata();
     match list.read(api, |raw| json::direct::<Node>(raw).map(|event| event.metadata.name)).await {
         Ok(listed) => listed.items.into_iter().collect(),
         Err(failure) => {
@@ -149,9 +152,8 @@ fn name(notice: &Notice, pass: &str, now: Time, index: usize) -> String {
     };
     // Lengths keep ("a", "bc") apart from ("ab", "c").
     let digest = parts.iter().fold(Sha256::new(), |hash, part| hash.chain_update(part.len().to_be_bytes()).chain_update(part));
-    let hash: String = digest.finalize().iter().take(8).map(|byte| format!("{byte:02x}")).collect();
     let stem = cut_at(&regarding.name, NAME).trim_end_matches(|last: char| !last.is_ascii_alphanumeric());
-    format!("{stem}.{hash}")
+    format!("{stem}.{:.16x}", digest.finalize())
 }
 
 /// The text. If it is too long, its beginning and `…`.

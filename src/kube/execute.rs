@@ -6,22 +6,19 @@
 
 use bytes::Bytes;
 use kube::{
-    api::{DeleteParams, GetParams, Patch, PatchParams, PostParams, Preconditions},
+    api::{DeleteParams, Patch, Preconditions},
     core::Request as Resource,
 };
 use serde_json::Value;
 
 use super::{
     call::{Api, Built, CallError},
-    resource::collection,
+    resource::{collection, get, patch_params, post_params},
 };
 use crate::{
-    api::{
-        json::{self, Unreadable},
-        keys::PROGRAM,
-    },
+    api::json::{self, Unreadable},
     cluster::Failure,
-    effect::{Fresh, Kind, Outcome, Target, Verdict},
+    effect::{Effect, Fresh, Kind, Outcome, Target, Verdict, apply},
 };
 
 /// How often an effect is judged at most.
@@ -30,12 +27,6 @@ const JUDGEMENTS: u32 = 5;
 const UNCLEAR_TRIES: u32 = 3;
 /// The pause before an object is read again after a lost answer, times the answers lost so far.
 const UNCLEAR_PAUSE: std::time::Duration = std::time::Duration::from_millis(200);
-
-pub struct Executor<'a> {
-    pub api: &'a Api,
-    /// The id that signs the pass's writes.
-    pub pass: &'a str,
-}
 
 enum Sent {
     Clear(Outcome),
@@ -53,90 +44,88 @@ struct Doubt {
     why: String,
 }
 
-impl Executor<'_> {
-    /// Performs an effect on this object. The judge decides how, on a fresh copy. Five conflicts in a row are a lost
-    /// race, not a failure.
-    pub async fn perform(&self, target: &Target, judge: impl Fn(Option<&Fresh>) -> Verdict) -> Result<Outcome, Failure> {
-        let mut doubt: Option<Doubt> = None;
-        for _ in 0..JUDGEMENTS {
-            let fresh = read(self.api, target).await?;
-            if let Some(outcome) = doubt.as_ref().and_then(|doubt| doubt.deleted(fresh.as_ref())) {
-                return Ok(outcome);
-            }
-            let verdict = match judge(fresh.as_ref()) {
-                Verdict::Already => return Ok(self.already(fresh, doubt)),
-                Verdict::NotMine(why) => return Ok(Outcome::Raced(why)),
-                Verdict::Gone => return Ok(Outcome::Gone),
-                write => write,
-            };
-            if let Some(doubt) = doubt.take_if(|doubt| doubt.lost >= UNCLEAR_TRIES) {
-                return Err(doubt.failure());
-            }
-            let new = match self.write(target, verdict, fresh).await? {
-                Sent::Clear(outcome) => return Ok(outcome),
-                Sent::Doubtful(new) => new.after(doubt.take()),
-            };
-            self.api.pause(UNCLEAR_PAUSE * new.lost).await;
-            doubt = Some(new);
+/// Performs an effect for the pass with this id. Five conflicts in a row are a lost race, not a failure.
+pub async fn perform(api: &Api, pass: &str, effect: &Effect) -> Result<Outcome, Failure> {
+    let target = &effect.target();
+    let mut doubt: Option<Doubt> = None;
+    for _ in 0..JUDGEMENTS {
+        let fresh = read(api, target).await?;
+        if let Some(outcome) = doubt.as_ref().and_then(|doubt| doubt.deleted(fresh.as_ref())) {
+            return Ok(outcome);
         }
-        match doubt {
-            Some(doubt) if doubt.lost > 0 => Err(doubt.failure()),
-            doubt => {
-                let last = doubt.map(|doubt| doubt.why).unwrap_or_default();
-                Ok(Outcome::Raced(format!("{JUDGEMENTS} conflicts in a row, the last: {last}")))
-            }
-        }
-    }
-
-    /// The outcome if the object is as we want it. It landed if this pass wrote it. A pool or claim names its writer. A
-    /// Node or Pod doesn't: this pass wrote it if an answer was lost, or if there was no Pod before.
-    fn already(&self, fresh: Option<Fresh>, doubt: Option<Doubt>) -> Outcome {
-        let (Some(found), Some(doubt)) = (&fresh, doubt) else { return Outcome::Already };
-        let ours = match found {
-            Fresh::NodePool(_) | Fresh::NodeClaim(_) => found.meta().is_signed(self.pass),
-            Fresh::Node(_) => doubt.lost > 0,
-            Fresh::Pod(_) => doubt.lost > 0 || doubt.before.is_none(),
+        let verdict = match apply(effect, fresh.as_ref(), pass) {
+            Verdict::Already => return Ok(already(pass, fresh, doubt)),
+            Verdict::NotMine(why) => return Ok(Outcome::Raced(why)),
+            Verdict::Gone => return Ok(Outcome::Gone),
+            write => write,
         };
-        if ours { Outcome::landed(doubt.before, fresh) } else { Outcome::Already }
-    }
-
-    async fn write(&self, target: &Target, verdict: Verdict, before: Option<Fresh>) -> Result<Sent, Failure> {
-        let deletes = if let Verdict::Delete { uid } = &verdict { Some(uid.clone()) } else { None };
-        let version = before.as_ref().map(|before| before.meta().resource_version.clone());
-        let (verb, request) = request(target, &verdict, Mode::Real { version });
-        let attempted = format!("{verb} {target}");
-        let error = match self.api.write(request).await {
-            Ok(body) => {
-                let after = self.after(target, deletes.is_some(), &body).map_err(|why| Failure::Call { attempted, why })?;
-                return Ok(Sent::Clear(Outcome::landed(before, after)));
-            }
-            Err(error) => error,
+        if let Some(doubt) = doubt.take_if(|doubt| doubt.lost >= UNCLEAR_TRIES) {
+            return Err(doubt.failure());
+        }
+        let new = match write(api, target, verdict, fresh).await? {
+            Sent::Clear(outcome) => return Ok(outcome),
+            Sent::Doubtful(new) => new.after(doubt.take()),
         };
-        let creates = matches!(verdict, Verdict::Create(_));
-        let lost = u32::from(error.is_unclear());
-        match error {
-            // Somebody has deleted it, or a proxy delivered this delete twice.
-            CallError::Status { code: 404, .. } if deletes.is_some() => Ok(Sent::Clear(Outcome::landed(before, None))),
-            CallError::Status { code: 404, .. } if !creates => Ok(Sent::Clear(Outcome::Gone)),
-            CallError::Status { code: 409, words, .. } => Ok(Sent::Doubtful(Doubt { before, deletes, lost, attempted, why: words })),
-            // The credentials or the server's load are the reason, not this write.
-            CallError::Status { code: 401 | 429, .. } => Err(error.failure(&attempted)),
-            CallError::Status { code: status @ 400..500, words, .. } if lost == 0 => Ok(Sent::Clear(Outcome::Refused { status, words })),
-            error if lost > 0 => Ok(Sent::Doubtful(Doubt { before, deletes, lost, attempted, why: error.to_string() })),
-            error => Err(error.failure(&attempted)),
+        api.pause(UNCLEAR_PAUSE * new.lost).await;
+        doubt = Some(new);
+    }
+    match doubt {
+        Some(doubt) if doubt.lost > 0 => Err(doubt.failure()),
+        doubt => {
+            let last = doubt.map(|doubt| doubt.why).unwrap_or_default();
+            Ok(Outcome::Raced(format!("{JUDGEMENTS} conflicts in a row, the last: {last}")))
         }
     }
+}
 
-    /// The object after the write; a delete may be answered with a `Status` instead.
-    fn after(&self, target: &Target, deleted: bool, body: &Bytes) -> Result<Option<Fresh>, String> {
-        if deleted {
-            let answer: Value = serde_json::from_slice(body).unwrap_or_default();
-            if answer["metadata"]["name"].as_str() != Some(&target.name) || answer["kind"] == "Status" {
-                return Ok(None);
-            }
+/// The outcome if the object is as we want it. It landed if this pass wrote it. A pool or claim names its writer. A
+/// Node or Pod doesn't: this pass wrote it if an answer was lost, or if there was no Pod before.
+fn already(pass: &str, fresh: Option<Fresh>, doubt: Option<Doubt>) -> Outcome {
+    let (Some(found), Some(doubt)) = (&fresh, doubt) else { return Outcome::Already };
+    let ours = match found {
+        Fresh::NodePool(_) | Fresh::NodeClaim(_) => found.meta().is_signed(pass),
+        Fresh::Node(_) => doubt.lost > 0,
+        Fresh::Pod(_) => doubt.lost > 0 || doubt.before.is_none(),
+    };
+    if ours { Outcome::landed(doubt.before, fresh) } else { Outcome::Already }
+}
+
+async fn write(api: &Api, target: &Target, verdict: Verdict, before: Option<Fresh>) -> Result<Sent, Failure> {
+    let deletes = if let Verdict::Delete { uid } = &verdict { Some(uid.clone()) } else { None };
+    let version = before.as_ref().map(|before| before.meta().resource_version.clone());
+    let (verb, request) = request(target, &verdict, Mode::Real { version });
+    let attempted = format!("{verb} {target}");
+    let error = match api.write(request).await {
+        Ok(body) => {
+            let after = after(target, deletes.is_some(), &body).map_err(|why| Failure::Call { attempted, why })?;
+            return Ok(Sent::Clear(Outcome::landed(before, after)));
         }
-        fresh(target.kind, body).map(Some).map_err(|why| format!("it has landed, but its answer can't be read: {why}"))
+        Err(error) => error,
+    };
+    let creates = matches!(verdict, Verdict::Create(_));
+    let lost = u32::from(error.is_unclear());
+    match error {
+        // Somebody has deleted it, or a proxy delivered this delete twice.
+        CallError::Status { code: 404, .. } if deletes.is_some() => Ok(Sent::Clear(Outcome::landed(before, None))),
+        CallError::Status { code: 404, .. } if !creates => Ok(Sent::Clear(Outcome::Gone)),
+        CallError::Status { code: 409, words, .. } => Ok(Sent::Doubtful(Doubt { before, deletes, lost, attempted, why: words })),
+        // The credentials or the server's load are the reason, not this write.
+        CallError::Status { code: 401 | 429, .. } => Err(error.failure(&attempted)),
+        CallError::Status { code: status @ 400..500, words, .. } if lost == 0 => Ok(Sent::Clear(Outcome::Refused { status, words })),
+        error if lost > 0 => Ok(Sent::Doubtful(Doubt { before, deletes, lost, attempted, why: error.to_string() })),
+        error => Err(error.failure(&attempted)),
     }
+}
+
+/// The object after the write; a delete may be answered with a `Status` instead.
+fn after(target: &Target, deleted: bool, body: &Bytes) -> Result<Option<Fresh>, String> {
+    if deleted {
+        let answer: Value = serde_json::from_slice(body).unwrap_or_default();
+        if answer["metadata"]["name"].as_str() != Some(&target.name) || answer["kind"] == "Status" {
+            return Ok(None);
+        }
+    }
+    fresh(target.kind, body).map(Some).map_err(|why| format!("it has landed, but its answer can't be read: {why}"))
 }
 
 impl Doubt {
@@ -167,7 +156,7 @@ impl Doubt {
 /// Reads an effect's object. `None`: it does not exist.
 pub async fn read(api: &Api, target: &Target) -> Result<Option<Fresh>, Failure> {
     let attempted = format!("get {target}");
-    match api.read(Resource::new(collection(target)).get(&target.name, &GetParams::default())).await {
+    match api.read(get(&collection(target), &target.name)).await {
         Ok(body) => fresh(target.kind, &body).map(Some).map_err(|why| Failure::Call { attempted, why: why.to_string() }),
         Err(error) if error.code() == Some(404) => Ok(None),
         Err(error) => Err(error.failure(&attempted)),
@@ -199,14 +188,10 @@ pub fn request(target: &Target, verdict: &Verdict, mode: Mode) -> (&'static str,
     };
     let resource = Resource::new(collection(target));
     match verdict {
-        Verdict::Patch(patch) => {
-            let params = PatchParams { dry_run, field_manager: Some(PROGRAM.into()), ..PatchParams::default() };
-            ("patch", resource.patch(&target.name, &params, &Patch::Merge(patch)))
-        }
+        Verdict::Patch(patch) => ("patch", resource.patch(&target.name, &patch_params(dry_run), &Patch::Merge(patch))),
         Verdict::Create(pod) => {
-            let params = PostParams { dry_run, field_manager: Some(PROGRAM.into()) };
             let body = serde_json::to_vec(pod).map_err(kube::core::request::Error::SerializeBody);
-            ("create", body.and_then(|body| resource.create(&params, body)))
+            ("create", body.and_then(|body| resource.create(&post_params(dry_run), body)))
         }
         Verdict::Delete { uid } => {
             let params = DeleteParams {
@@ -219,7 +204,7 @@ pub fn request(target: &Target, verdict: &Verdict, mode: Mode) -> (&'static str,
             let request = resource.delete(&target.name, &params);
             ("delete", if dry_run { request.and_then(in_address) } else { request })
         }
-        Verdict::Already | Verdict::NotMine(_) | Verdict::Gone => ("get", resource.get(&target.name, &GetParams::default())),
+        Verdict::Already | Verdict::NotMine(_) | Verdict::Gone => ("get", get(&collection(target), &target.name)),
     }
 }
 

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use super::{
     call::Api,
-    execute::read,
+    execute,
     limits::weight,
     list::{List, Listed},
     rehearse::rehearse,
@@ -34,108 +34,98 @@ use crate::{
 
 /// Facts that are read at once.
 const AT_ONCE: usize = 8;
+/// The first page of a list of tenants' objects.
+const SMALL_PAGE: u32 = 64;
 /// Volumes of one namespace in one pass. Each costs two requests.
 const VOLUMES: usize = 1000;
 
 /// Puts an answer where steps look for it.
 type Store = Box<dyn FnOnce(&mut Facts)>;
 
-#[derive(Clone, Copy)]
-pub struct Reader<'a> {
-    pub api: &'a Api,
-    /// The namespace of the placeholders.
-    pub namespace: &'a str,
-    pub pass: &'a str,
-    /// Reads of tenants' objects begin only before this moment, so that the other pools keep time for their writes.
-    pub tenants_until: Instant,
+pub async fn read(api: &Api, pass: &str, view: &mut View, needs: &BTreeSet<Need>) {
+    let known = &*view;
+    let mut volumes: BTreeMap<&str, usize> = BTreeMap::new();
+    known.facts.volumes.keys().for_each(|(namespace, _)| *volumes.entry(namespace).or_default() += 1);
+    let answers = stream::iter(needs).map(|need| {
+        let allowed = allows(api, need, &mut volumes);
+        async move { (need, if let Err(why) = allowed { Err(why) } else { answer(api, pass, need, known).await }) }
+    });
+    let answers: Vec<_> = answers.buffer_unordered(AT_ONCE).collect().await;
+    for (need, answer) in answers {
+        match answer {
+            Ok(store) => store(&mut view.facts),
+            Err(why) => drop(view.facts.failed.insert(need.clone(), why)),
+        }
+    }
 }
 
-impl Reader<'_> {
-    pub async fn read(self, view: &mut View, needs: &BTreeSet<Need>) {
-        let known = &*view;
-        let mut volumes: BTreeMap<&str, usize> = BTreeMap::new();
-        known.facts.volumes.keys().for_each(|(namespace, _)| *volumes.entry(namespace).or_default() += 1);
-        let answers = stream::iter(needs).map(|need| {
-            let allowed = self.allows(need, &mut volumes);
-            async move { (need, if let Err(why) = allowed { Err(why) } else { self.answer(need, known).await }) }
-        });
-        let answers: Vec<_> = answers.buffer_unordered(AT_ONCE).collect().await;
-        for (need, answer) in answers {
-            match answer {
-                Ok(store) => store(&mut view.facts),
-                Err(why) => drop(view.facts.failed.insert(need.clone(), why)),
-            }
+/// The limits that are known before a request. `volumes` counts those of each namespace.
+fn allows<'n>(api: &Api, need: &'n Need, volumes: &mut BTreeMap<&'n str, usize>) -> Result<(), String> {
+    if let Need::Volume(namespace, _) = need {
+        let count = volumes.entry(namespace).or_default();
+        *count += 1;
+        if *count > VOLUMES {
+            return Err(format!("more than {VOLUMES} volumes in one namespace {LEFT_OUT}"));
         }
     }
+    // The other pools must keep time for their writes.
+    let tenants_until = api.deadline - api.terms.deadline / 3;
+    let is_late = matches!(need, Need::PodsOn(_) | Need::BudgetsIn(_) | Need::Volume(..)) && Instant::now() >= tenants_until;
+    if is_late { Err("not read, because two thirds of --deadline have passed".into()) } else { Ok(()) }
+}
 
-    /// The limits that are known before a request. `volumes` counts those of each namespace.
-    fn allows<'n>(self, need: &'n Need, volumes: &mut BTreeMap<&'n str, usize>) -> Result<(), String> {
-        if let Need::Volume(namespace, _) = need {
-            let count = volumes.entry(namespace).or_default();
-            *count += 1;
-            if *count > VOLUMES {
-                return Err(format!("more than {VOLUMES} volumes in one namespace {LEFT_OUT}"));
-            }
+async fn answer(api: &Api, pass: &str, need: &Need, view: &View) -> Result<Store, String> {
+    Ok(match need.clone() {
+        Need::NodesOfPool(pool) => {
+            let list = List::of("Node", NODES).labelled(format!("{}={pool}", keys::NODEPOOL_LABEL)).metadata();
+            let nodes = whole(api, &list, json::direct::<Shared<Node>>).await?;
+            let nodes: BTreeMap<_, _> = nodes.into_iter().map(|node| (node.metadata.name.clone(), node)).collect();
+            Box::new(|facts| drop(facts.nodes_of_pool.insert(pool, nodes.into())))
         }
-        let is_late = matches!(need, Need::PodsOn(_) | Need::BudgetsIn(_) | Need::Volume(..)) && Instant::now() >= self.tenants_until;
-        if is_late { Err("not read, because two thirds of --deadline have passed".into()) } else { Ok(()) }
-    }
-
-    async fn answer(self, need: &Need, view: &View) -> Result<Store, String> {
-        let api = self.api;
-        Ok(match need.clone() {
-            Need::NodesOfPool(pool) => {
-                let list = List::of("Node", NODES).labelled(format!("{}={pool}", keys::NODEPOOL_LABEL)).metadata();
-                let nodes = whole(api, &list, json::direct::<Shared<Node>>).await?;
-                let nodes: BTreeMap<_, _> = nodes.into_iter().map(|node| (node.metadata.name.clone(), node)).collect();
-                Box::new(|facts| drop(facts.nodes_of_pool.insert(pool, nodes.into())))
-            }
-            Need::Node(name) => {
-                let target = Target { kind: Kind::Node, namespace: String::new(), name: name.clone() };
-                let found = read(api, &target).await.map_err(|failure| failure.to_string())?;
-                let node = found.and_then(|found| if let Fresh::Node(node) = found { Some(node) } else { None });
-                Box::new(|facts| drop(facts.nodes.insert(name, node)))
-            }
-            Need::PodsOn(node) => {
-                let pods = pods_on(api, &node, view).await?;
-                Box::new(|facts| drop(facts.pods_on.insert(node, pods)))
-            }
-            Need::BudgetsIn(namespace) => {
-                let found = budgets_in(api, &namespace).await?;
-                Box::new(|facts| drop(facts.budgets.insert(namespace, found)))
-            }
-            Need::Volume(namespace, claim) => {
-                let found = super::volume::read(api, &namespace, &claim).await?;
-                Box::new(|facts| drop(facts.volumes.insert((namespace, claim), found)))
-            }
-            Need::Rehearsal(write) => {
-                let answer = rehearse(api, self.pass, &write.0, view.copy_of(&write.0.target())).await;
-                Box::new(|facts| drop(facts.rehearsals.insert(write, answer)))
-            }
-            Need::ClaimEvents(reason) => {
-                let list = List::of("Event", events("default")).where_field(format!("regarding.kind=NodeClaim,reason={reason}"));
-                let said = |event: Event| Some((last_seen(&event), event.regarding?.uid?, one_line(&event.note?).into_owned()));
-                let mut said =
-                    whole(api, &list.limited("namespace default".into()).in_full_pages(), |raw| json::from_slice(raw).map(said)).await?;
-                said.sort();
-                Box::new(move |facts| {
-                    drop(facts.claim_events.insert(reason, said.into_iter().flatten().map(|(_, uid, note)| (uid, note)).collect()))
-                })
-            }
-            Need::EventsAbout(pod) => {
-                let uid = view.placeholders.get(&pod).map(|pod| format!(",regarding.uid={}", pod.metadata.uid)).unwrap_or_default();
-                let list = List::of("Event", events(self.namespace)).where_field(format!("regarding.kind=Pod,regarding.name={pod}{uid}"));
-                let newest = newest(whole(api, &list, json::from_slice).await?);
-                Box::new(|facts| drop(facts.events.insert(pod, newest)))
-            }
-        })
-    }
+        Need::Node(name) => {
+            let target = Target { kind: Kind::Node, namespace: String::new(), name: name.clone() };
+            let found = execute::read(api, &target).await.map_err(|failure| failure.to_string())?;
+            let node = found.and_then(|found| if let Fresh::Node(node) = found { Some(node) } else { None });
+            Box::new(|facts| drop(facts.nodes.insert(name, node)))
+        }
+        Need::PodsOn(node) => {
+            let pods = pods_on(api, &node, view).await?;
+            Box::new(|facts| drop(facts.pods_on.insert(node, pods)))
+        }
+        Need::BudgetsIn(namespace) => {
+            let found = budgets_in(api, &namespace).await?;
+            Box::new(|facts| drop(facts.budgets.insert(namespace, found)))
+        }
+        Need::Volume(namespace, claim) => {
+            let found = super::volume::read(api, &namespace, &claim).await?;
+            Box::new(|facts| drop(facts.volumes.insert((namespace, claim), found)))
+        }
+        Need::Rehearsal(write) => {
+            let answer = rehearse(api, pass, &write.0, view.copy_of(&write.0.target())).await;
+            Box::new(|facts| drop(facts.rehearsals.insert(write, answer)))
+        }
+        Need::ClaimEvents(reason) => {
+            let list = super::events::list(format!("regarding.kind=NodeClaim,reason={reason}"));
+            let said = |event: Event| Some((last_seen(&event), event.regarding?.uid?, one_line(&event.note?).into_owned()));
+            let mut said = whole(api, &list, |raw| json::from_slice(raw).map(said)).await?;
+            said.sort();
+            Box::new(move |facts| {
+                drop(facts.claim_events.insert(reason, said.into_iter().flatten().map(|(_, uid, note)| (uid, note)).collect()))
+            })
+        }
+        Need::EventsAbout(pod) => {
+            let uid = view.placeholders.get(&pod).map(|pod| format!(",regarding.uid={}", pod.metadata.uid)).unwrap_or_default();
+            let list = List::of("Event", events(&api.terms.namespace)).where_field(format!("regarding.kind=Pod,regarding.name={pod}{uid}"));
+            let newest = newest(whole(api, &list, json::from_slice).await?);
+            Box::new(|facts| drop(facts.events.insert(pod, newest)))
+        }
+    })
 }
 
 async fn pods_on(api: &Api, node: &str, view: &View) -> Result<Vec<Pod>, String> {
     let pool = view.claims.values().find(|claim| claim.node() == Some(node)).and_then(|claim| claim.pool());
     let list = List::of("Pod", PODS).where_field(format!("spec.nodeName={node},status.phase!=Succeeded,status.phase!=Failed"));
-    let list = list.limited(pool.map_or_else(|| "the Pods outside of NodePools".into(), |pool| format!("NodePool {pool}")));
+    let list = list.limited(pool.map_or_else(|| "the Pods outside of NodePools".into(), |pool| format!("NodePool {pool}")), SMALL_PAGE);
     let slimmer = Slimmer::default();
     let read = |raw: &[u8]| json::direct(raw).map(|pod| slimmer.pod(pod));
     let listed = list.read_weighed(api, read, |pod| Some((&pod.metadata.namespace, weight(&(&pod.metadata, &pod.spec, &pod.status)))));
@@ -143,7 +133,7 @@ async fn pods_on(api: &Api, node: &str, view: &View) -> Result<Vec<Pod>, String>
 }
 
 async fn budgets_in(api: &Api, namespace: &str) -> Result<Vec<PodDisruptionBudget>, String> {
-    let list = List::of("PodDisruptionBudget", budgets(namespace)).limited(format!("namespace {namespace}"));
+    let list = List::of("PodDisruptionBudget", budgets(namespace)).limited(format!("namespace {namespace}"), SMALL_PAGE);
     let read = |raw: &[u8]| json::direct::<Budget>(raw).map(PodDisruptionBudget::from);
     all_of(&list, list.read_weighed(api, read, |budget| Some((budget.metadata.namespace.as_deref()?, weight(budget)))).await)
 }
@@ -163,19 +153,14 @@ fn all_of<T>(list: &List, listed: Result<Listed<T>, Failure>) -> Result<Vec<T>, 
 
 /// The newest Event of each reporter, by reporter. Events of the older API have their reporter and times in the
 /// deprecated fields.
-fn newest(events: Vec<Event>) -> BTreeMap<String, PodEvent> {
-    let mut newest: BTreeMap<String, (Option<Time>, PodEvent)> = BTreeMap::new();
-    for event in events {
-        let source = event.deprecated_source.as_ref().and_then(|source| source.component.clone());
-        let reporter = event.reporting_controller.clone().filter(|name| !name.is_empty()).or(source).unwrap_or_else(|| "unknown".into());
-        let at = last_seen(&event);
-        let said = PodEvent { reason: event.reason.unwrap_or_default(), message: one_line(&event.note.unwrap_or_default()).into_owned() };
-        match newest.get(&reporter) {
-            Some((known, _)) if *known > at => {}
-            _ => drop(newest.insert(reporter, (at, said))),
-        }
-    }
-    newest.into_iter().map(|(reporter, (_, said))| (reporter, said)).collect()
+fn newest(mut events: Vec<Event>) -> BTreeMap<String, PodEvent> {
+    events.sort_by_key(last_seen);
+    let said = |event: Event| {
+        let source = event.deprecated_source.and_then(|source| source.component);
+        let reporter = event.reporting_controller.filter(|name| !name.is_empty()).or(source).unwrap_or_else(|| "unknown".into());
+        (reporter, PodEvent { reason: event.reason.unwrap_or_default(), message: one_line(&event.note.unwrap_or_default()).into_owned() })
+    };
+    events.into_iter().map(said).collect()
 }
 
 fn last_seen(event: &Event) -> Option<Time> {

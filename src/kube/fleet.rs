@@ -7,7 +7,7 @@ use crate::{cluster::Failure, view::View};
 
 /// NodePools, NodeClaims, and policies if the cluster has their CRD.
 pub async fn fleet(session: &Session) -> Result<View, Failure> {
-    let api = session.api();
+    let api = &session.api;
     let mut view = load::karpenter(api).await?;
     let Err(failure) = load::policies(api).await.map(|policies| load::add_policies(&mut view, policies)) else { return Ok(view) };
     // Everybody may ask which APIs there are. A list of a missing one is often forbidden instead.

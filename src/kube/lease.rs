@@ -8,14 +8,13 @@
 use std::time::Duration;
 
 use chrono::TimeDelta;
-use kube::{api::GetParams, core::Request as Resource};
 use rand::{RngCore, TryRngCore, rngs::OsRng};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::{
     call::{Api, Built, CallError, WRITE_LIMIT, after},
-    resource::{create, leases, merge},
+    resource::{self, create, leases, merge},
 };
 use crate::{
     api::{
@@ -39,9 +38,8 @@ const TRIES: u32 = 5;
 /// The time limit for giving it back.
 const RELEASE_LIMIT: Duration = Duration::from_secs(4);
 
-/// The Lease of a namespace, as one process uses it.
+/// One process's hold on the Lease.
 pub struct Lease {
-    namespace: String,
     /// A name that no other process has.
     pub identity: String,
     /// The version that this process wrote. `None`: it doesn't hold the Lease.
@@ -58,19 +56,10 @@ pub enum Taken {
 }
 
 impl Lease {
-    /// Not taken yet.
-    pub fn new(namespace: String) -> Self {
+    pub fn untaken() -> Self {
         let host = gethostname::gethostname().to_string_lossy().into_owned();
         let identity = format!("{host}_{}_{:08x}", std::process::id(), OsRng.unwrap_err().next_u32());
-        Self { namespace, identity, version: None }
-    }
-
-    /// Reads it. `None`: there is none.
-    pub async fn look(&self, api: &Api) -> Result<Option<Record>, Failure> {
-        match api.read(self.get()).await.and_then(|body| record(&body)) {
-            Err(error) if error.code() == Some(404) => Ok(None),
-            answer => answer.map(Some).map_err(|error| error.failure(&self.words("get"))),
-        }
+        Self { identity, version: None }
     }
 
     /// Takes it for a pass of this length. Waits for `patience` while another process holds it. With any patience, the
@@ -79,7 +68,7 @@ impl Lease {
         let (patient_until, mut first, mut tries) = (after(patience), None, 1);
         let stop = |begin| later(begin, TimeDelta::from_std(length).unwrap_or(TimeDelta::MAX));
         loop {
-            let (record, now) = (self.look(api).await?, api.clock.now());
+            let (record, now) = (look(api).await?, api.clock.now());
             match record.as_ref().and_then(|record| record.held(now)) {
                 // An earlier write of ours is stored, although its answer was lost.
                 Some(held) if held.by == self.identity => {
@@ -93,19 +82,17 @@ impl Lease {
                     }
                     api.pause(POLL).await;
                 }
-                None => {
-                    match api.write_without_lease(self.request(record.as_ref(), now, length)).await.and_then(|body| self::record(&body)) {
-                        Ok(written) => {
-                            self.version = Some(written.version);
-                            return Ok(Taken::Ours { until: stop(now), found: record.map(Box::new) });
-                        }
-                        Err(error) if tries < TRIES && is_passing(&error, record.is_some()) => {
-                            tries += 1;
-                            api.pause(TAKE_AGAIN).await;
-                        }
-                        Err(error) => return Err(error.failure(&self.words("take"))),
+                None => match write(api, self.request(api, record.as_ref(), now, length)).await {
+                    Ok(written) => {
+                        self.version = Some(written.version);
+                        return Ok(Taken::Ours { until: stop(now), found: record.map(Box::new) });
                     }
-                }
+                    Err(error) if tries < TRIES && is_passing(&error, record.is_some()) => {
+                        tries += 1;
+                        api.pause(TAKE_AGAIN).await;
+                    }
+                    Err(error) => return Err(error.failure(&words(api, "take"))),
+                },
             }
         }
     }
@@ -116,7 +103,7 @@ impl Lease {
         let given = async {
             match self.free(api, version, last.as_ref()).await {
                 // An annotation has changed its version, or another process has taken it.
-                Err(error) if error.code() == Some(409) => match record(&api.send(&self.get()?, RELEASE_LIMIT).await?)? {
+                Err(error) if error.code() == Some(409) => match record(&api.send(&get(api)?, RELEASE_LIMIT).await?)? {
                     stored if stored.holder == self.identity => self.free(api, &stored.version, last.as_ref()).await,
                     _ => Err(error),
                 },
@@ -124,7 +111,7 @@ impl Lease {
             }
         };
         if let Err(error) = tokio::time::timeout(RELEASE_LIMIT, given).await.unwrap_or(Err(CallError::Hung(RELEASE_LIMIT))) {
-            tracing::warn!("{}: {error}; it ends by itself", self.words("release"));
+            tracing::warn!("{}: {error}; it ends by itself", words(api, "release"));
         }
     }
 
@@ -135,21 +122,11 @@ impl Lease {
             metadata["annotations"] = json!({LAST_PASS: json!(last).to_string()});
         }
         let spec = json!({"holderIdentity": "", "leaseDurationSeconds": 1, "acquireTime": now, "renewTime": now});
-        let request = merge(&leases(&self.namespace), PROGRAM, &json!({"metadata": metadata, "spec": spec}))?;
+        let request = patch(api, &json!({"metadata": metadata, "spec": spec}))?;
         api.send(&request, RELEASE_LIMIT).await.map(drop)
     }
 
-    /// Sets an annotation (`None` removes it), also while another process holds the Lease. Returns the result.
-    pub async fn annotate(&self, api: &Api, key: &str, value: Option<&str>) -> Result<Record, Failure> {
-        let request = merge(&leases(&self.namespace), PROGRAM, &json!({"metadata": {"annotations": {key: value}}}));
-        api.write_without_lease(request).await.and_then(|body| record(&body)).map_err(|error| error.failure(&self.words("annotate")))
-    }
-
-    fn get(&self) -> Built {
-        Resource::new(leases(&self.namespace)).get(PROGRAM, &GetParams::default())
-    }
-
-    fn request(&self, free: Option<&Record>, now: Time, length: Duration) -> Built {
+    fn request(&self, api: &Api, free: Option<&Record>, now: Time, length: Duration) -> Built {
         // In whole seconds, rounded up.
         let seconds = (length + WRITE_LIMIT + Duration::from_millis(999)).as_secs();
         let transitions = free.map_or(0, |record| record.transitions.saturating_add(1).clamp(0, i64::from(i32::MAX)));
@@ -159,15 +136,42 @@ impl Lease {
             "leaseTransitions": transitions,
         });
         if let Some(record) = free {
-            return merge(&leases(&self.namespace), PROGRAM, &json!({"metadata": {"resourceVersion": record.version}, "spec": spec}));
+            return patch(api, &json!({"metadata": {"resourceVersion": record.version}, "spec": spec}));
         }
-        let lease = json!({"metadata": {"name": PROGRAM, "namespace": self.namespace}, "spec": spec});
-        create(&leases(&self.namespace), &lease)
+        let lease = json!({"metadata": {"name": PROGRAM, "namespace": api.terms.namespace}, "spec": spec});
+        create(&leases(&api.terms.namespace), &lease)
     }
+}
 
-    fn words(&self, verb: &str) -> String {
-        format!("{verb} Lease {}/{PROGRAM}", self.namespace)
+/// Reads it. `None`: there is none.
+pub async fn look(api: &Api) -> Result<Option<Record>, Failure> {
+    match api.read(get(api)).await.and_then(|body| record(&body)) {
+        Err(error) if error.code() == Some(404) => Ok(None),
+        answer => answer.map(Some).map_err(|error| error.failure(&words(api, "get"))),
     }
+}
+
+/// Sets an annotation (`None` removes it), also while another process holds the Lease. Returns the result.
+pub async fn annotate(api: &Api, key: &str, value: Option<&str>) -> Result<Record, Failure> {
+    write(api, patch(api, &json!({"metadata": {"annotations": {key: value}}})))
+        .await
+        .map_err(|error| error.failure(&words(api, "annotate")))
+}
+
+async fn write(api: &Api, request: Built) -> Result<Record, CallError> {
+    record(&api.write_without_lease(request).await?)
+}
+
+fn get(api: &Api) -> Built {
+    resource::get(&leases(&api.terms.namespace), PROGRAM)
+}
+
+fn patch(api: &Api, patch: &Value) -> Built {
+    merge(&leases(&api.terms.namespace), PROGRAM, patch)
+}
+
+fn words(api: &Api, verb: &str) -> String {
+    format!("{verb} Lease {}/{PROGRAM}", api.terms.namespace)
 }
 
 /// Whether to look again: somebody else was quicker, or the answer was lost. A namespace that is missing (404) stays

@@ -16,8 +16,6 @@ use crate::{
 };
 
 pub const PAGE: u32 = 500;
-/// The first page of a list that tenants fill.
-const SMALL_PAGE: u32 = 64;
 /// Characters that are quoted of an answer that is no list.
 const QUOTED: usize = 60;
 /// How often a list is begun at most if its continuation expires (410).
@@ -32,6 +30,9 @@ pub struct List {
     /// Of a list that tenants fill: the namespace or NodePool that its bytes count for.
     owner: Option<String>,
 }
+
+/// Tells the namespace and the bytes of an item.
+type Weigh<T> = fn(&T) -> Option<(&str, usize)>;
 
 /// A list as it was read.
 #[derive(Debug, PartialEq)]
@@ -92,15 +93,9 @@ impl List {
         self
     }
 
-    /// Within [`super::limits`]. It comes in small pages.
-    pub fn limited(mut self, owner: String) -> Self {
-        (self.params.limit, self.owner) = (Some(SMALL_PAGE), Some(owner));
-        self
-    }
-
-    /// For small objects.
-    pub fn in_full_pages(mut self) -> Self {
-        self.params.limit = Some(PAGE);
+    /// Within [`super::limits`], beginning with pages of so many items.
+    pub fn limited(mut self, owner: String, page: u32) -> Self {
+        (self.params.limit, self.owner) = (Some(page), Some(owner));
         self
     }
 
@@ -114,29 +109,16 @@ impl List {
         self.read_weighed(api, parse, |_| None).await
     }
 
-    /// The same, if the items fit into memory. `weigh` tells the namespace and the bytes of one.
+    /// The same, if the items fit into memory.
     pub async fn read_weighed<T>(
         &self,
         api: &Api,
         parse: impl Fn(&[u8]) -> Result<T, json::Unreadable>,
-        weigh: fn(&T) -> Option<(&str, usize)>,
+        weigh: Weigh<T>,
     ) -> Result<Listed<T>, Failure> {
         let mut starts = 1;
         loop {
-            let mut kept = 0;
-            let mut take = |item: &RawValue, listed: &mut Listed<T>| {
-                match parse(item.get().as_bytes()) {
-                    Ok(item) => {
-                        if let Some((namespace, bytes)) = weigh(&item) {
-                            api.kept.charge(&format!("namespace {namespace}"), &mut kept, bytes).map_err(CallError::OverLimit)?;
-                        }
-                        listed.items.push(item);
-                    }
-                    Err(why) => listed.unreadable.push(self.unreadable(item, why.to_string())),
-                }
-                Ok(())
-            };
-            match self.pages(api, &mut take).await {
+            match self.pages(api, &parse, weigh).await {
                 Err(CallError::Status { code: 410, .. }) if starts < STARTS => starts += 1,
                 answer => {
                     return answer
@@ -149,10 +131,11 @@ impl List {
     async fn pages<T>(
         &self,
         api: &Api,
-        take: &mut impl FnMut(&RawValue, &mut Listed<T>) -> Result<(), CallError>,
+        parse: impl Fn(&[u8]) -> Result<T, json::Unreadable>,
+        weigh: Weigh<T>,
     ) -> Result<Listed<T>, CallError> {
         let mut listed = Listed { items: Vec::new(), unreadable: Vec::new() };
-        let (resource, mut params, mut received) = (Resource::new(self.path.as_str()), self.params.clone(), 0);
+        let (resource, mut params, mut received, mut kept) = (Resource::new(self.path.as_str()), self.params.clone(), 0, 0);
         let mut charge =
             |bytes| self.owner.iter().try_for_each(|owner| api.received.charge(owner, &mut received, bytes)).map_err(CallError::OverLimit);
         let page_bytes = if self.owner.is_some() { PAGE_BYTES } else { ANSWER_BYTES };
@@ -163,7 +146,17 @@ impl List {
             let next = api.read_up_to(request, page_bytes, |body| {
                 charge(body.len())?;
                 let page = Page::of(body)?;
-                page.items.into_iter().flatten().try_for_each(|item| take(item, &mut listed))?;
+                for raw in page.items.into_iter().flatten() {
+                    match parse(raw.get().as_bytes()) {
+                        Ok(item) => {
+                            if let Some((namespace, bytes)) = weigh(&item) {
+                                api.kept.charge(&format!("namespace {namespace}"), &mut kept, bytes).map_err(CallError::OverLimit)?;
+                            }
+                            listed.items.push(item);
+                        }
+                        Err(why) => listed.unreadable.push(self.unreadable(raw, why.to_string())),
+                    }
+                }
                 Ok(page.metadata.next.filter(|next| !next.is_empty()))
             });
             match next.await {

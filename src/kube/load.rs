@@ -21,11 +21,11 @@ use crate::{
     view::{Unreadable, View},
 };
 
-/// Reads the View of the pass whose placeholders are in this namespace. The failure is that of the first list that
-/// can't be read, in the order in which preflight asks. So the same trouble has the same words in every pass, whichever
-/// answer comes first. An object that can't be read is in `view.unreadable`.
-pub async fn load(api: &Api, namespace: &str) -> Result<View, Failure> {
-    let placeholders = List::of("Pod", pods(namespace)).labelled(keys::SURGE_FOR);
+/// Reads the View. The failure is that of the first list that can't be read, in the order in which preflight asks. So
+/// the same trouble has the same words in every pass, whichever answer comes first. An object that can't be read is in
+/// `view.unreadable`.
+pub async fn load(api: &Api) -> Result<View, Failure> {
+    let placeholders = List::of("Pod", pods(&api.terms.namespace)).labelled(keys::SURGE_FOR);
     let marked = List::of("Node", NODES).labelled(format!("{}=true", keys::MARKED)).metadata();
     let (policies, view, placeholders, marked) = futures::join!(
         policies(api),

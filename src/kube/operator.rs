@@ -21,7 +21,7 @@ impl Session {
     /// Sets an annotation (`None` removes it) of an object, if it is still the version that `seen` was.
     pub async fn annotate(&self, target: &Target, seen: &Meta, key: &str, value: Option<&str>) -> Result<Written, Failure> {
         let metadata = json!({"resourceVersion": seen.resource_version, "uid": seen.uid, "annotations": {key: value}});
-        match self.api().write_without_lease(merge(&collection(target), &target.name, &json!({"metadata": metadata}))).await {
+        match self.api.write_without_lease(merge(&collection(target), &target.name, &json!({"metadata": metadata}))).await {
             Ok(_) => Ok(Written::Landed),
             Err(error) if error.code() == Some(409) => Ok(Written::Changed),
             Err(error) if error.code() == Some(404) => Ok(Written::Gone),

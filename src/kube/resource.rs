@@ -1,7 +1,7 @@
 //! Where things are on the API server, and requests that several files send.
 
 use kube::{
-    api::{Patch, PatchParams, PostParams},
+    api::{GetParams, Patch, PatchParams, PostParams},
     core::Request,
 };
 use serde_json::Value;
@@ -45,12 +45,22 @@ pub fn collection(target: &Target) -> String {
     }
 }
 
+pub fn get(collection: &str, name: &str) -> Built {
+    Request::new(collection).get(name, &GetParams::default())
+}
+
 pub fn create(collection: &str, object: &Value) -> Built {
-    let params = PostParams { field_manager: Some(PROGRAM.into()), ..PostParams::default() };
-    Request::new(collection).create(&params, object.to_string().into_bytes())
+    Request::new(collection).create(&post_params(false), object.to_string().into_bytes())
 }
 
 pub fn merge(collection: &str, name: &str, patch: &Value) -> Built {
-    let params = PatchParams { field_manager: Some(PROGRAM.into()), ..PatchParams::default() };
-    Request::new(collection).patch(name, &params, &Patch::Merge(patch))
+    Request::new(collection).patch(name, &patch_params(false), &Patch::Merge(patch))
+}
+
+pub fn post_params(dry_run: bool) -> PostParams {
+    PostParams { dry_run, field_manager: Some(PROGRAM.into()) }
+}
+
+pub fn patch_params(dry_run: bool) -> PatchParams {
+    PatchParams { dry_run, field_manager: Some(PROGRAM.into()), ..PatchParams::default() }
 }

@@ -2,10 +2,7 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use kube::{
-    api::{Patch, PatchParams},
-    core::Request as Resource,
-};
+use kube::{api::Patch, core::Request as Resource};
 use rand::{RngCore, TryRngCore, rngs::OsRng};
 use serde_json::{Value, json};
 use tokio::sync::OnceCell;
@@ -13,24 +10,21 @@ use tokio::sync::OnceCell;
 use super::{
     call::{Api, after},
     clock::Clock,
-    events::{Said, Teller},
-    execute::Executor,
+    events::Teller,
+    execute::perform,
     facts,
     lease::{
-        Held, LONGEST_HOLD, LastPass, Lease, Record, Taken,
+        self, Held, LONGEST_HOLD, LastPass, Lease, Record, Taken,
         freezes::{Seen, freeze_all},
     },
     load,
     preflight::preflight,
-    resource::POLICIES,
+    resource::{POLICIES, patch_params},
 };
 use crate::{
-    api::{
-        keys::{FREEZES_SEEN, PROGRAM},
-        time::Time,
-    },
+    api::{keys::FREEZES_SEEN, time::Time},
     cluster::{Cluster, Failure},
-    effect::{Effect, Outcome, apply},
+    effect::{Effect, Outcome},
     rotation::notice::Notice,
     view::{Need, View},
 };
@@ -42,13 +36,12 @@ const LONGEST_PASS: Duration = Duration::from_secs(120);
 
 /// A connection on which a pass can begin. It reads, and writes nothing until it holds the Lease.
 pub struct Session {
-    api: Api,
+    pub(super) api: Api,
     lease: Lease,
     found: OnceCell<Result<Option<Record>, Failure>>,
-    terms: Terms,
     /// The id that signs this pass's writes.
     pub pass: String,
-    said: Said,
+    teller: Teller,
 }
 
 impl Session {
@@ -69,22 +62,16 @@ impl Session {
             tracing::warn!("a pass may take 2 minutes at most: --deadline is longer, and counts as 2m");
             terms.deadline = LONGEST_PASS;
         }
-        Self {
-            api: Api::new(client, &terms),
-            lease: Lease::new(terms.namespace.clone()),
-            found: OnceCell::new(),
-            terms,
-            pass: format!("{:016x}", OsRng.unwrap_err().next_u64()),
-            said: Said::default(),
-        }
+        let (lease, pass) = (Lease::untaken(), format!("{:016x}", OsRng.unwrap_err().next_u64()));
+        Self { api: Api::new(client, terms), teller: Teller::new(&lease.identity, &pass), lease, found: OnceCell::new(), pass }
     }
 
     /// Takes the Lease, so that writes are allowed. Waits as [`Lease::take`] does while another process holds it; `Some`:
     /// it still does. The deadline counts from now on.
     pub async fn take_lease(&mut self, patience: Duration) -> Result<Option<Held>, Failure> {
         let wait = if patience.is_zero() { patience } else { patience.max(LONGEST_HOLD) };
-        self.api.deadline = after(wait.saturating_add(self.terms.deadline));
-        match self.lease.take(&self.api, self.terms.deadline, patience).await? {
+        self.api.deadline = after(wait.saturating_add(self.api.terms.deadline));
+        match self.lease.take(&self.api, self.api.terms.deadline, patience).await? {
             Taken::Ours { until, found } => {
                 self.found = OnceCell::from(Ok(found.map(|record| *record)));
                 self.api.writable_until = Some(until);
@@ -97,11 +84,11 @@ impl Session {
 
     /// The Lease as this session found it. `None`: there was none.
     pub async fn lease(&self) -> Result<Option<Record>, Failure> {
-        self.found.get_or_init(|| self.lease.look(&self.api)).await.clone()
+        self.found.get_or_init(|| lease::look(&self.api)).await.clone()
     }
 
     pub async fn annotate_lease(&self, key: &str, value: Option<&str>) -> Result<Record, Failure> {
-        self.lease.annotate(&self.api, key, value).await
+        lease::annotate(&self.api, key, value).await
     }
 
     /// Notes freezes on the Lease. A failure costs only an Event, so it is only logged.
@@ -114,11 +101,12 @@ impl Session {
 
     /// The View without the freeze of all pools.
     pub async fn load_as_stored(&self) -> Result<View, Failure> {
-        load::load(&self.api, &self.terms.namespace).await
+        load::load(&self.api).await
     }
 
-    pub fn teller(&self) -> Teller<'_> {
-        Teller { api: &self.api, said: &self.said, instance: &self.lease.identity, pass: &self.pass }
+    /// See [`Teller::refusal`].
+    pub async fn events_refused(&self, before: bool) -> Option<String> {
+        self.teller.refusal(&self.api, before).await
     }
 
     /// Gives the Lease back after the last write, with word of how the pass ended.
@@ -129,10 +117,6 @@ impl Session {
     /// The clock that the API server's answers set.
     pub fn clock(&self) -> Arc<Clock> {
         Arc::clone(&self.api.clock)
-    }
-
-    pub(super) fn api(&self) -> &Api {
-        &self.api
     }
 }
 
@@ -152,24 +136,21 @@ impl Cluster for Session {
     }
 
     async fn read(&self, view: &mut View, needs: &BTreeSet<Need>) {
-        let tenants_until = self.api.deadline - self.terms.deadline / 3;
-        facts::Reader { api: &self.api, namespace: &self.terms.namespace, pass: &self.pass, tenants_until }.read(view, needs).await;
+        facts::read(&self.api, &self.pass, view, needs).await;
     }
 
     async fn apply(&self, effect: &Effect) -> Result<Outcome, Failure> {
-        let executor = Executor { api: &self.api, pass: &self.pass };
-        executor.perform(&effect.target(), |fresh| apply(effect, fresh, &self.pass)).await
+        perform(&self.api, &self.pass, effect).await
     }
 
     async fn tell(&self, notices: &[Notice]) {
-        self.teller().tell(notices).await;
+        self.teller.tell(&self.api, notices).await;
     }
 
     /// A merge patch: a field that must go stands in it as `null`.
     async fn write_status(&self, policy: &str, resource_version: &str, status: &Value) -> Result<(), Failure> {
         let patch = Patch::Merge(json!({"metadata": {"resourceVersion": resource_version}, "status": status}));
-        let params = PatchParams { field_manager: Some(PROGRAM.into()), ..PatchParams::default() };
-        match self.api.write(Resource::new(POLICIES).patch_subresource("status", policy, &params, &patch)).await {
+        match self.api.write(Resource::new(POLICIES).patch_subresource("status", policy, &patch_params(false), &patch)).await {
             // Changed or deleted meanwhile: the next pass sees to it.
             Err(error) if !matches!(error.code(), Some(404 | 409)) => {
                 Err(error.failure(&format!("patch the status of RotationPolicy {policy}")))

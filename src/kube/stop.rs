@@ -46,13 +46,10 @@ impl Stop {
         *self.0.borrow()
     }
 
-    pub async fn wait(&self) -> Signal {
-        let mut receiver = self.0.clone();
-        let signal = receiver.wait_for(Option::is_some).await.ok().and_then(|signal| *signal);
-        match signal {
-            Some(signal) => signal,
-            // The sender is gone.
-            None => future::pending().await,
+    pub async fn wait(&self) {
+        // No signal comes once the sender is gone.
+        if self.0.clone().wait_for(Option::is_some).await.is_err() {
+            future::pending().await
         }
     }
 }

@@ -32,7 +32,7 @@ pub fn terms() -> Terms {
 }
 
 pub fn api(client: kube::Client) -> Api {
-    Api::new(client, &terms())
+    Api::new(client, terms())
 }
 
 /// Somebody else stores this object right before the request.

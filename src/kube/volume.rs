@@ -1,10 +1,12 @@
 //! Reads the PersistentVolume behind a PersistentVolumeClaim.
 
-use kube::{api::GetParams, core::Request};
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::call::{Api, CallError};
+use super::{
+    call::{Api, CallError},
+    resource::get,
+};
 use crate::view::Volume;
 
 #[derive(Deserialize)]
@@ -38,7 +40,7 @@ async fn spec(api: &Api, namespace: &str, collection: &str, name: &str) -> Resul
     }
     let charge = |bytes| api.received.charge(&format!("namespace {namespace}"), &mut 0, bytes).map_err(CallError::OverLimit);
     charge(0)?;
-    let body = api.read(Request::new(collection).get(name, &GetParams::default())).await?;
+    let body = api.read(get(collection, name)).await?;
     charge(body.len())?;
     Ok(serde_json::from_slice::<Object>(&body).map(|object| object.spec).unwrap_or_default())
 }

@@ -1,7 +1,7 @@
 //! The grouping key of pushed metrics: `job="noderotation"` and the operator's labels. The gateway refuses a push if a
 //! series has one of these labels, too, so names of our own labels are refused at the start.
 
-use std::{fmt::Write, str::FromStr};
+use std::{collections::BTreeSet, str::FromStr};
 
 use base64::{Engine, prelude::BASE64_URL_SAFE_NO_PAD};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
@@ -35,28 +35,18 @@ impl FromStr for Grouping {
     }
 }
 
-/// The first label that is given twice.
-pub fn repeated(labels: &[Grouping]) -> Option<&str> {
-    let is_repeated = |(index, label): &(usize, &Grouping)| labels[..*index].iter().any(|earlier| earlier.name == label.name);
-    labels.iter().enumerate().find(is_repeated).map(|(_, label)| label.name.as_str())
-}
-
-/// The path of the group under the gateway's address, without a leading slash.
-pub fn path(job: &str, labels: &[Grouping]) -> String {
-    let mut path = format!("metrics/job/{}", utf8_percent_encode(job, ENCODED));
-    for Grouping { name, value } in labels {
-        // Writing into a String has no way to fail.
-        let _ = match value.as_str() {
-            // The gateway reads a single padding sign as the empty value, which has no place in a path otherwise.
-            "" => write!(path, "/{name}@base64/="),
-            // A slash would split the path even encoded, and dot segments are resolved away, encoded or not.
-            value if value.contains('/') || value == "." || value == ".." => {
-                write!(path, "/{name}@base64/{}", BASE64_URL_SAFE_NO_PAD.encode(value))
-            }
-            value => write!(path, "/{name}/{}", utf8_percent_encode(value, ENCODED)),
-        };
-    }
-    path
+/// The path of the group below that of its job.
+pub fn path(labels: &[Grouping]) -> Result<String, String> {
+    let (mut seen, reserved) = (BTreeSet::new(), reserved_labels().join(", "));
+    let parts = labels.iter().map(|Grouping { name, value }| match value.as_str() {
+        _ if !seen.insert(name) => Err(format!("the label {name:?} is given twice; each may be given once, and reserved are: {reserved}")),
+        // The gateway reads a single padding sign as the empty value, which has no place in a path otherwise.
+        "" => Ok(format!("/{name}@base64/=")),
+        // A slash would split the path even encoded, and dot segments are resolved away, encoded or not.
+        _ if value.contains('/') || value == "." || value == ".." => Ok(format!("/{name}@base64/{}", BASE64_URL_SAFE_NO_PAD.encode(value))),
+        _ => Ok(format!("/{name}/{}", utf8_percent_encode(value, ENCODED))),
+    });
+    parts.collect()
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! Log lines on standard error, as text or JSON. The core logs nothing: passes turn its notices into lines.
 
-use std::{fmt, io::IsTerminal};
+use std::fmt;
 
 use chrono::SecondsFormat;
 use tracing::{Subscriber, field::Field};
@@ -51,10 +51,8 @@ pub enum Error {
 }
 
 /// Starts logging to standard error, for the whole process. `now` reads the pass's clock.
-pub fn init(format: LogFormat, filter: &str, now: impl Fn() -> Time + Send + Sync + 'static) -> Result<(), Error> {
+pub fn init(format: LogFormat, filter: &str, colour: bool, now: impl Fn() -> Time + Send + Sync + 'static) -> Result<(), Error> {
     let filter: Targets = filter.parse().map_err(|error| Error::Filter(filter.into(), error))?;
-    let no_colour = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
-    let colour = !no_colour && std::io::stderr().is_terminal();
     tracing::subscriber::set_global_default(subscriber(format, filter, colour, now, std::io::stderr))?;
     Ok(())
 }
@@ -129,7 +127,7 @@ mod tests {
 
     #[test]
     fn a_filter_that_cannot_be_read_is_named_with_its_variable() {
-        let error = init(LogFormat::Text, "noderotation=loud", now).unwrap_err();
+        let error = init(LogFormat::Text, "noderotation=loud", false, now).unwrap_err();
         assert!(error.to_string().starts_with("NODEROTATION_LOG=\"noderotation=loud\" is no list"), "{error}");
     }
 }

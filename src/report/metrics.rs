@@ -8,17 +8,17 @@ use std::collections::BTreeMap;
 
 use chrono::TimeDelta;
 use prometheus::{
-    Counter, Gauge, Opts, TextEncoder,
-    core::Collector,
-    proto::{self, MetricFamily},
+    TextEncoder,
+    proto::{self, MetricFamily, MetricType},
 };
 
 use crate::{
     api::{
         time::Time,
-        totals::{BUCKETS, Histogram},
+        totals::{BUCKETS, Histogram, Totals},
     },
     pass::{PoolOutcome, Stage},
+    rotation::step::Assessment,
 };
 
 mod table;
@@ -38,11 +38,11 @@ pub struct Metric {
 /// The function that reads a metric's values. It also decides the type.
 #[derive(Debug, Clone, Copy)]
 pub enum Source {
-    PoolGauge(fn(&PoolOutcome) -> f64),
+    PoolGauge(fn(&Assessment) -> f64),
     /// Counters per pool, by the values of the second label, if there is one.
-    PoolCounters(fn(&PoolOutcome) -> Vec<(&'static str, u64)>),
+    PoolCounters(fn(&Totals) -> Vec<(&'static str, u64)>),
     /// Histograms per pool over [`BUCKETS`], by the values of the second label.
-    PoolHistograms(fn(&PoolOutcome) -> Vec<(&'static str, &Histogram)>),
+    PoolHistograms(fn(&Totals) -> Vec<(&'static str, &Histogram)>),
     /// Gauges of the pass, by the values of the only label, if there is one.
     PassGauges(fn(&PassFacts) -> Vec<(&'static str, f64)>),
 }
@@ -65,8 +65,6 @@ pub enum Extent {
     PoolsFailed,
     /// The cluster was not read completely, or the Lease was lost: only the series about the pass.
     NoView,
-    /// Another run held the Lease: no series.
-    HeldElsewhere,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -90,38 +88,27 @@ impl Metric {
         }
     }
 
-    /// Its series, each in a family of its own.
-    fn series(&self, pass: &PassFacts, pools: &[&PoolOutcome]) -> prometheus::Result<Vec<MetricFamily>> {
-        let opts = |values: &[&str]| {
-            let labels = self.labels.iter().zip(values);
-            labels.fold(Opts::new(self.name, self.help), |opts, (name, value)| opts.const_label(*name, *value))
+    fn family(&self, pass: &PassFacts, pools: &[&PoolOutcome]) -> MetricFamily {
+        let mut family = MetricFamily::default();
+        family.set_name(self.name.into());
+        family.set_help(self.help.into());
+        let mut add = |labels: &[&str], (kind, mut series): Series| {
+            series.set_label(self.labels.iter().zip(labels).map(|(name, value)| label(name, value)).collect());
+            family.set_field_type(kind);
+            family.mut_metric().push(series);
         };
-        let gauge = |labels: &[&str], value: f64| {
-            let gauge = Gauge::with_opts(opts(labels))?;
-            gauge.set(value);
-            Ok(gauge.collect())
-        };
-        let counter = |labels: &[&str], count: u64| {
-            let counter = Counter::with_opts(opts(labels))?;
-            counter.inc_by(count as f64);
-            Ok(counter.collect())
-        };
-        let name = |pool: &PoolOutcome| pool.assessment.pool.clone();
-        let series: prometheus::Result<Vec<Vec<MetricFamily>>> = match self.source {
-            Source::PoolGauge(read) => {
-                pools.iter().filter(|pool| !pool.assessment.unjudged).map(|pool| gauge(&[&name(pool)], read(pool))).collect()
+        for PoolOutcome { assessment: seen, totals, .. } in pools.iter().filter(|pool| pool.assessment.governed) {
+            match self.source {
+                Source::PoolGauge(read) if !seen.unjudged => add(&[&seen.pool], gauge(read(seen))),
+                Source::PoolCounters(read) => read(totals).into_iter().for_each(|(of, count)| add(&[&seen.pool, of], counter(count))),
+                Source::PoolHistograms(read) => read(totals).into_iter().for_each(|(of, total)| add(&[&seen.pool, of], histogram(total))),
+                _ => {}
             }
-            Source::PoolCounters(read) => {
-                let counts = pools.iter().flat_map(|pool| read(pool).into_iter().map(|(label, count)| (name(pool), label, count)));
-                counts.map(|(pool, label, count)| counter(&[&pool, label], count)).collect()
-            }
-            Source::PoolHistograms(read) => {
-                let totals = pools.iter().flat_map(|pool| read(pool).into_iter().map(|(label, total)| (name(pool), label, total)));
-                totals.map(|(pool, label, total)| histogram(opts(&[&pool, label]), total)).collect()
-            }
-            Source::PassGauges(read) => read(pass).into_iter().map(|(label, value)| gauge(&[label], value)).collect(),
-        };
-        Ok(series?.concat())
+        }
+        if let Source::PassGauges(read) = self.source {
+            read(pass).into_iter().for_each(|(of, value)| add(&[of], gauge(value)));
+        }
+        family
     }
 }
 
@@ -134,40 +121,40 @@ pub fn reserved_labels() -> Vec<&'static str> {
     names
 }
 
-/// The metrics of a pass in Prometheus' text format; `None` if the pass has none. Pools that no policy governs have no
-/// series.
-pub fn text(pass: &PassFacts, pools: &[&PoolOutcome]) -> Option<String> {
-    // Only a wrong name, label or help text is an error, and these are constants.
-    let text = families(pass, pools).and_then(|families| TextEncoder::new().encode_to_string(&families)).unwrap_or_default();
-    // The encoder has no untyped metrics.
-    let text = METRICS.iter().filter(|metric| metric.kind() == Kind::Untyped).fold(text, |text, metric| {
-        let typed = |kind: &str| format!("# TYPE {} {kind}\n", metric.name);
-        text.replace(&typed("gauge"), &typed("untyped"))
-    });
-    (!text.is_empty()).then_some(text)
+/// The metrics of a pass in Prometheus' text format. Pools that no policy governs have no series.
+pub fn text(pass: &PassFacts, pools: &[&PoolOutcome]) -> String {
+    let encoded = |metric: &Metric| {
+        // The encoder refuses only a family without series. It has no untyped metrics.
+        let text = TextEncoder::new().encode_to_string(&[metric.family(pass, pools)]).unwrap_or_default();
+        if metric.kind() == Kind::Untyped { text.replace(" gauge\n", " untyped\n") } else { text }
+    };
+    METRICS.iter().filter(|metric| pass.extent != Extent::NoView || metric.name.starts_with("noderotation_pass_")).map(encoded).collect()
 }
 
-fn families(pass: &PassFacts, pools: &[&PoolOutcome]) -> prometheus::Result<Vec<MetricFamily>> {
-    let governed: Vec<&PoolOutcome> = pools.iter().copied().filter(|pool| pool.assessment.governed).collect();
-    let is_told = |metric: &&Metric| match pass.extent {
-        Extent::Complete | Extent::PoolsFailed => true,
-        Extent::NoView => metric.name.starts_with("noderotation_pass_"),
-        Extent::HeldElsewhere => false,
-    };
-    let mut families: Vec<MetricFamily> = Vec::new();
-    for metric in METRICS.iter().filter(is_told) {
-        let mut series = metric.series(pass, &governed)?;
-        let together = series.iter_mut().flat_map(MetricFamily::take_metric).collect();
-        families.extend(series.into_iter().next().map(|mut family| {
-            family.set_metric(together);
-            family
-        }));
-    }
-    Ok(families)
+type Series = (MetricType, proto::Metric);
+
+fn label(name: &str, value: &str) -> proto::LabelPair {
+    let mut label = proto::LabelPair::default();
+    label.set_name(name.into());
+    label.set_value(value.into());
+    label
+}
+
+fn gauge(value: f64) -> Series {
+    let mut gauge = proto::Gauge::default();
+    gauge.set_value(value);
+    (MetricType::GAUGE, proto::Metric::from_gauge(gauge))
+}
+
+fn counter(count: u64) -> Series {
+    let (mut series, mut counter) = (proto::Metric::default(), proto::Counter::default());
+    counter.set_value(count as f64);
+    series.set_counter(counter);
+    (MetricType::COUNTER, series)
 }
 
 /// A histogram with the stored numbers; the crate's own can only observe one sample after the other.
-fn histogram(opts: Opts, stored: &Histogram) -> prometheus::Result<Vec<MetricFamily>> {
+fn histogram(stored: &Histogram) -> Series {
     let mut cumulative = 0_u64;
     let buckets = BUCKETS.iter().zip(stored.buckets).map(|(bound, samples)| {
         cumulative = cumulative.saturating_add(samples);
@@ -176,14 +163,13 @@ fn histogram(opts: Opts, stored: &Histogram) -> prometheus::Result<Vec<MetricFam
         bucket.set_cumulative_count(cumulative);
         bucket
     });
-    let mut histogram = proto::Histogram::default();
+    let (mut series, mut histogram) = (proto::Metric::default(), proto::Histogram::default());
     histogram.set_bucket(buckets.collect());
     // Totals that somebody edited must not give a histogram that no server accepts.
     histogram.set_sample_count(stored.count.max(cumulative));
     histogram.set_sample_sum(stored.sum as f64);
-    let mut families = prometheus::Histogram::with_opts(opts.into())?.collect();
-    families.iter_mut().flat_map(MetricFamily::mut_metric).for_each(|series| series.set_histogram(histogram.clone()));
-    Ok(families)
+    series.set_histogram(histogram);
+    (MetricType::HISTOGRAM, series)
 }
 
 #[cfg(test)]

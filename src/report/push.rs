@@ -13,7 +13,7 @@ use reqwest::{Client, Method, Response, StatusCode, Url, header::CONTENT_TYPE, r
 
 use super::{
     grouping::{self, Grouping},
-    metrics::{Extent, reserved_labels},
+    metrics::Extent,
 };
 use crate::{api::keys::PROGRAM, tls};
 
@@ -43,10 +43,7 @@ pub enum Error {
 impl Gateway {
     /// The group with these labels on the gateway at this address, which may have a path and credentials.
     pub fn new(address: &str, labels: &[Grouping]) -> Result<Self, String> {
-        if let Some(label) = grouping::repeated(labels) {
-            let reserved = reserved_labels().join(", ");
-            return Err(format!("the label {label:?} is given twice; each may be given once, and reserved are: {reserved}"));
-        }
+        let labels = grouping::path(labels)?;
         // The part before an @ may be a password: errors leave it out.
         let shown = address.rsplit_once('@').map_or(address, |(_, rest)| rest);
         let wrong = |why: &str| format!("{shown:?} is not the address of a Pushgateway, such as http://pushgateway.monitoring:9091: {why}");
@@ -57,18 +54,13 @@ impl Gateway {
         if group.query().is_some() || group.fragment().is_some() {
             return Err(wrong("it must end before any ? or #"));
         }
-        let path = format!("{}/{}", group.path().trim_end_matches('/'), grouping::path(PROGRAM, labels));
-        group.set_path(&path);
+        group.set_path(&format!("{}/metrics/job/{PROGRAM}{labels}", group.path().trim_end_matches('/')));
         Ok(Self { group })
     }
 
     /// Pushes the metrics. After a complete pass they replace the group, otherwise they update it.
     pub async fn push(&self, extent: Extent, text: String) -> Result<(), Error> {
-        let method = match extent {
-            Extent::Complete => Method::PUT,
-            Extent::PoolsFailed | Extent::NoView => Method::POST,
-            Extent::HeldElsewhere => return Ok(()),
-        };
+        let method = if extent == Extent::Complete { Method::PUT } else { Method::POST };
         let has_credentials = !self.group.username().is_empty() || self.group.password().is_some();
         if has_credentials && self.group.scheme() == "http" && !tls::is_loopback(self.group.host_str().unwrap_or_default()) {
             tracing::warn!("user and password for {} travel unencrypted: use https://", self.shown());

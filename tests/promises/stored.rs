@@ -27,6 +27,8 @@ fn policies_states_wishes_and_the_last_pass_are_read() {
         assert_eq!(of(&plan["pools"], "frozen")["gates"][0]["code"], "frozen");
         assert_eq!(of(&plan["pools"], "asked")["candidates"][0]["askedFor"], true);
         assert_eq!(plan["sweep"], json!([]));
+        let claim = of(&status["inFlight"], "pending")["claim"].as_str().unwrap();
+        cluster.run(&format!("rotate {claim} --yes")).exits(1).logs("is being rotated already; nothing was changed");
     }
 }
 

@@ -127,9 +127,15 @@ fn alone(judged: &Judged, terms: &Terms, told: &mut Vec<Diagnostic>) -> OnPool {
 }
 
 fn needs_no_pool(code: Code) -> bool {
-    use Code::{KBelowOne, KBelowTwo, NoWindows, OverrideNonPositive, ProvisioningEstimateAboveReadyTimeout, RetryBackoffShort};
-    let codes = [KBelowOne, KBelowTwo, NoWindows, OverrideNonPositive, ProvisioningEstimateAboveReadyTimeout, RetryBackoffShort];
-    codes.contains(&code)
+    matches!(
+        code,
+        Code::KBelowOne
+            | Code::KBelowTwo
+            | Code::NoWindows
+            | Code::OverrideNonPositive
+            | Code::ProvisioningEstimateAboveReadyTimeout
+            | Code::RetryBackoffShort
+    )
 }
 
 /// Judges each pool with the policy that governs it.

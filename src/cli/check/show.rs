@@ -12,7 +12,7 @@ use crate::{
     },
     cli::{
         objects::diagnostic::Severity,
-        screen::{Screen, Tone, counted},
+        screen::{Screen, Tone, counted, minute},
     },
     schedule::window::{Closure, Occurrence},
 };
@@ -36,7 +36,7 @@ pub fn text(verdict: &Verdict, terms: &Terms, screen: Screen) -> String {
         }
         for Closure { start, end, reason, .. } in judged.schedule.blackouts.ahead(terms.now).take(COMING) {
             let zone = zone(judged);
-            let [start, end] = [*start, *end].map(|time| zone.local(time).format("%a %Y-%m-%d %H:%M"));
+            let [start, end] = [*start, *end].map(|time| minute(zone, time));
             let reason = if reason.is_empty() { String::new() } else { format!(" ({reason})") };
             let _ = writeln!(text, "  closed  {start} to {end} {zone}{reason}");
         }
@@ -91,7 +91,7 @@ fn in_zones(judged: &Judged, occurrence: Occurrence) -> String {
     let zone = zone(judged);
     let (start, end) = (zone.local(occurrence.start), zone.local(occurrence.end));
     let end = if start.date_naive() == end.date_naive() { end.format("%H:%M") } else { end.format("%a %H:%M") };
-    format!("{} to {end} {zone}", start.format("%a %Y-%m-%d %H:%M"))
+    format!("{} to {end} {zone}", minute(zone, occurrence.start))
 }
 
 fn follows(on: &OnPool) -> String {

@@ -18,14 +18,12 @@ pub const fn kind<T>(message: &'static str, read: fn(&Value) -> Option<T>) -> Ki
 pub const API_VERSION: Kind<()> = kind("must be noderotation.io/v1alpha1", |value| (value == "noderotation.io/v1alpha1").then_some(()));
 const NAME: Kind<String> =
     kind("must be a name of lower-case letters, digits, - and ., that begins and ends with a letter or digit", |value| {
-        value.as_str().filter(|name| is_subdomain(name)).map(str::to_owned)
+        text(value, is_subdomain)
     });
 /// The beginning of a name that the API server completes.
-const PREFIX: Kind<String> =
-    Kind { read: |value| value.as_str().filter(|prefix| is_subdomain(&format!("{prefix}x"))).map(str::to_owned), ..NAME };
+const PREFIX: Kind<String> = Kind { read: |value| text(value, |prefix| is_subdomain(&format!("{prefix}x"))), ..NAME };
 const KEY: Kind<String> = kind("must be a key such as team or example.com/team", |value| {
-    let key = value.as_str().filter(|key| is_label_key(key))?;
-    key.split_once('/').is_none_or(|(prefix, _)| is_subdomain(prefix)).then(|| key.to_owned())
+    text(value, |key| is_label_key(key) && key.split_once('/').is_none_or(|(prefix, _)| is_subdomain(prefix)))
 });
 /// The API server reads null as an empty text here.
 pub const LABEL: Kind<String> = kind("must be a label's value, in quotes", |value| {
@@ -59,12 +57,12 @@ pub fn problems(object: &Value, version: &Kind<()>, spec: fn(&mut Reader<'_>)) -
 
 /// A DNS subdomain (RFC 1123), as names of objects are.
 pub fn is_subdomain(text: &str) -> bool {
-    let is_alphanumeric = |byte: Option<&u8>| byte.is_some_and(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit());
-    let is_part = |part: &str| {
-        let bytes = part.as_bytes();
-        is_alphanumeric(bytes.first())
-            && is_alphanumeric(bytes.last())
-            && bytes.iter().all(|byte| is_alphanumeric(Some(byte)) || *byte == b'-')
-    };
+    let is_edge = |letter: char| letter.is_ascii_lowercase() || letter.is_ascii_digit();
+    let is_part =
+        |part: &str| part.starts_with(is_edge) && part.ends_with(is_edge) && part.chars().all(|inner| is_edge(inner) || inner == '-');
     text.len() <= 253 && text.split('.').all(is_part)
+}
+
+pub fn text(value: &Value, is_right: fn(&str) -> bool) -> Option<String> {
+    value.as_str().filter(|text| is_right(text)).map(str::to_owned)
 }

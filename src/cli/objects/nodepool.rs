@@ -2,10 +2,10 @@
 
 use serde_json::Value;
 
-use super::envelope::{self, ANNOTATION, LABEL, is_subdomain, kind};
+use super::envelope::{self, ANNOTATION, LABEL, is_subdomain, kind, text};
 use crate::{
     api::{
-        budget::Nodes,
+        budget::{ENTRIES, Nodes},
         cron, keys,
         quantity::Quantity,
         time::{format_duration, parse_duration},
@@ -62,7 +62,7 @@ pub fn problems(pool: &Value) -> Vec<Problem> {
             spec.rule("limits", "", "must have only nodes beside spec.replicas", !is_static || limits.keys().all(|key| key == "nodes"));
             spec.rule("weight", "", "is not allowed beside spec.replicas: remove it", !(is_static && has_weight));
             spec.object("disruption", "", |disruption| {
-                disruption.objects("budgets", [""; 2], 0..=50, "must be a list of objects such as {nodes: 10%}", budget);
+                disruption.objects("budgets", [""; 2], 0..=ENTRIES, "must be a list of objects such as {nodes: 10%}", budget);
                 disruption.allow(&["consolidateAfter", "consolidationPolicy"]);
             });
         });
@@ -161,10 +161,6 @@ pub fn meant(path: &str) -> Option<String> {
     };
     let is_like = |field: &&&str| strsim::osa_distance(&field.to_lowercase(), &name) <= field.len().div_ceil(6);
     READ.iter().find_map(|(object, fields)| Some(format!("{object}.{}", fields.iter().find(is_like)?)))
-}
-
-fn text(value: &Value, is_right: fn(&str) -> bool) -> Option<String> {
-    value.as_str().filter(|text| is_right(text)).map(str::to_owned)
 }
 
 /// As a label key, but of any length.

@@ -97,9 +97,7 @@ impl<'a> Builder<'a> {
     }
 
     pub fn begin(&mut self, at: Place, content: Content, anchor: usize) -> Result<(), Stop> {
-        if self.open.len() == DEPTH {
-            return Err(at.fault(format!("recursion limit exceeded: more than {DEPTH} levels")));
-        }
+        self.may_nest(at, 1)?;
         let held_before = self.hold(at, size_of::<Node>())?;
         self.open.push(Open { node: Node { at, content }, key: None, anchor, held_before });
         Ok(())
@@ -117,12 +115,14 @@ impl<'a> Builder<'a> {
     pub fn alias(&mut self, at: Place, anchor: usize) -> Result<(), Stop> {
         let (node, size) = self.anchors.get(&anchor).ok_or_else(|| at.fault("this alias stands inside the value that it names"))?;
         self.credit = self.credit.checked_sub(*size).ok_or_else(|| at.fault("too large or too complex: write the aliases out"))?;
-        if self.open.len() + node.depth() > DEPTH {
-            return Err(at.fault(format!("recursion limit exceeded: more than {DEPTH} levels")));
-        }
+        self.may_nest(at, node.depth())?;
         let (node, size) = (Node { at, ..node.clone() }, *size);
         let held_before = self.hold(at, size)?;
         self.put(node, 0, held_before)
+    }
+
+    fn may_nest(&self, at: Place, levels: usize) -> Result<(), Stop> {
+        if self.open.len() + levels > DEPTH { Err(at.fault(format!("recursion limit exceeded: more than {DEPTH} levels"))) } else { Ok(()) }
     }
 
     /// Counts bytes, and returns the count without them.

@@ -24,7 +24,7 @@ const LISTED: usize = 20;
 
 /// Everything about the pools of the plan.
 pub fn text(plan: &Plan, screen: Screen, reader: Reader) -> String {
-    let mut text: String = plan.pools.iter().map(|pool| one(pool, plan.now, screen, reader)).collect();
+    let mut text: String = plan.pools.iter().map(|pool| one(pool, screen, reader)).collect();
     text.push_str(&table::errors(plan, screen));
     if let Some(lease) = &plan.lease_holder {
         let _ = writeln!(text, "\n{}", screen.paint(lease, Tone::Faint));
@@ -32,7 +32,7 @@ pub fn text(plan: &Plan, screen: Screen, reader: Reader) -> String {
     text
 }
 
-fn one(pool: &Pool, now: Time, screen: Screen, reader: Reader) -> String {
+fn one(pool: &Pool, screen: Screen, reader: Reader) -> String {
     let mut text = String::new();
     let mut field = |name: &str, value: &str| {
         let name = screen.paint(&format!("{name:<10}"), Tone::Strong);
@@ -41,7 +41,7 @@ fn one(pool: &Pool, now: Time, screen: Screen, reader: Reader) -> String {
     let Styled(policy, _) = table::policy(pool);
     field("NodePool", &pool.name);
     field("Policy", if pool.policy.is_some() { &policy } else { "none: this pool is not rotated" });
-    let Styled(open, tone) = table::window(pool, false, now, reader);
+    let Styled(open, tone) = table::window(pool, false, reader);
     field("Window", &screen.paint(&open, tone));
     if let Some(derived) = &pool.derivation {
         field("Age A", &derivation(derived));
@@ -67,7 +67,7 @@ fn one(pool: &Pool, now: Time, screen: Screen, reader: Reader) -> String {
         field("Gate", &format!("{}: {}", screen.paint(&gate.code.to_string(), Tone::Doubtful), gate.detail));
     }
     for blackout in &pool.blackouts {
-        let [from, until] = [blackout.start, blackout.end].map(|time| reader.here(time, now));
+        let [from, until] = [blackout.start, blackout.end].map(|time| reader.here(time));
         let reason = if blackout.reason.is_empty() { String::new() } else { format!(": {}", blackout.reason) };
         field("Blackout", &format!("{from} to {until}{reason}"));
     }
@@ -78,7 +78,7 @@ fn one(pool: &Pool, now: Time, screen: Screen, reader: Reader) -> String {
     for event in &pool.events {
         field("Event", &format!("{}: {}", screen.paint(event.reason, Tone::Doubtful), event.message));
     }
-    text + &candidates(pool, now, screen, reader) + &step(pool, screen) + &headroom(pool, screen) + &forecast(pool, now, screen, reader)
+    text + &candidates(pool, screen, reader) + &step(pool, screen) + &headroom(pool, screen) + &forecast(pool, screen, reader)
 }
 
 fn derivation(Derived { derivation, nodes }: &Derived) -> String {
@@ -98,10 +98,10 @@ fn section(name: &str, headers: &[&str], rows: Vec<Vec<Styled>>, screen: Screen)
     if rows.is_empty() { String::new() } else { format!("\n{}\n{}", screen.paint(name, Tone::Strong), screen.table(headers, rows)) }
 }
 
-fn candidates(pool: &Pool, now: Time, screen: Screen, reader: Reader) -> String {
-    let at = |time: Option<Time>| time.map_or("never".into(), |time| reader.here(time, now));
+fn candidates(pool: &Pool, screen: Screen, reader: Reader) -> String {
+    let at = |time: Option<Time>| time.map_or("never".into(), |time| reader.here(time));
     let rows = pool.candidates.iter().take(LISTED).map(|due| {
-        let why = if due.asked_for { "asked for".into() } else { at(due.triggered_at) };
+        let why = if due.asked_for { "asked for".into() } else { reader.here(due.triggered_at) };
         [due.claim.clone(), due.node.clone(), short(due.age), why, at(due.deadline), due.reason.to_string()].map(Styled::plain).into()
     });
     let headers = ["CLAIM", "NODE", "AGE", "TRIGGERED", "DEADLINE", "REASON"];
@@ -129,20 +129,20 @@ fn headroom(pool: &Pool, screen: Screen) -> String {
     section("Headroom under spec.limits", &["RESOURCE", "LIMIT", "USED", "REMAINING"], rows.collect(), screen)
 }
 
-fn forecast(pool: &Pool, now: Time, screen: Screen, reader: Reader) -> String {
+fn forecast(pool: &Pool, screen: Screen, reader: Reader) -> String {
     let zone = pool.window.as_ref().and_then(|window| window.zone).unwrap_or_default();
     let rows = pool.forecast.iter().map(|forecast| {
         let (opens, claims) = (forecast.window.start, &forecast.claims);
         let named = claims.iter().take(NAMED).map(String::as_str).collect::<Vec<_>>().join(", ");
         vec![
-            Styled::plain(if opens <= now { "open now".into() } else { reader.moment(opens, zone, now) }),
+            Styled::plain(if opens <= reader.now { "open now".into() } else { reader.moment(opens, zone) }),
             Styled::plain(match claims.len() {
                 0 => "-".into(),
                 count if count > NAMED => format!("{named} and {} more", count - NAMED),
                 _ => named,
             }),
-            Styled::plain(forecast.left.to_string()),
-            Styled(forecast.lost.to_string(), if forecast.lost > 0 { Tone::Bad } else { Tone::Plain }),
+            Styled::plain(forecast.left),
+            Styled::count(forecast.lost as u64, Tone::Bad),
         ]
     });
     section("Next windows", &["OPENS", "EXPECTED TO ROTATE", "LEFT DUE", "EXPIRE FIRST"], rows.collect(), screen)

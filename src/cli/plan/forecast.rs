@@ -24,7 +24,7 @@ use crate::{
     view::View,
 };
 
-#[derive(Debug, Clone, PartialEq, Serialize)]
+#[derive(Serialize)]
 pub struct Forecast {
     #[serde(flatten)]
     pub window: Occurrence,

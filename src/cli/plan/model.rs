@@ -30,7 +30,7 @@ use crate::{
     view::View,
 };
 
-#[derive(Debug, Clone, PartialEq, Serialize)]
+#[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Plan {
     /// The server's time, in whole seconds.
@@ -43,7 +43,7 @@ pub struct Plan {
     pub errors: BTreeMap<String, String>,
 }
 
-#[derive(Debug, Clone, PartialEq, Serialize)]
+#[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Pool {
     pub name: String,
@@ -77,7 +77,7 @@ pub struct Pool {
     pub forecast: Vec<Forecast>,
 }
 
-#[derive(Debug, Clone, PartialEq, Serialize)]
+#[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Window {
     pub open: bool,
@@ -89,40 +89,40 @@ pub struct Window {
     pub zone: Option<Zone>,
 }
 
-#[derive(Debug, Clone, PartialEq, Serialize)]
+#[derive(Serialize)]
 pub struct Derived {
     #[serde(flatten)]
     pub derivation: Derivation,
     pub nodes: usize,
 }
 
-#[derive(Debug, Clone, PartialEq, Serialize)]
+#[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Due {
     pub claim: String,
     pub node: String,
     #[serde(serialize_with = "duration")]
     pub age: TimeDelta,
-    pub triggered_at: Option<Time>,
+    pub triggered_at: Time,
     pub deadline: Option<Time>,
     pub asked_for: bool,
     pub reason: state::Due,
 }
 
-#[derive(Debug, Clone, PartialEq, Serialize)]
+#[derive(Serialize)]
 pub struct Event {
     pub reason: &'static str,
     pub message: String,
 }
 
-#[derive(Debug, Clone, PartialEq, Serialize)]
+#[derive(Serialize)]
 pub struct Room {
     pub limit: String,
     pub used: String,
     pub remaining: String,
 }
 
-#[derive(Debug, Clone, PartialEq, Serialize)]
+#[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct NextStep {
     pub action: &'static str,
@@ -134,7 +134,7 @@ pub struct NextStep {
     pub error: Option<String>,
 }
 
-#[derive(Debug, Clone, PartialEq, Serialize)]
+#[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Write {
     pub what: String,
@@ -208,15 +208,7 @@ impl Window {
 impl Due {
     fn of(candidate: &Candidate, now: Time) -> Self {
         let Candidate { claim, node, created, deadline, triggered_at, due } = candidate.clone();
-        Self {
-            claim,
-            node,
-            age: now - created,
-            triggered_at: Some(triggered_at),
-            deadline,
-            asked_for: due == state::Due::Asked,
-            reason: due,
-        }
+        Self { claim, node, age: now - created, triggered_at, deadline, asked_for: due == state::Due::Asked, reason: due }
     }
 }
 

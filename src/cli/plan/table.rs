@@ -6,9 +6,9 @@ use chrono::TimeDelta;
 
 use super::model::{Plan, Pool};
 use crate::{
-    api::time::{Time, format_duration},
+    api::time::format_duration,
     cli::{
-        screen::{Screen, Styled, Tone},
+        screen::{Screen, Styled, Tone, or_dash},
         when::{Reader, distance, short},
     },
     schedule::findings::Level,
@@ -24,7 +24,7 @@ const FAR: TimeDelta = TimeDelta::days(390);
 /// All pools; below the table what can't be judged, and what is cleaned up.
 pub fn text(plan: &Plan, wide: bool, screen: Screen, reader: Reader) -> String {
     let headers = if wide { [&HEADERS[..], &WIDE].concat() } else { HEADERS.to_vec() };
-    let rows = plan.pools.iter().map(|pool| row(pool, wide, screen.is_narrow(), plan.now, reader)).collect();
+    let rows = plan.pools.iter().map(|pool| row(pool, wide, screen.is_narrow(), reader)).collect();
     let mut text = screen.table_without(&headers, rows, if wide { &[] } else { &SPARE });
     if plan.pools.is_empty() && plan.errors.is_empty() {
         text.push_str("There is no NodePool.\n");
@@ -45,18 +45,16 @@ pub fn errors(plan: &Plan, screen: Screen) -> String {
     plan.errors.iter().map(line).collect()
 }
 
-fn row(pool: &Pool, wide: bool, narrow: bool, now: Time, reader: Reader) -> Vec<Styled> {
+fn row(pool: &Pool, wide: bool, narrow: bool, reader: Reader) -> Vec<Styled> {
     let derived = pool.derivation.as_ref().map(|derived| derived.derivation);
-    let text = |text: Option<String>| Styled::plain(text.unwrap_or_else(|| "-".into()));
-    let due = if pool.policy.is_some() { pool.due.to_string() } else { "-".into() };
     let mut row = vec![
         Styled(pool.name.clone(), Tone::Strong),
         policy(pool),
-        window(pool, narrow, now, reader),
-        text(derived.map(|derived| derived.age_threshold.map_or("never".into(), format_duration))),
-        text(derived.map(|derived| derived.min_rotation_chances.to_string())),
-        text(derived.map(|derived| derived.capacity.to_string())),
-        text(pool.in_flight.as_ref().map(|flight| {
+        window(pool, narrow, reader),
+        or_dash(derived.map(|derived| derived.age_threshold.map_or("never".into(), format_duration))),
+        or_dash(derived.map(|derived| derived.min_rotation_chances)),
+        or_dash(derived.map(|derived| derived.capacity)),
+        or_dash(pool.in_flight.as_ref().map(|flight| {
             let state = flight.state.name();
             if pool.marked.len() > 1 {
                 format!("{} by Karpenter", pool.marked.len())
@@ -66,17 +64,17 @@ fn row(pool: &Pool, wide: bool, narrow: bool, now: Time, reader: Reader) -> Vec<
                 format!("{} {state}", flight.claim)
             }
         })),
-        Styled(due, if pool.due > 0 { Tone::Doubtful } else { Tone::Plain }),
-        text(pool.next_deadline.map(|deadline| if narrow { distance(deadline, now) } else { reader.here(deadline, now) })),
+        if pool.policy.is_some() { Styled::count(pool.due as u64, Tone::Doubtful) } else { Styled::plain("-") },
+        or_dash(pool.next_deadline.map(|deadline| if narrow { distance(deadline, reader.now) } else { reader.here(deadline) })),
         findings(pool, narrow),
     ];
     if wide {
         row.extend([
-            text(pool.derivation.as_ref().map(|derived| derived.nodes.to_string())),
-            text(derived.and_then(|derived| derived.period).map(format_duration)),
-            text(derived.and_then(|derived| derived.lead_time).map(format_duration)),
-            text(derived.map(|derived| format_duration(derived.t_rot))),
-            text((!pool.gates.is_empty()).then(|| pool.gates.iter().map(|gate| gate.code.to_string()).collect::<Vec<_>>().join(", "))),
+            or_dash(pool.derivation.as_ref().map(|derived| derived.nodes)),
+            or_dash(derived.and_then(|derived| derived.period).map(format_duration)),
+            or_dash(derived.and_then(|derived| derived.lead_time).map(format_duration)),
+            or_dash(derived.map(|derived| format_duration(derived.t_rot))),
+            or_dash((!pool.gates.is_empty()).then(|| pool.gates.iter().map(|gate| gate.code.to_string()).collect::<Vec<_>>().join(", "))),
             Styled::plain(pool.step.action),
         ]);
     }
@@ -87,20 +85,20 @@ fn row(pool: &Pool, wide: bool, narrow: bool, now: Time, reader: Reader) -> Vec<
 pub fn policy(pool: &Pool) -> Styled {
     match &pool.policy {
         _ if !pool.conflict.is_empty() => Styled(format!("conflict: {}", pool.conflict.join(", ")), Tone::Bad),
-        Some(policy) => Styled::plain(policy.clone()),
+        Some(policy) => Styled::plain(policy),
         None => Styled("none".into(), Tone::Faint),
     }
 }
 
 /// When the open window closes, or the next one opens.
-pub fn window(pool: &Pool, narrow: bool, now: Time, reader: Reader) -> Styled {
+pub fn window(pool: &Pool, narrow: bool, reader: Reader) -> Styled {
     let Some((window, zone)) = pool.window.as_ref().and_then(|window| Some((window, window.zone?))) else { return Styled::plain("-") };
     match (window.closes_at, window.next_opens_at) {
-        (Some(closes), _) if closes - now >= FAR => Styled("always open".into(), Tone::Good),
-        (Some(closes), _) if narrow => Styled(format!("open for {}", short(closes - now)), Tone::Good),
-        (Some(closes), _) => Styled(format!("open until {}", reader.moment(closes, zone, now)), Tone::Good),
-        (None, Some(opens)) if narrow => Styled::plain(reader.moment_in_lines(opens, zone, now)),
-        (None, Some(opens)) => Styled::plain(reader.moment(opens, zone, now)),
+        (Some(closes), _) if closes - reader.now >= FAR => Styled("always open".into(), Tone::Good),
+        (Some(closes), _) if narrow => Styled(format!("open for {}", short(closes - reader.now)), Tone::Good),
+        (Some(closes), _) => Styled(format!("open until {}", reader.moment(closes, zone)), Tone::Good),
+        (None, Some(opens)) if narrow => Styled::plain(reader.moment_in_lines(opens, zone)),
+        (None, Some(opens)) => Styled::plain(reader.moment(opens, zone)),
         (None, None) => Styled("never opens".into(), Tone::Bad),
     }
 }

@@ -17,7 +17,7 @@ fn plan(pool: Option<&str>) -> Plan {
 }
 
 fn told(pool: Option<&str>, format: Format, screen: Screen) -> String {
-    render(&plan(pool), pool.is_some(), format, screen, Reader::In("America/New_York".parse().unwrap()))
+    render(&plan(pool), pool.is_some(), format, screen, Reader { now: fixture::at(fixture::NOW), zone: "America/New_York".parse().ok() })
 }
 
 #[test]

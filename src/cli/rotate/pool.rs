@@ -8,18 +8,15 @@ use crate::{
         keys,
         time::{Time, later, to_annotation},
     },
-    cli::{
-        exit::{Ended, ExitCode, fail, print},
-        only::exists,
-        plan::forecast::forecast,
-        reach::Reached,
-        screen::counted,
-        when::Reader,
-    },
+    cli::{consent::unchanged, exit::Ended, only::exists, plan::forecast::forecast, reach::Reached, screen::counted, when::Reader},
     cluster::Cluster,
     effect::Kind,
     pass::{Look, decided},
-    rotation::{decide::schedules, scene::Config, step::GateCode},
+    rotation::{
+        decide::schedules,
+        scene::Config,
+        step::{Assessment, GateCode},
+    },
     schedule::window::Schedule,
 };
 
@@ -28,9 +25,8 @@ const WINDOWS: usize = 366;
 /// Windows that are listed.
 const LISTED: usize = 7;
 
-pub async fn restart(args: &RotateArgs, reached: &Reached, name: &str) -> Result<ExitCode, Ended> {
-    let unchanged = |why: String| fail(ExitCode::Failed, &format!("{why}; nothing was changed"));
-    let (session, config) = (reached.session().await?, args.reach.setup.config());
+pub async fn restart(args: &RotateArgs, reached: &Reached, name: &str) -> Result<String, Ended> {
+    let (session, config) = (reached.session().await?, &reached.config);
     let mut view = session.load().await?;
     exists(&view, "NodePool", name, &view.pools).map_err(unchanged)?;
     view.pools.retain(|pool, _| pool == name);
@@ -38,18 +34,18 @@ pub async fn restart(args: &RotateArgs, reached: &Reached, name: &str) -> Result
     let (shown, now) = (pool.metadata.clone(), session.now().trunc_subsecs(0));
     let earlier = shown.annotation(keys::RESTART_REQUESTED);
     if args.cancel {
-        let Some(earlier) = earlier else { return Ok(print(&format!("NodePool {name} is not being restarted.\n"))) };
+        let Some(earlier) = earlier else { return Ok(format!("NodePool {name} is not being restarted.")) };
         let change = format!("The restart of NodePool {name} from {earlier} ends. Replacements that have begun go on.");
         args.consent.write(reached, &change, (Kind::NodePool, &shown), (keys::RESTART_REQUESTED, None)).await?;
-        return Ok(print(&format!("The restart of NodePool {name} is withdrawn.\n")));
+        return Ok(format!("The restart of NodePool {name} is withdrawn."));
     }
     // As if the request were written already.
     pool.metadata.annotations.insert(keys::RESTART_REQUESTED.into(), to_annotation(now));
     let schedules = schedules(&view, now);
-    let mut change = told(&decided(&session, view, &config, &schedules).await, name, &config).map_err(unchanged)?;
+    let mut change = told(&decided(&session, view, config, &schedules).await, name, config).map_err(unchanged)?;
     change.extend(earlier.map(|earlier| format!("\nThe restart from {earlier} is not through. Its new nodes are replaced once more.")));
     args.consent.write(reached, &change, (Kind::NodePool, &shown), (keys::RESTART_REQUESTED, Some(&to_annotation(now)))).await?;
-    Ok(print(&format!("NodePool {name} is being restarted; `noderotation status` shows the nodes that are left.\n")))
+    Ok(format!("NodePool {name} is being restarted; `noderotation status` shows the nodes that are left."))
 }
 
 /// The nodes, their windows and the last day. The error says why the request would have no effect.
@@ -58,7 +54,7 @@ fn told(Look { view, decision, now }: &Look, name: &str, config: &Config) -> Res
     let policy = seen.policy.as_ref().and_then(|policy| view.policies.get(policy));
     let (policy, derivation) = policy.zip(seen.derivation).ok_or_else(|| format!("no RotationPolicy governs NodePool {name}"))?;
     let zone = policy.settings.windows.first().map(|window| window.timezone).unwrap_or_default();
-    let (at, nodes) = (|time: Time| Reader::Here.moment(time, zone, *now), |count| counted(count, "node", "nodes"));
+    let (at, nodes) = (|time: Time| Reader::at(*now).moment(time, zone), |count| counted(count, "node", "nodes"));
     let all = view.claims_of(name).filter(|claim| !claim.metadata.is_deleting()).count();
     let mut lines =
         vec![format!("NodePool {name} is restarted under policy {}: {}, up to {} at a time.", policy.name, nodes(all), derivation.at_once)];
@@ -77,7 +73,11 @@ fn told(Look { view, decision, now }: &Look, name: &str, config: &Config) -> Res
         lines.push(format!("The last day is {}, unless nodes are held or attempts fail.", zone.local(end).format("%a %-d %b %Y")));
     }
     lines.extend((lost > 0).then(|| format!("Karpenter expires {} before that.", nodes(lost))));
-    let gates = seen.gates.iter().filter(|gate| gate.code != GateCode::WindowClosed);
-    lines.extend(gates.map(|gate| format!("Nothing starts yet: {}.", gate.detail)));
+    lines.extend(closed_gates(seen));
     Ok(lines.join("\n"))
+}
+
+/// A sentence for each closed gate but the window.
+pub fn closed_gates(seen: &Assessment) -> impl Iterator<Item = String> {
+    seen.gates.iter().filter(|gate| gate.code != GateCode::WindowClosed).map(|gate| format!("Nothing starts yet: {}.", gate.detail))
 }

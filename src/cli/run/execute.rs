@@ -38,7 +38,8 @@ use crate::{
 pub fn execute(args: &RunArgs, gateway: Option<&Gateway>) -> ExitCode {
     start(args.reporting.log_format, log::DEFAULT_FILTER, async |stop, clock| {
         let began = Instant::now();
-        let ended = work(args, stop, clock).await.after(stop);
+        let Some(ended) = work(args, stop, clock).await else { return stop.requested().map_or(ExitCode::Done, ExitCode::from) };
+        let ended = ended.after(stop);
         let finished = clock.get().map_or_else(|| Clock::local().now(), |clock| clock.now());
         report(args, gateway, &ended, finished, began.elapsed()).await;
         ended.code
@@ -55,10 +56,6 @@ impl Ended {
     fn early(code: ExitCode, stage: Stage) -> Self {
         let errors = BTreeMap::from([(stage, 1)]);
         Self { code, extent: Extent::NoView, report: PassReport { errors, ..PassReport::default() } }
-    }
-
-    fn quiet(code: ExitCode) -> Self {
-        Self { code, extent: Extent::HeldElsewhere, report: PassReport::default() }
     }
 
     /// The pass could not begin.
@@ -108,46 +105,45 @@ impl Ended {
     }
 }
 
-async fn work(args: &RunArgs, stop: &Stop, clock: &LogClock) -> Ended {
+/// `None` if there is nothing to report: another run holds the Lease, or a signal came first.
+async fn work(args: &RunArgs, stop: &Stop, clock: &LogClock) -> Option<Ended> {
     let connected = tokio::select! {
         connected = args.reach.connect() => connected,
-        _ = stop.wait() => return Ended::quiet(ExitCode::Failed),
+        () = stop.wait() => return None,
     };
     let (client, server) = match connected {
         Ok(reached) => reached,
         Err(error) => {
             tracing::error!("no connection: {}", chain(&error));
-            return Ended::early(ExitCode::NotConnected, Stage::Connect);
+            return Some(Ended::early(ExitCode::NotConnected, Stage::Connect));
         }
     };
-    let terms = args.reach.terms(std_duration(args.deadline), stop);
+    let terms = args.reach.terms(args.deadline, stop);
     let mut session = Session::begin(client.clone(), terms.clone());
     // Nothing else sets it.
     let _ = clock.set(session.clock());
-    let patience = args.wait_for_lease.map_or(Duration::ZERO, std_duration);
-    match session.take_lease(patience).await {
-        Ok(None) => session.clock().warn_if_local(),
+    let failure = match session.take_lease(args.wait_for_lease.unwrap_or_default()).await {
+        Ok(None) => return Some(with_lease(args, session, stop, &server).await),
         Ok(Some(held)) => {
             tracing::info!("nothing is done by this run: {held}");
-            return Ended::quiet(ExitCode::Done);
+            return None;
         }
         // The Lease is the first object that is read. The preflight finds larger reasons, such as missing rights, and
         // names them all.
-        Err(failure @ Failure::Call { .. }) if session.clock().is_of_server() => {
-            return Ended::unready(&session.preflight().await.err().unwrap_or(failure), &server);
-        }
+        Err(failure @ Failure::Call { .. }) if session.clock().is_of_server() => session.preflight().await.err().unwrap_or(failure),
         Err(failure @ Failure::ClocksApart(_)) => {
             if let Err(failure) = go_on_in_flight(args, Session::begin(client, Terms { apart: TimeDelta::MAX, ..terms }), &failure).await {
                 tracing::error!(error = %failure, "rotations in flight can't go on");
             }
-            return Ended::unready(&failure, &server);
+            failure
         }
-        Err(failure) => return Ended::unready(&failure, &server),
-    }
-    with_lease(args, session, stop, &server).await
+        Err(failure) => failure,
+    };
+    Some(Ended::unready(&failure, &server))
 }
 
 async fn with_lease(args: &RunArgs, session: Session, stop: &Stop, server: &Uri) -> Ended {
+    session.clock().warn_if_local();
     let Record { since, last: before, freezes_seen, .. } = session.lease().await.ok().flatten().unwrap_or_default();
     let late = since.and_then(|since| lateness(session.now() - since, args.reach.setup.cadence)).inspect(|late| tracing::warn!("{late}"));
     let look = pass::look(&session, &args.config()).await;
@@ -159,7 +155,7 @@ async fn with_lease(args: &RunArgs, session: Session, stop: &Stop, server: &Uri)
         look => Ended::of(pass::pass_over(&session, args.concurrency.get(), look).await),
     };
     let mut ended = ended.after(stop);
-    let events_refused = session.teller().refusal(before.is_some_and(|before| before.events_refused.is_some())).await;
+    let events_refused = session.events_refused(before.is_some_and(|before| before.events_refused.is_some())).await;
     let last = LastPass { events_refused, late, ..ended.last(session.now()) };
     if last.events_refused.is_some() {
         ended.report.errors.insert(Stage::Events, 1);
@@ -224,17 +220,10 @@ async fn report(args: &RunArgs, gateway: Option<&Gateway>, ended: &Ended, finish
         version: env!("CARGO_PKG_VERSION"),
     };
     let pools: Vec<_> = ended.report.pools.values().collect();
-    let failed = ended.report.pools.values().filter(|pool| pool.failed).count();
-    if ended.extent != Extent::HeldElsewhere {
-        tracing::info!(
-            pools = pools.len(),
-            failed,
-            exit = ended.code as u8,
-            milliseconds = u64::try_from(took.as_millis()).unwrap_or(u64::MAX),
-            "the pass is done"
-        );
-    }
-    let Some(text) = text(&facts, &pools) else { return };
+    let failed = pools.iter().filter(|pool| pool.failed).count();
+    let milliseconds = u64::try_from(took.as_millis()).unwrap_or(u64::MAX);
+    tracing::info!(pools = pools.len(), failed, exit = ended.code as u8, milliseconds, "the pass is done");
+    let text = text(&facts, &pools);
     if let Some(file) = &args.reporting.metrics_file
         && let Err(error) = write(file, &text)
     {
@@ -245,8 +234,4 @@ async fn report(args: &RunArgs, gateway: Option<&Gateway>, ended: &Ended, finish
     {
         tracing::warn!("the metrics were not pushed: {}", chain(&error));
     }
-}
-
-fn std_duration(span: TimeDelta) -> Duration {
-    span.to_std().unwrap_or_default()
 }

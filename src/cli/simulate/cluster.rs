@@ -7,10 +7,10 @@ use crate::{
     cli::{
         ExitCode,
         exit::{Ended, fail},
-        reach::{self, ReachArgs},
+        reach::{ReachArgs, Reached},
     },
     cluster::Cluster,
-    kube::{fleet::fleet, stop::Stop},
+    kube::fleet::fleet,
     view::{Need, View},
     world::scenario::objects::Objects,
 };
@@ -27,15 +27,14 @@ pub fn found(args: &SimulateArgs) -> Result<Found, ExitCode> {
         return Ok(found);
     }
     let reach = ReachArgs { setup: args.setup.clone(), connection: args.connection.clone() };
-    let code = reach::run(async |stop| {
-        found = load(&reach, stop).await?;
+    let code = reach.run(async |reached| {
+        found = load(reached).await?;
         Ok(ExitCode::Done)
     });
     if code == ExitCode::Done { Ok(found) } else { Err(code) }
 }
 
-async fn load(reach: &ReachArgs, stop: &Stop) -> Result<Found, Ended> {
-    let reached = reach.client(stop).await?;
+async fn load(reached: &Reached) -> Result<Found, Ended> {
     let session = reached.unproven();
     let mut view = fleet(&session).await.map_err(|error| reached.not_ready(&error))?;
     for unreadable in &view.unreadable {

@@ -22,7 +22,7 @@ const LATE: i64 = 92_000;
 
 pub fn page(forecast: &Forecast) -> String {
     let items = |lines: &[String]| lines.iter().map(|line| format!("\n<li>{}</li>", escaped(line))).collect::<String>();
-    let compared = text::comparison(forecast).into_iter().map(|(what, without, with)| {
+    let compared = text::comparison(forecast).into_iter().map(|(what, [without, with])| {
         let part = if what.starts_with(' ') { r#" class="part""# } else { "" };
         let what = escaped(what.trim());
         format!("\n<tr><th scope=\"row\"{part}>{what}</th><td class=\"number\">{without}</td><td class=\"number\">{with}</td></tr>")
@@ -80,13 +80,7 @@ pub fn page(forecast: &Forecast) -> String {
 }
 
 fn escaped(text: &str) -> String {
-    text.chars().fold(String::new(), |mut escaped, char| {
-        match char {
-            '&' | '<' | '>' | '"' | '\'' => escaped.push_str(&format!("&#{};", u32::from(char))),
-            _ => escaped.push(char),
-        }
-        escaped
-    })
+    "&<>\"'".chars().fold(text.into(), |text, sign| text.replace(sign, &format!("&#{};", u32::from(sign))))
 }
 
 fn section(forecast: &Forecast, id: usize, pool: &PoolForecast) -> String {

@@ -17,7 +17,10 @@ use crate::{
         karpenter::NodePool,
         time::{Time, later, to_annotation},
     },
-    cli::objects::names,
+    cli::{
+        objects::names,
+        screen::{counted, minute},
+    },
     clock::wall,
     policy::{Policy, Way, resolve::governing},
     rotation::scene::Config,
@@ -84,36 +87,34 @@ fn policies(
     is_read: bool,
     assumed: &mut Vec<String>,
 ) -> Result<BTreeMap<String, Policy>, String> {
-    let policies = if !args.policy.policies.is_empty() {
+    let of_windows = |windows| whatif::under(windows).map(|policy| BTreeMap::from([(policy.name.clone(), policy)]));
+    let mut policies = if !args.policy.policies.is_empty() {
         let policies = files::read(&args.policy.policies)?.policies;
         if policies.is_empty() {
             return Err(format!("there is no RotationPolicy in {}", names(&args.policy.policies)));
         }
         policies
     } else if !args.policy.windows.is_empty() {
-        let policy = whatif::under(args.policy.windows.clone())?;
-        BTreeMap::from([(policy.name.clone(), policy)])
+        of_windows(args.policy.windows.clone())?
     } else if !read.is_empty() {
         read
     } else {
         let lead = if is_read { "there is no RotationPolicy in what was given" } else { "the policy is made up" };
         assumed.push(format!("{lead}: every night 01:00-05:00 Europe/Berlin on every NodePool (--policy, --window)"));
-        let policy = whatif::under(vec![whatif::window("daily 01:00-05:00 Europe/Berlin")?])?;
-        BTreeMap::from([(policy.name.clone(), policy)])
+        of_windows(vec![whatif::window("daily 01:00-05:00 Europe/Berlin")?])?
     };
-    // Passes recognise a version of a policy by these; files have none.
-    let named = policies.into_iter().map(|(name, mut policy)| {
-        policy.generation = policy.generation.max(1);
+    for (name, policy) in &mut policies {
         policy.settings.provisioning_estimate = args.trial.provisioning.or(policy.settings.provisioning_estimate);
         if let Some(at_once) = args.policy.at_once {
             policy.settings.by_karpenter(at_once);
         }
+        // Passes recognise a version of a policy by these; files have none.
+        policy.generation = policy.generation.max(1);
         if policy.uid.is_empty() {
-            policy.uid.clone_from(&name);
+            policy.uid.clone_from(name);
         }
-        (name, policy)
-    });
-    Ok(named.collect())
+    }
+    Ok(policies)
 }
 
 fn pools(
@@ -158,10 +159,8 @@ fn first_opening(scenario: &Scenario) -> Option<Time> {
 }
 
 fn what_ifs(args: &SimulateArgs, scenario: &Scenario) -> Vec<String> {
-    let show = |(from, to): &(Time, Time)| {
-        let at = |time: &Time| scenario.zone().local(*time).format("%a %Y-%m-%d %H:%M").to_string();
-        format!("{} to {} {}", at(from), at(to), scenario.zone())
-    };
+    let zone = scenario.zone();
+    let show = |&(from, to): &(Time, Time)| format!("{} to {} {zone}", minute(zone, from), minute(zone, to));
     let mut told = Vec::new();
     match scenario.model.no_capacity.as_slice() {
         [] => {}
@@ -176,8 +175,7 @@ fn what_ifs(args: &SimulateArgs, scenario: &Scenario) -> Vec<String> {
         told.push(format!("what if every drain takes {} or longer", crate::api::time::format_duration(drain)));
     }
     if let Some(max) = scenario.limit() {
-        let rotations = if max == 1 { "rotation is" } else { "rotations are" };
-        told.push(format!("what if no more than {max} {rotations} in flight in the cluster"));
+        told.push(format!("what if no more than {} in flight in the cluster", counted(max, "rotation is", "rotations are")));
     }
     told.extend(scenario.outages.iter().map(|outage| format!("what if no pass runs {}", show(outage))));
     told

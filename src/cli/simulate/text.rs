@@ -5,7 +5,7 @@ use std::fmt::Write;
 use chrono::Timelike;
 
 use crate::{
-    cli::screen::{Screen, Styled, Tone, counted},
+    cli::screen::{Screen, Styled, Tone, counted, minute},
     world::scenario::{
         forecast::{Fate, Forecast, PoolForecast},
         sum::Stretch,
@@ -32,14 +32,13 @@ pub fn text(forecast: &Forecast, every: bool, screen: Screen) -> String {
 }
 
 pub fn headline(forecast: &Forecast) -> String {
-    let day = |time: chrono::DateTime<chrono::Utc>| time.format("%Y-%m-%d %H:%M").to_string();
     let (nodes, pools) = (forecast.sum(|pool| pool.nodes), forecast.pools.len());
     format!(
         "{} in {}, {} from {} UTC (seed {}). A simulation: nothing is touched.",
         counted(nodes, "node", "nodes"),
         counted(pools, "NodePool", "NodePools"),
         counted(usize::try_from((forecast.to - forecast.from).num_days()).unwrap_or_default(), "day", "days"),
-        day(forecast.from),
+        forecast.from.format("%Y-%m-%d %H:%M"),
         forecast.seed
     )
 }
@@ -71,10 +70,10 @@ fn days(forecast: &Forecast, screen: Screen) -> String {
 fn events(forecast: &Forecast, screen: Screen) -> String {
     let rows = forecast.timeline.iter().map(|entry| {
         vec![
-            Styled::plain(forecast.zone.local(entry.at).format("%a %Y-%m-%d %H:%M:%S").to_string()),
-            Styled::plain(entry.pool.clone()),
+            Styled::plain(forecast.zone.local(entry.at).format("%a %Y-%m-%d %H:%M:%S")),
+            Styled::plain(&entry.pool),
             Styled::plain(if entry.claim.is_empty() { "-".into() } else { entry.claim.clone() }),
-            Styled::plain(entry.event.to_string()),
+            Styled::plain(entry.event),
             Styled(entry.detail.clone(), Tone::Faint),
         ]
     });
@@ -84,17 +83,16 @@ fn events(forecast: &Forecast, screen: Screen) -> String {
 fn pools(forecast: &Forecast, screen: Screen) -> String {
     let headers = ["POOL", "NODES", "POLICY", "ROTATED", "FALLBACK", "FAILED", "EXPIRED", "MISSED WINDOWS", "EXPIRED WITHOUT"];
     let row = |pool: &PoolForecast| {
-        let bad = |count: u64, tone| Styled(count.to_string(), if count > 0 { tone } else { Tone::Plain });
         vec![
             Styled(pool.name.clone(), Tone::Strong),
-            Styled::plain(pool.nodes.to_string()),
+            Styled::plain(pool.nodes),
             governed(pool),
-            Styled::plain(pool.outcomes.success.to_string()),
-            Styled::plain(pool.outcomes.fallback.to_string()),
-            bad(pool.outcomes.failure, Tone::Doubtful),
-            bad(pool.with.expired as u64, Tone::Bad),
-            bad(pool.window_missed, Tone::Bad),
-            bad(pool.forced_without as u64, Tone::Bad),
+            Styled::plain(pool.outcomes.success),
+            Styled::plain(pool.outcomes.fallback),
+            Styled::count(pool.outcomes.failure, Tone::Doubtful),
+            Styled::count(pool.with.expired as u64, Tone::Bad),
+            Styled::count(pool.window_missed, Tone::Bad),
+            Styled::count(pool.forced_without as u64, Tone::Bad),
         ]
     };
     screen.table(&headers, forecast.pools.iter().map(row).collect())
@@ -102,7 +100,7 @@ fn pools(forecast: &Forecast, screen: Screen) -> String {
 
 fn governed(pool: &PoolForecast) -> Styled {
     match &pool.policy {
-        Some(policy) => Styled::plain(policy.clone()),
+        Some(policy) => Styled::plain(policy),
         None if pool.conflict.is_empty() => Styled("none".into(), Tone::Bad),
         None => Styled("conflict".into(), Tone::Bad),
     }
@@ -120,8 +118,7 @@ pub fn remarks(forecast: &Forecast) -> Vec<String> {
         }
     }
     let drift = forecast.drift.iter().map(|drift| {
-        let last =
-            drift.last.map(|last| format!(", the last on {}", forecast.zone.local(last).format("%a %Y-%m-%d %H:%M"))).unwrap_or_default();
+        let last = drift.last.map(|last| format!(", the last on {}", minute(forecast.zone, last))).unwrap_or_default();
         let (way, nodes) = (drift.drift_in_windows, counted(drift.in_window, "drifted node", "drifted nodes"));
         format!("With driftInWindows: {way}, Karpenter replaces {nodes} inside windows and {} at other hours{last}.", drift.elsewhere)
     });
@@ -142,21 +139,18 @@ fn remarks_on(forecast: &Forecast, pool: &PoolForecast) -> Vec<String> {
     remarks.extend(findings.map(|finding| format!("{} {}: {}", finding.code.level().name(), finding.code.name(), finding.message)));
     let is_finding = |reason: &str| pool.findings.iter().any(|finding| finding.code.name() == reason) || reason == "PolicyConflict";
     let conditions = pool.conditions.iter().filter(|condition| !is_finding(condition.reason));
-    remarks.extend(conditions.map(|condition| {
-        let first = forecast.zone.local(condition.first).format("%a %Y-%m-%d %H:%M");
-        format!("{}, first at {first}: {}", condition.reason, condition.message)
-    }));
+    remarks.extend(
+        conditions
+            .map(|condition| format!("{}, first at {}: {}", condition.reason, minute(forecast.zone, condition.first), condition.message)),
+    );
     remarks
 }
 
 /// Rows of the comparison: name, number without noderotation, number with it.
-pub fn comparison(forecast: &Forecast) -> Vec<(&'static str, usize, usize)> {
-    let sum = |of: fn(&Fate) -> usize| (forecast.sum(|pool| of(&pool.without)), forecast.sum(|pool| of(&pool.with)));
-    let most = |of: fn(&Fate) -> u32| {
-        let number = |count: u32| usize::try_from(count).unwrap_or(usize::MAX);
-        (number(forecast.most(|pool| of(&pool.without))), number(forecast.most(|pool| of(&pool.with))))
-    };
-    let rows = [
+pub fn comparison(forecast: &Forecast) -> Vec<(&'static str, [usize; 2])> {
+    let sum = |of: fn(&Fate) -> usize| [forecast.sum(|pool| of(&pool.without)), forecast.sum(|pool| of(&pool.with))];
+    let most = |of: fn(&Fate) -> u32| [forecast.most(|pool| of(&pool.without)) as usize, forecast.most(|pool| of(&pool.with)) as usize];
+    vec![
         ("Nodes drained", sum(|fate| fate.ended)),
         ("Nodes that Karpenter expired", sum(|fate| fate.expired)),
         ("Drains ended by force", sum(|fate| fate.forced)),
@@ -164,12 +158,11 @@ pub fn comparison(forecast: &Forecast) -> Vec<(&'static str, usize, usize)> {
         ("Pods moved at other hours", sum(|fate| fate.moved.outside)),
         ("Most Pods of a pool down at once, inside windows", most(|fate| fate.most_down.inside)),
         ("  outside, once the first window has opened", most(|fate| fate.most_down.outside)),
-    ];
-    rows.into_iter().map(|(what, (without, with))| (what, without, with)).collect()
+    ]
 }
 
 fn sums(forecast: &Forecast, screen: Screen) -> String {
-    let rows = comparison(forecast).into_iter().map(|(what, without, with)| {
+    let rows = comparison(forecast).into_iter().map(|(what, [without, with])| {
         vec![Styled::plain(what), Styled::plain(format!("{without:>7}")), Styled::plain(format!("{with:>4}"))]
     });
     screen.table(&["", "WITHOUT", "WITH NODEROTATION"], rows.collect())

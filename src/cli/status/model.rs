@@ -31,7 +31,7 @@ const MISSED: i32 = 3;
 const NOTED: [Reason; 5] =
     [Reason::RestartPending, Reason::MarkIgnored, Reason::DisruptionBlocked, Reason::DriftNotHeld, Reason::EndlessDrift];
 
-#[derive(Debug, Clone, PartialEq, Serialize)]
+#[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Status {
     /// The server's time, in whole seconds.
@@ -53,7 +53,7 @@ pub struct Status {
 }
 
 /// The state of passes, from the Lease.
-#[derive(Debug, Clone, PartialEq, Default, Serialize)]
+#[derive(Default, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Passes {
     /// The holder's identity, while a pass is at work.
@@ -73,7 +73,7 @@ pub struct Passes {
     pub renewed: Option<Time>,
 }
 
-#[derive(Debug, Clone, PartialEq, Serialize)]
+#[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Flight {
     pub pool: String,
@@ -99,14 +99,14 @@ pub struct Flight {
     pub reason: Option<Due>,
 }
 
-#[derive(Debug, Clone, PartialEq, Serialize)]
+#[derive(Serialize)]
 pub struct Note {
     pub pool: String,
     pub reason: &'static str,
     pub message: String,
 }
 
-#[derive(Debug, Clone, PartialEq, Serialize)]
+#[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Failed {
     pub pool: String,
@@ -120,7 +120,7 @@ pub struct Failed {
     pub deadline: Option<Time>,
 }
 
-#[derive(Debug, Clone, PartialEq, Serialize)]
+#[derive(Serialize)]
 pub struct Held {
     pub pool: String,
     pub claim: String,
@@ -128,7 +128,7 @@ pub struct Held {
     pub why: String,
 }
 
-#[derive(Debug, Clone, PartialEq, Serialize)]
+#[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct OfPool {
     pub pool: String,
@@ -141,7 +141,7 @@ pub struct OfPool {
     pub due: BTreeMap<Due, usize>,
 }
 
-#[derive(Debug, Clone, PartialEq, Serialize)]
+#[derive(Serialize)]
 pub struct Frozen {
     pub pool: String,
     #[serde(flatten)]

@@ -9,7 +9,7 @@ use crate::{
         time::{Time, parse_annotation, to_annotation},
     },
     cli::{
-        screen::{Screen, Styled, Tone},
+        screen::{Screen, Styled, Tone, or_dash},
         when::{Reader, distance, short},
     },
     kube::lease::{LastPass, freezes::Freeze},
@@ -87,17 +87,17 @@ fn flight(flight: &Flight, wide: bool, now: Time, reader: Option<Reader>) -> Vec
     let mut row = vec![
         Styled(flight.pool.clone(), Tone::Strong),
         Styled::plain(&flight.claim),
-        Styled::plain(flight.node.as_deref().unwrap_or("-")),
+        or_dash(flight.node.as_ref()),
         Styled(format!("{}{trouble}", flight.state.name()), if tone == Tone::Plain { Tone::Good } else { tone }),
         moment(flight.since, now, None),
-        Styled::plain(flight.attempt.to_string()),
+        Styled::plain(flight.attempt),
         moment(flight.until, now, reader),
         moment(flight.deadline, now, reader),
     ];
     if wide {
         row.push(Styled::plain(flight.next));
     }
-    row.push(Styled::plain(flight.reason.map_or("-".into(), |reason| reason.to_string())));
+    row.push(or_dash(flight.reason));
     row
 }
 
@@ -111,7 +111,7 @@ fn failed(failed: &Failed, now: Time, reader: Option<Reader>) -> Vec<Styled> {
         Styled(failed.pool.clone(), Tone::Strong),
         Styled::plain(&failed.claim),
         Styled(failed.state.name().into(), Tone::Doubtful),
-        Styled::plain(failed.attempts.to_string()),
+        Styled::plain(failed.attempts),
         moment(failed.failed_at, now, None),
         again,
         moment(failed.deadline, now, reader),
@@ -119,10 +119,10 @@ fn failed(failed: &Failed, now: Time, reader: Option<Reader>) -> Vec<Styled> {
 }
 
 fn outcomes(of: &OfPool, now: Time) -> Vec<Styled> {
-    let bad = |count: u64| Styled(count.to_string(), if count > 0 { Tone::Doubtful } else { Tone::Plain });
+    let bad = |count| Styled::count(count, Tone::Doubtful);
     vec![
         Styled(of.pool.clone(), Tone::Strong),
-        Styled::plain(of.outcomes.success.to_string()),
+        Styled::plain(of.outcomes.success),
         bad(of.outcomes.failure),
         bad(of.outcomes.expired),
         bad(of.outcomes.fallback),
@@ -134,7 +134,7 @@ fn outcomes(of: &OfPool, now: Time) -> Vec<Styled> {
 
 /// An instant in the reader's zone; without a reader only its distance from now.
 fn moment(time: Option<Time>, now: Time, reader: Option<Reader>) -> Styled {
-    Styled::plain(time.map_or("-".into(), |time| reader.map_or_else(|| distance(time, now), |reader| reader.here(time, now))))
+    or_dash(time.map(|time| reader.map_or_else(|| distance(time, now), |reader| reader.here(time))))
 }
 
 /// Whether a pass is at work, how the last one ended, and whether the next one is overdue.

@@ -19,7 +19,7 @@ fn lease(holder: &str, clock: &str, last: Option<LastPass>) -> Result<Option<Rec
 }
 
 fn told(status: &Status, format: Format, screen: Screen) -> String {
-    render(status, format, screen, Reader::In("America/New_York".parse().unwrap()))
+    render(status, format, screen, Reader { now: fixture::at(fixture::NOW), zone: "America/New_York".parse().ok() })
 }
 
 #[test]

@@ -15,7 +15,7 @@ use crate::api::{
 };
 
 /// The longest list that Karpenter's CRD takes.
-const ENTRIES: usize = 50;
+pub const ENTRIES: usize = 50;
 
 /// A number of nodes, or a share of a pool.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -7,7 +7,7 @@ use super::*;
 use crate::{
     api::keys,
     cluster::Cluster,
-    effect::{ClaimWrite, Effect, NodeWrite, PlaceholderWrite, PoolWrite},
+    effect::{ClaimWrite, NodeWrite, PlaceholderWrite, PoolWrite},
     kube::{
         session::{Session, Terms},
         stop::{Signal, Stop},

@@ -15,7 +15,7 @@ fn api(fake: &ApiServer) -> Api {
 }
 
 fn lease(identity: &str) -> Lease {
-    Lease { identity: identity.into(), ..Lease::new("ns".into()) }
+    Lease { identity: identity.into(), version: None }
 }
 
 /// Takes it without waiting. The error names the holder.
@@ -74,7 +74,7 @@ async fn a_released_one_is_free_at_once_and_keeps_what_others_wrote_before_or_me
     let metadata = json!({"labels": {"team": "a"}, "annotations": {"note": "x"}});
     let fake = server().with(PATH, json!({"metadata": metadata, "spec": {"strategy": "OldestEmulationVersion", "leaseTransitions": 7}}));
     let (api, alice) = (api(&fake), take(&fake, "alice").await.unwrap());
-    lease("operator").annotate(&api, "meanwhile", Some("y")).await.unwrap();
+    annotate(&api, "meanwhile", Some("y")).await.unwrap();
     alice.release(&api, None).await;
     let left = json!({
         "metadata": {"labels": {"team": "a"}, "annotations": {"note": "x", "meanwhile": "y"}, "resourceVersion": "4"},

@@ -69,7 +69,7 @@ async fn an_object_that_cannot_be_read_harms_only_itself() {
             json!({"metadata": {"name": "f", "labels": {keys::NODEPOOL_LABEL: "web"}}, "spec": {"expireAfter": 3}}),
         )
         .with(&format!("{NODEPOOLS}/web"), json!({"metadata": {"name": "web"}, "spec": {"replicas": "many"}}));
-    let view = load(&api(fake.client()), "ns").await.unwrap();
+    let view = load(&api(fake.client())).await.unwrap();
     assert_eq!(String::from_iter(view.claims.into_keys()), "abcde");
     let told = view.unreadable.iter().map(|one| (one.kind, &*one.name, one.pool.as_deref(), one.why.split(" at line").next().unwrap()));
     let expected = [
@@ -103,6 +103,6 @@ async fn of_several_lists_that_are_refused_the_same_one_is_named_whichever_answe
         });
         let api = api(kube::Client::new(refused, "default"));
         let words = "the API server does not serve nodepools.karpenter.sh/v1: is Karpenter v1 installed? (it says: 404 page not found)";
-        assert_eq!(load(&api, "default").await.unwrap_err(), Failure::Preflight(words.into()), "{first} answers first");
+        assert_eq!(load(&api).await.unwrap_err(), Failure::Preflight(words.into()), "{first} answers first");
     }
 }

@@ -52,7 +52,7 @@ async fn a_server_without_a_date_leaves_the_local_clock() {
     let fake = server();
     fake.store(|store| store.now = None);
     let session = Session::open(fake.client(), terms()).await.unwrap();
-    assert!(!session.api().clock.is_of_server());
+    assert!(!session.api.clock.is_of_server());
     let session = Session::open(server().client(), terms()).await.unwrap();
-    assert!(session.api().clock.is_of_server());
+    assert!(session.api.clock.is_of_server());
 }

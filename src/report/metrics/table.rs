@@ -2,7 +2,7 @@
 
 use chrono::TimeDelta;
 
-use super::{Extent, Metric, POOL_LABEL, PoolOutcome, Source, Stage};
+use super::{Assessment, Extent, Metric, POOL_LABEL, Source, Stage};
 use crate::{
     api::{state::Due, time::Time},
     candidates::Bucket,
@@ -14,23 +14,23 @@ const POOL: &[&str] = &[POOL_LABEL];
 
 /// All metrics, in the order of the docs' table.
 pub const METRICS: &[Metric] = &[
-    gauge("noderotation_candidates", "NodeClaims that may be rotated now.", |pool| count(bucket(pool, Bucket::Eligible))),
+    gauge("noderotation_candidates", "NodeClaims that may be rotated now.", |pool| bucket(pool, Bucket::Eligible)),
     gauge("noderotation_in_backoff", "NodeClaims past their age threshold whose last attempt failed too recently.", |pool| {
-        count(bucket(pool, Bucket::InBackoff))
+        bucket(pool, Bucket::InBackoff)
     }),
     gauge("noderotation_held", "NodeClaims that are due, and whose nodes can't be drained now. 0 while no window is open.", |pool| {
-        count(bucket(pool, Bucket::Held))
+        bucket(pool, Bucket::Held)
     }),
-    gauge("noderotation_in_progress", "1 while a rotation is in flight.", |pool| flag(pool.assessment.flights().next().is_some())),
-    gauge("noderotation_marked", "NodeClaims that Karpenter is replacing.", |pool| count(pool.assessment.marked.len())),
+    gauge("noderotation_in_progress", "1 while a rotation is in flight.", |pool| flag(pool.flights().next().is_some())),
+    gauge("noderotation_marked", "NodeClaims that Karpenter is replacing.", |pool| count(pool.marked.len())),
     gauge("noderotation_mark_ignored", "1 since Karpenter ignored a mark, until it replaces a marked node.", |pool| {
-        flag(pool.assessment.is_mark_ignored)
+        flag(pool.is_mark_ignored)
     }),
     gauge("noderotation_drift_not_held", "1 while driftInWindows can't use the NodePool's budgets.", |pool| {
-        flag(pool.assessment.drift == Drift::NotHeld)
+        flag(pool.drift == Drift::NotHeld)
     }),
     gauge("noderotation_drift_endless", "1 while drifted nodes stay because new nodes drift, too.", |pool| {
-        flag(pool.assessment.drift == Drift::Endless)
+        flag(pool.drift == Drift::Endless)
     }),
     // A label for the reason would take its name away from `--grouping`.
     gauge("noderotation_due_by_age", "NodeClaims due by their age.", |pool| due(pool, Due::Age)),
@@ -41,32 +41,30 @@ pub const METRICS: &[Metric] = &[
     gauge(
         "noderotation_in_progress_since_timestamp",
         "When the rotation in flight began, in Unix seconds; 0 without one, and in the pass that begins it.",
-        |pool| instant(pool.assessment.flights().filter_map(|flight| flight.begun).min()),
+        |pool| instant(pool.flights().filter_map(|flight| flight.begun).min()),
     ),
-    gauge("noderotation_window_active", "1 while a maintenance window of the pool's policy is open.", |pool| {
-        flag(pool.assessment.window.is_some())
-    }),
+    gauge("noderotation_window_active", "1 while a maintenance window of the pool's policy is open.", |pool| flag(pool.window.is_some())),
     gauge("noderotation_policy_conflict", "1 while several policies match the pool with equal specificity: nothing starts.", |pool| {
-        flag(!pool.assessment.conflict.is_empty())
+        flag(!pool.conflict.is_empty())
     }),
     gauge("noderotation_blocked", "1 while a fatal finding stops every start.", |pool| {
-        flag(pool.assessment.findings.iter().any(|finding| finding.code.level() == Level::Fatal))
+        flag(pool.findings.iter().any(|finding| finding.code.level() == Level::Fatal))
     }),
     gauge(
         "noderotation_needs_repair",
         "1 while an invalid policy, a NodePool that is not Ready or a stranded Pod stops every start.",
         |pool| {
             let broken = [GateCode::InvalidPolicy, GateCode::PoolNotReady, GateCode::PodStranded];
-            flag(pool.assessment.gates.iter().any(|gate| broken.contains(&gate.code)))
+            flag(pool.gates.iter().any(|gate| broken.contains(&gate.code)))
         },
     ),
     gauge("noderotation_suspended", "1 while the pool's policy is suspended: nothing starts.", |pool| {
-        flag(pool.assessment.gates.iter().any(|gate| gate.code == GateCode::Suspended))
+        flag(pool.gates.iter().any(|gate| gate.code == GateCode::Suspended))
     }),
     gauge(
         "noderotation_freeze_until_timestamp",
         "Until when the operator's freeze stops every start, in Unix seconds; 0 without one.",
-        |pool| instant(pool.assessment.freeze_until),
+        |pool| instant(pool.freeze_until),
     ),
     gauge(
         "noderotation_age_threshold_seconds",
@@ -94,52 +92,40 @@ pub const METRICS: &[Metric] = &[
         "P: the longest time from one window's start to the next one's; 0 where nothing ever comes due.",
         |pool| span(pool, |derived| derived.period),
     ),
-    gauge("noderotation_short_lead_nodes", "NodeClaims whose lifetime is no longer than their lead time.", |pool| {
-        count(pool.assessment.short_lead)
-    }),
-    gauge("noderotation_drain_blocked", "1 while a drain takes longer than estimated.", |pool| {
-        flag(pool.assessment.drain >= Drain::Blocked)
-    }),
-    gauge("noderotation_drain_stuck", "1 while a drain is past its bound: somebody has to look.", |pool| {
-        flag(pool.assessment.drain == Drain::Stuck)
-    }),
-    gauge("noderotation_retry_count", "The most failed attempts of any NodeClaim of the pool.", |pool| {
-        f64::from(pool.assessment.retry_count)
-    }),
+    gauge("noderotation_short_lead_nodes", "NodeClaims whose lifetime is no longer than their lead time.", |pool| count(pool.short_lead)),
+    gauge("noderotation_drain_blocked", "1 while a drain takes longer than estimated.", |pool| flag(pool.drain >= Drain::Blocked)),
+    gauge("noderotation_drain_stuck", "1 while a drain is past its bound: somebody has to look.", |pool| flag(pool.drain == Drain::Stuck)),
+    gauge("noderotation_retry_count", "The most failed attempts of any NodeClaim of the pool.", |pool| f64::from(pool.retry_count)),
     gauge(
         "noderotation_next_deadline_timestamp",
         "When Karpenter expires the first of the pool's NodeClaims, in Unix seconds; 0 for never.",
-        |pool| instant(pool.assessment.next_deadline),
+        |pool| instant(pool.next_deadline),
     ),
     Metric {
         name: "noderotation_completed_total",
         labels: &[POOL_LABEL, "outcome"],
         help: "Rotations that ended, by outcome: success, failure (rolled back at readyTimeout) or expired (deleted by someone else).",
-        source: Source::PoolCounters(|pool| {
-            vec![
-                ("success", pool.totals.outcomes.success),
-                ("failure", pool.totals.outcomes.failure),
-                ("expired", pool.totals.outcomes.expired),
-            ]
+        source: Source::PoolCounters(|totals| {
+            vec![("success", totals.outcomes.success), ("failure", totals.outcomes.failure), ("expired", totals.outcomes.expired)]
         }),
     },
     Metric {
         name: "noderotation_forceful_fallback_total",
         labels: POOL,
         help: "Rotations started without a surge, because the deadline was too near.",
-        source: Source::PoolCounters(|pool| vec![("", pool.totals.outcomes.fallback)]),
+        source: Source::PoolCounters(|totals| vec![("", totals.outcomes.fallback)]),
     },
     Metric {
         name: "noderotation_window_missed_total",
         labels: POOL,
         help: "Windows that closed with something due and nothing rotated.",
-        source: Source::PoolCounters(|pool| vec![("", pool.totals.window_missed)]),
+        source: Source::PoolCounters(|totals| vec![("", totals.window_missed)]),
     },
     Metric {
         name: "noderotation_duration_seconds",
         labels: &[POOL_LABEL, "phase"],
         help: "How long the phases of successful rotations took: surge_wait (until the replacement was Ready) and drain (until the old node was gone).",
-        source: Source::PoolHistograms(|pool| vec![("surge_wait", &pool.totals.surge_wait), ("drain", &pool.totals.drain)]),
+        source: Source::PoolHistograms(|totals| vec![("surge_wait", &totals.surge_wait), ("drain", &totals.drain)]),
     },
     Metric {
         name: "noderotation_pass_timestamp_seconds",
@@ -179,16 +165,16 @@ pub const METRICS: &[Metric] = &[
     },
 ];
 
-const fn gauge(name: &'static str, help: &'static str, read: fn(&PoolOutcome) -> f64) -> Metric {
+const fn gauge(name: &'static str, help: &'static str, read: fn(&Assessment) -> f64) -> Metric {
     Metric { name, labels: POOL, help, source: Source::PoolGauge(read) }
 }
 
-fn bucket(pool: &PoolOutcome, bucket: Bucket) -> usize {
-    pool.assessment.census.get(&bucket).copied().unwrap_or(0)
+fn bucket(pool: &Assessment, bucket: Bucket) -> f64 {
+    count(pool.census.get(&bucket).copied().unwrap_or(0))
 }
 
-fn due(pool: &PoolOutcome, reason: Due) -> f64 {
-    count(pool.assessment.due.get(&reason).copied().unwrap_or(0))
+fn due(pool: &Assessment, reason: Due) -> f64 {
+    count(pool.due.get(&reason).copied().unwrap_or(0))
 }
 
 fn count(count: usize) -> f64 {
@@ -204,10 +190,10 @@ fn instant(time: Option<Time>) -> f64 {
 }
 
 /// The derivation for the pool's template; `None` if its NodeClaims never become due.
-fn derivation(pool: &PoolOutcome) -> Option<&Derivation> {
-    pool.assessment.derivation.as_ref().filter(|derived| derived.expire_after.is_some() || derived.age_threshold.is_some())
+fn derivation(pool: &Assessment) -> Option<&Derivation> {
+    pool.derivation.as_ref().filter(|derived| derived.expire_after.is_some() || derived.age_threshold.is_some())
 }
 
-fn span(pool: &PoolOutcome, read: impl Fn(&Derivation) -> Option<TimeDelta>) -> f64 {
+fn span(pool: &Assessment, read: impl Fn(&Derivation) -> Option<TimeDelta>) -> f64 {
     derivation(pool).and_then(read).map_or(0, |span| span.num_seconds()) as f64
 }

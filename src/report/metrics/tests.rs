@@ -1,12 +1,9 @@
 use super::*;
 use crate::{
-    api::{
-        state::State,
-        totals::{Outcomes, Totals},
-    },
+    api::{state::State, totals::Outcomes},
     candidates::Bucket as Census,
     fixture::at,
-    rotation::step::{Assessment, Drain, InFlight},
+    rotation::step::{Drain, InFlight},
     schedule::{
         derive::Derivation,
         findings::{Code, Finding},
@@ -18,7 +15,7 @@ use crate::{
 fn told(extent: Extent, assessment: Assessment, totals: Totals) -> String {
     let (finished, duration) = (at("2030-01-02T02:00:03Z"), TimeDelta::milliseconds(1250));
     let pass = PassFacts { finished, duration, errors: [(Stage::Execute, 2)].into(), extent, version: "0.0.0" };
-    text(&pass, &[&PoolOutcome { assessment, totals, failed: false }]).unwrap()
+    text(&pass, &[&PoolOutcome { assessment, totals, failed: false }])
 }
 
 /// The same for a pool that nothing has happened to.
@@ -148,8 +145,8 @@ fn a_pass_without_a_view_tells_only_of_itself() {
 #[test]
 fn edited_totals_still_give_a_histogram_that_only_grows() {
     let stored = Histogram { count: 1, sum: 7, buckets: [u64::MAX, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0] };
-    let families = histogram(Opts::new("a", "b"), &stored).unwrap();
-    let histogram = families[0].get_metric()[0].get_histogram();
+    let (_, series) = histogram(&stored);
+    let histogram = series.get_histogram();
     assert!(histogram.get_bucket().iter().all(|bucket| bucket.cumulative_count() == u64::MAX));
     assert_eq!(histogram.get_sample_count(), u64::MAX);
 }

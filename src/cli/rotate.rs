@@ -80,6 +80,7 @@ fn told(decision: &Decision, claim: &NodeClaim, reader: Reader) -> Result<String
         "NodeClaim {name}{node} of NodePool {pool} is asked for under policy {policy}: it is rotated before those that are due by age."
     );
     let window = match (seen.window, seen.next_window) {
+        (Some(window), _) if reader.is_always_open(window.end) => "The window is always open.".into(),
         (Some(window), _) => format!("The window is open until {}.", reader.here(window.end)),
         (None, Some(next)) => format!("The next window opens {}.", reader.here(next)),
         (None, None) => "No window ever opens: nothing will start.".into(),

@@ -54,7 +54,7 @@ pub struct RunArgs {
     #[arg(long, value_name = "N", default_value = "8", value_parser = at_least_one, env = "NODEROTATION_CONCURRENCY")]
     concurrency: NonZeroUsize,
 
-    /// How many rotations may be in flight in the cluster, granted by earliest deadline [default: one in each NodePool]
+    /// How many rotations may be in flight in the cluster, granted by earliest deadline [default: no limit]
     #[arg(long, value_name = "N", value_parser = at_least_one, env = "NODEROTATION_MAX_IN_FLIGHT")]
     max_in_flight: Option<NonZeroUsize>,
 

@@ -140,8 +140,7 @@ struct TrialArgs {
     #[arg(long, value_name = "DURATION", value_parser = whatif::outage)]
     outage: Vec<When>,
 
-    /// How many rotations passes let be in flight in the cluster, granted by earliest deadline [default: one in each
-    /// NodePool]
+    /// How many rotations passes let be in flight in the cluster, granted by earliest deadline [default: no limit]
     #[arg(long, value_name = "N", env = "NODEROTATION_MAX_IN_FLIGHT")]
     max_in_flight: Option<NonZeroUsize>,
 

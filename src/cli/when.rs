@@ -17,6 +17,11 @@ impl Reader {
         Self { now, zone: None }
     }
 
+    /// Windows are known for 400 days: one that closes near their end never does.
+    pub fn is_always_open(self, closes: Time) -> bool {
+        closes - self.now >= TimeDelta::days(390)
+    }
+
     /// `Sat 02:00`; with the date in place of the day if it is more than six days away.
     fn clock(self, time: Time, zone: Option<Zone>) -> String {
         let local = zone.map_or_else(|| time.with_timezone(&Local).fixed_offset(), |zone| zone.local(time));

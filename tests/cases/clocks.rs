@@ -8,6 +8,8 @@ use noderotation::{
 };
 use serde_json::{Value, json};
 
+use crate::{bodies::with_pool, program::POLICY, server::Server};
+
 const NOW: &str = "2026-12-04T18:00:00Z";
 
 /// The annotation `last-failure-at` that an effect leaves.
@@ -66,4 +68,11 @@ fn t15_windows_follow_unusual_clock_changes() {
     assert_eq!(occurrence("Pacific/Kiritimati", "Wed", "00:00", "04:00", "2026-12-01T10:00:00Z"), utc("01T10:00", "01T14:00"));
     // 2027-03-28: 00:00 becomes 01:00. The day starts at 01:00.
     assert_eq!(occurrence("Asia/Beirut", "Sun", "00:00", "03:00", "2027-03-27T22:00:00Z"), utc("27T22:00", "28T00:00"));
+}
+
+#[test]
+fn a_window_that_never_closes_is_told_without_an_end() {
+    let server = with_pool(Server::healthy()).with(serde_yaml_ng::from_str(&POLICY.replace("01:00", "00:00").replace("05:00", "24:00")));
+    server.run("rotate node-1 --yes").exits(0).logs("\nThe window is always open.\n");
+    server.run("plan").prints("always open");
 }

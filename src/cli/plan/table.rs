@@ -2,8 +2,6 @@
 
 use std::fmt::Write;
 
-use chrono::TimeDelta;
-
 use super::model::{Plan, Pool};
 use crate::{
     api::time::format_duration,
@@ -18,8 +16,6 @@ const HEADERS: [&str; 10] = ["POOL", "POLICY", "WINDOW", "A", "K", "C", "IN FLIG
 const WIDE: [&str; 6] = ["NODES", "P", "LEAD", "T_ROT", "GATES", "NEXT STEP"];
 /// Columns that a narrow terminal can do without, the first ones first: `plan POOL` has them.
 const SPARE: [&str; 4] = ["K", "C", "A", "POLICY"];
-/// Windows are known for 400 days: one that closes later than this is always open.
-const FAR: TimeDelta = TimeDelta::days(390);
 
 /// All pools; below the table what can't be judged, and what is cleaned up.
 pub fn text(plan: &Plan, wide: bool, screen: Screen, reader: Reader) -> String {
@@ -94,7 +90,7 @@ pub fn policy(pool: &Pool) -> Styled {
 pub fn window(pool: &Pool, narrow: bool, reader: Reader) -> Styled {
     let Some((window, zone)) = pool.window.as_ref().and_then(|window| Some((window, window.zone?))) else { return Styled::plain("-") };
     match (window.closes_at, window.next_opens_at) {
-        (Some(closes), _) if closes - reader.now >= FAR => Styled("always open".into(), Tone::Good),
+        (Some(closes), _) if reader.is_always_open(closes) => Styled("always open".into(), Tone::Good),
         (Some(closes), _) if narrow => Styled(format!("open for {}", short(closes - reader.now)), Tone::Good),
         (Some(closes), _) => Styled(format!("open until {}", reader.moment(closes, zone)), Tone::Good),
         (None, Some(opens)) if narrow => Styled::plain(reader.moment_in_lines(opens, zone)),

@@ -91,7 +91,8 @@ fn check_ends_with_0_1_or_2() {
     for line in ["check -", "simulate -f -"] {
         run(line).fails(2, "standard input is empty: did kubectl fail?");
     }
-    ended(noderotation("check .").current_dir(&tempfile::tempdir().unwrap())).fails(2, "there is no .yaml, .yml or .json file in . and");
+    let empty = tempfile::tempdir().unwrap();
+    ended(noderotation("check .").current_dir(empty.path())).fails(2, "there is no .yaml, .yml or .json file in . and");
     run("check missing.yaml").fails(2, "reading missing.yaml: No such file");
 }
 

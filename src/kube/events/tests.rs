@@ -30,7 +30,8 @@ async fn an_event_says_everything_that_the_api_wants() {
         event,
         json!({
             "apiVersion": "events.k8s.io/v1", "kind": "Event", "action": "Assess", "reason": "DrainBlocked", "type": "Warning",
-            "metadata": null, "eventTime": "2026-11-30T07:00:00.000000Z", "reportingController": "noderotation.io/noderotation", "reportingInstance": null,
+            "metadata": null, "eventTime": "2026-11-30T07:00:00.000000Z",
+            "reportingController": "noderotation.io/noderotation", "reportingInstance": null,
             "regarding": {"apiVersion": "karpenter.sh/v1", "kind": "NodePool", "name": "web", "uid": "pool-1"}, "note": "7 of 8 cpu",
         })
     );

@@ -125,7 +125,8 @@ mod tests {
     #[test]
     fn a_hold_ends_after_its_duration_or_the_longest_one() {
         let time = |clock: &str| at(&format!("2026-11-30T{clock}Z"));
-        let spec = |holder, field: &str, seconds: Value| json!({"holderIdentity": holder, field: time("07:00:00"), "leaseDurationSeconds": seconds});
+        let seven = time("07:00:00");
+        let spec = |holder, field: &str, seconds: Value| json!({"holderIdentity": holder, field: seven, "leaseDurationSeconds": seconds});
         let renewed = |seconds| spec("b", "renewTime", seconds);
         let cases = [
             (renewed(json!(15)), "07:00:14.999", Some("07:00:15")),

@@ -72,9 +72,8 @@ async fn nothing_is_stored_and_a_known_object_is_read_again_only_after_a_conflic
         assert!(log.iter().filter_map(|line| line.split(' ').next()).eq(methods.split(' ')), "{log:?}");
         answer
     };
-    assert!(
-        matches!(asked(create(), "POST").await, Answer::Agreed { after: Some(pod) } if matches!(&*pod, Fresh::Pod(pod) if pod.metadata.name == "p1"))
-    );
+    let Answer::Agreed { after: Some(created) } = asked(create(), "POST").await else { panic!("no Pod") };
+    assert!(matches!(*created, Fresh::Pod(pod) if pod.metadata.name == "p1"));
     assert_eq!([asked(stamp(), "PATCH").await, asked(freeze(), "PATCH").await, asked(delete(), "DELETE").await], [AGREED; 3]);
     fake.store(|store| assert_eq!(store.objects, before));
     for (path, effect) in [(CLAIM, stamp()), (NODE, freeze())] {

@@ -38,7 +38,7 @@ impl Slimmer {
     pub fn claim(&self, mut claim: NodeClaim) -> NodeClaim {
         // It differs from claim to claim.
         claim.metadata.labels.remove(keys::HOSTNAME_LABEL);
-        (claim.metadata.finalizers, claim.metadata.owner_references) = (Vec::new(), Vec::new());
+        (claim.metadata.finalizers, claim.metadata.owner_references) = Default::default();
         claim
             .metadata
             .annotations
@@ -65,7 +65,7 @@ impl Slimmer {
         self.labels.share(&mut pod.metadata.annotations);
         if let Some(spec) = &mut pod.spec {
             pod.status.iter_mut().for_each(|of_pod| status(of_pod, spec));
-            keep(&mut spec.volumes, |volume| *volume != Default::default());
+            keep(spec.volumes.as_mut(), |volume| *volume != Default::default());
             let mut sibling = self.sibling.borrow_mut();
             adopt(&mut spec.containers, &sibling.containers);
             adopt(&mut spec.tolerations, &sibling.tolerations);
@@ -104,7 +104,7 @@ fn annotations(metadata: &mut Meta) {
     metadata.annotations.retain(|key, _| is_used(key));
 }
 
-fn keep<T>(items: &mut Option<Vec<T>>, is_used: impl FnMut(&T) -> bool) {
+fn keep<T>(items: Option<&mut Vec<T>>, is_used: impl FnMut(&T) -> bool) {
     if let Some(items) = items {
         items.retain(is_used);
         items.shrink_to_fit();
@@ -113,12 +113,12 @@ fn keep<T>(items: &mut Option<Vec<T>>, is_used: impl FnMut(&T) -> bool) {
 
 /// The status of a container only matters while it differs from its spec: during a resize.
 fn status(status: &mut PodStatus, spec: &PodSpec) {
-    keep(&mut status.conditions, |condition| POD_CONDITIONS.contains(&condition.type_.as_str()));
+    keep(status.conditions.as_deref_mut(), |condition| POD_CONDITIONS.contains(&condition.type_.as_str()));
     let is_pending = status.conditions.iter().flatten().any(|condition| condition.type_ == RESIZE_PENDING);
     let containers = spec.containers.iter().chain(spec.init_containers.iter().flatten());
     let asked: BTreeMap<_, _> = containers.filter_map(|one| Some((&one.name, one.resources.as_ref()?.requests.as_ref()?))).collect();
     for statuses in [&mut status.container_statuses, &mut status.init_container_statuses] {
-        keep(statuses, |one| {
+        keep(statuses.as_mut(), |one| {
             let mut has = one.resources.iter().flat_map(|resources| &resources.requests).chain(&one.allocated_resources);
             is_pending || has.any(|has| asked.get(&one.name) != Some(&has))
         });

@@ -40,6 +40,7 @@ mod karpenter;
 mod pods;
 mod protection;
 mod provisioning;
+pub mod rest;
 mod scheduler;
 
 use host::Hosts;
@@ -188,6 +189,8 @@ impl PoolWorld {
             self.edit(edits);
         }
         self.history.clear();
+        // These Pods are Ready already.
+        self.agenda.retain(|Reverse((.., due))| !matches!(due, Due::PodUp(_)));
     }
 
     /// Repeats an operator's changes.

@@ -9,7 +9,7 @@ use std::{
 use chrono::{NaiveDate, TimeDelta};
 use futures::FutureExt;
 
-use super::pool::{PoolWorld, door::PoolDoor};
+use super::pool::{PoolWorld, door::PoolDoor, rest::Started};
 use crate::{
     api::{
         state::anchor,
@@ -72,6 +72,7 @@ struct Watched<'a> {
     is_asleep: bool,
     /// Whether the last pass completed a rotation. A cooldown mostly follows.
     has_completed: bool,
+    started: Option<Started>,
     /// The most NodeClaims that a pass has seen. More may bring a finding.
     most_claims: usize,
     /// The [`next_edge`] after the last pass over all NodeClaims.
@@ -94,6 +95,7 @@ impl Passes {
             next: Some(Time::MIN_UTC),
             is_asleep: false,
             has_completed: false,
+            started: None,
             most_claims: 0,
             edge: None,
             schedules: None,
@@ -111,7 +113,7 @@ impl Passes {
 
     /// Runs a pool up to the next pass that could do something there, at its time or after a change. `None` if there is
     /// none before `until`.
-    fn wait(&self, watched: &Watched<'_>, until: Time) -> Option<Time> {
+    fn wait(&self, watched: &mut Watched<'_>, until: Time) -> Option<Time> {
         let mut pass = watched.next.map(|wake| self.next(wake.max(watched.pool.borrow().now)));
         loop {
             if watched.pool.borrow_mut().take_changed() {
@@ -120,11 +122,13 @@ impl Passes {
                     pass = Some(next);
                 }
             }
-            let mut pool = watched.pool.borrow_mut();
-            let next = soonest(pass, pool.next_due()).filter(|next| *next <= until)?;
-            pool.advance(next);
+            let next = soonest(pass, watched.pool.borrow().next_due()).filter(|next| *next <= until)?;
+            watched.pool.borrow_mut().advance(next);
             if pass == Some(next) {
-                return pass;
+                let started = watched.started.as_ref().filter(|_| !watched.needs_all(next));
+                let Some(wake) = started.and_then(|started| watched.pool.borrow().rests_until(started)) else { return pass };
+                watched.pool.borrow_mut().take_changed();
+                (pass, watched.has_completed) = (Some(self.next(wake)), false);
             }
         }
     }
@@ -159,6 +163,9 @@ impl Passes {
             }
             let (mut pool, step) = (watched.pool.borrow_mut(), step.as_deref());
             pool.schedule();
+            if let Some(step) = step.filter(|step| shortcuts && step.starts.is_some()) {
+                watched.started = pool.started(step);
+            }
             watched.has_completed = step.is_some_and(|step| step.action.code == "complete");
             watched.is_asleep = shortcuts && aside == Some(0) && step.is_some_and(|step| pool.waits_for_time(step));
             let at_once = (pool.take_changed() && !watched.is_asleep) || step.is_some_and(is_held);

@@ -1,6 +1,9 @@
 //! Resources as the simulated scheduler counts them: three whole numbers.
 
-use std::ops::{Add, AddAssign, Sub, SubAssign};
+use std::{
+    collections::BTreeMap,
+    ops::{Add, AddAssign, Sub, SubAssign},
+};
 
 use serde_json::Value;
 
@@ -70,17 +73,17 @@ impl Size {
     }
 
     pub fn raw(self) -> RawResources {
-        let mut raw = self.requests();
+        let mut raw = self.requests(Value::String);
         raw.insert("pods".into(), Value::String(self.pods.to_string()));
         raw
     }
 
     /// The size as the requests of a container.
-    pub fn requests(self) -> RawResources {
+    pub fn requests<T>(self, quantity: fn(String) -> T) -> BTreeMap<String, T> {
         let amounts = [("cpu", format!("{}m", self.cpu)), ("memory", format!("{}Mi", self.memory))];
         let devices =
             DEVICES.into_iter().zip(self.devices).filter(|(_, count)| *count > 0).map(|(device, count)| (device, count.to_string()));
-        amounts.into_iter().chain(devices).map(|(resource, amount)| (resource.to_owned(), Value::String(amount))).collect()
+        amounts.into_iter().chain(devices).map(|(resource, amount)| (resource.to_owned(), quantity(amount))).collect()
     }
 
     /// The larger amount of each resource.
@@ -88,7 +91,7 @@ impl Size {
         self.with(other, i64::max)
     }
 
-    fn with(self, other: Self, amount: fn(i64, i64) -> i64) -> Self {
+    fn with(self, other: Self, amount: impl Fn(i64, i64) -> i64) -> Self {
         Self {
             cpu: amount(self.cpu, other.cpu),
             memory: amount(self.memory, other.memory),

@@ -33,7 +33,7 @@ pub struct Meta {
     #[serde(deserialize_with = "null_is_empty")]
     pub finalizers: Vec<String>,
     #[serde(deserialize_with = "null_is_empty")]
-    pub owner_references: Vec<OwnerReference>,
+    pub owner_references: Shared<Vec<OwnerReference>>,
 }
 
 pub fn null_is_empty<'de, D: Deserializer<'de>, T: Default + Deserialize<'de>>(deserializer: D) -> Result<T, D::Error> {

@@ -91,7 +91,7 @@ pub struct VolumeClaim {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct PodStatus {
-    pub conditions: Option<Vec<PodCondition>>,
+    pub conditions: Option<Shared<Vec<PodCondition>>>,
     pub container_statuses: Option<Vec<ContainerStatus>>,
     pub init_container_statuses: Option<Vec<ContainerStatus>>,
     #[serde(deserialize_with = "line::read_some")]

@@ -193,8 +193,10 @@ impl Resources {
 
     pub fn add(&mut self, other: &Self) {
         for (resource, quantity) in &other.0 {
-            let sum = self.0.entry(resource.clone()).or_default();
-            *sum = sum.saturating_add(*quantity);
+            match self.0.get_mut(resource) {
+                Some(sum) => *sum = sum.saturating_add(*quantity),
+                None => drop(self.0.insert(resource.clone(), *quantity)),
+            }
         }
     }
 

@@ -1,5 +1,7 @@
 //! Time: `chrono` inside the program. Only this module converts the API's timestamps.
 
+use std::fmt;
+
 use chrono::{DateTime, SecondsFormat, TimeDelta, Utc};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1 as meta;
 use serde::{Serialize, Serializer};
@@ -90,20 +92,21 @@ fn part(whole: &str, fraction: &str, unit: &str) -> Option<i64> {
 
 /// A duration for people and annotations, in Go's syntax without empty units: `119h41m`, `1h19m`, `45s`, `0s`.
 pub fn format_duration(span: TimeDelta) -> String {
-    let seconds = span.num_seconds();
-    let (sign, seconds) = if seconds < 0 { ("-", seconds.unsigned_abs()) } else { ("", seconds.unsigned_abs()) };
-    let (hours, minutes, seconds) = (seconds / 3600, seconds / 60 % 60, seconds % 60);
-    let mut text = String::from(sign);
-    if hours > 0 {
-        text.push_str(&format!("{hours}h"));
-    }
-    if minutes > 0 {
-        text.push_str(&format!("{minutes}m"));
-    }
-    if seconds > 0 || (hours == 0 && minutes == 0) {
-        text.push_str(&format!("{seconds}s"));
-    }
-    text
+    show(span).to_string()
+}
+
+/// The same, and no work unless it is printed.
+pub fn show(span: TimeDelta) -> impl fmt::Display {
+    fmt::from_fn(move |formatter| {
+        let seconds = span.num_seconds();
+        formatter.write_str(match seconds {
+            ..0 => "-",
+            0 => "0s",
+            1.. => "",
+        })?;
+        let parts = [(seconds / 3600, 'h'), (seconds / 60 % 60, 'm'), (seconds % 60, 's')];
+        parts.iter().filter(|(count, _)| *count != 0).try_for_each(|(count, unit)| write!(formatter, "{}{unit}", count.abs()))
+    })
 }
 
 /// Serializes a duration in Go's syntax, for `#[serde(serialize_with)]`.

@@ -3,6 +3,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
+    sync::LazyLock,
 };
 
 use chrono::TimeDelta;
@@ -141,8 +142,9 @@ fn is_stuck(pod: &Pod, now: Time) -> bool {
 
 /// Whether it tolerates `karpenter.sh/disrupted:NoSchedule` (which has no value).
 fn tolerates_disrupted(pod: &Pod) -> bool {
-    let disrupted = Taint { key: keys::DISRUPTED_TAINT.into(), effect: "NoSchedule".into(), ..Taint::default() };
-    untolerated(&[disrupted], Some(pod)).is_none()
+    static DISRUPTED: LazyLock<[Taint; 1]> =
+        LazyLock::new(|| [Taint { key: keys::DISRUPTED_TAINT.into(), effect: "NoSchedule".into(), ..Taint::default() }]);
+    untolerated(&*DISRUPTED, Some(pod)).is_none()
 }
 
 /// Everything that holds a Pod. One that is terminating has nothing else to wait for.

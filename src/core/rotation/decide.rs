@@ -57,7 +57,7 @@ pub const ROUNDS: usize = 24;
 
 /// Decides the whole pass. A pool whose facts are missing has an error in place of a step.
 pub fn decide(view: &View, now: Time, config: &Config, schedules: &Schedules) -> Decision {
-    let in_flight = in_flight(view) + view.in_flight_elsewhere;
+    let in_flight = config.max_in_flight.map_or(0, |_| in_flight(view) + view.in_flight_elsewhere);
     let mut claims: BTreeMap<&str, Vec<&NodeClaim>> = BTreeMap::new();
     for claim in view.claims.values() {
         claims.entry(claim.pool().unwrap_or_default()).or_default().push(claim);

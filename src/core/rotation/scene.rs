@@ -65,7 +65,7 @@ pub struct Scene<'a> {
     pub schedule: &'a Schedule,
     /// The census of the claims, if a policy governs the pool.
     pub census: Option<Census>,
-    /// Rotations in flight in the whole cluster.
+    /// Rotations in flight in the whole cluster. They are counted only under a limit.
     pub in_flight: usize,
     /// Empty if the record can't be read.
     pub marks: Marks,
@@ -142,6 +142,16 @@ impl<'a> Scene<'a> {
 
     pub fn claim(&self, name: &str) -> Option<&'a NodeClaim> {
         self.view.claims.get(name).map(Deref::deref).filter(|claim| claim.pool() == Some(self.name()))
+    }
+
+    /// Whether a claim is past its trigger, even if something else holds it.
+    pub fn is_due(&self, claim: &str) -> bool {
+        self.census.as_ref().is_some_and(|census| census.triggered.contains(claim))
+    }
+
+    /// Whether the policy allows a deletion without a surge, and no surge would be in time for this claim's deadline.
+    pub fn may_fall_back(&self, claim: &NodeClaim) -> bool {
+        self.settings().forceful_fallback && self.rules().latest_start(claim).is_some_and(|latest| latest < self.now)
     }
 
     /// The pool's claim that became this Node.

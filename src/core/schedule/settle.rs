@@ -29,15 +29,16 @@ pub struct Pool<'a> {
 /// absent, unreadable, in the future, or of another policy or generation is written anew, and no window counts as
 /// missed.
 pub fn settle(pool: &Pool<'_>) -> Option<(String, Vec<Occurrence>)> {
-    let stamp = format!("{} {}", to_annotation(pool.now), pool.policy);
+    let stamp = || format!("{} {}", to_annotation(pool.now), pool.policy);
     let since = pool.stamp.and_then(|stamp| {
         let (at, policy) = stamp.trim().split_once(' ')?;
         parse_annotation(at).filter(|at| policy.trim_start() == pool.policy && *at <= pool.now)
     });
-    let Some(since) = since else { return Some((stamp, Vec::new())) };
-    let mut closed = pool.schedule.occurrences.iter().filter(|window| since < window.end && window.end <= pool.now).peekable();
+    let Some(since) = since else { return Some((stamp(), Vec::new())) };
+    let mut closed =
+        pool.schedule.occurrences.iter().take_while(|window| window.end <= pool.now).filter(|window| since < window.end).peekable();
     closed.peek()?;
-    Some((stamp, closed.filter(|window| is_missed(pool, window)).copied().collect()))
+    Some((stamp(), closed.filter(|window| is_missed(pool, window)).copied().collect()))
 }
 
 /// Whether something was due in this occurrence, could have been started, and was not rotated.

@@ -8,6 +8,7 @@ use chrono::TimeDelta;
 use super::{PoolWorld, pods::Phase};
 use crate::{
     api::{
+        events::Reason,
         karpenter::NodeClaim,
         keys,
         shared::Shared,
@@ -86,16 +87,22 @@ impl PoolWorld {
         Some((names.filter_map(|name| Some((name.clone(), self.view.claims.get(name)?.clone()))).collect(), self.foreseen(false)))
     }
 
-    /// The NodeClaims with the first deadlines, up to the first one that nothing holds. Empty outside of windows.
+    /// The NodeClaims with the first deadlines, up to the first one that nothing holds. Empty outside of windows. Those
+    /// that a budget holds are left out once a pass has told of one.
     pub(super) fn urgent(&self) -> Vec<&Shared<NodeClaim>> {
         let may_go = |id: &u32| {
             self.may_evict(*id) && self.protection(*id).is_none() && self.pods.get(id).is_some_and(|pod| pod.phase != Phase::Ending)
         };
-        let is_free =
-            |claim: &String| self.host_of.get(claim).and_then(|id| self.hosts.get(*id)).is_some_and(|host| host.pods.iter().all(may_go));
+        let pods = |claim: &String| self.host_of.get(claim).and_then(|id| self.hosts.get(*id)).into_iter().flat_map(|host| &host.pods);
+        let is_refused = |id: &u32| !self.may_evict(*id) && self.pods.get(id).is_some_and(|pod| pod.phase == Phase::Ready);
+        let is_told = self.conditions.contains_key(Reason::NodeHeld.about().name);
         let first = self.by_deadline.iter().map(|(.., claim)| claim).take(if is_open(&self.windows, self.now) { HELD } else { 0 });
-        let count = first.clone().position(is_free).map_or(0, |held| held + 1);
-        first.take(count).filter_map(|claim| self.view.claims.get(claim)).collect()
+        let count = first.clone().position(|claim| pods(claim).all(may_go)).map_or(0, |held| held + 1);
+        first
+            .take(count)
+            .filter(|claim| !(is_told && pods(claim).any(is_refused)))
+            .filter_map(|claim| self.view.claims.get(claim))
+            .collect()
     }
 
     /// Whether the whole View would have given this step of an excerpt. Its findings are taken out: they count claims.
@@ -103,7 +110,7 @@ impl PoolWorld {
         let seen = &step.assessment;
         step.conditions.retain(|notice| seen.findings.iter().all(|finding| finding.code.name() != notice.reason));
         let is_same = match step.action.code {
-            "await-surge" | "drain" | "await-drain" | "complete" | "expire" => seen.in_flight.is_some(),
+            "await-surge" | "drain" | "await-drain" | "complete" | "expire" | "rollback" => seen.in_flight.is_some(),
             "gated" => is_paused(step),
             "start" => step.starts.as_ref().zip(self.urgent().last()).is_some_and(|(started, free)| started.claim == free.metadata.name),
             _ => false,
@@ -122,7 +129,7 @@ impl PoolWorld {
             && step.assessment.drift != Drift::Open
     }
 
-    fn has(&self, key: &str) -> bool {
+    pub(super) fn has(&self, key: &str) -> bool {
         self.view.pools.values().any(|pool| pool.metadata.annotation(key).is_some())
     }
 }

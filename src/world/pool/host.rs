@@ -73,10 +73,8 @@ impl Host {
 pub(super) struct Hosts {
     by_id: FxHashMap<u32, Host>,
     ids: BTreeSet<u32>,
-    /// Those that are open, by the cpu that is left.
-    open: BTreeSet<(i64, Reverse<u32>)>,
-    /// The same for those that are avoided.
-    avoided: BTreeSet<(i64, Reverse<u32>)>,
+    /// For each [`Offer`], those that are open, by the cpu that is left.
+    open: [BTreeSet<(i64, Reverse<u32>)>; 3],
     leaving: BTreeSet<u32>,
     unready: BTreeSet<u32>,
     /// The capacity of those that are not leaving.
@@ -111,24 +109,26 @@ impl Hosts {
         self.unready.iter().filter_map(|id| self.by_id.get(id))
     }
 
-    /// Those that are open and have so much cpu left: the one with the most first, then the oldest. Avoided ones
+    /// Those that take Pods and have so much cpu left: the one with the most first, then the oldest. Avoided ones
     /// come last.
     pub fn open(&self, cpu: i64) -> impl Iterator<Item = (u32, &Host)> {
-        let open = [&self.open, &self.avoided].into_iter().flat_map(move |hosts| hosts.range((cpu, Reverse(u32::MAX))..).rev());
+        let open = [Offer::Ready, Offer::Avoided]
+            .into_iter()
+            .map(|offer| &self.open[offer as usize])
+            .flat_map(move |hosts| hosts.iter().rev().take_while(move |(free, _)| cpu <= *free));
         open.filter_map(|(_, Reverse(id))| Some((*id, self.by_id.get(id)?)))
     }
 
     /// The oldest one from `first` on that is open, has so much cpu left, and `fits`.
     pub fn oldest(&self, cpu: i64, first: u32, fits: impl Fn(u32, &Host) -> bool) -> Option<u32> {
-        let (mut oldest, mut below) = (None, i64::MAX);
-        // Hosts with the same room stand together, the oldest first: after one that fits, the others are skipped.
-        while cpu < below {
-            let mut rest = self.open.range((cpu, Reverse(u32::MAX))..(below, Reverse(u32::MAX))).rev();
-            let is_too_young = |id: u32| oldest.is_some_and(|oldest| oldest < id);
-            let found =
-                rest.find(|(_, Reverse(id))| is_too_young(*id) || (first <= *id && self.get(*id).is_some_and(|host| fits(*id, host))));
-            let Some(&(free, Reverse(id))) = found else { break };
-            (oldest, below) = (Some(id.min(oldest.unwrap_or(id))), free);
+        let mut oldest = None;
+        for hosts in [Offer::Ready, Offer::Coming].map(|offer| &self.open[offer as usize]) {
+            // Hosts with the same room stand together, by their age.
+            let rooms = std::iter::successors(hosts.last(), |(free, _)| hosts.range(..(*free, Reverse(u32::MAX))).next_back());
+            for &(free, _) in rooms.take_while(|(free, _)| cpu <= *free) {
+                let older = hosts.range((free, Reverse(oldest.unwrap_or(u32::MAX)))..=(free, Reverse(first)));
+                oldest = older.rev().map(|(_, Reverse(id))| *id).find(|id| self.get(*id).is_some_and(|host| fits(*id, host))).or(oldest);
+            }
         }
         oldest
     }
@@ -161,16 +161,15 @@ impl Hosts {
         Some(changed)
     }
 
-    /// Brings a host to a stage. No sum depends on it.
+    /// Brings a host to a stage.
     pub fn advance(&mut self, id: u32, stage: Stage) -> Option<&Host> {
-        let host = self.by_id.get_mut(&id)?;
-        host.stage = stage;
+        self.change(id, |host| host.stage = stage)?;
         if stage == Stage::Registered {
             self.unready.insert(id);
         } else {
             self.unready.remove(&id);
         }
-        Some(host)
+        self.get(id)
     }
 
     fn count(&mut self, id: u32, host: Counted) {
@@ -180,7 +179,7 @@ impl Hosts {
             self.staying += host.capacity;
         }
         if let Some(cpu) = host.free {
-            if host.avoided { &mut self.avoided } else { &mut self.open }.insert((cpu, Reverse(id)));
+            self.open[host.offer as usize].insert((cpu, Reverse(id)));
         }
     }
 
@@ -191,9 +190,17 @@ impl Hosts {
             self.staying -= host.capacity;
         }
         if let Some(cpu) = host.free {
-            if host.avoided { &mut self.avoided } else { &mut self.open }.remove(&(cpu, Reverse(id)));
+            self.open[host.offer as usize].remove(&(cpu, Reverse(id)));
         }
     }
+}
+
+/// Karpenter plans with ready and coming hosts. The scheduler uses ready ones, then avoided ones.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Offer {
+    Ready,
+    Coming,
+    Avoided,
 }
 
 /// The part of a host that sums and order depend on.
@@ -201,7 +208,7 @@ impl Hosts {
 struct Counted {
     capacity: Size,
     leaving: bool,
-    avoided: bool,
+    offer: Offer,
     /// The cpu that is left on one that is open.
     free: Option<i64>,
 }
@@ -211,7 +218,11 @@ impl Counted {
         Self {
             capacity: host.capacity,
             leaving: host.disrupted || host.deleting.is_some(),
-            avoided: host.avoided,
+            offer: match host {
+                Host { avoided: true, .. } => Offer::Avoided,
+                Host { stage: Stage::Ready, .. } => Offer::Ready,
+                _ => Offer::Coming,
+            },
             free: host.is_open().then(|| host.free().cpu),
         }
     }

@@ -42,7 +42,7 @@ pub struct Workload {
     /// How many of its Pods are Ready.
     pub ready: u32,
     pub pods: BTreeSet<u32>,
-    /// Its Pods without name, uid, node, volumes and status.
+    /// Its Pods when they are Ready, without name, uid, node and volumes.
     pub template: Object,
     /// The zone of each replica's volume in a StatefulSet, by ordinal.
     pub volumes: BTreeMap<u32, usize>,
@@ -76,7 +76,6 @@ pub struct Pod {
     pub ordinal: Option<u32>,
     /// When its kubelet took it.
     pub since: Option<Time>,
-    /// Those of a workload's Pod. A placeholder has its own object.
     pub annotations: Shared<BTreeMap<String, String>>,
     /// The terms for its Node.
     pub affinity: Option<Shared<Affinity>>,
@@ -89,7 +88,7 @@ pub struct Pod {
 }
 
 impl Pod {
-    fn new(owner: Owner, request: Size) -> Self {
+    fn new(owner: Owner, request: Size, object: &Object) -> Self {
         Self {
             owner,
             request,
@@ -97,7 +96,7 @@ impl Pod {
             phase: Phase::Pending,
             ordinal: None,
             since: None,
-            annotations: Shared::default(),
+            annotations: object.metadata.annotations.clone(),
             affinity: None,
             tolerates: true,
             ignored: false,
@@ -192,9 +191,8 @@ impl PoolWorld {
     /// Adds a Pod to a workload; `ordinal` is its replica in a StatefulSet.
     pub fn new_pod(&mut self, workload: usize, ordinal: Option<u32>) -> u32 {
         let Workload { spec, template, .. } = &self.workloads[workload];
-        let annotations = template.metadata.annotations.clone();
-        let pod = Pod::new(Owner::Workload(workload), Size { pods: 1, ..spec.request });
-        let id = self.add_pod(Pod { ordinal, annotations, ..pod });
+        let pod = Pod::new(Owner::Workload(workload), Size { pods: 1, ..spec.request }, template);
+        let id = self.add_pod(Pod { ordinal, ..pod });
         self.workloads[workload].pods.insert(id);
         id
     }
@@ -358,10 +356,10 @@ impl PoolWorld {
             if is_there {
                 node.used -= request;
             }
-            is_there
+            is_there.then(|| node.takes_pods())
         });
-        if freed == Some(true) {
-            self.look_for_room();
+        if let Some(Some(takes_pods)) = freed {
+            self.room_changed |= takes_pods;
             self.emptied(host);
         }
     }
@@ -378,7 +376,7 @@ impl PoolWorld {
             ignored: affinity.as_ref().and_then(|affinity| affinity.node_affinity.as_ref()).is_some_and(|terms| self.ignores(terms)),
             affinity,
             tolerates: untolerated(&self.spec.pool.spec.template.spec.taints, Some(&object)).is_none(),
-            ..Pod::new(Owner::Placeholder(name.clone()), Size::requested_by(&object))
+            ..Pod::new(Owner::Placeholder(name.clone()), Size::requested_by(&object), &object)
         };
         self.view.placeholders.insert(name.clone(), object);
         let id = self.add_pod(pod);
@@ -406,13 +404,13 @@ impl PoolWorld {
         self.workloads[workload].volumes.get(&ordinal).copied()
     }
 
-    /// Adds the budgets over the Pods of a Node to those that a pass knows. No other budget concerns them.
+    /// Adds the used-up budgets over the Pods of a Node to those that a pass knows. No other budget holds them.
     pub(super) fn add_budgets_on(&self, node: &str, known: &mut BTreeMap<String, Vec<PodDisruptionBudget>>) {
         let known = known.entry(NAMESPACE.into()).or_default();
         for id in self.host_of.get(node).and_then(|id| self.hosts.get(*id)).into_iter().flat_map(|host| &host.pods) {
             let Some(&Pod { owner: Owner::Workload(workload), .. }) = self.pods.get(id) else { continue };
             let workload = &self.workloads[workload];
-            if known.iter().all(|budget| budget.metadata.name.as_ref() != Some(&workload.spec.name)) {
+            if workload.allowed() == 0 && known.iter().all(|budget| budget.metadata.name.as_ref() != Some(&workload.spec.name)) {
                 known.extend(workload.budget());
             }
         }

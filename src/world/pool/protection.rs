@@ -2,10 +2,7 @@
 
 use chrono::TimeDelta;
 
-use super::{
-    Due, PoolWorld,
-    pods::{Owner, Phase},
-};
+use super::{Due, PoolWorld, pods::Phase};
 use crate::{
     api::{
         keys,
@@ -27,11 +24,7 @@ impl PoolWorld {
     /// not ended.
     pub(super) fn protection(&self, id: u32) -> Option<Protection> {
         let pod = self.pods.get(&id).filter(|pod| pod.phase != Phase::Ending)?;
-        let annotations = match &pod.owner {
-            Owner::Placeholder(name) => &self.view.placeholders.get(name)?.metadata.annotations,
-            Owner::Workload(_) => &pod.annotations,
-        };
-        let value = annotations.get(keys::DO_NOT_DISRUPT)?;
+        let value = pod.annotations.get(keys::DO_NOT_DISRUPT)?;
         if value == "true" {
             return Some(Protection::Lasting);
         }

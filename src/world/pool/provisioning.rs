@@ -77,12 +77,11 @@ impl PoolWorld {
                 let room = host.free() - others.map(|others| others.sum).unwrap_or_default();
                 pod.request.fits(room) && self.may_run(pod, volume, host) && others.is_none_or(|others| !self.conflicts(pod, &others.pods))
             };
-            let is_plain =
-                volume.is_none() && matches!(pod.owner, Owner::Workload(workload) if !self.workloads[workload].spec.is_exclusive());
+
             let first = last.filter(|(request, _)| *request == pod.request).map_or(0, |(_, host)| host);
             let same = Some(first).filter(|id| self.hosts.get(*id).is_some_and(|host| fits(*id, host)));
             let fitting = same.or_else(|| self.hosts.oldest(pod.request.cpu, first, fits));
-            last = is_plain.then(|| (pod.request, fitting.unwrap_or(u32::MAX))).or(last);
+            last = self.is_plain(pod).then(|| (pod.request, fitting.unwrap_or(u32::MAX))).or(last);
             if let Some(host) = fitting {
                 let others = taken.entry(host).or_default();
                 others.sum += pod.request;

@@ -17,19 +17,29 @@ impl PoolWorld {
     pub fn schedule(&mut self) {
         while std::mem::take(&mut self.room_changed) && !self.pending.is_empty() {
             let mut pending = std::mem::take(&mut self.pending);
-            pending.sort_unstable_by_key(|id| (self.pods.get(id).is_some_and(is_placeholder), *id));
-            let mut left = Vec::new();
-            for id in pending {
-                let Some(pod) = self.pods.get(&id).filter(|pod| pod.phase == Phase::Pending) else { continue };
-                let preempts = !is_placeholder(pod);
-                match self.best_host(id).or_else(|| if preempts { self.preempt(id) } else { None }) {
-                    Some(host) => self.bind(id, host),
-                    None => left.push(id),
+            pending.sort_unstable();
+            let placeholders: Vec<u32> = pending.extract_if(.., |id| self.placeholders.values().any(|other| other == id)).collect();
+            pending.extend(placeholders);
+            // No room for a Pod that could run anywhere is no room for the next one of its size.
+            let mut too_large = None;
+            pending.retain(|&id| {
+                let Some(pod) = self.pods.get(&id).filter(|pod| pod.phase == Phase::Pending) else { return false };
+                if too_large == Some(pod.request) {
+                    return true;
                 }
-            }
-            left.append(&mut self.pending);
-            self.pending = left;
+                let (preempts, plain) = (matches!(pod.owner, Owner::Workload(_)), self.is_plain(pod).then_some(pod.request));
+                let host = self.best_host(id).or_else(|| if preempts { self.preempt(id) } else { None });
+                too_large = plain.filter(|_| host.is_none());
+                host.inspect(|host| self.bind(id, *host)).is_none()
+            });
+            pending.append(&mut self.pending);
+            self.pending = pending;
         }
+    }
+
+    /// Whether a Pod needs nothing of a node but room.
+    pub(super) fn is_plain(&self, pod: &Pod) -> bool {
+        self.zone_of(pod).is_none() && matches!(pod.owner, Owner::Workload(workload) if !self.workloads[workload].spec.is_exclusive())
     }
 
     /// The Node for a Pod: of those that take it, the one with the most room.
@@ -81,8 +91,4 @@ impl PoolWorld {
         let others = others.into_iter().filter_map(|other| exclusive(self.pods.get(other)?));
         others.into_iter().any(|other| conflict(&own.template, &other.template).is_some())
     }
-}
-
-fn is_placeholder(pod: &Pod) -> bool {
-    matches!(pod.owner, Owner::Placeholder(_))
 }

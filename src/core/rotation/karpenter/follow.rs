@@ -225,8 +225,7 @@ impl Followed {
             self.beside.effects.extend((claim.is_marked() && (is_late || stop.is_some())).then(|| unmark(scene, claim, None)));
             return Ok(format!("Karpenter brings the replacement of NodeClaim {name}"));
         }
-        let is_due = scene.census.as_ref().is_some_and(|census| census.triggered.contains(name));
-        if let Some(why) = stop.or((!is_due).then_some("it is no longer due")) {
+        if let Some(why) = stop.or((!scene.is_due(name)).then_some("it is no longer due")) {
             return Ok(self.take_back(scene, claim, None, why));
         }
         // With a grace period, Karpenter drains a held node without a replacement.

@@ -86,9 +86,8 @@ fn sort<'a>(scene: &Scene<'a>, seen: &'a Assessment, marks: &Marks, room: usize)
         let is_as_pool = |key| claim.metadata.annotation(key).is_some_and(|own| scene.pool.metadata.annotation(key) == Some(own));
         let has_hash = is_as_pool(keys::HASH_VERSION) && claim.metadata.annotation(keys::HASH).is_some();
         let is_urgent = (is_slow || State::of(&claim.metadata) == State::Failed) && held::is_last_chance(scene, claim);
-        let is_too_late = scene.settings().forceful_fallback && scene.rules().latest_start(claim).is_some_and(|latest| latest < scene.now);
         let batch = if sorted.passed.is_empty() { room } else { room.max(TOGETHER) };
-        if !has_hash || is_urgent || is_too_late {
+        if !has_hash || is_urgent || scene.may_fall_back(claim) {
             sorted.others.push(turn);
         } else if sorted.to_mark.len() < room && sorted.to_mark.len() + unknown < batch {
             let judged = sorted.judge(scene, turn, !is_as_pool(keys::HASH) || claim.is(DRIFTED));

@@ -29,12 +29,11 @@ pub fn writes(scene: &Scene<'_>, seen: &Assessment, marks: &mut Marks) -> Result
     let nodes = scene.view.nodes_of_pool(scene.name())?;
     let is_tainted = |node: &str| nodes.get(node).is_some_and(|node| node.metadata.label(keys::DUE).is_some());
     let staying = scene.claims.iter().filter(|claim| !claim.metadata.is_deleting());
-    let is_due = |name: &String| scene.census.as_ref().is_some_and(|census| census.triggered.contains(name));
-    let searched = staying.filter(|claim| marks.tainted || is_due(&claim.metadata.name));
+    let searched = staying.filter(|claim| marks.tainted || scene.is_due(&claim.metadata.name));
     let tainted: Vec<_> =
         searched.filter_map(|claim| Some((&claim.metadata.name, claim.node().filter(|node| is_tainted(node))?))).collect();
     marks.tainted = !(next.is_empty() && tainted.is_empty());
-    let stale = tainted.into_iter().filter(|(claim, _)| open.is_none() || !is_due(claim)).map(|(_, node)| (node, false));
+    let stale = tainted.into_iter().filter(|(claim, _)| open.is_none() || !scene.is_due(claim)).map(|(_, node)| (node, false));
     let missing = next.iter().filter(|candidate| !is_tainted(&candidate.node)).map(|candidate| (candidate.node.as_str(), true));
     let write = |(node, is_due): (&str, bool)| scene.dispensable(Effect::Node(node.into(), NodeWrite::Taint { is_due })).gone_is_fine();
     Ok(missing.chain(stale).take(IN_A_PASS).map(write).collect())

@@ -24,7 +24,7 @@ pub fn launch(scene: &Scene<'_>, marks: &Marks) -> Result<Move, Missing> {
         create(scene, new.filter_map(|name| scene.claim(name))).or_else(|missing| scene.view.failure(missing).map(|_| Move::default()))?;
     for name in ordered() {
         let Some((pod, node)) = placeholder_of(scene.view, name).and_then(|pod| Some((pod, node_of(pod)?))) else { continue };
-        if scene.claim_on(node).zip(scene.census.as_ref()).is_some_and(|(host, census)| !census.triggered.contains(&host.metadata.name)) {
+        if scene.policy.is_some() && scene.claim_on(node).is_some_and(|host| !scene.is_due(&host.metadata.name)) {
             // Karpenter removes empty nodes before it looks at drifted ones. The sweep ends the protection.
             next.effects.push(scene.dispensable(Effect::Node(node.into(), NodeWrite::Freeze { claim: name.clone() })));
         }

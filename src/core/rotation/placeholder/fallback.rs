@@ -19,7 +19,7 @@ use crate::{
 pub fn resume(scene: &Scene<'_>, claim: &NodeClaim) -> Result<Move, Missing> {
     let mut next = if claim.metadata.is_deleting() {
         drain(scene, claim)?
-    } else if is_allowed(scene, claim) {
+    } else if scene.may_fall_back(claim) {
         if let Some(hold) = held::veto(scene, claim)? {
             return Ok(unproven(scene, claim, &hold.why));
         }
@@ -30,12 +30,6 @@ pub fn resume(scene: &Scene<'_>, claim: &NodeClaim) -> Result<Move, Missing> {
     };
     next.effects.insert(0, mirror(scene, &claim.metadata.name));
     Ok(next)
-}
-
-/// Whether a policy allows a fallback, and the claim is so near to its deadline that no surge would be in time.
-pub fn is_allowed(scene: &Scene<'_>, claim: &NodeClaim) -> bool {
-    scene.settings().forceful_fallback
-        && claim.deadline().is_some_and(|deadline| deadline - scene.now < scene.rules().derivation(claim).t_rot)
 }
 
 /// Marks the claim and deletes it.

@@ -133,8 +133,7 @@ fn misplaced(
         return Ok(Some((format!("the placeholder's node {node} is being removed itself"), size)));
     }
     // If nodes live shortly, a node that came for this attempt may be due from its first second on.
-    let is_due = !ready::came_after(host, started(scene.now, &claim.metadata))
-        && scene.census.as_ref().is_some_and(|census| census.triggered.contains(&host.metadata.name));
+    let is_due = !ready::came_after(host, started(scene.now, &claim.metadata)) && scene.is_due(&host.metadata.name);
     // The Pods would move twice. Not every version of Karpenter accepts a term that keeps a Pod off a node. But a Pod
     // as large as a whole node finds no room beside others.
     let larger = is_due && whole_node_fits(scene, claim, size)?;

@@ -25,7 +25,7 @@ use crate::{
 
 pub fn start(scene: &Scene<'_>, candidate: &Candidate, claim: &NodeClaim) -> Result<Move, Missing> {
     let (veto, why) = (held::veto(scene, claim)?, why(scene.now, candidate));
-    if veto.is_none() && fallback::is_allowed(scene, claim) {
+    if veto.is_none() && scene.may_fall_back(claim) {
         let bound = format_duration(scene.rules().derivation(claim).t_rot);
         let why = format!("{why}: less than t_rot {bound} is left, and forcefulFallback is enabled");
         return rehearsal::start(scene, claim, start_fallback(scene, claim, candidate, &why));

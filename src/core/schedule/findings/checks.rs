@@ -8,7 +8,7 @@ use crate::{
     api::{
         karpenter::{AUTO_MODE_CAP, TEMPLATE_DRIFT},
         keys,
-        time::{format_duration as show, to_annotation},
+        time::{show, to_annotation},
     },
     policy::{AgeThreshold, Way},
     schedule::derive::Derivation,

@@ -1,7 +1,10 @@
 //! Pods as objects, made for each request.
 
-use k8s_openapi::api::core::v1::PodCondition;
-use serde_json::{Value, json};
+use k8s_openapi::{
+    api::core::v1::{ContainerPort, PodCondition, ResourceRequirements, Toleration},
+    apimachinery::pkg::{api::resource::Quantity, apis::meta::v1::OwnerReference},
+};
+use serde_json::json;
 
 use super::{NAMESPACE, Owner, Phase, Pod, Workload};
 use crate::{
@@ -9,7 +12,9 @@ use crate::{
         json,
         karpenter::NodePool,
         keys,
-        pod::{Pod as Object, PodStatus, Volume, VolumeClaim},
+        meta::Meta,
+        pod::{Container, Pod as Object, PodSpec, PodStatus, Volume, VolumeClaim},
+        shared::Shared,
         time::to_api,
     },
     world::{fleet::WorkloadSpec, pool::PoolWorld, size::Size},
@@ -20,56 +25,54 @@ const DATA: &str = "data";
 
 /// A Pod's status; `ready` is that of its condition.
 pub(super) fn status(phase: &str, ready: Option<&str>) -> PodStatus {
-    let ready = ready.map(|status| vec![PodCondition { type_: "Ready".into(), status: status.into(), ..PodCondition::default() }]);
+    let ready = ready.map(|status| vec![PodCondition { type_: "Ready".into(), status: status.into(), ..PodCondition::default() }].into());
     PodStatus { phase: Some(phase.into()), conditions: ready, ..PodStatus::default() }
 }
 
 /// The common part of a workload's Pods. They tolerate the taints of their pool's Nodes.
-pub(super) fn template(pool: &NodePool, spec: &WorkloadSpec) -> Object {
-    let taints = pool.spec.template.spec.taints.iter();
-    let tolerations: Vec<Value> = taints.map(|taint| json!({"key": taint.key, "operator": "Exists"})).collect();
-    let (version, kind, restart) = match spec.job {
-        Some(_) => ("batch/v1", "Job", Some("Never")),
-        None => ("apps/v1", if spec.sticky { "StatefulSet" } else { "ReplicaSet" }, None),
+pub(super) fn template(pool: &NodePool, workload: &WorkloadSpec) -> Object {
+    let owner = match workload.job {
+        Some(_) => ("batch/v1", "Job"),
+        None => ("apps/v1", if workload.sticky { "StatefulSet" } else { "ReplicaSet" }),
     };
-    let requests = spec.request.requests();
-    let labels = json!({"app": spec.name});
-    let mut object = json!({
-        "metadata": {
-            "namespace": NAMESPACE, "labels": labels,
-            "ownerReferences": [{"apiVersion": version, "kind": kind, "name": spec.name, "uid": format!("owner-{}", spec.name), "controller": true}],
-        },
-        "spec": {
-            "nodeSelector": {keys::NODEPOOL_LABEL: pool.metadata.name}, "terminationGracePeriodSeconds": spec.grace_period,
-            "tolerations": tolerations, "restartPolicy": restart,
-            "containers": [{"name": "app", "image": "app", "resources": {"requests": requests}}],
-        },
-    });
-    if let Some(port) = spec.host_port {
-        object["spec"]["containers"][0]["ports"] = json!([{"containerPort": port, "hostPort": port}]);
+    let tolerated = pool.spec.template.spec.taints.iter().map(|taint| Some(taint.key.clone()));
+    let mut pod = ready_pod(owner, (NAMESPACE, &workload.name), workload.request, tolerated);
+    pod.metadata.labels.insert("app".into(), workload.name.clone());
+    let spec = pod.spec.get_or_insert_default();
+    spec.node_selector = Some(Shared::from_iter([(keys::NODEPOOL_LABEL.into(), pool.metadata.name.clone())]));
+    spec.termination_grace_period_seconds = Some(workload.grace_period);
+    spec.restart_policy = workload.job.map(|_| "Never".into());
+    spec.containers[0].ports =
+        workload.host_port.map(|port| vec![ContainerPort { container_port: port, host_port: Some(port), ..Default::default() }]);
+    if workload.apart {
+        let own = json!([{"topologyKey": keys::HOSTNAME_LABEL, "labelSelector": {"matchLabels": pod.metadata.labels}}]);
+        spec.affinity = json::from_value(&json!({"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": own}})).ok();
     }
-    if spec.apart {
-        let own = json!([{"topologyKey": keys::HOSTNAME_LABEL, "labelSelector": {"matchLabels": labels}}]);
-        object["spec"]["affinity"] = json!({"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": own}});
-    }
-    json::from_value(&object).unwrap_or_default()
+    pod
 }
 
 /// The DaemonSets' Pod on each Node, without name and node.
 pub fn agent(requests: Size) -> Object {
-    let requests = requests.requests();
-    let object = json!({
-        "metadata": {
-            "namespace": "kube-system",
-            "ownerReferences": [{"apiVersion": "apps/v1", "kind": "DaemonSet", "name": "agent", "uid": "agent", "controller": true}],
-        },
-        "spec": {
-            "tolerations": [{"operator": "Exists"}],
-            "containers": [{"name": "agent", "image": "agent", "resources": {"requests": requests}}],
-        },
-        "status": {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]},
-    });
-    json::from_value(&object).unwrap_or_default()
+    ready_pod(("apps/v1", "DaemonSet"), ("kube-system", "agent"), requests, [None])
+}
+
+/// A Pod of this owner. It tolerates taints by their key; `None` stands for all.
+fn ready_pod(
+    (version, kind): (&str, &str),
+    (namespace, name): (&str, &str),
+    size: Size,
+    tolerated: impl IntoIterator<Item = Option<String>>,
+) -> Object {
+    let (api_version, kind, uid) = (version.into(), kind.into(), format!("owner-{name}"));
+    let owner = OwnerReference { api_version, kind, name: name.into(), uid, controller: Some(true), block_owner_deletion: None };
+    let resources = Some(ResourceRequirements { requests: Some(size.requests(Quantity)), ..Default::default() });
+    let containers = vec![Container { name: "app".into(), image: Some("app".into()), resources, ..Default::default() }].into();
+    let tolerations = tolerated.into_iter().map(|key| Toleration { key, operator: Some("Exists".into()), ..Default::default() });
+    Object {
+        metadata: Meta { namespace: namespace.into(), owner_references: vec![owner].into(), ..Meta::default() },
+        spec: Some(PodSpec { containers, tolerations: Some(tolerations.collect()), ..PodSpec::default() }),
+        status: Some(status("Running", Some("True"))),
+    }
 }
 
 impl Workload {
@@ -82,7 +85,8 @@ impl Workload {
 impl PoolWorld {
     pub fn objects_on(&self, node: &str) -> Vec<Object> {
         let Some(host) = self.host_of.get(node).and_then(|id| self.hosts.get(*id)) else { return Vec::new() };
-        let mut objects: Vec<Object> = host.pods.iter().filter_map(|id| self.object(*id)).collect();
+        let mut objects = Vec::with_capacity(host.pods.len() + 1);
+        objects.extend(host.pods.iter().filter_map(|id| self.object(*id)));
         if self.spec.daemons != Size::default() {
             let mut agent = self.agent.clone();
             agent.metadata.name = ["agent-", node].concat();
@@ -109,15 +113,12 @@ impl PoolWorld {
             let claim = VolumeClaim { claim_name: format!("{DATA}-{}-{ordinal}", workload.spec.name) };
             vec![Volume { name: Some(DATA.into()), persistent_volume_claim: Some(claim) }]
         });
-        let (phase, ready) = match pod.phase {
-            Phase::Pending | Phase::Starting => ("Pending", "False"),
-            Phase::Ready => ("Running", "True"),
-            Phase::Ending => ("Running", "False"),
-        };
-        object.status = Some(PodStatus { start_time: pod.since.map(to_api), ..status(phase, Some(ready)) });
-        if pod.phase == Phase::Ending {
-            object.metadata.deletion_timestamp = Some(self.now);
+        match pod.phase {
+            Phase::Pending | Phase::Starting => object.status = Some(status("Pending", Some("False"))),
+            Phase::Ready => {}
+            Phase::Ending => (object.status, object.metadata.deletion_timestamp) = (Some(status("Running", Some("False"))), Some(self.now)),
         }
+        object.status.get_or_insert_default().start_time = pod.since.map(to_api);
         Some(object)
     }
 }

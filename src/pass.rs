@@ -6,14 +6,14 @@ use std::collections::BTreeMap;
 use futures::{StreamExt, stream};
 
 use crate::{
-    api::{keys, meta::Meta, time::Time, totals::Totals},
+    api::{events::Reason, keys, meta::Meta, time::Time, totals::Totals},
     candidates::soonest,
     cluster::{Cluster, Failure},
     policy::status,
     rotation::{
         decide::{Decision, ROUNDS, Schedules, decide, schedules},
         scene::Config,
-        step::{Assessment, Step},
+        step::{Assessment, Drift, Step},
     },
     view::View,
 };
@@ -174,6 +174,9 @@ async fn take_steps(cluster: &impl Cluster, steps: BTreeMap<String, Step>, concu
         let failed = step.error.is_some() || performed.failed();
         let totals = performed.totals().unwrap_or_else(|| step.assessment.totals.clone());
         let mut assessment = *step.assessment;
+        if performed.conditions.iter().any(|refusal| refusal.reason == Reason::DriftNotHeld.about().name) {
+            assessment.drift = Drift::NotHeld;
+        }
         match &performed.anchored {
             Anchored::NotWritten => {}
             Anchored::Released => assessment.follow(None),

@@ -48,7 +48,7 @@ impl Performed {
 pub async fn take_step(cluster: &impl Cluster, step: &Step) -> Performed {
     let mut performed = Performed::default();
     for planned in &step.aside {
-        if performed.aborted.is_none() {
+        if performed.aborted.is_none() && !(planned.needs_earlier && performed.failed()) {
             performed = performed.then(alone(cluster, planned).await);
         }
     }
@@ -56,8 +56,7 @@ pub async fn take_step(cluster: &impl Cluster, step: &Step) -> Performed {
         performed = performed.then(perform(cluster, &step.effects).await);
     }
     if performed.aborted.is_none() {
-        let conditions = performed.conditions.drain(..).chain(step.conditions.iter().cloned());
-        cluster.tell(&conditions.collect::<Vec<_>>()).await;
+        cluster.tell(&[&performed.conditions[..], &step.conditions].concat()).await;
     }
     performed
 }

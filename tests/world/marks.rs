@@ -8,7 +8,7 @@ use control_plane::one_in;
 use night::Night;
 use noderotation::{
     api::{keys, time::later},
-    effect::{ClaimWrite, Effect, Kind},
+    effect::{ClaimWrite, Effect, Kind, PoolWrite},
     world::history::Event,
 };
 use serde_json::{Value, json};
@@ -77,6 +77,24 @@ fn placeholders_launch_the_nodes_of_a_queue_side_by_side() {
     night.until("02:25");
     assert_eq!(night.settled(), [9, 0, 0]);
     assert!(night.count(Event::Launched) <= 12, "{:?}", night.times(Event::Launched));
+}
+
+#[test]
+fn no_placeholder_is_created_without_its_record() {
+    let refuses = |effect: &Effect| {
+        assert!(!matches!(effect, Effect::Placeholder(_)), "{effect}");
+        matches!(effect, Effect::Pool(_, PoolWrite::Record(record)) if record.to.claims.values().any(|mark| mark.ordered))
+    };
+    let night = Night { refuses, ..slow_and_many() };
+    night.until("02:10");
+    assert!(night.told("NodePoolRefused", "") > 0);
+}
+
+#[test]
+fn a_stuck_drain_is_not_said_to_hold_the_pool() {
+    let night = Night::new(1, &by_karpenter(4), |scenario| scenario.model.terminate = 5000..=5000);
+    night.until("03:15");
+    assert!(night.told("DrainStuck", "") > 0 && night.told("DrainStuck", "gate") == 0);
 }
 
 #[test]

@@ -10,6 +10,7 @@ use crate::{
         blockers::{self, Blockers},
         limits,
     },
+    policy::Way,
     rotation::{
         held::budgets,
         scene::Scene,
@@ -44,8 +45,9 @@ pub fn watch(scene: &Scene<'_>, claim: &NodeClaim) -> Result<Move, Missing> {
     next.tell(scene.notice(Reason::DrainBlocked, drains.clone()).on(&subject));
     next.drain = Drain::Blocked;
     if elapsed > bound {
+        let pool = if scene.settings().by == Way::Karpenter { "It takes up a place of atOnce" } else { "The gate stays held" };
         let stuck = format!(
-            "NodeClaim {name} drains for {}, past its bound {}: {blockers}. The gate stays held; nothing is forced.",
+            "NodeClaim {name} drains for {}, past its bound {}: {blockers}. {pool}; nothing is forced.",
             format_duration(elapsed),
             format_duration(bound)
         );

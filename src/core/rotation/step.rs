@@ -82,6 +82,8 @@ pub struct Planned {
     pub say: Option<Box<Say>>,
     /// Whether the next effect follows if the object is gone. Else the rest is left for the next pass.
     pub gone_is_fine: bool,
+    /// In [`Step::aside`]: whether it is left out after an earlier write has failed.
+    pub needs_earlier: bool,
     pub on_refused: OnRefused,
 }
 
@@ -384,7 +386,7 @@ impl Move {
 impl Planned {
     /// An effect after which only `Landed` and `Already` go on.
     pub fn new(effect: Effect) -> Self {
-        Self { effect, say: None, gone_is_fine: false, on_refused: OnRefused::Instead(None, Vec::new()) }
+        Self { effect, say: None, gone_is_fine: false, needs_earlier: false, on_refused: OnRefused::Instead(None, Vec::new()) }
     }
 
     /// A write on the NodePool. While the API server refuses it, no other rotation can be noted there.

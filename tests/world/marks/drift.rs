@@ -3,7 +3,8 @@
 use chrono::TimeDelta;
 use noderotation::{
     api::{keys, time::later},
-    effect::Kind,
+    effect::{Effect, Kind, PoolWrite},
+    rotation::step::Drift,
     world::history::Event,
 };
 use serde_json::{Value, json};
@@ -82,6 +83,16 @@ fn budgets_of_others_stay_as_they_are() {
         night.pass();
         assert!(night.budgets() == budgets && night.told(reason, words) > 0, "{words}");
     }
+}
+
+#[test]
+fn drift_is_not_held_while_the_budgets_are_refused() {
+    let night = drifted(2, |_| ());
+    night.until("03:59");
+    let night = Night { refuses: |effect| matches!(effect, Effect::Pool(_, PoolWrite::Budgets { .. })), ..night };
+    assert_eq!(night.pass().drift, Drift::Open);
+    night.until("04:01");
+    assert_eq!(night.pass().drift, Drift::NotHeld);
 }
 
 #[test]

@@ -21,6 +21,7 @@ use noderotation::{
         decide::{Schedules, schedules},
         notice::Notice,
         scene::Config,
+        step::Assessment,
     },
     view::{Need, View},
     world::{
@@ -69,10 +70,12 @@ impl Night {
         self.pool().annotate(Kind::NodePool, "web", key, value);
     }
 
-    pub fn pass(&self) {
+    pub fn pass(&self) -> Assessment {
         let pass = async { carry_out(self, 1, decided(self, self.load().await.unwrap(), &self.config, &self.schedules).await).await };
-        assert!(pass.now_or_never().unwrap().pools.values().all(|pool| !pool.assessment.unjudged));
+        let seen = pass.now_or_never().unwrap().pools.remove("web").map(|pool| pool.assessment).unwrap_or_default();
+        assert!(!seen.unjudged);
         self.pool().schedule();
+        seen
     }
 
     /// Runs passes until this time of the day.

@@ -12,7 +12,10 @@ use crate::{
     api::{events::Reason, karpenter::NodeClaim, marks::Marks},
     effect::{Effect, NodeWrite},
     pods::node_of,
-    rotation::{scene::Scene, step::Move},
+    rotation::{
+        scene::Scene,
+        step::{Move, Planned},
+    },
     view::Missing,
 };
 
@@ -46,7 +49,8 @@ fn create<'a>(scene: &Scene<'_>, claims: impl Iterator<Item = &'a NodeClaim>) ->
             next.tell(scene.notice(Reason::SurgeRefused, message));
             break;
         }
-        next.effects.push(scene.dispensable(create.effect));
+        // Without its record, each pass would sweep it and create it anew.
+        next.effects.push(Planned { needs_earlier: true, ..scene.dispensable(create.effect) });
     }
     Ok(next)
 }

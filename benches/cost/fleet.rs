@@ -1,7 +1,7 @@
 //! Creates the objects of a large cluster: NodePools, NodeClaims, Nodes and Pods. No Karpenter, kubelet or controller
 //! changes them.
 
-use std::{collections::BTreeMap, fmt, path::Path};
+use std::{collections::BTreeMap, fmt, path::Path, time::Duration};
 
 use control_plane::{ControlPlane, Options, Pool};
 use futures::{StreamExt, stream};
@@ -65,30 +65,18 @@ impl Fleet {
     /// Creates Pods until there are this many, equally many on each Node.
     pub async fn fill(&mut self, pods: usize) {
         let api: Api<Pod> = Api::default_namespaced(self.plane.client());
-        let nodes = self.claims;
-        let new = (self.pods..pods).map(|number| (node_name(number % nodes), format!("filler-5d4f8c7b9-{number:06}")));
-        stream::iter(new)
-            .for_each_concurrent(AT_ONCE, |(node, name)| {
-                let api = api.clone();
-                async move {
-                    let pod: Pod = serde_json::from_value(objects::pod(&node, &name)).unwrap();
-                    api.create(&PostParams::default(), &pod).await.unwrap();
-                }
-            })
-            .await;
+        let create = async |number| {
+            let pod = objects::pod(&node_name(number % self.claims), &pod_name(number));
+            api.create(&PostParams::default(), &serde_json::from_value(pod).unwrap()).await.unwrap();
+        };
+        stream::iter(self.pods..pods).for_each_concurrent(AT_ONCE, &create).await;
         self.pods = self.pods.max(pods);
     }
 
     pub async fn empty(&mut self) {
         let api: Api<Pod> = Api::default_namespaced(self.plane.client());
-        let names = (0..self.pods).map(|number| format!("filler-5d4f8c7b9-{number:06}"));
-        let at_once = DeleteParams { grace_period_seconds: Some(0), ..DeleteParams::default() };
-        stream::iter(names)
-            .for_each_concurrent(AT_ONCE, |name| {
-                let (api, at_once) = (api.clone(), at_once.clone());
-                async move { drop(api.delete(&name, &at_once).await.unwrap()) }
-            })
-            .await;
+        let delete = async |number| drop(api.delete(&pod_name(number), &DeleteParams::default().grace_period(0)).await.unwrap());
+        stream::iter(0..self.pods).for_each_concurrent(AT_ONCE, &delete).await;
         self.pods = 0;
     }
 
@@ -96,15 +84,12 @@ impl Fleet {
     pub async fn turn(&self, mood: Mood) {
         let namespaces: Api<Namespace> = Api::all(self.plane.client());
         let started = namespaces.get("default").await.unwrap().metadata.creation_timestamp.unwrap().0;
-        let today = started.strftime("%A").to_string();
-        let days = ["Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday", "Sunday"];
-        let today = days.iter().position(|day| *day == today).unwrap();
-        let later = &days[(today + 3) % days.len()][..3];
-        let all: Vec<&str> = days.iter().map(|day| &day[..3]).collect();
+        let all = ["Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun"];
+        let later = (started + Duration::from_hours(72)).strftime("%a").to_string();
         let mut spec = json!({"nodePoolSelector": {}, "surge": {"readyTimeout": "20m"}});
         let window = |days: &[&str], end: &str| json!([{"timezone": "Europe/Berlin", "days": days, "start": "00:00", "end": end}]);
         match mood {
-            Mood::Outside => spec["maintenanceWindows"] = window(&[later], "04:00"),
+            Mood::Outside => spec["maintenanceWindows"] = window(&[&later], "04:00"),
             Mood::Gated | Mood::Rotating | Mood::Marking => {
                 spec["maintenanceWindows"] = window(&all, "24:00");
                 spec["ageThreshold"] = json!("1s");
@@ -158,6 +143,10 @@ impl fmt::Display for Fleet {
 
 fn pool(number: usize) -> String {
     format!("pool-{number}")
+}
+
+fn pod_name(number: usize) -> String {
+    format!("filler-5d4f8c7b9-{number:06}")
 }
 
 fn node_name(number: usize) -> String {

@@ -50,7 +50,7 @@ impl Flags {
 fn main() -> ExitCode {
     let arguments: Vec<String> = env::args().skip(1).collect();
     match arguments.iter().map(String::as_str).collect::<Vec<_>>().as_slice() {
-        ["list", kubeconfig, page] => raw::list(Path::new(kubeconfig), page.parse().unwrap()),
+        ["list", kubeconfig] => raw::list(Path::new(kubeconfig)),
         ["measure", program, rest @ ..] => return process::measure(program, rest),
         typed => return scenario::bench(&Flags::read(typed)),
     }

@@ -12,13 +12,13 @@ const TAIL: usize = 4096;
 
 /// Lists NodePools and NodeClaims.
 #[tokio::main(flavor = "current_thread")]
-pub async fn list(kubeconfig: &Path, page: u32) {
+pub async fn list(kubeconfig: &Path) {
     // The same kind of connection as in a pass.
     let client = connect(&Target { kubeconfig: Some(kubeconfig.into()), ..Target::default() }).await.unwrap();
     for plural in ["nodepools", "nodeclaims"] {
         let mut next = None;
         loop {
-            let mut params = ListParams::default().limit(page);
+            let mut params = ListParams::default().limit(noderotation::kube::PAGE);
             params.continue_token = next;
             let request = Request::new(format!("/apis/karpenter.sh/v1/{plural}")).list(&params).unwrap();
             next = fetch(&client, request).await;

@@ -5,7 +5,7 @@ use std::{process::ExitCode, time::Duration};
 use crate::{
     fleet::Mood,
     process::Cost,
-    requests::{counted, side_by_side},
+    requests::{counted, kind, side_by_side},
     scenario::Seen,
 };
 
@@ -32,7 +32,7 @@ impl Seen {
 
     /// Bytes in both directions, as a multiple of the raw lists.
     fn bytes_ratio(&self) -> f64 {
-        self.traffic.both() as f64 / self.raw_traffic.both() as f64
+        self.traffic.bytes as f64 / self.raw_traffic.bytes as f64
     }
 
     fn wall_ratio(&self) -> f64 {
@@ -51,7 +51,7 @@ pub fn print(seen: &Seen) {
             milliseconds(cost.wall),
             milliseconds(cost.cpu),
             cost.memory as f64 / 1000.0,
-            traffic.both(),
+            traffic.bytes,
             traffic.connections,
         );
     };
@@ -63,7 +63,7 @@ pub fn print(seen: &Seen) {
     let counts: Vec<String> = counted(&seen.requests).iter().map(|(what, count)| format!("{what} {count}")).collect();
     println!("  {}", counts.join(", "));
     let refused: Vec<String> =
-        seen.requests.iter().filter(|request| request.code >= 400).map(|request| format!("{} {}", request.what, request.code)).collect();
+        seen.requests.iter().filter(|request| request.code >= 400).map(|request| format!("{} {}", kind(request), request.code)).collect();
     if !refused.is_empty() {
         println!("  refused: {}", refused.join(", "));
     }
@@ -123,5 +123,5 @@ pub fn verdict(seen: &[Seen], without_pods: &Seen, program: &str) -> ExitCode {
 }
 
 fn writes(seen: &Seen) -> usize {
-    seen.requests.iter().filter(|request| request.is_write).count()
+    seen.requests.iter().filter(|request| request.is_write()).count()
 }

@@ -3,12 +3,14 @@
 
 use std::process::ExitCode;
 
+use control_plane::Request;
+
 use crate::{
     Flags,
     fleet::{Fleet, Mood},
     process::{Cost, cost},
     report,
-    requests::{Mark, Request},
+    requests::during,
     wire::{Traffic, Wire},
 };
 
@@ -37,7 +39,6 @@ struct Stage {
     fleet: Fleet,
     kubeconfig: String,
     wire: Wire,
-    page: String,
     runs: usize,
 }
 
@@ -48,8 +49,7 @@ pub async fn bench(flags: &Flags) -> ExitCode {
     let fleet = Fleet::start().await;
     let kubeconfig = fleet.plane.kubeconfig_for("node-rotation-system", "noderotation").await.unwrap();
     let wire = Wire::before(&kubeconfig).await;
-    let page = noderotation::kube::PAGE.to_string();
-    let mut stage = Stage { fleet, kubeconfig: kubeconfig.display().to_string(), wire, page, runs: flags.runs };
+    let mut stage = Stage { fleet, kubeconfig: kubeconfig.display().to_string(), wire, runs: flags.runs };
     let mut seen = Vec::new();
     for &claims in &flags.sizes {
         let begun = std::time::Instant::now();
@@ -83,15 +83,11 @@ impl Stage {
         }
         // Counting takes time, so it has its own runs.
         let counted = self.wire.kubeconfig.display().to_string();
-        let log = self.fleet.plane.audit_log();
-        let mark = Mark::end(&log);
-        self.wire.take();
-        self.pass(&counted);
-        let (traffic, requests) = (self.wire.take(), mark.since().await);
+        let requests = during(&self.fleet.plane, || self.pass(&counted)).await;
+        let traffic = self.wire.take();
         self.settle(mood, false).await;
-        let mark = Mark::end(&log);
-        self.raw(&counted);
-        let (raw_traffic, raw_requests) = (self.wire.take(), mark.since().await.len());
+        let raw_requests = during(&self.fleet.plane, || self.raw(&counted)).await.len();
+        let raw_traffic = self.wire.take();
         let (pass, raw) = (Cost::median(&passes[1..]), Cost::median(&lists[1..]));
         Seen { mood, claims, pods, pass, raw, requests, traffic, raw_requests, raw_traffic }
     }
@@ -110,6 +106,6 @@ impl Stage {
     }
 
     fn raw(&self, kubeconfig: &str) -> Cost {
-        cost(&[&std::env::current_exe().unwrap().display().to_string(), "list", kubeconfig, &self.page])
+        cost(&[&std::env::current_exe().unwrap().display().to_string(), "list", kubeconfig])
     }
 }

@@ -2,10 +2,7 @@
 
 use std::{
     path::{Path, PathBuf},
-    sync::{
-        Arc,
-        atomic::{AtomicU64, Ordering},
-    },
+    sync::{Arc, Mutex},
 };
 
 use tokio::{
@@ -16,23 +13,14 @@ use tokio::{
 /// Counted bytes and connections.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Traffic {
-    /// Bytes to the API server.
-    pub sent: u64,
-    /// Bytes from it.
-    pub received: u64,
-    pub connections: u64,
-}
-
-impl Traffic {
     /// The sum of both directions.
-    pub fn both(&self) -> u64 {
-        self.sent + self.received
-    }
+    pub bytes: u64,
+    pub connections: u64,
 }
 
 /// The proxy.
 pub struct Wire {
-    counts: Arc<[AtomicU64; 3]>,
+    counts: Arc<Mutex<Traffic>>,
     /// A kubeconfig whose server is the proxy.
     pub kubeconfig: PathBuf,
 }
@@ -48,15 +36,15 @@ impl Wire {
         *server = format!("https://{}", listener.local_addr().unwrap()).into();
         let counted = kubeconfig.with_extension("counted");
         std::fs::write(&counted, config.to_string()).unwrap();
-        let counts = Arc::<[AtomicU64; 3]>::default();
+        let counts = Arc::<Mutex<Traffic>>::default();
         let all = Arc::clone(&counts);
         tokio::spawn(async move {
             while let Ok((inner, _)) = listener.accept().await {
                 let outer = TcpStream::connect(&target).await.unwrap();
-                all[2].fetch_add(1, Ordering::Relaxed);
+                all.lock().unwrap().connections += 1;
                 let ((inner_read, inner_write), (outer_read, outer_write)) = (inner.into_split(), outer.into_split());
-                tokio::spawn(pass_on(inner_read, outer_write, Arc::clone(&all), 0));
-                tokio::spawn(pass_on(outer_read, inner_write, Arc::clone(&all), 1));
+                tokio::spawn(pass_on(inner_read, outer_write, Arc::clone(&all)));
+                tokio::spawn(pass_on(outer_read, inner_write, Arc::clone(&all)));
             }
         });
         Self { counts, kubeconfig: counted }
@@ -64,15 +52,14 @@ impl Wire {
 
     /// The counts since the last call.
     pub fn take(&self) -> Traffic {
-        let [sent, received, connections] = [0, 1, 2].map(|index| self.counts[index].swap(0, Ordering::Relaxed));
-        Traffic { sent, received, connections }
+        std::mem::take(&mut self.counts.lock().unwrap())
     }
 }
 
-async fn pass_on(mut from: tcp::OwnedReadHalf, mut to: tcp::OwnedWriteHalf, counts: Arc<[AtomicU64; 3]>, index: usize) {
+async fn pass_on(mut from: tcp::OwnedReadHalf, mut to: tcp::OwnedWriteHalf, counts: Arc<Mutex<Traffic>>) {
     let mut buffer = vec![0; 64 * 1024];
     while let Ok(length @ 1..) = from.read(&mut buffer).await {
-        counts[index].fetch_add(length as u64, Ordering::Relaxed);
+        counts.lock().unwrap().bytes += length as u64;
         if to.write_all(&buffer[..length]).await.is_err() {
             return;
         }

@@ -2,14 +2,14 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use control_plane::{Options, Pool, Pushgateway, Workload};
+use control_plane::{Options, Pushgateway, Workload};
 use serde_json::{Value, json};
 
 use crate::{
     chronicle::{Chronicle, History},
     metrics::{groupings, sample},
     passes::{Passes, annotation},
-    policy::{policy, with},
+    policy::{With, policy},
 };
 
 /// The pools, and the number of Nodes that are replaced in each.
@@ -29,7 +29,7 @@ async fn three_part_filled_nodes_are_replaced_one_after_another() {
     fill(&passes).await;
     let before = [passes.pool("web").await, passes.pool("api").await];
     let chronicle = Chronicle::begin(&passes.plane);
-    passes.plane.apply_objects(&[derived("web"), derived("api")]).await.unwrap();
+    passes.apply(&[derived("web"), derived("api")]).await;
 
     rotate(&passes).await;
     let history = chronicle.history().await;
@@ -55,12 +55,7 @@ async fn three_part_filled_nodes_are_replaced_one_after_another() {
 /// Karpenter would replace the old Nodes because of this change (drift), but its disruption budget is 0.
 async fn fill(passes: &Passes) {
     let pool = |name: &str, expire_after: &str| {
-        let pool = Pool::new(name)
-            .label("rotate", name)
-            .label("team", "shop")
-            .expire_after(expire_after)
-            .termination_grace_period("10m")
-            .spec("disruption", json!({"consolidationPolicy": "WhenEmpty", "consolidateAfter": "Never", "budgets": [{"nodes": "0"}]}));
+        let pool = crate::pools::pool(name).label("team", "shop").expire_after(expire_after).budget("0");
         // Limits would hide a Node too many, so only one of the two pools has them.
         if name == "api" { pool.limits(json!({"cpu": "16", "nodes": 2})) } else { pool }
     };
@@ -72,19 +67,19 @@ async fn fill(passes: &Passes) {
     two.unwrap();
     one.unwrap();
     for (name, _) in POOLS {
-        passes.plane.install(&pool(name, "720h")).await.unwrap();
+        passes.install(&pool(name, "720h")).await;
     }
 }
 
 fn derived(name: &str) -> Value {
-    with(with(policy(name), "ageThreshold", json!("auto")), "surge.readyTimeout", json!("10m"))
+    policy(name).with("ageThreshold", "auto").with("surge.readyTimeout", "10m")
 }
 
 /// Runs passes until all old Nodes are gone, and checks the statuses meanwhile. A few more passes must find nothing to
 /// do.
 async fn rotate(passes: &Passes) {
     let mut rotating = BTreeSet::new();
-    let done = passes.until("all rotations have succeeded", LIMIT, async |_| {
+    let done = passes.within(LIMIT, "all rotations have succeeded", async || {
         rotating.insert(passes.status("web").await["rotatingNodePools"].as_i64().unwrap());
         passes.totals("web").await["success"] == 3 && passes.totals("api").await["success"] == 1
     });
@@ -96,26 +91,22 @@ async fn rotate(passes: &Passes) {
     }
     let started = log.lines().filter(|line| line.contains("RotationStarted")).count();
     assert_eq!(started, 4, "{log}");
-    for _ in 0..3 {
-        let pass = passes.pass().await;
-        assert_eq!(pass.code, Some(0), "{}", pass.log);
+    for pass in passes.idle(3).await {
         assert_eq!(pass.log.lines().filter(|line| line.contains("action=\"idle\"")).count(), 2, "{}", pass.log);
     }
 }
 
 fn check_pool(history: &History, pool: &str, nodes: usize) {
     let first: BTreeSet<String> = history
-        .of("NodeClaim")
-        .filter(|claim| {
-            claim.object["metadata"]["labels"]["karpenter.sh/nodepool"] == pool && claim.object["spec"]["expireAfter"] == "20m30s"
-        })
+        .claims_of(pool)
+        .filter(|claim| claim.object["spec"]["expireAfter"] == "20m30s")
         .map(|claim| claim.name().to_owned())
         .collect();
     let rotated = history.rotations(pool);
     assert_eq!(rotated.iter().cloned().collect::<BTreeSet<_>>(), first, "exactly the first NodeClaims");
     assert_eq!((rotated.len(), first.len()), (nodes, nodes), "each of them once");
     assert_eq!(history.claims_max(pool), nodes + 1);
-    assert_eq!(history.in_flight_max()[pool], 1, "one after another");
+    assert_eq!(history.in_flight_max(pool), 1, "one after another");
     for claim in &rotated {
         let host = history.surge_node(pool, claim);
         let deleted_at = history.deleted_at(claim);
@@ -215,8 +206,7 @@ fn check_metrics(text: &str) -> Vec<(String, f64)> {
 /// A Pushgateway that lost all metrics gets the same ones with the next pass. If it is down, the pass still succeeds.
 async fn check_durable(passes: &Passes, gateway: &mut Pushgateway, numbers: &[(String, f64)]) {
     gateway.stop();
-    let pass = passes.pass().await;
-    assert_eq!(pass.code, Some(0), "{}", pass.log);
+    let pass = passes.good_pass().await;
     assert!(pass.log.contains("the metrics were not pushed"), "{}", pass.log);
     gateway.restart().await.unwrap();
     assert_eq!(
@@ -229,9 +219,8 @@ async fn check_durable(passes: &Passes, gateway: &mut Pushgateway, numbers: &[(S
 
 /// If no policy matches a pool any more, its series are gone after the next pass. Those of other pools stay.
 async fn check_ungoverned(passes: &Passes, gateway: &Pushgateway) {
-    passes.plane.run_kubectl(&["label", "nodepool", "api", "rotate-"], "").await.unwrap();
-    let pass = passes.pass().await;
-    assert_eq!(pass.code, Some(0), "{}", pass.log);
+    passes.kubectl("label nodepool api rotate-").await;
+    passes.good_pass().await;
     let text = gateway.metrics().await.unwrap();
     let group = |line: &&str| !line.contains("where=");
     let text: String = text.lines().filter(group).map(|line| format!("{line}\n")).collect();

@@ -3,33 +3,26 @@
 //! All kinds share one counter of revisions, so versions of different kinds have an order.
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
-    pin::pin,
+    collections::BTreeSet,
     sync::{Arc, Mutex},
     time::Duration,
 };
 
-use control_plane::ControlPlane;
-use futures::TryStreamExt;
-use kube::{
-    Api, Client,
-    api::{DynamicObject, ListParams, WatchEvent, WatchParams},
-    core::{ApiResource, GroupVersionKind},
-};
-use noderotation::{api::time::Time, kube::clock::Clock};
-use serde_json::Value;
+use control_plane::{ControlPlane, api, follow, has_condition};
+use noderotation::api::time::Time;
+use serde_json::{Value, json};
 use tokio::{task::JoinHandle, time::sleep};
 
-use crate::passes::annotation;
+use crate::{passes::annotation, policy::now};
 
-/// Group, version, kind and plural of the recorded objects.
-pub const KINDS: [(&str, &str, &str, &str); 6] = [
-    ("karpenter.sh", "v1", "NodePool", "nodepools"),
-    ("karpenter.sh", "v1", "NodeClaim", "nodeclaims"),
-    ("", "v1", "Node", "nodes"),
-    ("", "v1", "Pod", "pods"),
-    ("policy", "v1", "PodDisruptionBudget", "poddisruptionbudgets"),
-    ("apps", "v1", "Deployment", "deployments"),
+/// The API version and kind of the recorded objects.
+pub const KINDS: [(&str, &str); 6] = [
+    ("karpenter.sh/v1", "NodePool"),
+    ("karpenter.sh/v1", "NodeClaim"),
+    ("v1", "Node"),
+    ("v1", "Pod"),
+    ("policy/v1", "PodDisruptionBudget"),
+    ("apps/v1", "Deployment"),
 ];
 /// The history is read when nothing has happened for this time.
 const QUIET: Duration = Duration::from_millis(700);
@@ -60,8 +53,15 @@ impl Chronicle {
     /// Starts to record.
     pub fn begin(plane: &ControlPlane) -> Self {
         let versions = Arc::new(Mutex::new(Vec::new()));
-        let follow = |kind| tokio::spawn(follow(plane.client(), kind, Arc::clone(&versions)));
-        let tasks = KINDS.map(follow).into();
+        let record = |(version, kind)| {
+            let (objects, versions) = (api(plane.client(), version, kind, None), Arc::clone(&versions));
+            let following = follow(objects, move |object, gone| {
+                let revision = object.metadata.resource_version.as_deref().unwrap().parse().unwrap();
+                versions.lock().unwrap().push(Version { kind, revision, at: now(), gone, object: json!(object) });
+            });
+            tokio::spawn(async { panic!("{:?}", following.await) })
+        };
+        let tasks = KINDS.map(record).into();
         Self { versions, tasks }
     }
 
@@ -81,9 +81,7 @@ impl Chronicle {
         versions.sort_by_key(|version| version.revision);
         History(versions)
     }
-}
 
-impl Chronicle {
     /// The versions after the first `count`, in the order in which they came. The newest may be missing.
     pub fn since(&self, count: usize) -> Vec<Version> {
         self.versions.lock().unwrap()[count..].to_vec()
@@ -94,42 +92,6 @@ impl Drop for Chronicle {
     fn drop(&mut self) {
         for task in &self.tasks {
             task.abort();
-        }
-    }
-}
-
-async fn follow(client: Client, (group, version, kind, plural): (&str, &str, &'static str, &str), versions: Arc<Mutex<Vec<Version>>>) {
-    let resource = ApiResource::from_gvk_with_plural(&GroupVersionKind::gvk(group, version, kind), plural);
-    let api: Api<DynamicObject> = Api::all_with(client, &resource);
-    let list = api.list(&ListParams::default()).await.unwrap();
-    let note = |gone: bool, object: DynamicObject| {
-        let revision = object.metadata.resource_version.as_deref().unwrap().parse().unwrap();
-        versions.lock().unwrap().push(Version {
-            kind,
-            revision,
-            at: Clock::local().now(),
-            gone,
-            object: serde_json::to_value(object).unwrap(),
-        });
-        revision
-    };
-    let mut from: u64 = list.metadata.resource_version.unwrap().parse().unwrap();
-    list.items.into_iter().for_each(|object| {
-        note(false, object);
-    });
-    loop {
-        let Ok(events) = api.watch(&WatchParams::default(), &from.to_string()).await else {
-            sleep(QUIET).await;
-            continue;
-        };
-        let mut events = pin!(events);
-        while let Ok(Some(event)) = events.try_next().await {
-            from = match event {
-                WatchEvent::Added(object) | WatchEvent::Modified(object) => note(false, object),
-                WatchEvent::Deleted(object) => note(true, object),
-                WatchEvent::Bookmark(_) => continue,
-                WatchEvent::Error(error) => panic!("the history of {kind} has a gap: {error:?}"),
-            };
         }
     }
 }
@@ -155,21 +117,23 @@ impl History {
         self.named(kind, name).rfind(|version| version.revision < revision).filter(|version| !version.gone)
     }
 
-    /// Follows the set of objects of a kind that meet a condition. Returns each different set, in order.
-    pub fn sets(&self, kind: &str, holds: impl Fn(&Value) -> bool) -> Vec<BTreeSet<String>> {
-        let (mut present, mut sets) = (BTreeSet::new(), Vec::new());
-        for version in self.of(kind) {
-            let name = version.name().to_owned();
-            if !version.gone && holds(&version.object) {
-                present.insert(name)
+    /// The most NodeClaims of a pool that met a condition at the same time.
+    pub fn most_claims(&self, pool: &str, holds: impl Fn(&Value) -> bool) -> usize {
+        let mut present = BTreeSet::new();
+        let counts = self.claims_of(pool).map(|claim| {
+            if !claim.gone && holds(&claim.object) {
+                present.insert(claim.name())
             } else {
-                present.remove(&name)
+                present.remove(claim.name())
             };
-            if sets.last() != Some(&present) {
-                sets.push(present.clone());
-            }
-        }
-        sets
+            present.len()
+        });
+        counts.max().unwrap_or_default()
+    }
+
+    /// The versions of a pool's NodeClaims.
+    pub fn claims_of(&self, pool: &str) -> impl Iterator<Item = &Version> {
+        self.of("NodeClaim").filter(move |claim| claim.object["metadata"]["labels"]["karpenter.sh/nodepool"] == pool)
     }
 
     /// The values that one of our annotations had on an object, in order, without repetition.
@@ -181,14 +145,12 @@ impl History {
 
     /// Every NodeClaim that a pool had.
     pub fn claims(&self, pool: &str) -> BTreeSet<&str> {
-        let of_pool = |version: &&Version| version.object["metadata"]["labels"]["karpenter.sh/nodepool"] == pool;
-        self.of("NodeClaim").filter(of_pool).map(Version::name).collect()
+        self.claims_of(pool).map(Version::name).collect()
     }
 
     /// The most NodeClaims of a pool at the same time, including those that were being deleted.
     pub fn claims_max(&self, pool: &str) -> usize {
-        let sets = self.sets("NodeClaim", |claim| claim["metadata"]["labels"]["karpenter.sh/nodepool"] == pool);
-        sets.iter().map(BTreeSet::len).max().unwrap_or_default()
+        self.most_claims(pool, |_| true)
     }
 
     /// The fewest Ready replicas in the status of a Deployment.
@@ -217,8 +179,7 @@ impl History {
         assert_eq!(placeholder.object["status"]["phase"], "Running", "{claim}");
         let host = placeholder.object["spec"]["nodeName"].as_str().unwrap().to_owned();
         let node = &self.before("Node", &host, deleted_at).unwrap().object;
-        let ready = node["status"]["conditions"].as_array().unwrap().iter().find(|condition| condition["type"] == "Ready");
-        assert_eq!(ready.unwrap()["status"], "True", "{host} was not Ready when {claim} was deleted");
+        assert!(has_condition(node, "Ready"), "{host} was not Ready when {claim} was deleted");
         assert_eq!(node["metadata"]["labels"]["karpenter.sh/nodepool"], pool);
         assert_ne!(host, own);
         host
@@ -231,9 +192,8 @@ impl History {
         let told = self.values("NodePool", pool, "surge-path").into_iter().flatten().next_back().unwrap();
         let old = self.rotations(pool).pop().unwrap();
         let started = self.values("NodeClaim", &old, "started-at").into_iter().flatten().next_back().unwrap();
-        let of_pool = |claim: &&Version| claim.object["metadata"]["labels"]["karpenter.sh/nodepool"] == pool && claim.name() != old;
         let created = |claim: &Version| claim.object["metadata"]["creationTimestamp"].as_str().unwrap().to_owned();
-        let newest = self.of("NodeClaim").filter(of_pool).map(created).max().unwrap();
+        let newest = self.claims_of(pool).filter(|claim| claim.name() != old).map(created).max().unwrap();
         [told, if newest >= started { "provisioned" } else { "absorbed" }.to_owned()]
     }
 
@@ -259,17 +219,9 @@ impl History {
         self.values("NodePool", pool, "active-rotation").into_iter().flatten().collect()
     }
 
-    /// The most rotations of each pool at the same time.
-    pub fn in_flight_max(&self) -> BTreeMap<String, usize> {
-        let pools: BTreeSet<&str> = self.of("NodePool").map(Version::name).collect();
-        let of = |pool: &str| {
-            let in_flight = |claim: &Value| {
-                claim["metadata"]["labels"]["karpenter.sh/nodepool"] == pool
-                    && matches!(annotation(claim, "state").as_deref(), Some("pending" | "draining"))
-            };
-            self.sets("NodeClaim", in_flight).iter().map(BTreeSet::len).max().unwrap_or_default()
-        };
-        pools.into_iter().map(|pool| (pool.to_owned(), of(pool))).collect()
+    /// The most rotations of a pool at the same time.
+    pub fn in_flight_max(&self, pool: &str) -> usize {
+        self.most_claims(pool, |claim| matches!(annotation(claim, "state").as_deref(), Some("pending" | "draining")))
     }
 }
 

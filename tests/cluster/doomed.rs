@@ -1,39 +1,32 @@
 //! Rotations that can't end well, each in a pool of its own, beside a pool without anything special.
 
-use std::time::Duration;
-
-use control_plane::{BUSY_LABEL, Options, Pool, Workload};
+use control_plane::{BUSY_LABEL, Pool, Workload};
 use futures::future::join_all;
 use serde_json::{Value, json};
 
 use crate::{
-    held::{kept, with_chances},
     passes::Passes,
-    policy::{policy, with},
-    pools::{LIMIT, is_deleting},
+    policy::{With, policy, with_chances},
+    pools::{is_deleting, large},
 };
 
 const POOLS: [&str; 7] = ["control", "tainted", "local", "jobs", "bare", "worker", "primary"];
 
 fn pool(name: &str, expire_after: &str) -> Pool {
-    kept(Pool::new(name).label("rotate", name).expire_after(expire_after))
-}
-
-fn workload(name: &str) -> Workload {
-    Workload::new(name, name).cpu("5")
+    Pool::new(name).label("rotate", name).expire_after(expire_after).budget("0")
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
 async fn a_rotation_that_cannot_end_well_buys_no_node_and_fails_no_pool() {
-    let passes = Passes::start(Options { pod_ready_delay: Duration::ZERO, ..Options::default() }).await;
+    let passes = Passes::quick().await;
     let old: [String; 7] = join_all(POOLS.map(|name| fill(&passes, name))).await.try_into().unwrap();
     let [_, tainted, local, jobs, _, worker, primary] = &old;
     let chances = |name| if ["jobs", "primary"].contains(&name) { 2 } else { 1000 };
-    passes.plane.apply_objects(&POOLS.map(|name| with_chances(name, chances(name)))).await.unwrap();
+    passes.apply(&POOLS.map(|name| with_chances(name, chances(name)))).await;
     let once = |name| (name, json!({"success": 1}));
     passes.until_totals(&["control", "tainted", "bare"].map(once)).await;
-    passes.until("the node of the Job drains", LIMIT, async |_| is_deleting(&passes.claim(jobs).await.unwrap())).await;
+    passes.until("the node of the Job drains", async || is_deleting(&passes.claim(jobs).await.unwrap())).await;
 
     for (claim, reason, words) in [
         (tainted, "PodFitsNoNewNode", "doesn't tolerate the taint team:NoSchedule"),
@@ -63,15 +56,12 @@ async fn a_rotation_that_cannot_end_well_buys_no_node_and_fails_no_pool() {
 
 /// Creates a pool with a node that is due, and returns its NodeClaim. Later nodes are not due.
 async fn fill(passes: &Passes, name: &str) -> String {
-    let plane = &passes.plane;
-    plane.install(&pool(name, "1h")).await.unwrap();
-    plane.deploy(&workload(name).max_unavailable(u32::from(name != "primary"))).await.unwrap();
-    plane.wait_for_claims(name, 1, "Initialized").await.unwrap();
+    passes.launch(&pool(name, "1h"), &large(name, 1).max_unavailable(u32::from(name != "primary"))).await;
     let claim = passes.only_claim(name).await;
     let objects = special(name, &passes.marks(&claim).await["labels"]["kubernetes.io/hostname"]);
     if !objects.is_empty() {
-        plane.apply_objects(&objects).await.unwrap();
-        plane.wait_for_pods(&Workload::new(&format!("{name}-special"), name)).await.unwrap();
+        passes.apply(&objects).await;
+        passes.plane.wait_for_pods(&Workload::new(&format!("{name}-special"), name)).await.unwrap();
     }
     let mut later = pool(name, "720h");
     match name {
@@ -79,7 +69,7 @@ async fn fill(passes: &Passes, name: &str) -> String {
         "worker" => drop(passes.kubectl("scale deployment worker-special --replicas=0").await),
         _ => {}
     }
-    plane.install(&later).await.unwrap();
+    passes.install(&later).await;
     claim
 }
 
@@ -119,15 +109,15 @@ fn special(name: &str, hostname: &Value) -> Vec<Value> {
 }
 
 fn hasty(name: &str) -> Value {
-    with(with(policy(name), "surge.readyTimeout", json!("5s")), "surge.retryBackoff", json!("1s"))
+    policy(name).with("surge.readyTimeout", "5s").with("surge.retryBackoff", "1s")
 }
 
 /// A node stays held at its last chance: its hour of life is shorter than the default `drainTimeout`.
 async fn given_up(passes: &Passes, claim: &str) {
     let before = passes.marks(claim).await;
-    passes.plane.apply_objects(&[hasty("local")]).await.unwrap();
+    passes.apply(&[hasty("local")]).await;
 
-    passes.until("it is given up", LIMIT, async |_| !passes.told("RotationReleased", claim).await.is_empty()).await;
+    passes.until("it is given up", async || !passes.told("RotationReleased", claim).await.is_empty()).await;
     passes.kubectl("delete rotationpolicy local").await;
     assert_eq!((passes.outcomes("local").await, passes.pool_annotation("local", "last-failure-at").await), (json!({}), None));
     assert_eq!((passes.marks(claim).await, passes.only_claim("local").await.as_str()), (before, claim));
@@ -137,10 +127,10 @@ async fn given_up(passes: &Passes, claim: &str) {
 async fn no_launches(passes: &Passes) {
     let pools = ["control", "bare", "primary"];
     passes.plane.stop_karpenter();
-    passes.plane.apply_objects(&pools.map(hasty)).await.unwrap();
-    passes.until("one pool tries for all", LIMIT, async |_| passes.count("NoLaunches").await > 0).await;
+    passes.apply(&pools.map(hasty)).await;
+    passes.until("one pool tries for all", async || passes.count("NoLaunches").await > 0).await;
     let in_flight = async || join_all(pools.map(|pool| passes.anchor(pool))).await.into_iter().flatten().count();
-    passes.until("the first attempts are over", LIMIT, async |_| in_flight().await == 0).await;
+    passes.until("the first attempts are over", async || in_flight().await == 0).await;
     passes.idle(1).await;
     assert_eq!(in_flight().await, 1);
     passes.kubectl("delete rotationpolicies control bare primary").await;
@@ -150,10 +140,10 @@ async fn no_launches(passes: &Passes) {
 
 /// With the role of an earlier release, the first Pod loses its node, and the pool stops.
 async fn without_the_right_to_read_volumes(passes: &Passes) {
-    let mut role = passes.plane.read("/apis/rbac.authorization.k8s.io/v1/clusterroles/noderotation").await.unwrap();
+    let mut role = passes.read("/apis/rbac.authorization.k8s.io/v1/clusterroles/noderotation").await;
     role["rules"].as_array_mut().unwrap().retain(|rule| rule["resources"][0] != "persistentvolumeclaims");
     passes.plane.run_kubectl(&["replace", "-f", "-"], &role.to_string()).await.unwrap();
-    passes.plane.apply_objects(&[with(hasty("local"), "surge.readyTimeout", json!("3m"))]).await.unwrap();
+    passes.apply(&[hasty("local").with("surge.readyTimeout", "3m")]).await;
     passes.until_totals(&[("local", json!({"success": 1}))]).await;
     let log = passes.pass().await.log;
     assert!(log.contains("no start (pod-stranded): Pod default/local-special"), "{log}");

@@ -10,8 +10,8 @@ use serde_json::json;
 use crate::{
     chronicle::Chronicle,
     faulty_proxy::FaultyProxy,
-    hard_places::once,
     passes::Passes,
+    policy::once,
     pools::{fill, pool},
 };
 
@@ -32,7 +32,7 @@ async fn each_rotation_brings_one_node_even_if_the_second_delete_is_late() {
     }
 
     let chronicle = Chronicle::begin(&passes.plane);
-    passes.plane.apply_objects(&[once("all")]).await.unwrap();
+    passes.apply(&[once("all")]).await;
     let expected: Vec<_> = names.iter().map(|name| (name.as_str(), json!({"success": 1}))).collect();
     passes.until_totals(&expected).await;
     let history = chronicle.history().await;

@@ -1,19 +1,18 @@
 //! Replacements that never come. All changes are undone, and the program tries again.
 
-use control_plane::Options;
+use control_plane::{Options, has_condition};
 use noderotation::api::time::parse_annotation;
 use serde_json::{Value, json};
 
 use crate::{
-    passes::{Passes, annotation},
-    policy::{policy, with},
-    pools::{LIMIT, fill, fill_and_stall, is, is_deleting, name, pool},
+    passes::{Passes, annotation, assert_has},
+    policy::{With, once},
+    pools::{fill, fill_and_stall, is_deleting, name, pool},
 };
 
 /// A policy under which an attempt fails soon, and whose pool rests after one success.
 fn hasty(name: &str, ready_timeout: &str, retry_backoff: &str) -> Value {
-    let policy = with(policy(name), "surge.readyTimeout", json!(ready_timeout));
-    with(with(policy, "surge.retryBackoff", json!(retry_backoff)), "surge.cooldownAfter", json!("1h"))
+    once(name).with("surge.readyTimeout", ready_timeout).with("surge.retryBackoff", retry_backoff)
 }
 
 /// A Pod of somebody else on this Node.
@@ -45,7 +44,7 @@ async fn an_attempt_without_a_replacement_is_undone_and_repeated() {
         fill(plane, &unready, 1, 5),
         fill(plane, &shared, 1, 5)
     );
-    plane.install(&unregistered.clone().registration_delay("24h")).await.unwrap();
+    passes.install(&unregistered.clone().registration_delay("24h")).await;
     plane.hold_new_nodes().unwrap();
     let (mut old, mut before) = (Vec::new(), Vec::new());
     for pool in POOLS {
@@ -54,16 +53,17 @@ async fn an_attempt_without_a_replacement_is_undone_and_repeated() {
         old.push(claim);
     }
     let policies = POOLS.map(|name| hasty(name, "30s", if name == "late" { "30s" } else { "1h" }));
-    plane.apply_objects(&policies).await.unwrap();
+    passes.apply(&policies).await;
 
     passes
-        .until("the Nodes of unready and shared have registered", LIMIT, async |_| {
-            let registered = async |pool: usize| passes.newcomer(POOLS[pool], &old[pool]).await.is_some_and(|came| is(&came, "Registered"));
+        .until("the Nodes of unready and shared have registered", async || {
+            let registered =
+                async |pool: usize| passes.newcomer(POOLS[pool], &old[pool]).await.is_some_and(|came| has_condition(&came, "Registered"));
             registered(2).await && registered(3).await
         })
         .await;
     let spared = passes.newcomer("shared", &old[3]).await.unwrap();
-    plane.apply_objects(&[intruder(spared["status"]["nodeName"].as_str().unwrap())]).await.unwrap();
+    passes.apply(&[intruder(spared["status"]["nodeName"].as_str().unwrap())]).await;
     let reaped = name(&passes.newcomer("unready", &old[2]).await.unwrap());
     assert!(passes.marks(&old[0]).await["unschedulable"] == true, "the Node is held while the surge is awaited");
 
@@ -72,13 +72,17 @@ async fn an_attempt_without_a_replacement_is_undone_and_repeated() {
     for (index, pool) in POOLS.iter().enumerate() {
         rolled_back(&passes, pool, &old[index], &before[index]).await;
     }
+    // Case C04: the request fits the limits of `late`, but no instance does.
+    assert_eq!(passes.count("HeadroomDoubtful").await, 1);
+    let told = passes.told("SurgeUnschedulable", &old[0]).await;
+    assert!(told.iter().any(|note| note.contains("karpenter: ") && note.contains("exceed")), "{told:?}");
     status_tells_of_the_backoff(&passes, &old).await;
     spares_and_reaps(&passes, &old, &reaped, &name(&spared)).await;
 
     backoff_holds(&passes, &late, &old[0]).await;
 
-    plane.apply_objects(&[hasty("unregistered", "3m", "1s"), hasty("unready", "3m", "1s"), hasty("shared", "3m", "1s")]).await.unwrap();
-    plane.install(&unregistered).await.unwrap();
+    passes.apply(&[hasty("unregistered", "3m", "1s"), hasty("unready", "3m", "1s"), hasty("shared", "3m", "1s")]).await;
+    passes.install(&unregistered).await;
     passes.delete_claim(&name(&passes.newcomer("unregistered", &old[1]).await.unwrap())).await;
     plane.release_new_nodes().unwrap();
     let both = json!({"failure": 1, "success": 1});
@@ -103,19 +107,18 @@ async fn rolled_back(passes: &Passes, pool: &str, claim: &str, before: &Value) {
     assert_eq!(pause, annotation(&object, "failed-at"), "{pool}");
     assert!(pause.is_some(), "{pool}");
     assert_eq!(passes.anchor(pool).await, None, "{pool}");
-    let told = passes.told("RotationFailed", claim).await;
-    assert_eq!(told.len(), 1, "{pool}: {told:?}");
+    let told = passes.told_once("RotationFailed", claim).await;
     assert!(
-        told[0].starts_with(&format!("Attempt 1 on NodeClaim {claim} failed and was rolled back: no Ready surge within readyTimeout 30s"))
+        told.starts_with(&format!("Attempt 1 on NodeClaim {claim} failed and was rolled back: no Ready surge within readyTimeout 30s"))
     );
 }
 
 async fn status_tells_of_the_backoff(passes: &Passes, old: &[String]) {
-    let status = passes.told_as_json(&["status", "-o", "json"]).await;
+    let status = passes.told_as_json("status").await;
     assert_eq!(status["inFlight"], json!([]), "{status:#}");
     for (pool, claim) in POOLS.iter().zip(old) {
         let failed = status["failed"].as_array().unwrap().iter().find(|failed| failed["claim"] == **claim).unwrap();
-        assert_eq!((&failed["pool"], &failed["state"], &failed["attempts"]), (&json!(pool), &json!("failed"), &json!(1)), "{status:#}");
+        assert_has(failed, json!({"pool": pool, "state": "failed", "attempts": 1}));
         assert_eq!(failed["failedAt"].as_str().map(str::to_owned), annotation(&passes.claim(claim).await.unwrap(), "failed-at"));
         if *pool != "late" {
             let instant = |key: &str| parse_annotation(failed[key].as_str().unwrap()).unwrap();
@@ -124,33 +127,29 @@ async fn status_tells_of_the_backoff(passes: &Passes, old: &[String]) {
         let outcomes = status["outcomes"].as_array().unwrap().iter().find(|outcomes| outcomes["pool"] == *pool).unwrap();
         assert_eq!((&outcomes["failure"], &outcomes["lastFailureAt"]), (&json!(1), &failed["failedAt"]), "{status:#}");
     }
-    let table = passes.operator(&["status", "unready"]).await;
+    let table = passes.operator("status unready").await;
     let row = table.stdout.lines().find(|line| line.contains(&old[2])).unwrap_or_else(|| panic!("{}", table.stdout));
     assert!(row.contains("failed") && row.contains("(in 59m"), "{row}");
 }
 
 /// A rollback deletes the new Node only if it registered and nobody else uses it.
 async fn spares_and_reaps(passes: &Passes, old: &[String], reaped: &str, spared: &str) {
-    passes
-        .plane
-        .wait_for("the Node that never became Ready is ended", LIMIT, async || Ok(passes.claim(reaped).await.is_none()))
-        .await
-        .unwrap();
+    passes.wait_for("the Node that never became Ready is ended", async || passes.claim(reaped).await.is_none()).await;
     assert!(!is_deleting(&passes.claim(spared).await.unwrap()));
-    let told = passes.told("SurgeNodeNotReady", "").await;
-    assert_eq!(told.len(), 1, "{told:?}");
-    assert!(told[0].contains(spared), "{told:?}");
+    let told = passes.told_once("SurgeNodeNotReady", "").await;
+    assert!(told.contains(spared), "{told:?}");
     let unregistered = passes.newcomer("unregistered", &old[1]).await.unwrap();
-    assert!(!is(&unregistered, "Registered") && !is_deleting(&unregistered));
+    assert!(!has_condition(&unregistered, "Registered") && !is_deleting(&unregistered));
     assert_eq!(passes.newcomer("late", &old[0]).await, None);
 }
 
 /// There is capacity again, but nothing starts until the pause of 30 s is over.
 async fn backoff_holds(passes: &Passes, late: &control_plane::Pool, claim: &str) {
     let failed = annotation(&passes.claim(claim).await.unwrap(), "failed-at").unwrap();
-    passes.plane.install(late).await.unwrap();
-    passes.plane.apply_objects(&[hasty("late", "3m", "30s")]).await.unwrap();
-    passes.until("late is tried again", LIMIT, async |_| passes.anchor("late").await.is_some()).await;
+    passes.install(late).await;
+    passes.apply(&[hasty("late", "3m", "30s")]).await;
+    passes.until("late is tried again", async || passes.anchor("late").await.is_some()).await;
+    assert_eq!(passes.told_as_json("status late").await["inFlight"][0]["attempt"], 2);
     let started = annotation(&passes.claim(claim).await.unwrap(), "started-at").unwrap();
     let waited = parse_annotation(&started).unwrap() - parse_annotation(&failed).unwrap();
     assert!(waited.num_seconds() >= 30, "{failed} to {started}");

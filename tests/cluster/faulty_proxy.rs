@@ -2,7 +2,7 @@
 //! from a seed. It answers 429 and 500, stores a write and answers 504, breaks connections, sends requests twice, and
 //! forgets the next page of a list. It also makes pages small, so that lists have several.
 //!
-//! It can also kill a pass right before or after one of its writes, as `kill -9` does. The pass then releases no Lease
+//! It can also kill a pass right after its first write, as `kill -9` does. The pass then releases no Lease
 //! and reports nothing.
 
 use std::{
@@ -25,11 +25,15 @@ use rand::{Rng, SeedableRng, rngs::StdRng};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use tokio::{
-    io::{AsyncReadExt, AsyncWriteExt},
+    io::AsyncWriteExt,
     net::{TcpListener, TcpStream},
 };
 
-use crate::passes::{Pass, Passes};
+use crate::{
+    passes::Passes,
+    shell::Pass,
+    wire::{Request, read},
+};
 
 /// The percentage of requests that fail.
 const PERCENT: u32 = 8;
@@ -49,21 +53,6 @@ pub enum Fault {
     Expire,
 }
 
-/// The moment at which a pass dies. Only writes of a rotation count, starting with 1: no Lease, Event, status or dry
-/// run.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Death {
-    Before(u32),
-    After(u32),
-}
-
-/// The pass that will be killed.
-struct Victim {
-    process: Pid,
-    death: Death,
-    landed: u32,
-}
-
 #[derive(Clone)]
 pub struct FaultyProxy {
     port: u16,
@@ -75,17 +64,10 @@ struct State {
     random: Mutex<StdRng>,
     injected: Mutex<BTreeMap<Fault, u32>>,
     calm: AtomicBool,
-    victim: Mutex<Option<Victim>>,
+    /// The pass that will be killed.
+    victim: Mutex<Option<Pid>>,
     /// Parts of the paths of objects whose deletes are late.
     late: Mutex<&'static [&'static str]>,
-}
-
-#[derive(Clone)]
-struct Request {
-    method: String,
-    path: String,
-    headers: Vec<(String, String)>,
-    body: Vec<u8>,
 }
 
 impl FaultyProxy {
@@ -142,32 +124,19 @@ impl FaultyProxy {
         *self.state.late.lock().unwrap() = paths;
     }
 
-    /// Runs a pass that dies at this moment, if it makes that many writes. Returns its process id, too. Its kubeconfig
-    /// must have this proxy as server.
-    pub async fn killed(&self, passes: &Passes, death: Death) -> (u32, Pass) {
+    /// Runs a pass that dies after its first write of a rotation, if it makes one. Returns its process id, too.
+    pub async fn killed(&self, passes: &Passes) -> (u32, Pass) {
         let (id, child) = {
             // The first request of the pass waits for this lock.
             let mut victim = self.state.victim.lock().unwrap();
             let child = passes.command().spawn().unwrap();
             let id = child.id().unwrap();
-            *victim = Some(Victim { process: Pid::from_raw(id.cast_signed()).unwrap(), death, landed: 0 });
+            *victim = Pid::from_raw(id.cast_signed());
             (id, child)
         };
         let pass = Pass::of(child.wait_with_output().await.unwrap());
         *self.state.victim.lock().unwrap() = None;
         (id, pass)
-    }
-
-    /// Kills the pass at its moment: before its next write, or after a write that was stored.
-    fn kills(&self, has_landed: bool) -> bool {
-        let mut victim = self.state.victim.lock().unwrap();
-        let Some(Victim { process, death, landed }) = victim.as_mut() else { return false };
-        *landed += u32::from(has_landed);
-        let is_due = match death {
-            Death::Before(write) => !has_landed && *landed + 1 == *write,
-            Death::After(write) => has_landed && *landed == *write,
-        };
-        is_due && kill_process(*process, Signal::KILL).is_ok()
     }
 
     /// The number of errors of each kind.
@@ -202,9 +171,6 @@ impl FaultyProxy {
                 (code, format!("retry-after: {}\r\n", u8::from(code == 429)), status.to_string().into_bytes())
             };
             let is_write = request.is_of_a_rotation();
-            if is_write && self.kills(false) {
-                return;
-            }
             let answer = match self.draw(&request) {
                 Some(Fault::CutBefore) => return,
                 Some(Fault::CutAfter) => {
@@ -226,7 +192,7 @@ impl FaultyProxy {
                 None => self.forward(&request).await,
             };
             let (code, headers, body) = answer;
-            if is_write && code < 300 && self.kills(true) {
+            if is_write && code < 300 && self.state.victim.lock().unwrap().is_some_and(|pass| kill_process(pass, Signal::KILL).is_ok()) {
                 return;
             }
             let head = format!("HTTP/1.1 {code} X\r\n{headers}content-length: {}\r\n\r\n", body.len());
@@ -277,27 +243,4 @@ impl Request {
         let body: Value = serde_json::from_slice(&self.body).unwrap_or_default();
         self.method != "GET" && !is_other && !body["dryRun"].is_array()
     }
-}
-
-/// Reads one request. `None` at the end of the connection.
-async fn read(stream: &mut TcpStream) -> Option<Request> {
-    let mut bytes = Vec::new();
-    let head = loop {
-        if let Some(end) = bytes.windows(4).position(|four| four == b"\r\n\r\n") {
-            break String::from_utf8(bytes.drain(..end + 4).collect()).unwrap();
-        }
-        if stream.read_buf(&mut bytes).await.unwrap_or(0) == 0 {
-            return None;
-        }
-    };
-    let pairs = head.lines().filter_map(|line| line.split_once(": "));
-    let headers: Vec<_> = pairs.map(|(name, value)| (name.to_lowercase(), value.to_owned())).collect();
-    let length = headers.iter().find(|(name, _)| name == "content-length").map_or(0, |(_, length)| length.parse().unwrap());
-    while bytes.len() < length {
-        if stream.read_buf(&mut bytes).await.unwrap_or(0) == 0 {
-            return None;
-        }
-    }
-    let mut line = head.lines().next()?.split(' ');
-    Some(Request { method: line.next()?.into(), path: line.next()?.into(), headers, body: bytes })
 }

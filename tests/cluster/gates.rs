@@ -3,36 +3,32 @@
 //! Each gate has its own pool and policy on one control plane. At the end all gates are opened, and every pool starts.
 //! So no other reason had stopped it.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::collections::BTreeMap;
 
 use chrono::TimeDelta;
 use control_plane::{Options, Pool, Workload, has_condition};
 use futures::future::join_all;
-use noderotation::{
-    api::time::{later, to_annotation},
-    kube::clock::Clock,
-};
+use noderotation::api::time::{later, to_annotation};
 use serde_json::{Value, json};
 
 use crate::{
     metrics::sample,
-    passes::{Passes, annotation, json as read},
-    policy::{policy, with},
+    passes::{OUR_PODS, Passes, annotation, assert_has},
+    policy::{With, ending, now, policy},
+    pools::name,
+    shell::{Finish, Pass},
 };
 
 /// Pools with one Node. `absorb` has a second one, which its operator protects.
 const POOLS: [&str; 8] = ["closed", "frozen", "unreadable", "doubted", "full", "held", "outlast", "absorb"];
-const LIMIT: Duration = Duration::from_secs(300);
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_gate_holds_with_its_reason_and_starts_when_it_opens() {
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("noderotation.prom");
-    let passes = Passes::start(Options::default()).await.with(&["--log-format", "json", "--metrics-file", file.to_str().unwrap()]);
+    let passes = Passes::start(Options::default()).await.with(&["--log-format", "json", "--metrics-file", "-"]);
     fill(&passes).await;
     let protected = operator_protects(&passes).await;
     let cordoned = operator_cordons(&passes).await;
-    passes.plane.apply_objects(&policies()).await.unwrap();
+    passes.apply(&policies()).await;
     dry_run_writes_nothing(&passes).await;
 
     a_pending_rotation_meets_a_freeze(&passes).await;
@@ -40,18 +36,24 @@ async fn every_gate_holds_with_its_reason_and_starts_when_it_opens() {
     assert_eq!(theirs(&passes, &cordoned.0).await, cordoned.1, "the Node of the attempt that was rolled back");
     every_gate_names_its_reason(&passes).await;
     check_events(&passes).await;
-    check_metrics(&std::fs::read_to_string(&file).unwrap());
+    check_metrics(&passes.good_pass().await.stdout);
     check_statuses(&passes).await;
+    policies_that_stop_a_pool_say_so(&passes).await;
     opened_gates_let_pools_start(&passes, &cordoned.0).await;
     passes.assert_rights_sufficed();
+
+    passes.kubectl("delete crd rotationpolicies.noderotation.io").await;
+    let misses = |pass: Pass| pass.code == Some(3) && pass.log.contains("does not serve rotationpolicies.noderotation.io/v1alpha1");
+    passes.wait_for("a pass misses the CRD", async || misses(passes.pass().await)).await;
 }
 
 fn pool(name: &str) -> Pool {
-    let pool = Pool::new(name).label("rotate", name).expire_after("240h").termination_grace_period("10m");
+    let pool = crate::pools::pool(name).expire_after("240h");
     match name {
         // Too short for the longest rotation of its policy, 40m8s.
         "doubted" => pool.expire_after("33m"),
-        "full" => pool.limits(json!({"nodes": 1})),
+        // Case C23: the API server stores these as numbers.
+        "full" => pool.limits(json!({"cpu": 1000, "nodes": 1})),
         "static" => pool.replicas(1),
         // Both Nodes are alike, so that one can take the Pods of the other.
         "absorb" => pool.requirement(json!({"key": "topology.kubernetes.io/zone", "operator": "In", "values": ["test-zone-a"]})),
@@ -62,8 +64,8 @@ fn pool(name: &str) -> Pool {
 async fn fill(passes: &Passes) {
     let plane = &passes.plane;
     let one = async |name: &str, pool: Pool| {
-        plane.install(&pool).await.unwrap();
-        plane.deploy(&Workload::new(name, pool.name()).cpu("5")).await.unwrap();
+        passes.install(&pool).await;
+        passes.deploy(&Workload::new(name, pool.name()).cpu("5")).await;
     };
     let mut pools: Vec<_> = POOLS.iter().map(|name| one(name, pool(name))).collect();
     pools.push(one("other", pool("absorb")));
@@ -79,16 +81,13 @@ async fn fill(passes: &Passes) {
 }
 
 fn policies() -> Vec<Value> {
-    let window = |hours: i64| later(Clock::local().now(), TimeDelta::hours(hours)).format("%H:%M").to_string();
-    let mut closed = policy("closed");
-    closed["spec"]["maintenanceWindows"][0]["start"] = window(6).into();
-    closed["spec"]["maintenanceWindows"][0]["end"] = window(7).into();
-    let outlast = with(with(policy("outlast"), "surge.readyTimeout", json!("25s")), "surge.retryBackoff", json!("1s"));
+    let closed = ending(policy("closed"), later(now(), TimeDelta::hours(7)));
+    let outlast = policy("outlast").with("surge.readyTimeout", "25s").with("surge.retryBackoff", "1s");
     vec![
         closed,
-        with(policy("doubted"), "surge.readyTimeout", json!("30m")),
-        with(with(policy("held"), "surge.cooldownAfter", json!("1h")), "surge.readyTimeout", json!("10m")),
-        with(outlast, "surge.failurePause", json!("1h")),
+        policy("doubted").with("surge.readyTimeout", "30m"),
+        policy("held").with("surge.cooldownAfter", "1h").with("surge.readyTimeout", "10m"),
+        outlast.with("surge.failurePause", "1h"),
         policy("absorb"),
         policy("frozen"),
         policy("unreadable"),
@@ -98,17 +97,17 @@ fn policies() -> Vec<Value> {
 }
 
 fn in_hours(hours: i64) -> String {
-    to_annotation(later(Clock::local().now(), TimeDelta::hours(hours)))
+    to_annotation(later(now(), TimeDelta::hours(hours)))
 }
 
 async fn freeze(passes: &Passes, pool: &str, until: Option<&str>) {
     let value = until.map_or("noderotation.io/freeze-".into(), |until| format!("noderotation.io/freeze={until}"));
-    passes.plane.run_kubectl(&["annotate", "--overwrite", "nodepool", pool, &value], "").await.unwrap();
+    passes.kubectl(&format!("annotate --overwrite nodepool {pool} {value}")).await;
 }
 
 /// The parts of a Node that belong to operators or to Kubernetes: everything without the status and the revision.
 async fn theirs(passes: &Passes, node: &str) -> Value {
-    let node = passes.plane.read(&format!("/api/v1/nodes/{node}")).await.unwrap();
+    let node = passes.read(&format!("/api/v1/nodes/{node}")).await;
     json!({"labels": node["metadata"]["labels"], "annotations": node["metadata"]["annotations"], "spec": node["spec"]})
 }
 
@@ -131,12 +130,12 @@ async fn operator_protects(passes: &Passes) -> (String, Value) {
     (node, seen)
 }
 
-/// The Node of `outlast`. Its operator cordons it.
+/// The Node of `outlast`. Its operator cordons it, and sets a value of `do-not-disrupt` that protects no Node.
 async fn operator_cordons(passes: &Passes) -> (String, Value) {
     let node = node_of(passes, "outlast", "outlast").await;
     let kubectl = async |arguments: &[&str]| passes.plane.run_kubectl(arguments, "").await.unwrap();
     kubectl(&["cordon", &node]).await;
-    kubectl(&["annotate", "node", &node, "example.com/note=disk replaced"]).await;
+    kubectl(&["annotate", "node", &node, "example.com/note=disk replaced", "karpenter.sh/do-not-disrupt=30m"]).await;
     kubectl(&["label", "node", &node, "example.com/rack=r8"]).await;
     let seen = theirs(passes, &node).await;
     assert_eq!(seen["spec"]["unschedulable"], true);
@@ -144,16 +143,13 @@ async fn operator_cordons(passes: &Passes) -> (String, Value) {
 }
 
 async fn dry_run_writes_nothing(passes: &Passes) {
-    let mut command = passes.command();
-    command.arg("--dry-run");
-    let pass = passes.finish(command).await;
-    assert_eq!(pass.code, Some(0), "{}", pass.log);
+    let pass = passes.with_its_rights("run --dry-run").finish().await.succeeded();
     for pool in POOLS {
         assert!(pass.stdout.lines().any(|line| line.starts_with(&format!("{pool} "))), "{}", pass.stdout);
     }
     let requests = passes.requests();
     assert!(requests.iter().any(|request| request.resource == "nodeclaims"), "the run is in the audit log");
-    let writes: Vec<_> = requests.iter().filter(|request| request.is_write()).collect();
+    let writes: Vec<_> = requests.iter().filter(|request| request.is_write() || request.is_dry_run()).collect();
     assert!(writes.is_empty(), "{writes:#?}");
     let of_leases: Vec<&str> =
         requests.iter().filter(|request| request.resource == "leases").map(|request| request.verb.as_str()).collect();
@@ -163,38 +159,32 @@ async fn dry_run_writes_nothing(passes: &Passes) {
 /// `held` and `outlast` are frozen while they wait for their replacements. The operator of `held` ends the freeze, and
 /// its rotation goes on. `outlast` loses its placeholder, gets no new one, and is rolled back after `readyTimeout`.
 async fn a_pending_rotation_meets_a_freeze(passes: &Passes) {
-    let first = passes.pass().await;
-    assert_eq!(first.code, Some(0), "{}", first.log);
+    let first = passes.good_pass().await;
     for pool in ["held", "outlast", "absorb"] {
         assert_eq!(first.summary(pool)["action"], "start", "{}", first.log);
     }
-    let claim = passes.pool_annotation("held", "active-rotation").await.unwrap();
-    let lost = format!("noderotation-surge-{}", passes.pool_annotation("outlast", "active-rotation").await.unwrap());
+    let claim = passes.anchor("held").await.unwrap();
+    let lost = format!("noderotation-surge-{}", passes.anchor("outlast").await.unwrap());
     for pool in ["held", "outlast"] {
         freeze(passes, pool, Some(&in_hours(1))).await;
     }
-    passes.plane.run_kubectl(&["delete", "pod", "--namespace=node-rotation-system", &lost], "").await.unwrap();
+    passes.kubectl(&format!("delete pod --namespace=node-rotation-system {lost}")).await;
     assert_eq!(passes.status("held").await["rotatingNodePools"], 1);
 
-    let mut held = passes.until("the surge of held is there", LIMIT, async |_| placeholder_runs(passes, &claim).await).await;
-    for _ in 0..3 {
-        held.push(passes.pass().await);
-    }
+    let mut held = passes.until("the surge of held is there", async || placeholder_runs(passes, &claim).await).await;
+    held.extend(passes.idle(3).await);
     for pass in held {
-        let summary = pass.summary("held");
-        assert_eq!(summary["action"], "await-surge", "{summary}");
-        assert!(summary["message"].as_str().unwrap().starts_with(&format!("the surge for {claim} is held until")), "{summary}");
+        pass.assert_step("held", "await-surge", &format!("the surge for {claim} is held until"));
     }
-    let old = read(&passes.plane.node_claims(), &claim).await;
+    let old = passes.claim(&claim).await.unwrap();
     assert!(old["metadata"]["deletionTimestamp"].is_null());
     assert_eq!(annotation(&old, "state").as_deref(), Some("pending"));
-    let pods = passes.plane.run_kubectl(&["get", "pods", "--namespace=node-rotation-system", "--output=name"], "").await.unwrap();
-    assert!(!pods.contains(&lost), "a frozen attempt creates no placeholder: {pods}");
+    assert!(!passes.placeholders().await.contains(&lost), "a frozen attempt creates no placeholder");
 
     freeze(passes, "held", None).await;
     let ended = async |pool: &str, outcome: &str| passes.totals(pool).await[outcome] == 1;
-    let all_ended = async |_: &_| ended("held", "success").await && ended("absorb", "success").await && ended("outlast", "failure").await;
-    passes.until("held and absorb have succeeded, outlast has failed", LIMIT, all_ended).await;
+    let all_ended = async || ended("held", "success").await && ended("absorb", "success").await && ended("outlast", "failure").await;
+    passes.until("held and absorb have succeeded, outlast has failed", all_ended).await;
     freeze(passes, "outlast", None).await;
     let claim = lost.trim_start_matches("noderotation-surge-");
     let node = node_of(passes, "outlast", "outlast").await;
@@ -217,15 +207,14 @@ async fn a_pending_rotation_meets_a_freeze(passes: &Passes) {
 /// True if the placeholder runs on a Ready Node. Without the freeze, the next pass would start the drain.
 async fn placeholder_runs(passes: &Passes, claim: &str) -> bool {
     let name = format!("noderotation-surge-{claim}");
-    let pod = passes.plane.read(&format!("/api/v1/namespaces/node-rotation-system/pods/{name}")).await.unwrap();
+    let pod = passes.read(&format!("{OUR_PODS}/{name}")).await;
     let Some(node) = pod["spec"]["nodeName"].as_str() else { return false };
-    let node = passes.plane.read(&format!("/api/v1/nodes/{node}")).await.unwrap();
+    let node = passes.read(&format!("/api/v1/nodes/{node}")).await;
     pod["status"]["phase"] == "Running" && has_condition(&node, "Ready")
 }
 
 async fn every_gate_names_its_reason(passes: &Passes) {
-    let pass = passes.pass().await;
-    assert_eq!(pass.code, Some(0), "{}", pass.log);
+    let pass = passes.good_pass().await;
     let why = BTreeMap::from([
         ("closed", "no start (window-closed): the next maintenance window opens at 20"),
         ("frozen", "no start (frozen): frozen by the operator, until 20"),
@@ -237,21 +226,60 @@ async fn every_gate_names_its_reason(passes: &Passes) {
         ("outlast", "no start (failure-pause): failurePause 1h after the last failure, until 20"),
     ]);
     for (pool, why) in why {
-        let summary = pass.summary(pool);
-        assert_eq!((&summary["action"], &summary["policy"]), (&json!("gated"), &json!(pool)), "{summary}");
-        let message = summary["message"].as_str().unwrap();
-        assert!(message.starts_with(why), "{message}");
-        assert!(!message.contains("; "), "no other gate: {message}");
+        let summary = gated(&pass, pool, why);
         // Karpenter may already have launched a Node for the lost placeholder of `outlast`.
         assert!(pool == "outlast" || summary["census"] == "eligible 1", "{summary}");
     }
     let absorbed = pass.summary("absorb");
-    assert_eq!((&absorbed["action"], &absorbed["census"]), (&json!("idle"), &json!("opted-out 1")));
+    assert_has(&absorbed, json!({"action": "idle", "census": "opted-out 1"}));
     let lines = pass.lines();
     let last = lines.last().unwrap();
-    let fields = [&last["message"], &last["pools"], &last["failed"], &last["exit"]];
-    assert_eq!(fields, [&json!("the pass is done"), &json!(9), &json!(0), &json!(0)], "{last}");
+    assert_has(last, json!({"message": "the pass is done", "pools": 9, "failed": 0, "exit": 0}));
     assert!(last["milliseconds"].is_u64(), "{last}");
+}
+
+/// The summary of a pool that only this gate stops.
+fn gated(pass: &Pass, pool: &str, why: &str) -> Value {
+    let summary = pass.summary(pool);
+    assert_has(&summary, json!({"action": "gated", "policy": pool}));
+    let message = summary["message"].as_str().unwrap();
+    assert!(message.starts_with(why) && !message.contains("; "), "{message}");
+    summary
+}
+
+async fn policies_that_stop_a_pool_say_so(passes: &Passes) {
+    let open = || policy("closed");
+    let holidays = json!([{"timezone": "UTC", "from": in_hours(-24)[..10], "to": in_hours(24)[..10], "reason": "Holidays"}]);
+    for (policy, why, suspended) in [
+        (open().with("suspend", true), "no start (suspended): suspended: spec.suspend of RotationPolicy closed is true", 1.0),
+        (open().with("blackouts", holidays), "no start (blackout): blackout (Holidays), until 20", 0.0),
+    ] {
+        passes.apply(&[policy]).await;
+        let pass = passes.good_pass().await;
+        gated(&pass, "closed", why);
+        assert_eq!(sample(&pass.stdout, "noderotation_suspended", &[("nodepool", "closed")]), Some(suspended));
+    }
+
+    let (mut broken, mut rival) = (open(), open());
+    broken["spec"]["maintenanceWindows"][0]["timezone"] = json!("PST");
+    rival["metadata"]["name"] = json!("rival");
+    let zone = r#"spec.maintenanceWindows[0].timezone: "PST": must be an IANA zone name"#;
+    for (policies, gate, reason, in_status, in_event) in [
+        (vec![broken], "invalid-policy", "Invalid", zone, zone),
+        (vec![open(), rival], "conflict", "Conflict", "another policy is equally specific for closed", "closed, rival"),
+    ] {
+        passes.apply(&policies).await;
+        for pass in passes.idle(2).await {
+            pass.assert_step("closed", "gated", &format!("no start ({gate})"));
+        }
+        for policy in &policies {
+            let ready = &passes.status(&name(policy)).await["conditions"][0];
+            assert_has(ready, json!({"type": "Ready", "status": "False", "reason": reason}));
+            assert!(ready["message"].as_str().unwrap().starts_with(in_status), "{ready}");
+        }
+        passes.told_once(&format!("Policy{reason}"), in_event).await;
+    }
+    passes.kubectl("delete rotationpolicy rival").await;
 }
 
 async fn check_events(passes: &Passes) {
@@ -307,7 +335,7 @@ async fn check_statuses(passes: &Passes) {
         let ready = &status["conditions"][0];
         assert_eq!([&ready["type"], &ready["status"], &ready["reason"]], ["Ready", "True", "Accepted"], "{pool}: {status}");
     }
-    let table = passes.plane.run_kubectl(&["get", "rotpol"], "").await.unwrap();
+    let table = passes.kubectl("get rotpol").await;
     let rows: Vec<Vec<&str>> = table.lines().map(|line| line.split_whitespace().collect()).collect();
     assert_eq!(rows[0], ["NAME", "READY", "POOLS", "ROTATING", "AGE"]);
     assert_eq!(rows[1][..4], ["absorb", "True", "1", "0"]);
@@ -315,27 +343,20 @@ async fn check_statuses(passes: &Passes) {
 
 /// Opens each gate in the way that its reason names.
 async fn opened_gates_let_pools_start(passes: &Passes, outlast: &str) {
-    let mut opened: BTreeMap<String, Value> =
-        policies().into_iter().map(|policy| (policy["metadata"]["name"].as_str().unwrap().to_owned(), policy)).collect();
-    opened.insert("closed".into(), policy("closed"));
-    opened.insert("doubted".into(), policy("doubted"));
-    let change = |opened: &mut BTreeMap<String, Value>, name: &str, path: &str| {
-        let changed = with(opened[name].clone(), path, json!("0s"));
-        opened.insert(name.into(), changed);
-    };
-    change(&mut opened, "held", "surge.cooldownAfter");
-    change(&mut opened, "outlast", "surge.failurePause");
-    passes.plane.apply_objects(&opened.into_values().collect::<Vec<_>>()).await.unwrap();
+    passes.apply(&[policy("closed"), policy("doubted"), policy("held"), policy("outlast").with("surge.retryBackoff", "1s")]).await;
     freeze(passes, "frozen", None).await;
     freeze(passes, "unreadable", None).await;
-    passes.plane.install(&pool("full").limits(json!({"nodes": 2}))).await.unwrap();
+    passes.install(&pool("full").limits(json!({"nodes": 2}))).await;
+    // The earliest deadline goes first, though the name of its pool is later.
+    let limited = passes.command().arg("--max-in-flight=1").finish().await.succeeded();
+    limited.assert_step("doubted", "start", "starts the rotation");
+    gated(&limited, "closed", "no start (max-in-flight): at most 1 rotations may be in flight in the cluster (--max-in-flight)");
 
-    let pass = passes.pass().await;
-    assert_eq!(pass.code, Some(0), "{}", pass.log);
+    let pass = passes.good_pass().await;
     let started: Vec<&str> = POOLS.into_iter().filter(|pool| pass.summary(pool)["action"] == "start").collect();
-    assert_eq!(started, ["closed", "frozen", "unreadable", "doubted", "full", "held", "outlast"], "{}", pass.log);
+    assert_eq!(started, ["closed", "frozen", "unreadable", "full", "held", "outlast"], "{}", pass.log);
     assert_eq!(pass.summary("static")["action"], "gated");
-    let retried = passes.pool_annotation("outlast", "active-rotation").await.unwrap();
+    let retried = passes.anchor("outlast").await.unwrap();
     assert_eq!(passes.plane.node_claims().get(&retried).await.unwrap().data["status"]["nodeName"], *outlast, "the attempt is retried");
     assert_eq!(passes.status("full").await["rotatingNodePools"], 1);
 }

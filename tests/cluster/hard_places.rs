@@ -8,11 +8,13 @@ use futures::future::join_all;
 use serde_json::{Value, json};
 
 use crate::{
+    admission::{forbid, mutate, rule, surges},
     chronicle::Chronicle,
-    passes::{NAMESPACE, Passes, annotation},
+    passes::{LIMIT, NAMESPACE, OUR_PODS, Passes, annotation},
     placement::{GPU, options},
-    policy::{policy, with},
-    pools::{LIMIT, pool},
+    policy::{With, once},
+    pools::{large, pool},
+    shell::Finish,
 };
 
 /// Pools with one Node and one Pod of 5 cpus. `turns` has two.
@@ -27,12 +29,11 @@ async fn refusals_and_changes_by_the_api_server_are_found_before_a_start() {
     let chronicle = Chronicle::begin(plane);
 
     let quota = passes.only_claim("quota").await;
-    plane.apply_objects(&[once("quota")]).await.unwrap();
+    passes.apply(&[once("quota")]).await;
     let none = json!({"kind": "ResourceQuota", "apiVersion": "v1", "spec": {"hard": {"pods": "0"}}});
     refuses_the_placeholder(&passes, &quota, none, "exceeded quota: narrow, requested: pods=1, used: pods=0, limited: pods=0").await;
     // The log has the current refusal. The Event has the first one, and isn't repeated.
-    let told = passes.told("SurgeRefused", "exceeded quota: narrow").await;
-    assert_eq!(told.len(), 1, "{told:?}");
+    passes.told_once("SurgeRefused", "exceeded quota: narrow").await;
     let small = json!({"kind": "LimitRange", "apiVersion": "v1", "spec": {"limits": [{"type": "Container", "max": {"cpu": "1"}}]}});
     refuses_the_placeholder(&passes, &quota, small, "must be less than or equal to cpu limit of 1").await;
     assert_eq!(passes.count("SurgeRefused").await, 1);
@@ -40,10 +41,10 @@ async fn refusals_and_changes_by_the_api_server_are_found_before_a_start() {
 
     let kept = passes.only_claim("kept").await;
     let first = first_in_turn(&passes).await;
-    plane.apply_objects(&forbid("kept", "DELETE", &format!("oldObject.metadata.name != '{kept}'"))).await.unwrap();
-    plane.apply_objects(&forbid("turns", "UPDATE", &format!("object.metadata.name != '{first}'"))).await.unwrap();
-    plane.apply_objects(&adds_an_agent("grown")).await.unwrap();
-    plane.apply_objects(&POOLS.map(once)).await.unwrap();
+    passes.apply(&forbid("kept", rule("DELETE", "karpenter.sh", "nodeclaims"), &format!("oldObject.metadata.name != '{kept}'"))).await;
+    passes.apply(&forbid("turns", rule("UPDATE", "karpenter.sh", "nodeclaims"), &format!("object.metadata.name != '{first}'"))).await;
+    passes.apply(&adds_an_agent("grown")).await;
+    passes.apply(&POOLS.map(once)).await;
     foretold(&passes, "kept by its owner").await;
     foretold(&passes, r#""census":{"eligible":1,"unwritable":1}"#).await;
     grows(&passes).await;
@@ -58,8 +59,8 @@ async fn refusals_and_changes_by_the_api_server_are_found_before_a_start() {
 
     // Karpenter starts again after the attempt has begun. So the new Node is surely newer than the attempt.
     plane.stop_karpenter();
-    lift(&passes, "validatingadmissionpolicy", "kept").await;
-    passes.until("kept starts", LIMIT, async |_| passes.anchor("kept").await.is_some()).await;
+    passes.kubectl("delete validatingadmissionpolicy kept").await;
+    passes.until("kept starts", async || passes.anchor("kept").await.is_some()).await;
     plane.start_karpenter().unwrap();
     passes.until_totals(&[("kept", success.clone())]).await;
     let history = chronicle.history().await;
@@ -73,66 +74,51 @@ async fn refusals_and_changes_by_the_api_server_are_found_before_a_start() {
     passes.assert_rights_sufficed();
 }
 
-pub async fn fill(passes: &Passes, name: &str) {
-    passes.plane.install(&pool(name)).await.unwrap();
-    let nodes = if name == "turns" { 2 } else { 1 };
-    let workload = Workload::new(name, name).replicas(nodes);
-    let workload = if name == "gpu" { workload.device(GPU, 2) } else { workload.cpu("5") };
-    passes.plane.deploy(&workload).await.unwrap();
-    passes.plane.wait_for_claims(name, nodes as usize, "Initialized").await.unwrap();
-}
-
-/// A policy whose pool rests after one success.
-pub fn once(name: &str) -> Value {
-    with(policy(name), "surge.cooldownAfter", json!("1h"))
+async fn fill(passes: &Passes, name: &str) {
+    let workload = match name {
+        "gpu" => Workload::new(name, name).device(GPU, 2),
+        "turns" => large(name, 2),
+        _ => large(name, 1),
+    };
+    passes.launch(&pool(name), &workload).await;
 }
 
 /// The plan of the next pass, with its dry runs and its rights. It must write nothing.
 async fn rehearse(passes: &Passes) -> Value {
     let written = passes.writes().len();
-    let mut command = passes.with_its_rights("plan");
-    command.args(["--rehearse", "-o", "json"]);
-    let pass = passes.finish(command).await;
-    assert_eq!(pass.code, Some(0), "{}", pass.log);
+    let pass = passes.with_its_rights("plan --rehearse -o json").finish().await.succeeded();
     assert_eq!(passes.writes().split_off(written), [""; 0], "a rehearsal writes nothing");
     serde_json::from_str(&pass.stdout).unwrap()
 }
 
 /// Waits until a plan contains these words. A new admission rule takes a moment to work.
 pub async fn foretold(passes: &Passes, words: &str) {
-    passes
-        .plane
-        .wait_for(&format!("a rehearsal says {words:?}"), LIMIT, async || Ok(rehearse(passes).await.to_string().contains(words)))
-        .await
-        .unwrap();
+    passes.wait_for(&format!("a rehearsal says {words:?}"), async || rehearse(passes).await.to_string().contains(words)).await;
 }
 
 /// An object in the program's namespace makes the API server refuse the placeholder. Nothing starts, and the answer of
 /// the API server is reported.
 async fn refuses_the_placeholder(passes: &Passes, claim: &str, mut narrow: Value, words: &str) {
     narrow["metadata"] = json!({"name": "narrow", "namespace": NAMESPACE});
-    passes.plane.apply_objects(&[narrow.clone()]).await.unwrap();
+    passes.apply(&[narrow.clone()]).await;
     foretold(passes, words).await;
     let before = passes.marks(claim).await;
     let written = passes.writes().len();
     for pass in passes.idle(2).await {
-        let summary = pass.summary("quota");
-        assert_eq!(summary["action"], "gated", "{summary}");
-        let message = summary["message"].as_str().unwrap();
-        assert!(message.starts_with(&format!("no start (refused): No rotation of NodeClaim {claim} starts, ")), "{message}");
-        assert!(message.contains(words), "{message}");
+        pass.assert_step("quota", "gated", &format!("no start (refused): No rotation of NodeClaim {claim} starts, "));
+        pass.assert_step("quota", "gated", words);
     }
     untouched(passes, written, &[claim]).await;
     assert_eq!(passes.marks(claim).await, before);
     assert_eq!(passes.placeholders().await, [""; 0]);
-    lift(passes, narrow["kind"].as_str().unwrap(), "narrow").await;
+    passes.kubectl(&format!("delete resourcequotas,limitranges --all -n {NAMESPACE}")).await;
 }
 
 /// Checks that since then nothing was written to these NodeClaims, their Nodes and their placeholders.
 pub async fn untouched(passes: &Passes, written: usize, claims: &[&str]) {
     let mut names = Vec::new();
     for claim in claims {
-        let node = passes.claim(claim).await.unwrap()["status"]["nodeName"].as_str().unwrap().to_owned();
+        let node = passes.node(claim).await;
         names.extend([format!(" nodeclaims {claim}"), format!(" nodes {node}"), format!("pods noderotation-surge-{claim}")]);
     }
     let mut writes = passes.writes().split_off(written);
@@ -140,37 +126,12 @@ pub async fn untouched(passes: &Passes, written: usize, claims: &[&str]) {
     assert_eq!(writes, [""; 0]);
 }
 
-pub async fn lift(passes: &Passes, kind: &str, name: &str) {
-    let arguments: &[&str] = if kind.starts_with("validating") || kind.starts_with("mutating") { &[] } else { &["--namespace", NAMESPACE] };
-    passes.plane.run_kubectl(&[&["delete", kind, name], arguments].concat(), "").await.unwrap();
-}
-
 /// The NodeClaim of `turns` that is replaced first.
 async fn first_in_turn(passes: &Passes) -> String {
-    passes.plane.apply_objects(&[once("turns")]).await.unwrap();
+    passes.apply(&[once("turns")]).await;
     let plan = rehearse(passes).await;
     let turns = plan["pools"].as_array().unwrap().iter().find(|pool| pool["name"] == "turns").unwrap();
     turns["candidates"][0]["claim"].as_str().unwrap().to_owned()
-}
-
-/// An admission policy that limits the program's changes of NodeClaims.
-pub fn forbid(name: &str, operation: &str, allowed: &str) -> [Value; 2] {
-    let rule = json!({"apiGroups": ["karpenter.sh"], "apiVersions": ["v1"], "operations": [operation], "resources": ["nodeclaims"]});
-    let ours = format!("request.userInfo.username == 'system:serviceaccount:{NAMESPACE}:noderotation'");
-    [
-        json!({
-            "apiVersion": "admissionregistration.k8s.io/v1", "kind": "ValidatingAdmissionPolicy", "metadata": {"name": name},
-            "spec": {
-                "matchConstraints": {"resourceRules": [rule]},
-                "matchConditions": [{"name": "ours", "expression": ours}],
-                "validations": [{"expression": allowed, "message": "kept by its owner"}],
-            },
-        }),
-        json!({
-            "apiVersion": "admissionregistration.k8s.io/v1", "kind": "ValidatingAdmissionPolicyBinding", "metadata": {"name": name},
-            "spec": {"policyName": name, "validationActions": ["Deny"]},
-        }),
-    ]
 }
 
 /// Adds a second container to every placeholder of a pool, as a service mesh does.
@@ -180,23 +141,7 @@ fn adds_an_agent(pool: &str) -> [Value; 2] {
         resources: Object.spec.containers.resources{requests: {'cpu': '500m'}}, \
         securityContext: Object.spec.containers.securityContext{allowPrivilegeEscalation: false, \
         capabilities: Object.spec.containers.securityContext.capabilities{drop: ['ALL']}}}}]";
-    let rule = json!({"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["pods"]});
-    [
-        json!({
-            "apiVersion": "admissionregistration.k8s.io/v1", "kind": "MutatingAdmissionPolicy", "metadata": {"name": pool},
-            "spec": {
-                "matchConstraints": {"resourceRules": [rule]},
-                "matchConditions": [{"name": "surge", "expression": format!("object.metadata.name.startsWith('noderotation-surge-{pool}-')")}],
-                "failurePolicy": "Fail",
-                "reinvocationPolicy": "Never",
-                "mutations": [{"patchType": "JSONPatch", "jsonPatch": {"expression": agent}}],
-            },
-        }),
-        json!({
-            "apiVersion": "admissionregistration.k8s.io/v1", "kind": "MutatingAdmissionPolicyBinding", "metadata": {"name": pool},
-            "spec": {"policyName": pool},
-        }),
-    ]
+    mutate(pool, "pods", &surges(pool), agent)
 }
 
 /// Waits until a new Pod with such a name gets the second container.
@@ -205,8 +150,8 @@ async fn grows(passes: &Passes) {
         "apiVersion": "v1", "kind": "Pod", "metadata": {"name": "noderotation-surge-grown-probe", "namespace": "default"},
         "spec": {"containers": [{"name": "main", "image": "registry.invalid/pause"}]},
     });
-    let arguments = ["create", "--dry-run=server", "-f", "-", "-o", "jsonpath={.spec.containers[*].name}"];
-    let grown = async || Ok(passes.plane.run_kubectl(&arguments, &pod.to_string()).await? == "main agent");
+    let grown =
+        async || Ok(passes.plane.admits("/api/v1/namespaces/default/pods", &pod).await?["spec"]["containers"][1]["name"] == "agent");
     passes.plane.wait_for("a Pod gets an agent", LIMIT, grown).await.unwrap();
 }
 
@@ -215,7 +160,7 @@ async fn grows(passes: &Passes) {
 async fn one_pass_tells_all(passes: &Passes, kept: &str, first: &str) {
     let before = passes.marks(kept).await;
     let written = passes.writes().len();
-    let pass = passes.idle(1).await.remove(0);
+    let pass = passes.good_pass().await;
     for pool in ["quota", "turns", "grown", "lost", "gpu"] {
         assert_eq!(pass.summary(pool)["action"], "start", "{}", pass.log);
     }
@@ -228,13 +173,11 @@ async fn one_pass_tells_all(passes: &Passes, kept: &str, first: &str) {
     assert_eq!(refused["action"], "gated", "{refused}");
     untouched(passes, written, &[kept, first]).await;
     assert_eq!(passes.marks(kept).await, before);
-    let told = passes.told("DeleteRefused", kept).await;
-    assert_eq!(told.len(), 1, "{told:?}");
-    assert!(told[0].contains("delete, so that it drains: ") && told[0].contains("kept by its owner"), "{told:?}");
+    let told = passes.told_once("DeleteRefused", kept).await;
+    assert!(told.contains("delete, so that it drains: ") && told.contains("kept by its owner"), "{told:?}");
 
-    let grown = passes.told("SurgeMutated", "").await;
-    assert_eq!(grown.len(), 1, "{grown:?}");
-    assert!(grown[0].ends_with("would not be created as it was sent: cpu: 5 sent, 5500m returned"), "{grown:?}");
+    let grown = passes.told_once("SurgeMutated", "").await;
+    assert!(grown.ends_with("would not be created as it was sent: cpu: 5 sent, 5500m returned"), "{grown:?}");
 }
 
 /// A kubelet refuses the placeholder, and then a Pod of somebody else preempts it. Each time it is created again, in
@@ -243,23 +186,17 @@ async fn loses_its_placeholder_twice(passes: &Passes) {
     let claim = passes.anchor("lost").await.unwrap();
     let placeholder = format!("noderotation-surge-{claim}");
     let started = annotation(&passes.claim(&claim).await.unwrap(), "started-at").unwrap();
-    let uid = async || {
-        let arguments = ["get", "pod", &placeholder, "-n", NAMESPACE, "-o", "jsonpath={.metadata.uid}"];
-        passes.plane.run_kubectl(&arguments, "").await.unwrap()
-    };
+    let uid = async || passes.read(&format!("{OUR_PODS}/{placeholder}")).await["metadata"]["uid"].clone();
     let mut uids = vec![uid().await];
     let refused = json!({"status": {"phase": "Failed", "reason": "OutOfcpu", "message": "Node didn't have enough resource: cpu"}});
     let arguments =
         ["patch", "pod", &placeholder, "-n", NAMESPACE, "--subresource=status", "--type=merge", "--patch", &refused.to_string()];
     passes.plane.run_kubectl(&arguments, "").await.unwrap();
-    let pass = passes.idle(1).await.remove(0);
-    let summary = pass.summary("lost");
-    assert_eq!(summary["action"], "await-surge", "{summary}");
-    assert!(summary["message"].as_str().unwrap().contains("OutOfcpu"), "{summary}");
+    passes.good_pass().await.assert_step("lost", "await-surge", "OutOfcpu");
     uids.push(uid().await);
 
-    passes.plane.run_kubectl(&["delete", "pod", &placeholder, "-n", NAMESPACE], "").await.unwrap();
-    let pass = passes.idle(1).await.remove(0);
+    passes.kubectl(&format!("delete pod {placeholder} -n {NAMESPACE}")).await;
+    let pass = passes.good_pass().await;
     assert_eq!(pass.summary("lost")["action"], "await-surge", "{}", pass.log);
     uids.push(uid().await);
     uids.dedup();
@@ -271,10 +208,7 @@ async fn loses_its_placeholder_twice(passes: &Passes) {
 
 /// The API server accepts an extended resource only if its limit equals its request.
 async fn carries_the_extended_resource(passes: &Passes) {
-    let history: Vec<String> = passes.placeholders().await.into_iter().filter(|name| name.starts_with("noderotation-surge-gpu-")).collect();
-    let [placeholder] = &history[..] else { panic!("{history:?}") };
-    let text = passes.plane.run_kubectl(&["get", "pod", placeholder, "-n", NAMESPACE, "-o", "json"], "").await.unwrap();
-    let pod: Value = serde_json::from_str(&text).unwrap();
+    let pod = passes.read(&format!("{OUR_PODS}/noderotation-surge-{}", passes.anchor("gpu").await.unwrap())).await;
     let resources = &pod["spec"]["containers"][0]["resources"];
     assert_eq!([&resources["requests"][GPU], &resources["limits"][GPU]], ["2", "2"], "{resources}");
     assert_eq!([&resources["requests"]["cpu"], &resources["limits"]["cpu"]], [&json!("1"), &Value::Null], "{resources}");

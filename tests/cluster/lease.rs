@@ -2,7 +2,7 @@
 
 use std::{process::Output, time::Duration};
 
-use control_plane::{Options, Pool, Workload};
+use control_plane::{Pool, Workload};
 use futures::future::join_all;
 use k8s_openapi::api::coordination::v1::Lease;
 use kube::{
@@ -12,26 +12,27 @@ use kube::{
 use serde_json::{Value, json};
 
 use crate::{
-    faulty_proxy::{Death, FaultyProxy},
-    passes::{CADENCE, NAMESPACE, Pass, Passes},
-    policy::policy,
+    faulty_proxy::FaultyProxy,
+    passes::{CADENCE, NAMESPACE, Passes},
+    policy::{now, policy},
     session,
+    shell::{Finish, Pass},
 };
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_lease_lets_one_pass_work_at_a_time_and_runs_out_after_a_kill() {
-    let passes = Passes::start(Options { pod_ready_delay: Duration::ZERO, ..Options::default() }).await;
+    let passes = Passes::quick().await;
     let proxy = FaultyProxy::start_calm(&passes.plane).await;
     let passes = passes.by(|kubeconfig| proxy.kubeconfig(kubeconfig));
     let pool = Pool::new("web").label("rotate", "web");
-    passes.plane.install(&pool).await.unwrap();
-    passes.plane.deploy(&Workload::new("web", "web").cpu("5")).await.unwrap();
-    passes.plane.apply_objects(&[policy("web")]).await.unwrap();
+    passes.install(&pool).await;
+    passes.deploy(&Workload::new("web", "web").cpu("5")).await;
+    passes.apply(&[policy("web")]).await;
 
     someone_elses_hold_is_named_and_waited_for(&passes).await;
     many_at_once_start_one_rotation(&passes).await;
     the_hold_of_a_killed_pass_runs_out(&passes, &proxy).await;
-    session::edge_cases(&passes.plane).await;
+    session::edge_cases(&passes).await;
 }
 
 /// Somebody on a laptop holds the Lease, and renews it.
@@ -45,27 +46,26 @@ async fn someone_elses_hold_is_named_and_waited_for(passes: &Passes) {
 
     let pass = passes.pass().await;
     assert_eq!((pass.code, holder(&pass).as_deref()), (Some(0), Some("laptop_1_0badcafe")), "{}", pass.log);
-    assert_eq!(passes.pool_annotation("web", "active-rotation").await, None);
+    assert_eq!(passes.anchor("web").await, None);
 
     let mut patient = passes.command();
     patient.arg("--wait-for-lease=120s");
-    let (waited, ()) = tokio::join!(passes.finish(patient), async {
+    let (waited, ()) = tokio::join!(patient.finish(), async {
         for _ in 0..3 {
             tokio::time::sleep(Duration::from_secs(1)).await;
             let renewed = Patch::Merge(json!({"spec": hold("laptop_1_0badcafe")}));
             leases.patch("noderotation", &PatchParams::default(), &renewed).await.unwrap();
         }
-        assert_eq!(passes.pool_annotation("web", "active-rotation").await, None);
+        assert_eq!(passes.anchor("web").await, None);
         let given_back = Patch::Merge(json!({"spec": {"holderIdentity": ""}}));
         leases.patch("noderotation", &PatchParams::default(), &given_back).await.unwrap();
     });
     assert_eq!((waited.code, holder(&waited)), (Some(0), None), "{}", waited.log);
-    assert!(passes.pool_annotation("web", "active-rotation").await.is_some(), "{}", waited.log);
+    assert!(passes.anchor("web").await.is_some(), "{}", waited.log);
 }
 
-#[expect(clippy::disallowed_methods, reason = "as the process of someone else would")]
 fn hold(by: &str) -> Value {
-    let now = chrono::DateTime::<chrono::Utc>::from(std::time::SystemTime::now()).to_rfc3339_opts(chrono::SecondsFormat::Micros, true);
+    let now = now().to_rfc3339_opts(chrono::SecondsFormat::Micros, true);
     json!({"holderIdentity": by, "leaseDurationSeconds": 20, "acquireTime": now, "renewTime": now})
 }
 
@@ -73,10 +73,7 @@ async fn many_at_once_start_one_rotation(passes: &Passes) {
     let before = passes.totals("web").await["success"].as_u64().unwrap_or_default();
     let (mut worked, mut refused) = (0, 0);
     while refused == 0 || passes.totals("web").await["success"].as_u64().unwrap_or_default() < before + 1 {
-        let mut children = Vec::new();
-        for _ in 0..4 {
-            children.push(passes.command().spawn().unwrap());
-        }
+        let children = [(); 4].map(|()| passes.command().spawn().unwrap());
         let ids: Vec<u32> = children.iter().filter_map(tokio::process::Child::id).collect();
         let ended: Vec<Output> =
             join_all(children.into_iter().map(|child| child.wait_with_output())).await.into_iter().map(Result::unwrap).collect();
@@ -103,25 +100,20 @@ async fn many_at_once_start_one_rotation(passes: &Passes) {
 async fn the_hold_of_a_killed_pass_runs_out(passes: &Passes, proxy: &FaultyProxy) {
     // A pass without a write doesn't die.
     let killed = loop {
-        let (id, pass) = proxy.killed(passes, Death::After(1)).await;
+        let (id, pass) = proxy.killed(passes).await;
         match pass.code {
             None => break id,
             code => assert_eq!(code, Some(0), "{}", pass.log),
         }
     };
     let before = passes.totals("web").await;
-    let refused = passes.pass().await;
-    assert_eq!(refused.code, Some(0), "{}", refused.log);
+    let refused = passes.good_pass().await;
     assert!(holder(&refused).is_some_and(|holder| holder.contains(&format!("_{killed}_"))), "{}", refused.log);
 
-    let mut patient = passes.command();
-    patient.arg("--wait-for-lease=1s");
-    let waited = passes.finish(patient).await;
+    let waited = passes.command().arg("--wait-for-lease=1s").finish().await;
     assert_eq!((waited.code, holder(&waited)), (Some(0), None), "{}", waited.log);
     let more = before["success"].as_u64().unwrap_or_default() + 1;
-    passes
-        .until("one more rotation has succeeded", Duration::from_secs(120), async |_| passes.totals("web").await["success"] == more)
-        .await;
+    passes.until("one more rotation has succeeded", async || passes.totals("web").await["success"] == more).await;
 }
 
 /// The holder of the Lease, from the log of a pass that did nothing.

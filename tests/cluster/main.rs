@@ -6,12 +6,13 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "a test fails by panicking")]
 
-mod asked;
+mod administrator;
+mod admission;
 mod audit;
 mod basics;
 mod chronicle;
+mod churn;
 mod commands;
-mod crashes;
 mod delivery;
 mod doomed;
 mod drains;
@@ -20,9 +21,7 @@ mod expiry;
 mod facts;
 mod failures;
 mod faulty_proxy;
-mod field;
 mod gates;
-mod governance;
 mod hard_places;
 mod held;
 mod kill;
@@ -34,6 +33,7 @@ mod metrics;
 #[path = "../world/operator.rs"]
 mod operator;
 mod passes;
+mod placeholder;
 mod placement;
 mod policy;
 mod pools;
@@ -43,6 +43,8 @@ mod scenes;
 #[path = "../world/served.rs"]
 mod served;
 mod session;
+mod shell;
 mod storm;
 mod tenants;
 mod trouble;
+mod wire;

@@ -7,7 +7,6 @@ use std::{
     time::{Duration, Instant},
 };
 
-use chrono::{DurationRound, TimeDelta};
 use control_plane::{Options, Pool, Workload};
 use futures::future::join_all;
 use noderotation::api::time::Time;
@@ -15,30 +14,10 @@ use serde_json::{Value, json};
 
 use crate::{
     chronicle::{Chronicle, History},
-    passes::{Passes, annotation},
-    policy::{policy, with},
-    pools::{LIMIT, fill, pool},
+    passes::{LIMIT, Passes, annotation},
+    policy::{With, by_karpenter, by_placeholder, ending, minute_after, now},
+    pools::{fill, pool},
 };
-
-pub async fn start() -> Passes {
-    Passes::start(Options { pod_ready_delay: Duration::ZERO, ..Options::default() }).await
-}
-
-/// A policy under which no node is due by age.
-pub fn by_placeholder(name: &str) -> Value {
-    with(policy(name), "ageThreshold", json!("100h"))
-}
-
-pub fn by_karpenter(name: &str, at_once: u32) -> Value {
-    with(by_placeholder(name), "surge", json!({"by": "Karpenter", "atOnce": at_once, "readyTimeout": "3m", "provisioningEstimate": "20s"}))
-}
-
-/// The same policy with a daily window of an hour, which ends at this time.
-pub fn ending(mut policy: Value, end: Time) -> Value {
-    let window = &mut policy["spec"]["maintenanceWindows"][0];
-    [window["start"], window["end"]] = [end - TimeDelta::hours(1), end].map(|time| json!(time.format("%R").to_string()));
-    policy
-}
 
 /// A pool whose budget doesn't limit `atOnce`.
 pub fn wide(pool: Pool, consolidate_after: &str) -> Pool {
@@ -49,21 +28,10 @@ pub fn wide(pool: Pool, consolidate_after: &str) -> Pool {
 }
 
 impl Passes {
-    /// The output of a command, which must succeed.
-    pub async fn says(&self, words: &str) -> String {
-        let mut words = words.split(' ');
-        let mut command = self.with_its_rights(words.next().unwrap());
-        command.args(words);
-        let said = self.finish(command).await;
-        assert_eq!(said.code, Some(0), "{said:?}");
-
-        said.log + &said.stdout
-    }
-
     /// Applies a policy, and restarts the pool of its name.
     pub async fn restart(&self, policy: Value) -> String {
         let command = format!("rotate --yes --pool {}", crate::pools::name(&policy));
-        self.plane.apply_objects(&[policy]).await.unwrap();
+        self.apply(&[policy]).await;
         // Times have whole seconds, and the youngest node must be older than the request.
         tokio::time::sleep(Duration::from_secs(2)).await;
         self.says(&command).await
@@ -74,13 +42,8 @@ impl Passes {
     }
 
     pub async fn until_restarted(&self, pool: &str) {
-        self.until("the pool is restarted", LIMIT * 2, async |_| self.is_restarted(pool).await).await;
+        self.within(LIMIT * 2, "the pool is restarted", async || self.is_restarted(pool).await).await;
         self.idle(1).await;
-    }
-
-    /// The first whole minute that is at least so many seconds ahead.
-    pub async fn minute_after(&self, seconds: i64) -> Time {
-        (self.server_time().await + TimeDelta::seconds(seconds + 60)).duration_trunc(TimeDelta::minutes(1)).unwrap()
     }
 }
 
@@ -92,9 +55,7 @@ impl History {
     }
 
     fn most_marks(&self, pool: &str) -> usize {
-        let is_marked =
-            |claim: &Value| claim["metadata"]["labels"]["karpenter.sh/nodepool"] == pool && annotation(claim, "hash-was").is_some();
-        self.sets("NodeClaim", is_marked).iter().map(BTreeSet::len).max().unwrap()
+        self.most_claims(pool, |claim| annotation(claim, "hash-was").is_some())
     }
 
     /// The times at which NodeClaims of a pool were deleted.
@@ -106,10 +67,10 @@ impl History {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn karpenter_replaces_marked_nodes_behind_our_budget() {
-    let passes = start().await;
+    let passes = Passes::quick().await;
     fill(&passes.plane, &pool("web"), 2, 5).await;
     let chronicle = Chronicle::begin(&passes.plane);
-    let shown = passes.restart(with(by_karpenter("web", 1), "driftInWindows", json!(true))).await;
+    let shown = passes.restart(by_karpenter("web", 1).with("driftInWindows", true)).await;
     assert!(shown.contains("2 nodes, up to 1 at a time") && shown.contains("The last day is"), "{shown}");
     // Otherwise the first node may be gone before anybody has looked.
     passes.plane.stop_karpenter();
@@ -165,20 +126,20 @@ async fn twelve_nodes_go_four_at_a_time_and_each_pod_moves_once() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
 async fn placeholders_launch_the_nodes_of_a_queue_side_by_side() {
-    let passes = start().await;
-    passes.plane.install(&wide(pool("web"), "0s")).await.unwrap();
+    let passes = Passes::quick().await;
+    passes.install(&wide(pool("web"), "0s")).await;
     for (name, cpu) in [("large", "4"), ("small", "1")] {
-        passes.plane.deploy(&Workload::new(name, "web").cpu(cpu).replicas(10).without_budget()).await.unwrap();
+        passes.deploy(&Workload::new(name, "web").cpu(cpu).replicas(10).without_budget()).await;
     }
     passes.plane.hold_new_nodes().unwrap();
     // As after the first node of a window.
-    passes.kubectl(&format!("annotate nodepool web noderotation.io/last-rotation-at={}", passes.server_time().await.to_rfc3339())).await;
+    passes.kubectl(&format!("annotate nodepool web noderotation.io/last-rotation-at={}", now().to_rfc3339())).await;
     let chronicle = Chronicle::begin(&passes.plane);
     passes.restart(by_karpenter("web", 10)).await;
     passes.idle(1).await;
     tokio::time::sleep(Duration::from_secs(45)).await;
     let alone = passes.claims("web").await.len() - 10;
-    passes.until("all nodes are launched", LIMIT, async |_| passes.claims("web").await.len() >= 20).await;
+    passes.until("all nodes are launched", async || passes.claims("web").await.len() >= 20).await;
     assert!(chronicle.history().await.deletions("web").is_empty());
     passes.plane.release_new_nodes().unwrap();
     passes.until_restarted("web").await;
@@ -193,13 +154,13 @@ async fn placeholders_launch_the_nodes_of_a_queue_side_by_side() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
 async fn pods_of_nearly_empty_nodes_move_once() {
-    let passes = start().await;
-    passes.plane.install(&wide(pool("web"), "15s")).await.unwrap();
+    let passes = Passes::quick().await;
+    passes.install(&wide(pool("web"), "15s")).await;
     let filler = Workload::new("filler", "web").cpu("5").without_budget();
-    passes.plane.deploy(&filler.clone().replicas(8)).await.unwrap();
+    passes.deploy(&filler.clone().replicas(8)).await;
     let workloads: Vec<_> = (0..12).map(|index| Workload::new(&format!("app-{index}"), "web").replicas(2).cpu("800m")).collect();
-    join_all(workloads.iter().map(async |workload| passes.plane.deploy(workload).await.unwrap())).await;
-    passes.plane.deploy(&filler.replicas(0)).await.unwrap();
+    join_all(workloads.iter().map(async |workload| passes.deploy(workload).await)).await;
+    passes.deploy(&filler.replicas(0)).await;
     let chronicle = Chronicle::begin(&passes.plane);
     passes.restart(by_karpenter("web", 3)).await;
     passes.until_restarted("web").await;
@@ -212,12 +173,12 @@ async fn pods_of_nearly_empty_nodes_move_once() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
 async fn a_restart_stops_at_the_end_of_a_window_and_in_a_freeze() {
-    let passes = start().await;
-    passes.plane.install(&wide(pool("web"), "Never")).await.unwrap();
-    passes.plane.deploy(&Workload::new("web", "web").cpu("5").replicas(20).max_unavailable(8)).await.unwrap();
-    let (chronicle, end) = (Chronicle::begin(&passes.plane), passes.minute_after(70).await);
+    let passes = Passes::quick().await;
+    passes.install(&wide(pool("web"), "Never")).await;
+    passes.deploy(&Workload::new("web", "web").cpu("5").replicas(20).max_unavailable(8)).await;
+    let (chronicle, end) = (Chronicle::begin(&passes.plane), minute_after(70));
     let rest = async || {
-        passes.until("no mark is left", LIMIT, async |_| passes.pool_annotation("web", "marks").await.is_none()).await;
+        passes.until("no mark is left", async || passes.pool_annotation("web", "marks").await.is_none()).await;
         let deletions = chronicle.history().await.deletions("web");
         passes.wait_for_karpenter().await;
         assert_eq!(chronicle.history().await.deletions("web"), deletions);
@@ -228,8 +189,8 @@ async fn a_restart_stops_at_the_end_of_a_window_and_in_a_freeze() {
     let in_window = rest().await;
     assert!(!in_window.is_empty() && in_window.iter().all(|deleted| *deleted < end), "{in_window:?}, {end}");
 
-    passes.plane.apply_objects(&[by_karpenter("web", 4)]).await.unwrap();
-    passes.until("it goes on", LIMIT, async |_| passes.totals("web").await["success"] != in_window.len()).await;
+    passes.apply(&[by_karpenter("web", 4)]).await;
+    passes.until("it goes on", async || passes.totals("web").await["success"] != in_window.len()).await;
     passes.says("plan web").await;
     passes.says("freeze web --for 1h --yes").await;
     let before = rest().await.len();
@@ -244,6 +205,6 @@ impl Passes {
     /// Runs passes for as long as Karpenter protects a node that got Pods, and then takes to look at it.
     pub async fn wait_for_karpenter(&self) {
         let begun = Instant::now();
-        self.until("Karpenter has looked", LIMIT, async |_| begun.elapsed() > Duration::from_secs(35)).await;
+        self.until("Karpenter has looked", async || begun.elapsed() > Duration::from_secs(35)).await;
     }
 }

@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use control_plane::{Options, Workload};
-use noderotation::api::time::to_annotation;
 use serde_json::{Value, json};
 
 use crate::{
+    chronicle::Chronicle,
     passes::Passes,
-    policy::{policy, with},
-    pools::{LIMIT, allow, fill, fill_and_stall, is_deleting, pool},
+    policy::{With, policy},
+    pools::{allow, fill, fill_and_stall, is_deleting, pool},
 };
 
 const POD_READY_DELAY: Duration = Duration::from_secs(2);
@@ -30,21 +30,19 @@ async fn nodes_are_replaced_rolled_back_expired_and_blocked_on_this_pair_of_vers
     );
     let old = passes.only_claim("failed").await;
     let before = passes.marks(&old).await;
-    let hasty = with(with(on_request("failed"), "surge.readyTimeout", json!("20s")), "surge.retryBackoff", json!("1h"));
-    let impatient = with(on_request("blocked"), "surge.drainEstimate", json!("5s"));
-    plane.apply_objects(&[hasty, impatient]).await.unwrap();
+    let hasty = on_request("failed").with("surge.readyTimeout", "20s").with("surge.retryBackoff", "1h");
+    let impatient = on_request("blocked").with("surge.drainEstimate", "5s");
+    passes.apply(&[hasty, impatient]).await;
     expire(&passes).await;
 
     replace(&passes, &replaced, 3).await;
     passes.until_totals(&[("failed", json!({"failure": 1})), ("expired", json!({"expired": 1}))]).await;
     assert_eq!(passes.marks(&old).await, before, "the Node is as it was");
     assert!(!is_deleting(&passes.claim(&old).await.unwrap()));
-    passes
-        .until("the blocked drain is told", LIMIT, async |_| !passes.told("DrainBlocked", "PodDisruptionBudget blocked").await.is_empty())
-        .await;
+    passes.until("the blocked drain is told", async || !passes.told("DrainBlocked", "PodDisruptionBudget blocked").await.is_empty()).await;
 
-    plane.apply_objects(&[on_request("failed")]).await.unwrap();
-    plane.install(&failed).await.unwrap();
+    passes.apply(&[on_request("failed")]).await;
+    passes.install(&failed).await;
     allow(plane, &blocked, 5).await;
     let expected = [
         ("replaced", json!({"success": 3})),
@@ -59,27 +57,26 @@ async fn nodes_are_replaced_rolled_back_expired_and_blocked_on_this_pair_of_vers
 
 /// A policy that replaces a NodeClaim only on request, so that replacements are not replaced, too.
 fn on_request(pool: &str) -> Value {
-    with(with(policy(pool), "ageThreshold", json!("100h")), "surge.retryBackoff", json!("1s"))
+    policy(pool).with("ageThreshold", "100h").with("surge.retryBackoff", "1s")
 }
 
 /// Requests the rotation of every NodeClaim, and waits until those of the workload's pool are replaced.
 async fn replace(passes: &Passes, workload: &Workload, nodes: usize) {
-    let plane = &passes.plane;
-    let observer = plane.observe(workload).await.unwrap();
-    plane.apply_objects(&[on_request(workload.pool())]).await.unwrap();
-    let request = format!("noderotation.io/rotate-requested={}", to_annotation(passes.server_time().await));
-    plane.run_kubectl(&["annotate", "nodeclaims", "--all", &request], "").await.unwrap();
-    passes.until_totals(&[(workload.pool(), json!({"success": nodes}))]).await;
-    let observed = observer.observed();
-    assert!(observed.claims_max <= nodes + 1, "{observed:?}");
-    assert!(observed.ready_min + 1 >= workload.replica_count().cast_signed(), "the budget lets one Pod be away: {observed:?}");
+    let chronicle = Chronicle::begin(&passes.plane);
+    passes.apply(&[on_request(workload.name())]).await;
+    passes.request("--all").await;
+    passes.until_totals(&[(workload.name(), json!({"success": nodes}))]).await;
+    let history = chronicle.history().await;
+    let (claims, ready) = (history.claims_max(workload.name()), history.ready_min(workload.name()));
+    assert!(claims <= nodes + 1, "{claims} NodeClaims");
+    assert!(ready + 1 >= workload.replica_count().into(), "{ready} Pods were Ready, but the budget lets only one be away");
 }
 
 /// Starts a rotation that still waits for its replacement when Karpenter expires the node.
 async fn expire(passes: &Passes) {
-    let patient = |timeout: &str| with(policy("expired"), "surge.readyTimeout", json!(timeout));
-    passes.plane.apply_objects(&[patient("30s")]).await.unwrap();
-    passes.until("the rotation has started", LIMIT, async |_| passes.anchor("expired").await.is_some()).await;
+    let patient = |timeout: &str| policy("expired").with("surge.readyTimeout", timeout);
+    passes.apply(&[patient("30s")]).await;
+    passes.until("the rotation has started", async || passes.anchor("expired").await.is_some()).await;
     // Longer than the node's lifetime. This stops new rotations, but not the current one.
-    passes.plane.apply_objects(&[patient("10m")]).await.unwrap();
+    passes.apply(&[patient("10m")]).await;
 }

@@ -8,7 +8,7 @@ use std::{
 
 use control_plane::Pushgateway;
 
-use crate::passes::Passes;
+use crate::{passes::Passes, shell::Finish};
 
 /// The value of the only series with this name and these labels. It may have more labels.
 pub fn sample(text: &str, name: &str, labels: &[(&str, &str)]) -> Option<f64> {
@@ -29,7 +29,7 @@ pub async fn groupings(passes: &Passes, gateway: &Pushgateway, file: &Path) {
     for given in ["eu/prod", "a%2Fb", "", ".."] {
         let mut command = passes.command();
         command.args(["--grouping", &format!("where={given}"), "--grouping", "tier=gold"]);
-        let pass = passes.finish(command).await;
+        let pass = command.finish().await;
         assert!(pass.code == Some(0) && !pass.log.contains("not pushed"), "{}", pass.log);
         let (scraped, label) = (gateway.metrics().await.unwrap(), format!("where=\"{given}\""));
         let group: Vec<&str> = scraped.lines().filter(|line| line.starts_with("noderotation_") && line.contains(&label)).collect();

@@ -2,18 +2,24 @@
 
 use std::{
     path::{Path, PathBuf},
-    process::{Output, Stdio},
     time::{Duration, Instant},
 };
 
 use control_plane::{ControlPlane, Options};
-use kube::{Api, api::DynamicObject};
-use serde_json::Value;
+use serde_json::{Value, json};
 use tokio::process::Command;
 
+use crate::{
+    policy::POLICIES,
+    shell::{Finish, Pass, program},
+};
+
 pub const NAMESPACE: &str = "node-rotation-system";
+/// The time limit for anything that must happen, on a busy machine.
+pub const LIMIT: Duration = Duration::from_secs(400);
 /// The pause between passes. They are the largest cost of a test, so it is no shorter than their `--cadence`.
 pub const CADENCE: Duration = Duration::from_secs(2);
+pub const OUR_PODS: &str = "/api/v1/namespaces/node-rotation-system/pods";
 const PREFIX: &str = "noderotation.io/";
 
 /// A control plane on which the program is installed.
@@ -23,14 +29,6 @@ pub struct Passes {
     arguments: Vec<String>,
 }
 
-/// The result of one pass.
-#[derive(Debug)]
-pub struct Pass {
-    pub code: Option<i32>,
-    pub log: String,
-    pub stdout: String,
-}
-
 impl Passes {
     /// Starts a control plane, and installs the program as a user would, but without its CronJob.
     pub async fn start(options: Options) -> Self {
@@ -38,6 +36,11 @@ impl Passes {
         plane.apply_kustomization(&Path::new(env!("CARGO_MANIFEST_DIR")).join("kustomize/without-cronjob")).await.unwrap();
         let kubeconfig = plane.kubeconfig_for(NAMESPACE, "noderotation").await.unwrap();
         Self { plane, kubeconfig, arguments: Vec::new() }
+    }
+
+    /// The same with Pods that are Ready at once, for tests that don't look at drains.
+    pub async fn quick() -> Self {
+        Self::start(Options { pod_ready_delay: Duration::ZERO, ..Options::default() }).await
     }
 
     /// Adds arguments for every pass.
@@ -60,31 +63,56 @@ impl Passes {
     }
 
     /// Any command, with the rights of a pass.
-    pub fn with_its_rights(&self, subcommand: &str) -> Command {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_noderotation"));
-        command.args([subcommand, "--cadence", "2s", "--kubeconfig"]).arg(&self.kubeconfig);
-        command.env("NO_COLOR", "1").stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
-        command
+    pub fn with_its_rights(&self, words: &str) -> Command {
+        program(&self.kubeconfig, words)
+    }
+
+    /// The output of such a command, which must succeed.
+    pub async fn says(&self, words: &str) -> String {
+        self.with_its_rights(words).finish().await.succeeded().said()
+    }
+
+    /// Runs a command with an operator's rights.
+    pub async fn operator(&self, words: &str) -> Pass {
+        program(&self.plane.kubeconfig(), words).finish().await
+    }
+
+    /// The output of an operator's command with `-o json`.
+    pub async fn told_as_json(&self, words: &str) -> Value {
+        serde_json::from_str(&self.operator(&format!("{words} -o json")).await.succeeded().stdout).unwrap()
     }
 
     /// Runs one pass to its end.
     pub async fn pass(&self) -> Pass {
-        self.finish(self.command()).await
+        self.command().finish().await
     }
 
-    /// Runs a command to its end, as a pass.
-    pub async fn finish(&self, mut command: Command) -> Pass {
-        Pass::of(command.output().await.unwrap())
+    /// Runs one pass, which must succeed.
+    pub async fn good_pass(&self) -> Pass {
+        self.pass().await.succeeded()
+    }
+
+    /// Runs some passes. Each must succeed.
+    pub async fn idle(&self, count: usize) -> Vec<Pass> {
+        let mut passes = Vec::new();
+        for _ in 0..count {
+            passes.push(self.good_pass().await);
+        }
+        passes
     }
 
     /// Runs passes until the condition holds. Each must succeed.
-    pub async fn until(&self, what: &str, timeout: Duration, mut done: impl AsyncFnMut(&ControlPlane) -> bool) -> Vec<Pass> {
+    pub async fn until(&self, what: &str, done: impl AsyncFnMut() -> bool) -> Vec<Pass> {
+        self.within(LIMIT, what, done).await
+    }
+
+    pub async fn within(&self, timeout: Duration, what: &str, mut done: impl AsyncFnMut() -> bool) -> Vec<Pass> {
         let (start, mut passes) = (Instant::now(), Vec::new());
         loop {
             let pass = self.pass().await;
             assert_eq!(pass.code, Some(0), "a pass failed while waiting until {what}:\n{}", pass.log);
             passes.push(pass);
-            if done(&self.plane).await {
+            if done().await {
                 return passes;
             }
             if start.elapsed() > timeout {
@@ -97,7 +125,7 @@ impl Passes {
 
     /// One NodePool, as JSON.
     pub async fn pool(&self, name: &str) -> Value {
-        json(&self.plane.node_pools(), name).await
+        json!(self.plane.node_pools().get(name).await.unwrap())
     }
 
     /// One of our annotations on a NodePool.
@@ -107,8 +135,7 @@ impl Passes {
 
     /// The status of a RotationPolicy.
     pub async fn status(&self, policy: &str) -> Value {
-        let path = format!("/apis/noderotation.io/v1alpha1/rotationpolicies/{policy}");
-        self.plane.read(&path).await.unwrap()["status"].clone()
+        self.read(&format!("{POLICIES}/{policy}")).await["status"].clone()
     }
 
     /// The counters of a pool.
@@ -121,8 +148,7 @@ impl Passes {
     pub async fn leftovers(&self) -> Vec<String> {
         let mut left = Vec::new();
         for (group, kind) in [("apis/karpenter.sh", "nodepools"), ("apis/karpenter.sh", "nodeclaims"), ("api", "nodes"), ("api", "pods")] {
-            let list = self.plane.read(&format!("/{group}/v1/{kind}")).await.unwrap();
-            for object in list["items"].as_array().unwrap() {
+            for object in self.items(&format!("/{group}/v1/{kind}")).await {
                 let name = object["metadata"]["name"].as_str().unwrap();
                 for part in ["annotations", "labels"] {
                     let keys = object["metadata"][part].as_object().into_iter().flat_map(|keys| keys.keys());
@@ -140,21 +166,18 @@ impl Passes {
         left
     }
 
-    /// The reasons and messages of the program's Events, oldest first.
-    pub async fn events(&self) -> Vec<(String, String)> {
-        let list = self.plane.read("/apis/events.k8s.io/v1/namespaces/default/events").await.unwrap();
-        let mut events: Vec<&Value> = list["items"].as_array().unwrap().iter().collect();
-        events.retain(|event| event["reportingController"] == "noderotation.io/noderotation");
-        events.sort_by_key(|event| event["eventTime"].as_str().unwrap_or_default().to_owned());
-        let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-        events.iter().map(|event| (text(&event["reason"]), text(&event["note"]))).collect()
+    /// The program's Events, oldest first.
+    pub async fn events(&self) -> Vec<Value> {
+        let mut events = self
+            .items("/apis/events.k8s.io/v1/namespaces/default/events?fieldSelector=reportingController=noderotation.io/noderotation")
+            .await;
+        events.sort_by_key(|event| event["eventTime"].to_string());
+        events
     }
 
     /// The reasons of the Events about one object, in alphabetical order.
     pub async fn told_about(&self, name: &str) -> Vec<String> {
-        let path = format!("/apis/events.k8s.io/v1/namespaces/default/events?fieldSelector=regarding.name={name}");
-        let list = self.plane.read(&path).await.unwrap();
-        let ours = list["items"].as_array().unwrap().iter().filter(|event| event["reportingController"] == "noderotation.io/noderotation");
+        let ours = self.events().await.into_iter().filter(|event| event["regarding"]["name"] == name);
         let mut reasons: Vec<String> = ours.map(|event| event["reason"].as_str().unwrap().to_owned()).collect();
         reasons.sort();
         reasons
@@ -162,37 +185,19 @@ impl Passes {
 
     /// The number of Events with this reason.
     pub async fn count(&self, reason: &str) -> usize {
-        self.events().await.iter().filter(|(told, _)| told == reason).count()
+        self.told(reason, "").await.len()
     }
-}
-
-impl Pass {
-    /// The lines of the log. Each must be a JSON object.
-    pub fn lines(&self) -> Vec<Value> {
-        self.log.lines().map(|line| serde_json::from_str(line).unwrap_or_else(|error| panic!("{error}: {line}"))).collect()
-    }
-
-    /// The log line with the summary of a pool.
-    pub fn summary(&self, pool: &str) -> Value {
-        let lines = self.lines();
-        let mut of_pool = lines.into_iter().filter(|line| line["nodepool"] == pool && line["action"].is_string());
-        let summary = of_pool.next().unwrap_or_else(|| panic!("no summary of {pool}:\n{}", self.log));
-        assert!(of_pool.next().is_none(), "several summaries of {pool}:\n{}", self.log);
-        summary
-    }
-
-    /// The result of a process that has ended.
-    pub fn of(output: Output) -> Self {
-        let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-        Self { code: output.status.code(), log: text(&output.stderr), stdout: text(&output.stdout) }
-    }
-}
-
-pub async fn json(api: &Api<DynamicObject>, name: &str) -> Value {
-    serde_json::to_value(api.get(name).await.unwrap()).unwrap()
 }
 
 /// One of our annotations on an object.
 pub fn annotation(object: &Value, key: &str) -> Option<String> {
     object["metadata"]["annotations"][format!("{PREFIX}{key}")].as_str().map(str::to_owned)
+}
+
+/// Checks these fields of an object. It may have others.
+#[track_caller]
+pub fn assert_has(object: &Value, fields: Value) {
+    for (field, value) in fields.as_object().unwrap() {
+        assert_eq!(object[field], *value, "{field} of {object:#}");
+    }
 }

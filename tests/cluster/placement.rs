@@ -7,15 +7,14 @@ use std::{collections::BTreeSet, path::Path, time::Duration};
 use chrono::TimeDelta;
 use control_plane::{ControlPlane, INSTANCE_TYPE, Options, Pool, Workload, one_in};
 use futures::future::join_all;
-use noderotation::api::time::to_annotation;
 use serde_json::{Value, json};
 
 use crate::{
+    admission::mutate,
     chronicle::{Chronicle, History},
-    hard_places::once,
-    passes::Passes,
-    policy::with,
-    pools::{LIMIT, name, pool},
+    passes::{LIMIT, Passes},
+    policy::{With, by_karpenter, once},
+    pools::pool,
 };
 
 pub const GPU: &str = "example.com/gpu";
@@ -165,7 +164,7 @@ async fn no_moved_pod_waits_for_a_node_and_no_node_too_many_comes() {
     let places: Vec<(&Row, usize, Place)> = ROWS.iter().map(|row| place(row, 0)).chain(plain).collect();
     let unready = Place::new("unready", "unready");
     let zone = json!({"matchExpressions": [{"key": ZONE, "operator": "In", "values": ["test-zone-c"]}]});
-    plane.apply_objects(&volume("data", &zone)).await.unwrap();
+    passes.apply(&volume("data", &zone)).await;
     let filling = join_all(places.iter().map(|(.., place)| place.fill(plane)));
     let due: Vec<String> = tokio::select! {
         (due, _) = async { tokio::join!(filling, unready.fill(plane)) } => due.concat(),
@@ -177,23 +176,18 @@ async fn no_moved_pod_waits_for_a_node_and_no_node_too_many_comes() {
     taint_new_nodes(plane, &["limited", "unlisted"]).await;
 
     let chronicle = Chronicle::begin(plane);
-    let asked = |policy: &str| with(once(policy), "ageThreshold", json!("100h"));
-    let requiring = |policy: &str, keys: &[&str]| with(asked(policy), "surge.matchNodeRequirements", json!({"required": keys}));
+    let asked = |policy: &str| once(policy).with("ageThreshold", "100h");
+    let requiring = |policy: &str, keys: &[&str]| asked(policy).with("surge.matchNodeRequirements", json!({"required": keys}));
     let policies = [asked("places"), requiring("volume", &[]), requiring("model", &[MODEL, FAMILY]), once("unready")];
-    plane.apply_objects(&policies).await.unwrap();
-    let request = format!("noderotation.io/rotate-requested={}", to_annotation(passes.server_time().await));
-    let due: Vec<&str> = due.iter().map(String::as_str).collect();
-    plane.run_kubectl(&[&["annotate", "nodeclaim"], &due[..], &[&request]].concat(), "").await.unwrap();
+    passes.apply(&policies).await;
+    passes.request(&due.join(" ")).await;
     let expected: Vec<_> = places.iter().map(|(.., place)| (place.pool.name(), json!({"success": 1}))).collect();
     tokio::select! {
         _ = passes.until_totals(&expected) => {}
         () = run_agent(&passes, true) => unreachable!(),
     }
-    let all_bound = async || {
-        let pods = plane.read("/api/v1/namespaces/default/pods").await?;
-        Ok(pods["items"].as_array().unwrap().iter().all(|pod| pod["spec"]["nodeName"].is_string()))
-    };
-    plane.wait_for("every Pod has a Node", LIMIT, all_bound).await.unwrap();
+    let is_bound = |pod: &Value| pod["spec"]["nodeName"].is_string();
+    passes.wait_for("every Pod has a Node", async || passes.items("/api/v1/namespaces/default/pods").await.iter().all(is_bound)).await;
     compare(&chronicle.history().await, &places);
     tells(&passes).await;
     passes.assert_rights_sufficed();
@@ -235,7 +229,7 @@ async fn tells(passes: &Passes) {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
 async fn marks_need_no_rule_of_ours_for_these_situations() {
-    let passes = crate::marks::start().await;
+    let passes = Passes::quick().await;
     let rows = ROWS.iter().filter(|row| ["choice", "label", "type", "slots", "slot", "port", "apart"].contains(&row.name));
     // The oldest provider has only its own instance types, with 16 Pod slots for each cpu.
     let place = |row: &Row, place: Place| match row.name {
@@ -250,9 +244,9 @@ async fn marks_need_no_rule_of_ours_for_these_situations() {
     lose_the_node_class(&passes).await;
     taint_new_nodes(&passes.plane, &["limited"]).await;
     let chronicle = Chronicle::begin(&passes.plane);
-    passes.plane.apply_objects(&[crate::marks::by_karpenter("places", 1)]).await.unwrap();
-    passes.kubectl(&format!("annotate nodeclaim {} noderotation.io/rotate-requested=2000-01-01T00:00:00Z", due.join(" "))).await;
-    passes.until("the taint is told", LIMIT, async |_| passes.count("StartupTaintUnlisted").await == 1).await;
+    passes.apply(&[by_karpenter("places", 1)]).await;
+    passes.request(&due.join(" ")).await;
+    passes.until("the taint is told", async || passes.count("StartupTaintUnlisted").await == 1).await;
     passes.kubectl("delete deployment limited").await;
     passes.until_totals(&places.iter().map(|(row, ..)| (row.name, json!({"success": 1}))).collect::<Vec<_>>()).await;
     compare(&chronicle.history().await, &places);
@@ -262,7 +256,7 @@ async fn marks_need_no_rule_of_ours_for_these_situations() {
 /// The NodePool is not Ready, as if its NodeClass had lost its subnets.
 async fn lose_the_node_class(passes: &Passes) {
     let patch = json!({"spec": {"template": {"spec": {"nodeClassRef": {"name": "nowhere"}}}}}).to_string();
-    passes.plane.run_kubectl(&["patch", "nodepool", "unready", "--type=merge", "-p", &patch], "").await.unwrap();
+    passes.kubectl(&format!("patch nodepool unready --type=merge -p {patch}")).await;
     let unready = async || {
         let pool = passes.pool("unready").await;
         let conditions = pool["status"]["conditions"].as_array().unwrap();
@@ -363,11 +357,7 @@ async fn run_agent(passes: &Passes, is_late: bool) {
     loop {
         runs = runs || (passes.claims("unlisted").await.len() == 3 && passes.count("StartupTaintUnlisted").await == 2);
         if runs {
-            let nodes = passes.plane.read("/api/v1/nodes").await.unwrap();
-            for node in nodes["items"].as_array().unwrap().iter().filter(|node| node["spec"]["taints"].to_string().contains(STARTING)) {
-                // The Node may be gone.
-                let _ = passes.plane.run_kubectl(&["taint", "node", &name(node), &format!("{STARTING}-")], "").await;
-            }
+            passes.untaint(STARTING).await;
         }
         tokio::time::sleep(Duration::from_millis(500)).await;
     }
@@ -378,26 +368,12 @@ async fn taint_new_nodes(plane: &ControlPlane, pools: &[&str]) {
     let taint =
         format!("[JSONPatch{{op: 'add', path: '/spec/taints/-', value: Object.spec.taints{{key: '{STARTING}', effect: 'NoSchedule'}}}}]");
     let of_pools = format!("object.metadata.?labels[?'karpenter.sh/nodepool'].orValue('') in {pools:?}");
-    let rule = json!({"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["nodes"]});
-    let policy = json!({
-        "apiVersion": "admissionregistration.k8s.io/v1", "kind": "MutatingAdmissionPolicy", "metadata": {"name": "agent"},
-        "spec": {
-            "matchConstraints": {"resourceRules": [rule]}, "matchConditions": [{"name": "pools", "expression": of_pools}],
-            "failurePolicy": "Fail", "reinvocationPolicy": "Never",
-            "mutations": [{"patchType": "JSONPatch", "jsonPatch": {"expression": taint}}],
-        },
-    });
-    let binding = json!({
-        "apiVersion": "admissionregistration.k8s.io/v1", "kind": "MutatingAdmissionPolicyBinding", "metadata": {"name": "agent"},
-        "spec": {"policyName": "agent"},
-    });
-    plane.apply_objects(&[policy, binding]).await.unwrap();
+    plane.apply_objects(&mutate("agent", "nodes", &of_pools, &taint)).await.unwrap();
     let other = json!([{"key": "test/other", "effect": "NoSchedule"}]);
     let node = json!({
         "apiVersion": "v1", "kind": "Node", "metadata": {"name": "probe", "labels": {"karpenter.sh/nodepool": pools[0]}}, "spec": {"taints": other},
     });
-    let arguments = ["create", "--dry-run=server", "-f", "-", "-o", "json"];
-    let works = async || Ok(plane.run_kubectl(&arguments, &node.to_string()).await?.contains(STARTING));
+    let works = async || Ok(plane.admits("/api/v1/nodes", &node).await?.to_string().contains(STARTING));
     plane.wait_for("new Nodes have the taint", LIMIT, works).await.unwrap();
 }
 

@@ -1,6 +1,10 @@
 //! Policies for tests, as JSON.
 
+use chrono::{DurationRound, TimeDelta};
+use noderotation::{api::time::Time, kube::clock::Clock};
 use serde_json::{Value, json};
+
+pub const POLICIES: &str = "/apis/noderotation.io/v1alpha1/rotationpolicies";
 
 /// A RotationPolicy for the pools with the label `rotate: <name>`. Its window is always open, and its times are short.
 pub fn policy(name: &str) -> Value {
@@ -17,12 +21,53 @@ pub fn policy(name: &str) -> Value {
     })
 }
 
-/// Changes one field of a policy, by its path below `spec`. `null` removes the field.
-pub fn with(mut policy: Value, path: &str, value: Value) -> Value {
-    let mut field = &mut policy["spec"];
-    for key in path.split('.') {
-        field = &mut field[key];
+pub trait With {
+    /// Changes one field of a policy, by its path below `spec`. `null` removes the field.
+    fn with(self, path: &str, value: impl Into<Value>) -> Self;
+}
+
+impl With for Value {
+    fn with(mut self, path: &str, value: impl Into<Value>) -> Self {
+        *path.split('.').fold(&mut self["spec"], |field, key| &mut field[key]) = value.into();
+        self
     }
-    *field = value;
+}
+
+/// A policy whose pool rests after one success.
+pub fn once(name: &str) -> Value {
+    policy(name).with("surge.cooldownAfter", "1h")
+}
+
+/// A policy under which no node is due by age.
+pub fn by_placeholder(name: &str) -> Value {
+    policy(name).with("ageThreshold", "100h")
+}
+
+pub fn by_karpenter(name: &str, at_once: u32) -> Value {
+    by_placeholder(name).with("surge", json!({"by": "Karpenter", "atOnce": at_once, "readyTimeout": "3m", "provisioningEstimate": "20s"}))
+}
+
+/// The same policy with a daily window of an hour, which ends at this time.
+pub fn ending(mut policy: Value, end: Time) -> Value {
+    let window = &mut policy["spec"]["maintenanceWindows"][0];
+    [window["start"], window["end"]] = [end - TimeDelta::hours(1), end].map(|time| json!(time.format("%R").to_string()));
     policy
+}
+
+/// Nodes that live for an hour are due after 5 seconds. They have this many chances from then on, one every 2 seconds.
+pub fn with_chances(name: &str, chances: u64) -> Value {
+    // The drain may take 30 s, and passes 8 s.
+    let ready_timeout = 3600 - 5 - 2 * chances - 38;
+    let policy = policy(name).with("ageThreshold", "auto").with("minRotationChances", chances);
+    policy.with("surge.readyTimeout", format!("{ready_timeout}s")).with("surge.drainTimeout", "30s")
+}
+
+/// The API server runs on this machine, so this is its time, too.
+pub fn now() -> Time {
+    Clock::local().now()
+}
+
+/// The first whole minute that is at least so many seconds ahead.
+pub fn minute_after(seconds: i64) -> Time {
+    (now() + TimeDelta::seconds(seconds + 60)).duration_trunc(TimeDelta::minutes(1)).unwrap()
 }

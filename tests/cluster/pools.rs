@@ -1,16 +1,13 @@
 //! Several pools in one test. Each has a policy of the same name. These functions stop their replacements, read their
 //! Events, and make the checks at the end of a test.
 
-use std::time::Duration;
-
-use control_plane::{ControlPlane, Pool, Workload, has_condition};
-use noderotation::api::time::{Time, parse_annotation};
+use control_plane::{ControlPlane, Pool, Workload};
 use serde_json::{Value, json};
 
-use crate::passes::{NAMESPACE, Pass, Passes, annotation, json};
-
-/// The time limit for anything that must happen, on a busy machine.
-pub const LIMIT: Duration = Duration::from_secs(400);
+use crate::{
+    passes::{LIMIT, OUR_PODS, Passes, annotation},
+    shell::Pass,
+};
 
 /// A pool that the policy of the same name selects.
 pub fn pool(name: &str) -> Pool {
@@ -41,10 +38,22 @@ pub async fn allow(plane: &ControlPlane, workload: &Workload, away: u32) {
     plane.apply_objects(&[budget]).await.unwrap();
 }
 
+/// A workload with the name of its pool. Each Pod needs a Node of its own.
+pub fn large(pool: &str, replicas: u32) -> Workload {
+    Workload::new(pool, pool).cpu("5").replicas(replicas)
+}
+
 impl Passes {
+    /// Creates a pool with one Node for each Pod.
+    pub async fn launch(&self, pool: &Pool, workload: &Workload) {
+        self.install(pool).await;
+        self.deploy(workload).await;
+        self.plane.wait_for_claims(pool.name(), workload.replica_count() as usize, "Initialized").await.unwrap();
+    }
+
     /// Waits until a drain of the pool begins, and then blocks it. A node that is held earlier isn't drained.
     pub async fn block_drain(&self, pool: &str, workload: &Workload) {
-        self.until("a drain begins", LIMIT, async |_| self.pool_annotation(pool, "draining-at").await.is_some()).await;
+        self.until("a drain begins", async || self.pool_annotation(pool, "draining-at").await.is_some()).await;
         allow(&self.plane, workload, 0).await;
         let path = format!("/apis/policy/v1/namespaces/default/poddisruptionbudgets/{}", workload.name());
         let rests = async || {
@@ -52,11 +61,6 @@ impl Passes {
             Ok(["currentHealthy", "desiredHealthy"].iter().all(|count| budget["status"][count] == workload.replica_count()))
         };
         self.plane.wait_for("the evicted Pod is back", LIMIT, rests).await.unwrap();
-    }
-
-    /// Runs `kubectl` with these words as its arguments.
-    pub async fn kubectl(&self, words: &str) -> String {
-        self.plane.run_kubectl(&words.split(' ').collect::<Vec<_>>(), "").await.unwrap()
     }
 
     /// The NodeClaims of a pool, as JSON.
@@ -92,26 +96,34 @@ impl Passes {
         self.pool_annotation(pool, "active-rotation").await
     }
 
+    /// The name of a NodeClaim's Node.
+    pub async fn node(&self, claim: &str) -> String {
+        self.claim(claim).await.unwrap()["status"]["nodeName"].as_str().unwrap().to_owned()
+    }
+
     /// The parts of a NodeClaim's Node that a rotation may change.
     pub async fn marks(&self, claim: &str) -> Value {
-        let claim = json(&self.plane.node_claims(), claim).await;
-        let node = self.plane.read(&format!("/api/v1/nodes/{}", claim["status"]["nodeName"].as_str().unwrap())).await.unwrap();
+        let node = self.read(&format!("/api/v1/nodes/{}", self.node(claim).await)).await;
         let meta = &node["metadata"];
         json!({"annotations": meta["annotations"], "labels": meta["labels"], "unschedulable": node["spec"]["unschedulable"]})
     }
 
-    /// Status, reason and message of a policy's condition `Ready`.
-    pub async fn verdict(&self, policy: &str) -> (String, String, String) {
-        let status = self.status(policy).await;
-        let ready = status["conditions"].as_array().and_then(|all| all.iter().find(|one| one["type"] == "Ready")).cloned();
-        let text = |key: &str| ready.as_ref().and_then(|ready| ready[key].as_str()).unwrap_or_default().to_owned();
-        (text("status"), text("reason"), text("message"))
-    }
-
     /// The messages of Events with this reason that contain this text, oldest first.
     pub async fn told(&self, reason: &str, about: &str) -> Vec<String> {
-        let told = self.events().await.into_iter();
-        told.filter(|(told, note)| told == reason && note.contains(about)).map(|(_, note)| note).collect()
+        let told = self.events().await.into_iter().filter(|event| event["reason"] == reason);
+        told.map(|event| event["note"].as_str().unwrap().to_owned()).filter(|note| note.contains(about)).collect()
+    }
+
+    /// The message of the only such Event.
+    pub async fn told_once(&self, reason: &str, about: &str) -> String {
+        let mut told = self.told(reason, about).await;
+        assert_eq!(told.len(), 1, "{reason} about {about:?}: {told:?}");
+        told.remove(0)
+    }
+
+    /// Asks for the rotation of NodeClaims, given as for `kubectl`.
+    pub async fn request(&self, claims: &str) {
+        self.kubectl(&format!("annotate nodeclaims {claims} noderotation.io/rotate-requested=2000-01-01T00:00:00Z")).await;
     }
 
     /// Deletes a NodeClaim, as somebody else would.
@@ -122,7 +134,7 @@ impl Passes {
     /// Runs passes until the counters of these pools have these values.
     pub async fn until_totals(&self, expected: &[(&str, Value)]) -> Vec<Pass> {
         let what = format!("the totals are {expected:?}");
-        self.until(&what, LIMIT, async |_| {
+        self.until(&what, async || {
             for (pool, expected) in expected {
                 if self.outcomes(pool).await != *expected {
                     return false;
@@ -140,17 +152,6 @@ impl Passes {
         counters.map(|(name, count)| (name.clone(), count.clone())).collect()
     }
 
-    /// Runs some passes. Each must succeed.
-    pub async fn idle(&self, count: usize) -> Vec<Pass> {
-        let mut passes = Vec::new();
-        for _ in 0..count {
-            let pass = self.pass().await;
-            assert_eq!(pass.code, Some(0), "{}", pass.log);
-            passes.push(pass);
-        }
-        passes
-    }
-
     /// Each test ends with this check: only counters and the times of pauses are left, there is no placeholder, and the
     /// counters are right.
     pub async fn assert_settled(&self, expected: &[(&str, Value)]) {
@@ -165,27 +166,7 @@ impl Passes {
 
     /// The names of the Pods in the program's namespace.
     pub async fn placeholders(&self) -> Vec<String> {
-        let list = self.plane.read(&format!("/api/v1/namespaces/{NAMESPACE}/pods")).await.unwrap();
-        list["items"].as_array().unwrap().iter().map(name).collect()
-    }
-
-    /// The API server's clock.
-    pub async fn server_time(&self) -> Time {
-        let review = self.plane.run_kubectl(&["create", "token", "noderotation", "-n", NAMESPACE, "-o", "json"], "").await.unwrap();
-        let review: Value = serde_json::from_str(&review).unwrap();
-        parse_annotation(review["metadata"]["creationTimestamp"].as_str().unwrap()).unwrap()
-    }
-
-    /// All writes of the program, oldest first, as `verb resource name`. Reads and dry runs are left out.
-    pub fn writes(&self) -> Vec<String> {
-        let writes = self.requests().into_iter().filter(|request| request.is_write() && !request.is_dry_run);
-        writes.map(|write| format!("{} {} {}", write.verb, write.resource, write.name)).collect()
-    }
-
-    /// The verbs of the program's writes to one object, oldest first.
-    pub fn writes_on(&self, resource: &str, name: &str) -> Vec<String> {
-        let of_object = format!(" {resource} {name}");
-        self.writes().iter().filter_map(|write| write.strip_suffix(&of_object)).map(str::to_owned).collect()
+        self.items(OUR_PODS).await.iter().map(name).collect()
     }
 }
 
@@ -196,20 +177,4 @@ pub fn name(object: &Value) -> String {
 /// True if somebody has deleted the object.
 pub fn is_deleting(object: &Value) -> bool {
     object["metadata"]["deletionTimestamp"].is_string()
-}
-
-/// True if a NodeClaim has this condition.
-pub fn is(claim: &Value, condition: &str) -> bool {
-    has_condition(claim, condition)
-}
-
-/// The steps of passes on a pool, as log lines.
-pub fn said(passes: &[Pass], pool: &str) -> Vec<String> {
-    let of_pool = format!("nodepool=\"{pool}\"");
-    passes
-        .iter()
-        .flat_map(|pass| pass.log.lines())
-        .filter(|line| line.contains(&of_pool) && line.contains("action="))
-        .map(str::to_owned)
-        .collect()
 }

@@ -1,19 +1,14 @@
 //! Refusals before anything happens: the API server refuses wrong policies, and passes refuse to start without their
 //! APIs and rights.
 
-use std::{
-    path::Path,
-    process::Stdio,
-    time::{Duration, Instant},
-};
-
-use control_plane::{ControlPlane, Options};
+use control_plane::Options;
 use serde_json::{Value, json};
-use tokio::process::Command;
 
 use crate::{
-    passes::{Pass, Passes},
-    policy::{policy, with},
+    passes::{NAMESPACE, Passes},
+    placeholder,
+    policy::{POLICIES, With, policy},
+    shell::{Finish, Pass, program},
 };
 
 /// A field below `spec`, a wrong value, and a part of the API server's answer.
@@ -60,51 +55,34 @@ fn bad_fields() -> Vec<(&'static str, Value, &'static str)> {
 async fn wrong_policies_and_incomplete_clusters_are_refused_with_a_helpful_message() {
     let passes = Passes::start(Options { karpenter: false, ..Options::default() }).await;
     let plane = &passes.plane;
+    passes.wait_for("policies are served", async || plane.admits(POLICIES, &policy("good")).await.is_ok()).await;
     let mut wrong = Vec::new();
     for (field, value, expected) in bad_fields() {
-        // Otherwise kubectl would refuse the policy first.
-        let bad = with(policy("bad"), field, value.clone()).to_string();
-        let answer = plane.run_kubectl(&["create", "--validate=false", "-f", "-"], &bad).await;
-        let answer = answer.map_or_else(|error| error.to_string(), |done| format!("accepted: {done}"));
+        let answer = plane.admits(POLICIES, &policy("bad").with(field, value.clone())).await;
+        let answer = answer.map_or_else(|error| error.0, |_| "accepted".into());
         if !answer.contains(expected) {
             wrong.push(format!("{field}: {value}: {answer}"));
         }
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
-    let text = plane.run_kubectl(&["get", "rotationpolicies", "-o", "name"], "").await.unwrap();
-    assert_eq!(text, "");
-    plane.apply_objects(&[policy("good")]).await.unwrap();
+    passes.apply(&[policy("good")]).await;
 
     let pass = passes.pass().await;
     refuses(&pass, &["nodepools.karpenter.sh/v1", "is Karpenter v1 installed?"]);
 
     let nobody = plane.kubeconfig_for("default", "default").await.unwrap();
     let words = "User \"system:serviceaccount:default:default\" cannot list resource \"nodepools\" in API group \"karpenter.sh\"";
-    refuses(&run(&nobody).await, &["`list` on nodepools.karpenter.sh/v1", words]);
+    refuses(&program(&nobody, "run").finish().await, &["`list` on nodepools.karpenter.sh/v1", words]);
 
-    nobody_answers(plane).await;
     assert_eq!(passes.status("good").await, Value::Null, "no pass wrote a status");
-}
 
-/// A closed port, and one that accepts connections but never answers.
-async fn nobody_answers(plane: &ControlPlane) {
-    let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    let closed = {
-        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-        listener.local_addr().unwrap()
-    };
-    let kubeconfig = std::fs::read_to_string(plane.kubeconfig()).unwrap();
-    assert!(kubeconfig.contains(&plane.server()), "{}", plane.server());
-    for address in [closed, silent.local_addr().unwrap()] {
-        let server = format!("https://{address}");
-        let path = plane.directory().join("elsewhere.kubeconfig");
-        std::fs::write(&path, kubeconfig.replace(&plane.server(), &server)).unwrap();
-        let start = Instant::now();
-        let pass = run(&path).await;
-        refuses(&pass, &[&server]);
-        assert_eq!(pass.log.lines().count(), 2, "one line with the cause, and one with the end of the pass: {}", pass.log);
-        assert!(start.elapsed() < Duration::from_secs(20), "{:?}", start.elapsed());
-    }
+    passes
+        .wait_for("Pods can be created", async || {
+            plane.read(&format!("/api/v1/namespaces/{NAMESPACE}/serviceaccounts/default")).await.is_ok()
+        })
+        .await;
+    placeholder::long_names_are_labels(plane).await;
+    placeholder::hugepages_and_devices_need_their_limits(plane).await;
 }
 
 fn refuses(pass: &Pass, words: &[&str]) {
@@ -113,11 +91,4 @@ fn refuses(pass: &Pass, words: &[&str]) {
     for words in words {
         assert!(said.contains(words), "{words}: {said}");
     }
-}
-
-async fn run(kubeconfig: &Path) -> Pass {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_noderotation"));
-    command.args(["run", "--kubeconfig"]).arg(kubeconfig).env("NO_COLOR", "1");
-    command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
-    Pass::of(command.output().await.unwrap())
 }

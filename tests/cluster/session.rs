@@ -1,8 +1,8 @@
 //! Leases and Events at the limits of a real API server. No API server in memory can prove this.
 
-use std::{collections::BTreeSet, path::Path, time::Duration};
+use std::time::Duration;
 
-use control_plane::ControlPlane;
+use kube::Client;
 use noderotation::{
     api::{events::Reason, keys},
     cluster::{Cluster, Failure},
@@ -14,46 +14,47 @@ use noderotation::{
     },
     rotation::notice::{Notice, Regarding},
 };
-use serde_json::json;
+use serde_json::{Value, json};
 
-async fn open(kubeconfig: &Path) -> Result<Session, Failure> {
-    let target = Target { kubeconfig: Some(kubeconfig.into()), ..Target::default() };
+use crate::passes::{NAMESPACE, Passes, assert_has};
+
+pub async fn open(client: Client) -> Session {
     let terms = Terms {
-        namespace: keys::DEFAULT_NAMESPACE.into(),
+        namespace: NAMESPACE.into(),
         deadline: Duration::from_secs(50),
         request_timeout: None,
         apart: chrono::TimeDelta::MAX,
         stop: Stop::never(),
     };
-    Session::open(connect(&target).await.unwrap(), terms).await
+    Session::open(client, terms).await.unwrap()
 }
 
-async fn lease(plane: &ControlPlane) -> serde_json::Value {
-    let text = plane.run_kubectl(&["get", "lease", "noderotation", "-n", keys::DEFAULT_NAMESPACE, "-o", "json"], "").await.unwrap();
-    serde_json::from_str::<serde_json::Value>(&text).unwrap()["spec"].clone()
+async fn lease(passes: &Passes) -> Value {
+    passes.read(&format!("/apis/coordination.k8s.io/v1/namespaces/{NAMESPACE}/leases/noderotation")).await
 }
 
-pub async fn edge_cases(plane: &ControlPlane) {
-    let kubeconfig = plane.kubeconfig_for(keys::DEFAULT_NAMESPACE, keys::PROGRAM).await.unwrap();
+pub async fn edge_cases(passes: &Passes) {
+    let kubeconfig = passes.plane.kubeconfig_for(NAMESPACE, keys::PROGRAM).await.unwrap();
+    let client = connect(&Target { kubeconfig: Some(kubeconfig), ..Target::default() }).await.unwrap();
     // A new Lease, because one without a time counts from its creation.
-    plane.run_kubectl(&["delete", "lease", "noderotation", "-n", keys::DEFAULT_NAMESPACE], "").await.unwrap();
-    leases(plane, &kubeconfig).await;
-    broken_leases(plane, &kubeconfig).await;
-    let mut session = open(&kubeconfig).await.unwrap();
+    passes.delete_lease().await;
+    leases(passes, &client).await;
+    broken_leases(passes, &client).await;
+    let mut session = open(client).await;
     assert_eq!(session.take_lease(Duration::ZERO).await, Ok(None));
-    events(plane, &session, "other", "uid").await;
+    events(passes, &session, "other", "uid").await;
     session.close(None).await;
-    assert_eq!(lease(plane).await["holderIdentity"], "");
-    let audit = std::fs::read_to_string(plane.audit_log()).unwrap();
+    assert_eq!(lease(passes).await["spec"]["holderIdentity"], "");
+    let audit = std::fs::read_to_string(passes.plane.audit_log()).unwrap();
     assert!(audit.contains(concat!("\"userAgent\":\"noderotation/", env!("CARGO_PKG_VERSION"))));
 }
 
-async fn leases(plane: &ControlPlane, kubeconfig: &Path) {
-    let (mut first, mut second) = (open(kubeconfig).await.unwrap(), open(kubeconfig).await.unwrap());
+async fn leases(passes: &Passes, client: &Client) {
+    let (mut first, mut second) = (open(client.clone()).await, open(client.clone()).await);
     assert_eq!(first.take_lease(Duration::ZERO).await, Ok(None));
     let held = second.take_lease(Duration::ZERO).await.unwrap().unwrap();
-    let stored = lease(plane).await;
-    assert_eq!((&stored["holderIdentity"], &stored["leaseDurationSeconds"]), (&json!(held.by), &json!(60)));
+    let stored = &lease(passes).await["spec"];
+    assert_has(stored, json!({"holderIdentity": held.by, "leaseDurationSeconds": 60}));
     let anchor = Effect::Pool("web".into(), PoolWrite::Anchor { claim: "x".into(), at: second.now(), failed_at: None, is_fallback: false });
     assert!(matches!(second.apply(&anchor).await, Err(Failure::LeaseLost(_))));
     first.close(None).await;
@@ -62,15 +63,15 @@ async fn leases(plane: &ControlPlane, kubeconfig: &Path) {
 }
 
 /// Broken Leases: some are stored by the API server, and some are refused.
-async fn broken_leases(plane: &ControlPlane, kubeconfig: &Path) {
-    let store = async |metadata: serde_json::Value, spec: serde_json::Value| {
+async fn broken_leases(passes: &Passes, client: &Client) {
+    let store = async |metadata: Value, spec: Value| {
         let mut lease = json!({"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": metadata, "spec": spec});
         lease["metadata"]["name"] = json!("noderotation");
-        lease["metadata"]["namespace"] = json!(keys::DEFAULT_NAMESPACE);
-        plane.run_kubectl(&["replace", "--validate=false", "-f", "-"], &lease.to_string()).await.map_err(|error| error.to_string())
+        lease["metadata"]["namespace"] = json!(NAMESPACE);
+        passes.plane.run_kubectl(&["replace", "--validate=false", "-f", "-"], &lease.to_string()).await
     };
     let take = async || {
-        let mut session = open(kubeconfig).await.unwrap();
+        let mut session = open(client.clone()).await;
         let held = session.take_lease(Duration::ZERO).await.unwrap();
         session.close(None).await;
         held
@@ -102,24 +103,20 @@ async fn broken_leases(plane: &ControlPlane, kubeconfig: &Path) {
     // A Lease that is being deleted is used until it is gone. Labels of others stay.
     let metadata = json!({"labels": {"team": "a"}, "finalizers": ["example.com/slow"]});
     store(metadata, json!({"holderIdentity": "", "leaseTransitions": 7})).await.unwrap();
-    plane.run_kubectl(&["delete", "lease", "noderotation", "-n", keys::DEFAULT_NAMESPACE, "--wait=false"], "").await.unwrap();
+    passes.delete_lease().await;
     assert_eq!(take().await, None);
-    let label = ["get", "lease", "noderotation", "-n", keys::DEFAULT_NAMESPACE, "-o", "jsonpath={.metadata.labels.team}"];
-    assert_eq!(plane.run_kubectl(&label, "").await.unwrap(), "a");
-    assert_eq!(lease(plane).await["leaseTransitions"], 8);
+    assert_eq!(lease(passes).await["metadata"]["labels"]["team"], "a");
+    assert_eq!(lease(passes).await["spec"]["leaseTransitions"], 8);
     store(json!({"labels": {"team": "a"}}), json!({"holderIdentity": ""})).await.unwrap();
     assert_eq!(take().await, None, "the Lease is gone, and a new one is created");
 }
 
-async fn events(plane: &ControlPlane, session: &Session, claim: &str, uid: &str) {
+async fn events(passes: &Passes, session: &Session, claim: &str, uid: &str) {
     let regarding = Regarding { kind: "NodeClaim", name: claim.into(), uid: uid.into() };
     let condition = Notice::new(Reason::ShortLead, regarding.clone(), "web", "x".repeat(3000));
     let transition = Notice::new(Reason::RotationExpired, Regarding { uid: String::new(), ..regarding }, "web", "gone".into());
     for _ in 0..2 {
         session.tell(&[condition.clone(), transition.clone()]).await;
     }
-    let selector = format!("--field-selector=involvedObject.name={claim},reportingComponent={}", keys::REPORTING_CONTROLLER);
-    let text = plane.run_kubectl(&["get", "events", "-n", "default", &selector, "-o", "jsonpath={.items[*].reason}"], "").await.unwrap();
-    assert_eq!(BTreeSet::from_iter(text.split(' ')), BTreeSet::from(["RotationExpired", "ShortLead"]));
-    assert_eq!(text.split(' ').count(), 2);
+    assert_eq!(passes.told_about(claim).await, ["RotationExpired", "ShortLead"]);
 }

@@ -1,15 +1,14 @@
 //! Tenants with very large Pods and budgets can't use up the memory or the time of a pass.
 
-use std::time::Duration;
-
-use control_plane::{Options, one_in, peak_memory};
+use control_plane::{one_in, peak_memory};
 use futures::future::join_all;
 use serde_json::{Value, json};
 
 use crate::{
-    passes::{Pass, Passes},
-    policy::policy,
+    passes::Passes,
+    policy::{With, policy},
     pools::{fill, pool},
+    shell::Pass,
 };
 
 /// Each has a namespace, and Pods on the only node of a pool of the same name.
@@ -41,7 +40,7 @@ fn objects(tenant: &str, node: &Value) -> Vec<Value> {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
 async fn another_pool_rotates_beside_very_large_objects() {
-    let passes = Passes::start(Options { pod_ready_delay: Duration::ZERO, ..Options::default() }).await.with(&["--log-format", "json"]);
+    let passes = Passes::quick().await.with(&["--log-format", "json"]);
     let (plane, pools) = (&passes.plane, [&TENANTS[..], &["web"]].concat());
     join_all(pools.iter().map(async |name| fill(plane, &pool(name), 1, 1).await)).await;
     for tenant in TENANTS {

@@ -2,13 +2,16 @@
 
 use std::{fs, path::Path, process::Command};
 
-use control_plane::{ControlPlane, one_in};
+use control_plane::{ControlPlane, has_condition, one_in};
 use noderotation::api::karpenter::TEMPLATE_DRIFT;
 use rand::{Rng, SeedableRng, rngs::StdRng};
 use serde_json::{Value, json};
 
 use super::files::mutated;
-use crate::pools::{LIMIT, fill, is, is_deleting, pool};
+use crate::{
+    passes::{LIMIT, assert_has},
+    pools::{fill, is_deleting, pool},
+};
 
 const POLICY: &str = r#"{apiVersion: noderotation.io/v1alpha1, kind: RotationPolicy, metadata: {name: all}, spec: {
   nodePoolSelector: {matchExpressions: [{key: team, operator: Exists}]},
@@ -115,10 +118,10 @@ pub async fn only_the_advised_pool_keeps_its_node(plane: &ControlPlane) {
     let is_replaced = async || Ok(claims("control").await.iter().any(|claim| claim["spec"]["expireAfter"] == "480h"));
     plane.wait_for("Karpenter replaces the node of the control", LIMIT, is_replaced).await.unwrap();
     let kept = claims("advised").await;
-    assert!(matches!(&kept[..], [old] if is(old, "Drifted") && !is_deleting(old)), "{kept:?}");
+    assert!(matches!(&kept[..], [old] if has_condition(old, "Drifted") && !is_deleting(old)), "{kept:?}");
 }
 
 pub fn forecast_without_our_crd(plane: &ControlPlane) {
     let forecast = told(plane.directory(), &format!("simulate --from-cluster --days 1 --kubeconfig {}", plane.kubeconfig().display()));
-    assert_eq!((&forecast["pools"][0]["name"], &forecast["pools"][0]["nodes"]), (&json!("advised"), &json!(1)));
+    assert_has(&forecast["pools"][0], json!({"name": "advised", "nodes": 1}));
 }

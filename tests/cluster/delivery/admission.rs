@@ -64,8 +64,9 @@ async fn a_stolen_token_can_only_make_the_changes_of_a_pass() {
     plane.apply_kustomization(&root().join("kustomize/without-cronjob")).await.unwrap();
     plane.part_filled_fleet(&Pool::new("web").limits(json!({"cpu": "100"})), 1).await.unwrap();
     for (kind, patch, message) in patches() {
-        let name = plane.run_kubectl(&["get", kind, "--output=name"], "").await.unwrap();
-        refused(&plane, &["patch", name.trim(), "--type=merge", "--patch", &patch.to_string()], "", message).await;
+        let group = if kind == "nodes" { "api" } else { "apis/karpenter.sh" };
+        let name = crate::pools::name(&plane.read(&format!("/{group}/v1/{kind}")).await.unwrap()["items"][0]);
+        refused(&plane, &["patch", kind, &name, "--type=merge", "--patch", &patch.to_string()], "", message).await;
     }
     for (field, value, message) in specs() {
         let mut pod = placeholder("x");
@@ -105,7 +106,7 @@ pub async fn refused_as(plane: &ControlPlane, user: &[&str], arguments: &[&str],
     plane.run_kubectl(&arguments, input).await.unwrap();
     let arguments = [&arguments[..], user].concat();
     let tried = async || match plane.run_kubectl(&arguments, input).await {
-        Err(error) if error.to_string().contains(message) => Ok(true),
+        Err(error) if error.0.contains(message) => Ok(true),
         other => other.map(|_| false),
     };
     plane.wait_for(message, Duration::from_secs(30), tried).await.unwrap();

@@ -3,22 +3,27 @@
 
 use std::{process::Command, time::Duration};
 
-use control_plane::{Alertmanager, Options, Pool, Prometheus, Pushgateway};
+use control_plane::{Alertmanager, Prometheus, Pushgateway};
 use serde_json::{Value, json};
 
 use super::{root, webhook::Webhook};
 use crate::{
     passes::Passes,
-    policy::{policy, with},
+    policy::{With, policy},
+    pools::pool,
 };
 
 const CONFLICT: &str = "NoderotationPolicyConflict";
 const NO_SUCCESS: &str = "NoderotationNoSuccessfulPass";
 const ABSENT: &str = "NoderotationPassAbsent";
 
+fn shipped(file: &str) -> String {
+    std::fs::read_to_string(root().join("kustomize/overlays/monitoring").join(file)).unwrap()
+}
+
 /// The shipped rules, with seconds instead of minutes.
 fn quick_rules() -> String {
-    let mut rules = std::fs::read_to_string(root().join("kustomize/overlays/monitoring/rules.yaml")).unwrap();
+    let mut rules = shipped("rules.yaml");
     let seconds = [
         ("> 900", "> 25"),
         ("[1d:1m]", "[10m:1s]"),
@@ -37,8 +42,7 @@ fn quick_rules() -> String {
 
 #[test]
 fn each_alert_fires_when_it_should_and_only_then() {
-    let rules: Value =
-        serde_yaml_ng::from_str(&std::fs::read_to_string(root().join("kustomize/overlays/monitoring/rules.yaml")).unwrap()).unwrap();
+    let rules: Value = serde_yaml_ng::from_str(&shipped("rules.yaml")).unwrap();
     let tests: Value =
         serde_yaml_ng::from_str(&std::fs::read_to_string(root().join("tests/cluster/delivery/alerts.yaml")).unwrap()).unwrap();
     let folder = tempfile::tempdir().unwrap();
@@ -71,8 +75,7 @@ fn each_alert_fires_when_it_should_and_only_then() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
 async fn alerts_reach_a_webhook_when_passes_fail_and_end_after_the_repair() {
-    let options = Options { pod_ready_delay: Duration::ZERO, ..Options::default() };
-    let (passes, gateway) = tokio::join!(Passes::start(options), Pushgateway::start());
+    let (passes, gateway) = tokio::join!(Passes::quick(), Pushgateway::start());
     let mut gateway = gateway.unwrap();
     let passes = passes.with(&["--pushgateway", &gateway.url(), "--grouping", "cluster=blue"]);
     let webhook = Webhook::start().await;
@@ -103,7 +106,7 @@ fn push(gateway: &Pushgateway, cluster: &str, method: &str, text: &str) {
 
 /// Scrapes as the operator does for the shipped ServiceMonitor.
 fn scrape(gateway: &Pushgateway) -> Value {
-    let text = std::fs::read_to_string(root().join("kustomize/overlays/monitoring/servicemonitor.yaml")).unwrap();
+    let text = shipped("servicemonitor.yaml");
     let monitor: Value = serde_yaml_ng::from_str(&text.replace("sourceLabels", "source_labels")).unwrap();
     let endpoint = &monitor["spec"]["endpoints"][0];
     json!({
@@ -114,17 +117,17 @@ fn scrape(gateway: &Pushgateway) -> Value {
 
 /// Makes one rotation, so that every series has a value. After that no node is due.
 async fn rotate_one(passes: &Passes) {
-    let pool = Pool::new("web").label("rotate", "web").expire_after("720h").termination_grace_period("10m");
+    let pool = pool("web");
     passes.plane.part_filled_fleet(&pool, 1).await.unwrap();
-    passes.plane.apply_objects(&[policy("web")]).await.unwrap();
-    let done = async |_: &_| passes.totals("web").await["success"] == 1;
-    passes.until("a rotation has succeeded", Duration::from_secs(240), done).await;
-    passes.plane.apply_objects(&[with(policy("web"), "ageThreshold", json!("100h"))]).await.unwrap();
+    passes.apply(&[policy("web")]).await;
+    let done = async || passes.totals("web").await["success"] == 1;
+    passes.until("a rotation has succeeded", done).await;
+    passes.apply(&[policy("web").with("ageThreshold", "100h")]).await;
 }
 
 /// Every query of the dashboard finds something in the pushed metrics.
 async fn dashboard(passes: &Passes, prometheus: &Prometheus) {
-    let text = std::fs::read_to_string(root().join("kustomize/overlays/monitoring/dashboard.json")).unwrap();
+    let text = shipped("dashboard.json");
     let dashboard: Value = serde_json::from_str(&text).unwrap();
     let panels = dashboard["panels"].as_array().unwrap();
     let mut queries: Vec<(&str, String)> = panels
@@ -151,16 +154,16 @@ async fn dashboard(passes: &Passes, prometheus: &Prometheus) {
 }
 
 async fn conflict(passes: &Passes, webhook: &Webhook) {
-    let mut twin = with(policy("web"), "ageThreshold", json!("100h"));
+    let mut twin = policy("web").with("ageThreshold", "100h");
     twin["metadata"]["name"] = "twin".into();
     let pass = async || assert_eq!(passes.pass().await.code, Some(0));
-    passes.plane.apply_objects(&[twin]).await.unwrap();
+    passes.apply(&[twin]).await;
     webhook.until("the conflict is told", pass, |webhook| webhook.is(CONFLICT, "firing")).await;
     let told = webhook.last(CONFLICT).unwrap();
     let labels = json!({"alertname": CONFLICT, "cluster": "blue", "job": "noderotation", "nodepool": "web", "severity": "warning"});
     assert_eq!(told["labels"], labels);
     assert_eq!(told["annotations"]["summary"], "Several policies match NodePool web equally well");
-    passes.plane.run_kubectl(&["delete", "rotationpolicy", "twin"], "").await.unwrap();
+    passes.kubectl("delete rotationpolicy twin").await;
     webhook.until("the conflict's end is told", pass, |webhook| webhook.is(CONFLICT, "resolved")).await;
 }
 
@@ -168,7 +171,7 @@ async fn conflict(passes: &Passes, webhook: &Webhook) {
 /// loses its metrics.
 async fn no_success(passes: &Passes, gateway: &mut Pushgateway, webhook: &Webhook) {
     let succeeded = success(gateway).await.unwrap();
-    passes.plane.run_kubectl(&["delete", "clusterrolebinding", "noderotation"], "").await.unwrap();
+    passes.kubectl("delete clusterrolebinding noderotation").await;
     let fails = async || assert_ne!(passes.pass().await.code, Some(0));
     // The API server needs a moment to apply the change.
     while passes.pass().await.code == Some(0) {}

@@ -15,21 +15,22 @@ use super::{
     list, root,
 };
 use crate::{
-    passes::{CADENCE, NAMESPACE, Pass, Passes},
+    passes::{CADENCE, NAMESPACE, OUR_PODS, Passes, assert_has},
     policy::policy,
+    pools::pool,
+    shell::{Finish, program},
 };
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_shipped_manifests_are_accepted_and_their_pods_rotate_nodes() {
-    let options = Options { pod_ready_delay: Duration::ZERO, ..Options::default() };
-    let (passes, gateway) = tokio::join!(Passes::start(options), Pushgateway::start());
+    let (passes, gateway) = tokio::join!(Passes::quick(), Pushgateway::start());
     let gateway = gateway.unwrap();
     monitoring_crds(&passes.plane).await;
     let all = composed(&COMPONENTS);
 
-    let pool = Pool::new("web").label("rotate", "web").expire_after("720h").termination_grace_period("10m");
+    let pool = pool("web");
     passes.plane.part_filled_fleet(&pool, 1).await.unwrap();
-    passes.plane.apply_objects(&[policy("web")]).await.unwrap();
+    passes.apply(&[policy("web")]).await;
     let overlay = |name: &str| root().join("kustomize/overlays").join(name);
     let folders: [PathBuf; 4] = [root().join("kustomize/base"), overlay("eks-auto-mode"), overlay("pushgateway"), all.path().into()];
     for (number, folder) in folders.iter().enumerate().step_by(one_in(3)) {
@@ -39,7 +40,7 @@ async fn the_shipped_manifests_are_accepted_and_their_pods_rotate_nodes() {
         let job = format!("by-hand-{number}");
         if number > 0 {
             let from = format!("--from=cronjob/{PROGRAM}");
-            passes.plane.run_kubectl(&["create", "job", &job, &from, "--namespace", NAMESPACE], "").await.unwrap();
+            passes.kubectl(&format!("create job {job} {from} --namespace {NAMESPACE}")).await;
         }
         let pod = started(&passes.plane, if number > 0 { &job } else { PROGRAM }).await;
         as_designed(&passes.plane, &pod).await;
@@ -52,9 +53,9 @@ async fn the_shipped_manifests_are_accepted_and_their_pods_rotate_nodes() {
 
 async fn with_a_prefix_in_another_namespace(passes: &Passes, gateway: &Pushgateway) {
     let plane = &passes.plane;
-    plane.run_kubectl(&["delete", "priorityclass/noderotation-surge", "validatingadmissionpolicybinding/noderotation"], "").await.unwrap();
+    passes.kubectl("delete priorityclass/noderotation-surge validatingadmissionpolicybinding/noderotation").await;
     plane.apply_kustomization(with_lines(composed(&COMPONENTS), "namespace: ops\nnamePrefix: eu-").path()).await.unwrap();
-    plane.run_kubectl(&["create", "job", "elsewhere", "--from=cronjob/eu-noderotation", "--namespace=ops"], "").await.unwrap();
+    passes.kubectl("create job elsewhere --from=cronjob/eu-noderotation --namespace=ops").await;
     let (pod, told) = (started(plane, "elsewhere").await, passes.count("RotationCompleted").await);
     let variables = environment(&pod);
     let address = variables
@@ -101,7 +102,7 @@ async fn started(plane: &ControlPlane, job: &str) -> Value {
         })
         .await;
     if let Err(error) = awaited {
-        panic!("{error}\n{}\n{}", plane.describe_state().await, plane.run_kubectl(&["describe", "cronjobs,jobs", "-A"], "").await.unwrap());
+        panic!("{error:?}\n{}", plane.run_kubectl(&["describe", "cronjobs,jobs", "-A"], "").await.unwrap());
     }
     found.unwrap()
 }
@@ -109,17 +110,17 @@ async fn started(plane: &ControlPlane, job: &str) -> Value {
 /// Checks the fields that the program needs, and those that limit it.
 async fn as_designed(plane: &ControlPlane, pod: &Value) {
     let cronjob = list(plane, &["cronjobs", "--namespace", NAMESPACE]).await.remove(0);
-    let spec = &cronjob["spec"];
-    let fields =
-        ["concurrencyPolicy", "startingDeadlineSeconds", "successfulJobsHistoryLimit", "failedJobsHistoryLimit"].map(|field| &spec[field]);
-    assert_eq!(fields, [&json!("Forbid"), &json!(50), &json!(1), &json!(3)]);
+    assert_has(
+        &cronjob["spec"],
+        json!({"concurrencyPolicy": "Forbid", "startingDeadlineSeconds": 50, "successfulJobsHistoryLimit": 1, "failedJobsHistoryLimit": 3}),
+    );
 
     let owner = &pod["metadata"]["ownerReferences"][0];
     assert_eq!(owner["kind"], "Job");
     let jobs = list(plane, &["jobs", "--namespace", NAMESPACE]).await;
     let job = jobs.iter().find(|job| job["metadata"]["uid"] == owner["uid"]).expect("the Pod's Job");
     assert_eq!(job["metadata"]["ownerReferences"][0]["uid"], cronjob["metadata"]["uid"]);
-    assert_eq!((&job["spec"]["activeDeadlineSeconds"], &job["spec"]["backoffLimit"]), (&json!(180), &json!(0)));
+    assert_has(&job["spec"], json!({"activeDeadlineSeconds": 180, "backoffLimit": 0}));
 
     let spec = &pod["spec"];
     assert_eq!(spec["restartPolicy"], "Never");
@@ -148,10 +149,7 @@ async fn played(passes: &Passes, gateway: &Pushgateway, pod: &Value) {
     let before = passes.totals("web").await["success"].as_u64().unwrap_or(0);
     let start = std::time::Instant::now();
     while passes.totals("web").await["success"].as_u64().unwrap_or(0) == before {
-        let mut command = as_in_pod(&passes.plane, pod).await;
-        command.env("http_proxy", gateway.url());
-        let Pass { code, log, .. } = passes.finish(command).await;
-        assert_eq!(code, Some(0), "{log}");
+        let log = as_in_pod(&passes.plane, pod).await.env("http_proxy", gateway.url()).finish().await.succeeded().log;
         assert!(log.starts_with('{') && !log.contains("push"), "JSON lines, and no failed push: {log}");
         assert!(start.elapsed() < Duration::from_secs(150), "no node is rotated: {log}\n{}", passes.plane.describe_state().await);
         tokio::time::sleep(CADENCE).await;
@@ -162,17 +160,12 @@ async fn played(passes: &Passes, gateway: &Pushgateway, pod: &Value) {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
 async fn karpenter_launches_a_node_for_a_pass_and_for_the_pushgateway() {
-    let plane = ControlPlane::start(Options { pod_ready_delay: Duration::ZERO, ..Options::default() }).await.unwrap();
-    plane.install(&Pool::new("web")).await.unwrap();
-    plane.apply_kustomization(&root().join("kustomize/overlays/pushgateway")).await.unwrap();
-    let from = format!("--from=cronjob/{PROGRAM}");
-    plane.run_kubectl(&["create", "job", "by-hand", &from, "--namespace", NAMESPACE], "").await.unwrap();
-    let all_run = async || {
-        let pods = plane.read(&format!("/api/v1/namespaces/{NAMESPACE}/pods")).await?;
-        let pods = pods["items"].as_array().unwrap();
-        Ok(pods.len() >= 2 && pods.iter().all(|pod| pod["spec"]["nodeName"].is_string()))
-    };
-    plane.wait_for("every shipped Pod has a node", Duration::from_secs(60), all_run).await.unwrap();
+    let passes = Passes::quick().await;
+    passes.install(&Pool::new("web")).await;
+    passes.plane.apply_kustomization(&root().join("kustomize/overlays/pushgateway")).await.unwrap();
+    passes.kubectl(&format!("create job by-hand --from=cronjob/{PROGRAM} -n {NAMESPACE}")).await;
+    let all_run = |pods: Vec<Value>| pods.len() >= 2 && pods.iter().all(|pod| pod["spec"]["nodeName"].is_string());
+    passes.wait_for("every shipped Pod has a node", async || all_run(passes.items(OUR_PODS).await)).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -181,27 +174,24 @@ async fn viewers_may_read_and_operators_may_run_passes() {
     let plane = ControlPlane::start(Options { pod_ready_delay: Duration::ZERO, ..Options::default() }).await.unwrap();
     plane.apply_kustomization(&root().join("kustomize/overlays/people")).await.unwrap();
     assert_eq!(list(&plane, &["cronjobs", "--all-namespaces"]).await, Vec::<Value>::new());
-    let pool = Pool::new("web").label("rotate", "web").expire_after("720h").termination_grace_period("10m");
+    let pool = pool("web");
     plane.part_filled_fleet(&pool, 1).await.unwrap();
     plane.apply_objects(&[policy("web")]).await.unwrap();
 
-    let run = async |group: &str, arguments: &[&str]| {
-        let kubeconfig = impersonating(&plane, group);
-        let mut command = tokio::process::Command::new(env!("CARGO_BIN_EXE_noderotation"));
-        command.arg("run").args(arguments).env_clear().env("KUBECONFIG", kubeconfig);
-        let output = command.output().await.unwrap();
-        (output.status.code(), String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr))
+    let run = async |group, words| {
+        let pass = program(&impersonating(&plane, group), words).finish().await;
+        (pass.code, pass.said())
     };
-    let (code, told) = run("noderotation:viewers", &["--dry-run"]).await;
+    let (code, told) = run("noderotation:viewers", "run --dry-run").await;
     assert!(code == Some(0) && told.contains("web"), "{code:?} {told}");
-    let (code, told) = run("noderotation:viewers", &[]).await;
+    let (code, told) = run("noderotation:viewers", "run").await;
     assert!(code != Some(0) && told.contains("forbidden"), "{code:?} {told}");
-    let (code, told) = run("somebody", &["--dry-run"]).await;
+    let (code, told) = run("somebody", "run --dry-run").await;
     assert_eq!(code, Some(3), "{told}");
 
     let start = std::time::Instant::now();
     loop {
-        let (code, told) = run("noderotation:operators", &["--cadence=1s"]).await;
+        let (code, told) = run("noderotation:operators", "run").await;
         assert_eq!(code, Some(0), "{told}");
         let pool = serde_json::to_value(plane.node_pools().get("web").await.unwrap()).unwrap();
         if pool["metadata"]["annotations"]["noderotation.io/totals"].as_str().is_some_and(|totals| totals.contains("\"success\":1")) {

@@ -5,13 +5,11 @@ use std::{
     collections::BTreeSet,
     net::{Ipv4Addr, TcpListener},
     os::unix::fs::symlink,
-    path::{Path, PathBuf},
-    process::{Output, Stdio},
+    path::Path,
     time::Duration,
 };
 
-use control_plane::{ControlPlane, Kubelet, Options, Pool, Pushgateway};
-use serde_json::json;
+use control_plane::{ControlPlane, Kubelet, Options, Pushgateway};
 
 use super::{
     blocks,
@@ -20,7 +18,11 @@ use super::{
     kustomizations::monitoring_crds,
     root,
 };
-use crate::policy::{policy, with};
+use crate::{
+    policy::{With, policy},
+    pools::pool,
+    shell::{Finish, PROGRAM, Pass, bash},
+};
 
 const LIMIT: Duration = Duration::from_secs(90);
 /// The port of the Pushgateway's Pods.
@@ -70,10 +72,8 @@ impl Terminal {
         }
         let programs = folder.path().join("programs");
         std::fs::create_dir(&programs).unwrap();
-        let kubectl = PathBuf::from(plane.kubectl().get_program());
-        let noderotation = PathBuf::from(env!("CARGO_BIN_EXE_noderotation"));
-        for (name, program) in [("kubectl", &kubectl), ("noderotation", &noderotation), ("kubectl-noderotation", &noderotation)] {
-            symlink(program, programs.join(name)).unwrap();
+        for name in ["noderotation", "kubectl-noderotation"] {
+            symlink(PROGRAM, programs.join(name)).unwrap();
         }
         Self { plane, folder, names: Vec::new() }
     }
@@ -84,27 +84,23 @@ impl Terminal {
         let pages = [command.page.as_path(), Path::new("docs/install.md")];
         let mut shown = pages.iter().flat_map(|page| blocks(&root().join(page), "yaml")).filter(is_kustomization);
         std::fs::write(self.folder.path().join("kustomization.yaml"), shown.next().unwrap()).unwrap();
-        let output = self.run(&command.text);
-        assert!(output.status.success(), "{command:?}: {}", said(&output));
+        self.run(&command.text).succeeded();
     }
 
     /// Creates a Node, a policy, the objects of a pass, and a Job of the CronJob. Nothing is rotated.
     async fn fill(&mut self, gateway: &Pushgateway) {
-        let pool = Pool::new("web").label("rotate", "web").expire_after("720h").termination_grace_period("10m");
+        let pool = pool("web");
         self.plane.part_filled_fleet(&pool, 1).await.unwrap();
-        self.plane.apply_objects(&[with(policy("web"), "suspend", json!(true))]).await.unwrap();
+        self.plane.apply_objects(&[policy("web").with("suspend", true)]).await.unwrap();
         let claim = self.plane.node_claims_of("web").await.unwrap().remove(0);
         let node = claim.data["status"]["nodeName"].as_str().unwrap().to_owned();
         self.names = vec![("NAME", claim.metadata.name.unwrap()), ("NODE", node), ("POOL", "web".into()), ("COMMAND", "plan".into())];
 
-        let pass = self.run(&format!("noderotation run --log-format json --pushgateway {}", gateway.url()));
-        assert!(pass.status.success(), "{}", said(&pass));
-        let log =
-            String::from_utf8_lossy(&pass.stderr).lines().map(|line| format!("2030-01-01T00:00:00Z stdout F {line}\n")).collect::<String>();
+        let pass = self.run(&format!("noderotation run --log-format json --pushgateway {}", gateway.url())).succeeded();
+        let log = pass.log.lines().map(|line| format!("2030-01-01T00:00:00Z stdout F {line}\n")).collect::<String>();
         assert!(log.contains("\"nodepool\":\"web\""), "{log}");
         std::fs::write(self.folder.path().join("pods.log"), log).unwrap();
-        let job = self.run("kubectl -n node-rotation-system create job --from=cronjob/noderotation pass");
-        assert!(job.status.success(), "{}", said(&job));
+        self.run("kubectl -n node-rotation-system create job --from=cronjob/noderotation pass").succeeded();
     }
 
     /// Types a command until it has its result, and then undoes its changes.
@@ -113,16 +109,17 @@ impl Terminal {
         if let Some(expected) = shows(&command.text) {
             let awaited = self.plane.wait_for(&command.text, LIMIT, async || {
                 output = self.run(&command.text);
-                Ok(output.status.success() && String::from_utf8_lossy(&output.stdout).contains(expected))
+                Ok(output.code == Some(0) && output.stdout.contains(expected))
             });
-            awaited.await.unwrap_or_else(|error| panic!("{error}\n{}", said(&output)));
+            awaited.await.unwrap_or_else(|error| panic!("{error:?}\n{}", output.said()));
         }
         // A person ends a command with `--watch` by Ctrl-C.
         let expected = if command.text.contains("--watch") { Some(130) } else { Some(0) };
-        assert_eq!(output.status.code(), expected, "{command:?}: {}", said(&output));
-        let undone =
-            self.run("kubectl annotate nodepools --all noderotation.io/freeze- && kubectl uncordon --selector karpenter.sh/nodepool");
-        assert!(undone.status.success(), "{}", said(&undone));
+        assert_eq!(output.code, expected, "{command:?}: {}", output.said());
+        if command.text.contains("freeze") || command.text.contains("cordon") {
+            self.run("kubectl annotate nodepools --all noderotation.io/freeze- && kubectl uncordon --selector karpenter.sh/nodepool")
+                .succeeded();
+        }
     }
 
     /// Types the runbook's commands `oncall` during a rotation. No container runs here. So the API server only judges
@@ -130,10 +127,8 @@ impl Terminal {
     async fn on_call(&self) {
         self.plane.hold_new_nodes().unwrap();
         self.plane.apply_objects(&[policy("web")]).await.unwrap();
-        let begun =
-            self.run("noderotation unfreeze --all --yes && kubectl annotate nodepools,nodes --all noderotation.io/abort- karpenter.sh/do-not-disrupt- \
-             && noderotation run");
-        assert!(begun.status.success(), "{}", said(&begun));
+        self.run("noderotation unfreeze --all --yes && kubectl annotate nodepools,nodes --all noderotation.io/abort- karpenter.sh/do-not-disrupt- \
+             && noderotation run").succeeded();
         let page = root().join("docs/runbook.md");
         let function = blocks(&page, "bash")[0].replace("--rm --attach", "--dry-run=server --output=json");
         let lines = blocks(&page, "sh").into_iter().find(|block| block.starts_with("oncall ")).unwrap();
@@ -141,23 +136,17 @@ impl Terminal {
         assert_eq!(lines.lines().count(), answers.len());
         for (line, answer) in lines.lines().zip(answers) {
             let judged = self.run(&format!("{function}\n{line}"));
-            let pod: serde_json::Value = serde_json::from_slice(&judged.stdout).unwrap_or_else(|_| panic!("{}", said(&judged)));
+            let pod: serde_json::Value = serde_json::from_str(&judged.succeeded().stdout).unwrap();
             assert!(pod["spec"]["containers"][0]["image"].as_str().unwrap().starts_with("YOUR/REPOSITORY/"));
-            let output = as_in_pod(&self.plane, &pod).await.output().await.unwrap();
-            println!("$ {line}\n{}", said(&output));
-            assert!(output.status.success() && said(&output).contains(answer));
+            let said = as_in_pod(&self.plane, &pod).await.finish().await.succeeded().said();
+            assert!(said.contains(answer), "{said}");
         }
     }
 
-    fn run(&self, text: &str) -> Output {
+    fn run(&self, text: &str) -> Pass {
         let named = self.names.iter().fold(text.to_owned(), |text, (open, name)| text.replace(open, name));
-        let script = self.ready_to_run(&named);
-        let kubectl = self.plane.kubectl();
-        let path = std::env::join_paths([self.folder.path().join("programs"), "/usr/bin".into(), "/bin".into()]).unwrap();
-        let mut bash = std::process::Command::new("bash");
-        bash.args(["-euo", "pipefail", "-c", &script]).current_dir(self.folder.path()).stdin(Stdio::null());
-        bash.envs(kubectl.get_envs().filter_map(|(name, value)| Some((name, value?)))).env("PATH", path);
-        bash.output().unwrap()
+        println!("$ {named}");
+        bash(&self.plane, self.folder.path(), &self.ready_to_run(&named))
     }
 
     /// Adds the actions of a person: says yes on the terminal, and ends commands that would go on. Also uses a free
@@ -181,8 +170,4 @@ fn shows(text: &str) -> Option<&'static str> {
         return Some("\"nodepool\":\"web\"");
     }
     text.contains(" port-forward ").then_some("noderotation_pass_success_timestamp_seconds")
-}
-
-fn said(output: &Output) -> String {
-    format!("{}\n{}{}", output.status, String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr))
 }

@@ -5,6 +5,8 @@ use std::path::Path;
 use control_plane::{ControlPlane, Pool};
 use serde_json::json;
 
+use crate::shell::{Finish, program};
+
 const POOL: &str = "/apis/karpenter.sh/v1/nodepools/web";
 const BY_KUBECTL: &str = "annotate nodepool web noderotation.io/freeze=2099-01-01T00:00:00Z";
 
@@ -12,12 +14,7 @@ const BY_KUBECTL: &str = "annotate nodepool web noderotation.io/freeze=2099-01-0
 pub async fn stops_survive_as_documented(plane: &ControlPlane, pool: &Pool, operator: &Path) {
     let in_git = pool.objects()[1].to_string();
     let kubectl = async |line: &str| plane.run_kubectl(&line.split(' ').collect::<Vec<_>>(), &in_git).await.unwrap();
-    let program = async |line: &str| {
-        let mut command = tokio::process::Command::new(env!("CARGO_BIN_EXE_noderotation"));
-        let output = command.args(line.split(' ')).env_clear().env("KUBECONFIG", operator).output().await.unwrap();
-        assert!(output.status.success(), "{line}: {output:?}");
-        String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
-    };
+    let program = async |line| program(operator, line).finish().await.succeeded().said();
     let kept = async || {
         let pool = plane.read(POOL).await.unwrap();
         ["totals", "freeze"].map(|key| pool["metadata"]["annotations"][format!("noderotation.io/{key}")].is_string())

@@ -7,7 +7,7 @@ use control_plane::{ControlPlane, Options, one_in};
 use serde_json::json;
 
 use super::{blocks, list, root};
-use crate::passes::NAMESPACE;
+use crate::{passes::NAMESPACE, shell::Pass};
 
 const CONTAINER: &str = "/spec/jobTemplate/spec/template/spec/containers/0";
 
@@ -68,23 +68,18 @@ pub fn over(name: &str) -> tempfile::TempDir {
     folder
 }
 
-/// Tries a kustomization by dry run. Returns its success and both outputs of `kubectl`. The second one has the
-/// warnings.
-fn dry_run(plane: &ControlPlane, folder: &Path) -> (bool, String, String) {
+/// Tries a kustomization by dry run. The log has the warnings.
+fn dry_run(plane: &ControlPlane, folder: &Path) -> Pass {
     let mut kubectl = plane.kubectl();
     kubectl.args(["apply", "--server-side", "--dry-run=server", "--force-conflicts", "--kustomize"]).arg(folder);
-    let output = kubectl.output().unwrap();
-    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-    (output.status.success(), text(&output.stdout), text(&output.stderr))
+    Pass::of(kubectl.output().unwrap()).succeeded()
 }
 
 /// Installs the CRDs of the Prometheus operator, which the overlay `monitoring` needs.
 pub async fn monitoring_crds(plane: &ControlPlane) {
     let made = Command::new(root().join("tests/tools/monitoring-crds")).status().unwrap();
     assert!(made.success());
-    let crds = root().join("target/monitoring-crds").display().to_string();
-    plane.run_kubectl(&["apply", "--server-side", "--filename", &crds], "").await.unwrap();
-    plane.run_kubectl(&["wait", "--for=condition=Established", "crd", "--all", "--timeout=30s"], "").await.unwrap();
+    plane.install_crds(&root().join("target/monitoring-crds")).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -125,8 +120,8 @@ async fn under_other_names(plane: &ControlPlane) {
         }
     }
     let shared = blocks(&root().join("docs/install.md"), "yaml").into_iter().find(|block| block.starts_with("namespace:")).unwrap();
-    let (accepted, done, told) = dry_run(plane, with_lines(over("base"), &shared).path());
-    assert!(accepted && !done.contains("namespace/"), "{done}{told}");
+    let done = dry_run(plane, with_lines(over("base"), &shared).path()).stdout;
+    assert!(!done.contains("namespace/"), "{done}");
 }
 
 /// There is no node, so the test ends the Pods: the first by SIGTERM, its successor with exit code 1.
@@ -146,8 +141,8 @@ async fn only_a_pass_that_fails_is_a_failed_job(plane: &ControlPlane) {
 
 /// The API server accepts the kustomization without a warning.
 fn accepted(plane: &ControlPlane, folder: &Path) {
-    let (accepted, done, told) = dry_run(plane, folder);
-    assert!(accepted && told.is_empty() && done.contains("serverside-applied (server dry run)"), "{}: {done}{told}", folder.display());
+    let Pass { stdout: done, log: told, .. } = dry_run(plane, folder);
+    assert!(told.is_empty() && done.contains("serverside-applied (server dry run)"), "{}: {done}{told}", folder.display());
 }
 
 /// The stored objects have the changes of these components, and no changes of others.
@@ -165,6 +160,6 @@ async fn changed(plane: &ControlPlane, components: &[&str]) {
 fn warned(plane: &ControlPlane) {
     let patch = json!([{"op": "remove", "path": format!("{CONTAINER}/securityContext/capabilities")}]);
     let folder = with_lines(over("base"), &format!("patches: [{{target: {{kind: CronJob}}, patch: '{patch}'}}]"));
-    let (_, _, told) = dry_run(plane, folder.path());
+    let told = dry_run(plane, folder.path()).log;
     assert!(told.contains("would violate PodSecurity \"restricted"), "{told}");
 }

@@ -1,17 +1,14 @@
 //! The documented commands remove the program completely, even during rotations.
 
-use std::{
-    process::{Command, Stdio},
-    time::Duration,
-};
-
-use control_plane::{Options, Pool, Workload};
+use control_plane::{Pool, Workload};
 use serde_json::Value;
 
 use super::{blocks, list, root};
 use crate::{
     passes::{NAMESPACE, Passes, annotation},
-    policy::policy,
+    policy::{With, by_karpenter, policy},
+    pools::pool,
+    shell::bash,
 };
 
 /// The commands of `docs/uninstall.md`.
@@ -32,17 +29,7 @@ fn documented() -> Documented {
 
 /// Runs a command as a person would, in the project's folder.
 fn shell(passes: &Passes, script: &str) -> String {
-    let kubectl = passes.plane.kubectl();
-    let binary = std::path::Path::new(kubectl.get_program()).parent().unwrap().to_owned();
-    let path = std::env::join_paths([binary, "/usr/bin".into(), "/bin".into()]).unwrap();
-    let mut bash = Command::new("bash");
-    bash.args(["-euo", "pipefail", "-c", script])
-        .current_dir(root())
-        .envs(kubectl.get_envs().filter_map(|(name, value)| Some((name, value?))));
-    let output = bash.env("PATH", path).stdin(Stdio::null()).output().unwrap();
-    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-    assert!(output.status.success(), "{script}\n{}{}", text(&output.stdout), text(&output.stderr));
-    text(&output.stdout)
+    bash(&passes.plane, &root(), script).succeeded().stdout
 }
 
 /// Two pools during rotations. `slow` has a drain that can't end, and `web` waits for a node that never becomes Ready.
@@ -51,23 +38,19 @@ async fn in_the_middle(passes: &Passes) {
     let web = Pool::new("web").label("rotate", "web").expire_after("720h");
     passes.plane.part_fill(&web, Workload::new("web", "web"), 1).await.unwrap();
     let workload = passes.plane.part_fill(&slow, Workload::new("slow", "slow"), 1).await.unwrap();
-    passes
-        .plane
-        .run_kubectl(&["annotate", "nodes", "--selector=karpenter.sh/nodepool=web", "karpenter.sh/do-not-disrupt=30m"], "")
-        .await
-        .unwrap();
-    passes.plane.apply_objects(&[policy("slow")]).await.unwrap();
+    passes.kubectl("annotate nodes --selector=karpenter.sh/nodepool=web karpenter.sh/do-not-disrupt=30m").await;
+    passes.apply(&[policy("slow")]).await;
     passes.block_drain("slow", &workload).await;
-    let draining = async |_: &_| passes.pool_annotation("slow", "active-rotation-state").await.is_some();
-    passes.until("slow drains", Duration::from_secs(120), draining).await;
+    let draining = async || passes.pool_annotation("slow", "active-rotation-state").await.is_some();
+    passes.until("slow drains", draining).await;
     passes.plane.hold_new_nodes().unwrap();
-    passes.plane.apply_objects(&[policy("web")]).await.unwrap();
+    passes.apply(&[policy("web")]).await;
     waits(passes).await;
 }
 
 async fn waits(passes: &Passes) {
-    let waiting = async |_: &_| passes.placeholders().await.iter().any(|pod| pod.starts_with("noderotation-surge-"));
-    passes.until("web waits for its surge", Duration::from_secs(60), waiting).await;
+    let waiting = async || passes.placeholders().await.iter().any(|pod| pod.starts_with("noderotation-surge-"));
+    passes.until("web waits for its surge", waiting).await;
 }
 
 /// All objects of the program that are left, as `Kind name`. Annotations on other objects are not included.
@@ -83,7 +66,7 @@ async fn installed(passes: &Passes) -> Vec<String> {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
 async fn the_program_can_be_removed_during_rotations_without_leftovers() {
-    let passes = Passes::start(Options { pod_ready_delay: Duration::ZERO, ..Options::default() }).await;
+    let passes = Passes::quick().await;
     passes.plane.apply_kustomization(&root().join("kustomize/base")).await.unwrap();
     in_the_middle(&passes).await;
     let left = passes.leftovers().await;
@@ -109,13 +92,13 @@ async fn the_program_can_be_removed_during_rotations_without_leftovers() {
     // Step by step, as on the page. The drain of `slow` can't end, so its policy isn't created again.
     passes.plane.apply_kustomization(&root().join("kustomize/base")).await.unwrap();
     passes.plane.kubeconfig_for(NAMESPACE, "noderotation").await.unwrap();
-    passes.plane.apply_objects(&[policy("web")]).await.unwrap();
+    passes.apply(&[policy("web")]).await;
     waits(&passes).await;
     shell(&passes, &policies);
     assert_ne!(shell(&passes, &marked), "");
     assert_ne!(shell(&passes, &anchored), "");
-    let settled = async |_: &_| shell(&passes, &marked).is_empty() && shell(&passes, &anchored).is_empty();
-    passes.until("nothing is in flight", Duration::from_secs(60), settled).await;
+    let settled = async || shell(&passes, &marked).is_empty() && shell(&passes, &anchored).is_empty();
+    passes.until("nothing is in flight", settled).await;
     shell(&passes, &rest);
     assert_eq!(installed(&passes).await, Vec::<String>::new());
     assert_eq!(passes.leftovers().await, Vec::<String>::new());
@@ -124,12 +107,12 @@ async fn the_program_can_be_removed_during_rotations_without_leftovers() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
 async fn the_script_removes_marks_taints_and_budgets() {
-    let passes = crate::marks::start().await;
-    crate::pools::fill(&passes.plane, &crate::pools::pool("web"), 1, 1).await;
+    let passes = Passes::quick().await;
+    crate::pools::fill(&passes.plane, &pool("web"), 1, 1).await;
     passes.plane.stop_karpenter();
     let fields = "get nodes,nodeclaims,nodepools -o jsonpath={.items[*].spec}{.items[*].metadata.annotations}{.items[*].metadata.labels}";
     let before = passes.kubectl(fields).await;
-    passes.restart(crate::policy::with(crate::marks::by_karpenter("web", 1), "driftInWindows", true.into())).await;
+    passes.restart(by_karpenter("web", 1).with("driftInWindows", true)).await;
     passes.idle(1).await;
     let during = passes.kubectl(fields).await;
     assert!(["PreferNoSchedule", "hash-was", "Drifted"].iter().all(|word| during.contains(word)), "{during}");
@@ -144,7 +127,7 @@ async fn nothing_left(passes: &Passes) {
         let pool = passes.pool(pool).await;
         assert_eq!((annotation(&pool, "totals"), annotation(&pool, "last-rotation-at")), (None, None));
     }
-    assert_eq!(passes.events().await, Vec::new());
+    assert_eq!(passes.events().await, Vec::<Value>::new());
     let nodes = list(&passes.plane, &["nodes", "--selector=karpenter.sh/nodepool=web"]).await;
     let kept: Vec<&Value> =
         nodes.iter().map(|node| &node["metadata"]["annotations"]["karpenter.sh/do-not-disrupt"]).filter(|value| !value.is_null()).collect();

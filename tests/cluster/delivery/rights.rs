@@ -5,16 +5,14 @@ use std::{
     time::{Duration, Instant},
 };
 
-use control_plane::{Options, Pool, Workload, one_in};
+use control_plane::{ACCOUNT, Options, Pool, Workload, one_in};
 use serde_json::{Value, json};
 
 use super::{list, root};
 use crate::{
     passes::Passes,
-    policy::{policy, with},
+    policy::{With, policy},
 };
-
-const ACCOUNT: &str = "system:serviceaccount:node-rotation-system:noderotation";
 
 /// One verb in one rule.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -37,13 +35,6 @@ impl Right {
     /// Verb, group and resource, as in the audit log.
     fn used(&self) -> (String, String, String) {
         (self.verb.clone(), self.group.clone(), self.resource.clone())
-    }
-
-    fn args(&self) -> Vec<String> {
-        match &self.namespace {
-            Some(namespace) => vec!["role".into(), self.role.clone(), format!("--namespace={namespace}")],
-            None => vec!["clusterrole".into(), self.role.clone()],
-        }
     }
 }
 
@@ -84,15 +75,17 @@ async fn passes_fail_without_each_single_right_and_name_it() {
     let passes = Passes::start(options).await;
     forbidden(&passes).await;
     let pool = Pool::new("web").label("rotate", "web").expire_after("720h");
-    passes.plane.install(&pool).await.unwrap();
-    passes.plane.deploy(&Workload::new("web", "web").replicas(2).cpu("3")).await.unwrap();
-    passes.plane.apply_objects(&[slow_drains()]).await.unwrap();
+    passes.install(&pool).await;
+    passes.deploy(&Workload::new("web", "web").replicas(2).cpu("3")).await;
+    passes.apply(&[slow_drains()]).await;
 
-    let rotated = async |_: &_| passes.totals("web").await["success"].as_u64() >= Some(1);
-    passes.until("a rotation has succeeded", Duration::from_secs(300), rotated).await;
+    let rotated = async || passes.totals("web").await["success"].as_u64() >= Some(1);
+    passes.until("a rotation has succeeded", rotated).await;
     surge_that_fails(&passes).await;
-    let (used, refused) = audited(&passes);
-    assert_eq!(refused, BTreeSet::new(), "the shipped rights are enough");
+    let requests = passes.requests();
+    let refused = requests.iter().find(|request| request.code == 403);
+    assert!(refused.is_none(), "the shipped rights are enough: {refused:#?}");
+    let used: BTreeSet<_> = requests.into_iter().map(|request| (request.verb, request.group, request.resource)).collect();
     let unused: Vec<Right> = rights().into_iter().filter(|right| !used.contains(&right.used())).collect();
     assert_eq!(unused, [], "each shipped right is used");
 
@@ -101,8 +94,8 @@ async fn passes_fail_without_each_single_right_and_name_it() {
         // This right is only used while a placeholder has no Node. So Karpenter must be stopped.
         let is_of_trouble = right.namespace.as_deref() == Some("node-rotation-system") && right.resource == "events";
         if is_of_trouble {
-            let rests = async |_: &_| passes.anchor("web").await.is_none();
-            passes.until("no rotation is in flight", Duration::from_secs(120), rests).await;
+            let rests = async || passes.anchor("web").await.is_none();
+            passes.until("no rotation is in flight", rests).await;
             passes.plane.stop_karpenter();
         }
         // Several roles grant the rights on Events.
@@ -121,27 +114,16 @@ async fn passes_fail_without_each_single_right_and_name_it() {
 /// Lets an attempt fail, because its new node never becomes Ready. Later nodes become Ready again.
 async fn surge_that_fails(passes: &Passes) {
     passes.plane.hold_new_nodes().unwrap();
-    passes.plane.apply_objects(&[with(slow_drains(), "surge.readyTimeout", json!("8s"))]).await.unwrap();
-    let failed = async |_: &_| passes.totals("web").await["failure"].as_u64() >= Some(1);
-    passes.until("a surge has failed", Duration::from_secs(180), failed).await;
+    passes.apply(&[slow_drains().with("surge.readyTimeout", "8s")]).await;
+    let failed = async || passes.totals("web").await["failure"].as_u64() >= Some(1);
+    passes.until("a surge has failed", failed).await;
     passes.plane.release_new_nodes().unwrap();
-    passes.plane.apply_objects(&[slow_drains()]).await.unwrap();
+    passes.apply(&[slow_drains()]).await;
 }
 
 /// Every drain takes longer than estimated, so passes look for its cause. Failed attempts are soon repeated.
 fn slow_drains() -> Value {
-    with(with(policy("web"), "surge.drainEstimate", json!("1s")), "surge.retryBackoff", json!("5s"))
-}
-
-/// The requests of the program so far: allowed ones and refused ones.
-type Asked = BTreeSet<(String, String, String)>;
-fn audited(passes: &Passes) -> (Asked, Asked) {
-    let (mut granted, mut refused) = (BTreeSet::new(), BTreeSet::new());
-    for request in passes.requests().into_iter().filter(|request| !request.resource.is_empty()) {
-        let list = if request.code == 403 { &mut refused } else { &mut granted };
-        list.insert((request.verb, request.group, request.resource));
-    }
-    (granted, refused)
+    policy("web").with("surge.drainEstimate", "1s").with("surge.retryBackoff", "5s")
 }
 
 async fn take_away(passes: &Passes, right: &Right) {
@@ -155,11 +137,10 @@ async fn take_away(passes: &Passes, right: &Right) {
         true => json!([{"op": "remove", "path": path}]),
         false => json!([{"op": "replace", "path": format!("{path}/verbs"), "value": verbs}]),
     };
-    let (patch, args) = (format!("--patch={patch}"), right.args());
-    let args: Vec<&str> = args.iter().map(String::as_str).collect();
-    passes.plane.run_kubectl(&[&["patch", "--type=json", patch.as_str()], &args[..]].concat(), "").await.unwrap();
+    let kind = right.namespace.as_ref().map_or("clusterrole".into(), |namespace| format!("-n {namespace} role"));
+    passes.kubectl(&format!("patch {kind} {} --type=json --patch={patch}", right.role)).await;
     if right.resource == "leases" && right.verb == "create" {
-        passes.plane.run_kubectl(&["delete", "lease", "noderotation", "--namespace=node-rotation-system"], "").await.unwrap();
+        passes.delete_lease().await;
     }
 }
 
@@ -231,7 +212,7 @@ async fn forbidden(passes: &Passes) {
     for question in never {
         let args: Vec<&str> = ["auth", "can-i", "--as", ACCOUNT].into_iter().chain(question.split(' ')).collect();
         // The answer `no` has exit code 1.
-        let answer = passes.plane.run_kubectl(&args, "").await.err().map(|error| error.to_string()).unwrap_or_else(|| "yes".into());
+        let answer = passes.plane.run_kubectl(&args, "").await.err().map(|error| error.0).unwrap_or_else(|| "yes".into());
         assert!(answer.contains("\nno"), "{question}: {answer}");
     }
     assert_eq!(

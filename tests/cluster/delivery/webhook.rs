@@ -7,7 +7,7 @@ use std::{
 
 use serde_json::Value;
 use tokio::{
-    io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader},
+    io::AsyncWriteExt,
     net::{TcpListener, TcpStream},
     task::JoinHandle,
 };
@@ -73,25 +73,9 @@ impl Drop for Webhook {
     }
 }
 
-async fn serve(stream: TcpStream, alerts: Arc<Mutex<Vec<Value>>>) -> Option<()> {
-    let mut stream = BufReader::new(stream);
+async fn serve(mut stream: TcpStream, alerts: Arc<Mutex<Vec<Value>>>) -> Option<()> {
     loop {
-        let mut length = 0;
-        loop {
-            let mut line = String::new();
-            if stream.read_line(&mut line).await.ok()? == 0 {
-                return None;
-            }
-            match line.trim().to_lowercase().split_once(": ") {
-                Some(("content-length", value)) => length = value.parse().ok()?,
-                Some(_) => {}
-                None if line.trim().is_empty() => break,
-                None => {}
-            }
-        }
-        let mut body = vec![0; length];
-        stream.read_exact(&mut body).await.ok()?;
-        let message: Value = serde_json::from_slice(&body).ok()?;
+        let message: Value = serde_json::from_slice(&crate::wire::read(&mut stream).await?.body).ok()?;
         alerts.lock().unwrap().extend(message["alerts"].as_array().unwrap().iter().cloned());
         stream.write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n").await.ok()?;
     }

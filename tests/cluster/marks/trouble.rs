@@ -2,17 +2,18 @@
 
 use std::time::{Duration, Instant};
 
-use control_plane::{Pool, Workload};
+use control_plane::{Pool, Workload, has_condition};
 use futures::future::join_all;
 use rand::{Rng, SeedableRng, rngs::StdRng};
 use serde_json::{Value, json};
 
-use super::{by_karpenter, start, wide};
+use super::wide;
 use crate::{
+    admission::{forbid_to, rule},
     chronicle::Chronicle,
-    passes::{NAMESPACE, Passes},
-    policy::with,
-    pools::{LIMIT, is, is_deleting, name, pool},
+    passes::Passes,
+    policy::{With, by_karpenter},
+    pools::{is_deleting, name, pool},
 };
 
 /// One Pod fills a node.
@@ -20,25 +21,19 @@ fn large(pool: &str, replicas: u32) -> Workload {
     Workload::new(pool, pool).cpu("5").replicas(replicas).without_budget()
 }
 
-async fn fill(passes: &Passes, pool: &Pool, workload: &Workload) {
-    passes.plane.install(pool).await.unwrap();
-    passes.plane.deploy(workload).await.unwrap();
-    passes.plane.wait_for_claims(pool.name(), workload.replica_count() as usize, "Initialized").await.unwrap();
-}
-
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
 async fn a_held_pod_never_goes_before_its_replacement_is_ready() {
-    let passes = start().await;
+    let passes = Passes::quick().await;
     let protected = |name| large(name, 1).pod_annotation("karpenter.sh/do-not-disrupt", "true");
-    fill(&passes, &pool("grace").termination_grace_period("20s"), &protected("grace")).await;
-    fill(&passes, &Pool::new("none").label("rotate", "none"), &protected("none")).await;
+    passes.launch(&pool("grace").termination_grace_period("20s"), &protected("grace")).await;
+    passes.launch(&Pool::new("none").label("rotate", "none"), &protected("none")).await;
     // Case K03. The new taint drifts the old node, and the Pod that tolerates it gets a node of its own.
-    fill(&passes, &pool("tainted"), &large("tainted", 1)).await;
+    passes.launch(&pool("tainted"), &large("tainted", 1)).await;
     let [grace, none, tainted]: [String; 3] =
         join_all(["grace", "none", "tainted"].map(|pool| passes.only_claim(pool))).await.try_into().unwrap();
-    passes.plane.install(&pool("tainted").node_spec("taints", json!([{"key": "team", "effect": "NoSchedule"}]))).await.unwrap();
-    passes.plane.deploy(&Workload::new("tolerant", "tainted").cpu("5").tolerates("team")).await.unwrap();
+    passes.install(&pool("tainted").node_spec("taints", json!([{"key": "team", "effect": "NoSchedule"}]))).await;
+    passes.deploy(&Workload::new("tolerant", "tainted").cpu("5").tolerates("team")).await;
     let chronicle = Chronicle::begin(&passes.plane);
     join_all(["grace", "none", "tainted"].map(|pool| passes.restart(by_karpenter(pool, 1)))).await;
     passes.until_totals(&[("tainted", json!({"success": 1}))]).await;
@@ -63,22 +58,22 @@ async fn a_held_pod_never_goes_before_its_replacement_is_ready() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
 async fn the_load_falls_while_replacements_are_on_their_way() {
-    let passes = start().await;
-    fill(&passes, &wide(pool("web"), "15s"), &large("web", 8)).await;
+    let passes = Passes::quick().await;
+    passes.launch(&wide(pool("web"), "15s"), &large("web", 8)).await;
     passes.restart(by_karpenter("web", 4)).await;
     passes
-        .until("the first node drains", LIMIT, async |_| {
+        .until("the first node drains", async || {
             passes.claims("web").await.iter().any(is_deleting) || !passes.totals("web").await.is_null()
         })
         .await;
     passes.plane.hold_new_nodes().unwrap();
-    passes.until("more are launched", LIMIT, async |_| !passes.totals("web").await.is_null() && passes.claims("web").await.len() > 8).await;
+    passes.until("more are launched", async || !passes.totals("web").await.is_null() && passes.claims("web").await.len() > 8).await;
     passes.kubectl("scale deployment web --replicas=1").await;
     let fallen = Instant::now();
-    passes.until("a start of 60 s is over", LIMIT, async |_| fallen.elapsed() > Duration::from_secs(60)).await;
+    passes.until("a start of 60 s is over", async || fallen.elapsed() > Duration::from_secs(60)).await;
     passes.plane.release_new_nodes().unwrap();
     passes.until_restarted("web").await;
-    passes.until("one node is left", LIMIT, async |_| passes.claims("web").await.len() == 1).await;
+    passes.until("one node is left", async || passes.claims("web").await.len() == 1).await;
     println!("one node {:.0?} after the load fell: {}", fallen.elapsed(), passes.outcomes("web").await);
     let events = passes.kubectl("get events --field-selector reason=DisruptionTerminating,involvedObject.kind=NodeClaim").await;
     passes.assert_settled(&[("web", json!({"success": events.matches("Drifted").count()}))]).await;
@@ -88,43 +83,37 @@ async fn the_load_falls_while_replacements_are_on_their_way() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
 async fn without_launches_no_node_is_cordoned_and_karpenter_does_not_try_all_night() {
-    let passes = start().await;
-    fill(&passes, &pool("web"), &large("web", 1)).await;
+    let passes = Passes::quick().await;
+    passes.launch(&pool("web"), &large("web", 1)).await;
     let old = passes.only_claim("web").await;
-    passes.plane.install(&pool("web").limits(json!({"cpu": "1"}))).await.unwrap();
-    passes.restart(with(with(by_karpenter("web", 1), "surge.failurePause", json!("5s")), "surge.retryBackoff", json!("5s"))).await;
-    passes.until("Karpenter's reason is told", LIMIT, async |_| passes.count("DisruptionBlocked").await > 0).await;
+    passes.install(&pool("web").limits(json!({"cpu": "1"}))).await;
+    passes.restart(by_karpenter("web", 1).with("surge.failurePause", "5s").with("surge.retryBackoff", "5s")).await;
+    passes.until("Karpenter's reason is told", async || passes.count("DisruptionBlocked").await > 0).await;
     assert!(passes.says("status").await.contains("Karpenter has not begun"));
     assert_eq!((passes.marks(&old).await["unschedulable"].clone(), passes.outcomes("web").await), (Value::Null, json!({})));
     assert!(passes.says("abort web --yes").await.contains("are taken back"));
     assert_eq!(passes.outcomes("web").await, json!({"failure": 1}));
 
     passes.plane.hold_new_nodes().unwrap();
-    passes.plane.install(&pool("web")).await.unwrap();
-    passes.until("a node is launched", LIMIT, async |_| passes.newcomer("web", &old).await.is_some()).await;
-    passes.plane.apply_objects(&[by_karpenter("web", 1)]).await.unwrap();
+    passes.install(&pool("web")).await;
+    passes.until("a node is launched", async || passes.newcomer("web", &old).await.is_some()).await;
+    passes.apply(&[by_karpenter("web", 1)]).await;
     passes.idle(1).await;
     passes.delete_claim(&name(&passes.newcomer("web", &old).await.unwrap())).await;
     passes.until_totals(&[("web", json!({"failure": 2}))]).await;
     passes.wait_for_karpenter().await;
     let claim = passes.claim(&old).await.unwrap();
-    assert!(!is(&claim, "Drifted") && !is_deleting(&claim), "{claim}");
+    assert!(!has_condition(&claim, "Drifted") && !is_deleting(&claim), "{claim}");
 }
 
 /// Karpenter's writes of the condition `Drifted` are refused.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
 async fn a_pool_whose_mark_is_ignored_goes_on_by_placeholder() {
-    let passes = start().await;
-    let object = |kind: &str, spec: Value| json!({"apiVersion": "admissionregistration.k8s.io/v1", "kind": kind, "metadata": {"name": "deaf"}, "spec": spec});
-    let rule = json!({"apiGroups": ["karpenter.sh"], "apiVersions": ["v1"], "operations": ["UPDATE"], "resources": ["nodeclaims/status"]});
-    let validation = json!({"expression": "object.?status.?conditions.orValue([]).all(one, one.type != 'Drifted')"});
-    let deaf = [
-        object("ValidatingAdmissionPolicy", json!({"matchConstraints": {"resourceRules": [rule]}, "validations": [validation]})),
-        object("ValidatingAdmissionPolicyBinding", json!({"policyName": "deaf", "validationActions": ["Deny"]})),
-    ];
-    passes.plane.apply_objects(&deaf).await.unwrap();
-    fill(&passes, &pool("web"), &large("web", 2)).await;
+    let passes = Passes::quick().await;
+    let undrifted = "object.?status.?conditions.orValue([]).all(one, one.type != 'Drifted')";
+    passes.apply(&forbid_to("karpenter", "deaf", rule("UPDATE", "karpenter.sh", "nodeclaims/status"), undrifted)).await;
+    passes.launch(&pool("web"), &large("web", 2)).await;
     passes.restart(by_karpenter("web", 1)).await;
     passes.until_restarted("web").await;
     assert_eq!((passes.told("RotationCompleted", "surge").await.len(), passes.count("MarkIgnored").await), (2, 1));
@@ -135,10 +124,10 @@ async fn a_pool_whose_mark_is_ignored_goes_on_by_placeholder() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
 async fn two_hundred_killed_passes_leave_no_mark_and_exact_counters() {
-    let passes = start().await;
-    fill(&passes, &wide(pool("web"), "Never"), &large("web", 8)).await;
+    let passes = Passes::quick().await;
+    passes.launch(&wide(pool("web"), "Never"), &large("web", 8)).await;
     let chronicle = Chronicle::begin(&passes.plane);
-    passes.plane.apply_objects(&[with(by_karpenter("web", 4), "ageThreshold", json!("1s"))]).await.unwrap();
+    passes.apply(&[by_karpenter("web", 4).with("ageThreshold", "1s")]).await;
     let (mut random, mut usual, mut killed) = (StdRng::seed_from_u64(9), Duration::from_millis(500), 0);
     while killed < 200 {
         let mut child = passes.command().spawn().unwrap();
@@ -148,12 +137,10 @@ async fn two_hundred_killed_passes_leave_no_mark_and_exact_counters() {
         }
         child.kill().await.unwrap();
         (killed, usual) = (killed + 1, usual.mul_f64(1.05));
-        // Its last request may still be on the way. A real Lease would last longer than that.
-        tokio::time::sleep(Duration::from_millis(300)).await;
-        passes.kubectl(&format!("delete lease noderotation -n {NAMESPACE} --ignore-not-found")).await;
+        passes.delete_lease().await;
     }
     passes.kubectl("delete rotationpolicy web").await;
-    passes.until("no mark is left", LIMIT, async |_| passes.pool_annotation("web", "marks").await.is_none()).await;
+    passes.until("no mark is left", async || passes.pool_annotation("web", "marks").await.is_none()).await;
     let history = chronicle.history().await;
     println!("200 killed passes, {} replaced nodes", history.deletions("web").len());
     passes.assert_settled(&[("web", json!({"success": history.deletions("web").len()}))]).await;

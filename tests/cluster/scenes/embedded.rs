@@ -4,6 +4,7 @@
 use std::{collections::BTreeMap, ops::RangeInclusive, sync::Arc, time::Duration};
 
 use chrono::TimeDelta;
+use control_plane::api;
 use kube::api::{DynamicObject, PostParams};
 use noderotation::{
     api::{
@@ -11,10 +12,6 @@ use noderotation::{
         time::{Time, later, parse_annotation},
     },
     cli::setup::SetupArgs,
-    kube::{
-        session::{Session, Terms},
-        stop::Stop,
-    },
     pass::pass,
     rotation::scene::Config,
     world::{
@@ -78,13 +75,14 @@ async fn play_here(scenes: &[Scene], model: &Model) -> BTreeMap<String, Vec<Row>
     let names: Vec<&str> = scenes.iter().map(|scene| scene.name).collect();
     let mut teller = Teller::new(&names, look(&client).await);
     let mut operator = Operator::new(client.clone(), scenes);
-    prepare(scenes, &operator, &teller).await;
+    prepare(&client, scenes, &operator, &teller).await;
     let mut left = LIMIT;
     let now = || look_at(&server, |pools| pools[0].now);
     for second in 0.. {
         teller.see_all(now(), look(&client).await);
-        operator.act(now(), &teller).await;
-        teller.see_all(now(), look(&client).await);
+        if operator.act(now(), &teller).await {
+            teller.see_all(now(), look(&client).await);
+        }
         if second % CADENCE == 0 {
             run(client.clone()).await;
             teller.see_all(now(), look(&client).await);
@@ -100,7 +98,7 @@ async fn play_here(scenes: &[Scene], model: &Model) -> BTreeMap<String, Vec<Row>
     teller.into_rows()
 }
 
-async fn prepare(scenes: &[Scene], operator: &Operator, teller: &Teller) {
+async fn prepare(client: &kube::Client, scenes: &[Scene], operator: &Operator, teller: &Teller) {
     for scene in scenes {
         let nodes = if scene.spare { 2 } else { 1 };
         if let Some(patch) = scene.stalled(nodes * CPUS) {
@@ -110,20 +108,13 @@ async fn prepare(scenes: &[Scene], operator: &Operator, teller: &Teller) {
             operator.perform(scene.name, &Deed::Protect("b"), teller).await;
         }
         let policy: DynamicObject = serde_json::from_value(scene.policy()).unwrap();
-        operator.all("noderotation.io", "v1alpha1", "RotationPolicy").create(&PostParams::default(), &policy).await.unwrap();
+        api(client.clone(), "noderotation.io/v1alpha1", "RotationPolicy", None).create(&PostParams::default(), &policy).await.unwrap();
     }
 }
 
 /// One pass, as `run` makes it.
 async fn run(client: kube::Client) {
-    let terms = Terms {
-        namespace: NAMESPACE.into(),
-        deadline: Duration::from_secs(50),
-        request_timeout: None,
-        apart: chrono::TimeDelta::MAX,
-        stop: Stop::never(),
-    };
-    let mut session = Session::open(client, terms).await.unwrap();
+    let mut session = crate::session::open(client).await;
     assert!(session.take_lease(Duration::ZERO).await.unwrap().is_none(), "nobody else has the Lease");
     let setup = SetupArgs { namespace: NAMESPACE.into(), cadence: TimeDelta::seconds(CADENCE) };
     let config = Config { rehearse: true, ..setup.config() };

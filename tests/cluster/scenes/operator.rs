@@ -1,13 +1,13 @@
 //! Acts as the operator of the scenes, through the API of either side.
 
 use chrono::TimeDelta;
+use control_plane::api;
 use kube::{
-    Api, Client,
-    api::{DeleteParams, DynamicObject, Patch, PatchParams},
-    core::{ApiResource, GroupVersionKind},
+    Client,
+    api::{DeleteParams, Patch, PatchParams},
 };
 use noderotation::api::time::Time;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::{
     scene::{Deed, Scene},
@@ -32,8 +32,8 @@ impl Operator {
         Self { client, left: scenes.iter().flat_map(of).collect() }
     }
 
-    /// Makes all actions that are due.
-    pub async fn act(&mut self, now: Time, teller: &Teller) {
+    /// Makes all actions that are due. Returns false if there were none.
+    pub async fn act(&mut self, now: Time, teller: &Teller) -> bool {
         let is_due = |(pool, after, later, _): &Due| {
             let came = |head: &&str| teller.rows(pool).iter().find(|row| row.head() == **head).map(|row| row.at);
             let all: Option<Vec<Time>> = after.iter().map(came).collect();
@@ -41,45 +41,26 @@ impl Operator {
         };
         let (due, left): (Vec<Due>, Vec<Due>) = std::mem::take(&mut self.left).into_iter().partition(is_due);
         self.left = left;
-        for (pool, _, _, deed) in due {
-            self.perform(pool, &deed, teller).await;
+        for (pool, _, _, deed) in &due {
+            self.perform(pool, deed, teller).await;
         }
+        !due.is_empty()
     }
 
     pub async fn perform(&self, pool: &str, deed: &Deed, teller: &Teller) {
-        match deed {
-            Deed::Pool(patch) => self.patch(&self.all("karpenter.sh", "v1", "NodePool"), pool, patch).await,
-            Deed::Policy(patch) => self.patch(&self.all("noderotation.io", "v1alpha1", "RotationPolicy"), pool, patch).await,
-            Deed::Budget(away) => {
-                let kind = GroupVersionKind::gvk("policy", "v1", "PodDisruptionBudget");
-                let api = Api::namespaced_with(self.client.clone(), "default", &ApiResource::from_gvk(&kind));
-                self.patch(&api, pool, &json!({"spec": {"maxUnavailable": away}})).await;
-            }
-            Deed::Delete(claim) => {
-                let claims = self.all("karpenter.sh", "v1", "NodeClaim");
-                claims.delete(&teller.claim(pool, claim), &DeleteParams::default()).await.unwrap();
-            }
+        let all = |version, kind| api(self.client.clone(), version, kind, (kind == "PodDisruptionBudget").then_some("default"));
+        let claims = all("karpenter.sh/v1", "NodeClaim");
+        let annotation = |key: &str, value| json!({"metadata": {"annotations": {key: value}}});
+        let (objects, name, patch) = match deed {
+            Deed::Pool(patch) => (all("karpenter.sh/v1", "NodePool"), pool.into(), patch.clone()),
+            Deed::Policy(patch) => (all("noderotation.io/v1alpha1", "RotationPolicy"), pool.into(), patch.clone()),
+            Deed::Budget(away) => (all("policy/v1", "PodDisruptionBudget"), pool.into(), json!({"spec": {"maxUnavailable": away}})),
             Deed::Request(claim) => {
-                let patch = json!({"metadata": {"annotations": {"noderotation.io/rotate-requested": "2020-01-01T00:00:00Z"}}});
-                self.patch(&self.all("karpenter.sh", "v1", "NodeClaim"), &teller.claim(pool, claim), &patch).await;
+                (claims, teller.claim(pool, claim), annotation("noderotation.io/rotate-requested", "2020-01-01T00:00:00Z"))
             }
-            Deed::Protect(claim) => {
-                let patch = json!({"metadata": {"annotations": {"karpenter.sh/do-not-disrupt": "true"}}});
-                self.patch(&self.all("", "v1", "Node"), &teller.node(pool, claim), &patch).await;
-            }
-        }
-    }
-
-    /// The API of a kind without a namespace.
-    pub fn all(&self, group: &str, version: &str, kind: &str) -> Api<DynamicObject> {
-        let kind = match kind {
-            "RotationPolicy" => ApiResource::from_gvk_with_plural(&GroupVersionKind::gvk(group, version, kind), "rotationpolicies"),
-            _ => ApiResource::from_gvk(&GroupVersionKind::gvk(group, version, kind)),
+            Deed::Protect(claim) => (all("v1", "Node"), teller.node(pool, claim), annotation("karpenter.sh/do-not-disrupt", "true")),
+            Deed::Delete(claim) => return drop(claims.delete(&teller.claim(pool, claim), &DeleteParams::default()).await.unwrap()),
         };
-        Api::all_with(self.client.clone(), &kind)
-    }
-
-    async fn patch(&self, api: &Api<DynamicObject>, name: &str, patch: &Value) {
-        api.patch(name, &PatchParams::default(), &Patch::Merge(patch)).await.unwrap();
+        objects.patch(&name, &PatchParams::default(), &Patch::Merge(patch)).await.unwrap();
     }
 }

@@ -4,10 +4,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use control_plane::{ControlPlane, Options};
 use futures::future::join_all;
-use noderotation::{
-    api::time::{Time, parse_annotation},
-    kube::clock::Clock,
-};
+use noderotation::api::time::{Time, parse_annotation};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::{
@@ -17,8 +14,8 @@ use super::{
 };
 use crate::{
     chronicle::{Chronicle, Version},
-    passes::Passes,
-    pools::LIMIT,
+    passes::{LIMIT, Passes},
+    policy::now,
 };
 
 const PAUSE: Duration = Duration::from_millis(300);
@@ -47,7 +44,7 @@ pub async fn play(scenes: &[Scene]) -> Played {
     be_of_age(&present).await;
     let chronicle = Chronicle::begin(plane);
     let policies: Vec<_> = scenes.iter().map(Scene::policy).collect();
-    plane.apply_objects(&policies).await.unwrap();
+    passes.apply(&policies).await;
 
     let slowest = rotate(&passes, scenes, &chronicle, &mut teller, &mut operator).await;
     // Tells the stories again from the complete history, because it has the right order of all versions.
@@ -64,15 +61,14 @@ async fn rotate(passes: &Passes, scenes: &[Scene], chronicle: &Chronicle, teller
             told += 1;
             teller.see(version.at, vec![seen(&version)]);
         }
-        operator.act(Clock::local().now(), teller).await;
+        operator.act(now(), teller).await;
         if Instant::now() < next {
             sleep(PAUSE).await;
             continue;
         }
         let begin = Instant::now();
         next = begin + Duration::from_secs(CADENCE.cast_unsigned());
-        let pass = passes.pass().await;
-        assert_eq!(pass.code, Some(0), "{}", pass.log);
+        let pass = passes.good_pass().await;
         slowest = slowest.max(begin.elapsed());
         let has_ended = |scene: &Scene| teller.rows(scene.name).iter().any(|row| row.head() == scene.end);
         if scenes.iter().all(has_ended) {
@@ -121,6 +117,6 @@ async fn be_of_age(present: &[Seen]) {
     let claims = present.iter().filter(|(kind, _, _)| *kind == "NodeClaim").filter_map(|(_, _, claim)| claim.as_ref());
     let created = claims.map(|claim| parse_annotation(claim["metadata"]["creationTimestamp"].as_str().unwrap()).unwrap());
     let youngest: Time = created.max().unwrap();
-    let of_age = youngest + AGE - Clock::local().now();
+    let of_age = youngest + AGE - now();
     sleep(of_age.to_std().unwrap_or_default()).await;
 }

@@ -3,7 +3,7 @@
 use control_plane::{NEVER_READY_LABEL, Pool, Workload};
 use serde_json::{Value, json};
 
-use crate::policy::{policy, with};
+use crate::policy::{With, policy};
 
 /// The time between two passes, in seconds.
 pub const CADENCE: i64 = 2;
@@ -101,7 +101,7 @@ impl Scene {
             .registration_delay(&format!("{}s", self.registration))
             .requirement(json!({"key": "topology.kubernetes.io/zone", "operator": "In", "values": ["test-zone-a"]}))
             // The template changes, so Karpenter sees drift. It must not replace the Nodes.
-            .spec("disruption", json!({"consolidationPolicy": "WhenEmpty", "consolidateAfter": "Never", "budgets": [{"nodes": "0"}]}))
+            .budget("0")
     }
 
     pub fn workload(&self) -> Workload {
@@ -120,7 +120,7 @@ impl Scene {
     }
 
     pub fn policy(&self) -> Value {
-        self.fields.iter().fold(policy(self.name), |policy, (path, value)| with(policy, path, value.clone()))
+        self.fields.iter().fold(policy(self.name), |policy, (path, value)| policy.with(path, value.clone()))
     }
 }
 

@@ -3,9 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use control_plane::has_condition;
+use control_plane::{api, has_condition};
 use kube::{
-    Api, Client,
+    Client,
     api::{DynamicObject, ListParams},
 };
 use noderotation::api::time::{Time, parse_annotation};
@@ -85,10 +85,8 @@ struct Claim {
 /// All objects of the story, as a client sees them now.
 pub async fn look(client: &Client) -> Vec<Seen> {
     let mut seen = Vec::new();
-    for (group, version, kind, plural) in crate::chronicle::KINDS.into_iter().filter(|(_, _, kind, _)| *kind != "Deployment") {
-        let kind_of = kube::core::GroupVersionKind::gvk(group, version, kind);
-        let api: Api<DynamicObject> = Api::all_with(client.clone(), &kube::core::ApiResource::from_gvk_with_plural(&kind_of, plural));
-        let list = api.list(&ListParams::default()).await.unwrap();
+    for (version, kind) in crate::chronicle::KINDS.into_iter().filter(|(_, kind)| *kind != "Deployment") {
+        let list = api(client.clone(), version, kind, None).list(&ListParams::default()).await.unwrap();
         let named = |object: DynamicObject| (kind, object.metadata.name.clone().unwrap(), Some(serde_json::to_value(object).unwrap()));
         seen.extend(list.items.into_iter().map(named));
     }
@@ -118,6 +116,9 @@ impl Teller {
         let mut touched = BTreeSet::new();
         for (kind, name, object) in seen {
             let key = (kind, name);
+            if self.objects.get(&key) == object.as_ref() {
+                continue;
+            }
             touched.extend(object.as_ref().or(self.objects.get(&key)).and_then(|object| pool_of(kind, object)));
             match object {
                 Some(object) => drop(self.objects.insert(key, object)),

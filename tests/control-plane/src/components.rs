@@ -1,22 +1,14 @@
-//! Starts each program, and waits until it works.
+//! The arguments and files of each program.
 
 use std::path::{Path, PathBuf};
-use std::time::Duration;
-
-use k8s_openapi::api::core::v1::ServiceAccount;
-use kube::{Api, Client};
-use tokio::time::{Instant, sleep};
 
 use crate::credentials::{ADMINS, Tokens, server_certificate, signing_key, write_kubeconfig};
+use crate::directory::write;
 use crate::error::{Attempt, Error};
-use crate::loopback::{answers_ok, free_ports};
+use crate::loopback::free_ports;
 use crate::options::Options;
 use crate::process::Process;
 use crate::programs::Programs;
-
-/// The time limit for the start of one program, on a busy machine.
-const START_LIMIT: Duration = Duration::from_secs(90);
-const PAUSE: Duration = Duration::from_millis(100);
 
 const AUDIT_POLICY: &str = "\
 apiVersion: audit.k8s.io/v1
@@ -24,6 +16,7 @@ kind: Policy
 omitStages: [RequestReceived]
 rules:
 - {level: Request, verbs: [create, update, patch, delete], resources: [{group: karpenter.sh, resources: [nodeclaims]}]}
+- {level: None, verbs: [get, list, watch], userGroups: ['system:masters']}
 - {level: Metadata}
 ";
 
@@ -31,10 +24,10 @@ rules:
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Ports {
     pub(crate) api: u16,
-    pub(crate) etcd: u16,
+    etcd: u16,
     etcd_peer: u16,
     karpenter_metrics: u16,
-    karpenter_health: u16,
+    pub(crate) karpenter_health: u16,
     kubelet: u16,
 }
 
@@ -62,7 +55,7 @@ pub(crate) fn start_api(programs: &Programs, folder: &Path, ports: &Ports) -> Re
     let (chain, key) = server_certificate()?;
     let certificate = certificate(folder);
     let certificates = folder.join("certificates");
-    std::fs::create_dir_all(&certificates).attempt(|| format!("make {}", certificates.display()))?;
+    std::fs::create_dir_all(&certificates).attempt(format!("make {}", certificates.display()))?;
     write(&certificate, &chain)?;
     write(&certificate.with_extension("key"), &key)?;
     let api = start_api_server(programs, folder, ports)?;
@@ -85,7 +78,7 @@ fn start_etcd(programs: &Programs, folder: &Path, ports: &Ports) -> Result<Proce
         "--unsafe-no-fsync".into(),
         "--log-level=warn".into(),
     ];
-    Process::start("etcd", &programs.binary("etcd"), folder, &arguments, &[])
+    Process::start(&programs.binary("etcd"), folder, &arguments, &[])
 }
 
 fn start_api_server(programs: &Programs, folder: &Path, ports: &Ports) -> Result<Process, Error> {
@@ -107,7 +100,7 @@ fn start_api_server(programs: &Programs, folder: &Path, ports: &Ports) -> Result
         format!("--audit-policy-file={}", file("audit-policy.yaml")),
         format!("--audit-log-path={}", file("audit.log")),
     ];
-    Process::start("kube-apiserver", &programs.binary("kube-apiserver"), folder, &arguments, &[])
+    Process::start(&programs.binary("kube-apiserver"), folder, &arguments, &[])
 }
 
 /// Starts the controller manager and the scheduler.
@@ -119,7 +112,7 @@ pub(crate) fn start_controllers(programs: &Programs, folder: &Path) -> Result<[P
             "--secure-port=0".into(),
         ];
         arguments.extend_from_slice(more);
-        Process::start(program, &programs.binary(program), folder, &arguments, &[])
+        Process::start(&programs.binary(program), folder, &arguments, &[])
     };
     let for_accounts = [
         format!("--service-account-private-key-file={}", folder.join("signing.key").display()),
@@ -165,7 +158,7 @@ pub(crate) fn start_kwok(programs: &Programs, folder: &Path, ports: &Ports, opti
             format!("--tls-private-key-file={}", certificate(folder).with_extension("key").display()),
         ]);
     }
-    Process::start("kwok", &programs.binary("kwok"), folder, &arguments, &[])
+    Process::start(&programs.binary("kwok"), folder, &arguments, &[])
 }
 
 /// Starts Karpenter with its KWOK provider.
@@ -184,48 +177,9 @@ pub(crate) fn start_karpenter(programs: &Programs, folder: &Path, ports: &Ports,
     if let Some(file) = &options.instance_types {
         environment.push(("INSTANCE_TYPES_FILE_PATH", file.display().to_string()));
     }
-    Process::start("karpenter", &programs.binary("karpenter"), folder, &[], &environment)
-}
-
-/// Waits until the API server says that it is ready.
-pub(crate) async fn api_ready(client: &Client, port: u16, processes: &mut [Process]) -> Result<(), Error> {
-    let ask = http::Request::get("/readyz").body(Vec::new());
-    let ask = ask.map_err(std::io::Error::other).attempt(|| "ask whether the API server is ready".into())?;
-    until(
-        &format!("the API server on port {port} is ready"),
-        || processes.iter_mut().try_for_each(Process::still_running),
-        async || client.request_text(ask.clone()).await.is_ok(),
-    )
-    .await
-}
-
-/// Waits until Pods can be created in the namespace `default`, which needs its ServiceAccount.
-pub(crate) async fn default_account_ready(client: &Client, alive: impl FnMut() -> Result<(), Error>) -> Result<(), Error> {
-    let accounts: Api<ServiceAccount> = Api::namespaced(client.clone(), "default");
-    until("the ServiceAccount default/default", alive, async || accounts.get("default").await.is_ok()).await
-}
-
-/// Waits until Karpenter has synced its caches.
-pub(crate) async fn karpenter_ready(ports: &Ports, alive: impl FnMut() -> Result<(), Error>) -> Result<(), Error> {
-    until("Karpenter is ready", alive, async || answers_ok(ports.karpenter_health, "/readyz").await).await
-}
-
-async fn until(what: &str, mut alive: impl FnMut() -> Result<(), Error>, mut check: impl AsyncFnMut() -> bool) -> Result<(), Error> {
-    let start = Instant::now();
-    while !check().await {
-        alive()?;
-        if start.elapsed() > START_LIMIT {
-            return Err(Error::Timeout { what: what.into(), after: START_LIMIT, state: String::new() });
-        }
-        sleep(PAUSE).await;
-    }
-    Ok(())
+    Process::start(&programs.binary("karpenter"), folder, &[], &environment)
 }
 
 fn kubeconfig(folder: &Path, user: &str) -> PathBuf {
     folder.join(format!("{}.kubeconfig", user.replace(':', "-")))
-}
-
-fn write(path: &Path, content: &str) -> Result<(), Error> {
-    std::fs::write(path, content).attempt(|| format!("write {}", path.display()))
 }

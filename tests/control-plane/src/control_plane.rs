@@ -11,13 +11,11 @@ use crate::components::{self, Ports};
 use crate::credentials;
 use crate::directory::RunDirectory;
 use crate::error::{Attempt, Error};
+use crate::loopback::{answers_ok, on_free_ports};
 use crate::options::Options;
-use crate::process::Process;
+use crate::process::{Process, started};
 use crate::programs::Programs;
 use crate::stages;
-
-/// The number of starts that are tried if another process takes a port first.
-const START_ATTEMPTS: usize = 4;
 
 /// The first two Kubernetes processes are etcd and the API server.
 const API: usize = 2;
@@ -63,17 +61,8 @@ impl ControlPlane {
     /// Starts everything and waits until it works. The first start on a machine builds the programs, which takes
     /// minutes. Later starts take some seconds.
     pub async fn start(options: Options) -> Result<ControlPlane, Error> {
-        let programs = tokio::task::spawn_blocking(Programs::built)
-            .await
-            .map_err(std::io::Error::other)
-            .attempt(|| "build the programs of the control plane".into())??;
-        let mut attempt = 1;
-        loop {
-            match ControlPlane::start_once(&options, &programs).await {
-                Err(error) if error.is_port_taken() && attempt < START_ATTEMPTS => attempt += 1,
-                other => return other,
-            }
-        }
+        let programs = tokio::task::spawn_blocking(Programs::built).await??;
+        on_free_ports(async || ControlPlane::start_once(&options, &programs).await).await
     }
 
     async fn start_once(options: &Options, programs: &Programs) -> Result<ControlPlane, Error> {
@@ -84,7 +73,9 @@ impl ControlPlane {
         let mut processes = Processes::default();
         processes.kubernetes.extend(components::start_api(programs, directory.path(), &ports)?);
         let client = client(&directory.path().join("admin.kubeconfig")).await?;
-        components::api_ready(&client, ports.api, &mut processes.kubernetes).await?;
+        let ask = http::Request::get("/readyz").body(Vec::new())?;
+        let is_ready = async || client.request_text(ask.clone()).await.is_ok();
+        started("the API server", || processes.all_mut().try_for_each(Process::still_running), is_ready).await?;
 
         processes.kubernetes.extend(components::start_controllers(programs, directory.path())?);
         stages::write(&directory.path().join("stages.yaml"), programs, options, false)?;
@@ -98,11 +89,11 @@ impl ControlPlane {
             directory,
         };
         if options.karpenter {
-            plane.install_crds().await?;
+            plane.install_crds(&programs.file("crds")).await?;
             plane.start_karpenter()?;
         }
         let ready = plane.all_ready().await;
-        if let Err(Error::Timeout { .. }) = ready {
+        if ready.as_ref().is_err_and(|error| !error.is_port_taken()) {
             plane.directory.keep();
         }
         ready.map(|()| plane)
@@ -123,10 +114,8 @@ impl ControlPlane {
         self.directory.path()
     }
 
-    /// The audit log of the API server: one line for each finished request, a JSON `audit.k8s.io/v1` Event. Its level
-    /// is Metadata. Writes of NodeClaims have the level Request, because only the body of a delete shows if it is a dry
-    /// run. The users are `admin` (this harness), `karpenter`, `kwok`, `system:kube-scheduler`,
-    /// `system:kube-controller-manager` and the ServiceAccounts.
+    /// The audit log of the API server, without the reads of administrators. Each program has its own user name. Writes
+    /// of NodeClaims have their bodies, because only the body of a delete shows if it is a dry run.
     pub fn audit_log(&self) -> PathBuf {
         self.directory.path().join("audit.log")
     }
@@ -134,11 +123,6 @@ impl ControlPlane {
     /// The options with which it was started.
     pub fn options(&self) -> &Options {
         &self.options
-    }
-
-    /// The address of the API server.
-    pub fn server(&self) -> String {
-        format!("https://127.0.0.1:{}", self.ports.api)
     }
 
     /// The process ids of this control plane.
@@ -162,7 +146,7 @@ impl ControlPlane {
         use k8s_openapi::api::authentication::v1::TokenRequest;
         use k8s_openapi::api::core::v1::ServiceAccount;
         let accounts: kube::Api<ServiceAccount> = kube::Api::namespaced(self.client(), namespace);
-        let attempt = || format!("ask for a token of the ServiceAccount {namespace}/{service_account}");
+        let attempt = format!("ask for a token of the ServiceAccount {namespace}/{service_account}");
         let request = TokenRequest::default();
         let granted = accounts.create_token_request(service_account, &Default::default(), &request).await.attempt(attempt)?;
         let token = granted.status.map(|status| status.token).unwrap_or_default();
@@ -171,8 +155,8 @@ impl ControlPlane {
         credentials::write_kubeconfig(&path, self.ports.api, &certificate, service_account, &token)
     }
 
-    /// From now on new Nodes register, but don't become Ready. [`ControlPlane::release_new_nodes`] ends this for all,
-    /// and the annotation [`crate::RELEASE_ANNOTATION`] for one Node. Nodes that are Ready stay Ready.
+    /// From now on new Nodes register, but don't become Ready until [`ControlPlane::release_new_nodes`].
+    /// Nodes that are Ready stay Ready.
     pub fn hold_new_nodes(&self) -> Result<(), Error> {
         self.restart_kwok(true)
     }
@@ -211,17 +195,19 @@ impl ControlPlane {
         Ok(())
     }
 
-    async fn install_crds(&self) -> Result<(), Error> {
-        let folder = self.programs.file("crds");
-        self.run_kubectl(&["apply", "--server-side", "-f", &folder.display().to_string()], "").await?;
+    /// Creates the CRDs in this folder, and waits until they are served.
+    pub async fn install_crds(&self, folder: &Path) -> Result<(), Error> {
+        self.run_kubectl(&["apply", "--server-side", "--validate=false", "-f", &folder.display().to_string()], "").await?;
         self.run_kubectl(&["wait", "--for=condition=Established", "crd", "--all", "--timeout=30s"], "").await?;
         Ok(())
     }
 
     async fn all_ready(&self) -> Result<(), Error> {
-        components::default_account_ready(&self.client, || self.still_running()).await?;
+        // No Pod can be created without it.
+        let account = "/api/v1/namespaces/default/serviceaccounts/default";
+        started(account, || self.still_running(), async || self.read(account).await.is_ok()).await?;
         if self.options.karpenter {
-            components::karpenter_ready(&self.ports, || self.still_running()).await?;
+            started("Karpenter", || self.still_running(), async || answers_ok(self.ports.karpenter_health, "/readyz").await).await?;
         }
         Ok(())
     }
@@ -237,9 +223,7 @@ impl ControlPlane {
 }
 
 async fn client(kubeconfig: &Path) -> Result<Client, Error> {
-    let unreadable =
-        |error: kube::config::KubeconfigError| Error::Unreadable { what: kubeconfig.display().to_string(), why: error.to_string() };
-    let read = Kubeconfig::read_from(kubeconfig).map_err(unreadable)?;
-    let config = kube::Config::from_custom_kubeconfig(read, &KubeConfigOptions::default()).await.map_err(unreadable)?;
-    Client::try_from(config).attempt(|| "make a client".into())
+    let read = Kubeconfig::read_from(kubeconfig)?;
+    let config = kube::Config::from_custom_kubeconfig(read, &KubeConfigOptions::default()).await?;
+    Client::try_from(config).attempt("make a client")
 }

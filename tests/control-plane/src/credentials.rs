@@ -6,7 +6,8 @@ use rcgen::{BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose
 use ring::rand::{SecureRandom, SystemRandom};
 use serde_json::json;
 
-use crate::error::{Attempt, Error};
+use crate::directory::write;
+use crate::error::Error;
 
 /// Users with full rights. Each program has its own name, so that the audit log shows who did what.
 pub(crate) const ADMINS: [&str; 5] = ["admin", "system:kube-controller-manager", "system:kube-scheduler", "karpenter", "kwok"];
@@ -19,7 +20,7 @@ pub(crate) struct Tokens {
 impl Tokens {
     pub(crate) fn new() -> Result<Tokens, Error> {
         let mut bytes = [0; 16];
-        SystemRandom::new().fill(&mut bytes).map_err(|_| no_randomness())?;
+        SystemRandom::new().fill(&mut bytes).map_err(|_| Error("no randomness for a token".into()))?;
         Ok(Tokens { secret: bytes.iter().map(|byte| format!("{byte:02x}")).collect() })
     }
 
@@ -36,28 +37,25 @@ impl Tokens {
 
 /// A new key that signs ServiceAccount tokens, and its public key, as PEM.
 pub(crate) fn signing_key() -> Result<(String, String), Error> {
-    let key = KeyPair::generate().map_err(|_| no_randomness())?;
+    let key = KeyPair::generate()?;
     Ok((key.serialize_pem(), key.public_key_pem()))
 }
 
 /// The API server's certificate, followed by the one of its authority, and its key, as PEM. The API server could make
 /// its own, but that is valid only from an hour ago. This one also works on a laptop whose clock is days off.
 pub(crate) fn server_certificate() -> Result<(String, String), Error> {
-    let made = || -> Result<(String, String), rcgen::Error> {
-        let (authority_key, key) = (KeyPair::generate()?, KeyPair::generate()?);
-        let mut authority = CertificateParams::new(Vec::new())?;
-        authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        authority.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::DigitalSignature];
-        authority.distinguished_name.push(DnType::CommonName, "local-authority");
-        let names = ["localhost", "127.0.0.1", "10.0.0.1", "kubernetes", "kubernetes.default", "kubernetes.default.svc"];
-        let mut server = CertificateParams::new(names.map(String::from))?;
-        server.distinguished_name.push(DnType::CommonName, "kube-apiserver");
-        server.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
-        let root = authority.self_signed(&authority_key)?;
-        let leaf = server.signed_by(&key, &Issuer::from_params(&authority, &authority_key))?;
-        Ok((leaf.pem() + &root.pem(), key.serialize_pem()))
-    };
-    made().map_err(|error| Error::Local { attempt: "make a certificate".into(), source: std::io::Error::other(error) })
+    let (authority_key, key) = (KeyPair::generate()?, KeyPair::generate()?);
+    let mut authority = CertificateParams::new(Vec::new())?;
+    authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    authority.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::DigitalSignature];
+    authority.distinguished_name.push(DnType::CommonName, "local-authority");
+    let names = ["localhost", "127.0.0.1", "10.0.0.1", "kubernetes", "kubernetes.default", "kubernetes.default.svc"];
+    let mut server = CertificateParams::new(names.map(String::from))?;
+    server.distinguished_name.push(DnType::CommonName, "kube-apiserver");
+    server.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
+    let root = authority.self_signed(&authority_key)?;
+    let leaf = server.signed_by(&key, &Issuer::from_params(&authority, &authority_key))?;
+    Ok((leaf.pem() + &root.pem(), key.serialize_pem()))
 }
 
 /// Writes a kubeconfig with only a server, its certificate and a token.
@@ -73,10 +71,6 @@ pub(crate) fn write_kubeconfig(path: &Path, port: u16, certificate: &Path, user:
         "contexts": [{"name": "local", "context": {"cluster": "local", "user": user}}],
         "current-context": "local",
     });
-    std::fs::write(path, format!("{config:#}\n")).attempt(|| format!("write {}", path.display()))?;
+    write(path, &format!("{config:#}\n"))?;
     Ok(path.to_path_buf())
-}
-
-fn no_randomness() -> Error {
-    Error::Local { attempt: "make a key".into(), source: std::io::Error::other("no randomness to be had") }
 }

@@ -18,11 +18,11 @@ pub(crate) struct RunDirectory {
 impl RunDirectory {
     /// Makes a new folder in `runs`, and deletes old ones.
     pub(crate) fn new(runs: &Path) -> Result<RunDirectory, Error> {
-        std::fs::create_dir_all(runs).attempt(|| format!("make {}", runs.display()))?;
+        std::fs::create_dir_all(runs).attempt(format!("make {}", runs.display()))?;
         remove_old(runs);
         let prefix = format!("{}-", std::process::id());
         let folder = tempfile::Builder::new().prefix(&prefix).tempdir_in(runs);
-        Ok(RunDirectory { folder: folder.attempt(|| format!("make a folder in {}", runs.display()))? })
+        Ok(RunDirectory { folder: folder.attempt(format!("make a folder in {}", runs.display()))? })
     }
 
     pub(crate) fn path(&self) -> &Path {
@@ -55,4 +55,8 @@ fn remove_old(runs: &Path) {
             let _another_run_removed_it = std::fs::remove_dir_all(entry.path());
         }
     }
+}
+
+pub(crate) fn write(path: &Path, content: &str) -> Result<(), Error> {
+    std::fs::write(path, content).attempt(format!("write {}", path.display()))
 }

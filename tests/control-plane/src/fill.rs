@@ -5,13 +5,13 @@ use std::time::{Duration, Instant};
 
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::{DynamicObject, ListParams, Patch, PatchParams};
-use kube::core::{ApiResource, GroupVersionKind};
 use kube::{Api, ResourceExt};
 use serde_json::json;
 
 use crate::control_plane::ControlPlane;
 use crate::error::{Attempt, Error};
 use crate::fleet::{PODS_PER_FULL_NODE, PODS_PER_PART_FILLED_NODE, Pool, Workload};
+use crate::kubectl::api;
 
 /// The time limit of one step, without the time that Pods take to be Ready. On a busy machine, twelve pools at once
 /// need more than a minute.
@@ -27,16 +27,13 @@ impl ControlPlane {
         self.apply_objects(&pool.objects()).await?;
         let (pools, begun) = (self.node_pools(), Instant::now());
         self.wait_for(&format!("the NodePool {} is Ready", pool.name()), STEP_LIMIT, async || {
-            let stored = pools.get(pool.name()).await.attempt(|| format!("read the NodePool {}", pool.name()))?;
+            let stored = pools.get(pool.name()).await.attempt(format!("read the NodePool {}", pool.name()))?;
             // Karpenter overlooks a NodePool that it sees before its NodeClass. Any write to the NodePool helps.
             if stored.data["status"]["conditions"].is_null() && begun.elapsed() > OVERLOOKED {
                 let touch = Patch::Merge(
                     json!({"metadata": {"annotations": {"control-plane.test/touched": begun.elapsed().as_secs().to_string()}}}),
                 );
-                pools
-                    .patch(pool.name(), &PatchParams::default(), &touch)
-                    .await
-                    .attempt(|| format!("touch the NodePool {}", pool.name()))?;
+                pools.patch(pool.name(), &PatchParams::default(), &touch).await.attempt(format!("touch the NodePool {}", pool.name()))?;
             }
             // For a moment, a changed pool still has the old condition. Old versions of Karpenter note no generation.
             let conditions = stored.data["status"]["conditions"].as_array().into_iter().flatten();
@@ -54,28 +51,26 @@ impl ControlPlane {
 
     /// All NodePools. Their type is not compiled in.
     pub fn node_pools(&self) -> Api<DynamicObject> {
-        let kind = GroupVersionKind::gvk("karpenter.sh", "v1", "NodePool");
-        Api::all_with(self.client(), &ApiResource::from_gvk_with_plural(&kind, "nodepools"))
+        api(self.client(), "karpenter.sh/v1", "NodePool", None)
     }
 
     /// All NodeClaims. Their type is not compiled in.
     pub fn node_claims(&self) -> Api<DynamicObject> {
-        let kind = GroupVersionKind::gvk("karpenter.sh", "v1", "NodeClaim");
-        Api::all_with(self.client(), &ApiResource::from_gvk_with_plural(&kind, "nodeclaims"))
+        api(self.client(), "karpenter.sh/v1", "NodeClaim", None)
     }
 
     /// The NodeClaims of a pool, including those that are being deleted.
     pub async fn node_claims_of(&self, pool: &str) -> Result<Vec<DynamicObject>, Error> {
         let of_pool = ListParams::default().labels(&format!("karpenter.sh/nodepool={pool}"));
-        let claims = self.node_claims().list(&of_pool).await.attempt(|| format!("list the NodeClaims of {pool}"))?;
+        let claims = self.node_claims().list(&of_pool).await.attempt(format!("list the NodeClaims of {pool}"))?;
         Ok(claims.items)
     }
 
     /// The Pods of a workload, including those that are being deleted.
     pub async fn pods_of(&self, workload: &Workload) -> Result<Vec<Pod>, Error> {
         let of_workload = ListParams::default().labels(&format!("app={}", workload.name()));
-        let pods: Api<Pod> = Api::namespaced(self.client(), workload.in_namespace());
-        let pods = pods.list(&of_workload).await.attempt(|| format!("list the Pods of {}", workload.name()))?;
+        let pods: Api<Pod> = Api::default_namespaced(self.client());
+        let pods = pods.list(&of_workload).await.attempt(format!("list the Pods of {}", workload.name()))?;
         Ok(pods.items)
     }
 
@@ -141,7 +136,7 @@ impl ControlPlane {
         let wrong: Vec<_> = nodes.into_iter().filter(|(_, pods)| pods.len() as u32 != count).collect();
         match wrong.is_empty() {
             true => Ok(()),
-            false => Err(Error::Unreadable { what: "the part-filled fleet".into(), why: format!("{wrong:?}") }),
+            false => Err(Error(format!("these Nodes don't have {count} Pods: {wrong:?}"))),
         }
     }
 
@@ -157,12 +152,12 @@ impl ControlPlane {
 
     /// Tells the ReplicaSet controller which Pods to delete first: all except this many on each Node.
     async fn mark_surplus(&self, workload: &Workload, kept: u32) -> Result<(), Error> {
-        let pods: Api<Pod> = Api::namespaced(self.client(), workload.in_namespace());
+        let pods: Api<Pod> = Api::default_namespaced(self.client());
         let first_to_go = Patch::Merge(json!({"metadata": {"annotations": {"controller.kubernetes.io/pod-deletion-cost": "-1"}}}));
         for names in self.pods_by_node(workload).await?.values() {
             for name in names.iter().skip(kept as usize) {
                 let marked = pods.patch(name, &PatchParams::default(), &first_to_go).await;
-                marked.attempt(|| format!("mark the Pod {name} as first to go"))?;
+                marked.attempt(format!("mark the Pod {name} as first to go"))?;
             }
         }
         Ok(())

@@ -88,6 +88,12 @@ impl Pool {
         self
     }
 
+    /// Sets the disruption budget, such as `100%`. With `0`, Karpenter replaces no drifted Node.
+    pub fn budget(mut self, nodes: &str) -> Pool {
+        self.spec["disruption"]["budgets"] = json!([{"nodes": nodes}]);
+        self
+    }
+
     /// Sets any other field of `spec`, such as `weight`, or all of `disruption`.
     pub fn spec(mut self, field: &str, value: Value) -> Pool {
         self.spec.insert(field.into(), value);
@@ -133,8 +139,6 @@ impl Pool {
 #[derive(Clone, Debug)]
 pub struct Workload {
     name: String,
-    namespace: String,
-    pool: String,
     replicas: u32,
     cpu: String,
     max_unavailable: Option<u32>,
@@ -152,8 +156,6 @@ impl Workload {
         });
         Workload {
             name: name.into(),
-            namespace: "default".into(),
-            pool: pool.into(),
             replicas: 1,
             cpu: "1".into(),
             max_unavailable: Some(1),
@@ -165,12 +167,6 @@ impl Workload {
                 "securityContext": {"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}},
             }),
         }
-    }
-
-    /// Sets another namespace, which must exist.
-    pub fn namespace(mut self, namespace: &str) -> Workload {
-        self.namespace = namespace.into();
-        self
     }
 
     /// Sets the number of Pods.
@@ -232,16 +228,6 @@ impl Workload {
         &self.name
     }
 
-    /// The namespace of the Deployment.
-    pub fn in_namespace(&self) -> &str {
-        &self.namespace
-    }
-
-    /// The pool that the Pods run on.
-    pub fn pool(&self) -> &str {
-        &self.pool
-    }
-
     /// The number of Pods.
     pub fn replica_count(&self) -> u32 {
         self.replicas
@@ -250,7 +236,7 @@ impl Workload {
     /// The Deployment and its PodDisruptionBudget.
     pub fn objects(&self) -> Vec<Value> {
         let app = json!({"app": self.name});
-        let metadata = json!({"name": self.name, "namespace": self.namespace});
+        let metadata = json!({"name": self.name, "namespace": "default"});
         let (mut pod, mut container) = (self.pod.clone(), self.container.clone());
         container["resources"]["requests"] = json!({"cpu": self.cpu});
         pod["containers"] = json!([container]);

@@ -7,9 +7,7 @@
 //!
 //! let plane = ControlPlane::start(Options::default()).await?;
 //! let workload = plane.part_filled_fleet(&Pool::new("web").expire_after("720h"), 3).await?;
-//! let observer = plane.observe(&workload).await?;
-//! // ... what is tested ...
-//! assert!(observer.observed().claims_max <= 3 + 1);
+//! assert_eq!(plane.pods_by_node(&workload).await?.len(), 3);
 //! # Ok(())
 //! # }
 //! ```
@@ -41,6 +39,7 @@
 //! One case is missing: the provider never refuses a launch for lack of capacity, because it treats every offering as
 //! available.
 
+mod audit;
 mod components;
 mod control_plane;
 mod credentials;
@@ -52,26 +51,26 @@ mod kubectl;
 mod loopback;
 pub mod memory;
 mod monitoring;
-mod observer;
 mod options;
 mod peak;
 mod process;
 mod programs;
-mod pushgateway;
 mod sample;
 mod stages;
 mod until_signal;
 mod wait;
+mod watch;
 
+pub use audit::{ACCOUNT, Request};
 pub use control_plane::ControlPlane;
-pub use error::Error;
+pub use error::{Attempt, Error};
 pub use fill::{has_condition, is_ready};
-pub use fleet::{INSTANCE_TYPE, PODS_PER_FULL_NODE, PODS_PER_PART_FILLED_NODE, Pool, Workload};
-pub use monitoring::{Alertmanager, Prometheus};
-pub use observer::{Observed, Observer};
+pub use fleet::{INSTANCE_TYPE, Pool, Workload};
+pub use kubectl::api;
+pub use monitoring::{Alertmanager, Prometheus, Pushgateway};
 pub use options::{Kubelet, Options};
 pub use peak::peak_memory;
-pub use pushgateway::Pushgateway;
 pub use sample::one_in;
-pub use stages::{BUSY_LABEL, NEVER_READY_LABEL, RELEASE_ANNOTATION};
-pub use until_signal::asked_to_end;
+pub use stages::{BUSY_LABEL, NEVER_READY_LABEL};
+pub use until_signal::until_signal;
+pub use watch::follow;

@@ -9,7 +9,7 @@ use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-use crate::error::{Attempt, Error};
+use crate::error::Error;
 
 const ANSWER_LIMIT: Duration = Duration::from_secs(2);
 
@@ -26,9 +26,20 @@ pub(crate) fn free_ports<const N: usize>() -> Result<[u16; N], Error> {
     for port in &mut ports {
         let mut candidates = PORTS.map(|_| PORTS.start + next.fetch_add(1, Ordering::Relaxed) % PORTS.len() as u16);
         let free = candidates.find(|port| TcpListener::bind((Ipv4Addr::LOCALHOST, *port)).is_ok());
-        *port = free.ok_or(std::io::Error::from(std::io::ErrorKind::AddrInUse)).attempt(|| "find a free port".into())?;
+        *port = free.ok_or(Error("no port is free".into()))?;
     }
     Ok(ports)
+}
+
+/// Starts up to four times, as long as another process takes a port first.
+pub(crate) async fn on_free_ports<T>(start: impl AsyncFn() -> Result<T, Error>) -> Result<T, Error> {
+    for _ in 0..3 {
+        match start().await {
+            Err(error) if error.is_port_taken() => {}
+            other => return other,
+        }
+    }
+    start().await
 }
 
 /// True if `GET path` at this port returns 200.

@@ -1,128 +1,118 @@
-//! Prometheus and Alertmanager on loopback. Both work every second.
+//! Pushgateway, Prometheus and Alertmanager on loopback, from Debian's packages. Each ends when dropped.
 
-use std::fmt::Write;
-use std::path::Path;
 use std::time::Duration;
 
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value;
 use tempfile::TempDir;
-use tokio::time::{Instant, sleep};
 
+use crate::directory::write;
 use crate::error::{Attempt, Error};
-use crate::loopback::{answers_ok, free_ports, get};
-use crate::process::Process;
-use crate::pushgateway::{find_in_path, settled};
+use crate::loopback::{answers_ok, free_ports, get, on_free_ports};
+use crate::process::{Process, started};
 
-const START_ATTEMPTS: usize = 4;
-const START_LIMIT: Duration = Duration::from_secs(60);
-const PAUSE: Duration = Duration::from_millis(50);
+/// A Pushgateway that stores nothing on disk.
+pub struct Pushgateway(Server);
 
-/// Prometheus, which scrapes one address and evaluates rules every second. It ends when dropped.
-pub struct Prometheus {
-    port: u16,
-    _process: Process,
-    _folder: TempDir,
+impl Pushgateway {
+    pub async fn start() -> Result<Self, Error> {
+        // By default, Debian's build stores metrics in one file for the whole machine.
+        Server::start("prometheus-pushgateway", &["--persistence.file="], &[]).await.map(Self)
+    }
+
+    /// Its address, without a path.
+    pub fn url(&self) -> String {
+        format!("http://127.0.0.1:{}", self.0.port)
+    }
+
+    /// The metrics that Prometheus would scrape.
+    pub async fn metrics(&self) -> Result<String, Error> {
+        self.0.get("/metrics").await
+    }
+
+    /// Ends it. Pushes fail until [`Pushgateway::restart`].
+    pub fn stop(&mut self) {
+        self.0.process = None;
+    }
+
+    /// Starts it again at the same address, without the old metrics.
+    pub async fn restart(&mut self) -> Result<(), Error> {
+        self.stop();
+        self.0.run().await
+    }
 }
 
+/// Prometheus, which scrapes one address and evaluates rules every second.
+pub struct Prometheus(Server);
+
 impl Prometheus {
-    /// Starts Prometheus with these rules. `scrape` is its one entry of `scrape_configs`. It sends alerts to this
-    /// Alertmanager. Needs Debian's package `prometheus`.
-    pub async fn start(scrape: &Value, rules: &str, alertmanager: &Alertmanager) -> Result<Prometheus, Error> {
-        let folder = folder()?;
+    /// `scrape` is its one entry of `scrape_configs`.
+    pub async fn start(scrape: &Value, rules: &str, alertmanager: &Alertmanager) -> Result<Self, Error> {
         let configuration = format!(
             "global: {{scrape_interval: 1s, scrape_timeout: 1s, evaluation_interval: 1s}}\n\
              rule_files: [rules.yaml]\n\
              alerting: {{alertmanagers: [{{static_configs: [{{targets: ['127.0.0.1:{}']}}]}}]}}\n\
              scrape_configs: [{scrape}]\n",
-            alertmanager.port
+            alertmanager.0.port
         );
-        write(folder.path(), "prometheus.yaml", &configuration)?;
-        write(folder.path(), "rules.yaml", rules)?;
-        let arguments = |port: u16| {
-            vec![
-                "--config.file=prometheus.yaml".into(),
-                "--storage.tsdb.path=data".into(),
-                "--rules.alert.resend-delay=1s".into(),
-                format!("--web.listen-address=127.0.0.1:{port}"),
-            ]
-        };
-        let (port, process) = start("prometheus", folder.path(), arguments).await?;
-        Ok(Prometheus { port, _process: process, _folder: folder })
+        let arguments = &["--config.file=config.yaml", "--storage.tsdb.path=data", "--rules.alert.resend-delay=1s"];
+        Server::start("prometheus", arguments, &[("config.yaml", &configuration), ("rules.yaml", rules)]).await.map(Self)
     }
 
     /// The current value of an expression: the elements of its vector.
     pub async fn query(&self, expression: &str) -> Result<Vec<Value>, Error> {
-        let encoded = expression.bytes().fold(String::new(), |mut text, byte| {
-            let _always_fits = write!(text, "%{byte:02X}");
-            text
-        });
-        let (_, body) = get(self.port, &format!("/api/v1/query?query={encoded}")).await.attempt(|| format!("ask for {expression}"))?;
-        let unreadable = || Error::Unreadable { what: expression.into(), why: body.clone() };
-        let answer: Value = serde_json::from_str(&body).map_err(|_| unreadable())?;
-        answer["data"]["result"].as_array().cloned().ok_or_else(unreadable)
+        let body = self.0.get(&format!("/api/v1/query?query={}", utf8_percent_encode(expression, NON_ALPHANUMERIC))).await?;
+        let answer: Value = serde_json::from_str(&body).unwrap_or_default();
+        answer["data"]["result"].as_array().cloned().ok_or(Error(format!("{expression}: {body}")))
     }
 }
 
-/// Alertmanager, which sends every alert to one webhook immediately. It ends when dropped.
-pub struct Alertmanager {
-    port: u16,
-    _process: Process,
-    _folder: TempDir,
-}
+/// Alertmanager, which sends every alert to one webhook immediately.
+pub struct Alertmanager(Server);
 
 impl Alertmanager {
-    /// Starts Alertmanager with this URL. Needs Debian's package `prometheus-alertmanager`.
-    pub async fn start(webhook: &str) -> Result<Alertmanager, Error> {
-        let folder = folder()?;
+    pub async fn start(webhook: &str) -> Result<Self, Error> {
         let configuration = format!(
             "route: {{receiver: webhook, group_by: ['...'], group_wait: 0s, group_interval: 1s, repeat_interval: 1h}}\n\
              receivers: [{{name: webhook, webhook_configs: [{{url: '{webhook}', send_resolved: true}}]}}]\n"
         );
-        write(folder.path(), "alertmanager.yaml", &configuration)?;
-        let arguments = |port: u16| {
-            vec![
-                "--config.file=alertmanager.yaml".into(),
-                "--storage.path=data".into(),
-                "--cluster.listen-address=".into(),
-                format!("--web.listen-address=127.0.0.1:{port}"),
-            ]
-        };
-        let (port, process) = start("prometheus-alertmanager", folder.path(), arguments).await?;
-        Ok(Alertmanager { port, _process: process, _folder: folder })
+        let arguments = &["--config.file=config.yaml", "--storage.path=data", "--cluster.listen-address="];
+        Server::start("prometheus-alertmanager", arguments, &[("config.yaml", &configuration)]).await.map(Self)
     }
 }
 
-/// Starts a program on a free port and waits until it is ready.
-async fn start(program: &'static str, folder: &Path, arguments: impl Fn(u16) -> Vec<String>) -> Result<(u16, Process), Error> {
-    let binary = find_in_path(program).ok_or(Error::MissingTool { program })?;
-    let mut attempt = 1;
-    loop {
-        let [port] = free_ports()?;
-        let _first_start = std::fs::remove_file(folder.join(format!("{program}.log")));
-        let mut process = Process::start(program, &binary, folder, &arguments(port), &[])?;
-        match ready(program, port, &mut process).await {
-            Err(error) if error.is_port_taken() && attempt < START_ATTEMPTS => attempt += 1,
-            other => return other.map(|()| (port, process)),
-        }
-    }
+struct Server {
+    program: &'static str,
+    arguments: &'static [&'static str],
+    port: u16,
+    process: Option<Process>,
+    folder: TempDir,
 }
 
-async fn ready(program: &str, port: u16, process: &mut Process) -> Result<(), Error> {
-    let start = Instant::now();
-    while !answers_ok(port, "/-/ready").await {
+impl Server {
+    async fn start(program: &'static str, arguments: &'static [&str], files: &[(&str, &str)]) -> Result<Self, Error> {
+        on_free_ports(async || {
+            let ([port], folder) = (free_ports()?, tempfile::tempdir()?);
+            files.iter().try_for_each(|(name, text)| write(&folder.path().join(name), text))?;
+            let mut server = Self { program, arguments, port, process: None, folder };
+            server.run().await.map(|()| server)
+        })
+        .await
+        .attempt(format!("start {program}, which `make tools` installs"))
+    }
+
+    async fn run(&mut self) -> Result<(), Error> {
+        let address = format!("--web.listen-address=127.0.0.1:{}", self.port);
+        let arguments: Vec<String> = self.arguments.iter().map(ToString::to_string).chain([address]).collect();
+        let process = self.process.insert(Process::start(self.program.as_ref(), self.folder.path(), &arguments, &[])?);
+        let ready = started(self.program, || process.still_running(), async || answers_ok(self.port, "/-/ready").await).await;
+        // Another test's program on the same port may have answered. Then ours ends soon, because it has no port.
+        tokio::time::sleep(Duration::from_millis(500)).await;
         process.still_running()?;
-        if start.elapsed() > START_LIMIT {
-            return Err(Error::Timeout { what: program.into(), after: START_LIMIT, state: process.log_tail() });
-        }
-        sleep(PAUSE).await;
+        ready.map_err(|error| Error(format!("{error:?}\n{}", process.log_tail())))
     }
-    settled(process).await
-}
 
-fn folder() -> Result<TempDir, Error> {
-    tempfile::tempdir().attempt(|| "make a folder".into())
-}
-
-fn write(folder: &Path, name: &str, text: &str) -> Result<(), Error> {
-    std::fs::write(folder.join(name), text).attempt(|| format!("write {name}"))
+    async fn get(&self, path: &str) -> Result<String, Error> {
+        Ok(get(self.port, path).await.attempt(format!("ask {} for {path}", self.program))?.1)
+    }
 }

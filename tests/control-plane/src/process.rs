@@ -5,9 +5,10 @@ use std::fs::File;
 use std::io;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus, Stdio};
-use std::sync::mpsc::{Receiver, Sender, channel};
-use std::sync::{Mutex, OnceLock, PoisonError};
+use std::process::{Child, Command, Stdio};
+use std::sync::OnceLock;
+use std::sync::mpsc::{Sender, channel};
+use std::time::{Duration, Instant};
 
 use crate::error::{Attempt, Error};
 
@@ -17,24 +18,19 @@ const LOG_TAIL_BYTES: usize = 4_000;
 /// A running program of the control plane.
 #[derive(Debug)]
 pub(crate) struct Process {
-    program: &'static str,
+    program: String,
     child: Child,
     log: PathBuf,
 }
 
 impl Process {
     /// Starts `binary` with only these `arguments` and this `environment`. Its output goes to `folder/PROGRAM.log`.
-    pub(crate) fn start(
-        program: &'static str,
-        binary: &Path,
-        folder: &Path,
-        arguments: &[String],
-        environment: &[(&str, String)],
-    ) -> Result<Process, Error> {
+    pub(crate) fn start(binary: &Path, folder: &Path, arguments: &[String], environment: &[(&str, String)]) -> Result<Process, Error> {
+        let program = binary.file_name().unwrap_or_default().display().to_string();
         let log = folder.join(format!("{program}.log"));
         let output = File::options().create(true).append(true).open(&log);
-        let output = output.attempt(|| format!("write {}", log.display()))?;
-        let errors = output.try_clone().attempt(|| format!("write {}", log.display()))?;
+        let output = output.attempt(format!("write {}", log.display()))?;
+        let errors = output.try_clone().attempt(format!("write {}", log.display()))?;
         let mut command = Command::new("setpriv");
         command
             .args(["--pdeathsig", "KILL", "--"])
@@ -51,7 +47,7 @@ impl Process {
             .stdout(output)
             .stderr(errors)
             .process_group(0); // so that a Ctrl-C at the terminal reaches us alone, and we end the others in order
-        let child = spawn(command).attempt(|| format!("start {program}"))?;
+        let child = spawn(command).attempt(format!("start {program}"))?;
         Ok(Process { program, child, log })
     }
 
@@ -62,8 +58,8 @@ impl Process {
 
     /// Returns an error with the end of the log if the process has ended.
     pub(crate) fn still_running(&mut self) -> Result<(), Error> {
-        match self.child.try_wait().attempt(|| format!("wait for {}", self.program))? {
-            Some(status) => Err(self.ended(status)),
+        match self.child.try_wait().attempt(format!("wait for {}", self.program))? {
+            Some(status) => Err(Error(format!("{} ended with {status}; the end of its log:\n{}", self.program, self.log_tail()))),
             None => Ok(()),
         }
     }
@@ -79,10 +75,6 @@ impl Process {
         let start = log.len().saturating_sub(LOG_TAIL_BYTES);
         String::from_utf8_lossy(&log[start..]).into_owned()
     }
-
-    fn ended(&self, status: ExitStatus) -> Error {
-        Error::Ended { program: self.program, status, log: self.log_tail() }
-    }
 }
 
 impl Drop for Process {
@@ -92,27 +84,39 @@ impl Drop for Process {
     }
 }
 
+/// Waits until a program is ready, as long as it runs. The time limit is for a busy machine.
+pub(crate) async fn started(
+    what: &str,
+    mut runs: impl FnMut() -> Result<(), Error>,
+    is_ready: impl AsyncFn() -> bool,
+) -> Result<(), Error> {
+    let begun = Instant::now();
+    while !is_ready().await {
+        runs()?;
+        if begun.elapsed() > Duration::from_secs(90) {
+            return Err(Error(format!("{what} is not ready after {:.0?}", begun.elapsed())));
+        }
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+    Ok(())
+}
+
 type Order = (Command, Sender<io::Result<Child>>);
 
 /// Starts the child from a thread that lives as long as this process. The kernel kills the child when the *thread* that
 /// started it ends, and worker threads of a runtime end earlier than the process.
-fn spawn(command: Command) -> io::Result<Child> {
-    static SPAWNER: OnceLock<Mutex<Sender<Order>>> = OnceLock::new();
+fn spawn(command: Command) -> Result<Child, Error> {
+    static SPAWNER: OnceLock<Sender<Order>> = OnceLock::new();
     let spawner = SPAWNER.get_or_init(|| {
-        let (sender, orders): (Sender<Order>, Receiver<Order>) = channel();
+        let (sender, orders) = channel::<Order>();
         std::thread::spawn(move || {
             for (mut command, answer) in orders {
                 let _caller_gave_up = answer.send(command.spawn());
             }
         });
-        Mutex::new(sender)
+        sender
     });
     let (answer, child) = channel();
-    let gone = |_| io::Error::other("the spawning thread is gone");
-    spawner
-        .lock()
-        .unwrap_or_else(PoisonError::into_inner)
-        .send((command, answer))
-        .map_err(|_| io::Error::other("the spawning thread is gone"))?;
-    child.recv().map_err(gone)?
+    spawner.send((command, answer))?;
+    Ok(child.recv()??)
 }

@@ -17,11 +17,11 @@ impl Programs {
     pub(crate) fn built() -> Result<Programs, Error> {
         let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tools/build");
         let command = script.display().to_string();
-        let output = Command::new(script).stdin(Stdio::null()).stderr(Stdio::inherit()).output().attempt(|| format!("run {command}"))?;
+        let output = Command::new(script).stdin(Stdio::null()).stderr(Stdio::inherit()).output().attempt(format!("run {command}"))?;
         if output.status.success() {
             return Ok(Programs { root: PathBuf::from(String::from_utf8_lossy(&output.stdout).trim()) });
         }
-        Err(Error::Command { command, status: output.status, output: "see its output above".into() })
+        Err(Error(format!("{command} failed with {}: see its output above", output.status)))
     }
 
     /// A program by its name.

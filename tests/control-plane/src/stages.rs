@@ -13,9 +13,6 @@ use crate::programs::Programs;
 /// to its Nodes.
 pub const NEVER_READY_LABEL: &str = "control-plane.test/never-ready";
 
-/// A Node with this annotation becomes Ready even while new Nodes are held ([`crate::ControlPlane::hold_new_nodes`]).
-pub const RELEASE_ANNOTATION: &str = "control-plane.test/release";
-
 /// A Pod with this label has work left: it neither completes nor ends its termination.
 pub const BUSY_LABEL: &str = "control-plane.test/busy";
 
@@ -34,7 +31,7 @@ pub(crate) fn write(path: &Path, programs: &Programs, options: &Options, nodes_h
     for answer in options.kubelet.iter().flat_map(answers) {
         documents.push_str(&format!("---\n{answer:#}\n"));
     }
-    std::fs::write(path, documents).attempt(|| format!("write {}", path.display()))
+    std::fs::write(path, documents).attempt(format!("write {}", path.display()))
 }
 
 /// Writes to a Ready Node that is not registered after 3 s, as a kubelet does. Otherwise Karpenter 1.0 may overlook the
@@ -67,8 +64,8 @@ fn answers(kubelet: &Kubelet) -> [Value; 2] {
 }
 
 fn read(path: &Path) -> Result<Value, Error> {
-    let text = std::fs::read_to_string(path).attempt(|| format!("read {}", path.display()))?;
-    serde_yaml_ng::from_str(&text).map_err(|error| Error::Unreadable { what: path.display().to_string(), why: error.to_string() })
+    let text = std::fs::read_to_string(path).attempt(format!("read {}", path.display()))?;
+    serde_yaml_ng::from_str(&text).attempt(format!("read {}", path.display()))
 }
 
 fn adapt(stage: &mut Value, options: &Options, nodes_held: bool) {
@@ -78,7 +75,8 @@ fn adapt(stage: &mut Value, options: &Options, nodes_held: bool) {
         Some("node-initialize") => {
             require(stage, json!({"key": format!(".metadata.labels[\"{NEVER_READY_LABEL}\"]"), "operator": "DoesNotExist"}));
             if nodes_held {
-                require(stage, json!({"key": format!(".metadata.annotations[\"{RELEASE_ANNOTATION}\"]"), "operator": "Exists"}));
+                // No Node meets this.
+                require(stage, json!({"key": ".metadata.name", "operator": "DoesNotExist"}));
             }
         }
         Some("pod-ready") => delay(stage, bound, options.pod_ready_delay),

@@ -22,8 +22,7 @@ impl ControlPlane {
             }
             if start.elapsed() > timeout {
                 let last = answer.err().map(|error| format!("the last answer: {error:?}\n")).unwrap_or_default();
-                let state = last + &self.describe_state().await;
-                return Err(Error::Timeout { what: what.into(), after: timeout, state });
+                return Err(Error(format!("{what}: not within {timeout:?}\n{last}{}", self.describe_state().await)));
             }
             sleep(PAUSE).await;
         }

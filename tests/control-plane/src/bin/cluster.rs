@@ -2,30 +2,16 @@
 
 use std::process::ExitCode;
 
-use control_plane::{ControlPlane, Error, Options, Pool, asked_to_end};
+use control_plane::{ControlPlane, Error, Options, Pool, until_signal};
 
 const DEMO_POOL: &str = "demo";
 const DEMO_NODES: u32 = 2;
 
 #[tokio::main]
 async fn main() -> ExitCode {
-    let outcome = tokio::select! {
-        outcome = run() => outcome,
-        () = asked_to_end() => Ok(()),
-    };
-    match outcome {
-        Ok(()) => {
-            println!("cluster: ended");
-            ExitCode::SUCCESS
-        }
-        Err(error) => {
-            eprintln!("cluster: {error:?}");
-            ExitCode::FAILURE
-        }
-    }
+    until_signal("cluster", "ended", run()).await
 }
 
-/// A signal drops this future, and that ends the control plane.
 async fn run() -> Result<(), Error> {
     println!("cluster: starting");
     let plane = ControlPlane::start(Options::default()).await?;

@@ -1,11 +1,13 @@
 //! `make demo`: real Karpenter replaces three Nodes, while `noderotation run` is started again and again. The argument
 //! is the path of the program. The demo ends by itself, or by Ctrl-C.
 
+use std::cell::Cell;
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::{ExitCode, Stdio};
 use std::time::Duration;
 
-use control_plane::{ControlPlane, Error, Observer, Options, Pool, Workload, asked_to_end};
+use control_plane::{Attempt, ControlPlane, Error, Options, Pool, Workload, api, follow, until_signal};
 use serde_json::{Value, json};
 use tokio::process::Command;
 
@@ -29,27 +31,13 @@ async fn main() -> ExitCode {
         eprintln!("demo: say where the program is: demo target/debug/noderotation");
         return ExitCode::from(2);
     };
-    let outcome = tokio::select! {
-        outcome = demo(&program) => outcome,
-        () = asked_to_end() => Ok(()),
-    };
-    match outcome {
-        Ok(()) => {
-            say("ended; nothing is left behind");
-            ExitCode::SUCCESS
-        }
-        Err(error) => {
-            eprintln!("demo: {error:?}");
-            ExitCode::FAILURE
-        }
-    }
+    until_signal("demo", "ended; nothing is left behind", demo(&program)).await
 }
 
 fn say(what: &str) {
     println!("demo: {what}");
 }
 
-/// A signal drops this future, and that ends the control plane.
 async fn demo(program: &Path) -> Result<(), Error> {
     say("starting a control plane on this machine: etcd, the API server, its controllers, the scheduler,");
     say("  Karpenter, and kwok, which plays kubelets: Nodes and Pods are real objects, no container runs");
@@ -57,7 +45,6 @@ async fn demo(program: &Path) -> Result<(), Error> {
     say(&format!("bringing up NodePool {POOL}: {NODES} Nodes with 5 Pods each; a budget lets one Pod be away at a time"));
     let pool = Pool::new(POOL).expire_after("720h").termination_grace_period("1h");
     let workload = plane.part_filled_fleet(&pool, NODES).await?;
-    let observer = plane.observe(&workload).await?;
 
     say("installing noderotation, all but its CronJob: kubectl apply -k kustomize/without-cronjob");
     plane.apply_kustomization(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../../kustomize/without-cronjob")).await?;
@@ -67,28 +54,38 @@ async fn demo(program: &Path) -> Result<(), Error> {
     say("from here on `noderotation run` is started every few seconds, a process of its own each time;");
     say("  between them nothing of it runs\n");
 
-    let rotated = rotate(&plane, program, &kubeconfig, &observer).await?;
-    let seen = observer.observed();
+    let (mut claims, mut claims_max, ready_min) = (BTreeSet::new(), 0, Cell::new(u64::from(workload.replica_count())));
+    let count_claims = follow(plane.node_claims(), |claim, is_gone| {
+        if is_gone {
+            claims.remove(&claim.metadata.name)
+        } else {
+            claims.insert(claim.metadata.name)
+        };
+        claims_max = claims.len().max(claims_max);
+    });
+    let count_pods = follow(api(plane.client(), "apps/v1", "Deployment", Some("default")), |deployment, _| {
+        ready_min.update(|fewest| fewest.min(deployment.data["status"]["readyReplicas"].as_u64().unwrap_or_default()));
+    });
+    let rotated = tokio::select! {
+        rotated = rotate(&plane, program, &kubeconfig, &ready_min) => rotated?,
+        gap = count_claims => return Err(gap),
+        gap = count_pods => return Err(gap),
+    };
     println!();
     say(&format!("{rotated} Nodes were replaced, one at a time, each by one that was Ready before the old one was drained"));
-    say(&format!(
-        "  never more than {} Nodes; never fewer than {} of {} Pods Ready",
-        seen.claims_max,
-        seen.ready_min,
-        workload.replica_count()
-    ));
+    say(&format!("  never more than {claims_max} Nodes; never fewer than {} of {} Pods Ready", ready_min.get(), workload.replica_count()));
     Ok(())
 }
 
 /// Starts pass after pass until all the first Nodes are replaced.
-async fn rotate(plane: &ControlPlane, program: &Path, kubeconfig: &Path, observer: &Observer) -> Result<u64, Error> {
+async fn rotate(plane: &ControlPlane, program: &Path, kubeconfig: &Path, ready_min: &Cell<u64>) -> Result<u64, Error> {
     let workload = Workload::new(POOL, POOL);
     let mut shown = Table::default();
     for number in 1..=PASSES_MAX {
         let table = Table::read(plane, &workload).await?;
         if !table.looks_like(&shown) {
             println!("\n{table}");
-            println!("  Pods Ready: {} now, {} at the fewest\n", table.pods_ready(), observer.observed().ready_min);
+            println!("  Pods Ready: {} now, {} at the fewest\n", table.pods_ready(), ready_min.get());
             shown = table;
         }
         let told = pass(program, kubeconfig).await?;
@@ -100,36 +97,31 @@ async fn rotate(plane: &ControlPlane, program: &Path, kubeconfig: &Path, observe
         }
         tokio::time::sleep(BETWEEN_PASSES).await;
     }
-    let state = plane.describe_state().await;
-    Err(Error::Timeout { what: format!("{NODES} Nodes are replaced"), after: BETWEEN_PASSES * PASSES_MAX, state })
+    Err(Error(format!("{NODES} Nodes are not replaced after {PASSES_MAX} passes\n{}", plane.describe_state().await)))
 }
 
 /// Runs one pass, and returns its own description of its steps.
 async fn pass(program: &Path, kubeconfig: &Path) -> Result<String, Error> {
     let mut command = Command::new(program);
     command.args(["run", "--log-format=json", "--cadence=3s", "--kubeconfig"]).arg(kubeconfig);
-    let output = command.stdin(Stdio::null()).kill_on_drop(true).output().await;
-    let unusable = |why: String| Error::Unreadable { what: program.display().to_string(), why };
-    let output = output.map_err(|error| unusable(error.to_string()))?;
+    let output = command.stdin(Stdio::null()).kill_on_drop(true).output().await.attempt(format!("run {}", program.display()))?;
     let log = String::from_utf8_lossy(&output.stderr).into_owned();
     if !output.status.success() {
-        return Err(Error::Command { command: "noderotation run".into(), status: output.status, output: log });
+        return Err(Error(format!("noderotation run failed with {}:\n{log}", output.status)));
     }
     let lines = log.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
     let mut steps = lines.filter(|line| line["nodepool"] == POOL && line["action"].is_string());
     let step = steps.next_back();
-    let step = step.ok_or_else(|| unusable(format!("it says nothing of NodePool {POOL}:\n{log}")))?;
+    let step = step.ok_or_else(|| Error(format!("the pass says nothing of NodePool {POOL}:\n{log}")))?;
     let text = |key: &str| step[key].as_str().unwrap_or_default().to_owned();
     Ok(format!("{:<12} {}", text("action"), text("message")))
 }
 
 /// The program's own count of successful rotations.
 async fn rotations(plane: &ControlPlane) -> Result<u64, Error> {
-    let unreadable = |why: String| Error::Unreadable { what: format!("NodePool {POOL}"), why };
-    let pool = plane.node_pools().get(POOL).await.map_err(|error| unreadable(error.to_string()))?;
+    let pool = plane.node_pools().get(POOL).await?;
     let totals = pool.metadata.annotations.unwrap_or_default().remove("noderotation.io/totals");
-    let totals: Value =
-        totals.map_or(Ok(Value::Null), |text| serde_json::from_str(&text)).map_err(|error| unreadable(error.to_string()))?;
+    let totals: Value = totals.map_or(Ok(Value::Null), |text| serde_json::from_str(&text))?;
     Ok(totals["success"].as_u64().unwrap_or_default())
 }
 

@@ -25,10 +25,9 @@ struct Row {
 impl Table {
     /// Reads the state of the pool.
     pub async fn read(plane: &ControlPlane, workload: &Workload) -> Result<Table, Error> {
-        let claims = plane.node_claims_of(workload.pool()).await?;
+        let claims = plane.node_claims_of(crate::POOL).await?;
         let pods = plane.pods_of(workload).await?;
-        let nodes = Api::<Node>::all(plane.client()).list(&ListParams::default()).await;
-        let nodes = nodes.map_err(|error| Error::Unreadable { what: "the Nodes".into(), why: error.to_string() })?;
+        let nodes = Api::<Node>::all(plane.client()).list(&ListParams::default()).await?;
         let mut rows: Vec<Row> = claims
             .iter()
             .map(|claim| {

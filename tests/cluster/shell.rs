@@ -1,0 +1,87 @@
+//! Runs the program and scripts as processes.
+
+use std::{
+    path::Path,
+    process::{Output, Stdio},
+};
+
+use control_plane::ControlPlane;
+use serde_json::Value;
+use tokio::process::Command;
+
+pub const PROGRAM: &str = env!("CARGO_BIN_EXE_noderotation");
+
+/// The program with these words as its arguments.
+pub fn program(kubeconfig: &Path, words: &str) -> Command {
+    let mut command = Command::new(PROGRAM);
+    command.args(words.split(' ')).args(["--cadence=2s", "--kubeconfig"]).arg(kubeconfig).env_remove("KUBECONFIG");
+    command.env("NO_COLOR", "1").stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
+    command
+}
+
+/// Runs a script in a folder, as an administrator would. It finds `kubectl`, and all in the subfolder `programs`.
+pub fn bash(plane: &ControlPlane, folder: &Path, script: &str) -> Pass {
+    let kubectl = plane.kubectl();
+    let tools = Path::new(kubectl.get_program()).parent().unwrap().display();
+    let mut bash = std::process::Command::new("bash");
+    bash.args(["-euo", "pipefail", "-c", script]).current_dir(folder);
+    bash.envs(kubectl.get_envs().filter_map(|(name, value)| Some((name, value?))));
+    Pass::of(bash.env("PATH", format!("{}/programs:{tools}:/usr/bin:/bin", folder.display())).output().unwrap())
+}
+
+pub trait Finish {
+    async fn finish(&mut self) -> Pass;
+}
+
+impl Finish for Command {
+    async fn finish(&mut self) -> Pass {
+        Pass::of(self.output().await.unwrap())
+    }
+}
+
+/// The result of a pass, or of any other command.
+#[derive(Debug)]
+pub struct Pass {
+    pub code: Option<i32>,
+    pub log: String,
+    pub stdout: String,
+}
+
+impl Pass {
+    #[track_caller]
+    pub fn succeeded(self) -> Self {
+        assert_eq!(self.code, Some(0), "{}", self.said());
+        self
+    }
+
+    /// Both outputs.
+    pub fn said(&self) -> String {
+        format!("{}{}", self.log, self.stdout)
+    }
+
+    #[track_caller]
+    pub fn assert_step(&self, pool: &str, action: &str, words: &str) {
+        let summary = self.summary(pool);
+        assert!(summary["action"] == action && summary["message"].as_str().unwrap().contains(words), "not {action}, {words:?}: {summary}");
+    }
+
+    /// The lines of the log. Each must be a JSON object.
+    pub fn lines(&self) -> Vec<Value> {
+        self.log.lines().map(|line| serde_json::from_str(line).unwrap_or_else(|error| panic!("{error}: {line}"))).collect()
+    }
+
+    /// The log line with the summary of a pool.
+    pub fn summary(&self, pool: &str) -> Value {
+        let lines = self.lines();
+        let mut of_pool = lines.into_iter().filter(|line| line["nodepool"] == pool && line["action"].is_string());
+        let summary = of_pool.next().unwrap_or_else(|| panic!("no summary of {pool}:\n{}", self.log));
+        assert!(of_pool.next().is_none(), "several summaries of {pool}:\n{}", self.log);
+        summary
+    }
+
+    /// The result of a process that has ended.
+    pub fn of(output: Output) -> Self {
+        let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+        Self { code: output.status.code(), log: text(&output.stderr), stdout: text(&output.stdout) }
+    }
+}

@@ -18,14 +18,14 @@ fn exports(pass: &Pass, metric: &str, pool: &str, value: i64) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_drain_that_hangs_is_reported_with_its_cause_and_stops_other_rotations() {
+async fn a_drain_that_hangs_is_reported_stops_its_pool_and_cannot_be_aborted() {
     let passes = Passes::start(Options::default()).await.with(&["--metrics-file", "-"]);
     let plane = &passes.plane;
     let held = Pool::new("held").label("rotate", "held").expire_after("720h"); // no terminationGracePeriod
     let stuck = pool("stuck");
     let (workload, _) = tokio::join!(fill(plane, &held, 2, 1), fill(plane, &stuck, 2, 1));
-    let quick = once("held").with("surge.drainTimeout", "10s").with("surge.drainEstimate", "5s");
-    passes.apply(&[quick]).await;
+    let quick = once("held").with("surge.drainEstimate", "5s");
+    passes.apply(std::slice::from_ref(&quick)).await;
     passes.block_drain("held", &workload).await;
     let placed = plane.pods_by_node(&workload).await.unwrap();
 
@@ -33,9 +33,15 @@ async fn a_drain_that_hangs_is_reported_with_its_cause_and_stops_other_rotations
     let claim = passes.anchor("held").await.unwrap();
     let node = passes.node(&claim).await;
 
-    let seen = passes.until("the drain is stuck", async || !passes.told("DrainStuck", &claim).await.is_empty()).await;
-    let blocked = seen.iter().find(|pass| exports(pass, "noderotation_drain_blocked", "held", 1)).expect("blocked comes first");
-    assert!(exports(blocked, "noderotation_drain_stuck", "held", 0), "{}", blocked.stdout);
+    let is_told = async |reason| !passes.told(reason, &claim).await.is_empty();
+    let blocked = passes.until("the drain is blocked", async || is_told("DrainBlocked").await).await.pop().unwrap();
+    assert!(
+        exports(&blocked, "noderotation_drain_blocked", "held", 1) && exports(&blocked, "noderotation_drain_stuck", "held", 0),
+        "{}",
+        blocked.stdout
+    );
+    passes.apply(&[quick.with("surge.drainTimeout", "10s")]).await;
+    passes.until("the drain is stuck", async || is_told("DrainStuck").await).await;
     let last = passes.idle(3).await.pop().unwrap();
     assert!(exports(&last, "noderotation_drain_stuck", "held", 1), "{}", last.stdout);
     assert!(exports(&last, "noderotation_in_progress", "held", 1), "{}", last.stdout);

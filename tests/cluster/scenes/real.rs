@@ -4,7 +4,6 @@ use std::{collections::BTreeMap, time::Duration};
 
 use control_plane::{ControlPlane, Options};
 use futures::future::join_all;
-use noderotation::api::time::{Time, parse_annotation};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::{
@@ -41,10 +40,7 @@ pub async fn play(scenes: &[Scene]) -> Played {
     for scene in scenes.iter().filter(|scene| scene.spare) {
         operator.perform(scene.name, &Deed::Protect("b"), &teller).await;
     }
-    be_of_age(&present).await;
     let chronicle = Chronicle::begin(plane);
-    let policies: Vec<_> = scenes.iter().map(Scene::policy).collect();
-    passes.apply(&policies).await;
 
     let slowest = rotate(&passes, scenes, &chronicle, &mut teller, &mut operator).await;
     // Tells the stories again from the complete history, because it has the right order of all versions.
@@ -56,12 +52,20 @@ pub async fn play(scenes: &[Scene]) -> Played {
 
 async fn rotate(passes: &Passes, scenes: &[Scene], chronicle: &Chronicle, teller: &mut Teller, operator: &mut Operator) -> Duration {
     let (began, mut next, mut slowest, mut told, mut idle) = (Instant::now(), Instant::now(), Duration::ZERO, 0, 0);
+    // Karpenter's replacement for a marked node also brings nodes for the waiting Pods of all other pools, and fails if one
+    // of them does. So the scenes with placeholders begin after Karpenter has planned for the marks.
+    let (marked, mut others): (Vec<&Scene>, Vec<&Scene>) =
+        scenes.iter().partition(|scene| scene.policy()["spec"]["surge"]["by"] == "Karpenter");
+    passes.apply(&marked.iter().map(|scene| scene.policy()).collect::<Vec<_>>()).await;
     while idle <= IDLE {
         for version in chronicle.since(told) {
             told += 1;
             teller.see(version.at, vec![seen(&version)]);
         }
         operator.act(now(), teller).await;
+        if began.elapsed() > AGE && marked.iter().all(|scene| !teller.rows(scene.name).is_empty()) {
+            passes.apply(&others.drain(..).map(Scene::policy).collect::<Vec<_>>()).await;
+        }
         if Instant::now() < next {
             sleep(PAUSE).await;
             continue;
@@ -111,12 +115,4 @@ async fn fill(plane: &ControlPlane, scene: &Scene) {
         let patch = patch.to_string();
         plane.run_kubectl(&["patch", "nodepool", scene.name, "--type=merge", "--patch", &patch], "").await.unwrap();
     }
-}
-
-async fn be_of_age(present: &[Seen]) {
-    let claims = present.iter().filter(|(kind, _, _)| *kind == "NodeClaim").filter_map(|(_, _, claim)| claim.as_ref());
-    let created = claims.map(|claim| parse_annotation(claim["metadata"]["creationTimestamp"].as_str().unwrap()).unwrap());
-    let youngest: Time = created.max().unwrap();
-    let of_age = youngest + AGE - now();
-    sleep(of_age.to_std().unwrap_or_default()).await;
 }

@@ -357,8 +357,8 @@ fn what_protects_every_pod_of_a_workload_protects_those_that_follow() {
 }
 
 #[test]
-fn passes_on_excerpts_make_the_same_history_as_passes_on_all_nodeclaims() {
-    let troubles: [fn(&mut Scenario); 8] = [
+fn shortcuts_make_the_same_history_as_a_whole_pass_after_each_change() {
+    let troubles: [fn(&mut Scenario); _] = [
         |_| {},
         |scenario| {
             let (from, to) = (day(4).date_naive(), day(6).date_naive());
@@ -371,6 +371,12 @@ fn passes_on_excerpts_make_the_same_history_as_passes_on_all_nodeclaims() {
         |scenario| scenario.pools[0].workloads.iter_mut().for_each(|workload| workload.request = Size::pod(100, 100)),
         |scenario| scenario.pools[0].nodes.iter_mut().step_by(2).for_each(|node| node.expire_after = Some("400h".into())),
         |scenario| scenario.pools[0].pool.spec.limits = typed(&json!({"nodes": 30})),
+        |scenario| scenario.model = Model { register: 600..=1800, terminate: 10..=6000, ..Model::default() },
+        |scenario| {
+            scenario.model.one_in_never_ready = 1;
+            (0..).zip(&mut scenario.pools[0].nodes).for_each(|(turn, node)| node.created = day(-13) + TimeDelta::minutes(turn * 25));
+        },
+        |scenario| scenario.policies.get_mut("weekly").unwrap().settings.cooldown_after = TimeDelta::days(4),
     ];
     let by_karpenter = [0, 2, 4].map(|index| (troubles[index], true));
     for (index, (trouble, is_marked)) in troubles.map(|trouble| (trouble, false)).into_iter().chain(by_karpenter).enumerate() {

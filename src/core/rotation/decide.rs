@@ -110,10 +110,10 @@ fn step(scene: &Scene<'_>) -> Result<Step, Missing> {
 /// Goes on with the rotation by placeholder, or starts by the policy's way.
 fn rotate(scene: &Scene<'_>, seen: &Assessment, followed: &Followed) -> Result<Move, Missing> {
     let by_placeholder = |candidate: &_, claim: &_| placeholder::start(scene, candidate, claim);
-    let start = || match turns::closed(scene, seen)? {
-        Some(closed) => Ok(closed),
-        None if scene.settings().by == Way::Karpenter || !seen.marked.is_empty() => karpenter::next(scene, seen, followed, &by_placeholder),
-        None => turns::first(scene, seen, turns::looked_at(scene, seen), &by_placeholder),
+    let start = || match (turns::closed(scene, seen)?, scene.settings().by) {
+        (Some(closed), _) => Ok(closed),
+        (None, Way::Placeholder) if seen.marked.is_empty() => turns::first(scene, seen, turns::looked_at(scene, seen), &by_placeholder),
+        (None, Way::Placeholder | Way::Karpenter) => karpenter::next(scene, seen, followed, &by_placeholder),
     };
     let Some(claim) = scene.anchor() else { return start() };
     let mut next = placeholder::next(scene, seen, claim)?;

@@ -12,7 +12,7 @@ use crate::{
     chronicle::Chronicle,
     passes::{LIMIT, NAMESPACE, OUR_PODS, Passes, annotation},
     placement::{GPU, options},
-    policy::{With, once},
+    policy::once,
     pools::{large, pool},
     shell::Finish,
 };

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use crate::{
     passes::{LIMIT, Passes},
-    policy::{With, with_chances},
+    policy::with_chances,
     pools::{is_deleting, name},
     shell::Pass,
 };

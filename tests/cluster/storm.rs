@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, time::Instant};
 
 use control_plane::one_in;
 
-use crate::{churn, faulty_proxy::FaultyProxy, policy::With};
+use crate::{churn, faulty_proxy::FaultyProxy};
 
 const PASSES: usize = 200;
 

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use crate::{
     passes::Passes,
-    policy::{With, policy},
+    policy::policy,
     pools::{fill, pool},
     shell::Pass,
 };

@@ -10,7 +10,7 @@ use crate::{
     chronicle::Chronicle,
     hard_places::{foretold, untouched},
     passes::Passes,
-    policy::{With, once},
+    policy::once,
     pools::{large, pool},
 };
 

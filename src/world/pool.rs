@@ -72,6 +72,8 @@ pub struct PoolWorld {
     drift: drift::Drift,
     /// Whether all NodeClaims have the lifetimes of the template.
     is_uniform: bool,
+    /// Without limits, nobody reads the sum in the pool's status.
+    may_have_limits: bool,
     /// NodeClaims that passes or operators have written on.
     written: BTreeSet<String>,
     /// NodeClaims that are not being deleted, by [`excerpt::place`].
@@ -89,7 +91,8 @@ pub struct PoolWorld {
     room_changed: bool,
     /// Whether a pass could see something new since [`PoolWorld::take_changed`].
     changed: bool,
-    agenda: BinaryHeap<Reverse<(Time, u64, Due)>>,
+    /// Near events and far ones. Most pass through the first heap, and most wait in the second.
+    agenda: [BinaryHeap<Reverse<(Time, u64, Due)>>; 2],
     rng: Pcg64Mcg,
     serial: u64,
     /// Pods that are wanted and not Ready.
@@ -140,6 +143,7 @@ impl PoolWorld {
             hosts: Hosts::default(),
             drift: drift::Drift::default(),
             is_uniform: true,
+            may_have_limits: true,
             written: BTreeSet::new(),
             by_deadline: BTreeSet::new(),
             sizes: FxHashMap::default(),
@@ -149,7 +153,7 @@ impl PoolWorld {
             unavailable_until: None,
             room_changed: false,
             changed: true,
-            agenda: BinaryHeap::new(),
+            agenda: Default::default(),
             rng: Pcg64Mcg::from_seed(bytes),
             serial: 0,
             down: 0,
@@ -165,9 +169,9 @@ impl PoolWorld {
         world
     }
 
-    /// Tells the pool when starts are allowed: Pods that are down inside windows are counted apart.
+    /// The pool of a forecast: no operator changes it, and Pods that are down inside these windows are counted apart.
     pub fn under(mut self, windows: Arc<Vec<Occurrence>>) -> Self {
-        self.windows = windows;
+        (self.windows, self.may_have_limits) = (windows, self.spec.pool.spec.limits.is_some());
         self
     }
 
@@ -190,7 +194,7 @@ impl PoolWorld {
         }
         self.history.clear();
         // These Pods are Ready already.
-        self.agenda.retain(|Reverse((.., due))| !matches!(due, Due::PodUp(_)));
+        self.agenda[0].retain(|Reverse((.., due))| !matches!(due, Due::PodUp(_)));
     }
 
     /// Repeats an operator's changes.
@@ -243,7 +247,7 @@ impl PoolWorld {
 
     fn at(&mut self, time: Time, due: Due) {
         let serial = self.next();
-        self.agenda.push(Reverse((time.max(self.now), serial, due)));
+        self.agenda[usize::from(matches!(due, Due::Expire(_) | Due::Force(_)))].push(Reverse((time.max(self.now), serial, due)));
     }
 
     pub fn tell(&mut self, claim: &str, event: Event, detail: String) {
@@ -262,13 +266,14 @@ impl PoolWorld {
 
     /// When the models act next; `None` for never.
     pub fn next_due(&self) -> Option<Time> {
-        self.agenda.peek().map(|Reverse((time, _, _))| *time)
+        self.agenda.iter().filter_map(BinaryHeap::peek).max().map(|Reverse((time, _, _))| *time)
     }
 
     /// Lets the models act until then.
     pub fn advance(&mut self, until: Time) {
         while self.next_due().is_some_and(|due| due <= until) {
-            let Some(Reverse((time, _, due))) = self.agenda.pop() else { break };
+            let first = usize::from(self.agenda[0].peek() < self.agenda[1].peek());
+            let Some(Reverse((time, _, due))) = self.agenda[first].pop() else { break };
             self.now = time;
             self.happen(due);
             self.schedule();
@@ -321,10 +326,11 @@ impl PoolWorld {
     fn refresh_resources(&mut self) {
         let (sum, count) = self.hosts.staying();
         let serial = self.next();
-        let Some(pool) = self.view.pools.get_mut(&self.name) else { return };
-        pool.status.resources.retain(|resource, _| !DEVICES.contains(&resource.as_str()));
-        pool.status.resources.extend(sum.raw());
-        pool.status.resources.insert("nodes".into(), count.to_string().into());
+        let Some(pool) = self.view.pools.get_mut(&self.name).filter(|_| self.may_have_limits) else { return };
+        let resources = &mut pool.status.resources;
+        resources.retain(|resource, _| !DEVICES.contains(&resource.as_str()));
+        resources.extend(sum.raw());
+        resources.insert("nodes".into(), count.to_string().into());
         pool.metadata.resource_version = serial.to_string();
     }
 

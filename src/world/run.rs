@@ -75,7 +75,7 @@ struct Watched<'a> {
     started: Option<Started>,
     /// The most NodeClaims that a pass has seen. More may bring a finding.
     most_claims: usize,
-    /// The [`next_edge`] after the last pass over all NodeClaims.
+    /// The [`next_edge`] after the last pass over all NodeClaims. Only blackouts and drift need it.
     edge: Option<Time>,
     schedules: Option<(NaiveDate, Schedules)>,
 }
@@ -198,8 +198,11 @@ impl Passes {
             }
         }
         watched.most_claims = watched.most_claims.max(pool.borrow().view.claims.len());
-        watched.edge = schedules.values().filter_map(|schedule| next_edge(schedule, now)).min();
-        let facts = pool.borrow().foreseen(may_start);
+        let has_edges = |policy: &Policy| policy.settings.uses_drift() || !policy.settings.blackouts.is_empty();
+        if pool.borrow().view.policies.values().any(has_edges) {
+            watched.edge = schedules.values().filter_map(|schedule| next_edge(schedule, now)).min();
+        }
+        let facts = pool.borrow().foreseen(&pool.borrow().urgent());
         self.look(pool, facts, schedules).await
     }
 

@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::PoolWorld;
 use crate::{
-    api::{events::Reason, time::Time},
+    api::{events::Reason, karpenter::NodeClaim, shared::Shared, time::Time},
     cluster::{Cluster, Failure},
     effect::{ClaimWrite, Effect, Fresh, Kind, Outcome, Patch, Target, Verdict, apply},
     pods::volume_claims,
@@ -73,12 +73,12 @@ impl PoolWorld {
     }
 
     /// The facts that the next pass will ask for. Each question would cost it one more decision.
-    pub fn foreseen(&self, may_start: bool) -> Facts {
+    pub fn foreseen(&self, urgent: &[&Shared<NodeClaim>]) -> Facts {
         let mut facts = Facts::default();
         let mut answer = |need| self.answer(&need, &mut facts);
         answer(Need::NodesOfPool(self.name.clone()));
         answer(Need::PodsOn(NO_NODE.into()));
-        for node in may_start.then(|| self.urgent()).into_iter().flatten().filter_map(|claim| claim.node()) {
+        for node in urgent.iter().filter_map(|claim| claim.node()) {
             answer(Need::Node(node.into()));
             answer(Need::PodsOn(node.into()));
         }

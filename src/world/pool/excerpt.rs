@@ -15,12 +15,13 @@ use crate::{
         time::{Time, later},
     },
     candidates::Rules,
+    effect::{Effect, PoolWrite},
     pods::node_of,
     policy::{Way, resolve::governing},
     rotation::{
         decide::Schedules,
         notice::Notice,
-        step::{Drift, Step},
+        step::{Drift, Planned, Step},
     },
     view::Facts,
     world::history::is_open,
@@ -52,13 +53,13 @@ impl PoolWorld {
         // An attempt cordons nodes that never became Ready.
         let new = new.chain(self.hosts.unready().filter_map(|host| claim(&host.claim)));
         let urgent = if may_start { self.urgent() } else { Vec::new() };
+        let mut facts = self.foreseen(&urgent);
         let (mut claims, mut nodes) = (BTreeMap::new(), BTreeMap::new());
         for claim in written.chain(new).chain(hosts).chain(urgent).chain(self.view.marked.keys().filter_map(claim_on)) {
             if claims.insert(claim.metadata.name.clone(), claim.clone()).is_none() {
                 nodes.extend(claim.node().and_then(|node| Some((node.to_owned(), self.nodes.get(node)?.clone()))));
             }
         }
-        let mut facts = self.foreseen(may_start);
         facts.nodes_of_pool.insert(self.name.clone(), Arc::new(nodes));
         Some((claims, facts))
     }
@@ -84,12 +85,12 @@ impl PoolWorld {
         let ids = nodes.filter_map(|node| self.host_of.get(node)).chain(self.drift.hosts.iter().map(|(_, id)| id));
         let hosts = ids.filter_map(|id| self.hosts.get(*id)).chain(self.hosts.leaving()).chain(self.hosts.unready());
         let names = oldest.chain(newest).chain(&self.written).chain(hosts.map(|host| &host.claim));
-        Some((names.filter_map(|name| Some((name.clone(), self.view.claims.get(name)?.clone()))).collect(), self.foreseen(false)))
+        Some((names.filter_map(|name| Some((name.clone(), self.view.claims.get(name)?.clone()))).collect(), self.foreseen(&[])))
     }
 
     /// The NodeClaims with the first deadlines, up to the first one that nothing holds. Empty outside of windows. Those
     /// that a budget holds are left out once a pass has told of one.
-    pub(super) fn urgent(&self) -> Vec<&Shared<NodeClaim>> {
+    pub fn urgent(&self) -> Vec<&Shared<NodeClaim>> {
         let may_go = |id: &u32| {
             self.may_evict(*id) && self.protection(*id).is_none() && self.pods.get(id).is_some_and(|pod| pod.phase != Phase::Ending)
         };
@@ -117,7 +118,13 @@ impl PoolWorld {
         };
         // Only the first notice of each reason is kept.
         let is_known = |notice: &Notice| self.conditions.contains_key(notice.reason);
-        is_same && step.aside.is_empty() && step.conditions.iter().all(is_known)
+        // A window with a rotation is not missed, whatever else was due.
+        let rotated = self.view.pools.get(&self.name).and_then(|pool| pool.metadata.stamp(keys::LAST_ROTATION_AT).time());
+        let is_settled = |planned: &Planned| {
+            matches!(planned.effect, Effect::Pool(_, PoolWrite::SettleWindows { .. }))
+                && self.windows.iter().rfind(|window| window.end <= self.now).is_some_and(|last| Some(last.start) <= rotated)
+        };
+        is_same && step.aside.iter().all(is_settled) && step.conditions.iter().all(is_known)
     }
 
     /// Whether only time can change this step, whatever Karpenter does meanwhile.

@@ -212,9 +212,9 @@ impl PoolWorld {
         let taken = self.hosts.change(host, |node| {
             node.used += pod.request;
             node.pods.insert(id);
-            (node.node.clone(), node.zone)
+            node.zone
         });
-        let Some((node, zone)) = taken else { return };
+        let Some(zone) = taken else { return };
         pod.host = Some(host);
         pod.phase = Phase::Starting;
         pod.since = Some(self.now);
@@ -233,7 +233,8 @@ impl PoolWorld {
                 }
             }
             Owner::Placeholder(name) => {
-                self.with_placeholder(&name, |pod| pod.spec.get_or_insert_default().node_name = Some(node));
+                let node = self.hosts.get(host).map(|host| host.node.clone());
+                self.with_placeholder(&name, |pod| pod.spec.get_or_insert_default().node_name = node);
                 let delay = self.between(&self.model.pause.clone());
                 self.after(delay, Due::PodUp(id));
             }

@@ -43,7 +43,7 @@ mod provisioning;
 pub mod rest;
 mod scheduler;
 
-use host::Hosts;
+use host::{Host, Hosts};
 use pods::{Pod, Workload};
 
 #[derive(Clone)]
@@ -224,6 +224,11 @@ impl PoolWorld {
         if meta.creation_timestamp.is_none() {
             meta.creation_timestamp = Some(self.now);
         }
+    }
+
+    /// The host of the NodeClaim or the Node with this name.
+    fn host(&self, name: &str) -> Option<&Host> {
+        self.hosts.get(*self.host_of.get(name)?)
     }
 
     fn next(&mut self) -> u64 {

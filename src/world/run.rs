@@ -202,7 +202,7 @@ impl Passes {
         if pool.borrow().view.policies.values().any(has_edges) {
             watched.edge = schedules.values().filter_map(|schedule| next_edge(schedule, now)).min();
         }
-        let facts = pool.borrow().foreseen(&pool.borrow().urgent());
+        let facts = pool.borrow().foreseen(&pool.borrow().urgent(may_start));
         self.look(pool, facts, schedules).await
     }
 

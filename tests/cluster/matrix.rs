@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use crate::{
     chronicle::Chronicle,
     passes::Passes,
-    policy::{With, policy},
+    policy::{With, by_placeholder, policy},
     pools::{allow, fill, fill_and_stall, is_deleting, pool},
 };
 
@@ -57,7 +57,7 @@ async fn nodes_are_replaced_rolled_back_expired_and_blocked_on_this_pair_of_vers
 
 /// A policy that replaces a NodeClaim only on request, so that replacements are not replaced, too.
 fn on_request(pool: &str) -> Value {
-    policy(pool).with("ageThreshold", "100h").with("surge.retryBackoff", "1s")
+    by_placeholder(pool).with("surge.retryBackoff", "1s")
 }
 
 /// Requests the rotation of every NodeClaim, and waits until those of the workload's pool are replaced.

@@ -1,7 +1,7 @@
 //! Policies for tests, as JSON.
 
 use chrono::{DurationRound, TimeDelta};
-use noderotation::{api::time::Time, kube::clock::Clock};
+use noderotation::{api::time::Time, clock::wall};
 use serde_json::{Value, json};
 
 pub const POLICIES: &str = "/apis/noderotation.io/v1alpha1/rotationpolicies";
@@ -64,7 +64,7 @@ pub fn with_chances(name: &str, chances: u64) -> Value {
 
 /// The API server runs on this machine, so this is its time, too.
 pub fn now() -> Time {
-    Clock::local().now()
+    wall()
 }
 
 /// The first whole minute that is at least so many seconds ahead.

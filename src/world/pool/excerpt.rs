@@ -38,7 +38,7 @@ impl PoolWorld {
             return None;
         }
         let claim = |name: &String| self.view.claims.get(name);
-        let claim_on = |node: &String| claim(&self.hosts.get(*self.host_of.get(node)?)?.claim);
+        let claim_on = |node: &String| claim(&self.host(node)?.claim);
         let written = self.written.iter().filter_map(claim);
         let attempts = written.clone().filter(|claim| !claim.metadata.is_deleting());
         let started = attempts.filter_map(|claim| claim.metadata.stamp(keys::STARTED_AT).time()).min();
@@ -52,7 +52,7 @@ impl PoolWorld {
         let new = self.hosts.iter().rev().filter_map(|(_, host)| claim(&host.claim)).take_while(is_new);
         // An attempt cordons nodes that never became Ready.
         let new = new.chain(self.hosts.unready().filter_map(|host| claim(&host.claim)));
-        let urgent = if may_start { self.urgent() } else { Vec::new() };
+        let urgent = self.urgent(may_start);
         let mut facts = self.foreseen(&urgent);
         let (mut claims, mut nodes) = (BTreeMap::new(), BTreeMap::new());
         for claim in written.chain(new).chain(hosts).chain(urgent).chain(self.view.marked.keys().filter_map(claim_on)) {
@@ -88,16 +88,17 @@ impl PoolWorld {
         Some((names.filter_map(|name| Some((name.clone(), self.view.claims.get(name)?.clone()))).collect(), self.foreseen(&[])))
     }
 
-    /// The NodeClaims with the first deadlines, up to the first one that nothing holds. Empty outside of windows. Those
-    /// that a budget holds are left out once a pass has told of one.
-    pub fn urgent(&self) -> Vec<&Shared<NodeClaim>> {
+    /// The NodeClaims with the first deadlines, up to the first one that nothing holds. Empty if nothing may start.
+    /// Those that a budget holds are left out once a pass has told of one.
+    pub fn urgent(&self, may_start: bool) -> Vec<&Shared<NodeClaim>> {
         let may_go = |id: &u32| {
             self.may_evict(*id) && self.protection(*id).is_none() && self.pods.get(id).is_some_and(|pod| pod.phase != Phase::Ending)
         };
-        let pods = |claim: &String| self.host_of.get(claim).and_then(|id| self.hosts.get(*id)).into_iter().flat_map(|host| &host.pods);
+        let pods = |claim: &String| self.host(claim).into_iter().flat_map(|host| &host.pods);
         let is_refused = |id: &u32| !self.may_evict(*id) && self.pods.get(id).is_some_and(|pod| pod.phase == Phase::Ready);
         let is_told = self.conditions.contains_key(Reason::NodeHeld.about().name);
-        let first = self.by_deadline.iter().map(|(.., claim)| claim).take(if is_open(&self.windows, self.now) { HELD } else { 0 });
+        let first =
+            self.by_deadline.iter().map(|(.., claim)| claim).take(if may_start && is_open(&self.windows, self.now) { HELD } else { 0 });
         let count = first.clone().position(|claim| pods(claim).all(may_go)).map_or(0, |held| held + 1);
         first
             .take(count)
@@ -113,7 +114,9 @@ impl PoolWorld {
         let is_same = match step.action.code {
             "await-surge" | "drain" | "await-drain" | "complete" | "expire" | "rollback" => seen.in_flight.is_some(),
             "gated" => is_paused(step),
-            "start" => step.starts.as_ref().zip(self.urgent().last()).is_some_and(|(started, free)| started.claim == free.metadata.name),
+            "start" => {
+                step.starts.as_ref().zip(self.urgent(true).last()).is_some_and(|(started, free)| started.claim == free.metadata.name)
+            }
             _ => false,
         };
         // Only the first notice of each reason is kept.

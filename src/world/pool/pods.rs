@@ -357,10 +357,12 @@ impl PoolWorld {
             if is_there {
                 node.used -= request;
             }
-            is_there.then(|| node.takes_pods())
+            (is_there, node.takes_pods())
         });
-        if let Some(Some(takes_pods)) = freed {
-            self.room_changed |= takes_pods;
+        if let Some((true, takes_pods)) = freed {
+            if takes_pods {
+                self.look_for_room();
+            }
             self.emptied(host);
         }
     }
@@ -408,7 +410,7 @@ impl PoolWorld {
     /// Adds the used-up budgets over the Pods of a Node to those that a pass knows. No other budget holds them.
     pub(super) fn add_budgets_on(&self, node: &str, known: &mut BTreeMap<String, Vec<PodDisruptionBudget>>) {
         let known = known.entry(NAMESPACE.into()).or_default();
-        for id in self.host_of.get(node).and_then(|id| self.hosts.get(*id)).into_iter().flat_map(|host| &host.pods) {
+        for id in self.host(node).into_iter().flat_map(|host| &host.pods) {
             let Some(&Pod { owner: Owner::Workload(workload), .. }) = self.pods.get(id) else { continue };
             let workload = &self.workloads[workload];
             if workload.allowed() == 0 && known.iter().all(|budget| budget.metadata.name.as_ref() != Some(&workload.spec.name)) {

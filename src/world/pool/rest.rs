@@ -45,7 +45,7 @@ impl PoolWorld {
         let pool = &self.view.pools.get(&self.name)?.metadata;
         let past = |since, span| later(since, span + TimeDelta::seconds(1));
         let until = if anchor(pool) == Some(&started.claim) {
-            let host = self.hosts.get(*self.host_of.get(&started.claim)?)?;
+            let host = self.host(&started.claim)?;
             match (State::of(&self.view.claims.get(&started.claim)?.metadata), host.deleting) {
                 (State::Pending, None) if self.is_launching(started.at) => past(started.at, started.ready_timeout),
                 (State::Draining, Some(since)) if host.ending => past(since, started.derivation.drain_bound),

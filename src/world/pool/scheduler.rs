@@ -18,7 +18,7 @@ impl PoolWorld {
         while std::mem::take(&mut self.room_changed) && !self.pending.is_empty() {
             let mut pending = std::mem::take(&mut self.pending);
             pending.sort_unstable();
-            let placeholders: Vec<u32> = pending.extract_if(.., |id| self.placeholders.values().any(|other| other == id)).collect();
+            let placeholders: Vec<u32> = pending.extract_if(.., |id| self.pods.get(id).is_some_and(is_placeholder)).collect();
             pending.extend(placeholders);
             // No room for a Pod that could run anywhere is no room for the next one of its size.
             let mut too_large = None;
@@ -27,7 +27,7 @@ impl PoolWorld {
                 if too_large == Some(pod.request) {
                     return true;
                 }
-                let (preempts, plain) = (matches!(pod.owner, Owner::Workload(_)), self.is_plain(pod).then_some(pod.request));
+                let (preempts, plain) = (!is_placeholder(pod), self.is_plain(pod).then_some(pod.request));
                 let host = self.best_host(id).or_else(|| if preempts { self.preempt(id) } else { None });
                 too_large = plain.filter(|_| host.is_none());
                 host.inspect(|host| self.bind(id, *host)).is_none()
@@ -91,4 +91,8 @@ impl PoolWorld {
         let others = others.into_iter().filter_map(|other| exclusive(self.pods.get(other)?));
         others.into_iter().any(|other| conflict(&own.template, &other.template).is_some())
     }
+}
+
+fn is_placeholder(pod: &Pod) -> bool {
+    matches!(pod.owner, Owner::Placeholder(_))
 }

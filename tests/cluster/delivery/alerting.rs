@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::{root, webhook::Webhook};
 use crate::{
     passes::Passes,
-    policy::{With, policy},
+    policy::{by_placeholder, policy},
     pools::pool,
 };
 
@@ -122,7 +122,7 @@ async fn rotate_one(passes: &Passes) {
     passes.apply(&[policy("web")]).await;
     let done = async || passes.totals("web").await["success"] == 1;
     passes.until("a rotation has succeeded", done).await;
-    passes.apply(&[policy("web").with("ageThreshold", "100h")]).await;
+    passes.apply(&[by_placeholder("web")]).await;
 }
 
 /// Every query of the dashboard finds something in the pushed metrics.
@@ -154,7 +154,7 @@ async fn dashboard(passes: &Passes, prometheus: &Prometheus) {
 }
 
 async fn conflict(passes: &Passes, webhook: &Webhook) {
-    let mut twin = policy("web").with("ageThreshold", "100h");
+    let mut twin = by_placeholder("web");
     twin["metadata"]["name"] = "twin".into();
     let pass = async || assert_eq!(passes.pass().await.code, Some(0));
     passes.apply(&[twin]).await;

@@ -5,7 +5,7 @@ use chrono::TimeDelta;
 
 use super::{Code, FINDINGS, Level, On};
 use crate::{
-    api::{karpenter::TEMPLATE_DRIFT, time::format_duration as show},
+    api::{karpenter::TEMPLATE_DRIFT, time::show},
     policy::{AgeThreshold, Window},
     schedule::window::Schedule,
 };

@@ -84,7 +84,7 @@ impl Workload {
 
 impl PoolWorld {
     pub fn objects_on(&self, node: &str) -> Vec<Object> {
-        let Some(host) = self.host_of.get(node).and_then(|id| self.hosts.get(*id)) else { return Vec::new() };
+        let Some(host) = self.host(node) else { return Vec::new() };
         let mut objects = Vec::with_capacity(host.pods.len() + 1);
         objects.extend(host.pods.iter().filter_map(|id| self.object(*id)));
         if self.spec.daemons != Size::default() {

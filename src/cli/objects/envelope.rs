@@ -26,7 +26,7 @@ const KEY: Kind<String> = kind("must be a key such as team or example.com/team",
     text(value, |key| is_label_key(key) && key.split_once('/').is_none_or(|(prefix, _)| is_subdomain(prefix)))
 });
 /// The API server reads null as an empty text here.
-pub const LABEL: Kind<String> = kind("must be a label's value, in quotes", |value| {
+pub const LABEL: Kind<String> = kind("must be a label's value, in quotes, of at most 63 characters", |value| {
     let text = if value.is_null() { "" } else { value.as_str()? };
     (text.is_empty() || is_label_key(text) && !text.contains('/')).then(|| text.to_owned())
 });

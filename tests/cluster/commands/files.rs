@@ -2,15 +2,12 @@
 
 use std::{collections::BTreeMap, fs, path::PathBuf, process::Command};
 
-use control_plane::{ControlPlane, Options};
+use control_plane::{ControlPlane, Options, one_in};
 use rand::{Rng, SeedableRng, rngs::StdRng, seq::IndexedRandom};
 use serde_json::{Value, json};
 
 use super::nodepools;
 use crate::{delivery::root, policy::POLICIES};
-
-/// The number of changed policies.
-const FILES: usize = 1000;
 
 fn whole() -> Value {
     json!({
@@ -50,70 +47,15 @@ fn whole() -> Value {
 
 /// Values that replace a field.
 fn replacements() -> Vec<Value> {
-    vec![
-        json!(null),
-        json!(""),
-        json!(" "),
-        json!("x"),
-        json!("auto"),
-        json!("Never"),
-        json!("0s"),
-        json!("1h"),
-        json!("1h30m"),
-        json!("14d"),
-        json!("1.5h"),
-        json!("-1h"),
-        json!("1H"),
-        json!("h"),
-        json!("00:00"),
-        json!("24:00"),
-        json!("24:01"),
-        json!("2:00"),
-        json!("02:60"),
-        json!("06:00"),
-        json!("Mon"),
-        json!("MON"),
-        json!("Monday"),
-        json!("In"),
-        json!("Exists"),
-        json!("in"),
-        json!("2026-12-19"),
-        json!("2026-02-30"),
-        json!("2026-2-3"),
-        json!("2028-02-29"),
-        json!("2027-02-29"),
-        json!("UTC"),
-        json!("utc"),
-        json!("kubernetes.io/hostname"),
-        json!("a/b/c"),
-        json!("-a"),
-        json!("a".repeat(64)),
-        json!("a".repeat(318)),
-        json!(0),
-        json!(1),
-        json!(2),
-        json!(-1),
-        json!(1.0),
-        json!(1.5),
-        json!(9_223_372_036_854_775_807_i64),
-        json!(true),
-        json!(false),
-        json!([]),
-        json!({}),
-        json!([null]),
-        json!([""]),
-        json!(["x"]),
-        json!(["Mon", "mon"]),
-        json!([1]),
-        json!({"enabled": true}),
-        json!({"x": "y"}),
-        json!({"x": 1}),
-        json!(vec!["Mon"; 15]),
-        json!(vec!["x"; 65]),
-        json!("é"),
-        json!("yes"),
-        json!("10\n"),
-    ]
+    let short = r#"[
+        null, "", " ", "x", "auto", "Never", "0s", "1h", "1h30m", "14d", "1.5h", "-1h", "1H", "h", "00:00", "24:00", "24:01",
+        "2:00", "02:60", "06:00", "Mon", "MON", "Monday", "In", "Exists", "in", "2026-12-19", "2026-02-30", "2026-2-3",
+        "2028-02-29", "2027-02-29", "UTC", "utc", "kubernetes.io/hostname", "a/b/c", "-a", 0, 1, 2, -1, 1.0, 1.5,
+        9223372036854775807, true, false, [], {}, [null], [""], ["x"], ["Mon", "mon"], [1], {"enabled": true}, {"x": "y"},
+        {"x": 1}, "é", "yes", "10\n"
+    ]"#;
+    let long = vec![json!("a".repeat(64)), json!("a".repeat(318)), json!(vec!["Mon"; 15]), json!(vec!["x"; 65])];
+    [serde_json::from_str(short).unwrap(), long].concat()
 }
 
 /// The paths of all values in an object, as JSON pointers.
@@ -171,13 +113,14 @@ fn checked(files: &[PathBuf]) -> BTreeMap<String, Vec<String>> {
 }
 
 /// The API server has no table of time zones, so only `check` can judge their names. The server doesn't look at the
-/// keys of `matchLabels` either, because it can't limit the cost of that.
+/// keys of `matchLabels` either, because it can't limit the cost of that, nor at the length of their values.
 fn is_ours_alone(problem: &str) -> bool {
-    problem.contains(".timezone: ") || problem.contains("a label key, such as workload")
+    problem.contains(".timezone: ")
+        || problem.contains("a label key, such as workload")
+        || (problem.contains(".matchLabels") && problem.contains("63 characters"))
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "make verify"]
 async fn check_and_the_api_server_accept_the_same_objects() {
     let plane = ControlPlane::start(Options::default()).await.unwrap();
     nodepools::change_templates(&plane).await;
@@ -186,8 +129,8 @@ async fn check_and_the_api_server_accept_the_same_objects() {
     nodepools::only_the_advised_pool_keeps_its_node(&plane).await;
     plane.install_crds(&root().join("crds/noderotation.io_rotationpolicies.yaml")).await.unwrap();
     let mut random = StdRng::seed_from_u64(20_301_207);
-    let directory = tempfile::tempdir().unwrap();
-    let files: Vec<PathBuf> = (0..FILES).map(|number| directory.path().join(format!("{number}.yaml"))).collect();
+    let (directory, count) = (tempfile::tempdir().unwrap(), 1000 / one_in(10));
+    let files: Vec<PathBuf> = (0..count).map(|number| directory.path().join(format!("{number}.yaml"))).collect();
     for (number, file) in files.iter().enumerate() {
         let policy = if number == 0 { whole() } else { mutated(whole(), &replacements(), &mut random) };
         fs::write(file, serde_yaml_ng::to_string(&policy).unwrap()).unwrap();
@@ -205,6 +148,6 @@ async fn check_and_the_api_server_accept_the_same_objects() {
             _ => wrong.push(format!("check: {problems:?}\nserver: {server:?}\n{text}")),
         }
     }
-    assert!((FILES / 10..FILES).contains(&accepted), "{accepted} of {FILES} were accepted: the mutations prove nothing");
+    assert!((count / 10..count).contains(&accepted), "{accepted} of {count} were accepted: the mutations prove nothing");
     assert!(wrong.is_empty(), "{} differ:\n{}", wrong.len(), wrong.iter().take(15).cloned().collect::<Vec<_>>().join("\n---\n"));
 }

@@ -139,7 +139,7 @@ pub const LABEL_KEY: Kind<String> = Kind {
 };
 pub const LABEL_VALUE: Kind<String> = Kind {
     schema: r#"{"type": "string", "maxLength": 63}"#,
-    message: "must be a label's value, in quotes",
+    message: "must be a label's value, in quotes, of at most 63 characters",
     read: |value| value.as_str().filter(|text| text.len() <= 63).map(str::to_owned),
     rule: None,
 };

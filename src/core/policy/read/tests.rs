@@ -244,7 +244,7 @@ fn one_window_that_cant_be_read_leaves_the_others() {
 #[test]
 fn any_unreadable_part_of_a_selector_leaves_none() {
     let values = "In and NotIn need at least one value, Exists and DoesNotExist take none";
-    let (text, operator) = ("must be a label's value, in quotes", "must be In, NotIn, Exists or DoesNotExist");
+    let (text, operator) = ("must be a label's value, in quotes, of at most 63 characters", "must be In, NotIn, Exists or DoesNotExist");
     let refused = |selector: Value, place: &str, rule: &str| {
         let policy = with(json!({"nodePoolSelector": selector}));
         assert_eq!((problems(&policy), policy.selector), (vec![format!("spec.nodePoolSelector{place}: {rule}")], None));

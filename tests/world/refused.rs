@@ -34,8 +34,10 @@ const OTHERS: [&str; 2] = ["web-0", "web-1"];
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Trouble {
     None,
-    /// For two hours, new nodes never become Ready.
+    /// For half an hour, new nodes never become Ready.
     NeverReady,
+    /// For half an hour, no node comes.
+    NoCapacity,
     /// Somebody deletes the NodeClaim.
     Deleted,
     /// Somebody removes the anchor.
@@ -67,12 +69,13 @@ macro_rules! kind {
 const STOPS: usize = 3;
 
 /// Each write, the trouble that needs it, and the Event that people read.
-const WRITES: [((&str, Meets), Trouble, Reason); 21] = [
+const WRITES: [((&str, Meets), Trouble, Reason); 22] = [
     (kind!(Pool(_, PoolWrite::Anchor { is_fallback: false, .. })), Trouble::None, NodePoolRefused),
     (kind!(Pool(_, PoolWrite::MirrorDraining { .. })), Trouble::None, NodePoolRefused),
     (kind!(Pool(_, PoolWrite::Release { .. })), Trouble::None, NodePoolRefused),
     (kind!(Pool(_, PoolWrite::Anchor { is_fallback: true, .. })), Trouble::Late, NodePoolRefused),
     (kind!(Pool(_, PoolWrite::SettleWindows { .. })), Trouble::None, NodePoolRefused),
+    (kind!(Pool(_, PoolWrite::NoteNoNode { .. })), Trouble::NoCapacity, CleanupRefused),
     (kind!(Pool(_, PoolWrite::DropOrphans)), Trouble::Leftovers, NodePoolRefused),
     (kind!(Pool(_, PoolWrite::ForgetWriter)), Trouble::None, NodePoolRefused),
     (kind!(Claim(_, ClaimWrite::BeginAttempt { .. }), FIRST), Trouble::None, SurgeRefused),
@@ -113,6 +116,7 @@ pub fn scenario(trouble: Trouble, refusal: Option<Refusal>) -> Scenario {
             scenario.model.one_in_never_ready = 1;
             scenario.model.sound_from = Some(later(begin(), TimeDelta::minutes(30)));
         }
+        Trouble::NoCapacity => scenario.model.no_capacity = vec![(begin(), later(begin(), TimeDelta::minutes(30)))],
         Trouble::Deleted => scenario.meddling = in_flight(Meddling::DeleteInFlight),
         Trouble::Unanchored => scenario.meddling = in_flight(Meddling::Spoil(Kind::NodePool, 0, keys::ACTIVE_ROTATION, "")),
         Trouble::Leftovers => {

@@ -1,5 +1,6 @@
 //! Lists: page by page. Each item is read on its own, so that a broken one harms only itself.
 
+use bytes::Bytes;
 use kube::{api::ListParams, core::Request as Resource};
 use serde::Deserialize;
 use serde_json::value::RawValue;
@@ -18,6 +19,8 @@ use crate::{
 pub const PAGE: u32 = 500;
 /// Characters that are quoted of an answer that is no list.
 const QUOTED: usize = 60;
+/// Enough turns of the runtime for a request to pass through the client's tasks. Too few only cost time.
+const TURNS: usize = 4;
 /// How often a list is begun at most if its continuation expires (410).
 const STARTS: u32 = 4;
 
@@ -101,7 +104,8 @@ impl List {
 
     pub fn attempted(&self) -> String {
         let selector = self.params.label_selector.as_ref().or(self.params.field_selector.as_ref());
-        selector.map_or_else(|| format!("list {}s", self.kind), |selector| format!("list {}s ({selector})", self.kind))
+        let list = format!("list {}s", self.kind).replace("Policys", "Policies");
+        selector.map(|selector| format!("{list} ({selector})")).unwrap_or(list)
     }
 
     /// Reads it whole. If a continuation expires, the list begins again: pages of two lists are never mixed.
@@ -135,45 +139,65 @@ impl List {
         weigh: Weigh<T>,
     ) -> Result<Listed<T>, CallError> {
         let mut listed = Listed { items: Vec::new(), unreadable: Vec::new() };
-        let (resource, mut params, mut received, mut kept) = (Resource::new(self.path.as_str()), self.params.clone(), 0, 0);
+        let (mut params, mut received, mut kept) = (self.params.clone(), 0, 0);
+        let mut keep = |items: Vec<Bytes>| {
+            for raw in items {
+                match parse(&raw) {
+                    Ok(item) => {
+                        if let Some((namespace, bytes)) = weigh(&item) {
+                            api.kept.charge(&format!("namespace {namespace}"), &mut kept, bytes).map_err(CallError::OverLimit)?;
+                        }
+                        listed.items.push(item);
+                    }
+                    Err(why) => listed.unreadable.push(self.unreadable(&raw, why.to_string())),
+                }
+            }
+            Ok(())
+        };
+        let mut items = self.page(api, &mut params, &mut received).await?;
+        while params.continue_token.is_some() {
+            // The server prepares the next page while this one is read. Its answer waits in the socket, not in our memory.
+            let meanwhile = async {
+                for _ in 0..TURNS {
+                    tokio::task::yield_now().await;
+                }
+                keep(items)
+            };
+            ((), items) = futures::try_join!(meanwhile, self.page(api, &mut params, &mut received))?;
+        }
+        keep(items)?;
+        Ok(listed)
+    }
+
+    /// The items of one page. Afterwards, `params` ask for the next one.
+    async fn page(&self, api: &Api, params: &mut ListParams, received: &mut usize) -> Result<Vec<Bytes>, CallError> {
+        let resource = Resource::new(self.path.as_str());
         let mut charge =
-            |bytes| self.owner.iter().try_for_each(|owner| api.received.charge(owner, &mut received, bytes)).map_err(CallError::OverLimit);
+            |bytes| self.owner.iter().try_for_each(|owner| api.received.charge(owner, received, bytes)).map_err(CallError::OverLimit);
         let page_bytes = if self.owner.is_some() { PAGE_BYTES } else { ANSWER_BYTES };
         // An owner that has used its share gets no further request.
         charge(0)?;
         loop {
-            let request = if self.metadata_only { resource.list_metadata(&params) } else { resource.list(&params) };
-            let next = api.read_up_to(request, page_bytes, |body| {
+            let request = if self.metadata_only { resource.list_metadata(params) } else { resource.list(params) };
+            let items = api.read_up_to(request, page_bytes, |body| {
                 charge(body.len())?;
                 let page = Page::of(body)?;
-                for raw in page.items.into_iter().flatten() {
-                    match parse(raw.get().as_bytes()) {
-                        Ok(item) => {
-                            if let Some((namespace, bytes)) = weigh(&item) {
-                                api.kept.charge(&format!("namespace {namespace}"), &mut kept, bytes).map_err(CallError::OverLimit)?;
-                            }
-                            listed.items.push(item);
-                        }
-                        Err(why) => listed.unreadable.push(self.unreadable(raw, why.to_string())),
-                    }
-                }
-                Ok(page.metadata.next.filter(|next| !next.is_empty()))
+                params.continue_token = page.metadata.next.filter(|next| !next.is_empty());
+                Ok(page.items.into_iter().flatten().map(|raw| body.slice_ref(raw.get().as_bytes())).collect())
             });
-            match next.await {
-                Ok(None) => return Ok(listed),
-                Ok(next) => params.continue_token = next,
+            match items.await {
                 Err(CallError::TooLarge(bytes)) => {
                     charge(bytes)?;
                     let alone = CallError::OverLimit(format!("one object has more than {} MiB", bytes >> 20));
                     params.limit = Some(params.limit.filter(|items| *items > 1).ok_or(alone)?.div_ceil(8));
                 }
-                Err(error) => return Err(error),
+                items => return items,
             }
         }
     }
 
-    fn unreadable(&self, item: &RawValue, why: String) -> Unreadable {
-        let value: serde_json::Value = serde_json::from_str(item.get()).unwrap_or_default();
+    fn unreadable(&self, item: &[u8], why: String) -> Unreadable {
+        let value: serde_json::Value = serde_json::from_slice(item).unwrap_or_default();
         let metadata = &value["metadata"];
         let name = metadata["name"].as_str().unwrap_or("(without a name)").to_owned();
         let pool = if self.kind == "NodePool" { Some(name.as_str()) } else { metadata["labels"][keys::NODEPOOL_LABEL].as_str() };

@@ -49,8 +49,8 @@ fn assert_whole(server: &Server) {
 }
 
 #[track_caller]
-fn assert_unread(server: &Server, kind: &str) {
-    server.run("run").exits(1).logs("the cluster can't be read").logs(&format!("list {kind}s: "));
+fn assert_unread(server: &Server, kinds: &str) {
+    server.run("run").exits(1).logs("the cluster can't be read").logs(&format!("list {kinds}: "));
     server.assert_only_the_lease_was_written();
     assert_eq!(server.cluster.get(LEASE).unwrap()["spec"]["holderIdentity"], "");
 }
@@ -83,7 +83,7 @@ fn an_incomplete_list_is_read_again_once_and_then_the_pass_fails() {
             })
         };
         assert_whole(&breaking(1));
-        assert_unread(&breaking(usize::MAX), "NodeClaim");
+        assert_unread(&breaking(usize::MAX), "NodeClaims");
     }
 }
 
@@ -102,8 +102,8 @@ fn t18_an_answer_that_is_no_list_never_counts_as_an_empty_list() {
     // Side by side: each list is tried three times, with pauses.
     std::thread::scope(|scope| {
         for body in ["{}", r#"{"kind": "Status", "status": "Success", "metadata": {}}"#, login] {
-            for (list, kind) in [("/nodepools", "NodePool"), ("/nodeclaims", "NodeClaim"), ("/rotationpolicies", "RotationPolicy")] {
-                scope.spawn(move || assert_unread(&answering(list, body), kind));
+            for (list, kinds) in [("/nodepools", "NodePools"), ("/nodeclaims", "NodeClaims"), ("/rotationpolicies", "RotationPolicies")] {
+                scope.spawn(move || assert_unread(&answering(list, body), kinds));
             }
         }
     });

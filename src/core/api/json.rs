@@ -26,7 +26,8 @@ pub fn from_value<T: DeserializeOwned>(value: &Value) -> Result<T, Unreadable> {
 
 /// For types that are read so often that code of their own is worth its size.
 pub fn direct<T: DeserializeOwned>(text: &[u8]) -> Result<T, Unreadable> {
-    serde_json::from_slice(text).or_else(|_| from_slice(text))
+    // One check for UTF-8 is quicker than one for each string.
+    str::from_utf8(text).ok().and_then(|text| serde_json::from_str(text).ok()).map_or_else(|| from_slice(text), Ok)
 }
 
 #[cfg(test)]

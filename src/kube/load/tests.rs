@@ -106,3 +106,10 @@ async fn of_several_lists_that_are_refused_the_same_one_is_named_whichever_answe
         assert_eq!(load(&api).await.unwrap_err(), Failure::Preflight(words.into()), "{first} answers first");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_next_page_is_asked_for_before_the_items_of_this_one_are_read() {
+    let fake = five(Vec::new());
+    let asked = List::of("NodeClaim", NODECLAIMS).read(&api(fake.client()), |_| Ok(fake.log().len())).await;
+    assert_eq!(asked.unwrap().items, [2, 0, 1, 0, 0], "new requests before each item");
+}

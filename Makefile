@@ -91,8 +91,8 @@ cluster: ## Start a real control plane with a demo pool, until Ctrl-C
 
 .PHONY: tools
 tools: ## Build the control plane's programs and install the Debian packages that tests need
-	@tests/tools/build
 	@$(call install,$(PACKAGES))
+	@tests/tools/build
 
 .PHONY: image
 image: ## Build the static program for amd64 and arm64, and an image of each
@@ -105,17 +105,20 @@ sbom: $(CARGO_CYCLONEDX) ## List every crate in the program that `make image` bu
 	@CARGO_CYCLONEDX=$(CARGO_CYCLONEDX) .ci/sbom
 
 .PHONY: lint
-lint: licences scripts ## Check format, lints, scripts, the release workflow, licences and dependencies
+lint: licences rust scripts ## Check format, lints, scripts, the release workflow, licences and dependencies
+
+# --all-targets would leave out the tests on a control plane.
+.PHONY: rust
+rust:
 	cargo fmt --all --check
-	cargo clippy --workspace --all-targets -- -D warnings
-	cargo clippy --workspace --test cluster -- -D warnings
+	cargo clippy --workspace --lib --bins --benches --test '*' -- -D warnings
 	cargo clippy --no-default-features -- -D warnings
 
 .PHONY: scripts
 scripts:
 	@$(call install,shellcheck:shellcheck)
 	shellcheck .ci/* $$(grep --files-with-matches '^#!.*bash' tests/tools/*)
-	go run $(ACTIONLINT)
+	tests/tools/go run $(ACTIONLINT)
 
 .PHONY: licences
 licences: $(CARGO_DENY)

@@ -12,6 +12,8 @@ use crate::{
     policy::{With, policy},
 };
 
+mod lease;
+
 /// The pools, and the number of Nodes that are replaced in each.
 const POOLS: [(&str, usize); 2] = [("web", 3), ("api", 1)];
 const PODS: [(&str, i64); 3] = [("front", 9), ("back", 6), ("api", 5)];

@@ -2,12 +2,14 @@
 //! is a process with the ServiceAccount and the rights of `kustomize/without-cronjob`.
 //!
 //! `make test` runs one test of each main behaviour. Variants and long trials are marked for `make verify`.
-//! Tests start in the order of their names. The longest is in `basics`, so that none waits for it at the end.
+//! Tests start in the order of their names. Those that wait longest are in `agreement` and `basics`, so that no core is
+//! idle at the end.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "a test fails by panicking")]
 
 mod administrator;
 mod admission;
+mod agreement;
 mod audit;
 mod basics;
 mod chronicle;
@@ -25,7 +27,6 @@ mod gates;
 mod hard_places;
 mod held;
 mod kill;
-mod lease;
 mod marks;
 mod matrix;
 mod metrics;
@@ -38,7 +39,6 @@ mod placement;
 mod policy;
 mod pools;
 mod refusals;
-mod scenes;
 #[allow(dead_code, reason = "shared with the embedded world's own tests")]
 #[path = "../world/served.rs"]
 mod served;

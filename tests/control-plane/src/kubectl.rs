@@ -42,12 +42,11 @@ impl ControlPlane {
         Ok(self.client().request(request.body(object.to_string().into_bytes())?).await?)
     }
 
-    /// Applies the kustomization in this folder.
+    /// Applies the kustomization in this folder. The server judges it; `kubectl`'s own look at the schemas would double the time.
     pub async fn apply_kustomization(&self, folder: &Path) -> Result<(), Error> {
         let folder = folder.display().to_string();
-        self.run_kubectl(&["apply", "--server-side", "--force-conflicts", "--field-manager=control-plane", "-k", &folder], "")
-            .await
-            .map(drop)
+        let apply = ["apply", "--server-side", "--validate=false", "--force-conflicts", "--field-manager=control-plane", "-k", &folder];
+        self.run_kubectl(&apply, "").await.map(drop)
     }
 
     /// Runs `kubectl` with these arguments and this standard input. Returns its output.

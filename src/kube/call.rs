@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 use super::{
     clock::Clock,
-    limits::{KEPT, Ledger, RECEIVED},
+    limits::{KEPT, Ledger, PAGE_BYTES, RECEIVED},
     stop::Stop,
 };
 use crate::{
@@ -242,11 +242,16 @@ impl Api {
 }
 
 async fn collect(mut body: kube::client::Body, limit: usize) -> Result<Bytes, CallError> {
+    const SMALL: usize = 64 << 10;
     let mut whole = Vec::new();
     while let Some(frame) = body.frame().await {
         let data = frame.map_err(|error| broken(&error))?.into_data().unwrap_or_default();
         if whole.len() + data.len() > limit {
             return Err(CallError::TooLarge(limit));
+        }
+        // Growing step by step would copy a page several times. Unused capacity takes no memory.
+        if whole.len() + data.len() > SMALL {
+            whole.reserve_exact(PAGE_BYTES.saturating_sub(whole.len()));
         }
         whole.extend_from_slice(&data);
     }

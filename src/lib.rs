@@ -5,13 +5,13 @@
 //!                                         (View)   (Steps)  (Outcomes)
 //! ```
 //!
-//! The core ([`api`], [`view`], [`policy`], [`schedule`], [`candidates`], [`surge`], [`effect`], [`rotation`]) is pure:
+//! The core ([`api`], [`view`], [`policy`], [`schedule`], [`candidates`], [`effect`], [`rotation`]) is pure:
 //! no client, no clock, no logging, no randomness. [`pass`] runs it over any [`cluster::Cluster`]; [`kube`] is the real
 //! one, [`world`] one in memory.
 
 #![cfg_attr(not(feature = "cluster"), allow(dead_code, reason = "commands that need a cluster use the rest"))]
 
-pub use noderotation_core::{api, candidates, effect, pods, policy, rotation, schedule, surge, view};
+pub use noderotation_core::{api, candidates, effect, headroom, pods, policy, rotation, schedule, view};
 
 pub mod cli;
 pub mod clock;

@@ -12,6 +12,7 @@ use crate::{
     policy::status,
     rotation::{
         decide::{Decision, ROUNDS, Schedules, decide, schedules},
+        placeholder::flight,
         scene::Config,
         step::{Assessment, Drift, Step},
     },
@@ -179,8 +180,10 @@ async fn take_steps(cluster: &impl Cluster, steps: BTreeMap<String, Step>, concu
         }
         match &performed.anchored {
             Anchored::NotWritten => {}
-            Anchored::Released => assessment.follow(None),
-            Anchored::On(claim) => assessment.follow(Some(claim)),
+            Anchored::Released => assessment.in_flight = None,
+            Anchored::On(claim) => {
+                assessment.in_flight = assessment.in_flight.filter(|seen| seen.claim == *claim).or_else(|| Some(flight::begun(claim)))
+            }
         }
         report.pools.insert(pool, PoolOutcome { assessment, totals, failed });
     }

@@ -126,8 +126,8 @@ fn the_core_is_pure_and_exact() {
 /// Modules from the lowest layer to the highest. docs/architecture.md has the same table.
 const LAYERS: [&[&str]; 9] = [
     &["api", "tls"],
-    &["clock", "effect", "pods", "policy", "slim"],
-    &["schedule", "surge", "view"],
+    &["clock", "effect", "headroom", "pods", "policy", "slim"],
+    &["schedule", "view"],
     &["candidates"],
     &["rotation"],
     &["cluster"],
@@ -146,6 +146,19 @@ fn modules_import_from_lower_layers_only() {
         let row = format!("| {} | {} |", index + 1, modules.iter().map(|module| format!("`{module}`")).collect::<Vec<_>>().join(", "));
         assert!(page.contains(&row), "docs/architecture.md needs the row {row}");
     }
+}
+
+#[test]
+fn rules_for_all_ways_import_none_of_them() {
+    let way = |module: &Module| {
+        module.get(1).filter(|name| module[0] == "rotation" && ["karpenter", "placeholder"].contains(&name.as_str())).cloned()
+    };
+    let is_rule = |module: &Module| module[0] == "rotation" && module.get(1).is_some_and(|name| name != "decide");
+    let found = imports().into_iter().filter(|(from, to)| is_rule(from) && way(to).is_some() && way(from) != way(to));
+    none(
+        found.map(|(from, to)| format!("{} imports {}", from.join("/"), to.join("/"))),
+        "only `decide` knows the ways: pass in a value from there",
+    );
 }
 
 #[test]

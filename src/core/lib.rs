@@ -3,9 +3,9 @@
 pub mod api;
 pub mod candidates;
 pub mod effect;
+pub mod headroom;
 pub mod pods;
 pub mod policy;
 pub mod rotation;
 pub mod schedule;
-pub mod surge;
 pub mod view;

@@ -1,17 +1,14 @@
 //! One step for each NodePool and pass, as data. [`assess`] looks at the pool, and [`gates`] say whether a node may
-//! start. [`placeholder`] or `karpenter` replaces the node.
-//!
-//! No anchor refers to leftovers of passes that died: [`sweep`] removes them before anything else.
+//! start. [`placeholder`] or `karpenter` replaces the node; only [`decide`] imports these two ways.
 //!
 //! A step is carried out in this order: writes that stand alone ([`step::Step`]'s `aside`); the effects, each told when
 //! it has landed; the conditions. If an effect is refused, those before it are undone and the rest is left out.
 
-pub mod announce;
-pub mod assess;
+mod assess;
 pub mod decide;
 mod drain;
 mod drift;
-pub mod gates;
+mod gates;
 mod held;
 mod karpenter;
 mod losses;
@@ -21,7 +18,6 @@ mod restart;
 pub mod scene;
 mod startup;
 pub mod step;
-pub mod sweep;
 mod turns;
 mod unreadable;
 mod volumes;

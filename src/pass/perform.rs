@@ -6,9 +6,8 @@ use crate::{
     cluster::{Cluster, Failure},
     effect::{Fresh, Outcome},
     rotation::{
-        announce::{Told, told},
         notice::Notice,
-        step::{OnRefused, Planned, Step},
+        step::{OnRefused, Planned, Say, Step},
     },
 };
 
@@ -108,10 +107,12 @@ async fn one(cluster: &impl Cluster, planned: &Planned, performed: &mut Performe
         }
     };
     performed.see(&outcome);
-    match told(planned, &outcome) {
-        None => {}
-        Some(Told::Log(line)) => tracing::info!("{line}"),
-        Some(Told::Notices(notices)) => cluster.tell(&notices).await,
+    if let (Some(say), Outcome::Landed { before, .. }) = (&planned.say, &outcome) {
+        match say {
+            Say::Notices(notices) => cluster.tell(notices).await,
+            Say::Log(line) => tracing::info!("{line}"),
+            Say::Found(words) => cluster.tell(before.as_ref().and_then(|pool| words(pool, &planned.effect)).as_slice()).await,
+        }
     }
     match outcome {
         Outcome::Landed { .. } | Outcome::Already => After::Next,

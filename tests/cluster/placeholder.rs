@@ -9,7 +9,7 @@ use noderotation::{
         karpenter::NodePool,
         quantity::{Quantity, Resources},
     },
-    surge::{PlaceholderSettings, placeholder},
+    rotation::{placeholder::pod::placeholder, scene::PlaceholderSettings},
 };
 use serde_json::{Value, json};
 

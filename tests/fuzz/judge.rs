@@ -10,8 +10,8 @@ use crate::{
         time::{Time, parse_annotation},
     },
     policy::{Policy, read, resolve::governing},
+    rotation::placeholder::pod::surge_for_label,
     schedule::window::Schedule,
-    surge::surge_for_label,
 };
 
 const NAMESPACE: &str = "rotation";

@@ -3,7 +3,7 @@
 use noderotation::{
     api::{keys, totals::Totals},
     effect::{ClaimWrite, Effect, Kind, NodeWrite, Outcome, PlaceholderWrite, PoolWrite},
-    surge::claim_of,
+    rotation::placeholder::pod::claim_of,
     view::View,
     world::pool::PoolWorld,
 };

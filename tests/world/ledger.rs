@@ -17,9 +17,11 @@ use noderotation::{
     effect::{ClaimWrite, Effect, End, Fresh, PoolWrite},
     pass::PassReport,
     policy::resolve::governing,
-    rotation::notice::Notice,
+    rotation::{
+        notice::Notice,
+        placeholder::pod::{PlaceholderState, claim_of, placeholder_name},
+    },
     schedule::window::Schedule,
-    surge::{PlaceholderState, claim_of, placeholder_name},
     world::pool::PoolWorld,
 };
 

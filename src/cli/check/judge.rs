@@ -17,6 +17,7 @@ use crate::{
             diagnostic::{Diagnostic, Object, Severity},
         },
     },
+    headroom::headroom,
     policy::{
         Policy,
         resolve::{Constraint, constraints, governing},
@@ -26,7 +27,6 @@ use crate::{
         findings::{Code, Finding, Level, blackout_cuts_lives, findings},
         window::Schedule,
     },
-    surge::headroom::headroom,
 };
 
 /// The flags of `check`.

@@ -47,12 +47,17 @@ impl State {
 }
 
 /// A retry count above this changes no backoff (which is capped at 8x) and only risks overflow.
-pub const RETRY_COUNT_MAX: u32 = 1_000_000;
+const RETRY_COUNT_MAX: u32 = 1_000_000;
 
 /// How often the NodeClaim's rotation has failed. An unreadable count is 0.
 pub fn retry_count(claim: &Meta) -> u32 {
     let text = claim.annotation(keys::RETRY_COUNT).unwrap_or_default();
     text.trim().parse::<u128>().map_or(0, |count| u32::try_from(count).unwrap_or(RETRY_COUNT_MAX).min(RETRY_COUNT_MAX))
+}
+
+/// The count after one more failure.
+pub fn next_retry_count(claim: &Meta) -> u32 {
+    (retry_count(claim) + 1).min(RETRY_COUNT_MAX)
 }
 
 /// The NodeClaim whose rotation by placeholder is in flight. Tools that can't remove an annotation leave it empty.

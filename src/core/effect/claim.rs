@@ -7,7 +7,7 @@ use super::{
 use crate::api::{
     keys, marks,
     meta::{Meta, Stamp},
-    state::{RETRY_COUNT_MAX, State, retry_count},
+    state::{State, next_retry_count},
     time::{Time, to_annotation},
 };
 
@@ -117,10 +117,7 @@ impl ClaimWrite {
             Self::NoteSurgeClaim { induced } if claim.annotation(keys::SURGE_CLAIM) == Some(induced) => return Verdict::Already,
             Self::NoteSurgeClaim { induced } => patch.set(keys::SURGE_CLAIM, induced),
             Self::MarkDraining { .. } => patch.set(keys::STATE, State::Draining.as_str()),
-            Self::MarkFailed { at } => {
-                let retries = retry_count(claim).saturating_add(1).min(RETRY_COUNT_MAX);
-                end_attempt(claim, failed(patch, *at)).set(keys::RETRY_COUNT, retries.to_string())
-            }
+            Self::MarkFailed { at } => end_attempt(claim, failed(patch, *at)).set(keys::RETRY_COUNT, next_retry_count(claim).to_string()),
             Self::BackOff { at, .. } => end_attempt(claim, failed(patch, *at)),
             Self::MarkExpired { .. } => end_attempt(claim, patch.set(keys::STATE, State::Expired.as_str())),
             Self::Clear => Patch::of(claim).clear_all(claim, &[keys::STATE, keys::STARTED_AT, keys::SURGE_CLAIM, keys::WRITTEN_BY]),

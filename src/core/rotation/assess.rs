@@ -4,11 +4,11 @@ use super::{
     gates,
     notice::Notice,
     scene::Scene,
-    step::{Assessment, GateCode, InFlight},
+    step::{Assessment, GateCode},
     unreadable,
 };
 use crate::{
-    api::{events::Reason, keys, meta::Stamp, shared::Shared, state::State, totals::Totals},
+    api::{events::Reason, keys, meta::Stamp, shared::Shared, totals::Totals},
     schedule::{
         derive::Derivation,
         findings::{Finding, all_opted_out, blackout_cuts_chances, blackout_outlasts_nodes, findings},
@@ -22,7 +22,7 @@ pub fn assess(scene: &Scene<'_>) -> Result<Box<Assessment>, Missing> {
         pool: scene.name().into(),
         totals: Totals::of(&scene.pool.metadata).unwrap_or_default(),
         freeze_until: scene.pool.metadata.stamp(keys::FREEZE).time(),
-        in_flight: scene.anchor().map(|claim| in_flight(scene, claim)),
+
         ..Assessment::default()
     };
     let Some((policy, census)) = scene.policy.zip(scene.census.as_ref()) else { return Ok(seen.into()) };
@@ -70,24 +70,6 @@ fn blackouts(scene: &Scene<'_>, derivation: &Derivation) -> Option<Finding> {
     let alive = scene.claims.iter().filter(|claim| !claim.metadata.is_deleting());
     let claims = alive.filter_map(|claim| Some((claim.metadata.name.as_str(), rules.latest_start(claim)?)));
     blackout_cuts_chances(scene.schedule, scene.settings().min_rotation_chances, scene.now, scene.config.cadence, claims)
-}
-
-fn in_flight(scene: &Scene<'_>, name: &str) -> InFlight {
-    let claim = scene.claim(name);
-    let state = claim.map_or(State::None, |claim| State::of(&claim.metadata));
-    let started = claim.and_then(|claim| claim.metadata.stamp(keys::STARTED_AT).time());
-    let draining = scene.pool.metadata.stamp(keys::DRAINING_AT).time();
-    let since = match state {
-        State::Draining => draining,
-        State::None | State::Pending => started,
-        State::Failed => claim.and_then(|claim| claim.metadata.stamp(keys::FAILED_AT).time()),
-        State::Expired => claim.and_then(|claim| claim.metadata.deletion_timestamp),
-    };
-    let node = claim.and_then(|claim| claim.node()).map(str::to_owned);
-    // Without a surge there is no attempt. Without the claim only the time of the drain is left.
-    let begun = started.or(draining).or(since);
-    let due = scene.census.as_ref().and_then(|census| census.anchored);
-    InFlight { node, state, since, begun, due, ..InFlight::anchored(name.into(), String::new()) }
 }
 
 /// The conditions that hold on the pool, independent of its step.

@@ -16,7 +16,6 @@ use super::{
     restart,
     scene::{Config, Scene},
     step::{Assessment, Drift, Gate, GateCode, Move, Planned, Step},
-    sweep::sweep,
     turns, windows,
 };
 use crate::{
@@ -85,11 +84,12 @@ pub fn decide(view: &View, now: Time, config: &Config, schedules: &Schedules) ->
     for unreadable in view.unreadable.iter().filter(|unreadable| unreadable.kind == "NodePool") {
         errors.insert(unreadable.name.clone(), format!("NodePool {}: {}", unreadable.name, unreadable.why));
     }
-    Decision { sweep: sweep(view, now), steps, errors, needs }
+    Decision { sweep: placeholder::sweep(view, now), steps, errors, needs }
 }
 
 fn step(scene: &Scene<'_>) -> Result<Step, Missing> {
     let mut seen = assess::assess(scene)?;
+    placeholder::flight::observe(scene, &mut seen);
     let endless = drift::endless::watch(scene, &mut seen);
     let followed = karpenter::follow(scene, &mut seen)?;
     let (mut next, ahead) = Missing::both(rotate(scene, &seen, &followed), placeholder::ahead::launch(scene, &followed.marks))?;

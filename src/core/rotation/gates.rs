@@ -8,11 +8,9 @@ use super::{
 };
 use crate::{
     api::{
-        karpenter::NodeClaim,
         keys,
         meta::Stamp,
         shared::Shared,
-        state::State,
         time::{Time, format_duration, later, to_annotation},
     },
     policy::Policy,
@@ -48,22 +46,11 @@ pub fn closed(scene: &Scene<'_>, policy: &Policy, findings: &[Shared<Finding>]) 
             format!("{}: spec.replicas is {replicas}: Karpenter launches no node for a Pod in a static pool", Code::StaticNodePool.name());
         gates.push(Gate::new(GateCode::StaticPool, detail));
     }
-    if let Some(claim) = left_to_drain(scene) {
-        let detail = format!("NodeClaim {claim} still drains, from an earlier rotation that nothing refers to any more");
-        gates.push(Gate::new(GateCode::StillDraining, detail));
-    }
     if let Some(max) = scene.config.max_in_flight.filter(|max| scene.in_flight >= *max) {
         gates.push(Gate::new(GateCode::MaxInFlight, format!("{}, and {} are", at_most(max), scene.in_flight)));
     }
     gates.extend(timed(scene, policy).into_iter().chain(staggered(scene)));
     gates
-}
-
-/// A claim that drains without a rotation in flight: the pool lost its policy, or somebody removed the anchor. A drain
-/// can't be taken back, and a pool has one at a time.
-fn left_to_drain<'a>(scene: &Scene<'a>) -> Option<&'a str> {
-    let drains = |claim: &&&NodeClaim| State::of(&claim.metadata) == State::Draining && claim.metadata.is_deleting();
-    scene.claims.iter().filter(|_| scene.anchor().is_none()).filter(drains).map(|claim| claim.metadata.name.as_str()).next()
 }
 
 /// The gates that open by themselves.

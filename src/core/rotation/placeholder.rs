@@ -27,12 +27,18 @@
 //! | | `failed`, and no gate of a start is closed | [`failed::retry`]: tried again, or released |
 //! | | `failed` | [`failed::release`] |
 //! | | `expired` | [`expired::clean_up`] |
+//!
+//! No anchor refers to leftovers of passes that died: [`sweep()`] removes them before anything else.
 
 use super::{
     scene::Scene,
     step::{Assessment, GateCode, Move},
 };
-use crate::{api::state::State, effect::Effect, view::Missing};
+use crate::{
+    api::{keys, state::State},
+    effect::Effect,
+    view::Missing,
+};
 
 mod affinity;
 pub mod ahead;
@@ -42,10 +48,11 @@ mod ending;
 mod expired;
 mod failed;
 mod fallback;
+pub mod flight;
 mod gone;
 pub mod mutation;
 mod pending;
-pub(super) mod pods;
+pub mod pod;
 pub mod ready;
 mod rehearsal;
 mod replacement;
@@ -53,17 +60,20 @@ pub mod request;
 mod rollback;
 pub(super) mod shortage;
 mod start;
+mod sweep;
 mod ungoverned;
 
 pub use start::start;
+pub use sweep::sweep;
 
 /// The table above: the first row that fits the rotation of the NodeClaim with this name.
 pub fn next(scene: &Scene<'_>, seen: &Assessment, name: &str) -> Result<Move, Missing> {
     // A drain without a surge can't be taken back, so it needs no policy.
-    let is_ungoverned = scene.policy.is_none() && !scene.is_fallback();
+    let is_fallback = scene.pool.metadata.annotation(keys::ROTATION_MODE) == Some(keys::MODE_FORCEFUL_FALLBACK);
+    let is_ungoverned = scene.policy.is_none() && !is_fallback;
     let claim = match scene.view.claims.get(name) {
         Some(claim) if claim.pool() != Some(scene.name()) => return Ok(gone::foreign(scene, claim)),
-        Some(claim) if scene.is_fallback() => return fallback::resume(scene, claim),
+        Some(claim) if is_fallback => return fallback::resume(scene, claim),
         Some(_) | None if is_ungoverned => return Ok(ungoverned::undo(scene, name)),
         None => return Ok(gone::complete(scene, name)),
         Some(claim) => claim,
@@ -90,6 +100,6 @@ pub fn next(scene: &Scene<'_>, seen: &Assessment, name: &str) -> Result<Move, Mi
 /// Whether the rotation of this NodeClaim only waits: for its drain, or for the end of a hold.
 pub fn needs_no_node(scene: &Scene<'_>, next: &Move, name: &str) -> bool {
     matches!(next.action.code, "await-drain" | "await-surge")
-        && pods::placeholder_of(scene.view, name).is_none()
+        && pod::placeholder_of(scene.view, name).is_none()
         && next.effects.iter().all(|planned| !matches!(planned.effect, Effect::Placeholder(_)))
 }

@@ -5,7 +5,7 @@ use crate::{
     effect::PoolWrite,
     rotation::{
         scene::Scene,
-        step::{Move, Planned, Say},
+        step::{Move, Planned},
     },
 };
 
@@ -22,7 +22,7 @@ pub fn progress(scene: &Scene<'_>) -> Move {
         let end =
             PoolWrite::Note { key: keys::RESTART_REQUESTED, from: pool.annotation(keys::RESTART_REQUESTED).map(str::to_owned), to: None };
         let notice = scene.notice(Reason::RestartCompleted, format!("The pool is restarted: no NodeClaim is from before {at}"));
-        next.effects.push(Planned::on_pool(scene.pool, end).say(Say::Notice(notice)));
+        next.effects.push(Planned::on_pool(scene.pool, end).say(notice));
     }
     next
 }

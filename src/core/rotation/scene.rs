@@ -22,7 +22,6 @@ use crate::{
     effect::Effect,
     policy::{Policy, Settings, resolve::governing},
     schedule::window::Schedule,
-    surge::PlaceholderSettings,
     view::View,
 };
 
@@ -40,6 +39,14 @@ pub struct Config {
     pub look_ahead: LookAhead,
     /// Whether findings come with advice.
     pub advise: bool,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PlaceholderSettings {
+    pub namespace: String,
+    pub image: String,
+    pub pull_secrets: Vec<String>,
+    pub priority_class: String,
 }
 
 /// Pools whose held nodes are looked for although nothing starts. Passes save these requests; `plan POOL` and `status`
@@ -103,13 +110,9 @@ impl<'a> Scene<'a> {
             + *self.size.get_or_init(|| self.claims.iter().filter(|claim| claim.is("Initialized") && !claim.metadata.is_deleting()).count())
     }
 
-    pub fn regarding(&self) -> Regarding {
-        Regarding::pool(&self.pool.metadata)
-    }
-
     /// Tells something about the pool.
     pub fn notice(&self, reason: Reason, message: String) -> Notice {
-        Notice::new(reason, self.regarding(), self.name(), message)
+        Notice::new(reason, Regarding::pool(&self.pool.metadata), self.name(), message)
     }
 
     /// Tells something about one of its claims.
@@ -128,11 +131,6 @@ impl<'a> Scene<'a> {
     /// The name of the claim whose rotation is in flight.
     pub fn anchor(&self) -> Option<&'a str> {
         anchor(&self.pool.metadata)
-    }
-
-    /// Whether the anchored rotation has no surge.
-    pub fn is_fallback(&self) -> bool {
-        self.pool.metadata.annotation(keys::ROTATION_MODE) == Some(keys::MODE_FORCEFUL_FALLBACK)
     }
 
     /// Whether an operator has asked for the end of this claim's rotation.

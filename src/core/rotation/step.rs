@@ -79,7 +79,7 @@ pub struct Action {
 pub struct Planned {
     pub effect: Effect,
     /// Told when it lands, and only then.
-    pub say: Option<Box<Say>>,
+    pub say: Option<Say>,
     /// Whether the next effect follows if the object is gone. Else the rest is left for the next pass.
     pub gone_is_fine: bool,
     /// In [`Step::aside`]: whether it is left out after an earlier write has failed.
@@ -96,26 +96,20 @@ pub enum OnRefused {
     Instead(Option<Box<Notice>>, Vec<Planned>),
 }
 
-/// The Event or log line about a write that landed.
-#[derive(Debug, Clone, PartialEq, Eq)]
+/// The Events or the log line about a write that landed.
+#[derive(Debug, Clone, PartialEq)]
+#[allow(unpredictable_function_pointer_comparisons, reason = "only tests compare steps")]
 pub enum Say {
-    Notice(Notice),
     Notices(Vec<Notice>),
-    /// A log line alone.
     Log(String),
-    /// `RotationFailed`, with the retry count that the write has produced.
-    Failed {
-        claim: Regarding,
-        pool: String,
-        why: String,
-    },
-    /// The outcome that a release has counted. `announce_expired` if nobody could tell earlier that the NodeClaim
-    /// expired.
-    Released {
-        pool: Regarding,
-        claim: Regarding,
-        announce_expired: bool,
-    },
+    /// An Event that depends on the NodePool as the write found it.
+    Found(fn(&NodePool, &Effect) -> Option<Notice>),
+}
+
+impl From<Notice> for Say {
+    fn from(notice: Notice) -> Self {
+        Self::Notices(vec![notice])
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Default)]
@@ -170,8 +164,8 @@ pub struct Gate {
     pub until: Option<Time>,
 }
 
-/// Its name for people is in kebab case.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+/// Gates are told in this order. Their names for people are in kebab case.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum GateCode {
     Conflict,
@@ -257,14 +251,6 @@ pub enum Drift {
     NotHeld,
 }
 
-impl InFlight {
-    /// A rotation by placeholder of which nothing else is known.
-    pub fn anchored(claim: String, waiting_for: String) -> Self {
-        let (state, by, drain) = (State::Pending, Way::Placeholder, Drain::AsExpected);
-        Self { claim, node: None, state, since: None, begun: None, waiting_for, by, due: None, drain }
-    }
-}
-
 impl Assessment {
     pub fn flights(&self) -> impl Iterator<Item = &InFlight> {
         self.in_flight.iter().chain(&self.marked)
@@ -280,18 +266,6 @@ impl Assessment {
             }
         }
         self.census.retain(|_, count| *count > 0);
-    }
-
-    /// Follows the anchor after the step's last write on the pool.
-    pub fn follow(&mut self, anchor: Option<&str>) {
-        match anchor.map(str::to_owned) {
-            None => self.in_flight = None,
-            Some(claim) if self.in_flight.as_ref().is_some_and(|in_flight| in_flight.claim == claim) => {}
-            Some(claim) => {
-                let waiting_for = "its surge was asked for in this pass".into();
-                self.in_flight = Some(InFlight::anchored(claim, waiting_for));
-            }
-        }
     }
 }
 
@@ -397,7 +371,7 @@ impl Planned {
         Self::new(Effect::Pool(name.clone(), write)).refused(Some(notice), Vec::new())
     }
 
-    pub fn say(self, say: Say) -> Self {
+    pub fn say(self, say: impl Into<Say>) -> Self {
         Self { say: Some(say.into()), ..self }
     }
 

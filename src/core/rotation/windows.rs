@@ -4,7 +4,7 @@ use super::{
     held,
     notice::Notice,
     scene::Scene,
-    step::{Assessment, Gate, Planned, Say},
+    step::{Assessment, Gate, Planned},
 };
 use crate::{
     api::{
@@ -49,8 +49,8 @@ pub fn settlement(scene: &Scene<'_>, policy: &Policy, assessment: &Assessment) -
     let missed = if missed.is_empty() || held::are_all(scene, assessment)? { Vec::new() } else { missed };
     let count = u64::try_from(missed.len()).unwrap_or(u64::MAX);
     let note = Planned::on_pool(scene.pool, PoolWrite::SettleWindows { from: stamp.map(str::to_owned), to, missed: count });
-    let say = missed.last().map(|last| Say::Notice(told(scene, assessment, missed.len(), last)));
-    Ok(Some(Planned { say: say.map(Box::new), ..note.gone_is_fine() }))
+    let say = missed.last().map(|last| told(scene, assessment, missed.len(), last).into());
+    Ok(Some(Planned { say, ..note.gone_is_fine() }))
 }
 
 fn told(scene: &Scene<'_>, assessment: &Assessment, missed: usize, last: &Occurrence) -> Notice {

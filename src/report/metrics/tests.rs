@@ -3,7 +3,10 @@ use crate::{
     api::{state::State, totals::Outcomes},
     candidates::Bucket as Census,
     fixture::at,
-    rotation::step::{Drain, InFlight},
+    rotation::{
+        placeholder::flight,
+        step::{Drain, InFlight},
+    },
     schedule::{
         derive::Derivation,
         findings::{Code, Finding},
@@ -59,7 +62,7 @@ fn busy() -> Assessment {
             state: State::Draining,
             since: Some(at("2030-01-02T02:04:00Z")),
             begun: Some(at("2030-01-02T02:01:00Z")),
-            ..InFlight::anchored("web-1".into(), String::new())
+            ..flight::begun("web-1")
         }),
         drain: Drain::Blocked,
         ..Assessment::default()

@@ -10,8 +10,10 @@ use crate::{
     cluster::{Cluster, Failure},
     effect::{ClaimWrite, Effect, Fresh, Kind, Outcome, Patch, Target, Verdict, apply},
     pods::volume_claims,
-    rotation::notice::Notice,
-    surge::{PlaceholderState, claim_of},
+    rotation::{
+        notice::Notice,
+        placeholder::pod::{PlaceholderState, claim_of},
+    },
     view::{Answer, Facts, NO_NODE, Need, View, Volume},
     world::history::{Condition, Event},
 };

@@ -257,7 +257,7 @@ impl Followed {
     fn take_back(&mut self, scene: &Scene<'_>, claim: &NodeClaim, retries: Option<u32>, why: &str) -> String {
         let message = format!("The mark on NodeClaim {} is taken back: {why}", claim.metadata.name);
         let notice = scene.notice(Reason::MarkRemoved, message.clone()).on(&claim.metadata.name);
-        self.beside.effects.push(unmark(scene, claim, retries).say(Say::Notice(notice)));
+        self.beside.effects.push(unmark(scene, claim, retries).say(notice));
         message
     }
 }

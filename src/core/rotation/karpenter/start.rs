@@ -22,7 +22,7 @@ use crate::{
         },
         losses,
         scene::Scene,
-        step::{Assessment, Drain, Move, Planned, Say},
+        step::{Assessment, Drain, Move, Planned},
         turns::{self, Start, Turn},
     },
     view::Missing,
@@ -149,7 +149,7 @@ fn mark(scene: &Scene<'_>, from: &Marks, turns: &[Turn<'_>]) -> Move {
         let refusal = scene.notice(Reason::SurgeRefused, format!("The API server refuses the mark on NodeClaim {name}")).on(name);
         Planned::new(Effect::Claim(name.clone(), ClaimWrite::Mark { hash }))
             .gone_is_fine()
-            .say(Say::Notice(scene.notice(Reason::RotationStarted, started).on(name)))
+            .say(scene.notice(Reason::RotationStarted, started).on(name))
             .refused(Some(refusal), vec![refused.clone()])
     };
     let names: Vec<&str> = turns.iter().map(|(candidate, _)| candidate.claim.as_str()).collect();

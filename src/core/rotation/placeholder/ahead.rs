@@ -5,7 +5,7 @@
 use super::{
     attempt::{self, Sizing, Surge},
     ending::delete_placeholder,
-    pods::placeholder_of,
+    pod::placeholder_of,
     rehearsal,
 };
 use crate::{

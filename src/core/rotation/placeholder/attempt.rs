@@ -4,7 +4,7 @@
 use super::{
     affinity::{Dropped, affinity},
     ending::{REFUSED, delete_placeholder, given_up, refusal, step_aside},
-    pods::placeholder_of,
+    pod::{placeholder, placeholder_name, placeholder_of},
     request::{self, BeyondBand, Limited, Reservation, SurgeRequest},
 };
 use crate::{
@@ -19,13 +19,13 @@ use crate::{
         time::later,
     },
     effect::{ClaimWrite, Effect, NodeWrite, PlaceholderWrite},
+    headroom::{Doubt, doubts, headroom},
     pods::{fit::moving, is_daemonset, limits},
     rotation::{
         notice::Notice,
         scene::Scene,
         step::{Move, Planned},
     },
-    surge::{self, Doubt, placeholder_name},
     view::Missing,
 };
 
@@ -74,23 +74,23 @@ fn fit(reservation: Reservation, scene: &Scene<'_>, claim: &NodeClaim, node: &No
     let mut clamp = request::request(reservation, claim, node, pods)?;
     if reservation == Reservation::Pods && request::is_crowded(claim, &clamp.request, pods.len()) {
         let whole = request::request(Reservation::WholeNode, claim, node, pods)?;
-        if surge::headroom(scene.pool, &whole.request, scene.claims.len())?.is_empty() {
+        if headroom(scene.pool, &whole.request, scene.claims.len())?.is_empty() {
             (reservation, clamp) = (Reservation::WholeNode, whole);
         }
     }
     // Without limits no claim is looked at.
     let claims = if scene.pool.spec.limits.is_some() { scene.claims } else { &[] };
-    let shortfall: Vec<String> = surge::headroom(scene.pool, &clamp.request, claims.len())?.iter().map(ToString::to_string).collect();
+    let shortfall: Vec<String> = headroom(scene.pool, &clamp.request, claims.len())?.iter().map(ToString::to_string).collect();
     let settings = scene.settings();
     let affinity = affinity(scene.pool, claim, node, &settings.required, &settings.preferred, pods);
-    let mut pod = surge::placeholder(&scene.config.placeholder, scene.pool, &claim.metadata.name, &clamp.request, affinity.node_affinity);
+    let mut pod = placeholder(&scene.config.placeholder, scene.pool, &claim.metadata.name, &clamp.request, affinity.node_affinity);
     if reservation == Reservation::WholeNode {
         pod.metadata.annotations.insert(keys::RESERVATION.into(), keys::WHOLE_NODE.into());
     }
     let mut notices = clamp_notices(scene, claim, &clamp);
     notices.extend(affinity.dropped.iter().map(|dropped| requirement_dropped(scene, claim, dropped)));
     if shortfall.is_empty() {
-        let doubts = surge::doubts(scene.pool, &clamp.request, claims)?;
+        let doubts = doubts(scene.pool, &clamp.request, claims)?;
         notices.extend(headroom_doubtful(scene, &doubts));
     }
     let shortfall = (!shortfall.is_empty()).then(|| shortfall.join("; "));

@@ -3,7 +3,7 @@
 
 use super::{
     ending::{delete_claim, delete_placeholder, give_up},
-    pods::placeholders_of,
+    pod::placeholders_of,
     replacement,
 };
 use crate::{

@@ -1,12 +1,12 @@
 //! The writes that end a rotation, whatever its state: marks and placeholder go, the anchor is released, the outcome is
 //! counted. And the consequences of a refusal.
 
-use super::pods::placeholders_of;
+use super::pod::placeholders_of;
 use crate::{
     api::{events::Reason, karpenter::NodeClaim, keys, state::State},
     effect::{ClaimWrite, Effect, End, NodeWrite, Owner, PlaceholderWrite, PoolWrite},
     rotation::{
-        notice::{Notice, Regarding},
+        notice::Notice,
         scene::Scene,
         step::{Move, Planned, Say},
     },
@@ -47,15 +47,15 @@ pub fn cleanup(scene: &Scene<'_>, claim: &str) -> Vec<Planned> {
 }
 
 /// Releases the anchor, and removes the signature of the pass.
-pub fn release(scene: &Scene<'_>, claim: &str, end: End, say: Say) -> [Planned; 2] {
+pub fn release(scene: &Scene<'_>, claim: &str, end: End, say: impl Into<Say>) -> [Planned; 2] {
     let release = PoolWrite::Release { claim: claim.into(), end, at: scene.now };
     [Planned::on_pool(scene.pool, release).say(say), Planned::on_pool(scene.pool, PoolWrite::ForgetWriter).gone_is_fine()]
 }
 
-/// Releases the anchor on a claim that is still there, and tells the outcome.
+/// Releases the anchor on a claim that is still there.
 pub fn released(scene: &Scene<'_>, claim: &NodeClaim, end: End) -> [Planned; 2] {
-    let say = Say::Released { pool: scene.regarding(), claim: Regarding::claim(&claim.metadata), announce_expired: false };
-    release(scene, &claim.metadata.name, end, say)
+    let (name, how) = (&claim.metadata.name, if end == End::NoRetry { " without an outcome" } else { "" });
+    release(scene, name, end, Say::Log(format!("released the anchor on NodeClaim {name}{how}")))
 }
 
 /// Cleans up, then releases the anchor.
@@ -99,5 +99,5 @@ pub fn given_up(scene: &Scene<'_>, claim: &NodeClaim, why: &str) -> [Planned; 2]
     let name = &claim.metadata.name;
     let message = format!("The rotation of NodeClaim {name} is given up: {why}.");
     let notice = scene.notice(Reason::RotationReleased, message);
-    release(scene, name, End::WithoutOutcome, Say::Notice(notice))
+    release(scene, name, End::WithoutOutcome, notice)
 }

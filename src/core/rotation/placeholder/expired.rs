@@ -4,10 +4,7 @@ use super::ending::end;
 use crate::{
     api::{events::Reason, karpenter::NodeClaim, state::State},
     effect::{ClaimWrite, Effect, End},
-    rotation::{
-        scene::Scene,
-        step::{Move, Say},
-    },
+    rotation::{scene::Scene, step::Move},
 };
 
 /// Marks the claim first. Only the pass whose write lands tells it, and cleans up.
@@ -16,7 +13,7 @@ pub fn expire(scene: &Scene<'_>, claim: &NodeClaim) -> Move {
     let from: &'static [State] =
         if State::of(&claim.metadata) == State::Failed { &[State::Failed] } else { &[State::None, State::Pending] };
     let message = format!("NodeClaim {name} was deleted by someone else while its rotation was in flight");
-    let say = Say::Notice(scene.notice_on(claim, Reason::RotationExpired, message));
+    let say = scene.notice_on(claim, Reason::RotationExpired, message);
     let mark = scene.dispensable(Effect::Claim(name.clone(), ClaimWrite::MarkExpired { from })).say(say);
     let effects = std::iter::once(mark).chain(end(scene, claim, End::Expired)).collect();
     Move { effects, ..Move::new("expire", format!("NodeClaim {name} was deleted by someone else before its rotation could finish")) }

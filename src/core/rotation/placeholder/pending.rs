@@ -6,7 +6,7 @@ use chrono::TimeDelta;
 use super::{
     attempt::{self, Sizing},
     ending::{delete_claim, delete_placeholder, leave, refusal, step_aside},
-    pods::placeholder_of,
+    pod::{PlaceholderState, placeholder_name, placeholder_of},
     ready, rehearsal,
     replacement::{self, Replacement, started},
     request::Reservation,
@@ -29,7 +29,6 @@ use crate::{
         startup::unlisted_taint,
         step::{Action, Move, Planned, Say},
     },
-    surge::{PlaceholderState, placeholder_name},
     view::{FAILED_SCHEDULING, Missing, NOMINATED},
 };
 

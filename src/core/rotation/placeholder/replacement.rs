@@ -1,6 +1,9 @@
 //! The replacement of the old node, as far as it has come.
 
-use super::{pods::placeholder_of, ready};
+use super::{
+    pod::{PlaceholderState, placeholder_of},
+    ready,
+};
 use crate::{
     api::{
         karpenter::{Node, NodeClaim},
@@ -11,7 +14,6 @@ use crate::{
     },
     pods::{fit, limits},
     rotation::scene::Scene,
-    surge,
     view::Missing,
 };
 
@@ -33,8 +35,8 @@ pub enum Replacement {
 /// The state of the placeholder's node.
 pub fn of(scene: &Scene<'_>, claim: &NodeClaim) -> Result<Replacement, Missing> {
     let placeholder = placeholder_of(scene.view, &claim.metadata.name);
-    let host = match surge::PlaceholderState::of(placeholder) {
-        surge::PlaceholderState::Running { node } => scene.view.node(&node)?,
+    let host = match PlaceholderState::of(placeholder) {
+        PlaceholderState::Running { node } => scene.view.node(&node)?,
         _ => None,
     };
     let node = match ready::ready(placeholder, host, claim.node().unwrap_or_default(), scene.name()) {

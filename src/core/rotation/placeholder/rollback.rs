@@ -6,20 +6,25 @@ use super::{
     affinity,
     attempt::begin,
     ending::{REFUSED, back_off, cleanup, give_up, given_up, refusal, released},
-    pods::placeholder_of,
+    pod::{PlaceholderState, placeholder_name, placeholder_of},
     ready,
     replacement::{self, Replacement, started},
 };
 use crate::{
-    api::{events::Reason, karpenter::NodeClaim, keys, state::State, time::format_duration},
+    api::{
+        events::Reason,
+        karpenter::NodeClaim,
+        keys,
+        state::{State, next_retry_count},
+        time::format_duration,
+    },
     effect::{ClaimWrite, Effect, End, PoolWrite},
     rotation::{
         held,
-        notice::{Notice, Regarding},
+        notice::Notice,
         scene::Scene,
         step::{Move, Planned, Say},
     },
-    surge::{self, PlaceholderState},
     view::{Missing, NOMINATED, PodEvent},
 };
 
@@ -94,7 +99,8 @@ pub fn rollback(scene: &Scene<'_>, claim: &NodeClaim, cause: Cause) -> Result<Mo
         }
     }
     next.effects.extend(cleanup(scene, name));
-    let say = Say::Failed { claim: Regarding::claim(&claim.metadata), pool: scene.name().into(), why };
+    let message = format!("Attempt {} on NodeClaim {name} failed and was rolled back: {why}", next_retry_count(&claim.metadata));
+    let say = scene.notice_on(claim, Reason::RotationFailed, message);
     // An unmarked failure isn't counted.
     let mark = Effect::Claim(name.clone(), ClaimWrite::MarkFailed { at: scene.now });
     next.effects.push(Planned::new(mark).say(say).refused(Some(refusal(scene, claim)), given_up(scene, claim, REFUSED).into()));
@@ -110,7 +116,7 @@ fn may_reap(scene: &Scene<'_>, claim: &NodeClaim, came: &NodeClaim, state: &Plac
     let nominates = |said: &PodEvent| said.reason == NOMINATED && said.message.split([' ', ',']).any(names_it);
     let is_ours = claim.metadata.annotation(keys::SURGE_CLAIM) == Some(&came.metadata.name)
         || state.node() == Some(node)
-        || (*state == PlaceholderState::Unbound && scene.view.events_about(&surge::placeholder_name(name))?.values().any(nominates));
+        || (*state == PlaceholderState::Unbound && scene.view.events_about(&placeholder_name(name))?.values().any(nominates));
     let (started, namespace) = (started(scene.now, &claim.metadata), &scene.config.placeholder.namespace);
     Ok(is_ours && ready::reapable(came, started, name, scene.view.pods_on(node)?, namespace))
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use chrono::TimeDelta;
 
-use super::pods::placeholder_of;
+use super::pod::placeholder_of;
 use crate::{
     api::{
         events::Reason,

@@ -17,7 +17,7 @@ use crate::{
     rotation::{
         held,
         scene::Scene,
-        step::{Gate, GateCode, Move, Planned, Say},
+        step::{Gate, GateCode, Move, Planned},
         turns::why,
     },
     view::Missing,
@@ -74,7 +74,7 @@ fn anchored(scene: &Scene<'_>, claim: &NodeClaim, is_fallback: bool, message: St
     let failed_at = claim.metadata.stamp(keys::FAILED_AT).time().filter(|_| has_failed);
     let anchor = PoolWrite::Anchor { claim: name.clone(), at: scene.now, failed_at, is_fallback };
     let reason = if is_fallback { Reason::ForcefulFallback } else { Reason::RotationStarted };
-    Planned::on_pool(scene.pool, anchor).say(Say::Notice(scene.notice(reason, message).on(name)))
+    Planned::on_pool(scene.pool, anchor).say(scene.notice(reason, message).on(name))
 }
 
 fn no_headroom(scene: &Scene<'_>, claim: &NodeClaim, shortfall: &str) -> Move {

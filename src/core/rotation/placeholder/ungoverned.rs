@@ -5,10 +5,7 @@ use super::ending::{cleanup, release, restore};
 use crate::{
     api::{events::Reason, karpenter::NodeClaim, keys, state::State},
     effect::{ClaimWrite, Effect, End},
-    rotation::{
-        scene::Scene,
-        step::{Move, Say},
-    },
+    rotation::{scene::Scene, step::Move},
 };
 
 /// Undoes the rotation of this claim, which may be gone.
@@ -29,6 +26,6 @@ pub fn undo(scene: &Scene<'_>, name: &str) -> Move {
         next.effects.push(scene.dispensable(Effect::Claim(name.into(), ClaimWrite::Clear)).gone_is_fine());
     }
     let notice = scene.notice(Reason::GovernanceLost, detail);
-    next.effects.extend(release(scene, name, End::WithoutOutcome, Say::Notice(notice)));
+    next.effects.extend(release(scene, name, End::WithoutOutcome, notice));
     next
 }

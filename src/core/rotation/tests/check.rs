@@ -153,10 +153,13 @@ fn effect(planned: &Planned) -> String {
 
 fn says(say: &Say) -> String {
     match say {
-        Say::Released { announce_expired: true, .. } => "the outcome, RotationExpired too".into(),
-        Say::Released { .. } => "the outcome".into(),
-        Say::Failed { why, .. } => format!("RotationFailed: {why}"),
-        Say::Notice(notice) => notice.reason.into(),
+        Say::Found(_) => "the outcome".into(),
+        Say::Notices(notices)
+            if let [notice] = &notices[..]
+                && notice.reason == "RotationFailed" =>
+        {
+            format!("RotationFailed: {}", notice.message)
+        }
         Say::Notices(notices) => notices.iter().map(|notice| notice.reason).collect::<Vec<_>>().join(", "),
         Say::Log(line) => format!("log: {line}"),
     }

@@ -115,7 +115,7 @@ fn a_drained_claim_completes_and_the_surge_node_is_restored() {
     assert_snapshot!(check(&gone(drains(mins(3)))), @r"
     web: complete: NodeClaim a is gone
       restore node-b from a | gone is fine
-      release web from a now: Gone | says the outcome, RotationExpired too
+      release web from a now: Gone | says the outcome
       unsign web | gone is fine
     ");
     assert_like(&gone(drains(mins(3))).note(keys::ROTATION_MODE, "forceful-fallback"), &gone(drains(mins(3))), &[]);

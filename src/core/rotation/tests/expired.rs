@@ -15,7 +15,7 @@ fn a_pending_claim_that_is_deleted_expires_before_anything_else() {
       mark a expired from [None, Pending] | says RotationExpired
       [delete the placeholder]
       restore node-a from a | gone is fine
-      release web from a now: Expired | says the outcome
+      release web from a now: Expired | says log: released the anchor on NodeClaim a
       unsign web | gone is fine
     ");
 }
@@ -34,7 +34,7 @@ fn an_expired_claim_is_cleaned_up_after_and_not_announced_again() {
     web: expire: cleans up after NodeClaim a, which was deleted by someone else
       [delete the placeholder]
       restore node-a from a | gone is fine
-      release web from a now: Expired | says the outcome
+      release web from a now: Expired | says log: released the anchor on NodeClaim a
       unsign web | gone is fine
     ");
 }

@@ -15,7 +15,7 @@ fn an_unaccounted_failure_is_counted_first_whatever_else_is_true() {
     assert_snapshot!(check(&failed(mins(45))), @r"
     asks nodes of web
     web: account: counts the failed attempt on NodeClaim a
-      release web from a now: Failed at 2026-12-02T02:15:00Z | says the outcome
+      release web from a now: Failed at 2026-12-02T02:15:00Z | says log: released the anchor on NodeClaim a
       unsign web | gone is fine
     ");
     for fleet in [failed(mins(45)).note(keys::LAST_FAILURE_AT, ago(mins(46))), failed(mins(45)).old_claim(|claim| claim.deleting(mins(1)))]
@@ -30,7 +30,7 @@ fn an_accounted_failure_that_is_being_deleted_expires() {
     asks nodes of web
     web: expire: NodeClaim a was deleted by someone else before its rotation could finish
       mark a expired from [Failed] | says RotationExpired
-      release web from a now: Expired | says the outcome
+      release web from a now: Expired | says log: released the anchor on NodeClaim a
       unsign web | gone is fine
     ");
 }
@@ -54,7 +54,7 @@ fn an_accounted_failure_within_its_backoff_is_released() {
     assert_snapshot!(check(&accounted(mins(29))), @r"
     asks nodes of web
     web: release: releases the anchor on the failed NodeClaim a: no retry is due
-      release web from a now: NoRetry | says the outcome
+      release web from a now: NoRetry | says log: released the anchor on NodeClaim a without an outcome
       unsign web | gone is fine
     ");
 }

@@ -16,8 +16,10 @@ use crate::{
     },
     effect::{ClaimWrite, Effect, Kind},
     policy::read,
-    rotation::scene::{Config, LookAhead},
-    surge::{placeholder::PlaceholderSettings, placeholder_name, surge_for_label},
+    rotation::{
+        placeholder::pod::{placeholder_name, surge_for_label},
+        scene::{Config, LookAhead, PlaceholderSettings},
+    },
     view::{Answer, Need, PodEvent, Unreadable, View, Volume},
 };
 

@@ -20,8 +20,8 @@ fn without_any_surge_the_node_is_restored_and_the_attempt_failed() {
       note on web that no node came
       [delete the placeholder]
       restore node-a from a | gone is fine
-      mark a failed now | refused: SurgeRefused | instead: give up | says RotationFailed: no Ready surge within readyTimeout 15m: the placeholder has no node yet
-      release web from a now: Failed now | says the outcome
+      mark a failed now | refused: SurgeRefused | instead: give up | says RotationFailed: Attempt 1 on NodeClaim a failed and was rolled back: no Ready surge within readyTimeout 15m: the placeholder has no node yet
+      release web from a now: Failed now | says log: released the anchor on NodeClaim a
       unsign web | gone is fine
     ");
 }

@@ -1,6 +1,6 @@
 //! The placeholder: a Pod that requests the old node's room, so that Karpenter brings another node. Also its state.
 
-use std::fmt;
+use std::{fmt, ops::Deref};
 
 use k8s_openapi::api::core::v1::{
     Capabilities, LocalObjectReference, NodeAffinity, PodSecurityContext, ResourceRequirements, SeccompProfile, SecurityContext, Taint,
@@ -17,15 +17,9 @@ use crate::{
         quantity::{Quantity, Resources},
     },
     pods::{is_completed, node_of, phase},
+    rotation::scene::PlaceholderSettings,
+    view::View,
 };
-
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct PlaceholderSettings {
-    pub namespace: String,
-    pub image: String,
-    pub pull_secrets: Vec<String>,
-    pub priority_class: String,
-}
 
 const NAME_MAX: usize = 253;
 const LABEL_MAX: usize = 63;
@@ -62,6 +56,15 @@ fn shortened(text: &str, max: usize) -> String {
 /// The claim of a placeholder, from its annotation: the label may hold a shortened name.
 pub fn claim_of(pod: &Pod) -> Option<&str> {
     pod.metadata.annotation(keys::SURGE_FOR)
+}
+
+pub fn placeholder_of<'a>(view: &'a View, claim: &str) -> Option<&'a Pod> {
+    view.placeholders.get(&placeholder_name(claim)).map(Deref::deref)
+}
+
+/// The names of all placeholders that name this rotation.
+pub fn placeholders_of<'a>(view: &'a View, claim: &str) -> impl Iterator<Item = &'a String> {
+    view.placeholders.iter().filter(move |(_, pod)| claim_of(pod) == Some(claim)).map(|(name, _)| name)
 }
 
 pub fn placeholder(settings: &PlaceholderSettings, pool: &NodePool, claim: &str, request: &Resources, node_affinity: NodeAffinity) -> Pod {

@@ -3,11 +3,7 @@
 
 use std::{collections::BTreeSet, ops::Deref};
 
-use super::{
-    notice::{Notice, Regarding},
-    placeholder::pods::leftovers,
-    step::{Planned, Say},
-};
+use super::pod::{claim_of, surge_for_label};
 use crate::{
     api::{
         events::Reason,
@@ -15,10 +11,15 @@ use crate::{
         keys,
         marks::Marks,
         meta::Meta,
+        pod::Pod,
         state::{State, anchor},
         time::Time,
     },
-    effect::{ClaimWrite, Effect, NodeWrite, Owner, PoolWrite, is_marked},
+    effect::{ClaimWrite, Effect, NodeWrite, Owner, PlaceholderWrite, PoolWrite, is_marked},
+    rotation::{
+        notice::{Notice, Regarding},
+        step::{Planned, Say},
+    },
     view::View,
 };
 
@@ -32,6 +33,19 @@ pub fn sweep(view: &View, now: Time) -> Vec<Planned> {
     claims(view, &anchored, now, &mut effects);
     pools(view, &mut effects);
     effects
+}
+
+/// Placeholders of no anchored rotation, each with its deletion and the words for it.
+fn leftovers<'a>(view: &'a View, anchored: &BTreeSet<String>) -> impl Iterator<Item = (&'a Pod, Effect, Say)> {
+    view.placeholders.iter().filter_map(|(name, pod)| {
+        let meta = &pod.metadata;
+        // The annotation decides. If somebody removed it, the label has the name.
+        let by_label = || meta.label(keys::SURGE_FOR).filter(|label| !anchored.iter().any(|claim| surge_for_label(claim) == **label));
+        let claim = claim_of(pod).map_or_else(by_label, |claim| Some(claim).filter(|claim| !anchored.contains(*claim)))?;
+        let delete = PlaceholderWrite::Delete { namespace: meta.namespace.clone(), name: name.clone(), claim: claim.into() };
+        let say = Say::Log(format!("deleted the placeholder {name} of {claim}, whose rotation is not in flight"));
+        Some((&**pod, Effect::Placeholder(delete), say))
+    })
 }
 
 /// Whether it belongs to a pool that can't be read. Its rotation may be in flight.
@@ -70,7 +84,7 @@ fn claims(view: &View, anchored: &BTreeSet<String>, now: Time, effects: &mut Vec
         match State::of(&claim.metadata) {
             State::Pending | State::Draining if !claim.metadata.is_deleting() && view.pools.contains_key(pool) => {
                 let message = format!("NodeClaim {name} was in flight although no anchor names it: marked failed");
-                let say = Say::Notice(Notice::new(Reason::RotationSwept, Regarding::claim(&claim.metadata), pool, message));
+                let say = Notice::new(Reason::RotationSwept, Regarding::claim(&claim.metadata), pool, message);
                 let back_off = ClaimWrite::BackOff { from: &[State::Pending, State::Draining], at: now };
                 effects.push(swept_away(view, Effect::Claim(name.clone(), back_off), Some(pool)).say(say));
             }

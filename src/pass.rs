@@ -175,7 +175,7 @@ async fn take_steps(cluster: &impl Cluster, steps: BTreeMap<String, Step>, concu
         let failed = step.error.is_some() || performed.failed();
         let totals = performed.totals().unwrap_or_else(|| step.assessment.totals.clone());
         let mut assessment = *step.assessment;
-        if performed.conditions.iter().any(|refusal| refusal.reason == Reason::DriftNotHeld.about().name) {
+        if performed.conditions.iter().any(|refusal| refusal.is(Reason::DriftNotHeld)) {
             assessment.drift = Drift::NotHeld;
         }
         match &performed.anchored {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use clap::Args;
 
 use crate::{
-    api::{karpenter::NodePool, shared::Shared},
+    api::{karpenter::NodePool, line::first_of, shared::Shared},
     pass::Look,
     policy::resolve::governing,
     view::View,
@@ -56,16 +56,14 @@ fn is_under(view: &View, pool: &str, policy: &str) -> bool {
 
 /// An error with the names to choose from, if there is no object of this name. One that can't be read exists, too.
 pub fn exists<T>(view: &View, kind: &str, name: &str, known: &BTreeMap<String, T>) -> Result<(), String> {
-    if known.contains_key(name) || view.unreadable.iter().any(|broken| broken.kind == kind && broken.name == name) {
+    if known.contains_key(name) || view.why_unreadable(kind, name).is_some() {
         return Ok(());
     }
-    let (number, more) = (known.len(), known.len().saturating_sub(NAMED));
-    let told = known.keys().take(NAMED).map(String::as_str).collect::<Vec<_>>().join(", ");
-    let known = match (number, more) {
-        (0, _) => "there is none at all".into(),
-        (1, _) => format!("there is only {told}"),
-        (_, 0) => format!("there are {told}"),
-        (_, more) => format!("there are {told} and {more} more"),
+    let told = first_of(known.keys(), NAMED, [", ", " "]);
+    let known = match known.len() {
+        0 => "there is none at all".into(),
+        1 => format!("there is only {told}"),
+        _ => format!("there are {told}"),
     };
     Err(format!("there is no {kind} {name}; {known}"))
 }

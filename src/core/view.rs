@@ -187,6 +187,11 @@ impl View {
         self.claims.values().map(Deref::deref).filter(move |claim| claim.pool() == Some(pool))
     }
 
+    /// The error of an object that exists, and can't be read.
+    pub fn why_unreadable(&self, kind: &str, name: &str) -> Option<&str> {
+        self.unreadable.iter().find(|broken| broken.kind == kind && broken.name == name).map(|broken| broken.why.as_str())
+    }
+
     pub fn nodes_of_pool(&self, pool: &str) -> Result<&BTreeMap<String, Shared<Node>>, Missing> {
         self.facts.nodes_of_pool.get(pool).map(AsRef::as_ref).ok_or_else(|| Missing::one(Need::NodesOfPool(pool.into())))
     }
@@ -217,13 +222,16 @@ impl View {
         missing.0.iter().find_map(|need| Some(format!("{need}: {}", self.facts.failed.get(need)?))).ok_or(missing)
     }
 
+    /// An answer that a step can do without: the default, if one of its facts will not come.
+    pub fn or_default<T: Default>(&self, answer: Result<T, Missing>) -> Result<T, Missing> {
+        answer.or_else(|missing| self.failure(missing).map(|_| T::default()))
+    }
+
     /// The newest Event of each reporter about a Pod of ours, by reporter.
     pub fn events_about(&self, pod: &str) -> Result<&BTreeMap<String, PodEvent>, Missing> {
         self.facts.events.get(pod).ok_or_else(|| Missing::one(Need::EventsAbout(pod.into())))
     }
-}
 
-impl View {
     /// The View's copy of an object, if it was read whole.
     pub fn copy_of(&self, target: &Target) -> Option<Fresh> {
         let name = &target.name;

@@ -146,7 +146,7 @@ fn name(notice: &Notice, pass: &str, now: Time, index: usize) -> String {
     let (regarding, reason) = (&notice.regarding, notice.reason);
     let identity = if regarding.uid.is_empty() { format!("{}/{}", regarding.kind, regarding.name) } else { regarding.uid.clone() };
     let parts = match notice.lasting {
-        _ if reason == Reason::RotationExpired.about().name => vec![regarding.kind.to_owned(), regarding.name.clone(), reason.to_owned()],
+        _ if notice.is(Reason::RotationExpired) => vec![regarding.kind.to_owned(), regarding.name.clone(), reason.to_owned()],
         Lasting::Condition => vec![identity, reason.to_owned(), notice.subject.clone()],
         Lasting::Transition => vec![identity, reason.to_owned(), pass.to_owned(), to_micro(now), index.to_string(), notice.message.clone()],
     };

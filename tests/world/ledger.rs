@@ -253,7 +253,7 @@ impl Ledger {
         let transitions =
             [Reason::RotationStarted, Reason::RotationCompleted, Reason::RotationFailed, Reason::RotationExpired, Reason::ForcefulFallback];
         for notice in notices.iter().chain(notices.iter().filter(|_| twice)) {
-            if !transitions.iter().any(|reason| reason.about().name == notice.reason) {
+            if !transitions.iter().any(|reason| notice.is(*reason)) {
                 continue;
             }
             let claim = notice.claim();

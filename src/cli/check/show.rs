@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::judge::{Judged, OnPool, Terms, Verdict};
 use crate::{
     api::{
-        time::{Time, format_duration, to_annotation},
+        time::{Time, format_duration},
         zone::Zone,
     },
     cli::{
@@ -113,8 +113,6 @@ pub fn json(verdict: &Verdict, terms: &Terms) -> String {
 
 fn policy(judged: &Judged, now: Time) -> Value {
     let schedule = &judged.schedule;
-    let next: Vec<Value> =
-        coming(judged, now).map(|next| json!({"opensAt": to_annotation(next.start), "closesAt": to_annotation(next.end)})).collect();
     json!({
         "name": judged.policy.name,
         "valid": judged.policy.is_valid(),
@@ -123,7 +121,7 @@ fn policy(judged: &Judged, now: Time) -> Value {
         "period": schedule.period.map(format_duration),
         "shortestWindow": schedule.shortest.map(format_duration),
         "gap": schedule.gap.map(format_duration),
-        "nextWindows": next,
+        "nextWindows": Vec::from_iter(coming(judged, now)),
     })
 }
 

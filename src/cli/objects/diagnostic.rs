@@ -5,7 +5,7 @@ use std::fmt;
 use serde::Serialize;
 
 use super::tree::{Node, Place};
-use crate::api::line::one_line;
+use crate::api::line::{one_line, with_colons};
 
 #[derive(Debug, Clone)]
 pub struct Object {
@@ -77,8 +77,7 @@ impl Diagnostic {
 
     /// Object, field and message.
     pub fn sentence(&self) -> String {
-        let parts = [&self.object, &self.path, &self.message].map(String::as_str);
-        parts.into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join(": ")
+        with_colons(&[&self.object, &self.path, &self.message])
     }
 
     /// An error that is about no object.

@@ -7,7 +7,10 @@ use super::{
     table,
 };
 use crate::{
-    api::time::{Time, format_duration},
+    api::{
+        line::first_of,
+        time::{Time, format_duration},
+    },
     cli::{
         screen::{Screen, Styled, Tone},
         when::{Reader, short},
@@ -133,14 +136,9 @@ fn forecast(pool: &Pool, screen: Screen, reader: Reader) -> String {
     let zone = pool.window.as_ref().and_then(|window| window.zone).unwrap_or_default();
     let rows = pool.forecast.iter().map(|forecast| {
         let (opens, claims) = (forecast.window.start, &forecast.claims);
-        let named = claims.iter().take(NAMED).map(String::as_str).collect::<Vec<_>>().join(", ");
         vec![
             Styled::plain(if opens <= reader.now { "open now".into() } else { reader.moment(opens, zone) }),
-            Styled::plain(match claims.len() {
-                0 => "-".into(),
-                count if count > NAMED => format!("{named} and {} more", count - NAMED),
-                _ => named,
-            }),
+            Styled::plain(if claims.is_empty() { "-".into() } else { first_of(claims, NAMED, [", ", " "]) }),
             Styled::plain(forecast.left),
             Styled::count(forecast.lost as u64, Tone::Bad),
         ]

@@ -155,8 +155,7 @@ impl Status {
         let in_flight: Vec<_> =
             steps.values().flat_map(|step| step.assessment.flights().map(|flight| Flight::of(view, step, flight.clone(), now))).collect();
         let notes = steps.values().flat_map(|step| &step.conditions).filter(|notice| {
-            NOTED.iter().any(|reason| reason.about().name == notice.reason)
-                && in_flight.iter().all(|flight| flight.waiting_for != notice.message)
+            NOTED.iter().any(|reason| notice.is(*reason)) && in_flight.iter().all(|flight| flight.waiting_for != notice.message)
         });
         let notes =
             notes.map(|notice| Note { pool: notice.pool.clone(), reason: notice.reason, message: notice.message.clone() }).collect();
@@ -167,7 +166,7 @@ impl Status {
             let claims = view.claims_of(name).filter(|claim| anchored != Some(claim.metadata.name.as_str()));
             failed.extend(claims.filter_map(|claim| Failed::of(view.pools.get(name)?, claim, policy, now, config)));
         }
-        let held = steps.values().flat_map(|step| &step.conditions).filter(|notice| notice.reason == Reason::NodeHeld.about().name);
+        let held = steps.values().flat_map(|step| &step.conditions).filter(|notice| notice.is(Reason::NodeHeld));
         let held =
             held.map(|notice| Held { pool: notice.pool.clone(), claim: notice.subject.clone(), why: notice.message.clone() }).collect();
         let governed = steps.iter().filter(|(_, step)| step.assessment.governed);

@@ -1,6 +1,6 @@
 //! Text from the cluster in our output.
 
-use std::{borrow::Cow, collections::BTreeMap};
+use std::{borrow::Cow, collections::BTreeMap, fmt::Display};
 
 use serde::{Deserialize, Deserializer};
 
@@ -25,6 +25,21 @@ pub fn one_line(text: &str) -> Cow<'_, str> {
 /// Control characters, Unicode's own line breaks, and marks that turn the direction of text.
 fn is_unprintable(letter: char) -> bool {
     letter.is_control() || matches!(letter, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+}
+
+/// The first items, and the number of the others: `a, b, and 3 more`. The second separator stands before the `and`.
+pub fn first_of(items: impl IntoIterator<Item: Display>, most: usize, [between, last]: [&str; 2]) -> String {
+    let mut items = items.into_iter();
+    let first = items.by_ref().take(most).map(|item| item.to_string()).collect::<Vec<_>>().join(between);
+    match items.count() {
+        0 => first,
+        more => format!("{first}{last}and {more} more"),
+    }
+}
+
+/// The parts that are not empty, with colons between them.
+pub fn with_colons(parts: &[&str]) -> String {
+    parts.iter().copied().filter(|part| !part.is_empty()).collect::<Vec<_>>().join(": ")
 }
 
 pub fn read<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {

@@ -75,31 +75,21 @@ fn belongs_to(meta: &Meta, claim: &str) -> Option<Verdict> {
     }
 }
 
-fn mark(node: &Node, claim: &str, mut patch: Patch) -> Patch {
-    if node.metadata.annotation(keys::SURGE_FOR) != Some(claim) {
-        patch = patch.set(keys::SURGE_FOR, claim);
-    }
-    if node.metadata.label(keys::MARKED) != Some(TRUE) {
+fn freeze(node: &Node, claim: &str) -> Patch {
+    let meta = &node.metadata;
+    let mut patch = Patch::of(meta).note(meta, keys::SURGE_FOR, Some(claim.into()));
+    if meta.label(keys::MARKED) != Some(TRUE) {
         patch = patch.label(keys::MARKED, Some(TRUE));
     }
-    patch
-}
-
-fn freeze(node: &Node, claim: &str) -> Patch {
-    let mut patch = mark(node, claim, Patch::of(&node.metadata));
-    match node.metadata.annotation(keys::DO_NOT_DISRUPT) {
-        Some(TRUE) => {}
-        was => {
-            patch = patch.set(keys::DO_NOT_DISRUPT, TRUE).set(keys::DO_NOT_DISRUPT_OWNED, TRUE);
-            // Any other value is the operator's; it comes back when we go. One removed meanwhile stays removed.
-            patch = match (was, node.metadata.annotation(keys::DO_NOT_DISRUPT_WAS)) {
-                (Some(was), _) => patch.set(keys::DO_NOT_DISRUPT_WAS, was),
-                (None, Some(_)) => patch.clear(keys::DO_NOT_DISRUPT_WAS),
-                (None, None) => patch,
-            };
-        }
+    match meta.annotation(keys::DO_NOT_DISRUPT) {
+        Some(TRUE) => patch,
+        // Any other value is the operator's; it comes back when we go. One removed meanwhile stays removed.
+        was => patch.set(keys::DO_NOT_DISRUPT, TRUE).set(keys::DO_NOT_DISRUPT_OWNED, TRUE).note(
+            meta,
+            keys::DO_NOT_DISRUPT_WAS,
+            was.map(str::to_owned),
+        ),
     }
-    patch
 }
 
 fn hold(node: &Node, claim: &str) -> Patch {

@@ -13,7 +13,7 @@ use super::{fit::untolerated, is_completed, is_daemonset, is_mirror, phase, pod_
 use crate::api::{
     karpenter::{Condition, NodeClaim},
     keys, labels,
-    line::one_line,
+    line::{first_of, one_line},
     pod::Pod,
     time::{Time, from_api, later, parse_duration, to_annotation},
 };
@@ -79,11 +79,7 @@ fn summary(blocking: &[Blocker]) -> String {
     let is_first = |index: &usize| !blocking[..*index].iter().any(|earlier| earlier.held_by == blocking[*index].held_by);
     let (first, others): (Vec<usize>, Vec<usize>) = (0..blocking.len()).partition(is_first);
     let most = first.len().clamp(NAMED_MAX, REASONS_MAX);
-    let mut named: Vec<String> = first.iter().chain(&others).take(most).map(|index| blocking[*index].to_string()).collect();
-    if blocking.len() > most {
-        named.push(format!("and {} more", blocking.len() - most));
-    }
-    named.join("; ")
+    first_of(first.iter().chain(&others).map(|index| &blocking[*index]), most, ["; "; 2])
 }
 
 /// A Pod that may take longer to stop has work to finish.

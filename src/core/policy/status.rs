@@ -2,8 +2,11 @@
 
 use serde_json::{Map, Value, json};
 
-use super::{Policy, Problem};
-use crate::api::time::{Time, to_annotation};
+use super::Policy;
+use crate::api::{
+    line::first_of,
+    time::{Time, to_annotation},
+};
 
 /// Problems or pools in a message; the others are counted.
 const NAMED: usize = 10;
@@ -48,23 +51,14 @@ pub fn changed(policy: &Policy, status: &Value) -> bool {
 /// Status, reason and message of `Ready`.
 fn verdict(policy: &Policy, tied_pools: &[String]) -> (&'static str, &'static str, String) {
     if !policy.is_valid() {
-        return ("False", "Invalid", limited(policy.problems.iter().map(Problem::to_string), "; "));
+        return ("False", "Invalid", first_of(&policy.problems, NAMED, ["; "; 2]));
     }
     if !tied_pools.is_empty() {
-        let pools = limited(tied_pools.iter().cloned(), ", ");
+        let pools = first_of(tied_pools, NAMED, [", "; 2]);
         let advice = "give one of the policies another constraint in nodePoolSelector";
         return ("False", "Conflict", format!("another policy is equally specific for {pools}: {advice}"));
     }
     ("True", "Accepted", "Every field can be used, and no other policy is equally specific.".to_owned())
-}
-
-fn limited(items: impl ExactSizeIterator<Item = String>, separator: &str) -> String {
-    let all = items.len();
-    let mut text = items.take(NAMED).collect::<Vec<_>>().join(separator);
-    if all > NAMED {
-        text.push_str(&format!("{separator}and {} more", all - NAMED));
-    }
-    text
 }
 
 #[cfg(test)]

@@ -9,6 +9,7 @@ use super::{
 use crate::{
     api::{
         keys,
+        line::with_colons,
         meta::Stamp,
         shared::Shared,
         time::{Time, format_duration, later, to_annotation},
@@ -37,8 +38,7 @@ pub fn closed(scene: &Scene<'_>, policy: &Policy, findings: &[Shared<Finding>]) 
         gates.push(Gate::new(GateCode::Deleting, "the NodePool is being deleted".into()));
     }
     if let Some(ready) = scene.pool.status.conditions.iter().find(|condition| condition.kind == "Ready" && condition.status != "True") {
-        let words = [ready.reason.as_str(), ready.message.as_str()].into_iter().filter(|word| !word.is_empty());
-        let words = words.collect::<Vec<_>>().join(": ");
+        let words = with_colons(&[&ready.reason, &ready.message]);
         gates.push(Gate::new(GateCode::PoolNotReady, format!("the NodePool is not Ready, so Karpenter launches no node for it ({words})")));
     }
     if let Some(replicas) = scene.pool.spec.replicas {

@@ -5,7 +5,7 @@ use chrono::TimeDelta;
 
 use super::{notice::Notice, scene::Scene};
 use crate::{
-    api::{events::Reason, karpenter::NodeClaim, pod::Pod, time::format_duration},
+    api::{events::Reason, karpenter::NodeClaim, line::first_of, pod::Pod, time::format_duration},
     pods::{blockers::is_waited_for, is_ownerless, is_placeholder, pod_name},
 };
 
@@ -43,7 +43,5 @@ pub fn notices(scene: &Scene<'_>, claim: &NodeClaim) -> Vec<Notice> {
 fn list(pods: impl Iterator<Item = String>) -> Option<String> {
     let mut pods: Vec<String> = pods.collect();
     pods.sort();
-    let more = pods.split_off(NAMED.min(pods.len())).len();
-    pods.extend((more > 0).then(|| format!("and {more} more")));
-    (!pods.is_empty()).then(|| pods.join(", "))
+    (!pods.is_empty()).then(|| first_of(pods, NAMED, [", "; 2]))
 }

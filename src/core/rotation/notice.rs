@@ -66,6 +66,10 @@ impl Notice {
         }
     }
 
+    pub fn is(&self, reason: Reason) -> bool {
+        self.reason == reason.about().name
+    }
+
     /// The NodeClaim of a rotation's beginning or end.
     pub fn claim(&self) -> &str {
         if self.regarding.kind == "NodeClaim" { &self.regarding.name } else { &self.subject }

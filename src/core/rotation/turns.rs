@@ -40,7 +40,7 @@ pub fn closed(scene: &Scene<'_>, seen: &Assessment) -> Result<Option<Move>, Miss
         None
     } else {
         // Anybody may create Pods without a node, so a list that can't be read stops nothing.
-        volumes::stranded(scene, seen.derivation.as_ref()).or_else(|missing| scene.view.failure(missing).map(|_| None))?
+        scene.view.or_default(volumes::stranded(scene, seen.derivation.as_ref()))?
     };
     Ok(closed.map(|closed| Move { wake_at: wake(seen), ..closed }))
 }

@@ -6,6 +6,7 @@ use crate::api::{
     keys,
     marks::Marks,
     meta::{Meta, Stamp},
+    state::State,
     time::parse_duration,
     totals::Totals,
 };
@@ -43,7 +44,7 @@ pub fn notices(scene: &Scene<'_>, totals: &Totals) -> Vec<Notice> {
         if meta.annotation(keys::RETRY_COUNT).is_some_and(|count| count.trim().parse::<u128>().is_err()) {
             broken.push((meta, keys::RETRY_COUNT, "it counts as 0"));
         }
-        if meta.annotation(keys::STATE).is_some_and(|state| !matches!(state, "pending" | "draining" | "failed" | "expired")) {
+        if meta.annotation(keys::STATE).is_some() && State::of(meta) == State::None {
             broken.push((meta, keys::STATE, "the claim counts as not in rotation"));
         }
     }

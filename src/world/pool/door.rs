@@ -18,6 +18,16 @@ use crate::{
     world::history::{Condition, Event},
 };
 
+const TRANSITIONS: [(Reason, Event); 7] = [
+    (Reason::RotationStarted, Event::Started),
+    (Reason::RotationCompleted, Event::Completed),
+    (Reason::RotationFailed, Event::Failed),
+    (Reason::RotationExpired, Event::Overtaken),
+    (Reason::ForcefulFallback, Event::Fallback),
+    (Reason::WindowMissed, Event::WindowMissed),
+    (Reason::MarkRemoved, Event::Unmarked),
+];
+
 impl PoolWorld {
     pub fn fresh(&self, target: &Target) -> Option<Fresh> {
         match target.kind {
@@ -141,27 +151,14 @@ impl PoolWorld {
 
     /// Adds a notice to the history if it is about a transition, else to the conditions.
     pub fn hear(&mut self, notice: &Notice) {
-        let event = match notice.reason {
-            reason if reason == Reason::RotationStarted.about().name => Event::Started,
-            reason if reason == Reason::RotationCompleted.about().name => Event::Completed,
-            reason if reason == Reason::RotationFailed.about().name => Event::Failed,
-            reason if reason == Reason::RotationExpired.about().name => Event::Overtaken,
-            reason if reason == Reason::ForcefulFallback.about().name => Event::Fallback,
-            reason if reason == Reason::WindowMissed.about().name => Event::WindowMissed,
-            reason if reason == Reason::MarkRemoved.about().name => Event::Unmarked,
-            // The model ends an instance a moment after the estimated drain.
-            reason
-                if reason == Reason::DrainBlocked.about().name
-                    && self.hosts.leaving().any(|host| host.ending && notice.subject.split(':').next() == Some(&host.claim)) =>
-            {
-                return;
-            }
-            reason => {
-                self.conditions.entry(reason).or_insert_with(|| Condition { reason, first: self.now, message: notice.message.clone() });
-                return;
-            }
-        };
-        self.tell(notice.claim(), event, notice.message.clone());
+        // The model ends an instance a moment after the estimated drain.
+        let is_ending = || self.hosts.leaving().any(|host| host.ending && notice.subject.split(':').next() == Some(&host.claim));
+        if let Some((_, event)) = TRANSITIONS.iter().find(|(reason, _)| notice.is(*reason)) {
+            self.tell(notice.claim(), *event, notice.message.clone());
+        } else if !(notice.is(Reason::DrainBlocked) && is_ending()) {
+            let reason = notice.reason;
+            self.conditions.entry(reason).or_insert_with(|| Condition { reason, first: self.now, message: notice.message.clone() });
+        }
     }
 }
 

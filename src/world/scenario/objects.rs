@@ -265,7 +265,7 @@ impl Objects {
 /// The median time from a NodeClaim to its Ready node, in whole half minutes.
 fn usual_start(claims: &[&NodeClaim]) -> Option<TimeDelta> {
     let start = |claim: &&NodeClaim| {
-        let initialized = claim.status.conditions.iter().find(|condition| condition.kind == "Initialized" && condition.status == "True")?;
+        let initialized = claim.condition("Initialized")?;
         Some((initialized.last_transition_time? - claim.metadata.creation_timestamp?).num_seconds()).filter(|seconds| *seconds > 0)
     };
     let mut starts: Vec<i64> = claims.iter().filter_map(start).collect();

@@ -119,7 +119,7 @@ impl Followed {
             // The placeholder counts its own outcomes.
             _ if scene.anchor() == Some(name) => return Ok(()),
             Some(claim) => (self.progress(scene, claim, &mut mark)?, None),
-            None if scene.view.unreadable.iter().any(|broken| broken.kind == "NodeClaim" && broken.name == *name) => (true, None),
+            None if scene.view.why_unreadable("NodeClaim", name).is_some() => (true, None),
             None => outcome::of(scene, &mark).map(|ended| (ended.is_none(), ended))?,
         };
         let is_in_flight = mark.is_in_flight() || ended == Some(Ended::Success);
@@ -149,7 +149,7 @@ impl Followed {
         }
         mark.reason = attempt.map(|attempt| attempt.reason.clone()).or(mark.reason.take());
         if mark.deleted.is_some() && mark.reason.is_none() {
-            mark.reason = outcome::reason(scene, mark).or_else(|missing| scene.view.failure(missing).map(|_| None))?;
+            mark.reason = scene.view.or_default(outcome::reason(scene, mark))?;
         }
         // Old versions tell by a taint alone. A Node that is gone has been drained since the NodeClaim was read.
         let is_tainted = || Ok(!is_drift && scene.view.node(claim.node().unwrap_or_default())?.is_none_or(Node::is_disrupted));
@@ -237,11 +237,7 @@ impl Followed {
         if is_busy || (waited < SILENCE && !is_late) || !claim.is(DRIFTED) {
             return Ok(format!("NodeClaim {name} is marked, and waits for Karpenter"));
         }
-        let said = scene
-            .view
-            .claim_events(BLOCKED)
-            .map(|said| said.get(&mark.uid))
-            .or_else(|missing| scene.view.failure(missing).map(|_| None))?;
+        let said = scene.view.or_default(scene.view.claim_events(BLOCKED).map(|said| said.get(&mark.uid)))?;
         let message = format!(
             "Karpenter has not begun to replace NodeClaim {name}: {}. Its Pods must fit a new node within spec.limits, and the NodePool's \
              budgets count nodes that are not Ready. After readyTimeout other nodes go first.",

@@ -26,9 +26,8 @@ pub fn of(scene: &Scene<'_>, mark: &Mark) -> Result<Option<Ended>, Missing> {
     let said = match &mark.reason {
         Some(seen) if mark.deleted.is_some() => Some(seen.clone()),
         _ => match reason(scene, mark) {
-            Ok(said) => said,
             Err(missing) if (scene.now - mark.begun.unwrap_or(mark.at)).abs() < KEPT => return scene.view.failure(missing).map(|_| None),
-            Err(missing) => scene.view.failure(missing).map(|_| None)?,
+            said => scene.view.or_default(said)?,
         },
     };
     // Expiry leaves no Event.

@@ -23,8 +23,7 @@ use crate::{
 pub fn launch(scene: &Scene<'_>, marks: &Marks) -> Result<Move, Missing> {
     let ordered = || marks.claims.iter().filter(|(_, mark)| mark.ordered).map(|(name, _)| name);
     let new = ordered().filter(|name| scene.marks.claims.get(*name).is_some_and(|before| !before.ordered));
-    let mut next =
-        create(scene, new.filter_map(|name| scene.claim(name))).or_else(|missing| scene.view.failure(missing).map(|_| Move::default()))?;
+    let mut next = scene.view.or_default(create(scene, new.filter_map(|name| scene.claim(name))))?;
     for name in ordered() {
         let Some((pod, node)) = placeholder_of(scene.view, name).and_then(|pod| Some((pod, node_of(pod)?))) else { continue };
         if scene.policy.is_some() && scene.claim_on(node).is_some_and(|host| !scene.is_due(&host.metadata.name)) {

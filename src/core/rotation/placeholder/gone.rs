@@ -19,8 +19,8 @@ use crate::{
 /// The claim is gone: the rotation is complete if it was draining, else the claim has expired. The release decides that
 /// from the very copy of the NodePool that it changes.
 pub fn complete(scene: &Scene<'_>, name: &str) -> Move {
-    if let Some(unreadable) = scene.view.unreadable.iter().find(|found| found.kind == "NodeClaim" && found.name == *name) {
-        let error = Some(format!("NodeClaim {name}: {}", unreadable.why));
+    if let Some(why) = scene.view.why_unreadable("NodeClaim", name) {
+        let error = Some(format!("NodeClaim {name}: {why}"));
         return Move { error, ..Move::new("hold", format!("NodeClaim {name} can't be read")) };
     }
     let effects = cleanup(scene, name).into_iter().chain(release(scene, name, End::Gone, Say::Found(outcome))).collect();

@@ -12,6 +12,7 @@ use crate::{
     api::{
         karpenter::NodePool,
         keys,
+        line::with_colons,
         meta::Meta,
         pod::{Affinity, Container, Pod, PodSpec},
         quantity::{Quantity, Resources},
@@ -187,10 +188,6 @@ impl fmt::Display for PlaceholderState {
     }
 }
 
-fn joined(parts: &[&str]) -> String {
-    parts.iter().copied().filter(|part| !part.is_empty()).collect::<Vec<_>>().join(": ")
-}
-
 impl PlaceholderState {
     pub fn of(pod: Option<&Pod>) -> Self {
         let Some(pod) = pod else { return Self::Missing };
@@ -201,7 +198,7 @@ impl PlaceholderState {
         if is_completed(pod) {
             let reason = status.and_then(|status| status.reason.as_deref()).unwrap_or_default();
             let message = status.and_then(|status| status.message.as_deref()).unwrap_or_default();
-            return Self::Terminal { why: joined(&[phase(pod), reason, message]) };
+            return Self::Terminal { why: with_colons(&[phase(pod), reason, message]) };
         }
         match node_of(pod) {
             None => Self::Unbound,
@@ -225,7 +222,7 @@ fn waiting(pod: &Pod) -> Option<String> {
     let declared = || Some(pod.spec.as_ref()?.containers.first()?.image.clone()).flatten();
     let image = Some(status.image.clone()).filter(|image| !image.is_empty()).or_else(declared).unwrap_or_default();
     let why = [&waiting.reason, &waiting.message].map(|text| text.as_deref().unwrap_or_default());
-    Some(format!("image {image}: {}", joined(&why)))
+    Some(format!("image {image}: {}", with_colons(&why)))
 }
 
 #[cfg(test)]

@@ -90,7 +90,7 @@ pub fn rollback(scene: &Scene<'_>, claim: &NodeClaim, cause: Cause) -> Result<Mo
     }
     for came in came.into_iter().filter(|came| !came.metadata.is_deleting()) {
         // A node that can't be judged stays.
-        if may_reap(scene, claim, came, &state).or_else(|missing| scene.view.failure(missing).map(|_| false))? {
+        if scene.view.or_default(may_reap(scene, claim, came, &state))? {
             let reap = Effect::Claim(came.metadata.name.clone(), ClaimWrite::Reap { uid: came.metadata.uid.clone() });
             let log = format!("reaped NodeClaim {}, which the failed attempt on {name} brought up", came.metadata.name);
             next.effects.push(scene.dispensable(reap).gone_is_fine().say(Say::Log(log)));

@@ -50,8 +50,7 @@ fn leftovers<'a>(view: &'a View, anchored: &BTreeSet<String>) -> impl Iterator<I
 
 /// Whether it belongs to a pool that can't be read. Its rotation may be in flight.
 fn is_of_unreadable_pool(view: &View, meta: &Meta) -> bool {
-    let pool = meta.label(keys::NODEPOOL_LABEL);
-    view.unreadable.iter().any(|unreadable| unreadable.kind == "NodePool" && pool == Some(unreadable.name.as_str()))
+    meta.label(keys::NODEPOOL_LABEL).is_some_and(|pool| view.why_unreadable("NodePool", pool).is_some())
 }
 
 /// A Node belongs to the rotation that its `surge-for` names, else to that of its own claim.

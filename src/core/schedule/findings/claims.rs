@@ -9,6 +9,7 @@ use crate::{
     api::{
         karpenter::{NodePool, TEMPLATE_DRIFT},
         keys,
+        line::first_of,
         time::{Time, format_duration, later, to_annotation},
     },
     schedule::{derive::Derivation, window::Schedule},
@@ -30,7 +31,7 @@ pub fn all_opted_out(pool: &NodePool, due: usize, opted_out: &BTreeSet<String>) 
     } else {
         "remove it from those that may be replaced".into()
     };
-    let names = named(opted_out.iter().cloned());
+    let names = first_of(opted_out, NAMED, [", "; 2]);
     let message = format!(
         "every NodeClaim that is due ({due}) has a Node with {key}: \"true\", so none is rotated and each expires with it: {names}; {where_from}"
     );
@@ -86,9 +87,10 @@ pub fn blackout_cuts_chances<'a>(
     let mut cut: Vec<(Time, &str, (i64, i64))> = cut.collect();
     cut.sort_unstable();
     let number = cut.len();
-    let names = named(cut.into_iter().map(|(latest, claim, (left, regular))| {
+    let names = cut.into_iter().map(|(latest, claim, (left, regular))| {
         format!("{claim} has {left} of {regular} windows until its latest start at {}", to_annotation(latest))
-    }));
+    });
+    let names = first_of(names, NAMED, [", "; 2]);
     (number > 0).then(|| Finding {
         code: Code::BlackoutCutsChances,
         message: format!(
@@ -132,13 +134,6 @@ pub fn blackout_cuts_lives(
 fn cut(schedule: &Schedule, k: i64, now: Time, latest: Time, cadence: TimeDelta) -> Option<(i64, i64)> {
     let (left, regular) = (schedule.chances(now, latest, cadence)?, schedule.regular_chances(now, latest, cadence));
     (left < k && left < regular).then_some((left, regular))
-}
-
-/// The first names, and the number of the others.
-fn named(items: impl ExactSizeIterator<Item = String>) -> String {
-    let more = items.len().saturating_sub(NAMED);
-    let names = items.take(NAMED).collect::<Vec<_>>().join(", ");
-    if more == 0 { names } else { format!("{names}, and {more} more") }
 }
 
 #[cfg(test)]

@@ -8,6 +8,7 @@ use super::{Numbers, Objects};
 use crate::{
     api::{
         keys,
+        line::first_of,
         meta::Meta,
         pod::Pod,
         time::{Time, from_api},
@@ -156,16 +157,10 @@ impl<'a> Workloads<'a> {
         let shared = "each workload in each NodePool may use all disruptions of a PodDisruptionBudget that it shares with other Pods";
         let tight = "workloads keep their size, so a PodDisruptionBudget that needs all their Pods holds every drain; in a cluster, more replicas end that";
         let unfit = "Pods that request a device which no node of their pool has find no new node, and no budget is assumed for them";
-        [(jobs, self.jobs), (unfit.into(), self.unfit), (shared.into(), self.shared), (tight.into(), self.tight)].into_iter().filter_map(
-            |(sentence, names)| {
-                let first = names.iter().take(NAMED).cloned().collect::<Vec<_>>().join(", ");
-                match names.len() {
-                    0 => None,
-                    1..=NAMED => Some(format!("{sentence} ({first})")),
-                    all => Some(format!("{sentence} ({first}, and {} more)", all - NAMED)),
-                }
-            },
-        )
+        [(jobs, self.jobs), (unfit.into(), self.unfit), (shared.into(), self.shared), (tight.into(), self.tight)]
+            .into_iter()
+            .filter(|(_, names)| !names.is_empty())
+            .map(|(sentence, names)| format!("{sentence} ({})", first_of(names, NAMED, [", "; 2])))
     }
 }
 

@@ -1,17 +1,12 @@
 //! The commands of operators, while passes run. Their output must agree with the passes, and they must change only the
 //! requested fields.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    time::Instant,
-};
-
-use control_plane::{Options, Pool};
+use control_plane::Pool;
 use serde_json::{Value, json};
 use tokio::process::Command;
 
 use crate::{
-    passes::{CADENCE, LIMIT, Passes, assert_has},
+    passes::{CADENCE, Passes, assert_has},
     policy::{With, once, policy},
     pools::fill,
     shell::{Finish, PROGRAM},
@@ -22,16 +17,13 @@ mod nodepools;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn plan_says_what_the_next_pass_does_through_a_whole_rotation() {
-    let passes = Passes::start(Options::default()).await.with(&["--log-format", "json"]);
+    let passes = Passes::quick().await.with(&["--log-format", "json"]);
     let pool = Pool::new("web").label("rotate", "web").expire_after("336h").termination_grace_period("1h");
     fill(&passes.plane, &pool, 2, 2).await;
     simulate_forecasts_the_cluster_and_writes_nothing(&passes).await;
     passes.apply(&[once("web")]).await;
 
-    let mut predicted = BTreeSet::new();
-    passes_with_plans(&passes, &mut predicted).await;
-    let expected: BTreeSet<String> = ["start", "await-surge", "drain", "await-drain", "complete", "gated"].map(String::from).into();
-    assert!(predicted.is_superset(&expected), "{predicted:?}");
+    passes_with_plans(&passes).await;
 
     let plan = passes.told_as_json("plan web").await;
     assert_eq!(plan["pools"][0]["gates"][0]["code"], "cooldown", "{plan:#}");
@@ -42,31 +34,27 @@ async fn plan_says_what_the_next_pass_does_through_a_whole_rotation() {
     a_wrong_clock_changes_nothing(&passes).await;
 }
 
-/// Plans and passes run in turns. Each plan must name the action of the next pass, unless the expected change came in
-/// between.
-async fn passes_with_plans(passes: &Passes, predicted: &mut BTreeSet<String>) {
-    let start = Instant::now();
-    let (mut gated, mut waited) = (0, BTreeMap::new());
-    while gated < 2 {
-        assert!(start.elapsed() < LIMIT, "{predicted:?}\n{}", passes.plane.describe_state().await);
-        let plan = passes.told_as_json("plan web").await;
-        let planned = plan["pools"][0]["step"]["action"].as_str().unwrap().to_owned();
-        // When the expected change has come, the plan must say so before a pass acts on it.
-        let looks: &mut u32 = waited.entry(planned.clone()).or_default();
-        *looks += 1;
-        if planned.starts_with("await-") && *looks > 2 {
+/// Each plan must name the action of the next pass.
+async fn passes_with_plans(passes: &Passes) {
+    let planned = async || passes.told_as_json("plan web").await["pools"][0]["step"]["action"].clone();
+    let foretells = async |actions: [&str; 2]| {
+        for action in actions {
+            assert_eq!(planned().await, action);
+            passes.good_pass().await.assert_step("web", action, "");
+        }
+    };
+    for [begin, wait] in [["start", "await-surge"], ["drain", "await-drain"]] {
+        // Otherwise the awaited change may come between a plan and its pass.
+        passes.plane.stop_karpenter();
+        foretells([begin, wait]).await;
+        passes.plane.start_karpenter().unwrap();
+        let has_come = async || {
             tokio::time::sleep(CADENCE).await;
-            continue;
-        }
-        let pass = passes.good_pass().await;
-        let done = pass.summary("web")["action"].as_str().unwrap().to_owned();
-        let came = matches!((planned.as_str(), done.as_str()), ("await-surge", "drain") | ("await-drain" | "drain", "complete"));
-        assert!(planned == done || came, "planned {planned}, done {done}:\n{plan:#}\n{}", pass.log);
-        if planned == done {
-            gated += usize::from(done == "gated");
-            predicted.insert(done);
-        }
+            planned().await != wait
+        };
+        passes.wait_for(&format!("the end of {wait}"), has_come).await;
     }
+    foretells(["complete", "gated"]).await;
 }
 
 async fn a_wrong_clock_changes_nothing(passes: &Passes) {

@@ -37,7 +37,7 @@ impl Process {
             .arg(binary)
             .args(arguments)
             .env_clear()
-            .envs(std::env::var_os("PATH").map(|path| ("PATH", path)))
+            .envs(std::env::vars_os().filter(|(name, _)| name == "PATH" || name == "GOMAXPROCS"))
             .env("HOME", folder)
             .env("TMPDIR", folder)
             .env("GOGC", "400") // memory is there, and processor time is short

@@ -1,13 +1,15 @@
 //! The commands of operators, while passes run. Their output must agree with the passes, and they must change only the
 //! requested fields.
 
+use chrono::TimeDelta;
 use control_plane::Pool;
+use noderotation::api::time::to_annotation;
 use serde_json::{Value, json};
 use tokio::process::Command;
 
 use crate::{
     passes::{CADENCE, Passes, assert_has},
-    policy::{With, once, policy},
+    policy::{With, now, once, policy},
     pools::fill,
     shell::{Finish, PROGRAM},
 };
@@ -83,7 +85,9 @@ async fn simulate_forecasts_the_cluster_and_writes_nothing(passes: &Passes) {
     passes.apply(&[weekly.with("surge.cooldownAfter", "1h")]).await;
     let versions = async || passes.kubectl("get nodepools,nodeclaims,rotationpolicies,leases -A -o name").await;
     let before = versions().await;
-    let told = passes.told_as_json("simulate --from-cluster --days 15").await;
+    // Until the nodes are half as old as their pool, the forecast would remark on their youth.
+    let from = to_annotation(now() + TimeDelta::hours(1));
+    let told = passes.told_as_json(&format!("simulate --from-cluster --from {from} --days 15")).await;
     let [web] = told["pools"].as_array().unwrap().as_slice() else { panic!("{told:#}") };
     assert_has(web, json!({"name": "web", "policy": "web", "nodes": 2}));
     assert_eq!((&web["forcedWithout"], &web["with"]["expired"]), (&json!(2), &json!(0)), "{web:#}");

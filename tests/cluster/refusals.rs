@@ -1,7 +1,6 @@
 //! Refusals before anything happens: the API server refuses wrong policies, and passes refuse to start without their
 //! APIs and rights.
 
-use control_plane::Options;
 use serde_json::{Value, json};
 
 use crate::{
@@ -50,10 +49,8 @@ fn bad_fields() -> Vec<(&'static str, Value, &'static str)> {
     ]
 }
 
-/// The API server doesn't need Karpenter for these answers.
-#[tokio::test(flavor = "multi_thread")]
-async fn wrong_policies_and_incomplete_clusters_are_refused_with_a_helpful_message() {
-    let passes = Passes::start(Options { karpenter: false, ..Options::default() }).await;
+/// The cluster has no Karpenter.
+pub async fn wrong_policies_and_incomplete_clusters_are_refused_with_a_helpful_message(passes: &Passes) {
     let plane = &passes.plane;
     passes.wait_for("policies are served", async || plane.admits(POLICIES, &policy("good")).await.is_ok()).await;
     let mut wrong = Vec::new();

@@ -2,14 +2,11 @@
 
 use std::time::Duration;
 
-use control_plane::{ControlPlane, Options, Pool};
+use control_plane::ControlPlane;
 use noderotation::api::keys;
 use serde_json::{Value, json};
 
-use super::{
-    kustomizations::{over, with_lines},
-    root,
-};
+use super::kustomizations::{over, with_lines};
 
 const SPEC: &str = "spec must stay as it is";
 const METADATA: &str = "metadata.finalizers and metadata.ownerReferences must stay as they are";
@@ -58,31 +55,27 @@ fn specs() -> [(&'static str, Value, &'static str); 6] {
     ]
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_stolen_token_can_only_make_the_changes_of_a_pass() {
-    let plane = ControlPlane::start(Options::default()).await.unwrap();
-    plane.apply_kustomization(&root().join("kustomize/without-cronjob")).await.unwrap();
-    plane.part_filled_fleet(&Pool::new("web").limits(json!({"cpu": "100"})), 1).await.unwrap();
+/// The cluster has a Node, and its pool has limits.
+pub async fn a_stolen_token_can_only_make_the_changes_of_a_pass(plane: &ControlPlane) {
     for (kind, patch, message) in patches() {
         let group = if kind == "nodes" { "api" } else { "apis/karpenter.sh" };
         let name = crate::pools::name(&plane.read(&format!("/{group}/v1/{kind}")).await.unwrap()["items"][0]);
-        refused(&plane, &["patch", kind, &name, "--type=merge", "--patch", &patch.to_string()], "", message).await;
+        refused(plane, &["patch", kind, &name, "--type=merge", "--patch", &patch.to_string()], "", message).await;
     }
     for (field, value, message) in specs() {
         let mut pod = placeholder("x");
         pod["spec"][field] = value;
-        refused(&plane, &["create", "--filename=-"], &pod.to_string(), message).await;
+        refused(plane, &["create", "--filename=-"], &pod.to_string(), message).await;
     }
     let event = json!({
         "apiVersion": "events.k8s.io/v1", "kind": "Event", "metadata": {"name": "a", "namespace": "kube-system"},
         "eventTime": "2030-01-07T06:00:00.000000Z", "reportingController": "a", "reportingInstance": "a", "action": "A", "reason": "A",
         "type": "Normal",
     });
-    refused(&plane, &["create", "--filename=-"], &event.to_string(), "metadata.namespace must be default").await;
-    operators_may_suspend_passes_but_run_no_other_image(&plane).await;
+    refused(plane, &["create", "--filename=-"], &event.to_string(), "metadata.namespace must be default").await;
 }
 
-async fn operators_may_suspend_passes_but_run_no_other_image(plane: &ControlPlane) {
+pub async fn operators_may_suspend_passes_but_run_no_other_image(plane: &ControlPlane) {
     plane.apply_kustomization(with_lines(over("base"), "components: [noderotation/kustomize/components/people]").path()).await.unwrap();
     let (operator, namespace) = (["--as=somebody", "--as-group=noderotation:operators"], "--namespace=node-rotation-system");
     let image = ["set", "image", "cronjob/noderotation", "noderotation=other", namespace];

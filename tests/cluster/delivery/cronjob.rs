@@ -28,8 +28,9 @@ async fn the_shipped_manifests_are_accepted_and_their_pods_rotate_nodes() {
     monitoring_crds(&passes.plane).await;
     let all = composed(&COMPONENTS);
 
-    let pool = pool("web");
+    let pool = pool("web").limits(json!({"cpu": "100"}));
     passes.plane.part_filled_fleet(&pool, 1).await.unwrap();
+    super::admission::a_stolen_token_can_only_make_the_changes_of_a_pass(&passes.plane).await;
     passes.apply(&[policy("web")]).await;
     let overlay = |name: &str| root().join("kustomize/overlays").join(name);
     let folders: [PathBuf; 4] = [root().join("kustomize/base"), overlay("eks-auto-mode"), overlay("pushgateway"), all.path().into()];

@@ -7,7 +7,10 @@ use control_plane::{ControlPlane, Options, one_in};
 use serde_json::json;
 
 use super::{blocks, list, root};
-use crate::{passes::NAMESPACE, shell::Pass};
+use crate::{
+    passes::{NAMESPACE, Passes},
+    shell::Pass,
+};
 
 const CONTAINER: &str = "/spec/jobTemplate/spec/template/spec/containers/0";
 
@@ -84,10 +87,10 @@ pub async fn monitoring_crds(plane: &ControlPlane) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_kustomization_is_accepted_and_each_component_changes_only_its_settings() {
-    let plane = ControlPlane::start(Options { karpenter: false, ..Options::default() }).await.unwrap();
+    let passes = Passes::start(Options { karpenter: false, ..Options::default() }).await;
+    crate::refusals::wrong_policies_and_incomplete_clusters_are_refused_with_a_helpful_message(&passes).await;
+    let plane = passes.plane;
     monitoring_crds(&plane).await;
-    // A dry run doesn't create the namespace that later objects need.
-    plane.apply_kustomization(&root().join("kustomize/without-cronjob")).await.unwrap();
     warned(&plane);
     under_other_names(&plane).await;
 
@@ -109,6 +112,7 @@ async fn every_kustomization_is_accepted_and_each_component_changes_only_its_set
     plane.apply_kustomization(open.path()).await.unwrap();
     assert!(list(&plane, &["networkpolicies", "--all-namespaces"]).await[0]["spec"]["ingress"][0]["from"].is_null());
     only_a_pass_that_fails_is_a_failed_job(&plane).await;
+    super::admission::operators_may_suspend_passes_but_run_no_other_image(&plane).await;
 }
 
 async fn under_other_names(plane: &ControlPlane) {

@@ -87,9 +87,11 @@ fn every_mark_is_reached(browser: &Browser) {
     let mut reached = BTreeSet::new();
     for _ in 0..3 * all.len() + 20 {
         browser.press('\u{e004}');
-        reached.insert(browser.run(label).as_str().unwrap().to_owned());
+        reached.extend(browser.run(label).as_str().filter(|label| !label.is_empty()).map(str::to_owned));
+        if reached == all {
+            break;
+        }
     }
-    reached.remove("");
     assert_eq!(reached, all);
     browser.run("document.querySelector('.mark').focus()");
     browser.press('\u{e007}');

@@ -1,6 +1,7 @@
 //! `draining`: the delete re-issued, the drain watched, the completion.
 
 use super::*;
+use crate::rotation::step::Say;
 
 fn drains(since: TimeDelta) -> Fleet {
     fleet()
@@ -125,6 +126,16 @@ fn a_drained_claim_completes_and_the_surge_node_is_restored() {
 fn a_claim_that_is_gone_without_the_mirror_ends_the_same_way() {
     let drained = gone(drains(mins(3)));
     assert_like(&gone(placed(|pod| pod)), &drained, &[("restore node-b from a | gone is fine", "[delete the placeholder]")]);
+}
+
+#[test]
+fn the_event_of_a_release_is_about_the_pool_that_the_write_found() {
+    let release = only_step(&gone(drains(mins(3)))).effects.remove(1);
+    let Some(Say::Found(words)) = release.say else { panic!("{release:?}") };
+    let told = |found: Fleet| words(&typed(&found.get(Kind::NodePool, "web")), &release.effect).unwrap();
+    let (completed, expired) = (told(drains(mins(3))), told(placed(|pod| pod)));
+    assert_eq!((completed.reason, completed.claim()), ("RotationCompleted", "a"));
+    assert_eq!((expired.reason, expired.claim()), ("RotationExpired", "a"));
 }
 
 #[test]

@@ -36,7 +36,7 @@ help: ## Say what can be made
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  %-13s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 .PHONY: test
-test: ## Build what is missing; run lints, tests, and tests on a real control plane: about 10 minutes, the first time 20 to 30
+test: ## Build what is missing; run lints, tests, and tests on a real control plane
 	@tests/tools/test
 
 .PHONY: verify

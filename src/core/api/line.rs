@@ -28,10 +28,10 @@ fn is_unprintable(letter: char) -> bool {
 }
 
 /// The first items, and the number of the others: `a, b, and 3 more`. The second separator stands before the `and`.
-pub fn first_of(items: impl IntoIterator<Item: Display>, most: usize, [between, last]: [&str; 2]) -> String {
+pub fn first_of(items: impl IntoIterator<Item: Display, IntoIter: ExactSizeIterator>, most: usize, [between, last]: [&str; 2]) -> String {
     let mut items = items.into_iter();
     let first = items.by_ref().take(most).map(|item| item.to_string()).collect::<Vec<_>>().join(between);
-    match items.count() {
+    match items.len() {
         0 => first,
         more => format!("{first}{last}and {more} more"),
     }

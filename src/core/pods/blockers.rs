@@ -79,7 +79,7 @@ fn summary(blocking: &[Blocker]) -> String {
     let is_first = |index: &usize| !blocking[..*index].iter().any(|earlier| earlier.held_by == blocking[*index].held_by);
     let (first, others): (Vec<usize>, Vec<usize>) = (0..blocking.len()).partition(is_first);
     let most = first.len().clamp(NAMED_MAX, REASONS_MAX);
-    first_of(first.iter().chain(&others).map(|index| &blocking[*index]), most, ["; "; 2])
+    first_of([first, others].concat().into_iter().map(|index| &blocking[index]), most, ["; "; 2])
 }
 
 /// A Pod that may take longer to stop has work to finish.

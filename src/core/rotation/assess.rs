@@ -22,7 +22,6 @@ pub fn assess(scene: &Scene<'_>) -> Result<Box<Assessment>, Missing> {
         pool: scene.name().into(),
         totals: Totals::of(&scene.pool.metadata).unwrap_or_default(),
         freeze_until: scene.pool.metadata.stamp(keys::FREEZE).time(),
-
         ..Assessment::default()
     };
     let Some((policy, census)) = scene.policy.zip(scene.census.as_ref()) else { return Ok(seen.into()) };

@@ -164,7 +164,7 @@ pub struct Gate {
     pub until: Option<Time>,
 }
 
-/// Gates are told in this order. Their names for people are in kebab case.
+/// `gates::closed` collects them in this order. Their names for people are in kebab case.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum GateCode {

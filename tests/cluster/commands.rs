@@ -39,8 +39,8 @@ async fn plan_says_what_the_next_pass_does_through_a_whole_rotation() {
 /// Each plan must name the action of the next pass.
 async fn passes_with_plans(passes: &Passes) {
     let planned = async || passes.told_as_json("plan web").await["pools"][0]["step"]["action"].clone();
-    let foretells = async |actions: [&str; 2]| {
-        for action in actions {
+    let foretells = async |actions: &[&str]| {
+        for &action in actions {
             assert_eq!(planned().await, action);
             passes.good_pass().await.assert_step("web", action, "");
         }
@@ -48,7 +48,7 @@ async fn passes_with_plans(passes: &Passes) {
     for [begin, wait] in [["start", "await-surge"], ["drain", "await-drain"]] {
         // Otherwise the awaited change may come between a plan and its pass.
         passes.plane.stop_karpenter();
-        foretells([begin, wait]).await;
+        foretells(&[begin, wait]).await;
         passes.plane.start_karpenter().unwrap();
         let has_come = async || {
             tokio::time::sleep(CADENCE).await;
@@ -56,7 +56,7 @@ async fn passes_with_plans(passes: &Passes) {
         };
         passes.wait_for(&format!("the end of {wait}"), has_come).await;
     }
-    foretells(["complete", "gated"]).await;
+    foretells(&["complete", "gated", "gated"]).await;
 }
 
 async fn a_wrong_clock_changes_nothing(passes: &Passes) {

@@ -87,7 +87,7 @@ fn every_mark_is_reached(browser: &Browser) {
     let mut reached = BTreeSet::new();
     for _ in 0..3 * all.len() + 20 {
         browser.press('\u{e004}');
-        reached.extend(browser.run(label).as_str().filter(|label| !label.is_empty()).map(str::to_owned));
+        reached.extend(Some(browser.run(label).as_str().unwrap().to_owned()).filter(|label| !label.is_empty()));
         if reached == all {
             break;
         }

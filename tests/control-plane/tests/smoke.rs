@@ -9,10 +9,10 @@ use control_plane::{ControlPlane, Options};
 
 #[tokio::test]
 async fn a_control_plane_leaves_no_process_and_no_folder() {
-    let plane = ControlPlane::start(Options { karpenter: false, ..Options::default() }).await.unwrap();
+    let plane = ControlPlane::start(Options::default()).await.unwrap();
     let ids = plane.process_ids();
     let folder = plane.directory().to_path_buf();
-    assert_eq!(ids.len(), 5, "etcd, API server, controller manager, scheduler, kwok");
+    assert_eq!(ids.len(), 6, "etcd, API server, controller manager, scheduler, kwok, Karpenter");
     assert!(ids.iter().all(|id| is_running(*id)));
     drop(plane);
     assert!(!ids.iter().any(|id| is_running(*id)));
@@ -24,10 +24,9 @@ async fn a_control_plane_leaves_no_process_and_no_folder() {
 async fn nothing_outlives_a_killed_owner() {
     let mut owner = Command::new(env!("CARGO_BIN_EXE_cluster")).stdout(Stdio::null()).spawn().unwrap();
     let children = loop {
-        // All programs are started in one way, so the first two will do. A child ends with its owner only after it runs its own
-        // program.
+        // A child ends with its owner only after it runs its own program.
         let children = children_of(owner.id());
-        if children.len() >= 2 && children.iter().all(|id| runs_its_program(*id)) {
+        if children.len() == 6 && children.iter().all(|id| runs_its_program(*id)) {
             break children;
         }
         assert!(owner.try_wait().unwrap().is_none(), "it ended by itself");

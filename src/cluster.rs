@@ -6,7 +6,7 @@ use crate::{
     api::time::Time,
     effect::{Effect, Outcome},
     rotation::notice::Notice,
-    view::{Need, View},
+    view::{Need, Unread, View},
 };
 
 /// The reads and writes of one pass.
@@ -37,6 +37,9 @@ pub trait Cluster {
 pub enum Failure {
     #[error("{attempted}: {why}")]
     Call { attempted: String, why: String },
+    /// A list that tenants fill is over a limit.
+    #[error("{attempted}: {why}")]
+    OverLimit { attempted: String, why: String },
     /// The API server does not serve what a pass needs, or doesn't let us read it.
     #[error("{0}")]
     Preflight(String),
@@ -50,4 +53,13 @@ pub enum Failure {
     Deadline(String),
     #[error("interrupted by a signal, before {0}")]
     Interrupted(String),
+}
+
+impl From<Failure> for Unread {
+    fn from(failure: Failure) -> Self {
+        match failure {
+            Failure::OverLimit { .. } => Self::OverLimit(failure.to_string()),
+            _ => Self::Failed(failure.to_string()),
+        }
+    }
 }

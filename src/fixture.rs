@@ -10,8 +10,8 @@ use crate::{
     fleet::{Fleet, Object, mins, now},
     pass::Look,
     rotation::{
+        context::{Config, LookAhead},
         decide::{decide, schedules},
-        scene::{Config, LookAhead},
     },
     view::{NO_NODE, Need, View},
 };

@@ -11,9 +11,9 @@ use crate::{
     cluster::{Cluster, Failure},
     policy::status,
     rotation::{
+        context::Config,
         decide::{Decision, ROUNDS, Schedules, decide, schedules},
         placeholder::flight,
-        scene::Config,
         step::{Assessment, Drift, Step},
     },
     view::View,
@@ -171,7 +171,7 @@ async fn take_steps(cluster: &impl Cluster, steps: BTreeMap<String, Step>, concu
             report.count(Stage::Decide);
         }
         report.note(&pool, &performed);
-        report.wake_at = soonest(report.wake_at, step.wake_at);
+        report.wake_at = soonest(report.wake_at, step.wait.until);
         let failed = step.error.is_some() || performed.failed();
         let totals = performed.totals().unwrap_or_else(|| step.assessment.totals.clone());
         let mut assessment = *step.assessment;
@@ -198,10 +198,10 @@ fn summarize(pool: &str, step: &Step) {
     tracing::info!(
         nodepool = pool,
         policy = assessment.policy.as_deref().unwrap_or_default(),
-        action = step.action.code,
+        action = %step.action,
         census = assessment.census.iter().map(|(bucket, count)| format!("{bucket} {count}")).collect::<Vec<_>>().join(", "),
         "{}",
-        step.action.detail
+        step.detail
     );
 }
 

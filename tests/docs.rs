@@ -134,7 +134,7 @@ fn settings_are_documented() {
 #[test]
 fn the_runbook_explains_every_gate_and_group() {
     let runbook = fs::read_to_string("docs/runbook.md").unwrap().replace('-', "");
-    for (file, name) in [("rotation/step.rs", "GateCode"), ("candidates.rs", "Bucket")] {
+    for (file, name) in [("rotation/step/gate.rs", "GateCode"), ("candidates.rs", "Bucket")] {
         let source = fs::read_to_string(format!("src/core/{file}")).unwrap();
         let lines = source.split_once(&format!("enum {name} {{\n")).unwrap().1.lines().take_while(|line| *line != "}");
         for variant in lines.filter(|line| !line.contains("//")).filter_map(|line| line.trim().strip_suffix(',')) {

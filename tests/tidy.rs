@@ -153,11 +153,13 @@ fn rules_for_all_ways_import_none_of_them() {
     let way = |module: &Module| {
         module.get(1).filter(|name| module[0] == "rotation" && ["karpenter", "placeholder"].contains(&name.as_str())).cloned()
     };
-    let is_rule = |module: &Module| module[0] == "rotation" && module.get(1).is_some_and(|name| name != "decide");
+    let is_rule = |module: &Module| {
+        module[0] == "rotation" && module.get(1).is_some_and(|name| !["observe", "select", "plan"].contains(&name.as_str()))
+    };
     let found = imports().into_iter().filter(|(from, to)| is_rule(from) && way(to).is_some() && way(from) != way(to));
     none(
         found.map(|(from, to)| format!("{} imports {}", from.join("/"), to.join("/"))),
-        "only `decide` knows the ways: pass in a value from there",
+        "only the stages know the ways: pass in a value from there",
     );
 }
 

@@ -16,7 +16,7 @@ use crate::{
     effect::Kind,
     kube::session::Session,
     pass::{Anchored, decided, take_step},
-    rotation::{decide::schedules, scene::Config, step::Step},
+    rotation::{context::Config, decide::schedules, step::Step},
     view::View,
 };
 
@@ -112,7 +112,9 @@ fn abortable<'a>(view: &'a View, pool: &str) -> Result<&'a str, String> {
     let marks = Marks::of(meta).unwrap_or_default();
     let marked =
         view.claims.iter().filter(|(name, claim)| claim.is_marked() && !claim.metadata.is_deleting() && marks.claims.contains_key(*name));
-    if let Some((name, _)) = marked.min_by_key(|(name, claim)| claim.is("DisruptionReason") || marks.claims[*name].begun.is_some()) {
+    if let Some((name, _)) =
+        marked.min_by_key(|(name, claim)| claim.is("DisruptionReason") || marks.claims[*name].phase.attempt().is_some())
+    {
         return Ok(name);
     }
     let name = anchor(meta).ok_or_else(|| match marks.in_flight() {
@@ -133,11 +135,11 @@ fn abortable<'a>(view: &'a View, pool: &str) -> Result<&'a str, String> {
 }
 
 fn lines(step: &Step) -> Vec<String> {
-    step.aside.iter().chain(&step.effects).map(|planned| planned.effect.to_string()).collect()
+    step.writes().map(|planned| planned.effect.to_string()).collect()
 }
 
 fn told(pool: &str, step: &Step) -> String {
-    let mut text = format!("NodePool {pool}: {}", step.action.detail);
+    let mut text = format!("NodePool {pool}: {}", step.detail);
     text.extend(lines(step).iter().zip(1..).map(|(line, number)| format!("\n{number:>3}. {line}")));
     text
 }

@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{
     api::keys::SURGE_PRIORITY_CLASS,
-    rotation::scene::{Config, LookAhead},
+    rotation::context::{Config, LookAhead},
 };
 
 mod deep;

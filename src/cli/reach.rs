@@ -29,7 +29,7 @@ use crate::{
     },
     pass::{self, Look},
     report::log::{self, LogFormat},
-    rotation::scene::Config,
+    rotation::context::Config,
 };
 
 /// How long an operator's command may use the cluster.

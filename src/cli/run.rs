@@ -11,7 +11,7 @@ use super::{ExitCode, exit::fail, plan, reach::ReachArgs, setup::DEFAULT_PLACEHO
 use crate::{
     api::keys::SURGE_PRIORITY_CLASS,
     report::{grouping::Grouping, log::LogFormat, push::Gateway},
-    rotation::scene::Config,
+    rotation::context::Config,
 };
 
 mod execute;

@@ -6,7 +6,7 @@ use clap::{Args, builder::NonEmptyStringValueParser};
 use super::typed;
 use crate::{
     api::keys::DEFAULT_NAMESPACE,
-    rotation::scene::{Config, LookAhead, PlaceholderSettings},
+    rotation::context::{Config, LookAhead, PlaceholderSettings},
 };
 
 /// The default of `--placeholder-image`.

@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{
     kube::stop::Stop,
-    rotation::scene::{Config, LookAhead},
+    rotation::context::{Config, LookAhead},
 };
 
 mod model;

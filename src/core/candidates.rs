@@ -10,7 +10,7 @@ use crate::{
         karpenter::{NodeClaim, NodePool},
         keys,
         state::{Due, retry_count},
-        time::{Time, later},
+        time::{Time, format_duration, later, to_annotation},
     },
     policy::Settings,
     schedule::{
@@ -68,6 +68,15 @@ pub struct Candidate {
     pub due: Due,
 }
 
+impl Candidate {
+    /// For people.
+    pub fn describe(&self, now: Time) -> String {
+        let age = format_duration(now - self.created);
+        let deadline = self.deadline.map_or("no deadline".into(), |deadline| format!("deadline {}", to_annotation(deadline)));
+        format!("NodeClaim {} on Node {}, age {age}, {deadline}", self.claim, self.node)
+    }
+}
+
 pub struct Rules<'a> {
     pub settings: &'a Settings,
     pub schedule: &'a Schedule,
@@ -108,7 +117,7 @@ impl<'a> Rules<'a> {
     }
 }
 
-/// The order of candidates, and of pools that compete for a grant; smaller is sooner.
+/// The order of candidates, and of pools that compete for a place; smaller is sooner.
 pub fn urgency(candidate: &Candidate) -> (bool, bool, Option<Time>, Time) {
     (candidate.due != Due::Asked, candidate.deadline.is_none(), candidate.deadline, candidate.created)
 }

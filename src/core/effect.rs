@@ -18,7 +18,7 @@ mod placeholder;
 mod pool;
 
 pub use claim::ClaimWrite;
-pub use node::{NodeWrite, Owner, is_marked};
+pub use node::{NodeWrite, Owner, is_marked, is_tainted};
 pub use patch::Patch;
 pub use placeholder::PlaceholderWrite;
 pub use pool::{End, Ended, PoolWrite, Record, SurgePath};

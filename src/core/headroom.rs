@@ -77,6 +77,52 @@ pub fn doubts(pool: &NodePool, request: &Resources, claims: &[&NodeClaim]) -> Re
     Ok(limited.iter().map(doubt).filter(|doubt| doubt.capacity > doubt.room.remaining).collect())
 }
 
+/// The room in `spec.limits` for whole nodes. Karpenter leaves out the nodes that it is replacing, so with several of
+/// them it would exceed the limits. Here every NodeClaim counts. A limit that can't be read leaves no room.
+#[derive(Debug, Clone, Default)]
+pub struct Spare(Resources);
+
+impl Spare {
+    /// `unseen` NodeClaims of the pool are not among `claims`, and none of them is leaving.
+    pub fn of(pool: &NodePool, claims: &[&NodeClaim], unseen: usize) -> Self {
+        let spare = pool.spec.limits.iter().flatten().map(|(resource, limit)| {
+            // A NodeClaim has its capacity only when it is launched.
+            let largest = claims.iter().filter_map(|claim| share(claim, resource)).max().unwrap_or_default();
+            let add = |sum: Quantity, claim: &&NodeClaim| sum.saturating_add(share(claim, resource).unwrap_or(largest));
+            let used = if resource == NODES {
+                Quantity::units(i64::try_from(claims.len() + unseen).unwrap_or(i64::MAX))
+            } else if unseen == 0 {
+                claims.iter().fold(Quantity::ZERO, add)
+            } else {
+                let staying = pool.status.resources.get(resource).and_then(Quantity::parse_value).unwrap_or_default();
+                claims.iter().filter(|claim| claim.is_leaving()).fold(staying, add)
+            };
+            (resource.clone(), Quantity::parse_value(limit).unwrap_or_default().saturating_sub(used))
+        });
+        Self(Resources(spare.collect()))
+    }
+
+    /// Whether one more node like this one fits.
+    pub fn holds(&self, claim: &NodeClaim) -> bool {
+        self.0.0.iter().all(|(resource, spare)| share(claim, resource).unwrap_or_default() <= *spare)
+    }
+
+    pub fn take(&mut self, claim: &NodeClaim) {
+        for (resource, spare) in &mut self.0.0 {
+            *spare = spare.saturating_sub(share(claim, resource).unwrap_or_default());
+        }
+    }
+}
+
+/// The part of a limit that a NodeClaim uses; `None` if that isn't known yet.
+fn share(claim: &NodeClaim, resource: &str) -> Option<Quantity> {
+    if resource == NODES {
+        return Some(Quantity::units(1));
+    }
+    let capacity = Some(&claim.status.capacity).filter(|capacity| !capacity.is_empty())?;
+    Some(capacity.get(resource).and_then(Quantity::parse_value).unwrap_or_default())
+}
+
 /// Every limited resource with its request and its remaining room.
 fn limited(pool: &NodePool, request: &Resources, claims: usize) -> Result<Vec<Shortfall>, UnreadableQuantity> {
     let Some(limits) = &pool.spec.limits else { return Ok(Vec::new()) };

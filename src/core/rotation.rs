@@ -1,10 +1,9 @@
-//! One step for each NodePool and pass, as data. [`assess`] looks at the pool, and [`gates`] say whether a node may
-//! start. [`placeholder`] or `karpenter` replaces the node; only [`decide`] imports these two ways.
-//!
-//! A step is carried out in this order: writes that stand alone ([`step::Step`]'s `aside`); the effects, each told when
-//! it has landed; the conditions. If an effect is refused, those before it are undone and the rest is left out.
+//! One step for each NodePool and pass, as data. [`decide`] has the four stages: `observe`, `select`, `plan`, `admit`.
+//! [`placeholder`] and `karpenter` are the two ways to replace a node. Only the stages import them.
 
-mod assess;
+pub mod admit;
+mod cleanup;
+pub mod context;
 pub mod decide;
 mod drain;
 mod drift;
@@ -13,12 +12,16 @@ mod held;
 mod karpenter;
 mod losses;
 pub mod notice;
+mod observe;
 pub mod placeholder;
+mod plan;
 mod restart;
-pub mod scene;
+mod select;
+mod skip;
 mod startup;
+mod state;
 pub mod step;
-mod turns;
+pub mod surge;
 mod unreadable;
 mod volumes;
 mod windows;

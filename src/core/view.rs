@@ -31,14 +31,30 @@ pub struct View {
     /// Metadata of the Nodes that carry [`crate::api::keys::MARKED`].
     pub marked: BTreeMap<String, Shared<Node>>,
     pub unreadable: Vec<Unreadable>,
-    /// Rotations in flight in pools that this View leaves out, where pools are decided one by one.
-    pub in_flight_elsewhere: usize,
-    /// NodePools that this View leaves out, and whose names come first.
-    pub pools_before: usize,
-    /// NodeClaims that a View of one pool leaves out. They are Ready, and not due.
-    pub claims_left_out: usize,
+    pub outside: Outside,
     /// Answers to the questions of steps.
     pub facts: Facts,
+}
+
+/// The part of the cluster that a partial View leaves out. The View of a real pass is whole.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Outside {
+    /// Rotations in flight in other pools.
+    pub in_flight: usize,
+    /// NodePools whose names come first.
+    pub pools_before: usize,
+    /// NodeClaims of the View's only pool. They are Ready, and not due.
+    pub claims: usize,
+}
+
+/// The reason why a fact will not come in this pass.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum Unread {
+    /// A tenant's objects are too many, too large or broken. Such a fact doesn't fail the pass.
+    #[error("{0} (the list is left out)")]
+    OverLimit(String),
+    #[error("{0}")]
+    Failed(String),
 }
 
 /// An object of a list that can't be read. It affects no other.
@@ -57,6 +73,8 @@ pub struct Unreadable {
 pub enum Need {
     /// The metadata of all Nodes of a pool.
     NodesOfPool(String),
+    /// The names of the pool's Nodes that are not Ready. It takes a list of whole Nodes.
+    UnreadyNodes(String),
     /// One Node, whole.
     Node(String),
     /// The Pods of a node; with [`NO_NODE`], those that have none.
@@ -77,6 +95,7 @@ impl fmt::Display for Need {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::NodesOfPool(pool) => write!(formatter, "the Nodes of NodePool {pool}"),
+            Self::UnreadyNodes(pool) => write!(formatter, "the conditions of the Nodes of NodePool {pool}"),
             Self::Node(node) => write!(formatter, "Node {node}"),
             Self::PodsOn(node) => write!(formatter, "the Pods on Node {node}"),
             Self::BudgetsIn(namespace) => write!(formatter, "the PodDisruptionBudgets in namespace {namespace}"),
@@ -163,6 +182,8 @@ pub struct PodEvent {
 #[derive(Debug, Clone, Default)]
 pub struct Facts {
     pub nodes_of_pool: BTreeMap<String, Arc<BTreeMap<String, Shared<Node>>>>,
+    /// By pool.
+    pub unready_nodes: BTreeMap<String, BTreeSet<String>>,
     /// Whole Nodes; `None` for one that does not exist.
     pub nodes: BTreeMap<String, Option<Shared<Node>>>,
     pub pods_on: BTreeMap<String, Vec<Pod>>,
@@ -175,7 +196,7 @@ pub struct Facts {
     pub claim_events: BTreeMap<&'static str, BTreeMap<String, String>>,
     pub rehearsals: BTreeMap<Rehearsal, Answer>,
     /// Needs without an answer, with the reason. The node or the pool that has one can't be judged.
-    pub failed: BTreeMap<Need, String>,
+    pub failed: BTreeMap<Need, Unread>,
 }
 
 /// The facts that a step still needs. Read them, then decide again.
@@ -194,6 +215,10 @@ impl View {
 
     pub fn nodes_of_pool(&self, pool: &str) -> Result<&BTreeMap<String, Shared<Node>>, Missing> {
         self.facts.nodes_of_pool.get(pool).map(AsRef::as_ref).ok_or_else(|| Missing::one(Need::NodesOfPool(pool.into())))
+    }
+
+    pub fn unready_nodes(&self, pool: &str) -> Result<&BTreeSet<String>, Missing> {
+        self.facts.unready_nodes.get(pool).ok_or_else(|| Missing::one(Need::UnreadyNodes(pool.into())))
     }
 
     pub fn node(&self, name: &str) -> Result<Option<&Node>, Missing> {
@@ -217,9 +242,14 @@ impl View {
         self.facts.claim_events.get(reason).ok_or_else(|| Missing::one(Need::ClaimEvents(reason)))
     }
 
-    /// The reason why one of these facts will not come. If all may still come, they stay missing.
+    /// The first of these facts that will not come. If all may still come, they stay missing.
+    pub fn unread(&self, missing: Missing) -> Result<(&Need, &Unread), Missing> {
+        missing.0.iter().find_map(|need| self.facts.failed.get_key_value(need)).ok_or(missing)
+    }
+
+    /// The same, for people.
     pub fn failure(&self, missing: Missing) -> Result<String, Missing> {
-        missing.0.iter().find_map(|need| Some(format!("{need}: {}", self.facts.failed.get(need)?))).ok_or(missing)
+        self.unread(missing).map(|(need, why)| format!("{need}: {why}"))
     }
 
     /// An answer that a step can do without: the default, if one of its facts will not come.

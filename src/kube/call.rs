@@ -22,7 +22,6 @@ use crate::{
         time::{Time, format_duration},
     },
     cluster::Failure,
-    pods::limits::LEFT_OUT,
 };
 
 const READ_LIMIT: Duration = Duration::from_secs(15);
@@ -79,7 +78,7 @@ pub enum CallError {
     #[error("the answer has more than {} MiB", .0 >> 20)]
     TooLarge(usize),
     /// A list is over one of [`super::limits`].
-    #[error("{0} {LEFT_OUT}")]
+    #[error("{0}")]
     OverLimit(String),
     #[error("the deadline has passed")]
     Deadline,
@@ -110,6 +109,7 @@ impl CallError {
             Self::Interrupted => Failure::Interrupted(attempted.into()),
             Self::ClocksApart(apart) => Failure::ClocksApart(format_duration(apart)),
             Self::NoLease(why) => Failure::LeaseLost(why.into()),
+            Self::OverLimit(why) => Failure::OverLimit { attempted: attempted.into(), why },
             other => Failure::Call { attempted: attempted.into(), why: other.to_string() },
         }
     }

@@ -27,9 +27,8 @@ use crate::{
     },
     cluster::Failure,
     effect::{Fresh, Kind, Target},
-    pods::limits::LEFT_OUT,
     slim::{Budget, Slimmer},
-    view::{Facts, Need, PodEvent, View},
+    view::{Facts, Need, PodEvent, Unread, View},
 };
 
 /// Facts that are read at once.
@@ -60,21 +59,21 @@ pub async fn read(api: &Api, pass: &str, view: &mut View, needs: &BTreeSet<Need>
 }
 
 /// The limits that are known before a request. `volumes` counts those of each namespace.
-fn allows<'n>(api: &Api, need: &'n Need, volumes: &mut BTreeMap<&'n str, usize>) -> Result<(), String> {
+fn allows<'n>(api: &Api, need: &'n Need, volumes: &mut BTreeMap<&'n str, usize>) -> Result<(), Unread> {
     if let Need::Volume(namespace, _) = need {
         let count = volumes.entry(namespace).or_default();
         *count += 1;
         if *count > VOLUMES {
-            return Err(format!("more than {VOLUMES} volumes in one namespace {LEFT_OUT}"));
+            return Err(Unread::OverLimit(format!("more than {VOLUMES} volumes in one namespace")));
         }
     }
     // The other pools must keep time for their writes.
     let tenants_until = api.deadline - api.terms.deadline / 3;
     let is_late = matches!(need, Need::PodsOn(_) | Need::BudgetsIn(_) | Need::Volume(..)) && Instant::now() >= tenants_until;
-    if is_late { Err("not read, because two thirds of --deadline have passed".into()) } else { Ok(()) }
+    if is_late { Err(Unread::Failed("not read, because two thirds of --deadline have passed".into())) } else { Ok(()) }
 }
 
-async fn answer(api: &Api, pass: &str, need: &Need, view: &View) -> Result<Store, String> {
+async fn answer(api: &Api, pass: &str, need: &Need, view: &View) -> Result<Store, Unread> {
     Ok(match need.clone() {
         Need::NodesOfPool(pool) => {
             let list = List::of("Node", NODES).labelled(format!("{}={pool}", keys::NODEPOOL_LABEL)).metadata();
@@ -82,9 +81,15 @@ async fn answer(api: &Api, pass: &str, need: &Need, view: &View) -> Result<Store
             let nodes: BTreeMap<_, _> = nodes.into_iter().map(|node| (node.metadata.name.clone(), node)).collect();
             Box::new(|facts| drop(facts.nodes_of_pool.insert(pool, nodes.into())))
         }
+        Need::UnreadyNodes(pool) => {
+            let list = List::of("Node", NODES).labelled(format!("{}={pool}", keys::NODEPOOL_LABEL));
+            let unready = |node: Node| (!node.is_ready()).then_some(node.metadata.name);
+            let names = whole(api, &list, |raw| json::direct(raw).map(unready)).await?;
+            Box::new(|facts| drop(facts.unready_nodes.insert(pool, names.into_iter().flatten().collect())))
+        }
         Need::Node(name) => {
             let target = Target { kind: Kind::Node, namespace: String::new(), name: name.clone() };
-            let found = execute::read(api, &target).await.map_err(|failure| failure.to_string())?;
+            let found = execute::read(api, &target).await?;
             let node = found.and_then(|found| if let Fresh::Node(node) = found { Some(node) } else { None });
             Box::new(|facts| drop(facts.nodes.insert(name, node)))
         }
@@ -122,7 +127,7 @@ async fn answer(api: &Api, pass: &str, need: &Need, view: &View) -> Result<Store
     })
 }
 
-async fn pods_on(api: &Api, node: &str, view: &View) -> Result<Vec<Pod>, String> {
+async fn pods_on(api: &Api, node: &str, view: &View) -> Result<Vec<Pod>, Unread> {
     let pool = view.claims.values().find(|claim| claim.node() == Some(node)).and_then(|claim| claim.pool());
     let list = List::of("Pod", PODS).where_field(format!("spec.nodeName={node},status.phase!=Succeeded,status.phase!=Failed"));
     let list = list.limited(pool.map_or_else(|| "the Pods outside of NodePools".into(), |pool| format!("NodePool {pool}")), SMALL_PAGE);
@@ -132,22 +137,24 @@ async fn pods_on(api: &Api, node: &str, view: &View) -> Result<Vec<Pod>, String>
     all_of(&list, listed.await)
 }
 
-async fn budgets_in(api: &Api, namespace: &str) -> Result<Vec<PodDisruptionBudget>, String> {
+async fn budgets_in(api: &Api, namespace: &str) -> Result<Vec<PodDisruptionBudget>, Unread> {
     let list = List::of("PodDisruptionBudget", budgets(namespace)).limited(format!("namespace {namespace}"), SMALL_PAGE);
     let read = |raw: &[u8]| json::direct::<Budget>(raw).map(PodDisruptionBudget::from);
     all_of(&list, list.read_weighed(api, read, |budget| Some((budget.metadata.namespace.as_deref()?, weight(budget)))).await)
 }
 
 /// Reads a list. One item that can't be read fails it.
-async fn whole<T>(api: &Api, list: &List, read: impl Fn(&[u8]) -> Result<T, Unreadable>) -> Result<Vec<T>, String> {
+async fn whole<T>(api: &Api, list: &List, read: impl Fn(&[u8]) -> Result<T, Unreadable>) -> Result<Vec<T>, Unread> {
     all_of(list, list.read(api, read).await)
 }
 
-fn all_of<T>(list: &List, listed: Result<Listed<T>, Failure>) -> Result<Vec<T>, String> {
-    let listed = listed.map_err(|failure| failure.to_string())?;
+fn all_of<T>(list: &List, listed: Result<Listed<T>, Failure>) -> Result<Vec<T>, Unread> {
+    let listed = listed?;
     match listed.unreadable.first() {
         None => Ok(listed.items),
-        Some(broken) => Err(format!("{}: {} {} can't be read: {} {LEFT_OUT}", list.attempted(), broken.kind, broken.name, broken.why)),
+        Some(broken) => {
+            Err(Unread::OverLimit(format!("{}: {} {} can't be read: {}", list.attempted(), broken.kind, broken.name, broken.why)))
+        }
     }
 }
 

@@ -26,7 +26,7 @@ use crate::{
 /// `view.unreadable`.
 pub async fn load(api: &Api) -> Result<View, Failure> {
     let placeholders = List::of("Pod", pods(&api.terms.namespace)).labelled(keys::SURGE_FOR);
-    let marked = List::of("Node", NODES).labelled(format!("{}=true", keys::MARKED)).metadata();
+    let marked = List::of("Node", NODES).labelled(keys::MARKED).metadata();
     let (policies, view, placeholders, marked) = futures::join!(
         policies(api),
         karpenter(api),

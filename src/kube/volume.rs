@@ -7,19 +7,19 @@ use super::{
     call::{Api, CallError},
     resource::get,
 };
-use crate::view::Volume;
+use crate::view::{Unread, Volume};
 
 #[derive(Deserialize)]
 struct Object {
     spec: Value,
 }
 
-pub async fn read(api: &Api, namespace: &str, claim: &str) -> Result<Volume, String> {
+pub async fn read(api: &Api, namespace: &str, claim: &str) -> Result<Volume, Unread> {
     match follow(api, namespace, claim).await {
         Ok(volume) => Ok(volume),
         Err(CallError::Status { code: 403, .. }) => Ok(Volume::Forbidden),
         Err(CallError::Status { code: 404, .. }) => Ok(Volume::Unbound),
-        Err(error) => Err(error.failure("get").to_string()),
+        Err(error) => Err(error.failure("get").into()),
     }
 }
 

@@ -7,7 +7,7 @@ use crate::{
     effect::{Fresh, Outcome},
     rotation::{
         notice::Notice,
-        step::{OnRefused, Planned, Say, Step},
+        step::{OnLanded, OnRefused, Planned, Step},
     },
 };
 
@@ -43,30 +43,36 @@ impl Performed {
     }
 }
 
-/// Takes a step of one pool: the writes that stand alone, then the rotation's effects, then the conditions are told.
+/// Takes a step of one pool: its writes in their order, then its Events.
 pub async fn take_step(cluster: &impl Cluster, step: &Step) -> Performed {
     let mut performed = Performed::default();
-    for planned in &step.aside {
-        if performed.aborted.is_none() && !(planned.needs_earlier && performed.failed()) {
+    for planned in &step.before {
+        if performed.aborted.is_none() {
             performed = performed.then(alone(cluster, planned).await);
         }
     }
     if performed.aborted.is_none() {
-        performed = performed.then(perform(cluster, &step.effects).await);
+        performed = performed.then(perform(cluster, step.effects()).await);
+    }
+    for planned in step.last_writes() {
+        if !performed.failed() {
+            performed = performed.then(alone(cluster, planned).await);
+        }
     }
     if performed.aborted.is_none() {
-        cluster.tell(&[&performed.conditions[..], &step.conditions].concat()).await;
+        let events: Vec<Notice> = performed.conditions.iter().chain(step.events()).cloned().collect();
+        cluster.tell(&events).await;
     }
     performed
 }
 
 /// Performs a write on which nothing else depends. If it fails, the next pass finds the work again.
 pub async fn alone(cluster: &impl Cluster, planned: &Planned) -> Performed {
-    perform(cluster, std::slice::from_ref(planned)).await
+    perform(cluster, [planned]).await
 }
 
 /// Performs effects in order, each on its object as it is then.
-async fn perform(cluster: &impl Cluster, effects: &[Planned]) -> Performed {
+async fn perform<'a>(cluster: &impl Cluster, effects: impl IntoIterator<Item = &'a Planned>) -> Performed {
     let mut performed = Performed::default();
     let mut instead: &[Planned] = &[];
     for planned in effects {
@@ -107,11 +113,11 @@ async fn one(cluster: &impl Cluster, planned: &Planned, performed: &mut Performe
         }
     };
     performed.see(&outcome);
-    if let (Some(say), Outcome::Landed { before, .. }) = (&planned.say, &outcome) {
-        match say {
-            Say::Notices(notices) => cluster.tell(notices).await,
-            Say::Log(line) => tracing::info!("{line}"),
-            Say::Found(words) => cluster.tell(before.as_ref().and_then(|pool| words(pool, &planned.effect)).as_slice()).await,
+    if let (Some(report), Outcome::Landed { before, .. }) = (&planned.on_landed, &outcome) {
+        match report {
+            OnLanded::Events(notices) => cluster.tell(notices).await,
+            OnLanded::Log(line) => tracing::info!("{line}"),
+            OnLanded::Found(words) => cluster.tell(before.as_ref().and_then(|pool| words(pool, &planned.effect)).as_slice()).await,
         }
     }
     match outcome {

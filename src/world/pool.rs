@@ -34,14 +34,14 @@ use crate::{
 
 pub mod door;
 mod drift;
-mod excerpt;
 mod host;
 mod karpenter;
+mod partial_view;
 mod pods;
 mod protection;
 mod provisioning;
-pub mod rest;
 mod scheduler;
+mod wait;
 
 use host::{Host, Hosts};
 use pods::{Pod, Workload};
@@ -76,7 +76,7 @@ pub struct PoolWorld {
     may_have_limits: bool,
     /// NodeClaims that passes or operators have written on.
     written: BTreeSet<String>,
-    /// NodeClaims that are not being deleted, by [`excerpt::place`].
+    /// NodeClaims that are not being deleted, by [`partial_view::place`].
     by_deadline: BTreeSet<(Time, Option<Time>, String)>,
     /// Resources as objects have them. Nodes of one size share them.
     sizes: FxHashMap<Size, Shared<RawResources>>,

@@ -9,7 +9,7 @@ use std::{
 use chrono::{NaiveDate, TimeDelta};
 use futures::FutureExt;
 
-use super::pool::{PoolWorld, door::PoolDoor, rest::Started};
+use super::pool::{PoolWorld, door::PoolDoor};
 use crate::{
     api::{
         state::anchor,
@@ -19,10 +19,10 @@ use crate::{
     pass::{Look, decided, take_step},
     policy::Policy,
     rotation::{
-        decide,
-        decide::{Decision, Schedules, grant},
-        scene::Config,
-        step::{GateCode, Step},
+        admit,
+        context::Config,
+        decide::{Decision, Schedules},
+        step::{Action, Awaited, Step, Wait},
     },
     schedule::window::Schedule,
     view::{Facts, View},
@@ -68,11 +68,12 @@ struct Watched<'a> {
     pool: &'a RefCell<PoolWorld>,
     /// When a pass could do something there; `None` for never.
     next: Option<Time>,
-    /// Whether no change of Karpenter's can give a pass work before then.
-    is_asleep: bool,
+    /// The moment after the last pass.
+    earliest: Time,
+    /// The wait of the last step. Only shortcuts use more of it than its time.
+    wait: Wait,
     /// Whether the last pass completed a rotation. A cooldown mostly follows.
     has_completed: bool,
-    started: Option<Started>,
     /// The most NodeClaims that a pass has seen. More may bring a finding.
     most_claims: usize,
     /// The [`next_edge`] after the last pass over all NodeClaims. Only blackouts and drift need it.
@@ -81,6 +82,24 @@ struct Watched<'a> {
 }
 
 impl Watched<'_> {
+    /// After a pass without a step, only a change brings the next one.
+    fn idle(&mut self) {
+        self.earliest = later(self.pool.borrow().now, TimeDelta::seconds(1));
+        self.next = None;
+        self.wait = Wait::default();
+    }
+
+    /// Takes up the wait of a step that was just taken. Bookkeeping may bring more of it, so a pass looks again.
+    fn follow(&mut self, step: Step, shortcuts: bool) {
+        self.idle();
+        let needs_place = step.wait.on == Awaited::Place;
+        self.next = if needs_place { Some(self.earliest) } else { step.wait.until.map(|until| until.max(self.earliest)) };
+        self.has_completed = step.action == Action::Complete;
+        if shortcuts && step.before.is_empty() {
+            self.wait = step.wait;
+        }
+    }
+
     /// Whether the next pass must see all NodeClaims.
     fn needs_all(&self, now: Time) -> bool {
         self.pool.borrow().view.claims.len() > self.most_claims || self.edge.is_some_and(|edge| edge <= now)
@@ -93,9 +112,9 @@ impl Passes {
         let watch = |pool| Watched {
             pool,
             next: Some(Time::MIN_UTC),
-            is_asleep: false,
+            earliest: Time::MIN_UTC,
+            wait: Wait::default(),
             has_completed: false,
-            started: None,
             most_claims: 0,
             edge: None,
             schedules: None,
@@ -104,7 +123,7 @@ impl Passes {
         watched.iter_mut().for_each(|watched| watched.next = self.wait(watched, until));
         while let Some(now) = watched.iter().filter_map(|watched| watched.next).min() {
             let mut due: Vec<&mut Watched<'_>> = watched.iter_mut().filter(|watched| watched.next == Some(now)).collect();
-            let in_flight = self.config.max_in_flight.map_or(0, |_| pools.iter().map(|pool| decide::in_flight(&pool.borrow().view)).sum());
+            let in_flight = self.config.max_in_flight.map_or(0, |_| pools.iter().map(|pool| in_flight_in(&pool.borrow())).sum());
             // Simulated clusters answer at once.
             self.pass(&mut due, in_flight, shortcuts).now_or_never();
             due.into_iter().for_each(|watched| watched.next = self.wait(watched, until));
@@ -117,16 +136,16 @@ impl Passes {
         let mut pass = watched.next.map(|wake| self.next(wake.max(watched.pool.borrow().now)));
         loop {
             if watched.pool.borrow_mut().take_changed() {
-                let next = self.next(watched.pool.borrow().now);
-                if !watched.is_asleep || watched.needs_all(next) {
+                let next = self.next(watched.pool.borrow().now.max(watched.earliest));
+                if watched.wait.on != Awaited::Nothing || watched.needs_all(next) {
                     pass = Some(next);
                 }
             }
             let next = soonest(pass, watched.pool.borrow().next_due()).filter(|next| *next <= until)?;
             watched.pool.borrow_mut().advance(next);
             if pass == Some(next) {
-                let started = watched.started.as_ref().filter(|_| !watched.needs_all(next));
-                let Some(wake) = started.and_then(|started| watched.pool.borrow().rests_until(started)) else { return pass };
+                let end = watched.pool.borrow().end_of(&watched.wait);
+                let Some(wake) = end.filter(|_| !watched.needs_all(next)) else { return pass };
                 watched.pool.borrow_mut().take_changed();
                 (pass, watched.has_completed) = (Some(self.next(wake)), false);
             }
@@ -152,47 +171,40 @@ impl Passes {
             steps.append(&mut decision.steps);
             sweeps.push(decision.sweep);
         }
-        grant(&mut steps, in_flight, &self.config);
+        admit::max_in_flight(&mut steps, &self.config, in_flight);
         for (watched, sweep) in pools.iter_mut().zip(sweeps) {
-            let (door, mut step) = (PoolDoor(watched.pool), steps.get_mut(&watched.pool.borrow().name));
-            let aside = step.as_ref().map(|step| step.aside.len());
-            if let Some(step) = &mut step {
-                // Each write of the sweep stands alone, too.
-                step.aside.splice(..0, sweep);
-                take_step(&door, step).await;
-            }
-            let (mut pool, step) = (watched.pool.borrow_mut(), step.as_deref());
-            pool.schedule();
-            if let Some(step) = step.filter(|step| shortcuts && step.starts.is_some()) {
-                watched.started = pool.started(step);
-            }
-            watched.has_completed = step.is_some_and(|step| step.action.code == "complete");
-            watched.is_asleep = shortcuts && aside == Some(0) && step.is_some_and(|step| pool.waits_for_time(step));
-            let at_once = (pool.take_changed() && !watched.is_asleep) || step.is_some_and(is_held);
-            let soonest = later(pool.now, TimeDelta::seconds(1));
-            watched.next = if at_once { Some(soonest) } else { step.and_then(|step| step.wake_at).map(|wake| wake.max(soonest)) };
+            let name = watched.pool.borrow().name.clone();
+            let Some(mut step) = steps.remove(&name) else {
+                watched.idle();
+                continue;
+            };
+            // Each write of the sweep stands alone, too.
+            step.before.splice(..0, sweep);
+            take_step(&PoolDoor(watched.pool), &step).await;
+            watched.pool.borrow_mut().schedule();
+            watched.follow(step, shortcuts);
         }
     }
 
-    /// Decides on one pool: on an excerpt of its View, if that is enough.
+    /// Decides on one pool: on a partial View, if that is enough.
     async fn decide(&self, watched: &mut Watched<'_>, in_flight: usize, shortcuts: bool) -> Decision {
         let pool = watched.pool;
         let (now, is_rotating) = (pool.borrow().now, is_rotating(&pool.borrow()));
-        let elsewhere = if in_flight > 0 { in_flight - decide::in_flight(&pool.borrow().view) } else { 0 };
-        pool.borrow_mut().view.in_flight_elsewhere = elsewhere;
+        let elsewhere = if in_flight > 0 { in_flight - in_flight_in(&pool.borrow()) } else { 0 };
+        pool.borrow_mut().view.outside.in_flight = elsewhere;
         let needs_all = watched.needs_all(now);
         watched.schedules.take_if(|(day, _)| *day != now.date_naive());
         let (_, schedules) = watched.schedules.get_or_insert_with(|| (now.date_naive(), self.calendar.at(&pool.borrow().view, now)));
         let may_start = !is_rotating && !watched.has_completed;
-        let for_marks = (shortcuts && !needs_all).then(|| pool.borrow().excerpt_for_marks(schedules, self.config.cadence)).flatten();
+        let for_marks = (shortcuts && !needs_all).then(|| pool.borrow().partial_view_for_marks(schedules, self.config.cadence)).flatten();
         let left_out = for_marks.as_ref().map(|(claims, _)| pool.borrow().view.claims.len() - claims.len());
-        let excerpt = for_marks.or_else(|| (shortcuts && !needs_all).then(|| pool.borrow().excerpt(may_start))?);
-        if let Some((claims, facts)) = excerpt {
-            pool.borrow_mut().view.claims_left_out = left_out.unwrap_or(0);
+        let partial = for_marks.or_else(|| (shortcuts && !needs_all).then(|| pool.borrow().partial_view(may_start))?);
+        if let Some((claims, facts)) = partial {
+            pool.borrow_mut().view.outside.claims = left_out.unwrap_or(0);
             let all = std::mem::replace(&mut pool.borrow_mut().view.claims, claims);
             let mut decision = self.look(pool, facts, schedules).await;
             pool.borrow_mut().view.claims = all;
-            pool.borrow_mut().view.claims_left_out = 0;
+            pool.borrow_mut().view.outside.claims = 0;
             if left_out.is_some() || decision.steps.values_mut().next().is_some_and(|step| pool.borrow().accepts(step)) {
                 return decision;
             }
@@ -226,11 +238,8 @@ fn is_rotating(pool: &PoolWorld) -> bool {
     pool.view.pools.values().any(|pool| anchor(&pool.metadata).is_some())
 }
 
-/// Whether the limit on rotations in flight keeps a pool from a start. Nobody tells the pool when a place is free: it
-/// looks again in the next pass.
-fn is_held(step: &Step) -> bool {
-    let seen = &step.assessment;
-    seen.window.is_some() && !seen.candidates.is_empty() && seen.gates.iter().any(|gate| gate.code == GateCode::MaxInFlight)
+fn in_flight_in(pool: &PoolWorld) -> usize {
+    pool.view.pools.values().map(|pool| admit::in_flight_in(pool)).sum()
 }
 
 /// The first moment at or after this one at which a pass starts: each cadence, in whole seconds, as a CronJob counts.

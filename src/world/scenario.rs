@@ -27,7 +27,7 @@ use crate::{
         zone::Zone,
     },
     policy::{Policy, resolve::governing},
-    rotation::scene::Config,
+    rotation::context::Config,
     schedule::{
         derive::Derivation,
         window::{Occurrence, Schedule},
@@ -182,7 +182,7 @@ impl Scenario {
         let world = |Rule { pool, open, derivation, .. }: &Rule<'_>| {
             let model = self.model.expecting(pool.start.unwrap_or(derivation.provisioning_estimate()), derivation.drain_estimate);
             let mut world = PoolWorld::new((*pool).clone(), &self.policies, Arc::new(model), self.seed, self.from);
-            world.view.pools_before = self.pools.iter().filter(|other| other.pool.metadata.name < world.name).count();
+            world.view.outside.pools_before = self.pools.iter().filter(|other| other.pool.metadata.name < world.name).count();
             RefCell::new(world.under(Arc::clone(open)))
         };
         let worlds: Vec<RefCell<PoolWorld>> = rules.iter().map(world).collect();

@@ -21,7 +21,7 @@ fn an_idle_pass_sends_seven_requests_and_one_for_each_further_page() {
         &format!("GET {LEASE}"),
         &format!("POST {}", LEASE.trim_end_matches("/noderotation")),
         "GET /api/v1/namespaces/node-rotation-system/pods labelSelector=noderotation.io%2Fsurge-for",
-        "GET /api/v1/nodes labelSelector=noderotation.io%2Fmarked%3Dtrue",
+        "GET /api/v1/nodes labelSelector=noderotation.io%2Fmarked",
         "GET /apis/karpenter.sh/v1/nodeclaims",
         "GET /apis/karpenter.sh/v1/nodeclaims continue=40",
         "GET /apis/karpenter.sh/v1/nodepools",

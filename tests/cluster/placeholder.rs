@@ -9,7 +9,7 @@ use noderotation::{
         karpenter::NodePool,
         quantity::{Quantity, Resources},
     },
-    rotation::{placeholder::pod::placeholder, scene::PlaceholderSettings},
+    rotation::{context::PlaceholderSettings, surge::pod::placeholder},
 };
 use serde_json::{Value, json};
 

@@ -27,7 +27,7 @@ use crate::{
     fleet::{Fleet, Object, config, now},
     kube::execute::{Mode, fresh, request},
     pass,
-    rotation::{scene::Config, step::Planned},
+    rotation::{context::Config, step::Planned},
 };
 
 mod broken;
@@ -146,7 +146,7 @@ async fn one_pass(fake: &ApiServer, config: &Config, seen: &mut Seen) {
     let terms = Terms { namespace: config.placeholder.namespace.clone(), ..terms() };
     let Ok(mut session) = Session::open(fake.client(), terms).await else { return };
     if let Ok(pass::Look { decision, .. }) = pass::look(&session, config).await {
-        let steps = decision.steps.values().flat_map(|step| step.aside.iter().chain(&step.effects));
+        let steps = decision.steps.values().flat_map(|step| step.writes());
         decision.sweep.iter().chain(steps).for_each(|planned| alone(fake, planned, &session.pass, seen));
     }
     if session.take_lease(std::time::Duration::ZERO).await == Ok(None) {

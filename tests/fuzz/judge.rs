@@ -10,7 +10,7 @@ use crate::{
         time::{Time, parse_annotation},
     },
     policy::{Policy, read, resolve::governing},
-    rotation::placeholder::pod::surge_for_label,
+    rotation::surge::pod::surge_for_label,
     schedule::window::Schedule,
 };
 

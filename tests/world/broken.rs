@@ -90,6 +90,6 @@ async fn a_step_ends_at_a_write_whose_condition_no_longer_holds() {
     let door = door(Trouble::None, None);
     let step = look(&door, &door.config).await.unwrap().decision.steps.remove("web").unwrap();
     door.pools["web"].borrow_mut().annotate(Kind::NodePool, "web", keys::FREEZE, Some("soon"));
-    assert!(step.starts.is_some() && !take_step(&door, &step).await.failed());
+    assert!(step.start.is_some() && !take_step(&door, &step).await.failed());
     assert!(!door.ledger.borrow().log.concat().contains(FIRST));
 }

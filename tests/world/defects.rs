@@ -3,7 +3,7 @@
 use noderotation::{
     api::{keys, totals::Totals},
     effect::{ClaimWrite, Effect, Kind, NodeWrite, Outcome, PlaceholderWrite, PoolWrite},
-    rotation::placeholder::pod::claim_of,
+    rotation::surge::pod::claim_of,
     view::View,
     world::pool::PoolWorld,
 };

@@ -18,9 +18,9 @@ use noderotation::{
     pass::{PassReport, carry_out, decided},
     policy::Policy,
     rotation::{
+        context::Config,
         decide::{Schedules, schedules},
         notice::Notice,
-        scene::Config,
     },
     view::{Answer, NO_NODE, Need, View},
     world::pool::PoolWorld,
@@ -280,7 +280,7 @@ impl Cluster for Door {
                 }
                 Need::Volume(..) | Need::ClaimEvents(_) => pools().for_each(|pool| pool.answer(need, facts)),
                 Need::PodsOn(node) if node == NO_NODE => drop(facts.pods_on.insert(node.clone(), Default::default())),
-                Need::NodesOfPool(name) | Need::Node(name) | Need::PodsOn(name) | Need::EventsAbout(name) => {
+                Need::NodesOfPool(name) | Need::UnreadyNodes(name) | Need::Node(name) | Need::PodsOn(name) | Need::EventsAbout(name) => {
                     // Any pool can say that an object doesn't exist.
                     let owner = pools().max_by_key(|pool| {
                         pool.name == *name || pool.nodes.contains_key(name) || pool.view.placeholders.contains_key(name)

@@ -13,7 +13,7 @@ use noderotation::{
         stop::Stop,
     },
     pass::{PassReport, pass},
-    rotation::scene::Config,
+    rotation::context::Config,
 };
 
 use crate::{

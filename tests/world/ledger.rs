@@ -19,7 +19,7 @@ use noderotation::{
     policy::resolve::governing,
     rotation::{
         notice::Notice,
-        placeholder::pod::{PlaceholderState, claim_of, placeholder_name},
+        surge::pod::{PlaceholderState, claim_of, placeholder_name},
     },
     schedule::window::Schedule,
     world::pool::PoolWorld,
@@ -137,15 +137,15 @@ impl Ledger {
                 }
             }
             // After a refusal, a pass that dies before the release leaves a failed attempt.
-            Effect::Claim(claim, write @ (ClaimWrite::MarkFailed { .. } | ClaimWrite::BackOff { .. })) => {
-                if matches!(write, ClaimWrite::MarkFailed { .. }) {
+            Effect::Claim(claim, write @ (ClaimWrite::SetFailed { .. } | ClaimWrite::BackOff { .. })) => {
+                if matches!(write, ClaimWrite::SetFailed { .. }) {
                     self.note(Reason::RotationFailed, claim);
                 }
                 if let Some(rotation) = self.current.get_mut(&pool.name).filter(|rotation| rotation.claim == *claim) {
                     rotation.failed = true;
                 }
             }
-            Effect::Claim(claim, ClaimWrite::MarkExpired { .. }) => self.note(Reason::RotationExpired, claim),
+            Effect::Claim(claim, ClaimWrite::SetExpired { .. }) => self.note(Reason::RotationExpired, claim),
             Effect::Claim(claim, ClaimWrite::Delete { uid }) => self.claim_deleted(claim, uid, pool),
             Effect::Claim(claim, ClaimWrite::Reap { .. }) => {
                 let pods = pool.workload_pods_on(claim);

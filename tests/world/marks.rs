@@ -83,7 +83,7 @@ fn placeholders_launch_the_nodes_of_a_queue_side_by_side() {
 fn no_placeholder_is_created_without_its_record() {
     let refuses = |effect: &Effect| {
         assert!(!matches!(effect, Effect::Placeholder(_)), "{effect}");
-        matches!(effect, Effect::Pool(_, PoolWrite::Record(record)) if record.to.claims.values().any(|mark| mark.ordered))
+        matches!(effect, Effect::Pool(_, PoolWrite::Record(record)) if record.to.claims.values().any(|mark| mark.is_prelaunched))
     };
     let night = Night { refuses, ..slow_and_many() };
     night.until("02:10");
@@ -234,16 +234,6 @@ fn attempts_that_karpenter_gives_up_pause_the_pool() {
     assert_eq!((night.marked().len(), night.told("RotationFailed", "Attempt 1 on NodeClaim web-0")), (0, 1));
     night.until("04:20");
     assert_eq!(night.settled(), [0, night.count(Event::Launched) as u64, 0]);
-}
-
-#[test]
-fn a_new_attempt_between_two_passes_shows_that_the_first_has_failed() {
-    let night = bad_image();
-    night.until("02:03");
-    night.pool().view.claims.get_mut("web-0").unwrap().status.conditions.last_mut().unwrap().last_transition_time =
-        "2026-12-01T02:03:30Z".parse().ok();
-    night.until("02:06");
-    assert_eq!((night.marked().len(), night.told("RotationFailed", "has begun another")), (0, 1));
 }
 
 #[test]

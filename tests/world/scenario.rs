@@ -11,7 +11,7 @@ use noderotation::{
     cli::setup::SetupArgs,
     effect::Kind,
     policy::{Policy, read},
-    rotation::scene::Config,
+    rotation::context::Config,
     world::{
         fleet::{Model, NodeSpec, PoolSpec, WorkloadSpec},
         pool::PoolWorld,

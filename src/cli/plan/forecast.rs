@@ -14,7 +14,7 @@ use crate::{
     candidates::{Candidate, Rules, urgency},
     policy::{Policy, Settings},
     rotation::{
-        scene::Config,
+        context::Config,
         step::{Assessment, Drift, Gate},
     },
     schedule::{

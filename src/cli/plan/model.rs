@@ -18,9 +18,9 @@ use crate::{
     pass::Look,
     policy::{Policy, Way},
     rotation::{
+        context::Config,
         notice::Notice,
-        scene::Config,
-        step::{Assessment, Drift, Gate, InFlight, Planned, Step},
+        step::{Action, Assessment, Drift, Gate, InFlight, Planned, Step},
     },
     schedule::{
         derive::Derivation,
@@ -125,7 +125,7 @@ pub struct Room {
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct NextStep {
-    pub action: &'static str,
+    pub action: Action,
     pub detail: String,
     pub effects: Vec<Write>,
     /// Nothing changes before this moment, unless the cluster does.
@@ -181,10 +181,10 @@ impl Pool {
             events: events(step),
             headroom: headroom(view, &seen.pool).unwrap_or_default(),
             step: NextStep {
-                action: step.action.code,
-                detail: step.action.detail.clone(),
-                effects: step.aside.iter().chain(&step.effects).map(Write::of).collect(),
-                wake_at: step.wake_at,
+                action: step.action,
+                detail: step.detail.clone(),
+                effects: step.writes().map(Write::of).collect(),
+                wake_at: step.wait.until,
                 error: step.error.clone(),
             },
             forecast: policy.map(|policy| forecast(view, seen, policy, now, config, 3)).unwrap_or_default(),
@@ -226,7 +226,7 @@ fn events(step: &Step) -> Vec<Event> {
             || seen.gates.iter().any(|gate| notice.message.contains(&gate.detail))
             || seen.flights().any(|flight| flight.waiting_for == notice.message)
     };
-    let others = step.conditions.iter().filter(|notice| !is_told(notice));
+    let others = step.events().filter(|notice| !is_told(notice));
     others.map(|notice| Event { reason: notice.reason, message: notice.message.clone() }).collect()
 }
 

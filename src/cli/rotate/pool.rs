@@ -13,8 +13,8 @@ use crate::{
     effect::Kind,
     pass::{Look, decided},
     rotation::{
+        context::Config,
         decide::schedules,
-        scene::Config,
         step::{Assessment, GateCode},
     },
     schedule::window::Schedule,

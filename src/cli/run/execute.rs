@@ -11,7 +11,7 @@ use http::Uri;
 use super::RunArgs;
 use crate::{
     api::{
-        state::{State, anchor},
+        state::anchor,
         time::{Time, format_duration},
     },
     cli::{
@@ -188,25 +188,14 @@ async fn go_on_in_flight(args: &RunArgs, mut session: Session, why: &Failure) ->
         return Ok(());
     }
     let look = pass::look(&session, &args.config()).await;
-    for step in look.iter().flat_map(|look| look.decision.steps.values()).filter(|step| needs_no_clock(step)) {
-        // The writes beside the rotation may open a budget.
-        let errors = pass::take_step(&session, &Step { aside: Vec::new(), ..step.clone() }).await.errors.join("; ");
-        tracing::info!(nodepool = step.assessment.pool, action = step.action.code, errors, "{}", step.action.detail);
+    let steps = look.iter().flat_map(|look| look.decision.steps.values());
+    for step in steps.filter_map(Step::without_clock) {
+        let errors = pass::take_step(&session, &step).await.errors.join("; ");
+        tracing::info!(nodepool = step.assessment.pool, action = %step.action, errors, "{}", step.detail);
     }
     let last = LastPass::new(session.now(), ExitCode::Failed as u8, std::iter::empty(), &why.to_string());
     session.close(Some(last)).await;
     look.map(drop)
-}
-
-/// A rotation that has begun needs no window, and a wrong time can only roll it back early. But a wrong time could end a
-/// freeze, begin a retry, or allow a deletion without a replacement.
-fn needs_no_clock(Step { assessment, action, starts, .. }: &Step) -> bool {
-    match (action.code, assessment.in_flight.as_ref().map(|flight| flight.state)) {
-        _ if starts.is_some() => false,
-        ("complete" | "rollback" | "await-drain", Some(_)) => true,
-        ("await-surge" | "drain", Some(State::Pending | State::Draining)) => assessment.freeze_until.is_none(),
-        _ => false,
-    }
 }
 
 /// Logs the result and delivers the metrics. A failure here doesn't change the exit code: totals are durable, so the

@@ -54,7 +54,7 @@ async fn load(reached: &Reached) -> Result<Found, Ended> {
     let namespaces: BTreeSet<Need> = pods.iter().map(|pod| Need::BudgetsIn(pod.metadata.namespace.clone())).collect();
     reached.unproven().read(&mut view, &namespaces).await;
     if let Some((_, why)) = view.facts.failed.first_key_value() {
-        return Err(fail(ExitCode::Failed, why));
+        return Err(fail(ExitCode::Failed, &why.to_string()));
     }
     let now = session.now();
     let sampled = (sample.len() < named.len()).then_some(sample);

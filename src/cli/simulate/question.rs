@@ -23,7 +23,7 @@ use crate::{
     },
     clock::wall,
     policy::{Policy, Way, resolve::governing},
-    rotation::scene::Config,
+    rotation::context::Config,
     world::{
         fleet::{Model, PoolSpec},
         scenario::{

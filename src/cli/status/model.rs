@@ -19,8 +19,8 @@ use crate::{
     pass::Look,
     policy::{Policy, Way},
     rotation::{
-        scene::Config,
-        step::{Assessment, Drain, InFlight, Step},
+        context::Config,
+        step::{Action, Assessment, Drain, InFlight, Step},
     },
     schedule::window::Schedule,
     view::View,
@@ -84,7 +84,7 @@ pub struct Flight {
     /// The number of this attempt, from 1.
     pub attempt: u32,
     /// The action of the next pass: `await-surge`, `drain`, `await-drain`, `rollback`, …
-    pub next: &'static str,
+    pub next: Action,
     pub waiting_for: String,
     /// When a pending attempt is rolled back, or when Karpenter forces the drain.
     pub until: Option<Time>,
@@ -154,7 +154,7 @@ impl Status {
         let steps = &decision.steps;
         let in_flight: Vec<_> =
             steps.values().flat_map(|step| step.assessment.flights().map(|flight| Flight::of(view, step, flight.clone(), now))).collect();
-        let notes = steps.values().flat_map(|step| &step.conditions).filter(|notice| {
+        let notes = steps.values().flat_map(Step::events).filter(|notice| {
             NOTED.iter().any(|reason| notice.is(*reason)) && in_flight.iter().all(|flight| flight.waiting_for != notice.message)
         });
         let notes =
@@ -166,7 +166,7 @@ impl Status {
             let claims = view.claims_of(name).filter(|claim| anchored != Some(claim.metadata.name.as_str()));
             failed.extend(claims.filter_map(|claim| Failed::of(view.pools.get(name)?, claim, policy, now, config)));
         }
-        let held = steps.values().flat_map(|step| &step.conditions).filter(|notice| notice.is(Reason::NodeHeld));
+        let held = steps.values().flat_map(Step::events).filter(|notice| notice.is(Reason::NodeHeld));
         let held =
             held.map(|notice| Held { pool: notice.pool.clone(), claim: notice.subject.clone(), why: notice.message.clone() }).collect();
         let governed = steps.iter().filter(|(_, step)| step.assessment.governed);
@@ -222,7 +222,7 @@ impl Flight {
             State::Draining => claim.and_then(|claim| Some(later(claim.metadata.deletion_timestamp?, claim.spec.grace()?))),
             State::Failed | State::Expired => None,
         };
-        let next = || format!("the next pass: {}", step.action.detail);
+        let next = || format!("the next pass: {}", step.detail);
         Self {
             pool: seen.pool.clone(),
             claim: flight.claim,
@@ -230,7 +230,7 @@ impl Flight {
             state: flight.state,
             since: flight.since,
             attempt: claim.map_or(0, |claim| retry_count(&claim.metadata)).saturating_add(1),
-            next: step.action.code,
+            next: step.action,
             waiting_for: Some(flight.waiting_for).filter(|waits| !waits.is_empty()).unwrap_or_else(next),
             until,
             deadline: claim.and_then(|claim| claim.deadline()),

@@ -25,6 +25,9 @@ pub const TEMPLATE_DRIFT: &str = "After a change of spec.template, Karpenter rep
 /// A condition of NodeClaims, and the reason of a disruption.
 pub const DRIFTED: &str = "Drifted";
 
+/// Karpenter gives the replacement of a drifted node up if it isn't initialized by then. No setting changes that.
+pub const PATIENCE: TimeDelta = TimeDelta::minutes(10);
+
 /// The longest life of a node in EKS Auto Mode, with its drain.
 pub const AUTO_MODE_CAP: TimeDelta = TimeDelta::days(21);
 
@@ -236,6 +239,11 @@ impl NodeClaim {
     /// A condition that is `True`.
     pub fn condition(&self, kind: &str) -> Option<&Condition> {
         holding(&self.status.conditions, kind)
+    }
+
+    /// Whether it is being deleted, or Karpenter has begun to replace it.
+    pub fn is_leaving(&self) -> bool {
+        self.metadata.is_deleting() || self.is("DisruptionReason")
     }
 
     /// Whether this program has changed its hash, so that Karpenter replaces it.

@@ -50,7 +50,7 @@ keys! {
     DO_NOT_DISRUPT_OWNED = "noderotation.io/do-not-disrupt-owned", "Node", "`true`", "We set `karpenter.sh/do-not-disrupt` here.";
     DO_NOT_DISRUPT_WAS = "noderotation.io/do-not-disrupt-was", "Node", "any", "Your own value, which is put back.";
     CORDONED = "noderotation.io/cordoned", "Node", "`true`", "We cordoned this Node.";
-    MARKED = "noderotation.io/marked", "Node (label)", "`true`", "The Node has our annotations.";
+    MARKED = "noderotation.io/marked", "Node (label)", "`true`, `due`", "The Node has our annotations, or only our taint.";
     DUE = "noderotation.io/due", "Node (label, taint)", "`true`", "`PreferNoSchedule`: Karpenter replaces this node in the open window.";
     WRITTEN_BY = "noderotation.io/written-by", "NodePool, NodeClaim", "pass id", "The last writer during a rotation.";
     LAST_PASS = "noderotation.io/last-pass", "Lease", "JSON", "How the last pass ended, for `status`.";

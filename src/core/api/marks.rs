@@ -3,9 +3,17 @@
 
 use std::collections::BTreeMap;
 
+use chrono::SubsecRound;
 use serde::{Deserialize, Serialize};
 
-use crate::api::{keys, line::one_line, meta::Meta, state::Due, time::Time};
+use crate::api::{
+    karpenter::{DRIFTED, NodeClaim},
+    keys,
+    line::one_line,
+    meta::Meta,
+    state::Due,
+    time::Time,
+};
 
 /// The most NodeClaims in a record. All annotations of an object may have 256 KiB.
 pub const MOST: usize = 500;
@@ -27,6 +35,7 @@ pub struct Marks {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "Stored", into = "Stored")]
 pub struct Mark {
     pub uid: String,
     /// With [`Due::Drift`] the NodeClaim has no mark: Karpenter has a reason of its own.
@@ -34,21 +43,135 @@ pub struct Mark {
     pub at: Time,
     pub deadline: Option<Time>,
     /// Whether a placeholder was to launch a node for it. Each mark gets one at most.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub ordered: bool,
-    /// When Karpenter began its attempt.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub begun: Option<Time>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub deleted: Option<Time>,
-    /// Karpenter's reason for the attempt.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    pub is_prelaunched: bool,
+    /// When a pass first saw that a launch for it had failed.
+    pub launch_failed: Option<Time>,
+    pub phase: Phase,
+}
+
+/// `rotation/karpenter/phase.rs` has the transitions.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Phase {
+    /// It waits for Karpenter without a mark, and is not in flight.
+    Drifted,
+    Marked,
+    /// Karpenter brings the replacement.
+    Launching(Attempt),
+    Draining {
+        attempt: Attempt,
+        deleted: Time,
+    },
+}
+
+/// Karpenter's attempt to disrupt a node.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Attempt {
+    pub begun: Time,
+    /// Old versions of Karpenter name none.
     pub reason: Option<String>,
 }
 
+/// A [`Mark`] in the annotation.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Stored {
+    uid: String,
+    due: Due,
+    at: Time,
+    deadline: Option<Time>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    ordered: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    launch_failed: Option<Time>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    begun: Option<Time>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    deleted: Option<Time>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    reason: Option<String>,
+}
+
+impl From<Stored> for Mark {
+    fn from(Stored { uid, due, at, deadline, ordered, launch_failed, begun, deleted, reason }: Stored) -> Self {
+        let phase = match (begun, deleted) {
+            (Some(begun), Some(deleted)) => Phase::Draining { attempt: Attempt { begun, reason }, deleted },
+            (Some(begun), None) => Phase::Launching(Attempt { begun, reason }),
+            (None, _) => Phase::waiting(due),
+        };
+        Self { uid, due, at, deadline, is_prelaunched: ordered, launch_failed, phase }
+    }
+}
+
+impl From<Mark> for Stored {
+    fn from(Mark { uid, due, at, deadline, is_prelaunched, launch_failed, phase }: Mark) -> Self {
+        let begun = phase.attempt().map(|attempt| attempt.begun);
+        let reason = phase.attempt().and_then(|attempt| attempt.reason.clone());
+        Self { uid, due, at, deadline, ordered: is_prelaunched, launch_failed, begun, deleted: phase.deleted(), reason }
+    }
+}
+
+impl Attempt {
+    pub fn is_for_drift(&self) -> bool {
+        self.reason.as_deref() == Some(DRIFTED)
+    }
+
+    pub fn may_be_for_drift(&self) -> bool {
+        self.reason.is_none() || self.is_for_drift()
+    }
+}
+
+impl Phase {
+    fn waiting(due: Due) -> Self {
+        if due == Due::Drift { Self::Drifted } else { Self::Marked }
+    }
+
+    pub fn attempt(&self) -> Option<&Attempt> {
+        match self {
+            Self::Drifted | Self::Marked => None,
+            Self::Launching(attempt) | Self::Draining { attempt, .. } => Some(attempt),
+        }
+    }
+
+    pub fn deleted(&self) -> Option<Time> {
+        if let Self::Draining { deleted, .. } = self { Some(*deleted) } else { None }
+    }
+}
+
 impl Mark {
+    pub fn new(claim: &NodeClaim, due: Due, now: Time) -> Self {
+        Self {
+            uid: claim.metadata.uid.clone(),
+            due,
+            at: now.trunc_subsecs(0),
+            deadline: claim.deadline(),
+            is_prelaunched: false,
+            launch_failed: None,
+            phase: Phase::waiting(due),
+        }
+    }
+
+    /// Its phase before an attempt.
+    pub fn waiting(&self) -> Phase {
+        Phase::waiting(self.due)
+    }
+
+    /// The same in this phase. Without a mark, an attempt for another reason than drift changes nothing.
+    pub fn entering(&self, phase: Phase) -> Self {
+        let is_ours = self.due != Due::Drift || phase.attempt().is_some_and(Attempt::is_for_drift);
+        Self { phase: if is_ours { phase } else { Phase::Drifted }, uid: self.uid.clone(), ..*self }
+    }
+
+    /// The beginning of its phase.
+    pub fn since(&self) -> Time {
+        match &self.phase {
+            Phase::Drifted | Phase::Marked => self.launch_failed.unwrap_or(self.at),
+            Phase::Launching(attempt) => attempt.begun,
+            Phase::Draining { deleted, .. } => *deleted,
+        }
+    }
+
     pub fn is_in_flight(&self) -> bool {
-        self.due != Due::Drift || self.begun.is_some()
+        self.phase != Phase::Drifted
     }
 }
 
@@ -63,6 +186,15 @@ impl Marks {
     /// `None` if there is nothing to record.
     pub fn to_annotation(&self) -> Option<String> {
         serde_json::to_string(self).ok().filter(|_| *self != Self::default())
+    }
+
+    /// The entries whose NodeClaims got a mark.
+    pub fn marked(&self) -> impl Iterator<Item = &Mark> {
+        self.claims.values().filter(|mark| mark.due != Due::Drift)
+    }
+
+    pub fn prelaunched(&self) -> impl Iterator<Item = &String> {
+        self.claims.iter().filter(|(_, mark)| mark.is_prelaunched).map(|(name, _)| name)
     }
 
     pub fn in_flight(&self) -> usize {

@@ -23,15 +23,15 @@ pub enum ClaimWrite {
     NoteSurgeClaim {
         induced: String,
     },
-    MarkDraining {
+    SetDraining {
         from: &'static [State],
     },
     /// `failed` at the end of a rollback, with one retry more.
-    MarkFailed {
+    SetFailed {
         at: Time,
     },
     /// `expired`: somebody else deletes it.
-    MarkExpired {
+    SetExpired {
         from: &'static [State],
     },
     /// Forgets the rotation.
@@ -65,9 +65,9 @@ impl ClaimWrite {
         let words = match self {
             Self::BeginAttempt { .. } => "pending, with the start of the attempt",
             Self::NoteSurgeClaim { induced } => &format!("note that {induced} came for it"),
-            Self::MarkDraining { .. } => "draining",
-            Self::MarkFailed { .. } => "failed, one retry more",
-            Self::MarkExpired { .. } => "expired, if it is being deleted",
+            Self::SetDraining { .. } => "draining",
+            Self::SetFailed { .. } => "failed, one retry more",
+            Self::SetExpired { .. } => "expired, if it is being deleted",
             Self::Clear => "forget the rotation",
             Self::BackOff { .. } => "failed, so that other nodes go first",
             Self::Delete { .. } => "delete, so that it drains",
@@ -81,9 +81,9 @@ impl ClaimWrite {
     fn guards(&self) -> Vec<Guard<'_>> {
         match self {
             Self::BeginAttempt { from, .. } | Self::BackOff { from, .. } => vec![Guard::In(from), Guard::Staying],
-            Self::NoteSurgeClaim { .. } | Self::MarkFailed { .. } => vec![Guard::In(&[State::Pending])],
-            Self::MarkDraining { from } => vec![Guard::In(from)],
-            Self::MarkExpired { from } => vec![Guard::In(from), Guard::Deleting],
+            Self::NoteSurgeClaim { .. } | Self::SetFailed { .. } => vec![Guard::In(&[State::Pending])],
+            Self::SetDraining { from } => vec![Guard::In(from)],
+            Self::SetExpired { from } => vec![Guard::In(from), Guard::Deleting],
             Self::Clear => vec![Guard::Reversible],
             Self::Delete { uid } => vec![Guard::In(&[State::Draining]), Guard::Uid(uid)],
             Self::Reap { uid } => vec![Guard::Uid(uid)],
@@ -95,9 +95,9 @@ impl ClaimWrite {
     /// Whether a repeated request finds its own write, after which the guards need not hold.
     fn is_done(&self, claim: &Meta, pass: &str) -> bool {
         match self {
-            Self::MarkDraining { .. } => State::of(claim) == State::Draining,
-            Self::MarkFailed { .. } | Self::BackOff { .. } => State::of(claim) == State::Failed && claim.is_signed(pass),
-            Self::MarkExpired { .. } => State::of(claim) == State::Expired,
+            Self::SetDraining { .. } => State::of(claim) == State::Draining,
+            Self::SetFailed { .. } | Self::BackOff { .. } => State::of(claim) == State::Failed && claim.is_signed(pass),
+            Self::SetExpired { .. } => State::of(claim) == State::Expired,
             Self::Delete { uid } | Self::Reap { uid } => claim.uid == *uid && claim.is_deleting(),
             Self::BeginAttempt { .. } | Self::NoteSurgeClaim { .. } | Self::Clear | Self::Unmark { .. } => false,
             Self::Mark { .. } => claim.annotation(keys::HASH) == Some(marks::HASH),
@@ -116,10 +116,10 @@ impl ClaimWrite {
             Self::BeginAttempt { at, .. } => return begin(claim, *at, patch),
             Self::NoteSurgeClaim { induced } if claim.annotation(keys::SURGE_CLAIM) == Some(induced) => return Verdict::Already,
             Self::NoteSurgeClaim { induced } => patch.set(keys::SURGE_CLAIM, induced),
-            Self::MarkDraining { .. } => patch.set(keys::STATE, State::Draining.as_str()),
-            Self::MarkFailed { at } => end_attempt(claim, failed(patch, *at)).set(keys::RETRY_COUNT, next_retry_count(claim).to_string()),
+            Self::SetDraining { .. } => patch.set(keys::STATE, State::Draining.as_str()),
+            Self::SetFailed { at } => end_attempt(claim, failed(patch, *at)).set(keys::RETRY_COUNT, next_retry_count(claim).to_string()),
             Self::BackOff { at, .. } => end_attempt(claim, failed(patch, *at)),
-            Self::MarkExpired { .. } => end_attempt(claim, patch.set(keys::STATE, State::Expired.as_str())),
+            Self::SetExpired { .. } => end_attempt(claim, patch.set(keys::STATE, State::Expired.as_str())),
             Self::Clear => Patch::of(claim).clear_all(claim, &[keys::STATE, keys::STARTED_AT, keys::SURGE_CLAIM, keys::WRITTEN_BY]),
             Self::Delete { uid } | Self::Reap { uid } => return Verdict::Delete { uid: uid.clone() },
             Self::Mark { hash } => {

@@ -10,11 +10,11 @@ use crate::api::{karpenter::Node, keys, meta::Meta};
 
 #[derive(Debug, Clone, PartialEq)]
 pub enum NodeWrite {
-    Freeze {
+    Protect {
         claim: String,
     },
     /// Protects it, and cordons it unless it is cordoned.
-    Hold {
+    Cordon {
         claim: String,
     },
     /// Removes the marks, the cordon and the protection of this owner.
@@ -36,14 +36,16 @@ pub enum Owner {
 }
 
 const TRUE: &str = "true";
+/// The value of [`keys::MARKED`] on a Node that has only our taint. With it, one list finds all Nodes with something of ours.
+const ONLY_TAINTED: &str = "due";
 /// The annotations of this program on a Node.
 const MARKS: [&str; 4] = [keys::SURGE_FOR, keys::DO_NOT_DISRUPT_OWNED, keys::DO_NOT_DISRUPT_WAS, keys::CORDONED];
 
 impl NodeWrite {
     pub(super) fn words(&self, node: &str) -> (String, String) {
         let (words, condition) = match self {
-            Self::Freeze { claim } => ("protect from voluntary disruption", format!("it belongs to no rotation but that of {claim}")),
-            Self::Hold { claim } => (
+            Self::Protect { claim } => ("protect from voluntary disruption", format!("it belongs to no rotation but that of {claim}")),
+            Self::Cordon { claim } => (
                 "protect from voluntary disruption, and cordon unless it is cordoned",
                 format!("it belongs to no rotation but that of {claim}"),
             ),
@@ -56,8 +58,8 @@ impl NodeWrite {
 
     pub(super) fn judge(&self, node: &Node) -> Verdict {
         match self {
-            Self::Freeze { claim } => belongs_to(&node.metadata, claim).unwrap_or_else(|| freeze(node, claim).into()),
-            Self::Hold { claim } => belongs_to(&node.metadata, claim).unwrap_or_else(|| hold(node, claim).into()),
+            Self::Protect { claim } => belongs_to(&node.metadata, claim).unwrap_or_else(|| protect(node, claim).into()),
+            Self::Cordon { claim } => belongs_to(&node.metadata, claim).unwrap_or_else(|| cordon(node, claim).into()),
             Self::Restore { owner } => restore(node, owner),
             Self::Taint { is_due } => taint(node, *is_due),
         }
@@ -65,7 +67,11 @@ impl NodeWrite {
 }
 
 pub fn is_marked(node: &Meta) -> bool {
-    node.annotations.keys().any(|key| MARKS.contains(&key.as_str())) || node.label(keys::MARKED).is_some()
+    node.annotations.keys().any(|key| MARKS.contains(&key.as_str())) || node.label(keys::MARKED) == Some(TRUE)
+}
+
+pub fn is_tainted(node: &Meta) -> bool {
+    node.label(keys::DUE).is_some() || node.label(keys::MARKED) == Some(ONLY_TAINTED)
 }
 
 fn belongs_to(meta: &Meta, claim: &str) -> Option<Verdict> {
@@ -75,7 +81,7 @@ fn belongs_to(meta: &Meta, claim: &str) -> Option<Verdict> {
     }
 }
 
-fn freeze(node: &Node, claim: &str) -> Patch {
+fn protect(node: &Node, claim: &str) -> Patch {
     let meta = &node.metadata;
     let mut patch = Patch::of(meta).note(meta, keys::SURGE_FOR, Some(claim.into()));
     if meta.label(keys::MARKED) != Some(TRUE) {
@@ -92,14 +98,15 @@ fn freeze(node: &Node, claim: &str) -> Patch {
     }
 }
 
-fn hold(node: &Node, claim: &str) -> Patch {
-    let patch = freeze(node, claim);
+fn cordon(node: &Node, claim: &str) -> Patch {
+    let patch = protect(node, claim);
     if node.spec.unschedulable { patch } else { patch.set(keys::CORDONED, TRUE).cordon(true) }
 }
 
 fn taint(node: &Node, is_due: bool) -> Verdict {
     let (ours, mut taints): (Vec<_>, Vec<_>) = node.spec.taints.iter().cloned().partition(|taint| taint.key == keys::DUE);
-    if [!ours.is_empty(), node.metadata.label(keys::DUE).is_some()] == [is_due; 2] {
+    let meta = &node.metadata;
+    if ours.is_empty() != is_due && is_tainted(meta) == is_due {
         return Verdict::Already;
     }
     taints.extend(is_due.then(|| Taint {
@@ -108,7 +115,11 @@ fn taint(node: &Node, is_due: bool) -> Verdict {
         effect: "PreferNoSchedule".into(),
         time_added: None,
     }));
-    Patch::of(&node.metadata).label(keys::DUE, is_due.then_some(TRUE)).taints(taints).into()
+    let patch = Patch::of(meta).label(keys::DUE, is_due.then_some(TRUE)).taints(taints);
+    if meta.label(keys::MARKED) == Some(TRUE) {
+        return patch.into();
+    }
+    patch.label(keys::MARKED, is_due.then_some(ONLY_TAINTED)).into()
 }
 
 fn restore(node: &Node, owner: &Owner) -> Verdict {
@@ -135,7 +146,7 @@ fn restore(node: &Node, owner: &Owner) -> Verdict {
         patch = patch.cordon(false);
     }
     if meta.label(keys::MARKED).is_some() {
-        patch = patch.label(keys::MARKED, None);
+        patch = patch.label(keys::MARKED, is_tainted(meta).then_some(ONLY_TAINTED));
     }
     patch.into()
 }

@@ -94,9 +94,10 @@ impl Record {
             patch = patch.clear(keys::ABORT);
         }
         for (ended, mark) in &self.outcomes {
-            let wait =
-                mark.deleted.zip(if mark.due == Due::Drift { mark.begun } else { Some(mark.at) }).map(|(deleted, start)| deleted - start);
-            patch = count(meta, patch, &mut totals, *ended, (wait, mark.deleted), self.at);
+            let deleted = mark.phase.deleted();
+            let started = if mark.due == Due::Drift { mark.phase.attempt().map(|attempt| attempt.begun) } else { Some(mark.at) };
+            let wait = deleted.zip(started).map(|(deleted, started)| deleted - started);
+            patch = count(meta, patch, &mut totals, *ended, (wait, deleted), self.at);
             if *ended == Ended::Failure {
                 patch = patch.set(keys::LAST_FAILURE_AT, to_annotation(self.at));
             }

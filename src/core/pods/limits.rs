@@ -9,9 +9,6 @@ use super::{
 };
 use crate::api::pod::Pod;
 
-/// Ends the reason of a fact that failed because of a tenant's objects. Such a fact doesn't fail the pass.
-pub const LEFT_OUT: &str = "(the list is left out)";
-
 /// Of one Pod: node selector, required affinity, topology spread and PersistentVolumeClaims.
 const TERMS_OF_A_POD: usize = 100;
 /// Of all Pods of a node: the same, with their values, tolerations, containers and host ports.

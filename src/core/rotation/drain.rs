@@ -1,10 +1,12 @@
 //! Watches a drain. Nothing is forced; the Pods that block are named.
 
+use chrono::TimeDelta;
+
 use crate::{
     api::{
         events::Reason,
         karpenter::NodeClaim,
-        time::{format_duration, later, to_annotation},
+        time::{Time, format_duration, later, to_annotation},
     },
     pods::{
         blockers::{self, Blockers},
@@ -12,27 +14,27 @@ use crate::{
     },
     policy::Way,
     rotation::{
+        context::PoolContext,
         held::budgets,
-        scene::Scene,
-        step::{Drain, Move},
+        step::{Action, Awaited, Command, Drain, Wait},
     },
     view::Missing,
 };
 
-pub fn watch(scene: &Scene<'_>, claim: &NodeClaim) -> Result<Move, Missing> {
+pub fn watch(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command, Missing> {
     let name = &claim.metadata.name;
-    let mut next = Move::new("await-drain", "");
-    let Some(since) = claim.metadata.deletion_timestamp.filter(|_| scene.policy.is_some()) else {
+    let mut next = Command::new(Action::AwaitDrain, "");
+    let Some(since) = claim.metadata.deletion_timestamp.filter(|_| context.policy.is_some()) else {
         return Ok(next.waiting(format!("NodeClaim {name} drains")));
     };
-    let derivation = scene.rules().derivation(claim);
-    let elapsed = scene.now - since;
+    let derivation = context.rules().derivation(claim);
+    let elapsed = context.now - since;
     let (estimate, bound) = (derivation.drain_estimate, derivation.drain_bound);
     if elapsed <= estimate {
-        next.wake_at = Some(later(since, estimate + chrono::TimeDelta::seconds(1)));
+        next.wait = wait(context, claim, since);
         return Ok(next.waiting(format!("NodeClaim {name} drains since {}", to_annotation(since))));
     }
-    let found = blockers(scene, claim).or_else(|missing| scene.view.failure(missing).map(unjudged))?;
+    let found = blockers(context, claim).or_else(|missing| context.view.failure(missing).map(unjudged))?;
     let blockers = &found.summary;
     // With other blockers it is another condition, which is told anew.
     let subject = format!("{name}: {blockers}");
@@ -42,32 +44,44 @@ pub fn watch(scene: &Scene<'_>, claim: &NodeClaim) -> Result<Move, Missing> {
     };
     let drains =
         format!("NodeClaim {name} drains for {} (estimate {}): {blockers}. {forced}.", format_duration(elapsed), format_duration(estimate));
-    next.tell(scene.notice(Reason::DrainBlocked, drains.clone()).on(&subject));
+    next.events.push(context.notice(Reason::DrainBlocked, drains.clone()).on(&subject));
     next.drain = Drain::Blocked;
     if elapsed > bound {
-        let pool = if scene.settings().by == Way::Karpenter { "It takes up a place of atOnce" } else { "The gate stays held" };
+        let pool = if context.settings().by == Way::Karpenter { "It takes up a place of atOnce" } else { "The gate stays held" };
         let stuck = format!(
             "NodeClaim {name} drains for {}, past its bound {}: {blockers}. {pool}; nothing is forced.",
             format_duration(elapsed),
             format_duration(bound)
         );
-        next.tell(scene.notice(Reason::DrainStuck, stuck).on(&subject));
+        next.events.push(context.notice(Reason::DrainStuck, stuck).on(&subject));
         next.drain = Drain::Stuck;
     } else {
-        next.wake_at = Some(later(since, bound + chrono::TimeDelta::seconds(1)));
+        next.wait = Wait::until(past(since, bound));
     }
     Ok(next.waiting(drains.replace(blockers, &found.all())))
 }
 
-fn blockers(scene: &Scene<'_>, claim: &NodeClaim) -> Result<Blockers, Missing> {
+/// The wait for a drain that began then, and goes as expected.
+pub fn wait(context: &PoolContext<'_>, claim: &NodeClaim, since: Time) -> Wait {
+    let derivation = context.rules().derivation(claim);
+    let on = Awaited::Drain { claim: claim.metadata.name.clone(), stuck_at: past(since, derivation.drain_bound) };
+    Wait { until: Some(past(since, derivation.drain_estimate)), on }
+}
+
+/// The first second after a span.
+fn past(since: Time, span: TimeDelta) -> Time {
+    later(since, span + TimeDelta::seconds(1))
+}
+
+fn blockers(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Blockers, Missing> {
     let pods = match claim.node() {
-        Some(node) => scene.view.pods_on(node)?,
+        Some(node) => context.view.pods_on(node)?,
         None => &[],
     };
-    budgets(scene, &blockers::namespaces(pods, scene.now))?;
-    let budgets = &scene.view.facts.budgets;
+    budgets(context, &blockers::namespaces(pods, context.now))?;
+    let budgets = &context.view.facts.budgets;
     let excess = limits::of_budgets(pods, |pod| blockers::beside(pod, budgets));
-    Ok(excess.map_or_else(|| blockers::blockers(pods, budgets, claim, scene.now), unjudged))
+    Ok(excess.map_or_else(|| blockers::blockers(pods, budgets, claim, context.now), unjudged))
 }
 
 fn unjudged(why: String) -> Blockers {

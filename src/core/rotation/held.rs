@@ -3,26 +3,33 @@
 
 use std::collections::BTreeSet;
 
+use chrono::TimeDelta;
+use k8s_openapi::api::policy::v1::PodDisruptionBudget;
+
 use super::{
+    context::{LookAhead, PoolContext},
     losses,
     notice::Notice,
-    scene::{LookAhead, Scene},
-    step::{Assessment, Move},
+    skip::{Cause, Skip},
     volumes,
 };
 use crate::{
     api::{
         events::Reason,
-        karpenter::NodeClaim,
-        time::{Time, later, to_annotation},
+        karpenter::{NodeClaim, NodePool},
+        keys,
+        marks::Marks,
+        time::{Time, from_api, later, to_annotation},
     },
-    candidates::Bucket,
+    candidates::Census,
     pods::{blockers, fit, is_placeholder, limits, pod_name, template},
-    view::Missing,
+    view::{Missing, Unread},
 };
 
 /// The facts of so many candidates are read at once.
 pub const TOGETHER: usize = 20;
+/// Moved Pods may still be starting for this long after their drain.
+const STARTING: TimeDelta = TimeDelta::minutes(5);
 
 /// Something that keeps a node from being drained now.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -44,114 +51,160 @@ pub enum By {
 }
 
 /// The hold on a claim's node.
-pub fn hold(scene: &Scene<'_>, claim: &NodeClaim) -> Result<Option<Hold>, Missing> {
+pub fn hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Hold>, Missing> {
     // A claim without a Node has no Pods.
     let Some(node) = claim.node() else { return Ok(None) };
-    judge(scene, node).or_else(|missing| {
-        let why = scene.view.failure(missing)?;
-        Ok(Some(Hold { by: if why.ends_with(limits::LEFT_OUT) { By::Limit } else { By::Failure }, why }))
+    judge(context, node).or_else(|missing| {
+        let (need, unread) = context.view.unread(missing)?;
+        let by = match unread {
+            Unread::OverLimit(_) => By::Limit,
+            Unread::Failed(_) => By::Failure,
+        };
+        Ok(Some(Hold { by, why: format!("{need}: {unread}") }))
     })
 }
 
-fn judge(scene: &Scene<'_>, node: &str) -> Result<Option<Hold>, Missing> {
-    let (pods, all) = (scene.view.pods_on(node)?, &scene.view.facts.budgets);
+fn judge(context: &PoolContext<'_>, node: &str) -> Result<Option<Hold>, Missing> {
+    let (pods, all) = (context.view.pods_on(node)?, &context.view.facts.budgets);
     let beyond = |why| Ok(Some(Hold { why, by: By::Limit }));
     if let Some(why) = limits::of_pods(pods) {
         return beyond(why);
     }
     let namespaces: BTreeSet<&str> = pods.iter().map(|pod| pod.metadata.namespace.as_str()).collect();
-    Missing::both(budgets(scene, &namespaces), Missing::all(pods.iter().map(|pod| volumes::local(scene, pod))))?;
+    Missing::both(budgets(context, &namespaces), Missing::all(pods.iter().map(|pod| volumes::local(context, pod))))?;
     if let Some(why) = limits::of_budgets(pods, |pod| blockers::beside(pod, all)) {
         return beyond(why);
     }
     // A placeholder is protected, too, but its rotation removes it.
-    let others = pods.iter().filter(|pod| !is_placeholder(pod, &scene.config.placeholder.namespace));
-    let holding = blockers::holding(others, all, |pod| volumes::local(scene, pod).ok()?, scene.now);
+    let others = pods.iter().filter(|pod| !is_placeholder(pod, &context.config.placeholder.namespace));
+    let holding = blockers::holding(others, all, |pod| volumes::local(context, pod).ok()?, context.now);
     Ok(holding.map(|(why, all_end)| Hold { why, by: if all_end { By::Work } else { By::Protection } }))
 }
 
 /// The hold that forbids the deletion of a claim now. Every deletion of an old NodeClaim asks for it.
-pub fn veto(scene: &Scene<'_>, claim: &NodeClaim) -> Result<Option<Hold>, Missing> {
-    Ok(hold(scene, claim)?.filter(|hold| !(may_start(scene, claim, hold) && drain_ends(claim, hold))))
+pub fn veto(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Hold>, Missing> {
+    Ok(hold(context, claim)?.filter(|hold| !(may_start(context, claim, hold) && drain_ends(claim, hold))))
 }
 
 /// Leaves a node alone if no new node of the pool could take one of its Pods.
-pub fn irreplaceable(scene: &Scene<'_>, claim: &NodeClaim) -> Result<Option<Move>, Missing> {
+pub fn irreplaceable(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Skip>, Missing> {
     let (name, node) = (&claim.metadata.name, claim.node().unwrap_or_default());
-    let (Some(node), pods) = Missing::both(scene.view.node(node), scene.view.pods_on(node))? else { return Ok(None) };
+    let (Some(node), pods) = Missing::both(context.view.node(node), context.view.pods_on(node))? else { return Ok(None) };
     let moving = fit::moving(pods, claim, node).into_iter();
-    let refused = moving.filter_map(|pod| template::refusal(pod, scene.pool, Some(claim)).map(|why| (pod_name(pod), why))).min();
+    let refused = moving.filter_map(|pod| template::refusal(pod, context.pool, Some(claim)).map(|why| (pod_name(pod), why))).min();
     Ok(refused.map(|(pod, why)| {
         let message = format!(
             "NodeClaim {name} is not replaced, because no new node of the pool could take Pod {pod}: it {why}. Change the Pod, or move it \
              to another pool. Other nodes go first."
         );
-        Move::passing(scene.notice(Reason::PodFitsNoNewNode, message).on(name), Bucket::Held)
+        Skip::with_event(Cause::Held, context.notice(Reason::PodFitsNoNewNode, message).on(name))
     }))
 }
 
 /// The first candidates, each with its hold.
-fn holds<'a>(scene: &Scene<'a>, seen: &Assessment) -> Result<Vec<(&'a NodeClaim, Option<Hold>)>, Missing> {
-    let claims = seen.candidates.iter().take(TOGETHER).filter_map(|candidate| scene.claim(&candidate.claim));
-    Missing::all(claims.map(|claim| hold(scene, claim).map(|hold| (claim, hold))))
+fn holds<'a>(context: &PoolContext<'a>) -> Result<Vec<(&'a NodeClaim, Option<Hold>)>, Missing> {
+    let claims = context.candidates().iter().take(TOGETHER).filter_map(|candidate| context.claim(&candidate.claim));
+    Missing::all(claims.map(|claim| hold(context, claim).map(|hold| (claim, hold))))
 }
 
 /// Whether something holds each claim that is due.
-pub fn are_all(scene: &Scene<'_>, seen: &Assessment) -> Result<bool, Missing> {
-    if seen.outstanding.len() > seen.candidates.len() || seen.candidates.len() > TOGETHER {
+pub fn are_all(context: &PoolContext<'_>, census: &Census) -> Result<bool, Missing> {
+    if census.outstanding.len() > census.candidates.len() || census.candidates.len() > TOGETHER {
         return Ok(false);
     }
-    Ok(holds(scene, seen)?.iter().all(|(_, hold)| hold.is_some()))
+    Ok(holds(context)?.iter().all(|(_, hold)| hold.is_some()))
 }
 
-/// Tells about the next candidates, which this move has not looked at.
-pub fn look_ahead(scene: &Scene<'_>, seen: &Assessment, next: &mut Move) -> Result<(), Missing> {
-    let is_asked = match &scene.config.look_ahead {
+/// The discoveries about the next candidates, for people who ask.
+#[derive(Default)]
+pub struct Preview {
+    pub skipped: Vec<Skip>,
+    pub events: Vec<Notice>,
+}
+
+pub fn preview(context: &PoolContext<'_>) -> Result<Preview, Missing> {
+    let mut preview = Preview::default();
+    let is_asked = match &context.config.look_ahead {
         LookAhead::Nowhere => false,
-        LookAhead::In(pool) => pool == scene.name(),
+        LookAhead::In(pool) => pool == context.name(),
         LookAhead::Everywhere => true,
     };
-    if is_asked {
-        let passed = holds(scene, seen)?.into_iter().map(|(claim, hold)| match hold {
-            Some(hold) => Ok(Move { error: None, ..passing(scene, claim, &hold) }),
-            None => {
-                Ok(irreplaceable(scene, claim)?.unwrap_or_else(|| Move { conditions: losses::notices(scene, claim), ..Move::default() }))
-            }
-        });
-        Missing::all(passed)?.into_iter().for_each(|passed| next.absorb(passed));
+    if !is_asked {
+        return Ok(preview);
     }
-    Ok(())
+    let judged = holds(context)?.into_iter().map(|(claim, hold)| match hold {
+        Some(hold) => Ok((claim, Some(skip(context, claim, &hold)))),
+        None => Ok((claim, irreplaceable(context, claim)?)),
+    });
+    for (claim, skip) in Missing::all(judged)? {
+        match skip {
+            Some(skip) => preview.skipped.push(skip),
+            None => preview.events.extend(losses::notices(context, claim)),
+        }
+    }
+    Ok(preview)
 }
 
-/// Leaves a held node out, and tells why.
-pub fn passing(scene: &Scene<'_>, claim: &NodeClaim, hold: &Hold) -> Move {
-    Move { error: (hold.by == By::Failure).then(|| hold.why.clone()), ..Move::passing(notice(scene, claim, hold), Bucket::Held) }
+/// Leaves a held node out.
+pub fn skip(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Hold) -> Skip {
+    if is_by_our_drains(context, claim, hold) {
+        return Skip::LATER;
+    }
+    let cause = if hold.by == By::Failure { Cause::Unreadable } else { Cause::Held };
+    Skip { cause, why: hold.why.clone(), event: Some(notice(context, claim, hold)) }
 }
 
 /// Makes sure that the budgets of these namespaces are known.
-pub fn budgets(scene: &Scene<'_>, namespaces: &BTreeSet<&str>) -> Result<(), Missing> {
-    Missing::all(namespaces.iter().map(|namespace| scene.view.budgets_in(namespace))).map(drop)
+pub fn budgets(context: &PoolContext<'_>, namespaces: &BTreeSet<&str>) -> Result<(), Missing> {
+    Missing::all(namespaces.iter().map(|namespace| context.view.budgets_in(namespace))).map(drop)
 }
 
 /// Whether a held node gets its turn all the same: at its last chance, or if an operator asked for it.
-pub fn may_start(scene: &Scene<'_>, claim: &NodeClaim, hold: &Hold) -> bool {
-    matches!(hold.by, By::Work | By::Protection) && (is_last_chance(scene, claim) || scene.rules().is_asked_for(claim))
+pub fn may_start(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Hold) -> bool {
+    matches!(hold.by, By::Work | By::Protection) && (is_last_chance(context, claim) || context.rules().is_asked_for(claim))
 }
 
-pub fn is_last_chance(scene: &Scene<'_>, claim: &NodeClaim) -> bool {
-    last_chance(scene, claim).is_some_and(|last| last <= scene.now)
+pub fn is_last_chance(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
+    last_chance(context, claim).is_some_and(|last| last <= context.now)
 }
 
 /// Whether only budgets hold a judged node, which allow a disruption as soon as their Pods are healthy again.
-pub fn is_passing(scene: &Scene<'_>, claim: &NodeClaim, hold: &Hold) -> bool {
-    let pods = scene.view.pods_on(claim.node().unwrap_or_default()).unwrap_or_default();
-    let budgets =
-        pods.iter().flat_map(|pod| blockers::beside(pod, &scene.view.facts.budgets).iter().filter(|budget| blockers::selects(budget, pod)));
-    matches!(hold.by, By::Work | By::Protection)
-        && budgets
-            .map(|budget| budget.status.as_ref())
-            .all(|status| status.is_some_and(|status| status.expected_pods > status.desired_healthy))
-        && blockers::holding(pods.iter(), &Default::default(), |pod| volumes::local(scene, pod).ok()?, scene.now).is_none()
+pub fn is_passing(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Hold) -> bool {
+    let pods = context.view.pods_on(claim.node().unwrap_or_default()).unwrap_or_default();
+    let can_allow =
+        |budget: &PodDisruptionBudget| budget.status.as_ref().is_some_and(|status| status.expected_pods > status.desired_healthy);
+    let other_holds = || blockers::holding(pods.iter(), &Default::default(), |pod| volumes::local(context, pod).ok()?, context.now);
+    matches!(hold.by, By::Work | By::Protection) && budgets_of(context, claim).all(can_allow) && other_holds().is_none()
+}
+
+/// Whether our own drains, in any pool, use up the budgets that hold a node. Nobody needs a warning about that.
+pub fn is_by_our_drains(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Hold) -> bool {
+    let recently = later(context.now, -context.settings().ready_timeout);
+    let is_used_up_for_long = |budget: &PodDisruptionBudget| {
+        let mut conditions = budget.status.iter().flat_map(|status| status.conditions.iter().flatten());
+        let used_up = conditions.find(|condition| condition.type_ == "DisruptionAllowed" && condition.status == "False");
+        used_up.is_some_and(|condition| from_api(&condition.last_transition_time) < recently)
+    };
+    is_passing(context, claim, hold)
+        && !budgets_of(context, claim).any(is_used_up_for_long)
+        && context.view.pools.values().any(|pool| has_moved_pods(context, pool))
+}
+
+/// Whether a node of the pool drains for a rotation, or has just done so.
+fn has_moved_pods(context: &PoolContext<'_>, pool: &NodePool) -> bool {
+    let pool = &pool.metadata;
+    let just_now = later(context.now, -STARTING)..=context.horizon();
+    let is_going = |name: &String| context.view.claims.get(name).is_none_or(|claim| claim.metadata.is_deleting());
+    pool.annotation(keys::ACTIVE_ROTATION_STATE).is_some()
+        || pool.stamp(keys::LAST_ROTATION_AT).time().is_some_and(|at| just_now.contains(&at))
+        || Marks::of(pool).is_some_and(|marks| marks.claims.keys().any(is_going))
+}
+
+/// The budgets of the Pods on a judged node.
+fn budgets_of<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> impl Iterator<Item = &'a PodDisruptionBudget> {
+    let view = context.view;
+    let pods = view.pods_on(claim.node().unwrap_or_default()).unwrap_or_default();
+    pods.iter().flat_map(|pod| blockers::beside(pod, &view.facts.budgets).iter().filter(|budget| blockers::selects(budget, pod)))
 }
 
 /// Whether a drain would end even if nobody lifts the hold.
@@ -161,25 +214,25 @@ pub fn drain_ends(claim: &NodeClaim, hold: &Hold) -> bool {
 
 /// The beginning of the last window in which a rotation can end before the claim's deadline; `None` if it has no
 /// deadline.
-fn last_chance(scene: &Scene<'_>, claim: &NodeClaim) -> Option<Time> {
-    let latest = scene.rules().latest_start(claim)?;
-    if scene.schedule.always_open {
-        return Some(later(latest, -scene.config.cadence));
+fn last_chance(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Time> {
+    let latest = context.rules().latest_start(claim)?;
+    if context.schedule.always_open {
+        return Some(later(latest, -context.config.cadence));
     }
-    let mut last = scene.now;
-    while let Some(next) = scene.schedule.next_start(last).filter(|next| *next <= latest) {
+    let mut last = context.now;
+    while let Some(next) = context.schedule.next_start(last).filter(|next| *next <= latest) {
         last = next;
     }
     Some(last)
 }
 
 /// Tells that the node waits, with the remedy.
-pub fn notice(scene: &Scene<'_>, claim: &NodeClaim, hold: &Hold) -> Notice {
+pub fn notice(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Hold) -> Notice {
     let (name, why) = (&claim.metadata.name, &hold.why);
     if matches!(hold.by, By::Limit | By::Failure) {
         let message =
             format!("The node of NodeClaim {name} can't be judged: {why}. It is not replaced until that changes. Other nodes go first.");
-        return scene.notice(Reason::NodeUnjudged, message).on(name);
+        return context.notice(Reason::NodeUnjudged, message).on(name);
     }
     let (then, remedy) = match (claim.spec.grace(), hold.by) {
         (Some(_), _) => ("replaced", ""),
@@ -188,8 +241,8 @@ pub fn notice(scene: &Scene<'_>, claim: &NodeClaim, hold: &Hold) -> Notice {
             ("cordoned", " It is drained as soon as nothing holds it: add a replica, let the budget allow a disruption, or move the Pod.")
         }
     };
-    let last = last_chance(scene, claim).filter(|last| *last > scene.now);
+    let last = last_chance(context, claim).filter(|last| *last > context.now);
     let last = last.map(|last| format!("; it is {then} from {} on", to_annotation(last))).unwrap_or_default();
     let message = format!("The node of NodeClaim {name} can't be drained now: {why}. Other nodes go first{last}.{remedy}");
-    scene.notice(Reason::NodeHeld, message).on(name)
+    context.notice(Reason::NodeHeld, message).on(name)
 }

@@ -1,21 +1,22 @@
 //! Replacement by Karpenter: many nodes of a pool at a time. A NodeClaim with another hash than its NodePool is
 //! `Drifted`. Karpenter launches nodes for its Pods, waits until they are initialized, and drains it.
 //!
-//! ```text
-//!           start            Karpenter begins           it deletes             claim gone
-//!  (none) ────────► marked ──────────────────► begun ─────────────► draining ────────────► success, expired or neither
-//!                     │                          └─ it gives up ─► failure
-//!                     └─ a gate closes, the node is held, readyTimeout, no answer ─► taken back
-//! ```
-//!
-//! [`start`] marks NodeClaims, [`follow`] keeps their record on the NodePool, and [`taints`] keeps moving Pods off
-//! the nodes that are next.
+//! | File | Job |
+//! |---|---|
+//! | [`phase`] | The state machine of one NodeClaim |
+//! | [`limits`] | Whether the pool may have marks now, and how many |
+//! | `mark` | The writes that mark NodeClaims, and take marks back |
+//! | `follow` | The bookkeeping of a pass: marks that may not stay, and the record on the NodePool |
+//! | `prelaunch` | Placeholders for marks that queue |
+//! | `taints` | Keeps moving Pods off the nodes that are next |
 
 mod follow;
+pub mod limits;
+mod mark;
 mod outcome;
-mod room;
-mod start;
+pub mod phase;
+mod prelaunch;
 mod taints;
 
 pub use follow::{Followed, follow};
-pub use start::next;
+pub use mark::start;

@@ -3,7 +3,7 @@
 
 use chrono::TimeDelta;
 
-use super::{notice::Notice, scene::Scene};
+use super::{context::PoolContext, notice::Notice};
 use crate::{
     api::{events::Reason, karpenter::NodeClaim, line::first_of, pod::Pod, time::format_duration},
     pods::{blockers::is_waited_for, is_ownerless, is_placeholder, pod_name},
@@ -13,17 +13,17 @@ use crate::{
 const NAMED: usize = 5;
 
 /// The warnings about a claim whose Pods were read.
-pub fn notices(scene: &Scene<'_>, claim: &NodeClaim) -> Vec<Notice> {
+pub fn notices(context: &PoolContext<'_>, claim: &NodeClaim) -> Vec<Notice> {
     let name = &claim.metadata.name;
-    let pods = scene.view.pods_on(claim.node().unwrap_or_default()).unwrap_or_default().iter();
+    let pods = context.view.pods_on(claim.node().unwrap_or_default()).unwrap_or_default().iter();
     let evicted = pods.filter(|pod| {
-        is_waited_for(pod, scene.now) && !pod.metadata.is_deleting() && !is_placeholder(pod, &scene.config.placeholder.namespace)
+        is_waited_for(pod, context.now) && !pod.metadata.is_deleting() && !is_placeholder(pod, &context.config.placeholder.namespace)
     });
     let lost = list(evicted.clone().filter(|pod| is_ownerless(pod)).map(pod_name)).map(|pods| {
         let message = format!(
             "The drain of NodeClaim {name} ends Pods that have no owner, and nobody creates them anew: {pods}. Run them by a Deployment or a Job."
         );
-        scene.notice(Reason::PodNotRecreated, message).on(name)
+        context.notice(Reason::PodNotRecreated, message).on(name)
     });
     let hurried = claim.spec.grace().and_then(|grace| {
         let slow = |pod: &Pod| {
@@ -35,7 +35,7 @@ pub fn notices(scene: &Scene<'_>, claim: &NodeClaim) -> Vec<Notice> {
             "NodeClaim {name} has terminationGracePeriod {grace}, and these Pods may take at least as long to stop: {pods}. Karpenter deletes \
              them all when the drain begins, past their PodDisruptionBudgets. Set their terminationGracePeriodSeconds well below {grace}."
         );
-        Some(scene.notice(Reason::PodGraceTooLong, message).on(name))
+        Some(context.notice(Reason::PodGraceTooLong, message).on(name))
     });
     lost.into_iter().chain(hurried).collect()
 }

@@ -1,4 +1,4 @@
-//! Replacement by placeholder: one node of a pool at a time. [`start`] begins a rotation; this is its state machine.
+//! Replacement by placeholder: one node of a pool at a time. `start` begins a rotation; this is its state machine.
 //!
 //! ```text
 //!           start              surge Ready               claim gone
@@ -28,11 +28,13 @@
 //! | | `failed` | [`failed::release`] |
 //! | | `expired` | [`expired::clean_up`] |
 //!
-//! No anchor refers to leftovers of passes that died: [`sweep()`] removes them before anything else.
+//! No anchor refers to leftovers of passes that died: the sweep removes them before anything else.
 
 use super::{
-    scene::Scene,
-    step::{Assessment, GateCode, Move},
+    context::PoolContext,
+    state::PoolState,
+    step::{Action, Command, GateCode},
+    surge::pod::placeholder_of,
 };
 use crate::{
     api::{keys, state::State},
@@ -40,8 +42,6 @@ use crate::{
     view::Missing,
 };
 
-mod affinity;
-pub mod ahead;
 mod attempt;
 mod draining;
 mod ending;
@@ -50,56 +50,54 @@ mod failed;
 mod fallback;
 pub mod flight;
 mod gone;
-pub mod mutation;
 mod pending;
-pub mod pod;
 pub mod ready;
-mod rehearsal;
 mod replacement;
-pub mod request;
 mod rollback;
-pub(super) mod shortage;
 mod start;
-mod sweep;
 mod ungoverned;
 
-pub use start::start;
-pub use sweep::sweep;
+pub(super) use start::start;
 
 /// The table above: the first row that fits the rotation of the NodeClaim with this name.
-pub fn next(scene: &Scene<'_>, seen: &Assessment, name: &str) -> Result<Move, Missing> {
+pub(super) fn next(context: &PoolContext<'_>, state: &PoolState, name: &str) -> Result<Command, Missing> {
     // A drain without a surge can't be taken back, so it needs no policy.
-    let is_fallback = scene.pool.metadata.annotation(keys::ROTATION_MODE) == Some(keys::MODE_FORCEFUL_FALLBACK);
-    let is_ungoverned = scene.policy.is_none() && !is_fallback;
-    let claim = match scene.view.claims.get(name) {
-        Some(claim) if claim.pool() != Some(scene.name()) => return Ok(gone::foreign(scene, claim)),
-        Some(claim) if is_fallback => return fallback::resume(scene, claim),
-        Some(_) | None if is_ungoverned => return Ok(ungoverned::undo(scene, name)),
-        None => return Ok(gone::complete(scene, name)),
+    let is_fallback = context.pool.metadata.annotation(keys::ROTATION_MODE) == Some(keys::MODE_FORCEFUL_FALLBACK);
+    let is_ungoverned = context.policy.is_none() && !is_fallback;
+    let claim = match context.view.claims.get(name) {
+        Some(claim) if claim.pool() != Some(context.name()) => return Ok(gone::foreign(context, claim)),
+        Some(claim) if is_fallback => return fallback::resume(context, claim),
+        Some(_) | None if is_ungoverned => return Ok(ungoverned::undo(context, name)),
+        None => return Ok(gone::complete(context, name)),
         Some(claim) => claim,
     };
     let is_deleting = claim.metadata.is_deleting();
     // Each attempt passes every gate of a start, but its place among those in flight is its own already.
-    let gate = seen.gates.iter().find(|gate| gate.code != GateCode::MaxInFlight);
+    let gate = state.gates.iter().find(|gate| gate.code != GateCode::MaxInFlight);
     Ok(match State::of(&claim.metadata) {
         // A claim that somebody deleted must not be surged for.
-        State::None | State::Pending if is_deleting => expired::expire(scene, claim),
-        State::None | State::Pending if scene.is_aborted(name) => rollback::abort(scene, claim)?,
+        State::None | State::Pending if is_deleting => expired::expire(context, claim),
+        State::None | State::Pending if context.is_aborted(name) => rollback::abort(context, claim)?,
         // Anybody who may annotate the NodePool can write an anchor.
-        State::None if let Some(gate) = gate => ending::leave(scene, claim, &gate.detail),
-        State::None | State::Pending => pending::pending(scene, claim)?,
-        State::Draining => draining::draining(scene, claim)?,
-        State::Failed if failed::uncounted(scene, claim).is_some() => failed::count(scene, claim),
-        State::Failed if is_deleting => expired::expire(scene, claim),
-        State::Failed if gate.is_none() => failed::retry(scene, claim)?,
-        State::Failed => failed::release(scene, claim),
-        State::Expired => expired::clean_up(scene, claim),
+        State::None if let Some(gate) = gate => ending::leave(context, claim, &gate.detail),
+        State::None | State::Pending => pending::pending(context, claim)?,
+        State::Draining => draining::draining(context, claim)?,
+        State::Failed if failed::uncounted(context, claim).is_some() => failed::count(context, claim),
+        State::Failed if is_deleting => expired::expire(context, claim),
+        State::Failed if gate.is_none() => failed::retry(context, claim)?,
+        State::Failed => failed::release(context, claim),
+        State::Expired => expired::clean_up(context, claim),
     })
 }
 
-/// Whether the rotation of this NodeClaim only waits: for its drain, or for the end of a hold.
-pub fn needs_no_node(scene: &Scene<'_>, next: &Move, name: &str) -> bool {
-    matches!(next.action.code, "await-drain" | "await-surge")
-        && pod::placeholder_of(scene.view, name).is_none()
-        && next.effects.iter().all(|planned| !matches!(planned.effect, Effect::Placeholder(_)))
+/// Whether the anchored rotation only waits: for its drain, or for the end of a hold.
+pub fn needs_no_node(context: &PoolContext<'_>, next: &Command) -> bool {
+    let has_placeholder = context.anchor().is_some_and(|claim| placeholder_of(context.view, claim).is_some());
+    let writes_placeholder = next.effects.iter().any(|planned| matches!(planned.effect, Effect::Placeholder(_)));
+    matches!(next.action, Action::AwaitDrain | Action::AwaitSurge) && !has_placeholder && !writes_placeholder
+}
+
+/// Whether a rotation is anchored whose node doesn't drain yet.
+pub fn is_surging(context: &PoolContext<'_>) -> bool {
+    context.anchor().and_then(|name| context.claim(name)).is_some_and(|claim| !claim.metadata.is_deleting())
 }

@@ -2,16 +2,16 @@
 
 use crate::{
     api::{events::Reason, karpenter::TEMPLATE_DRIFT},
-    rotation::{notice::Notice, scene::Scene},
+    rotation::{context::PoolContext, notice::Notice},
     view::Missing,
 };
 
-pub fn unlisted_taint<'a>(scene: &Scene<'_>, nodes: impl IntoIterator<Item = &'a str>) -> Result<Option<Notice>, Missing> {
+pub fn unlisted_taint<'a>(context: &PoolContext<'_>, nodes: impl IntoIterator<Item = &'a str>) -> Result<Option<Notice>, Missing> {
     const KNOWN: [&str; 4] = ["readiness.k8s.io/", "node.kubernetes.io/", "node.cloudprovider.kubernetes.io/", "karpenter.sh/"];
-    let template = &scene.pool.spec.template.spec;
+    let template = &context.pool.spec.template.spec;
     let listed = |key: &str| template.taints.iter().chain(&template.startup_taints).any(|taint| taint.key == key);
     for name in nodes {
-        let taints = scene.view.node(name)?.map(|node| node.spec.taints.as_slice()).unwrap_or_default();
+        let taints = context.view.node(name)?.map(|node| node.spec.taints.as_slice()).unwrap_or_default();
         let unlisted = taints.iter().filter(|taint| taint.effect != "PreferNoSchedule" && !listed(&taint.key));
         if let Some(taint) = unlisted.into_iter().find(|taint| !KNOWN.iter().any(|known| taint.key.starts_with(known))) {
             let message = format!(
@@ -19,11 +19,11 @@ pub fn unlisted_taint<'a>(scene: &Scene<'_>, nodes: impl IntoIterator<Item = &'a
                  If an agent removes the taint, add it to spec.template.spec.startupTaints: {{key: {}, effect: {}}}. {TEMPLATE_DRIFT}.",
                 taint.key,
                 taint.effect,
-                scene.name(),
+                context.name(),
                 taint.key,
                 taint.effect
             );
-            return Ok(Some(scene.notice(Reason::StartupTaintUnlisted, message).on(taint.key.clone())));
+            return Ok(Some(context.notice(Reason::StartupTaintUnlisted, message).on(taint.key.clone())));
         }
     }
     Ok(None)

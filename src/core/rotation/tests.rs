@@ -6,7 +6,7 @@ use insta::assert_snapshot;
 use serde_json::{Value, json};
 
 use self::{check::*, fleet::*};
-use crate::{api::keys, effect::Kind};
+use crate::{api::keys, effect::Kind, rotation::step::Action};
 
 mod check;
 pub mod fleet;
@@ -23,7 +23,9 @@ mod governance;
 mod guards;
 mod held;
 mod judge;
+mod marks;
 mod pending;
+mod phases;
 mod rehearsal;
 mod rollback;
 mod start;

@@ -1,6 +1,6 @@
 //! Annotations that can't be read, or lie in the future. They never block a pool for good, and a Warning names them.
 
-use super::{notice::Notice, scene::Scene};
+use super::{context::PoolContext, notice::Notice};
 use crate::api::{
     events::Reason,
     keys,
@@ -8,25 +8,23 @@ use crate::api::{
     meta::{Meta, Stamp},
     state::State,
     time::parse_duration,
-    totals::Totals,
 };
 
 const POOL_STAMPS: [&str; 3] = [keys::DRAINING_AT, keys::LAST_FAILURE_AT, keys::LAST_ROTATION_AT];
 const CLAIM_STAMPS: [&str; 2] = [keys::STARTED_AT, keys::FAILED_AT];
 
-/// One Warning per annotation of the pool or of its claims that can't be used. `totals` are the pool's as they were
-/// read.
-pub fn notices(scene: &Scene<'_>, totals: &Totals) -> Vec<Notice> {
-    if scene.policy.is_none() && scene.anchor().is_none() {
+/// One Warning per annotation of the pool or of its claims that can't be used.
+pub fn notices(context: &PoolContext<'_>) -> Vec<Notice> {
+    if context.policy.is_none() && context.anchor().is_none() {
         return Vec::new();
     }
-    let pool = &scene.pool.metadata;
-    let mut broken: Vec<(&Meta, &str, &str)> = stamps(scene, pool, &POOL_STAMPS);
+    let pool = &context.pool.metadata;
+    let mut broken: Vec<(&Meta, &str, &str)> = stamps(context, pool, &POOL_STAMPS);
     // Unreadable totals restart at zero.
-    if *totals == Totals::default() && Totals::of(pool).is_err() {
+    if context.totals.is_none() {
         broken.push((pool, keys::TOTALS, "the totals restart at zero"));
     }
-    if scene.marks == Marks::default() && Marks::of(pool).is_none() {
+    if context.marks == Marks::default() && Marks::of(pool).is_none() {
         broken.push((pool, keys::MARKS, "all marks are taken back"));
     }
     if pool.stamp(keys::RESTART_REQUESTED) == Stamp::Unreadable {
@@ -35,9 +33,9 @@ pub fn notices(scene: &Scene<'_>, totals: &Totals) -> Vec<Notice> {
     if pool.annotation(keys::SURGE_WAIT).is_some_and(|wait| parse_duration(wait).is_none()) {
         broken.push((pool, keys::SURGE_WAIT, "the histogram loses this sample"));
     }
-    for claim in scene.claims.iter().filter(|claim| claim.metadata.is_annotated()) {
+    for claim in context.claims.iter().filter(|claim| claim.metadata.is_annotated()) {
         let meta = &claim.metadata;
-        broken.extend(stamps(scene, meta, &CLAIM_STAMPS));
+        broken.extend(stamps(context, meta, &CLAIM_STAMPS));
         if meta.stamp(keys::ROTATE_REQUESTED) == Stamp::Unreadable {
             broken.push((meta, keys::ROTATE_REQUESTED, "it is not an RFC 3339 time, and counts as not asked for"));
         }
@@ -51,13 +49,13 @@ pub fn notices(scene: &Scene<'_>, totals: &Totals) -> Vec<Notice> {
     let notice = |(meta, key, consequence): (&Meta, &str, &str)| {
         let value: String = meta.annotation(key).unwrap_or_default().chars().take(80).collect();
         let message = format!("{}: {key}: {value:?} can't be used: {consequence}", meta.name);
-        scene.notice(Reason::StateUnreadable, message).on(format!("{}/{key}", meta.name))
+        context.notice(Reason::StateUnreadable, message).on(format!("{}/{key}", meta.name))
     };
     broken.into_iter().map(notice).collect()
 }
 
-fn stamps<'a>(scene: &Scene<'_>, meta: &'a Meta, keys: &[&'a str]) -> Vec<(&'a Meta, &'a str, &'a str)> {
-    let horizon = scene.horizon();
+fn stamps<'a>(context: &PoolContext<'_>, meta: &'a Meta, keys: &[&'a str]) -> Vec<(&'a Meta, &'a str, &'a str)> {
+    let horizon = context.horizon();
     let broken = keys.iter().filter_map(|key| match meta.stamp(key) {
         Stamp::Absent => None,
         Stamp::At(time) if time <= horizon => None,

@@ -3,8 +3,9 @@
 use chrono::TimeDelta;
 
 use super::{
-    scene::Scene,
-    step::{Gate, GateCode, Move},
+    context::PoolContext,
+    notice::Notice,
+    step::{Gate, GateCode},
 };
 use crate::{
     api::{
@@ -22,9 +23,9 @@ use crate::{
 const STRANDED_AFTER: TimeDelta = TimeDelta::minutes(5);
 
 /// The volume that binds a Pod to its node, with the remedy.
-pub fn local(scene: &Scene<'_>, pod: &Pod) -> Result<Option<String>, Missing> {
+pub fn local(context: &PoolContext<'_>, pod: &Pod) -> Result<Option<String>, Missing> {
     let claims = volume_claims(pod).filter(|_| !is_daemonset(pod));
-    let volumes = Missing::all(claims.map(|claim| Ok((claim, scene.view.volume(&pod.metadata.namespace, claim)?))))?;
+    let volumes = Missing::all(claims.map(|claim| Ok((claim, context.view.volume(&pod.metadata.namespace, claim)?))))?;
     Ok(volumes.into_iter().find_map(|(claim, volume)| match volume {
         Volume::Bound { name, terms } if name_nodes(terms, node_of(pod)) => Some(format!(
             "PersistentVolume {name} can't follow it to a new node (move the data, then delete PersistentVolumeClaim {claim} and the Pod)"
@@ -35,16 +36,16 @@ pub fn local(scene: &Scene<'_>, pod: &Pod) -> Result<Option<String>, Missing> {
 
 /// Without the right to read volumes, only the result shows a local one: a Pod of the last drain has no node. The next
 /// drain might take the next replica, so nothing starts.
-pub fn stranded(scene: &Scene<'_>, derivation: Option<&Derivation>) -> Result<Option<Move>, Missing> {
-    let Some((ended, derivation)) = scene.pool.metadata.stamp(keys::LAST_ROTATION_AT).time().zip(derivation) else { return Ok(None) };
+pub fn stranded(context: &PoolContext<'_>, derivation: Option<&Derivation>) -> Result<Option<(Gate, Option<Notice>)>, Missing> {
+    let Some((ended, derivation)) = context.pool.metadata.stamp(keys::LAST_ROTATION_AT).time().zip(derivation) else { return Ok(None) };
     let drain = later(ended, -derivation.drain_bound)..=later(ended, STRANDED_AFTER);
-    let suspects = scene.view.pods_on(NO_NODE)?.iter().filter_map(|pod| {
+    let suspects = context.view.pods_on(NO_NODE)?.iter().filter_map(|pod| {
         let (since, claim) = (pod.metadata.creation_timestamp.filter(|created| drain.contains(created))?, volume_claims(pod).next()?);
-        let is_of_pool = limits::of_pods(std::slice::from_ref(pod)).is_none() && template::refusal(pod, scene.pool, None).is_none();
+        let is_of_pool = limits::of_pods(std::slice::from_ref(pod)).is_none() && template::refusal(pod, context.pool, None).is_none();
         is_of_pool.then(|| (since, pod_name(pod), &pod.metadata.namespace, claim))
     });
     let Some((since, pod, namespace, claim)) = suspects.min() else { return Ok(None) };
-    if *scene.view.volume(namespace, claim)? != Volume::Forbidden {
+    if *context.view.volume(namespace, claim)? != Volume::Forbidden {
         return Ok(None);
     }
     let detail = format!("Pod {pod} has a volume, and has had no node since the last drain, from {} on", to_annotation(since));
@@ -52,7 +53,6 @@ pub fn stranded(scene: &Scene<'_>, derivation: Option<&Derivation>) -> Result<Op
         "No rotation starts: {detail}. Its volume may have been on the old node: look at the Pod's Events. Apply the current manifests, so \
          that passes may read PersistentVolumeClaims and PersistentVolumes, and know such nodes before their drain."
     );
-    let mut next = Move::gated(Gate::new(GateCode::PodStranded, detail));
-    next.conditions.extend((scene.now - since >= STRANDED_AFTER).then(|| scene.notice(Reason::PodStranded, message).on(pod)));
-    Ok(Some(next))
+    let event = (context.now - since >= STRANDED_AFTER).then(|| context.notice(Reason::PodStranded, message).on(pod));
+    Ok(Some((Gate::new(GateCode::PodStranded, detail), event)))
 }

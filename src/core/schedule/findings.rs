@@ -16,6 +16,7 @@ mod karpenter;
 
 use advice::RHYTHM;
 pub use claims::{all_opted_out, blackout_cuts_chances, blackout_cuts_lives, blackout_outlasts_nodes};
+pub use karpenter::add_slow_launches;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Level {
@@ -68,6 +69,7 @@ findings! {
     ThroughputBurstShortfall, Warn, throughput_burst_shortfall, "More nodes than K windows admit starts.";
     AtOnceAboveBudget, Warn, at_once_above_budget, "The NodePool's budgets allow fewer nodes than atOnce.";
     BudgetForbidsDrift, Warn, budget_forbids_drift, "A budget of the NodePool allows no drift in a window.";
+    LaunchesTooSlow, Warn, launches_too_slow, "New nodes may take longer than the 10 minutes that Karpenter waits for the replacement of a drifted or marked node.";
     RotationSpansNextWindow, Warn, rotation_spans_next_window, "One rotation is expected to last into the next window.";
     ProvisioningEstimateAboveReadyTimeout, Warn, provisioning_estimate_clamped, "provisioningEstimate is above readyTimeout and is clamped to it.";
     DrainEstimateAboveTGP, Warn, drain_estimate_clamped, "drainEstimate is above terminationGracePeriod and is clamped to it.";

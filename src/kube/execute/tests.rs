@@ -168,7 +168,7 @@ async fn a_call_that_hangs_is_named() {
 #[tokio::test]
 async fn a_late_first_delivery_that_makes_the_second_conflict_has_landed() {
     const NODE: &str = "/api/v1/nodes/n1";
-    let effect = Effect::Node("n1".into(), NodeWrite::Freeze { claim: "web-a".into() });
+    let effect = Effect::Node("n1".into(), NodeWrite::Protect { claim: "web-a".into() });
     let plain = json!({"metadata": {"name": "n1", "uid": "node-1"}});
     let fake = server().with(NODE, plain.clone());
     let session = session(&fake).await;

@@ -44,7 +44,7 @@ async fn each_need_is_answered_or_failed_on_its_own() {
         view.facts.failed,
         BTreeMap::from([(
             Need::PodsOn("n3".into()),
-            "list Pods (spec.nodeName=n3,status.phase!=Succeeded,status.phase!=Failed): HTTP 403: no".into()
+            Unread::Failed("list Pods (spec.nodeName=n3,status.phase!=Succeeded,status.phase!=Failed): HTTP 403: no".into())
         )])
     );
 }
@@ -56,7 +56,7 @@ async fn a_pod_that_cannot_be_read_fails_the_whole_sum() {
     let mut view = View::default();
     session(&fake).await.read(&mut view, &BTreeSet::from([Need::PodsOn("n1".into())])).await;
     assert!(view.facts.pods_on.is_empty());
-    assert!(view.facts.failed[&Need::PodsOn("n1".into())].ends_with(LEFT_OUT));
+    assert!(matches!(view.facts.failed[&Need::PodsOn("n1".into())], Unread::OverLimit(_)));
 }
 
 #[tokio::test]
@@ -72,8 +72,11 @@ async fn large_pods_are_read_in_smaller_pages_until_a_limit_fails_their_node_alo
     let mut view = View::default();
     session(&fake).await.read(&mut view, &["large", "too-many", "all-used"].map(|node| Need::PodsOn(node.into())).into()).await;
     assert_eq!(view.facts.pods_on["large"].len(), 5);
-    let reasons: Vec<&str> =
-        view.facts.failed.values().map(|why| why.split_once("): ").unwrap().1.strip_suffix(LEFT_OUT).unwrap().trim()).collect();
+    let reason = |unread| match unread {
+        Unread::OverLimit(why) => why.split_once("): ").unwrap().1.to_owned(),
+        Unread::Failed(why) => panic!("{why}"),
+    };
+    let reasons: Vec<String> = view.facts.failed.into_values().map(reason).collect();
     let expected = [
         "more than 4 MiB of used fields: look for very large objects in namespace shop",
         "more than 16 MiB of answers: look for very large objects in the Pods outside of NodePools",

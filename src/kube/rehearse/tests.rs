@@ -26,7 +26,7 @@ fn stamp() -> Effect {
 }
 
 fn freeze() -> Effect {
-    Effect::Node("n1".into(), NodeWrite::Freeze { claim: "c1".into() })
+    Effect::Node("n1".into(), NodeWrite::Protect { claim: "c1".into() })
 }
 
 fn delete() -> Effect {

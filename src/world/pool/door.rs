@@ -12,7 +12,7 @@ use crate::{
     pods::volume_claims,
     rotation::{
         notice::Notice,
-        placeholder::pod::{PlaceholderState, claim_of},
+        surge::pod::{PlaceholderState, claim_of},
     },
     view::{Answer, Facts, NO_NODE, Need, View, Volume},
     world::history::{Condition, Event},
@@ -116,6 +116,10 @@ impl PoolWorld {
             Need::NodesOfPool(pool) => {
                 let nodes = if *pool == self.name { Arc::clone(&self.nodes) } else { Arc::default() };
                 facts.nodes_of_pool.insert(pool.clone(), nodes);
+            }
+            Need::UnreadyNodes(pool) => {
+                let unready = self.nodes.iter().filter(|(_, node)| *pool == self.name && !node.is_ready());
+                facts.unready_nodes.insert(pool.clone(), unready.map(|(name, _)| name.clone()).collect());
             }
             Need::Node(name) => {
                 facts.nodes.insert(name.clone(), self.nodes.get(name).cloned());

@@ -7,8 +7,8 @@ use std::{
 
 use super::{
     Due, PoolWorld,
-    excerpt::place,
     host::{Host, Labels, Stage},
+    partial_view::place,
     pods::{Owner, Phase, Pod},
 };
 use crate::{

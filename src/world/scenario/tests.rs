@@ -17,7 +17,7 @@ use crate::{
     },
     fleet::{at, config, fleet, typed},
     policy::{Blackout, Policy},
-    rotation::scene::Config,
+    rotation::context::Config,
     world::{
         fleet::{Model, Placed, PlacedPod, PoolSpec},
         history::Event,

@@ -13,7 +13,7 @@ use noderotation::{
     },
     cli::setup::SetupArgs,
     pass::pass,
-    rotation::scene::Config,
+    rotation::context::Config,
     world::{
         fleet::{Model, NodeSpec, PoolSpec, WorkloadSpec},
         pool::PoolWorld,

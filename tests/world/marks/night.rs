@@ -18,9 +18,9 @@ use noderotation::{
     effect::{Effect, Kind, Outcome},
     pass::{carry_out, decided},
     rotation::{
+        context::Config,
         decide::{Schedules, schedules},
         notice::Notice,
-        scene::Config,
         step::Assessment,
     },
     view::{Need, View},

@@ -12,8 +12,9 @@ use crate::{
     },
     effect::PoolWrite,
     rotation::{
-        scene::Scene,
-        step::{Assessment, Drift, Move, Planned},
+        context::PoolContext,
+        state::DriftWatch,
+        step::{Planned, Upkeep, Wait},
     },
 };
 
@@ -36,16 +37,16 @@ struct Watch {
     stopped_at: Option<Time>,
 }
 
-/// The write that keeps the record. It notes endless drift in `seen`.
-pub fn watch(scene: &Scene<'_>, seen: &mut Assessment) -> Move {
-    let from = scene.pool.metadata.annotation(keys::DRIFT_WATCH);
-    let watch = scene.settings().drift_in_windows.then(|| Watch::updated(scene, from)).flatten();
-    let (mut next, to) = (Move::default(), watch.as_ref().and_then(|watch| serde_json::to_string(watch).ok()));
+/// Whether drift is endless, and the write that keeps the record.
+pub fn watch(context: &PoolContext<'_>) -> DriftWatch {
+    let from = context.pool.metadata.annotation(keys::DRIFT_WATCH);
+    let watch = context.settings().drift_in_windows.then(|| Watch::updated(context, from)).flatten();
+    let (mut next, to) = (Upkeep::default(), watch.as_ref().and_then(|watch| serde_json::to_string(watch).ok()));
     if to.as_deref() != from {
-        next.effects.push(Planned::on_pool(scene.pool, PoolWrite::Note { key: keys::DRIFT_WATCH, from: from.map(str::to_owned), to }));
+        next.writes.push(Planned::on_pool(context.pool, PoolWrite::Note { key: keys::DRIFT_WATCH, from: from.map(str::to_owned), to }));
     }
     if let Some(watch @ Watch { stopped_at: Some(at), .. }) = &watch {
-        let newest = watch.drifted.iter().rev().filter_map(|(_, name, _)| scene.claim(name));
+        let newest = watch.drifted.iter().rev().filter_map(|(_, name, _)| context.claim(name));
         let why =
             newest.filter_map(|claim| Some(format!(" (NodeClaim {}: {})", claim.metadata.name, claim.condition(DRIFTED)?.reason))).next();
         let message = format!(
@@ -55,29 +56,30 @@ pub fn watch(scene: &Scene<'_>, seen: &mut Assessment) -> Move {
             why.unwrap_or_default(),
             format_duration(watch.proof()),
         );
-        next.tell(scene.notice(Reason::EndlessDrift, message));
-        (seen.drift, next.wake_at) = (Drift::Endless, Some(later(scene.now, STAYS)));
+        next.events.push(context.notice(Reason::EndlessDrift, message));
+        next.wait = Wait::until(later(context.now, STAYS));
     }
-    next
+    DriftWatch { is_endless: watch.is_some_and(|watch| watch.stopped_at.is_some()), upkeep: next }
 }
 
 impl Watch {
-    fn updated(scene: &Scene<'_>, stored: Option<&str>) -> Option<Self> {
-        let (now, pool) = (scene.now.trunc_subsecs(0), &scene.pool.metadata);
+    fn updated(context: &PoolContext<'_>, stored: Option<&str>) -> Option<Self> {
+        let (now, pool) = (context.now.trunc_subsecs(0), &context.pool.metadata);
         let template = pool.annotation(keys::HASH).unwrap_or_default();
-        let has_drift = scene.claims.iter().any(|claim| claim.drifted_at().is_some());
+        let has_drift = context.claims.iter().any(|claim| claim.drifted_at().is_some());
         let is_recent = |watch: &Self| now - pool.stamp(keys::LAST_ROTATION_AT).time().unwrap_or_default().max(watch.since) <= YOUNG;
         let stored = stored.and_then(|text| serde_json::from_str::<Self>(text).ok());
-        let stored = stored.filter(|watch| watch.template == template && watch.since <= scene.horizon() && (has_drift || is_recent(watch)));
+        let stored =
+            stored.filter(|watch| watch.template == template && watch.since <= context.horizon() && (has_drift || is_recent(watch)));
         let mut watch =
             stored.or_else(|| has_drift.then(|| Self { template: template.into(), since: now, drifted: Vec::new(), stopped_at: None }))?;
 
         let created = |claim: &NodeClaim| claim.metadata.creation_timestamp;
-        watch.drifted.retain(|(_, name, _)| scene.claim(name).is_none());
-        let present = scene.claims.iter().filter_map(|claim| Some((created(claim)?, claim.drifted_at()?, &claim.metadata.name)));
+        watch.drifted.retain(|(_, name, _)| context.claim(name).is_none());
+        let present = context.claims.iter().filter_map(|claim| Some((created(claim)?, claim.drifted_at()?, &claim.metadata.name)));
         let new = present.filter(|(created, drifted, _)| watch.since <= *created && *drifted - *created <= YOUNG);
         watch.drifted.extend(new.map(|(created, drifted, name)| (created, name.clone(), drifted)));
-        let sound = scene.claims.iter().filter(|claim| claim.is("Launched") && !claim.is(DRIFTED)).filter_map(|claim| created(claim));
+        let sound = context.claims.iter().filter(|claim| claim.is("Launched") && !claim.is(DRIFTED)).filter_map(|claim| created(claim));
         let proof = watch.proof();
         let sound = sound.filter(|created| now - *created >= proof).max();
         watch.drifted.retain(|(created, ..)| Some(*created) > sound);

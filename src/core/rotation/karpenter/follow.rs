@@ -1,270 +1,295 @@
-//! Follows the NodeClaims in the record of a pool: notes Karpenter's progress, takes marks back, and counts outcomes.
-//!
-//! A name stays for one pass after its mark is taken back, because Karpenter may have begun in the same moment.
+//! The bookkeeping of the rotations by Karpenter: failures are noted, marks that may not stay are taken back, and the
+//! record on the NodePool is brought up to date.
 
-use chrono::{SubsecRound, TimeDelta};
-
+use super::{
+    limits,
+    mark::unmark,
+    phase::SILENCE,
+    prelaunch::{self, Prelaunch},
+    taints,
+};
 use crate::{
     api::{
         events::Reason,
-        karpenter::{DRIFTED, Node, NodeClaim},
+        karpenter::{DRIFTED, NodeClaim},
         keys,
-        marks::{self, Mark, Marks},
-        state::{Due, State, retry_count},
-        time::{Time, format_duration, later, to_annotation},
+        line::first_of,
+        marks::{Mark, Marks, Phase},
+        state::{State, next_retry_count, retry_count},
+        time::{format_duration, later, to_annotation},
     },
-    candidates::soonest,
-    effect::{ClaimWrite, Effect, Ended, PoolWrite, Record},
+    effect::{Ended, PoolWrite, Record},
     policy::Way,
     rotation::{
+        context::PoolContext,
         drain,
         held::{self, By},
-        karpenter::{outcome, room, taints},
-        notice::Notice,
-        scene::Scene,
+        notice::{Notice, Regarding},
         startup,
-        step::{Assessment, Drain, Gate, GateCode, InFlight, Move, Planned, Say},
-        turns,
+        state::{Change, Failure, Marking, Obstacle, PoolState, Transition},
+        step::{Drain, InFlight, OnLanded, Planned, Upkeep, Wait},
     },
     view::{BLOCKED, Missing},
 };
 
-/// Karpenter answers a mark within a second, and looks for drifted nodes every ten.
-const SILENCE: TimeDelta = TimeDelta::minutes(2);
+/// Nodes that one Event names.
+const NAMED: usize = 5;
 
 #[derive(Default)]
 pub struct Followed {
     /// The record after the writes.
     pub marks: Marks,
-    /// Each of its writes stands alone.
-    pub beside: Move,
-    pub outcomes: Vec<(Ended, Mark)>,
-    /// Told when the record is written.
-    news: Vec<Notice>,
+    pub flights: Vec<InFlight>,
+    pub upkeep: Upkeep,
+    /// They need the record. Without it, each pass would sweep the placeholders and create them anew.
+    pub prelaunch: Vec<Planned>,
 }
 
-/// Adds the NodeClaims in flight to `seen`, and the pause if an attempt has failed.
-pub fn follow(scene: &Scene<'_>, seen: &mut Assessment) -> Result<Followed, Missing> {
-    let ignored_at = scene.marks.ignored_at.filter(|_| scene.settings().by == Way::Karpenter);
-    let mut followed = Followed { marks: Marks { ignored_at, tainted: scene.marks.tainted, ..Marks::default() }, ..Followed::default() };
-    let known = scene.marks.claims.iter().map(|(name, mark)| (name, mark.clone()));
-    Missing::all(known.chain(drifted(scene)).map(|(name, mark)| followed.observe(scene, name, mark)))?;
-    let is_aborted = scene.marks.claims.keys().any(|name| scene.is_aborted(name));
-    if is_aborted || followed.outcomes.iter().any(|(ended, _)| *ended == Ended::Failure) {
-        let until = Some(later(scene.now, scene.settings().failure_pause));
-        let detail = if is_aborted { "an operator aborted the rotation" } else { "an attempt has just failed" };
-        seen.gates.push(Gate { code: GateCode::FailurePause, detail: detail.into(), until });
+pub fn follow(context: &PoolContext<'_>, state: &PoolState) -> Result<Followed, Missing> {
+    let prelaunch = prelaunch::plan(context, state);
+    let (Prelaunch { marks, creations, upkeep: of_placeholders }, taints) = Missing::both(prelaunch, taints::plan(context, state))?;
+    let marks = Marks { tainted: taints.is_any_left, ..marks };
+    let mut upkeep = Upkeep::default();
+    upkeep.writes.extend(state.transitions.iter().filter_map(|transition| back_off(context, transition)));
+    upkeep.writes.extend(unrecorded(context));
+
+    let is_busy = is_karpenter_busy(context, &marks);
+    let in_flight = marks.claims.iter().filter(|(_, mark)| mark.is_in_flight());
+    let in_flight = in_flight.filter_map(|(name, mark)| Some((context.claim(name)?, mark)));
+    let watched = Missing::all(in_flight.map(|(claim, mark)| watch(context, state, claim, mark, is_busy)));
+    let (unlisted_taint, watched) = Missing::both(unlisted_taint(context), watched)?;
+    upkeep.events.extend(unlisted_taint);
+    let mut flights = Vec::new();
+    for (flight, of_flight) in watched {
+        flights.push(flight);
+        upkeep.append(of_flight);
     }
-    let mut marks = std::mem::take(&mut followed.marks);
-    room::order(scene, seen, &mut marks);
-    let flights = followed.steer(scene, seen, &marks);
-    let (flights, taints) = Missing::both(flights, taints::writes(scene, seen, &mut marks))?;
-    (seen.marked, seen.is_mark_ignored) = (flights, marks.ignored_at.is_some());
-    followed.beside.conditions.extend(marks.ignored_at.map(|at| ignored(scene, at)));
-    if marks != Marks::default() {
-        let again = marks.ignored_at.map(|at| later(at, room::BY_PLACEHOLDER)).filter(|again| scene.now <= *again);
-        followed.beside.wake_at = [followed.beside.wake_at, turns::wake(seen), room::until(scene, seen), again].into_iter().flatten().min();
-    }
-    let from = scene.pool.metadata.annotation(keys::MARKS);
-    if marks != scene.marks || (from.is_some() && marks == Marks::default()) {
-        let record = Record { from: scene.marks.clone(), to: marks.clone(), outcomes: followed.outcomes.clone(), at: scene.now };
-        let news = Say::Notices(std::mem::take(&mut followed.news));
-        followed.beside.effects.push(Planned::on_pool(scene.pool, PoolWrite::Record(record.into())).say(news));
-    }
-    followed.beside.effects.extend(taints);
-    Ok(Followed { marks, ..followed })
+
+    upkeep.writes.extend(record(context, state, &marks));
+    upkeep.writes.extend(taints.writes);
+    upkeep.events.extend(obstacles(context, state));
+    upkeep.append(of_placeholders);
+    upkeep.wait = upkeep.wait.and(wait(context, state, &marks));
+    Ok(Followed { marks, flights, upkeep, prelaunch: creations })
 }
 
-pub fn entry(scene: &Scene<'_>, claim: &NodeClaim, due: Due) -> Mark {
-    let (uid, at) = (claim.metadata.uid.clone(), scene.now.trunc_subsecs(0));
-    Mark { uid, due, at, deadline: claim.deadline(), ordered: false, begun: None, deleted: None, reason: None }
+fn wait(context: &PoolContext<'_>, state: &PoolState, marks: &Marks) -> Wait {
+    if *marks == Marks::default() {
+        return Wait::NOTHING;
+    }
+    let next_try = marks.ignored_at.map(|at| later(at, limits::BY_PLACEHOLDER)).filter(|at| context.now <= *at);
+    state.wait().and(Wait::until(state.marking.until())).and(Wait::until(next_try))
 }
 
-/// Drifted NodeClaims that the record lacks, in Karpenter's order. Those that wait fill half of it at most.
-fn drifted<'a>(scene: &Scene<'a>) -> Vec<(&'a String, Mark)> {
-    let claims = if scene.settings().drift_in_windows { scene.claims } else { &[] };
-    let mut new: Vec<_> =
-        claims.iter().filter(|claim| claim.drifted_at().is_some() && !scene.marks.claims.contains_key(&claim.metadata.name)).collect();
-    let waits = |claim: &NodeClaim| !claim.metadata.is_deleting() && !claim.is("DisruptionReason");
-    new.sort_by_key(|claim| (waits(claim), claim.drifted_at()));
-    let places = (scene.marks.claims.len()..marks::MOST).zip(new).filter(|(place, claim)| *place < marks::MOST / 2 || !waits(claim));
-    places.map(|(_, claim)| (&claim.metadata.name, entry(scene, claim, Due::Drift))).collect()
+/// Karpenter often launches one replacement after the other. The other marks wait for their turn meanwhile.
+fn is_karpenter_busy(context: &PoolContext<'_>, marks: &Marks) -> bool {
+    marks.claims.values().any(|mark| match mark.phase {
+        Phase::Drifted => false,
+        Phase::Marked => mark.is_prelaunched && context.now - mark.at <= context.settings().ready_timeout,
+        Phase::Launching(_) => true,
+        Phase::Draining { deleted, .. } => context.now - deleted < SILENCE,
+    })
+}
+
+/// Takes back the marks that the record doesn't name.
+fn unrecorded(context: &PoolContext<'_>) -> Vec<Planned> {
+    let is_recorded = |claim: &NodeClaim| context.marks.claims.get(&claim.metadata.name).is_some_and(|mark| mark.uid == claim.metadata.uid);
+    let marked = context.claims.iter().filter(|claim| claim.is_marked() && !claim.metadata.is_deleting());
+    let unrecorded = marked.filter(|claim| !is_recorded(claim));
+    unrecorded.map(|claim| take_back(context, claim, None, "the NodePool has no record of it").0).collect()
+}
+
+/// The write, and its words.
+fn take_back(context: &PoolContext<'_>, claim: &NodeClaim, retries: Option<u32>, why: &str) -> (Planned, String) {
+    let name = &claim.metadata.name;
+    let message = format!("The mark on NodeClaim {name} is taken back: {why}");
+    let event = context.notice(Reason::MarkRemoved, message.clone()).on(name);
+    (unmark(context, claim, retries).on_landed(event), message)
+}
+
+fn watch(
+    context: &PoolContext<'_>,
+    state: &PoolState,
+    claim: &NodeClaim,
+    mark: &Mark,
+    is_busy: bool,
+) -> Result<(InFlight, Upkeep), Missing> {
+    let name = &claim.metadata.name;
+    let mut upkeep = Upkeep { wait: Wait::until(context.horizon()), ..Upkeep::default() };
+    let mut flight = InFlight {
+        claim: name.clone(),
+        node: claim.node().map(str::to_owned),
+        state: State::Pending,
+        since: Some(mark.since()),
+        begun: mark.phase.attempt().map(|attempt| attempt.begun),
+        waiting_for: String::new(),
+        by: Way::Karpenter,
+        due: Some(mark.due),
+        drain: Drain::AsExpected,
+    };
+    flight.waiting_for = match mark.phase {
+        Phase::Draining { .. } => {
+            let watched = drain::watch(context, claim)?;
+            flight.state = State::Draining;
+            flight.drain = watched.drain;
+            upkeep.events = watched.events;
+            upkeep.wait = watched.wait;
+            watched.waiting_for
+        }
+        Phase::Launching(_) => {
+            // Karpenter finishes its attempt without the mark, but begins no other.
+            if claim.is_marked() && (is_late(context, mark) || state.marking.objection().is_some()) {
+                upkeep.writes.push(unmark(context, claim, None));
+            }
+            format!("Karpenter brings the replacement of NodeClaim {name}")
+        }
+        Phase::Marked | Phase::Drifted => {
+            if let Some(why) = objection(context, state, claim, is_busy)? {
+                let (write, message) = take_back(context, claim, None, &why);
+                upkeep.writes.push(write);
+                message
+            } else if !is_busy && is_blocked(context, claim, mark) {
+                let event = blocked(context, claim, mark)?;
+                upkeep.writes.extend(is_late(context, mark).then(|| time_out(context, claim)));
+                upkeep.events.push(event.clone());
+                event.message
+            } else {
+                format!("NodeClaim {name} is marked, and waits for Karpenter")
+            }
+        }
+    };
+    Ok((flight, upkeep))
+}
+
+/// The reason why a mark that waits may not stay.
+fn objection(context: &PoolContext<'_>, state: &PoolState, claim: &NodeClaim, is_busy: bool) -> Result<Option<String>, Missing> {
+    if let Some(why) = state.marking.objection() {
+        return Ok(Some(why.into()));
+    }
+    if !context.is_due(&claim.metadata.name) {
+        return Ok(Some("it is no longer due".into()));
+    }
+    // With a grace period, Karpenter drains a held node without a replacement.
+    let hold = held::hold(context, claim)?.filter(|hold| matches!(hold.by, By::Work | By::Protection));
+    let hold = hold.filter(|hold| !(is_busy && held::is_passing(context, claim, hold)));
+    Ok(hold.map(|hold| format!("its node is held: {}", hold.why)))
+}
+
+fn is_late(context: &PoolContext<'_>, mark: &Mark) -> bool {
+    (context.now - mark.since()).abs() > context.settings().ready_timeout
+}
+
+/// Whether Karpenter has seen the mark, and has had the time to begin.
+fn is_blocked(context: &PoolContext<'_>, claim: &NodeClaim, mark: &Mark) -> bool {
+    let has_looked = (context.now - mark.since()).abs() >= SILENCE;
+    claim.is(DRIFTED) && (has_looked || is_late(context, mark))
+}
+
+fn blocked(context: &PoolContext<'_>, claim: &NodeClaim, mark: &Mark) -> Result<Notice, Missing> {
+    let name = &claim.metadata.name;
+    let said = context.view.or_default(context.view.claim_events(BLOCKED).map(|said| said.get(&mark.uid)))?;
+    let message = format!(
+        "Karpenter has not begun to replace NodeClaim {name}: {}. Its Pods must fit a new node within spec.limits. After \
+         readyTimeout other nodes go first.",
+        said.map_or("it gives no reason", String::as_str)
+    );
+    Ok(context.notice(Reason::DisruptionBlocked, message).on(name))
+}
+
+/// The node backs off, and goes behind the others. Nothing was tried, so the pool doesn't pause.
+fn time_out(context: &PoolContext<'_>, claim: &NodeClaim) -> Planned {
+    let retries = next_retry_count(&claim.metadata);
+    take_back(context, claim, Some(retries), "Karpenter has not begun within readyTimeout").0
+}
+
+fn back_off(context: &PoolContext<'_>, transition: &Transition) -> Option<Planned> {
+    let Change::Failed(_) = transition.change else { return None };
+    let claim = context.claim(&transition.claim)?;
+    Some(unmark(context, claim, Some(retries(claim, &transition.mark))))
+}
+
+/// The count with this failure. A pass may have died between the write on the NodeClaim and the record.
+fn retries(claim: &NodeClaim, mark: &Mark) -> u32 {
+    let is_noted = claim.metadata.stamp(keys::FAILED_AT).time().is_some_and(|failed| failed > mark.since());
+    if is_noted { retry_count(&claim.metadata) } else { next_retry_count(&claim.metadata) }
+}
+
+/// One write stores the phases and counts the outcomes.
+fn record(context: &PoolContext<'_>, state: &PoolState, marks: &Marks) -> Option<Planned> {
+    let is_leftover = *marks == Marks::default() && context.pool.metadata.annotation(keys::MARKS).is_some();
+    if *marks == context.marks && !is_leftover {
+        return None;
+    }
+    let outcome = |transition: &Transition| match transition.change {
+        Change::Started => None,
+        Change::Failed(_) => Some((Ended::Failure, transition.mark.clone())),
+        Change::Ended(ended) => Some((ended, transition.mark.clone())),
+    };
+    let outcomes = state.transitions.iter().filter_map(outcome).collect();
+    let events = state.transitions.iter().filter_map(|transition| event(context, transition)).collect();
+    let record = Record { from: context.marks.clone(), to: marks.clone(), outcomes, at: context.now };
+    Some(Planned::on_pool(context.pool, PoolWrite::Record(record.into())).on_landed(OnLanded::Events(events)))
+}
+
+fn event(context: &PoolContext<'_>, Transition { claim: name, mark, change }: &Transition) -> Option<Notice> {
+    Some(match change {
+        Change::Started => {
+            let message = format!("Rotation of NodeClaim {name} by Karpenter; reason: {}", mark.due);
+            context.notice(Reason::RotationStarted, message).on(name)
+        }
+        Change::Failed(failure) => {
+            let claim = context.claim(name)?;
+            let why = match failure {
+                Failure::Aborted => "aborted by the operator",
+                Failure::GivenUp => "Karpenter gave its attempt up. Its log says why the replacement was not initialized",
+                Failure::BegunAnew => "Karpenter gave its attempt up, and has begun another",
+            };
+            let message = format!("Attempt {} on NodeClaim {name} failed: {why}", retries(claim, mark));
+            context.notice_on(claim, Reason::RotationFailed, message)
+        }
+        Change::Ended(Ended::Success) => {
+            let message = format!("NodeClaim {name} was rotated at {}: Karpenter replaced it", to_annotation(context.now));
+            context.notice(Reason::RotationCompleted, message).on(name)
+        }
+        Change::Ended(Ended::Expired) => {
+            let message = format!("NodeClaim {name} expired before Karpenter replaced it");
+            Notice::new(Reason::RotationExpired, Regarding::gone(name), context.name(), message)
+        }
+        Change::Ended(Ended::Failure | Ended::Nothing) => {
+            let message = format!("NodeClaim {name} is gone, and nothing shows that Karpenter replaced it. No outcome is counted.");
+            context.notice(Reason::MarkRemoved, message).on(name)
+        }
+    })
 }
 
 /// Looks at the newest node that came for a mark. Karpenter drains while an unlisted taint keeps the Pods out.
-fn unlisted_taint(scene: &Scene<'_>) -> Result<Option<Notice>, Missing> {
-    let Some(since) = scene.marks.claims.values().filter(|mark| mark.is_in_flight()).map(|mark| mark.at).min() else { return Ok(None) };
-    let nodes = scene
-        .claims
-        .iter()
-        .filter_map(|claim| Some((claim.metadata.creation_timestamp.filter(|created| *created >= since)?, claim.node()?)));
-    startup::unlisted_taint(scene, nodes.max().map(|(_, node)| node))
+fn unlisted_taint(context: &PoolContext<'_>) -> Result<Option<Notice>, Missing> {
+    let in_flight = context.marks.claims.values().filter(|mark| mark.is_in_flight());
+    let Some(since) = in_flight.map(|mark| mark.at).min() else { return Ok(None) };
+    let nodes = context.claims.iter().filter_map(|claim| Some((claim.metadata.creation_timestamp?, claim.node()?)));
+    let newest = nodes.max().filter(|(created, _)| *created >= since);
+    startup::unlisted_taint(context, newest.map(|(_, node)| node))
 }
 
-fn ignored(scene: &Scene<'_>, at: Time) -> Notice {
-    let message = format!(
-        "A marked NodeClaim did not become Drifted at {}, so the pool goes on by placeholder, one node at a time. A mark is tried again \
-         after {}. Is Karpenter running? If it never answers, set surge.by to Placeholder.",
-        to_annotation(at),
-        format_duration(room::BY_PLACEHOLDER)
-    );
-    scene.notice(Reason::MarkIgnored, message)
-}
-
-impl Followed {
-    /// Brings one entry up to date, or ends it.
-    fn observe(&mut self, scene: &Scene<'_>, name: &String, mut mark: Mark) -> Result<(), Missing> {
-        let was_in_flight = mark.is_in_flight();
-        let (stays, ended) = match scene.claim(name).filter(|claim| claim.metadata.uid == mark.uid) {
-            // The placeholder counts its own outcomes.
-            _ if scene.anchor() == Some(name) => return Ok(()),
-            Some(claim) => (self.progress(scene, claim, &mut mark)?, None),
-            None if scene.view.why_unreadable("NodeClaim", name).is_some() => (true, None),
-            None => outcome::of(scene, &mark).map(|ended| (ended.is_none(), ended))?,
-        };
-        let is_in_flight = mark.is_in_flight() || ended == Some(Ended::Success);
-        if is_in_flight && !was_in_flight {
-            self.news.push(
-                scene.notice(Reason::RotationStarted, format!("Rotation of NodeClaim {name} by Karpenter; reason: {}", mark.due)).on(name),
-            );
-        }
-        if stays {
-            self.marks.claims.insert(name.clone(), mark);
-        } else if let Some(ended) = ended.filter(|_| is_in_flight) {
-            self.marks.ignored_at.take_if(|_| ended == Ended::Success && mark.due != Due::Drift);
-            self.news.push(outcome::notice(scene, name, ended));
-            self.outcomes.push((ended, mark));
-        }
-        Ok(())
-    }
-
-    /// Notes how far Karpenter has come with a NodeClaim. Returns whether its entry stays.
-    fn progress(&mut self, scene: &Scene<'_>, claim: &NodeClaim, mark: &mut Mark) -> Result<bool, Missing> {
-        let (now, is_drift, attempt) = (scene.now.trunc_subsecs(0), mark.due == Due::Drift, claim.condition("DisruptionReason"));
-        let was_ours = mark.begun.is_some() && mark.reason.as_deref().is_none_or(|reason| reason == DRIFTED);
-        let begun = attempt.map(|attempt| attempt.last_transition_time.or(mark.begun).unwrap_or(now));
-        mark.deleted = claim.metadata.deletion_timestamp;
-        if was_ours && mark.reason.is_some() && begun > mark.begun && mark.deleted.is_none() {
-            self.fail(scene, claim, mark, "Karpenter gave its attempt up, and has begun another");
-        }
-        mark.reason = attempt.map(|attempt| attempt.reason.clone()).or(mark.reason.take());
-        if mark.deleted.is_some() && mark.reason.is_none() {
-            mark.reason = scene.view.or_default(outcome::reason(scene, mark))?;
-        }
-        // Old versions tell by a taint alone. A Node that is gone has been drained since the NodeClaim was read.
-        let is_tainted = || Ok(!is_drift && scene.view.node(claim.node().unwrap_or_default())?.is_none_or(Node::is_disrupted));
-        if begun.or(mark.deleted).is_some() || is_tainted()? {
-            mark.begun =
-                begun.or(mark.begun).or(mark.deleted).or(Some(now)).filter(|_| !is_drift || mark.reason.as_deref() == Some(DRIFTED));
-            return Ok(true);
-        }
-        if was_ours || (!is_drift && scene.is_aborted(&claim.metadata.name)) {
-            let gave_up = "Karpenter gave its attempt up. Its log says why the replacement was not initialized";
-            self.fail(scene, claim, mark, if was_ours { gave_up } else { "aborted by the operator" });
-            return Ok(false);
-        }
-        (mark.begun, mark.reason) = (None, None);
-        if claim.is_marked() && !claim.is(DRIFTED) && (now - mark.at).abs() >= SILENCE {
-            self.marks.ignored_at = Some(now);
-        }
-        Ok(if is_drift { scene.settings().drift_in_windows && claim.drifted_at().is_some() } else { claim.is_marked() })
-    }
-
-    fn fail(&mut self, scene: &Scene<'_>, claim: &NodeClaim, mark: &Mark, why: &str) {
-        // A pass may have died between the write on the NodeClaim and the count.
-        let is_noted = claim.metadata.stamp(keys::FAILED_AT).time().is_some_and(|failed| failed > mark.begun.unwrap_or(mark.at));
-        let retries = retry_count(&claim.metadata) + u32::from(!is_noted);
-        self.beside.effects.push(unmark(scene, claim, Some(retries)));
-        let message = format!("Attempt {retries} on NodeClaim {} failed: {why}", claim.metadata.name);
-        self.news.push(scene.notice_on(claim, Reason::RotationFailed, message));
-        self.outcomes.push((Ended::Failure, mark.clone()));
-    }
-
-    /// Takes back the marks that may not stay, and returns the NodeClaims in flight.
-    fn steer(&mut self, scene: &Scene<'_>, seen: &Assessment, marks: &Marks) -> Result<Vec<InFlight>, Missing> {
-        for claim in scene.claims.iter().filter(|claim| claim.is_marked() && !claim.metadata.is_deleting()) {
-            if scene.marks.claims.get(&claim.metadata.name).is_none_or(|mark| mark.uid != claim.metadata.uid) {
-                self.take_back(scene, claim, None, "the NodePool has no record of it");
-            }
-        }
-        let gate = seen.gates.iter().find(|gate| gate.stops_karpenter()).map(|gate| gate.detail.as_str());
-        let stop = gate
-            .or_else(|| room::obstacle(scene, seen, marks))
-            .or_else(|| room::until(scene, seen).is_none().then_some("the window closes"));
-
-        // Karpenter often launches one replacement after the other. The rest of the marks wait for their turn then.
-        let is_busy = marks.claims.values().any(|mark| match mark.begun {
-            Some(_) => mark.deleted.is_none_or(|deleted| scene.now - deleted < SILENCE),
-            None => mark.ordered && scene.now - mark.at <= scene.settings().ready_timeout,
-        });
-        self.beside.conditions.extend(unlisted_taint(scene)?);
-        let in_flight =
-            marks.claims.iter().filter(|(_, mark)| mark.is_in_flight()).filter_map(|(name, mark)| Some((scene.claim(name)?, mark)));
-        Missing::all(in_flight.map(|(claim, mark)| {
-            let (state, waiting_for, drain) = if mark.deleted.is_some() {
-                let watched = drain::watch(scene, claim)?;
-                self.beside.conditions.extend(watched.conditions);
-                self.beside.wake_at = soonest(self.beside.wake_at, watched.wake_at);
-                (State::Draining, watched.waiting_for, watched.drain)
-            } else {
-                self.beside.wake_at = soonest(self.beside.wake_at, Some(scene.horizon()));
-                (State::Pending, self.wait(scene, claim, mark, stop, is_busy)?, Drain::AsExpected)
-            };
-            let (node, since) = (claim.node().map(str::to_owned), mark.deleted.or(mark.begun).or(Some(mark.at)));
-            let (claim, by, due) = (claim.metadata.name.clone(), Way::Karpenter, Some(mark.due));
-            Ok(InFlight { claim, node, state, since, begun: mark.begun, waiting_for, by, due, drain })
-        }))
-    }
-
-    /// Keeps a mark before the drain, or takes it back. Returns the words for `status`.
-    fn wait(&mut self, scene: &Scene<'_>, claim: &NodeClaim, mark: &Mark, stop: Option<&str>, is_busy: bool) -> Result<String, Missing> {
-        let (name, waited) = (&claim.metadata.name, (scene.now - mark.begun.unwrap_or(mark.at)).abs());
-        let is_late = waited > scene.settings().ready_timeout;
-        if mark.begun.is_some() {
-            // Karpenter finishes its attempt without the mark, but begins no other.
-            self.beside.effects.extend((claim.is_marked() && (is_late || stop.is_some())).then(|| unmark(scene, claim, None)));
-            return Ok(format!("Karpenter brings the replacement of NodeClaim {name}"));
-        }
-        if let Some(why) = stop.or((!scene.is_due(name)).then_some("it is no longer due")) {
-            return Ok(self.take_back(scene, claim, None, why));
-        }
-        // With a grace period, Karpenter drains a held node without a replacement.
-        if let Some(hold) = held::hold(scene, claim)?.filter(|hold| matches!(hold.by, By::Work | By::Protection))
-            && !(is_busy && held::is_passing(scene, claim, &hold))
-        {
-            return Ok(self.take_back(scene, claim, None, &format!("its node is held: {}", hold.why)));
-        }
-        if is_busy || (waited < SILENCE && !is_late) || !claim.is(DRIFTED) {
-            return Ok(format!("NodeClaim {name} is marked, and waits for Karpenter"));
-        }
-        let said = scene.view.or_default(scene.view.claim_events(BLOCKED).map(|said| said.get(&mark.uid)))?;
+/// The Events about the reasons why the placeholder has taken over.
+fn obstacles(context: &PoolContext<'_>, state: &PoolState) -> Vec<Notice> {
+    let mut events = Vec::new();
+    if let Some(at) = state.marks.ignored_at {
         let message = format!(
-            "Karpenter has not begun to replace NodeClaim {name}: {}. Its Pods must fit a new node within spec.limits, and the NodePool's \
-             budgets count nodes that are not Ready. After readyTimeout other nodes go first.",
-            said.map_or("it gives no reason", String::as_str)
+            "A marked NodeClaim did not become Drifted at {}, so the pool goes on by placeholder, one node at a time. A \
+             mark is tried again after {}. Is Karpenter running? If it never answers, set surge.by to Placeholder.",
+            to_annotation(at),
+            format_duration(limits::BY_PLACEHOLDER)
         );
-        self.beside.conditions.push(scene.notice(Reason::DisruptionBlocked, message.clone()).on(name));
-        if is_late {
-            self.take_back(scene, claim, Some(retry_count(&claim.metadata)), "Karpenter has not begun within readyTimeout");
-        }
-        Ok(message)
+        events.push(context.notice(Reason::MarkIgnored, message));
     }
-
-    fn take_back(&mut self, scene: &Scene<'_>, claim: &NodeClaim, retries: Option<u32>, why: &str) -> String {
-        let message = format!("The mark on NodeClaim {} is taken back: {why}", claim.metadata.name);
-        let notice = scene.notice(Reason::MarkRemoved, message.clone()).on(&claim.metadata.name);
-        self.beside.effects.push(unmark(scene, claim, retries).say(notice));
-        message
+    if let Marking::Obstructed(Obstacle::BudgetUsedUp(users)) = &state.marking {
+        let message = format!(
+            "The pool goes on by placeholder, one node at a time, because the NodePool's budgets are used up: {}. Repair \
+             or delete such nodes, or raise spec.disruption.budgets.",
+            first_of(users, NAMED, [", "; 2])
+        );
+        events.push(context.notice(Reason::DisruptionBlocked, message).on("budgets"));
     }
-}
-
-/// With `retries`, the NodeClaim backs off.
-fn unmark(scene: &Scene<'_>, claim: &NodeClaim, retries: Option<u32>) -> Planned {
-    let pool = &scene.pool.metadata;
-    let was = claim.metadata.annotation(keys::HASH_WAS).and_then(|was| was.split_once('/'));
-    // A new version of Karpenter hashes anew, and leaves out drifted NodeClaims.
-    let was = was.filter(|(version, _)| pool.annotation(keys::HASH_VERSION).is_none_or(|present| present == *version));
-    let hash = was.map(|(_, hash)| hash).or(pool.annotation(keys::HASH)).unwrap_or_default().to_owned();
-    let unmark = ClaimWrite::Unmark { hash, failed: retries.map(|retries| (scene.now, retries)) };
-    scene.dispensable(Effect::Claim(claim.metadata.name.clone(), unmark)).gone_is_fine()
+    events
 }

@@ -1,59 +1,52 @@
-//! Karpenter's own words about a NodeClaim, and the outcome of one that is gone.
+//! The outcome of a NodeClaim that is gone. An end that no pass can know is counted nowhere.
 
 use chrono::TimeDelta;
 
 use crate::{
-    api::{events::Reason, karpenter::DRIFTED, marks::Mark, time::to_annotation},
-    effect::Ended,
-    rotation::{
-        notice::{Notice, Regarding},
-        scene::Scene,
+    api::{
+        karpenter::DRIFTED,
+        marks::{Mark, Phase},
     },
+    effect::Ended,
+    rotation::context::PoolContext,
     view::{Missing, TERMINATING},
 };
 
-/// The API server keeps Events for this long. Until then, an outcome waits for Events that can't be read.
+/// The API server keeps Events for this long.
 const KEPT: TimeDelta = TimeDelta::hours(1);
 
-/// The reason in Karpenter's Event about the deletion, such as `Disrupting NodeClaim: Drifted/Replace`.
-pub fn reason(scene: &Scene<'_>, mark: &Mark) -> Result<Option<String>, Missing> {
-    let said = scene.view.claim_events(TERMINATING)?.get(&mark.uid);
-    Ok(said.and_then(|said| said.rsplit(' ').next()?.split('/').next()).map(|reason| reason.chars().take(32).collect()))
+/// Karpenter's reason for the deletion: that of the record, or of an Event such as
+/// `Disrupting NodeClaim: Drifted/Replace`.
+pub fn reason(context: &PoolContext<'_>, mark: &Mark) -> Result<Option<String>, Missing> {
+    if let Phase::Draining { attempt, .. } = &mark.phase
+        && attempt.reason.is_some()
+    {
+        return Ok(attempt.reason.clone());
+    }
+    let message = context.view.claim_events(TERMINATING)?.get(&mark.uid);
+    let reason = message.and_then(|message| message.rsplit(' ').next()?.split('/').next());
+    Ok(reason.map(|reason| reason.chars().take(32).collect()))
 }
 
-/// The outcome of a NodeClaim that is gone; `None` if it isn't known yet.
-pub fn of(scene: &Scene<'_>, mark: &Mark) -> Result<Option<Ended>, Missing> {
-    let said = match &mark.reason {
-        Some(seen) if mark.deleted.is_some() => Some(seen.clone()),
-        _ => match reason(scene, mark) {
-            Err(missing) if (scene.now - mark.begun.unwrap_or(mark.at)).abs() < KEPT => return scene.view.failure(missing).map(|_| None),
-            said => scene.view.or_default(said)?,
-        },
+/// `None` while Events that would tell it can't be read.
+pub fn of(context: &PoolContext<'_>, mark: &Mark) -> Result<Option<Ended>, Missing> {
+    let are_events_kept = (context.now - mark.since()).abs() < KEPT;
+    let reason = match reason(context, mark) {
+        Err(missing) if are_events_kept => return context.view.failure(missing).map(|_| None),
+        reason => context.view.or_default(reason)?,
     };
-    // Expiry leaves no Event.
-    let deleted = mark.deleted.or(said.is_none().then_some(scene.now));
-    Ok(Some(if mark.deadline.is_some() && deleted >= mark.deadline {
-        if mark.is_in_flight() { Ended::Expired } else { Ended::Nothing }
-    } else if said.as_deref().or(mark.reason.as_deref()) == Some(DRIFTED) {
+    let is_past_deadline = |at| mark.deadline.is_some_and(|deadline| deadline <= at);
+    let has_expired = match mark.phase {
+        Phase::Drifted => false,
+        Phase::Draining { deleted, .. } => is_past_deadline(deleted),
+        // Expiry leaves no Event. Its absence proves something only as long as one would be kept.
+        Phase::Marked | Phase::Launching(_) => reason.is_none() && are_events_kept && is_past_deadline(context.now),
+    };
+    Ok(Some(if has_expired {
+        Ended::Expired
+    } else if reason.as_deref() == Some(DRIFTED) {
         Ended::Success
     } else {
         Ended::Nothing
     }))
-}
-
-pub fn notice(scene: &Scene<'_>, name: &str, ended: Ended) -> Notice {
-    match ended {
-        Ended::Success => {
-            let message = format!("NodeClaim {name} was rotated at {}: Karpenter replaced it", to_annotation(scene.now));
-            scene.notice(Reason::RotationCompleted, message).on(name)
-        }
-        Ended::Expired => {
-            let message = format!("NodeClaim {name} expired before Karpenter replaced it");
-            Notice::new(Reason::RotationExpired, Regarding::gone(name), scene.name(), message)
-        }
-        Ended::Failure | Ended::Nothing => {
-            let message = format!("NodeClaim {name} went for another reason than its rotation. No outcome is counted.");
-            scene.notice(Reason::MarkRemoved, message).on(name)
-        }
-    }
 }

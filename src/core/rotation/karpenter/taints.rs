@@ -1,40 +1,68 @@
 //! The taint on the nodes that the open window will replace. Without it, Pods move from one of them to the next.
 
 use crate::{
-    api::{keys, marks::Marks},
-    effect::{Effect, NodeWrite},
+    api::{keys, quantity::Resources},
+    candidates::Candidate,
+    effect::{Effect, NodeWrite, is_tainted},
+    headroom::headroom,
     policy::Way,
-    rotation::{
-        karpenter::room,
-        scene::Scene,
-        step::{Assessment, GateCode, Planned},
-    },
+    rotation::{context::PoolContext, state::PoolState, step::Planned},
     view::Missing,
 };
 
 /// Nodes that one pass writes.
 const IN_A_PASS: usize = 100;
 
-/// The writes that add and remove taints. It notes in `marks` whether any Node may have one.
-pub fn writes(scene: &Scene<'_>, seen: &Assessment, marks: &mut Marks) -> Result<Vec<Planned>, Missing> {
-    // A NodePool may lose its annotations. Its tainted nodes are still due then.
-    if !marks.tainted && (seen.due.is_empty() || scene.settings().by != Way::Karpenter) {
-        return Ok(Vec::new());
-    }
-    let is_open = seen.gates.iter().all(|gate| !gate.stops_karpenter() || gate.code == GateCode::FailurePause);
-    let open = scene.schedule.open_part(scene.now).filter(|_| is_open && room::obstacle(scene, seen, marks).is_none());
-    let starts = open.zip(seen.derivation).map_or(0, |(open, derivation)| derivation.starts_in(open.end - scene.now, scene.settings()));
-    let next = &seen.candidates[..seen.candidates.len().min(usize::try_from(starts).unwrap_or_default())];
+#[derive(Default)]
+pub struct Taints {
+    pub writes: Vec<Planned>,
+    /// Whether a Node has the taint, before or after the writes.
+    pub is_any_left: bool,
+}
 
-    let nodes = scene.view.nodes_of_pool(scene.name())?;
-    let is_tainted = |node: &str| nodes.get(node).is_some_and(|node| node.metadata.label(keys::DUE).is_some());
-    let staying = scene.claims.iter().filter(|claim| !claim.metadata.is_deleting());
-    let searched = staying.filter(|claim| marks.tainted || scene.is_due(&claim.metadata.name));
-    let tainted: Vec<_> =
-        searched.filter_map(|claim| Some((&claim.metadata.name, claim.node().filter(|node| is_tainted(node))?))).collect();
-    marks.tainted = !(next.is_empty() && tainted.is_empty());
-    let stale = tainted.into_iter().filter(|(claim, _)| open.is_none() || !scene.is_due(claim)).map(|(_, node)| (node, false));
-    let missing = next.iter().filter(|candidate| !is_tainted(&candidate.node)).map(|candidate| (candidate.node.as_str(), true));
-    let write = |(node, is_due): (&str, bool)| scene.dispensable(Effect::Node(node.into(), NodeWrite::Taint { is_due })).gone_is_fine();
-    Ok(missing.chain(stale).take(IN_A_PASS).map(write).collect())
+pub fn plan(context: &PoolContext<'_>, state: &PoolState) -> Result<Taints, Missing> {
+    let has_due_nodes = context.census.as_ref().is_some_and(|census| !census.reasons.is_empty());
+    let may_need_some = has_due_nodes && context.settings().by == Way::Karpenter;
+    if !may_need_some && !may_have_some(context) {
+        return Ok(Taints::default());
+    }
+    let nodes = context.view.nodes_of_pool(context.name())?;
+    let has_taint = |node: &str| nodes.get(node).is_some_and(|node| is_tainted(&node.metadata));
+    let staying = context.claims.iter().filter(|claim| !claim.metadata.is_deleting());
+    let staying = staying.filter_map(|claim| Some((claim.metadata.name.as_str(), claim.node()?)));
+    let tainted: Vec<(&str, &str)> = staying.filter(|(_, node)| has_taint(node)).collect();
+
+    let are_wanted = state.marking.is_in_use() && !is_at_limits(context, state);
+    let next = if are_wanted { next_in_window(context, state) } else { &[] };
+    let write = |node: &str, is_due| context.dispensable(Effect::Node(node.into(), NodeWrite::Taint { is_due })).gone_is_fine();
+    let missing = next.iter().filter(|candidate| !has_taint(&candidate.node));
+    let stale = tainted.iter().filter(|(claim, _)| !are_wanted || !context.is_due(claim));
+    let added = missing.map(|candidate| write(&candidate.node, true));
+    let removed = stale.map(|(_, node)| write(node, false));
+    Ok(Taints { writes: added.chain(removed).take(IN_A_PASS).collect(), is_any_left: !next.is_empty() || !tainted.is_empty() })
+}
+
+/// A NodePool may lose its annotations, so the Nodes are asked, too.
+fn may_have_some(context: &PoolContext<'_>) -> bool {
+    let mut nodes = context.view.marked.values().map(|node| &node.metadata);
+    context.marks.tainted || nodes.any(|node| is_tainted(node) && node.label(keys::NODEPOOL_LABEL) == Some(context.name()))
+}
+
+/// Karpenter plans no Pod for a tainted node. If no further node fits the limits, the old nodes have the only room.
+fn is_at_limits(context: &PoolContext<'_>, state: &PoolState) -> bool {
+    if context.pool.spec.limits.is_none() {
+        return false;
+    }
+    let next = state.marks.claims.keys().chain(context.candidates().iter().map(|candidate| &candidate.claim));
+    let Some(claim) = next.filter_map(|name| context.claim(name)).next() else { return false };
+    let node = Resources::from_raw(&claim.status.capacity).unwrap_or_default();
+    !headroom(context.pool, &node, context.size()).is_ok_and(|shortfalls| shortfalls.is_empty())
+}
+
+/// The candidates for which the rest of the window has time.
+fn next_in_window<'a>(context: &'a PoolContext<'_>, state: &PoolState) -> &'a [Candidate] {
+    let (Some(open), Some(derivation)) = (context.schedule.open_part(context.now), state.derivation) else { return &[] };
+    let starts = derivation.starts_in(open.end - context.now, context.settings());
+    let candidates = context.candidates();
+    &candidates[..candidates.len().min(usize::try_from(starts).unwrap_or_default())]
 }

@@ -9,32 +9,32 @@ use crate::{
     api::{karpenter::NodeClaim, state::State},
     effect::{ClaimWrite, Effect},
     rotation::{
+        context::PoolContext,
         held,
-        scene::Scene,
-        step::{Move, Planned},
+        step::{Action, Command, Planned},
     },
     view::Missing,
 };
 
-pub fn resume(scene: &Scene<'_>, claim: &NodeClaim) -> Result<Move, Missing> {
+pub fn resume(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command, Missing> {
     let mut next = if claim.metadata.is_deleting() {
-        drain(scene, claim)?
-    } else if scene.may_fall_back(claim) {
-        if let Some(hold) = held::veto(scene, claim)? {
-            return Ok(unproven(scene, claim, &hold.why));
+        drain(context, claim)?
+    } else if context.may_fall_back(claim) {
+        if let Some(hold) = held::veto(context, claim)? {
+            return Ok(unproven(context, claim, &hold.why));
         }
         let detail = format!("deletes NodeClaim {} without a surge", claim.metadata.name);
-        Move { effects: delete(scene, claim), ..Move::new("forceful-fallback", detail) }
+        Command { effects: delete(context, claim), ..Command::new(Action::ForcefulFallback, detail) }
     } else {
-        return Ok(unproven(scene, claim, "no policy allows a deletion without a replacement, or the deadline isn't near"));
+        return Ok(unproven(context, claim, "no policy allows a deletion without a replacement, or the deadline isn't near"));
     };
-    next.effects.insert(0, mirror(scene, &claim.metadata.name));
+    next.effects.insert(0, mirror(context, &claim.metadata.name));
     Ok(next)
 }
 
 /// Marks the claim and deletes it.
-pub fn delete(scene: &Scene<'_>, claim: &NodeClaim) -> Vec<Planned> {
+pub fn delete(context: &PoolContext<'_>, claim: &NodeClaim) -> Vec<Planned> {
     let from = &[State::None, State::Pending, State::Failed, State::Expired];
-    let mark = Effect::Claim(claim.metadata.name.clone(), ClaimWrite::MarkDraining { from });
-    vec![Planned::new(mark).refused(Some(refusal(scene, claim)), step_aside(scene, claim)), delete_claim(scene, claim)]
+    let mark = Effect::Claim(claim.metadata.name.clone(), ClaimWrite::SetDraining { from });
+    vec![Planned::new(mark).refused(Some(refusal(context, claim)), step_aside(context, claim)), delete_claim(context, claim)]
 }

@@ -6,25 +6,35 @@ use crate::{
         events::Reason,
         karpenter::{NodeClaim, NodePool},
         keys,
-        time::{format_duration, to_annotation},
+        time::{format_duration, later, to_annotation},
     },
     effect::{Effect, End, Ended, PoolWrite},
     rotation::{
+        context::PoolContext,
         notice::{Notice, Regarding},
-        scene::Scene,
-        step::{Move, Say},
+        step::{Action, Awaited, Command, OnLanded, Wait},
     },
 };
 
 /// The claim is gone: the rotation is complete if it was draining, else the claim has expired. The release decides that
 /// from the very copy of the NodePool that it changes.
-pub fn complete(scene: &Scene<'_>, name: &str) -> Move {
-    if let Some(why) = scene.view.why_unreadable("NodeClaim", name) {
+pub fn complete(context: &PoolContext<'_>, name: &str) -> Command {
+    if let Some(why) = context.view.why_unreadable("NodeClaim", name) {
         let error = Some(format!("NodeClaim {name}: {why}"));
-        return Move { error, ..Move::new("hold", format!("NodeClaim {name} can't be read")) };
+        return Command { error, ..Command::new(Action::Undecided, format!("NodeClaim {name} can't be read")) };
     }
-    let effects = cleanup(scene, name).into_iter().chain(release(scene, name, End::Gone, Say::Found(outcome))).collect();
-    Move { effects, ..Move::new("complete", format!("NodeClaim {name} is gone")) }
+    let effects = cleanup(context, name).into_iter().chain(release(context, name, End::Gone, OnLanded::Found(outcome))).collect();
+    Command { effects, wait: cooldown(context), ..Command::new(Action::Complete, format!("NodeClaim {name} is gone")) }
+}
+
+/// After a success in an open window, only the end of the cooldown or of the window brings a step.
+fn cooldown(context: &PoolContext<'_>) -> Wait {
+    let length = context.settings().cooldown_after;
+    let pauses = End::Gone.counts(context.pool) == Ended::Success && !length.is_zero();
+    match context.schedule.open_at(context.now) {
+        Some(window) if pauses => Wait { until: Some(later(context.now, length).min(window.end)), on: Awaited::Nothing },
+        Some(_) | None => Wait::default(),
+    }
 }
 
 /// The Event about the outcome that a release has counted on this copy of the NodePool.
@@ -43,11 +53,11 @@ fn outcome(pool: &NodePool, release: &Effect) -> Option<Notice> {
 }
 
 /// The claim belongs to another pool: only the anchor goes.
-pub fn foreign(scene: &Scene<'_>, claim: &NodeClaim) -> Move {
+pub fn foreign(context: &PoolContext<'_>, claim: &NodeClaim) -> Command {
     let name = &claim.metadata.name;
     let of = claim.pool().unwrap_or("no pool");
     let detail = format!("the anchor names NodeClaim {name}, which belongs to {of}: released without outcome");
-    let notice = scene.notice(Reason::StateUnreadable, detail.clone()).on(keys::ACTIVE_ROTATION);
-    let effects = release(scene, name, End::WithoutOutcome, notice).into();
-    Move { effects, ..Move::new("release", detail) }
+    let notice = context.notice(Reason::StateUnreadable, detail.clone()).on(keys::ACTIVE_ROTATION);
+    let effects = release(context, name, End::WithoutOutcome, notice).into();
+    Command { effects, ..Command::new(Action::Release, detail) }
 }

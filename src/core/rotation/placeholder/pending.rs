@@ -4,12 +4,10 @@
 use chrono::TimeDelta;
 
 use super::{
-    attempt::{self, Sizing},
-    ending::{delete_claim, delete_placeholder, leave, refusal, step_aside},
-    pod::{PlaceholderState, placeholder_name, placeholder_of},
-    ready, rehearsal,
+    attempt,
+    ending::{delete_claim, leave, refusal, step_aside},
+    ready,
     replacement::{self, Replacement, started},
-    request::Reservation,
     rollback::{Cause, rollback},
 };
 use crate::{
@@ -24,75 +22,82 @@ use crate::{
     },
     effect::{ClaimWrite, Effect, NodeWrite, PoolWrite, SurgePath},
     rotation::{
+        context::PoolContext,
+        drain,
         held::{self, Hold},
-        scene::Scene,
         startup::unlisted_taint,
-        step::{Action, Move, Planned, Say},
+        step::{Action, Command, OnLanded, Planned, Wait},
+        surge::{
+            self, dry_run,
+            pod::{PlaceholderState, placeholder_name, placeholder_of},
+            request::Reservation,
+            size::{self, Sizing},
+        },
     },
     view::{FAILED_SCHEDULING, Missing, NOMINATED},
 };
 
-pub fn pending(scene: &Scene<'_>, claim: &NodeClaim) -> Result<Move, Missing> {
+pub fn pending(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command, Missing> {
     if claim.is("DisruptionReason") {
-        return Ok(left_to_karpenter(scene, claim));
+        return Ok(left_to_karpenter(context, claim));
     }
-    let started = started(scene.now, &claim.metadata);
-    let timeout = scene.settings().ready_timeout;
-    if scene.now - started > timeout {
-        return rollback(scene, claim, Cause::Timeout(timeout));
+    let started = started(context.now, &claim.metadata);
+    let timeout = context.settings().ready_timeout;
+    if context.now - started > timeout {
+        return rollback(context, claim, Cause::Timeout(timeout));
     }
     let name = &claim.metadata.name;
-    let (pod_name, pod) = (placeholder_name(name), placeholder_of(scene.view, name));
-    let (state, size) = (PlaceholderState::of(pod), size(scene, pod));
-    let host = state.node().and_then(|node| scene.claim_on(node));
-    let mut next = Move::new("await-surge", "");
-    next.wake_at = Some(later(started, timeout + TimeDelta::seconds(1)));
-    next.effects = attempt::hold(scene, claim, &[State::None, State::Pending]);
+    let (pod_name, pod) = (placeholder_name(name), placeholder_of(context.view, name));
+    let (state, size) = (PlaceholderState::of(pod), size(context, pod));
+    let host = state.node().and_then(|node| context.claim_on(node));
+    let mut next = Command::new(Action::AwaitSurge, "");
+    next.wait = attempt::wait(context, claim, started);
+    next.effects = attempt::cordon(context, claim, &[State::None, State::Pending]);
     let note = |host: &NodeClaim| {
-        scene.dispensable(Effect::Claim(name.clone(), ClaimWrite::NoteSurgeClaim { induced: host.metadata.name.clone() }))
+        context.dispensable(Effect::Claim(name.clone(), ClaimWrite::NoteSurgeClaim { induced: host.metadata.name.clone() }))
     };
     next.effects.extend(host.filter(|host| host.metadata.name != *name).map(note));
-    if scene.freeze() != Stamp::Absent {
+    if context.freeze() != Stamp::Absent {
         let until =
-            scene.freeze().time().map_or("the freeze is mended or removed".into(), |until| format!("{} (frozen)", to_annotation(until)));
+            context.freeze().time().map_or("the freeze is mended or removed".into(), |until| format!("{} (frozen)", to_annotation(until)));
         return Ok(next.waiting(format!(
             "the surge for {name} is held until {until}; the attempt times out at {}",
             to_annotation(later(started, timeout))
         )));
     }
     if let Some(node) = state.node()
-        && let Some(anew) = misplaced(scene, claim, size, node, host)?
+        && let Some(anew) = misplaced(context, claim, size, node, host)?
     {
-        return create(scene, claim, Some(anew), next);
+        return create(context, claim, Some(anew), next);
     }
     match state {
-        PlaceholderState::Missing => match held::veto(scene, claim)? {
-            Some(hold) => Ok(await_release(scene, claim, &hold, next)),
-            None => create(scene, claim, None, next),
+        PlaceholderState::Missing => match held::veto(context, claim)? {
+            Some(hold) => Ok(await_release(context, claim, &hold, next)),
+            None => create(context, claim, None, next),
         },
         // One that ended (a kubelet refused it, it was evicted or preempted) counts as missing.
-        PlaceholderState::Terminal { why } => create(scene, claim, Some((format!("its placeholder ended ({why})"), size)), next),
+        PlaceholderState::Terminal { why } => create(context, claim, Some((format!("its placeholder ended ({why})"), size)), next),
         PlaceholderState::Terminating => Ok(next.waiting(format!("the earlier placeholder {pod_name} is terminating"))),
         PlaceholderState::Unbound => {
             let created = pod.and_then(|pod| pod.metadata.creation_timestamp);
-            unbound(scene, claim, &pod_name, created, next)
+            unbound(context, claim, &pod_name, created, next)
         }
         PlaceholderState::Bound { node, waiting } => {
             let why = waiting.unwrap_or_else(|| "its container is starting".into());
             Ok(next.waiting(format!("the placeholder is bound to Node {node} and not Running: {why}")))
         }
-        PlaceholderState::Running { .. } => match replacement::of(scene, claim)? {
-            Replacement::Ready(_) if is_disrupted(scene, claim)? => Ok(left_to_karpenter(scene, claim)),
+        PlaceholderState::Running { .. } => match replacement::of(context, claim)? {
+            Replacement::Ready(_) if is_disrupted(context, claim)? => Ok(left_to_karpenter(context, claim)),
             Replacement::Ready(node) => {
-                let (veto, refusal) = Missing::both(held::veto(scene, claim), rehearsal::drain(scene, claim))?;
+                let (veto, refusal) = Missing::both(held::veto(context, claim), dry_run::drain(context, claim))?;
                 Ok(match (veto, refusal) {
-                    (Some(hold), _) => await_release(scene, claim, &hold, next),
+                    (Some(hold), _) => await_release(context, claim, &hold, next),
                     (None, Some(refusal)) => next.waiting_on(refusal),
-                    (None, None) => to_draining(scene, claim, (&node, host), started, next),
+                    (None, None) => to_draining(context, claim, (&node, host), started, next),
                 })
             }
-            Replacement::Misfit(why) if whole_node_fits(scene, claim, size)? => {
-                create(scene, claim, Some((why, Reservation::WholeNode)), next)
+            Replacement::Misfit(why) if whole_node_fits(context, claim, size)? => {
+                create(context, claim, Some((why, Reservation::WholeNode)), next)
             }
             Replacement::Misfit(why) | Replacement::Awaited(why) => Ok(next.waiting(why)),
         },
@@ -100,23 +105,27 @@ pub fn pending(scene: &Scene<'_>, claim: &NodeClaim) -> Result<Move, Missing> {
 }
 
 /// The node stays cordoned, and its drain waits for the end of the hold.
-fn await_release(scene: &Scene<'_>, claim: &NodeClaim, hold: &Hold, next: Move) -> Move {
+fn await_release(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Hold, next: Command) -> Command {
     let (name, why) = (&claim.metadata.name, &hold.why);
     let message = format!(
         "The node of NodeClaim {name} is cordoned, and can't be drained now: {why}. The attempt is undone if that lasts until readyTimeout."
     );
-    Move { wake_at: Some(scene.horizon()), ..next.waiting_on(scene.notice(Reason::NodeHeld, message).on(name)) }
+    let next = Command { wait: Wait::until(context.horizon()), ..next };
+    if held::is_by_our_drains(context, claim, hold) {
+        return next.waiting(message);
+    }
+    next.waiting_on(context.notice(Reason::NodeHeld, message).on(name))
 }
 
 /// The size of the next placeholder. After one as large as a whole node, all later ones are as large.
-fn size(scene: &Scene<'_>, pod: Option<&Pod>) -> Reservation {
+fn size(context: &PoolContext<'_>, pod: Option<&Pod>) -> Reservation {
     let is_whole = pod.is_some_and(|pod| pod.metadata.annotation(keys::RESERVATION).is_some());
-    if is_whole { Reservation::WholeNode } else { attempt::reservation(scene) }
+    if is_whole { Reservation::WholeNode } else { size::reservation(context) }
 }
 
 /// The reason why the placeholder can't stay on this node, and the size of its successor.
 fn misplaced(
-    scene: &Scene<'_>,
+    context: &PoolContext<'_>,
     claim: &NodeClaim,
     size: Reservation,
     node: &str,
@@ -132,34 +141,39 @@ fn misplaced(
         return Ok(Some((format!("the placeholder's node {node} is being removed itself"), size)));
     }
     // If nodes live shortly, a node that came for this attempt may be due from its first second on.
-    let is_due = !ready::came_after(host, started(scene.now, &claim.metadata)) && scene.is_due(&host.metadata.name);
+    let is_due = !ready::came_after(host, started(context.now, &claim.metadata)) && context.is_due(&host.metadata.name);
     // The Pods would move twice. Not every version of Karpenter accepts a term that keeps a Pod off a node. But a Pod
     // as large as a whole node finds no room beside others.
-    let larger = is_due && whole_node_fits(scene, claim, size)?;
+    let larger = is_due && whole_node_fits(context, claim, size)?;
     Ok(larger.then(|| (format!("the placeholder's node {node} is due itself"), Reservation::WholeNode)))
 }
 
 /// Whether a placeholder as large as a whole node can follow one of this size.
-fn whole_node_fits(scene: &Scene<'_>, claim: &NodeClaim, size: Reservation) -> Result<bool, Missing> {
+fn whole_node_fits(context: &PoolContext<'_>, claim: &NodeClaim, size: Reservation) -> Result<bool, Missing> {
     Ok(size == Reservation::Pods
-        && matches!(attempt::surge_of(Reservation::WholeNode, scene, claim)?, Sizing::Done(surge) if surge.shortfall.is_none()))
+        && matches!(size::surge_of(Reservation::WholeNode, context, claim)?, Sizing::Done(surge) if surge.shortfall.is_none()))
 }
 
 /// Whether Karpenter has begun to replace the node. Old versions say so by a taint alone.
-fn is_disrupted(scene: &Scene<'_>, claim: &NodeClaim) -> Result<bool, Missing> {
-    Ok(scene.view.node(claim.node().unwrap_or_default())?.is_some_and(Node::is_disrupted))
+fn is_disrupted(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, Missing> {
+    Ok(context.view.node(claim.node().unwrap_or_default())?.is_some_and(Node::is_disrupted))
 }
 
 /// Karpenter brings a replacement of its own.
-fn left_to_karpenter(scene: &Scene<'_>, claim: &NodeClaim) -> Move {
-    leave(scene, claim, "Karpenter replaces its node itself")
+fn left_to_karpenter(context: &PoolContext<'_>, claim: &NodeClaim) -> Command {
+    leave(context, claim, "Karpenter replaces its node itself")
 }
 
 /// Creates the placeholder. `anew` replaces a useless one, within the same attempt and its time limit.
-fn create(scene: &Scene<'_>, claim: &NodeClaim, anew: Option<(String, Reservation)>, mut next: Move) -> Result<Move, Missing> {
+fn create(
+    context: &PoolContext<'_>,
+    claim: &NodeClaim,
+    anew: Option<(String, Reservation)>,
+    mut next: Command,
+) -> Result<Command, Missing> {
     let name = &claim.metadata.name;
-    let reservation = anew.as_ref().map_or_else(|| attempt::reservation(scene), |(_, reservation)| *reservation);
-    let surge = match attempt::surge_of(reservation, scene, claim)? {
+    let reservation = anew.as_ref().map_or_else(|| size::reservation(context), |(_, reservation)| *reservation);
+    let surge = match size::surge_of(reservation, context, claim)? {
         Sizing::Done(surge) => surge,
         Sizing::Failed(error) => {
             next.error = Some(error.clone());
@@ -167,10 +181,10 @@ fn create(scene: &Scene<'_>, claim: &NodeClaim, anew: Option<(String, Reservatio
         }
     };
     if anew.is_some() {
-        next.effects.push(delete_placeholder(scene, &placeholder_name(name), name));
+        next.effects.push(surge::delete(context, &placeholder_name(name), name));
     }
-    next.effects.push(attempt::create_placeholder(scene, claim, &surge));
-    next.conditions.extend(surge.notices);
+    next.effects.push(attempt::create_placeholder(context, claim, &surge));
+    next.events.extend(surge.notices);
     Ok(next.waiting(match anew {
         None => "its placeholder is created".into(),
         Some((why, Reservation::Pods)) => format!("{why}, so it is created anew"),
@@ -183,14 +197,14 @@ const SILENCE: TimeDelta = TimeDelta::minutes(2);
 const SCHEDULER: &str = "default-scheduler";
 
 /// The placeholder has no node yet. Nothing is wrong while Karpenter is bringing one.
-fn unbound(scene: &Scene<'_>, claim: &NodeClaim, pod: &str, created: Option<Time>, next: Move) -> Result<Move, Missing> {
-    let started = started(scene.now, &claim.metadata);
-    let new = scene.claims.iter().filter(|came| ready::came_after(came, started)).filter_map(|came| came.node());
-    if let Some(unlisted) = unlisted_taint(scene, new)? {
+fn unbound(context: &PoolContext<'_>, claim: &NodeClaim, pod: &str, created: Option<Time>, next: Command) -> Result<Command, Missing> {
+    let started = started(context.now, &claim.metadata);
+    let new = context.claims.iter().filter(|came| ready::came_after(came, started)).filter_map(|came| came.node());
+    if let Some(unlisted) = unlisted_taint(context, new)? {
         // Karpenter's own words are about the next node, which may be beyond the limits.
         return Ok(next.waiting_on(unlisted));
     }
-    let said = scene.view.events_about(pod)?;
+    let said = context.view.events_about(pod)?;
     if let Some(planned) = said.values().find(|said| said.reason == NOMINATED) {
         return Ok(next.waiting(format!("Karpenter brings a node for the placeholder {pod}: {}", planned.message)));
     }
@@ -204,8 +218,8 @@ fn unbound(scene: &Scene<'_>, claim: &NodeClaim, pod: &str, created: Option<Time
         .iter()
         .any(|(reporter, said)| [FAILED_SCHEDULING, "InsufficientCapacityError"].contains(&said.reason.as_str()) && reporter != SCHEDULER);
     // Karpenter drops Events when it has many, so a new NodeClaim is an answer, too.
-    let is_silent =
-        created.is_some_and(|created| scene.now - created >= SILENCE && !scene.claims.iter().any(|came| ready::came_after(came, created)));
+    let is_silent = created
+        .is_some_and(|created| context.now - created >= SILENCE && !context.claims.iter().any(|came| ready::came_after(came, created)));
     let (reason, message) = if has_failed {
         (Reason::SurgeUnschedulable, format!("The placeholder {pod} has no Node yet. {words}"))
     } else if is_silent {
@@ -218,32 +232,40 @@ fn unbound(scene: &Scene<'_>, claim: &NodeClaim, pod: &str, created: Option<Time
     } else {
         return Ok(next.waiting(format!("the placeholder {pod} has no Node yet")));
     };
-    Ok(next.waiting_on(scene.notice_on(claim, reason, message.trim_end().to_owned())))
+    Ok(next.waiting_on(context.notice_on(claim, reason, message.trim_end().to_owned())))
 }
 
 /// Drains the old node. The placeholder is deleted right before the old NodeClaim; else Karpenter would plan the
 /// drained Pods beside it, and launch a third node.
-fn to_draining(scene: &Scene<'_>, claim: &NodeClaim, (host, its_claim): (&str, Option<&NodeClaim>), started: Time, mut next: Move) -> Move {
+fn to_draining(
+    context: &PoolContext<'_>,
+    claim: &NodeClaim,
+    (host, its_claim): (&str, Option<&NodeClaim>),
+    started: Time,
+    mut next: Command,
+) -> Command {
     let name = claim.metadata.name.clone();
-    let wait = scene.now - started;
+    let wait = context.now - started;
     // Karpenter may note the Node in its NodeClaim later; until then the Node's own age counts. Times have whole
     // seconds, so a node of the same second is new.
-    let of_node = || scene.view.node(host).ok().flatten().and_then(|node| node.metadata.creation_timestamp);
+    let of_node = || context.view.node(host).ok().flatten().and_then(|node| node.metadata.creation_timestamp);
     let came = its_claim.map_or_else(of_node, |claim| claim.metadata.creation_timestamp).is_some_and(|created| created >= started);
     let path = if came { SurgePath::Provisioned } else { SurgePath::Absorbed };
-    next.action = Action {
-        code: "drain",
-        detail: format!("Node {host} ({}) is Ready after {}: NodeClaim {name} is deleted and drains", path.as_str(), format_duration(wait)),
-    };
-    next.wake_at = None;
+    next.action = Action::Drain;
+    next.detail =
+        format!("Node {host} ({}) is Ready after {}: NodeClaim {name} is deleted and drains", path.as_str(), format_duration(wait));
+    next.wait = drain::wait(context, claim, context.now);
     next.effects.extend([
-        scene.dispensable(Effect::Node(host.into(), NodeWrite::Freeze { claim: name.clone() })),
-        Planned::on_pool(scene.pool, PoolWrite::MirrorDraining { claim: name.clone(), at: scene.now, surge: Some((wait, path)) }),
-        Planned::new(Effect::Claim(name.clone(), ClaimWrite::MarkDraining { from: &[State::Pending] }))
-            .say(Say::Log(format!("the surge for NodeClaim {name} is Ready on Node {host} after {}: draining", format_duration(wait))))
-            .refused(Some(refusal(scene, claim)), step_aside(scene, claim)),
-        delete_placeholder(scene, &placeholder_name(&name), &name),
-        delete_claim(scene, claim),
+        context.dispensable(Effect::Node(host.into(), NodeWrite::Protect { claim: name.clone() })),
+        Planned::on_pool(context.pool, PoolWrite::MirrorDraining { claim: name.clone(), at: context.now, surge: Some((wait, path)) }),
+        Planned::new(Effect::Claim(name.clone(), ClaimWrite::SetDraining { from: &[State::Pending] }))
+            .on_landed(OnLanded::Log(format!(
+                "the surge for NodeClaim {name} is Ready on Node {host} after {}: draining",
+                format_duration(wait)
+            )))
+            .refused(Some(refusal(context, claim)), step_aside(context, claim)),
+        surge::delete(context, &placeholder_name(&name), &name),
+        delete_claim(context, claim),
     ]);
     next
 }

@@ -1,6 +1,5 @@
 //! Whether the surge is there, which NodeClaim it brought, and whether a rollback may delete that NodeClaim.
 
-use super::pod::{PlaceholderState, claim_of};
 use crate::{
     api::{
         karpenter::{Node, NodeClaim},
@@ -9,6 +8,7 @@ use crate::{
         time::Time,
     },
     pods::{fit::untolerated, is_completed, is_daemonset, is_mirror, is_placeholder},
+    rotation::surge::pod::{PlaceholderState, claim_of},
 };
 
 /// The surge's node, if its placeholder runs on another Ready node of the same pool: the old node may go then. `host`

@@ -1,9 +1,6 @@
 //! The replacement of the old node, as far as it has come.
 
-use super::{
-    pod::{PlaceholderState, placeholder_of},
-    ready,
-};
+use super::ready;
 use crate::{
     api::{
         karpenter::{Node, NodeClaim},
@@ -13,7 +10,10 @@ use crate::{
         time::Time,
     },
     pods::{fit, limits},
-    rotation::scene::Scene,
+    rotation::{
+        context::PoolContext,
+        surge::pod::{PlaceholderState, placeholder_of},
+    },
     view::Missing,
 };
 
@@ -33,32 +33,32 @@ pub enum Replacement {
 }
 
 /// The state of the placeholder's node.
-pub fn of(scene: &Scene<'_>, claim: &NodeClaim) -> Result<Replacement, Missing> {
-    let placeholder = placeholder_of(scene.view, &claim.metadata.name);
+pub fn of(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Replacement, Missing> {
+    let placeholder = placeholder_of(context.view, &claim.metadata.name);
     let host = match PlaceholderState::of(placeholder) {
-        PlaceholderState::Running { node } => scene.view.node(&node)?,
+        PlaceholderState::Running { node } => context.view.node(&node)?,
         _ => None,
     };
-    let node = match ready::ready(placeholder, host, claim.node().unwrap_or_default(), scene.name()) {
+    let node = match ready::ready(placeholder, host, claim.node().unwrap_or_default(), context.name()) {
         Ok(node) => node,
         Err(words) => return Ok(Replacement::Awaited(words)),
     };
-    Ok(match host.map_or(Ok(None), |host| misfit(scene, claim, host)) {
+    Ok(match host.map_or(Ok(None), |host| misfit(context, claim, host)) {
         Ok(None) => Replacement::Ready(node),
         Ok(Some(why)) => Replacement::Misfit(format!("the placeholder's node {node} can't take the Pods of the old one: {why}")),
         // The attempt must still reach its rollback.
-        Err(missing) => Replacement::Awaited(scene.view.failure(missing)?),
+        Err(missing) => Replacement::Awaited(context.view.failure(missing)?),
     })
 }
 
 /// Whether another Node of the pool carries this rotation's mark, and can take over. The right to annotate NodePools
 /// and NodeClaims doesn't suffice to forge that. Nodes that never became usable carry the mark, too.
-pub fn is_proven(scene: &Scene<'_>, claim: &NodeClaim) -> Result<bool, Missing> {
-    for name in marked(scene, claim) {
-        if scene.claim_on(name).is_some_and(|host| host.is("Initialized") && !host.metadata.is_deleting())
-            && let Some(host) = scene.view.node(name)?
-            && ready::unusable(host, scene.name()).is_none()
-            && misfit(scene, claim, host).or_else(|missing| scene.view.failure(missing).map(Some))?.is_none()
+pub fn is_proven(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, Missing> {
+    for name in marked(context, claim) {
+        if context.claim_on(name).is_some_and(|host| host.is("Initialized") && !host.metadata.is_deleting())
+            && let Some(host) = context.view.node(name)?
+            && ready::unusable(host, context.name()).is_none()
+            && misfit(context, claim, host).or_else(|missing| context.view.failure(missing).map(Some))?.is_none()
         {
             return Ok(true);
         }
@@ -67,15 +67,15 @@ pub fn is_proven(scene: &Scene<'_>, claim: &NodeClaim) -> Result<bool, Missing> 
 }
 
 /// The other Nodes with this rotation's mark.
-pub fn marked<'a>(scene: &Scene<'a>, claim: &'a NodeClaim) -> impl Iterator<Item = &'a str> {
-    let marked = scene.view.marked.iter().filter(|(_, node)| node.metadata.annotation(keys::SURGE_FOR) == Some(&claim.metadata.name));
+pub fn marked<'a>(context: &PoolContext<'a>, claim: &'a NodeClaim) -> impl Iterator<Item = &'a str> {
+    let marked = context.view.marked.iter().filter(|(_, node)| node.metadata.annotation(keys::SURGE_FOR) == Some(&claim.metadata.name));
     marked.map(|(name, _)| name.as_str()).filter(|name| claim.node() != Some(name))
 }
 
-fn misfit(scene: &Scene<'_>, claim: &NodeClaim, host: &Node) -> Result<Option<String>, Missing> {
+fn misfit(context: &PoolContext<'_>, claim: &NodeClaim, host: &Node) -> Result<Option<String>, Missing> {
     let Some(old) = claim.node() else { return Ok(None) };
-    let pods = Missing::both(scene.view.pods_on(old), scene.view.pods_on(&host.metadata.name));
-    let (old, (pods, there)) = Missing::both(scene.view.node(old), pods)?;
-    let misfit = || fit::misfit(&fit::moving(pods, claim, old?), host, there, &scene.config.placeholder.namespace);
+    let pods = Missing::both(context.view.pods_on(old), context.view.pods_on(&host.metadata.name));
+    let (old, (pods, there)) = Missing::both(context.view.node(old), pods)?;
+    let misfit = || fit::misfit(&fit::moving(pods, claim, old?), host, there, &context.config.placeholder.namespace);
     Ok(limits::of_pods(pods).or_else(|| limits::of_pods(there)).or_else(misfit))
 }

@@ -1,9 +1,6 @@
-//! The start of one candidate's rotation: headroom, rehearsal, anchor, and at once the first attempt.
+//! The start of one candidate's rotation: headroom, dry run, anchor, and at once the first attempt.
 
-use super::{
-    attempt::{self, Sizing},
-    fallback, rehearsal,
-};
+use super::{attempt, fallback};
 use crate::{
     api::{
         events::Reason,
@@ -15,72 +12,86 @@ use crate::{
     candidates::Candidate,
     effect::PoolWrite,
     rotation::{
+        context::PoolContext,
         held,
-        scene::Scene,
-        step::{Gate, GateCode, Move, Planned},
-        turns::why,
+        skip::{Cause, Skip},
+        step::{Action, Command, Planned},
+        surge::{
+            dry_run,
+            size::{self, Sizing},
+        },
     },
     view::Missing,
 };
 
-pub fn start(scene: &Scene<'_>, candidate: &Candidate, claim: &NodeClaim) -> Result<Move, Missing> {
-    let (veto, why) = (held::veto(scene, claim)?, why(scene.now, candidate));
-    if veto.is_none() && scene.may_fall_back(claim) {
-        let bound = format_duration(scene.rules().derivation(claim).t_rot);
+pub fn start(context: &PoolContext<'_>, candidate: &Candidate, claim: &NodeClaim) -> Result<Result<Command, Skip>, Missing> {
+    let veto = held::veto(context, claim)?;
+    let why = candidate.describe(context.now);
+    if veto.is_none() && context.may_fall_back(claim) {
+        let bound = format_duration(context.rules().derivation(claim).t_rot);
         let why = format!("{why}: less than t_rot {bound} is left, and forcefulFallback is enabled");
-        return rehearsal::start(scene, claim, start_fallback(scene, claim, candidate, &why));
+        return tried(context, claim, start_fallback(context, claim, &why));
     }
-    if let Some(passed) = held::irreplaceable(scene, claim)? {
-        return Ok(passed);
+    if let Some(skip) = held::irreplaceable(context, claim)? {
+        return Ok(Err(skip));
     }
-    let surge = match attempt::surge(scene, claim)? {
+    let surge = match size::surge(context, claim)? {
         Sizing::Done(surge) => surge,
-        Sizing::Failed(error) => return Ok(Move::failed(error)),
+        Sizing::Failed(why) => return Ok(Err(Skip { cause: Cause::Invalid, why, event: None })),
     };
     if let Some(obstacle) = &surge.obstacle {
         let message = format!("NodeClaim {} is not replaced: {obstacle}. Lower minValues to 1, or remove it.", candidate.claim);
-        return Ok(Move::refused(scene.notice(Reason::RequirementDropped, message).on(&candidate.claim)));
+        let event = context.notice(Reason::RequirementDropped, message).on(&candidate.claim);
+        return Ok(Err(Skip::with_event(Cause::Unsatisfiable, event)));
     }
     if let Some(shortfall) = &surge.shortfall {
-        return Ok(no_headroom(scene, claim, shortfall));
+        return Ok(Err(no_headroom(context, claim, shortfall)));
     }
-    if scene.view.node(&candidate.node)?.is_some_and(Node::is_disrupted) {
-        return Ok(Move::idle());
+    if context.view.node(&candidate.node)?.is_some_and(Node::is_disrupted) {
+        return Ok(Err(Skip::LATER));
     }
-    let mut next = Move { starts: Some(candidate.clone()), ..Move::new("start", format!("starts the rotation of {why}")) };
-    next.effects.push(anchored(scene, claim, false, format!("Rotation of {why}; reason: {}", candidate.due)));
+    let mut next = Command::new(Action::Start, format!("starts the rotation of {why}"));
+    next.effects.push(anchored(context, claim, false, format!("Rotation of {why}; reason: {}", candidate.due)));
     let from = &[State::None, State::Failed];
     match veto {
-        None => attempt::attempt(scene, claim, from, surge, &mut next),
+        None => attempt::attempt(context, claim, from, surge, &mut next),
         // The cordon may lift the hold: a database's operator moves its primary then. No node is bought before that.
-        Some(_) => next.effects.extend(attempt::hold(scene, claim, from)),
+        Some(_) => next.effects.extend(attempt::cordon(context, claim, from)),
     }
-    rehearsal::start(scene, claim, next)
+    tried(context, claim, next)
+}
+
+/// The start, if the API server agrees to the writes that it can't do without.
+fn tried(context: &PoolContext<'_>, claim: &NodeClaim, mut start: Command) -> Result<Result<Command, Skip>, Missing> {
+    // The anchor comes first, so its refusal leaves nothing to undo.
+    let needed = start.effects.iter().filter(|planned| !planned.instead().is_empty());
+    let answer = dry_run::rotation(context, claim, needed.map(|planned| &planned.effect))?;
+    Ok(answer.map(|events| {
+        start.events.extend(events);
+        start
+    }))
 }
 
 /// Anchor, mode, mirror and total in one write, then the deletion.
-fn start_fallback(scene: &Scene<'_>, claim: &NodeClaim, candidate: &Candidate, why: &str) -> Move {
-    let mut next = Move::new("forceful-fallback", format!("deletes {why}"));
-    next.effects.push(anchored(scene, claim, true, format!("Deleted without a surge: {why}")));
-    next.effects.extend(fallback::delete(scene, claim));
-    next.starts = Some(candidate.clone());
+fn start_fallback(context: &PoolContext<'_>, claim: &NodeClaim, why: &str) -> Command {
+    let mut next = Command::new(Action::ForcefulFallback, format!("deletes {why}"));
+    next.effects.push(anchored(context, claim, true, format!("Deleted without a surge: {why}")));
+    next.effects.extend(fallback::delete(context, claim));
     next
 }
 
 /// The first write. It keeps the pause after an earlier failure. If it is refused, as by a policy that keeps NodePools
 /// to one tool, nothing else is touched.
-fn anchored(scene: &Scene<'_>, claim: &NodeClaim, is_fallback: bool, message: String) -> Planned {
+fn anchored(context: &PoolContext<'_>, claim: &NodeClaim, is_fallback: bool, message: String) -> Planned {
     let (name, has_failed) = (&claim.metadata.name, State::of(&claim.metadata) == State::Failed && retry_count(&claim.metadata) > 0);
     let failed_at = claim.metadata.stamp(keys::FAILED_AT).time().filter(|_| has_failed);
-    let anchor = PoolWrite::Anchor { claim: name.clone(), at: scene.now, failed_at, is_fallback };
+    let anchor = PoolWrite::Anchor { claim: name.clone(), at: context.now, failed_at, is_fallback };
     let reason = if is_fallback { Reason::ForcefulFallback } else { Reason::RotationStarted };
-    Planned::on_pool(scene.pool, anchor).say(scene.notice(reason, message).on(name))
+    Planned::on_pool(context.pool, anchor).on_landed(context.notice(reason, message).on(name))
 }
 
-fn no_headroom(scene: &Scene<'_>, claim: &NodeClaim, shortfall: &str) -> Move {
+fn no_headroom(context: &PoolContext<'_>, claim: &NodeClaim, shortfall: &str) -> Skip {
     let detail = format!("the surge for {} does not fit spec.limits: {shortfall}", claim.metadata.name);
-    let message = format!("No rotation starts: {detail}. Raise the limits of NodePool {} by at least one node.", scene.name());
-    let mut next = Move::gated(Gate::new(GateCode::Headroom, detail));
-    next.tell(scene.notice(Reason::InsufficientHeadroom, message));
-    next
+    let message = format!("No rotation starts: {detail}. Raise the limits of NodePool {} by at least one node.", context.name());
+    Skip { cause: Cause::NoHeadroom, why: detail, event: Some(context.notice(Reason::InsufficientHeadroom, message)) }
 }

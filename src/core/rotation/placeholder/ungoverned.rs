@@ -5,17 +5,20 @@ use super::ending::{cleanup, release, restore};
 use crate::{
     api::{events::Reason, karpenter::NodeClaim, keys, state::State},
     effect::{ClaimWrite, Effect, End},
-    rotation::{scene::Scene, step::Move},
+    rotation::{
+        context::PoolContext,
+        step::{Action, Command},
+    },
 };
 
 /// Undoes the rotation of this claim, which may be gone.
-pub fn undo(scene: &Scene<'_>, name: &str) -> Move {
+pub fn undo(context: &PoolContext<'_>, name: &str) -> Command {
     let detail = format!("no RotationPolicy matches this pool any more: the rotation of NodeClaim {name} is rolled back");
-    let mut next = Move::new("governance-lost", detail.clone());
-    next.effects = cleanup(scene, name);
-    let unlabelled = |node: &&str| scene.view.marked.get(*node).is_some_and(|node| node.metadata.annotation(keys::SURGE_FOR).is_none());
-    let claim = scene.claim(name);
-    next.effects.extend(claim.and_then(NodeClaim::node).filter(unlabelled).map(|node| restore(scene, node, name)));
+    let mut next = Command::new(Action::GovernanceLost, detail.clone());
+    next.effects = cleanup(context, name);
+    let unlabelled = |node: &&str| context.view.marked.get(*node).is_some_and(|node| node.metadata.annotation(keys::SURGE_FOR).is_none());
+    let claim = context.claim(name);
+    next.effects.extend(claim.and_then(NodeClaim::node).filter(unlabelled).map(|node| restore(context, node, name)));
     // A drain can't be taken back.
     let is_leaving = |claim: &NodeClaim| match State::of(&claim.metadata) {
         State::Draining => claim.metadata.is_deleting(),
@@ -23,9 +26,9 @@ pub fn undo(scene: &Scene<'_>, name: &str) -> Move {
         State::None | State::Pending | State::Failed => false,
     };
     if !claim.is_none_or(is_leaving) {
-        next.effects.push(scene.dispensable(Effect::Claim(name.into(), ClaimWrite::Clear)).gone_is_fine());
+        next.effects.push(context.dispensable(Effect::Claim(name.into(), ClaimWrite::Clear)).gone_is_fine());
     }
-    let notice = scene.notice(Reason::GovernanceLost, detail);
-    next.effects.extend(release(scene, name, End::WithoutOutcome, notice));
+    let notice = context.notice(Reason::GovernanceLost, detail);
+    next.effects.extend(release(context, name, End::WithoutOutcome, notice));
     next
 }

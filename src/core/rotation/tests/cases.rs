@@ -1,7 +1,7 @@
 //! Cases of `tests/cases/README.md` that need a whole step.
 
 use super::*;
-use crate::rotation::placeholder::mutation::{disowned, mutated};
+use crate::rotation::surge::mutation::{disowned, mutated};
 
 fn requesting(cpu: &str) -> Fleet {
     fleet().claim("a", |claim| claim.age(days(8))).change(Kind::Pod, "app-a", |pod| pod.requesting(json!({"cpu": cpu})))
@@ -10,7 +10,7 @@ fn requesting(cpu: &str) -> Fleet {
 #[test]
 fn c01_a_node_is_due_after_its_age_threshold_and_not_earlier() {
     let aged = |minutes| fleet().claim("a", |claim| claim.age(hours(119) + mins(minutes)).spec("terminationGracePeriod", json!("24h0m0s")));
-    assert_eq!([41, 42].map(|minutes| only_step(&aged(minutes)).action.code), ["idle", "start"]);
+    assert_eq!([41, 42].map(|minutes| only_step(&aged(minutes)).action), [Action::Idle, Action::Start]);
 }
 
 #[test]
@@ -33,7 +33,7 @@ fn c12_a_zone_that_the_pool_no_longer_allows_is_reported_if_the_policy_asks_for_
     let spec = json!({"requirements": [{"key": keys::ZONE_LABEL, "operator": "In", "values": ["b"]}]});
     let fleet = requesting("1").template(spec);
     assert_tells(&fleet, &["web: start", "RequirementDropped", "zone a: not asked of the replacement, since NodePool web allows"]);
-    assert_eq!(only_step(&fleet.surge("matchNodeRequirements", json!({"required": []}))).conditions, []);
+    assert_eq!(only_step(&fleet.surge("matchNodeRequirements", json!({"required": []}))).events().cloned().collect::<Vec<_>>(), []);
 }
 
 #[test]
@@ -65,7 +65,7 @@ fn t06_after_an_unreadable_candidate_the_next_one_is_tried() {
 fn t07_a_node_without_allocatable_limits_the_request_and_gives_no_warning() {
     let fleet = requesting("5").patch(Kind::Node, "node-a", json!({"status": {"allocatable": null}}));
     assert_tells(&fleet, &["SurgeClamped", "(cpu 4)"]);
-    assert_eq!(only_step(&fleet).conditions.len(), 1);
+    assert_eq!(only_step(&fleet).events().count(), 1);
 }
 
 #[test]
@@ -91,7 +91,7 @@ fn t14_a_failure_before_a_crash_is_counted_once_despite_a_future_time() {
     let is_counted = |(last, failed)| {
         let fleet = fleet().anchored("a").note(keys::LAST_FAILURE_AT, ago(mins(last)));
         let fleet = fleet.claim("a", |claim| claim.failed(mins(failed)));
-        only_step(&fleet).action.code == "account"
+        only_step(&fleet).action == Action::Account
     };
     assert_eq!([(-999, 10), (20, 10), (10, 10), (-999, -999)].map(is_counted), [true, true, false, false]);
 }
@@ -100,6 +100,6 @@ fn t14_a_failure_before_a_crash_is_counted_once_despite_a_future_time() {
 fn before_a_blackout_a_node_is_replaced_early_but_not_its_replacement() {
     let blackouts = json!([{"timezone": "UTC", "from": "2026-12-03", "to": "2026-12-11"}]);
     let fleet = fleet().setting("blackouts", blackouts);
-    let code = |age| only_step(&fleet.clone().claim("a", |claim| claim.age(age))).action.code;
-    assert_eq!([days(5), mins(1)].map(code), ["start", "idle"]);
+    let code = |age| only_step(&fleet.clone().claim("a", |claim| claim.age(age))).action;
+    assert_eq!([days(5), mins(1)].map(code), [Action::Start, Action::Idle]);
 }

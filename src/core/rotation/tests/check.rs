@@ -7,10 +7,10 @@ use super::{
 use crate::{
     api::{events::Reason, time::to_annotation},
     rotation::{
+        context::Config,
         decide::{self, Decision, ROUNDS},
         notice::Notice,
-        scene::Config,
-        step::{OnRefused, Planned, Say, Step},
+        step::{OnLanded, OnRefused, Planned, Step},
     },
     view::{Need, View},
 };
@@ -47,7 +47,7 @@ pub fn assert_like(variant: &Fleet, base: &Fleet, differences: &[(&str, &str)]) 
 /// Only the steps' first lines: for tables.
 pub fn action(fleet: &Fleet) -> String {
     let decision = decided(fleet, &config());
-    let steps = decision.steps.values().map(|step| format!("{}: {}", step.action.code, step.action.detail));
+    let steps = decision.steps.values().map(|step| format!("{}: {}", step.action, step.detail));
     steps.chain(decision.errors.values().map(|error| format!("error: {error}"))).collect::<Vec<_>>().join("\n")
 }
 
@@ -91,6 +91,7 @@ pub fn decide(fleet: &Fleet, view: &View, config: &Config) -> Decision {
 fn asks(need: &Need) -> String {
     match need {
         Need::NodesOfPool(pool) => format!("nodes of {pool}"),
+        Need::UnreadyNodes(pool) => format!("unready nodes of {pool}"),
         Need::Node(node) => node.clone(),
         Need::PodsOn(node) if node.is_empty() => "pods without a node".into(),
         Need::PodsOn(node) => format!("pods on {node}"),
@@ -105,12 +106,13 @@ fn asks(need: &Need) -> String {
 fn render(decision: &Decision) -> String {
     let mut lines: Vec<String> = decision.sweep.iter().map(|planned| format!("sweep: {}", effect(planned))).collect();
     for (pool, step) in &decision.steps {
-        lines.push(format!("{pool}: {}: {}", step.action.code, step.action.detail));
-        lines.extend(step.aside.iter().map(|planned| format!("  aside: {}", effect(planned))));
-        lines.extend(step.effects.iter().map(|planned| format!("  {}", effect(planned))));
-        lines.extend(step.conditions.iter().map(|notice| format!("  ! {}", told(notice, &step.action.detail))));
+        lines.push(format!("{pool}: {}: {}", step.action, step.detail));
+        lines.extend(step.before.iter().map(|planned| format!("  aside: {}", effect(planned))));
+        lines.extend(step.effects().map(|planned| format!("  {}", effect(planned))));
+        lines.extend(step.last_writes().map(|planned| format!("  after: {}", effect(planned))));
+        lines.extend(step.events().map(|notice| format!("  ! {}", told(notice, &step.detail))));
         lines.extend(step.error.iter().map(|error| format!("  error: {error}")));
-        lines.extend(step.wake_at.iter().map(|wake| format!("  wakes {}", to_annotation(*wake))));
+        lines.extend(step.wait.until.iter().map(|wake| format!("  wakes {}", to_annotation(*wake))));
     }
     lines.extend(decision.errors.iter().map(|(pool, error)| format!("{pool}: error: {error}")));
     lines.join("\n")
@@ -145,23 +147,23 @@ fn effect(planned: &Planned) -> String {
         let writes = planned.instead().iter().map(|planned| words(&planned.effect)).collect::<Vec<_>>().join(", ");
         text += &format!(" | instead: {writes}");
     }
-    if let Some(say) = &planned.say {
+    if let Some(say) = &planned.on_landed {
         text += &format!(" | says {}", says(say));
     }
     text
 }
 
-fn says(say: &Say) -> String {
+fn says(say: &OnLanded) -> String {
     match say {
-        Say::Found(_) => "the outcome".into(),
-        Say::Notices(notices)
+        OnLanded::Found(_) => "the outcome".into(),
+        OnLanded::Events(notices)
             if let [notice] = &notices[..]
                 && notice.reason == "RotationFailed" =>
         {
             format!("RotationFailed: {}", notice.message)
         }
-        Say::Notices(notices) => notices.iter().map(|notice| notice.reason).collect::<Vec<_>>().join(", "),
-        Say::Log(line) => format!("log: {line}"),
+        OnLanded::Events(notices) => notices.iter().map(|notice| notice.reason).collect::<Vec<_>>().join(", "),
+        OnLanded::Log(line) => format!("log: {line}"),
     }
 }
 

@@ -1,7 +1,7 @@
 //! `draining`: the delete re-issued, the drain watched, the completion.
 
 use super::*;
-use crate::rotation::step::Say;
+use crate::rotation::step::OnLanded;
 
 fn drains(since: TimeDelta) -> Fleet {
     fleet()
@@ -113,11 +113,12 @@ fn gone(fleet: Fleet) -> Fleet {
 
 #[test]
 fn a_drained_claim_completes_and_the_surge_node_is_restored() {
-    assert_snapshot!(check(&gone(drains(mins(3)))), @r"
+    assert_snapshot!(check(&gone(drains(mins(3)))), @"
     web: complete: NodeClaim a is gone
       restore node-b from a | gone is fine
       release web from a now: Gone | says the outcome
       unsign web | gone is fine
+      wakes 2026-12-02T03:10:00Z
     ");
     assert_like(&gone(drains(mins(3))).note(keys::ROTATION_MODE, "forceful-fallback"), &gone(drains(mins(3))), &[]);
 }
@@ -125,13 +126,17 @@ fn a_drained_claim_completes_and_the_surge_node_is_restored() {
 #[test]
 fn a_claim_that_is_gone_without_the_mirror_ends_the_same_way() {
     let drained = gone(drains(mins(3)));
-    assert_like(&gone(placed(|pod| pod)), &drained, &[("restore node-b from a | gone is fine", "[delete the placeholder]")]);
+    assert_like(
+        &gone(placed(|pod| pod)),
+        &drained,
+        &[("\n  wakes 2026-12-02T03:10:00Z", ""), ("restore node-b from a | gone is fine", "[delete the placeholder]")],
+    );
 }
 
 #[test]
 fn the_event_of_a_release_is_about_the_pool_that_the_write_found() {
-    let release = only_step(&gone(drains(mins(3)))).effects.remove(1);
-    let Some(Say::Found(words)) = release.say else { panic!("{release:?}") };
+    let release = only_step(&gone(drains(mins(3)))).running.remove(1);
+    let Some(OnLanded::Found(words)) = release.on_landed else { panic!("{release:?}") };
     let told = |found: Fleet| words(&typed(&found.get(Kind::NodePool, "web")), &release.effect).unwrap();
     let (completed, expired) = (told(drains(mins(3))), told(placed(|pod| pod)));
     assert_eq!((completed.reason, completed.claim()), ("RotationCompleted", "a"));

@@ -17,10 +17,10 @@ use crate::{
     effect::{ClaimWrite, Effect, Kind},
     policy::read,
     rotation::{
-        placeholder::pod::{placeholder_name, surge_for_label},
-        scene::{Config, LookAhead, PlaceholderSettings},
+        context::{Config, LookAhead, PlaceholderSettings},
+        surge::pod::{placeholder_name, surge_for_label},
     },
-    view::{Answer, Need, PodEvent, Unreadable, View, Volume},
+    view::{Answer, Need, PodEvent, Unread, Unreadable, View, Volume},
 };
 
 /// A Wednesday, an hour into the window.
@@ -168,6 +168,8 @@ pub struct Fleet {
     pub volume: Option<Volume>,
     /// Events about every placeholder, by their reporter.
     pub said: BTreeMap<String, PodEvent>,
+    /// The messages of Karpenter's Events about NodeClaims, by UID, whatever their reason.
+    pub said_of_claims: BTreeMap<String, String>,
     pub unreadable: Vec<Unreadable>,
     pub failing: BTreeMap<Need, String>,
     /// Rehearsals with another answer than that the API server agrees, by kind of write and name.
@@ -399,7 +401,7 @@ impl Fleet {
 
         for need in needs {
             if let Some(why) = self.failing.get(need) {
-                facts.failed.insert(need.clone(), why.clone());
+                facts.failed.insert(need.clone(), Unread::Failed(why.clone()));
                 continue;
             }
             match need {
@@ -407,6 +409,10 @@ impl Fleet {
                     let nodes = self.all(Kind::Node).filter(|(_, node)| node.0["metadata"]["labels"][keys::NODEPOOL_LABEL] == *pool);
                     let nodes: BTreeMap<String, Shared<Node>> = nodes.map(|(name, node)| (name, metadata(node).into())).collect();
                     facts.nodes_of_pool.insert(pool.clone(), nodes.into());
+                }
+                Need::UnreadyNodes(pool) => {
+                    let unready = self.all(Kind::Node).filter(|(_, node)| !typed::<Node>(&node.0).is_ready());
+                    facts.unready_nodes.insert(pool.clone(), unready.map(|(name, _)| name).collect());
                 }
                 Need::Node(name) => {
                     let node = self.objects.get(&(Kind::Node, name.clone())).map(|node| typed(&node.0));
@@ -423,7 +429,7 @@ impl Fleet {
                 Need::Volume(namespace, claim) => {
                     drop(facts.volumes.insert((namespace.clone(), claim.clone()), self.volume.clone().unwrap_or(Volume::Unbound)))
                 }
-                Need::ClaimEvents(reason) => drop(facts.claim_events.insert(reason, BTreeMap::new())),
+                Need::ClaimEvents(reason) => drop(facts.claim_events.insert(reason, self.said_of_claims.clone())),
                 Need::EventsAbout(pod) => {
                     facts.events.insert(pod.clone(), self.said.clone());
                 }

@@ -106,8 +106,8 @@ fn no_number_of_held_nodes_hides_a_free_one() {
 }
 
 fn deletes(fleet: &Fleet) -> bool {
-    let effects = only_step(fleet).effects;
-    effects.iter().any(|planned| matches!(planned.effect, Effect::Claim(_, ClaimWrite::Delete { .. } | ClaimWrite::Reap { .. })))
+    let step = only_step(fleet);
+    step.effects().any(|planned| matches!(planned.effect, Effect::Claim(_, ClaimWrite::Delete { .. } | ClaimWrite::Reap { .. })))
 }
 
 /// `a` is in its last window, and has no grace period.
@@ -160,7 +160,7 @@ fn each_check_stops_the_deletion_of_the_old_claim() {
     }
     assert!(!deletes(&resumed.clone().change(Kind::Node, "node-b", |node| node.frozen("other"))));
     let starting = resumed.change(Kind::NodeClaim, "b", |claim| claim.condition("Initialized", "False"));
-    assert_eq!([0, 11].map(|later| only_step(&starting.when(now() + mins(later))).action.code), ["await-surge", "release"]);
+    assert_eq!([0, 11].map(|later| only_step(&starting.when(now() + mins(later))).action), [Action::AwaitSurge, Action::Release]);
     assert_tells(&protected(surged(mins(16))), &["RotationFailed", "the old node is held: Pod shop/app-a"]);
 
     let fallback = last_chance(due().surge("forcefulFallback", json!({"enabled": true})));
@@ -224,7 +224,10 @@ fn karpenter_is_not_called_silent_if_it_lacks_capacity_or_launches_a_node() {
     let waiting = placed(|pod| pod.age(mins(5)));
     assert_tells(&waiting, &["SurgeIgnored"]);
     let starting = json!({"spec": {"taints": [{"key": "readiness.k8s.io/network", "effect": "NoSchedule"}]}});
-    assert_eq!(only_step(&waiting.clone().host("b", |claim| claim).patch(Kind::Node, "node-b", starting)).conditions, []);
+    assert_eq!(
+        only_step(&waiting.clone().host("b", |claim| claim).patch(Kind::Node, "node-b", starting)).events().cloned().collect::<Vec<_>>(),
+        []
+    );
     assert_tells(&waiting.event("karpenter", "InsufficientCapacityError", "sold out"), &["SurgeUnschedulable", "karpenter: sold out"]);
 }
 

@@ -138,8 +138,8 @@ fn effects_on_a_node() {
     ];
     let restore = |owner| NodeWrite::Restore { owner };
     let effects = [
-        NodeWrite::Freeze { claim: "a".into() },
-        NodeWrite::Hold { claim: "a".into() },
+        NodeWrite::Protect { claim: "a".into() },
+        NodeWrite::Cordon { claim: "a".into() },
         restore(Owner::Claim("a".into())),
         restore(Owner::NoneOf(BTreeSet::new())),
         restore(Owner::NoneOf(["a".into()].into())),
@@ -150,7 +150,7 @@ fn effects_on_a_node() {
 
 #[test]
 fn whatever_was_done_to_a_node_is_undone_and_nothing_else() {
-    let (freeze, hold) = (&NodeWrite::Freeze { claim: "a".into() }, &NodeWrite::Hold { claim: "a".into() });
+    let (freeze, hold) = (&NodeWrite::Protect { claim: "a".into() }, &NodeWrite::Cordon { claim: "a".into() });
     let perform =
         |node, write: &NodeWrite| match apply(&Effect::Node("node-a".into(), write.clone()), Some(&fresh(Kind::Node, &node)), PASS) {
             Verdict::Patch(patch) => merged(node, &patch.to_value()),

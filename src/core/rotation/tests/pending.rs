@@ -181,6 +181,7 @@ fn a_ready_surge_drains_the_old_node() {
       mark a draining from [Pending] | refused: SurgeRefused | instead: clean up | says log: the surge for NodeClaim a is Ready on Node node-b after 5m: draining
       [delete the placeholder]
       delete claim a (uid-a) | gone is fine | refused: DeleteRefused | instead: clean up
+      wakes 2026-12-02T03:10:01Z
     ");
 }
 

@@ -1,7 +1,7 @@
 //! Rehearsals: what the API server would refuse is never begun.
 
 use super::*;
-use crate::{effect::Fresh, rotation::scene::Config, view::Answer};
+use crate::{effect::Fresh, rotation::context::Config, view::Answer};
 
 fn four() -> Fleet {
     ["a", "b", "c", "d"]
@@ -19,15 +19,8 @@ fn rehearsed(fleet: &Fleet) -> String {
     let config = Config { rehearse: true, ..config() };
     let (view, asked) = read(fleet, &config);
     let step = &decide(fleet, &view, &config).steps["web"];
-    let told = step.conditions.iter().map(|notice| format!("! {} {}\n", notice.reason, notice.message));
-    format!(
-        "{asked}{}: {}\n{}\n{}{} writes",
-        step.action.code,
-        step.action.detail,
-        buckets(step),
-        told.collect::<String>(),
-        step.effects.len()
-    )
+    let told = step.events().map(|notice| format!("! {} {}\n", notice.reason, notice.message));
+    format!("{asked}{}: {}\n{}\n{}{} writes", step.action, step.detail, buckets(step), told.collect::<String>(), step.effects().count())
 }
 
 #[test]

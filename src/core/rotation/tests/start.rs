@@ -13,6 +13,7 @@ fn a_due_claim_and_open_gates_start_a_rotation() {
       begin a from [None, Failed] now | refused: SurgeRefused | instead: give up
       [hold node-a] | instead: step aside
       create the placeholder of a (cpu 1) | refused: SurgeRefused | instead: clean up
+      wakes 2026-12-02T03:15:01Z
     ");
 }
 
@@ -43,7 +44,7 @@ fn the_clamp_is_told_with_the_start() {
     let fleet = due().old_claim(|claim| claim.status("allocatable", json!({"cpu": "900m"})));
     let told = "\n  ! Normal SurgeClamped on NodeClaim a (cpu): cpu: the Pods request 1, Karpenter plans with 900m beside the DaemonSets: \
                 the placeholder requests that much";
-    assert_eq!(check(&fleet), check(&due()).replace("(cpu 1)", "(cpu 900m)") + told);
+    assert_eq!(check(&fleet), check(&due()).replace("(cpu 1)", "(cpu 900m)").replace("\n  wakes", &format!("{told}\n  wakes")));
 }
 
 #[test]
@@ -84,7 +85,13 @@ fn a_fact_that_cannot_be_read_fails_the_pool_alone() {
 fn a_claim_that_lives_no_longer_than_its_lead_is_told_and_due_at_once() {
     let fleet = due().old_claim(|claim| claim.age(hours(1)).spec("expireAfter", json!("192h")));
     let start = check(&due()).replace("144h, deadline 2026-12-10T03", "1h, deadline 2026-12-10T02");
-    assert_tells(&fleet, &[&start, "! Warning ShortLead on NodeClaim a: expireAfter 192h is not longer than the lead time 193h19m"]);
+    assert_tells(
+        &fleet,
+        &[
+            start.split("  wakes").next().unwrap(),
+            "! Warning ShortLead on NodeClaim a: expireAfter 192h is not longer than the lead time 193h19m",
+        ],
+    );
 }
 
 #[test]

@@ -4,7 +4,7 @@ use super::*;
 use crate::{
     api::state::Due,
     effect::{Effect, PoolWrite},
-    rotation::scene::Config,
+    rotation::context::Config,
 };
 
 #[test]
@@ -25,7 +25,7 @@ fn an_asked_for_claim_goes_first_whatever_its_age_and_lifetime() {
 fn a_candidate_keeps_the_first_reason_that_holds() {
     let due = |asked: String| {
         let fleet = fleet().claim("old", |claim| claim.note(keys::ROTATE_REQUESTED, asked));
-        only_step(&fleet).starts.unwrap().due
+        only_step(&fleet).start.unwrap().candidate.due
     };
     assert_eq!([ago(mins(0)), ago(-mins(1))].map(due), [Due::Asked, Due::Age]);
 }
@@ -44,9 +44,8 @@ fn three() -> Fleet {
 fn starts(fleet: &Fleet, max_in_flight: Option<usize>) -> Vec<String> {
     let decision = decided(fleet, &Config { max_in_flight, ..config() });
     let steps = decision.steps.iter().map(|(pool, step)| {
-        let anchors =
-            step.effects.iter().any(|planned| matches!(planned.effect, Effect::Pool(_, PoolWrite::Anchor { is_fallback: false, .. })));
-        format!("{pool} {}{}", step.action.code, if anchors { ", anchors" } else { "" })
+        let anchors = step.effects().any(|planned| matches!(planned.effect, Effect::Pool(_, PoolWrite::Anchor { is_fallback: false, .. })));
+        format!("{pool} {}{}", step.action, if anchors { ", anchors" } else { "" })
     });
     steps.collect()
 }
@@ -66,9 +65,9 @@ fn what_is_in_flight_takes_its_place_and_is_never_held() {
     // So does one in a pool that is decided elsewhere.
     let config = Config { max_in_flight: Some(1), ..config() };
     let (mut view, _) = read(&three(), &config);
-    view.in_flight_elsewhere = 1;
+    view.outside.in_flight = 1;
     let decision = decide(&three(), &view, &config);
-    assert!(decision.steps.values().all(|step| step.action.code == "gated" && step.wake_at.is_some()), "{decision:?}");
+    assert!(decision.steps.values().all(|step| step.action == Action::Gated && step.wait.until.is_some()), "{decision:?}");
 }
 
 #[test]
@@ -80,7 +79,7 @@ fn a_suspended_policy_starts_nothing_and_finishes_what_is_in_flight() {
 
 /// The number of windows that a pass at this time counts as missed; `None` if it settles none.
 fn missed(fleet: &Fleet, time: &str) -> Option<u64> {
-    let aside = only_step(&fleet.when(at(time))).aside;
+    let aside = only_step(&fleet.when(at(time))).before;
     let Effect::Pool(_, PoolWrite::SettleWindows { to, missed, .. }) = &aside.first()?.effect else { panic!("{aside:?}") };
     assert_eq!((aside.len(), to), (1, &format!("{time} uid-weekly/1")));
     Some(*missed)

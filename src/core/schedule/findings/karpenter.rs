@@ -1,18 +1,46 @@
 //! Findings and advice for pools whose nodes Karpenter replaces.
 
-use super::{Code, On};
+use chrono::TimeDelta;
+
+use super::{Code, Finding, On};
 use crate::{
-    api::{budget::Nodes, line::one_line, marks},
-    policy::Way,
+    api::{
+        budget::Nodes,
+        karpenter::{NodeClaim, PATIENCE},
+        line::one_line,
+        marks,
+        time::format_duration,
+    },
+    policy::{Settings, Way},
     schedule::derive::{Derivation, budget_in_windows},
 };
 
 const WORTHWHILE: usize = 5;
+/// A `readyTimeout` up to this only leaves a margin above the 15 minutes that Karpenter gives an instance to register.
+const USUAL_TIMEOUT: TimeDelta = TimeDelta::minutes(20);
+
+/// Adds [`Code::LaunchesTooSlow`] if most nodes of the pool were slow, and the policy doesn't show it.
+pub fn add_slow_launches(found: &mut Vec<Finding>, settings: &Settings, claims: &[&NodeClaim]) {
+    if settings.by != Way::Karpenter || found.iter().any(|finding| finding.code == Code::LaunchesTooSlow) {
+        return;
+    }
+    let took = |claim: &&NodeClaim| Some(claim.condition("Initialized")?.last_transition_time? - claim.metadata.creation_timestamp?);
+    let slow = claims.iter().filter_map(took).filter(|took| *took > PATIENCE).count();
+    if slow * 2 > claims.len() {
+        let message = too_slow(&format!("{slow} of {} nodes took longer to become initialized", claims.len()));
+        found.push(Finding { code: Code::LaunchesTooSlow, message });
+    }
+}
+
+fn too_slow(evidence: &str) -> String {
+    let patience = format_duration(PATIENCE);
+    format!("Karpenter gives a replacement up after {patience}, and {evidence}: set surge.by to Placeholder")
+}
 
 impl On<'_> {
     pub(super) fn at_once_above_budget(&self) -> Option<String> {
         let ((allowed, entry), at_once) = (self.budget()?, self.settings.at_once);
-        (self.claims > 0 && 0 < allowed && allowed < at_once.of(self.nodes())).then(|| {
+        (self.claims > 0 && 0 < allowed && allowed < at_once.of(self.nodes()).min(self.nodes())).then(|| {
             format!(
                 "atOnce is {at_once}, but the NodePool's budget {entry} allows {allowed} of {} nodes: raise it, or lower atOnce",
                 self.claims
@@ -26,6 +54,21 @@ impl On<'_> {
             "the NodePool's own budget {entry} allows no drift in a window: drifted nodes stay, and ageing nodes go by placeholder, one at \
              a time; remove it, unless you want that"
         ))
+    }
+
+    pub(super) fn launches_too_slow(&self) -> Option<String> {
+        let timeout = self.settings.ready_timeout;
+        let estimate = self.derivation.provisioning_estimate();
+        if self.settings.by != Way::Karpenter {
+            None
+        } else if estimate > PATIENCE {
+            Some(too_slow(&format!("a new node is expected to take {}", format_duration(estimate))))
+        } else if timeout > USUAL_TIMEOUT && self.settings.provisioning_estimate.is_none() {
+            let finding = too_slow(&format!("readyTimeout {} doesn't change that", format_duration(timeout)));
+            Some(format!("{finding} if nodes take so long. Otherwise, set surge.provisioningEstimate"))
+        } else {
+            None
+        }
     }
 
     /// The smallest `atOnce` that ends a finding about throughput, as advice.

@@ -1,9 +1,9 @@
-//! The sweep: each pass first removes leftovers to which no anchor refers. Each write stands alone: if one fails, the
+//! The sweep: each pass first removes leftovers that no rotation of either way owns. Each write stands alone: if one fails, the
 //! next pass finds the leftover again.
 
 use std::{collections::BTreeSet, ops::Deref};
 
-use super::pod::{claim_of, surge_for_label};
+use super::surge::pod::{claim_of, surge_for_label};
 use crate::{
     api::{
         events::Reason,
@@ -18,32 +18,41 @@ use crate::{
     effect::{ClaimWrite, Effect, NodeWrite, Owner, PlaceholderWrite, PoolWrite, is_marked},
     rotation::{
         notice::{Notice, Regarding},
-        step::{Planned, Say},
+        step::{OnLanded, Planned},
     },
     view::View,
 };
 
 pub fn sweep(view: &View, now: Time) -> Vec<Planned> {
-    let mut anchored: BTreeSet<String> = view.pools.values().filter_map(|pool| anchor(&pool.metadata).map(str::to_owned)).collect();
-    let marks = view.pools.values().flat_map(|pool| Marks::of(&pool.metadata).unwrap_or_default().claims);
-    anchored.extend(marks.filter(|(_, mark)| mark.ordered).map(|(name, _)| name));
+    let anchored = owned(view);
     let pods = leftovers(view, &anchored).filter(|(pod, ..)| !is_of_unreadable_pool(view, &pod.metadata));
-    let mut effects = pods.map(|(pod, effect, say)| swept_away(view, effect, pod.metadata.label(keys::NODEPOOL_LABEL)).say(say)).collect();
+    let mut effects =
+        pods.map(|(pod, effect, say)| swept_away(view, effect, pod.metadata.label(keys::NODEPOOL_LABEL)).on_landed(say)).collect();
     nodes(view, &anchored, &mut effects);
     claims(view, &anchored, now, &mut effects);
     pools(view, &mut effects);
     effects
 }
 
+/// The NodeClaims that may have a placeholder, and Nodes that are protected for them.
+fn owned(view: &View) -> BTreeSet<String> {
+    let mut owned = BTreeSet::new();
+    for pool in view.pools.values() {
+        owned.extend(anchor(&pool.metadata).map(str::to_owned));
+        owned.extend(Marks::of(&pool.metadata).unwrap_or_default().prelaunched().cloned());
+    }
+    owned
+}
+
 /// Placeholders of no anchored rotation, each with its deletion and the words for it.
-fn leftovers<'a>(view: &'a View, anchored: &BTreeSet<String>) -> impl Iterator<Item = (&'a Pod, Effect, Say)> {
+fn leftovers<'a>(view: &'a View, anchored: &BTreeSet<String>) -> impl Iterator<Item = (&'a Pod, Effect, OnLanded)> {
     view.placeholders.iter().filter_map(|(name, pod)| {
         let meta = &pod.metadata;
         // The annotation decides. If somebody removed it, the label has the name.
         let by_label = || meta.label(keys::SURGE_FOR).filter(|label| !anchored.iter().any(|claim| surge_for_label(claim) == **label));
         let claim = claim_of(pod).map_or_else(by_label, |claim| Some(claim).filter(|claim| !anchored.contains(*claim)))?;
         let delete = PlaceholderWrite::Delete { namespace: meta.namespace.clone(), name: name.clone(), claim: claim.into() };
-        let say = Say::Log(format!("deleted the placeholder {name} of {claim}, whose rotation is not in flight"));
+        let say = OnLanded::Log(format!("deleted the placeholder {name} of {claim}, whose rotation is not in flight"));
         Some((&**pod, Effect::Placeholder(delete), say))
     })
 }
@@ -60,7 +69,9 @@ fn nodes(view: &View, anchored: &BTreeSet<String>, effects: &mut Vec<Planned>) {
     let known = view.facts.nodes_of_pool.values().flat_map(|nodes| nodes.values().map(Deref::deref));
     let stripped =
         known.filter(|node| node.metadata.is_annotated() && is_marked(&node.metadata) && !view.marked.contains_key(&node.metadata.name));
-    for node in view.marked.values().map(Deref::deref).chain(stripped) {
+    // A taint belongs to the step of its pool.
+    let listed = view.marked.values().map(Deref::deref).filter(|node| is_marked(&node.metadata));
+    for node in listed.chain(stripped) {
         let name = &node.metadata.name;
         let own = || view.claims.values().find(|claim| claim.node() == Some(name)).map(|claim| claim.metadata.name.as_str());
         let owner = node.metadata.annotation(keys::SURGE_FOR).or_else(own);
@@ -72,7 +83,7 @@ fn nodes(view: &View, anchored: &BTreeSet<String>, effects: &mut Vec<Planned>) {
             |claim| format!("unfroze the Node {name} of {claim}, whose rotation is not in flight"),
         );
         let effect = Effect::Node(name.clone(), NodeWrite::Restore { owner: Owner::NoneOf(anchored.clone()) });
-        effects.push(swept_away(view, effect, node.metadata.label(keys::NODEPOOL_LABEL)).say(Say::Log(frozen)));
+        effects.push(swept_away(view, effect, node.metadata.label(keys::NODEPOOL_LABEL)).on_landed(OnLanded::Log(frozen)));
     }
 }
 
@@ -85,7 +96,7 @@ fn claims(view: &View, anchored: &BTreeSet<String>, now: Time, effects: &mut Vec
                 let message = format!("NodeClaim {name} was in flight although no anchor names it: marked failed");
                 let say = Notice::new(Reason::RotationSwept, Regarding::claim(&claim.metadata), pool, message);
                 let back_off = ClaimWrite::BackOff { from: &[State::Pending, State::Draining], at: now };
-                effects.push(swept_away(view, Effect::Claim(name.clone(), back_off), Some(pool)).say(say));
+                effects.push(swept_away(view, Effect::Claim(name.clone(), back_off), Some(pool)).on_landed(say));
             }
             State::None if is_stateless_leftover(claim) => {
                 effects.push(swept_away(view, Effect::Claim(name.clone(), ClaimWrite::Clear), Some(pool)));

@@ -18,7 +18,7 @@ use crate::{
         quantity::{Quantity, Resources},
     },
     pods::{is_completed, node_of, phase},
-    rotation::scene::PlaceholderSettings,
+    rotation::context::PlaceholderSettings,
     view::View,
 };
 

@@ -1,4 +1,4 @@
-//! Most passes have to do with a few NodeClaims, however large the pool. They are decided on an excerpt of the View.
+//! Most passes have to do with a few NodeClaims, however large the pool. They are decided on a partial View.
 //! A decision that the other NodeClaims could change is thrown away, and made again on the whole View.
 
 use std::{collections::BTreeMap, sync::Arc};
@@ -12,6 +12,7 @@ use crate::{
         karpenter::NodeClaim,
         keys,
         shared::Shared,
+        state::retry_count,
         time::{Time, later},
     },
     candidates::Rules,
@@ -21,19 +22,19 @@ use crate::{
     rotation::{
         decide::Schedules,
         notice::Notice,
-        step::{Drift, Planned, Step},
+        step::{Action, Planned, Start, Step},
     },
     view::Facts,
     world::history::is_open,
 };
 
-/// A start on an excerpt passes over no more held nodes than this. Every pass looks at that many candidates.
+/// A start on a partial View passes over no more held nodes than this. Every pass looks at that many candidates.
 const HELD: usize = 40;
 
 impl PoolWorld {
     /// The NodeClaims that passes or operators have written on, those that came during the attempt in flight, and the
     /// placeholder's. If a rotation `may_start`, the most urgent ones, too. `None` if that can't be enough.
-    pub fn excerpt(&self, may_start: bool) -> Option<(BTreeMap<String, Shared<NodeClaim>>, Facts)> {
+    pub fn partial_view(&self, may_start: bool) -> Option<(BTreeMap<String, Shared<NodeClaim>>, Facts)> {
         if self.view.policies.values().any(|policy| policy.settings.uses_drift()) || self.has(keys::RESTART_REQUESTED) {
             return None;
         }
@@ -65,7 +66,11 @@ impl PoolWorld {
     }
 
     /// The same for a pool that Karpenter rotates: the NodeClaims that are due, the next one, and those that come or go.
-    pub fn excerpt_for_marks(&self, schedules: &Schedules, cadence: TimeDelta) -> Option<(BTreeMap<String, Shared<NodeClaim>>, Facts)> {
+    pub fn partial_view_for_marks(
+        &self,
+        schedules: &Schedules,
+        cadence: TimeDelta,
+    ) -> Option<(BTreeMap<String, Shared<NodeClaim>>, Facts)> {
         let pool = self.view.pools.get(&self.name)?;
         let policy =
             *governing(&self.view.policies, &pool.metadata.labels).first().filter(|policy| policy.settings.by == Way::Karpenter)?;
@@ -107,16 +112,19 @@ impl PoolWorld {
             .collect()
     }
 
-    /// Whether the whole View would have given this step of an excerpt. Its findings are taken out: they count claims.
+    /// Whether the whole View would have given this step of a partial View. Its findings are taken out: they count claims.
     pub fn accepts(&self, step: &mut Step) -> bool {
         let seen = &step.assessment;
-        step.conditions.retain(|notice| seen.findings.iter().all(|finding| finding.code.name() != notice.reason));
-        let is_same = match step.action.code {
-            "await-surge" | "drain" | "await-drain" | "complete" | "expire" | "rollback" => seen.in_flight.is_some(),
-            "gated" => is_paused(step),
-            "start" => {
-                step.starts.as_ref().zip(self.urgent(true).last()).is_some_and(|(started, free)| started.claim == free.metadata.name)
-            }
+        step.events.retain(|notice| seen.findings.iter().all(|finding| finding.code.name() != notice.reason));
+        let is_most_urgent = |start: &Start| {
+            let free = self.urgent(true).pop().filter(|free| retry_count(&free.metadata) == 0);
+            free.is_some_and(|free| start.candidate.claim == free.metadata.name)
+        };
+        let is_same = match step.action {
+            Action::AwaitSurge | Action::Drain | Action::AwaitDrain => seen.in_flight.is_some(),
+            Action::Complete | Action::Expire | Action::Rollback => seen.in_flight.is_some(),
+            Action::Gated => seen.gates.iter().any(|gate| gate.until.is_some()),
+            Action::Start => step.start.as_ref().is_some_and(is_most_urgent),
             _ => false,
         };
         // Only the first notice of each reason is kept.
@@ -127,26 +135,12 @@ impl PoolWorld {
             matches!(planned.effect, Effect::Pool(_, PoolWrite::SettleWindows { .. }))
                 && self.windows.iter().rfind(|window| window.end <= self.now).is_some_and(|last| Some(last.start) <= rotated)
         };
-        is_same && step.aside.iter().all(is_settled) && step.conditions.iter().all(is_known)
+        is_same && step.before.iter().all(is_settled) && step.events().all(is_known)
     }
 
-    /// Whether only time can change this step, whatever Karpenter does meanwhile.
-    pub fn waits_for_time(&self, step: &Step) -> bool {
-        is_paused(step)
-            && self.written.is_empty()
-            && self.view.marked.is_empty()
-            && !self.has(keys::MARKS)
-            && step.assessment.drift != Drift::Open
-    }
-
-    pub(super) fn has(&self, key: &str) -> bool {
+    fn has(&self, key: &str) -> bool {
         self.view.pools.values().any(|pool| pool.metadata.annotation(key).is_some())
     }
-}
-
-/// Whether nothing is in flight, and a gate is closed until a known time.
-fn is_paused(step: &Step) -> bool {
-    step.assessment.in_flight.is_none() && step.effects.is_empty() && step.assessment.gates.iter().any(|gate| gate.until.is_some())
 }
 
 /// The place of a claim among the candidates that nobody has asked for.

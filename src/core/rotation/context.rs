@@ -1,6 +1,11 @@
-//! One pool's part of the View, with its policy: the input of every state's function.
+//! One pool's part of the View, with its policy: the input of every stage.
 
-use std::{cell::OnceCell, ops::Deref, sync::LazyLock};
+use std::{
+    cell::OnceCell,
+    collections::BTreeMap,
+    ops::Deref,
+    sync::{Arc, LazyLock},
+};
 
 use chrono::TimeDelta;
 
@@ -17,13 +22,17 @@ use crate::{
         meta::Stamp,
         state::anchor,
         time::{Time, later},
+        totals::Totals,
     },
-    candidates::{Around, Census, Rules},
+    candidates::{Around, Candidate, Census, Rules},
     effect::Effect,
     policy::{Policy, Settings, resolve::governing},
     schedule::window::Schedule,
     view::View,
 };
+
+/// The schedule of each policy, by name. It is computed once for all pools and rounds of a pass.
+pub type Schedules = BTreeMap<String, Arc<Schedule>>;
 
 /// The flags of a pass that decisions depend on.
 #[derive(Debug, Clone, PartialEq)]
@@ -58,7 +67,7 @@ pub enum LookAhead {
     Everywhere,
 }
 
-pub struct Scene<'a> {
+pub struct PoolContext<'a> {
     pub view: &'a View,
     pub now: Time,
     pub config: &'a Config,
@@ -76,28 +85,32 @@ pub struct Scene<'a> {
     pub in_flight: usize,
     /// Empty if the record can't be read.
     pub marks: Marks,
+    /// `None` if they can't be read.
+    pub totals: Option<Totals>,
     size: OnceCell<usize>,
 }
 
-impl<'a> Scene<'a> {
-    /// Resolves the policy of the pool and takes the census. `schedule` finds the schedule of a policy.
+impl<'a> PoolContext<'a> {
+    /// Resolves the policy of the pool and takes the census.
     pub fn new(
         (view, now, config): (&'a View, Time, &'a Config),
         (pool, claims): (&'a NodePool, &'a [&'a NodeClaim]),
-        schedule: impl Fn(Option<&Policy>) -> &'a Schedule,
+        schedules: &'a Schedules,
         in_flight: usize,
     ) -> Self {
         let governing = governing(&view.policies, &pool.metadata.labels);
         let policy = governing.first().copied();
         let tied = if governing.len() > 1 { governing } else { Vec::new() };
-        let schedule = schedule(policy);
+        static NEVER: LazyLock<Schedule> = LazyLock::new(Schedule::default);
+        let schedule = policy.and_then(|policy| schedules.get(&policy.name)).map_or(&*NEVER, AsRef::as_ref);
+        let totals = Totals::of(&pool.metadata).ok();
         let marks = Marks::of(&pool.metadata).unwrap_or_default();
-        let mut scene =
-            Self { view, now, config, pool, claims, tied, policy, schedule, census: None, in_flight, marks, size: OnceCell::new() };
-        let nodes = view.facts.nodes_of_pool.get(scene.name()).map(AsRef::as_ref);
-        let around = Around { nodes, in_flight: scene.anchor(), marks: &scene.marks };
-        scene.census = policy.map(|_| scene.rules().census(claims, around));
-        scene
+        let mut context =
+            Self { view, now, config, pool, claims, tied, policy, schedule, census: None, in_flight, marks, totals, size: OnceCell::new() };
+        let nodes = view.facts.nodes_of_pool.get(context.name()).map(AsRef::as_ref);
+        let around = Around { nodes, in_flight: context.anchor(), marks: &context.marks };
+        context.census = policy.map(|_| context.rules().census(claims, around));
+        context
     }
 
     pub fn name(&self) -> &'a str {
@@ -106,16 +119,26 @@ impl<'a> Scene<'a> {
 
     /// The nodes of which a share is taken. A node and its replacement count as one.
     pub fn size(&self) -> usize {
-        self.view.claims_left_out
+        self.view.outside.claims
             + *self.size.get_or_init(|| self.claims.iter().filter(|claim| claim.is("Initialized") && !claim.metadata.is_deleting()).count())
     }
 
-    /// Tells something about the pool.
+    /// The eligible NodeClaims, the most urgent first.
+    pub fn candidates(&self) -> &[Candidate] {
+        self.census.as_ref().map_or(&[], |census| &census.candidates)
+    }
+
+    /// The places that `--max-in-flight` leaves; `None` without that limit.
+    pub fn free_places(&self) -> Option<usize> {
+        self.config.max_in_flight.map(|max| max.saturating_sub(self.in_flight))
+    }
+
+    /// An Event about the pool.
     pub fn notice(&self, reason: Reason, message: String) -> Notice {
         Notice::new(reason, Regarding::pool(&self.pool.metadata), self.name(), message)
     }
 
-    /// Tells something about one of its claims.
+    /// An Event about one of its claims.
     pub fn notice_on(&self, claim: &NodeClaim, reason: Reason, message: String) -> Notice {
         Notice::new(reason, Regarding::claim(&claim.metadata), self.name(), message)
     }

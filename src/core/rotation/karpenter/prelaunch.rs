@@ -1,0 +1,107 @@
+//! Placeholders for marked nodes that queue. Karpenter begins no replacement while a Pod of it would fit a node that is
+//! still starting, so it launches about one node at a time. Placeholders bring the nodes side by side. They decide
+//! nothing: Karpenter still checks that the Pods fit, and launches what is missing.
+
+use chrono::TimeDelta;
+
+use super::limits;
+use crate::{
+    api::{
+        events::Reason,
+        karpenter::{DRIFTED, NodeClaim},
+        marks::{self, Mark, Marks, Phase},
+        time::later,
+    },
+    effect::{Effect, NodeWrite},
+    pods::node_of,
+    rotation::{
+        context::PoolContext,
+        notice::Notice,
+        state::PoolState,
+        step::{Planned, Upkeep},
+        surge::{
+            self, dry_run,
+            pod::placeholder_of,
+            size::{self, Sizing, Surge},
+        },
+    },
+    view::Missing,
+};
+
+/// By then Karpenter has looked at a marked node.
+const LOOKED: TimeDelta = TimeDelta::seconds(15);
+
+pub struct Prelaunch {
+    /// The record with the new placeholders.
+    pub marks: Marks,
+    pub creations: Vec<Planned>,
+    pub upkeep: Upkeep,
+}
+
+pub fn plan(context: &PoolContext<'_>, state: &PoolState) -> Result<Prelaunch, Missing> {
+    let queue = queue(context, state);
+    let mut marks = state.marks.clone();
+    for claim in &queue {
+        marks.claims.entry(claim.metadata.name.clone()).and_modify(|mark| mark.is_prelaunched = true);
+    }
+    let (creations, refusal) = context.view.or_default(create(context, &queue))?;
+    let upkeep = Upkeep { writes: make_room(context, &marks), events: Vec::from_iter(refusal), ..Upkeep::default() };
+    Ok(Prelaunch { marks, creations, upkeep })
+}
+
+/// The marked nodes that get a placeholder now.
+fn queue<'a>(context: &PoolContext<'a>, state: &PoolState) -> Vec<&'a NodeClaim> {
+    let (Some(until), Some(derivation)) = (state.marking.until(), state.derivation) else { return Vec::new() };
+    let launched = later(context.now, derivation.provisioning_estimate() + context.config.cadence * 2);
+    let is_passed_over = |mark: &Mark| mark.phase == Phase::Marked && !mark.is_prelaunched && context.now - mark.at >= LOOKED;
+    let waiting = state.marks.claims.iter().filter(|(_, mark)| is_passed_over(mark));
+    let waiting = waiting.filter_map(|(name, _)| context.claim(name));
+    let mut queue: Vec<&NodeClaim> = waiting.filter(|claim| claim.is_marked() && claim.is(DRIFTED)).take(limits::IN_A_PASS).collect();
+    let is_starting = |claim: &&NodeClaim| !claim.is("Initialized") && !claim.metadata.is_deleting();
+    if until <= launched || queue.len() <= marks::QUEUE || !context.claims.iter().any(is_starting) {
+        return Vec::new();
+    }
+    // Karpenter may launch a node for the mark all the same, so a placeholder needs room of its own.
+    let mut spare = limits::spare(context, &state.marks);
+    queue.retain(|claim| {
+        let fits = spare.holds(claim);
+        spare.take(claim);
+        fits
+    });
+    queue
+}
+
+/// The new placeholders, or the Event about their refusal.
+fn create(context: &PoolContext<'_>, queue: &[&NodeClaim]) -> Result<(Vec<Planned>, Option<Notice>), Missing> {
+    let mut creations = Vec::new();
+    let sized = Missing::all(queue.iter().map(|claim| Ok((claim, size::surge(context, claim)?))))?;
+    for (claim, sizing) in sized {
+        let Sizing::Done(surge @ Surge { shortfall: None, .. }) = sizing else { continue };
+        let create = surge::create(claim, &surge);
+        // One dry run speaks for all. A placeholder that loses its label would stay for good.
+        if creations.is_empty()
+            && let Err(refusal) = dry_run::rotation(context, claim, [&create])?
+        {
+            let message = format!("Karpenter goes on without placeholders, and so more slowly. Their dry run says: {}", refusal.why);
+            return Ok((Vec::new(), Some(context.notice(Reason::SurgeRefused, message))));
+        }
+        creations.push(context.dispensable(create));
+    }
+    Ok((creations, None))
+}
+
+/// Deletes the placeholders that have a node.
+fn make_room(context: &PoolContext<'_>, marks: &Marks) -> Vec<Planned> {
+    let mut writes = Vec::new();
+    for name in marks.prelaunched() {
+        let Some(pod) = placeholder_of(context.view, name) else { continue };
+        let Some(node) = node_of(pod) else { continue };
+        let stays = context.claim_on(node).is_some_and(|host| !context.is_due(&host.metadata.name));
+        if stays && context.policy.is_some() {
+            // Karpenter removes empty nodes before it looks at drifted ones. The sweep ends the protection.
+            writes.push(context.dispensable(Effect::Node(node.into(), NodeWrite::Protect { claim: name.clone() })));
+        }
+        writes.push(surge::delete(context, &pod.metadata.name, name));
+    }
+    writes
+}

@@ -1,0 +1,73 @@
+//! The third stage: the writes of one pool. The rotations in flight go on, new ones start, and the budget for drift gets
+//! the places that are left.
+
+use super::{
+    context::PoolContext,
+    drift::{self, limit::Taken},
+    held,
+    karpenter::{self, Followed},
+    placeholder, restart,
+    state::PoolState,
+    step::{Command, Step, Upkeep, Wait},
+    windows,
+};
+use crate::{policy::Way, view::Missing};
+
+mod events;
+mod report;
+mod start;
+
+use start::Planning;
+
+pub fn plan(context: PoolContext<'_>, state: PoolState) -> Result<Step, Missing> {
+    let running = context.anchor().map(|claim| placeholder::next(&context, &state, claim));
+    let (running, followed) = Missing::both(running.transpose(), karpenter::follow(&context, &state))?;
+    let Followed { marks, flights, upkeep: of_marks, prelaunch } = followed;
+    let mut planning = match &running {
+        Some(running) if !leaves_room_for_marks(&context, running) => Planning::beside_placeholder(&context),
+        Some(_) | None => start::search(&context, &state, &marks)?,
+    };
+    let preview = held::preview(&context)?;
+    let settlement = windows::settlement(&context, &state)?;
+    let taken = Taken {
+        by_placeholder: planning.wants_placeholder || placeholder::is_surging(&context),
+        by_start: planning.start.as_ref().map_or(0, |start| start.places),
+    };
+    let budget = drift::budget(&context, &state, taken);
+
+    // The budget closes before marks are taken back. Otherwise Karpenter could take a drifted node in their place.
+    let mut upkeep = Upkeep { writes: Vec::from_iter(settlement), ..Upkeep::default() };
+    upkeep.append(budget.upkeep);
+    upkeep.append(of_marks);
+    upkeep.append(state.drift_watch.upkeep.clone());
+    upkeep.append(restart::progress(&context));
+
+    let error = planning.skipped.iter().find_map(|skip| skip.error().cloned());
+    planning.add_preview(preview.skipped);
+    let command = match running {
+        Some(running) => Command { wait: running.wait.clone().and(planning.command.wait.clone()), ..running },
+        None => std::mem::take(&mut planning.command),
+    };
+    let mut events = command.events.clone();
+    events::add_new(&mut events, &planning, preview.events);
+    events.extend(events::of_pool(&context, &state));
+    events.extend(upkeep.events);
+    Ok(Step {
+        assessment: report::assessment(context, state, &planning, &command, flights, budget.state).into(),
+        before: upkeep.writes,
+        running: command.effects,
+        start: planning.start,
+        after: prelaunch,
+        opening: budget.opening,
+        action: command.action,
+        detail: command.detail,
+        events,
+        wait: Wait::and(command.wait, upkeep.wait),
+        error: command.error.or(error),
+    })
+}
+
+/// The wait for a held node may take days, and must not stop a large pool.
+fn leaves_room_for_marks(context: &PoolContext<'_>, running: &Command) -> bool {
+    context.settings().by == Way::Karpenter && placeholder::needs_no_node(context, running)
+}

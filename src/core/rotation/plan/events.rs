@@ -1,0 +1,57 @@
+//! The Events of a step that belong to no write.
+
+use super::start::Planning;
+use crate::{
+    api::{events::Reason, karpenter::NodeClaim, keys, meta::Stamp, time::format_duration},
+    rotation::{context::PoolContext, notice::Notice, state::PoolState, step::GateCode, unreadable},
+};
+
+/// Adds the Events about skipped candidates, and `more`. Each reason and subject stands once in a step.
+pub fn add_new(events: &mut Vec<Notice>, planning: &Planning, more: Vec<Notice>) {
+    let of_start = planning.start.iter().flat_map(|start| &start.command.events);
+    let skipped = planning.skipped.iter().filter_map(|skip| skip.event.clone());
+    for event in planning.command.events.iter().cloned().chain(skipped).chain(more) {
+        let is_same = |other: &Notice| other.reason == event.reason && other.subject == event.subject;
+        if !of_start.clone().any(is_same) && !events.iter().any(is_same) {
+            events.push(event);
+        }
+    }
+}
+
+/// The Events about the pool itself, whatever its step is.
+pub fn of_pool(context: &PoolContext<'_>, state: &PoolState) -> Vec<Notice> {
+    let pool = &context.pool.metadata;
+    let mut events: Vec<Notice> = state.findings.iter().map(|finding| Notice::of_finding(finding, pool)).collect();
+    for gate in &state.gates {
+        let reason = match gate.code {
+            GateCode::Conflict => Reason::PolicyConflict,
+            GateCode::InvalidPolicy => Reason::PolicyInvalid,
+            _ => continue,
+        };
+        events.push(context.notice(reason, format!("No rotation starts: {}", gate.detail)));
+    }
+    if context.policy.is_some() && pool.stamp(keys::FREEZE) == Stamp::Unreadable {
+        let value = pool.annotation(keys::FREEZE).unwrap_or_default();
+        let message = format!(
+            "{}: {value:?} is not an RFC 3339 time such as 2027-01-04T06:00:00Z. The pool counts as frozen until it is \
+             mended or removed.",
+            keys::FREEZE
+        );
+        events.push(context.notice(Reason::FreezeUnreadable, message));
+    }
+    events.extend(unreadable::notices(context));
+    let short = context.census.iter().flat_map(|census| &census.short_lead);
+    events.extend(short.filter_map(|name| short_lead(context, context.claim(name)?)));
+    events
+}
+
+fn short_lead(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Notice> {
+    let derivation = context.rules().derivation(claim);
+    let lifetime = format_duration(derivation.expire_after?);
+    let lead = format_duration(derivation.lead_time?);
+    let message = format!(
+        "expireAfter {lifetime} is not longer than the lead time {lead}: the node is rotated at the first opportunity. \
+         Raise expireAfter, or add maintenance windows."
+    );
+    Some(context.notice_on(claim, Reason::ShortLead, message))
+}

@@ -1,0 +1,70 @@
+//! Builds the report about a pool from its state, and from the discoveries of its plan.
+
+use std::collections::BTreeMap;
+
+use super::start::Planning;
+use crate::{
+    api::keys,
+    candidates::{Bucket, Census},
+    rotation::{
+        context::PoolContext,
+        skip::Skip,
+        state::PoolState,
+        step::{Assessment, Command, Drift, InFlight},
+    },
+};
+
+pub fn assessment(
+    mut context: PoolContext<'_>,
+    state: PoolState,
+    planning: &Planning,
+    command: &Command,
+    marked: Vec<InFlight>,
+    drift: Drift,
+) -> Assessment {
+    let mut census = context.census.take().unwrap_or_default();
+    leave_out(&mut census, &planning.skipped);
+    let describe = |flight| InFlight { waiting_for: command.waiting_for.clone(), drain: command.drain, ..flight };
+    let in_flight = state.anchored.map(describe);
+    let mut gates = state.gates;
+    gates.extend(planning.gate.clone());
+    Assessment {
+        pool: context.name().into(),
+        policy: context.policy.map(|policy| policy.name.clone()),
+        conflict: context.tied.iter().map(|policy| policy.name.clone()).collect(),
+        governed: context.policy.is_some(),
+        unjudged: false,
+        census: census.buckets,
+        candidates: census.candidates,
+        derivation: state.derivation,
+        findings: state.findings,
+        gates,
+        window: state.window,
+        next_window: state.next_window,
+        freeze_until: context.pool.metadata.stamp(keys::FREEZE).time(),
+        short_lead: census.short_lead.len(),
+        next_deadline: census.next_deadline,
+        retry_count: census.retry_count,
+        next_change: census.next_change,
+        drain: in_flight.iter().chain(&marked).map(|flight| flight.drain).max().unwrap_or_default(),
+        in_flight,
+        marked,
+        due: census.reasons,
+        is_mark_ignored: state.marks.ignored_at.is_some(),
+        drift,
+        totals: context.totals.unwrap_or_default(),
+    }
+}
+
+/// Moves skipped candidates to their right bucket.
+fn leave_out(census: &mut Census, skipped: &[Skip]) {
+    let moved: BTreeMap<&str, Bucket> = skipped.iter().filter_map(Skip::bucket).collect();
+    census.candidates.retain(|candidate| !moved.contains_key(candidate.claim.as_str()));
+    for bucket in moved.values() {
+        *census.buckets.entry(*bucket).or_default() += 1;
+        if let Some(eligible) = census.buckets.get_mut(&Bucket::Eligible) {
+            *eligible = eligible.saturating_sub(1);
+        }
+    }
+    census.buckets.retain(|_, count| *count > 0);
+}

@@ -1,0 +1,260 @@
+//! The search for a start. Candidates take turns: a way may still skip one that `select` has given to it.
+
+use crate::{
+    api::{keys, marks::Marks, state::Due, time::Time},
+    policy::Way,
+    rotation::{
+        context::PoolContext,
+        held::{self, Hold, TOGETHER},
+        karpenter::{self, limits::Places},
+        losses,
+        notice::Notice,
+        placeholder,
+        select::{self, Choice, Selected},
+        skip::Skip,
+        state::PoolState,
+        step::{Action, Awaited, Command, Gate, GateCode, Start, Wait},
+        volumes,
+    },
+    view::{Missing, Need},
+};
+
+/// Candidates whose dry runs are sent in one round.
+const DRY_RUNS: usize = 5;
+
+#[derive(Default)]
+pub struct Planning {
+    pub start: Option<Start>,
+    /// Whether a rotation by placeholder starts, or only waits for a place.
+    pub wants_placeholder: bool,
+    /// The action, the Events and the wait of a pool without a rotation by placeholder in flight. It has no writes.
+    pub command: Command,
+    /// A gate that only the search has found.
+    pub gate: Option<Gate>,
+    pub skipped: Vec<Skip>,
+}
+
+impl Planning {
+    /// Nothing starts while a placeholder brings a node: Karpenter would count on the same one.
+    pub fn beside_placeholder(context: &PoolContext<'_>) -> Self {
+        let wait = match context.settings().by {
+            Way::Placeholder => Wait::NOTHING,
+            Way::Karpenter => Wait::until(None),
+        };
+        Self { command: Command { wait, ..Command::default() }, ..Self::default() }
+    }
+
+    /// Adds candidates that the search has not reached.
+    pub fn add_preview(&mut self, skipped: Vec<Skip>) {
+        self.skipped.extend(skipped);
+        self.forget_started();
+    }
+
+    /// A held node that starts after all is not skipped.
+    fn forget_started(&mut self) {
+        let Some(start) = &self.start else { return };
+        self.skipped.retain(|skip| skip.bucket().is_none_or(|(claim, _)| claim != start.candidate.claim));
+    }
+}
+
+/// `marks` is the record after the bookkeeping of this pass.
+pub fn search(context: &PoolContext<'_>, state: &PoolState, marks: &Marks) -> Result<Planning, Missing> {
+    if let Some(closed) = closed(context, state)? {
+        return Ok(closed);
+    }
+    let mut search = Search::new(context, state);
+    search.free_nodes()?;
+    search.held_nodes()?;
+    let Search { by_placeholder, to_mark, skipped, places, .. } = search;
+    let wants_placeholder = by_placeholder.is_some();
+    let start = match by_placeholder {
+        // No mark is added meanwhile, so its place comes.
+        Some(start) => Some(start).filter(|start| places.admit_placeholder(context, &start.candidate)),
+        None => karpenter::start(context, marks, to_mark.iter().map(|selected| (selected.candidate, selected.claim))),
+    };
+    let mut planning = Planning { start, wants_placeholder, skipped, ..Planning::default() };
+    planning.forget_started();
+    match &planning.start {
+        Some(Start { command, .. }) => {
+            planning.command = Command { wait: command.wait.clone(), ..Command::new(command.action, &command.detail) };
+        }
+        None => (planning.command, planning.gate) = idle(context, state, &planning, places.budget_event),
+    }
+    Ok(planning)
+}
+
+/// The answer of a pool in which nothing may start.
+fn closed(context: &PoolContext<'_>, state: &PoolState) -> Result<Option<Planning>, Missing> {
+    let closed = |command, gate| {
+        let command = Command { wait: wait_behind_gates(context, state), ..command };
+        Ok(Some(Planning { command, gate, ..Planning::default() }))
+    };
+    if context.policy.is_none() {
+        return closed(Command::new(Action::Ungoverned, "no RotationPolicy matches this pool"), None);
+    }
+    if let Some(first) = state.gates.first() {
+        let details: Vec<&str> = state.gates.iter().map(|gate| gate.detail.as_str()).collect();
+        return closed(Command::gated(&Gate::new(first.code, details.join("; "))), None);
+    }
+    if context.candidates().is_empty() {
+        return Ok(None);
+    }
+    // Anybody may create Pods without a node, so a list that can't be read stops nothing.
+    match context.view.or_default(volumes::stranded(context, state.derivation.as_ref()))? {
+        Some((gate, event)) => closed(Command { events: Vec::from_iter(event), ..Command::gated(&gate) }, Some(gate)),
+        None => Ok(None),
+    }
+}
+
+fn wait_behind_gates(context: &PoolContext<'_>, state: &PoolState) -> Wait {
+    let is_cluster_full = state.gates.iter().any(|gate| gate.code == GateCode::MaxInFlight);
+    if is_cluster_full && state.window.is_some() && !context.candidates().is_empty() {
+        return Wait { on: Awaited::Place, ..state.wait() };
+    }
+    state.wait()
+}
+
+struct Search<'a> {
+    context: &'a PoolContext<'a>,
+    state: &'a PoolState,
+    places: Places,
+    by_placeholder: Option<Start>,
+    to_mark: Vec<Selected<'a>>,
+    last_chance: Vec<(Selected<'a>, Hold)>,
+    skipped: Vec<Skip>,
+    missing: Missing,
+    /// Candidates whose facts are missing.
+    unknown: usize,
+    /// Those of them that wait for a dry run.
+    dry_runs: usize,
+}
+
+impl<'a> Search<'a> {
+    fn new(context: &'a PoolContext<'a>, state: &'a PoolState) -> Self {
+        Self {
+            context,
+            state,
+            places: Places::of(context, state),
+            by_placeholder: None,
+            to_mark: Vec::new(),
+            last_chance: Vec::new(),
+            skipped: Vec::new(),
+            missing: Missing::default(),
+            unknown: 0,
+            dry_runs: 0,
+        }
+    }
+
+    fn free_nodes(&mut self) -> Result<(), Missing> {
+        self.take_turns(select::candidates(self.context), Self::try_free)
+    }
+
+    /// In a large pool some free nodes are always in flight, so held ones only wait until a place is left over.
+    fn held_nodes(&mut self) -> Result<(), Missing> {
+        if !self.to_mark.is_empty() && self.places.marks() == 0 {
+            return Ok(());
+        }
+        let mut held = std::mem::take(&mut self.last_chance);
+        held.sort_by_key(|(selected, hold)| HeldOrder::of(*selected, hold));
+        self.take_turns(held.into_iter().map(|(selected, _)| selected), Self::try_placeholder)
+    }
+
+    fn take_turns(
+        &mut self,
+        candidates: impl IntoIterator<Item = Selected<'a>>,
+        turn: fn(&mut Self, Selected<'a>) -> Result<(), Missing>,
+    ) -> Result<(), Missing> {
+        for selected in candidates {
+            if self.by_placeholder.is_some() || self.has_asked_enough() {
+                break;
+            }
+            if let Err(Missing(needs)) = turn(self, selected) {
+                self.unknown += 1;
+                self.dry_runs += usize::from(needs.iter().any(|need| matches!(need, Need::Rehearsal(_))));
+                self.missing.0.extend(needs);
+            }
+        }
+        if self.unknown == 0 { Ok(()) } else { Err(std::mem::take(&mut self.missing)) }
+    }
+
+    /// The first candidates mostly start, so only they ask for their facts. After a skip, whole batches ask.
+    fn has_asked_enough(&self) -> bool {
+        let least = if self.skipped.is_empty() { 1 } else { TOGETHER };
+        self.unknown >= self.places.marks().max(least) || self.dry_runs == DRY_RUNS
+    }
+
+    fn try_free(&mut self, selected: Selected<'a>) -> Result<(), Missing> {
+        match select::choose(self.context, self.state, &self.places, selected)? {
+            Choice::Placeholder => self.try_placeholder(selected)?,
+            Choice::Karpenter => {
+                self.places.take(selected.claim);
+                self.to_mark.push(selected);
+            }
+            Choice::LastChance(hold) => {
+                self.skipped.push(held::skip(self.context, selected.claim, &hold));
+                self.last_chance.push((selected, hold));
+            }
+            Choice::Queued => {}
+            Choice::Skip(skip) => self.skipped.push(skip),
+        }
+        Ok(())
+    }
+
+    fn try_placeholder(&mut self, Selected { candidate, claim }: Selected<'a>) -> Result<(), Missing> {
+        // A pool has one anchor.
+        if self.context.anchor().is_some() {
+            return Ok(());
+        }
+        match placeholder::start(self.context, candidate, claim)? {
+            Ok(mut command) => {
+                command.events.extend(losses::notices(self.context, claim));
+                self.by_placeholder = Some(Start { candidate: candidate.clone(), places: 1, command });
+            }
+            Err(skip) => self.skipped.push(skip),
+        }
+        Ok(())
+    }
+}
+
+/// The order of held nodes at their last chance.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum HeldOrder {
+    DrainEnds,
+    /// Nodes that may have to be given up again take turns.
+    MayBeGivenUp {
+        failed_at: Option<Time>,
+    },
+}
+
+impl HeldOrder {
+    fn of(Selected { claim, .. }: Selected<'_>, hold: &Hold) -> Self {
+        if held::drain_ends(claim, hold) {
+            return Self::DrainEnds;
+        }
+        Self::MayBeGivenUp { failed_at: claim.metadata.stamp(keys::FAILED_AT).time() }
+    }
+}
+
+/// The action and the gate of a pool whose gates are open, and in which nothing starts.
+fn idle(context: &PoolContext<'_>, state: &PoolState, planning: &Planning, budget_event: Option<Notice>) -> (Command, Option<Gate>) {
+    let in_flight = state.marks.in_flight();
+    if planning.wants_placeholder || (state.marking.is_in_use() && in_flight > 0) {
+        let command = Command::new(Action::AwaitKarpenter, format!("NodeClaims that Karpenter is replacing: {in_flight}"));
+        return (Command { wait: state.wait(), ..command }, None);
+    }
+    let weightiest = planning.skipped.iter().min_by_key(|skip| skip.cause);
+    let gate = weightiest.and_then(Skip::gate);
+    let mut command = weightiest.and_then(Skip::command).unwrap_or_else(|| {
+        let drifted = context.census.as_ref().and_then(|census| census.reasons.get(&Due::Drift));
+        let detail = match (&budget_event, drifted) {
+            (Some(event), _) => event.message.clone(),
+            (None, Some(count)) => format!("drifted NodeClaims, which are left to Karpenter: {count}"),
+            (None, None) => "no eligible candidate".into(),
+        };
+        Command::new(Action::Idle, detail)
+    });
+    command.events.extend(budget_event);
+    let has_more = context.candidates().len() > select::IN_A_PASS && gate.is_none();
+    command.wait = state.wait().and(Wait::until(has_more.then(|| context.horizon())));
+    (command, gate)
+}

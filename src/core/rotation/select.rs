@@ -1,0 +1,155 @@
+//! The second stage: the order of the candidates, and the way for each. The first row that fits decides.
+//!
+//! | The candidate | Choice | Why |
+//! |---|---|---|
+//! | is in a pool that goes by placeholder now | Placeholder | By the policy, or Karpenter would replace nothing |
+//! | has another version of the hash than its pool | Placeholder | Karpenter would ignore a mark |
+//! | is at its last chance, and a mark may be slow | Placeholder | Karpenter goes by the time of drift, not by deadlines |
+//! | is too late for any surge, with `forcefulFallback` | Placeholder | The fallback deletes it at once |
+//! | is in a pool that has only reserved capacity | Placeholder | Karpenter may drain it first, to free its slot |
+//! | has no place for a mark | Queued | Its facts aren't even read |
+//! | has a Pod that no new node takes | Skip | The Pod would stay Pending |
+//! | is drifted | Skip | It needs no mark |
+//! | is being disrupted, or has no Node | Skip | Karpenter is at it |
+//! | is empty, and its mark has failed | Placeholder | Karpenter 1.5.0 to 1.6.1 skip empty nodes |
+//! | | Karpenter | |
+//!
+//! A held node is skipped in both ways. At its last chance it goes by placeholder, after all free nodes: Karpenter
+//! would drain it without a replacement.
+
+use super::{
+    context::PoolContext,
+    held::{self, Hold, TOGETHER},
+    karpenter::limits::Places,
+    skip::{Cause, Skip},
+    state::PoolState,
+};
+use crate::{
+    api::{
+        karpenter::{DRIFTED, NodeClaim},
+        keys,
+        state::{Due, State, retry_count},
+    },
+    candidates::Candidate,
+    pods::{fit, template},
+    policy::Way,
+    view::Missing,
+};
+
+/// The most urgent candidates are looked at in each pass.
+const URGENT: usize = 4 * TOGETHER;
+/// The most candidates that one pass looks at.
+pub const IN_A_PASS: usize = URGENT + TOGETHER;
+
+#[derive(Clone, Copy)]
+pub struct Selected<'a> {
+    pub candidate: &'a Candidate,
+    pub claim: &'a NodeClaim,
+}
+
+pub enum Choice {
+    Placeholder,
+    Karpenter,
+    /// By placeholder in spite of the hold, unless a free node goes.
+    LastChance(Hold),
+    Queued,
+    Skip(Skip),
+}
+
+/// The urgent candidates, and in each pass another batch of the rest. So held nodes can't hide a free one for good.
+pub fn candidates<'a>(context: &'a PoolContext<'_>) -> Vec<Selected<'a>> {
+    let select = |candidate: &'a Candidate| Some(Selected { candidate, claim: context.claim(&candidate.claim)? });
+    let mut queue: Vec<&Candidate> = context.candidates().iter().filter(|candidate| candidate.due != Due::Drift).collect();
+    if context.census.as_ref().is_some_and(|census| census.retry_count > 0) {
+        queue.sort_by_cached_key(|candidate| select(candidate).map(|selected| setbacks(context, selected)));
+    }
+    let batches = queue.len().saturating_sub(URGENT).div_ceil(TOGETHER).max(1);
+    let cadence = context.config.cadence.num_seconds().max(60);
+    let pass = usize::try_from(context.now.timestamp() / cadence).unwrap_or_default();
+    let batch = queue.iter().skip(URGENT + pass % batches * TOGETHER).take(TOGETHER);
+    queue.iter().take(URGENT).chain(batch).copied().filter_map(select).collect()
+}
+
+/// Nodes that keep failing go behind the others. Their backoff ends with each new window, so they would use up every one.
+fn setbacks(context: &PoolContext<'_>, Selected { candidate, claim }: Selected<'_>) -> u32 {
+    let forgiven = match context.settings().by {
+        // The first failure is mostly a shortage in the cloud. Karpenter gets over those within one mark.
+        Way::Placeholder => 1,
+        Way::Karpenter => 0,
+    };
+    let setbacks = retry_count(&claim.metadata).saturating_sub(forgiven);
+    let keeps_its_place = || candidate.due == Due::Asked || held::is_last_chance(context, claim);
+    if setbacks == 0 || keeps_its_place() { 0 } else { setbacks }
+}
+
+/// The table above.
+pub fn choose(context: &PoolContext<'_>, state: &PoolState, places: &Places, selected: Selected<'_>) -> Result<Choice, Missing> {
+    let Selected { candidate, claim } = selected;
+    let needs_placeholder = !state.marking.is_in_use()
+        || !has_hash_of_same_version(context, claim)
+        || is_too_urgent_for_a_mark(context, places, claim)
+        || context.may_fall_back(claim)
+        || is_bound_to_reservation(context, claim);
+    if !needs_placeholder && !places.admit_mark(claim) {
+        return Ok(Choice::Queued);
+    }
+    // Both ways need the Node, so it is read in the same round.
+    let node = || context.view.node(&candidate.node);
+    if let Some(hold) = held::hold(context, claim).map_err(|missing| missing.and(node()))? {
+        return Ok(choose_held(context, claim, hold));
+    }
+    if needs_placeholder {
+        return Ok(Choice::Placeholder);
+    }
+    if let Some(skip) = held::irreplaceable(context, claim)? {
+        return Ok(Choice::Skip(skip));
+    }
+    if is_drifted(context, claim) {
+        let why = format!("NodeClaim {} is drifted, so Karpenter replaces it without a mark", candidate.claim);
+        return Ok(Choice::Skip(Skip { cause: Cause::Drifted, why, event: None }));
+    }
+    let Some(node) = node()?.filter(|node| !node.is_disrupted()) else { return Ok(Choice::Skip(Skip::LATER)) };
+    // No object tells Karpenter's version, so an empty node gets a mark first.
+    let pods = context.view.pods_on(&candidate.node)?;
+    if has_failed(claim) && fit::moving(pods, claim, node).is_empty() {
+        return Ok(Choice::Placeholder);
+    }
+    Ok(Choice::Karpenter)
+}
+
+fn choose_held(context: &PoolContext<'_>, claim: &NodeClaim, hold: Hold) -> Choice {
+    // Marks are quicker than the placeholder, even if they must wait for our own drains.
+    let is_marked_soon = || context.settings().by == Way::Karpenter && held::is_by_our_drains(context, claim, &hold);
+    if held::may_start(context, claim, &hold) && !is_marked_soon() {
+        return Choice::LastChance(hold);
+    }
+    Choice::Skip(held::skip(context, claim, &hold))
+}
+
+fn has_hash_of_same_version(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
+    claim.metadata.annotation(keys::HASH).is_some() && is_as_in_pool(context, claim, keys::HASH_VERSION)
+}
+
+/// The condition follows the hash a moment later.
+fn is_drifted(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
+    claim.is(DRIFTED) || !is_as_in_pool(context, claim, keys::HASH)
+}
+
+fn is_as_in_pool(context: &PoolContext<'_>, claim: &NodeClaim, key: &str) -> bool {
+    let own = claim.metadata.annotation(key);
+    own.is_some() && own == context.pool.metadata.annotation(key)
+}
+
+fn is_too_urgent_for_a_mark(context: &PoolContext<'_>, places: &Places, claim: &NodeClaim) -> bool {
+    (places.is_karpenter_behind || has_failed(claim)) && held::is_last_chance(context, claim)
+}
+
+fn has_failed(claim: &NodeClaim) -> bool {
+    State::of(&claim.metadata) == State::Failed
+}
+
+/// With its feature gate `TerminateFirstDrift`, Karpenter drains such a node without a replacement.
+fn is_bound_to_reservation(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
+    let allows = |kind: &str| template::Rules::of(context.pool, keys::CAPACITY_TYPE_LABEL).allow(&kind.into());
+    claim.metadata.label(keys::CAPACITY_TYPE_LABEL) == Some("reserved") && !allows("on-demand") && !allows("spot")
+}

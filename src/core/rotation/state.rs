@@ -1,0 +1,127 @@
+//! The state of a pool, with the rotations of both ways. `observe` builds it once, and the later stages only read it.
+
+use super::step::{Awaited, Gate, InFlight, Upkeep, Wait};
+use crate::{
+    api::{
+        marks::{Mark, Marks},
+        shared::Shared,
+        time::Time,
+    },
+    effect::Ended,
+    schedule::{derive::Derivation, findings::Finding, window::Occurrence},
+};
+
+#[derive(Default)]
+pub struct PoolState {
+    /// By the template of the pool; `None` without a policy.
+    pub derivation: Option<Derivation>,
+    pub findings: Vec<Shared<Finding>>,
+    /// The closed ones.
+    pub gates: Vec<Gate>,
+    /// The occurrence that is open now.
+    pub window: Option<Occurrence>,
+    pub next_window: Option<Time>,
+    /// The next moment at which a NodeClaim changes its bucket by time alone.
+    pub next_change: Option<Time>,
+    /// The rotation by placeholder.
+    pub anchored: Option<InFlight>,
+    /// The rotations by Karpenter, each in its present phase.
+    pub marks: Marks,
+    /// The differences between `marks` and the stored record that count, or get an Event.
+    pub transitions: Vec<Transition>,
+    pub marking: Marking,
+    pub drift_watch: DriftWatch,
+}
+
+pub struct Transition {
+    pub claim: String,
+    /// The entry before the transition.
+    pub mark: Mark,
+    pub change: Change,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Change {
+    /// Karpenter has begun to replace a drifted node.
+    Started,
+    Failed(Failure),
+    /// The NodeClaim is gone.
+    Ended(Ended),
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Failure {
+    Aborted,
+    GivenUp,
+    /// Karpenter gave its attempt up, and has begun another.
+    BegunAnew,
+}
+
+/// Whether the pool may have marks now. Every rule about marks, taints and prelaunches reads this one answer.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub enum Marking {
+    /// No policy with `by: Karpenter` governs the pool.
+    #[default]
+    Off,
+    /// Marks stay, and more may follow until then.
+    Allowed { until: Time },
+    /// Marks are taken back for this reason. Taints stay, because Pods may still be moving.
+    Paused(String),
+    /// Marks are taken back because of this gate, and taints go.
+    Stopped(String),
+    /// Karpenter would replace no node, so the placeholder takes over.
+    Obstructed(Obstacle),
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Obstacle {
+    MarksIgnored,
+    EndlessDrift,
+    NoBudget,
+    /// These nodes use up the NodePool's budgets, and will for long. Each name comes with its reason.
+    BudgetUsedUp(Vec<String>),
+}
+
+/// The watch for new nodes that drift, too.
+#[derive(Default)]
+pub struct DriftWatch {
+    pub is_endless: bool,
+    pub upkeep: Upkeep,
+}
+
+impl Marking {
+    /// The reason why marks are taken back.
+    pub fn objection(&self) -> Option<&str> {
+        Some(match self {
+            Self::Allowed { .. } => return None,
+            Self::Off => "no policy with surge.by: Karpenter governs the pool",
+            Self::Paused(why) | Self::Stopped(why) => why,
+            Self::Obstructed(Obstacle::MarksIgnored) => "Karpenter doesn't answer marks",
+            Self::Obstructed(Obstacle::EndlessDrift) => "new nodes of the pool drift, too",
+            Self::Obstructed(Obstacle::NoBudget) => "the NodePool's budgets allow no drift now",
+            Self::Obstructed(Obstacle::BudgetUsedUp(_)) => "other nodes use up the NodePool's budgets",
+        })
+    }
+
+    /// Whether this window's nodes go by Karpenter.
+    pub fn is_in_use(&self) -> bool {
+        matches!(self, Self::Allowed { .. } | Self::Paused(_))
+    }
+
+    pub fn until(&self) -> Option<Time> {
+        if let Self::Allowed { until } = self { Some(*until) } else { None }
+    }
+}
+
+impl PoolState {
+    /// Lasts until time alone lets the pool start a rotation, or settle a window.
+    pub fn wait(&self) -> Wait {
+        let opening = self.gates.iter().filter_map(|gate| gate.until).min();
+        let closing = self.window.map(|window| window.end);
+        // Behind a closed gate it makes no difference which NodeClaims are due.
+        let due = self.next_change.filter(|_| self.gates.is_empty());
+        let until = [opening, closing, self.next_window, due].into_iter().flatten().min();
+        let on = if opening.is_some() { Awaited::Nothing } else { Awaited::Pool };
+        Wait { until, on }
+    }
+}

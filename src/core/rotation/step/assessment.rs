@@ -1,0 +1,109 @@
+//! The report about a pool, for `plan`, `status` and metrics. No rule reads it.
+
+use std::collections::BTreeMap;
+
+use serde::Serialize;
+
+use super::Gate;
+use crate::{
+    api::{
+        shared::Shared,
+        state::{Due, State},
+        time::Time,
+        totals::Totals,
+    },
+    candidates::{Bucket, Candidate},
+    policy::Way,
+    schedule::{derive::Derivation, findings::Finding, window::Occurrence},
+};
+
+#[derive(Debug, Clone, PartialEq, Default)]
+pub struct Assessment {
+    pub pool: String,
+    pub policy: Option<String>,
+    pub conflict: Vec<String>,
+    /// Whether any policy matches: ungoverned pools have no series.
+    pub governed: bool,
+    /// Whether it can't be judged. Its counters are pushed all the same, because the Pushgateway would forget them.
+    pub unjudged: bool,
+    pub census: BTreeMap<Bucket, usize>,
+    /// Eligible ones, in order.
+    pub candidates: Vec<Candidate>,
+    /// By the template of the pool.
+    pub derivation: Option<Derivation>,
+    pub findings: Vec<Shared<Finding>>,
+    pub gates: Vec<Gate>,
+    /// The occurrence that is open now.
+    pub window: Option<Occurrence>,
+    pub next_window: Option<Time>,
+    /// `None` if the freeze can't be read, too.
+    pub freeze_until: Option<Time>,
+    /// NodeClaims whose lifetime is no longer than their lead time.
+    pub short_lead: usize,
+    /// The earliest deadline of a NodeClaim that is not being deleted.
+    pub next_deadline: Option<Time>,
+    pub retry_count: u32,
+    /// The next moment at which a NodeClaim changes its bucket by time alone.
+    pub next_change: Option<Time>,
+    /// The rotation by placeholder.
+    pub in_flight: Option<InFlight>,
+    /// The rotations by Karpenter.
+    pub marked: Vec<InFlight>,
+    /// The worst of them all.
+    pub drain: Drain,
+    /// NodeClaims that are due and not being deleted, by their reason.
+    pub due: BTreeMap<Due, usize>,
+    pub is_mark_ignored: bool,
+    pub drift: Drift,
+    /// The durable totals as they were read.
+    pub totals: Totals,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct InFlight {
+    pub claim: String,
+    pub node: Option<String>,
+    pub state: State,
+    /// Since when it is in that state.
+    pub since: Option<Time>,
+    /// When the rotation began; none in the pass that begins it.
+    #[serde(skip)]
+    pub begun: Option<Time>,
+    pub waiting_for: String,
+    pub by: Way,
+    #[serde(rename = "reason")]
+    pub due: Option<Due>,
+    #[serde(skip)]
+    pub drain: Drain,
+}
+
+/// The state of `driftInWindows`.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Drift {
+    #[default]
+    Off,
+    Open,
+    Closed,
+    /// Closed, because new nodes drift, too.
+    Endless,
+    /// The budgets can't be written.
+    NotHeld,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Drain {
+    #[default]
+    AsExpected,
+    /// Longer than estimated.
+    Blocked,
+    /// Past its bound.
+    Stuck,
+}
+
+impl Assessment {
+    pub fn flights(&self) -> impl Iterator<Item = &InFlight> {
+        self.in_flight.iter().chain(&self.marked)
+    }
+}

@@ -1,0 +1,24 @@
+//! The placeholder Pod, for both ways: its size, its affinity, and its two writes.
+
+use super::{context::PoolContext, step::Planned};
+use crate::{
+    api::karpenter::NodeClaim,
+    effect::{Effect, PlaceholderWrite},
+};
+
+pub(super) mod affinity;
+pub(super) mod dry_run;
+pub mod mutation;
+pub mod pod;
+pub mod request;
+pub(super) mod size;
+
+pub(super) fn create(claim: &NodeClaim, surge: &size::Surge) -> Effect {
+    Effect::Placeholder(PlaceholderWrite::Create { pod: surge.pod.clone(), claim: claim.metadata.name.clone() })
+}
+
+pub(super) fn delete(context: &PoolContext<'_>, pod: &str, claim: &str) -> Planned {
+    let namespace = context.config.placeholder.namespace.clone();
+    let delete = PlaceholderWrite::Delete { namespace, name: pod.into(), claim: claim.into() };
+    context.dispensable(Effect::Placeholder(delete)).gone_is_fine()
+}

@@ -1,0 +1,140 @@
+//! The placeholder that a node needs, and the room for it in `spec.limits`.
+
+use super::{
+    affinity::{Dropped, affinity},
+    pod::placeholder,
+    request::{self, BeyondBand, Limited, Reservation, SurgeRequest},
+};
+use crate::{
+    api::{
+        events::Reason,
+        karpenter::{Node, NodeClaim},
+        keys,
+        pod::Pod,
+        quantity::UnreadableQuantity,
+        shared::Shared,
+    },
+    headroom::{Doubt, doubts, headroom},
+    pods::{fit::moving, is_daemonset, limits},
+    rotation::{context::PoolContext, notice::Notice},
+    view::Missing,
+};
+
+/// The surge that an attempt needs.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Surge {
+    pub pod: Shared<Pod>,
+    /// The room that `spec.limits` lacks for it.
+    pub shortfall: Option<String>,
+    /// Why no new node could take the Pods.
+    pub obstacle: Option<String>,
+    /// Differences between the request and the needs of the Pods.
+    pub notices: Vec<Notice>,
+}
+
+pub enum Sizing {
+    Done(Surge),
+    /// Names an object that is gone or can't be read.
+    Failed(String),
+}
+
+pub fn surge(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Sizing, Missing> {
+    surge_of(reservation(context), context, claim)
+}
+
+/// How large the policy wants placeholders.
+pub fn reservation(context: &PoolContext<'_>) -> Reservation {
+    if context.settings().whole_node_reservation { Reservation::WholeNode } else { Reservation::Pods }
+}
+
+pub fn surge_of(reservation: Reservation, context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Sizing, Missing> {
+    let Some(name) = claim.node() else { return Ok(Sizing::Failed(format!("NodeClaim {} has no Node", claim.metadata.name))) };
+    let (node, pods) = Missing::both(context.view.node(name), context.view.pods_on(name))?;
+    let Some(node) = node else { return Ok(Sizing::Failed(format!("Node {name} of NodeClaim {} is gone", claim.metadata.name))) };
+    if let Some(why) = limits::of_pods(pods) {
+        return Ok(Sizing::Failed(format!("Node {name} can't be judged: {why}")));
+    }
+    let daemons = pods.iter().filter(|pod| is_daemonset(pod));
+    let pods: Vec<Pod> = moving(pods, claim, node).into_iter().chain(daemons).cloned().collect();
+    Ok(fit(reservation, context, claim, node, &pods)
+        .map_or_else(|error| Sizing::Failed(format!("pool {}: {error}", context.name())), Sizing::Done))
+}
+
+fn fit(
+    reservation: Reservation,
+    context: &PoolContext<'_>,
+    claim: &NodeClaim,
+    node: &Node,
+    pods: &[Pod],
+) -> Result<Surge, UnreadableQuantity> {
+    let mut reservation = reservation;
+    let mut clamp = request::request(reservation, claim, node, pods)?;
+    if reservation == Reservation::Pods && request::is_crowded(claim, &clamp.request, pods.len()) {
+        let whole = request::request(Reservation::WholeNode, claim, node, pods)?;
+        if headroom(context.pool, &whole.request, context.claims.len())?.is_empty() {
+            (reservation, clamp) = (Reservation::WholeNode, whole);
+        }
+    }
+    // Without limits no claim is looked at.
+    let claims = if context.pool.spec.limits.is_some() { context.claims } else { &[] };
+    let shortfall: Vec<String> = headroom(context.pool, &clamp.request, claims.len())?.iter().map(ToString::to_string).collect();
+    let settings = context.settings();
+    let affinity = affinity(context.pool, claim, node, &settings.required, &settings.preferred, pods);
+    let mut pod = placeholder(&context.config.placeholder, context.pool, &claim.metadata.name, &clamp.request, affinity.node_affinity);
+    if reservation == Reservation::WholeNode {
+        pod.metadata.annotations.insert(keys::RESERVATION.into(), keys::WHOLE_NODE.into());
+    }
+    let mut notices = clamp_notices(context, claim, &clamp);
+    notices.extend(affinity.dropped.iter().map(|dropped| requirement_dropped(context, claim, dropped)));
+    if shortfall.is_empty() {
+        let doubts = doubts(context.pool, &clamp.request, claims)?;
+        notices.extend(headroom_doubtful(context, &doubts));
+    }
+    let shortfall = (!shortfall.is_empty()).then(|| shortfall.join("; "));
+    Ok(Surge { pod: pod.into(), shortfall, obstacle: affinity.obstacle, notices })
+}
+
+fn requirement_dropped(context: &PoolContext<'_>, claim: &NodeClaim, dropped: &Dropped) -> Notice {
+    let message = format!(
+        "{dropped}. Pods of NodeClaim {} that need it may find no node: let the pool allow it, or take it out of matchNodeRequirements.",
+        claim.metadata.name
+    );
+    context.notice(Reason::RequirementDropped, message).on(dropped.key.clone())
+}
+
+fn headroom_doubtful(context: &PoolContext<'_>, doubts: &[Doubt]) -> Option<Notice> {
+    let doubts: Vec<String> = doubts.iter().map(ToString::to_string).collect();
+    let message = format!(
+        "{}. Karpenter charges whole instances, so it may bring none; tried all the same, since the pool may know a smaller one or have \
+         room. Raise the limits of NodePool {} by at least one node.",
+        doubts.join("; "),
+        context.name()
+    );
+    (!doubts.is_empty()).then(|| context.notice(Reason::HeadroomDoubtful, message))
+}
+
+fn clamp_notices(context: &PoolContext<'_>, claim: &NodeClaim, clamp: &SurgeRequest) -> Vec<Notice> {
+    let notice = |reason, limited: &Limited, consequence: &str| {
+        let (wanted, limit) = (limited.wanted.canonical(&limited.resource), limited.limit.canonical(&limited.resource));
+        let message =
+            format!("{}: the Pods request {wanted}, Karpenter plans with {limit} beside the DaemonSets: {consequence}", limited.resource);
+        context.notice_on(claim, reason, message).on(limited.resource.clone())
+    };
+    let clamped = clamp.clamped.iter().map(|limited| notice(Reason::SurgeClamped, limited, "the placeholder requests that much"));
+    let refused = clamp.refused.iter().map(|limited| {
+        notice(
+            Reason::SurgeClampRefused,
+            limited,
+            "the placeholder requests all of it and will find no Node; lower the DaemonSets' requests",
+        )
+    });
+    let beyond = clamp.beyond_band.iter().map(|BeyondBand { limited, band }| {
+        let (missing, band) = (limited.shortfall().canonical(&limited.resource), band.canonical(&limited.resource));
+        let consequence = format!(
+            "{missing} are missing, more than the {band} that the Node reports above Karpenter's plan; the replacement may be too small \
+             for these Pods"
+        );
+        notice(Reason::SurgeClampBandExceeded, limited, &consequence)
+    });
+    clamped.chain(refused).chain(beyond).collect()
+}

@@ -15,6 +15,7 @@ pub mod notice;
 mod observe;
 pub mod placeholder;
 mod plan;
+pub mod pressure;
 mod restart;
 mod select;
 mod skip;

@@ -211,6 +211,9 @@ spec:
                     - message: 'must be false: pulling images ahead is not supported'
                       rule: self == false
                 type: object
+              replaceDrifted:
+                description: 'Whether a drifted node is due, and goes by placeholder. The NodePool needs a budget that forbids drift. Default: false.'
+                type: boolean
               surge:
                 description: How a node is replaced.
                 properties:
@@ -361,6 +364,11 @@ spec:
             - maintenanceWindows
             - nodePoolSelector
             type: object
+            x-kubernetes-validations:
+            - message: 'replaceDrifted and driftInWindows exclude each other: remove one'
+              rule: '!(has(self.replaceDrifted) && self.replaceDrifted && has(self.driftInWindows) && self.driftInWindows)'
+            - message: 'replaceDrifted doesn''t apply with surge.by: Karpenter: use driftInWindows, or by: Placeholder'
+              rule: '!(has(self.replaceDrifted) && self.replaceDrifted && has(self.surge) && has(self.surge.by) && self.surge.by == ''Karpenter'')'
           status:
             description: 'What a policy governs, and whether it can be used. Observational: no rotation depends on it.'
             properties:

@@ -16,6 +16,8 @@ spec:
       days: [Sat, Sun]
       start: "04:00"
       end: "10:00"
+  # New images wait for the windows, too, if the NodePool has the budget {nodes: "0", reasons: [Drifted]}.
+  replaceDrifted: true
   surge:
     readyTimeout: 20m # Karpenter gives an instance 15 minutes to register
     cooldownAfter: 1h

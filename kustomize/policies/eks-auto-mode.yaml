@@ -1,6 +1,9 @@
 # For the built-in pools of EKS Auto Mode. Their nodes live 14 days (expireAfter: 336h), and a drain may take 24 hours
 # (terminationGracePeriod: 24h0m0s). With two windows a week, each node gets two windows before it expires. One window
 # a week is not enough: nothing would start, and the finding would be `ANonPositive`.
+#
+# New machine images still replace their nodes at any hour, because the budgets of these pools belong to EKS. Use your
+# own pools and eks-auto-mode-own-pools.yaml to change that.
 apiVersion: noderotation.io/v1alpha1
 kind: RotationPolicy
 metadata:

@@ -12,5 +12,7 @@ spec:
       days: [Tue, Wed, Thu]
       start: "01:00"
       end: "05:00"
+  # New images wait for the windows, too, if the NodePool has the budget {nodes: "0", reasons: [Drifted]}.
+  replaceDrifted: true
   surge:
     readyTimeout: 20m # Karpenter gives an instance 15 minutes to register

@@ -29,6 +29,27 @@ spec:
       expression: dyn(object)
     - name: old
       expression: dyn(oldObject)
+    # Earlier versions wrote budgets without a form of their own, and listed them in this annotation.
+    - name: record
+      expression: variables.old.metadata.?annotations[?'noderotation.io/drift-budgets'].orValue('')
+    - name: newRecord
+      expression: variables.new.metadata.?annotations[?'noderotation.io/drift-budgets'].orValue('')
+    - name: oldBudgets
+      expression: variables.old.spec.?disruption.?budgets.orValue([])
+    - name: newBudgets
+      expression: variables.new.spec.?disruption.?budgets.orValue([])
+    - name: removable
+      expression: >-
+        variables.oldBudgets.filter(budget, budget.?reasons.orValue([]) == ['Drifted'] && (
+        budget.?duration.orValue('') == '7997h37m0s'
+        || budget.?duration.orValue('') == '8000h0m0s' && variables.record.contains('"8000h0m0s"')
+        || !budget.?duration.hasValue() && variables.record.contains('{"nodes":"' + budget.nodes + '","reasons"')))
+    # A schedule that Karpenter can't read would stop all its disruptions.
+    - name: addable
+      expression: >-
+        variables.newBudgets.filter(budget, budget.?reasons.orValue([]) == ['Drifted']
+        && budget.?duration.orValue('') == '7997h37m0s' && budget.nodes.matches('^[0-9]{1,10}$') && budget.schedule.matches(
+        '^([*] [*] [*] [*]|[1-5]?[0-9] (1?[0-9]|2[0-3]) ([1-9]|[12][0-9]|3[01]) ([1-9]|1[0-2])) [*]$'))
   validations:
     - message: spec must stay as it is, except for the cordon and taints of a Node, and the budgets of a NodePool
       expression: >-
@@ -47,12 +68,20 @@ spec:
       expression: >-
         [[variables.new, variables.old].map(version, version.spec.?taints.orValue([])
         .filter(taint, taint.key != 'noderotation.io/due' || taint.effect != 'PreferNoSchedule'))].all(both, both[0] == both[1])
-    - message: spec must stay as it is, except for budgets with the one reason Drifted
+    - message: spec must stay as it is, except for the budgets of noderotation
       expression: >-
         [variables.new, variables.old].all(version, version.spec.?disruption.orValue({}).all(key, key == 'budgets'
         || variables.new.spec.?disruption[?key] == variables.old.spec.?disruption[?key]))
-        && [[variables.new, variables.old].map(version, version.spec.?disruption.?budgets.orValue([])
-        .filter(budget, budget.?reasons.orValue([]) != ['Drifted']))].all(both, both[0] == both[1])
+        && variables.newBudgets.filter(budget, !(budget in variables.addable) && !(budget in variables.removable))
+        == variables.oldBudgets.filter(budget, !(budget in variables.removable))
+    - message: noderotation.io/drift-budgets must not name budgets of others
+      expression: >-
+        variables.newRecord == variables.record || !variables.newRecord.contains('{"nodes"') && !variables.newRecord.contains('8000h')
+    # Karpenter doesn't compare a NodeClaim without a hash with its NodePool.
+    - message: karpenter.sh/nodepool-hash must not be removed
+      expression: >-
+        variables.new.metadata.?annotations[?'karpenter.sh/nodepool-hash'].hasValue()
+        || !variables.old.metadata.?annotations[?'karpenter.sh/nodepool-hash'].hasValue()
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

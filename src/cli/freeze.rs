@@ -14,6 +14,7 @@ use super::{
 };
 use crate::{
     api::{
+        budget::{self, NO_DRIFT, Obstacle},
         karpenter::NodePool,
         keys,
         shared::Shared,
@@ -26,13 +27,14 @@ use crate::{
         lease::{Record, freezes::Freeze},
         session::Session,
     },
+    policy::drift::is_forbidden,
 };
 
 /// Let no rotation start on a NodePool for a while
 ///
 /// A rotation that waits for its new node is held, too, and rolled back at its readyTimeout. A rotation that drains
 /// goes on to its end. Without --until or --for, the pool stays frozen until `unfreeze`. Karpenter still expires the
-/// nodes of a frozen pool.
+/// nodes of a frozen pool, and replaces drifted ones unless a budget holds them back.
 #[derive(Debug, Args)]
 #[command(
     after_help = "Examples:\n  noderotation freeze web --for 2h\n  noderotation freeze web --until 2030-01-07T06:00:00Z --yes\n  noderotation freeze --all"
@@ -88,14 +90,19 @@ pub async fn freeze(args: &FreezeArgs, reached: &Reached) -> Result<String, Ende
     }
     let Some(name) = &args.pool else {
         let span = span(until, lease(&session, reached).await?.freeze.as_deref(), Reader::at(now));
-        args.consent.ask(&format!("All NodePools: no rotation starts {span}. Drains that have begun go on."))?;
+        // An emergency stop must not depend on these lists.
+        let drift = match session.load_as_stored().await {
+            Ok(view) => drift_goes_on(view.pools.values().map(|pool| &**pool)),
+            Err(failure) => format!("\nKarpenter may go on replacing drifted nodes. The NodePools can't be read: {failure}"),
+        };
+        args.consent.ask(&format!("All NodePools: no rotation starts {span}. Drains that have begun go on.{drift}"))?;
         let session = reached.session().await?;
         let held = session.annotate_lease(keys::FREEZE, Some(&stamp)).await?.held(session.now());
         let pass = if held.is_some() { " A pass is at work, and may still take one step in each." } else { "" };
         return Ok(format!("All NodePools are frozen until {stamp}.{pass}"));
     };
     let pool = find(&session, name).await?;
-    let change = told(&pool, until, Reader::at(now));
+    let change = told(&pool, until, Reader::at(now)) + &drift_goes_on([&*pool]);
     args.consent.write(reached, &change, (Kind::NodePool, &pool.metadata), (keys::FREEZE, Some(&stamp))).await?;
     Ok(format!("NodePool {name} is frozen until {stamp}."))
 }
@@ -156,6 +163,17 @@ fn told(pool: &NodePool, until: Time, reader: Reader) -> String {
         Some(claim) => format!("\nThe rotation of NodeClaim {claim} is held, and rolled back at its readyTimeout."),
     };
     format!("NodePool {name}: no rotation starts {span}.{flight}")
+}
+
+/// A line that names the pools in which a freeze doesn't stop drift; empty if there is none.
+fn drift_goes_on<'a>(pools: impl IntoIterator<Item = &'a NodePool>) -> String {
+    let is_closed_by_passes = |pool| budget::has_ours(pool) && !matches!(budget::obstacle(pool), Some(Obstacle::PutBack(_)));
+    let free = pools.into_iter().filter(|pool| !is_closed_by_passes(pool) && !is_forbidden(pool));
+    let names: Vec<&str> = free.map(|pool| pool.metadata.name.as_str()).collect();
+    if names.is_empty() {
+        return String::new();
+    }
+    format!("\nKarpenter goes on replacing drifted nodes in: {}. The budget {NO_DRIFT} in a NodePool stops that.", names.join(", "))
 }
 
 async fn find(session: &Session, name: &str) -> Result<Shared<NodePool>, Ended> {

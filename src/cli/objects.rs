@@ -9,11 +9,12 @@ use serde_json::Value;
 
 use crate::{
     api::{
+        budget,
         json::from_value,
-        karpenter::{NodeClaim, NodePool, TEMPLATE_DRIFT},
+        karpenter::{NodeClaim, NodePool},
         time::format_duration,
     },
-    policy::{Policy, Problem, read},
+    policy::{Policy, Problem, Settings, drift::template_warning, read},
     slim::{Budget, Slimmer},
     world::scenario::objects::Objects,
 };
@@ -116,7 +117,11 @@ impl Input {
             }
         };
         pool.spec.template.spec.fill_defaults();
+        if value["metadata"]["managedFields"].is_null() {
+            pool.budget_managers = nodepool::budget_managers(&value);
+        }
         self.flaws.extend(problems.iter().map(|problem| flaw(problem, &pool, object)));
+        self.flaws.extend(copied_budgets(&pool, object));
         self.pools.push((pool, object.clone()));
         Ok(())
     }
@@ -155,8 +160,15 @@ fn flaw(problem: &Problem, pool: &NodePool, object: &Object) -> Diagnostic {
         _ => String::new(),
     };
     let is_hashed = meant.starts_with("spec.template") && !meant.contains("requirements");
-    let drift = if is_hashed { format!(". {TEMPLATE_DRIFT}") } else { String::new() };
+    let drift = if is_hashed { format!(". {}", template_warning(pool, &Settings::default())) } else { String::new() };
     Diagnostic::error("UnknownField", object, path, &format!("the API server drops this field{counts}: write it as {meant}{drift}"))
+}
+
+/// Our entries in a manifest, as after `kubectl get`. Each apply would put them back.
+fn copied_budgets(pool: &NodePool, object: &Object) -> Option<Diagnostic> {
+    let message = "it has entries that passes wrote, and each apply would put them back: take them out of the manifest";
+    let is_copied = budget::has_ours(pool) && pool.metadata.uid.is_empty();
+    is_copied.then(|| Diagnostic::new(Severity::Warning, "DriftNotHeld", object, "spec.disruption.budgets", message))
 }
 
 fn problem(path: &str, message: impl Into<String>) -> Problems {

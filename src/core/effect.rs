@@ -10,6 +10,7 @@ use crate::api::{
     shared::Shared,
 };
 
+mod budgets;
 mod claim;
 mod guard;
 mod node;

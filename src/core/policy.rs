@@ -4,8 +4,9 @@
 use chrono::{NaiveDate, TimeDelta, WeekdaySet};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 
-use crate::api::{budget::Nodes, keys, zone::Zone};
+use crate::api::{budget::Nodes, keys, marks, zone::Zone};
 
+pub mod drift;
 pub mod read;
 pub mod resolve;
 pub mod status;
@@ -61,6 +62,7 @@ pub struct Settings {
     pub blackouts: Vec<Blackout>,
     pub suspend: bool,
     pub drift_in_windows: bool,
+    pub replace_drifted: bool,
     pub by: Way,
     pub at_once: Nodes,
     pub ready_timeout: TimeDelta,
@@ -110,9 +112,25 @@ pub struct Blackout {
 }
 
 impl Settings {
-    /// Whether passes rely on Karpenter's replacement of drifted nodes.
+    /// Whether passes watch the condition `Drifted` of all NodeClaims.
     pub fn uses_drift(&self) -> bool {
-        self.by == Way::Karpenter || self.drift_in_windows
+        self.by == Way::Karpenter || self.holds_drift()
+    }
+
+    /// Whether drifted nodes are to go in the windows.
+    pub fn holds_drift(&self) -> bool {
+        self.drift_in_windows || self.replace_drifted
+    }
+
+    /// The settings that tell the pace of drift in a pool with so many nodes. With `driftInWindows`, Karpenter replaces
+    /// drifted nodes whichever way the others go, and no placeholder launches nodes for them.
+    pub fn for_drift(&self, nodes: usize) -> Self {
+        let mut settings = self.clone();
+        if self.drift_in_windows {
+            let at_once = self.at_once.of(nodes).min(marks::QUEUE + 1);
+            settings.by_karpenter(Nodes::Count(u32::try_from(at_once).unwrap_or(1)));
+        }
+        settings
     }
 
     /// Lets Karpenter replace so many nodes at a time. It knows no cooldown.
@@ -138,6 +156,7 @@ impl Default for Settings {
             blackouts: Vec::new(),
             suspend: false,
             drift_in_windows: false,
+            replace_drifted: false,
             by: Way::Placeholder,
             at_once: Nodes::DEFAULT,
             ready_timeout: TimeDelta::minutes(15),

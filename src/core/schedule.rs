@@ -1,5 +1,6 @@
 //! Windows in which rotations may start, the age from which on nodes are replaced, and findings about both.
 
+pub mod allowance;
 pub mod chances;
 pub mod derive;
 pub mod findings;

@@ -3,7 +3,7 @@
 
 use std::{
     cell::RefCell,
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     ops::Range,
     sync::{
         Arc, Mutex, PoisonError,
@@ -16,12 +16,13 @@ use chrono::WeekdaySet;
 
 use super::{
     fleet::{Model, PoolSpec, seconds},
-    history::{Condition, Entry, Event, MostDown, Moved, is_open},
+    history::{Condition, Entry, Event, MostDown, Moved},
     pool::PoolWorld,
     run::{Calendar, Passes, run},
 };
 use crate::{
     api::{
+        budget,
         time::{Time, format_duration},
         totals::Totals,
         zone::Zone,
@@ -39,7 +40,7 @@ pub mod invent;
 pub mod objects;
 pub mod sum;
 
-use forecast::{Daily, Fate, Forecast, PoolForecast};
+use forecast::{Daily, Drifted, Fate, Forecast, PoolForecast};
 
 #[derive(Debug, Clone)]
 pub struct Scenario {
@@ -117,21 +118,39 @@ impl Scenario {
         Some(fates.fold(Daily::default(), |sum, fate| Daily { ended: sum.ended + fate.ended, expired: sum.expired + fate.expired }))
     }
 
-    /// The change of the templates, without `driftInWindows` and with it.
-    pub fn drift(&self) -> Vec<forecast::Drifted> {
-        let play = |drift_in_windows| {
-            let (mut other, mut sum) = (self.clone(), forecast::Drifted { drift_in_windows, ..Default::default() });
-            other.policies.values_mut().for_each(|policy| policy.settings.drift_in_windows = drift_in_windows);
-            let rules = other.rules();
-            for ((index, _), played) in other.histories(&rules, other.with_passes(), &|_| {}) {
-                for entry in played.history.iter().filter(|entry| entry.event == Event::Drifted) {
-                    *if is_open(&rules[index].open, entry.at) { &mut sum.in_window } else { &mut sum.elsewhere } += 1;
-                    sum.last = sum.last.max(Some(entry.at));
+    /// The change of the templates: without `driftInWindows`, with it, and as the policies are if one has
+    /// `replaceDrifted`.
+    pub fn drift(&self) -> Vec<Drifted> {
+        let Some(changed_at) = self.model.drift_at else { return Vec::new() };
+        let by_karpenter = [false, true].map(|drift_in_windows| {
+            let mut other = self.clone();
+            for policy in other.policies.values_mut() {
+                policy.settings.drift_in_windows = drift_in_windows;
+                policy.settings.replace_drifted = false;
+            }
+            other.count_drifted(changed_at, Drifted { drift_in_windows, ..Drifted::default() })
+        });
+        let replaces = self.policies.values().any(|policy| policy.settings.replace_drifted);
+        let by_placeholder = replaces.then(|| self.count_drifted(changed_at, Drifted { replace_drifted: true, ..Drifted::default() }));
+        by_karpenter.into_iter().chain(by_placeholder).collect()
+    }
+
+    fn count_drifted(&self, changed_at: Time, mut sum: Drifted) -> Drifted {
+        let rules = self.rules();
+        for ((index, _), played) in self.histories(&rules, self.with_passes(), &|_| {}) {
+            let by_placeholder = rules[index].policy.is_some_and(|policy| policy.settings.replace_drifted);
+            let mut new = BTreeSet::new();
+            for entry in &played.history {
+                let is_later = entry.at >= changed_at;
+                match entry.event {
+                    Event::Launched if is_later => drop(new.insert(&entry.claim)),
+                    Event::Drifted => sum.add(entry.at, &rules[index].open),
+                    Event::Draining if by_placeholder && is_later && !new.contains(&entry.claim) => sum.add(entry.at, &rules[index].open),
+                    _ => {}
                 }
             }
-            sum
-        };
-        self.model.drift_at.iter().flat_map(|_| [false, true]).map(play).collect()
+        }
+        sum
     }
 
     /// The futures of pools, by index and whether with passes.
@@ -181,7 +200,12 @@ impl Scenario {
     fn play_pools(&self, rules: &[Rule<'_>], passes: Option<&Passes>) -> Vec<Played> {
         let world = |Rule { pool, open, derivation, .. }: &Rule<'_>| {
             let model = self.model.expecting(pool.start.unwrap_or(derivation.provisioning_estimate()), derivation.drain_estimate);
-            let mut world = PoolWorld::new((*pool).clone(), &self.policies, Arc::new(model), self.seed, self.from);
+            let mut spec = (*pool).clone();
+            // Without noderotation the pool has none of its budgets.
+            if passes.is_none() && budget::has_ours(&spec.pool) {
+                spec.pool.spec.disruption["budgets"] = budget::of_others(&spec.pool).into();
+            }
+            let mut world = PoolWorld::new(spec, &self.policies, Arc::new(model), self.seed, self.from);
             world.view.outside.pools_before = self.pools.iter().filter(|other| other.pool.metadata.name < world.name).count();
             RefCell::new(world.under(Arc::clone(open)))
         };

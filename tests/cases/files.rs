@@ -3,11 +3,11 @@
 use std::{io::Write, process::Stdio};
 
 use control_plane::{one_in, peak_memory};
-use noderotation::api::karpenter::TEMPLATE_DRIFT;
 use serde_json::{Value, json};
 
 use crate::program::{Ended, POLICY, fed, noderotation};
 
+const TEMPLATE_DRIFT: &str = "After a change of spec.template, Karpenter replaces every node of the pool, at any hour.";
 const AUTO_MODE: &str = "nodeClassRef: {group: eks.amazonaws.com}";
 
 /// A NodePool whose template has these fields in line 5, and the policy.

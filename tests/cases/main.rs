@@ -5,6 +5,7 @@
 
 mod bodies;
 mod clocks;
+mod drift;
 mod files;
 mod hangs;
 mod idle;

@@ -1,9 +1,16 @@
-//! `driftInWindows` on real Karpenter. `make verify` runs it on the oldest version, too.
+//! `driftInWindows` and `replaceDrifted` on real Karpenter. `make verify` runs it on the oldest version, too.
+
+mod entries;
+mod schedules;
+mod table;
+mod tofu;
+mod tools;
 
 use std::time::Duration;
 
 use chrono::TimeDelta;
-use control_plane::has_condition;
+use control_plane::{INSTANCE_TYPE, Pool, has_condition};
+use noderotation::api::time::to_annotation;
 use serde_json::{Value, json};
 
 use crate::{
@@ -16,6 +23,15 @@ use crate::{
 
 fn in_windows(name: &str) -> Value {
     by_placeholder(name).with("driftInWindows", true)
+}
+
+fn replacing(name: &str) -> Value {
+    by_placeholder(name).with("replaceDrifted", true)
+}
+
+/// The entry that people write.
+fn stop() -> Value {
+    json!({"nodes": "0", "reasons": ["Drifted"]})
 }
 
 async fn drifted(passes: &Passes, pool: &str) -> usize {
@@ -49,7 +65,7 @@ async fn a_new_template_is_applied_in_the_window() {
     passes.until("the control is replaced", async || is_new("control").await).await;
     assert_eq!((chronicle.history().await.claims("web").len(), drifted(&passes, "web").await), (6, 6));
     let status = passes.says("status").await;
-    assert!(status.contains("6 due by drift") && status.contains("the field manager control-plane owns"), "{status}");
+    assert!(status.contains("6 due by drift") && status.contains("control-plane owns"), "{status}");
     let metrics = passes.says("run --metrics-file -").await;
     assert!(metrics.contains(r#"_drift_not_held{nodepool="owned"} 1"#) && metrics.contains(r#"_due_by_drift{nodepool="web"} 6"#));
     assert_eq!(passes.pool("owned").await["spec"]["disruption"]["budgets"], json!([{"nodes": "100%"}]));
@@ -65,7 +81,7 @@ async fn a_new_template_is_applied_in_the_window() {
     let end = minute_after(10);
     passes.apply(&[ending(in_windows("web"), end)]).await;
     passes.idle(1).await;
-    assert_eq!(passes.pool("web").await["spec"]["disruption"]["budgets"][1]["nodes"], "10%");
+    assert_eq!(passes.pool("web").await["spec"]["disruption"]["budgets"][1]["nodes"], "1");
     tokio::time::sleep((end - now()).to_std().unwrap_or_default()).await;
     apply("500h").await;
     tokio::time::sleep(Duration::from_secs(35)).await;
@@ -102,4 +118,57 @@ async fn nodes_that_are_drifted_from_birth_stop_after_the_second() {
     let oldest = passes.claims("web").await.into_iter().min_by_key(|claim| claim["metadata"]["creationTimestamp"].to_string()).unwrap();
     passes.apply(&[in_windows("web").with("ageThreshold", "1s").with("surge.cooldownAfter", "20s")]).await;
     passes.until("an ageing node goes", async || !passes.told("RotationCompleted", &name(&oldest)).await.is_empty()).await;
+}
+
+/// The old node is on-demand, and the pool allows only spot now. A protected Pod holds the other pool's node.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn a_placeholder_follows_new_requirements_and_a_held_node_is_told() {
+    let passes = Passes::quick().await;
+    let in_git = |name| {
+        let disruption = json!({"consolidateAfter": "Never", "budgets": [stop(), {"nodes": "10%"}]});
+        Pool::new(name).label("rotate", name).spec("disruption", disruption)
+    };
+    passes.launch(&in_git("web"), &large("web", 2)).await;
+    passes.launch(&in_git("held"), &large("held", 1).pod_annotation("karpenter.sh/do-not-disrupt", "true")).await;
+    let spot = json!([
+        {"key": "node.kubernetes.io/instance-type", "operator": "In", "values": [INSTANCE_TYPE]},
+        {"key": "karpenter.sh/capacity-type", "operator": "In", "values": ["spot"]},
+    ]);
+    for name in ["web", "held"] {
+        passes.install(&in_git(name).node_spec("requirements", spot.clone())).await;
+    }
+    passes.apply(&["web", "held"].map(replacing)).await;
+    passes.until_totals(&[("web", json!({"success": 2}))]).await;
+    assert_eq!((drifted(&passes, "web").await, drifted(&passes, "held").await), (0, 1));
+
+    assert_eq!(passes.told_as_json("plan web").await["pools"][0]["drift"], "by-placeholder");
+
+    let claim = passes.claims("held").await.remove(0);
+    let place = claim["status"]["conditions"].as_array().unwrap().iter().position(|condition| condition["type"] == "Drifted").unwrap();
+    let earlier = to_annotation(now() - TimeDelta::days(3));
+    let patch = json!([{"op": "replace", "path": format!("/status/conditions/{place}/lastTransitionTime"), "value": earlier}]);
+    passes.kubectl(&format!("patch nodeclaim {} --subresource=status --type=json -p {patch}", name(&claim))).await;
+    assert!(passes.says("run --metrics-file -").await.contains(r#"noderotation_drift_stalled{nodepool="held"} 1"#));
+    let told = passes.told_once("DriftStalled", &name(&claim)).await;
+    assert!(told.contains("Pod default/held-") && told.contains("do-not-disrupt"), "{told}");
+    assert!(passes.says("status").await.contains("is not replaced"));
+}
+
+/// Case A05. A foreign hash on every NodeClaim stands for a new image.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn a_second_image_during_a_rollout_is_no_endless_drift() {
+    let passes = Passes::quick().await;
+    passes.launch(&pool("web"), &large("web", 4)).await;
+    for (hash, successes) in [("1", 2), ("2", 6)] {
+        passes.apply(&[in_windows("web").with("suspend", true)]).await;
+        passes.idle(1).await;
+        passes.wait_for_karpenter().await;
+        passes.kubectl(&format!("annotate nodeclaims --all --overwrite karpenter.sh/nodepool-hash={hash}")).await;
+        passes.apply(&[in_windows("web")]).await;
+        passes.until("nodes are replaced", async || passes.totals("web").await["success"].as_u64() >= Some(successes)).await;
+    }
+    passes.until("no node is drifted", async || drifted(&passes, "web").await == 0).await;
+    assert_eq!(passes.count("EndlessDrift").await, 0);
 }

@@ -84,7 +84,7 @@ async fn karpenter_replaces_marked_nodes_behind_our_budget() {
     assert_eq!([&status["inFlight"][0]["by"], &status["inFlight"][0]["reason"]], ["Karpenter", "restart"]);
     assert_eq!(
         passes.pool("web").await["spec"]["disruption"]["budgets"],
-        json!([{"nodes": "10%"}, {"nodes": "1", "reasons": ["Drifted"]}])
+        json!([{"nodes": "10%"}, {"nodes": "1", "reasons": ["Drifted"], "schedule": "* * * * *", "duration": "7997h37m0s"}])
     );
     passes.plane.start_karpenter().unwrap();
     passes.until_restarted("web").await;

@@ -81,7 +81,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $value }} nodes of {{ $labels.nodepool }} live too short for their policy"
-          description: "They can't get the windows that the policy promises. Add windows, or lower minRotationChances. If you raise expireAfter instead, Karpenter replaces every node of the pool at any hour, unless the policy has driftInWindows, or the pool has the disruption budget {nodes: '0', reasons: [Drifted]}."
+          description: "They can't get the windows that the policy promises. Add windows, or lower minRotationChances. If you raise expireAfter instead, Karpenter replaces every node of the pool at any hour, unless replaceDrifted or driftInWindows holds it back."
           runbook_url: docs/runbook.md#noderotationshortlead
       - alert: NoderotationRetries
         expr: max_over_time(noderotation_retry_count[5m]) >= 3
@@ -164,8 +164,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Drifted nodes of {{ $labels.nodepool }} are replaced at any hour"
-          description: "Another tool owns the budgets of the NodePool, or their list is full."
+          summary: "driftInWindows has no effect on {{ $labels.nodepool }}"
+          description: "Passes can't write its budgets, so drifted nodes go at any hour, or never. The Event DriftNotHeld has the cause and the remedy."
           runbook_url: docs/runbook.md#noderotationdriftnotheld
       - alert: NoderotationEndlessDrift
         expr: max_over_time(noderotation_drift_endless[5m]) > 0
@@ -176,3 +176,13 @@ groups:
           summary: "New nodes of {{ $labels.nodepool }} drift, too"
           description: "Drifted nodes are not replaced until a new node stays without drift."
           runbook_url: docs/runbook.md#noderotationendlessdrift
+      # The gauge counts the two windows.
+      - alert: NoderotationDriftStalled
+        expr: max_over_time(noderotation_drift_stalled[5m]) > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $value }} drifted nodes of {{ $labels.nodepool }} have stayed through two windows"
+          description: "They keep their old image or template, and no other drifted node goes. The Event DriftStalled names the cause."
+          runbook_url: docs/runbook.md#noderotationdriftstalled

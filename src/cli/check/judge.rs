@@ -6,6 +6,7 @@ use chrono::TimeDelta;
 
 use crate::{
     api::{
+        budget,
         karpenter::NodePool,
         quantity::{Quantity, Resources},
         time::Time,
@@ -24,10 +25,12 @@ use crate::{
     },
     schedule::{
         derive::Derivation,
-        findings::{Code, Finding, Level, blackout_cuts_lives, findings},
+        findings::{Code, Finding, Level, blackout_cuts_lives, drift_not_held, findings},
         window::Schedule,
     },
 };
+
+const BUDGETS: &str = "spec.disruption.budgets";
 
 /// The flags of `check`.
 #[derive(Debug, Clone, PartialEq)]
@@ -110,7 +113,7 @@ impl OnPool {
     fn new(Judged { policy, schedule, .. }: &Judged, pool: &NodePool, nodes: usize, terms: &Terms) -> Self {
         let derivation = Derivation::of_pool(&policy.settings, schedule, pool, nodes, terms.cadence);
         let mut found = findings(policy, schedule, pool, nodes, &derivation, true);
-        found.extend(blackout_cuts_lives(pool, schedule, policy.settings.min_rotation_chances, terms.now, terms.cadence, &derivation));
+        found.extend(blackout_cuts_lives(pool, schedule, &policy.settings, terms.now, terms.cadence, &derivation));
         Self { pool: None, policy: policy.name.clone(), derivation, findings: found }
     }
 }
@@ -122,6 +125,8 @@ fn alone(judged: &Judged, terms: &Terms, told: &mut Vec<Diagnostic>) -> OnPool {
         None => OnPool::new(judged, &NodePool::default(), 0, terms),
     };
     on.findings.retain(|finding| terms.pool.is_some() || needs_no_pool(finding.code));
+    // The command line has no budgets.
+    on.findings.retain(|finding| finding.code != Code::DriftBudgetMissing);
     told.extend(on.findings.iter().map(|finding| tell(judged, None, finding)));
     on
 }
@@ -153,7 +158,10 @@ fn together(policies: &[Judged], pools: &[(NodePool, Object)], terms: &Terms, to
             [policy] => {
                 let Some(judged) = policies.iter().find(|judged| judged.policy.name == policy.name) else { continue };
                 let on = OnPool::new(judged, pool, terms.nodes, terms);
-                told.extend(on.findings.iter().map(|finding| tell(judged, Some(object), finding)));
+                // The reader of the file has named such a field already.
+                let new = on.findings.iter().filter(|finding| finding.code != Code::BudgetUnreadable);
+                told.extend(new.map(|finding| tell(judged, Some(object), finding)));
+                told.extend(not_held(judged, pool, object, terms.now));
                 let full = full(pool, terms.nodes);
                 told.extend(full.map(|full| Diagnostic::new(Severity::Warning, "InsufficientHeadroom", object, "spec.limits", &full)));
                 governed.push(OnPool { pool: Some(pool.metadata.name.clone()), ..on });
@@ -175,6 +183,13 @@ fn together(policies: &[Judged], pools: &[(NodePool, Object)], terms: &Terms, to
     let message = "it governs none of the NodePools in these files";
     told.extend(idle.map(|judged| Diagnostic::new(Severity::Note, "GovernsNothing", &judged.object, "spec.nodePoolSelector", message)));
     governed
+}
+
+/// Whether `driftInWindows` will have no effect once the NodePool is applied.
+fn not_held(Judged { policy, schedule, .. }: &Judged, pool: &NodePool, object: &Object, now: Time) -> Option<Diagnostic> {
+    let obstacle = budget::obstacle(pool).filter(|_| policy.settings.drift_in_windows)?;
+    let message = drift_not_held(pool, &policy.settings, schedule, now, &obstacle);
+    Some(Diagnostic::new(Severity::Warning, "DriftNotHeld", object, BUDGETS, &message))
 }
 
 /// Whether the limits of a pool with so many nodes leave no room for one more, however small.
@@ -231,7 +246,8 @@ fn field(code: Code) -> (bool, &'static str) {
         Code::RequirementDropped => (true, "spec.template.spec.requirements"),
         Code::TGPUnset => (true, "spec.template.spec.terminationGracePeriod"),
         Code::HardCapExceeded => (true, "spec.template.spec.expireAfter"),
-        Code::StaticNodePool => (true, "spec.replicas"),
+        Code::StaticNodePool | Code::DriftInStaticPool => (true, "spec.replicas"),
+        Code::BudgetForbidsDrift | Code::BudgetShortensWindow | Code::DriftBudgetMissing => (true, BUDGETS),
         Code::BlackoutCutsChances => (false, "spec.blackouts"),
         _ => (false, "spec.maintenanceWindows"),
     }

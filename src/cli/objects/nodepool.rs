@@ -6,7 +6,8 @@ use super::envelope::{self, ANNOTATION, LABEL, is_subdomain, kind, text};
 use crate::{
     api::{
         budget::{ENTRIES, Nodes},
-        cron, keys,
+        cron::Cron,
+        keys,
         quantity::Quantity,
         time::{format_duration, parse_duration},
     },
@@ -37,6 +38,11 @@ const NAME: Kind<String> = kind("must be a name such as \"true\" or example.com/
 const EFFECT: Kind<String> = kind("must be NoSchedule, PreferNoSchedule or NoExecute", |value| {
     text(value, |effect| ["NoSchedule", "PreferNoSchedule", "NoExecute"].contains(&effect))
 });
+const SCHEDULE: Kind<String> = kind(
+    "must be five fields of cron, such as \"0 9 * * mon-fri\", and no range may wrap around: write sat,sun or 22-23,0-4. With a schedule \
+     that it can't read, Karpenter allows no disruption",
+    |value| text(value, |schedule| Cron::parse(schedule).is_some()),
+);
 
 /// The fields that this program reads, by the path of their object.
 const READ: [(&str, &[&str]); 6] = [
@@ -78,7 +84,7 @@ fn budget(fields: &mut Reader<'_>) -> Option<()> {
         text(value, |reason| ["Drifted", "Empty", "Underutilized", "Unhealthy"].contains(&reason))
     });
     fields.list("reasons", "", &List { item: reason, ..TEXTS });
-    fields.value("schedule", "", &kind("must be five fields of cron, such as \"0 9 * * mon-fri\"", |value| text(value, cron::is_schedule)));
+    fields.value("schedule", "", &SCHEDULE);
     fields.value(
         "duration",
         "",
@@ -131,6 +137,14 @@ fn requirement(fields: &mut Reader<'_>) -> Option<()> {
         _ => {}
     }
     Some(())
+}
+
+/// The field managers of the budgets, for a NodePool without `managedFields`. The tool that applies a manifest owns its
+/// budgets. `kubectl get` hides the managers, and prints the API server's default.
+pub fn budget_managers(pool: &Value) -> Vec<(String, bool)> {
+    let is_stored = pool["metadata"]["uid"].is_string();
+    let has_budgets = pool["spec"]["disruption"]["budgets"].is_array();
+    Vec::from_iter(has_budgets.then(|| ("the NodePool's manifest".to_owned(), !is_stored)))
 }
 
 /// Wrong durations in the spec of a NodeClaim or a template. No answer is true without them.

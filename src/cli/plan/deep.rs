@@ -56,6 +56,7 @@ fn one(pool: &Pool, screen: Screen, reader: Reader) -> String {
     }
     match pool.drift {
         Drift::Open => field("Drift", "Karpenter may replace drifted nodes now"),
+        Drift::ByPlaceholder => field("Drift", "drifted nodes are due, and go by placeholder"),
         Drift::Closed | Drift::Endless => field("Drift", "held back"),
         Drift::Off | Drift::NotHeld => {}
     }

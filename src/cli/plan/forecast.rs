@@ -5,9 +5,7 @@ use serde::Serialize;
 
 use crate::{
     api::{
-        budget::Nodes,
         karpenter::NodeClaim,
-        marks,
         state::{Due, State},
         time::Time,
     },
@@ -46,14 +44,11 @@ pub fn forecast(view: &View, seen: &Assessment, policy: &Policy, now: Time, conf
     let stays = |claim: &&NodeClaim| !claim.metadata.is_deleting() && State::of(&claim.metadata) != State::Expired;
     let mut waiting = rules.upcoming(&claims.filter(stays).collect::<Vec<_>>());
     let coming: Vec<Occurrence> = schedule.occurrences.iter().filter(|window| window.end > now).take(windows + 1).copied().collect();
-    // Karpenter replaces drifted nodes, whichever way the others go. No placeholder launches nodes for them.
-    let mut settings = policy.settings.clone();
-    if waiting.iter().any(|candidate| candidate.due == Due::Drift) && matches!(seen.drift, Drift::Open | Drift::Closed) {
-        let at_once = settings.at_once.of(seen.census.values().sum()).min(marks::QUEUE + 1);
-        settings.by_karpenter(Nodes::Count(u32::try_from(at_once).unwrap_or(1)));
-    } else {
+    if !matches!(seen.drift, Drift::Open | Drift::Closed | Drift::ByPlaceholder) {
         waiting.retain(|candidate| candidate.due != Due::Drift);
     }
+    let has_drift = waiting.iter().any(|candidate| candidate.due == Due::Drift);
+    let settings = if has_drift { policy.settings.for_drift(seen.census.values().sum()) } else { policy.settings.clone() };
     let derivation = Derivation::of_pool(&settings, &schedule, pool, seen.census.values().sum(), config.cadence);
     let mut forecasts = Vec::new();
     for (index, window) in coming.iter().take(windows).enumerate() {

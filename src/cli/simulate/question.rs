@@ -106,6 +106,10 @@ fn policies(
     for (name, policy) in &mut policies {
         policy.settings.provisioning_estimate = args.trial.provisioning.or(policy.settings.provisioning_estimate);
         if let Some(at_once) = args.policy.at_once {
+            if std::mem::take(&mut policy.settings.replace_drifted) {
+                policy.settings.drift_in_windows = true;
+                assumed.push(format!("the policy {name} has driftInWindows in place of replaceDrifted, which excludes --at-once"));
+            }
             policy.settings.by_karpenter(at_once);
         }
         // Passes recognise a version of a policy by these; files have none.

@@ -170,7 +170,10 @@ fn each_policy_governs_a_made_up_pool_and_each_pool_has_a_policy() {
         forecast.pools.into_iter().map(|pool| pool.policy).collect()
     };
     assert_eq!(governing("kustomize/policies/eks-auto-mode.yaml"), [Some("eks-auto-mode".to_owned())]);
-    assert_eq!(governing("kustomize/policies"), ["careful", "eks-auto-mode", "nights"].map(|name| Some(name.to_owned())));
+    assert_eq!(
+        governing("kustomize/policies"),
+        ["careful", "eks-auto-mode", "eks-auto-mode-own-pools", "nights"].map(|name| Some(name.to_owned()))
+    );
 }
 
 #[test]
@@ -302,7 +305,8 @@ fn before_a_blackout_that_nodes_cannot_outlive_their_ends_stay_spread() {
     assert!(most <= 5, "{most} nodes end in one night");
     let message = "All 14 nodes of this pool end between 19 December and 4 January: they live 14 days, and no window opens for 19 days. \
                    expireAfter: 480h avoids it.";
-    assert_eq!(finding, Some(("2026-12-08T00:00:00Z".into(), format!("{message} {}.", crate::api::karpenter::TEMPLATE_DRIFT))));
+    let warning = crate::policy::drift::template_warning(&Default::default(), &Default::default());
+    assert_eq!(finding, Some(("2026-12-08T00:00:00Z".into(), format!("{message} {warning}."))));
     // The advice was tried.
     assert_eq!(told("480h").0, 0);
 }

@@ -119,8 +119,13 @@ pub fn remarks(forecast: &Forecast) -> Vec<String> {
     }
     let drift = forecast.drift.iter().map(|drift| {
         let last = drift.last.map(|last| format!(", the last on {}", minute(forecast.zone, last))).unwrap_or_default();
-        let (way, nodes) = (drift.drift_in_windows, counted(drift.in_window, "drifted node", "drifted nodes"));
-        format!("With driftInWindows: {way}, Karpenter replaces {nodes} inside windows and {} at other hours{last}.", drift.elsewhere)
+        let nodes = counted(drift.in_window, "drifted node", "drifted nodes");
+        let way = if drift.replace_drifted {
+            "replaceDrifted: true, the pools replace".into()
+        } else {
+            format!("driftInWindows: {}, Karpenter replaces", drift.drift_in_windows)
+        };
+        format!("With {way} {nodes} inside windows and {} at other hours{last}.", drift.elsewhere)
     });
     told.into_iter().map(|(remark, pools)| format!("{}: {remark}", pools.join(", "))).chain(drift).collect()
 }

@@ -28,8 +28,15 @@ use crate::{
 
 /// Passes are overdue after this many cadences: the next pass makes up for a single one that is skipped or hangs.
 const MISSED: i32 = 3;
-const NOTED: [Reason; 5] =
-    [Reason::RestartPending, Reason::MarkIgnored, Reason::DisruptionBlocked, Reason::DriftNotHeld, Reason::EndlessDrift];
+const NOTED: &[Reason] = &[
+    Reason::RestartPending,
+    Reason::MarkIgnored,
+    Reason::DisruptionBlocked,
+    Reason::DriftNotHeld,
+    Reason::BudgetKept,
+    Reason::EndlessDrift,
+    Reason::DriftStalled,
+];
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]

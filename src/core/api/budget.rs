@@ -1,18 +1,25 @@
-//! The disruption budgets of a NodePool, as far as they concern drift. Entries stay raw JSON in the NodePool, so that a
-//! write keeps those of others as they are.
+//! The disruption budgets of a NodePool, as far as they concern drift, read as Karpenter reads them. Entries stay raw
+//! JSON in the NodePool, so that a write keeps those of others as they are.
 
-use std::{fmt, str::FromStr};
+use std::{fmt, ops::Range, str::FromStr, sync::LazyLock};
 
 use chrono::TimeDelta;
 use serde_json::{Value, json};
 
 use crate::api::{
-    cron,
+    cron::Cron,
     karpenter::{DRIFTED, NodePool},
-    keys,
-    line::one_line,
     time::{Time, later, parse_duration},
 };
+
+mod ours;
+mod owner;
+
+pub use ours::{closing_at, for_drift, has_ours, lookalikes, of_others, ours};
+pub use owner::{Obstacle, PutBack, obstacle};
+
+/// The entry with which people forbid drift, as they write it.
+pub const NO_DRIFT: &str = "{nodes: \"0\", reasons: [Drifted]}";
 
 /// The longest list that Karpenter's CRD takes.
 pub const ENTRIES: usize = 50;
@@ -54,53 +61,74 @@ impl fmt::Display for Nodes {
     }
 }
 
-/// An entry that limits drift at all times.
-pub fn for_drift(nodes: Nodes) -> Value {
-    json!({"nodes": nodes.to_string(), "reasons": [DRIFTED]})
-}
-
-/// An entry that forbids drift for this long after each hit of a schedule.
-pub fn closing(schedule: &str, length: TimeDelta) -> Value {
-    // Go's own form, so that the entry stays equal if Karpenter writes the NodePool back.
-    let duration = format!("{}h{}m0s", length.num_hours(), length.num_minutes() % 60);
-    json!({"nodes": "0", "reasons": [DRIFTED], "schedule": schedule, "duration": duration})
-}
-
 /// All entries; the API server's default if there is no list.
-pub fn all(pool: &NodePool) -> Vec<Value> {
-    pool.spec.disruption["budgets"].as_array().cloned().unwrap_or_else(default)
+pub fn all(pool: &NodePool) -> &[Value] {
+    pool.spec.disruption["budgets"].as_array().map_or(default(), Vec::as_slice)
 }
 
-fn default() -> Vec<Value> {
-    vec![json!({"nodes": Nodes::DEFAULT.to_string()})]
+fn default() -> &'static [Value] {
+    static DEFAULT: LazyLock<[Value; 1]> = LazyLock::new(|| [json!({"nodes": Nodes::DEFAULT.to_string()})]);
+    &*DEFAULT
 }
 
-/// The entries that this program didn't write. A forged record hides none that concerns another reason than drift.
-pub fn of_others(pool: &NodePool) -> Vec<Value> {
-    let ours: Vec<Value> =
-        pool.metadata.annotation(keys::DRIFT_BUDGETS).and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default();
-    let mut entries = all(pool);
-    for own in ours.iter().filter(|own| own["reasons"] == json!([DRIFTED])) {
-        if let Some(index) = entries.iter().rposition(|entry| entry == own) {
-            entries.remove(index);
-        }
+/// An entry that Karpenter can read.
+struct Budget {
+    nodes: Nodes,
+    limits_drift: bool,
+    /// It holds for so long after each hit; `None` for always.
+    schedule: Option<(Cron, TimeDelta)>,
+}
+
+impl Budget {
+    fn read(entry: &Value) -> Option<Self> {
+        let nodes = match &entry["nodes"] {
+            Value::Null => Nodes::DEFAULT,
+            nodes => nodes.as_str()?.parse().ok()?,
+        };
+        let schedule = match (&entry["schedule"], &entry["duration"]) {
+            (Value::Null, Value::Null) => None,
+            (schedule, duration) => Some((Cron::parse(schedule.as_str()?)?, parse_duration(duration.as_str()?)?)),
+        };
+        let limits_drift = entry["reasons"].as_array().is_none_or(|reasons| reasons.iter().any(|reason| reason == DRIFTED));
+        Some(Self { nodes, limits_drift, schedule })
     }
-    entries
+
+    /// The hit that makes it hold at this time, or else the next one, with the duration. `None` if it always holds: for
+    /// Karpenter, a schedule that never hits does.
+    fn hit(&self, at: Time) -> Option<(Time, TimeDelta)> {
+        let (cron, duration) = self.schedule?;
+        Some((cron.next(later(at, -duration))?, duration))
+    }
+
+    fn holds(&self, at: Time) -> bool {
+        self.hit(at).is_none_or(|(hit, _)| hit <= at)
+    }
+
+    /// The next time at which it may begin or cease to hold.
+    fn next_change(&self, at: Time) -> Option<Time> {
+        self.hit(at).map(|(hit, duration)| if hit <= at { later(hit, duration) } else { hit })
+    }
+}
+
+/// An entry that Karpenter can't read. It then allows no disruption, whatever the reasons of that entry are.
+pub fn unreadable(entries: &[Value]) -> Option<&Value> {
+    entries.iter().find(|entry| Budget::read(entry).is_none())
+}
+
+/// An entry that lets Karpenter replace no node for drift, at any time.
+pub fn forbidding(entries: &[Value]) -> Option<&Value> {
+    let forbids = |budget: Budget| budget.limits_drift && budget.schedule.is_none() && budget.nodes.of(1) == 0;
+    entries.iter().find(|entry| Budget::read(entry).is_some_and(forbids))
 }
 
 /// The entry that allows the fewest nodes of a pool of this size to be replaced for drift at this time, with that
-/// number. As in Karpenter, an entry that can't be read allows none.
+/// number.
 pub fn strictest(entries: &[Value], nodes: usize, at: Time) -> Option<(usize, &Value)> {
-    let allowed = |entry: &Value| {
-        if let Some(schedule) = entry["schedule"].as_str()
-            && !cron::hits(schedule, later(at, -parse_duration(entry["duration"].as_str()?)?), at)?
-        {
-            return Some(usize::MAX);
-        }
-        Some(if entry["nodes"].is_null() { Nodes::DEFAULT } else { entry["nodes"].as_str()?.parse().ok()? }.of(nodes))
+    let limit = |entry| match Budget::read(entry) {
+        Some(budget) => (budget.limits_drift && budget.holds(at)).then(|| (budget.nodes.of(nodes), entry)),
+        None => Some((0, entry)),
     };
-    let concerns = |entry: &&Value| entry["reasons"].as_array().is_none_or(|reasons| reasons.iter().any(|reason| reason == DRIFTED));
-    entries.iter().filter(concerns).map(|entry| (allowed(entry).unwrap_or(0), entry)).min_by_key(|(allowed, _)| *allowed)
+    entries.iter().filter_map(limit).min_by_key(|(allowed, _)| *allowed)
 }
 
 /// The number of [`strictest`].
@@ -108,18 +136,15 @@ pub fn allowed(entries: &[Value], nodes: usize, at: Time) -> usize {
     strictest(entries, nodes, at).map_or(usize::MAX, |(allowed, _)| allowed)
 }
 
-/// The field manager that keeps the list, and would undo a write to it.
-pub fn owner(pool: &NodePool) -> Option<&str> {
-    let applied = pool.metadata.annotation("kubectl.kubernetes.io/last-applied-configuration");
-    let applied: Value = applied.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default();
-    let entries = all(pool);
-    // The API server credits its default to the creator of the NodePool. And an edit by hand may keep our entries.
-    let is_chosen = applied["spec"]["disruption"]["budgets"].is_array() || (entries != default() && entries == of_others(pool));
-    pool.budget_managers.iter().find(|(name, applies)| name != keys::PROGRAM && (*applies || is_chosen)).map(|(name, _)| name.as_str())
-}
-
-/// The reason why this program can't keep its two entries in the list.
-pub fn obstacle(pool: &NodePool) -> Option<String> {
-    let owned = owner(pool).map(|owner| format!("the field manager {} owns spec.disruption.budgets", one_line(owner)));
-    owned.or_else(|| (of_others(pool).len() + 2 > ENTRIES).then(|| format!("spec.disruption.budgets is full ({ENTRIES} entries at most)")))
+/// Cuts a span of time into stretches, so that [`strictest`] doesn't change within one.
+pub fn stretches(entries: &[Value], span: Range<Time>) -> Vec<Range<Time>> {
+    let budgets: Vec<Budget> = entries.iter().filter_map(Budget::read).filter(|budget| budget.limits_drift).collect();
+    let mut stretches = Vec::new();
+    let mut start = span.start;
+    while start < span.end {
+        let end = budgets.iter().filter_map(|budget| budget.next_change(start)).fold(span.end, Time::min);
+        stretches.push(start..end);
+        start = end;
+    }
+    stretches
 }

@@ -1,61 +1,114 @@
-//! The schedules of Karpenter's disruption budgets: five fields of cron, in UTC.
+//! The schedules of Karpenter's disruption budgets: five fields of cron, in UTC. They are read as its library reads
+//! them, with its oddities. A test compares the two.
 
-use chrono::Datelike;
+use std::ops::RangeInclusive;
 
-use crate::api::time::Time;
+use chrono::{Datelike, NaiveDate, NaiveTime, TimeDelta};
+
+use crate::api::time::{Time, later};
 
 const MONTHS: &[&str] = &["jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec"];
 const WEEKDAYS: &[&str] = &["sun", "mon", "tue", "wed", "thu", "fri", "sat"];
-/// Every date comes within so many days, also 29 February.
-const CYCLE: usize = 4 * 366;
+/// The library looks for a hit in this many further years.
+const YEARS: i32 = 5;
 
-pub fn is_schedule(text: &str) -> bool {
-    hits(text, Time::UNIX_EPOCH, Time::UNIX_EPOCH).is_some()
+#[derive(Debug, Clone, Copy)]
+pub struct Cron {
+    minutes: Field,
+    hours: Field,
+    days: Field,
+    months: Field,
+    weekdays: Field,
 }
 
-/// Whether a schedule hits after `from`, and no later than `to`. `None` if it can't be read.
-pub fn hits(schedule: &str, from: Time, to: Time) -> Option<bool> {
-    let schedule = match schedule {
-        "@annually" | "@yearly" => "0 0 1 1 *",
-        "@monthly" => "0 0 1 * *",
-        "@weekly" => "0 0 * * 0",
-        "@daily" | "@midnight" => "0 0 * * *",
-        "@hourly" => "0 * * * *",
-        fields => fields,
-    };
-    let [minute, hour, day, month, weekday] = schedule.split_whitespace().collect::<Vec<_>>()[..] else { return None };
-    let (minutes, hours, days) = (values(minute, 0, 59, &[])?, values(hour, 0, 23, &[])?, values(day, 1, 31, &[])?);
-    let (months, weekdays) = (values(month, 1, 12, MONTHS)?, values(weekday, 0, 6, WEEKDAYS)?);
-    // If both name days, either is enough.
-    let needs_both = [day, weekday].iter().any(|field| matches!(*field, "*" | "?"));
-    let mut dates = from.date_naive().iter_days().take(CYCLE).take_while(|date| *date <= to.date_naive()).filter(|date| {
-        let (by_day, by_weekday) = (days.contains(&date.day()), weekdays.contains(&date.weekday().num_days_from_sunday()));
-        months.contains(&date.month()) && if needs_both { by_day && by_weekday } else { by_day || by_weekday }
-    });
-    Some(dates.any(|date| {
-        let mut times = hours.iter().flat_map(|hour| minutes.iter().filter_map(move |minute| date.and_hms_opt(*hour, *minute, 0)));
-        times.any(|time| from < time.and_utc() && time.and_utc() <= to)
-    }))
+#[derive(Debug, Clone, Copy, Default)]
+struct Field {
+    /// One bit for each value.
+    values: u64,
+    /// Whether a part is `*` or `?`, with no step above 1.
+    has_star: bool,
 }
 
-fn values(field: &str, least: u32, most: u32, names: &[&str]) -> Option<Vec<u32>> {
-    let number = |text: &str| {
-        let named = (least..).zip(names).find(|(_, name)| name.eq_ignore_ascii_case(text)).map(|(number, _)| number);
-        named.or_else(|| text.parse().ok()).filter(|number| (least..=most).contains(number))
-    };
-    let mut values = Vec::new();
-    for part in field.split(',') {
-        let (range, step) = part.split_once('/').unwrap_or((part, "1"));
-        let (first, last) = match range.split_once('-') {
-            Some((first, last)) => (number(first)?, number(last)?),
-            None if matches!(range, "*" | "?") => (least, most),
-            None => (number(range)?, if part == range { number(range)? } else { most }),
+impl Cron {
+    /// `None` if Karpenter can't read it.
+    pub fn parse(schedule: &str) -> Option<Self> {
+        let schedule = match schedule.trim() {
+            "@annually" | "@yearly" => "0 0 1 1 *",
+            "@monthly" => "0 0 1 * *",
+            "@weekly" => "0 0 * * 0",
+            "@daily" | "@midnight" => "0 0 * * *",
+            "@hourly" => "0 * * * *",
+            fields => fields,
         };
-        values.extend((first..=last).step_by(step.parse().ok().filter(|step| *step > 0)?));
+        let fields: Vec<&str> = schedule.split_whitespace().collect();
+        let [minutes, hours, days, months, weekdays] = fields[..] else { return None };
+        Some(Self {
+            minutes: Field::parse(minutes, 0..=59, &[])?,
+            hours: Field::parse(hours, 0..=23, &[])?,
+            days: Field::parse(days, 1..=31, &[])?,
+            months: Field::parse(months, 1..=12, MONTHS)?,
+            weekdays: Field::parse(weekdays, 0..=6, WEEKDAYS)?,
+        })
     }
-    values.sort_unstable();
-    values.dedup();
-    Some(values)
+
+    /// The first hit after this instant. `None` if there is none, as on 30 February.
+    pub fn next(&self, after: Time) -> Option<Time> {
+        let first = later(after, TimeDelta::seconds(1)).date_naive();
+        let dates = first.iter_days().take_while(|date| date.year() <= first.year() + YEARS);
+        let mut dates = dates.filter(|date| self.has_day(*date));
+        dates.find_map(|date| self.times().map(|time| date.and_time(time).and_utc()).find(|hit| after < *hit))
+    }
+
+    fn has_day(&self, date: NaiveDate) -> bool {
+        let by_day = self.days.has(date.day());
+        let by_weekday = self.weekdays.has(date.weekday().num_days_from_sunday());
+        // If both fields name days, either is enough.
+        let needs_both = self.days.has_star || self.weekdays.has_star;
+        self.months.has(date.month()) && if needs_both { by_day && by_weekday } else { by_day || by_weekday }
+    }
+
+    fn times(&self) -> impl Iterator<Item = NaiveTime> {
+        let in_hour = |hour| self.minutes.iter().filter_map(move |minute| NaiveTime::from_hms_opt(hour, minute, 0));
+        self.hours.iter().flat_map(in_hour)
+    }
+}
+
+impl Field {
+    fn parse(text: &str, bounds: RangeInclusive<u32>, names: &[&str]) -> Option<Self> {
+        let number = |text: &str| {
+            let named = bounds.clone().zip(names).find(|(_, name)| name.eq_ignore_ascii_case(text));
+            named.map(|(number, _)| number).or_else(|| text.parse().ok()).filter(|number| bounds.contains(number))
+        };
+        let mut field = Self::default();
+        for part in text.split(',').filter(|part| !part.is_empty()) {
+            let (range, step) = part.split_once('/').unwrap_or((part, "1"));
+            let step = usize::try_from(step.parse::<i64>().ok()?).ok().filter(|step| *step > 0)?;
+            let values = match range.split('-').collect::<Vec<_>>()[..] {
+                ["*" | "?", ..] => {
+                    field.has_star |= step == 1;
+                    bounds.clone()
+                }
+                [only] if part == range => number(only)?..=number(only)?,
+                [first] => number(first)?..=*bounds.end(),
+                [first, last] => number(first)?..=number(last)?,
+                _ => return None,
+            };
+            // No range wraps around, as `sat-sun` or `22-4` would.
+            if values.is_empty() {
+                return None;
+            }
+            values.step_by(step).for_each(|value| field.values |= 1 << value);
+        }
+        Some(field)
+    }
+
+    fn has(self, value: u32) -> bool {
+        self.values & (1 << value) != 0
+    }
+
+    fn iter(self) -> impl Iterator<Item = u32> {
+        (0..60).filter(move |value| self.has(*value))
+    }
 }
 
 #[cfg(test)]
@@ -64,14 +117,30 @@ mod tests {
 
     #[test]
     fn schedules_are_read_as_karpenter_reads_them() {
-        // A Wednesday.
-        let [from, to] = ["2026-12-02T01:00:00Z", "2026-12-02T03:00:00Z"].map(|text| text.parse().unwrap());
-        for (schedules, expected) in [
-            (&["0 3 * * *", "@hourly", "30 */2 * DEC mon-fri", "0 2 9 * 3", "5/20 1,9 2 12 ?"][..], Some(true)),
-            (&["0 1 * * *", "@daily", "0 2 * * sat,sun", "0 2 9 * *", "0 2 2 11 *"], Some(false)),
-            (&["0 2 * *", "0 24 * * *", "*/0 * * * *", "0 2 * * 7"], None),
+        let wednesday = "2026-12-02T01:00:00Z".parse().unwrap();
+        for (schedule, expected) in [
+            ("0 3 * * *", "02 03:00"),
+            ("0 1 * * *", "03 01:00"),
+            ("@hourly", "02 02:00"),
+            ("30 */2 * DEC mon-fri", "02 02:30"),
+            ("5/20 1,,9 2 12 ?", "02 01:05"),
+            ("0 2 9 * 5", "04 02:00"),
+            ("0 2 */1 * 5", "04 02:00"),
+            ("0 2 */2 * 5", "03 02:00"),
+            ("0 2 30 2 *", "never"),
+            ("0 3 * * sat-sun", "unreadable"),
+            ("0 22-4 * * *", "unreadable"),
+            ("0 2 * *", "unreadable"),
+            ("0 24 * * *", "unreadable"),
+            ("*/0 * * * *", "unreadable"),
+            ("0 2 * * 7", "unreadable"),
         ] {
-            schedules.iter().for_each(|schedule| assert_eq!(hits(schedule, from, to), expected, "{schedule}"));
+            let hit = match Cron::parse(schedule).map(|cron| cron.next(wednesday)) {
+                Some(Some(hit)) => hit.format("%d %R").to_string(),
+                Some(None) => "never".into(),
+                None => "unreadable".into(),
+            };
+            assert_eq!(hit, expected, "{schedule}");
         }
     }
 }

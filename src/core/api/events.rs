@@ -51,7 +51,9 @@ reasons! {
     MarkRemoved, "NodePool", Normal, Transition, "A mark was taken back, or its NodeClaim went for another reason. No outcome is counted.";
     MarkIgnored, "NodePool", Warning, Condition, "A marked NodeClaim did not become Drifted. The pool goes on by placeholder.";
     DisruptionBlocked, "NodePool", Warning, Condition, "Karpenter doesn't begin to replace a node; the message quotes it.";
-    DriftNotHeld, "NodePool", Warning, Condition, "driftInWindows can't write the NodePool's budgets.";
+    DriftNotHeld, "NodePool", Warning, Condition, "driftInWindows can't write the NodePool's budgets, or a tool keeps putting our entries back.";
+    BudgetKept, "NodePool", Normal, Condition, "Budgets look like those of an earlier version, but no record names them. They stay.";
+    DriftStalled, "NodePool", Warning, Condition, "A drifted node has stayed through a whole window, and no other has gone. The message has the cause.";
     EndlessDrift, "NodePool", Warning, Condition, "New nodes drift, too, so drifted nodes are not replaced.";
     RestartPending, "NodePool", Normal, Condition, "A restart of the pool has nodes left.";
     RestartCompleted, "NodePool", Normal, Transition, "The last node from before a restart is gone.";

@@ -16,12 +16,6 @@ use super::{
     time::{Time, later, parse_duration},
 };
 
-/// Follows each advice to change a NodePool's template. Karpenter hashes all of the template but `requirements`, and a
-/// node with an older hash has drifted. A whole sentence, without its last full stop.
-pub const TEMPLATE_DRIFT: &str = "After a change of spec.template, Karpenter replaces every node of the pool, at any hour. With \
-    driftInWindows: true in the policy, it does so in the windows. Or first add {nodes: \"0\", reasons: [Drifted]} to \
-    spec.disruption.budgets, beside the default {nodes: 10%}, until the old nodes are gone";
-
 /// A condition of NodeClaims, and the reason of a disruption.
 pub const DRIFTED: &str = "Drifted";
 
@@ -43,6 +37,9 @@ pub struct NodePool {
     /// The field managers of `spec.disruption.budgets`, and whether each uses server-side apply.
     #[serde(skip)]
     pub budget_managers: Vec<(String, bool)>,
+    /// `metadata.managedFields`, if this program is one of those managers.
+    #[serde(skip)]
+    pub managed_fields: Vec<Value>,
 }
 
 #[derive(Default, Deserialize)]
@@ -67,7 +64,13 @@ impl From<Stored> for NodePool {
         let entries = metadata.managed_fields.as_array().into_iter().flatten();
         let entries = entries.filter(|entry| entry["fieldsV1"]["f:spec"]["f:disruption"]["f:budgets"].is_object());
         let managers = entries.filter_map(|entry| Some((entry["manager"].as_str()?.to_owned(), entry["operation"] == "Apply")));
-        Self { budget_managers: managers.collect(), metadata: metadata.meta, spec, status }
+        let mut pool = Self { budget_managers: managers.collect(), managed_fields: Vec::new(), metadata: metadata.meta, spec, status };
+        if let Value::Array(entries) = metadata.managed_fields
+            && pool.shares_budgets()
+        {
+            pool.managed_fields = entries;
+        }
+        pool
     }
 }
 
@@ -215,6 +218,11 @@ impl Node {
 }
 
 impl NodePool {
+    /// Whether this program is a field manager of `spec.disruption.budgets`.
+    pub fn shares_budgets(&self) -> bool {
+        self.budget_managers.iter().any(|(name, _)| name == keys::PROGRAM)
+    }
+
     /// So many values of a label its nodes must be able to have (`minValues`); 0 where it doesn't say.
     pub fn choice(&self, key: &str) -> usize {
         let requirements = self.spec.template.spec.requirements.iter().filter(|requirement| requirement.key == key);

@@ -74,11 +74,11 @@ pub enum Due {
     Asked,
     /// An operator has asked for all nodes of its pool.
     Restart,
-    /// It is older than the age threshold.
+    /// It is older than the age threshold, or its turn has come among many of its age.
     Age,
     /// It would lose its chances to a blackout.
     Blackout,
-    /// Karpenter calls it drifted, and replaces it without a start of ours.
+    /// Karpenter calls it drifted. Without `replaceDrifted`, Karpenter replaces it with no start of ours.
     Drift,
 }
 

@@ -21,11 +21,11 @@ const REASONS: [(Due, Since); 5] = [
     // First, because such a claim goes before all others, whatever its age.
     (Due::Asked, |_, life| requested_at(life.claim)),
     (Due::Restart, |rules, life| rules.restart.filter(|at| life.claim.metadata.creation_timestamp < Some(*at))),
-    (Due::Age, |_, life| life.old_at),
+    (Due::Age, by_age),
     // A blackout only brings forward what age would do.
     (Due::Blackout, before_blackout),
-    // Last, because only the other reasons let this program start.
-    (Due::Drift, |rules, life| rules.settings.drift_in_windows.then(|| life.claim.drifted_at())?),
+    // Last, because with `driftInWindows` only the other reasons let this program start.
+    (Due::Drift, |rules, life| rules.settings.holds_drift().then(|| life.claim.drifted_at())?),
 ];
 
 #[derive(Debug, Clone, Copy)]
@@ -48,6 +48,8 @@ pub(super) struct Life<'c> {
     t_rot: TimeDelta,
     /// When it must start so that the claims behind it get their turn, in spite of a blackout.
     turn: Option<Time>,
+    /// The same among many claims of one age, with windows to spare.
+    turn_by_age: Option<Time>,
 }
 
 impl Life<'_> {
@@ -95,10 +97,20 @@ impl Rules<'_> {
             let is_short_lead = derivation.is_short_lead();
             lives.extend(alike.iter().map(|claim| {
                 let at = |age: Option<TimeDelta>| Some(later(claim.metadata.creation_timestamp?, age?));
-                Life { claim, deadline: at(expire_after), is_short_lead, trigger: None, old_at: at(age_threshold), t_rot, turn: None }
+                Life {
+                    claim,
+                    deadline: at(expire_after),
+                    is_short_lead,
+                    trigger: None,
+                    old_at: at(age_threshold),
+                    t_rot,
+                    turn: None,
+                    turn_by_age: None,
+                }
             }));
         }
         self.queue(&mut lives);
+        self.queue_by_age(&mut lives);
         for life in &mut lives {
             life.trigger = self.trigger(life);
         }
@@ -119,9 +131,7 @@ impl Rules<'_> {
     /// these admit one rotation after another. So turns are counted back from the claim with the last deadline.
     fn queue(&self, lives: &mut [Life<'_>]) -> Option<()> {
         let blackout = self.schedule.blackouts.ahead(self.now).next()?;
-        let staying = lives.iter_mut().filter(|life| !life.claim.metadata.is_deleting());
-        let mut queue: Vec<(Time, &mut Life<'_>)> = staying.filter_map(|life| Some((life.latest_start()?, life))).collect();
-        queue.sort_by_key(|(latest, _)| *latest);
+        let queue = by_latest_start(lives);
         let (last, youngest) = queue.last().filter(|(latest, _)| blackout.start < *latest)?;
         let derivation = self.derivation(youngest.claim).in_pool(self.settings, self.schedule, self.pool, queue.len());
         // No turn saves a node from a blackout that is longer than its life.
@@ -135,6 +145,44 @@ impl Rules<'_> {
         }
         Some(())
     }
+
+    /// Gives each claim its turn in a pool that holds drift back: a new image gives all its nodes one age. The last of
+    /// them still gets all its chances.
+    fn queue_by_age(&self, lives: &mut [Life<'_>]) -> Option<()> {
+        if !self.settings.holds_drift() {
+            return None;
+        }
+        let queue = by_latest_start(lives);
+        let (_, youngest) = queue.last()?;
+        let derivation = self.derivation(youngest.claim).in_pool(self.settings, self.schedule, self.pool, queue.len());
+        let spare = derivation.lead_time? - derivation.t_rot - derivation.period?;
+        let pace = derivation.pace(self.settings, self.schedule);
+        let mut next = Time::MAX_UTC;
+        for (latest, life) in queue.into_iter().rev() {
+            next = self.schedule.open_time_before(next.min(later(latest, -spare)), pace);
+            life.turn_by_age = Some(next);
+        }
+        Some(())
+    }
+}
+
+/// The claims that stay and have a deadline, each with its latest start, the earliest first.
+fn by_latest_start<'l, 'c>(lives: &'l mut [Life<'c>]) -> Vec<(Time, &'l mut Life<'c>)> {
+    let staying = lives.iter_mut().filter(|life| !life.claim.metadata.is_deleting());
+    let mut queue: Vec<_> = staying.filter_map(|life| Some((life.latest_start()?, life))).collect();
+    queue.sort_by_key(|(latest, _)| *latest);
+    queue
+}
+
+/// The age threshold, or the claim's turn if that is earlier. But no turn comes in the first half of a life: in a pool
+/// that is too large for its windows, new nodes would be due at once.
+fn by_age(_: &Rules<'_>, life: &Life<'_>) -> Option<Time> {
+    let turn = || {
+        let turn = life.turn_by_age?;
+        let created = life.claim.metadata.creation_timestamp?;
+        Some(turn.max(later(created, (life.old_at? - created) / 2)))
+    };
+    soonest(life.old_at, turn())
 }
 
 /// The time from which an operator wants this claim replaced.

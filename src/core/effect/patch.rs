@@ -12,8 +12,8 @@ use crate::api::{
     meta::Meta,
 };
 
-/// A merge patch of annotations, labels, a Node's cordon and taints, and a NodePool's budgets: nothing else is ever
-/// changed. It is sent as JSON.
+/// A merge patch of annotations, labels, a Node's cordon and taints, and a NodePool's budgets with their owners:
+/// nothing else is ever changed. It is sent as JSON.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Patch {
     version: String,
@@ -23,6 +23,7 @@ pub struct Patch {
     unschedulable: Option<bool>,
     taints: Option<Vec<Taint>>,
     budgets: Option<Vec<Value>>,
+    managed_fields: Option<Vec<Value>>,
 }
 
 impl Patch {
@@ -83,12 +84,18 @@ impl Patch {
         Self { budgets: Some(budgets), ..self }
     }
 
+    /// Replaces the whole list.
+    pub fn managed_fields(self, entries: Vec<Value>) -> Self {
+        Self { managed_fields: Some(entries), ..self }
+    }
+
     pub fn is_empty(&self) -> bool {
         self.annotations.is_empty()
             && self.labels.is_empty()
             && self.unschedulable.is_none()
             && self.taints.is_none()
             && self.budgets.is_none()
+            && self.managed_fields.is_none()
     }
 
     /// Does it to the metadata of an object, whatever its version.
@@ -115,7 +122,11 @@ impl Patch {
     /// Does it to a NodePool.
     pub fn merge_pool(mut self, pool: &mut NodePool) {
         if let Some(budgets) = self.budgets.take() {
-            (pool.spec.disruption, pool.budget_managers) = (json!({"budgets": budgets}), Vec::new());
+            pool.spec.disruption = json!({"budgets": budgets});
+            pool.budget_managers = vec![(keys::PROGRAM.into(), false)];
+        }
+        if self.managed_fields.is_some() {
+            pool.budget_managers.retain(|(name, _)| name != keys::PROGRAM);
         }
         self.merge(&mut pool.metadata);
     }
@@ -136,6 +147,9 @@ impl Patch {
         }
         if let Some(budgets) = &self.budgets {
             patch["spec"]["disruption"]["budgets"] = json!(budgets);
+        }
+        if let Some(entries) = &self.managed_fields {
+            patch["metadata"]["managedFields"] = json!(entries);
         }
         patch
     }

@@ -4,11 +4,10 @@ use chrono::TimeDelta;
 use serde_json::Value;
 
 use super::{
-    Patch, Verdict,
+    Patch, Verdict, budgets,
     guard::{self, Guard},
 };
 use crate::api::{
-    budget,
     karpenter::NodePool,
     keys,
     marks::{Mark, Marks},
@@ -62,6 +61,8 @@ pub enum PoolWrite {
     Budgets {
         entries: Vec<Value>,
     },
+    /// Ends our ownership of that list, if it has none of our entries.
+    DisownBudgets,
     /// Changes one annotation; `None` is its absence.
     Note {
         key: &'static str,
@@ -180,6 +181,7 @@ impl PoolWrite {
                 format!("record {} NodeClaims for Karpenter, and count {} outcomes", record.to.claims.len(), record.outcomes.len())
             }
             Self::Budgets { entries } => format!("set our budgets for drift to {}", Value::from(entries.clone())),
+            Self::DisownBudgets => "end our ownership of the budgets".into(),
             Self::Note { key, to, .. } => format!("{} {key}", if to.is_some() { "write" } else { "remove" }),
         };
         (format!("NodePool {pool}: {words}"), guard::words(&self.guards()))
@@ -195,7 +197,7 @@ impl PoolWrite {
             Self::DropOrphans | Self::ForgetWriter => vec![Guard::Unanchored],
             Self::Record(record) if record.starts() => vec![Guard::Recorded(&record.from), Guard::Open(record.at)],
             Self::Record(record) => vec![Guard::Recorded(&record.from)],
-            Self::Budgets { .. } => Vec::new(),
+            Self::Budgets { .. } | Self::DisownBudgets => Vec::new(),
             Self::Note { key, from, .. } => vec![Guard::Unchanged(key, from.as_deref())],
         }
     }
@@ -212,7 +214,7 @@ impl PoolWrite {
             Self::ForgetWriter => meta.annotation(keys::WRITTEN_BY).is_none(),
             Self::Record(record) => meta.annotation(keys::MARKS) == record.to.to_annotation().as_deref(),
             Self::Note { key, to, .. } => meta.annotation(key) == to.as_deref(),
-            Self::MirrorDraining { .. } | Self::DropOrphans | Self::Budgets { .. } => false,
+            Self::MirrorDraining { .. } | Self::DropOrphans | Self::Budgets { .. } | Self::DisownBudgets => false,
         }
     }
 
@@ -240,7 +242,8 @@ impl PoolWrite {
             Self::DropOrphans => Patch::of(meta).clear_all(meta, &keys::ROTATION_SCOPED),
             Self::ForgetWriter => Patch::of(meta).clear(keys::WRITTEN_BY),
             Self::Record(record) => record.patch(meta),
-            Self::Budgets { entries } => budgets(pool, entries),
+            Self::Budgets { entries } => budgets::replace(pool, entries),
+            Self::DisownBudgets => budgets::disown(pool),
             Self::Note { key, to, .. } => Patch::of(meta).note(meta, key, to.clone()),
         })
     }
@@ -325,15 +328,6 @@ fn count(
     };
     *counter = counter.saturating_add(1);
     patch.set(keys::TOTALS, totals.to_annotation())
-}
-
-/// An equal entry of somebody else's stays theirs: people switch drift off like that.
-fn budgets(pool: &NodePool, entries: &[Value]) -> Patch {
-    let (meta, mut all) = (&pool.metadata, budget::of_others(pool));
-    let ours: Vec<Value> = entries.iter().filter(|entry| !all.contains(entry) && budget::obstacle(pool).is_none()).cloned().collect();
-    all.extend(ours.clone());
-    let patch = Patch::of(meta).note(meta, keys::DRIFT_BUDGETS, (!ours.is_empty()).then(|| Value::from(ours).to_string()));
-    if all == budget::all(pool) || budget::owner(pool).is_some() { patch } else { patch.budgets(all) }
 }
 
 /// One write moves the note and the total, so each window counts once.

@@ -87,6 +87,8 @@ fn spec(spec: &mut impl Fields, chosen: &mut Option<LabelSelector>, settings: &m
     spec.set(&mut settings.suspend, "suspend", "Whether every start is stopped; a rotation in flight goes on. Default: false.", &BOOLEAN);
     let help = "Whether Karpenter may replace drifted nodes only while a rotation may start. Default: false.";
     spec.set(&mut settings.drift_in_windows, "driftInWindows", help, &BOOLEAN);
+    let help = "Whether a drifted node is due, and goes by placeholder. The NodePool needs a budget that forbids drift. Default: false.";
+    spec.set(&mut settings.replace_drifted, "replaceDrifted", help, &BOOLEAN);
     spec.object("surge", "How a node is replaced.", |fields| {
         surge(fields, settings);
         way(fields, settings);
@@ -94,6 +96,22 @@ fn spec(spec: &mut impl Fields, chosen: &mut Option<LabelSelector>, settings: &m
     spec.object("prePull", "Reserved: pulling images ahead is not supported.", |fields| {
         fields.value("enabled", "Only false. Default: false.", &NEVER);
     });
+    one_way_for_drift(spec, settings);
+}
+
+fn one_way_for_drift(spec: &mut impl Fields, settings: &Settings) {
+    spec.rule(
+        "replaceDrifted",
+        "!(has(self.replaceDrifted) && self.replaceDrifted && has(self.driftInWindows) && self.driftInWindows)",
+        "replaceDrifted and driftInWindows exclude each other: remove one",
+        !(settings.replace_drifted && settings.drift_in_windows),
+    );
+    spec.rule(
+        "replaceDrifted",
+        "!(has(self.replaceDrifted) && self.replaceDrifted && has(self.surge) && has(self.surge.by) && self.surge.by == 'Karpenter')",
+        "replaceDrifted doesn't apply with surge.by: Karpenter: use driftInWindows, or by: Placeholder",
+        !(settings.replace_drifted && settings.by == Way::Karpenter),
+    );
 }
 
 fn selector(selector: &mut impl Fields) -> LabelSelector {

@@ -1,34 +1,38 @@
 //! `driftInWindows`: entries in the NodePool's budgets let Karpenter replace drifted nodes only while a rotation may
-//! start.
+//! start. `replaceDrifted` writes no budget: its nodes are candidates like others.
 
+mod doubt;
 pub mod endless;
 pub mod limit;
+pub mod stalled;
 
-use std::collections::{BTreeMap, BTreeSet};
-
-use chrono::{Datelike, TimeDelta};
+use chrono::TimeDelta;
 use serde_json::Value;
 
-use self::limit::{Allowance, Taken};
+use self::{
+    doubt::{Doubt, doubt},
+    limit::{Allowance, Taken},
+};
 use crate::{
     api::{
-        budget::{self, Nodes},
+        budget::{self, Nodes, Obstacle},
         events::Reason,
         keys,
-        time::{Time, later},
+        line::one_line,
+        time::Time,
     },
     effect::{Effect, PoolWrite},
+    policy::Way,
     rotation::{
         context::PoolContext,
         notice::Notice,
         state::PoolState,
         step::{Awaited, Drift, Gate, Opening, Planned, Upkeep, Wait},
     },
+    schedule::findings::drift_not_held,
 };
 
-/// The entry for the end of a window holds for this long, in case passes stop. Its schedule has no year.
-const CLOSED: TimeDelta = TimeDelta::hours(8000);
-/// With an end that is further ahead, last year's hit of that schedule would still hold.
+/// With an end of the window that is further ahead, last year's hit of our closing entry would still hold.
 const AHEAD: TimeDelta = TimeDelta::days(30);
 
 /// Our entries in the NodePool's budgets.
@@ -40,39 +44,92 @@ pub struct Budget {
     pub opening: Option<Opening>,
 }
 
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Wanted {
+    NoEntries,
+    Closed,
+    Open { until: Time },
+}
+
 pub fn budget(context: &PoolContext<'_>, state: &PoolState, taken: Taken) -> Budget {
-    let mut next = Budget::default();
-    if !context.settings().drift_in_windows {
-        let has_entries = context.pool.metadata.annotation(keys::DRIFT_BUDGETS).is_some();
-        next.upkeep.writes.extend(has_entries.then(|| change(context, Vec::new())).flatten());
+    let wanted = wanted(context, state);
+    let mut next = Budget { state: report(context, state, wanted), ..Budget::default() };
+    if wanted != Wanted::NoEntries {
+        let closing = if let Wanted::Open { until } = wanted { Wait::until(until) } else { Wait::NOTHING };
+        next.upkeep.wait = state.wait().and(closing);
+        next.upkeep.events.extend(kept(context).into_iter().chain(unreadable_policy(context)));
+    } else if !has_traces(context) {
         return next;
     }
-    let is_endless = state.drift_watch.is_endless;
-    let is_stopped = is_endless || state.gates.iter().any(Gate::stops_drift);
-    let open = context.schedule.open_part(context.now).filter(|_| !is_stopped);
-    next.upkeep.wait = state.wait().and(open.map_or(Wait::NOTHING, |open| Wait::until(open.end)));
-    if let Some(why) = budget::obstacle(context.pool) {
-        next.state = Drift::NotHeld;
-        next.upkeep.events.push(not_held(context, &why));
-        next.upkeep.writes.extend(change(context, Vec::new()));
-    } else if let Some(open) = open {
-        next.state = Drift::Open;
-        open_until(context, open.end, limit::allowance(context, state, taken), &mut next);
-    } else {
-        next.state = if is_endless { Drift::Endless } else { Drift::Closed };
-        next.upkeep.writes.extend(change(context, vec![budget::for_drift(Nodes::Count(0))]));
+    match (budget::obstacle(context.pool), wanted) {
+        (None | Some(Obstacle::Owned(_) | Obstacle::Full), Wanted::NoEntries) => remove(context, &mut next),
+        (Some(obstacle), _) => {
+            next.state = Drift::NotHeld;
+            next.upkeep.events.push(not_held(context, &obstacle));
+            // A full list has no room for the entry that closes the window.
+            if budget::has_ours(context.pool) { close(context, &mut next) } else { remove(context, &mut next) }
+        }
+        (None, Wanted::Closed) => close(context, &mut next),
+        (None, Wanted::Open { until }) => open_until(context, until, limit::allowance(context, state, taken), &mut next),
     }
     next
 }
 
+fn wanted(context: &PoolContext<'_>, state: &PoolState) -> Wanted {
+    let settings = context.settings();
+    let has_ours = budget::has_ours(context.pool);
+    if doubt(context).is_some() {
+        let is_asked = settings.drift_in_windows || context.tied.iter().any(|policy| policy.settings.drift_in_windows);
+        return if has_ours || is_asked { Wanted::Closed } else { Wanted::NoEntries };
+    }
+    let is_stopped = state.drift_watch.is_endless || state.gates.iter().any(Gate::stops_drift);
+    if settings.drift_in_windows {
+        let open = context.schedule.open_part(context.now).filter(|_| !is_stopped);
+        return open.map_or(Wanted::Closed, |open| Wanted::Open { until: open.end });
+    }
+    // Marks go before the budget. Otherwise Karpenter would replace their nodes at once.
+    let marks_must_go = settings.by != Way::Karpenter || is_stopped;
+    let has_marks = || context.claims.iter().any(|claim| claim.is_marked() && !claim.metadata.is_deleting());
+    if has_ours && marks_must_go && has_marks() { Wanted::Closed } else { Wanted::NoEntries }
+}
+
+fn report(context: &PoolContext<'_>, state: &PoolState, wanted: Wanted) -> Drift {
+    match wanted {
+        _ if state.drift_watch.is_endless => Drift::Endless,
+        Wanted::Open { .. } => Drift::Open,
+        Wanted::Closed => Drift::Closed,
+        Wanted::NoEntries if context.settings().replace_drifted => Drift::ByPlaceholder,
+        Wanted::NoEntries => Drift::Off,
+    }
+}
+
+/// Whether anything of ours is left in the budgets, or about them.
+fn has_traces(context: &PoolContext<'_>) -> bool {
+    let pool = context.pool;
+    let has_record = [keys::DRIFT_BUDGETS, keys::BUDGETS_PUT_BACK].iter().any(|key| pool.metadata.annotation(key).is_some());
+    has_record || pool.shares_budgets() || budget::has_ours(pool)
+}
+
+fn remove(context: &PoolContext<'_>, next: &mut Budget) {
+    next.upkeep.writes.extend(change(context, Vec::new()));
+    if budget::has_ours(context.pool) || context.pool.shares_budgets() {
+        next.upkeep.writes.push(context.dispensable(Effect::Pool(context.name().into(), PoolWrite::DisownBudgets)));
+    }
+}
+
+fn close(context: &PoolContext<'_>, next: &mut Budget) {
+    next.upkeep.writes.extend(change(context, vec![budget::for_drift(Nodes::Count(0))]));
+}
+
 fn open_until(context: &PoolContext<'_>, end: Time, allowance: Allowance, next: &mut Budget) {
     let entries = |nodes: usize| {
-        let closing = (end - context.now < AHEAD).then(|| budget::closing(&end.format("%-M %-H %-d %-m *").to_string(), CLOSED));
+        // It closes the window in case passes stop.
+        let closing = (end - context.now < AHEAD).then(|| budget::closing_at(end));
         let nodes = Nodes::Count(u32::try_from(nodes).unwrap_or(u32::MAX));
         std::iter::once(budget::for_drift(nodes)).chain(closing).collect::<Vec<_>>()
     };
     let Allowance { kept, opened, places } = allowance;
-    let present = budget::allowed(&budget::all(context.pool), context.size().max(1), context.now);
+    let present = budget::allowed(budget::all(context.pool), context.size().max(1), context.now);
     if kept <= present {
         next.upkeep.writes.extend(change(context, entries(kept)));
     }
@@ -93,25 +150,31 @@ fn write(context: &PoolContext<'_>, entries: Vec<Value>) -> Planned {
     Planned::new(Effect::Pool(context.name().into(), PoolWrite::Budgets { entries })).refused(Some(refusal), Vec::new())
 }
 
-fn not_held(context: &PoolContext<'_>, why: &str) -> Notice {
-    let (entries, present) = (weekly(context), budget::all(context.pool));
-    let remedy = if entries.iter().all(|entry| present.contains(entry)) {
-        "It has the entries for the windows. Set driftInWindows to false if they are enough".into()
+fn not_held(context: &PoolContext<'_>, obstacle: &Obstacle) -> Notice {
+    let message = if context.settings().drift_in_windows {
+        drift_not_held(context.pool, context.settings(), context.schedule, context.now, obstacle)
+    } else if let Obstacle::PutBack(_) = obstacle {
+        format!("Passes leave the budgets alone, because {obstacle}. They may block all drift: take them out of the NodePool's manifest")
     } else {
-        format!("Or add these entries, which know no blackout, freeze or change of the clock: {}", Value::from(entries))
+        format!("driftInWindows has no effect, because {obstacle}")
     };
-    let message = format!("Drift is not held back, because {why}. Leave budgets out of the NodePool's manifest. {remedy}");
     context.notice(Reason::DriftNotHeld, message)
 }
 
-/// Entries that forbid drift between the windows of the next week.
-fn weekly(context: &PoolContext<'_>) -> Vec<Value> {
-    let week = context.now..later(context.now, TimeDelta::weeks(1));
-    let mut days: BTreeMap<_, BTreeSet<String>> = BTreeMap::new();
-    for pair in context.schedule.occurrences.windows(2).filter(|pair| week.contains(&pair[0].end)) {
-        let (end, next) = (pair[0].end, pair[1].start);
-        days.entry((end.time(), next - end)).or_default().insert(end.weekday().num_days_from_sunday().to_string());
-    }
-    let entries = days.into_iter().map(|((time, length), days)| (time.format("%-M %-H"), Vec::from_iter(days).join(","), length));
-    entries.map(|(time, days, length)| budget::closing(&format!("{time} * * {days}"), length)).collect()
+fn kept(context: &PoolContext<'_>) -> Option<Notice> {
+    let entries: Vec<Value> = budget::lookalikes(context.pool).into_iter().cloned().collect();
+    (!entries.is_empty()).then(|| {
+        let message = format!(
+            "These budgets stay, because no record says that noderotation wrote them: {}. Its earlier versions wrote such entries. Remove \
+             them, unless they are yours.",
+            one_line(&Value::from(entries).to_string())
+        );
+        context.notice(Reason::BudgetKept, message)
+    })
+}
+
+/// The other doubts have Events of their own.
+fn unreadable_policy(context: &PoolContext<'_>) -> Option<Notice> {
+    let doubt = doubt(context).filter(|doubt| matches!(doubt, Doubt::Unreadable(_)))?;
+    Some(context.notice(Reason::PolicyInvalid, format!("Drift stays held back, because {doubt}")).on("drift"))
 }

@@ -58,7 +58,7 @@ fn derive(context: &PoolContext<'_>, policy: &Policy, census: &Census) -> (Deriv
     let derivation = Derivation::of_pool(&policy.settings, schedule, pool, nodes, config.cadence);
     let mut found = findings::findings(policy, schedule, pool, nodes, &derivation, config.advise);
     findings::add_slow_launches(&mut found, &policy.settings, context.claims);
-    found.extend(findings::all_opted_out(pool, census.due, &census.opted_out));
+    found.extend(findings::all_opted_out(pool, &policy.settings, census.due, &census.opted_out));
     found.extend(blackouts(context, &derivation));
     (derivation, found.into_iter().map(Into::into).collect())
 }
@@ -70,7 +70,7 @@ fn blackouts(context: &PoolContext<'_>, derivation: &Derivation) -> Option<Findi
         return None;
     }
     let chances = context.settings().min_rotation_chances;
-    let outlasts = findings::blackout_outlasts_nodes(pool, schedule, chances, *now, derivation, Some(claims.len()));
+    let outlasts = findings::blackout_outlasts_nodes(pool, schedule, context.settings(), *now, derivation, Some(claims.len()));
     outlasts.or_else(|| {
         let rules = context.rules();
         let staying = claims.iter().filter(|claim| !claim.metadata.is_deleting());

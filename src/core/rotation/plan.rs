@@ -8,7 +8,7 @@ use super::{
     karpenter::{self, Followed},
     placeholder, restart,
     state::PoolState,
-    step::{Command, Step, Upkeep, Wait},
+    step::{Assessment, Command, Step, Upkeep, Wait},
     windows,
 };
 use crate::{policy::Way, view::Missing};
@@ -34,12 +34,14 @@ pub fn plan(context: PoolContext<'_>, state: PoolState) -> Result<Step, Missing>
         by_start: planning.start.as_ref().map_or(0, |start| start.places),
     };
     let budget = drift::budget(&context, &state, taken);
+    let stalled = drift::stalled::watch(&context, &state)?;
 
     // The budget closes before marks are taken back. Otherwise Karpenter could take a drifted node in their place.
     let mut upkeep = Upkeep { writes: Vec::from_iter(settlement), ..Upkeep::default() };
     upkeep.append(budget.upkeep);
     upkeep.append(of_marks);
     upkeep.append(state.drift_watch.upkeep.clone());
+    upkeep.append(stalled.upkeep);
     upkeep.append(restart::progress(&context));
 
     let error = planning.skipped.iter().find_map(|skip| skip.error().cloned());
@@ -52,8 +54,9 @@ pub fn plan(context: PoolContext<'_>, state: PoolState) -> Result<Step, Missing>
     events::add_new(&mut events, &planning, preview.events);
     events.extend(events::of_pool(&context, &state));
     events.extend(upkeep.events);
+    let assessment = report::assessment(context, state, &planning, &command, flights, budget.state);
     Ok(Step {
-        assessment: report::assessment(context, state, &planning, &command, flights, budget.state).into(),
+        assessment: Assessment { drift_stalled: stalled.nodes, ..assessment }.into(),
         before: upkeep.writes,
         running: command.effects,
         start: planning.start,

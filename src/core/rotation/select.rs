@@ -57,9 +57,11 @@ pub enum Choice {
 }
 
 /// The urgent candidates, and in each pass another batch of the rest. So held nodes can't hide a free one for good.
-pub fn candidates<'a>(context: &'a PoolContext<'_>) -> Vec<Selected<'a>> {
+pub fn candidates<'a>(context: &'a PoolContext<'_>, state: &PoolState) -> Vec<Selected<'a>> {
     let select = |candidate: &'a Candidate| Some(Selected { candidate, claim: context.claim(&candidate.claim)? });
-    let mut queue: Vec<&Candidate> = context.candidates().iter().filter(|candidate| candidate.due != Due::Drift).collect();
+    let replaces_drifted = context.settings().replace_drifted && !state.drift_watch.is_endless;
+    let is_ours = |candidate: &&Candidate| candidate.due != Due::Drift || replaces_drifted;
+    let mut queue: Vec<&Candidate> = context.candidates().iter().filter(is_ours).collect();
     if context.census.as_ref().is_some_and(|census| census.retry_count > 0) {
         queue.sort_by_cached_key(|candidate| select(candidate).map(|selected| setbacks(context, selected)));
     }

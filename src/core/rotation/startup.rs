@@ -1,7 +1,8 @@
 //! Finds a taint on new nodes that keeps Pods out, and that the NodePool doesn't list.
 
 use crate::{
-    api::{events::Reason, karpenter::TEMPLATE_DRIFT},
+    api::events::Reason,
+    policy::drift::template_warning,
     rotation::{context::PoolContext, notice::Notice},
     view::Missing,
 };
@@ -16,12 +17,13 @@ pub fn unlisted_taint<'a>(context: &PoolContext<'_>, nodes: impl IntoIterator<It
         if let Some(taint) = unlisted.into_iter().find(|taint| !KNOWN.iter().any(|known| taint.key.starts_with(known))) {
             let message = format!(
                 "The new Node {name} has the taint {}:{}, which NodePool {} doesn't list, so Karpenter launches more nodes for the same Pods. \
-                 If an agent removes the taint, add it to spec.template.spec.startupTaints: {{key: {}, effect: {}}}. {TEMPLATE_DRIFT}.",
+                 If an agent removes the taint, add it to spec.template.spec.startupTaints: {{key: {}, effect: {}}}. {}.",
                 taint.key,
                 taint.effect,
                 context.name(),
                 taint.key,
-                taint.effect
+                taint.effect,
+                template_warning(context.pool, context.settings())
             );
             return Ok(Some(context.notice(Reason::StartupTaintUnlisted, message).on(taint.key.clone())));
         }

@@ -102,7 +102,9 @@ impl Schedule {
     pub fn open_time_before(&self, latest: Time, mut wanted: TimeDelta) -> Time {
         let chances = &self.blackouts.chances;
         let in_time = chances.partition_point(|left| left.first().is_some_and(|part| part.start <= latest));
-        for part in chances[..in_time].iter().flatten().rev() {
+        let whole = if self.blackouts.is_empty() { &self.occurrences[..] } else { &[] };
+        let whole = &whole[..whole.partition_point(|window| window.start <= latest)];
+        for part in chances[..in_time].iter().flatten().chain(whole).rev() {
             let end = part.end.min(latest);
             let length = end - part.start;
             if length > wanted {

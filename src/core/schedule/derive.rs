@@ -4,9 +4,9 @@
 use chrono::TimeDelta;
 use serde::Serialize;
 
-use super::window::Schedule;
+use super::{allowance::allowance, window::Schedule};
 use crate::{
-    api::{budget, karpenter::NodePool, marks, time::duration},
+    api::{karpenter::NodePool, marks, time::duration},
     policy::{AgeThreshold, Settings, Way},
 };
 
@@ -63,6 +63,9 @@ pub struct Derivation {
     pub capacity: i64,
     /// Nodes at a time: `atOnce`, as far as the NodePool's budgets allow it.
     pub at_once: i64,
+    /// The time of a window in which the NodePool's budgets let Karpenter begin, if that is not all of it.
+    #[serde(skip)]
+    pub budget_time: Option<TimeDelta>,
     #[serde(skip)]
     pub cadence: TimeDelta,
 }
@@ -95,9 +98,11 @@ impl Derivation {
         if settings.by == Way::Placeholder {
             return self;
         }
-        let allowed = budget_in_windows(schedule, pool, nodes).map_or(usize::MAX, |(allowed, _)| allowed);
+        let allowance = allowance(schedule, pool, nodes);
+        let allowed = allowance.as_ref().map_or(usize::MAX, |allowance| allowance.nodes);
         let at_once = i64::try_from(settings.at_once.of(nodes).min(allowed).clamp(1, marks::MOST)).unwrap_or(1);
-        Self { at_once, ..self }.under(settings, schedule, self.expire_after)
+        let budget_time = allowance.and_then(|allowance| allowance.shortened).map(|window| window.left);
+        Self { at_once, budget_time, ..self }.under(settings, schedule, self.expire_after)
     }
 
     /// The same rotations under other windows, or for nodes with another `expireAfter`.
@@ -116,8 +121,14 @@ impl Derivation {
         });
         // If windows never close, each start counts as an occurrence.
         let capacity =
-            if schedule.always_open { self.at_once } else { schedule.shortest.map_or(0, |shortest| self.starts_in(shortest, settings)) };
+            if schedule.always_open { self.at_once } else { schedule.shortest.map_or(0, |shortest| self.capacity_of(shortest, settings)) };
         Self { expire_after, period, min_rotation_chances, lead_time, age_threshold, chances, capacity, ..*self }
+    }
+
+    /// The starts in a window. While the NodePool's budgets forbid drift, its nodes go by placeholder.
+    fn capacity_of(&self, window: TimeDelta, settings: &Settings) -> i64 {
+        let forbidden = self.budget_time.map_or(TimeDelta::zero(), |allowed| (window - allowed).max(TimeDelta::zero()));
+        self.starts_in(window, settings) + floor_ratio(forbidden, self.t_rot_est + times(self.cadence, BUFFER_PASSES))
     }
 
     /// The starts that this much open time admits: `ceil(D / service)`.
@@ -125,6 +136,7 @@ impl Derivation {
         if settings.by == Way::Placeholder || open <= TimeDelta::zero() {
             return floor_ratio(open - TimeDelta::milliseconds(1), self.t_rot_est + settings.cooldown_after) + 1;
         }
+        let open = self.budget_time.map_or(open, |allowed| allowed.min(open));
         // One node goes first, and the last drain begins inside the window.
         let rounds =
             floor_ratio(open - (self.provisioning_estimate() + self.cadence) * 2, self.t_rot_est + times(self.cadence, BUFFER_PASSES));
@@ -151,20 +163,6 @@ impl Derivation {
     pub fn is_short_lead(&self) -> bool {
         self.expire_after.zip(self.lead_time).is_some_and(|(lifetime, lead)| lifetime <= lead)
     }
-}
-
-/// The drifted nodes that a pool's own budgets allow at a time, with the entry that decides: at the best hour of the
-/// worst window, for one week.
-pub(super) fn budget_in_windows(schedule: &Schedule, pool: &NodePool, nodes: usize) -> Option<(usize, serde_json::Value)> {
-    let entries = budget::of_others(pool);
-    // The schedule begins a week ago.
-    let first = schedule.occurrences.first()?.start;
-    let week = first + TimeDelta::weeks(1)..first + TimeDelta::weeks(2);
-    let best = schedule.occurrences.iter().take_while(|window| window.start < week.end).filter_map(|window| {
-        let hours = (0..24).map(|hour| window.start.max(week.start) + TimeDelta::hours(hour)).take_while(|at| *at < window.end);
-        hours.filter_map(|at| budget::strictest(&entries, nodes.max(1), at)).max_by_key(|(allowed, _)| *allowed)
-    });
-    best.min_by_key(|(allowed, _)| *allowed).map(|(allowed, entry)| (allowed, entry.clone()))
 }
 
 /// `floor(span / unit)`; a unit of 0 counts as a millisecond.

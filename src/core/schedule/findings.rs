@@ -12,10 +12,12 @@ use crate::{
 mod advice;
 mod checks;
 mod claims;
+mod drift;
 mod karpenter;
 
 use advice::RHYTHM;
 pub use claims::{all_opted_out, blackout_cuts_chances, blackout_cuts_lives, blackout_outlasts_nodes};
+pub use drift::drift_not_held;
 pub use karpenter::add_slow_launches;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -70,6 +72,11 @@ findings! {
     AtOnceAboveBudget, Warn, at_once_above_budget, "The NodePool's budgets allow fewer nodes than atOnce.";
     BudgetForbidsDrift, Warn, budget_forbids_drift, "A budget of the NodePool allows no drift in a window.";
     LaunchesTooSlow, Warn, launches_too_slow, "New nodes may take longer than the 10 minutes that Karpenter waits for the replacement of a drifted or marked node.";
+    BudgetShortensWindow, Warn, budget_shortens_window, "A budget of the NodePool allows drift in only a part of a window.";
+    BudgetUnreadable, Warn, budget_unreadable, "Karpenter can't read a budget of the NodePool, so it disrupts no node.";
+    DriftBudgetMissing, Warn, drift_budget_missing, "replaceDrifted is set, but no budget of the NodePool forbids drift at all times.";
+    DriftInStaticPool, Warn, drift_in_static_pool, "replaceDrifted is set, but can't replace the nodes of a static pool.";
+    DriftSpansWindows, Warn, drift_spans_windows, "A new image or template takes more than one window. The message says how many.";
     RotationSpansNextWindow, Warn, rotation_spans_next_window, "One rotation is expected to last into the next window.";
     ProvisioningEstimateAboveReadyTimeout, Warn, provisioning_estimate_clamped, "provisioningEstimate is above readyTimeout and is clamped to it.";
     DrainEstimateAboveTGP, Warn, drain_estimate_clamped, "drainEstimate is above terminationGracePeriod and is clamped to it.";
@@ -123,7 +130,10 @@ pub fn findings(
     if let Some(finding) = found.iter_mut().find(|finding| advise && Some(finding.code) == worst) {
         let advice = match on.enough_at_once(finding.code) {
             Some(at_once) if policy.settings.by == Way::Karpenter => format!("set {at_once}"),
-            Some(at_once) => format!("set surge.by to Karpenter and {at_once}. Otherwise, {}", on.advice(finding.code)),
+            Some(at_once) => {
+                let drift = if policy.settings.replace_drifted { ", with driftInWindows in place of replaceDrifted" } else { "" };
+                format!("set surge.by to Karpenter and {at_once}{drift}. Otherwise, {}", on.advice(finding.code))
+            }
             None => on.advice(finding.code),
         };
         finding.message = format!("{}: {advice}", finding.message);

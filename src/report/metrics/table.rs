@@ -32,6 +32,9 @@ pub const METRICS: &[Metric] = &[
     gauge("noderotation_drift_endless", "1 while drifted nodes stay because new nodes drift, too.", |pool| {
         flag(pool.drift == Drift::Endless)
     }),
+    gauge("noderotation_drift_stalled", "Drifted NodeClaims that have stayed through two windows, while no other has gone.", |pool| {
+        count(pool.drift_stalled)
+    }),
     // A label for the reason would take its name away from `--grouping`.
     gauge("noderotation_due_by_age", "NodeClaims due by their age.", |pool| due(pool, Due::Age)),
     gauge("noderotation_due_by_blackout", "NodeClaims due before a blackout.", |pool| due(pool, Due::Blackout)),

@@ -28,6 +28,7 @@ fn of_idle(derivation: Option<Derivation>) -> String {
 
 fn derivation() -> Derivation {
     Derivation {
+        budget_time: None,
         at_once: 1,
         cadence: TimeDelta::minutes(1),
         expire_after: Some(TimeDelta::days(14)),

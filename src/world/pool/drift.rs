@@ -118,7 +118,7 @@ impl PoolWorld {
             self.drift.hosts.retain(|(_, id)| self.hosts.get(*id).is_some_and(|host| host.deleting.is_none()));
         }
         let allowed =
-            self.view.pools.get(&self.name).map_or(0, |pool| budget::allowed(&budget::all(pool), self.hosts.staying().1, self.now));
+            self.view.pools.get(&self.name).map_or(0, |pool| budget::allowed(budget::all(pool), self.hosts.staying().1, self.now));
         // Karpenter waits until each of its NodeClaims has an instance.
         let is_synced = self.hosts.iter().next_back().is_none_or(|(_, host)| host.stage > Stage::Claimed);
         let may_begin = is_synced && self.hosts.leaving().filter(|host| !host.ending).count() < allowed;

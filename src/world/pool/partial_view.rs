@@ -76,7 +76,8 @@ impl PoolWorld {
             *governing(&self.view.policies, &pool.metadata.labels).first().filter(|policy| policy.settings.by == Way::Karpenter)?;
         let needs_all = [keys::RESTART_REQUESTED, keys::DRIFT_WATCH, keys::ACTIVE_ROTATION].into_iter().any(|key| self.has(key));
         let counts_nodes = pool.spec.limits.as_ref().is_some_and(|limits| limits.contains_key("nodes"));
-        if needs_all || counts_nodes || !self.is_uniform || !policy.settings.blackouts.is_empty() {
+        let has_queue = policy.settings.holds_drift() || !policy.settings.blackouts.is_empty();
+        if needs_all || counts_nodes || !self.is_uniform || has_queue {
             return None;
         }
         let rules = Rules::new(pool, &policy.settings, schedules.get(&policy.name)?, cadence, self.now);

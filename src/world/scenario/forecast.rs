@@ -31,21 +31,29 @@ pub struct Forecast {
     /// The nodes that would end with noderotation if each window opened every day. `None` if it does, or if that wasn't
     /// asked.
     pub with_daily_windows: Option<Daily>,
-    /// A change of the templates, without `driftInWindows` and with it. Empty unless that was asked.
+    /// A change of the templates, under each setting for drift. Empty unless that was asked.
     pub drift: Vec<Drifted>,
     /// The zone for people: that of the first window.
     #[serde(skip)]
     pub zone: Zone,
 }
 
-/// The nodes that Karpenter replaces for drift, in all pools together.
+/// The nodes that are replaced for drift, in all pools together.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Drifted {
     pub drift_in_windows: bool,
+    pub replace_drifted: bool,
     pub in_window: usize,
     pub elsewhere: usize,
     pub last: Option<Time>,
+}
+
+impl Drifted {
+    pub(super) fn add(&mut self, at: Time, windows: &[Occurrence]) {
+        *if is_open(windows, at) { &mut self.in_window } else { &mut self.elsewhere } += 1;
+        self.last = self.last.max(Some(at));
+    }
 }
 
 /// The nodes that end if each window opens every day, in all pools together.

@@ -12,7 +12,7 @@ use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use super::invent::{DAEMONS, INSTANCE, Numbers, fitting};
 use crate::{
     api::{
-        budget,
+        budget::{self, Nodes},
         karpenter::{Node, NodeClaim, NodePool},
         keys,
         pod::Pod,
@@ -182,9 +182,10 @@ impl Objects {
 
     fn pool(&self, name: &str, workloads: &mut Workloads<'_>, from: Time, late: &mut usize) -> Option<PoolSpec> {
         let mut pool = self.pools.get(name)?.clone();
-        // Without noderotation the pool has none of its budgets.
-        pool.spec.disruption = serde_json::json!({"budgets": budget::of_others(&pool)});
-        pool.budget_managers.retain(|_| self.pools.get(name).is_some_and(|stored| budget::owner(stored).is_some()));
+        // Drift that is held back stays so until the first pass.
+        let closed = budget::has_ours(&pool).then(|| budget::for_drift(Nodes::Count(0)));
+        let budgets: Vec<_> = budget::of_others(&pool).into_iter().chain(closed).collect();
+        pool.spec.disruption = serde_json::json!({"budgets": budgets});
         pool.metadata.annotations.retain(|key, _| !is_ours(key));
         let all: Vec<&NodeClaim> = self.claims.values().map(Deref::deref).filter(|claim| claim.pool() == Some(name)).collect();
         let claims: Vec<&NodeClaim> = all.iter().copied().filter(|claim| claim.deadline().is_none_or(|deadline| deadline > from)).collect();

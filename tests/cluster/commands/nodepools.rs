@@ -3,7 +3,7 @@
 use std::{fs, path::Path, process::Command};
 
 use control_plane::{ControlPlane, has_condition, one_in};
-use noderotation::api::karpenter::TEMPLATE_DRIFT;
+use noderotation::policy::{Settings, drift::remedy};
 use rand::{Rng, SeedableRng, rngs::StdRng};
 use serde_json::{Value, json};
 
@@ -102,7 +102,8 @@ pub fn compare(plane: &ControlPlane) {
 
 /// Two pools get a new `expireAfter`. One of them has the budgets that the advice names.
 pub async fn change_templates(plane: &ControlPlane) {
-    let advised = TEMPLATE_DRIFT.split(['{', '}']).skip(1).step_by(2);
+    let advice = remedy(&Default::default(), &Settings { replace_drifted: true, ..Settings::default() }).unwrap();
+    let advised = advice.split(['{', '}']).skip(1).step_by(2);
     let advised: Value = advised.map(|budget| serde_yaml_ng::from_str::<Value>(&format!("{{{budget}}}")).unwrap()).collect();
     let change = async |name, budgets| {
         let pool = pool(name).spec("disruption", json!({"consolidateAfter": "Never", "budgets": budgets}));

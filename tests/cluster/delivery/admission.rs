@@ -3,7 +3,10 @@
 use std::time::Duration;
 
 use control_plane::ControlPlane;
-use noderotation::api::keys;
+use noderotation::api::{
+    budget::{self, Nodes},
+    keys,
+};
 use serde_json::{Value, json};
 
 use super::kustomizations::{over, with_lines};
@@ -14,8 +17,19 @@ const KEYS: &str = "metadata.annotations and metadata.labels must stay as they a
 
 /// The kind of an object, a patch, and a part of the answer. Changes of a NodeClaim's spec are missing, because
 /// Karpenter's CRD refuses them for everybody.
-fn patches() -> [(&'static str, Value, &'static str); 13] {
+fn patches() -> [(&'static str, Value, &'static str); 17] {
+    let beside_the_default = |budget: Value| json!({"spec": {"disruption": {"budgets": [{"nodes": "10%"}, budget]}}});
+    let mut unreadable = budget::for_drift(Nodes::Count(0));
+    unreadable["schedule"] = json!("0 3 * * sat-sun");
     [
+        ("nodepools", beside_the_default(json!({"nodes": "0", "reasons": ["Drifted"]})), SPEC),
+        ("nodepools", beside_the_default(unreadable), SPEC),
+        (
+            "nodepools",
+            json!({"metadata": {"annotations": {keys::DRIFT_BUDGETS: r#"[{"nodes":"0","reasons":["Drifted"]}]"#}}}),
+            "budgets of others",
+        ),
+        ("nodeclaims", json!({"metadata": {"annotations": {keys::HASH: null}}}), "must not be removed"),
         ("nodes", json!({"spec": {"taints": [{"key": "a", "effect": "NoExecute"}]}}), SPEC),
         ("nodes", json!({"metadata": {"finalizers": null}}), METADATA),
         ("nodes", json!({"metadata": {"labels": {"team": "a"}}}), KEYS),

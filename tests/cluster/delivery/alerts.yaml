@@ -600,7 +600,7 @@ tests:
         severity: warning
       exp_annotations:
         summary: 2 nodes of web live too short for their policy
-        description: "They can't get the windows that the policy promises. Add windows, or lower minRotationChances. If you raise expireAfter instead, Karpenter replaces every node of the pool at any hour, unless the policy has driftInWindows, or the pool has the disruption budget {nodes: '0', reasons: [Drifted]}."
+        description: "They can't get the windows that the policy promises. Add windows, or lower minRotationChances. If you raise expireAfter instead, Karpenter replaces every node of the pool at any hour, unless replaceDrifted or driftInWindows holds it back."
         runbook_url: docs/runbook.md#noderotationshortlead
   - eval_time: 62m
     alertname: NoderotationShortLead
@@ -612,7 +612,7 @@ tests:
         severity: warning
       exp_annotations:
         summary: 2 nodes of web live too short for their policy
-        description: "They can't get the windows that the policy promises. Add windows, or lower minRotationChances. If you raise expireAfter instead, Karpenter replaces every node of the pool at any hour, unless the policy has driftInWindows, or the pool has the disruption budget {nodes: '0', reasons: [Drifted]}."
+        description: "They can't get the windows that the policy promises. Add windows, or lower minRotationChances. If you raise expireAfter instead, Karpenter replaces every node of the pool at any hour, unless replaceDrifted or driftInWindows holds it back."
         runbook_url: docs/runbook.md#noderotationshortlead
   - eval_time: 70m
     alertname: NoderotationShortLead
@@ -633,7 +633,7 @@ tests:
         severity: warning
       exp_annotations:
         summary: 2 nodes of web live too short for their policy
-        description: "They can't get the windows that the policy promises. Add windows, or lower minRotationChances. If you raise expireAfter instead, Karpenter replaces every node of the pool at any hour, unless the policy has driftInWindows, or the pool has the disruption budget {nodes: '0', reasons: [Drifted]}."
+        description: "They can't get the windows that the policy promises. Add windows, or lower minRotationChances. If you raise expireAfter instead, Karpenter replaces every node of the pool at any hour, unless replaceDrifted or driftInWindows holds it back."
         runbook_url: docs/runbook.md#noderotationshortlead
   - eval_time: 41m
     alertname: NoderotationShortLead
@@ -645,7 +645,7 @@ tests:
         severity: warning
       exp_annotations:
         summary: 2 nodes of web live too short for their policy
-        description: "They can't get the windows that the policy promises. Add windows, or lower minRotationChances. If you raise expireAfter instead, Karpenter replaces every node of the pool at any hour, unless the policy has driftInWindows, or the pool has the disruption budget {nodes: '0', reasons: [Drifted]}."
+        description: "They can't get the windows that the policy promises. Add windows, or lower minRotationChances. If you raise expireAfter instead, Karpenter replaces every node of the pool at any hour, unless replaceDrifted or driftInWindows holds it back."
         runbook_url: docs/runbook.md#noderotationshortlead
   - eval_time: 42m
     alertname: NoderotationShortLead
@@ -657,7 +657,7 @@ tests:
         severity: warning
       exp_annotations:
         summary: 2 nodes of web live too short for their policy
-        description: "They can't get the windows that the policy promises. Add windows, or lower minRotationChances. If you raise expireAfter instead, Karpenter replaces every node of the pool at any hour, unless the policy has driftInWindows, or the pool has the disruption budget {nodes: '0', reasons: [Drifted]}."
+        description: "They can't get the windows that the policy promises. Add windows, or lower minRotationChances. If you raise expireAfter instead, Karpenter replaces every node of the pool at any hour, unless replaceDrifted or driftInWindows holds it back."
         runbook_url: docs/runbook.md#noderotationshortlead
   - eval_time: 43m
     alertname: NoderotationShortLead
@@ -669,7 +669,7 @@ tests:
         severity: warning
       exp_annotations:
         summary: 2 nodes of web live too short for their policy
-        description: "They can't get the windows that the policy promises. Add windows, or lower minRotationChances. If you raise expireAfter instead, Karpenter replaces every node of the pool at any hour, unless the policy has driftInWindows, or the pool has the disruption budget {nodes: '0', reasons: [Drifted]}."
+        description: "They can't get the windows that the policy promises. Add windows, or lower minRotationChances. If you raise expireAfter instead, Karpenter replaces every node of the pool at any hour, unless replaceDrifted or driftInWindows holds it back."
         runbook_url: docs/runbook.md#noderotationshortlead
   - eval_time: 44m
     alertname: NoderotationShortLead
@@ -681,7 +681,7 @@ tests:
         severity: warning
       exp_annotations:
         summary: 2 nodes of web live too short for their policy
-        description: "They can't get the windows that the policy promises. Add windows, or lower minRotationChances. If you raise expireAfter instead, Karpenter replaces every node of the pool at any hour, unless the policy has driftInWindows, or the pool has the disruption budget {nodes: '0', reasons: [Drifted]}."
+        description: "They can't get the windows that the policy promises. Add windows, or lower minRotationChances. If you raise expireAfter instead, Karpenter replaces every node of the pool at any hour, unless replaceDrifted or driftInWindows holds it back."
         runbook_url: docs/runbook.md#noderotationshortlead
 - name: 'NoderotationShortLead: all is well'
   interval: 1m
@@ -1288,8 +1288,8 @@ tests:
     exp_alerts:
     - exp_labels: {nodepool: web, severity: warning}
       exp_annotations:
-        summary: Drifted nodes of web are replaced at any hour
-        description: Another tool owns the budgets of the NodePool, or their list is full.
+        summary: driftInWindows has no effect on web
+        description: Passes can't write its budgets, so drifted nodes go at any hour, or never. The Event DriftNotHeld has the cause and the remedy.
         runbook_url: docs/runbook.md#noderotationdriftnotheld
 - name: 'NoderotationEndlessDrift: from minute 10 on'
   interval: 1m
@@ -1304,3 +1304,17 @@ tests:
         summary: New nodes of web drift, too
         description: Drifted nodes are not replaced until a new node stays without drift.
         runbook_url: docs/runbook.md#noderotationendlessdrift
+- name: 'NoderotationDriftStalled: from minute 10 to minute 39'
+  interval: 1m
+  input_series: [{series: 'noderotation_drift_stalled{nodepool="web"}', values: 0x9 2x29 0x19}]
+  alert_rule_test:
+  - {eval_time: 24m, alertname: NoderotationDriftStalled, exp_alerts: []}
+  - eval_time: 26m
+    alertname: NoderotationDriftStalled
+    exp_alerts:
+    - exp_labels: {nodepool: web, severity: warning}
+      exp_annotations:
+        summary: 2 drifted nodes of web have stayed through two windows
+        description: They keep their old image or template, and no other drifted node goes. The Event DriftStalled names the cause.
+        runbook_url: docs/runbook.md#noderotationdriftstalled
+  - {eval_time: 46m, alertname: NoderotationDriftStalled, exp_alerts: []}

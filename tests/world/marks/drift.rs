@@ -1,4 +1,8 @@
-//! `driftInWindows`.
+//! `driftInWindows`, and in the folder all else about drift.
+
+mod entries;
+mod replace;
+mod stalled;
 
 use chrono::TimeDelta;
 use noderotation::{
@@ -23,7 +27,13 @@ pub fn drifted(nodes: usize, change: impl FnOnce(&mut Scenario)) -> Night {
     })
 }
 
+/// Our entry between the windows.
 fn closed() -> Value {
+    json!({"nodes": "0", "reasons": ["Drifted"], "schedule": "* * * * *", "duration": "7997h37m0s"})
+}
+
+/// The entry that people write.
+fn stop() -> Value {
     json!({"nodes": "0", "reasons": ["Drifted"]})
 }
 
@@ -66,11 +76,11 @@ fn the_budget_follows_a_change_of_the_clock() {
 
 #[test]
 fn budgets_of_others_stay_as_they_are() {
-    let for_git = r#"argocd owns spec.disruption.budgets. Leave"#;
+    let for_git = r#"argocd owns spec.disruption.budgets: add {nodes: "0", reasons: [Drifted]}"#;
     for (budgets, managers, reason, words) in [
-        (json!([closed()]), vec![], "BudgetForbidsDrift", r#"{"nodes":"0","reasons":["Drifted"]}"#),
+        (json!([stop()]), vec![("helm".into(), false)], "BudgetForbidsDrift", r#"{"nodes":"0","reasons":["Drifted"]}"#),
         (json!([{"nodes": "10%"}]), vec![("argocd".into(), true)], "DriftNotHeld", for_git),
-        (json!([{"nodes": "5"}]), vec![("helm".into(), false)], "DriftNotHeld", "0 4 * * 0,1,2,3,4,5,6"),
+        (json!([{"nodes": "5"}]), vec![("helm".into(), false)], "DriftNotHeld", "set replaceDrifted: true"),
         (json!(vec![json!({"nodes": "1"}); 49]), vec![], "DriftNotHeld", "is full"),
     ] {
         let night = drifted(2, |scenario| {
@@ -113,4 +123,19 @@ fn young_nodes_that_drift_with_all_others_are_no_endless_drift() {
     let night = drifted(4, |scenario| scenario.pools[0].nodes.iter_mut().for_each(|node| node.created = begin()));
     night.until("03:00");
     assert_eq!(night.settled(), [4, 0, 0]);
+}
+
+#[test]
+fn a05_new_nodes_that_drift_in_the_same_minutes_are_one_event() {
+    let night = drifted(6, |_| ());
+    let mut has_changed = false;
+    night.each_minute("04:00", || {
+        if !has_changed && night.count(Event::Gone) == 2 {
+            has_changed = true;
+            // The image changes again, and the hash of the NodePool doesn't.
+            let claims = Vec::from_iter(night.pool().view.claims.keys().cloned());
+            claims.iter().for_each(|claim| night.pool().annotate(Kind::NodeClaim, claim, keys::HASH, Some("withdrawn")));
+        }
+    });
+    assert!(night.settled()[0] >= 8 && night.told("EndlessDrift", "") == 0);
 }

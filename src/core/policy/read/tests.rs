@@ -100,6 +100,7 @@ fn the_policy_of_the_seeds_is_read_whole() {
             by: crate::policy::Way::Placeholder,
             at_once: crate::api::budget::Nodes::Percent(10),
             drift_in_windows: false,
+            replace_drifted: false,
             age_threshold: AgeThreshold::Override(span("240h")),
             min_rotation_chances: 3,
             windows: vec![
@@ -157,8 +158,7 @@ fn a_wrong_field_is_named_and_the_others_are_read() {
         "prePull": {"enabled": true},
         "pause": true,
     }));
-    let fields =
-        "nodePoolSelector, ageThreshold, minRotationChances, maintenanceWindows, blackouts, suspend, driftInWindows, surge, prePull";
+    let fields = "nodePoolSelector, ageThreshold, minRotationChances, maintenanceWindows, blackouts, suspend, driftInWindows, replaceDrifted, surge, prePull";
     let surge = "maxUnavailable, readyTimeout, cooldownAfter, failurePause, retryBackoff, provisioningEstimate, drainEstimate, drainTimeout, \
                  matchNodeRequirements, wholeNodeReservation, forcefulFallback, by, atOnce";
     let hostname = "kubernetes.io/hostname names the very node that is to be replaced: leave it out";

@@ -13,6 +13,7 @@ use crate::{
     effect::PoolWrite,
     rotation::{
         context::PoolContext,
+        drift::doubt::doubt,
         state::DriftWatch,
         step::{Planned, Upkeep, Wait},
     },
@@ -22,6 +23,8 @@ use crate::{
 const YOUNG: TimeDelta = TimeDelta::hours(3);
 /// Drift that goes sooner was a cache that lagged. The budget closes before that: Karpenter wouldn't wait.
 const STAYS: TimeDelta = TimeDelta::minutes(5);
+/// Karpenter looks at each NodeClaim every 5 minutes, so one new image makes them all drift within this time.
+const ONE_EVENT: TimeDelta = TimeDelta::minutes(10);
 const IN_A_ROW: usize = 2;
 
 /// The record of a pool with drift. It outlives the nodes that it names.
@@ -32,7 +35,7 @@ struct Watch {
     template: String,
     /// Later nodes count as new. Earlier ones may be young and drifted only because a new machine image came out.
     since: Time,
-    /// The last new nodes that drifted: creation, name, and time of the drift.
+    /// The last events in which new nodes drifted, each by its first node: creation, name, and time of the drift.
     drifted: Vec<(Time, String, Time)>,
     stopped_at: Option<Time>,
 }
@@ -40,7 +43,9 @@ struct Watch {
 /// Whether drift is endless, and the write that keeps the record.
 pub fn watch(context: &PoolContext<'_>) -> DriftWatch {
     let from = context.pool.metadata.annotation(keys::DRIFT_WATCH);
-    let watch = context.settings().drift_in_windows.then(|| Watch::updated(context, from)).flatten();
+    // A record that went during a conflict would open the budget after it.
+    let is_wanted = context.settings().holds_drift() || (from.is_some() && doubt(context).is_some());
+    let watch = is_wanted.then(|| Watch::updated(context, from)).flatten();
     let (mut next, to) = (Upkeep::default(), watch.as_ref().and_then(|watch| serde_json::to_string(watch).ok()));
     if to.as_deref() != from {
         next.writes.push(Planned::on_pool(context.pool, PoolWrite::Note { key: keys::DRIFT_WATCH, from: from.map(str::to_owned), to }));
@@ -83,7 +88,9 @@ impl Watch {
         let proof = watch.proof();
         let sound = sound.filter(|created| now - *created >= proof).max();
         watch.drifted.retain(|(created, ..)| Some(*created) > sound);
-        watch.drifted.sort();
+        watch.drifted.sort_by_key(|(created, _, drifted)| (*drifted, *created));
+        // A node that came after the first one had drifted is no part of that event: it has the newest image already.
+        watch.drifted.dedup_by(|(created, _, drifted), (_, _, first)| created <= first && *drifted - *first <= ONE_EVENT);
         watch.drifted.drain(..watch.drifted.len().saturating_sub(IN_A_ROW));
         watch.stopped_at = watch.stopped_at.or(Some(now)).filter(|_| watch.drifted.len() == IN_A_ROW);
         Some(watch)

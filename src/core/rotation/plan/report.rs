@@ -52,6 +52,7 @@ pub fn assessment(
         due: census.reasons,
         is_mark_ignored: state.marks.ignored_at.is_some(),
         drift,
+        drift_stalled: 0,
         totals: context.totals.unwrap_or_default(),
     }
 }

@@ -146,7 +146,7 @@ impl<'a> Search<'a> {
     }
 
     fn free_nodes(&mut self) -> Result<(), Missing> {
-        self.take_turns(select::candidates(self.context), Self::try_free)
+        self.take_turns(select::candidates(self.context, self.state), Self::try_free)
     }
 
     /// In a large pool some free nodes are always in flight, so held ones only wait until a place is left over.
@@ -246,7 +246,7 @@ fn idle(context: &PoolContext<'_>, state: &PoolState, planning: &Planning, budge
     let gate = weightiest.and_then(Skip::gate);
     let mut command = weightiest.and_then(Skip::command).unwrap_or_else(|| {
         let drifted = context.census.as_ref().and_then(|census| census.reasons.get(&Due::Drift));
-        let detail = match (&budget_event, drifted) {
+        let detail = match (&budget_event, drifted.filter(|_| context.settings().drift_in_windows)) {
             (Some(event), _) => event.message.clone(),
             (None, Some(count)) => format!("drifted NodeClaims, which are left to Karpenter: {count}"),
             (None, None) => "no eligible candidate".into(),

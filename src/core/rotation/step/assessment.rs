@@ -55,6 +55,8 @@ pub struct Assessment {
     pub due: BTreeMap<Due, usize>,
     pub is_mark_ignored: bool,
     pub drift: Drift,
+    /// Drifted NodeClaims that have stayed through two windows, while no other has gone.
+    pub drift_stalled: usize,
     /// The durable totals as they were read.
     pub totals: Totals,
 }
@@ -78,7 +80,7 @@ pub struct InFlight {
     pub drain: Drain,
 }
 
-/// The state of `driftInWindows`.
+/// The state of `driftInWindows` or `replaceDrifted`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Drift {
@@ -86,7 +88,9 @@ pub enum Drift {
     Off,
     Open,
     Closed,
-    /// Closed, because new nodes drift, too.
+    /// Drifted nodes are due, and go by placeholder.
+    ByPlaceholder,
+    /// Drifted nodes stay, because new nodes drift, too.
     Endless,
     /// The budgets can't be written.
     NotHeld,

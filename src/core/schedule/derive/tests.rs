@@ -35,6 +35,7 @@ fn derive(days: &str, fields: &str, lifetime: Lifetime) -> Derivation {
 fn the_worked_example_comes_out_as_the_docs_say() {
     let example = Derivation {
         at_once: 1,
+        budget_time: None,
         cadence: MINUTE,
         expire_after: Some(span("336h")),
         period: Some(span("96h")),

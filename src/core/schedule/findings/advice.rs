@@ -5,8 +5,8 @@ use chrono::TimeDelta;
 
 use super::{Code, FINDINGS, Level, On};
 use crate::{
-    api::{karpenter::TEMPLATE_DRIFT, time::show},
-    policy::{AgeThreshold, Window},
+    api::time::show,
+    policy::{AgeThreshold, Window, drift::template_warning},
     schedule::window::Schedule,
 };
 
@@ -80,7 +80,8 @@ impl On<'_> {
         match works {
             Some(works) => {
                 let advice = works.iter().map(ToString::to_string).collect::<Vec<_>>().join(", and ");
-                if works.iter().any(|change| matches!(change, Change::Life(_))) { format!("{advice}. {TEMPLATE_DRIFT}") } else { advice }
+                let changes_template = works.iter().any(|change| matches!(change, Change::Life(_)));
+                if changes_template { format!("{advice}. {}", template_warning(self.pool, self.settings)) } else { advice }
             }
             None if self.claims > 1 && self.derivation.at_once == 1 => {
                 "a NodePool replaces its nodes one after the other, which is too slow for so many".into()
@@ -162,7 +163,8 @@ impl On<'_> {
         // A lesser one of these gets its own advice later.
         let is_lesser = |code: Code| code != Code::HardCapExceeded && RHYTHM.contains(&code) && !ended.contains(&code);
         let is_old = |code: Code| code != Code::HardCapExceeded && !ended.contains(&code) && old.contains(&code);
-        let is_fine = |code: Code, level: Level| level == Level::Warn && (is_lesser(code) || is_old(code));
+        let is_harmless = |code: Code| code == Code::DriftSpansWindows;
+        let is_fine = |code: Code, level: Level| level == Level::Warn && (is_lesser(code) || is_old(code) || is_harmless(code));
         FINDINGS.iter().all(|(code, _, level, _)| after.check(*code).is_none() || is_fine(*code, *level))
     }
 }

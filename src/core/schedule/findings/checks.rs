@@ -6,11 +6,11 @@ use chrono::TimeDelta;
 use super::On;
 use crate::{
     api::{
-        karpenter::{AUTO_MODE_CAP, TEMPLATE_DRIFT},
+        karpenter::AUTO_MODE_CAP,
         keys,
         time::{show, to_annotation},
     },
-    policy::{AgeThreshold, Way},
+    policy::{AgeThreshold, Way, drift::template_warning},
     schedule::derive::Derivation,
 };
 
@@ -77,7 +77,8 @@ impl On<'_> {
         Some(format!(
             "terminationGracePeriod of the NodePool {why}: a drain may last for ever, and drainTimeout {timeout} stands for it in every \
              formula; set it in the NodePool's template, unless Pods with karpenter.sh/do-not-disrupt must finish their work: \
-             Karpenter ends them when it is over. {TEMPLATE_DRIFT}"
+             Karpenter ends them when it is over. {}",
+            template_warning(self.pool, self.settings)
         ))
     }
 

@@ -7,11 +7,12 @@ use chrono::TimeDelta;
 use super::{Code, Finding};
 use crate::{
     api::{
-        karpenter::{NodePool, TEMPLATE_DRIFT},
+        karpenter::NodePool,
         keys,
         line::first_of,
         time::{Time, format_duration, later, to_annotation},
     },
+    policy::{Settings, drift::template_warning},
     schedule::{derive::Derivation, window::Schedule},
 };
 
@@ -19,14 +20,15 @@ use crate::{
 const NAMED: usize = 10;
 
 /// `AllOptedOut`: every one of the `due` claims is opted out.
-pub fn all_opted_out(pool: &NodePool, due: usize, opted_out: &BTreeSet<String>) -> Option<Finding> {
+pub fn all_opted_out(pool: &NodePool, settings: &Settings, due: usize, opted_out: &BTreeSet<String>) -> Option<Finding> {
     if due == 0 || opted_out.len() < due {
         return None;
     }
     let (key, in_template) = (keys::DO_NOT_DISRUPT, &pool.spec.template.metadata.annotations);
     let where_from = if in_template.get(key).map(String::as_str) == Some("true") {
         format!(
-            "it stands in the NodePool's template, from where it reaches every Node: remove it there and from the Nodes. {TEMPLATE_DRIFT}"
+            "it stands in the NodePool's template, from where it reaches every Node: remove it there and from the Nodes. {}",
+            template_warning(pool, settings)
         )
     } else {
         "remove it from those that may be replaced".into()
@@ -42,7 +44,7 @@ pub fn all_opted_out(pool: &NodePool, due: usize, opted_out: &BTreeSet<String>) 
 pub fn blackout_outlasts_nodes(
     pool: &NodePool,
     schedule: &Schedule,
-    k: i64,
+    settings: &Settings,
     now: Time,
     derivation: &Derivation,
     nodes: Option<usize>,
@@ -57,7 +59,7 @@ pub fn blackout_outlasts_nodes(
         None => "All nodes end".to_owned(),
     };
     let longest = pool.spec.template.spec.longest_life().unwrap_or(TimeDelta::MAX);
-    let advice = match schedule.life_over(&gap, k).map(|life| life + derivation.t_rot) {
+    let advice = match schedule.life_over(&gap, settings.min_rotation_chances).map(|life| life + derivation.t_rot) {
         Some(needed) if needed > longest => {
             format!(
                 "EKS Auto Mode allows no expireAfter above {}: shorten the blackout, or leave out a day that has a window.",
@@ -65,7 +67,8 @@ pub fn blackout_outlasts_nodes(
             )
         }
         Some(needed) => {
-            format!("expireAfter: {} avoids it. {TEMPLATE_DRIFT}.", format_duration(TimeDelta::days(days(needed)).min(longest)))
+            let life = format_duration(TimeDelta::days(days(needed)).min(longest));
+            format!("expireAfter: {life} avoids it. {}.", template_warning(pool, settings))
         }
         None => "Shorten the blackout.".to_owned(),
     };
@@ -104,7 +107,7 @@ pub fn blackout_cuts_chances<'a>(
 pub fn blackout_cuts_lives(
     pool: &NodePool,
     schedule: &Schedule,
-    k: i64,
+    settings: &Settings,
     now: Time,
     cadence: TimeDelta,
     derivation: &Derivation,
@@ -113,9 +116,10 @@ pub fn blackout_cuts_lives(
     if schedule.blackouts.is_empty() || life <= TimeDelta::zero() {
         return None;
     }
-    if let Some(finding) = blackout_outlasts_nodes(pool, schedule, k, now, derivation, None) {
+    if let Some(finding) = blackout_outlasts_nodes(pool, schedule, settings, now, derivation, None) {
         return Some(finding);
     }
+    let k = settings.min_rotation_chances;
     let chances = |created: Time| {
         let latest = later(created, life);
         cut(schedule, k, created, latest, cadence).map(|(left, regular)| (left, created, latest, regular))
@@ -186,12 +190,12 @@ mod tests {
             let (schedule, settings) = (schedule(at(now)), read::policy(&json!({})).settings);
             let lifetime = Lifetime { expire_after: Some(TimeDelta::days(days)), grace: Some(TimeDelta::hours(1)) };
             let derivation = Derivation::of(&settings, &schedule, lifetime, TimeDelta::minutes(1));
-            blackout_cuts_lives(&NodePool::default(), &schedule, 2, at(now), TimeDelta::minutes(1), &derivation)
+            blackout_cuts_lives(&NodePool::default(), &schedule, &settings, at(now), TimeDelta::minutes(1), &derivation)
                 .map(|finding| finding.message)
         };
         let outlasted = "All nodes end between 19 December and 4 January: they live 14 days, and no window opens for 21 days. expireAfter: 600h \
                          avoids it.";
-        let outlasted = format!("{outlasted} {TEMPLATE_DRIFT}.");
+        let outlasted = format!("{outlasted} {}.", template_warning(&NodePool::default(), &Settings::default()));
         assert_eq!(told("2026-10-01T00:00:00Z", 14).unwrap(), outlasted);
         assert_eq!(told("2026-12-17T00:00:00Z", 14).unwrap(), outlasted);
         // Of Dec 12 one needs the windows of Dec 16 and Jan 6, which is 24 days and 20 hours later.
@@ -209,7 +213,7 @@ mod tests {
     #[test]
     fn only_ten_are_named() {
         let names: Vec<String> = (10..22).map(|number| format!("c{number}")).collect();
-        let message = all_opted_out(&NodePool::default(), 12, &names.into_iter().collect()).unwrap().message;
+        let message = all_opted_out(&NodePool::default(), &Settings::default(), 12, &names.into_iter().collect()).unwrap().message;
         assert_eq!(
             message,
             "every NodeClaim that is due (12) has a Node with karpenter.sh/do-not-disrupt: \"true\", so none is rotated and each expires with \
@@ -222,8 +226,11 @@ mod tests {
         let template = json!({"spec": {"template": {"metadata": {"annotations": {"karpenter.sh/do-not-disrupt": "true"}}}}});
         let pool: NodePool = serde_json::from_value(template).unwrap();
         let one = BTreeSet::from(["c1".to_owned()]);
-        let message = all_opted_out(&pool, 1, &one).unwrap().message;
-        assert!(message.ends_with(&format!("reaches every Node: remove it there and from the Nodes. {TEMPLATE_DRIFT}")));
-        assert_eq!((all_opted_out(&pool, 2, &one), all_opted_out(&pool, 0, &BTreeSet::new())), (None, None));
+        let settings = Settings::default();
+        let message = all_opted_out(&pool, &settings, 1, &one).unwrap().message;
+        assert!(
+            message.ends_with(&format!("reaches every Node: remove it there and from the Nodes. {}", template_warning(&pool, &settings)))
+        );
+        assert_eq!((all_opted_out(&pool, &settings, 2, &one), all_opted_out(&pool, &settings, 0, &BTreeSet::new())), (None, None));
     }
 }

@@ -5,14 +5,20 @@ use chrono::TimeDelta;
 use super::{Code, Finding, On};
 use crate::{
     api::{
-        budget::Nodes,
+        budget::{self, Nodes},
         karpenter::{NodeClaim, PATIENCE},
         line::one_line,
         marks,
-        time::format_duration,
+        time::{format_duration, show},
     },
-    policy::{Settings, Way},
-    schedule::derive::{Derivation, budget_in_windows},
+    policy::{
+        Settings, Way,
+        drift::{is_forbidden, remedy},
+    },
+    schedule::{
+        allowance::{Allowance, Shortened, allowance},
+        derive::Derivation,
+    },
 };
 
 const WORTHWHILE: usize = 5;
@@ -39,20 +45,39 @@ fn too_slow(evidence: &str) -> String {
 
 impl On<'_> {
     pub(super) fn at_once_above_budget(&self) -> Option<String> {
-        let ((allowed, entry), at_once) = (self.budget()?, self.settings.at_once);
+        let Allowance { nodes: allowed, entry, .. } = self.allowance()?;
+        let at_once = self.settings.at_once;
         (self.claims > 0 && 0 < allowed && allowed < at_once.of(self.nodes()).min(self.nodes())).then(|| {
             format!(
-                "atOnce is {at_once}, but the NodePool's budget {entry} allows {allowed} of {} nodes: raise it, or lower atOnce",
+                "atOnce is {at_once}, but the NodePool's budget {} allows {allowed} of {} nodes: raise it, or lower atOnce",
+                one_line(&entry.to_string()),
                 self.claims
             )
         })
     }
 
     pub(super) fn budget_forbids_drift(&self) -> Option<String> {
-        let (_, entry) = self.budget().filter(|(allowed, _)| *allowed == 0)?;
+        let Allowance { entry, .. } = self.allowance().filter(|allowance| allowance.nodes == 0)?;
+        // Another finding tells it.
+        if budget::unreadable(budget::all(self.pool)).is_some() {
+            return None;
+        }
+        let remedy = remedy(self.pool, self.settings).filter(|_| is_forbidden(self.pool)).unwrap_or("remove it".into());
         Some(format!(
-            "the NodePool's own budget {entry} allows no drift in a window: drifted nodes stay, and ageing nodes go by placeholder, one at \
-             a time; remove it, unless you want that"
+            "the NodePool's own budget {} allows no drift in a window: drifted nodes stay, and ageing nodes go by placeholder, one at a \
+             time; unless you want that, {remedy}",
+            one_line(&entry.to_string())
+        ))
+    }
+
+    pub(super) fn budget_shortens_window(&self) -> Option<String> {
+        let Shortened { window, left, entry } = self.allowance()?.shortened?;
+        Some(format!(
+            "the NodePool's own budget {} lets Karpenter replace nodes in only {} of a window of {}: change its schedule, unless you want \
+             that",
+            one_line(&entry.to_string()),
+            show(left),
+            show(window)
         ))
     }
 
@@ -85,13 +110,14 @@ impl On<'_> {
         if self.settings.by == Way::Placeholder && enough < WORTHWHILE {
             return None;
         }
-        let is_too_low = budget_in_windows(self.schedule, self.pool, self.nodes()).is_some_and(|(allowed, _)| allowed < enough);
+        let is_too_low = allowance(self.schedule, self.pool, self.nodes()).is_some_and(|allowance| allowance.nodes < enough);
         Some(format!("surge.atOnce to {enough}{}", if is_too_low { ", and let the NodePool's budgets allow as many" } else { "" }))
     }
 
-    fn budget(&self) -> Option<(usize, String)> {
-        let (allowed, entry) = self.settings.uses_drift().then(|| budget_in_windows(self.schedule, self.pool, self.nodes()))??;
-        Some((allowed, one_line(&entry.to_string()).into_owned()))
+    /// `None` unless Karpenter is to replace nodes.
+    fn allowance(&self) -> Option<Allowance> {
+        let is_used = self.settings.by == Way::Karpenter || self.settings.drift_in_windows;
+        is_used.then(|| allowance(self.schedule, self.pool, self.nodes()))?
     }
 
     fn nodes(&self) -> usize {

@@ -4,8 +4,7 @@ use serde_json::{Value, json};
 
 use super::*;
 use crate::{
-    api::karpenter::TEMPLATE_DRIFT,
-    policy::read,
+    policy::{drift::template_warning, read},
     rotation::tests::fleet::{at, merged, typed},
     schedule::derive::Lifetime,
 };
@@ -25,7 +24,7 @@ fn found(spec: Value, pool: Value, claims: usize) -> Vec<String> {
     let derivation = Derivation::of(&policy.settings, &schedule, lifetime, TimeDelta::minutes(1));
     let findings = findings(&policy, &schedule, &pool, claims, &derivation, true);
     let told = |Finding { code, message }| {
-        let advice = message.strip_suffix(&format!(". {TEMPLATE_DRIFT}"));
+        let advice = message.strip_suffix(&format!(". {}", template_warning(&pool, &policy.settings)));
         let changes_template = ["set expireAfter", "NodePool's template"].iter().any(|words| message.contains(words));
         assert_eq!(advice.is_some(), changes_template, "the warning of drift: {message}");
         format!("{}: {}", code.name(), advice.unwrap_or(&message))

@@ -1,0 +1,26 @@
+# For your own NodePools in EKS Auto Mode. Label them with rotation=nights. A new machine image makes all nodes drift,
+# up to once a week. With this policy they are replaced in the windows, if each NodePool has these budgets:
+#
+#   spec:
+#     disruption:
+#       budgets:
+#         - {nodes: "0", reasons: [Drifted]}
+#         - {nodes: 10%}
+#
+# A window opens every night, so that an image has reached all nodes before the next one comes.
+apiVersion: noderotation.io/v1alpha1
+kind: RotationPolicy
+metadata:
+  name: eks-auto-mode-own-pools
+spec:
+  nodePoolSelector:
+    matchLabels:
+      rotation: nights
+  maintenanceWindows:
+    - timezone: UTC
+      days: [Mon, Tue, Wed, Thu, Fri, Sat, Sun]
+      start: "02:00"
+      end: "06:00"
+  replaceDrifted: true
+  surge:
+    readyTimeout: 20m # Karpenter gives an instance 15 minutes to register

@@ -1,0 +1,56 @@
+//! The drift that a NodePool's own budgets allow in the windows of one week.
+
+use chrono::TimeDelta;
+use serde_json::Value;
+
+use super::window::Schedule;
+use crate::api::{budget, karpenter::NodePool};
+
+#[derive(Debug, Clone)]
+pub struct Allowance {
+    /// Nodes at a time: at the best moment of the worst window.
+    pub nodes: usize,
+    /// The entry that decides this number; `null` if none limits drift.
+    pub entry: Value,
+    /// The window with the least time for drift, if budgets forbid it in a part of any.
+    pub shortened: Option<Shortened>,
+}
+
+#[derive(Debug, Clone)]
+pub struct Shortened {
+    pub window: TimeDelta,
+    /// The part of the window in which drift is allowed.
+    pub left: TimeDelta,
+    /// An entry that forbids it in the rest.
+    pub entry: Value,
+}
+
+/// For a pool with so many nodes. `None` if no window opens in that week.
+pub fn allowance(schedule: &Schedule, pool: &NodePool, nodes: usize) -> Option<Allowance> {
+    let entries = budget::of_others(pool);
+    // The schedule begins a week ago.
+    let first = schedule.occurrences.first()?.start;
+    let week = first + TimeDelta::weeks(1)..first + TimeDelta::weeks(2);
+    let mut worst: Option<(usize, &Value)> = None;
+    let mut shortened: Vec<Shortened> = Vec::new();
+    for window in schedule.occurrences.iter().take_while(|window| window.start < week.end) {
+        let start = window.start.max(week.start);
+        let end = window.end.min(start + TimeDelta::days(1));
+        let mut best: Option<(usize, &Value)> = None;
+        let mut forbidden = TimeDelta::zero();
+        let mut forbidding = None;
+        for stretch in budget::stretches(&entries, start..end) {
+            let (allowed, entry) = budget::strictest(&entries, nodes.max(1), stretch.start).unwrap_or((usize::MAX, &Value::Null));
+            if allowed == 0 {
+                forbidden += stretch.end - stretch.start;
+                forbidding = Some(entry);
+            }
+            best = best.filter(|(most, _)| *most >= allowed).or(Some((allowed, entry)));
+        }
+        worst = worst.into_iter().chain(best).min_by_key(|(allowed, _)| *allowed);
+        shortened.extend(forbidding.map(|entry| Shortened { window: end - start, left: end - start - forbidden, entry: entry.clone() }));
+    }
+    let (nodes, entry) = worst?;
+    let shortened = shortened.into_iter().min_by_key(|window| window.left).filter(|_| nodes > 0);
+    Some(Allowance { nodes, entry: entry.clone(), shortened })
+}

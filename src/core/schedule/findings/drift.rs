@@ -1,0 +1,98 @@
+//! Findings on drift, and on the budgets that hold it back.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use chrono::{Datelike, TimeDelta};
+use serde_json::{Value, json};
+
+use super::On;
+use crate::{
+    api::{
+        budget::{self, Obstacle},
+        karpenter::{DRIFTED, NodePool},
+        line::one_line,
+        time::{Time, later, show},
+    },
+    policy::{
+        Settings,
+        drift::{can_replace, is_forbidden, remedy},
+    },
+    schedule::{derive::Derivation, window::Schedule},
+};
+
+impl On<'_> {
+    pub(super) fn budget_unreadable(&self) -> Option<String> {
+        let entry = budget::unreadable(budget::all(self.pool))?;
+        Some(format!(
+            "Karpenter can't read the NodePool's budget {}, so it allows no disruption for any reason: no range of a schedule may wrap \
+             around, so write sat,sun for sat-sun, and 22-23,0-4 for 22-4",
+            one_line(&entry.to_string())
+        ))
+    }
+
+    pub(super) fn drift_budget_missing(&self) -> Option<String> {
+        if !self.settings.replace_drifted || !can_replace(self.pool, self.settings) || is_forbidden(self.pool) {
+            return None;
+        }
+        let remedy = remedy(self.pool, self.settings)?;
+        Some(format!("replaceDrifted is set, but the NodePool's budgets let Karpenter replace drifted nodes, too, at any hour: {remedy}"))
+    }
+
+    pub(super) fn drift_in_static_pool(&self) -> Option<String> {
+        self.pool.spec.replicas.filter(|_| self.settings.replace_drifted)?;
+        let remedy = remedy(self.pool, self.settings)?;
+        Some(format!("replaceDrifted replaces no node of a static pool, because Karpenter launches none for a placeholder: {remedy}"))
+    }
+
+    pub(super) fn drift_spans_windows(&self) -> Option<String> {
+        let is_held = if self.settings.replace_drifted { can_replace(self.pool, self.settings) } else { self.is_drift_by_karpenter() };
+        let window = self.schedule.shortest.filter(|_| is_held)?;
+        let nodes = usize::try_from(self.claims).ok()?;
+        let settings = self.settings.for_drift(nodes);
+        let starts = Derivation::of_pool(&settings, self.schedule, self.pool, nodes, self.derivation.cadence).starts_in(window, &settings);
+        let windows = nodes.div_ceil(usize::try_from(starts).ok().filter(|starts| *starts > 0)?);
+        let faster = if self.settings.replace_drifted { "lower cooldownAfter" } else { "let the NodePool's budgets and atOnce allow more" };
+        (windows > 1).then(|| {
+            format!(
+                "a new image or template takes {windows} windows, because about {starts} of the {nodes} nodes go in a window of {}: if \
+                 patches must come sooner, make the windows longer, or {faster}",
+                show(window)
+            )
+        })
+    }
+
+    fn is_drift_by_karpenter(&self) -> bool {
+        self.settings.drift_in_windows && budget::obstacle(self.pool).is_none() && !is_forbidden(self.pool)
+    }
+}
+
+/// The reason why `driftInWindows` has no effect on this pool, with the remedy.
+pub fn drift_not_held(pool: &NodePool, settings: &Settings, schedule: &Schedule, now: Time, obstacle: &Obstacle) -> String {
+    let remedy = remedy(pool, settings).unwrap_or_default();
+    let told = format!("driftInWindows has no effect, because {obstacle}");
+    if can_replace(pool, settings) || !matches!(obstacle, Obstacle::Owned(_)) {
+        return format!("{told}: {remedy}");
+    }
+    let entries = weekly(schedule, now);
+    if entries.iter().all(|entry| budget::all(pool).contains(entry)) {
+        return format!("{told}. It has the entries for the windows: set driftInWindows to false if they are enough, or {remedy}");
+    }
+    format!("{told}: {remedy}. Or add these entries, which know no blackout, freeze or change of the clock: {}", Value::from(entries))
+}
+
+/// Entries for a manifest that forbid drift between the windows of the next week.
+fn weekly(schedule: &Schedule, now: Time) -> Vec<Value> {
+    let week = now..later(now, TimeDelta::weeks(1));
+    let mut days: BTreeMap<_, BTreeSet<String>> = BTreeMap::new();
+    for pair in schedule.occurrences.windows(2).filter(|pair| week.contains(&pair[0].end)) {
+        let end = pair[0].end;
+        days.entry((end.time(), pair[1].start - end)).or_default().insert(end.weekday().num_days_from_sunday().to_string());
+    }
+    let entries = days.into_iter().map(|((time, length), days)| {
+        let schedule = format!("{} * * {}", time.format("%-M %-H"), Vec::from_iter(days).join(","));
+        // Go's own form, so that the entry stays equal if Karpenter writes the NodePool back.
+        let duration = format!("{}h{}m0s", length.num_hours(), length.num_minutes() % 60);
+        json!({"nodes": "0", "reasons": [DRIFTED], "schedule": schedule, "duration": duration})
+    });
+    entries.collect()
+}

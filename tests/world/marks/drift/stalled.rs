@@ -1,0 +1,85 @@
+//! Drift that doesn't move.
+
+use chrono::TimeDelta;
+use noderotation::{
+    api::{keys, time::later},
+    effect::Kind,
+    world::history::Event,
+};
+use serde_json::{Value, json};
+
+use super::{Night, drifted, replace::in_git, stop};
+use crate::{
+    operator::Operator,
+    scenario::{Scenario, begin},
+};
+
+fn immortal(scenario: &mut Scenario) {
+    let pool = &mut scenario.pools[0];
+    pool.pool.spec.template.spec.expire_after = None;
+    pool.pool.spec.template.spec.termination_grace_period = None;
+    for node in &mut pool.nodes {
+        node.expire_after = None;
+        node.grace = None;
+    }
+}
+
+/// Plays the window of this day, and returns the gauge after it.
+fn window(night: &Night, day: i64) -> usize {
+    night.pool().advance(later(begin(), TimeDelta::days(day) + TimeDelta::minutes(116)));
+    night.until("04:01");
+    night.pass().drift_stalled
+}
+
+fn protect_pod(night: &Night) {
+    night.pool().annotate_pod_on("node-web-0", keys::DO_NOT_DISRUPT, Some("true"));
+}
+
+#[test]
+fn n06_a_node_that_stays_is_named_with_its_cause_and_counted_after_two_windows() {
+    type Cause = fn(&Night);
+    let protect_node: Cause = |night| night.pool().annotate(Kind::Node, "node-web-0", keys::DO_NOT_DISRUPT, Some("true"));
+    let freeze: Cause = |night| night.note(keys::FREEZE, Some("2027-01-01T00:00:00Z"));
+    let garble: Cause = |night| night.write_budgets("helm", json!([{"schedule": "0 3 * * sat-sun", "duration": "1h"}]));
+    let fill: Cause = |night| night.pool().view.pools.get_mut("web").unwrap().spec.limits = Some([("cpu".into(), json!(1))].into());
+    for (night, cause, words) in [
+        (drifted(1, immortal), protect_pod as Cause, "Pod "),
+        (in_git(1, immortal), protect_pod, "Pod "),
+        (in_git(1, immortal), protect_node, "its Node has the annotation"),
+        (in_git(1, immortal), freeze, "frozen by the operator"),
+        (drifted(1, immortal), freeze, "frozen by the operator"),
+        (drifted(1, immortal), garble, "the NodePool's budget {\"duration\""),
+        (drifted(1, immortal), fill, "Karpenter says: no instance"),
+        (in_git(1, immortal), fill, "spec.limits may have no room"),
+    ] {
+        night.pass();
+        cause(&night);
+        night.until("01:59");
+        assert_eq!(night.told("DriftStalled", ""), 0, "{words}");
+        assert_eq!(window(&night, 0), 0, "{words}");
+        let told = format!("NodeClaim web-0 on Node node-web-0 has been drifted since 2026-12-01T01:55:00Z, and is not replaced: {words}");
+        assert!(night.told("DriftStalled", &told) > 0, "{words}: {:?}", night.notices.borrow().last());
+        assert_eq!((window(&night, 1), night.count(Event::Gone)), (1, 0), "{words}");
+    }
+}
+
+#[test]
+fn a_rollout_over_many_windows_is_not_stalled_until_only_a_held_node_is_left() {
+    let night = in_git(6, |scenario| {
+        immortal(scenario);
+        scenario.policy["surge"]["cooldownAfter"] = json!("1h");
+    });
+    protect_pod(&night);
+    assert_eq!([0, 1, 2].map(|day| window(&night, day)), [0; 3]);
+    assert_eq!((night.count(Event::Gone), night.told("DriftStalled", "")), (5, 0));
+    assert_eq!([3, 4].map(|day| window(&night, day)), [0, 1]);
+}
+
+#[test]
+fn without_a_setting_for_drift_each_window_needs_a_whole_day() {
+    let night = drifted(1, |scenario| scenario.policy["driftInWindows"] = Value::Null);
+    night.write_budgets("helm", json!([stop()]));
+    assert_eq!((window(&night, 0), night.told("DriftStalled", "")), (0, 0));
+    assert_eq!([1, 2].map(|day| window(&night, day)), [0, 1]);
+    assert!(night.told("DriftStalled", r#"{"nodes":"0","reasons":["Drifted"]} allows no drift; set replaceDrifted: true"#) > 0);
+}

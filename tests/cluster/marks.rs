@@ -1,5 +1,7 @@
 //! Replacement by real Karpenter. `make verify` runs all of it on the oldest version, too.
 
+mod limits;
+mod stalls;
 mod trouble;
 
 use std::{
@@ -35,6 +37,11 @@ impl Passes {
         // Times have whole seconds, and the youngest node must be older than the request.
         tokio::time::sleep(Duration::from_secs(2)).await;
         self.says(&command).await
+    }
+
+    /// Lets a pool have all its marks at once, as after the first node of a window.
+    pub async fn skip_the_first_node(&self, pool: &str) {
+        self.kubectl(&format!("annotate nodepool {pool} noderotation.io/last-rotation-at={}", now().to_rfc3339())).await;
     }
 
     pub async fn is_restarted(&self, pool: &str) -> bool {
@@ -132,8 +139,7 @@ async fn placeholders_launch_the_nodes_of_a_queue_side_by_side() {
         passes.deploy(&Workload::new(name, "web").cpu(cpu).replicas(10).without_budget()).await;
     }
     passes.plane.hold_new_nodes().unwrap();
-    // As after the first node of a window.
-    passes.kubectl(&format!("annotate nodepool web noderotation.io/last-rotation-at={}", now().to_rfc3339())).await;
+    passes.skip_the_first_node("web").await;
     let chronicle = Chronicle::begin(&passes.plane);
     passes.restart(by_karpenter("web", 10)).await;
     passes.idle(1).await;

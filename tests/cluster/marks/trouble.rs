@@ -1,6 +1,9 @@
 //! Marks with held Pods, a falling load, no launches, no answer, and killed passes.
 
-use std::time::{Duration, Instant};
+use std::{
+    collections::BTreeSet,
+    time::{Duration, Instant},
+};
 
 use control_plane::{Pool, Workload, has_condition};
 use futures::future::join_all;
@@ -79,7 +82,7 @@ async fn the_load_falls_while_replacements_are_on_their_way() {
     passes.assert_settled(&[("web", json!({"success": events.matches("Drifted").count()}))]).await;
 }
 
-/// Case L18, first by limits, then by instances that vanish.
+/// Cases L18 and P11: first by limits, then by instances that vanish.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
 async fn without_launches_no_node_is_cordoned_and_karpenter_does_not_try_all_night() {
@@ -97,10 +100,24 @@ async fn without_launches_no_node_is_cordoned_and_karpenter_does_not_try_all_nig
     passes.plane.hold_new_nodes().unwrap();
     passes.install(&pool("web")).await;
     passes.until("a node is launched", async || passes.newcomer("web", &old).await.is_some()).await;
-    passes.apply(&[by_karpenter("web", 1)]).await;
+    // The default failurePause would count from the abort, and take the mark back.
+    passes.kubectl("annotate nodepool web noderotation.io/last-failure-at-").await;
+    passes.apply(&[by_karpenter("web", 1).with("surge.readyTimeout", "10m")]).await;
     passes.idle(1).await;
-    passes.delete_claim(&name(&passes.newcomer("web", &old).await.unwrap())).await;
-    passes.until_totals(&[("web", json!({"failure": 2}))]).await;
+    let first_loss = Instant::now();
+    let mut lost = BTreeSet::new();
+    passes
+        .until("the failure is counted", async || {
+            for claim in passes.claims("web").await.iter().map(name).filter(|claim| *claim != old) {
+                if lost.insert(claim.clone()) {
+                    passes.delete_claim(&claim).await;
+                }
+            }
+            passes.outcomes("web").await == json!({"failure": 2})
+        })
+        .await;
+    println!("a failure after {} lost launches and {:.0?}", lost.len(), first_loss.elapsed());
+    assert!(lost.len() > 1 && first_loss.elapsed() > Duration::from_secs(120));
     passes.wait_for_karpenter().await;
     let claim = passes.claim(&old).await.unwrap();
     assert!(!has_condition(&claim, "Drifted") && !is_deleting(&claim), "{claim}");

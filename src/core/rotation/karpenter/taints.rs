@@ -4,7 +4,7 @@ use crate::{
     api::{keys, quantity::Resources},
     candidates::Candidate,
     effect::{Effect, NodeWrite, is_tainted},
-    headroom::headroom,
+    headroom::{Spare, headroom},
     policy::Way,
     rotation::{context::PoolContext, state::PoolState, step::Planned},
     view::Missing,
@@ -35,7 +35,8 @@ pub fn plan(context: &PoolContext<'_>, state: &PoolState) -> Result<Taints, Miss
     let are_wanted = state.marking.is_in_use() && !is_at_limits(context, state);
     let next = if are_wanted { next_in_window(context, state) } else { &[] };
     let write = |node: &str, is_due| context.dispensable(Effect::Node(node.into(), NodeWrite::Taint { is_due })).gone_is_fine();
-    let missing = next.iter().filter(|candidate| !has_taint(&candidate.node));
+    let may_add = next.first().is_some_and(|candidate| fits_beside_drains(context, candidate));
+    let missing = next.iter().filter(|candidate| may_add && !has_taint(&candidate.node));
     let stale = tainted.iter().filter(|(claim, _)| !are_wanted || !context.is_due(claim));
     let added = missing.map(|candidate| write(&candidate.node, true));
     let removed = stale.map(|(_, node)| write(node, false));
@@ -57,6 +58,13 @@ fn is_at_limits(context: &PoolContext<'_>, state: &PoolState) -> bool {
     let Some(claim) = next.filter_map(|name| context.claim(name)).next() else { return false };
     let node = Resources::from_raw(&claim.status.capacity).unwrap_or_default();
     !headroom(context.pool, &node, context.size()).is_ok_and(|shortfalls| shortfalls.is_empty())
+}
+
+/// The status of a NodePool shows the room of a node as soon as its drain begins. With new taints then, Karpenter would
+/// launch a node for its Pods, beyond the limits.
+fn fits_beside_drains(context: &PoolContext<'_>, candidate: &Candidate) -> bool {
+    let spare = Spare::of(context.pool, context.claims, context.view.outside.claims);
+    context.claim(&candidate.claim).is_some_and(|claim| spare.holds(claim))
 }
 
 /// The candidates for which the rest of the window has time.

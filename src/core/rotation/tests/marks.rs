@@ -210,6 +210,12 @@ fn a_pool_at_its_limits_gets_one_mark_at_a_time_and_no_taint() {
     assert_eq!(seen, [("a".into(), [0, 1]), ("a".into(), [0, 1]), ("a".into(), [2, 0])]);
 }
 
+#[test]
+fn the_room_of_a_node_that_still_drains_brings_no_taint() {
+    let limited = |cpu: &str| draining(mins(1)).with("b c").limits(json!({"cpu": cpu}), json!({"cpu": "8"}));
+    assert_eq!(["12", "16"].map(|cpu| taints(&limited(cpu))), [[0, 0], [2, 0]]);
+}
+
 /// Case N10.
 #[test]
 fn a_taint_goes_although_the_nodepool_has_lost_its_annotations_and_its_policy() {

@@ -201,6 +201,13 @@ spec:
                     description: Labels that must have exactly these values.
                     type: object
                 type: object
+              pauseWhile:
+                description: |-
+                  A query in PromQL: nothing starts while it has a result, or can't be evaluated, unless nodes would expire.
+                  Passes need --prometheus. Default: none.
+                maxLength: 1024
+                minLength: 1
+                type: string
               prePull:
                 description: 'Reserved: pulling images ahead is not supported.'
                 properties:

@@ -23,6 +23,7 @@ mod load;
 pub mod operator;
 mod plugin;
 pub mod preflight;
+pub mod query;
 mod rehearse;
 mod resource;
 pub mod session;

@@ -13,6 +13,8 @@
 
 pub use noderotation_core::{api, candidates, effect, headroom, pods, policy, rotation, schedule, view};
 
+#[cfg(feature = "cluster")]
+mod address;
 pub mod cli;
 pub mod clock;
 pub mod cluster;

@@ -1,4 +1,4 @@
-//! The one TLS provider of the process, for the API server and the Pushgateway alike.
+//! The one TLS provider of the process, for the API server, the Pushgateway and Prometheus alike.
 
 /// Chooses the provider, unless it is chosen. Without one, rustls panics on its first connection.
 pub fn choose_provider() {

@@ -126,7 +126,7 @@ fn the_core_is_pure_and_exact() {
 /// Modules from the lowest layer to the highest. docs/architecture.md has the same table.
 const LAYERS: [&[&str]; 9] = [
     &["api", "tls"],
-    &["clock", "effect", "headroom", "pods", "policy", "slim"],
+    &["address", "clock", "effect", "headroom", "pods", "policy", "slim"],
     &["schedule", "view"],
     &["candidates"],
     &["rotation"],

@@ -10,6 +10,7 @@ use clap::{
 use super::{ExitCode, exit::fail, plan, reach::ReachArgs, setup::DEFAULT_PLACEHOLDER_IMAGE, typed};
 use crate::{
     api::keys::SURGE_PRIORITY_CLASS,
+    kube::query::Prometheus,
     report::{grouping::Grouping, log::LogFormat, push::Gateway},
     rotation::context::Config,
 };
@@ -70,6 +71,14 @@ pub struct RunArgs {
     #[arg(long = "image-pull-secret", value_name = "NAME", value_delimiter = ',', value_parser = NonEmptyStringValueParser::new(), env = "NODEROTATION_IMAGE_PULL_SECRET")]
     image_pull_secrets: Vec<String>,
 
+    /// The Prometheus that evaluates pauseWhile of policies, such as http://prometheus.monitoring:9090
+    #[arg(long, value_name = "URL", env = "NODEROTATION_PROMETHEUS")]
+    prometheus: Option<String>,
+
+    /// A file with a bearer token for --prometheus
+    #[arg(long, value_name = "FILE", requires = "prometheus", env = "NODEROTATION_PROMETHEUS_TOKEN_FILE")]
+    prometheus_token_file: Option<PathBuf>,
+
     #[command(flatten)]
     reporting: ReportingArgs,
 }
@@ -118,9 +127,11 @@ pub fn run(args: RunArgs) -> ExitCode {
         return plan::dry_run(&args.reach, &args.config());
     }
     let ReportingArgs { pushgateway, grouping, .. } = &args.reporting;
-    match pushgateway.as_ref().map(|address| Gateway::new(&with_variables(address), grouping)).transpose() {
-        Ok(gateway) => execute::execute(&args, gateway.as_ref()),
-        Err(why) => fail(ExitCode::Usage, &why).tell(),
+    let gateway = pushgateway.as_ref().map(|address| Gateway::new(&with_variables(address), grouping)).transpose();
+    let address = args.prometheus.as_deref().map(with_variables);
+    match (gateway, Prometheus::new(address.as_deref(), args.prometheus_token_file.clone())) {
+        (Ok(gateway), Ok(prometheus)) => execute::execute(&args, gateway.as_ref(), prometheus),
+        (Err(why), _) | (_, Err(why)) => fail(ExitCode::Usage, &why).tell(),
     }
 }
 

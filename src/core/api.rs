@@ -13,6 +13,7 @@ pub mod marks;
 pub mod meta;
 pub mod pod;
 pub mod quantity;
+pub mod query;
 pub mod shared;
 pub mod state;
 pub mod time;

@@ -61,6 +61,8 @@ pub struct Settings {
     /// `spec.blackouts` without wrong ones.
     pub blackouts: Vec<Blackout>,
     pub suspend: bool,
+    /// PromQL.
+    pub pause_while: Option<String>,
     pub drift_in_windows: bool,
     pub replace_drifted: bool,
     pub by: Way,
@@ -155,6 +157,7 @@ impl Default for Settings {
             windows: Vec::new(),
             blackouts: Vec::new(),
             suspend: false,
+            pause_while: None,
             drift_in_windows: false,
             replace_drifted: false,
             by: Way::Placeholder,

@@ -13,6 +13,7 @@ mod karpenter;
 mod losses;
 pub mod notice;
 mod observe;
+mod pause;
 pub mod placeholder;
 mod plan;
 pub mod pressure;

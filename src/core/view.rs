@@ -14,6 +14,7 @@ use crate::{
     api::{
         karpenter::{Node, NodeClaim, NodePool},
         pod::Pod,
+        query::QueryResult,
         shared::Shared,
     },
     effect::{ClaimWrite, Effect, Fresh, Kind, Target},
@@ -87,6 +88,8 @@ pub enum Need {
     EventsAbout(String),
     /// Karpenter's Events about NodeClaims with this reason.
     ClaimEvents(&'static str),
+    /// The result of a query to Prometheus.
+    Query(String),
     /// Whether the API server would agree to a write, asked by server-side dry run.
     Rehearsal(Rehearsal),
 }
@@ -102,6 +105,7 @@ impl fmt::Display for Need {
             Self::Volume(namespace, claim) => write!(formatter, "the volume of PersistentVolumeClaim {namespace}/{claim}"),
             Self::EventsAbout(pod) => write!(formatter, "the Events about Pod {pod}"),
             Self::ClaimEvents(reason) => write!(formatter, "the Events {reason}"),
+            Self::Query(_) => write!(formatter, "the result of pauseWhile"),
             Self::Rehearsal(write) => write!(formatter, "the rehearsal of {}", write.0),
         }
     }
@@ -194,6 +198,8 @@ pub struct Facts {
     pub events: BTreeMap<String, BTreeMap<String, PodEvent>>,
     /// By reason: the newest message about each NodeClaim, by UID.
     pub claim_events: BTreeMap<&'static str, BTreeMap<String, String>>,
+    /// By query. A failure is a result, too.
+    pub queries: BTreeMap<String, QueryResult>,
     pub rehearsals: BTreeMap<Rehearsal, Answer>,
     /// Needs without an answer, with the reason. The node or the pool that has one can't be judged.
     pub failed: BTreeMap<Need, Unread>,
@@ -240,6 +246,10 @@ impl View {
 
     pub fn claim_events(&self, reason: &'static str) -> Result<&BTreeMap<String, String>, Missing> {
         self.facts.claim_events.get(reason).ok_or_else(|| Missing::one(Need::ClaimEvents(reason)))
+    }
+
+    pub fn query(&self, query: &str) -> Result<&QueryResult, Missing> {
+        self.facts.queries.get(query).ok_or_else(|| Missing::one(Need::Query(query.into())))
     }
 
     /// The first of these facts that will not come. If all may still come, they stay missing.

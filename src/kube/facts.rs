@@ -118,6 +118,8 @@ async fn answer(api: &Api, pass: &str, need: &Need, view: &View) -> Result<Store
                 drop(facts.claim_events.insert(reason, said.into_iter().flatten().map(|(_, uid, note)| (uid, note)).collect()))
             })
         }
+        // The session asks Prometheus.
+        Need::Query(_) => Box::new(|_| ()),
         Need::EventsAbout(pod) => {
             let uid = view.placeholders.get(&pod).map(|pod| format!(",regarding.uid={}", pod.metadata.uid)).unwrap_or_default();
             let list = List::of("Event", events(&api.terms.namespace)).where_field(format!("regarding.kind=Pod,regarding.name={pod}{uid}"));

@@ -2,13 +2,14 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
+use futures::future::join_all;
 use kube::{api::Patch, core::Request as Resource};
 use rand::{RngCore, TryRngCore, rngs::OsRng};
 use serde_json::{Value, json};
-use tokio::sync::OnceCell;
+use tokio::{sync::OnceCell, time::Instant};
 
 use super::{
-    call::{Api, after},
+    call::{Api, CallError, after},
     clock::Clock,
     events::Teller,
     execute::perform,
@@ -19,10 +20,11 @@ use super::{
     },
     load,
     preflight::preflight,
+    query::{self, Prometheus},
     resource::{POLICIES, patch_params},
 };
 use crate::{
-    api::{keys::FREEZES_SEEN, time::Time},
+    api::{keys::FREEZES_SEEN, query::QueryResult, time::Time},
     cluster::{Cluster, Failure},
     effect::{Effect, Outcome},
     rotation::notice::Notice,
@@ -42,6 +44,8 @@ pub struct Session {
     /// The id that signs this pass's writes.
     pub pass: String,
     teller: Teller,
+    /// `None` for commands of people. They get the results of the last pass.
+    prometheus: Option<Prometheus>,
 }
 
 impl Session {
@@ -63,7 +67,32 @@ impl Session {
             terms.deadline = LONGEST_PASS;
         }
         let (lease, pass) = (Lease::untaken(), format!("{:016x}", OsRng.unwrap_err().next_u64()));
-        Self { api: Api::new(client, terms), teller: Teller::new(&lease.identity, &pass), lease, found: OnceCell::new(), pass }
+        Self {
+            api: Api::new(client, terms),
+            teller: Teller::new(&lease.identity, &pass),
+            lease,
+            found: OnceCell::new(),
+            pass,
+            prometheus: None,
+        }
+    }
+
+    /// The same session, which evaluates queries itself.
+    pub fn asking(self, prometheus: Prometheus) -> Self {
+        Self { prometheus: Some(prometheus), ..self }
+    }
+
+    async fn query(&self, query: &str) -> QueryResult {
+        let Some(prometheus) = &self.prometheus else {
+            let last = self.lease().await.ok().flatten().and_then(|record| record.last);
+            return last.and_then(|mut last| last.pause_while.remove(query)).unwrap_or(QueryResult::NotAsked);
+        };
+        // Other pools must keep time for their writes.
+        let limit = query::TIMEOUT.min(self.api.deadline.saturating_duration_since(Instant::now()) / 4);
+        tokio::select! {
+            result = prometheus.ask(query, limit) => result,
+            () = self.api.terms.stop.wait() => QueryResult::Failed { why: CallError::Interrupted.to_string() },
+        }
     }
 
     /// Takes the Lease, so that writes are allowed. Waits as [`Lease::take`] does while another process holds it; `Some`:
@@ -136,7 +165,10 @@ impl Cluster for Session {
     }
 
     async fn read(&self, view: &mut View, needs: &BTreeSet<Need>) {
-        facts::read(&self.api, &self.pass, view, needs).await;
+        let queries = needs.iter().filter_map(|need| if let Need::Query(query) = need { Some(query) } else { None });
+        let results = join_all(queries.map(async |query| (query.clone(), self.query(query).await)));
+        let (results, ()) = futures::join!(results, facts::read(&self.api, &self.pass, view, needs));
+        view.facts.queries.extend(results);
     }
 
     async fn apply(&self, effect: &Effect) -> Result<Outcome, Failure> {

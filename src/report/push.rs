@@ -9,13 +9,13 @@ use std::{
 };
 
 use prometheus::TEXT_FORMAT;
-use reqwest::{Client, Method, Response, StatusCode, Url, header::CONTENT_TYPE, redirect::Policy};
+use reqwest::{Client, Method, Response, StatusCode, header::CONTENT_TYPE, redirect::Policy};
 
 use super::{
     grouping::{self, Grouping},
     metrics::Extent,
 };
-use crate::{api::keys::PROGRAM, tls};
+use crate::{address::Address, api::keys::PROGRAM, tls};
 
 /// How long a push may take.
 pub const TIMEOUT: Duration = Duration::from_secs(5);
@@ -27,7 +27,7 @@ const REDIRECTS: usize = 3;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Gateway {
-    group: Url,
+    group: Address,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -43,47 +43,27 @@ pub enum Error {
 impl Gateway {
     /// The group with these labels on the gateway at this address, which may have a path and credentials.
     pub fn new(address: &str, labels: &[Grouping]) -> Result<Self, String> {
-        let labels = grouping::path(labels)?;
-        // The part before an @ may be a password: errors leave it out.
-        let shown = address.rsplit_once('@').map_or(address, |(_, rest)| rest);
-        let wrong = |why: &str| format!("{shown:?} is not the address of a Pushgateway, such as http://pushgateway.monitoring:9091: {why}");
-        let mut group = Url::parse(address).map_err(|error| wrong(&error.to_string()))?;
-        if !matches!(group.scheme(), "http" | "https") {
-            return Err(wrong("it must begin with http:// or https://"));
-        }
-        if group.query().is_some() || group.fragment().is_some() {
-            return Err(wrong("it must end before any ? or #"));
-        }
-        group.set_path(&format!("{}/metrics/job/{PROGRAM}{labels}", group.path().trim_end_matches('/')));
+        let path = format!("/metrics/job/{PROGRAM}{}", grouping::path(labels)?);
+        let group = Address::new(address, &path, "a Pushgateway, such as http://pushgateway.monitoring:9091")?;
         Ok(Self { group })
     }
 
     /// Pushes the metrics. After a complete pass they replace the group, otherwise they update it.
     pub async fn push(&self, extent: Extent, text: String) -> Result<(), Error> {
         let method = if extent == Extent::Complete { Method::PUT } else { Method::POST };
-        let has_credentials = !self.group.username().is_empty() || self.group.password().is_some();
-        if has_credentials && self.group.scheme() == "http" && !tls::is_loopback(self.group.host_str().unwrap_or_default()) {
-            tracing::warn!("user and password for {} travel unencrypted: use https://", self.shown());
+        if self.group.has_credentials() && self.group.is_unencrypted() {
+            tracing::warn!("user and password for {} travel unencrypted: use https://", self.group);
         }
-        let failed = |source: reqwest::Error| Error::Send { group: self.shown(), source: source.without_url() };
+        let failed = |source: reqwest::Error| Error::Send { group: self.group.to_string(), source: source.without_url() };
         tls::choose_provider();
         let client = Client::builder().timeout(TIMEOUT).connect_timeout(TIMEOUT).redirect(redirects()).build().map_err(failed)?;
-        let request = client.request(method, self.group.clone()).header(CONTENT_TYPE, TEXT_FORMAT).body(text);
+        let request = client.request(method, self.group.url()).header(CONTENT_TYPE, TEXT_FORMAT).body(text);
         let response = request.send().await.map_err(failed)?;
         let status = response.status();
         if status.is_success() {
             return Ok(());
         }
-        Err(Error::Refused { group: self.shown(), status, words: beginning(response).await })
-    }
-
-    /// The group's address without user and password.
-    fn shown(&self) -> String {
-        let mut group = self.group.clone();
-        // Both succeed on every http address.
-        let _ = group.set_username("");
-        let _ = group.set_password(None);
-        group.into()
+        Err(Error::Refused { group: self.group.to_string(), status, words: beginning(response).await })
     }
 }
 

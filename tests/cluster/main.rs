@@ -34,6 +34,7 @@ mod metrics;
 #[path = "../world/operator.rs"]
 mod operator;
 mod passes;
+mod pause;
 mod placeholder;
 mod placement;
 mod policy;

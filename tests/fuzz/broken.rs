@@ -168,6 +168,7 @@ const FIELDS: &[&str] = &[
     "/spec/overhead",
     "/spec/resources",
     "/spec/suspend",
+    "/spec/pauseWhile",
     "/spec/blackouts",
     "/spec/ageThreshold",
     "/spec/minRotationChances",

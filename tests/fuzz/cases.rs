@@ -17,6 +17,7 @@ use rand::{Rng, SeedableRng, rngs::StdRng};
 use serde_json::{Value, json};
 
 use super::{
+    query::Prometheus,
     resource::{NODECLAIMS, collection},
     session::{Session, Terms},
     tests::{server, terms},
@@ -144,7 +145,9 @@ async fn case(seed: u64) -> Seen {
 /// Applies every planned effect by itself, and then runs the pass.
 async fn one_pass(fake: &ApiServer, config: &Config, seen: &mut Seen) {
     let terms = Terms { namespace: config.placeholder.namespace.clone(), ..terms() };
-    let Ok(mut session) = Session::open(fake.client(), terms).await else { return };
+    let Ok(session) = Session::open(fake.client(), terms).await else { return };
+    // Without an address, every query fails.
+    let mut session = session.asking(Prometheus::default());
     if let Ok(pass::Look { decision, .. }) = pass::look(&session, config).await {
         let steps = decision.steps.values().flat_map(|step| step.writes());
         decision.sweep.iter().chain(steps).for_each(|planned| alone(fake, planned, &session.pass, seen));

@@ -100,6 +100,7 @@ fn wishes(random: &mut StdRng, spec: &mut Value) {
     let wishes = [
         ("ageThreshold", json!("100h")),
         ("suspend", json!(true)),
+        ("pauseWhile", json!("ALERTS")),
         ("minRotationChances", json!(3)),
         ("blackouts", json!([{"timezone": "Asia/Tokyo", "from": "2026-12-03", "to": "2026-12-20", "reason": "year's end"}])),
         (

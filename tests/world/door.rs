@@ -278,7 +278,7 @@ impl Cluster for Door {
                 Need::BudgetsIn(namespace) => {
                     drop(facts.budgets.insert(namespace.clone(), pools().flat_map(|pool| pool.budgets(namespace)).collect()))
                 }
-                Need::Volume(..) | Need::ClaimEvents(_) => pools().for_each(|pool| pool.answer(need, facts)),
+                Need::Volume(..) | Need::ClaimEvents(_) | Need::Query(_) => pools().for_each(|pool| pool.answer(need, facts)),
                 Need::PodsOn(node) if node == NO_NODE => drop(facts.pods_on.insert(node.clone(), Default::default())),
                 Need::NodesOfPool(name) | Need::UnreadyNodes(name) | Need::Node(name) | Need::PodsOn(name) | Need::EventsAbout(name) => {
                     // Any pool can say that an object doesn't exist.

@@ -90,6 +90,7 @@ pub fn judge(input: Input, terms: &Terms) -> Verdict {
     }
     told.extend(flaws);
     told.extend(twice(&policies));
+    told.extend(policies.iter().filter_map(unevaluated));
     let valid = policies.iter().filter(|judged| judged.policy.is_valid());
     let mut judged: Vec<OnPool> = valid.map(|judged| alone(judged, terms, &mut told)).collect();
     judged.retain(|_| terms.pool.is_some());
@@ -107,6 +108,12 @@ fn twice(policies: &[Judged]) -> impl Iterator<Item = Diagnostic> + '_ {
         let message = format!("{at} has a policy of this name already: this one would replace it");
         Some(Diagnostic::error("DuplicateName", &judged.object, "metadata.name", &message))
     })
+}
+
+fn unevaluated(judged: &Judged) -> Option<Diagnostic> {
+    judged.policy.settings.pause_while.as_ref()?;
+    let message = "check doesn't evaluate the query: try it in Prometheus, and give passes --prometheus";
+    Some(Diagnostic::new(Severity::Note, "QueryNotEvaluated", &judged.object, "spec.pauseWhile", message))
 }
 
 impl OnPool {

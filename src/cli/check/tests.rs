@@ -122,6 +122,7 @@ fn only_times_at_which_something_may_start_are_told() {
         with("  suspend: true\n"),
         "nights: suspended: nothing starts until spec.suspend is false\n\n1 policy, 0 errors, 0 warnings\n"
     );
+    assert!(with("  pauseWhile: ALERTS\n").contains("check doesn't evaluate the query"));
     assert!(!with("status: {}\nkinds: RotationPolicy\n").contains("  next "), "the API server would refuse it");
 }
 

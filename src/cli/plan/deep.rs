@@ -70,6 +70,9 @@ fn one(pool: &Pool, screen: Screen, reader: Reader) -> String {
     for gate in &pool.gates {
         field("Gate", &format!("{}: {}", screen.paint(&gate.code.to_string(), Tone::Doubtful), gate.detail));
     }
+    if let Some(result) = &pool.pause_while {
+        field("Last pass", &format!("pauseWhile {result}"));
+    }
     for blackout in &pool.blackouts {
         let [from, until] = [blackout.start, blackout.end].map(|time| reader.here(time));
         let reason = if blackout.reason.is_empty() { String::new() } else { format!(": {}", blackout.reason) };

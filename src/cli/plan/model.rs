@@ -9,6 +9,7 @@ use super::forecast::{Forecast, forecast};
 use crate::{
     api::{
         quantity::{Quantity, Resources},
+        query::QueryResult,
         shared::Shared,
         state,
         time::{Time, duration},
@@ -56,6 +57,9 @@ pub struct Pool {
     /// Blackouts that are not over.
     pub blackouts: Vec<Closure>,
     pub gates: Vec<Gate>,
+    /// As the last pass saw it, if the policy has a query.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub pause_while: Option<QueryResult>,
     pub census: BTreeMap<String, usize>,
     /// NodeClaims that are due, also if something keeps them from a start.
     pub due: usize,
@@ -160,6 +164,7 @@ impl Pool {
     fn of(view: &View, step: &Step, now: Time, config: &Config) -> Self {
         let seen = &*step.assessment;
         let policy = seen.policy.as_ref().and_then(|policy| view.policies.get(policy));
+        let query = policy.and_then(|policy| policy.settings.pause_while.as_ref());
         let bucket = |bucket| seen.census.get(&bucket).copied().unwrap_or(0);
         Self {
             name: seen.pool.clone(),
@@ -169,6 +174,7 @@ impl Pool {
             derivation: seen.derivation.map(|derivation| Derived { derivation, nodes: seen.census.values().sum() }),
             blackouts: policy.map(|policy| blackouts(policy, now)).unwrap_or_default(),
             gates: seen.gates.clone(),
+            pause_while: query.map(|query| view.query(query).cloned().unwrap_or(QueryResult::NotAsked)),
             census: seen.census.iter().map(|(bucket, count)| (bucket.to_string(), *count)).collect(),
             due: [Bucket::Eligible, Bucket::InBackoff, Bucket::Held, Bucket::Unwritable].map(bucket).iter().sum(),
             candidates: seen.candidates.iter().map(|candidate| Due::of(candidate, now)).collect(),

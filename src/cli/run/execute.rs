@@ -23,6 +23,7 @@ use crate::{
         call::chain,
         clock::Clock,
         lease::{LastPass, Record, freezes::Seen},
+        query::Prometheus,
         session::{Session, Terms},
         stop::Stop,
     },
@@ -35,10 +36,10 @@ use crate::{
     rotation::step::Step,
 };
 
-pub fn execute(args: &RunArgs, gateway: Option<&Gateway>) -> ExitCode {
+pub fn execute(args: &RunArgs, gateway: Option<&Gateway>, prometheus: Prometheus) -> ExitCode {
     start(args.reporting.log_format, log::DEFAULT_FILTER, async |stop, clock| {
         let began = Instant::now();
-        let Some(ended) = work(args, stop, clock).await else { return stop.requested().map_or(ExitCode::Done, ExitCode::from) };
+        let Some(ended) = work(args, prometheus, stop, clock).await else { return stop.requested().map_or(ExitCode::Done, ExitCode::from) };
         let ended = ended.after(stop);
         let finished = clock.get().map_or_else(|| Clock::local().now(), |clock| clock.now());
         report(args, gateway, &ended, finished, began.elapsed()).await;
@@ -106,7 +107,7 @@ impl Ended {
 }
 
 /// `None` if there is nothing to report: another run holds the Lease, or a signal came first.
-async fn work(args: &RunArgs, stop: &Stop, clock: &LogClock) -> Option<Ended> {
+async fn work(args: &RunArgs, prometheus: Prometheus, stop: &Stop, clock: &LogClock) -> Option<Ended> {
     let connected = tokio::select! {
         connected = args.reach.connect() => connected,
         () = stop.wait() => return None,
@@ -119,7 +120,7 @@ async fn work(args: &RunArgs, stop: &Stop, clock: &LogClock) -> Option<Ended> {
         }
     };
     let terms = args.reach.terms(args.deadline, stop);
-    let mut session = Session::begin(client.clone(), terms.clone());
+    let mut session = Session::begin(client.clone(), terms.clone()).asking(prometheus);
     // Nothing else sets it.
     let _ = clock.set(session.clock());
     let failure = match session.take_lease(args.wait_for_lease.unwrap_or_default()).await {
@@ -150,13 +151,14 @@ async fn with_lease(args: &RunArgs, session: Session, stop: &Stop, server: &Uri)
     if let Ok(look) = &look {
         watch_freezes(&session, &freezes_seen, look).await;
     }
+    let queries = look.as_ref().map(|look| look.view.facts.queries.clone()).unwrap_or_default();
     let ended = match look {
         Err(failure @ Failure::Preflight(_)) => Ended::unready(&failure, server),
         look => Ended::of(pass::pass_over(&session, args.concurrency.get(), look).await),
     };
     let mut ended = ended.after(stop);
     let events_refused = session.events_refused(before.is_some_and(|before| before.events_refused.is_some())).await;
-    let last = LastPass { events_refused, late, ..ended.last(session.now()) };
+    let last = LastPass { events_refused, late, ..ended.last(session.now()).with_queries(queries) };
     if last.events_refused.is_some() {
         ended.report.errors.insert(Stage::Events, 1);
     }

@@ -48,6 +48,8 @@ pub fn scenario(args: &SimulateArgs, mut found: Found) -> Result<Scenario, Strin
     let policies = policies(args, found.policies, is_read, &mut assumed)?;
     let suspended = policies.values().filter(|policy| policy.settings.suspend);
     assumed.extend(suspended.map(|policy| format!("the policy {} is suspended: nothing starts under it", policy.name)));
+    let pausing = policies.values().filter(|policy| policy.settings.pause_while.is_some());
+    assumed.extend(pausing.map(|policy| format!("pauseWhile of the policy {} is not evaluated: it never has a result", policy.name)));
     let marking = policies.values().filter(|policy| policy.settings.by == Way::Karpenter);
     assumed.extend(
         marking

@@ -159,6 +159,8 @@ fn a_pool_that_no_policy_selects_is_told_and_fares_as_without() {
     assert_eq!(with.pools[0].policy.as_deref(), Some("windows"));
     let suspended = of_yaml(&FLEET.replace("  nodePoolSelector", "  suspend: true\n  nodePoolSelector"), "").unwrap();
     assert_eq!(suspended.assumed[1], "the policy other is suspended: nothing starts under it");
+    let pausing = of_yaml(&FLEET.replace("  nodePoolSelector", "  pauseWhile: ALERTS\n  nodePoolSelector"), "").unwrap();
+    assert_eq!(pausing.assumed[1], "pauseWhile of the policy other is not evaluated: it never has a result");
     // On 2 December, and its replacement a week later.
     assert_eq!(with.pools[0].outcomes.success, 2);
 }

@@ -30,6 +30,9 @@ use crate::{
 const MISSED: i32 = 3;
 const NOTED: &[Reason] = &[
     Reason::RestartPending,
+    Reason::PausedByQuery,
+    Reason::QueryFailed,
+    Reason::PauseOverridden,
     Reason::MarkIgnored,
     Reason::DisruptionBlocked,
     Reason::DriftNotHeld,
@@ -49,7 +52,7 @@ pub struct Status {
     pub failed: Vec<Failed>,
     /// NodeClaims that are due, and whose nodes can't be drained now.
     pub held: Vec<Held>,
-    /// Restarts, and trouble with marks or drift.
+    /// Restarts, pauses, and trouble with marks or drift.
     pub notes: Vec<Note>,
     /// Freezes that hold, and those that were removed before their time.
     pub freezes: Vec<Frozen>,

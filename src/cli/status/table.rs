@@ -4,6 +4,7 @@ use std::{collections::BTreeMap, fmt::Write};
 
 use super::model::{Failed, Flight, OfPool, Status};
 use crate::{
+    api::query::QueryResult,
     api::{
         state::State,
         time::{Time, parse_annotation, to_annotation},
@@ -157,7 +158,11 @@ fn passes(status: &Status, screen: Screen) -> String {
         (_, Some(ended)) if passes.holder.is_none() => sentences.push(format!("The last one ended {ended}.")),
         _ => {}
     }
-    if let Some(LastPass { events_refused, late, .. }) = &passes.last {
+    if let Some(LastPass { events_refused, late, pause_while, .. }) = &passes.last {
+        // Other results are among the notes of their pools.
+        if !pause_while.is_empty() && pause_while.values().all(|result| *result == QueryResult::Empty) {
+            sentences.push("It saw no result of pauseWhile.".into());
+        }
         sentences.extend(events_refused.iter().map(|why| screen.paint(&format!("Passes can't write Events: {why}."), Tone::Bad)));
         sentences.extend(late.iter().map(|late| screen.paint(&format!("{late}."), Tone::Doubtful)));
     }

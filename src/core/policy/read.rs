@@ -85,6 +85,9 @@ fn spec(spec: &mut impl Fields, chosen: &mut Option<LabelSelector>, settings: &m
         blackout,
     );
     spec.set(&mut settings.suspend, "suspend", "Whether every start is stopped; a rotation in flight goes on. Default: false.", &BOOLEAN);
+    let help = "A query in PromQL: nothing starts while it has a result, or can't be evaluated, unless nodes would expire.\n\
+                Passes need --prometheus. Default: none.";
+    settings.pause_while = spec.value("pauseWhile", help, &kinds::QUERY);
     let help = "Whether Karpenter may replace drifted nodes only while a rotation may start. Default: false.";
     spec.set(&mut settings.drift_in_windows, "driftInWindows", help, &BOOLEAN);
     let help = "Whether a drifted node is due, and goes by placeholder. The NodePool needs a budget that forbids drift. Default: false.";

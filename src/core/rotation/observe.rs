@@ -4,6 +4,7 @@ use super::{
     context::PoolContext,
     drift, gates,
     karpenter::{limits, phase},
+    pause,
     placeholder::flight,
     state::PoolState,
 };
@@ -36,11 +37,14 @@ pub fn observe(context: &PoolContext<'_>) -> Result<PoolState, Missing> {
         gates.insert(gates.partition_point(|other| other.code < gate.code), gate);
     }
     gates.extend(phase::failure_pause(context, &transitions));
+    let pause = pause::observe(context, &gates, &marks, &derivation)?;
+    gates.extend(pause.gate);
     Ok(PoolState {
         marking: limits::marking(context, &gates, &marks, &drift_watch, &derivation)?,
         derivation: Some(derivation),
         findings,
         gates,
+        pause_event: pause.event,
         window: context.schedule.open_at(context.now),
         next_window: context.schedule.next_start(context.now),
         next_change: census.next_change,

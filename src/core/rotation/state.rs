@@ -1,6 +1,9 @@
 //! The state of a pool, with the rotations of both ways. `observe` builds it once, and the later stages only read it.
 
-use super::step::{Awaited, Gate, InFlight, Upkeep, Wait};
+use super::{
+    notice::Notice,
+    step::{Awaited, Gate, InFlight, Upkeep, Wait},
+};
 use crate::{
     api::{
         marks::{Mark, Marks},
@@ -18,6 +21,7 @@ pub struct PoolState {
     pub findings: Vec<Shared<Finding>>,
     /// The closed ones.
     pub gates: Vec<Gate>,
+    pub pause_event: Option<Notice>,
     /// The occurrence that is open now.
     pub window: Option<Occurrence>,
     pub next_window: Option<Time>,

@@ -24,6 +24,7 @@ mod guards;
 mod held;
 mod judge;
 mod marks;
+mod pause;
 mod pending;
 mod phases;
 mod rehearsal;

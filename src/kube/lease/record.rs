@@ -1,6 +1,6 @@
 //! A Lease as it is stored, and whether it is free by the server's clock.
 
-use std::{fmt, time::Duration};
+use std::{collections::BTreeMap, fmt, time::Duration};
 
 use chrono::TimeDelta;
 use serde::{Deserialize, Serialize};
@@ -9,6 +9,7 @@ use serde_json::Value;
 use super::freezes::Seen;
 use crate::api::{
     keys::{FREEZE, FREEZES_SEEN, LAST_PASS},
+    query::QueryResult,
     time::{Time, later, parse_annotation, to_annotation},
 };
 
@@ -77,7 +78,7 @@ impl Record {
     }
 }
 
-/// Pools that are named at most.
+/// Pools, and queries, that are named at most.
 const NAMED: usize = 20;
 /// Characters of a reason that are kept.
 const WORDS: usize = 300;
@@ -100,6 +101,9 @@ pub struct LastPass {
     /// Set if the pass came much later than `--cadence` says.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub late: Option<String>,
+    /// The results of the queries that it asked.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub pause_while: BTreeMap<String, QueryResult>,
 }
 
 impl LastPass {
@@ -112,6 +116,13 @@ impl LastPass {
             why: why.chars().take(WORDS).collect(),
             ..Self::default()
         }
+    }
+
+    /// Results that close a gate come first, if there are too many.
+    pub fn with_queries(self, results: BTreeMap<String, QueryResult>) -> Self {
+        let mut results = Vec::from_iter(results);
+        results.sort_by_key(|(_, result)| *result == QueryResult::Empty);
+        Self { pause_while: results.into_iter().take(NAMED).collect(), ..self }
     }
 }
 

@@ -55,9 +55,9 @@ pub const METRICS: &[Metric] = &[
     }),
     gauge(
         "noderotation_needs_repair",
-        "1 while an invalid policy, a NodePool that is not Ready or a stranded Pod stops every start.",
+        "1 while an invalid policy, a NodePool that is not Ready, a stranded Pod or a failed pauseWhile stops every start.",
         |pool| {
-            let broken = [GateCode::InvalidPolicy, GateCode::PoolNotReady, GateCode::PodStranded];
+            let broken = [GateCode::InvalidPolicy, GateCode::PoolNotReady, GateCode::PodStranded, GateCode::QueryFailed];
             flag(pool.gates.iter().any(|gate| broken.contains(&gate.code)))
         },
     ),

@@ -7,7 +7,7 @@ use super::*;
 
 fn group(address: &str, labels: &[&str]) -> Result<String, String> {
     let labels: Vec<Grouping> = labels.iter().map(|label| label.parse().unwrap()).collect();
-    Gateway::new(address, &labels).map(|gateway| gateway.group.into())
+    Gateway::new(address, &labels).map(|gateway| gateway.group.to_string())
 }
 
 #[test]

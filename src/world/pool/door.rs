@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::PoolWorld;
 use crate::{
-    api::{events::Reason, karpenter::NodeClaim, shared::Shared, time::Time},
+    api::{events::Reason, karpenter::NodeClaim, query::QueryResult, shared::Shared, time::Time},
     cluster::{Cluster, Failure},
     effect::{ClaimWrite, Effect, Fresh, Kind, Outcome, Patch, Target, Verdict, apply},
     pods::volume_claims,
@@ -147,6 +147,7 @@ impl PoolWorld {
                 facts.events.insert(pod.clone(), said.into_iter().collect());
             }
             Need::ClaimEvents(reason) => facts.claim_events.entry(reason).or_default().extend(self.claim_events(reason)),
+            Need::Query(query) => drop(facts.queries.insert(query.clone(), QueryResult::Empty)),
             Need::Rehearsal(rehearsal) => {
                 facts.rehearsals.insert(rehearsal.clone(), Answer::Agreed { after: None });
             }

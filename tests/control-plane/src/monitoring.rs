@@ -55,8 +55,37 @@ impl Prometheus {
              scrape_configs: [{scrape}]\n",
             alertmanager.0.port
         );
+        Self::configured(&configuration, rules).await
+    }
+
+    /// One that only evaluates rules.
+    pub async fn alone(rules: &str) -> Result<Self, Error> {
+        Self::configured("global: {evaluation_interval: 1s}\nrule_files: [rules.yaml]\n", rules).await
+    }
+
+    async fn configured(configuration: &str, rules: &str) -> Result<Self, Error> {
         let arguments = &["--config.file=config.yaml", "--storage.tsdb.path=data", "--rules.alert.resend-delay=1s"];
-        Server::start("prometheus", arguments, &[("config.yaml", &configuration), ("rules.yaml", rules)]).await.map(Self)
+        Server::start("prometheus", arguments, &[("config.yaml", configuration), ("rules.yaml", rules)]).await.map(Self)
+    }
+
+    /// Its address, without a path.
+    pub fn url(&self) -> String {
+        format!("http://127.0.0.1:{}", self.0.port)
+    }
+
+    /// Suspends its process. Connections are still accepted, but get no answer.
+    pub fn stall(&self) -> Result<(), Error> {
+        self.0.process.as_ref().map_or(Ok(()), Process::suspend)
+    }
+
+    pub fn stop(&mut self) {
+        self.0.process = None;
+    }
+
+    /// Starts it again at the same address.
+    pub async fn restart(&mut self) -> Result<(), Error> {
+        self.stop();
+        self.0.run().await
     }
 
     /// The current value of an expression: the elements of its vector.

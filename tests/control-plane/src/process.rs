@@ -69,6 +69,12 @@ impl Process {
         let _already_gone = self.child.kill();
     }
 
+    /// Sends SIGSTOP. The shell's `kill` needs no further package.
+    pub(crate) fn suspend(&self) -> Result<(), Error> {
+        let status = Command::new("sh").args(["-c", &format!("kill -STOP {}", self.id())]).status()?;
+        if status.success() { Ok(()) } else { Err(Error(format!("{} can't be suspended: {status}", self.program))) }
+    }
+
     /// The end of the log.
     pub(crate) fn log_tail(&self) -> String {
         let log = std::fs::read(&self.log).unwrap_or_default();

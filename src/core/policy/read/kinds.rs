@@ -130,6 +130,13 @@ pub const REASON: Kind<String> = Kind {
     read: |value| value.as_str().filter(|text| text.chars().count() <= 256).map(|text| one_line(text).into_owned()),
     rule: None,
 };
+/// Only Prometheus can judge the syntax.
+pub const QUERY: Kind<String> = Kind {
+    schema: r#"{"type": "string", "minLength": 1, "maxLength": 1024}"#,
+    message: "must be a query in PromQL of 1 to 1024 characters, such as ALERTS{severity=\"critical\",alertstate=\"firing\"}",
+    read: |value| value.as_str().filter(|text| (1..=1024).contains(&text.chars().count())).map(str::to_owned),
+    rule: None,
+};
 
 pub const LABEL_KEY: Kind<String> = Kind {
     schema: r#"{"type": "string", "minLength": 1, "maxLength": 317, "pattern": "^([A-Za-z0-9]([A-Za-z0-9.-]{0,251}[A-Za-z0-9])?/)?[A-Za-z0-9]([A-Za-z0-9_.-]{0,61}[A-Za-z0-9])?$"}"#,

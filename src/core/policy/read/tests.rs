@@ -80,6 +80,7 @@ spec:
     - {timezone: Europe/Berlin, from: 2026-12-19, to: "2027-01-04", reason: year-end freeze}
     - {timezone: UTC, from: "2028-02-29", to: "2028-02-29"}
   suspend: true
+  pauseWhile: ALERTS
   prePull: {enabled: false}
 status: {matchedNodePools: 2}
 "#;
@@ -113,6 +114,7 @@ fn the_policy_of_the_seeds_is_read_whole() {
                 blackout(Zone::UTC, "2028-02-29", "2028-02-29", ""),
             ],
             suspend: true,
+            pause_while: Some("ALERTS".into()),
             ready_timeout: span("20m"),
             cooldown_after: span("0s"),
             failure_pause: span("1h30m"),
@@ -159,7 +161,7 @@ fn a_wrong_field_is_named_and_the_others_are_read() {
         "prePull": {"enabled": true},
         "pause": true,
     }));
-    let fields = "nodePoolSelector, ageThreshold, minRotationChances, maintenanceWindows, blackouts, suspend, driftInWindows, replaceDrifted, surge, prePull";
+    let fields = "nodePoolSelector, ageThreshold, minRotationChances, maintenanceWindows, blackouts, suspend, pauseWhile, driftInWindows, replaceDrifted, surge, prePull";
     let surge = "maxUnavailable, readyTimeout, cooldownAfter, failurePause, retryBackoff, provisioningEstimate, drainEstimate, drainTimeout, \
                  matchNodeRequirements, wholeNodeReservation, forcefulFallback, by, atOnce";
     let hostname = "kubernetes.io/hostname names the very node that is to be replaced: leave it out";

@@ -39,6 +39,7 @@ pub fn of_pool(context: &PoolContext<'_>, state: &PoolState) -> Vec<Notice> {
         );
         events.push(context.notice(Reason::FreezeUnreadable, message));
     }
+    events.extend(state.pause_event.clone());
     events.extend(unreadable::notices(context));
     let short = context.census.iter().flat_map(|census| &census.short_lead);
     events.extend(short.filter_map(|name| short_lead(context, context.claim(name)?)));

@@ -33,6 +33,8 @@ pub enum GateCode {
     Cooldown,
     FailurePause,
     Staggered,
+    Paused,
+    QueryFailed,
     /// This one and the next are found by a try to start.
     Refused,
     Headroom,
@@ -68,11 +70,11 @@ impl Gate {
         use GateCode::*;
         match self.code {
             StillDraining | MaxInFlight | Cooldown | Staggered => Stops::Starts,
-            NoLaunches => Stops::AllForNow,
+            NoLaunches | Paused => Stops::AllForNow,
             StaticPool => Stops::AllButDrift,
             Conflict | InvalidPolicy | Finding | Suspended | Deleting | PoolNotReady => Stops::All,
             WindowClosed | Blackout | Frozen | FailurePause => Stops::All,
-            Refused | Headroom | PodStranded => Stops::All,
+            QueryFailed | Refused | Headroom | PodStranded => Stops::All,
         }
     }
 

@@ -97,7 +97,7 @@ fn asks(need: &Need) -> String {
         Need::PodsOn(node) => format!("pods on {node}"),
         Need::BudgetsIn(namespace) => format!("budgets in {namespace}"),
         Need::Volume(_, claim) => format!("volume of {claim}"),
-        Need::ClaimEvents(_) => need.to_string(),
+        Need::ClaimEvents(_) | Need::Query(_) => need.to_string(),
         Need::EventsAbout(pod) => format!("events about {pod}"),
         Need::Rehearsal(rehearsal) => format!("rehearsal: {}", words(&rehearsal.0)),
     }

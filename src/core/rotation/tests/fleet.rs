@@ -11,6 +11,7 @@ use crate::{
         karpenter::Node,
         keys,
         quantity::{Quantity, Resources},
+        query::QueryResult,
         shared::Shared,
         time::{Time, later, parse_annotation, to_annotation},
     },
@@ -171,6 +172,8 @@ pub struct Fleet {
     /// The messages of Karpenter's Events about NodeClaims, by UID, whatever their reason.
     pub said_of_claims: BTreeMap<String, String>,
     pub unreadable: Vec<Unreadable>,
+    /// The result of every query; by default it is empty.
+    pub query: Option<QueryResult>,
     pub failing: BTreeMap<Need, String>,
     /// Rehearsals with another answer than that the API server agrees, by kind of write and name.
     pub answers: BTreeMap<(&'static str, String), Answer>,
@@ -430,6 +433,7 @@ impl Fleet {
                     drop(facts.volumes.insert((namespace.clone(), claim.clone()), self.volume.clone().unwrap_or(Volume::Unbound)))
                 }
                 Need::ClaimEvents(reason) => drop(facts.claim_events.insert(reason, self.said_of_claims.clone())),
+                Need::Query(query) => drop(facts.queries.insert(query.clone(), self.query.clone().unwrap_or(QueryResult::Empty))),
                 Need::EventsAbout(pod) => {
                     facts.events.insert(pod.clone(), self.said.clone());
                 }

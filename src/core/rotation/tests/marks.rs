@@ -94,7 +94,7 @@ fn started(step: &Step) -> String {
     names.collect::<Vec<_>>().join(" ")
 }
 
-fn starts(fleet: &Fleet) -> String {
+pub fn starts(fleet: &Fleet) -> String {
     started(&only_step(fleet))
 }
 
@@ -258,7 +258,7 @@ fn findings_name_slow_nodes_but_no_budget_that_allows_all() {
 }
 
 /// The nodes that each write of a step lets drift.
-fn budgets(step: &Step) -> Vec<String> {
+pub fn budgets(step: &Step) -> Vec<String> {
     let nodes = step.writes().filter_map(|planned| match &planned.effect {
         Effect::Pool(_, PoolWrite::Budgets { entries }) => entries[0]["nodes"].as_str(),
         _ => None,

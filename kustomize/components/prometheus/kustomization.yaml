@@ -1,0 +1,23 @@
+# Passes evaluate `pauseWhile` of policies at the address `prometheus` in the settings (../README.md).
+apiVersion: kustomize.config.k8s.io/v1alpha1
+kind: Component
+patches:
+  - target: {kind: CronJob, name: noderotation}
+    patch: |-
+      apiVersion: batch/v1
+      kind: CronJob
+      metadata: {name: noderotation, namespace: node-rotation-system}
+      spec:
+        jobTemplate:
+          spec:
+            template:
+              spec:
+                containers:
+                  - name: noderotation
+                    env:
+                      - {name: NODEROTATION_PROMETHEUS, value: "set-by-settings"}
+replacements:
+  - source: {kind: ConfigMap, name: noderotation-settings, fieldPath: data.prometheus}
+    targets:
+      - select: {kind: CronJob, name: noderotation}
+        fieldPaths: ["spec.jobTemplate.spec.template.spec.containers.[name=noderotation].env.[name=NODEROTATION_PROMETHEUS].value"]

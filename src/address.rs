@@ -1,0 +1,52 @@
+//! The address of a Pushgateway or of Prometheus. It may have a password, which no message shows.
+
+use std::fmt;
+
+use reqwest::Url;
+
+use crate::tls;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Address(Url);
+
+impl Address {
+    /// The address with `path` after its own path. `expected` names the server and gives an example, for the error.
+    pub fn new(address: &str, path: &str, expected: &str) -> Result<Self, String> {
+        // The part before an @ may be a password: errors leave it out.
+        let shown = address.rsplit_once('@').map_or(address, |(_, rest)| rest);
+        let wrong = |why: &str| format!("{shown:?} is not the address of {expected}: {why}");
+        let mut url = Url::parse(address).map_err(|error| wrong(&error.to_string()))?;
+        if !matches!(url.scheme(), "http" | "https") {
+            return Err(wrong("it must begin with http:// or https://"));
+        }
+        if url.query().is_some() || url.fragment().is_some() {
+            return Err(wrong("it must end before any ? or #"));
+        }
+        url.set_path(&format!("{}{path}", url.path().trim_end_matches('/')));
+        Ok(Self(url))
+    }
+
+    pub fn url(&self) -> Url {
+        self.0.clone()
+    }
+
+    pub fn has_credentials(&self) -> bool {
+        !self.0.username().is_empty() || self.0.password().is_some()
+    }
+
+    /// Whether others on the network can read a request.
+    pub fn is_unencrypted(&self) -> bool {
+        self.0.scheme() == "http" && !tls::is_loopback(self.0.host_str().unwrap_or_default())
+    }
+}
+
+/// Without user and password.
+impl fmt::Display for Address {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut url = self.url();
+        // Both succeed on every http address.
+        let _ = url.set_username("");
+        let _ = url.set_password(None);
+        url.fmt(formatter)
+    }
+}

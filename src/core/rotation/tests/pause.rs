@@ -1,0 +1,77 @@
+//! The gate `pauseWhile`.
+
+use super::{
+    marks::{budgets, by_karpenter, starts, waiting},
+    *,
+};
+use crate::api::query::QueryResult;
+
+fn seeing(fleet: Fleet, result: QueryResult) -> Fleet {
+    let mut fleet = fleet.setting("pauseWhile", json!("ALERTS"));
+    fleet.query = Some(result);
+    fleet
+}
+
+fn firing(fleet: Fleet) -> Fleet {
+    seeing(fleet, QueryResult::Found { series: 2, names: "Outage".into() })
+}
+
+fn failing(fleet: Fleet) -> Fleet {
+    seeing(fleet, QueryResult::Failed { why: "no answer".into() })
+}
+
+#[test]
+fn a_result_or_a_failure_stops_a_start_and_is_told() {
+    assert_eq!(action(&seeing(due(), QueryResult::Empty)), STARTS);
+    assert_tells(&firing(due()), &["no start (paused): pauseWhile finds 2 series (Outage)", "Normal PausedByQuery"]);
+    assert_tells(&failing(due()), &["no start (query-failed): pauseWhile can't be evaluated: no answer", "Warning QueryFailed"]);
+}
+
+#[test]
+fn no_mark_is_set_and_waiting_marks_are_taken_back() {
+    let fleet = by_karpenter().hashed("a", |claim| claim);
+    assert_eq!(starts(&seeing(fleet.clone(), QueryResult::Empty)), "a");
+    for closed in [firing, failing] {
+        assert_eq!(starts(&closed(fleet.clone())), "");
+        assert_tells(&closed(waiting(mins(1))), &["MarkRemoved"]);
+    }
+}
+
+#[test]
+fn the_budget_for_drift_stays_closed() {
+    let fleet = fleet().setting("driftInWindows", json!(true)).host("x", Object::drifted);
+    assert_eq!(budgets(&only_step(&seeing(fleet.clone(), QueryResult::Empty))), ["1"]);
+    for closed in [firing, failing] {
+        assert_eq!(budgets(&only_step(&closed(fleet.clone()))), ["0"]);
+    }
+}
+
+#[test]
+fn drifted_nodes_that_go_by_placeholder_wait_too() {
+    let fleet = fleet().setting("replaceDrifted", json!(true)).host("x", Object::drifted);
+    assert_tells(&firing(fleet), &["no start (paused)"]);
+}
+
+#[test]
+fn prometheus_is_asked_only_if_something_could_start() {
+    let is_asked = |fleet: Fleet| check(&firing(fleet)).contains("the result of pauseWhile");
+    let drifting = || fleet().setting("driftInWindows", json!(true));
+    assert!(is_asked(due()));
+    assert!(is_asked(drifting()));
+    assert!(is_asked(due().anchored("a")));
+    assert!(!is_asked(fleet()));
+    assert!(!is_asked(by_karpenter()));
+    assert!(!is_asked(due().when(now() + hours(4))));
+    assert!(!is_asked(drifting().when(now() + hours(4))));
+    assert!(!is_asked(due().note(keys::LAST_ROTATION_AT, ago(mins(1)))));
+    assert!(!is_asked(placed(|pod| pod).claim("b", |claim| claim)));
+}
+
+#[test]
+fn the_gate_yields_before_a_node_would_expire() {
+    // It expires on Friday, and the next window is on Saturday.
+    let urgent = || fleet().claim("a", |claim| claim.age(days(12)));
+    for closed in [firing, failing] {
+        assert_tells(&closed(urgent()), &["web: start:", "Warning PauseOverridden"]);
+    }
+}

@@ -1,0 +1,142 @@
+//! Asks Prometheus for the result of a policy's `pauseWhile`. Only an answer that is whole and understood counts as
+//! empty: everything else closes the gate.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::PathBuf,
+    time::Duration,
+};
+
+use reqwest::{Client, StatusCode, redirect::Policy};
+use serde::{Deserialize, de::IgnoredAny};
+
+use super::call::chain;
+use crate::{
+    address::Address,
+    api::{
+        line::{first_of, one_line},
+        query::QueryResult,
+    },
+    tls,
+};
+
+/// How long a query may take.
+pub const TIMEOUT: Duration = Duration::from_secs(5);
+const ANSWER_BYTES: usize = 1 << 20;
+/// Alerts or metrics that a result names.
+const NAMED: usize = 3;
+/// Characters of the server's words that are kept.
+const QUOTED: usize = 300;
+
+/// The settings of a pass. A policy only has the query, so it can't choose the server that gets the token.
+#[derive(Debug, Clone, Default)]
+pub struct Prometheus {
+    address: Option<Address>,
+    token_file: Option<PathBuf>,
+}
+
+#[derive(Deserialize)]
+#[serde(tag = "status", rename_all = "lowercase")]
+enum Answer {
+    Success {
+        data: Data,
+        #[serde(default)]
+        warnings: Vec<String>,
+    },
+    Error {
+        error: String,
+    },
+}
+
+#[derive(Deserialize)]
+#[serde(tag = "resultType", content = "result", rename_all = "lowercase")]
+enum Data {
+    #[serde(alias = "matrix")]
+    Vector(Vec<Series>),
+    #[serde(alias = "string")]
+    Scalar(IgnoredAny),
+}
+
+#[derive(Deserialize)]
+struct Series {
+    metric: BTreeMap<String, String>,
+}
+
+impl Prometheus {
+    pub fn new(address: Option<&str>, token_file: Option<PathBuf>) -> Result<Self, String> {
+        let read = |address| Address::new(address, "/api/v1/query", "Prometheus, such as http://prometheus.monitoring:9090");
+        Ok(Self { address: address.map(read).transpose()?, token_file })
+    }
+
+    pub async fn ask(&self, query: &str, limit: Duration) -> QueryResult {
+        let Some(address) = &self.address else {
+            return QueryResult::Failed { why: "passes have no address of Prometheus".into() };
+        };
+        let answer = tokio::time::timeout(limit, self.get(address, query, limit)).await;
+        let answer = answer.unwrap_or_else(|_| Err(format!("no complete answer within {limit:.1?}")));
+        let result = answer.and_then(|(status, body)| read(status, &body));
+        result.unwrap_or_else(|why| QueryResult::Failed { why: format!("{address}: {}", quoted(&why)) })
+    }
+
+    async fn get(&self, address: &Address, query: &str, limit: Duration) -> Result<(StatusCode, Vec<u8>), String> {
+        let failed = |error: reqwest::Error| chain(&error.without_url());
+        if (address.has_credentials() || self.token_file.is_some()) && address.is_unencrypted() {
+            tracing::warn!("the credentials for {address} travel unencrypted: use https://");
+        }
+        let mut url = address.url();
+        // The server may give up when we have.
+        url.query_pairs_mut().append_pair("query", query).append_pair("timeout", &(limit.as_secs() + 1).to_string());
+        tls::choose_provider();
+        // A redirect mostly leads to a login page.
+        let mut request = Client::builder().redirect(Policy::none()).build().map_err(failed)?.get(url);
+        if let Some(file) = &self.token_file {
+            let token = std::fs::read_to_string(file).map_err(|error| format!("reading the token in {}: {error}", file.display()))?;
+            request = request.bearer_auth(token.trim());
+        }
+        let mut response = request.send().await.map_err(failed)?;
+        let mut body = Vec::new();
+        while let Some(piece) = response.chunk().await.map_err(failed)? {
+            if body.len() + piece.len() > ANSWER_BYTES {
+                return Err(format!("the answer has more than {} MiB: put count() around the query", ANSWER_BYTES >> 20));
+            }
+            body.extend_from_slice(&piece);
+        }
+        Ok((response.status(), body))
+    }
+}
+
+fn read(status: StatusCode, body: &[u8]) -> Result<QueryResult, String> {
+    let (data, warnings) = match serde_json::from_slice(body) {
+        Ok(Answer::Success { data, warnings }) if status.is_success() => (data, warnings),
+        Ok(Answer::Error { error }) => return Err(format!("HTTP {status}: {error}")),
+        Ok(Answer::Success { .. }) | Err(_) => {
+            return Err(format!("HTTP {status}, and no result of a query: {}", String::from_utf8_lossy(body).trim()));
+        }
+    };
+    let Data::Vector(series) = data else {
+        return Err("the query gives a single value, which is never empty: it must select series".into());
+    };
+    if !series.is_empty() {
+        let names: BTreeSet<&str> = series.iter().filter_map(Series::name).collect();
+        return Ok(QueryResult::Found { series: series.len(), names: quoted(&first_of(names, NAMED, [", "; 2])) });
+    }
+    // Thanos and remote reads answer with a warning if a store is down. Remarks on the query itself lose no data.
+    match warnings.iter().find(|warning| !warning.starts_with("PromQL ")) {
+        Some(warning) => Err(format!("the answer is empty, but may be partial: {warning}")),
+        None => Ok(QueryResult::Empty),
+    }
+}
+
+impl Series {
+    /// Other labels stay out of Events, which more people may read than Prometheus.
+    fn name(&self) -> Option<&str> {
+        ["alertname", "__name__"].into_iter().find_map(|label| self.metric.get(label)).map(String::as_str)
+    }
+}
+
+fn quoted(words: &str) -> String {
+    one_line(&words.chars().take(QUOTED).collect::<String>()).into_owned()
+}
+
+#[cfg(test)]
+mod tests;

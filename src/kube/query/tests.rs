@@ -1,0 +1,75 @@
+use serde_json::{Value, json};
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt},
+    net::TcpListener,
+};
+
+use super::*;
+
+fn vector(series: Value, warnings: &[&str]) -> String {
+    json!({"status": "success", "data": {"resultType": "vector", "result": series}, "warnings": warnings}).to_string()
+}
+
+/// The result in words, and the head of the request.
+async fn ask(token_file: Option<PathBuf>, status: &str, body: &str) -> (String, String) {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = format!("http://{}/below/", listener.local_addr().unwrap());
+    let prometheus = Prometheus::new(Some(&address), token_file).unwrap();
+    let answer = async {
+        let (mut stream, _) = listener.accept().await.unwrap();
+        let mut head = String::new();
+        while !head.ends_with("\r\n\r\n") {
+            head.push(stream.read_u8().await.unwrap().into());
+        }
+        let _may_hang_up = stream.write_all(format!("HTTP/1.1 {status}\r\n\r\n{body}").as_bytes()).await;
+        head
+    };
+    let (result, head) = tokio::join!(prometheus.ask("up{a=\"b&c\"}", Duration::from_secs(60)), answer);
+    (result.to_string(), head)
+}
+
+#[tokio::test]
+async fn only_a_whole_and_empty_answer_opens_the_gate() {
+    let named = json!([{"metric": {"__name__": "ALERTS", "alertname": "Out\nage", "team": "x"}}, {"metric": {"__name__": "up"}}]);
+    let scalar = json!({"status": "success", "data": {"resultType": "scalar", "result": [1, "0"]}});
+    let cases = [
+        ("200", vector(json!([]), &[]), "has no result"),
+        ("200", vector(json!([]), &["PromQL info: no counter"]), "has no result"),
+        ("200", vector(named, &[]), "finds 2 series (Out age, up)"),
+        ("200", vector(json!([{"metric": {}}]), &[]), "finds 1 series"),
+        ("200", vector(json!([]), &["a store is down"]), "may be partial: a store is down"),
+        ("200", scalar.to_string(), "it must select series"),
+        ("200", "<html>Log in".into(), "no result of a query: <html>Log in"),
+        ("200", json!({"status": "success"}).to_string(), "no result of a query"),
+        ("503", vector(json!([]), &[]), "HTTP 503"),
+        ("302\r\nlocation: /login", String::new(), "HTTP 302"),
+        ("200", vector(json!([]), &[]) + &" ".repeat(ANSWER_BYTES), "more than 1 MiB"),
+    ];
+    for (status, body, expected) in cases {
+        let (result, _) = ask(None, status, &body).await;
+        assert!(result.contains(expected), "{expected:?}: {result}");
+    }
+}
+
+#[tokio::test]
+async fn the_request_has_the_query_and_the_token() {
+    let token = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&token, "secret\n").unwrap();
+    let (result, head) = ask(Some(token.path().into()), "401", &"x".repeat(10 * QUOTED)).await;
+    assert!(head.starts_with("GET /below/api/v1/query?query=up%7Ba%3D%22b%26c%22%7D&timeout="), "{head}");
+    assert!(head.contains("authorization: Bearer secret\r\n"), "{head}");
+    assert!(result.contains("HTTP 401") && result.len() < 2 * QUOTED, "{result}");
+}
+
+#[tokio::test]
+async fn missing_settings_are_failures_that_show_no_password() {
+    let without_address = Prometheus::default().ask("up", TIMEOUT).await;
+    assert_eq!(without_address.to_string(), "can't be evaluated: passes have no address of Prometheus");
+
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = format!("http://user:secret@{}", listener.local_addr().unwrap());
+    let folder = tempfile::tempdir().unwrap();
+    let prometheus = Prometheus::new(Some(&address), Some(folder.path().join("token"))).unwrap();
+    let result = prometheus.ask("up", TIMEOUT).await.to_string();
+    assert!(result.contains("reading the token in") && !result.contains("secret"), "{result}");
+}

@@ -67,9 +67,11 @@ impl Cell {
         }
     }
 
+    /// A drift command of another pool may launch a second node for a pending placeholder, and empty nodes stay here.
     async fn is_replaced(&self, passes: &Passes) -> bool {
         let claims = passes.claims(&self.name).await;
-        matches!(&claims[..], [claim] if claim["spec"]["expireAfter"].as_str().unwrap().starts_with("600h"))
+        let is_new = |claim: &Value| claim["spec"]["expireAfter"].as_str().unwrap().starts_with("600h");
+        !claims.is_empty() && claims.iter().all(is_new)
     }
 
     async fn stored_budgets(&self, passes: &Passes) -> Value {

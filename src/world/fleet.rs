@@ -65,6 +65,8 @@ pub struct WorkloadSpec {
     pub host_port: Option<i32>,
     /// Whether no two of its Pods may share a Node: required anti-affinity on the hostname.
     pub apart: bool,
+    /// A label that its Pods select. Only the Nodes on which they begin have it, and Karpenter doesn't know it.
+    pub node_label: Option<String>,
 }
 
 impl Default for WorkloadSpec {
@@ -82,6 +84,7 @@ impl Default for WorkloadSpec {
             sticky: false,
             host_port: None,
             apart: false,
+            node_label: None,
         }
     }
 }
@@ -142,6 +145,8 @@ pub struct Model {
     pub consolidate_after: Option<i64>,
     /// When no instance is to be had: `[from, to)`.
     pub no_capacity: Vec<(Time, Time)>,
+    /// One in so many launches fails, and the next may work at once; 0 for none.
+    pub one_in_launches_fail: u32,
     /// One in so many Nodes never becomes Ready; 0 for none.
     pub one_in_never_ready: u32,
     /// A kubelet refuses one in so many placeholders; 0 for none.
@@ -167,6 +172,7 @@ impl Default for Model {
             drain: 0,
             consolidate_after: Some(60),
             no_capacity: Vec::new(),
+            one_in_launches_fail: 0,
             one_in_never_ready: 0,
             one_in_refused: 0,
             sound_from: None,

@@ -34,6 +34,7 @@ use crate::{
 
 pub mod door;
 mod drift;
+mod failures;
 mod host;
 mod karpenter;
 mod partial_view;
@@ -44,6 +45,7 @@ mod scheduler;
 mod wait;
 
 use host::{Host, Hosts};
+pub use pods::Replicas;
 use pods::{Pod, Workload};
 
 #[derive(Clone)]
@@ -87,6 +89,7 @@ pub struct PoolWorld {
     provisioning: bool,
     /// No instance was to be had, and none is tried before then; `None` once one was.
     unavailable_until: Option<Time>,
+    fails_next_launch: bool,
     /// Whether the scheduler has something to look at.
     room_changed: bool,
     /// Whether a pass could see something new since [`PoolWorld::take_changed`].
@@ -151,6 +154,7 @@ impl PoolWorld {
             model,
             provisioning: false,
             unavailable_until: None,
+            fails_next_launch: false,
             room_changed: false,
             changed: true,
             agenda: Default::default(),

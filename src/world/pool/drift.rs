@@ -22,7 +22,7 @@ use crate::{
         time::Time,
     },
     view::{BLOCKED, TERMINATING},
-    world::history::Event,
+    world::{history::Event, size::Size},
 };
 
 /// Seconds between two looks that find nothing to do.
@@ -117,11 +117,11 @@ impl PoolWorld {
         if is_new {
             self.drift.hosts.retain(|(_, id)| self.hosts.get(*id).is_some_and(|host| host.deleting.is_none()));
         }
-        let allowed =
-            self.view.pools.get(&self.name).map_or(0, |pool| budget::allowed(budget::all(pool), self.hosts.staying().1, self.now));
+        let budgeted = self.hosts.budgeted();
+        let allowed = self.view.pools.get(&self.name).map_or(0, |pool| budget::allowed(budget::all(pool), budgeted.nodes, self.now));
         // Karpenter waits until each of its NodeClaims has an instance.
         let is_synced = self.hosts.iter().next_back().is_none_or(|(_, host)| host.stage > Stage::Claimed);
-        let may_begin = is_synced && self.hosts.leaving().filter(|host| !host.ending).count() < allowed;
+        let may_begin = is_synced && budgeted.unavailable < allowed;
         // Protections and shortages also end by time alone.
         let has_begun = may_begin && (is_new || self.now.timestamp() % 60 < POLL) && self.command();
         self.drift.is_polling = !(self.drift.hosts.is_empty() && self.drift.commands.is_empty());
@@ -140,6 +140,8 @@ impl PoolWorld {
         waiting.sort_by_key(|(_, has_pods)| *has_pods);
         self.drift.blocked.clear();
         let others: Vec<u32> = self.homeless().collect();
+        let (staying, count) = self.hosts.staying();
+        let is_above_limits = !self.is_within_limits(staying, count);
         let mut queued = 0;
         for (id, _) in waiting {
             // Karpenter tries them all, mostly in vain.
@@ -148,12 +150,12 @@ impl PoolWorld {
                 continue;
             }
             self.hosts.change(id, |host| host.disrupted = true);
-            let planned = self.replacements(id, &others);
+            let planned = self.replacements(id, &others).and_then(|planned| self.with_instances(planned, is_above_limits));
             self.hosts.change(id, |host| host.disrupted = false);
             queued += usize::from(matches!(planned, Err(UNINITIALIZED)));
             match planned {
-                Ok(planned) if planned.iter().all(|new| self.can_launch() && self.instance_for(new).is_some()) => {
-                    let replacements = planned.iter().filter_map(|new| self.launch(new)).collect();
+                Ok(planned) => {
+                    let replacements = planned.iter().map(|(new, instance)| self.launch(new, *instance)).collect();
                     let is_marked =
                         self.hosts.get(id).and_then(|host| self.view.claims.get(&host.claim)).is_some_and(|claim| claim.is_marked());
                     let event = if is_marked { Event::Draining } else { Event::Drifted };
@@ -162,7 +164,7 @@ impl PoolWorld {
                     self.follow_commands();
                     return true;
                 }
-                planned => drop(self.drift.blocked.insert(id, planned.err().unwrap_or("no instance is to be had within the limits"))),
+                Err(why) => drop(self.drift.blocked.insert(id, why)),
             }
         }
         false
@@ -186,6 +188,14 @@ impl PoolWorld {
             Some((_, None)) => Err("a Pod fits no node"),
             None => Ok(planned),
         }
+    }
+
+    /// The instances for a command. Its old node isn't counted against the limits, unless the pool is above them.
+    fn with_instances(&self, planned: Vec<Planned>, is_above_limits: bool) -> Result<Vec<(Planned, Size)>, &'static str> {
+        let instances = self.instances_for(&planned);
+        let may_launch = self.can_launch() && !is_above_limits;
+        let paired = planned.into_iter().zip(instances).map(|(new, instance)| Some((new, instance.filter(|_| may_launch)?)));
+        paired.collect::<Option<_>>().ok_or("no instance is to be had within the limits")
     }
 
     fn set_disrupted(&mut self, id: u32, is_disrupted: bool) {
@@ -222,6 +232,12 @@ impl PoolWorld {
 
     pub(super) fn is_commanded(&self, id: u32) -> bool {
         self.drift.commands.iter().any(|(old, command)| *old == id || command.replacements.contains(&id))
+    }
+
+    /// Loses Karpenter's Events about NodeClaims, as an API server does that keeps them in a store of their own.
+    pub fn forget_events(&mut self) {
+        self.drift.terminated.clear();
+        self.drift.blocked.clear();
     }
 
     /// The messages of Karpenter's Events with this reason, by the UID of their NodeClaim.

@@ -42,6 +42,10 @@ pub(super) struct Host {
     pub avoided: bool,
     /// Whether Karpenter has begun to replace it.
     pub disrupted: bool,
+    /// Whether its kubelet has stopped after the Node was Ready.
+    pub lost: bool,
+    /// Whether only the grace period ends its drain.
+    pub hangs: bool,
     pub deleting: Option<Time>,
     /// Whether its Pods are gone, and the instance ends.
     pub ending: bool,
@@ -57,9 +61,13 @@ impl Host {
         self.room - self.used
     }
 
-    /// Whether it is neither cordoned nor leaving.
+    /// Whether it is neither cordoned, lost nor leaving.
     pub fn is_open(&self) -> bool {
-        !self.cordoned && !self.disrupted && self.deleting.is_none()
+        !self.cordoned && !self.lost && !self.is_leaving()
+    }
+
+    fn is_leaving(&self) -> bool {
+        self.disrupted || self.deleting.is_some()
     }
 
     /// Whether the scheduler may use it.
@@ -79,6 +87,16 @@ pub(super) struct Hosts {
     unready: BTreeSet<u32>,
     /// The capacity of those that are not leaving.
     staying: Size,
+    budgeted: Budgeted,
+}
+
+/// The hosts that the NodePool's budgets count: those that are initialized, until their instance ends.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) struct Budgeted {
+    /// A share is taken of these.
+    pub nodes: usize,
+    /// Those of them that are leaving or not Ready.
+    pub unavailable: usize,
 }
 
 impl Hosts {
@@ -98,6 +116,10 @@ impl Hosts {
     /// The capacity of those that are not leaving, and how many they are.
     pub fn staying(&self) -> (Size, usize) {
         (self.staying, self.by_id.len() - self.leaving.len())
+    }
+
+    pub fn budgeted(&self) -> Budgeted {
+        self.budgeted
     }
 
     pub fn leaving(&self) -> impl Iterator<Item = &Host> {
@@ -173,6 +195,8 @@ impl Hosts {
     }
 
     fn count(&mut self, id: u32, host: Counted) {
+        self.budgeted.nodes += usize::from(host.budgeted);
+        self.budgeted.unavailable += usize::from(host.uses_budget());
         if host.leaving {
             self.leaving.insert(id);
         } else {
@@ -184,6 +208,8 @@ impl Hosts {
     }
 
     fn discount(&mut self, id: u32, host: Counted) {
+        self.budgeted.nodes -= usize::from(host.budgeted);
+        self.budgeted.unavailable -= usize::from(host.uses_budget());
         if host.leaving {
             self.leaving.remove(&id);
         } else {
@@ -208,6 +234,8 @@ enum Offer {
 struct Counted {
     capacity: Size,
     leaving: bool,
+    lost: bool,
+    budgeted: bool,
     offer: Offer,
     /// The cpu that is left on one that is open.
     free: Option<i64>,
@@ -217,7 +245,9 @@ impl Counted {
     fn of(host: &Host) -> Self {
         Self {
             capacity: host.capacity,
-            leaving: host.disrupted || host.deleting.is_some(),
+            leaving: host.is_leaving(),
+            lost: host.lost,
+            budgeted: host.stage == Stage::Ready && !host.ending,
             offer: match host {
                 Host { avoided: true, .. } => Offer::Avoided,
                 Host { stage: Stage::Ready, .. } => Offer::Ready,
@@ -225,5 +255,9 @@ impl Counted {
             },
             free: host.is_open().then(|| host.free().cpu),
         }
+    }
+
+    fn uses_budget(self) -> bool {
+        self.budgeted && (self.leaving || self.lost)
     }
 }

@@ -115,6 +115,8 @@ impl PoolWorld {
                 cordoned: false,
                 avoided: false,
                 disrupted: false,
+                lost: false,
+                hangs: false,
                 deleting: None,
                 ending: false,
                 forced: false,
@@ -169,15 +171,20 @@ impl PoolWorld {
     }
 
     pub(super) fn launched(&mut self, id: u32) {
-        let Some(host) = self.hosts.get(id) else { return };
-        if self.model.no_capacity.iter().any(|(from, to)| *from <= self.now && self.now < *to) {
-            let claim = host.claim.clone();
+        let Some(claim) = self.hosts.get(id).map(|host| host.claim.clone()) else { return };
+        if self.lacks_capacity() {
             self.tell(&claim, Event::LaunchFailed, "no instance was to be had".into());
             self.forget(id);
             let again = later(self.now, seconds(UNAVAILABLE));
             if self.unavailable_until.replace(again) != Some(again) {
                 self.at(again, Due::Provision);
             }
+            return;
+        }
+        if std::mem::take(&mut self.fails_next_launch) || self.one_in(self.model.one_in_launches_fail) {
+            self.tell(&claim, Event::LaunchFailed, "this kind of instance was not to be had".into());
+            self.forget(id);
+            self.ask_karpenter();
             return;
         }
         // Instances are to be had again.
@@ -187,6 +194,10 @@ impl PoolWorld {
         self.stage(id, Stage::Launched);
         let delay = self.between(&self.model.register.clone());
         self.after(delay, Due::Registered(id));
+    }
+
+    pub(super) fn lacks_capacity(&self) -> bool {
+        self.model.no_capacity.iter().any(|(from, to)| *from <= self.now && self.now < *to)
     }
 
     pub(super) fn registered(&mut self, id: u32) {
@@ -264,7 +275,7 @@ impl PoolWorld {
             }
         }
         let Some(host) = self.hosts.get(id) else { return };
-        if !host.pods.is_empty() {
+        if !host.pods.is_empty() || host.hangs {
             return;
         }
         let earliest = later(since, seconds(self.model.drain.max(DRAIN)));
@@ -392,6 +403,7 @@ impl PoolWorld {
         if host.deleting.is_some()
             || self.is_commanded(id)
             || host.stage != Stage::Ready
+            || host.lost
             || !host.pods.is_empty()
             || self.pending.iter().any(|pod| self.pods.get(pod).is_some_and(|pod| pod.request.fits(host.room)))
             || is_static

@@ -32,7 +32,7 @@ use crate::{
 mod object;
 
 pub use object::agent;
-use object::{status, template};
+use object::{selecting, status, template};
 
 const NAMESPACE: &str = "default";
 
@@ -48,6 +48,14 @@ pub struct Workload {
     pub volumes: BTreeMap<u32, usize>,
     /// Pods of new Jobs that are not Ready yet. They replace no Pod that was disrupted, so they don't count as down.
     new_jobs: u32,
+    /// Its Pods in other pools, which share its PodDisruptionBudget.
+    pub elsewhere: Replicas,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Replicas {
+    pub wanted: u32,
+    pub ready: u32,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -116,16 +124,21 @@ impl Pod {
 }
 
 impl Workload {
+    /// Its Pods in all pools.
+    fn replicas(&self) -> Replicas {
+        Replicas { wanted: self.spec.replicas + self.elsewhere.wanted, ready: self.ready + self.elsewhere.ready }
+    }
+
     /// Pods that may be disrupted now; a budget that is overdrawn allows none.
     pub fn allowed(&self) -> u32 {
         match self.spec.max_unavailable {
             None => u32::MAX,
-            Some(max) => (self.ready + max).saturating_sub(self.spec.replicas),
+            Some(max) => (self.replicas().ready + max).saturating_sub(self.replicas().wanted),
         }
     }
 
     fn is_budget_met(&self) -> bool {
-        self.spec.max_unavailable.is_none_or(|max| self.ready + max >= self.spec.replicas)
+        self.spec.max_unavailable.is_none_or(|max| self.replicas().ready + max >= self.replicas().wanted)
     }
 
     pub fn budget(&self) -> Option<PodDisruptionBudget> {
@@ -142,9 +155,9 @@ impl Workload {
             }),
             status: Some(PodDisruptionBudgetStatus {
                 disruptions_allowed: count(self.allowed()),
-                current_healthy: count(self.ready),
-                expected_pods: count(self.spec.replicas),
-                desired_healthy: count(self.spec.replicas.saturating_sub(max)),
+                current_healthy: count(self.replicas().ready),
+                expected_pods: count(self.replicas().wanted),
+                desired_healthy: count(self.replicas().wanted.saturating_sub(max)),
                 ..PodDisruptionBudgetStatus::default()
             }),
         })
@@ -157,6 +170,9 @@ impl PoolWorld {
     pub(super) fn add_workload(&mut self, spec: WorkloadSpec, nodes: &[String], hosts: &[u32]) {
         let index = self.workloads.len();
         let template = template(&self.spec.pool, &spec);
+        if let Some(label) = &spec.node_label {
+            nodes.iter().for_each(|node| self.label_node(node, label));
+        }
         let (replicas, sticky) = (spec.replicas, spec.sticky);
         self.workloads.push(Workload {
             spec: Arc::new(spec),
@@ -165,6 +181,7 @@ impl PoolWorld {
             template,
             volumes: BTreeMap::new(),
             new_jobs: 0,
+            elsewhere: Replicas::default(),
         });
         self.down_by(i32::try_from(replicas).unwrap_or(i32::MAX));
         // Onto one host after another, as the scheduler's spreading would in the long run.
@@ -188,11 +205,18 @@ impl PoolWorld {
         }
     }
 
+    fn label_node(&mut self, node: &str, label: &str) {
+        let Some(&id) = self.host_of.get(node) else { return };
+        self.hosts.change(id, |host| host.labels.insert(label.into(), "true".into()));
+        self.with_node(node, |node| drop(node.metadata.labels.insert(label.into(), "true".into())));
+    }
+
     /// Adds a Pod to a workload; `ordinal` is its replica in a StatefulSet.
     pub fn new_pod(&mut self, workload: usize, ordinal: Option<u32>) -> u32 {
         let Workload { spec, template, .. } = &self.workloads[workload];
         let pod = Pod::new(Owner::Workload(workload), Size { pods: 1, ..spec.request }, template);
-        let id = self.add_pod(Pod { ordinal, ..pod });
+        let affinity = spec.node_label.as_deref().and_then(selecting);
+        let id = self.add_pod(Pod { ordinal, affinity, ..pod });
         self.workloads[workload].pods.insert(id);
         id
     }

@@ -42,8 +42,9 @@ impl PoolWorld {
             return;
         }
         let (planned, mut answered) = self.plan(self.homeless().collect());
-        for new in planned {
-            let answer = self.launch(&new);
+        let instances = self.instances_for(&planned);
+        for (new, instance) in planned.into_iter().zip(instances) {
+            let answer = instance.map(|instance| self.launch(&new, instance));
             answered.extend(new.pods.into_iter().map(|id| (id, answer)));
         }
         for (id, answer) in answered {
@@ -87,6 +88,10 @@ impl PoolWorld {
                 others.sum += pod.request;
                 others.pods.push(id);
                 answered.push((id, Some(host)));
+                continue;
+            }
+            if self.selects_unknown_label(pod) {
+                answered.push((id, None));
                 continue;
             }
             let zone = volume.or_else(|| self.zone_by_term(pod));
@@ -144,18 +149,25 @@ impl PoolWorld {
         self.spec.zones.iter().position(|known| known == zone)
     }
 
-    /// Launches a node; `None` if no instance fits, or the limits allow none.
-    pub(super) fn launch(&mut self, new: &Planned) -> Option<u32> {
-        let capacity = self.instance_for(new)?;
+    pub(super) fn launch(&mut self, new: &Planned, capacity: Size) -> u32 {
         let zone = match new.zone {
             Some(zone) => zone,
             None => self.between(&(0..=i64::try_from(self.spec.zones.len()).unwrap_or(1) - 1)) as usize,
         };
-        Some(self.launch_instance(capacity, zone))
+        self.launch_instance(capacity, zone)
     }
 
-    pub(super) fn instance_for(&self, new: &Planned) -> Option<Size> {
-        self.spec.instances.iter().copied().find(|size| new.sum.fits(size.allocatable() - self.spec.daemons) && self.is_allowed(*size))
+    /// The instance for each node of one batch; `None` if none fits, or the limits allow none. Karpenter charges whole
+    /// instances, and leaves out nodes that are going. It counts the nodes only once, so a batch can exceed `nodes`.
+    pub(super) fn instances_for(&self, batch: &[Planned]) -> Vec<Option<Size>> {
+        let (mut used, count) = self.hosts.staying();
+        let instance_for = |new: &Planned| {
+            let mut fitting = self.spec.instances.iter().copied().filter(|size| new.sum.fits(size.allocatable() - self.spec.daemons));
+            let instance = fitting.find(|size| self.is_within_limits(used + *size, count + 1))?;
+            used += instance;
+            Some(instance)
+        };
+        batch.iter().map(instance_for).collect()
     }
 
     pub(super) fn launch_instance(&mut self, capacity: Size, zone: usize) -> u32 {
@@ -170,11 +182,12 @@ impl PoolWorld {
         id
     }
 
-    /// Whether the pool's limits allow one more such instance. Karpenter counts whole instances, and leaves out those
-    /// that drain.
-    fn is_allowed(&self, capacity: Size) -> bool {
-        let (staying, count) = self.hosts.staying();
-        self.view.pools.get(&self.name).is_none_or(|pool| (staying + capacity).is_within_limits(count + 1, pool))
+    pub(super) fn is_within_limits(&self, capacity: Size, nodes: usize) -> bool {
+        self.view.pools.get(&self.name).is_none_or(|pool| capacity.is_within_limits(nodes, pool))
+    }
+
+    pub(super) fn selects_unknown_label(&self, pod: &Pod) -> bool {
+        matches!(pod.owner, Owner::Workload(workload) if self.workloads[workload].spec.node_label.is_some())
     }
 
     /// Whether Karpenter plans a new place for a Pod of a node that is going: not if its budget never allows an

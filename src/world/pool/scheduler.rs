@@ -39,7 +39,9 @@ impl PoolWorld {
 
     /// Whether a Pod needs nothing of a node but room.
     pub(super) fn is_plain(&self, pod: &Pod) -> bool {
-        self.zone_of(pod).is_none() && matches!(pod.owner, Owner::Workload(workload) if !self.workloads[workload].spec.is_exclusive())
+        self.zone_of(pod).is_none()
+            && pod.affinity.is_none()
+            && matches!(pod.owner, Owner::Workload(workload) if !self.workloads[workload].spec.is_exclusive())
     }
 
     /// The Node for a Pod: of those that take it, the one with the most room.

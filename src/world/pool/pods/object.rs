@@ -13,7 +13,7 @@ use crate::{
         karpenter::NodePool,
         keys,
         meta::Meta,
-        pod::{Container, Pod as Object, PodSpec, PodStatus, Volume, VolumeClaim},
+        pod::{Affinity, Container, Pod as Object, PodSpec, PodStatus, Volume, VolumeClaim},
         shared::Shared,
         time::to_api,
     },
@@ -39,7 +39,8 @@ pub(super) fn template(pool: &NodePool, workload: &WorkloadSpec) -> Object {
     let mut pod = ready_pod(owner, (NAMESPACE, &workload.name), workload.request, tolerated);
     pod.metadata.labels.insert("app".into(), workload.name.clone());
     let spec = pod.spec.get_or_insert_default();
-    spec.node_selector = Some(Shared::from_iter([(keys::NODEPOOL_LABEL.into(), pool.metadata.name.clone())]));
+    let own_label = workload.node_label.clone().map(|label| (label, "true".into()));
+    spec.node_selector = Some([(keys::NODEPOOL_LABEL.into(), pool.metadata.name.clone())].into_iter().chain(own_label).collect());
     spec.termination_grace_period_seconds = Some(workload.grace_period);
     spec.restart_policy = workload.job.map(|_| "Never".into());
     spec.containers[0].ports =
@@ -49,6 +50,12 @@ pub(super) fn template(pool: &NodePool, workload: &WorkloadSpec) -> Object {
         spec.affinity = json::from_value(&json!({"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": own}})).ok();
     }
     pod
+}
+
+/// The terms of a Pod that selects this label.
+pub(super) fn selecting(label: &str) -> Option<Shared<Affinity>> {
+    let terms = json!([{"matchExpressions": [{"key": label, "operator": "In", "values": ["true"]}]}]);
+    json::from_value(&json!({"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": terms}}})).ok()
 }
 
 /// The DaemonSets' Pod on each Node, without name and node.

@@ -111,6 +111,7 @@ impl<'a> Workloads<'a> {
             sticky,
             host_port: host_ports(first).find_map(|port| port.host_port),
             apart: repels(first, first),
+            node_label: None,
         };
         let pods = pods.into_iter().map(|(pod, node)| PlacedPod {
             node,

@@ -239,7 +239,7 @@ fn is_rotating(pool: &PoolWorld) -> bool {
 }
 
 fn in_flight_in(pool: &PoolWorld) -> usize {
-    pool.view.pools.values().map(|pool| admit::in_flight_in(pool)).sum()
+    pool.view.pools.values().map(|object| admit::in_flight_in(&pool.view, object)).sum()
 }
 
 /// The first moment at or after this one at which a pass starts: each cadence, in whole seconds, as a CronJob counts.

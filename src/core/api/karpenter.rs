@@ -254,6 +254,11 @@ impl NodeClaim {
         self.metadata.is_deleting() || self.is("DisruptionReason")
     }
 
+    /// Whether Karpenter has begun to replace it as drifted, with or without a mark.
+    pub fn is_disrupted_for_drift(&self) -> bool {
+        self.condition("DisruptionReason").is_some_and(|attempt| attempt.reason == DRIFTED)
+    }
+
     /// Whether this program has changed its hash, so that Karpenter replaces it.
     pub fn is_marked(&self) -> bool {
         self.metadata.annotation(keys::HASH_WAS).is_some()

@@ -10,7 +10,7 @@ use super::{
 use crate::api::{
     karpenter::NodePool,
     keys,
-    marks::{Mark, Marks},
+    marks::{Mark, Marks, Phase},
     meta::Meta,
     shared::Shared,
     state::{Due, State, anchor},
@@ -82,7 +82,7 @@ pub struct Record {
 
 impl Record {
     fn starts(&self) -> bool {
-        self.to.claims.iter().any(|(name, mark)| mark.due != Due::Drift && !self.from.claims.contains_key(name))
+        self.to.claims.iter().any(|(name, mark)| mark.phase == Phase::Marked && !self.from.claims.contains_key(name))
     }
 
     fn patch(&self, meta: &Meta) -> Patch {

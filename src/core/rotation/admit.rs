@@ -23,6 +23,7 @@ use crate::{
     candidates::urgency,
     effect::Effect,
     pods::node_of,
+    policy::resolve::governing,
     view::View,
 };
 
@@ -43,12 +44,31 @@ pub fn in_flight(view: &View, config: &Config) -> usize {
     if config.max_in_flight.is_none() {
         return 0;
     }
-    view.pools.values().map(|pool| in_flight_in(pool)).sum::<usize>() + view.outside.in_flight
+    let recorded: usize = view.pools.values().map(|pool| in_flight_in(view, pool)).sum();
+    recorded + unrecorded(view) + view.outside.in_flight
 }
 
-pub fn in_flight_in(pool: &NodePool) -> usize {
-    let by_placeholder = usize::from(anchor(&pool.metadata).is_some());
-    by_placeholder + Marks::of(&pool.metadata).unwrap_or_default().in_flight()
+/// The rotations that a NodePool names. Karpenter may have begun with a drifted node since the record was written.
+pub fn in_flight_in(view: &View, pool: &NodePool) -> usize {
+    let has_begun = |name: &String| view.claims.get(name).is_some_and(|claim| claim.is_disrupted_for_drift());
+    let marks = Marks::of(&pool.metadata).unwrap_or_default();
+    let by_karpenter = marks.claims.iter().filter(|(name, mark)| mark.is_in_flight() || has_begun(name)).count();
+    usize::from(anchor(&pool.metadata).is_some()) + by_karpenter
+}
+
+/// The rotations that only their NodeClaims show, such as after `kubectl replace` of the NodePool.
+fn unrecorded(view: &View) -> usize {
+    let mut records: BTreeMap<&str, Marks> = BTreeMap::new();
+    let mut count = 0;
+    for claim in view.claims.values().filter(|claim| claim.is_marked() || claim.is_disrupted_for_drift()) {
+        let Some(pool) = claim.pool().and_then(|name| view.pools.get(name)) else { continue };
+        let holds_drift = || governing(&view.policies, &pool.metadata.labels).iter().any(|policy| policy.settings.drift_in_windows);
+        let record = records.entry(&pool.metadata.name).or_insert_with(|| Marks::of(&pool.metadata).unwrap_or_default());
+        let name = &claim.metadata.name;
+        let is_named = record.claims.contains_key(name) || anchor(&pool.metadata) == Some(name);
+        count += usize::from(!is_named && (claim.is_marked() || holds_drift()));
+    }
+    count
 }
 
 /// Gives the free places to the most urgent starts, and the rest to drift, which has no deadline. If pools are decided

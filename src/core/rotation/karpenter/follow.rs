@@ -51,7 +51,8 @@ pub fn follow(context: &PoolContext<'_>, state: &PoolState) -> Result<Followed, 
     let marks = Marks { tainted: taints.is_any_left, ..marks };
     let mut upkeep = Upkeep::default();
     upkeep.writes.extend(state.transitions.iter().filter_map(|transition| back_off(context, transition)));
-    upkeep.writes.extend(unrecorded(context));
+    let unrecorded = limits::unrecorded_marks(context);
+    upkeep.writes.extend(unrecorded.map(|claim| take_back(context, claim, None, "the NodePool has no record of it").0));
 
     let is_busy = is_karpenter_busy(context, &marks);
     let in_flight = marks.claims.iter().filter(|(_, mark)| mark.is_in_flight());
@@ -89,14 +90,6 @@ fn is_karpenter_busy(context: &PoolContext<'_>, marks: &Marks) -> bool {
         Phase::Launching(_) => true,
         Phase::Draining { deleted, .. } => context.now - deleted < SILENCE,
     })
-}
-
-/// Takes back the marks that the record doesn't name.
-fn unrecorded(context: &PoolContext<'_>) -> Vec<Planned> {
-    let is_recorded = |claim: &NodeClaim| context.marks.claims.get(&claim.metadata.name).is_some_and(|mark| mark.uid == claim.metadata.uid);
-    let marked = context.claims.iter().filter(|claim| claim.is_marked() && !claim.metadata.is_deleting());
-    let unrecorded = marked.filter(|claim| !is_recorded(claim));
-    unrecorded.map(|claim| take_back(context, claim, None, "the NodePool has no record of it").0).collect()
 }
 
 /// The write, and its words.

@@ -6,7 +6,7 @@ use crate::{
     api::{
         budget,
         events::Reason,
-        karpenter::{DRIFTED, NodeClaim},
+        karpenter::NodeClaim,
         keys,
         marks::{self, Mark, Marks, Phase},
         state::Due,
@@ -84,7 +84,18 @@ fn obstacle(context: &PoolContext<'_>, marks: &Marks, drift: &DriftWatch, deriva
         return Ok(None);
     }
     let users = lasting_budget_users(context, derivation)?;
-    Ok((users.len() >= budget).then_some(Obstacle::BudgetUsedUp(users)))
+    Ok((users.len() >= budget.min(own_budget(context))).then_some(Obstacle::BudgetUsedUp(users)))
+}
+
+/// The nodes that our entry for `driftInWindows` allows for a first mark. Marks must pass it, too.
+fn own_budget(context: &PoolContext<'_>) -> usize {
+    if !context.settings().drift_in_windows {
+        return usize::MAX;
+    }
+    match context.config.max_in_flight {
+        Some(_) => 1,
+        None => context.settings().at_once.of(context.size().max(1)),
+    }
 }
 
 /// Karpenter counts nodes that are not Ready against the budgets, and those that drain. It says nothing about it. A
@@ -185,16 +196,19 @@ fn disrupted_by_others<'a>(context: &PoolContext<'a>, marks: &Marks) -> Vec<&'a 
     context.claims.iter().copied().filter(|claim| claim.is_leaving()).filter(has_no_mark).collect()
 }
 
+/// Marks that wait without a record. They are taken back, but Karpenter may begin with them in the same moment.
+pub fn unrecorded_marks<'a>(context: &'a PoolContext<'_>) -> impl Iterator<Item = &'a NodeClaim> {
+    let is_recorded = |claim: &NodeClaim| context.marks.claims.get(&claim.metadata.name).is_some_and(|mark| mark.uid == claim.metadata.uid);
+    context.claims.iter().copied().filter(move |claim| claim.is_marked() && !claim.is_leaving() && !is_recorded(claim))
+}
+
 fn new_marks(context: &PoolContext<'_>, state: &PoolState, others: &[&NodeClaim]) -> usize {
-    if state.marking.until().is_none() {
+    if state.marking.until().is_none() || unrecorded_marks(context).next().is_some() {
         return 0;
     }
     let marks = &state.marks;
-    // Such as after the NodePool has lost its annotations.
-    let is_unrecorded_drift = |claim: &&&NodeClaim| {
-        let is_for_drift = claim.condition("DisruptionReason").is_some_and(|attempt| attempt.reason == DRIFTED);
-        (is_for_drift || claim.is_marked()) && !marks.claims.contains_key(&claim.metadata.name)
-    };
+    // Such as the attempt for a mark that was taken back.
+    let is_unrecorded_drift = |claim: &&&NodeClaim| claim.is_disrupted_for_drift() && !marks.claims.contains_key(&claim.metadata.name);
     let in_flight = marks.in_flight() + usize::from(context.anchor().is_some()) + others.iter().filter(is_unrecorded_drift).count();
     let by_at_once = context.settings().at_once.of(context.size()).saturating_sub(in_flight);
     let by_budget = budget(context).saturating_sub(marks.marked().count() + others.len());

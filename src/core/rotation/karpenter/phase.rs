@@ -25,6 +25,7 @@
 //! | `Marked`, `Drifted` | | leaves the record |
 //!
 //! Without a mark, only an attempt for drift is ours to count: other attempts leave a NodeClaim `Drifted`.
+//! A marked NodeClaim that the record has lost enters it again as `Marked`, if Karpenter has begun with it.
 //! A name stays for one pass after its mark is taken back, because Karpenter may have begun in the same moment.
 
 use chrono::{SubsecRound, TimeDelta};
@@ -71,8 +72,9 @@ pub fn advance(context: &PoolContext<'_>) -> Result<(Marks, Vec<Transition>), Mi
     let ignored_at = stored.ignored_at.filter(|_| context.settings().by == Way::Karpenter);
     let mut marks = Marks { ignored_at, tainted: stored.tainted, ..Marks::default() };
     let mut transitions = Vec::new();
-    let drifted = newly_drifted(context);
-    let entries = stored.claims.iter().chain(drifted.iter().map(|(name, mark)| (*name, mark)));
+    let mut new = adopted(context);
+    new.extend(newly_drifted(context, stored.claims.len() + new.len()));
+    let entries = stored.claims.iter().chain(new.iter().map(|(name, mark)| (*name, mark)));
     let advanced = Missing::all(entries.map(|(name, mark)| Ok((name, mark, next(context, name, mark)?))))?;
     for (name, before, Next(after, change)) in advanced {
         let has_begun = after.as_ref().is_some_and(Mark::is_in_flight) || change == Some(Change::Ended(Ended::Success));
@@ -182,8 +184,21 @@ fn is_ignored(context: &PoolContext<'_>, name: &str, mark: &Mark) -> bool {
     is_late && context.claim(name).is_some_and(|claim| claim.is_marked() && !claim.is(DRIFTED))
 }
 
+/// Marked NodeClaims that the record lacks, and with which Karpenter has begun. It is too late to take their marks back.
+fn adopted<'a>(context: &PoolContext<'a>) -> Vec<(&'a String, Mark)> {
+    let recorded = &context.marks.claims;
+    let begun = context.claims.iter().copied().filter(|claim| claim.is_marked() && claim.is_leaving());
+    let lost = begun.filter(|claim| !recorded.contains_key(&claim.metadata.name));
+    let entry = |claim: &'a NodeClaim| {
+        let due = context.rules().upcoming(&[claim]).first().map_or(Due::Age, |candidate| candidate.due);
+        let marked_at = claim.condition(DRIFTED).and_then(|drifted| drifted.last_transition_time);
+        (&claim.metadata.name, Mark::new(claim, due, marked_at.unwrap_or(context.now)))
+    };
+    lost.take(marks::MOST.saturating_sub(recorded.len())).map(entry).collect()
+}
+
 /// Drifted NodeClaims that the record lacks, in Karpenter's order. Those that wait fill half of it at most.
-fn newly_drifted<'a>(context: &PoolContext<'a>) -> Vec<(&'a String, Mark)> {
+fn newly_drifted<'a>(context: &PoolContext<'a>, places_taken: usize) -> Vec<(&'a String, Mark)> {
     if !context.settings().drift_in_windows {
         return Vec::new();
     }
@@ -191,7 +206,7 @@ fn newly_drifted<'a>(context: &PoolContext<'a>) -> Vec<(&'a String, Mark)> {
     let is_new = |claim: &&NodeClaim| claim.drifted_at().is_some() && !recorded.contains_key(&claim.metadata.name);
     let mut new: Vec<&NodeClaim> = context.claims.iter().copied().filter(is_new).collect();
     new.sort_by_key(|claim| (!claim.is_leaving(), claim.drifted_at()));
-    let places = (recorded.len()..marks::MOST).zip(new);
+    let places = (places_taken..marks::MOST).zip(new);
     let admitted = places.filter(|(place, claim)| *place < marks::MOST / 2 || claim.is_leaving());
     admitted.map(|(_, claim)| (&claim.metadata.name, Mark::new(claim, Due::Drift, context.now))).collect()
 }

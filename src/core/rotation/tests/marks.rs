@@ -285,3 +285,56 @@ fn a_start_without_a_place_leaves_the_rotation_in_flight_alone() {
     assert_eq!((step.action, &step.start, step.running.len()), (Action::AwaitDrain, &None, 1));
     assert_eq!(step.assessment.gates.last().map(|gate| gate.code), Some(GateCode::MaxInFlight));
 }
+
+fn without_record(fleet: Fleet) -> Fleet {
+    fleet.change(Kind::NodePool, "web", |pool| pool.unnote(keys::MARKS))
+}
+
+#[test]
+fn a_mark_without_a_record_is_taken_back_before_another_is_set() {
+    let fleet = without_record(waiting(mins(1))).with("b").proven();
+    assert_tells(&fleet, &["MarkRemoved", "the NodePool has no record of it"]);
+    assert_eq!(starts(&fleet), "");
+}
+
+#[test]
+fn a_begun_mark_without_a_record_enters_it_again_even_in_a_freeze() {
+    for fleet in [launching(mins(1)), draining(mins(1))] {
+        let fleet = without_record(fleet).note(keys::FREEZE, ago(hours(-1)));
+        let step = only_step(&fleet);
+        let record = step.before.iter().find_map(|planned| match &planned.effect {
+            Effect::Pool(_, write @ PoolWrite::Record(record)) => Some((write, record)),
+            _ => None,
+        });
+        let (write, record) = record.unwrap();
+        assert!(record.to.claims["a"].phase.attempt().is_some() && write.changes(&fleet.load().pools["web"]));
+    }
+}
+
+#[test]
+fn rotations_that_the_record_does_not_show_yet_take_their_places_in_the_cluster() {
+    let drifts = by_karpenter().hashed("a", |claim| claim.age(days(1)).drifted().disrupted("Drifted", secs(50)));
+    let held = drifts.clone().setting("driftInWindows", json!(true));
+    let in_flight = |fleet: Fleet| crate::rotation::admit::in_flight(&fleet.load(), &Config { max_in_flight: Some(1), ..config() });
+    assert_eq!(in_flight(held.clone().recorded("a", json!({"due": "drift"}))), 1);
+    assert_eq!([held, drifts].map(in_flight), [1, 0]);
+    assert_eq!([without_record(waiting(mins(1))), waiting(mins(1))].map(in_flight), [1, 1]);
+}
+
+#[test]
+fn a_node_that_is_not_ready_uses_up_our_own_budget_for_drift_too() {
+    let fleet = by_karpenter().setting("driftInWindows", json!(true)).with("a").host("b", |claim| claim);
+    let fleet = fleet.change(Kind::Node, "node-b", |node| node.condition("Ready", "Unknown"));
+    assert_eq!([&fleet, &fleet.clone().surge("atOnce", json!(1))].map(starts), ["a", "placeholder a"]);
+    let limited = decided(&fleet, &Config { max_in_flight: Some(5), ..config() });
+    assert_eq!(started(&limited.steps["web"]), "placeholder a");
+}
+
+#[test]
+fn a_mark_whose_place_older_drift_has_taken_waits_for_another() {
+    let fleet = waiting(mins(1)).setting("driftInWindows", json!(true));
+    let fleet =
+        fleet.hashed("x", |claim| claim.age(days(1)).drifted().disrupted("Drifted", secs(50))).recorded("x", json!({"due": "drift"}));
+    let under = |max| budgets(&decided(&fleet, &Config { max_in_flight: Some(max), ..config() }).steps["web"]);
+    assert_eq!([1, 2].map(under), [["1"], ["2"]]);
+}

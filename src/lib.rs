@@ -11,6 +11,10 @@
 
 #![cfg_attr(not(feature = "cluster"), allow(dead_code, reason = "commands that need a cluster use the rest"))]
 
+// The fuzzer shares files with the tests of `tests/world`.
+#[cfg(test)]
+extern crate self as noderotation;
+
 pub use noderotation_core::{api, candidates, effect, headroom, pods, policy, rotation, schedule, view};
 
 #[cfg(feature = "cluster")]

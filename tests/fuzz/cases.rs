@@ -1,6 +1,6 @@
 //! Runs whole passes over generated objects that are broken in a few places. The API server in memory serves them. The
-//! passes must not panic, even if the program catches the panic. [`judge`] checks every write, and shares no code with
-//! the program.
+//! passes must not panic, even if the program catches the panic. [`judge`] checks the form of every write, and shares
+//! no code with the program. The judges of the simulated clusters read the history of each case.
 //!
 //! Each case has a seed of its own, which gives the same objects and passes again.
 
@@ -18,12 +18,12 @@ use serde_json::{Value, json};
 
 use super::{
     query::Prometheus,
-    resource::{NODECLAIMS, collection},
+    resource::{NODECLAIMS, POLICIES, collection},
     session::{Session, Terms},
     tests::{server, terms},
 };
 use crate::{
-    api::time::later,
+    api::{keys, marks, time::later},
     effect::{Verdict, apply},
     fleet::{Fleet, Object, config, now},
     kube::execute::{Mode, fresh, request},
@@ -34,6 +34,15 @@ use crate::{
 mod broken;
 mod generate;
 mod judge;
+mod snapshot;
+#[path = "../world"]
+mod world {
+    #[allow(dead_code, reason = "the simulated clusters use the rest")]
+    pub mod judges;
+}
+
+use snapshot::snapshot;
+use world::judges::{history::History, objections};
 
 /// The default number of generated objects.
 const OBJECTS: u64 = 1_500;
@@ -114,7 +123,7 @@ fn run(seed: u64) -> Seen {
 /// Runs some passes over one generated cluster, some minutes apart.
 async fn case(seed: u64) -> Seen {
     let mut random = StdRng::seed_from_u64(seed);
-    let objects = generate::objects(&mut random);
+    let generate::Cluster { objects, is_broken } = generate::cluster(&mut random);
     let mut seen = Seen { objects: objects.len() as u64, ..Seen::default() };
     let fake = server();
     fake.store(|store| {
@@ -125,14 +134,34 @@ async fn case(seed: u64) -> Seen {
         store.judge = Some(judge::judge);
     });
     let config = Config { rehearse: random.random_bool(0.5), max_in_flight: random.random_bool(0.2).then_some(1), ..config() };
-    for _ in 0..random.random_range(1..=3) {
-        if random.random_bool(0.15) {
+    let mut history = History::new(&config, fake.store(|store| snapshot(store)));
+    history.is_forged = is_broken;
+    let mut may_be_refused = false;
+    let governed = random.random_range(1..=3);
+    let ungoverned = if !is_broken && random.random_bool(0.5) { 4 } else { 0 };
+    for number in 0..governed + ungoverned {
+        if number == governed {
+            fake.store(|store| store.objects.retain(|path, _| !path.starts_with(POLICIES)));
+        }
+        if number < governed && random.random_bool(0.15) {
             let method = ["PATCH", "POST", "DELETE", "GET"][random.random_range(0..4)];
             fake.fault(method, refuse([403, 404, 422][random.random_range(0..3)], "not here"));
+            may_be_refused = true;
         }
+        let pass = history.begin_pass(fake.store(|store| snapshot(store)));
+        let before = fake.store(|store| cluster_objects(store));
         one_pass(&fake, &config, &mut seen).await;
+        if fake.store(|store| cluster_objects(store)) != before {
+            history.wrote(pass, fake.store(|store| snapshot(store)));
+        }
+        if !may_be_refused {
+            history.end_pass(pass);
+        }
+        // The next pass may be days away.
+        history.lapse();
         fake.store(|store| between(store, &mut random));
     }
+    seen.wrong.extend(objections(&history));
     fake.store(|store| seen.wrong.append(&mut store.forbidden));
     for line in fake.log() {
         let is_write = !line.starts_with("GET") && !line.contains("/leases") && !line.contains("/events") && !line.contains("dryRun");
@@ -140,6 +169,12 @@ async fn case(seed: u64) -> Seen {
         seen.starts += u64::from(is_write && line.contains("POST") && line.contains("/pods"));
     }
     seen
+}
+
+/// The objects without those that each pass writes.
+fn cluster_objects(store: &Store) -> Vec<Value> {
+    let objects = store.objects.iter().filter(|(path, _)| !["/leases/", "/events/", POLICIES].iter().any(|kind| path.contains(kind)));
+    objects.map(|(_, object)| object.clone()).collect()
 }
 
 /// Applies every planned effect by itself, and then runs the pass.
@@ -191,6 +226,8 @@ fn between(store: &mut Store, random: &mut StdRng) {
         let mut object = store.objects[&path].clone();
         if path.starts_with(NODECLAIMS) && !object["metadata"]["deletionTimestamp"].is_null() && random.random_bool(0.6) {
             store.objects.remove(&path);
+        } else if path.starts_with(NODECLAIMS) && object["metadata"]["annotations"][keys::HASH] == marks::HASH {
+            store.put(&path, generate::replaced_in_part(random, Object(object), crate::fleet::now() - now).0);
         } else if path.contains("/pods/noderotation-surge-") && object["spec"].is_object() && random.random_bool(0.7) {
             let host = ["node-b", "node-a", "node-c", "node-x"][random.random_range(0..4)];
             object["spec"]["nodeName"] = json!(host);

@@ -1,29 +1,41 @@
 //! Generates clusters in any state of a rotation, and then breaks them.
 
+use chrono::TimeDelta;
 use rand::{Rng, rngs::StdRng, seq::IndexedRandom};
 use serde_json::{Value, json};
 
 use super::broken;
 use crate::{
-    api::keys,
+    api::{karpenter::DRIFTED, keys, marks},
     effect::{Kind, Target},
     fleet::{Fleet, Object, ago, days, due, fleet, hours, merged, mins, surged},
     kube::resource::{self, POLICIES},
 };
 
-/// The objects of one case, by their paths.
-pub fn objects(random: &mut StdRng) -> Vec<(String, Value)> {
-    let fleet = begin(random);
+const HASH: &str = "1234567890";
+
+pub struct Cluster {
+    /// By their paths.
+    pub objects: Vec<(String, Value)>,
+    pub is_broken: bool,
+}
+
+pub fn cluster(random: &mut StdRng) -> Cluster {
+    let uses_drift = random.random_bool(0.4);
+    let fleet = if uses_drift && random.random_bool(0.7) { marked(random) } else { begin(random) };
     let mut fleet = richer(random, fleet);
+    if uses_drift {
+        fleet = with_drift(random, fleet);
+    }
     pods(random, &mut fleet);
     let mut objects = paths(&fleet);
     objects.extend(budgets(random));
-    let breaks = [0, 1, 1, 2, 3, 5, 8, 13].choose(random).copied().unwrap_or(1);
+    let breaks = [0, 0, 1, 1, 2, 3, 5, 8, 13].choose(random).copied().unwrap_or(1);
     for _ in 0..breaks {
         let index = random.random_range(0..objects.len());
         broken::break_somewhere(random, &mut objects[index].1);
     }
-    objects
+    Cluster { objects, is_broken: breaks > 0 }
 }
 
 /// The objects of a fleet, by their paths.
@@ -65,6 +77,71 @@ fn begin(random: &mut StdRng) -> Fleet {
         "node-c",
         noted,
     )
+}
+
+/// A replacement of `a` by Karpenter in any state. The NodePool may have lost its record.
+fn marked(random: &mut StdRng) -> Fleet {
+    if random.random_bool(0.3) {
+        return due();
+    }
+    let since = mins(random.random_range(1..25));
+    let mark = |claim: Object| claim.note(keys::HASH, marks::HASH).note(keys::HASH_WAS, format!("v3/{HASH}"));
+    let taint = json!({"spec": {"taints": [{"key": keys::DUE, "value": "true", "effect": "PreferNoSchedule"}]}});
+    let fleet = due()
+        .old_claim(|claim| replaced_in_part(random, mark(claim), mins(1)))
+        .change(Kind::Node, "node-a", |node| node.label(keys::DUE, "true").label(keys::MARKED, "due"))
+        .patch(Kind::Node, "node-a", taint);
+    let record = json!({"claims": {"a": {"uid": "uid-a", "due": "age", "at": ago(since), "deadline": ago(days(-8))}}, "tainted": true});
+    if random.random_bool(0.8) { fleet.note(keys::MARKS, record.to_string()) } else { fleet }
+}
+
+/// A marked NodeClaim that Karpenter has ignored, found drifted, begun to replace, or deleted so long ago.
+pub fn replaced_in_part(random: &mut StdRng, mut claim: Object, since: TimeDelta) -> Object {
+    let steps = random.random_range(0..4);
+    let Some(conditions) = claim.0.pointer_mut("/status/conditions").and_then(Value::as_array_mut) else { return claim };
+    for kind in [DRIFTED, "DisruptionReason"].into_iter().take(steps) {
+        if conditions.iter().all(|condition| condition["type"] != kind) {
+            conditions.push(json!({"type": kind, "status": "True", "reason": DRIFTED, "lastTransitionTime": ago(since)}));
+        }
+    }
+    if steps == 3 && claim.0["metadata"]["deletionTimestamp"].is_null() { claim.deleting(since) } else { claim }
+}
+
+/// Lets Karpenter replace nodes, for marks or for drift, and adds the things that hinder it.
+fn with_drift(random: &mut StdRng, mut fleet: Fleet) -> Fleet {
+    if let Some(policy) = fleet.policies.get_mut("weekly") {
+        let holds_drift = random.random_bool(0.4);
+        let by = if holds_drift && random.random_bool(0.5) { "Placeholder" } else { "Karpenter" };
+        let at_once = [json!(1), json!(3), json!("50%")].choose(random).cloned();
+        policy["spec"]["surge"] = json!({"by": by, "atOnce": at_once});
+        policy["spec"]["driftInWindows"] = json!(holds_drift);
+    }
+    for ((kind, _), object) in &mut fleet.objects {
+        let taken = Object(object.0.take());
+        *object = match kind {
+            Kind::NodePool => bounded(random, hashed(taken)),
+            Kind::NodeClaim if random.random_bool(0.2) => hashed(taken).spec("terminationGracePeriod", Value::Null),
+            Kind::NodeClaim => hashed(taken),
+            Kind::Node if random.random_bool(0.1) => taken.condition("Ready", "Unknown"),
+            Kind::Node | Kind::Pod => taken,
+        };
+    }
+    if random.random_bool(0.3) { fleet.note(keys::RESTART_REQUESTED, ago(mins(10))) } else { fleet }
+}
+
+fn hashed(object: Object) -> Object {
+    let is_marked = object.0["metadata"]["annotations"][keys::HASH].is_string();
+    let object = object.note(keys::HASH_VERSION, "v3");
+    if is_marked { object } else { object.note(keys::HASH, HASH) }
+}
+
+fn bounded(random: &mut StdRng, mut pool: Object) -> Object {
+    let nodes = ["0", "10%", "100%", "100%"].choose(random);
+    pool.0["spec"]["disruption"] = json!({"budgets": [{"nodes": nodes}]});
+    if pool.0["spec"]["limits"].is_null() && random.random_bool(0.4) {
+        pool.0["spec"]["limits"] = json!({"nodes": random.random_range(1..7)});
+    }
+    pool
 }
 
 /// Adds pools, NodeClaims, policies, and the marks of operators.

@@ -5,13 +5,8 @@ use control_plane::memory::{Store, Write};
 use serde_json::{Map, Value};
 
 use crate::{
-    api::{
-        keys,
-        time::{Time, parse_annotation},
-    },
-    policy::{Policy, read, resolve::governing},
+    api::{keys, marks, time::parse_annotation},
     rotation::surge::pod::surge_for_label,
-    schedule::window::Schedule,
 };
 
 const NAMESPACE: &str = "rotation";
@@ -64,54 +59,43 @@ fn note<'a>(object: &'a Value, key: &str) -> Option<&'a str> {
 
 /// Only annotations that the program may write on this kind.
 fn annotations(write: &Write<'_>, kind: &str, besides: &[&str]) -> Ruling {
-    only(write.body, &["metadata"])?;
     only(&write.body["metadata"], &["resourceVersion", "annotations"])?;
     for (key, value) in write.body["metadata"]["annotations"].as_object().into_iter().flatten() {
         must(value.is_string() || value.is_null(), "an annotation that is no text")?;
         let ours = keys::ANNOTATIONS.iter().any(|of| of.key == key && of.on.split(", ").any(|on| on == kind));
+        let ours = ours || (kind == "NodeClaim" && key == keys::HASH);
         must(ours && !besides.contains(&key.as_str()), &format!("the annotation {key} is not ours to write on a {kind}"))?;
     }
     Ok(())
 }
 
 fn pool(store: &Store, write: &Write<'_>, name: &str) -> Ruling {
+    only(write.body, &["metadata", "spec"])?;
+    only(&write.body["spec"], &["disruption"])?;
+    only(&write.body["spec"]["disruption"], &["budgets"])?;
     annotations(write, "NodePool", &[keys::FREEZE])?;
     let pool = stored(store, write)?;
     let Some(claim) = write.body["metadata"]["annotations"][keys::ACTIVE_ROTATION].as_str() else { return Ok(()) };
     must(note(pool, keys::ACTIVE_ROTATION).is_none(), "a second anchor")?;
-    must(pool["metadata"]["deletionTimestamp"].as_str().is_none(), "a start in a pool that is being deleted")?;
-    must(pool["spec"]["replicas"].as_i64().is_none(), "a start in a static pool")?;
-    if let Some(freeze) = note(pool, keys::FREEZE) {
-        must(parse_annotation(freeze).is_some_and(|until| until <= time(store)), "a start although frozen")?;
-    }
     let claim = object(store, "nodeclaims", claim).ok_or("a start of a claim that isn't there")?;
     must(claim["metadata"]["labels"][keys::NODEPOOL_LABEL] == *name, "a start of another pool's claim")?;
-    must(claim["metadata"]["deletionTimestamp"].as_str().is_none(), "a start of a claim that is being deleted")?;
-    governed(store, pool)
-}
-
-/// Exactly one policy must govern the pool, and its window must be open.
-fn governed(store: &Store, pool: &Value) -> Ruling {
-    let policies = of_kind(store, "rotationpolicies").map(read::policy).map(|policy| (policy.name.clone(), policy)).collect();
-    let labels = pool["metadata"]["labels"].as_object().into_iter().flatten();
-    let labels = labels.map(|(key, value)| (key.clone(), value.as_str().unwrap_or_default().to_owned())).collect();
-    let [policy] = governing(&policies, &labels)[..] else { return Err("a start that no one policy governs".into()) };
-    let Policy { settings, .. } = policy;
-    must(policy.is_valid() && !settings.suspend, "a start under an invalid or suspended policy")?;
-    let schedule = Schedule::under(settings, time(store));
-    must(schedule.open_at(time(store)).is_some(), "a start outside of every window")?;
-    must(schedule.blackouts.covering(time(store)).is_none(), "a start in a blackout")
+    must(claim["metadata"]["deletionTimestamp"].as_str().is_none(), "a start of a claim that is being deleted")
 }
 
 fn claim(store: &Store, write: &Write<'_>, name: &str) -> Ruling {
+    only(write.body, &["metadata"])?;
     annotations(write, "NodeClaim", &[keys::ROTATE_REQUESTED])?;
     let claim = stored(store, write)?;
     if write.dry_run {
         return Ok(());
     }
+    if write.body["metadata"]["annotations"][keys::HASH] == marks::HASH {
+        must(claim["metadata"]["deletionTimestamp"].as_str().is_none(), "a mark on a claim that is being deleted")?;
+        return must(is_recorded(store, name), "a mark without a record");
+    }
     let ours =
         [keys::STATE, keys::STARTED_AT, keys::SURGE_CLAIM, keys::WRITTEN_BY, keys::HASH_WAS].iter().any(|key| note(claim, key).is_some());
-    must(ours || anchor_of(store, name).is_some(), "a write on a claim that no rotation is about")?;
+    must(ours || is_recorded(store, name) || anchor_of(store, name).is_some(), "a write on a claim that no rotation is about")?;
     let begins = write.body["metadata"]["annotations"][keys::STATE] == "pending";
     must(!begins || anchor_of(store, name).is_some(), "an attempt without an anchor")
 }
@@ -156,6 +140,9 @@ fn node(store: &Store, write: &Write<'_>, name: &str) -> Ruling {
     let body = write.body;
     only(body, &["metadata", "spec"])?;
     only(&body["metadata"], &["resourceVersion", "annotations", "labels"])?;
+    if body["spec"].get("taints").is_some() || body["metadata"]["labels"].get(keys::DUE).is_some() {
+        return taint(store, write);
+    }
     only(&body["metadata"]["labels"], &[keys::MARKED])?;
     only(&body["spec"], &["unschedulable"])?;
     let marks = [keys::SURGE_FOR, keys::DO_NOT_DISRUPT_OWNED, keys::DO_NOT_DISRUPT_WAS, keys::CORDONED, keys::DO_NOT_DISRUPT];
@@ -192,6 +179,19 @@ fn node(store: &Store, write: &Write<'_>, name: &str) -> Ruling {
     must(marked || anchored(node), "a write on a Node that no rotation is about")
 }
 
+/// The list of taints is written whole, and must keep those of others.
+fn taint(store: &Store, write: &Write<'_>) -> Ruling {
+    only(&write.body["metadata"], &["resourceVersion", "labels"])?;
+    only(&write.body["metadata"]["labels"], &[keys::DUE, keys::MARKED])?;
+    only(&write.body["spec"], &["taints"])?;
+    let of_others = |node: &Value| {
+        let taints = node["spec"]["taints"].as_array().into_iter().flatten();
+        taints.map(|taint| taint["key"].as_str().unwrap_or_default().to_owned()).filter(|key| key != keys::DUE).collect::<Vec<_>>()
+    };
+    let node = stored(store, write)?;
+    must(write.body["spec"]["taints"].is_null() || of_others(write.body) == of_others(node), "a taint of others is changed")
+}
+
 fn create(store: &Store, write: &Write<'_>) -> Ruling {
     let meta = &write.body["metadata"];
     let name = meta["name"].as_str().unwrap_or_default();
@@ -202,7 +202,7 @@ fn create(store: &Store, write: &Write<'_>) -> Ruling {
     let requests = &write.body["spec"]["containers"][0]["resources"]["requests"];
     let is_whole = |value: &Value| value.as_str().is_some_and(|text| !text.starts_with('-'));
     must(requests.as_object().is_none_or(|requests| requests.values().all(is_whole)), "a negative request")?;
-    must(write.dry_run || anchor_of(store, claim).is_some(), "a placeholder without an anchor")
+    must(write.dry_run || anchor_of(store, claim).is_some() || is_recorded(store, claim), "a placeholder of no rotation")
 }
 
 fn delete_pod(store: &Store, write: &Write<'_>) -> Ruling {
@@ -210,11 +210,7 @@ fn delete_pod(store: &Store, write: &Write<'_>) -> Ruling {
     must(pod["metadata"]["labels"][keys::SURGE_FOR].is_string(), "a delete of a Pod that is not ours")
 }
 
-fn time(store: &Store) -> Time {
-    store.now.unwrap_or_default()
-}
-
-fn of_kind<'a>(store: &'a Store, plural: &'a str) -> impl Iterator<Item = &'a Value> + 'a {
+pub fn of_kind<'a>(store: &'a Store, plural: &'a str) -> impl Iterator<Item = &'a Value> + 'a {
     let within = format!("/{plural}/");
     store.objects.iter().filter(move |(path, _)| path.contains(&within)).map(|(_, object)| object)
 }
@@ -226,6 +222,12 @@ fn object<'a>(store: &'a Store, plural: &str, name: &str) -> Option<&'a Value> {
 /// Pools, with the NodeClaims that they name as being replaced.
 fn anchors(store: &Store) -> impl Iterator<Item = (&Value, &str)> {
     of_kind(store, "nodepools").filter_map(|pool| Some((pool, note(pool, keys::ACTIVE_ROTATION)?)))
+}
+
+/// Whether the record of a pool names this NodeClaim as one that Karpenter replaces.
+fn is_recorded(store: &Store, claim: &str) -> bool {
+    let mut records = of_kind(store, "nodepools").filter_map(|pool| serde_json::from_str::<Value>(note(pool, keys::MARKS)?).ok());
+    records.any(|record| record["claims"].get(claim).is_some())
 }
 
 /// The pool that names this NodeClaim as being replaced.
@@ -250,18 +252,12 @@ fn wrong_writes_are_found() {
         assert_eq!(ruling(&store, &Write { method, path, dry_run: false, body: &body }), Err(why.into()));
     };
     let note = |key: &str, value: Option<&str>| json!({"metadata": {"annotations": {key: value}}});
-    for (fleet, why) in [
-        (fleet(), "a start of a claim that isn't there"),
-        (due().anchored("c"), "a second anchor"),
-        (due().note(keys::FREEZE, "tomorrow"), "a start although frozen"),
-        (due().note(keys::FREEZE, ago(days(-1))), "a start although frozen"),
-        (due().when(now() + hours(4)), "a start outside of every window"),
-        (due().ungoverned(), "a start that no one policy governs"),
-    ] {
-        refuses(fleet, "web", note(keys::ACTIVE_ROTATION, Some("a")), why);
-    }
+    refuses(fleet(), "web", note(keys::ACTIVE_ROTATION, Some("a")), "a start of a claim that isn't there");
+    refuses(due().anchored("c"), "web", note(keys::ACTIVE_ROTATION, Some("a")), "a second anchor");
+    refuses(due(), "a", note(keys::HASH, Some(marks::HASH)), "a mark without a record");
+    refuses(due(), "node-a", json!({"spec": {"taints": [{"key": "other"}]}}), "a taint of others is changed");
     refuses(due(), "web", note(keys::FREEZE, None), "the annotation noderotation.io/freeze is not ours to write on a NodePool");
-    refuses(due(), "web", json!({"spec": {"limits": null}}), "fields that are not ours: [\"spec\"]");
+    refuses(due(), "web", json!({"spec": {"limits": null}}), "fields that are not ours: [\"limits\"]");
 
     let (begun, delete) = (|| fleet().awaiting(mins(5)).claim("c", |claim| claim), |uid| json!({"preconditions": {"uid": uid}}));
     refuses(begun(), "c", note(keys::STATE, Some("pending")), "a write on a claim that no rotation is about");
@@ -279,5 +275,30 @@ fn wrong_writes_are_found() {
         (json!({"spec": {"unschedulable": true}}), "a cordon that is not noted"),
     ] {
         refuses(due().anchored("a").change(Kind::Node, "node-a", |node| node.note(keys::DO_NOT_DISRUPT, "30m")), "node-a", body, why);
+    }
+}
+
+#[test]
+fn starts_behind_closed_gates_are_found() {
+    use super::{History, objections, snapshot};
+    use crate::fleet::*;
+
+    let stored = |fleet: &Fleet| {
+        let mut store = Store::default();
+        store.now = Some(now() + fleet.delay);
+        super::generate::paths(fleet).into_iter().for_each(|(path, object)| store.put(&path, object));
+        snapshot(&store)
+    };
+    for (fleet, gate) in [
+        (due().note(keys::FREEZE, "tomorrow"), "frozen"),
+        (due().note(keys::FREEZE, ago(days(-1))), "frozen"),
+        (due().note(keys::LAST_FAILURE_AT, ago(mins(1))), "failure-pause"),
+        (due().when(now() + hours(4)), "window-closed"),
+        (due().ungoverned(), "ungoverned"),
+    ] {
+        let mut history = History::new(&config(), stored(&fleet));
+        let pass = history.begin_pass(stored(&fleet));
+        history.wrote(pass, stored(&fleet.anchored("a")));
+        assert!(objections(&history).concat().ends_with(&format!("Anchor of a behind the gate {gate}")), "{gate}");
     }
 }

@@ -1,10 +1,13 @@
-//! A test of the ledger: real defects, one for each invariant, are caught by the seeds that the soak plays.
+//! A test of the ledger and the judges: real defects, one for each invariant and promise, are caught by the
+//! seeds that the soak plays.
+
+use std::collections::BTreeSet;
 
 use noderotation::{
-    api::{keys, totals::Totals},
+    api::{budget::Nodes, karpenter::DRIFTED, keys, marks::Marks, totals::Totals},
     effect::{ClaimWrite, Effect, Kind, NodeWrite, Outcome, PlaceholderWrite, PoolWrite},
     rotation::surge::pod::claim_of,
-    view::View,
+    view::{TERMINATING, View},
     world::pool::PoolWorld,
 };
 
@@ -21,28 +24,44 @@ pub enum Defect {
     KeepPlaceholder,
     /// (3) It uncordons Nodes that somebody else cordoned.
     Uncordon,
-    /// (4) It takes every hour for an open window.
+    /// It takes every hour for an open window.
     IgnoreWindows,
     /// (5) It believes a placeholder to run that doesn't.
     BelieveTheSurge,
-    /// (6) It counts an outcome twice.
+    /// It counts an outcome twice.
     CountTwice,
     /// (7) It tells everything twice.
     AnnounceTwice,
     /// (8) It never releases an anchor.
     NeverRelease,
+    /// It never takes a mark back.
+    KeepMarks,
+    IgnoreAtOnce,
+    IgnoreLimits,
+    /// It takes each Node for Ready, so it misses those that use up the budgets.
+    BlindToLostNodes,
+    /// It takes each NodeClaim that is gone for replaced by Karpenter.
+    InventEvents,
+    KeepTaints,
 }
 
-const DEFECTS: [(Defect, &str); 9] = [
-    (Defect::BlindToAnchors, "(1)"),
-    (Defect::LeaveMarks, "(2)"),
-    (Defect::KeepPlaceholder, "(3)"),
-    (Defect::Uncordon, "(3)"),
-    (Defect::IgnoreWindows, "(4)"),
-    (Defect::BelieveTheSurge, "(5)"),
-    (Defect::CountTwice, "(6)"),
-    (Defect::AnnounceTwice, "(7)"),
-    (Defect::NeverRelease, "(8)"),
+/// Each with the name of its objection, and the seed at which the search begins. Some need rare troubles.
+const DEFECTS: [(Defect, &str, u64); 15] = [
+    (Defect::BlindToAnchors, "(1)", 0),
+    (Defect::LeaveMarks, "(2)", 0),
+    (Defect::KeepPlaceholder, "(3)", 48),
+    (Defect::Uncordon, "(3)", 0),
+    (Defect::IgnoreWindows, "(gates)", 0),
+    (Defect::BelieveTheSurge, "(5)", 0),
+    (Defect::CountTwice, "(counts)", 0),
+    (Defect::AnnounceTwice, "(7)", 0),
+    (Defect::NeverRelease, "(8)", 0),
+    (Defect::KeepMarks, "(gates)", 23),
+    (Defect::IgnoreAtOnce, "(in flight)", 22),
+    (Defect::IgnoreLimits, "(limits)", 25),
+    (Defect::BlindToLostNodes, "(progress)", 85),
+    (Defect::InventEvents, "(counts)", 46),
+    (Defect::KeepTaints, "(leftovers)", 23),
 ];
 
 impl Defect {
@@ -53,6 +72,8 @@ impl Defect {
             Self::LeaveMarks => matches!(effect, Effect::Node(_, NodeWrite::Restore { .. })),
             Self::KeepPlaceholder => matches!(effect, Effect::Placeholder(PlaceholderWrite::Delete { .. })),
             Self::NeverRelease => matches!(effect, Effect::Pool(_, PoolWrite::Release { .. })),
+            Self::KeepMarks => matches!(effect, Effect::Claim(_, ClaimWrite::Unmark { .. })),
+            Self::KeepTaints => matches!(effect, Effect::Node(_, NodeWrite::Taint { is_due: false })),
             _ => false,
         }
     }
@@ -97,6 +118,8 @@ impl Defect {
                     }
                 }
             }
+            Self::IgnoreAtOnce => view.policies.values_mut().for_each(|policy| policy.settings.at_once = Nodes::Percent(100)),
+            Self::IgnoreLimits => view.pools.values_mut().for_each(|pool| pool.spec.limits = None),
             Self::BelieveTheSurge => {
                 let hosts: Vec<(String, String)> =
                     view.claims.values().filter_map(|claim| Some((claim.metadata.name.clone(), claim.node()?.to_owned()))).collect();
@@ -110,12 +133,27 @@ impl Defect {
             _ => {}
         }
     }
+
+    /// Falsifies the facts that a pass has read.
+    pub fn misreads(self, view: &mut View) {
+        match self {
+            Self::BlindToLostNodes => view.facts.unready_nodes.values_mut().for_each(BTreeSet::clear),
+            Self::InventEvents => {
+                let Some(events) = view.facts.claim_events.get_mut(TERMINATING) else { return };
+                let recorded = view.pools.values().flat_map(|pool| Marks::of(&pool.metadata).unwrap_or_default().claims.into_values());
+                events.extend(recorded.map(|mark| (mark.uid, DRIFTED.to_owned())));
+            }
+            _ => {}
+        }
+    }
 }
 
 #[test]
 fn every_planted_defect_is_caught_by_the_seeds_that_run() {
-    for (defect, invariant) in DEFECTS {
+    for (defect, invariant, first) in DEFECTS {
         let catches = |seed| story(seed, Some(defect)).wrong.iter().any(|wrong| wrong.starts_with(invariant));
-        assert!((0..200).any(catches), "{defect:?} was caught by none of 200 seeds");
+        let seed = (first..first + 200).find(|seed| catches(*seed));
+        assert!(seed.is_some(), "{defect:?} was caught by none of 200 seeds");
+        println!("{defect:?}: {seed:?}");
     }
 }

@@ -23,7 +23,7 @@ use noderotation::{
         notice::Notice,
     },
     view::{Answer, NO_NODE, Need, View},
-    world::pool::PoolWorld,
+    world::pool::{PoolWorld, Replicas},
 };
 use rand::{Rng, SeedableRng};
 use rand_pcg::Pcg64Mcg;
@@ -31,9 +31,14 @@ use rand_pcg::Pcg64Mcg;
 use crate::{
     admission::Admission,
     defects::Defect,
+    judges::{
+        history::History,
+        snapshot::{Pool, Snapshot},
+    },
     ledger::Ledger,
     refused::{Refusal, WORDS},
     scenario::Scenario,
+    ways::SHARED,
 };
 
 /// A fault at one write.
@@ -66,6 +71,13 @@ pub const FAULTS: [Fault; 8] =
 pub struct Door {
     pub pools: BTreeMap<String, RefCell<PoolWorld>>,
     pub ledger: RefCell<Ledger>,
+    pub history: RefCell<History>,
+    /// The history's number of the pass under way.
+    recorded: Cell<Option<usize>>,
+    /// Whether a pass could see something new.
+    changed: Cell<bool>,
+    /// The Ready Pods at the history's last moment.
+    ready_pods: Cell<u32>,
     pub config: Config,
     admission: Admission,
     /// Schedules take longer than all the rest of a pass, and change only with the day and the policies.
@@ -89,8 +101,14 @@ pub struct Door {
 impl Door {
     pub fn new(scenario: &Scenario, fault_at: Option<(u64, Fault)>) -> Self {
         let pools = scenario.pools();
+        let mut history = History::new(&scenario.config, snapshot(&pools, false));
+        history.is_forged = scenario.vandal;
         Self {
             ledger: RefCell::new(Ledger::of(&pools, scenario.vandal, scenario.calm && fault_at.is_none())),
+            history: history.into(),
+            recorded: Cell::new(None),
+            changed: Cell::new(true),
+            ready_pods: Cell::new(0),
             pools,
             config: scenario.config.clone(),
             schedules: RefCell::default(),
@@ -108,10 +126,47 @@ impl Door {
         }
     }
 
+    /// Lets the models act until then. The history gets each change.
     pub fn advance(&self, until: Time) {
-        for pool in self.pools.values() {
-            pool.borrow_mut().advance(until);
+        loop {
+            let next = self.next_due().map_or(until, |due| due.min(until));
+            for pool in self.pools.values() {
+                self.share_budget();
+                pool.borrow_mut().advance(next);
+            }
+            self.share_budget();
+            self.watch();
+            if next == until {
+                return;
+            }
         }
+    }
+
+    /// Tells each pool how the Pods under the shared PodDisruptionBudget are in the others.
+    fn share_budget(&self) {
+        let mut pools: Vec<_> = self.pools.values().map(RefCell::borrow_mut).collect();
+        let shared: Vec<_> = pools.iter_mut().filter_map(|pool| pool.workloads.iter_mut().find(|of| of.spec.name == SHARED)).collect();
+        let wanted: u32 = shared.iter().map(|workload| workload.spec.replicas).sum();
+        let ready: u32 = shared.iter().map(|workload| workload.ready).sum();
+        for workload in shared {
+            workload.elsewhere = Replicas { wanted: wanted - workload.spec.replicas, ready: ready - workload.ready };
+        }
+    }
+
+    /// Adds a moment to the history if anything has changed. A Pod that becomes Ready changes its budget.
+    pub fn watch(&self) {
+        let ready_in = |pool: &RefCell<PoolWorld>| pool.borrow().workloads.iter().map(|workload| workload.ready).sum::<u32>();
+        let ready_pods = self.pools.values().map(ready_in).sum();
+        // Each pool must be asked, since that resets it.
+        let changed_pools = self.pools.values().filter(|pool| pool.borrow_mut().take_changed()).count();
+        if self.ready_pods.replace(ready_pods) != ready_pods || changed_pools > 0 {
+            self.changed.set(true);
+            self.history.borrow_mut().watch(self.snapshot());
+        }
+    }
+
+    fn snapshot(&self) -> Snapshot {
+        snapshot(&self.pools, self.admission.is_full || self.admission.limits.is_some())
     }
 
     pub fn next_due(&self) -> Option<Time> {
@@ -119,8 +174,8 @@ impl Door {
     }
 
     pub fn take_changed(&self) -> bool {
-        // Each pool must be asked, since that resets it.
-        self.pools.values().filter(|pool| pool.borrow_mut().take_changed()).count() > 0
+        self.watch();
+        self.changed.take()
     }
 
     /// Changes the admission of placeholders, which a pass could notice.
@@ -133,9 +188,15 @@ impl Door {
     pub fn pass(&self) -> PassReport {
         self.dead.set(false);
         let is_refused = self.config.rehearse && self.admission.admit(Pod::default()).is_err();
-        self.ledger.borrow_mut().begin(self.now(), &self.pools, is_refused);
+        self.ledger.borrow_mut().begin(&self.pools, is_refused);
         let report = self.process();
         self.ledger.borrow_mut().end(&report, &self.pools);
+        if report.failed() {
+            self.history.borrow_mut().lapse();
+        }
+        if let Some(pass) = self.recorded.take() {
+            self.history.borrow_mut().end_pass(pass);
+        }
         self.advance(self.now());
         report
     }
@@ -143,6 +204,7 @@ impl Door {
     fn process(&self) -> PassReport {
         self.serial.update(|serial| serial + 1);
         self.pass.set(self.serial.get());
+        self.recorded.set(Some(self.history.borrow_mut().begin_pass(self.snapshot())));
         let pass = async {
             let (view, day) = (self.load().await.unwrap(), self.now().date_naive());
             if !matches!(&*self.schedules.borrow(), (then, policies, _) if *then == day && *policies == view.policies) {
@@ -156,7 +218,9 @@ impl Door {
 
     fn rival(&self) {
         let (ours, faults, at) = (self.pass.get(), self.one_in_faults.take(), self.fault_at.take());
+        let recorded = self.recorded.get();
         self.process();
+        self.recorded.set(recorded);
         self.pass.set(ours);
         self.one_in_faults.set(faults);
         self.fault_at.set(at);
@@ -191,10 +255,14 @@ impl Door {
         }
         if matches!(outcome, Outcome::Refused { .. }) {
             self.ledger.borrow_mut().refused();
+            self.history.borrow_mut().lapse();
         }
         if let Outcome::Landed { before, after } = &outcome {
             let pool = pool.borrow();
             self.ledger.borrow_mut().landed(effect, before.as_deref(), after.as_ref(), &pool);
+            if let Some(pass) = self.recorded.get() {
+                self.history.borrow_mut().wrote(pass, self.snapshot());
+            }
         }
         outcome
     }
@@ -276,7 +344,9 @@ impl Cluster for Door {
             match need {
                 Need::Rehearsal(rehearsal) => drop(facts.rehearsals.insert(rehearsal.clone(), self.rehearsed(&rehearsal.0))),
                 Need::BudgetsIn(namespace) => {
-                    drop(facts.budgets.insert(namespace.clone(), pools().flat_map(|pool| pool.budgets(namespace)).collect()))
+                    let budgets = pools().flat_map(|pool| pool.budgets(namespace));
+                    let by_name: BTreeMap<_, _> = budgets.map(|budget| (budget.metadata.name.clone(), budget)).collect();
+                    facts.budgets.insert(namespace.clone(), by_name.into_values().collect());
                 }
                 Need::Volume(..) | Need::ClaimEvents(_) | Need::Query(_) => pools().for_each(|pool| pool.answer(need, facts)),
                 Need::PodsOn(node) if node == NO_NODE => drop(facts.pods_on.insert(node.clone(), Default::default())),
@@ -289,11 +359,17 @@ impl Cluster for Door {
                 }
             }
         }
+        if let Some(defect) = self.defect {
+            defect.misreads(view);
+        }
     }
 
     async fn apply(&self, effect: &Effect) -> Result<Outcome, Failure> {
         self.alive()?;
         let fault = self.is_write(effect).then(|| self.fault()).flatten();
+        if fault.is_some() {
+            self.history.borrow_mut().lapse();
+        }
         let failed = || Err(Failure::Call { attempted: effect.to_string(), why: WHY.into() });
         match fault {
             Some(Fault::DieBefore) => self.dead.set(true),
@@ -330,6 +406,13 @@ impl Cluster for Door {
     async fn write_status(&self, _policy: &str, _version: &str, _status: &serde_json::Value) -> Result<(), Failure> {
         self.alive()
     }
+}
+
+fn snapshot(pools: &BTreeMap<String, RefCell<PoolWorld>>, hinders_placeholders: bool) -> Snapshot {
+    let now = pools.values().next().unwrap().borrow().now;
+    let mut pools: Vec<Pool> = pools.values().map(|pool| Pool::of(&pool.borrow())).collect();
+    pools.iter_mut().for_each(|pool| pool.is_hindered |= hinders_placeholders);
+    Snapshot { now, pools }
 }
 
 fn writes(verdict: &Verdict) -> bool {

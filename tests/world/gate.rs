@@ -6,7 +6,7 @@ use http::Request;
 use kube::client::Body;
 use tokio::sync::watch;
 
-use crate::invariants::Invariants;
+use crate::{invariants::Invariants, judges::history::History};
 
 const DRY: &[u8] = br#""dryRun":["All"]"#;
 
@@ -33,6 +33,11 @@ impl Gate {
 
     /// A client whose requests go through it, and are judged.
     pub fn client(&self, invariants: &Invariants) -> kube::Client {
+        self.client_of(invariants, invariants.record(History::begin_pass))
+    }
+
+    /// The same for the pass that has this number in the history.
+    pub fn client_of(&self, invariants: &Invariants, pass: usize) -> kube::Client {
         let shared = (self.clone(), invariants.clone());
         let held = move |request: Request<Body>| {
             let (gate, invariants) = shared.clone();
@@ -43,7 +48,13 @@ impl Gate {
                 let dry = if body.windows(DRY.len()).any(|part| part == DRY) { " dryRun=All" } else { "" };
                 let line = format!("{} {}{dry}", head.method, head.uri);
                 gate.meet(line.clone()).await;
+                if is_write(&line) {
+                    invariants.record(History::watch);
+                }
                 let answer = invariants.server.clone().answer(Request::from_parts(head, Body::from(body))).await;
+                if is_write(&line) {
+                    invariants.record(|history, cluster| history.wrote(pass, cluster));
+                }
                 invariants.judge(&line);
                 answer
             }
@@ -90,9 +101,10 @@ async fn wait(flag: &watch::Sender<bool>) {
 
 /// Numbers of the requests that write, but for Leases, Events, the status of policies and dry runs.
 pub fn writes(seen: &[String]) -> Vec<usize> {
-    let is_write = |line: &str| {
-        ["POST", "PATCH", "DELETE"].iter().any(|method| line.starts_with(method))
-            && !["/leases", "/events", "/rotationpolicies", "dryRun=All"].iter().any(|other| line.contains(other))
-    };
     seen.iter().enumerate().filter(|(_, line)| is_write(line)).map(|(number, _)| number).collect()
+}
+
+fn is_write(line: &str) -> bool {
+    ["POST", "PATCH", "DELETE"].iter().any(|method| line.starts_with(method))
+        && !["/leases", "/events", "/rotationpolicies", "dryRun=All"].iter().any(|other| line.contains(other))
 }

@@ -7,7 +7,10 @@ use std::time::Duration;
 use chrono::TimeDelta;
 use control_plane::one_in;
 use noderotation::{
-    api::time::later,
+    api::{
+        keys,
+        time::{later, to_annotation},
+    },
     kube::{
         session::{Session, Terms},
         stop::Stop,
@@ -15,15 +18,22 @@ use noderotation::{
     pass::{PassReport, pass},
     rotation::context::Config,
 };
+use serde_json::json;
 
 use crate::{
     gate::{Gate, writes},
     invariants::Invariants,
-    scenario::{Scenario, begin, config, policy, pool},
+    judges::history::History,
+    ledger::Ledger,
+    scenario::{Meddling, Scenario, begin, config, policy, pool},
     served::{Server, fork, look, serve},
+    soak::meddle_with,
+    ways::pin_the_oldest,
 };
 
 pub const LEASE: &str = "/apis/coordination.k8s.io/v1/namespaces/rotation/leases/noderotation";
+
+const POLICY: &str = "/apis/noderotation.io/v1alpha1/rotationpolicies/weekly";
 
 /// A server right before a pass that writes, and the requests of that pass.
 pub struct TurningPoint {
@@ -50,18 +60,57 @@ pub async fn run(client: kube::Client) -> Option<PassReport> {
     Some(report)
 }
 
-/// Two nodes in an open window, of which one is due.
-fn due() -> Server {
+/// A change to two nodes in an open window, of which one is due.
+pub type Setup = fn(&mut Scenario);
+
+pub const BY_PLACEHOLDER: Setup = |_| ();
+
+const BY_KARPENTER: [Setup; 3] = [restart_near_the_limits, drift_in_windows, beside_unsound_nodes];
+
+fn by_karpenter(scenario: &mut Scenario, nodes: usize, grace: Option<&str>) {
+    scenario.policy["surge"] = json!({"by": "Karpenter", "atOnce": 2, "readyTimeout": "4m"});
+    scenario.policy["ageThreshold"] = json!("50h");
+    scenario.pools = vec![pool("web", nodes, "336h", grace, 0)];
+    scenario.pools[0].pool.spec.disruption = json!({"budgets": [{"nodes": "100%"}]});
+}
+
+fn restart_near_the_limits(scenario: &mut Scenario) {
+    by_karpenter(scenario, 3, Some("1h"));
+    let pool = &mut scenario.pools[0].pool;
+    pool.spec.limits = Some([("nodes".into(), json!(5))].into());
+    pool.metadata.annotations.insert(keys::RESTART_REQUESTED.into(), to_annotation(begin()));
+}
+
+fn drift_in_windows(scenario: &mut Scenario) {
+    by_karpenter(scenario, 2, None);
+    scenario.policy["driftInWindows"] = json!(true);
+    scenario.model.drift_at = Some(later(begin(), TimeDelta::hours(2)));
+}
+
+/// The second node is due, and can't be replaced. The third is not Ready.
+fn beside_unsound_nodes(scenario: &mut Scenario) {
+    by_karpenter(scenario, 3, Some("1h"));
+    scenario.pools[0].nodes[1].created = later(begin(), -TimeDelta::hours(60));
+    pin_the_oldest(&mut scenario.pools[0], 1);
+    scenario.meddling = vec![(begin(), Meddling::Lose(2))];
+}
+
+fn due(setup: Setup) -> Server {
     let mut scenario = Scenario { pools: vec![pool("web", 2, "168h", Some("1h"), 0)], ..Scenario::quiet() };
+    setup(&mut scenario);
     scenario.pools[0].nodes[0].created = later(begin(), -TimeDelta::hours(100));
-    let server = serve(vec![scenario.pools().remove("web").unwrap().into_inner()], later(begin(), TimeDelta::hours(2)));
+    let mut world = scenario.pools().remove("web").unwrap().into_inner();
+    for (at, deed) in &scenario.meddling {
+        meddle_with(&mut world, &mut Ledger::default(), *at, deed);
+    }
+    let server = serve(vec![world], later(begin(), TimeDelta::hours(2)));
     look(&server, |_| ());
-    server.with("/apis/noderotation.io/v1alpha1/rotationpolicies/weekly", policy(&scenario.policy, 1))
+    server.with(POLICY, policy(&scenario.policy, 1))
 }
 
 /// Every pass that writes, from the start of a rotation to its end.
-pub async fn turning_points() -> Vec<TurningPoint> {
-    let invariants = Invariants::of(&due());
+pub async fn turning_points(setup: Setup) -> Vec<TurningPoint> {
+    let invariants = Invariants::of(&due(setup));
     let mut points = Vec::new();
     while !invariants.is_at_rest() {
         let before = fork(&invariants.server);
@@ -83,13 +132,30 @@ pub async fn turning_points() -> Vec<TurningPoint> {
 /// Passes until the rotation is over.
 pub async fn to_rest(invariants: &Invariants, words: &str) {
     for _ in 0..40 {
-        tokio::time::sleep(Duration::from_secs(60)).await;
-        run(Gate::open_to_all().client(invariants)).await;
+        next_pass(invariants).await;
         if invariants.is_at_rest() {
             break;
         }
     }
+    // Only taints and budgets outlast a rotation.
+    if invariants.uses_drift {
+        invariants.server.store(|store| {
+            store.objects.remove(POLICY);
+            store.models.pools[0].view.policies.clear();
+        });
+        for _ in 0..3 {
+            next_pass(invariants).await;
+        }
+    }
     invariants.assert_rest(words);
+}
+
+async fn next_pass(invariants: &Invariants) {
+    tokio::time::sleep(Duration::from_secs(60)).await;
+    let pass = invariants.record(History::begin_pass);
+    if run(Gate::open_to_all().client_of(invariants, pass)).await.is_some_and(|report| !report.failed()) {
+        invariants.record(|history, _| history.end_pass(pass));
+    }
 }
 
 /// Holds one pass before its `first` request while another takes the Lease and works, up to its `second` request if
@@ -119,9 +185,22 @@ async fn interleave(point: &TurningPoint, first: usize, second: Option<usize>) {
 
 #[tokio::test(start_paused = true)]
 async fn a_whole_pass_at_every_request_of_another_does_no_harm() {
-    for point in &turning_points().await {
+    for point in &turning_points(BY_PLACEHOLDER).await {
         for first in (0..=point.seen.len()).step_by(one_in(3)) {
             interleave(point, first, None).await;
+        }
+    }
+}
+
+/// Only the order of writes can matter. The other pass is whole, or held before the same request.
+#[tokio::test(start_paused = true)]
+async fn two_passes_do_no_harm_to_replacements_by_karpenter() {
+    for (index, setup) in BY_KARPENTER.into_iter().enumerate() {
+        let points = turning_points(setup).await;
+        let before_writes = points.iter().flat_map(|point| writes(&point.seen).into_iter().map(move |write| (point, write)));
+        let orders = before_writes.flat_map(|(point, write)| [(point, write, None), (point, write, Some(write))]);
+        for (point, first, second) in orders.skip(index % one_in(11)).step_by(one_in(11)) {
+            interleave(point, first, second).await;
         }
     }
 }
@@ -131,12 +210,12 @@ fn two_passes_interleaved_at_pairs_of_requests_do_no_harm() {
     let step = one_in(71);
     // Side by side, since there are thousands: each with a clock, and so with a server, of its own.
     let alone = || tokio::runtime::Builder::new_current_thread().enable_all().start_paused(true).build().unwrap();
-    let count = alone().block_on(turning_points()).len();
+    let count = alone().block_on(turning_points(BY_PLACEHOLDER)).len();
     std::thread::scope(|scope| {
         for index in 0..count {
             scope.spawn(move || {
                 alone().block_on(async {
-                    let point = turning_points().await.remove(index);
+                    let point = turning_points(BY_PLACEHOLDER).await.remove(index);
                     let requests = point.seen.len();
                     for pair in (index % step..requests * requests).step_by(step) {
                         interleave(&point, pair / requests, Some(pair % requests)).await;

@@ -6,12 +6,18 @@ use std::{
 };
 
 use noderotation::{
-    api::totals::Totals,
+    api::{marks::Marks, totals::Totals},
     world::{history::Event, pool::PoolWorld},
 };
 
 use crate::{
+    judges::{
+        history::History,
+        objections,
+        snapshot::{Pool, Snapshot},
+    },
     ledger::{anchor, history, leftovers_of, surge_runs, violations},
+    scenario::config,
     served::{Server, fork, look},
 };
 
@@ -24,6 +30,9 @@ pub struct Invariants {
     /// Claims whose surge was seen Ready.
     surged: Arc<Mutex<BTreeSet<String>>>,
     wrong: Arc<Mutex<Vec<String>>>,
+    history: Arc<Mutex<History>>,
+    /// Whether Karpenter replaces nodes, too. It needs no surge, and may launch many.
+    pub uses_drift: bool,
 }
 
 impl Invariants {
@@ -32,9 +41,17 @@ impl Invariants {
         let server = fork(server);
         // The surge of a drain under way can't be seen any more.
         let (claims, surged) = look(&server, |pools| (pools[0].view.claims.len(), drained(&pools[0]).cloned().collect()));
-        let judge = Self { server, most_claims: claims + 1, surged: Arc::new(Mutex::new(surged)), wrong: Arc::default() };
+        let uses_drift = look(&server, |pools| pools[0].view.policies.values().any(|policy| policy.settings.uses_drift()));
+        let history = Arc::new(Mutex::new(History::new(&config(), snapshot(&server))));
+        let most_claims = if uses_drift { usize::MAX } else { claims + 1 };
+        let judge = Self { server, most_claims, surged: Arc::new(Mutex::new(surged)), wrong: Arc::default(), history, uses_drift };
         judge.judge("the beginning");
         judge
+    }
+
+    /// Adds to the history, with the cluster as it is now.
+    pub fn record<T>(&self, add: impl FnOnce(&mut History, Snapshot) -> T) -> T {
+        add(&mut self.history.lock().unwrap(), snapshot(&self.server))
     }
 
     pub fn judge(&self, after: &str) {
@@ -46,7 +63,7 @@ impl Invariants {
             let mut may_go = surged.clone();
             wrong.extend(
                 drained(pool)
-                    .filter(|claim| !may_go.remove(*claim))
+                    .filter(|claim| !self.uses_drift && !may_go.remove(*claim))
                     .map(|claim| format!("(5) {claim} was deleted twice, or without a Ready surge")),
             );
             self.wrong.lock().unwrap().extend(wrong.iter().map(|wrong| format!("{} after {after}: {wrong}", pool.now)));
@@ -60,6 +77,7 @@ impl Invariants {
             let pool = &pools[0];
             let words = format!("{words}\n{}", history(pool).join("\n"));
             assert_eq!(self.wrong.lock().unwrap().first(), None, "{words}");
+            assert_eq!(objections(&self.history.lock().unwrap()), [""; 0], "{words}");
             assert!(is_at_rest, "it never comes to rest: {words}");
             assert_eq!(leftovers_of(pool), [""; 0], "left over at rest: {words}");
             let counted = Totals::of(&pool.view.pools[&pool.name].metadata).unwrap().outcomes;
@@ -70,11 +88,20 @@ impl Invariants {
 
     /// Whether no rotation is in flight, and one has been.
     pub fn is_at_rest(&self) -> bool {
-        look(&self.server, |pools| anchor(&pools[0]).is_none() && drained(&pools[0]).count() > 0)
+        look(&self.server, |pools| !is_in_flight(&pools[0]) && drained(&pools[0]).count() > 0)
     }
 }
 
-/// The claims that the program deleted, in order.
+fn is_in_flight(pool: &PoolWorld) -> bool {
+    let is_recorded = Marks::of(&pool.view.pools[&pool.name].metadata).is_some_and(|marks| !marks.claims.is_empty());
+    anchor(pool).is_some() || is_recorded || pool.view.claims.values().any(|claim| claim.is_marked() || claim.is("DisruptionReason"))
+}
+
+fn snapshot(server: &Server) -> Snapshot {
+    look(server, |pools| Snapshot { now: pools[0].now, pools: pools.iter().map(Pool::of).collect() })
+}
+
+/// The claims that were replaced, in order.
 fn drained(pool: &PoolWorld) -> impl Iterator<Item = &String> {
-    pool.history.iter().filter(|entry| entry.event == Event::Draining).map(|entry| &entry.claim)
+    pool.history.iter().filter(|entry| matches!(entry.event, Event::Draining | Event::Drifted)).map(|entry| &entry.claim)
 }

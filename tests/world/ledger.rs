@@ -1,4 +1,5 @@
-//! A ledger of all writes, kept without the engine's help. It checks the invariants of the design after each write.
+//! A ledger of all writes, kept without the engine's help. It checks the invariants of a rotation by placeholder
+//! after each write. The promises of every way are those of [`crate::judges`].
 
 use std::{
     cell::RefCell,
@@ -6,22 +7,13 @@ use std::{
 };
 
 use noderotation::{
-    api::{
-        events::Reason,
-        karpenter::NodePool,
-        keys,
-        state::State,
-        time::{Time, to_annotation},
-        totals::Totals,
-    },
+    api::{events::Reason, karpenter::NodePool, keys, marks::Marks, state::State, time::to_annotation, totals::Totals},
     effect::{ClaimWrite, Effect, End, Fresh, PoolWrite},
     pass::PassReport,
-    policy::resolve::governing,
     rotation::{
         notice::Notice,
         surge::pod::{PlaceholderState, claim_of, placeholder_name},
     },
-    schedule::window::Schedule,
     world::pool::PoolWorld,
 };
 
@@ -58,12 +50,13 @@ pub struct Ledger {
     /// The operator's do-not-disrupt and cordon on each Node.
     pub operator: BTreeMap<String, (Option<String>, bool)>,
     nodes: BTreeMap<String, usize>,
-    began: Option<Time>,
     /// Whether the pass under way met a refusal.
     refusal: bool,
     current: BTreeMap<String, Rotation>,
-    /// The [`outcomes`] of each pool, by its releases.
-    counted: BTreeMap<String, [u64; 3]>,
+    /// Claims that were marked or drifted. Their Events may be about Karpenter's work.
+    drifted: BTreeSet<String>,
+    /// Claims whose success was told.
+    completed: BTreeSet<String>,
     deleted: BTreeSet<String>,
     /// By reason and claim: how often a transition landed, less how often it was told.
     landed: BTreeMap<(String, String), i64>,
@@ -77,6 +70,11 @@ pub struct Ledger {
 
 pub fn anchor(pool: &PoolWorld) -> Option<&str> {
     pool.view.pools[&pool.name].metadata.annotation(keys::ACTIVE_ROTATION)
+}
+
+/// The claims in the record of Karpenter's way.
+fn recorded(pool: &PoolWorld) -> BTreeSet<String> {
+    Marks::of(&pool.view.pools[&pool.name].metadata).unwrap_or_default().claims.into_keys().collect()
 }
 
 impl Ledger {
@@ -98,8 +96,7 @@ impl Ledger {
     }
 
     /// A pass begins.
-    pub fn begin(&mut self, now: Time, pools: &BTreeMap<String, RefCell<PoolWorld>>, is_refused: bool) {
-        self.began = Some(now);
+    pub fn begin(&mut self, pools: &BTreeMap<String, RefCell<PoolWorld>>, is_refused: bool) {
         self.refusal = false;
         self.leftovers = leftovers(pools);
         self.is_refused = is_refused;
@@ -136,6 +133,7 @@ impl Ledger {
                     rotation.draining = true;
                 }
             }
+            Effect::Claim(_, ClaimWrite::Mark { .. }) => self.rotations += 1,
             // After a refusal, a pass that dies before the release leaves a failed attempt.
             Effect::Claim(claim, write @ (ClaimWrite::SetFailed { .. } | ClaimWrite::BackOff { .. })) => {
                 if matches!(write, ClaimWrite::SetFailed { .. }) {
@@ -153,6 +151,7 @@ impl Ledger {
             }
             _ => {}
         }
+        self.drifted.extend(recorded(pool));
         self.totals(effect, before, after, pool);
         for wrong in violations(pool, &self.operator) {
             self.demand(self.vandal, || wrong);
@@ -163,26 +162,12 @@ impl Ledger {
         *self.landed.entry((reason.about().name.to_owned(), claim.to_owned())).or_default() += 1;
     }
 
-    /// (1) and (4): nothing was in flight, a window was open when the pass began, nobody had stopped it.
+    /// (1) and (4): nothing was in flight, and no dry run was refused.
     fn started(&mut self, claim: &str, fallback: bool, before: Option<&NodePool>, pool: &PoolWorld) {
         self.rotations += 1;
         let there = before.and_then(|pool| pool.metadata.annotation(keys::ACTIVE_ROTATION));
         self.demand(there.is_none(), || format!("(1) {claim} is anchored over {there:?}"));
         self.note(if fallback { Reason::ForcefulFallback } else { Reason::RotationStarted }, claim);
-        let began = self.began.unwrap_or(pool.now);
-        let object = &pool.view.pools[&pool.name];
-        match governing(&pool.view.policies, &object.metadata.labels)[..] {
-            [policy] => {
-                let schedule = Schedule::under(&policy.settings, began);
-                let open = schedule.open_at(began).is_some() && schedule.blackouts.covering(began).is_none();
-                self.demand(open, || format!("(4) {claim} started outside of every window"));
-                self.demand(!policy.settings.suspend, || format!("(4) {claim} started although its policy is suspended"));
-            }
-            _ => self.demand(false, || format!("(4) {claim} started although no policy governs its pool")),
-        }
-        let freeze = object.metadata.stamp(keys::FREEZE);
-        let frozen = freeze != noderotation::api::meta::Stamp::Absent && freeze.time().is_none_or(|until| began < until);
-        self.demand(!frozen, || format!("(4) {claim} started although its pool is frozen"));
         let refused = !fallback && self.is_refused;
         self.demand(!refused, || format!("(4) {claim} started although its rehearsal was refused"));
         self.current.insert(pool.name.clone(), Rotation { claim: claim.into(), draining: fallback, failed: false });
@@ -213,6 +198,7 @@ impl Ledger {
             Effect::Pool(_, PoolWrite::Anchor { is_fallback: true, .. }) => expected.outcomes.fallback += 1,
             Effect::Pool(_, PoolWrite::SettleWindows { missed, .. }) => expected.window_missed += missed,
             Effect::Pool(_, PoolWrite::Release { claim, end, .. }) => return self.released(claim, *end, &was_totals, &is_totals, pool),
+            Effect::Pool(_, PoolWrite::Record(_)) => return,
             _ => {}
         }
         self.demand(self.vandal || expected == is_totals, || format!("(6) {effect} moved totals from {was_totals:?} to {is_totals:?}"));
@@ -220,7 +206,6 @@ impl Ledger {
 
     fn released(&mut self, claim: &str, end: End, was: &Totals, is: &Totals, pool: &PoolWorld) {
         let counted = [0, 1, 2].map(|index| outcomes(is)[index].saturating_sub(outcomes(was)[index]));
-        self.counted.entry(pool.name.clone()).or_default().iter_mut().zip(counted).for_each(|(sum, by)| *sum += by);
         let rotation = self.current.remove(&pool.name).unwrap_or_default();
         match counted {
             SUCCESS => self.note(Reason::RotationCompleted, claim),
@@ -257,6 +242,11 @@ impl Ledger {
                 continue;
             }
             let claim = notice.claim();
+            let is_repeated = notice.is(Reason::RotationCompleted) && !self.completed.insert(claim.to_owned());
+            self.demand(!is_repeated || self.vandal, || format!("(7) the success of {claim} was told before"));
+            if self.drifted.contains(claim) {
+                continue;
+            }
             let left = self.landed.entry((notice.reason.to_owned(), claim.to_owned())).or_default();
             *left -= 1;
             let told = *left >= 0;
@@ -265,21 +255,14 @@ impl Ledger {
         }
     }
 
-    /// Checks the end, after a long rest: nothing is in flight (8) or left over (2), and counters equal outcomes (6).
+    /// Checks the end, after a long rest: nothing is in flight (8) or left over (2).
     pub fn rest(&mut self, pools: &BTreeMap<String, RefCell<PoolWorld>>) {
         let still = leftovers(pools);
         self.demand(still.is_empty(), || format!("(2) left over at rest: {still:?}"));
         for (name, pool) in pools {
             let pool = pool.borrow();
-            let object = &pool.view.pools[name];
             let anchor = anchor(&pool);
             self.demand(anchor.is_none(), || format!("(8) {anchor:?} is still in flight in pool {name} after a long rest"));
-            if self.vandal {
-                continue;
-            }
-            let says = outcomes(&Totals::of(&object.metadata).unwrap_or_default());
-            let really = self.counted.get(name).copied().unwrap_or_default();
-            self.demand(says == really, || format!("(6) pool {name} says {says:?}, and really it was {really:?}"));
         }
     }
 }
@@ -290,7 +273,7 @@ pub fn violations(pool: &PoolWorld, operator: &BTreeMap<String, (Option<String>,
         pool.view.claims.values().filter(|claim| matches!(State::of(&claim.metadata), State::Pending | State::Draining)).count();
     let touched = pool.nodes.iter().filter(|(name, node)| {
         let is = (node.metadata.annotation(keys::DO_NOT_DISRUPT).map(str::to_owned), node.spec.unschedulable);
-        node.metadata.label(keys::MARKED).is_none() && is != operator.get(*name).cloned().unwrap_or_default()
+        node.metadata.label(keys::MARKED) != Some("true") && is != operator.get(*name).cloned().unwrap_or_default()
     });
     let touched = touched.map(|(name, _)| format!("(3) Node {name} is not as the operator left it"));
     touched.chain((in_flight > 1).then(|| format!("(1) {in_flight} rotations are in flight in pool {}", pool.name))).collect()
@@ -320,9 +303,10 @@ fn leftovers(pools: &BTreeMap<String, RefCell<PoolWorld>>) -> BTreeSet<String> {
 /// The same in one pool.
 pub fn leftovers_of(pool: &PoolWorld) -> Vec<String> {
     let anchor = anchor(pool);
-    let is_left = |of: Option<&str>| of != anchor || anchor.is_none();
+    let recorded = recorded(pool);
+    let is_left = |of: Option<&str>| of.is_none_or(|claim| anchor != Some(claim) && !recorded.contains(claim));
     let placeholders = pool.view.placeholders.iter().filter(|(_, pod)| is_left(claim_of(pod)));
-    let marked = pool.nodes.values().filter(|node| node.metadata.label(keys::MARKED).is_some());
+    let marked = pool.nodes.values().filter(|node| node.metadata.label(keys::MARKED) == Some("true"));
     let marked = marked.filter(|node| is_left(node.metadata.annotation(keys::SURGE_FOR)));
     placeholders.map(|(pod, _)| format!("Pod {pod}")).chain(marked.map(|node| format!("Node {}", node.metadata.name))).collect()
 }

@@ -1,5 +1,7 @@
 //! Replacement by Karpenter on one simulated pool, with a pass every minute.
 
+mod alone;
+mod cases;
 mod drift;
 mod night;
 

@@ -3,6 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use noderotation::{
+    api::keys,
     effect::{Kind, Patch, Target},
     world::{history::Event, pool::PoolWorld},
 };
@@ -24,6 +25,8 @@ pub trait Operator {
     /// Deletes a workload's Pod on this Node, if there is one: its controller makes another.
     fn delete_pod_on(&mut self, node: &str);
     fn delete_claim(&mut self, claim: &str);
+    /// Replaces the NodePool with its manifest, as `kubectl replace` does. Karpenter writes its hash again.
+    fn replace_pool(&mut self);
     /// How many Pods of workloads are on a claim's Node.
     fn workload_pods_on(&self, claim: &str) -> usize;
 }
@@ -87,6 +90,14 @@ impl Operator for PoolWorld {
             self.tell(claim, Event::Deleted, String::new());
             self.delete(id);
         }
+    }
+
+    fn replace_pool(&mut self) {
+        let name = self.name.clone();
+        let pool = self.view.pools.get_mut(&name).unwrap();
+        pool.metadata.annotations.retain(|key, _| key.starts_with(keys::HASH));
+        pool.spec = self.spec.pool.spec.clone();
+        self.patch(&Target { kind: Kind::NodePool, namespace: String::new(), name }, Patch::default());
     }
 
     fn workload_pods_on(&self, claim: &str) -> usize {

@@ -26,6 +26,7 @@ use serde_json::{Value, json};
 use crate::{
     admission::{LIMITS, LimitRange},
     refused::Refusal,
+    ways,
 };
 
 /// A Tuesday.
@@ -101,6 +102,19 @@ pub enum Meddling {
     InFlight(i64, Box<Meddling>),
     /// Sets one of our own annotations, by key and value, on the object of this kind and index.
     Spoil(Kind, usize, &'static str, &'static str),
+    Restart,
+    ChangeTemplate,
+    /// Stops the kubelet of the Node of this index.
+    Lose(usize),
+    /// Lets the drain of the claim of this index hang, until the trouble is over.
+    Hang(usize),
+    /// The same for a claim in flight.
+    HangInFlight,
+    /// `kubectl replace` of the NodePool with its manifest.
+    ReplacePool,
+    /// No pass runs for so many minutes.
+    StopPasses(i64),
+    ForgetEvents,
 }
 
 pub fn policy(spec: &Value, generation: i64) -> Value {
@@ -194,7 +208,7 @@ impl Scenario {
             pool.workloads[1].sticky = rng.random_bool(0.5) && is_zonal;
         }
         let meddling = if calm { Vec::new() } else { meddling(rng, trouble, vandal) };
-        Self {
+        let mut scenario = Self {
             seed,
             config: Config {
                 rehearse: rng.random_bool(0.5),
@@ -211,7 +225,11 @@ impl Scenario {
             meddling,
             vandal: vandal && !calm,
             calm,
+        };
+        if !seed.is_multiple_of(3) {
+            ways::vary(&mut scenario, rng);
         }
+        scenario
     }
 }
 
@@ -272,7 +290,7 @@ fn spoil(rng: &mut Pcg64Mcg) -> Meddling {
     Meddling::Spoil(one_of(rng, [Kind::NodePool, Kind::NodeClaim, Kind::Node]), rng.random_range(0..4), key, value)
 }
 
-fn one_of<T: Copy, const COUNT: usize>(rng: &mut Pcg64Mcg, choices: [T; COUNT]) -> T {
+pub fn one_of<T: Copy, const COUNT: usize>(rng: &mut Pcg64Mcg, choices: [T; COUNT]) -> T {
     choices[rng.random_range(0..COUNT)]
 }
 

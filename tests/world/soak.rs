@@ -2,6 +2,7 @@
 
 use std::{
     cell::RefCell,
+    collections::BTreeSet,
     iter::repeat_with,
     ops::Deref,
     sync::{
@@ -29,6 +30,7 @@ use serde_json::json;
 use crate::{
     defects::Defect,
     door::Door,
+    judges::{JUDGES, objections},
     ledger::{Ledger, anchor, history},
     operator::Operator,
     scenario::{Meddling, Scenario, begin, policies},
@@ -54,12 +56,20 @@ pub fn story(seed: u64, defect: Option<Defect>) -> Told {
 pub fn play(scenario: &Scenario, defect: Option<Defect>, fault_at: Option<(u64, crate::door::Fault)>) -> Told {
     let mut door = Door::new(scenario, fault_at);
     door.defect = defect;
-    let mut player =
-        Player { door, scenario, policy: scenario.policy.clone(), generation: 1, agenda: scenario.meddling.clone(), waiting: Vec::new() };
+    let mut player = Player {
+        door,
+        scenario,
+        policy: scenario.policy.clone(),
+        generation: 1,
+        agenda: scenario.meddling.clone(),
+        waiting: Vec::new(),
+        stopped_until: begin(),
+    };
     let panicked = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| player.play()));
     let door = player.door;
     let (writes, notices) = (door.writes.get(), door.told.into_inner());
     let mut ledger = door.ledger.into_inner();
+    ledger.wrong.extend(objections(&door.history.borrow()));
     if !ledger.wrong.is_empty() {
         ledger.log.extend(door.pools.values().flat_map(|pool| history(&pool.borrow())));
     }
@@ -78,6 +88,8 @@ struct Player<'a> {
     waiting: Vec<(i64, Meddling)>,
     /// The operator's next deeds, with their time.
     agenda: Vec<(Time, Meddling)>,
+    /// No pass runs before then.
+    stopped_until: Time,
 }
 
 impl Player<'_> {
@@ -93,7 +105,7 @@ impl Player<'_> {
             if self.door.take_changed() {
                 wake = Some(now);
             }
-            let pass = wake.map(|wake| tick(self.door.config.cadence, wake.max(now)));
+            let pass = wake.map(|wake| tick(self.door.config.cadence, wake.max(now).max(self.stopped_until)));
             let deed = self.agenda.iter().map(|(at, _)| now.max(*at)).min();
             let moments = [pass, self.door.next_due(), deed, last_start.map(|at| at.max(now))];
             let Some(next) = moments.into_iter().flatten().min().filter(|next| *next <= end) else { break };
@@ -102,6 +114,7 @@ impl Player<'_> {
                 self.door.one_in_faults.set(0);
                 self.mend();
                 self.waiting.clear();
+                self.agenda.retain(|(_, what)| *what != Meddling::HangInFlight);
             }
             self.meddle(next);
             self.follow(next);
@@ -109,7 +122,7 @@ impl Player<'_> {
                 self.policy["suspend"] = json!(true);
                 self.govern(true);
             }
-            if pass != Some(next) {
+            if pass != Some(next) || next < self.stopped_until {
                 continue;
             }
             let report = self.door.pass();
@@ -123,9 +136,18 @@ impl Player<'_> {
         }
         self.door.advance(end);
         self.door.ledger.borrow_mut().rest(&self.door.pools);
+        self.uninstall();
     }
 
-    /// The operator deletes Nodes that never became Ready, and removes protections from Pods.
+    fn uninstall(&mut self) {
+        self.govern(false);
+        for _ in 0..4 {
+            self.door.advance(later(self.door.now(), self.door.config.cadence));
+            self.door.pass();
+        }
+    }
+
+    /// The operator deletes Nodes that never became Ready, frees drains, and removes protections from Pods.
     fn mend(&mut self) {
         for pool in self.door.pools.values() {
             let mut pool = pool.borrow_mut();
@@ -133,6 +155,7 @@ impl Player<'_> {
             let dead: Vec<String> =
                 pool.view.claims.values().map(Deref::deref).filter(dead).map(|claim| claim.metadata.name.clone()).collect();
             dead.iter().for_each(|claim| pool.delete_claim(claim));
+            Vec::from_iter(pool.view.claims.keys().cloned()).iter().for_each(|claim| pool.hang_drain(claim, false));
             pool.clear_pods_of(keys::DO_NOT_DISRUPT);
         }
     }
@@ -151,8 +174,8 @@ impl Player<'_> {
 
     /// If a rotation has begun, plans the deeds that waited for one.
     fn follow(&mut self, now: Time) {
-        let is_in_flight = |pool: &RefCell<PoolWorld>| anchor(&pool.borrow()).is_some();
-        if self.door.pools.values().any(is_in_flight) {
+        let is_in_flight = |pool: &RefCell<PoolWorld>| in_flight(&pool.borrow()).is_some();
+        if !self.waiting.is_empty() && self.door.pools.values().any(is_in_flight) {
             self.agenda.extend(self.waiting.drain(..).map(|(seconds, what)| (later(now, TimeDelta::seconds(seconds)), what)));
         }
     }
@@ -193,21 +216,38 @@ impl Player<'_> {
                 self.end_in(minutes, Meddling::LiftLimit);
             }
             Meddling::LiftLimit => self.door.rule(|rules| rules.limits = None),
+            Meddling::StopPasses(minutes) => {
+                self.stopped_until = later(now, TimeDelta::minutes(minutes));
+                self.door.history.borrow_mut().lapse();
+                self.door.rule(|_| ());
+            }
+            Meddling::ReplacePool => {
+                self.door.history.borrow_mut().wipe();
+                // An anchor may go with the other annotations.
+                self.door.ledger.borrow_mut().vandal = true;
+            }
             _ => {}
         }
         for pool in self.door.pools.values() {
             meddle_with(&mut pool.borrow_mut(), &mut self.door.ledger.borrow_mut(), now, what);
         }
+        self.door.watch();
     }
 }
 
+/// A claim in flight, by either way.
+fn in_flight(pool: &PoolWorld) -> Option<String> {
+    let by_karpenter = || pool.view.claims.values().find(|claim| claim.is_marked() || claim.is("DisruptionReason"));
+    anchor(pool).map(str::to_owned).or_else(|| Some(by_karpenter()?.metadata.name.clone()))
+}
+
 /// Does the operator's deed to one pool; `None` if the pool lacks the object.
-fn meddle_with(pool: &mut PoolWorld, ledger: &mut Ledger, now: Time, what: &Meddling) -> Option<()> {
+pub fn meddle_with(pool: &mut PoolWorld, ledger: &mut Ledger, now: Time, what: &Meddling) -> Option<()> {
     let name = pool.name.clone();
     let claims: Vec<String> = pool.view.claims.keys().cloned().collect();
     let nodes: Vec<String> = pool.nodes.keys().cloned().collect();
     // On a Node with our marks, the owner of a value is unknown.
-    let unmarked = |index: usize| nodes.get(index).filter(|node| pool.nodes[*node].metadata.label(keys::MARKED).is_none());
+    let unmarked = |index: usize| nodes.get(index).filter(|node| pool.nodes[*node].metadata.label(keys::MARKED) != Some("true"));
     match *what {
         Meddling::Freeze(minutes) => {
             pool.annotate(Kind::NodePool, &name, keys::FREEZE, Some(&to_annotation(later(now, TimeDelta::minutes(minutes)))))
@@ -223,7 +263,7 @@ fn meddle_with(pool: &mut PoolWorld, ledger: &mut Ledger, now: Time, what: &Medd
             ledger.operator.entry(node.clone()).or_default().0 = value.map(str::to_owned);
         }
         Meddling::Delete(index) => pool.delete_claim(claims.get(index)?),
-        Meddling::DeleteInFlight => pool.delete_claim(&anchor(pool).map(str::to_owned)?),
+        Meddling::DeleteInFlight => pool.delete_claim(&in_flight(pool)?),
         Meddling::Ask(index) => pool.annotate(Kind::NodeClaim, claims.get(index)?, keys::ROTATE_REQUESTED, Some(&to_annotation(now))),
         // A broken freeze would hold the pool.
         Meddling::Spoil(kind, index, key, value) if key != keys::FREEZE => {
@@ -238,6 +278,13 @@ fn meddle_with(pool: &mut PoolWorld, ledger: &mut Ledger, now: Time, what: &Medd
         Meddling::DeletePod(index) => pool.delete_pod_on(nodes.get(index)?),
         Meddling::Scale(index, replicas) => pool.scale(index % pool.workloads.len(), replicas),
         Meddling::ProtectPod(index, value) => pool.annotate_pod_on(nodes.get(index)?, keys::DO_NOT_DISRUPT, value),
+        Meddling::Restart => pool.annotate(Kind::NodePool, &name, keys::RESTART_REQUESTED, Some(&to_annotation(now))),
+        Meddling::ChangeTemplate => pool.change_template(),
+        Meddling::Lose(index) => pool.lose_node(nodes.get(index)?),
+        Meddling::Hang(index) => pool.hang_drain(claims.get(index)?, true),
+        Meddling::HangInFlight => pool.hang_drain(&in_flight(pool)?, true),
+        Meddling::ReplacePool => pool.replace_pool(),
+        Meddling::ForgetEvents => pool.forget_events(),
         _ => {}
     }
     Some(())
@@ -249,7 +296,13 @@ fn invariants_hold_in_every_world() {
     let number = |name: &str| std::env::var(name).ok().and_then(|text| text.parse::<u64>().ok());
     if let Some(seed) = number("NODEROTATION_SEED") {
         let told = story(seed, None);
+        let Scenario { policy, pools, .. } = Scenario::of(seed);
+        println!("policy {policy}");
+        pools
+            .iter()
+            .for_each(|spec| println!("pool {}", json!([spec.pool.metadata.name, spec.pool.spec.limits, spec.pool.spec.disruption])));
         told.log.iter().for_each(|line| println!("{line}"));
+        BTreeSet::from_iter(told.notices.iter().map(|notice| &notice.message)).iter().for_each(|message| println!("told: {message}"));
         assert!(told.wrong.is_empty(), "{:#?}", told.wrong);
         return;
     }
@@ -262,12 +315,16 @@ fn invariants_hold_in_every_world() {
             let (rotations, writes, failing) = &mut *sums.lock().unwrap();
             *rotations += told.rotations;
             *writes += told.writes;
-            failing.extend(told.wrong.first().map(|wrong| format!("make soak SEED={seed}    # {wrong}")));
+            // Later objections of the ledger may follow from its first.
+            let is_of_a_judge = |wrong: &String| JUDGES.iter().any(|(name, _)| wrong.starts_with(name));
+            let firsts = told.wrong.iter().enumerate().filter(|(index, wrong)| *index == 0 || is_of_a_judge(wrong));
+            failing.extend(firsts.map(|(_, wrong)| format!("make soak SEED={seed}    # {wrong}")));
         }
     };
     thread::scope(|scope| (0..thread::available_parallelism().unwrap().get()).for_each(|_| drop(scope.spawn(work))));
     let (rotations, writes, failing) = sums.into_inner().unwrap();
     println!("{seeds} worlds, {rotations} rotations, {writes} writes, {:.0?}", started.elapsed());
     assert!(rotations > seeds, "{rotations} rotations only");
-    assert!(failing.is_empty(), "{} of {seeds} seeds fail:\n{}", failing.len(), failing[..failing.len().min(20)].join("\n"));
+    let broken = JUDGES.map(|(name, _)| format!("{name} {}", failing.iter().filter(|line| line.contains(&format!("# {name}"))).count()));
+    assert!(failing.is_empty(), "{}\nSeeds of {seeds} that break each judge: {}", failing.join("\n"), broken.join(", "));
 }

@@ -32,6 +32,7 @@ use noderotation::{
 use serde_json::{Value, json};
 
 use crate::{
+    judges::snapshot::is_tainted,
     operator::Operator,
     scenario::{Scenario, begin, pool},
 };
@@ -101,6 +102,39 @@ impl Night {
         self.marked().into_iter().filter(|name| !self.pool().view.claims[name].is("DisruptionReason")).collect()
     }
 
+    /// The NodeClaims that were there at the beginning, and still are.
+    pub fn old_claims(&self) -> Vec<String> {
+        let pool = self.pool();
+        let old = pool.view.claims.iter().filter(|(_, claim)| claim.metadata.creation_timestamp <= Some(begin()));
+        old.map(|(name, _)| name.clone()).collect()
+    }
+
+    /// The most NodeClaims that the pool had at once.
+    pub fn most_claims(&self) -> usize {
+        let pool = self.pool();
+        let mut claims = pool.view.claims.len();
+        let mut most = claims;
+        for entry in pool.history.iter().rev() {
+            match entry.event {
+                Event::Launched => claims -= 1,
+                Event::Gone | Event::LaunchFailed => claims += 1,
+                _ => {}
+            }
+            most = most.max(claims);
+        }
+        most
+    }
+
+    pub fn tainted(&self) -> usize {
+        self.pool().nodes.values().filter(|node| is_tainted(node)).count()
+    }
+
+    /// Successes, failures and expired nodes.
+    pub fn outcomes(&self) -> [u64; 3] {
+        let outcomes = Totals::of(&self.pool().view.pools["web"].metadata).unwrap().outcomes;
+        [outcomes.success, outcomes.failure, outcomes.expired]
+    }
+
     pub fn times(&self, event: Event) -> Vec<String> {
         self.pool().history.iter().filter(|entry| entry.event == event).map(|entry| entry.at.format("%R").to_string()).collect()
     }
@@ -117,10 +151,11 @@ impl Night {
         budget::all(&self.pool().view.pools["web"]).into()
     }
 
-    /// Successes, failures and expired nodes. No mark may be left, and each replacement must be one success.
+    /// The outcomes. No mark may be left, and each replacement must be one success.
     #[track_caller]
     pub fn settled(&self) -> [u64; 3] {
         let replaced = self.count(Event::Draining) + self.count(Event::Drifted);
+        let outcomes = self.outcomes();
         let pool = self.pool();
         let meta = &pool.view.pools["web"].metadata;
         assert_eq!(Marks { ignored_at: None, ..Marks::of(meta).unwrap() }, Marks::default());
@@ -132,9 +167,8 @@ impl Night {
         );
         assert!(pool.nodes.values().all(|node| node.spec.taints.is_empty() && node.metadata.label(keys::DUE).is_none()));
         assert!(pool.view.placeholders.is_empty() && pool.view.marked.is_empty());
-        let outcomes = Totals::of(meta).unwrap().outcomes;
-        assert_eq!(outcomes.success, replaced as u64);
-        [outcomes.success, outcomes.failure, outcomes.expired]
+        assert_eq!(outcomes[0], replaced as u64);
+        outcomes
     }
 }
 

@@ -1,0 +1,95 @@
+//! Nothing of ours starts outside a window, or behind a closed gate.
+
+use chrono::TimeDelta;
+use noderotation::api::{
+    keys,
+    meta::Stamp,
+    time::{Time, later},
+};
+
+use super::{
+    Ruling,
+    history::{History, StartKind},
+    snapshot::{Origin, Pool},
+};
+
+pub fn nothing_starts_behind_a_closed_gate(history: &History) -> Ruling {
+    passes_start_nothing(history)?;
+    karpenter_begins_nothing(history)
+}
+
+fn passes_start_nothing(history: &History) -> Ruling {
+    for pass in &history.passes {
+        let read = history.read_by(pass);
+        for start in &pass.starts {
+            let Some(pool) = read.pool(&start.pool) else { continue };
+            let gate = || closed_gate(history, pool, read.now);
+            let closed = match start.kind {
+                StartKind::Anchor => gate().or(failure_pause(pool, read.now)).or(cooldown(pool, read.now)),
+                StartKind::Mark | StartKind::Prelaunch(_) => gate().or(failure_pause(pool, read.now)),
+                StartKind::Taint => gate(),
+                // A rotation in flight goes on.
+                StartKind::Surge(_) => None,
+            };
+            if let Some(gate) = closed {
+                return Err(format!("{}: {:?} of {} behind the gate {gate}", read.now, start.kind, start.name));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Passes have one cadence to take marks back, and to close the budget.
+fn karpenter_begins_nothing(history: &History) -> Ruling {
+    for command in history.commands() {
+        let Some(pool) = command.read.pool(command.pool.name()) else { continue };
+        if command.origin == Origin::Drift && (history.is_forged || !pool.holds_drift()) {
+            continue;
+        }
+        let now = command.cluster.now;
+        let at = later(now, -history.cadence).max(command.read.now);
+        if let Some(gate) = closed_gate(history, pool, at).or(failure_pause(pool, at)) {
+            return Err(format!("{now}: Karpenter begins with {} ({:?}) behind the gate {gate}", command.claim, command.origin));
+        }
+    }
+    Ok(())
+}
+
+/// A gate that stops every kind of start, by its name in the runbook.
+pub fn closed_gate(history: &History, pool: &Pool, at: Time) -> Option<&'static str> {
+    let policy = match &pool.policies[..] {
+        [] => return Some("ungoverned"),
+        [policy] => policy,
+        _ => return Some("conflict"),
+    };
+    let object = &pool.object;
+    let schedule = history.schedule(&policy.settings, at);
+    let is_frozen = match object.metadata.stamp(keys::FREEZE) {
+        Stamp::Absent => false,
+        Stamp::At(until) => at < until,
+        Stamp::Unreadable => true,
+    };
+    let gates = [
+        ("invalid-policy", !policy.is_valid()),
+        ("suspended", policy.settings.suspend),
+        ("deleting", object.metadata.is_deleting()),
+        ("pool-not-ready", object.status.conditions.iter().any(|ready| ready.kind == "Ready" && ready.status != "True")),
+        ("static-pool", object.spec.replicas.is_some()),
+        ("window-closed", schedule.open_at(at).is_none()),
+        ("blackout", schedule.blackouts.covering(at).is_some()),
+        ("frozen", is_frozen),
+    ];
+    gates.into_iter().find_map(|(gate, is_closed)| is_closed.then_some(gate))
+}
+
+fn failure_pause(pool: &Pool, at: Time) -> Option<&'static str> {
+    is_paused(pool, keys::LAST_FAILURE_AT, pool.settings()?.failure_pause, at).then_some("failure-pause")
+}
+
+fn cooldown(pool: &Pool, at: Time) -> Option<&'static str> {
+    is_paused(pool, keys::LAST_ROTATION_AT, pool.settings()?.cooldown_after, at).then_some("cooldown")
+}
+
+fn is_paused(pool: &Pool, key: &str, length: TimeDelta, at: Time) -> bool {
+    pool.object.metadata.stamp(key).time().is_some_and(|since| (since..later(since, length)).contains(&at))
+}

@@ -1,0 +1,217 @@
+//! A cluster's snapshots in their order, with the passes that read and wrote them.
+
+use std::{cell::RefCell, sync::Arc};
+
+use chrono::{NaiveDate, TimeDelta};
+use noderotation::{api::time::Time, policy::Settings, rotation::context::Config, schedule::window::Schedule, world::size::Size};
+
+use super::snapshot::{Origin, Pool, Snapshot, claim_of, command_begun, is_tainted};
+
+pub struct History {
+    pub cadence: TimeDelta,
+    pub max_in_flight: Option<usize>,
+    /// Whether somebody falsifies the objects. Then passes can't know their own rotations, and can't count.
+    pub is_forged: bool,
+    pub moments: Vec<Moment>,
+    pub passes: Vec<Pass>,
+    /// The moments after which a NodePool was replaced, and lost our annotations.
+    pub wipes: Vec<usize>,
+    /// The moment that the last whole pass read. `None` after a lapse.
+    watcher: Option<usize>,
+    last_lapse: Option<usize>,
+    schedules: RefCell<Vec<(NaiveDate, Settings, Arc<Schedule>)>>,
+}
+
+pub struct Moment {
+    pub cluster: Snapshot,
+    pub is_our_write: bool,
+    /// The moment that the last pass read, if that pass was whole and passes go on.
+    pub watcher: Option<usize>,
+}
+
+pub struct Pass {
+    /// Index of the moment at which it began.
+    pub read: usize,
+    pub starts: Vec<Start>,
+    pub has_written: bool,
+    /// Whether it has ended, and met no fault.
+    pub is_whole: bool,
+}
+
+/// A write that begins something.
+#[derive(Debug)]
+pub struct Start {
+    pub pool: String,
+    /// The NodeClaim; the Node of a taint.
+    pub name: String,
+    pub kind: StartKind,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum StartKind {
+    Anchor,
+    Mark,
+    Taint,
+    /// A placeholder for the anchored NodeClaim, with its requests.
+    Surge(Size),
+    /// A placeholder for a marked one.
+    Prelaunch(Size),
+}
+
+/// A command that Karpenter has begun for us while passes were running.
+pub struct Command<'a> {
+    pub claim: &'a str,
+    pub origin: Origin,
+    /// The cluster right after it.
+    pub cluster: &'a Snapshot,
+    pub pool: &'a Pool,
+    /// The cluster as the last pass before it found it.
+    pub read: &'a Snapshot,
+}
+
+impl History {
+    pub fn new(config: &Config, cluster: Snapshot) -> Self {
+        let mut history = Self {
+            cadence: config.cadence,
+            max_in_flight: config.max_in_flight,
+            is_forged: false,
+            moments: Vec::new(),
+            passes: Vec::new(),
+            wipes: Vec::new(),
+            watcher: None,
+            last_lapse: None,
+            schedules: RefCell::default(),
+        };
+        history.watch(cluster);
+        history
+    }
+
+    /// Others have changed the cluster.
+    pub fn watch(&mut self, mut cluster: Snapshot) {
+        for pool in &mut cluster.pools {
+            let before = self.moments.last().and_then(|last| last.cluster.pool(pool.name()));
+            pool.commands = commands(before, pool).collect();
+        }
+        self.moments.push(Moment { cluster, is_our_write: false, watcher: self.watcher });
+    }
+
+    /// Returns the number of the pass.
+    pub fn begin_pass(&mut self, cluster: Snapshot) -> usize {
+        self.watch(cluster);
+        self.passes.push(Pass { read: self.last(), starts: Vec::new(), has_written: false, is_whole: false });
+        self.passes.len() - 1
+    }
+
+    /// A pass has changed the cluster since the last moment.
+    pub fn wrote(&mut self, pass: usize, cluster: Snapshot) {
+        let before = &self.moments[self.last()].cluster;
+        let started = cluster.pools.iter().filter_map(|after| Some(starts(before.pool(after.name())?, after)));
+        self.passes[pass].starts.extend(started.flatten());
+        self.passes[pass].has_written = true;
+        self.watch(cluster);
+        self.moments.last_mut().unwrap().is_our_write = true;
+    }
+
+    pub fn end_pass(&mut self, pass: usize) {
+        let pass = &mut self.passes[pass];
+        pass.is_whole = self.last_lapse < Some(pass.read);
+        self.watcher = pass.is_whole.then_some(pass.read);
+        self.moments.last_mut().unwrap().watcher = self.watcher;
+    }
+
+    /// A pass has met a fault, or passes stop. Until the next whole pass, nobody restrains Karpenter.
+    pub fn lapse(&mut self) {
+        self.last_lapse = Some(self.last());
+        self.watcher = None;
+        self.moments.last_mut().unwrap().watcher = None;
+    }
+
+    /// A NodePool is about to lose our annotations and budgets.
+    pub fn wipe(&mut self) {
+        self.wipes.push(self.last());
+        self.lapse();
+    }
+
+    fn last(&self) -> usize {
+        self.moments.len() - 1
+    }
+
+    pub fn read_by(&self, pass: &Pass) -> &Snapshot {
+        &self.moments[pass.read].cluster
+    }
+
+    pub fn pool_names(&self) -> impl Iterator<Item = &str> {
+        self.moments[0].cluster.pools.iter().map(Pool::name)
+    }
+
+    /// Each moment of one pool, with its index.
+    pub fn of_pool<'a>(&'a self, name: &'a str) -> impl Iterator<Item = (usize, &'a Pool)> {
+        self.moments.iter().enumerate().filter_map(move |(index, moment)| Some((index, moment.cluster.pool(name)?)))
+    }
+
+    pub fn commands(&self) -> Vec<Command<'_>> {
+        let mut found = Vec::new();
+        for pair in self.moments.windows(2) {
+            let Some(read) = pair[1].watcher.map(|read| &self.moments[read].cluster) else { continue };
+            let cluster = &pair[1].cluster;
+            for pool in &cluster.pools {
+                let begun = |pool: &Pool, claim| command_begun(pool.claim(claim)?);
+                let before = pair[0].cluster.pool(pool.name());
+                let new = pool.commands.iter().filter(|(claim, _)| before.and_then(|before| begun(before, claim)) != begun(pool, claim));
+                found.extend(new.map(|(claim, origin)| Command { claim, origin: *origin, cluster, pool, read }));
+            }
+        }
+        found
+    }
+
+    /// A schedule takes long to compute, and holds for a day.
+    pub fn schedule(&self, settings: &Settings, at: Time) -> Arc<Schedule> {
+        let mut known = self.schedules.borrow_mut();
+        let is_same = |other: &Settings| other.windows == settings.windows && other.blackouts == settings.blackouts;
+        if let Some((.., schedule)) = known.iter().find(|(day, other, _)| *day == at.date_naive() && is_same(other)) {
+            return Arc::clone(schedule);
+        }
+        let schedule = Arc::new(Schedule::under(settings, at));
+        known.push((at.date_naive(), settings.clone(), Arc::clone(&schedule)));
+        schedule
+    }
+}
+
+/// A command keeps the origin that it had at its beginning.
+fn commands<'a>(before: Option<&'a Pool>, pool: &'a Pool) -> impl Iterator<Item = (String, Origin)> {
+    pool.claims().filter_map(move |claim| {
+        let name = &claim.metadata.name;
+        let begun = command_begun(claim)?;
+        let origin = match before.filter(|before| before.claim(name).and_then(command_begun) == Some(begun)) {
+            Some(before) => *before.commands.get(name)?,
+            None if claim.is_marked() => Origin::Mark,
+            None => pool.holds_drift().then_some(Origin::Drift)?,
+        };
+        Some((name.clone(), origin))
+    })
+}
+
+fn starts(before: &Pool, after: &Pool) -> Vec<Start> {
+    let mut found = Vec::new();
+    let mut note = |name: &str, kind| found.push(Start { pool: after.name().into(), name: name.into(), kind });
+    if let Some(claim) = after.anchor().filter(|claim| before.anchor() != Some(claim)) {
+        note(claim, StartKind::Anchor);
+    }
+    for claim in after.claims().filter(|claim| claim.is_marked()) {
+        if before.claim(&claim.metadata.name).is_some_and(|claim| !claim.is_marked()) {
+            note(&claim.metadata.name, StartKind::Mark);
+        }
+    }
+    for (name, _) in after.nodes.iter().filter(|(_, node)| is_tainted(node)) {
+        if before.nodes.get(name).is_some_and(|node| !is_tainted(node)) {
+            note(name, StartKind::Taint);
+        }
+    }
+    for pod in after.placeholders.iter().filter(|pod| before.placeholders.iter().all(|old| old.metadata.name != pod.metadata.name)) {
+        let is_marked = after.claim(claim_of(pod)).is_some_and(|claim| claim.is_marked());
+        let is_prelaunch = is_marked && after.anchor() != Some(claim_of(pod));
+        let kind = if is_prelaunch { StartKind::Prelaunch } else { StartKind::Surge };
+        note(claim_of(pod), kind(Size::requested_by(pod)));
+    }
+    found
+}

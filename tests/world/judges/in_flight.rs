@@ -1,0 +1,71 @@
+//! No more is in flight than `atOnce` and `--max-in-flight` allow, drift included, as far as a pass a minute can hold
+//! it.
+
+use super::{
+    Ruling,
+    history::{History, Pass, StartKind},
+    snapshot::{Origin, Pool, is_waiting_mark},
+};
+
+pub fn no_more_is_in_flight_than_allowed(history: &History) -> Ruling {
+    if history.is_forged {
+        return Ok(());
+    }
+    for pass in &history.passes {
+        marks_fit_at_once(history, pass)?;
+        starts_fit_max_in_flight(history, pass)?;
+    }
+    drift_fits_both(history)
+}
+
+fn at_once(pool: &Pool) -> usize {
+    pool.settings().map_or(0, |settings| settings.at_once.of(pool.size()))
+}
+
+fn marks_fit_at_once(history: &History, pass: &Pass) -> Ruling {
+    let read = history.read_by(pass);
+    for mark in pass.starts.iter().filter(|start| start.kind == StartKind::Mark) {
+        let Some(pool) = read.pool(&mark.pool) else { continue };
+        let marks = pass.starts.iter().filter(|start| start.kind == StartKind::Mark && start.pool == mark.pool);
+        let mut flights = pool.flights_by_karpenter();
+        flights.extend(marks.map(|start| start.name.as_str()));
+        if flights.len() > at_once(pool) {
+            return Err(format!("{}: marks bring {flights:?} in flight, and atOnce is {}", read.now, at_once(pool)));
+        }
+    }
+    Ok(())
+}
+
+fn starts_fit_max_in_flight(history: &History, pass: &Pass) -> Ruling {
+    let starts = pass.starts.iter().filter(|start| matches!(start.kind, StartKind::Anchor | StartKind::Mark));
+    let started: Vec<&str> = starts.map(|start| start.name.as_str()).collect();
+    let Some(max) = history.max_in_flight.filter(|_| !started.is_empty()) else { return Ok(()) };
+    let read = history.read_by(pass);
+    let mut flights = read.flights();
+    flights.extend(started);
+    if flights.len() > max {
+        return Err(format!("{}: starts bring {flights:?} in flight, and --max-in-flight is {max}", read.now));
+    }
+    Ok(())
+}
+
+/// Pools can't agree between two passes. So `--max-in-flight` binds drift once a pass has found no place left.
+fn drift_fits_both(history: &History) -> Ruling {
+    for command in history.commands().into_iter().filter(|command| command.origin == Origin::Drift) {
+        let Some(read) = command.read.pool(command.pool.name()).filter(|pool| pool.holds_drift()) else { continue };
+        let now = command.cluster.now;
+        let mut begun = command.pool.flights_by_karpenter();
+        begun.retain(|claim| command.pool.commands.contains_key(*claim));
+        let allowed = at_once(read).max(at_once(command.pool));
+        if begun.len() > allowed {
+            return Err(format!("{now}: drift brings {begun:?} in flight, and atOnce is {allowed}"));
+        }
+        // Karpenter takes older drift first, in the place of a mark that waits.
+        let mut flights = command.cluster.flights();
+        flights.retain(|claim| !command.pool.claim(claim).is_some_and(is_waiting_mark));
+        if let Some(max) = history.max_in_flight.filter(|max| command.read.flights().len() >= *max && flights.len() > *max) {
+            return Err(format!("{now}: drift brings {flights:?} in flight, and --max-in-flight is {max}"));
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,58 @@
+//! When the policy goes, nothing of ours is left, also after the NodePool was replaced. Counters and times may stay.
+
+use noderotation::api::{budget, karpenter::DRIFTED, keys, marks};
+use serde_json::json;
+
+use super::{
+    Ruling,
+    history::History,
+    snapshot::{Pool, is_leaving, is_tainted},
+};
+
+/// So many whole passes may have something to clean up.
+const PASSES: usize = 3;
+
+pub fn nothing_is_left_without_a_policy(history: &History) -> Ruling {
+    if history.is_forged {
+        return Ok(());
+    }
+    let mut in_a_row = 0;
+    for pass in &history.passes {
+        let read = history.read_by(pass);
+        let is_ungoverned = read.pools.iter().all(|pool| pool.policies.is_empty());
+        in_a_row = if is_ungoverned && pass.is_whole { in_a_row + 1 } else { 0 };
+        let is_done = in_a_row > PASSES || (in_a_row > 0 && !pass.has_written);
+        let left: Vec<String> = read.pools.iter().filter(|_| is_done).flat_map(leftovers).collect();
+        // Karpenter may have finished a command since the last pass.
+        let is_only_a_record = pass.has_written && left.iter().all(|left| left.ends_with(keys::MARKS));
+        if !left.is_empty() && !is_only_a_record {
+            return Err(format!("{}: {}", read.now, left.join(", ")));
+        }
+    }
+    Ok(())
+}
+
+/// A drain can't be taken back, so nodes that are being deleted don't count.
+fn leftovers(pool: &Pool) -> Vec<String> {
+    let mut left = Vec::new();
+    for (name, node) in pool.nodes.iter().filter(|(_, node)| !node.metadata.is_deleting()) {
+        let mut keys = node.metadata.labels.keys().chain(node.metadata.annotations.keys());
+        if is_tainted(node) || keys.any(|key| key.starts_with(keys::PREFIX)) {
+            left.push(format!("our taint or notes on Node {name}"));
+        }
+    }
+    for claim in pool.claims().filter(|claim| !claim.metadata.is_deleting()) {
+        if claim.is_marked() || claim.metadata.annotation(keys::HASH) == Some(marks::HASH) {
+            left.push(format!("the mark on {}", claim.metadata.name));
+        }
+    }
+    left.extend(pool.placeholders.iter().map(|pod| format!("Pod {}", pod.metadata.name)));
+    // No generator gives the operator a budget for drift alone.
+    if budget::all(&pool.object).iter().any(|entry| entry["reasons"] == json!([DRIFTED])) {
+        left.push(format!("our budgets in {}", pool.name()));
+    }
+    let awaits_an_end = pool.claims().any(is_leaving);
+    let notes = [keys::ACTIVE_ROTATION, keys::DRIFT_BUDGETS].into_iter().chain((!awaits_an_end).then_some(keys::MARKS));
+    left.extend(notes.filter(|key| pool.note(key).is_some()).map(|key| format!("on {}, {key}", pool.name())));
+    left
+}

@@ -1,0 +1,75 @@
+//! We ask for no more nodes than `spec.limits` holds. Karpenter doesn't see to that: it leaves out each node that it
+//! has begun to replace.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use noderotation::{api::karpenter::NodeClaim, world::size::Size};
+
+use super::{
+    Ruling,
+    history::{History, Start, StartKind},
+    snapshot::{Origin, Pool, is_leaving, is_waiting_mark},
+};
+
+pub fn no_more_nodes_are_asked_for_than_the_limits_hold(history: &History) -> Ruling {
+    if history.is_forged {
+        return Ok(());
+    }
+    let mut prelaunched = BTreeSet::new();
+    for pass in history.passes.iter().filter(|pass| !pass.starts.is_empty()) {
+        let read = history.read_by(pass);
+        for pool in &read.pools {
+            let starts: Vec<&Start> = pass.starts.iter().filter(|start| start.pool == pool.name()).collect();
+            let mut asked = new_nodes(pool, &starts);
+            if asked.is_empty() || is_lone_mark(pool, &starts) {
+                continue;
+            }
+            let waiting = pool.claims().filter(|claim| is_waiting_mark(claim) && !prelaunched.contains(&claim.metadata.name));
+            for claim in waiting {
+                asked.entry(&claim.metadata.name).or_insert(capacity(claim));
+            }
+            let present = pool.claims().filter(|claim| is_charged(pool, claim)).map(capacity);
+            let nodes: Vec<Size> = present.chain(asked.values().copied()).collect();
+            if !fit_limits(pool, &nodes) {
+                let limits = &pool.object.spec.limits;
+                return Err(format!("{}: nodes for {:?} make {}, and the limits are {limits:?}", read.now, asked.keys(), nodes.len()));
+            }
+        }
+        let prelaunches = pass.starts.iter().filter(|start| matches!(start.kind, StartKind::Prelaunch(_)));
+        prelaunched.extend(prelaunches.map(|start| &start.name));
+    }
+    Ok(())
+}
+
+/// The least size of each node that these starts ask for, by its old NodeClaim. A rotation's later placeholders take
+/// the place of its first.
+fn new_nodes<'a>(pool: &Pool, starts: &[&'a Start]) -> BTreeMap<&'a str, Size> {
+    let size = |start: &Start| match start.kind {
+        StartKind::Mark => pool.claim(&start.name).map(capacity),
+        StartKind::Prelaunch(request) => Some(request),
+        StartKind::Surge(request) => starts.iter().any(|start| start.kind == StartKind::Anchor).then_some(request),
+        StartKind::Anchor | StartKind::Taint => None,
+    };
+    starts.iter().filter_map(|start| Some((start.name.as_str(), size(start)?))).collect()
+}
+
+/// One mark at a time leaves the limits to Karpenter, as drift does. The Pods may need no new node at all.
+fn is_lone_mark(pool: &Pool, starts: &[&Start]) -> bool {
+    let kinds: Vec<StartKind> = starts.iter().map(|start| start.kind).filter(|kind| *kind != StartKind::Taint).collect();
+    kinds == [StartKind::Mark] && pool.flights().is_empty()
+}
+
+/// Nodes that others remove have made room. Those of our own rotations stay until their drain is over.
+fn is_charged(pool: &Pool, claim: &NodeClaim) -> bool {
+    let name = &claim.metadata.name;
+    let is_ours = pool.anchor() == Some(name) || pool.commands.get(name) == Some(&Origin::Mark);
+    !is_leaving(claim) || (is_ours && !pool.terminating.contains(name))
+}
+
+pub fn capacity(claim: &NodeClaim) -> Size {
+    Size::of_raw(&claim.status.capacity)
+}
+
+pub fn fit_limits(pool: &Pool, nodes: &[Size]) -> bool {
+    nodes.iter().fold(Size::default(), |sum, node| sum + *node).is_within_limits(nodes.len(), &pool.object)
+}

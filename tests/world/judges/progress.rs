@@ -1,0 +1,152 @@
+//! Unless a documented gate is closed, a due node that can be replaced is replaced, whatever is wrong with the others.
+//! It may wait for its turn: the judge objects if the pool drains no node for too long.
+
+use chrono::TimeDelta;
+use noderotation::{
+    api::{
+        karpenter::NodeClaim,
+        keys,
+        time::{Time, later},
+    },
+    policy::{AgeThreshold, Settings, Way},
+};
+
+use super::{
+    Ruling,
+    gates::closed_gate,
+    history::{History, Moment},
+    limits::{capacity, fit_limits},
+    snapshot::{Pool, Snapshot, command_begun, is_leaving},
+};
+
+/// Open gates for this long are enough for a drain that runs into its bound, a cooldown, and a new node.
+const PATIENCE: TimeDelta = TimeDelta::hours(2);
+const STEP: TimeDelta = TimeDelta::minutes(5);
+
+/// The wait of one pool.
+struct Wait {
+    /// The time with open gates in which a node was ready to go, and none went.
+    length: TimeDelta,
+    /// The end of the last excuse. A node that failed before then may still back off.
+    excused_until: Time,
+}
+
+pub fn a_due_node_that_can_be_replaced_is_replaced(history: &History) -> Ruling {
+    if history.is_forged {
+        return Ok(());
+    }
+    history.pool_names().try_for_each(|name| pool_goes_on(history, name))
+}
+
+fn pool_goes_on(history: &History, name: &str) -> Ruling {
+    let mut wait = Wait { length: TimeDelta::zero(), excused_until: history.moments[0].cluster.now };
+    for pair in history.moments.windows(2) {
+        let [moment, next] = pair else { continue };
+        let Some(pool) = moment.cluster.pool(name) else { continue };
+        if moment.watcher.is_none() || pool.is_hindered {
+            wait = Wait { length: TimeDelta::zero(), excused_until: next.cluster.now };
+            continue;
+        }
+        let mut at = moment.cluster.now;
+        while at < next.cluster.now {
+            let step = STEP.min(next.cluster.now - at);
+            wait.go_on(history, &moment.cluster, pool, at, step)?;
+            at = later(at, step);
+        }
+        if begins_a_drain(pool, next) {
+            wait.length = TimeDelta::zero();
+        }
+    }
+    Ok(())
+}
+
+impl Wait {
+    fn go_on(&mut self, history: &History, cluster: &Snapshot, pool: &Pool, at: Time, step: TimeDelta) -> Ruling {
+        let Some(settings) = pool.settings().filter(|_| closed_gate(history, pool, at).is_none()) else { return Ok(()) };
+        if lacks_headroom(pool) {
+            self.excused_until = at;
+            return Ok(());
+        }
+        if drains_take_all_places(pool, settings) || others_take_all_places(history, cluster, pool) {
+            return Ok(());
+        }
+        let staying = || pool.claims().filter(|claim| !claim.metadata.is_deleting());
+        let may_go = |claim: &&NodeClaim| is_sound(pool, claim) && !self.may_back_off(claim, settings);
+        let Some(waiting) = staying().filter(may_go).find(|claim| is_due(history, pool, settings, claim, at)) else {
+            self.length = TimeDelta::zero();
+            return Ok(());
+        };
+        self.length += step;
+        let unsound = i32::try_from(staying().filter(|claim| !is_sound(pool, claim)).count()).unwrap();
+        let one_attempt = settings.ready_timeout + settings.failure_pause;
+        if self.length > PATIENCE + one_attempt * unsound {
+            let minutes = self.length.num_minutes();
+            return Err(format!("{at}: {} is due, and no node was drained in {minutes} minutes of open gates", waiting.metadata.name));
+        }
+        Ok(())
+    }
+
+    fn may_back_off(&self, claim: &NodeClaim, settings: &Settings) -> bool {
+        let last_excused = later(self.excused_until, settings.ready_timeout + STEP);
+        claim.metadata.stamp(keys::FAILED_AT).time().is_some_and(|failed| failed <= last_excused)
+    }
+}
+
+fn begins_a_drain(pool: &Pool, next: &Moment) -> bool {
+    let claims = next.cluster.pool(pool.name()).into_iter().flat_map(Pool::claims);
+    let was_staying = |claim: &NodeClaim| pool.claim(&claim.metadata.name).is_some_and(|claim| !claim.metadata.is_deleting());
+    let is_replaced = |claim: &NodeClaim| {
+        let is_by_placeholder = next.is_our_write && pool.anchor() == Some(&claim.metadata.name);
+        is_by_placeholder || command_begun(claim).is_some()
+    };
+    claims.filter(|claim| claim.metadata.is_deleting()).any(|claim| was_staying(claim) && is_replaced(claim))
+}
+
+/// Whether its Node is Ready and not opted out, and its Pods can move.
+fn is_sound(pool: &Pool, claim: &NodeClaim) -> bool {
+    let Some(node) = claim.node().and_then(|node| pool.nodes.get(node)) else { return false };
+    let is_protected = node.metadata.annotation(keys::DO_NOT_DISRUPT) == Some("true");
+    let is_opted_out = is_protected && node.metadata.annotation(keys::DO_NOT_DISRUPT_OWNED).is_none();
+    node.is_ready() && !is_opted_out && pool.movable.contains(&claim.metadata.name)
+}
+
+/// By the documented formula, less the time of one rotation. Drift alone is left to Karpenter.
+fn is_due(history: &History, pool: &Pool, settings: &Settings, claim: &NodeClaim, at: Time) -> bool {
+    let created = claim.metadata.creation_timestamp.unwrap_or(at);
+    let is_asked_for = claim.metadata.stamp(keys::ROTATE_REQUESTED).time().is_some_and(|asked| asked <= at);
+    let restart = pool.object.metadata.stamp(keys::RESTART_REQUESTED).time();
+    let is_restarted = restart.is_some_and(|restart| created < restart && restart <= at);
+    let threshold = match settings.age_threshold {
+        AgeThreshold::Override(age) => Some(age),
+        AgeThreshold::Auto => {
+            let chances = i32::try_from(settings.min_rotation_chances).unwrap_or(1);
+            claim.spec.expire_after().zip(history.schedule(settings, at).period).map(|(life, period)| life - period * chances)
+        }
+    };
+    is_asked_for || is_restarted || threshold.is_some_and(|age| later(created, age) < at)
+}
+
+/// The gate `headroom`.
+fn lacks_headroom(pool: &Pool) -> bool {
+    let ours = pool.flights();
+    let charged = pool.claims().filter(|claim| !is_leaving(claim) || ours.contains(claim.metadata.name.as_str()));
+    let mut nodes: Vec<_> = charged.map(capacity).collect();
+    nodes.extend(nodes.first().copied());
+    !fit_limits(pool, &nodes)
+}
+
+/// The gate `still-draining`, and drains that take up each place of `atOnce`.
+fn drains_take_all_places(pool: &Pool, settings: &Settings) -> bool {
+    let is_draining = |name: &&str| pool.claim(name).is_some_and(|claim| claim.metadata.is_deleting());
+    let draining = pool.flights_by_karpenter().into_iter().filter(is_draining).count();
+    let is_full = settings.by == Way::Karpenter && draining >= settings.at_once.of(pool.size());
+    let drains_by_placeholder =
+        |claim: &NodeClaim| claim.metadata.is_deleting() && claim.metadata.annotation(keys::STATE) == Some("draining");
+    is_full || pool.anchor().filter(is_draining).is_some() || pool.claims().any(drains_by_placeholder)
+}
+
+/// The gate `max-in-flight`. The pool's own attempts are no excuse, but its drains are.
+fn others_take_all_places(history: &History, cluster: &Snapshot, pool: &Pool) -> bool {
+    let is_own_attempt = |name: &str| pool.claim(name).is_some_and(|claim| !claim.metadata.is_deleting());
+    history.max_in_flight.is_some_and(|max| cluster.flights().into_iter().filter(|name| !is_own_attempt(name)).count() >= max)
+}

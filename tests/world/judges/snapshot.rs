@@ -1,0 +1,152 @@
+//! The objects of a cluster at one moment, and the facts about it that no object shows.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use noderotation::{
+    api::{
+        karpenter::{DRIFTED, Node, NodeClaim, NodePool},
+        keys,
+        pod::Pod,
+        shared::Shared,
+        time::Time,
+    },
+    policy::{Policy, Settings, resolve::governing},
+    view::TERMINATING,
+    world::pool::PoolWorld,
+};
+
+#[derive(Clone)]
+pub struct Snapshot {
+    pub now: Time,
+    pub pools: Vec<Pool>,
+}
+
+#[derive(Clone, Default)]
+pub struct Pool {
+    pub object: Shared<NodePool>,
+    /// The policies that match it best. More than one are a conflict.
+    pub policies: Vec<Policy>,
+    pub claims: Vec<Shared<NodeClaim>>,
+    pub nodes: Arc<BTreeMap<String, Shared<Node>>>,
+    pub placeholders: Vec<Shared<Pod>>,
+    /// NodeClaims whose Pods may be evicted, and fit a new node.
+    pub movable: BTreeSet<String>,
+    /// NodeClaims whose drain is over. Karpenter no longer counts them.
+    pub terminating: BTreeSet<String>,
+    /// The UIDs of NodeClaims whose replacement one of Karpenter's Events still tells.
+    pub explained: BTreeSet<String>,
+    /// Whether no replacement can be expected, because launches fail or a Pod waits for its volume's zone.
+    pub is_hindered: bool,
+    /// NodeClaims that Karpenter replaces for us. The history fills it, because a command outlives its mark.
+    pub commands: BTreeMap<String, Origin>,
+}
+
+/// The reason why a command of Karpenter's is ours.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Origin {
+    Mark,
+    /// `driftInWindows` let it begin.
+    Drift,
+}
+
+impl Snapshot {
+    pub fn pool(&self, name: &str) -> Option<&Pool> {
+        self.pools.iter().find(|pool| pool.name() == name)
+    }
+
+    pub fn flights(&self) -> BTreeSet<&str> {
+        self.pools.iter().flat_map(Pool::flights).collect()
+    }
+}
+
+impl Pool {
+    pub fn of(world: &PoolWorld) -> Self {
+        let object = world.view.pools[&world.name].clone();
+        let names = || world.view.claims.keys();
+        let is_stranded = world.pending.iter().any(|pod| world.pods[pod].ordinal.is_some());
+        Self {
+            policies: governing(&world.view.policies, &object.metadata.labels).into_iter().cloned().collect(),
+            object,
+            claims: world.view.claims.values().cloned().collect(),
+            nodes: Arc::clone(&world.nodes),
+            placeholders: world.view.placeholders.values().cloned().collect(),
+            movable: names().filter(|claim| world.can_move_pods_of(claim)).cloned().collect(),
+            terminating: names().filter(|claim| world.is_terminating(claim)).cloned().collect(),
+            explained: world.claim_events(TERMINATING).into_iter().map(|(uid, _)| uid).collect(),
+            is_hindered: world.may_launches_fail() || is_stranded,
+            commands: BTreeMap::new(),
+        }
+    }
+
+    pub fn name(&self) -> &str {
+        &self.object.metadata.name
+    }
+
+    pub fn note(&self, key: &str) -> Option<&str> {
+        self.object.metadata.annotation(key)
+    }
+
+    pub fn settings(&self) -> Option<&Settings> {
+        self.policies.first().map(|policy| &policy.settings)
+    }
+
+    pub fn holds_drift(&self) -> bool {
+        self.settings().is_some_and(|settings| settings.drift_in_windows)
+    }
+
+    pub fn claim(&self, name: &str) -> Option<&NodeClaim> {
+        self.claims().find(|claim| claim.metadata.name == name)
+    }
+
+    pub fn claims(&self) -> impl Iterator<Item = &NodeClaim> {
+        self.claims.iter().map(|claim| &**claim)
+    }
+
+    pub fn anchor(&self) -> Option<&str> {
+        self.note(keys::ACTIVE_ROTATION)
+    }
+
+    /// The NodeClaims that are marked, or that Karpenter replaces for us.
+    pub fn flights_by_karpenter(&self) -> BTreeSet<&str> {
+        let waiting = self.claims().filter(|claim| is_waiting_mark(claim)).map(|claim| &claim.metadata.name);
+        let begun = self.commands.keys().filter(|claim| !self.terminating.contains(*claim));
+        waiting.chain(begun).map(String::as_str).collect()
+    }
+
+    /// The NodeClaims in flight, by either way.
+    pub fn flights(&self) -> BTreeSet<&str> {
+        let mut flights = self.flights_by_karpenter();
+        flights.extend(self.anchor().filter(|claim| self.claim(claim).is_some()));
+        flights
+    }
+
+    /// The nodes of which `atOnce` is a share.
+    pub fn size(&self) -> usize {
+        self.claims().filter(|claim| claim.is("Initialized") && !claim.metadata.is_deleting()).count()
+    }
+}
+
+/// When Karpenter began its present command to replace a NodeClaim as drifted.
+pub fn command_begun(claim: &NodeClaim) -> Option<Time> {
+    claim.condition("DisruptionReason").filter(|command| command.reason == DRIFTED)?.last_transition_time
+}
+
+pub fn is_leaving(claim: &NodeClaim) -> bool {
+    claim.metadata.is_deleting() || claim.is("DisruptionReason")
+}
+
+pub fn is_waiting_mark(claim: &NodeClaim) -> bool {
+    claim.is_marked() && !is_leaving(claim)
+}
+
+pub fn is_tainted(node: &Node) -> bool {
+    node.spec.taints.iter().any(|taint| taint.key == keys::DUE)
+}
+
+/// The NodeClaim for which a placeholder stands.
+pub fn claim_of(placeholder: &Pod) -> &str {
+    placeholder.metadata.annotation(keys::SURGE_FOR).unwrap_or_default()
+}

@@ -1,0 +1,113 @@
+//! The part of a seed's scenario that concerns the ways to replace a node: `by`, `atOnce` and `driftInWindows`, the
+//! limits and budgets that they meet, and the troubles of single nodes.
+
+use chrono::TimeDelta;
+use noderotation::{
+    api::time::later,
+    world::{
+        fleet::{Placed, PlacedPod, PoolSpec, WorkloadSpec},
+        size::Size,
+    },
+};
+use rand::Rng;
+use rand_pcg::Pcg64Mcg;
+use serde_json::{Value, json};
+
+use crate::scenario::{Meddling, Scenario, begin, one_of, pool};
+
+/// The workload whose PodDisruptionBudget covers all pools.
+pub const SHARED: &str = "shared";
+
+pub fn vary(scenario: &mut Scenario, rng: &mut Pcg64Mcg) {
+    scenario.calm = false;
+    let by_karpenter = rng.random_bool(0.7);
+    let holds_drift = rng.random_bool(0.35);
+    let surge = scenario.policy["surge"].as_object_mut().unwrap();
+    if by_karpenter {
+        surge.retain(|field, _| !["cooldownAfter", "matchNodeRequirements", "wholeNodeReservation"].contains(&field.as_str()));
+        surge.insert("by".into(), json!("Karpenter"));
+    }
+    if by_karpenter || holds_drift {
+        let choices = [json!(1), json!(3), json!(8), json!("10%"), json!("50%")];
+        surge.insert("atOnce".into(), choices[rng.random_range(0..choices.len())].clone());
+    }
+    scenario.policy["driftInWindows"] = json!(holds_drift);
+    scenario.config.max_in_flight = one_of(rng, [None, None, None, Some(1), Some(3)]);
+    if by_karpenter {
+        scenario.pools[0] = larger(&scenario.pools[0], rng);
+    }
+    let shares_a_budget = rng.random_bool(0.5);
+    for pool in &mut scenario.pools {
+        bound(pool, rng);
+        if shares_a_budget {
+            pool.workloads[0].name = SHARED.into();
+        }
+        if rng.random_bool(0.2) {
+            pin_the_oldest(pool, rng.random_range(1..4));
+        }
+    }
+    // Slow nodes make marks queue, and a slow launch can fail after a pass has seen it.
+    scenario.model.register = one_of(rng, [20, 20, 150])..=one_of(rng, [150, 160]);
+    if rng.random_bool(0.15) {
+        scenario.model.launch = 2..=70;
+        scenario.model.one_in_launches_fail = 5;
+    }
+    for _ in 0..rng.random_range(0..6) {
+        let at = later(begin(), TimeDelta::minutes(rng.random_range(0..scenario.trouble.num_minutes())));
+        scenario.meddling.extend(deeds(rng).into_iter().map(|deed| (at, deed)));
+    }
+    scenario.meddling.sort_by_key(|(at, _)| *at);
+}
+
+fn larger(spec: &PoolSpec, rng: &mut Pcg64Mcg) -> PoolSpec {
+    let grace = one_of(rng, [None, Some("20m"), Some("1h")]);
+    let mut larger = pool(&spec.pool.metadata.name, rng.random_range(3..10), "168h", grace, one_of(rng, [0, 2, 15]));
+    larger.workloads[0].max_unavailable = one_of(rng, [Some(1), Some(3), None]);
+    larger.workloads[1].sticky = spec.workloads[1].sticky;
+    larger
+}
+
+/// Draws the NodePool's budgets and limits.
+fn bound(spec: &mut PoolSpec, rng: &mut Pcg64Mcg) {
+    let budget = one_of(rng, [None, Some("2"), Some("100%"), Some("100%")]);
+    spec.pool.spec.disruption = budget.map_or(Value::Null, |nodes| json!({"budgets": [{"nodes": nodes}]}));
+    let nodes = spec.nodes.len() + rng.random_range(0..4);
+    let limit = one_of(rng, [None, None, Some(("nodes", nodes)), Some(("cpu", nodes * 8))]);
+    spec.pool.spec.limits = limit.map(|(resource, amount)| [(resource.to_owned(), json!(amount))].into());
+}
+
+/// Gives each of the oldest nodes a Pod that no other node can take.
+pub fn pin_the_oldest(spec: &mut PoolSpec, count: usize) {
+    let mut nodes: Vec<_> = spec.nodes.iter().collect();
+    nodes.sort_by_key(|node| node.created);
+    let pinned = nodes.into_iter().take(count).map(|node| Placed {
+        workload: WorkloadSpec {
+            name: format!("on-{}", node.claim),
+            request: Size::pod(100, 64),
+            node_label: Some(format!("example.com/{}", node.claim)),
+            ..WorkloadSpec::default()
+        },
+        pods: vec![PlacedPod { node: node.node.clone(), do_not_disrupt: None, since: None }],
+    });
+    spec.placed.extend(pinned);
+}
+
+/// Deeds of the same moment. Most do harm only while a rotation is in flight.
+fn deeds(rng: &mut Pcg64Mcg) -> Vec<Meddling> {
+    let index = rng.random_range(0..4);
+    let seconds = rng.random_range(0..400);
+    let in_flight = |deed| Meddling::InFlight(seconds, Box::new(deed));
+    let outage = one_of(rng, [5, 90, 600, 3000]);
+    match rng.random_range(0..12) {
+        0 => vec![Meddling::Restart],
+        1 | 2 => vec![Meddling::ChangeTemplate],
+        3 | 4 => vec![Meddling::Lose(index)],
+        5 => vec![Meddling::InFlight(0, Box::new(Meddling::HangInFlight))],
+        6 => vec![Meddling::Hang(index), Meddling::Delete(index)],
+        7 => vec![in_flight(Meddling::ReplacePool)],
+        8 => vec![in_flight(Meddling::ReplacePool), in_flight(Meddling::Ungovern(rng.random_range(1..300)))],
+        9 => vec![in_flight(Meddling::StopPasses(outage))],
+        10 => vec![in_flight(Meddling::StopPasses(outage)), in_flight(Meddling::DeleteInFlight)],
+        _ => vec![in_flight(Meddling::ForgetEvents)],
+    }
+}

@@ -114,7 +114,8 @@ fn with_drift(random: &mut StdRng, mut fleet: Fleet) -> Fleet {
         let by = if holds_drift && random.random_bool(0.5) { "Placeholder" } else { "Karpenter" };
         let at_once = [json!(1), json!(3), json!("50%")].choose(random).cloned();
         policy["spec"]["surge"] = json!({"by": by, "atOnce": at_once});
-        policy["spec"]["driftInWindows"] = json!(holds_drift);
+        let setting = if by == "Placeholder" && random.random_bool(0.5) { "replaceDrifted" } else { "driftInWindows" };
+        policy["spec"][setting] = json!(holds_drift);
     }
     for ((kind, _), object) in &mut fleet.objects {
         let taken = Object(object.0.take());

@@ -1,9 +1,9 @@
-//! The part of a seed's scenario that concerns the ways to replace a node: `by`, `atOnce` and `driftInWindows`, the
+//! The part of a seed's scenario that concerns the ways to replace a node: `by`, `atOnce` and drift, the
 //! limits and budgets that they meet, and the troubles of single nodes.
 
 use chrono::TimeDelta;
 use noderotation::{
-    api::time::later,
+    api::{budget, time::later},
     world::{
         fleet::{Placed, PlacedPod, PoolSpec, WorkloadSpec},
         size::Size,
@@ -56,7 +56,23 @@ pub fn vary(scenario: &mut Scenario, rng: &mut Pcg64Mcg) {
         let at = later(begin(), TimeDelta::minutes(rng.random_range(0..scenario.trouble.num_minutes())));
         scenario.meddling.extend(deeds(rng).into_iter().map(|deed| (at, deed)));
     }
+    if !by_karpenter && rng.random_bool(0.5) {
+        replace_drifted(scenario, rng);
+    }
     scenario.meddling.sort_by_key(|(at, _)| *at);
+}
+
+/// Most pools have the budget that it needs, and the template changes at least once.
+fn replace_drifted(scenario: &mut Scenario, rng: &mut Pcg64Mcg) {
+    scenario.policy["driftInWindows"] = json!(false);
+    scenario.policy["replaceDrifted"] = json!(true);
+    for spec in scenario.pools.iter_mut().filter(|_| rng.random_bool(0.8)) {
+        let mut budgets = budget::all(&spec.pool).to_vec();
+        budgets.push(json!({"nodes": "0", "reasons": ["Drifted"]}));
+        spec.pool.spec.disruption = json!({"budgets": budgets});
+    }
+    let at = later(begin(), TimeDelta::minutes(rng.random_range(0..scenario.trouble.num_minutes())));
+    scenario.meddling.push((at, Meddling::ChangeTemplate));
 }
 
 fn larger(spec: &PoolSpec, rng: &mut Pcg64Mcg) -> PoolSpec {

@@ -47,8 +47,8 @@ fn leftovers(pool: &Pool) -> Vec<String> {
         }
     }
     left.extend(pool.placeholders.iter().map(|pod| format!("Pod {}", pod.metadata.name)));
-    // No generator gives the operator a budget for drift alone.
-    if budget::all(&pool.object).iter().any(|entry| entry["reasons"] == json!([DRIFTED])) {
+    // No generator gives the operator a budget with a schedule.
+    if budget::all(&pool.object).iter().any(|entry| entry["reasons"] == json!([DRIFTED]) && entry["schedule"].is_string()) {
         left.push(format!("our budgets in {}", pool.name()));
     }
     let awaits_an_end = pool.claims().any(is_leaving);

@@ -1,6 +1,11 @@
 //! `simulate`: a forecast for a fleet, with noderotation and without, by the real engine on a simulated cluster.
 
-use std::{io::IsTerminal, num::NonZeroUsize, path::PathBuf};
+use std::{
+    io::IsTerminal,
+    num::NonZeroUsize,
+    path::PathBuf,
+    sync::atomic::{AtomicBool, Ordering},
+};
 
 use chrono::TimeDelta;
 use clap::{Args, ValueEnum};
@@ -193,6 +198,8 @@ Exit codes:
   2  bad usage, or a file can't be read
   3  --from-cluster: no connection, or what is needed can't be read";
 
+const CLEAR_LINE: &str = "\r\u{1b}[K";
+
 pub fn run(args: SimulateArgs) -> ExitCode {
     #[cfg(feature = "cluster")]
     let found = match cluster::found(&args) {
@@ -209,21 +216,31 @@ pub fn run(args: SimulateArgs) -> ExitCode {
 
 fn forecast(args: &SimulateArgs, found: Found) -> Result<Forecast, String> {
     let scenario = question::scenario(args, found)?;
-    let (all, is_watched) = (2 * scenario.pools.len(), std::io::stderr().is_terminal());
-    let show = |done: usize| {
+    let is_watched = std::io::stderr().is_terminal();
+    let show = |variant: &str, day: usize| {
         if is_watched {
-            eprint!("\r{done} of {all} simulations are done");
+            eprint!("{CLEAR_LINE}{day} of {} days are simulated{variant}", args.trial.days);
+        }
+    };
+    // Two forecasts run side by side, and share the line: the second gets it when the first has ended.
+    let is_played = AtomicBool::new(false);
+    let show_daily = |day| {
+        if is_played.load(Ordering::Relaxed) {
+            show(" with daily windows", day);
         }
     };
     let mut with_daily_windows = None;
     let forecast = std::thread::scope(|scope| {
-        scope.spawn(|| with_daily_windows = scenario.with_daily_windows());
-        scenario.play(&show)
+        scope.spawn(|| with_daily_windows = scenario.with_daily_windows(&show_daily));
+        let forecast = scenario.play(&|day| show("", day));
+        is_played.store(true, Ordering::Relaxed);
+        forecast
     });
+    let drift = scenario.drift(&|day| show(" to compare the settings for drift", day));
     if is_watched {
-        eprint!("\r\u{1b}[K");
+        eprint!("{CLEAR_LINE}");
     }
-    Ok(Forecast { with_daily_windows, drift: scenario.drift(), ..forecast })
+    Ok(Forecast { with_daily_windows, drift, ..forecast })
 }
 
 fn print(told: &ToldArgs, forecast: &Forecast) -> ExitCode {

@@ -55,8 +55,13 @@ impl Calendar {
 /// Runs pools until then; all begin at the same moment. They share the passes, and with them the limit on rotations in
 /// flight.
 pub fn run(pools: &[RefCell<PoolWorld>], passes: Option<&Passes>, until: Time) {
+    run_reporting(pools, passes, until, |_| {});
+}
+
+/// The same. With passes, `reached` gets the time of each one, and the end.
+pub fn run_reporting(pools: &[RefCell<PoolWorld>], passes: Option<&Passes>, until: Time, reached: impl FnMut(Time)) {
     if let Some(passes) = passes {
-        passes.run(pools, until, true);
+        passes.run(pools, until, true, reached);
     }
     for pool in pools {
         pool.borrow_mut().advance(until);
@@ -72,7 +77,7 @@ struct Watched<'a> {
     earliest: Time,
     /// The wait of the last step. Only shortcuts use more of it than its time.
     wait: Wait,
-    /// Whether the last pass completed a rotation. A cooldown mostly follows.
+    /// Whether the last pass completed a rotation, and the next may still fall into its cooldown.
     has_completed: bool,
     /// The most NodeClaims that a pass has seen. More may bring a finding.
     most_claims: usize,
@@ -94,7 +99,7 @@ impl Watched<'_> {
         self.idle();
         let needs_place = step.wait.on == Awaited::Place;
         self.next = if needs_place { Some(self.earliest) } else { step.wait.until.map(|until| until.max(self.earliest)) };
-        self.has_completed = step.action == Action::Complete;
+        self.has_completed = step.action == Action::Complete && step.wait.on != Awaited::Nothing;
         if shortcuts && step.before.is_empty() {
             self.wait = step.wait;
         }
@@ -108,7 +113,7 @@ impl Watched<'_> {
 
 impl Passes {
     /// Without `shortcuts`, each change brings a pass over all NodeClaims. The history is the same.
-    pub(super) fn run(&self, pools: &[RefCell<PoolWorld>], until: Time, shortcuts: bool) {
+    pub(super) fn run(&self, pools: &[RefCell<PoolWorld>], until: Time, shortcuts: bool, mut reached: impl FnMut(Time)) {
         let watch = |pool| Watched {
             pool,
             next: Some(Time::MIN_UTC),
@@ -127,7 +132,9 @@ impl Passes {
             // Simulated clusters answer at once.
             self.pass(&mut due, in_flight, shortcuts).now_or_never();
             due.into_iter().for_each(|watched| watched.next = self.wait(watched, until));
+            reached(now);
         }
+        reached(until);
     }
 
     /// Runs a pool up to the next pass that could do something there, at its time or after a change. `None` if there is

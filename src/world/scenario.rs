@@ -18,7 +18,7 @@ use super::{
     fleet::{Model, PoolSpec, seconds},
     history::{Condition, Entry, Event, MostDown, Moved},
     pool::PoolWorld,
-    run::{Calendar, Passes, run},
+    run::{Calendar, Passes, run_reporting},
 };
 use crate::{
     api::{
@@ -38,9 +38,11 @@ use crate::{
 pub mod forecast;
 pub mod invent;
 pub mod objects;
+pub mod progress;
 pub mod sum;
 
 use forecast::{Daily, Drifted, Fate, Forecast, PoolForecast};
+use progress::{OnDay, Progress};
 
 #[derive(Debug, Clone)]
 pub struct Scenario {
@@ -90,12 +92,11 @@ impl From<PoolWorld> for Played {
 }
 
 impl Scenario {
-    /// Plays every pool with passes and without, on all processors. The result depends only on the scenario. `ended` is
-    /// told how many of the histories, two for each pool, have ended.
-    pub fn play(&self, ended: &(dyn Fn(usize) + Sync)) -> Forecast {
+    /// Plays every pool with passes and without, on all processors. The result depends only on the scenario.
+    pub fn play(&self, on_day: OnDay<'_>) -> Forecast {
         let rules = self.rules();
         let without = (0..self.pools.len()).map(|index| (index..index + 1, false));
-        let mut played = self.histories(&rules, self.with_passes().into_iter().chain(without).collect(), ended);
+        let mut played = self.histories(&rules, self.with_passes().into_iter().chain(without).collect(), on_day);
         let mut forecasts = Vec::new();
         for (index, rule) in rules.iter().enumerate() {
             let (Some(with), Some(without)) = (played.remove(&(index, true)), played.remove(&(index, false))) else { continue };
@@ -105,7 +106,7 @@ impl Scenario {
     }
 
     /// The nodes that end with passes if each window opens every day; `None` if it does.
-    pub fn with_daily_windows(&self) -> Option<Daily> {
+    pub fn with_daily_windows(&self, on_day: OnDay<'_>) -> Option<Daily> {
         let mut daily = self.clone();
         let windows = daily.policies.values_mut().flat_map(|policy| &mut policy.settings.windows);
         windows.for_each(|window| window.days = WeekdaySet::ALL);
@@ -113,14 +114,14 @@ impl Scenario {
             return None;
         }
         let rules = daily.rules();
-        let played = daily.histories(&rules, daily.with_passes(), &|_| {});
+        let played = daily.histories(&rules, daily.with_passes(), on_day);
         let fates = played.into_iter().map(|((index, _), played)| Fate::of(&played, &rules[index].open, self.from, 0));
         Some(fates.fold(Daily::default(), |sum, fate| Daily { ended: sum.ended + fate.ended, expired: sum.expired + fate.expired }))
     }
 
     /// The change of the templates: without `driftInWindows`, with it, and as the policies are if one has
     /// `replaceDrifted`.
-    pub fn drift(&self) -> Vec<Drifted> {
+    pub fn drift(&self, on_day: OnDay<'_>) -> Vec<Drifted> {
         let Some(changed_at) = self.model.drift_at else { return Vec::new() };
         let by_karpenter = [false, true].map(|drift_in_windows| {
             let mut other = self.clone();
@@ -128,16 +129,17 @@ impl Scenario {
                 policy.settings.drift_in_windows = drift_in_windows;
                 policy.settings.replace_drifted = false;
             }
-            other.count_drifted(changed_at, Drifted { drift_in_windows, ..Drifted::default() })
+            other.count_drifted(changed_at, Drifted { drift_in_windows, ..Drifted::default() }, on_day)
         });
         let replaces = self.policies.values().any(|policy| policy.settings.replace_drifted);
-        let by_placeholder = replaces.then(|| self.count_drifted(changed_at, Drifted { replace_drifted: true, ..Drifted::default() }));
+        let by_placeholder =
+            replaces.then(|| self.count_drifted(changed_at, Drifted { replace_drifted: true, ..Drifted::default() }, on_day));
         by_karpenter.into_iter().chain(by_placeholder).collect()
     }
 
-    fn count_drifted(&self, changed_at: Time, mut sum: Drifted) -> Drifted {
+    fn count_drifted(&self, changed_at: Time, mut sum: Drifted, on_day: OnDay<'_>) -> Drifted {
         let rules = self.rules();
-        for ((index, _), played) in self.histories(&rules, self.with_passes(), &|_| {}) {
+        for ((index, _), played) in self.histories(&rules, self.with_passes(), on_day) {
             let by_placeholder = rules[index].policy.is_some_and(|policy| policy.settings.replace_drifted);
             let mut new = BTreeSet::new();
             for entry in &played.history {
@@ -154,20 +156,15 @@ impl Scenario {
     }
 
     /// The futures of pools, by index and whether with passes.
-    fn histories(
-        &self,
-        rules: &[Rule<'_>],
-        tasks: Vec<(Range<usize>, bool)>,
-        ended: &(dyn Fn(usize) + Sync),
-    ) -> BTreeMap<(usize, bool), Played> {
+    fn histories(&self, rules: &[Rule<'_>], tasks: Vec<(Range<usize>, bool)>, on_day: OnDay<'_>) -> BTreeMap<(usize, bool), Played> {
         let passes = self.passes();
-        let (next, done) = (AtomicUsize::new(0), AtomicUsize::new(0));
+        let next = AtomicUsize::new(0);
+        let progress = Progress::new(self.from, self.pools.len(), on_day);
         let played: Mutex<BTreeMap<(usize, bool), Played>> = Mutex::default();
         let work = || {
             while let Some((pools, with_passes)) = tasks.get(next.fetch_add(1, Ordering::Relaxed)) {
-                let histories = self.play_pools(&rules[pools.clone()], Some(&passes).filter(|_| *with_passes));
+                let histories = self.play_pools(&rules[pools.clone()], Some(&passes).filter(|_| *with_passes), &progress);
                 played.lock().unwrap_or_else(PoisonError::into_inner).extend(pools.clone().map(|pool| (pool, *with_passes)).zip(histories));
-                ended(done.fetch_add(pools.len(), Ordering::Relaxed) + pools.len());
             }
         };
         // The forecast has all that passes would log.
@@ -197,7 +194,7 @@ impl Scenario {
         Passes { config: self.config.clone(), outages: self.outages.clone(), calendar: Calendar::default() }
     }
 
-    fn play_pools(&self, rules: &[Rule<'_>], passes: Option<&Passes>) -> Vec<Played> {
+    fn play_pools(&self, rules: &[Rule<'_>], passes: Option<&Passes>, progress: &Progress<'_>) -> Vec<Played> {
         let world = |Rule { pool, open, derivation, .. }: &Rule<'_>| {
             let model = self.model.expecting(pool.start.unwrap_or(derivation.provisioning_estimate()), derivation.drain_estimate);
             let mut spec = (*pool).clone();
@@ -210,7 +207,7 @@ impl Scenario {
             RefCell::new(world.under(Arc::clone(open)))
         };
         let worlds: Vec<RefCell<PoolWorld>> = rules.iter().map(world).collect();
-        run(&worlds, passes, self.until);
+        run_reporting(&worlds, passes, self.until, progress.follow(worlds.len()));
         worlds.into_iter().map(|world| world.into_inner().into()).collect()
     }
 

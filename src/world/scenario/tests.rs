@@ -1,4 +1,7 @@
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex},
+};
 
 use chrono::TimeDelta;
 use serde_json::{Value, json};
@@ -8,6 +11,7 @@ use super::{
     forecast::{Forecast, PoolForecast},
     invent::Numbers,
     objects::{Instead, Objects},
+    progress::Progress,
 };
 use crate::{
     api::{
@@ -63,6 +67,21 @@ fn play(scenario: &Scenario) -> Forecast {
 
 fn day(number: i64) -> Time {
     later(at("2026-12-01T00:00:00Z"), TimeDelta::days(number))
+}
+
+#[test]
+fn progress_is_counted_in_days_whether_pools_are_played_apart_or_together() {
+    for max_in_flight in [None, Some(1)] {
+        let mut scenario = Scenario { policies: weekly(json!({}), "06:00"), ..scenario() };
+        scenario.config.max_in_flight = max_in_flight;
+        let days = Mutex::new(Vec::new());
+        scenario.play(&|day| days.lock().unwrap().push(day));
+        let days = days.into_inner().unwrap();
+        assert!(days.is_sorted_by(|one, next| one < next), "{days:?}");
+        // Each of the four windows has a pass.
+        assert!(days.len() >= 4, "{days:?}");
+        assert_eq!(days.last(), Some(&14));
+    }
 }
 
 #[test]
@@ -179,7 +198,8 @@ fn a_limit_that_limits_nothing_changes_nothing() {
     assert_eq!(play(&busy(Some(5))), unlimited);
     // The pools' own histories are the same on one clock, too.
     let rules = free.rules();
-    let [with, without] = [Some(&free.passes()), None].map(|passes| free.play_pools(&rules, passes));
+    let progress = Progress::new(free.from, rules.len(), &|_| {});
+    let [with, without] = [Some(&free.passes()), None].map(|passes| free.play_pools(&rules, passes, &progress));
     let played = rules.iter().zip(with.into_iter().zip(without));
     let told = played.map(|(rule, (with, without))| PoolForecast::of(&free, rule, with, without));
     assert_eq!(Forecast::of(&free, told.collect()), unlimited);
@@ -391,7 +411,7 @@ fn shortcuts_make_the_same_history_as_a_whole_pass_after_each_change() {
             let pools = [PoolWorld::new(scenario.pools[0].clone(), &scenario.policies, model, 1, day(0))
                 .under(scenario.rules().remove(0).open)
                 .into()];
-            scenario.passes().run(&pools, day(5), shortcuts);
+            scenario.passes().run(&pools, day(5), shortcuts, |_| {});
             pools.map(|pool| pool.into_inner()).map(|pool| (pool.history, pool.conditions))
         };
         assert_eq!(history(true), history(false), "trouble {index}");

@@ -1,7 +1,10 @@
 //! Most passes have to do with a few NodeClaims, however large the pool. They are decided on a partial View.
 //! A decision that the other NodeClaims could change is thrown away, and made again on the whole View.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use chrono::TimeDelta;
 
@@ -24,17 +27,21 @@ use crate::{
         notice::Notice,
         step::{Action, Planned, Start, Step},
     },
-    view::Facts,
+    view::{Facts, Need},
     world::history::is_open,
 };
 
 /// A start on a partial View passes over no more held nodes than this. Every pass looks at that many candidates.
 const HELD: usize = 40;
+/// The facts of so many candidates for marks are foreseen. More would often be wasted: a window begins with one node.
+const STARTS: usize = 10;
+
+type Claims = BTreeMap<String, Shared<NodeClaim>>;
 
 impl PoolWorld {
     /// The NodeClaims that passes or operators have written on, those that came during the attempt in flight, and the
     /// placeholder's. If a rotation `may_start`, the most urgent ones, too. `None` if that can't be enough.
-    pub fn partial_view(&self, may_start: bool) -> Option<(BTreeMap<String, Shared<NodeClaim>>, Facts)> {
+    pub fn partial_view(&self, may_start: bool) -> Option<(Claims, Facts)> {
         if self.view.policies.values().any(|policy| policy.settings.uses_drift()) || self.has(keys::RESTART_REQUESTED) {
             return None;
         }
@@ -54,23 +61,14 @@ impl PoolWorld {
         // An attempt cordons nodes that never became Ready.
         let new = new.chain(self.hosts.unready().filter_map(|host| claim(&host.claim)));
         let urgent = self.urgent(may_start);
-        let mut facts = self.foreseen(&urgent);
-        let (mut claims, mut nodes) = (BTreeMap::new(), BTreeMap::new());
-        for claim in written.chain(new).chain(hosts).chain(urgent).chain(self.view.marked.keys().filter_map(claim_on)) {
-            if claims.insert(claim.metadata.name.clone(), claim.clone()).is_none() {
-                nodes.extend(claim.node().and_then(|node| Some((node.to_owned(), self.nodes.get(node)?.clone()))));
-            }
-        }
-        facts.nodes_of_pool.insert(self.name.clone(), Arc::new(nodes));
-        Some((claims, facts))
+        let facts = self.foreseen(&urgent);
+        let marked = self.view.marked.keys().filter_map(claim_on);
+        let claims = written.chain(new).chain(hosts).chain(urgent).chain(marked);
+        Some(self.reduced_to(claims.map(|claim| &claim.metadata.name), facts))
     }
 
     /// The same for a pool that Karpenter rotates: the NodeClaims that are due, the next one, and those that come or go.
-    pub fn partial_view_for_marks(
-        &self,
-        schedules: &Schedules,
-        cadence: TimeDelta,
-    ) -> Option<(BTreeMap<String, Shared<NodeClaim>>, Facts)> {
+    pub fn partial_view_for_marks(&self, schedules: &Schedules, cadence: TimeDelta) -> Option<(Claims, Facts)> {
         let pool = self.view.pools.get(&self.name)?;
         let policy =
             *governing(&self.view.policies, &pool.metadata.labels).first().filter(|policy| policy.settings.by == Way::Karpenter)?;
@@ -91,7 +89,35 @@ impl PoolWorld {
         let ids = nodes.filter_map(|node| self.host_of.get(node)).chain(self.drift.hosts.iter().map(|(_, id)| id));
         let hosts = ids.filter_map(|id| self.hosts.get(*id)).chain(self.hosts.leaving()).chain(self.hosts.unready());
         let names = oldest.chain(newest).chain(&self.written).chain(hosts.map(|host| &host.claim));
-        Some((names.filter_map(|name| Some((name.clone(), self.view.claims.get(name)?.clone()))).collect(), self.foreseen(&[])))
+        let places = policy.settings.at_once.of(self.by_deadline.len()).saturating_sub(self.written.len());
+        Some(self.reduced_to(names, self.foreseen_for_marks(due, places)))
+    }
+
+    /// These NodeClaims, and the facts with no other Nodes of the pool than theirs.
+    fn reduced_to<'a>(&self, names: impl Iterator<Item = &'a String>, mut facts: Facts) -> (Claims, Facts) {
+        let names = BTreeSet::from_iter(names);
+        let claims: Claims = names.into_iter().filter_map(|name| Some((name.clone(), self.view.claims.get(name)?.clone()))).collect();
+        let nodes = claims.values().filter_map(|claim| self.nodes.get_key_value(claim.node()?));
+        let nodes = nodes.map(|(name, node)| (name.clone(), node.clone())).collect();
+        facts.nodes_of_pool.insert(self.name.clone(), Arc::new(nodes));
+        (claims, facts)
+    }
+
+    /// The facts about marks that wait, the next candidates, drains that are over, and the newest Node.
+    fn foreseen_for_marks(&self, due: usize, places: usize) -> Facts {
+        let is_waiting = |claim: &&String| self.host(claim).is_some_and(|host| !host.disrupted && host.deleting.is_none());
+        let waiting = self.written.iter().filter(is_waiting);
+        let due = self.by_deadline.iter().take(due).map(|(.., claim)| claim);
+        let starts = if is_open(&self.windows, self.now) { places.min(STARTS) } else { 0 };
+        let next = due.filter(|claim| !self.written.contains(*claim)).take(starts);
+        let drained = self.hosts.leaving().filter(|host| host.ending).map(|host| &host.claim);
+        let claims = waiting.chain(next).chain(drained).filter_map(|claim| self.view.claims.get(claim));
+        let mut facts = self.foreseen(&Vec::from_iter(claims));
+        let newest = self.by_deadline.iter().rev().find_map(|(.., claim)| self.view.claims.get(claim)?.node());
+        if let Some(node) = newest {
+            self.answer(&Need::Node(node.into()), &mut facts);
+        }
+        facts
     }
 
     /// The NodeClaims with the first deadlines, up to the first one that nothing holds. Empty if nothing may start.

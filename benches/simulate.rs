@@ -1,43 +1,62 @@
-//! Measures `simulate` as a whole process, for the fleets of `docs/cost.md`. The aims are for two idle cores.
+//! Measures the CPU time of `simulate` as a whole process. Seconds depend on the machine, so only the ratios of
+//! forecasts that run in turns are judged.
 
 #![allow(clippy::unwrap_used, reason = "a benchmark ends where something unexpected happens")]
 
-use std::{
-    process::{Command, ExitCode},
-    time::{Duration, Instant},
+use std::process::{Command, ExitCode};
+
+use nix::sys::{
+    resource::{UsageWho, getrusage},
+    time::TimeValLike,
 };
 
-const NIGHTS: &str = "daily 01:00-05:00 Europe/Berlin";
-const TWICE: &str = "Wed,Sat 02:00-06:00 Europe/Berlin";
-/// Nodes, pools, days, the window, and the aim in seconds.
-const FLEETS: [([&str; 4], f64); 4] = [
-    (["5000", "1", "30", NIGHTS], 2.0),
-    (["1000", "1", "30", NIGHTS], 0.3),
-    (["1000", "1", "30", TWICE], 0.3),
-    (["1000", "10", "365", NIGHTS], 1.0),
+/// Two forecasts by their flags, and the limit for the ratio of their times.
+struct Growth {
+    small: &'static str,
+    large: &'static str,
+    limit: f64,
+}
+
+const GROWTHS: [Growth; 3] = [
+    Growth { small: "--pools 1 --nodes 500", large: "--pools 1 --nodes 5000", limit: 15.0 },
+    Growth { small: "--pools 1 --nodes 500 --at-once 21", large: "--pools 1 --nodes 5000 --at-once 209", limit: 15.0 },
+    Growth { small: "--pools 10 --nodes 1000 --days 36", large: "--pools 10 --nodes 1000 --days 360", limit: 15.0 },
 ];
-const RUNS: usize = 5;
+const RUNS: usize = 3;
 
 fn main() -> ExitCode {
     let mut code = ExitCode::SUCCESS;
-    println!("nodes pools days {:34} seconds aim", "window");
-    for (fleet @ [nodes, pools, days, window], aim) in FLEETS {
-        let mut times = [fleet; RUNS].map(measure);
-        times.sort_unstable();
-        let median = times[RUNS / 2].as_secs_f64();
-        println!("{nodes:>5} {pools:>5} {days:>4} {window:34} {median:7.2} {aim:3.1}{}", if median > aim { " missed" } else { "" });
-        if median > aim {
+    for Growth { small, large, limit } in GROWTHS {
+        let runs = [[small, large]; RUNS].map(|pair| pair.map(cpu_seconds));
+        let of_small = median(runs.map(|[small, _]| small));
+        let of_large = median(runs.map(|[_, large]| large));
+        let ratio = of_large / of_small;
+        let is_within = ratio <= limit;
+        println!("{small:40} {of_small:6.2} s");
+        println!("{large:40} {of_large:6.2} s");
+        println!("{:40} {ratio:6.1}, at most {limit}: {}\n", "ratio", if is_within { "ok" } else { "ABOVE" });
+        if !is_within {
             code = ExitCode::FAILURE;
         }
     }
     code
 }
 
-fn measure([nodes, pools, days, window]: [&str; 4]) -> Duration {
+fn median(mut times: [f64; RUNS]) -> f64 {
+    times.sort_by(f64::total_cmp);
+    times[RUNS / 2]
+}
+
+fn cpu_seconds(flags: &str) -> f64 {
     let mut simulate = Command::new(env!("CARGO_BIN_EXE_noderotation"));
-    simulate.args(["simulate", "--from", "2026-12-01", "--nodes", nodes, "--pools", pools, "--days", days, "--window", window]);
-    let begun = Instant::now();
+    simulate.args(["simulate", "--from", "2026-12-01"]).args(flags.split(' '));
+    let before = cpu_seconds_of_children();
     let output = simulate.output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    begun.elapsed()
+    cpu_seconds_of_children() - before
+}
+
+fn cpu_seconds_of_children() -> f64 {
+    let usage = getrusage(UsageWho::RUSAGE_CHILDREN).unwrap();
+    (usage.user_time() + usage.system_time()).num_microseconds() as f64 / 1e6
 }

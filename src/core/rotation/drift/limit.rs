@@ -32,7 +32,7 @@ pub fn allowance(context: &PoolContext<'_>, state: &PoolState, taken: Taken) -> 
     let waiting_marks = count(Phase::Marked);
     let in_flight = context.claims.iter().filter(|claim| claim.is_leaving()).count() + waiting_marks;
     let places = count(Phase::Drifted).min(free.saturating_sub(taken.by_start)).min(at_once.saturating_sub(in_flight));
-    // Karpenter takes older drift first, also in the place of a mark. That mark then waits for another place.
+    // Karpenter takes older drift first, also in the place of a mark. The mark then waits for another place.
     let excess = context.config.max_in_flight.map_or(0, |max| context.in_flight.saturating_sub(max));
     let kept = if waiting_marks > 0 { in_flight.saturating_sub(excess).min(at_once) } else { 0 };
     Allowance { kept, opened: if places > 0 { in_flight + places } else { kept }, places }

@@ -1,17 +1,23 @@
 //! A test of the ledger and the judges: real defects, one for each invariant and promise, are caught by the
-//! seeds that the soak plays.
+//! seeds that the soak plays, or on a night that is made for them.
 
 use std::collections::BTreeSet;
 
+use chrono::TimeDelta;
 use noderotation::{
-    api::{budget::Nodes, karpenter::DRIFTED, keys, marks::Marks, totals::Totals},
+    api::{budget::Nodes, karpenter::DRIFTED, keys, marks::Marks, time::later, totals::Totals},
     effect::{ClaimWrite, Effect, Kind, NodeWrite, Outcome, PlaceholderWrite, PoolWrite},
     rotation::surge::pod::claim_of,
     view::{TERMINATING, View},
     world::pool::PoolWorld,
 };
+use serde_json::{Value, json};
 
-use crate::{operator::Operator, soak::story};
+use crate::{
+    operator::Operator,
+    scenario::{Meddling, Scenario, begin, pool},
+    soak::{play, story},
+};
 
 /// A defect of the engine, planted in its View, its writes or its notices.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -46,7 +52,7 @@ pub enum Defect {
 }
 
 /// Each with the name of its objection, and the seed at which the search begins. Some need rare troubles.
-const DEFECTS: [(Defect, &str, u64); 15] = [
+const DEFECTS: [(Defect, &str, u64); 9] = [
     (Defect::BlindToAnchors, "(1)", 0),
     (Defect::LeaveMarks, "(2)", 0),
     (Defect::KeepPlaceholder, "(3)", 48),
@@ -56,12 +62,6 @@ const DEFECTS: [(Defect, &str, u64); 15] = [
     (Defect::CountTwice, "(counts)", 0),
     (Defect::AnnounceTwice, "(7)", 0),
     (Defect::NeverRelease, "(8)", 0),
-    (Defect::KeepMarks, "(gates)", 23),
-    (Defect::IgnoreAtOnce, "(in flight)", 22),
-    (Defect::IgnoreLimits, "(limits)", 25),
-    (Defect::BlindToLostNodes, "(progress)", 85),
-    (Defect::InventEvents, "(counts)", 46),
-    (Defect::KeepTaints, "(leftovers)", 23),
 ];
 
 impl Defect {
@@ -156,4 +156,50 @@ fn every_planted_defect_is_caught_by_the_seeds_that_run() {
         assert!(seed.is_some(), "{defect:?} was caught by none of 200 seeds");
         println!("{defect:?}: {seed:?}");
     }
+}
+
+/// Six due nodes, a window from 02:00, and marks that queue. Few seeds have the trouble that shows this defect.
+fn night_for(defect: Defect) -> Scenario {
+    let mut scenario = Scenario { calm: false, trouble: TimeDelta::hours(10), length: TimeDelta::hours(18), ..Scenario::quiet() };
+    scenario.policy["surge"] = json!({"by": "Karpenter", "atOnce": 6});
+    scenario.policy["ageThreshold"] = json!("10h");
+    scenario.model.register = 200..=200;
+    scenario.pools = vec![pool("web", 6, "336h", Some("1h"), 0)];
+    scenario.pools[0].workloads[0].max_unavailable = None;
+    let spec = &mut scenario.pools[0].pool.spec;
+    spec.disruption = json!({"budgets": [{"nodes": "100%"}]});
+    let at = |minutes| later(begin(), TimeDelta::minutes(minutes));
+    match defect {
+        Defect::KeepMarks => scenario.meddling = vec![(at(128), Meddling::Freeze(200))],
+        Defect::IgnoreAtOnce => scenario.policy["surge"]["atOnce"] = json!(1),
+        Defect::IgnoreLimits => spec.limits = Some([("nodes".to_owned(), json!(7))].into()),
+        Defect::BlindToLostNodes => {
+            spec.disruption = Value::Null;
+            scenario.pools[0].nodes[5].created = begin();
+            scenario.policy["maintenanceWindows"][0]["end"] = json!("09:00");
+            scenario.meddling = vec![(at(60), Meddling::Lose(5))];
+        }
+        Defect::InventEvents => scenario.meddling = vec![(at(121), Meddling::StopPasses(30)), (at(121), Meddling::Delete(0))],
+        Defect::KeepTaints => scenario.meddling = vec![(at(122), Meddling::Ungovern(60))],
+        _ => panic!("the seeds show {defect:?}"),
+    }
+    scenario
+}
+
+#[test]
+fn every_planted_defect_of_marks_is_caught_on_its_night() {
+    let defects = [
+        (Defect::KeepMarks, "(gates)"),
+        (Defect::IgnoreAtOnce, "(in flight)"),
+        (Defect::IgnoreLimits, "(limits)"),
+        (Defect::BlindToLostNodes, "(progress)"),
+        (Defect::InventEvents, "(counts)"),
+        (Defect::KeepTaints, "(leftovers)"),
+    ];
+    let misjudged = defects.into_iter().filter_map(|(defect, judge)| {
+        let [sound, planted] = [None, Some(defect)].map(|planted| play(&night_for(defect), planted, None).wrong);
+        let is_caught = sound.is_empty() && planted.iter().any(|wrong| wrong.starts_with(judge));
+        (!is_caught).then(|| format!("{defect:?}: {sound:?} without it, {planted:?} with it"))
+    });
+    assert_eq!(Vec::from_iter(misjudged), [""; 0]);
 }

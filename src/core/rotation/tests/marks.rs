@@ -293,7 +293,7 @@ fn without_record(fleet: Fleet) -> Fleet {
 #[test]
 fn a_mark_without_a_record_is_taken_back_before_another_is_set() {
     let fleet = without_record(waiting(mins(1))).with("b").proven();
-    assert_tells(&fleet, &["MarkRemoved", "the NodePool has no record of it"]);
+    assert_tells(&fleet, &["NodeClaim a: take the mark back", "MarkRemoved"]);
     assert_eq!(starts(&fleet), "");
 }
 

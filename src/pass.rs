@@ -198,7 +198,7 @@ fn summarize(pool: &str, step: &Step) {
     tracing::info!(
         nodepool = pool,
         policy = assessment.policy.as_deref().unwrap_or_default(),
-        action = %step.action,
+        action = step.action.to_string(),
         census = assessment.census.iter().map(|(bucket, count)| format!("{bucket} {count}")).collect::<Vec<_>>().join(", "),
         "{}",
         step.detail

@@ -193,7 +193,7 @@ async fn go_on_in_flight(args: &RunArgs, mut session: Session, why: &Failure) ->
     let steps = look.iter().flat_map(|look| look.decision.steps.values());
     for step in steps.filter_map(Step::without_clock) {
         let errors = pass::take_step(&session, &step).await.errors.join("; ");
-        tracing::info!(nodepool = step.assessment.pool, action = %step.action, errors, "{}", step.detail);
+        tracing::info!(nodepool = step.assessment.pool, action = step.action.to_string(), errors, "{}", step.detail);
     }
     let last = LastPass::new(session.now(), ExitCode::Failed as u8, std::iter::empty(), &why.to_string());
     session.close(Some(last)).await;

@@ -102,7 +102,6 @@ fn the_policy_of_the_seeds_is_read_whole() {
             at_once: crate::api::budget::Nodes::Percent(10),
             drift_in_windows: false,
             replace_drifted: false,
-            settle_timeout: span("10m"),
             age_threshold: AgeThreshold::Override(span("240h")),
             min_rotation_chances: 3,
             windows: vec![

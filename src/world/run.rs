@@ -178,7 +178,8 @@ impl Passes {
             steps.append(&mut decision.steps);
             sweeps.push(decision.sweep);
         }
-        admit::max_in_flight(&mut steps, &self.config, in_flight);
+        let Some(now) = pools.first().map(|watched| watched.pool.borrow().now) else { return };
+        admit::max_in_flight(&mut steps, now, &self.config, in_flight);
         for (watched, sweep) in pools.iter_mut().zip(sweeps) {
             let name = watched.pool.borrow().name.clone();
             let Some(mut step) = steps.remove(&name) else {

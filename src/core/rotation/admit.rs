@@ -36,7 +36,7 @@ const RECENT: TimeDelta = TimeDelta::hours(6);
 
 pub fn admit(steps: &mut Steps, view: &View, now: Time, config: &Config, in_flight: usize) {
     circuit_breaker(steps, view, now);
-    max_in_flight(steps, config, in_flight);
+    max_in_flight(steps, now, config, in_flight);
 }
 
 /// The rotations in flight in the cluster. They are counted only under a limit.
@@ -73,7 +73,7 @@ fn unrecorded(view: &View) -> usize {
 
 /// Gives the free places to the most urgent starts, and the rest to drift, which has no deadline. If pools are decided
 /// one by one, call it again with the steps of all.
-pub fn max_in_flight(steps: &mut Steps, config: &Config, in_flight: usize) {
+pub fn max_in_flight(steps: &mut Steps, now: Time, config: &Config, in_flight: usize) {
     let Some(max) = config.max_in_flight else { return };
     let mut free = max.saturating_sub(in_flight);
     let mut take = |places: usize| free.checked_sub(places).map(|rest| free = rest).is_some();
@@ -88,6 +88,11 @@ pub fn max_in_flight(steps: &mut Steps, config: &Config, in_flight: usize) {
             drop_start(step, Gate::new(GateCode::MaxInFlight, detail));
         }
     }
+    // Pools take turns: one whose drifted nodes can't go would otherwise keep the place from all others.
+    steps.retain(|step| step.opening.is_some());
+    let pass = usize::try_from(now.timestamp() / config.cadence.num_seconds().max(1)).unwrap_or_default();
+    let first = pass % steps.len().max(1);
+    steps.rotate_left(first);
     for step in steps {
         step.opening.take_if(|opening| !take(opening.places));
     }

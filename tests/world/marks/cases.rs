@@ -137,6 +137,19 @@ fn our_own_drains_in_another_pool_hold_no_node() {
 }
 
 #[test]
+fn drift_that_cannot_move_keeps_no_place_from_another_pool() {
+    let mut scenario = Scenario { calm: false, length: TimeDelta::hours(13), ..Scenario::quiet() };
+    scenario.config.max_in_flight = Some(1);
+    scenario.policy["driftInWindows"] = json!(true);
+    scenario.model.drift_at = Some(later(begin(), TimeDelta::hours(1)));
+    scenario.pools = vec![pool("api", 2, "336h", None, 0), pool("web", 2, "336h", None, 0)];
+    pin_the_oldest(&mut scenario.pools[0], 2);
+    let told = play(&scenario, None, None);
+    let completed = told.notices.iter().filter(|notice| notice.reason == "RotationCompleted" && notice.pool == "web");
+    assert_eq!((completed.count(), told.wrong), (2, Vec::new()));
+}
+
+#[test]
 fn nodes_that_start_more_slowly_than_karpenter_waits_are_a_finding() {
     let policy = json!({"surge": {"by": "Karpenter", "readyTimeout": "30m"}});
     let night = Night::new(2, &policy, |scenario| scenario.model.register = 660..=660);

@@ -353,6 +353,16 @@ spec:
                       rule: self.matches('^([0-9]+(s|m|h))+$')
                     - message: must be longer than 0, such as 30m
                       rule: self.matches('[1-9]')
+                  settleTimeout:
+                    description: |-
+                      How long the next node waits for the Pods of a drain to be Ready again. 0s: no wait, no protection of workloads
+                      that aren't back, and no stop for bad nodes. Default: 10m.
+                    maxLength: 32
+                    pattern: ^([0-9]+(s|m|h))+$
+                    type: string
+                    x-kubernetes-validations:
+                    - message: 'must be whole hours, minutes and seconds, such as 1h30m: no days, no fractions'
+                      rule: self.matches('^([0-9]+(s|m|h))+$')
                   wholeNodeReservation:
                     description: 'Whether the replacement is a whole empty node, so that a part-filled one can''t stand in for it. Default: false.'
                     type: boolean

@@ -29,6 +29,7 @@ mod resource;
 pub mod session;
 pub mod stop;
 mod volume;
+mod workloads;
 
 pub use list::PAGE;
 

@@ -134,6 +134,9 @@ struct TrialArgs {
     /// The templates of all NodePools change on this day or at this instant; shows it with driftInWindows and without
     #[arg(long, value_name = "DAY", value_parser = typed::instant)]
     drift_at: Option<Time>,
+    /// No Pod becomes Ready on nodes that are launched in the 24 hours from this day or instant. Then the image is corrected
+    #[arg(long, value_name = "DAY", value_parser = typed::instant)]
+    bad_image_at: Option<Time>,
     /// A new node is Ready after about this long
     #[arg(long, value_name = "DURATION", value_parser = typed::span)]
     provisioning: Option<TimeDelta>,

@@ -9,6 +9,7 @@ pub mod fit;
 pub mod limits;
 pub mod requests;
 pub mod template;
+pub mod workload;
 
 /// `namespace/name`.
 pub fn pod_name(pod: &Pod) -> String {
@@ -33,6 +34,11 @@ pub fn is_mirror(pod: &Pod) -> bool {
 /// Empty if the Pod has no phase yet.
 pub fn phase(pod: &Pod) -> &str {
     pod.status.as_ref().and_then(|status| status.phase.as_deref()).unwrap_or_default()
+}
+
+pub fn is_ready(pod: &Pod) -> bool {
+    let mut conditions = pod.status.iter().flat_map(|status| status.conditions.iter().flatten());
+    conditions.any(|condition| condition.type_ == "Ready" && condition.status == "True")
 }
 
 pub fn is_completed(pod: &Pod) -> bool {

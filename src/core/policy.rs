@@ -69,6 +69,8 @@ pub struct Settings {
     pub at_once: Nodes,
     pub ready_timeout: TimeDelta,
     pub cooldown_after: TimeDelta,
+    /// Zero: moved Pods are not watched.
+    pub settle_timeout: TimeDelta,
     pub failure_pause: TimeDelta,
     pub retry_backoff: TimeDelta,
     pub provisioning_estimate: Option<TimeDelta>,
@@ -162,6 +164,7 @@ impl Default for Settings {
             at_once: Nodes::DEFAULT,
             ready_timeout: TimeDelta::minutes(15),
             cooldown_after,
+            settle_timeout: TimeDelta::minutes(10),
             failure_pause: Self::default_failure_pause(cooldown_after),
             retry_backoff: TimeDelta::minutes(30),
             provisioning_estimate: None,

@@ -18,6 +18,7 @@ use crate::{
         shared::Shared,
     },
     effect::{ClaimWrite, Effect, Fresh, Kind, Target},
+    pods::workload::{Replicas, Workload},
     policy::Policy,
 };
 
@@ -80,6 +81,8 @@ pub enum Need {
     Node(String),
     /// The Pods of a node; with [`NO_NODE`], those that have none.
     PodsOn(String),
+    /// The Pods of a workload, on all nodes.
+    PodsOf(Workload),
     /// The PodDisruptionBudgets of a namespace.
     BudgetsIn(String),
     /// The PersistentVolume of a PersistentVolumeClaim, by namespace and name.
@@ -101,6 +104,7 @@ impl fmt::Display for Need {
             Self::UnreadyNodes(pool) => write!(formatter, "the conditions of the Nodes of NodePool {pool}"),
             Self::Node(node) => write!(formatter, "Node {node}"),
             Self::PodsOn(node) => write!(formatter, "the Pods on Node {node}"),
+            Self::PodsOf(workload) => write!(formatter, "the Pods of {workload}"),
             Self::BudgetsIn(namespace) => write!(formatter, "the PodDisruptionBudgets in namespace {namespace}"),
             Self::Volume(namespace, claim) => write!(formatter, "the volume of PersistentVolumeClaim {namespace}/{claim}"),
             Self::EventsAbout(pod) => write!(formatter, "the Events about Pod {pod}"),
@@ -191,6 +195,7 @@ pub struct Facts {
     /// Whole Nodes; `None` for one that does not exist.
     pub nodes: BTreeMap<String, Option<Shared<Node>>>,
     pub pods_on: BTreeMap<String, Vec<Pod>>,
+    pub pods_of: BTreeMap<Workload, Replicas>,
     pub budgets: BTreeMap<String, Vec<PodDisruptionBudget>>,
     /// By namespace and name of the claim.
     pub volumes: BTreeMap<(String, String), Volume>,
@@ -235,6 +240,10 @@ impl View {
         self.facts.pods_on.get(node).map(Vec::as_slice).ok_or_else(|| Missing::one(Need::PodsOn(node.into())))
     }
 
+    pub fn pods_of(&self, workload: &Workload) -> Result<&Replicas, Missing> {
+        self.facts.pods_of.get(workload).ok_or_else(|| Missing::one(Need::PodsOf(workload.clone())))
+    }
+
     pub fn budgets_in(&self, namespace: &str) -> Result<&[PodDisruptionBudget], Missing> {
         self.facts.budgets.get(namespace).map(Vec::as_slice).ok_or_else(|| Missing::one(Need::BudgetsIn(namespace.into())))
     }
@@ -260,6 +269,15 @@ impl View {
     /// The same, for people.
     pub fn failure(&self, missing: Missing) -> Result<String, Missing> {
         self.unread(missing).map(|(need, why)| format!("{need}: {why}"))
+    }
+
+    /// `None` if a tenant's objects are over a limit. Any other failure leaves the fact missing.
+    pub fn within_limits<T>(&self, answer: Result<T, Missing>) -> Result<Option<T>, Missing> {
+        let is_over_limit = |need: &Need| matches!(self.facts.failed.get(need), Some(Unread::OverLimit(_)));
+        match answer {
+            Err(missing) if missing.0.iter().any(is_over_limit) => Ok(None),
+            answer => answer.map(Some),
+        }
     }
 
     /// An answer that a step can do without: the default, if one of its facts will not come.

@@ -14,6 +14,7 @@ use super::{
     list::{List, Listed},
     rehearse::rehearse,
     resource::{NODES, PODS, budgets, events},
+    workloads,
 };
 use crate::{
     api::{
@@ -45,7 +46,8 @@ pub async fn read(api: &Api, pass: &str, view: &mut View, needs: &BTreeSet<Need>
     let known = &*view;
     let mut volumes: BTreeMap<&str, usize> = BTreeMap::new();
     known.facts.volumes.keys().for_each(|(namespace, _)| *volumes.entry(namespace).or_default() += 1);
-    let answers = stream::iter(needs).map(|need| {
+    let singles = needs.iter().filter(|need| !matches!(need, Need::PodsOf(_)));
+    let answers = stream::iter(singles).map(|need| {
         let allowed = allows(api, need, &mut volumes);
         async move { (need, if let Err(why) = allowed { Err(why) } else { answer(api, pass, need, known).await }) }
     });
@@ -54,6 +56,21 @@ pub async fn read(api: &Api, pass: &str, view: &mut View, needs: &BTreeSet<Need>
         match answer {
             Ok(store) => store(&mut view.facts),
             Err(why) => drop(view.facts.failed.insert(need.clone(), why)),
+        }
+    }
+    read_workloads(api, &mut view.facts, needs).await;
+}
+
+async fn read_workloads(api: &Api, facts: &mut Facts, needs: &BTreeSet<Need>) {
+    let wanted = needs.iter().filter_map(|need| if let Need::PodsOf(workload) = need { Some(workload) } else { None });
+    let answers = stream::iter(workloads::batches(wanted)).map(async |batch| {
+        let answer = if let Err(why) = has_time_for_tenants(api) { Err(why) } else { workloads::read(api, &batch, SMALL_PAGE).await };
+        (batch, answer)
+    });
+    for (batch, answer) in answers.buffer_unordered(AT_ONCE).collect::<Vec<_>>().await {
+        match answer {
+            Ok(found) => facts.pods_of.extend(found),
+            Err(why) => facts.failed.extend(batch.into_iter().map(|workload| (Need::PodsOf(workload.clone()), why.clone()))),
         }
     }
 }
@@ -67,9 +84,13 @@ fn allows<'n>(api: &Api, need: &'n Need, volumes: &mut BTreeMap<&'n str, usize>)
             return Err(Unread::OverLimit(format!("more than {VOLUMES} volumes in one namespace")));
         }
     }
-    // The other pools must keep time for their writes.
-    let tenants_until = api.deadline - api.terms.deadline / 3;
-    let is_late = matches!(need, Need::PodsOn(_) | Need::BudgetsIn(_) | Need::Volume(..)) && Instant::now() >= tenants_until;
+    let is_of_tenants = matches!(need, Need::PodsOn(_) | Need::BudgetsIn(_) | Need::Volume(..));
+    if is_of_tenants { has_time_for_tenants(api) } else { Ok(()) }
+}
+
+/// The other pools must keep time for their writes.
+fn has_time_for_tenants(api: &Api) -> Result<(), Unread> {
+    let is_late = Instant::now() >= api.deadline - api.terms.deadline / 3;
     if is_late { Err(Unread::Failed("not read, because two thirds of --deadline have passed".into())) } else { Ok(()) }
 }
 
@@ -96,6 +117,10 @@ async fn answer(api: &Api, pass: &str, need: &Need, view: &View) -> Result<Store
         Need::PodsOn(node) => {
             let pods = pods_on(api, &node, view).await?;
             Box::new(|facts| drop(facts.pods_on.insert(node, pods)))
+        }
+        Need::PodsOf(workload) => {
+            let found = workloads::read(api, &[&workload], SMALL_PAGE).await?;
+            Box::new(|facts| facts.pods_of.extend(found))
         }
         Need::BudgetsIn(namespace) => {
             let found = budgets_in(api, &namespace).await?;

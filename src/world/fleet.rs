@@ -1,6 +1,9 @@
 //! The beginning of a simulated cluster: NodePools with their nodes and workloads, and how long things take there.
 
-use std::{collections::BTreeMap, ops::RangeInclusive};
+use std::{
+    collections::BTreeMap,
+    ops::{Range, RangeInclusive},
+};
 
 use chrono::TimeDelta;
 
@@ -155,6 +158,8 @@ pub struct Model {
     pub sound_from: Option<Time>,
     /// When the template of the pool changes.
     pub drift_at: Option<Time>,
+    /// No Pod of a workload becomes Ready on a node that is launched then. The corrected image changes the template.
+    pub bad_image: Option<Range<Time>>,
     /// Whether Karpenter compares hashes. A managed one may not.
     pub compares_hashes: bool,
 }
@@ -177,6 +182,7 @@ impl Default for Model {
             one_in_refused: 0,
             sound_from: None,
             drift_at: None,
+            bad_image: None,
             compares_hashes: true,
         }
     }

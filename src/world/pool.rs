@@ -38,7 +38,7 @@ mod failures;
 mod host;
 mod karpenter;
 mod partial_view;
-mod pods;
+pub mod pods;
 mod protection;
 mod provisioning;
 mod scheduler;
@@ -69,6 +69,8 @@ pub struct PoolWorld {
     /// Pods without a Node.
     pub pending: Vec<u32>,
     pub workloads: Vec<Workload>,
+    /// The index of each.
+    workload_named: BTreeMap<String, usize>,
     agent: pod::Pod,
     hosts: Hosts,
     drift: drift::Drift,
@@ -142,6 +144,7 @@ impl PoolWorld {
             pods: FxHashMap::default(),
             pending: Vec::new(),
             workloads: Vec::new(),
+            workload_named: BTreeMap::new(),
             agent: pods::agent(spec.daemons),
             hosts: Hosts::default(),
             drift: drift::Drift::default(),
@@ -295,6 +298,7 @@ impl PoolWorld {
             Due::Launched(host) => self.launched(host),
             Due::Registered(host) => self.registered(host),
             Due::Initialized(host) => self.initialized(host),
+            Due::PodUp(pod) if self.is_on_bad_image(pod) => {}
             Due::PodUp(pod) => self.pod_up(pod),
             Due::PodGone(pod) => self.pod_gone(pod),
             Due::JobDone(pod) => self.job_done(pod),

@@ -39,6 +39,7 @@ mod placeholder;
 mod placement;
 mod policy;
 mod pools;
+mod recovery;
 mod refusals;
 #[allow(dead_code, reason = "shared with the embedded world's own tests")]
 #[path = "../world/served.rs"]

@@ -28,6 +28,9 @@ pub fn cluster(random: &mut StdRng) -> Cluster {
         fleet = with_drift(random, fleet);
     }
     pods(random, &mut fleet);
+    if random.random_bool(0.3) {
+        fleet = with_moved_pods(random, fleet);
+    }
     let mut objects = paths(&fleet);
     objects.extend(budgets(random));
     let breaks = [0, 0, 1, 1, 2, 3, 5, 8, 13].choose(random).copied().unwrap_or(1);
@@ -190,6 +193,7 @@ fn wishes(random: &mut StdRng, spec: &mut Value) {
             "surge",
             json!({"forcefulFallback": {"enabled": true}, "matchNodeRequirements": {"required": [], "preferred": [keys::ZONE_LABEL]}}),
         ),
+        ("surge", json!({"settleTimeout": "0s"})),
         ("surge", json!({"matchNodeRequirements": {"required": ["kubernetes.io/arch", "example.com/rack"]}})),
     ];
     for (key, value) in wishes {
@@ -237,6 +241,16 @@ fn pods(random: &mut StdRng, fleet: &mut Fleet) {
         let (Some(shape), Some(node)) = (shapes.choose(random), nodes.choose(random)) else { continue };
         *fleet = std::mem::take(fleet).pod(&format!("pod-{number}"), node, |pod| Object(merged(pod.0, shape)));
     }
+}
+
+/// A workload on `a`, with another Pod that isn't Ready, and mostly with the record of a drain that moved it.
+fn with_moved_pods(random: &mut StdRng, fleet: Fleet) -> Fleet {
+    let owner = json!({"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "db", "uid": "db", "controller": true});
+    let of_db = |pod: Object| Object(merged(pod.0, &json!({"metadata": {"labels": {"app": "db"}, "ownerReferences": [owner]}})));
+    let since = mins(random.random_range(0..30));
+    let fleet = fleet.pod("db-0", "node-a", of_db).pod("db-1", "node-b", |pod| of_db(pod).age(since).condition("Ready", "False"));
+    let drained = json!({"since": ago(since), "ended": ago(since), "workloads": [[["shop", "StatefulSet", "db", [1, ""]], 2]]});
+    if random.random_bool(0.8) { fleet.note(keys::MOVED, json!({"drains": {"x": drained, "y": drained}}).to_string()) } else { fleet }
 }
 
 fn budgets(random: &mut StdRng) -> Vec<(String, Value)> {

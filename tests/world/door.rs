@@ -254,7 +254,7 @@ impl Door {
             defect.spoils(effect, &outcome, &mut pool.borrow_mut());
         }
         if matches!(outcome, Outcome::Refused { .. }) {
-            self.ledger.borrow_mut().refused();
+            self.ledger.borrow_mut().refused(effect);
             self.history.borrow_mut().lapse();
         }
         if let Outcome::Landed { before, after } = &outcome {
@@ -348,7 +348,9 @@ impl Cluster for Door {
                     let by_name: BTreeMap<_, _> = budgets.map(|budget| (budget.metadata.name.clone(), budget)).collect();
                     facts.budgets.insert(namespace.clone(), by_name.into_values().collect());
                 }
-                Need::Volume(..) | Need::ClaimEvents(_) | Need::Query(_) => pools().for_each(|pool| pool.answer(need, facts)),
+                Need::Volume(..) | Need::ClaimEvents(_) | Need::Query(_) | Need::PodsOf(_) => {
+                    pools().for_each(|pool| pool.answer(need, facts))
+                }
                 Need::PodsOn(node) if node == NO_NODE => drop(facts.pods_on.insert(node.clone(), Default::default())),
                 Need::NodesOfPool(name) | Need::UnreadyNodes(name) | Need::Node(name) | Need::PodsOn(name) | Need::EventsAbout(name) => {
                     // Any pool can say that an object doesn't exist.
@@ -375,7 +377,7 @@ impl Cluster for Door {
             Some(Fault::DieBefore) => self.dead.set(true),
             Some(Fault::Fail) => return failed(),
             Some(Fault::Refuse) => {
-                self.ledger.borrow_mut().refused();
+                self.ledger.borrow_mut().refused(effect);
                 return Ok(Outcome::Refused { status: 403, words: WHY.into() });
             }
             Some(Fault::Rival) => self.rival(),

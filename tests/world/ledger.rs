@@ -8,7 +8,7 @@ use std::{
 
 use noderotation::{
     api::{events::Reason, karpenter::NodePool, keys, marks::Marks, state::State, time::to_annotation, totals::Totals},
-    effect::{ClaimWrite, Effect, End, Fresh, PoolWrite},
+    effect::{ClaimWrite, Effect, End, Fresh, PlaceholderWrite, PoolWrite},
     pass::PassReport,
     rotation::{
         notice::Notice,
@@ -63,6 +63,8 @@ pub struct Ledger {
     leftovers: BTreeSet<String>,
     /// Whether a quota or a LimitRange refused every placeholder when the pass, which rehearses, began.
     is_refused: bool,
+    /// Claims that this pass has anchored all the same. That is right for a held node, which is only cordoned.
+    unrehearsed: BTreeSet<String>,
     /// Claims whose surge was Ready when the pass began.
     ready: BTreeSet<String>,
     pub rotations: u64,
@@ -91,8 +93,12 @@ impl Ledger {
         }
     }
 
-    pub fn refused(&mut self) {
+    pub fn refused(&mut self, effect: &Effect) {
         self.refusal = true;
+        if let Effect::Placeholder(PlaceholderWrite::Create { pod, .. }) = effect {
+            let claim = claim_of(pod).unwrap_or_default();
+            self.demand(!self.unrehearsed.contains(claim), || format!("(4) {claim} started although its rehearsal was refused"));
+        }
     }
 
     /// A pass begins.
@@ -100,6 +106,7 @@ impl Ledger {
         self.refusal = false;
         self.leftovers = leftovers(pools);
         self.is_refused = is_refused;
+        self.unrehearsed.clear();
         let running = |pool: &PoolWorld| pool.view.claims.keys().filter(|claim| surge_runs(pool, claim)).cloned().collect::<Vec<_>>();
         self.ready = pools.values().flat_map(|pool| running(&pool.borrow())).collect();
     }
@@ -162,14 +169,13 @@ impl Ledger {
         *self.landed.entry((reason.about().name.to_owned(), claim.to_owned())).or_default() += 1;
     }
 
-    /// (1) and (4): nothing was in flight, and no dry run was refused.
+    /// (1): nothing was in flight.
     fn started(&mut self, claim: &str, fallback: bool, before: Option<&NodePool>, pool: &PoolWorld) {
         self.rotations += 1;
         let there = before.and_then(|pool| pool.metadata.annotation(keys::ACTIVE_ROTATION));
         self.demand(there.is_none(), || format!("(1) {claim} is anchored over {there:?}"));
         self.note(if fallback { Reason::ForcefulFallback } else { Reason::RotationStarted }, claim);
-        let refused = !fallback && self.is_refused;
-        self.demand(!refused, || format!("(4) {claim} started although its rehearsal was refused"));
+        self.unrehearsed.extend(self.is_refused.then(|| claim.to_owned()));
         self.current.insert(pool.name.clone(), Rotation { claim: claim.into(), draining: fallback, failed: false });
     }
 

@@ -4,6 +4,7 @@ mod alone;
 mod cases;
 mod drift;
 mod night;
+mod recovery;
 
 use chrono::TimeDelta;
 use control_plane::one_in;
@@ -15,15 +16,30 @@ use noderotation::{
 };
 use serde_json::{Value, json};
 
-use crate::{operator::Operator, scenario::begin};
+use crate::{
+    operator::Operator,
+    scenario::{Scenario, begin},
+};
 
 fn by_karpenter(at_once: u32) -> Value {
     json!({"surge": {"by": "Karpenter", "atOnce": at_once}})
 }
 
+/// With a grace period, nodes under one tight PodDisruptionBudget would go one at a time.
+fn without_grace(scenario: &mut Scenario) {
+    scenario.pools[0].nodes.iter_mut().for_each(|node| node.grace = None);
+    scenario.pools[0].pool.spec.template.spec.termination_grace_period = None;
+}
+
+/// Karpenter launches slowly, so that marks wait.
+fn slow_launches(scenario: &mut Scenario) {
+    without_grace(scenario);
+    scenario.model.register = 200..=200;
+}
+
 #[test]
 fn one_node_goes_first_then_many_and_each_pod_moves_once() {
-    let night = Night::new(12, &by_karpenter(4), |_| ());
+    let night = Night::new(12, &by_karpenter(4), without_grace);
     let mut most = [0, 0];
     night.each_minute("04:05", || {
         let most = &mut most[usize::from(night.count(Event::Gone) > 0)];
@@ -55,6 +71,7 @@ fn no_drain_begins_after_the_window() {
     let night = Night::new(30, &by_karpenter(4), |scenario| {
         scenario.policy["maintenanceWindows"][0]["end"] = json!("02:40");
         scenario.model.register = 260..=260;
+        without_grace(scenario);
     });
     night.until("03:30");
     assert!(night.times(Event::Draining).iter().all(|time| time.as_str() < "02:40"), "{:?}", night.times(Event::Draining));
@@ -101,7 +118,10 @@ fn a_stuck_drain_is_not_said_to_hold_the_pool() {
 
 #[test]
 fn a_held_node_and_marked_ones_do_not_wait_for_each_others_drains() {
-    let night = Night::new(5, &by_karpenter(4), |scenario| scenario.model.drain = 1200);
+    let night = Night::new(5, &by_karpenter(4), |scenario| {
+        scenario.model.drain = 1200;
+        scenario.pools[0].workloads[0].max_unavailable = None;
+    });
     night.pool().annotate_pod_on("node-web-4", keys::DO_NOT_DISRUPT, Some("true"));
     night.until("02:30");
     night.pool().annotate(Kind::NodeClaim, "web-4", keys::ROTATE_REQUESTED, Some("2026-12-01T00:00:00Z"));
@@ -112,9 +132,8 @@ fn a_held_node_and_marked_ones_do_not_wait_for_each_others_drains() {
     assert!(night.pool().view.claims.contains_key("web-4") && night.told("RotationStarted", "by Karpenter; reason: restart") > 0);
 }
 
-/// Karpenter launches slowly, so that marks wait.
 fn with_waiting_marks() -> Night {
-    let night = Night::new(8, &by_karpenter(4), |scenario| scenario.model.register = 200..=200);
+    let night = Night::new(8, &by_karpenter(4), slow_launches);
     night.until("02:12");
     assert!(night.waiting().len() > 1, "{:?}", night.pool().history);
     night
@@ -158,7 +177,11 @@ fn a_mark_without_a_record_gets_the_hash_that_karpenter_expects() {
 
 #[test]
 fn a_node_that_becomes_held_loses_its_mark_and_goes_by_placeholder_at_its_last_chance() {
-    let night = with_waiting_marks();
+    let night = Night::new(8, &by_karpenter(4), |scenario| {
+        scenario.model.register = 200..=200;
+        scenario.pools[0].workloads[0].max_unavailable = None;
+    });
+    night.until("02:08");
     let claim = night.waiting().remove(0);
     night.pool().annotate_pod_on(&format!("node-{claim}"), keys::DO_NOT_DISRUPT, Some("true"));
     night.pass();

@@ -229,6 +229,7 @@ impl Scenario {
         if !seed.is_multiple_of(3) {
             ways::vary(&mut scenario, rng);
         }
+        scenario.policy["surge"]["settleTimeout"] = json!(one_of(rng, ["10m", "10m", "2m", "0s"]));
         scenario
     }
 }

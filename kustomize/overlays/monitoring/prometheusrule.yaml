@@ -91,6 +91,14 @@ spec:
             summary: "{{ $value }} nodes of {{ $labels.nodepool }} live too short for their policy"
             description: "They can't get the windows that the policy promises. Add windows, or lower minRotationChances. If you raise expireAfter instead, Karpenter replaces every node of the pool at any hour, unless replaceDrifted or driftInWindows holds it back."
             runbook_url: docs/runbook.md#noderotationshortlead
+        - alert: NoderotationWorkloadNotBack
+          expr: max_over_time(noderotation_workloads_not_back[5m]) > 0
+          labels:
+            severity: critical
+          annotations:
+            summary: "{{ $value }} workloads aren't back after a drain in {{ $labels.nodepool }}"
+            description: "They have fewer Ready Pods than before. The Event WorkloadNotBack names a Pod and its reason."
+            runbook_url: docs/runbook.md#noderotationworkloadnotback
         - alert: NoderotationRetries
           expr: max_over_time(noderotation_retry_count[5m]) >= 3
           labels:

@@ -57,14 +57,21 @@ pub fn scenario(args: &SimulateArgs, mut found: Found) -> Result<Scenario, Strin
     );
     let mut pools = pools(args, found.objects, &policies, from, &mut assumed)?;
     pools.iter_mut().for_each(|pool| pool.start = pool.start.filter(|_| args.trial.provisioning.is_none()));
-    if let Some(at) = args.trial.drift_at.filter(|at| !(from..until).contains(at)) {
-        let [at, from, until] = [at, from, until].map(to_annotation);
-        return Err(format!("--drift-at {at} must lie in the forecast, from {from} to {until} (--from, --days)"));
+    for (flag, at) in [("--drift-at", args.trial.drift_at), ("--bad-image-at", args.trial.bad_image_at)] {
+        if let Some(at) = at.filter(|at| !(from..until).contains(at)) {
+            let [at, from, until] = [at, from, until].map(to_annotation);
+            return Err(format!("{flag} {at} must lie in the forecast, from {from} to {until} (--from, --days)"));
+        }
     }
     let mut scenario = Scenario {
         pools,
         policies,
-        model: Model { drain: args.trial.drain.map_or(0, |drain| drain.num_seconds()), drift_at: args.trial.drift_at, ..Model::default() },
+        model: Model {
+            drain: args.trial.drain.map_or(0, |drain| drain.num_seconds()),
+            drift_at: args.trial.drift_at,
+            bad_image: args.trial.bad_image_at.map(|at| at..at + TimeDelta::days(1)),
+            ..Model::default()
+        },
         // The forecast has the advice. Passes would work it out again and again.
         config: Config { advise: false, max_in_flight: args.trial.max_in_flight.map(NonZeroUsize::get), ..args.setup.config() },
         from,
@@ -177,6 +184,8 @@ fn what_ifs(args: &SimulateArgs, scenario: &Scenario) -> Vec<String> {
         }
     }
     told.extend(args.trial.drift_at.map(|at| format!("what if the templates of all NodePools change at {}", to_annotation(at))));
+    let bad_image = |at| format!("what if no Pod becomes Ready on nodes that are launched in the 24 hours from {}", to_annotation(at));
+    told.extend(args.trial.bad_image_at.map(bad_image));
     if let Some(drain) = args.trial.drain {
         told.push(format!("what if every drain takes {} or longer", crate::api::time::format_duration(drain)));
     }

@@ -354,3 +354,11 @@ fn a_change_of_the_templates_is_shown_in_windows_and_at_any_hour() {
     assert!(html::page(&forecast).contains("true, Karpenter replaces 6 drifted nodes inside windows and 0 at other hours"));
     assert!(told("--drift-at 2001-01-01").unwrap_err().contains("must lie in the forecast"));
 }
+
+#[test]
+fn a_night_with_a_bad_image_is_told() {
+    let text = |flags| text::text(&small(flags), false, Screen { width: None, ..SCREEN });
+    assert!(text("--days 2 --bad-image-at 2026-12-01").contains("is not back since the drain"));
+    assert!(!text("--days 2").contains("is not back"));
+    assert!(told("--bad-image-at 2001-01-01").unwrap_err().contains("must lie in the forecast"));
+}

@@ -20,6 +20,7 @@ use crate::{
     policy::{Policy, Way},
     rotation::{
         context::Config,
+        notice::Notice,
         step::{Action, Assessment, Drain, InFlight, Step},
     },
     schedule::window::Schedule,
@@ -47,6 +48,8 @@ pub struct Status {
     /// The server's time, in whole seconds.
     pub now: Time,
     pub passes: Passes,
+    /// Workloads that aren't back after a drain, and pools whose new nodes are bad.
+    pub not_back: Vec<Note>,
     pub in_flight: Vec<Flight>,
     /// NodeClaims whose last attempt failed, or that somebody else deleted first.
     pub failed: Vec<Failed>,
@@ -167,8 +170,10 @@ impl Status {
         let notes = steps.values().flat_map(Step::events).filter(|notice| {
             NOTED.iter().any(|reason| notice.is(*reason)) && in_flight.iter().all(|flight| flight.waiting_for != notice.message)
         });
-        let notes =
-            notes.map(|notice| Note { pool: notice.pool.clone(), reason: notice.reason, message: notice.message.clone() }).collect();
+        let note = |notice: &Notice| Note { pool: notice.pool.clone(), reason: notice.reason, message: notice.message.clone() };
+        let notes = notes.map(note).collect();
+        let is_outage = |notice: &&Notice| notice.is(Reason::WorkloadNotBack) || notice.is(Reason::NewNodesBad);
+        let not_back = steps.values().flat_map(Step::events).filter(is_outage).map(note).collect();
         let mut failed = Vec::new();
         for (name, step) in steps {
             let policy = step.assessment.policy.as_ref().and_then(|policy| view.policies.get(policy));
@@ -186,6 +191,7 @@ impl Status {
         Self {
             now,
             passes: Passes::of(lease, now, config.cadence),
+            not_back,
             in_flight,
             failed,
             held,

@@ -16,12 +16,16 @@ use crate::{
     kube::lease::{LastPass, freezes::Freeze},
 };
 
-/// Everything, what is in flight first.
+/// Workloads that aren't back come first, then the rotations in flight.
 pub fn text(status: &Status, wide: bool, screen: Screen, reader: Reader) -> String {
     let now = status.now;
     // A narrow terminal gets distances only.
     let reader = Some(reader).filter(|_| !screen.is_narrow());
     let mut text = String::new();
+    for note in &status.not_back {
+        let line = format!("{}: {}", screen.paint(&note.pool, Tone::Strong), screen.paint(&note.message, Tone::Bad));
+        let _ = writeln!(text, "{}\n", screen.wrap(&line, 2));
+    }
     if status.in_flight.is_empty() {
         text.push_str("No rotation is in flight.\n");
     }

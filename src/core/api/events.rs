@@ -66,6 +66,9 @@ reasons! {
     SurgeMutated, "NodePool", Warning, Condition, "An admission controller changes the placeholder's size or placement.";
     RequirementDropped, "NodePool", Warning, Condition, "A label of the old Node can't be asked of its replacement.";
     NodeHeld, "NodePool", Warning, Condition, "A due node can't be drained now.";
+    WorkloadNotBack, "NodePool", Warning, Condition, "A workload has fewer Ready Pods than before a drain, after settleTimeout. Its other nodes are held.";
+    NewNodesBad, "NodePool", Warning, Condition, "Most moved workloads aren't back after two drains in a row. The pool stops.";
+    WorkloadUnwatched, "NodePool", Warning, Condition, "The Pods of a workload exceed a limit, so no pass waits until they are back.";
     NodeUnjudged, "NodePool", Warning, Condition, "A node's Pods or budgets can't be read, or exceed a limit.";
     PodFitsNoNewNode, "NodePool", Warning, Condition, "A taint or label keeps a Pod off every new node. Its node is left alone.";
     PodNotRecreated, "NodePool", Warning, Condition, "A drain will end a Pod that has no owner.";

@@ -9,7 +9,7 @@ use std::{
 use chrono::TimeDelta;
 use k8s_openapi::api::{core::v1::Taint, policy::v1::PodDisruptionBudget};
 
-use super::{fit::untolerated, is_completed, is_daemonset, is_mirror, phase, pod_name, runs_to_completion};
+use super::{fit::untolerated, is_completed, is_daemonset, is_mirror, is_ready, phase, pod_name, runs_to_completion};
 use crate::api::{
     karpenter::{Condition, NodeClaim},
     keys, labels,
@@ -203,7 +203,7 @@ fn budget_name(budget: &PodDisruptionBudget) -> &str {
 
 fn refusal(pod: &Pod, budget: &PodDisruptionBudget) -> Option<String> {
     let status = budget.status.clone().unwrap_or_default();
-    if !is_pod_ready(pod) {
+    if !is_ready(pod) {
         let policy = budget.spec.as_ref().and_then(|spec| spec.unhealthy_pod_eviction_policy.as_deref());
         let has_enough = status.current_healthy >= status.desired_healthy && status.desired_healthy > 0;
         if policy == Some("AlwaysAllow") || has_enough {
@@ -228,11 +228,6 @@ fn refusal(pod: &Pod, budget: &PodDisruptionBudget) -> Option<String> {
             status.current_healthy, status.desired_healthy
         ),
     })
-}
-
-fn is_pod_ready(pod: &Pod) -> bool {
-    let conditions = pod.status.iter().flat_map(|status| status.conditions.iter().flatten());
-    conditions.into_iter().any(|condition| condition.type_ == "Ready" && condition.status == "True")
 }
 
 /// Reasons after the last Pod: attached volumes, or an instance that doesn't end. Pods that terminate for too long are

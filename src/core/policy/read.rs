@@ -183,6 +183,13 @@ fn surge(surge: &mut impl Fields, settings: &mut Settings) {
         "How long nothing starts on a pool after a success; may be 0s. Default: 10m.",
         &DURATION,
     );
+    surge.set(
+        &mut settings.settle_timeout,
+        "settleTimeout",
+        "How long the next node waits for the Pods of a drain to be Ready again. 0s: no wait, no protection of workloads\n\
+         that aren't back, and no stop for bad nodes. Default: 10m.",
+        &DURATION,
+    );
     settings.failure_pause = Settings::default_failure_pause(settings.cooldown_after);
     surge.set(
         &mut settings.failure_pause,

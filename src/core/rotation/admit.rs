@@ -8,7 +8,7 @@ use super::{
     context::Config,
     gates::at_most,
     notice::{Notice, Regarding},
-    step::{Awaited, Command, Gate, GateCode, Start, Step, Wait},
+    step::{Awaited, Command, Gate, GateCode, Shares, Start, Step, Wait},
     surge::pod::placeholder_of,
 };
 use crate::{
@@ -36,6 +36,7 @@ const RECENT: TimeDelta = TimeDelta::hours(6);
 
 pub fn admit(steps: &mut Steps, view: &View, now: Time, config: &Config, in_flight: usize) {
     circuit_breaker(steps, view, now);
+    shared_budgets(steps);
     max_in_flight(steps, now, config, in_flight);
 }
 
@@ -77,8 +78,7 @@ pub fn max_in_flight(steps: &mut Steps, now: Time, config: &Config, in_flight: u
     let Some(max) = config.max_in_flight else { return };
     let mut free = max.saturating_sub(in_flight);
     let mut take = |places: usize| free.checked_sub(places).map(|rest| free = rest).is_some();
-    let mut steps: Vec<&mut Step> = steps.values_mut().collect();
-    steps.sort_by_key(|step| step.start.as_ref().map(|start| urgency(&start.candidate)));
+    let mut steps = by_urgency(steps);
     for step in &mut steps {
         if let Some(Start { candidate, places, .. }) = &step.start
             && !take(*places)
@@ -96,6 +96,26 @@ pub fn max_in_flight(steps: &mut Steps, now: Time, config: &Config, in_flight: u
     for step in steps {
         step.opening.take_if(|opening| !take(opening.places));
     }
+}
+
+/// Pools that start in the same pass know nothing of each other's PodDisruptionBudgets.
+fn shared_budgets(steps: &mut Steps) {
+    let mut taken = Shares::default();
+    for step in by_urgency(steps) {
+        let Some(Start { shares, candidate, .. }) = &step.start else { continue };
+        let Some(budget) = taken.conflict(shares) else {
+            taken.extend(shares.clone());
+            continue;
+        };
+        let detail = format!("NodeClaim {} shares PodDisruptionBudget {budget} with a more urgent node of another pool", candidate.claim);
+        drop_start(step, Gate::new(GateCode::SharedBudget, detail));
+    }
+}
+
+fn by_urgency(steps: &mut Steps) -> Vec<&mut Step> {
+    let mut steps: Vec<&mut Step> = steps.values_mut().collect();
+    steps.sort_by_key(|step| step.start.as_ref().map(|start| urgency(&start.candidate)));
+    steps
 }
 
 /// While Karpenter launches nothing for anybody, one pool tries for all. Each attempt cordons a node, and those nodes

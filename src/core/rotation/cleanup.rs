@@ -17,6 +17,7 @@ use crate::{
     },
     effect::{ClaimWrite, Effect, NodeWrite, Owner, PlaceholderWrite, PoolWrite, is_marked},
     rotation::{
+        moved::Moved,
         notice::{Notice, Regarding},
         step::{OnLanded, Planned},
     },
@@ -40,6 +41,7 @@ fn owned(view: &View) -> BTreeSet<String> {
     for pool in view.pools.values() {
         owned.extend(anchor(&pool.metadata).map(str::to_owned));
         owned.extend(Marks::of(&pool.metadata).unwrap_or_default().prelaunched().cloned());
+        owned.extend(Moved::of(&pool.metadata).unwrap_or_default().protected);
     }
     owned
 }

@@ -10,6 +10,7 @@ use std::{
 use chrono::TimeDelta;
 
 use super::{
+    moved::{Drained, Moved},
     notice::{Notice, Regarding},
     step::Planned,
 };
@@ -26,6 +27,7 @@ use crate::{
     },
     candidates::{Around, Candidate, Census, Rules},
     effect::Effect,
+    pods::workload::Workload,
     policy::{Policy, Settings, resolve::governing},
     schedule::window::Schedule,
     view::View,
@@ -87,7 +89,27 @@ pub struct PoolContext<'a> {
     pub marks: Marks,
     /// `None` if they can't be read.
     pub totals: Option<Totals>,
+    /// `None` if the record can't be read.
+    pub moved: Option<Moved>,
+    /// For `held::excess`.
+    pub(super) excess: OnceCell<usize>,
     size: OnceCell<usize>,
+    baselines: OnceCell<BTreeMap<Workload, Vec<Baseline>>>,
+}
+
+/// A workload before a drain that has begun.
+pub struct Baseline {
+    pub claim: String,
+    pub ready: usize,
+    pub since: Time,
+    pub is_canary: bool,
+    pub is_overdue: bool,
+}
+
+impl Baseline {
+    pub fn of(claim: &str, drained: &Drained, ready: usize) -> Self {
+        Self { claim: claim.into(), ready, since: drained.since, is_canary: drained.is_canary, is_overdue: drained.overdue.is_some() }
+    }
 }
 
 impl<'a> PoolContext<'a> {
@@ -105,8 +127,24 @@ impl<'a> PoolContext<'a> {
         let schedule = policy.and_then(|policy| schedules.get(&policy.name)).map_or(&*NEVER, AsRef::as_ref);
         let totals = Totals::of(&pool.metadata).ok();
         let marks = Marks::of(&pool.metadata).unwrap_or_default();
-        let mut context =
-            Self { view, now, config, pool, claims, tied, policy, schedule, census: None, in_flight, marks, totals, size: OnceCell::new() };
+        let mut context = Self {
+            view,
+            now,
+            config,
+            pool,
+            claims,
+            tied,
+            policy,
+            schedule,
+            census: None,
+            in_flight,
+            marks,
+            totals,
+            moved: Moved::of(&pool.metadata),
+            excess: OnceCell::new(),
+            size: OnceCell::new(),
+            baselines: OnceCell::new(),
+        };
         let nodes = view.facts.nodes_of_pool.get(context.name()).map(AsRef::as_ref);
         let around = Around { nodes, in_flight: context.anchor(), marks: &context.marks };
         context.census = policy.map(|_| context.rules().census(claims, around));
@@ -121,6 +159,27 @@ impl<'a> PoolContext<'a> {
     pub fn size(&self) -> usize {
         self.view.outside.claims
             + *self.size.get_or_init(|| self.claims.iter().filter(|claim| claim.is("Initialized") && !claim.metadata.is_deleting()).count())
+    }
+
+    /// The workloads that drains have moved in any pool, by the stored records.
+    pub fn baselines(&self) -> &BTreeMap<Workload, Vec<Baseline>> {
+        self.baselines.get_or_init(|| {
+            let others = self.view.pools.values().filter(|pool| pool.metadata.name != self.name());
+            let others: Vec<Moved> = others.filter_map(|pool| Moved::of(&pool.metadata)).collect();
+            let drains = self.moved.iter().chain(&others).flat_map(|moved| &moved.drains);
+            let mut baselines: BTreeMap<Workload, Vec<Baseline>> = BTreeMap::new();
+            for (claim, drained) in drains.filter(|(claim, _)| self.has_drain_begun(claim)) {
+                for (workload, ready) in &drained.workloads {
+                    baselines.entry(workload.clone()).or_default().push(Baseline::of(claim, drained, *ready));
+                }
+            }
+            baselines
+        })
+    }
+
+    /// Whether a NodeClaim of any pool is being deleted, or gone.
+    pub fn has_drain_begun(&self, claim: &str) -> bool {
+        self.view.claims.get(claim).is_none_or(|claim| claim.metadata.is_deleting())
     }
 
     /// The eligible NodeClaims, the most urgent first.

@@ -18,6 +18,7 @@ use crate::{
         held::budgets,
         step::{Action, Awaited, Command, Drain, Wait},
     },
+    schedule::derive::Derivation,
     view::Missing,
 };
 
@@ -66,6 +67,12 @@ pub fn wait(context: &PoolContext<'_>, claim: &NodeClaim, since: Time) -> Wait {
     let derivation = context.rules().derivation(claim);
     let on = Awaited::Drain { claim: claim.metadata.name.clone(), stuck_at: past(since, derivation.drain_bound) };
     Wait { until: Some(past(since, derivation.drain_estimate)), on }
+}
+
+/// Whether a drain that began then has taken twice as long as expected.
+pub fn is_hanging(context: &PoolContext<'_>, derivation: &Derivation, deleted: Option<Time>) -> bool {
+    let limit = (derivation.drain_estimate * 2 + context.config.cadence * 4).min(derivation.drain_bound);
+    deleted.is_some_and(|deleted| context.now - deleted > limit)
 }
 
 /// The first second after a span.

@@ -3,6 +3,7 @@
 
 mod doubt;
 pub mod endless;
+pub mod guard;
 pub mod limit;
 pub mod stalled;
 

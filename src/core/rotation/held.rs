@@ -1,4 +1,4 @@
-//! Candidates whose nodes can't be drained now, because of a Pod, its budget or its volume. They go last: other nodes
+//! Candidates whose nodes can't be drained now, because of a Pod, its budget, its volume or its workload. They go last: other nodes
 //! are replaced first, and a held node waits for its last chance before its deadline.
 
 use std::collections::BTreeSet;
@@ -10,6 +10,8 @@ use super::{
     context::{LookAhead, PoolContext},
     losses,
     notice::Notice,
+    pressure,
+    recovery::protection,
     skip::{Cause, Skip},
     volumes,
 };
@@ -23,6 +25,7 @@ use crate::{
     },
     candidates::Census,
     pods::{blockers, fit, is_placeholder, limits, pod_name, template},
+    schedule::derive::Derivation,
     view::{Missing, Unread},
 };
 
@@ -44,6 +47,10 @@ pub enum By {
     Work,
     /// A budget, a protected Pod, or a volume on the node.
     Protection,
+    /// A workload with a Ready Pod on the node is late after a drain.
+    Settling,
+    /// The same, after `settleTimeout`.
+    Absence,
     /// Its Pods or their budgets are too large to be judged.
     Limit,
     /// Its Pods or their budgets can't be read.
@@ -54,6 +61,19 @@ pub enum By {
 pub fn hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Hold>, Missing> {
     // A claim without a Node has no Pods.
     let Some(node) = claim.node() else { return Ok(None) };
+    let (hold, absence) = Missing::both(of_pods(context, node), by_absence(context, claim))?;
+    Ok(hold.or(absence))
+}
+
+/// The hold by a workload that isn't back.
+pub fn by_absence(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Hold>, Missing> {
+    let Some(node) = claim.node().filter(|_| !context.settings().settle_timeout.is_zero()) else { return Ok(None) };
+    let pods = context.view.or_default(context.view.pods_on(node))?;
+    let absence = protection::among(context, pods)?;
+    Ok(absence.map(|absence| Hold { by: if absence.is_overdue() { By::Absence } else { By::Settling }, why: absence.message }))
+}
+
+fn of_pods(context: &PoolContext<'_>, node: &str) -> Result<Option<Hold>, Missing> {
     judge(context, node).or_else(|missing| {
         let (need, unread) = context.view.unread(missing)?;
         let by = match unread {
@@ -161,7 +181,22 @@ pub fn budgets(context: &PoolContext<'_>, namespaces: &BTreeSet<&str>) -> Result
 
 /// Whether a held node gets its turn all the same: at its last chance, or if an operator asked for it.
 pub fn may_start(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Hold) -> bool {
-    matches!(hold.by, By::Work | By::Protection) && (is_last_chance(context, claim) || context.rules().is_asked_for(claim))
+    match hold.by {
+        By::Work | By::Protection => cannot_wait(context, claim),
+        // One tenant can hold all nodes in this way, and their last window would be too short for them.
+        By::Absence => cannot_wait(context, claim) || excess(context) > 0,
+        By::Settling | By::Limit | By::Failure => false,
+    }
+}
+
+pub fn cannot_wait(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
+    is_last_chance(context, claim) || context.rules().is_asked_for(claim)
+}
+
+/// The due nodes that must go in the present window.
+pub fn excess(context: &PoolContext<'_>) -> usize {
+    let derivation = || Derivation::of_pool(context.settings(), context.schedule, context.pool, context.size(), context.config.cadence);
+    *context.excess.get_or_init(|| pressure::excess(context, &derivation()))
 }
 
 pub fn is_last_chance(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
@@ -177,7 +212,7 @@ pub fn is_passing(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Hold) -> 
     matches!(hold.by, By::Work | By::Protection) && budgets_of(context, claim).all(can_allow) && other_holds().is_none()
 }
 
-/// Whether our own drains, in any pool, use up the budgets that hold a node. Nobody needs a warning about that.
+/// Whether our own drains, in any pool, hold a node for a moment, as by its budgets. Nobody needs a warning about that.
 pub fn is_by_our_drains(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Hold) -> bool {
     let recently = later(context.now, -context.settings().ready_timeout);
     let is_used_up_for_long = |budget: &PodDisruptionBudget| {
@@ -185,6 +220,9 @@ pub fn is_by_our_drains(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Hol
         let used_up = conditions.find(|condition| condition.type_ == "DisruptionAllowed" && condition.status == "False");
         used_up.is_some_and(|condition| from_api(&condition.last_transition_time) < recently)
     };
+    if hold.by == By::Settling {
+        return true;
+    }
     is_passing(context, claim, hold)
         && !budgets_of(context, claim).any(is_used_up_for_long)
         && context.view.pools.values().any(|pool| has_moved_pods(context, pool))
@@ -194,7 +232,7 @@ pub fn is_by_our_drains(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Hol
 fn has_moved_pods(context: &PoolContext<'_>, pool: &NodePool) -> bool {
     let pool = &pool.metadata;
     let just_now = later(context.now, -STARTING)..=context.horizon();
-    let is_going = |name: &String| context.view.claims.get(name).is_none_or(|claim| claim.metadata.is_deleting());
+    let is_going = |name: &String| context.has_drain_begun(name);
     pool.annotation(keys::ACTIVE_ROTATION_STATE).is_some()
         || pool.stamp(keys::LAST_ROTATION_AT).time().is_some_and(|at| just_now.contains(&at))
         || Marks::of(pool).is_some_and(|marks| marks.claims.keys().any(is_going))
@@ -209,7 +247,7 @@ fn budgets_of<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> impl Iterator
 
 /// Whether a drain would end even if nobody lifts the hold.
 pub fn drain_ends(claim: &NodeClaim, hold: &Hold) -> bool {
-    hold.by == By::Work || claim.spec.grace().is_some()
+    matches!(hold.by, By::Work | By::Absence) || claim.spec.grace().is_some()
 }
 
 /// The beginning of the last window in which a rotation can end before the claim's deadline; `None` if it has no
@@ -235,7 +273,7 @@ pub fn notice(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Hold) -> Noti
         return context.notice(Reason::NodeUnjudged, message).on(name);
     }
     let (then, remedy) = match (claim.spec.grace(), hold.by) {
-        (Some(_), _) => ("replaced", ""),
+        (Some(_), _) | (None, By::Absence) => ("replaced", ""),
         (None, By::Work) => ("cordoned", " It goes when these Pods have ended."),
         (None, _) => {
             ("cordoned", " It is drained as soon as nothing holds it: add a replica, let the budget allow a disruption, or move the Pod.")

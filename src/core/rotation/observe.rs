@@ -6,7 +6,8 @@ use super::{
     karpenter::{limits, phase},
     pause,
     placeholder::flight,
-    state::PoolState,
+    recovery::verdict,
+    state::{BAD_NODES, Marking, PoolState},
 };
 use crate::{
     api::shared::Shared,
@@ -39,8 +40,14 @@ pub fn observe(context: &PoolContext<'_>) -> Result<PoolState, Missing> {
     gates.extend(phase::failure_pause(context, &transitions));
     let pause = pause::observe(context, &gates, &marks, &derivation)?;
     gates.extend(pause.gate);
+    let recovery = verdict::observe(context, &marks, &transitions, &derivation)?;
+    let marking = limits::marking(context, &gates, &marks, &drift_watch, &derivation)?;
+    let marking = if recovery.is_stopped && marking != Marking::Off { Marking::Stopped(BAD_NODES.into()) } else { marking };
+    // With marks, each drain keeps only its own place.
+    gates.extend(verdict::settling(&recovery).filter(|_| !marking.is_in_use()));
     Ok(PoolState {
-        marking: limits::marking(context, &gates, &marks, &drift_watch, &derivation)?,
+        marking,
+        recovery,
         derivation: Some(derivation),
         findings,
         gates,

@@ -6,9 +6,10 @@ use super::{
     drift::{self, limit::Taken},
     held,
     karpenter::{self, Followed},
-    placeholder, restart,
+    moved::Moved,
+    placeholder, recovery, restart,
     state::PoolState,
-    step::{Assessment, Command, Step, Upkeep, Wait},
+    step::{Action, Assessment, Command, Step, Upkeep, Wait},
     windows,
 };
 use crate::{policy::Way, view::Missing};
@@ -21,17 +22,21 @@ use start::Planning;
 
 pub fn plan(context: PoolContext<'_>, state: PoolState) -> Result<Step, Missing> {
     let running = context.anchor().map(|claim| placeholder::next(&context, &state, claim));
-    let (running, followed) = Missing::both(running.transpose(), karpenter::follow(&context, &state))?;
+    let (mut running, followed) = Missing::both(running.transpose(), karpenter::follow(&context, &state))?;
     let Followed { marks, flights, upkeep: of_marks, prelaunch } = followed;
     let mut planning = match &running {
         Some(running) if !leaves_room_for_marks(&context, running) => Planning::beside_placeholder(&context),
         Some(_) | None => start::search(&context, &state, &marks)?,
     };
+    let guard = drift::guard::guard(&context, &state)?;
+    let moved = Moved { protected: guard.protected, ..state.recovery.moved.clone() };
+    count_workloads(&context, &state, &moved, running.as_mut(), &mut planning)?;
     let preview = held::preview(&context)?;
     let settlement = windows::settlement(&context, &state)?;
     let taken = Taken {
         by_placeholder: planning.wants_placeholder || placeholder::is_surging(&context),
         by_start: planning.start.as_ref().map_or(0, |start| start.places),
+        at_most: guard.at_most,
     };
     let budget = drift::budget(&context, &state, taken);
     let stalled = drift::stalled::watch(&context, &state)?;
@@ -39,6 +44,8 @@ pub fn plan(context: PoolContext<'_>, state: PoolState) -> Result<Step, Missing>
     // The budget closes before marks are taken back. Otherwise Karpenter could take a drifted node in their place.
     let mut upkeep = Upkeep { writes: Vec::from_iter(settlement), ..Upkeep::default() };
     upkeep.append(budget.upkeep);
+    upkeep.append(recovery::upkeep::plan(&context, &state.recovery, &moved));
+    upkeep.writes.extend(guard.writes);
     upkeep.append(of_marks);
     upkeep.append(state.drift_watch.upkeep.clone());
     upkeep.append(stalled.upkeep);
@@ -68,6 +75,25 @@ pub fn plan(context: PoolContext<'_>, state: PoolState) -> Result<Step, Missing>
         wait: Wait::and(command.wait, upkeep.wait),
         error: command.error.or(error),
     })
+}
+
+/// Every command that lets a drain begin counts the workloads of its nodes first.
+fn count_workloads(
+    context: &PoolContext<'_>,
+    state: &PoolState,
+    moved: &Moved,
+    running: Option<&mut Command>,
+    planning: &mut Planning,
+) -> Result<(), Missing> {
+    let deletes = |command: &Command| matches!(command.action, Action::Drain | Action::ForcefulFallback);
+    let (command, names) = match (running, &mut planning.start) {
+        (Some(running), _) if deletes(running) => (running, Vec::from_iter(context.anchor())),
+        (_, Some(start)) if deletes(&start.command) => (&mut start.command, vec![start.candidate.claim.as_str()]),
+        (_, Some(start)) => (&mut start.command, planning.marked.iter().map(String::as_str).collect()),
+        (_, None) => return Ok(()),
+    };
+    let claims = names.into_iter().filter_map(|name| context.claim(name));
+    recovery::upkeep::count_first(context, &state.recovery, moved, claims, command)
 }
 
 /// The wait for a held node may take days, and must not stop a large pool.

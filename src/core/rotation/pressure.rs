@@ -57,13 +57,14 @@ fn later_windows<'a>(context: &PoolContext<'a>) -> impl Iterator<Item = Occurren
     parts.map(move |part| Occurrence { start: part.start.max(from), ..part })
 }
 
-/// The starts in this much open time, if every pass is late.
+/// The starts in this much open time, if every pass is late and no moved Pod comes back.
 fn starts_in(context: &PoolContext<'_>, derivation: &Derivation, open: TimeDelta) -> usize {
     if open <= TimeDelta::zero() {
         return 0;
     }
     let settings = context.settings();
-    let round = derivation.t_rot_est + settings.cooldown_after + context.config.cadence * 4;
+    let pause = settings.cooldown_after.max(settings.settle_timeout);
+    let round = derivation.t_rot_est + pause + context.config.cadence * 4;
     let rounds = open.num_seconds() / round.num_seconds().max(1);
     let starts = match settings.by {
         Way::Placeholder => rounds + 1,

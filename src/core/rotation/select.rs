@@ -2,6 +2,8 @@
 //!
 //! | The candidate | Choice | Why |
 //! |---|---|---|
+//! | is in a pool whose new nodes are bad | Skip | Unless it was asked for by name, or it is such a node |
+//! | is drifted, and has only unready Pods of a workload that isn't back | Placeholder | A corrected image must arrive first |
 //! | is in a pool that goes by placeholder now | Placeholder | By the policy, or Karpenter would replace nothing |
 //! | has another version of the hash than its pool | Placeholder | Karpenter would ignore a mark |
 //! | is at its last chance, and a mark may be slow | Placeholder | Karpenter goes by the time of drift, not by deadlines |
@@ -15,14 +17,14 @@
 //! | | Karpenter | |
 //!
 //! A held node is skipped in both ways. At its last chance it goes by placeholder, after all free nodes: Karpenter
-//! would drain it without a replacement.
+//! would drain it without a replacement. If only a workload that isn't back holds it, the table decides then.
 
 use super::{
     context::PoolContext,
     held::{self, Hold, TOGETHER},
     karpenter::limits::Places,
     skip::{Cause, Skip},
-    state::PoolState,
+    state::{BAD_NODES, PoolState},
 };
 use crate::{
     api::{
@@ -47,10 +49,17 @@ pub struct Selected<'a> {
     pub claim: &'a NodeClaim,
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Turn {
+    Free,
+    /// After all free nodes, in spite of a workload that isn't back.
+    LastChance,
+}
+
 pub enum Choice {
     Placeholder,
     Karpenter,
-    /// By placeholder in spite of the hold, unless a free node goes.
+    /// In spite of the hold, unless a free node goes.
     LastChance(Hold),
     Queued,
     Skip(Skip),
@@ -59,11 +68,15 @@ pub enum Choice {
 /// The urgent candidates, and in each pass another batch of the rest. So held nodes can't hide a free one for good.
 pub fn candidates<'a>(context: &'a PoolContext<'_>, state: &PoolState) -> Vec<Selected<'a>> {
     let select = |candidate: &'a Candidate| Some(Selected { candidate, claim: context.claim(&candidate.claim)? });
-    let replaces_drifted = context.settings().replace_drifted && !state.drift_watch.is_endless;
-    let is_ours = |candidate: &&Candidate| candidate.due != Due::Drift || replaces_drifted;
+    let is_broken = |candidate: &Candidate| state.recovery.is_broken(&candidate.node);
+    let is_wanted = |candidate: &Candidate| context.settings().replace_drifted || is_broken(candidate);
+    let is_ours = |candidate: &&Candidate| candidate.due != Due::Drift || (is_wanted(candidate) && !state.drift_watch.is_endless);
     let mut queue: Vec<&Candidate> = context.candidates().iter().filter(is_ours).collect();
     if context.census.as_ref().is_some_and(|census| census.retry_count > 0) {
         queue.sort_by_cached_key(|candidate| select(candidate).map(|selected| setbacks(context, selected)));
+    }
+    if state.recovery.overdue().next().is_some() {
+        queue.sort_by_cached_key(|candidate| candidate.due != Due::Asked && !is_broken(candidate));
     }
     let batches = queue.len().saturating_sub(URGENT).div_ceil(TOGETHER).max(1);
     let cadence = context.config.cadence.num_seconds().max(60);
@@ -85,9 +98,19 @@ fn setbacks(context: &PoolContext<'_>, Selected { candidate, claim }: Selected<'
 }
 
 /// The table above.
-pub fn choose(context: &PoolContext<'_>, state: &PoolState, places: &Places, selected: Selected<'_>) -> Result<Choice, Missing> {
+pub fn choose(
+    context: &PoolContext<'_>,
+    state: &PoolState,
+    places: &Places,
+    selected: Selected<'_>,
+    turn: Turn,
+) -> Result<Choice, Missing> {
     let Selected { candidate, claim } = selected;
-    let needs_placeholder = !state.marking.is_in_use()
+    if state.recovery.is_stopped && candidate.due != Due::Asked && !state.recovery.is_broken(&candidate.node) {
+        return Ok(Choice::Skip(Skip { cause: Cause::BadNodes, why: BAD_NODES.into(), event: None }));
+    }
+    let needs_placeholder = candidate.due == Due::Drift
+        || !state.marking.is_in_use()
         || !has_hash_of_same_version(context, claim)
         || is_too_urgent_for_a_mark(context, places, claim)
         || context.may_fall_back(claim)
@@ -97,7 +120,8 @@ pub fn choose(context: &PoolContext<'_>, state: &PoolState, places: &Places, sel
     }
     // Both ways need the Node, so it is read in the same round.
     let node = || context.view.node(&candidate.node);
-    if let Some(hold) = held::hold(context, claim).map_err(|missing| missing.and(node()))? {
+    let hold = held::hold(context, claim).map_err(|missing| missing.and(node()))?;
+    if let Some(hold) = hold.filter(|_| turn == Turn::Free) {
         return Ok(choose_held(context, claim, hold));
     }
     if needs_placeholder {

@@ -20,6 +20,8 @@ pub enum Cause {
     Invalid,
     /// The node's Pods or their budgets can't be read.
     Unreadable,
+    /// The pool has stopped, because its new nodes are bad.
+    BadNodes,
     NoHeadroom,
     /// The API server refuses a write of the rotation.
     Unwritable,
@@ -50,7 +52,7 @@ impl Skip {
         let bucket = match self.cause {
             Cause::Unreadable | Cause::Held => Bucket::Held,
             Cause::Unwritable => Bucket::Unwritable,
-            Cause::Invalid | Cause::NoHeadroom | Cause::Unsatisfiable | Cause::Drifted | Cause::Later => return None,
+            Cause::Invalid | Cause::BadNodes | Cause::NoHeadroom | Cause::Unsatisfiable | Cause::Drifted | Cause::Later => return None,
         };
         Some((&self.event.as_ref()?.subject, bucket))
     }
@@ -58,6 +60,7 @@ impl Skip {
     /// The gate of a pool for which this cause speaks.
     pub fn gate(&self) -> Option<Gate> {
         let code = match self.cause {
+            Cause::BadNodes => GateCode::NewNodesBad,
             Cause::NoHeadroom => GateCode::Headroom,
             Cause::Unwritable | Cause::Unsatisfiable => GateCode::Refused,
             Cause::Invalid | Cause::Unreadable | Cause::Held | Cause::Drifted | Cause::Later => return None,
@@ -69,7 +72,7 @@ impl Skip {
     pub fn command(&self) -> Option<Command> {
         match self.cause {
             Cause::Invalid => Some(Command::new(Action::Undecided, &self.why)),
-            Cause::NoHeadroom | Cause::Unwritable | Cause::Unsatisfiable => Some(Command::gated(&self.gate()?)),
+            Cause::BadNodes | Cause::NoHeadroom | Cause::Unwritable | Cause::Unsatisfiable => Some(Command::gated(&self.gate()?)),
             Cause::Unreadable | Cause::Held => Some(Command::new(Action::Idle, &self.event.as_ref()?.message)),
             Cause::Drifted => Some(Command::new(Action::AwaitKarpenter, &self.why)),
             Cause::Later => None,

@@ -1,6 +1,9 @@
 //! The state of a pool, with the rotations of both ways. `observe` builds it once, and the later stages only read it.
 
+use std::collections::BTreeSet;
+
 use super::{
+    moved::Moved,
     notice::Notice,
     step::{Awaited, Gate, InFlight, Upkeep, Wait},
 };
@@ -11,8 +14,12 @@ use crate::{
         time::Time,
     },
     effect::Ended,
+    pods::workload::Workload,
     schedule::{derive::Derivation, findings::Finding, window::Occurrence},
 };
+
+/// The reason of a pool that has stopped itself.
+pub const BAD_NODES: &str = "most moved workloads aren't back after two drains in a row";
 
 #[derive(Default)]
 pub struct PoolState {
@@ -35,6 +42,68 @@ pub struct PoolState {
     pub transitions: Vec<Transition>,
     pub marking: Marking,
     pub drift_watch: DriftWatch,
+    pub recovery: Recovery,
+}
+
+/// The workloads that the drains of this pool have moved.
+#[derive(Default)]
+pub struct Recovery {
+    /// The record, brought up to date.
+    pub moved: Moved,
+    /// A workload stands here once for each drain after which it isn't back.
+    pub absent: Vec<Absence>,
+    /// Drains whose nodes are gone, and whose Pods aren't back but still have time.
+    pub settling: usize,
+    /// When the first of these times out.
+    pub settles_at: Option<Time>,
+    /// Drains that go on, with Pods that are late.
+    pub late: usize,
+    /// Whether the window's first node is through.
+    pub is_proven: bool,
+    /// Whether most moved workloads aren't back after two drains in a row.
+    pub are_nodes_bad: bool,
+    pub is_stopped: bool,
+}
+
+/// A workload that isn't back.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Absence {
+    pub workload: Workload,
+    pub stage: Stage,
+    /// Names the workload, a Pod, its node and its reason.
+    pub message: String,
+    pub ready_nodes: BTreeSet<String>,
+    pub unready_nodes: BTreeSet<String>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Stage {
+    /// As after every drain. It holds no node, or a wide workload would let a large pool replace one node at a time.
+    Starting,
+    /// It may be a failure, or one would leave too few Pods.
+    Late,
+    /// After `settleTimeout`.
+    Overdue,
+}
+
+impl Absence {
+    pub fn is_overdue(&self) -> bool {
+        self.stage == Stage::Overdue
+    }
+}
+
+impl Recovery {
+    /// Each workload that isn't back after `settleTimeout`, once.
+    pub fn overdue(&self) -> impl Iterator<Item = &Absence> {
+        let mut seen = BTreeSet::new();
+        self.absent.iter().filter(move |absence| absence.is_overdue() && seen.insert(&absence.workload))
+    }
+
+    /// Whether a node has only unready Pods of the overdue workloads. Its replacement can't harm them, and may heal them.
+    pub fn is_broken(&self, node: &str) -> bool {
+        let has_unready = self.absent.iter().any(|absence| absence.is_overdue() && absence.unready_nodes.contains(node));
+        has_unready && !self.absent.iter().any(|absence| absence.ready_nodes.contains(node))
+    }
 }
 
 pub struct Transition {

@@ -10,11 +10,13 @@ use crate::{api::state::State, candidates::Candidate};
 mod assessment;
 mod gate;
 mod planned;
+mod shares;
 mod wait;
 
 pub use assessment::{Assessment, Drain, Drift, InFlight};
 pub use gate::{Gate, GateCode};
 pub use planned::{OnLanded, OnRefused, Planned};
+pub use shares::{Share, Shares};
 pub use wait::{Awaited, Wait};
 
 /// The fields with writes stand in the order in which they are sent.
@@ -46,6 +48,8 @@ pub struct Start {
     pub candidate: Candidate,
     /// The number of rotations that begin.
     pub places: usize,
+    /// Of the PodDisruptionBudgets, beside the nodes in flight.
+    pub shares: Shares,
     pub command: Command,
 }
 

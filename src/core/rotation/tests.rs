@@ -27,6 +27,7 @@ mod marks;
 mod pause;
 mod pending;
 mod phases;
+mod recovery;
 mod rehearsal;
 mod rollback;
 mod start;

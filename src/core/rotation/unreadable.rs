@@ -27,6 +27,9 @@ pub fn notices(context: &PoolContext<'_>) -> Vec<Notice> {
     if context.marks == Marks::default() && Marks::of(pool).is_none() {
         broken.push((pool, keys::MARKS, "all marks are taken back"));
     }
+    if context.moved.is_none() {
+        broken.push((pool, keys::MOVED, "no pass waits for the workloads of earlier drains"));
+    }
     if pool.stamp(keys::RESTART_REQUESTED) == Stamp::Unreadable {
         broken.push((pool, keys::RESTART_REQUESTED, "it is not an RFC 3339 time, and counts as not asked for"));
     }

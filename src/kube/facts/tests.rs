@@ -1,4 +1,4 @@
-use control_plane::memory::refuse;
+use control_plane::memory::{ApiServer, refuse};
 use serde_json::json;
 
 use super::*;
@@ -118,4 +118,22 @@ async fn tenants_use_up_neither_the_requests_nor_the_time_of_a_pass() {
     tokio::time::advance(std::time::Duration::from_secs(34)).await;
     session.read(&mut view, &[Need::Node("n1".into()), Need::PodsOn("n1".into())].into()).await;
     assert_eq!(view.facts.failed.into_keys().collect::<Vec<_>>(), [Need::PodsOn("n1".into()), volume("shop", VOLUMES)]);
+}
+
+#[tokio::test]
+async fn the_workloads_of_a_namespace_share_one_list() {
+    let pod = |name: &str, of: &str, ready: &str| {
+        let owner = json!({"apiVersion": "apps/v1", "kind": "StatefulSet", "name": of, "uid": of, "controller": true});
+        json!({"metadata": {"name": name, "namespace": "shop", "labels": {"app": of}, "ownerReferences": [owner]},
+            "status": {"phase": "Running", "conditions": [{"type": "Ready", "status": ready}]}})
+    };
+    let pods = [("db-0", "db", "True"), ("db-1", "db", "False"), ("queue-0", "queue", "True"), ("other-0", "other", "True")];
+    let add = |fake: ApiServer, (name, of, ready)| fake.with(&format!("/api/v1/namespaces/shop/pods/{name}"), pod(name, of, ready));
+    let fake = pods.into_iter().fold(server(), add);
+    let needs = ["db", "queue"].map(|name| Need::PodsOf(serde_json::from_value(json!(["shop", "StatefulSet", name, [1, ""]])).unwrap()));
+    let mut view = View::default();
+    session(&fake).await.read(&mut view, &needs.into()).await;
+    let counts: Vec<_> = view.facts.pods_of.values().map(|replicas| (replicas.ready, replicas.unready.len())).collect();
+    assert_eq!(counts, [(1, 1), (1, 0)]);
+    assert_eq!(fake.log().iter().filter(|line| line.contains("/pods?")).count(), 1, "{:?}", fake.log());
 }

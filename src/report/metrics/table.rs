@@ -21,6 +21,12 @@ pub const METRICS: &[Metric] = &[
     gauge("noderotation_held", "NodeClaims that are due, and whose nodes can't be drained now. 0 while no window is open.", |pool| {
         bucket(pool, Bucket::Held)
     }),
+    gauge("noderotation_workloads_not_back", "Workloads with fewer Ready Pods than before a drain, after settleTimeout.", |pool| {
+        count(pool.not_back)
+    }),
+    gauge("noderotation_new_nodes_bad", "1 while most moved workloads aren't back after two drains in a row.", |pool| {
+        flag(pool.are_nodes_bad)
+    }),
     gauge("noderotation_in_progress", "1 while a rotation is in flight.", |pool| flag(pool.flights().next().is_some())),
     gauge("noderotation_marked", "NodeClaims that Karpenter is replacing.", |pool| count(pool.marked.len())),
     gauge("noderotation_mark_ignored", "1 since Karpenter ignored a mark, until it replaces a marked node.", |pool| {

@@ -136,6 +136,7 @@ impl PoolWorld {
                 }
                 facts.pods_on.insert(node.clone(), pods);
             }
+            Need::PodsOf(workload) => self.count_pods_of(workload, facts.pods_of.entry(workload.clone()).or_default()),
             Need::BudgetsIn(namespace) => {
                 facts.budgets.insert(namespace.clone(), self.budgets(namespace));
             }

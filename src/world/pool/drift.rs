@@ -12,6 +12,7 @@ use k8s_openapi::api::core::v1::Taint;
 use super::{
     Due, PoolWorld,
     host::{Labels, Stage},
+    pods::Owner,
     provisioning::Planned,
 };
 use crate::{
@@ -60,12 +61,22 @@ struct Command {
 impl PoolWorld {
     pub(super) fn hash_template(&mut self) {
         let is_used = self.view.policies.values().any(|policy| policy.settings.uses_drift());
-        if is_used || self.model.drift_at.is_some() || self.spec.pool.metadata.annotation(keys::HASH).is_some() {
+        let corrected_at = self.model.bad_image.as_ref().map(|bad| bad.end);
+        let changes = Vec::from_iter(self.model.drift_at.into_iter().chain(corrected_at));
+        if is_used || !changes.is_empty() || self.spec.pool.metadata.annotation(keys::HASH).is_some() {
             self.change_template();
         }
-        if let Some(at) = self.model.drift_at {
+        for at in changes {
             self.at(at, Due::ChangeTemplate);
         }
+    }
+
+    /// Whether this Pod of a workload is on a node with the bad image.
+    pub fn is_on_bad_image(&self, id: u32) -> bool {
+        let Some(bad) = &self.model.bad_image else { return false };
+        let pod = self.pods.get(&id).filter(|pod| matches!(pod.owner, Owner::Workload(_)));
+        let claim = pod.and_then(|pod| self.view.claims.get(&self.hosts.get(pod.host?)?.claim));
+        claim.and_then(|claim| claim.metadata.creation_timestamp).is_some_and(|created| bad.contains(&created))
     }
 
     /// Gives the pool a new hash.

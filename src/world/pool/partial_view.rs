@@ -162,7 +162,8 @@ impl PoolWorld {
             matches!(planned.effect, Effect::Pool(_, PoolWrite::SettleWindows { .. }))
                 && self.windows.iter().rfind(|window| window.end <= self.now).is_some_and(|last| Some(last.start) <= rotated)
         };
-        is_same && step.before.iter().all(is_settled) && step.events().all(is_known)
+        let is_about_pods = |planned: &Planned| matches!(planned.effect, Effect::Pool(_, PoolWrite::Note { key: keys::MOVED, .. }));
+        is_same && step.before.iter().all(|planned| is_settled(planned) || is_about_pods(planned)) && step.events().all(is_known)
     }
 
     fn has(&self, key: &str) -> bool {

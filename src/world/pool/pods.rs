@@ -24,7 +24,7 @@ use crate::{
         shared::Shared,
         time::Time,
     },
-    pods::fit::untolerated,
+    pods::{fit::untolerated, workload},
     view::PodEvent,
     world::{fleet::WorkloadSpec, history::MostDown, size::Size},
 };
@@ -82,6 +82,7 @@ pub struct Pod {
     pub phase: Phase,
     /// Its replica in a StatefulSet, and so its volume.
     pub ordinal: Option<u32>,
+    pub created: Option<Time>,
     /// When its kubelet took it.
     pub since: Option<Time>,
     pub annotations: Shared<BTreeMap<String, String>>,
@@ -103,6 +104,7 @@ impl Pod {
             host: None,
             phase: Phase::Pending,
             ordinal: None,
+            created: None,
             since: None,
             annotations: object.metadata.annotations.clone(),
             affinity: None,
@@ -170,6 +172,7 @@ impl PoolWorld {
     pub(super) fn add_workload(&mut self, spec: WorkloadSpec, nodes: &[String], hosts: &[u32]) {
         let index = self.workloads.len();
         let template = template(&self.spec.pool, &spec);
+        self.workload_named.insert(spec.name.clone(), index);
         if let Some(label) = &spec.node_label {
             nodes.iter().for_each(|node| self.label_node(node, label));
         }
@@ -224,7 +227,7 @@ impl PoolWorld {
     fn add_pod(&mut self, pod: Pod) -> u32 {
         // Ids only have to differ within a pool; serials grow by far less than this in any history.
         let id = u32::try_from(self.next()).unwrap_or(u32::MAX);
-        self.pods.insert(id, pod);
+        self.pods.insert(id, Pod { created: Some(self.now), ..pod });
         self.pending.push(id);
         self.look_for_room();
         id
@@ -431,14 +434,37 @@ impl PoolWorld {
         self.workloads[workload].volumes.get(&ordinal).copied()
     }
 
-    /// Adds the used-up budgets over the Pods of a Node to those that a pass knows. No other budget holds them.
+    /// Adds the budgets that can hold the Pods of a Node to those that a pass knows: one that is used up, and with a grace
+    /// period one that nodes in flight may share.
     pub(super) fn add_budgets_on(&self, node: &str, known: &mut BTreeMap<String, Vec<PodDisruptionBudget>>) {
         let known = known.entry(NAMESPACE.into()).or_default();
+        let may_share = self.spec.pool.spec.template.spec.termination_grace_period.is_some()
+            && self.view.policies.values().any(|policy| policy.settings.uses_drift());
         for id in self.host(node).into_iter().flat_map(|host| &host.pods) {
             let Some(&Pod { owner: Owner::Workload(workload), .. }) = self.pods.get(id) else { continue };
             let workload = &self.workloads[workload];
-            if workload.allowed() == 0 && known.iter().all(|budget| budget.metadata.name.as_ref() != Some(&workload.spec.name)) {
+            let can_hold = workload.allowed() == 0 || (may_share && workload.allowed() < workload.spec.replicas);
+            if can_hold && known.iter().all(|budget| budget.metadata.name.as_ref() != Some(&workload.spec.name)) {
                 known.extend(workload.budget());
+            }
+        }
+    }
+
+    /// Adds this pool's Pods of a workload.
+    pub(super) fn count_pods_of(&self, wanted: &workload::Workload, replicas: &mut workload::Replicas) {
+        let Some(workload) = self.workload_named.get(&wanted.name).map(|index| &self.workloads[*index]) else { return };
+        if workload.pods.len() == workload.ready as usize && workload.elsewhere == Replicas::default() {
+            replicas.ready += workload.pods.len();
+            return;
+        }
+        for (id, pod) in workload.pods.iter().filter_map(|id| self.pods.get_key_value(id)) {
+            match pod.phase {
+                Phase::Ready => {
+                    replicas.ready += 1;
+                    replicas.ready_nodes.extend(pod.host.and_then(|host| Some(self.hosts.get(host)?.node.clone())));
+                }
+                Phase::Pending | Phase::Starting => self.object(*id).iter().for_each(|object| replicas.add(object)),
+                Phase::Ending => {}
             }
         }
     }

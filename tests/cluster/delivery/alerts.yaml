@@ -1304,6 +1304,20 @@ tests:
         summary: New nodes of web drift, too
         description: Drifted nodes are not replaced until a new node stays without drift.
         runbook_url: docs/runbook.md#noderotationendlessdrift
+- name: 'NoderotationWorkloadNotBack: from minute 10 to minute 39'
+  interval: 1m
+  input_series: [{series: 'noderotation_workloads_not_back{nodepool="web"}', values: 0x9 2x29 0x19}]
+  alert_rule_test:
+  - {eval_time: 9m, alertname: NoderotationWorkloadNotBack, exp_alerts: []}
+  - eval_time: 10m
+    alertname: NoderotationWorkloadNotBack
+    exp_alerts:
+    - exp_labels: {nodepool: web, severity: critical}
+      exp_annotations:
+        summary: 2 workloads aren't back after a drain in web
+        description: They have fewer Ready Pods than before. The Event WorkloadNotBack names a Pod and its reason.
+        runbook_url: docs/runbook.md#noderotationworkloadnotback
+  - {eval_time: 46m, alertname: NoderotationWorkloadNotBack, exp_alerts: []}
 - name: 'NoderotationDriftStalled: from minute 10 to minute 39'
   interval: 1m
   input_series: [{series: 'noderotation_drift_stalled{nodepool="web"}', values: 0x9 2x29 0x19}]

@@ -40,7 +40,7 @@ const CHANGES: [(&str, usize, &str); 14] = [
     ("cluster-label", 1, r#"{"name":"NODEROTATION_GROUPING","value":"cluster=blue"}"#),
     ("max-in-flight", 1, r#"{"name":"NODEROTATION_MAX_IN_FLIGHT","value":"2"}"#),
     ("prometheus", 1, r#"{"name":"NODEROTATION_PROMETHEUS","value":"http://prometheus.monitoring:9090"}"#),
-    ("runbook-links", 20, r#""runbook_url":"https://git.example.com/noderotation/docs/runbook.md#noderotation"#),
+    ("runbook-links", 21, r#""runbook_url":"https://git.example.com/noderotation/docs/runbook.md#noderotation"#),
     ("monitoring-namespace", 1, r#""values":["monitoring"]"#),
     ("eks-auto-mode", 1, "CriticalAddonsOnly"),
     ("none", 0, "settings"),

@@ -366,7 +366,7 @@ impl<M: Models> Store<M> {
     fn list(&self, path: &str, query: &str) -> (u16, Value) {
         let parameter = |name: &str| {
             let value = query.split('&').find_map(|pair| pair.strip_prefix(name)?.strip_prefix('='))?;
-            Some(percent_decode_str(value).decode_utf8_lossy().into_owned())
+            Some(percent_decode_str(&value.replace('+', " ")).decode_utf8_lossy().into_owned())
         };
         let (labels, fields) = (parameter("labelSelector").unwrap_or_default(), parameter("fieldSelector").unwrap_or_default());
         let (prefix, plural) = path.rsplit_once('/').unwrap_or_default();
@@ -389,8 +389,12 @@ impl<M: Models> Store<M> {
     }
 }
 
-/// True if an object matches all terms of a selector: `key=value`, `key!=value`, or `key` for any value.
+/// True if an object matches all terms of a selector: `key=value`, `key!=value`, or `key` for any value. Or its one term
+/// `key in (a,b)`.
 fn selects(selector: &str, value: impl Fn(&str) -> Option<Value>) -> bool {
+    if let Some((key, set)) = selector.strip_suffix(')').and_then(|term| term.split_once(" in (")) {
+        return value(key).is_some_and(|value| set.split(',').any(|wanted| value == wanted));
+    }
     let mut terms = selector.split(',').filter(|term| !term.is_empty());
     terms.all(|term| match term.split_once('=') {
         Some((key, wanted)) if key.ends_with('!') => value(key.trim_end_matches('!')).is_none_or(|value| value != wanted),

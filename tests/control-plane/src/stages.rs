@@ -10,7 +10,7 @@ use crate::options::{Kubelet, Options};
 use crate::programs::Programs;
 
 /// A Node with this label registers, but never becomes Ready. Karpenter copies labels from the template of a NodePool
-/// to its Nodes.
+/// to its Nodes. A Pod with it never starts.
 pub const NEVER_READY_LABEL: &str = "control-plane.test/never-ready";
 
 /// A Pod with this label has work left: it neither completes nor ends its termination.
@@ -79,7 +79,10 @@ fn adapt(stage: &mut Value, options: &Options, nodes_held: bool) {
                 require(stage, json!({"key": ".metadata.name", "operator": "DoesNotExist"}));
             }
         }
-        Some("pod-ready") => delay(stage, bound, options.pod_ready_delay),
+        Some("pod-ready") => {
+            require(stage, json!({"key": format!(".metadata.labels[\"{NEVER_READY_LABEL}\"]"), "operator": "DoesNotExist"}));
+            delay(stage, bound, options.pod_ready_delay);
+        }
         _ => require(stage, json!({"key": format!(".metadata.labels[\"{BUSY_LABEL}\"]"), "operator": "DoesNotExist"})),
     }
 }

@@ -134,9 +134,11 @@ fn end<'a>(history: &History, life: &Life<'a>) -> Option<End<'a>> {
     let gone = gone(life);
     let Some(deleted) = life.iter().find(|seen| seen.claim.metadata.is_deleting()) else {
         // Its whole drain may lie between two moments.
-        let was_drifted = last.claim.is("Drifted") || last.pool.anchor() == Some(claim);
+        let next = history.moments.get(gone).and_then(|moment| moment.cluster.pool(last.pool.name()));
+        let is_anchored = [Some(last.pool), next].into_iter().flatten().any(|pool| pool.anchor() == Some(claim));
+        let was_at_stake = last.claim.is("Drifted") || is_anchored;
         let may_be = vec![Outcome::Success, Outcome::Expired];
-        return was_drifted.then_some(End { claim, since: gone, gone, may_be, must_be_counted: false });
+        return was_at_stake.then_some(End { claim, since: gone, gone, may_be, must_be_counted: false });
     };
     let mut may_be = by_placeholder(history, deleted);
     may_be.extend(by_karpenter(history, life, deleted));

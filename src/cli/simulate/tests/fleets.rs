@@ -157,10 +157,15 @@ fn a_node_with_protected_jobs_goes_when_its_last_job_has_ended() {
 #[test]
 fn pods_that_request_a_device_which_their_node_lacks_delay_no_rotation() {
     let requests = |requests: Value| move |pod: &mut Value| pod["spec"]["containers"][0]["resources"]["requests"] = requests.clone();
+    // These Pods never come back, and would hold their nodes.
+    let windows = [super::whatif::window("daily 01:00-05:00 Europe/Berlin").unwrap()];
+    let spec = json!({"nodePoolSelector": {}, "maintenanceWindows": windows, "surge": {"settleTimeout": "0s"}});
+    let policy = json!({"apiVersion": "noderotation.io/v1alpha1", "kind": "RotationPolicy", "metadata": {"name": "nights"}, "spec": spec});
     let fate = |odd: usize| {
         let apps = pods("api", "web", 0..40, requests(json!({"cpu": "2"})));
         let odd = pods("odd", "web", 0..odd, requests(json!({"cpu": "1m", "nvidia.com/gpu": "1"})));
-        let web = forecast(&[pool("web", &life(), (0..40).map(|index| 300 - 7 * index)), apps, odd], "12").pools.remove(0);
+        let web =
+            forecast(&[pool("web", &life(), (0..40).map(|index| 300 - 7 * index)), apps, odd, vec![policy.clone()]], "12").pools.remove(0);
         (web.outcomes.success, web.outcomes.failure, web.with.expired, web.with.forced)
     };
     assert_eq!([0, 12, 40].map(fate), [(40, 0, 0, 0); 3]);

@@ -102,6 +102,7 @@ fn the_policy_of_the_seeds_is_read_whole() {
             at_once: crate::api::budget::Nodes::Percent(10),
             drift_in_windows: false,
             replace_drifted: false,
+            settle_timeout: span("10m"),
             age_threshold: AgeThreshold::Override(span("240h")),
             min_rotation_chances: 3,
             windows: vec![
@@ -161,7 +162,7 @@ fn a_wrong_field_is_named_and_the_others_are_read() {
         "pause": true,
     }));
     let fields = "nodePoolSelector, ageThreshold, minRotationChances, maintenanceWindows, blackouts, suspend, pauseWhile, driftInWindows, replaceDrifted, surge, prePull";
-    let surge = "maxUnavailable, readyTimeout, cooldownAfter, failurePause, retryBackoff, provisioningEstimate, drainEstimate, drainTimeout, \
+    let surge = "maxUnavailable, readyTimeout, cooldownAfter, settleTimeout, failurePause, retryBackoff, provisioningEstimate, drainEstimate, drainTimeout, \
                  matchNodeRequirements, wholeNodeReservation, forcefulFallback, by, atOnce";
     let hostname = "kubernetes.io/hostname names the very node that is to be replaced: leave it out";
     let required = "spec.surge.matchNodeRequirements.required";

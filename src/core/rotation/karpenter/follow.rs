@@ -4,7 +4,7 @@
 use super::{
     limits,
     mark::unmark,
-    phase::SILENCE,
+    phase::{self, SILENCE},
     prelaunch::{self, Prelaunch},
     taints,
 };
@@ -14,7 +14,7 @@ use crate::{
         karpenter::{DRIFTED, NodeClaim},
         keys,
         line::first_of,
-        marks::{Mark, Marks, Phase},
+        marks::{MOST, Mark, Marks, Phase},
         state::{State, next_retry_count, retry_count},
         time::{format_duration, later, to_annotation},
     },
@@ -48,7 +48,7 @@ pub struct Followed {
 pub fn follow(context: &PoolContext<'_>, state: &PoolState) -> Result<Followed, Missing> {
     let prelaunch = prelaunch::plan(context, state);
     let (Prelaunch { marks, creations, upkeep: of_placeholders }, taints) = Missing::both(prelaunch, taints::plan(context, state))?;
-    let marks = Marks { tainted: taints.is_any_left, ..marks };
+    let mut marks = Marks { tainted: taints.is_any_left, ..marks };
     let mut upkeep = Upkeep::default();
     upkeep.writes.extend(state.transitions.iter().filter_map(|transition| back_off(context, transition)));
     let unrecorded = limits::unrecorded_marks(context);
@@ -66,6 +66,9 @@ pub fn follow(context: &PoolContext<'_>, state: &PoolState) -> Result<Followed, 
         upkeep.append(of_flight);
     }
 
+    // Karpenter may begin in the same moment, so the names of lost marks stay for one pass, too.
+    let lost = limits::unrecorded_marks(context).take(MOST.saturating_sub(marks.claims.len()));
+    marks.claims.extend(lost.map(|claim| (claim.metadata.name.clone(), phase::lost_entry(context, claim))));
     upkeep.writes.extend(record(context, state, &marks));
     upkeep.writes.extend(taints.writes);
     upkeep.events.extend(obstacles(context, state));
@@ -161,6 +164,9 @@ fn objection(context: &PoolContext<'_>, state: &PoolState, claim: &NodeClaim, is
     }
     if !context.is_due(&claim.metadata.name) {
         return Ok(Some("it is no longer due".into()));
+    }
+    if let Some(hold) = held::by_absence(context, claim)?.filter(|hold| !held::may_start(context, claim, hold)) {
+        return Ok(Some(format!("its node is held: {}", hold.why)));
     }
     // With a grace period, Karpenter drains a held node without a replacement.
     let hold = held::hold(context, claim)?.filter(|hold| matches!(hold.by, By::Work | By::Protection));

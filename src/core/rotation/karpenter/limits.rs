@@ -7,19 +7,19 @@ use crate::{
         budget,
         events::Reason,
         karpenter::NodeClaim,
-        keys,
         marks::{self, Mark, Marks, Phase},
         state::Due,
         time::{Time, later},
     },
     candidates::Candidate,
-    effect::Ended,
     headroom::Spare,
     policy::Way,
     rotation::{
         context::PoolContext,
+        drain::is_hanging,
         notice::Notice,
-        state::{Change, DriftWatch, Marking, Obstacle, PoolState},
+        recovery::verdict,
+        state::{DriftWatch, Marking, Obstacle, PoolState},
         step::{Gate, GateCode},
     },
     schedule::derive::Derivation,
@@ -28,8 +28,6 @@ use crate::{
 
 /// After a mark was ignored, the placeholder takes over for this long. Karpenter may only have been down.
 pub const BY_PLACEHOLDER: TimeDelta = TimeDelta::hours(1);
-/// In a long window, an older success says nothing about the present machine image.
-const PROVEN: TimeDelta = TimeDelta::hours(6);
 /// New marks in one pass. Each costs about five requests.
 pub const IN_A_PASS: usize = 50;
 
@@ -113,12 +111,6 @@ fn lasting_budget_users(context: &PoolContext<'_>, derivation: &Derivation) -> R
         (!claim.metadata.is_deleting()).then(|| format!("Node {node} is not Ready"))
     };
     Ok(context.claims.iter().filter_map(user).collect())
-}
-
-/// Whether a drain that began then has taken twice as long as expected.
-fn is_hanging(context: &PoolContext<'_>, derivation: &Derivation, deleted: Option<Time>) -> bool {
-    let limit = (derivation.drain_estimate * 2 + context.config.cadence * 4).min(derivation.drain_bound);
-    deleted.is_some_and(|deleted| context.now - deleted > limit)
 }
 
 /// The nodes that the NodePool's own budgets let Karpenter disrupt at a time.
@@ -213,23 +205,32 @@ fn new_marks(context: &PoolContext<'_>, state: &PoolState, others: &[&NodeClaim]
     // Such as the attempt for a mark that was taken back.
     let is_unrecorded_drift = |claim: &&&NodeClaim| claim.is_disrupted_for_drift() && !marks.claims.contains_key(&claim.metadata.name);
     let in_flight = marks.in_flight() + usize::from(context.anchor().is_some()) + others.iter().filter(is_unrecorded_drift).count();
-    let by_at_once = context.settings().at_once.of(context.size()).saturating_sub(in_flight);
+    let by_at_once = context.settings().at_once.of(context.size()).saturating_sub(in_flight + state.recovery.settling);
     let by_budget = budget(context).saturating_sub(marks.marked().count() + others.len());
     let by_record = marks::MOST.saturating_sub(marks.claims.len());
     let by_cluster = context.free_places().unwrap_or(usize::MAX);
-    by_canary(context, state).min(by_at_once).min(by_budget).min(by_record).min(by_cluster)
+    let places = by_canary(context, state).min(by_at_once).min(by_budget).min(by_record).min(by_cluster);
+    if would_only_wait(marks, places) { 0 } else { places }
+}
+
+/// A mark that waits is a risk: its node may get a protected Pod between two passes. So while Karpenter launches one node
+/// after the other, marks are added only if they make the queue long enough for a prelaunch.
+fn would_only_wait(marks: &Marks, new: usize) -> bool {
+    let is_launching = marks.marked().any(|mark| matches!(mark.phase, Phase::Launching(_)));
+    let waiting = marks.marked().filter(|mark| mark.phase == Phase::Marked && !mark.is_prelaunched).count();
+    is_launching && waiting > 0 && waiting + new <= marks::QUEUE
 }
 
 /// A window begins with one node, and so does the time after a failure. If that node hangs, another one is the first.
 fn by_canary(context: &PoolContext<'_>, state: &PoolState) -> usize {
-    let (Some(window), Some(derivation)) = (state.window, &state.derivation) else { return 0 };
-    let since = window.start.max(later(context.now, -PROVEN));
-    let stamp = |key| context.pool.metadata.stamp(key).time().filter(|at| *at <= context.horizon());
-    let has_just_succeeded = state.transitions.iter().any(|transition| transition.change == Change::Ended(Ended::Success));
-    let has_succeeded = stamp(keys::LAST_ROTATION_AT) > stamp(keys::LAST_FAILURE_AT).max(Some(since));
-    if has_just_succeeded || has_succeeded {
+    let Some(derivation) = &state.derivation else { return 0 };
+    if state.recovery.is_proven {
         return IN_A_PASS;
     }
+    if state.recovery.settling > 0 {
+        return 0;
+    }
+    let since = verdict::recent(context);
     let is_canary = |mark: &Mark| mark.at >= since && !is_hanging(context, derivation, mark.phase.deleted());
     usize::from(!state.marks.marked().any(is_canary))
 }
@@ -242,7 +243,7 @@ fn is_placeholder_free(context: &PoolContext<'_>, state: &PoolState) -> bool {
         None => false,
         deleted => state.marking.is_in_use() || is_hanging(context, derivation, deleted),
     };
-    let has_place = state.marks.in_flight() < context.settings().at_once.of(context.size()).max(1);
+    let has_place = state.marks.in_flight() + state.recovery.settling < context.settings().at_once.of(context.size()).max(1);
     has_place && state.marks.marked().all(is_out_of_the_way)
 }
 

@@ -14,7 +14,7 @@ use crate::{
     rotation::{
         context::PoolContext,
         losses,
-        step::{Action, Command, Planned, Start},
+        step::{Action, Command, Planned, Shares, Start},
     },
 };
 
@@ -38,7 +38,7 @@ pub fn start<'a>(
         command.effects.push(mark(context, candidate, claim, if_refused.clone()));
         command.events.extend(losses::notices(context, claim));
     }
-    Some(Start { candidate: first.clone(), places: names.len(), command })
+    Some(Start { candidate: first.clone(), places: names.len(), shares: Shares::default(), command })
 }
 
 fn record(context: &PoolContext<'_>, from: Marks, to: Marks) -> Planned {

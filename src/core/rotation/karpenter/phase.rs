@@ -189,12 +189,15 @@ fn adopted<'a>(context: &PoolContext<'a>) -> Vec<(&'a String, Mark)> {
     let recorded = &context.marks.claims;
     let begun = context.claims.iter().copied().filter(|claim| claim.is_marked() && claim.is_leaving());
     let lost = begun.filter(|claim| !recorded.contains_key(&claim.metadata.name));
-    let entry = |claim: &'a NodeClaim| {
-        let due = context.rules().upcoming(&[claim]).first().map_or(Due::Age, |candidate| candidate.due);
-        let marked_at = claim.condition(DRIFTED).and_then(|drifted| drifted.last_transition_time);
-        (&claim.metadata.name, Mark::new(claim, due, marked_at.unwrap_or(context.now)))
-    };
-    lost.take(marks::MOST.saturating_sub(recorded.len())).map(entry).collect()
+    let entries = lost.map(|claim| (&claim.metadata.name, lost_entry(context, claim)));
+    entries.take(marks::MOST.saturating_sub(recorded.len())).collect()
+}
+
+/// The entry of a marked NodeClaim that the record lacks.
+pub fn lost_entry(context: &PoolContext<'_>, claim: &NodeClaim) -> Mark {
+    let due = context.rules().upcoming(&[claim]).first().map_or(Due::Age, |candidate| candidate.due);
+    let marked_at = claim.condition(DRIFTED).and_then(|drifted| drifted.last_transition_time);
+    Mark::new(claim, due, marked_at.unwrap_or(context.now))
 }
 
 /// Drifted NodeClaims that the record lacks, in Karpenter's order. Those that wait fill half of it at most.

@@ -50,6 +50,8 @@ pub fn assessment(
         in_flight,
         marked,
         due: census.reasons,
+        not_back: state.recovery.overdue().count(),
+        are_nodes_bad: state.recovery.are_nodes_bad,
         is_mark_ignored: state.marks.ignored_at.is_some(),
         drift,
         drift_stalled: 0,

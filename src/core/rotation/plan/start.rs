@@ -1,19 +1,26 @@
 //! The search for a start. Candidates take turns: a way may still skip one that `select` has given to it.
 
 use crate::{
-    api::{keys, marks::Marks, state::Due, time::Time},
+    api::{
+        keys,
+        marks::{Marks, Phase},
+        state::Due,
+        time::Time,
+    },
+    pods::workload::Workload,
     policy::Way,
     rotation::{
         context::PoolContext,
-        held::{self, Hold, TOGETHER},
+        held::{self, By, Hold, TOGETHER},
         karpenter::{self, limits::Places},
         losses,
         notice::Notice,
         placeholder,
-        select::{self, Choice, Selected},
-        skip::Skip,
+        select::{self, Choice, Selected, Turn},
+        shared_budgets::Ledger,
+        skip::{Cause, Skip},
         state::PoolState,
-        step::{Action, Awaited, Command, Gate, GateCode, Start, Wait},
+        step::{Action, Awaited, Command, Gate, GateCode, Shares, Start, Wait},
         volumes,
     },
     view::{Missing, Need},
@@ -25,6 +32,8 @@ const DRY_RUNS: usize = 5;
 #[derive(Default)]
 pub struct Planning {
     pub start: Option<Start>,
+    /// The NodeClaims that the start marks.
+    pub marked: Vec<String>,
     /// Whether a rotation by placeholder starts, or only waits for a place.
     pub wants_placeholder: bool,
     /// The action, the Events and the wait of a pool without a rotation by placeholder in flight. It has no writes.
@@ -65,14 +74,16 @@ pub fn search(context: &PoolContext<'_>, state: &PoolState, marks: &Marks) -> Re
     let mut search = Search::new(context, state);
     search.free_nodes()?;
     search.held_nodes()?;
-    let Search { by_placeholder, to_mark, skipped, places, .. } = search;
+    let Search { by_placeholder, to_mark, skipped, places, budgets, .. } = search;
     let wants_placeholder = by_placeholder.is_some();
     let start = match by_placeholder {
         // No mark is added meanwhile, so its place comes.
         Some(start) => Some(start).filter(|start| places.admit_placeholder(context, &start.candidate)),
         None => karpenter::start(context, marks, to_mark.iter().map(|selected| (selected.candidate, selected.claim))),
     };
-    let mut planning = Planning { start, wants_placeholder, skipped, ..Planning::default() };
+    let start = start.map(|start| Start { shares: budgets.started, ..start });
+    let marked = to_mark.iter().filter(|_| !wants_placeholder).map(|selected| selected.candidate.claim.clone()).collect();
+    let mut planning = Planning { start, marked, wants_placeholder, skipped, ..Planning::default() };
     planning.forget_started();
     match &planning.start {
         Some(Start { command, .. }) => {
@@ -118,6 +129,9 @@ struct Search<'a> {
     context: &'a PoolContext<'a>,
     state: &'a PoolState,
     places: Places,
+    budgets: Ledger,
+    /// The bytes that are left in the record of moved workloads.
+    room: usize,
     by_placeholder: Option<Start>,
     to_mark: Vec<Selected<'a>>,
     last_chance: Vec<(Selected<'a>, Hold)>,
@@ -135,6 +149,8 @@ impl<'a> Search<'a> {
             context,
             state,
             places: Places::of(context, state),
+            budgets: Ledger::default(),
+            room: state.recovery.moved.room(),
             by_placeholder: None,
             to_mark: Vec::new(),
             last_chance: Vec::new(),
@@ -146,7 +162,7 @@ impl<'a> Search<'a> {
     }
 
     fn free_nodes(&mut self) -> Result<(), Missing> {
-        self.take_turns(select::candidates(self.context, self.state), Self::try_free)
+        self.take_turns(select::candidates(self.context, self.state), |search, selected| search.try_either_way(selected, Turn::Free))
     }
 
     /// In a large pool some free nodes are always in flight, so held ones only wait until a place is left over.
@@ -156,13 +172,23 @@ impl<'a> Search<'a> {
         }
         let mut held = std::mem::take(&mut self.last_chance);
         held.sort_by_key(|(selected, hold)| HeldOrder::of(*selected, hold));
-        self.take_turns(held.into_iter().map(|(selected, _)| selected), Self::try_placeholder)
+        self.take_turns(held, |search, (selected, hold)| match hold.by {
+            By::Absence if search.is_urgent(selected) => search.try_either_way(selected, Turn::LastChance),
+            By::Absence => Ok(()),
+            By::Work | By::Protection | By::Settling | By::Limit | By::Failure => search.try_placeholder(selected),
+        })
     }
 
-    fn take_turns(
+    /// No more protected nodes go than the later windows couldn't take.
+    fn is_urgent(&self, selected: Selected<'_>) -> bool {
+        let undrained = self.state.marks.marked().filter(|mark| !matches!(mark.phase, Phase::Draining { .. })).count();
+        held::cannot_wait(self.context, selected.claim) || undrained + self.to_mark.len() < held::excess(self.context)
+    }
+
+    fn take_turns<T>(
         &mut self,
-        candidates: impl IntoIterator<Item = Selected<'a>>,
-        turn: fn(&mut Self, Selected<'a>) -> Result<(), Missing>,
+        candidates: impl IntoIterator<Item = T>,
+        turn: fn(&mut Self, T) -> Result<(), Missing>,
     ) -> Result<(), Missing> {
         for selected in candidates {
             if self.by_placeholder.is_some() || self.has_asked_enough() {
@@ -183,13 +209,10 @@ impl<'a> Search<'a> {
         self.unknown >= self.places.marks().max(least) || self.dry_runs == DRY_RUNS
     }
 
-    fn try_free(&mut self, selected: Selected<'a>) -> Result<(), Missing> {
-        match select::choose(self.context, self.state, &self.places, selected)? {
+    fn try_either_way(&mut self, selected: Selected<'a>, turn: Turn) -> Result<(), Missing> {
+        match select::choose(self.context, self.state, &self.places, selected, turn)? {
             Choice::Placeholder => self.try_placeholder(selected)?,
-            Choice::Karpenter => {
-                self.places.take(selected.claim);
-                self.to_mark.push(selected);
-            }
+            Choice::Karpenter => self.try_mark(selected)?,
             Choice::LastChance(hold) => {
                 self.skipped.push(held::skip(self.context, selected.claim, &hold));
                 self.last_chance.push((selected, hold));
@@ -200,6 +223,20 @@ impl<'a> Search<'a> {
         Ok(())
     }
 
+    fn try_mark(&mut self, selected: Selected<'a>) -> Result<(), Missing> {
+        let pods = self.context.view.pods_on(&selected.candidate.node)?;
+        let bytes: usize = Workload::ready_among(pods).iter().map(Workload::bytes).sum();
+        let is_alone = self.state.marks.in_flight() == 0 && self.to_mark.is_empty();
+        if (bytes > self.room && !is_alone) || !self.budgets.take(self.context, &self.state.marks, selected.claim)? {
+            self.skipped.push(Skip::LATER);
+            return Ok(());
+        }
+        self.room = self.room.saturating_sub(bytes);
+        self.places.take(selected.claim);
+        self.to_mark.push(selected);
+        Ok(())
+    }
+
     fn try_placeholder(&mut self, Selected { candidate, claim }: Selected<'a>) -> Result<(), Missing> {
         // A pool has one anchor.
         if self.context.anchor().is_some() {
@@ -207,8 +244,15 @@ impl<'a> Search<'a> {
         }
         match placeholder::start(self.context, candidate, claim)? {
             Ok(mut command) => {
+                // This start takes the place of all marks.
+                let mut budgets = Ledger::default();
+                if !held::cannot_wait(self.context, claim) && !budgets.take(self.context, &self.state.marks, claim)? {
+                    self.skipped.push(Skip::LATER);
+                    return Ok(());
+                }
+                self.budgets = budgets;
                 command.events.extend(losses::notices(self.context, claim));
-                self.by_placeholder = Some(Start { candidate: candidate.clone(), places: 1, command });
+                self.by_placeholder = Some(Start { candidate: candidate.clone(), places: 1, shares: Shares::default(), command });
             }
             Err(skip) => self.skipped.push(skip),
         }
@@ -255,6 +299,8 @@ fn idle(context: &PoolContext<'_>, state: &PoolState, planning: &Planning, budge
     });
     command.events.extend(budget_event);
     let has_more = context.candidates().len() > select::IN_A_PASS && gate.is_none();
-    command.wait = state.wait().and(Wait::until(has_more.then(|| context.horizon())));
+    // The Pods or the budgets of other pools may end such a wait.
+    let is_brief = planning.skipped.iter().any(|skip| skip.cause == Cause::Later);
+    command.wait = state.wait().and(Wait::until((has_more || is_brief).then(|| context.horizon())));
     (command, gate)
 }

@@ -54,6 +54,9 @@ pub struct Assessment {
     /// NodeClaims that are due and not being deleted, by their reason.
     pub due: BTreeMap<Due, usize>,
     pub is_mark_ignored: bool,
+    /// Workloads that aren't back after `settleTimeout`.
+    pub not_back: usize,
+    pub are_nodes_bad: bool,
     pub drift: Drift,
     /// Drifted NodeClaims that have stayed through two windows, while no other has gone.
     pub drift_stalled: usize,

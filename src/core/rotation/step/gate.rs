@@ -33,13 +33,16 @@ pub enum GateCode {
     Cooldown,
     FailurePause,
     Staggered,
+    Settling,
     Paused,
     QueryFailed,
     /// This one and the next are found by a try to start.
     Refused,
     Headroom,
     PodStranded,
+    NewNodesBad,
     NoLaunches,
+    SharedBudget,
 }
 
 impl fmt::Display for GateCode {
@@ -69,8 +72,8 @@ impl Gate {
     fn stops(&self) -> Stops {
         use GateCode::*;
         match self.code {
-            StillDraining | MaxInFlight | Cooldown | Staggered => Stops::Starts,
-            NoLaunches | Paused => Stops::AllForNow,
+            StillDraining | MaxInFlight | Cooldown | Staggered | Settling | SharedBudget => Stops::Starts,
+            NewNodesBad | NoLaunches | Paused => Stops::AllForNow,
             StaticPool => Stops::AllButDrift,
             Conflict | InvalidPolicy | Finding | Suspended | Deleting | PoolNotReady => Stops::All,
             WindowClosed | Blackout | Frozen | FailurePause => Stops::All,

@@ -16,6 +16,7 @@ use crate::{
         time::{Time, later, parse_annotation, to_annotation},
     },
     effect::{ClaimWrite, Effect, Kind},
+    pods::workload::Workload,
     policy::read,
     rotation::{
         context::{Config, LookAhead, PlaceholderSettings},
@@ -424,6 +425,11 @@ impl Fleet {
                 Need::PodsOn(node) => {
                     let pods = self.all(Kind::Pod).filter(|(_, pod)| pod.0["spec"]["nodeName"] == *node).map(|(_, pod)| typed(&pod.0));
                     facts.pods_on.insert(node.clone(), pods.collect());
+                }
+                Need::PodsOf(workload) => {
+                    let replicas = facts.pods_of.entry(workload.clone()).or_default();
+                    let pods = self.all(Kind::Pod).map(|(_, pod)| typed(&pod.0));
+                    pods.filter(|pod| Workload::of(pod).as_ref() == Some(workload)).for_each(|pod| replicas.add(&pod));
                 }
                 Need::BudgetsIn(namespace) => {
                     let budgets = self.budgets.iter().filter(|budget| budget["metadata"]["namespace"] == *namespace).map(typed);

@@ -50,7 +50,7 @@ impl Fleet {
     }
 
     /// The window's first node is through.
-    fn proven(self) -> Self {
+    pub fn proven(self) -> Self {
         self.note(keys::LAST_ROTATION_AT, ago(mins(20)))
     }
 
@@ -268,7 +268,7 @@ pub fn budgets(step: &Step) -> Vec<String> {
 
 #[test]
 fn drift_gets_the_places_that_the_placeholder_and_other_pools_leave() {
-    let drifting = fleet().setting("driftInWindows", json!(true)).surge("atOnce", json!(3));
+    let drifting = fleet().setting("driftInWindows", json!(true)).surge("atOnce", json!(3)).proven();
     let drifting = ["x", "y", "z"].into_iter().fold(drifting, |fleet, name| fleet.host(name, Object::drifted));
     assert_eq!(budgets(&only_step(&drifting)), ["3"]);
     assert_eq!(budgets(&only_step(&drifting.clone().claim("a", |claim| claim))), ["2"]);
@@ -332,9 +332,15 @@ fn a_node_that_is_not_ready_uses_up_our_own_budget_for_drift_too() {
 
 #[test]
 fn a_mark_whose_place_older_drift_has_taken_waits_for_another() {
-    let fleet = waiting(mins(1)).setting("driftInWindows", json!(true));
+    let fleet = waiting(mins(1)).setting("driftInWindows", json!(true)).proven();
     let fleet =
         fleet.hashed("x", |claim| claim.age(days(1)).drifted().disrupted("Drifted", secs(50))).recorded("x", json!({"due": "drift"}));
     let under = |max| budgets(&decided(&fleet, &Config { max_in_flight: Some(max), ..config() }).steps["web"]);
     assert_eq!([1, 2].map(under), [["1"], ["2"]]);
+}
+
+#[test]
+fn a_mark_that_the_record_has_lost_is_taken_back_and_its_name_stays_for_one_pass() {
+    let lost = waiting(mins(1)).change(Kind::NodePool, "web", |pool| pool.unnote(keys::MARKS));
+    assert_tells(&lost, &["MarkRemoved", "record 1 NodeClaims"]);
 }

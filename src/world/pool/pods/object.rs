@@ -112,6 +112,7 @@ impl PoolWorld {
         let mut object = workload.template.clone();
         object.metadata.name = workload.pod_name(id, pod);
         object.metadata.uid = [&self.name, "-pod-", &id.to_string()].concat();
+        object.metadata.creation_timestamp = pod.created;
         object.metadata.annotations = pod.annotations.clone();
         let host = pod.host.and_then(|host| self.hosts.get(host));
         let spec = object.spec.get_or_insert_default();

@@ -147,7 +147,7 @@ fn n01_doubt_never_opens_the_budget() {
 #[test]
 fn marks_go_before_the_budget_when_the_policy_goes() {
     let policy = json!({"driftInWindows": true, "surge": {"by": "Karpenter", "atOnce": 4}});
-    let night = Night::new(8, &policy, |scenario| scenario.model.register = 200..=200);
+    let night = Night::new(8, &policy, crate::marks::slow_launches);
     night.until("02:12");
     let waiting = night.waiting();
     assert!(!waiting.is_empty());
@@ -162,7 +162,7 @@ fn marks_go_before_the_budget_when_the_policy_goes() {
 
 #[test]
 fn n07_the_open_entry_has_a_number_and_no_share() {
-    let night = drifted(10, |scenario| scenario.policy["surge"]["atOnce"] = json!("10%"));
+    let night = drifted(10, |scenario| scenario.policy["surge"] = json!({"atOnce": "10%", "settleTimeout": "0s"}));
     night.until("02:00");
     night.each_minute("02:30", || assert_eq!(night.budgets()[1]["nodes"], "1"));
 }

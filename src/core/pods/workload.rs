@@ -1,0 +1,207 @@
+//! Workloads, as far as their Pods tell: passes have no right to read Deployments or StatefulSets.
+
+use std::{collections::BTreeSet, fmt};
+
+use serde::{Deserialize, Serialize};
+
+use super::{is_completed, is_daemonset, is_mirror, is_ready, node_of, phase, runs_to_completion};
+use crate::api::{
+    line::{one_line, with_colons},
+    pod::Pod,
+    time::Time,
+};
+
+/// Labels that narrow the list of a workload's Pods. The stored form names one by its index, so add new ones at the end.
+const LABELS: [&str; 4] = ["app.kubernetes.io/name", "app", "k8s-app", "app.kubernetes.io/instance"];
+/// The controllers of ReplicaSets, each with the label that ends the names of its ReplicaSets.
+const ABOVE_REPLICASETS: [(&str, &str); 2] = [("Deployment", "pod-template-hash"), ("Rollout", "rollouts-pod-template-hash")];
+/// Characters of a Pod's reason that are kept.
+const REASON: usize = 200;
+
+/// A controller whose Pods are meant to stay Ready. A Deployment stays the same across its ReplicaSets.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(try_from = "Stored", into = "Stored")]
+pub struct Workload {
+    pub namespace: String,
+    pub kind: String,
+    pub name: String,
+    /// One label of its Pods.
+    pub label: Option<(&'static str, String)>,
+}
+
+/// Short, because one annotation holds thousands. A label's value is empty if it is the workload's name.
+#[derive(Serialize, Deserialize)]
+struct Stored(String, String, String, Option<(usize, String)>);
+
+impl Workload {
+    /// `None` for Pods of Jobs and DaemonSets, and for those without a controller.
+    pub fn of(pod: &Pod) -> Option<Self> {
+        if is_daemonset(pod) || is_mirror(pod) || runs_to_completion(pod) {
+            return None;
+        }
+        let meta = &pod.metadata;
+        let owner = meta.owner_references.iter().find(|owner| owner.controller == Some(true))?;
+        let above = ABOVE_REPLICASETS.iter().filter(|_| owner.kind == "ReplicaSet").find_map(|(kind, hash)| {
+            let name = owner.name.strip_suffix(meta.label(hash)?)?.strip_suffix('-')?;
+            Some((*kind, name))
+        });
+        let (kind, name) = above.unwrap_or((&owner.kind, &owner.name));
+        let label = LABELS.iter().find_map(|key| Some((*key, meta.label(key).filter(|value| is_label_value(value))?.to_owned())));
+        Some(Self { namespace: meta.namespace.clone(), kind: kind.into(), name: name.into(), label }).filter(Self::is_plain)
+    }
+
+    /// The workloads with a Ready Pod among these.
+    pub fn ready_among(pods: &[Pod]) -> BTreeSet<Self> {
+        pods.iter().filter(|pod| is_serving(pod)).filter_map(Self::of).collect()
+    }
+
+    /// About the bytes of its stored form, with a number.
+    pub fn bytes(&self) -> usize {
+        let label = self.label.as_ref().filter(|(_, value)| *value != self.name);
+        self.namespace.len() + self.kind.len() + self.name.len() + label.map_or(0, |(_, value)| value.len()) + 28
+    }
+
+    /// Its parts go into requests and messages. A tenant writes the owners of a Pod, and the API server hardly checks them.
+    fn is_plain(&self) -> bool {
+        let is_name = |name: &str| name.len() <= 253 && !name.contains(['"', '\\']) && one_line(name) == name;
+        let is_label_plain = self.label.as_ref().is_none_or(|(_, value)| is_label_value(value));
+        is_label_value(&self.namespace) && is_label_value(&self.kind) && is_name(&self.name) && is_label_plain
+    }
+}
+
+fn is_label_value(text: &str) -> bool {
+    let is_inner = |letter: char| letter.is_ascii_alphanumeric() || matches!(letter, '-' | '_' | '.');
+    text.len() <= 63 && text.starts_with(|first: char| first.is_ascii_alphanumeric()) && text.chars().all(is_inner)
+}
+
+impl fmt::Display for Workload {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "{} {}/{}", self.kind, self.namespace, self.name)
+    }
+}
+
+impl From<Workload> for Stored {
+    fn from(Workload { namespace, kind, name, label }: Workload) -> Self {
+        let label = label.and_then(|(key, value)| {
+            let index = LABELS.iter().position(|known| *known == key)?;
+            Some((index, if value == name { String::new() } else { value }))
+        });
+        Self(namespace, kind, name, label)
+    }
+}
+
+impl TryFrom<Stored> for Workload {
+    type Error = &'static str;
+
+    fn try_from(Stored(namespace, kind, name, label): Stored) -> Result<Self, Self::Error> {
+        let label = label.and_then(|(index, value)| Some((*LABELS.get(index)?, if value.is_empty() { name.clone() } else { value })));
+        Some(Self { namespace, kind, name, label }).filter(Self::is_plain).ok_or("no workload has such a name")
+    }
+}
+
+/// The Pods of a workload that are neither terminating nor ended.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Replicas {
+    pub ready: usize,
+    /// The nodes of the Ready ones. Nobody reads them while `unready` is empty.
+    pub ready_nodes: BTreeSet<String>,
+    pub unready: Vec<Unready>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Unready {
+    pub created: Time,
+    pub pod: String,
+    pub node: Option<String>,
+    /// The Pod's own words.
+    pub reason: String,
+}
+
+impl Replicas {
+    pub fn add(&mut self, pod: &Pod) {
+        if is_serving(pod) {
+            self.ready += 1;
+            self.ready_nodes.extend(node_of(pod).map(str::to_owned));
+        } else if !pod.metadata.is_deleting() && !is_completed(pod) {
+            self.unready.push(Unready {
+                created: pod.metadata.creation_timestamp.unwrap_or_default(),
+                pod: pod.metadata.name.clone(),
+                node: node_of(pod).map(str::to_owned),
+                reason: one_line(&reason(pod)).chars().take(REASON).collect(),
+            });
+        }
+    }
+
+    pub fn unready_since(&self, since: Time) -> impl Iterator<Item = &Unready> {
+        self.unready.iter().filter(move |pod| pod.created >= since)
+    }
+}
+
+pub fn is_serving(pod: &Pod) -> bool {
+    is_ready(pod) && !pod.metadata.is_deleting()
+}
+
+/// The reason of a container that waits, else that of the scheduler or of the condition `Ready`.
+fn reason(pod: &Pod) -> String {
+    let words = |reason: &Option<String>, message: &Option<String>| {
+        with_colons(&[reason.as_deref().unwrap_or_default(), message.as_deref().unwrap_or_default()])
+    };
+    let status = pod.status.as_ref();
+    let containers = status.iter().flat_map(|status| [&status.init_container_statuses, &status.container_statuses]).flatten().flatten();
+    let waiting = containers.filter_map(|container| container.state.as_ref()?.waiting.as_ref());
+    let of_containers = waiting.map(|waiting| words(&waiting.reason, &waiting.message));
+    let of_conditions = ["PodScheduled", "Ready"].into_iter().filter_map(|kind| {
+        let mut conditions = status?.conditions.iter().flatten();
+        let failed = conditions.find(|condition| condition.type_ == kind && condition.status != "True")?;
+        Some(words(&failed.reason, &failed.message))
+    });
+    let said = of_containers.chain(of_conditions).find(|words| !words.is_empty());
+    said.unwrap_or_else(|| format!("{}, and not Ready", phase(pod)))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+    use crate::rotation::tests::fleet::{merged, typed};
+
+    fn pod(kind: &str, name: &str, patch: Value) -> Pod {
+        let version = if kind == "Job" { "batch/v1" } else { "apps/v1" };
+        let owner = json!({"apiVersion": version, "kind": kind, "name": name, "uid": "1", "controller": true});
+        typed(&merged(json!({"metadata": {"name": "p", "namespace": "shop", "ownerReferences": [owner]}}), &patch))
+    }
+
+    #[test]
+    fn a_deployment_is_one_workload_across_its_replicasets_and_jobs_are_none() {
+        let hashed = |hash: &str| json!({"metadata": {"labels": {"pod-template-hash": hash, "app": "cart"}}});
+        let of = |kind, name, patch| Workload::of(&pod(kind, name, patch)).map(|workload| workload.to_string());
+        assert_eq!(of("ReplicaSet", "cart-5d", hashed("5d")).unwrap(), "Deployment shop/cart");
+        assert_eq!(of("ReplicaSet", "cart-7f", hashed("7f")).unwrap(), "Deployment shop/cart");
+        assert_eq!(of("ReplicaSet", "cart", json!({})).unwrap(), "ReplicaSet shop/cart");
+        assert_eq!(of("StatefulSet", "db", json!({})).unwrap(), "StatefulSet shop/db");
+        assert_eq!([of("Job", "a", json!({})), of("DaemonSet", "a", json!({})), of("Odd", "a\nb", json!({}))], [None, None, None]);
+    }
+
+    #[test]
+    fn the_stored_form_is_short_and_nothing_in_it_can_change_a_request() {
+        let workload = Workload::of(&pod("StatefulSet", "db", json!({"metadata": {"labels": {"app": "db"}}}))).unwrap();
+        let stored = json!(["shop", "StatefulSet", "db", [1, ""]]);
+        assert_eq!((json!(workload), typed::<Workload>(&stored)), (stored, workload));
+        for forged in [json!(["../secrets", "A", "db", null]), json!(["shop", "A", "db", [1, "a),b"]])] {
+            assert!(serde_json::from_value::<Workload>(forged).is_err());
+        }
+    }
+
+    #[test]
+    fn an_unready_pod_has_the_reason_of_its_container_or_of_the_scheduler() {
+        let waits = json!({"containerStatuses": [{"state": {"waiting": {"reason": "CrashLoopBackOff", "message": "back-off 5m"}}}]});
+        let pending = json!({"conditions": [{"type": "PodScheduled", "status": "False", "reason": "Unschedulable"}]});
+        let mut replicas = Replicas::default();
+        for status in [waits, pending, json!({"phase": "Running"}), json!({"phase": "Failed"})] {
+            replicas.add(&pod("StatefulSet", "db", json!({"status": status})));
+        }
+        let reasons: Vec<&str> = replicas.unready.iter().map(|pod| pod.reason.as_str()).collect();
+        assert_eq!(reasons, ["CrashLoopBackOff: back-off 5m", "Unschedulable", "Running, and not Ready"]);
+    }
+}

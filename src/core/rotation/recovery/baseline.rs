@@ -1,0 +1,93 @@
+//! Counts the Ready Pods of a node's workloads before its drain.
+
+use std::{cmp::Reverse, collections::BTreeSet};
+
+use chrono::{SubsecRound, TimeDelta};
+
+use crate::{
+    api::{
+        karpenter::{DRIFTED, NodeClaim},
+        time::{Time, later},
+    },
+    pods::{template, workload::Workload},
+    rotation::{
+        context::PoolContext,
+        moved::{Drained, Moved},
+    },
+    view::{Missing, NO_NODE},
+};
+
+/// A drain that no pass has seen coming began at most so many passes ago, unless passes have stopped.
+const PASSES: i32 = 3;
+/// The new nodes on which the Pods of such a drain are looked for.
+const NEW_NODES: usize = 20;
+
+/// Adds these nodes to the record, or counts them anew. Returns the workloads that can't be watched.
+pub fn add<'a>(
+    context: &PoolContext<'_>,
+    moved: &mut Moved,
+    claims: impl IntoIterator<Item = &'a NodeClaim>,
+    is_canary: bool,
+) -> Result<Vec<Workload>, Missing> {
+    let since = context.now.trunc_subsecs(0);
+    let counted = claims.into_iter().map(|claim| {
+        let pods = claim.node().map_or(Ok(&[][..]), |node| context.view.pods_on(node))?;
+        Ok((claim, count(context, Workload::ready_among(pods), since)?))
+    });
+    let mut unwatched = Vec::new();
+    for (claim, counts) in Missing::all(counted)? {
+        unwatched.extend(enter(moved, &claim.metadata.name, counts, since, is_canary));
+    }
+    Ok(unwatched)
+}
+
+/// Karpenter may drain a drifted node between two passes. Its workloads are then taken to be those with a Pod that is
+/// still there, or has just come to a new node of the pool, or waits for one.
+pub fn add_afterwards(context: &PoolContext<'_>, moved: &mut Moved, name: &str, is_canary: bool) -> Result<(), Missing> {
+    let since = later(context.now.trunc_subsecs(0), -(context.config.cadence * PASSES).min(TimeDelta::hours(1)));
+    let mut new: Vec<&NodeClaim> = context.claims.iter().copied().filter(|claim| !claim.is(DRIFTED)).collect();
+    new.sort_by_key(|claim| Reverse(claim.metadata.creation_timestamp));
+    let new_nodes = new.into_iter().filter_map(NodeClaim::node).take(NEW_NODES);
+    let pods_on = |node| context.view.or_default(context.view.pods_on(node));
+    let old_node = context.claim(name).and_then(NodeClaim::node);
+    let (left, came) = Missing::both(Missing::all(old_node.map(pods_on)), Missing::all(new_nodes.chain([NO_NODE]).map(pods_on)))?;
+    let came = came.into_iter().flatten().filter(|pod| pod.metadata.creation_timestamp >= Some(since));
+    let came = came.filter(|pod| template::refusal(pod, context.pool, None).is_none());
+    let workloads = left.into_iter().flatten().chain(came).filter_map(Workload::of).collect();
+    enter(moved, name, count(context, workloads, since)?, since, is_canary);
+    Ok(())
+}
+
+/// The Ready Pods that each workload had at `since`; `None` if its Pods are over a limit. Each Pod that was created
+/// since stands for one that was Ready. Pods that still start after another drain count, too: one of them would make up
+/// for a Pod of this node.
+fn count(context: &PoolContext<'_>, workloads: BTreeSet<Workload>, since: Time) -> Result<Vec<(Workload, Option<usize>)>, Missing> {
+    Missing::all(workloads.into_iter().map(|workload| {
+        let replicas = context.view.within_limits(context.view.pods_of(&workload))?;
+        let ready = replicas.map(|replicas| replicas.ready + replicas.unready_since(since).count());
+        let earlier = context.baselines().get(&workload).into_iter().flatten().filter(|earlier| !earlier.is_overdue);
+        let ready = ready.map(|ready| earlier.map(|earlier| earlier.ready).fold(ready, usize::max));
+        Ok((workload, ready))
+    }))
+}
+
+/// Returns the workloads without a count, or without room in the record.
+fn enter(moved: &mut Moved, claim: &str, counts: Vec<(Workload, Option<usize>)>, since: Time, is_canary: bool) -> Vec<Workload> {
+    let is_canary = moved.drains.remove(claim).map_or(is_canary, |earlier| earlier.is_canary);
+    let mut room = moved.room();
+    let mut drained = Drained { since, workloads: Vec::new(), is_canary, ended: None, overdue: None };
+    let mut unwatched = Vec::new();
+    for (workload, ready) in counts {
+        match ready.zip(room.checked_sub(workload.bytes())) {
+            Some((ready, rest)) => {
+                room = rest;
+                drained.workloads.push((workload, ready));
+            }
+            None => unwatched.push(workload),
+        }
+    }
+    if !drained.workloads.is_empty() {
+        moved.drains.insert(claim.into(), drained);
+    }
+    unwatched
+}

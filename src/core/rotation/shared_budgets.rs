@@ -1,0 +1,93 @@
+//! PodDisruptionBudgets over several nodes in flight. Their drains queue behind the budget, and with a grace period
+//! Karpenter deletes the Pods that still wait at its end. So such nodes go together only if the budget allows all their
+//! Pods at once.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{context::PoolContext, held, step::Shares};
+use crate::{
+    api::{karpenter::NodeClaim, marks::Marks, state::anchor},
+    pods::{blockers, limits, workload::is_serving},
+    rotation::step::Share,
+    view::Missing,
+};
+
+/// The budgets that the nodes in flight use, and those that this pass starts.
+#[derive(Default)]
+pub struct Ledger {
+    /// Read when the first candidate has a budget.
+    in_flight: Option<Shares>,
+    pub started: Shares,
+}
+
+impl Ledger {
+    /// Notes a node, unless it would share a tight budget.
+    pub fn take(&mut self, context: &PoolContext<'_>, marks: &Marks, claim: &NodeClaim) -> Result<bool, Missing> {
+        let own = shares(context, claim)?;
+        if own.0.is_empty() {
+            return Ok(true);
+        }
+        let in_flight = match &self.in_flight {
+            Some(in_flight) => in_flight,
+            None => self.in_flight.insert(in_flight(context, marks)?),
+        };
+        let own = own.beside(in_flight);
+        let fits = own.as_ref().is_some_and(|own| self.started.admit(own));
+        self.started.extend(own.filter(|_| fits).unwrap_or_default());
+        Ok(fits)
+    }
+}
+
+/// `marks` is the present record of this pool.
+fn in_flight(context: &PoolContext<'_>, marks: &Marks) -> Result<Shares, Missing> {
+    let in_flight = |marks: &Marks| -> Vec<String> {
+        marks.claims.iter().filter(|(_, mark)| mark.is_in_flight()).map(|(name, _)| name.clone()).collect()
+    };
+    let mut names = BTreeSet::from_iter(in_flight(marks));
+    for pool in context.view.pools.values().map(|pool| &pool.metadata) {
+        names.extend(anchor(pool).map(str::to_owned));
+        if pool.name != context.name() {
+            names.extend(in_flight(&Marks::of(pool).unwrap_or_default()));
+        }
+    }
+    let claims = names.iter().filter_map(|name| context.view.claims.get(name));
+    let mut all = Shares::default();
+    Missing::all(claims.map(|claim| shares(context, claim)))?.into_iter().for_each(|own| all.extend(own));
+    Ok(all)
+}
+
+/// Whether any `at_once` of these nodes can be drained together. Karpenter chooses among drifted nodes.
+pub fn allow_any<'a>(context: &PoolContext<'_>, claims: impl Iterator<Item = &'a NodeClaim>, at_once: usize) -> Result<bool, Missing> {
+    let mut by_budget: BTreeMap<_, Vec<Share>> = BTreeMap::new();
+    for (budget, share) in Missing::all(claims.map(|claim| shares(context, claim)))?.into_iter().flat_map(|own| own.0) {
+        by_budget.entry(budget).or_default().push(share);
+    }
+    Ok(by_budget.into_values().all(|mut nodes| {
+        nodes.sort_by_key(|share| share.pods);
+        let worst = nodes.iter().rev().take(at_once).copied().reduce(Share::and);
+        nodes.len() < 2 || worst.is_none_or(|worst| !worst.is_overdrawn())
+    }))
+}
+
+/// The budgets over the Ready Pods of a node. A node that can't be judged has none: it is held, or it drains already.
+fn shares(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Shares, Missing> {
+    let read = || {
+        let pods = claim.node().map_or(Ok(&[][..]), |node| context.view.pods_on(node))?;
+        held::budgets(context, &pods.iter().map(|pod| pod.metadata.namespace.as_str()).collect())?;
+        Ok(pods)
+    };
+    let pods = context.view.or_default(read())?;
+    let budgets = |pod: &_| blockers::beside(pod, &context.view.facts.budgets);
+    let mut shares = Shares::default();
+    if limits::of_budgets(pods, budgets).is_some() {
+        return Ok(shares);
+    }
+    for pod in pods.iter().filter(|pod| is_serving(pod) && blockers::is_waited_for(pod, context.now)) {
+        for budget in budgets(pod).iter().filter(|budget| blockers::selects(budget, pod)) {
+            let allowed = budget.status.as_ref().map_or(0, |status| status.disruptions_allowed);
+            let share = Share { pods: 1, allowed: usize::try_from(allowed).unwrap_or_default(), has_grace: claim.spec.grace().is_some() };
+            shares.add(format!("{}/{}", pod.metadata.namespace, budget.metadata.name.as_deref().unwrap_or_default()), share);
+        }
+    }
+    Ok(shares)
+}

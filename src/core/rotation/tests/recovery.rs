@@ -1,0 +1,138 @@
+//! The wait for moved Pods, the protection of workloads that aren't back, and budgets that nodes in flight share.
+
+use super::{
+    marks::{budgets, by_karpenter, starts, waiting},
+    *,
+};
+use crate::view::Need;
+
+impl Fleet {
+    /// Adds a Ready Pod of the StatefulSet `db`.
+    fn serving(self, node: &str) -> Self {
+        let owner = json!({"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "db", "uid": "db", "controller": true});
+        let name = format!("db-{}", self.objects.len());
+        self.pod(&name, node, |pod| pod.label("app", "db")).patch(Kind::Pod, &name, json!({"metadata": {"ownerReferences": [owner]}}))
+    }
+
+    /// Adds a Pod of it that isn't Ready at this age.
+    fn unready(self, node: &str, age: TimeDelta) -> Self {
+        let name = format!("db-{}", self.objects.len());
+        self.serving(node).change(Kind::Pod, &name, |pod| pod.age(age).condition("Ready", "False"))
+    }
+
+    /// The record of a pool with the drain of `old`, before which `db` had so many Ready Pods.
+    fn drained(self, pool: &str, ready: usize, entry: Value) -> Self {
+        let drained = json!({"since": ago(mins(30)), "workloads": [[["shop", "StatefulSet", "db", [1, ""]], ready]]});
+        let record = json!({"drains": {"old": merged(drained, &entry)}});
+        self.change(Kind::NodePool, pool, |pool| pool.note(keys::MOVED, record.to_string()))
+    }
+
+    /// One of the two Pods of `db` is on `a`. The other has not come back from a drain in another pool.
+    fn half_down(self) -> Self {
+        self.other_pool("other", mins(20)).serving("node-a").unready("node-other", mins(20)).drained("other", 2, overdue())
+    }
+
+    /// A budget over `db`.
+    fn allowing(mut self, disruptions: u32) -> Self {
+        let status = json!({"currentHealthy": 9, "desiredHealthy": 9 - disruptions, "disruptionsAllowed": disruptions, "expectedPods": 9});
+        let spec = json!({"selector": {"matchLabels": {"app": "db"}}});
+        self.budgets.push(json!({"metadata": {"name": "db", "namespace": "shop"}, "spec": spec, "status": status}));
+        self
+    }
+}
+
+fn overdue() -> Value {
+    json!({"ended": ago(mins(15)), "overdue": {"at": ago(mins(5)), "moved": 3, "inARow": false}})
+}
+
+fn just_gone() -> Value {
+    json!({"ended": ago(mins(1))})
+}
+
+#[test]
+fn the_workloads_of_a_node_are_counted_before_its_deletion() {
+    let told = check(&surged(mins(5)).serving("node-a").serving("node-x"));
+    let at = |words: &str| told.find(words).unwrap_or_else(|| panic!("{words}: {told}"));
+    assert!(at(keys::MOVED) < at("delete claim a"), "{told}");
+}
+
+#[test]
+fn the_next_node_waits_until_the_pods_are_back_or_their_time_is_over() {
+    let after = |entry| due().unready("node-x", mins(3)).drained("web", 1, entry);
+    assert_tells(&after(just_gone()), &["no start (settling): StatefulSet shop/db is not back", "0 of 1 Pods are Ready", "on Node node-x"]);
+    assert_tells(&after(json!({"ended": ago(mins(10))})), &["web: start:", "Warning WorkloadNotBack"]);
+    assert_eq!(action(&after(just_gone()).surge("settleTimeout", json!("0s"))), STARTS);
+}
+
+#[test]
+fn a_scale_down_and_a_pod_that_was_unready_before_are_not_waited_for() {
+    assert_eq!(action(&due().serving("node-x").drained("web", 2, just_gone())), STARTS);
+    assert_eq!(action(&due().unready("node-x", hours(1)).drained("web", 1, just_gone())), STARTS);
+}
+
+#[test]
+fn a_workload_whose_pods_cannot_be_read_is_not_called_back() {
+    let mut fleet = due().drained("web", 1, just_gone());
+    fleet.failing.insert(Need::PodsOf(typed(&json!(["shop", "StatefulSet", "db", [1, ""]]))), "HTTP 500".into());
+    assert_tells(&fleet, &["no start (settling)", "HTTP 500"]);
+}
+
+#[test]
+fn a_ready_pod_holds_its_node_in_every_pool_until_the_last_chance() {
+    assert_tells(&due().half_down(), &["web: idle:", "NodeHeld", "StatefulSet shop/db is not back"]);
+    assert_tells(&by_karpenter().hashed("a", |claim| claim).half_down(), &["web: idle:", "NodeHeld"]);
+    for grace in [json!("1h"), Value::Null] {
+        let last_chance = |claim: Object| claim.age(days(13)).spec("terminationGracePeriod", grace.clone());
+        assert_tells(&due().old_claim(last_chance).half_down(), &["web: start:"]);
+        assert_tells(&surged(mins(5)).old_claim(last_chance).half_down(), &["delete claim a"]);
+    }
+    assert!(!check(&surged(mins(5)).half_down()).contains("delete claim a"));
+}
+
+#[test]
+fn a_mark_stays_only_while_the_pod_is_young_and_most_are_ready_and_the_first_node_is_through() {
+    let is_taken_back = |others: usize, age, entry| {
+        let fleet = (0..others).fold(waiting(mins(1)).serving("node-a"), |fleet, _| fleet.serving("node-x"));
+        check(&fleet.unready("node-y", age).drained("web", others + 2, entry)).contains("MarkRemoved")
+    };
+    assert!(!is_taken_back(1, secs(119), just_gone()));
+    assert!(is_taken_back(1, mins(2), just_gone()));
+    assert!(is_taken_back(0, secs(5), just_gone()));
+    assert!(is_taken_back(1, secs(5), json!({"ended": ago(mins(1)), "first": true})));
+}
+
+#[test]
+fn a_due_node_with_only_unready_pods_goes_first() {
+    let fleet = due().claim("b", |claim| claim.age(days(7))).unready("node-a", mins(20));
+    assert_eq!(starts(&fleet), "placeholder b");
+    assert_eq!(starts(&fleet.drained("web", 1, overdue())), "placeholder a");
+}
+
+#[test]
+fn a_drifted_node_is_kept_from_karpenter_before_the_budget_opens() {
+    let fleet = fleet().setting("driftInWindows", json!(true)).host("a", Object::drifted).half_down();
+    let step = decided(&fleet, &config()).steps.remove("web").unwrap();
+    assert_eq!(budgets(&step), ["0"]);
+    assert_tells(&fleet, &["freeze node-a for a"]);
+}
+
+#[test]
+fn nodes_go_together_only_if_their_budget_allows_all_their_pods() {
+    let fleet = by_karpenter().proven();
+    let fleet = ["a", "b", "c"].into_iter().fold(fleet, |fleet, name| fleet.hashed(name, |claim| claim));
+    let sharing = fleet.serving("node-a").serving("node-b");
+    assert_eq!(starts(&sharing.clone().allowing(1)), "a c");
+    assert_eq!(starts(&sharing.allowing(2)), "a b c");
+}
+
+#[test]
+fn of_two_pools_under_one_tight_budget_the_more_urgent_starts() {
+    let fleet = due().other_pool("other", days(7)).serving("node-a").serving("node-other");
+    assert_tells(&fleet.clone().allowing(1), &["other: start:", "no start (shared-budget)"]);
+    assert_tells(&fleet.allowing(2), &["other: start:", "web: start:"]);
+}
+
+#[test]
+fn a_record_that_cannot_be_read_is_told_and_stops_nothing() {
+    assert_tells(&due().note(keys::MOVED, "{"), &["StateUnreadable", "web: start:"]);
+}

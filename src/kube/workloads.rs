@@ -1,0 +1,51 @@
+//! Reads the Pods of workloads. Those of one namespace share a list, so a node costs few requests.
+
+use std::{
+    cell::RefCell,
+    collections::{BTreeMap, BTreeSet},
+};
+
+use super::{call::Api, list::List, resource::pods};
+use crate::{
+    api::{json, pod::Pod},
+    pods::workload::{Replicas, Workload},
+    view::Unread,
+};
+
+/// Values in one label selector.
+const VALUES: usize = 50;
+
+/// The workloads that one list serves: those of a namespace whose labels have the same key.
+pub fn batches<'a>(workloads: impl Iterator<Item = &'a Workload>) -> Vec<Vec<&'a Workload>> {
+    let mut alike: BTreeMap<_, Vec<&Workload>> = BTreeMap::new();
+    for workload in workloads {
+        let key = workload.label.as_ref().map(|(key, _)| *key);
+        alike.entry((&workload.namespace, key)).or_default().push(workload);
+    }
+    let chunks = alike.into_iter().flat_map(|((_, key), workloads)| {
+        let size = if key.is_some() { VALUES } else { workloads.len() };
+        workloads.chunks(size).map(<[_]>::to_vec).collect::<Vec<_>>()
+    });
+    chunks.collect()
+}
+
+/// Pods are counted as they are read, and none is kept. One that can't be read is left out.
+pub async fn read(api: &Api, batch: &[&Workload], page: u32) -> Result<BTreeMap<Workload, Replicas>, Unread> {
+    let Some(Workload { namespace, label, .. }) = batch.first() else { return Ok(BTreeMap::new()) };
+    let mut list = List::of("Pod", pods(namespace)).where_field("status.phase!=Succeeded,status.phase!=Failed");
+    if let Some((key, _)) = label {
+        let values: BTreeSet<&str> = batch.iter().filter_map(|workload| Some(workload.label.as_ref()?.1.as_str())).collect();
+        list = list.labelled(format!("{key} in ({})", Vec::from_iter(values).join(",")));
+    }
+    let found: BTreeMap<Workload, Replicas> = batch.iter().map(|workload| ((*workload).clone(), Replicas::default())).collect();
+    let found = RefCell::new(found);
+    // A list begins again if its continuation expires.
+    let seen = RefCell::new(BTreeSet::new());
+    let count = |pod: Pod| {
+        let mut found = found.borrow_mut();
+        let replicas = found.get_mut(&Workload::of(&pod)?)?;
+        seen.borrow_mut().insert(pod.metadata.name.clone()).then(|| replicas.add(&pod))
+    };
+    list.limited(format!("namespace {namespace}"), page).read(api, |raw| json::direct(raw).map(count)).await?;
+    Ok(found.into_inner())
+}

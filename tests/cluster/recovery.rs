@@ -1,0 +1,235 @@
+//! Services during rotations on real Karpenter, by placeholder, by marks and by drift. `make verify` runs it on the
+//! oldest version, too.
+
+use std::time::{Duration, Instant};
+
+use control_plane::{NEVER_READY_LABEL, Options, Pool, Workload};
+use futures::future::join_all;
+use serde_json::{Value, json};
+
+use crate::{
+    admission::mutate,
+    chronicle::Chronicle,
+    passes::{LIMIT, Passes},
+    policy::{With, by_karpenter, by_placeholder},
+    pools::{is_deleting, large, name, pool},
+};
+
+#[derive(Clone, Copy)]
+enum By {
+    Placeholder,
+    Marks,
+    Drift,
+}
+
+/// A pool with its policy and its workload, all of the same name.
+struct Service {
+    by: By,
+    pool: Pool,
+    policy: Value,
+    workload: Workload,
+}
+
+/// One for each way, with one Pod on each node.
+fn services(case: &str, nodes: u32) -> [Service; 3] {
+    [(By::Placeholder, "placeholder"), (By::Marks, "marks"), (By::Drift, "drift")].map(|(by, way)| {
+        let name = format!("{case}-{way}");
+        let policy = match by {
+            By::Placeholder => by_placeholder(&name),
+            By::Marks => by_karpenter(&name, 4),
+            By::Drift => by_placeholder(&name).with("driftInWindows", true).with("surge.atOnce", 4),
+        };
+        Service { by, pool: pool(&name), policy, workload: large(&name, nodes).without_budget() }
+    })
+}
+
+impl Service {
+    fn name(&self) -> &str {
+        self.pool.name()
+    }
+
+    fn settling(self, timeout: &str) -> Self {
+        Self { policy: self.policy.with("surge.settleTimeout", timeout), ..self }
+    }
+
+    /// A PodDisruptionBudget, which Karpenter respects for the grace period of the pool.
+    fn guarded(self, max_unavailable: u32, grace: &str) -> Self {
+        let workload = self.workload.max_unavailable(max_unavailable).pod_spec("terminationGracePeriodSeconds", json!(1));
+        Self { pool: self.pool.termination_grace_period(grace), workload, ..self }
+    }
+
+    async fn launch(&self, passes: &Passes) {
+        passes.launch(&self.pool, &self.workload).await;
+        passes.apply(std::slice::from_ref(&self.policy)).await;
+    }
+
+    /// Karpenter's default budget would allow one node. Passes leave a list alone that somebody has changed before them.
+    async fn widen_budget(&self, passes: &Passes) {
+        let widen = json!([{"op": "replace", "path": "/spec/disruption/budgets/0/nodes", "value": "100%"}]);
+        passes.kubectl(&format!("patch nodepool {} --type=json --patch={widen}", self.name())).await;
+    }
+
+    /// Makes every node due. Each call needs another lifetime.
+    async fn renew(&self, passes: &Passes, lifetime: &str) {
+        match self.by {
+            By::Placeholder | By::Marks => drop(passes.restart(self.policy.clone()).await),
+            By::Drift => passes.install(&self.pool.clone().expire_after(lifetime)).await,
+        }
+    }
+
+    async fn is_renewed(&self, passes: &Passes, lifetime: &str) -> bool {
+        let is_new = |claim: &Value| claim["spec"]["expireAfter"].as_str().unwrap().starts_with(lifetime);
+        match self.by {
+            By::Placeholder | By::Marks => passes.is_restarted(self.name()).await,
+            By::Drift => passes.claims(self.name()).await.iter().all(is_new),
+        }
+    }
+}
+
+async fn start(pod_ready_delay: Duration, services: &[Service]) -> Passes {
+    let passes = Passes::start(Options { pod_ready_delay, ..Options::default() }).await;
+    join_all(services.iter().map(|service| service.launch(&passes))).await;
+    passes.idle(1).await;
+    join_all(services.iter().map(|service| service.widen_budget(&passes))).await;
+    passes.idle(1).await;
+    assert_eq!(passes.told("DriftNotHeld", "").await, [""; 0]);
+    passes
+}
+
+async fn renew_all(passes: &Passes, services: &[Service], lifetime: &str) {
+    join_all(services.iter().map(|service| service.renew(passes, lifetime))).await;
+}
+
+/// Runs passes until all nodes are replaced, and prints the time of each pool.
+async fn until_renewed(passes: &Passes, services: &[Service], lifetime: &str) {
+    let begun = Instant::now();
+    let mut left: Vec<&Service> = services.iter().collect();
+    let all_are_renewed = async || {
+        for service in std::mem::take(&mut left) {
+            if service.is_renewed(passes, lifetime).await {
+                println!("{}: {:.0?}", service.name(), begun.elapsed());
+            } else {
+                left.push(service);
+            }
+        }
+        left.is_empty()
+    };
+    passes.within(LIMIT, "all nodes are replaced", all_are_renewed).await;
+}
+
+/// From now on, no new Pod of a workload becomes Ready. Placeholders still do.
+async fn spoil_new_pods(passes: &Passes) {
+    let label = NEVER_READY_LABEL.replace('/', "~1");
+    let patch = format!("[JSONPatch{{op: 'add', path: '/metadata/labels/{label}', value: 'true'}}]");
+    passes.apply(&mutate("bad-image", "pods", "request.namespace == 'default'", &patch)).await;
+    passes.wait_for("new Pods are spoilt", async || are_new_pods_spoilt(passes).await).await;
+}
+
+async fn are_new_pods_spoilt(passes: &Passes) -> bool {
+    let pod =
+        json!({"metadata": {"name": "probe", "labels": {"app": "probe"}}, "spec": {"containers": [{"name": "main", "image": "none"}]}});
+    let stored = passes.plane.admits("/api/v1/namespaces/default/pods", &pod).await.unwrap();
+    stored["metadata"]["labels"][NEVER_READY_LABEL].is_string()
+}
+
+/// Runs passes until each workload is told of, and then for longer than a further drain would take to begin.
+async fn until_stopped(passes: &Passes, services: &[Service]) {
+    for service in services {
+        let is_told = async || !passes.told("WorkloadNotBack", &format!("default/{}", service.name())).await.is_empty();
+        passes.until("the workload is told of", is_told).await;
+    }
+    passes.wait_for_karpenter().await;
+}
+
+/// Case S01, and the way out of it.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn a_bad_image_takes_one_pod_and_the_pool_recovers_with_a_good_one() {
+    let services = services("bad", 4).map(|service| service.settling("20s"));
+    let passes = start(Duration::ZERO, &services).await;
+    spoil_new_pods(&passes).await;
+    let chronicle = Chronicle::begin(&passes.plane);
+    renew_all(&passes, &services, "600h").await;
+    until_stopped(&passes, &services).await;
+    let fewest_ready = async || {
+        let history = chronicle.history().await;
+        services.each_ref().map(|service| history.ready_min(service.name()))
+    };
+    assert_eq!(fewest_ready().await, [3; 3]);
+    let metrics = passes.says("run --metrics-file -").await;
+    for service in &services {
+        let gauge = format!("noderotation_workloads_not_back{{nodepool=\"{}\"}} 1", service.name());
+        assert!(metrics.contains(&gauge), "{gauge}: {metrics}");
+    }
+
+    passes.kubectl("delete mutatingadmissionpolicy bad-image").await;
+    passes.wait_for("new Pods are good", async || !are_new_pods_spoilt(&passes).await).await;
+    renew_all(&passes, &services, "500h").await;
+    until_renewed(&passes, &services, "500h").await;
+    for service in &services {
+        passes.plane.wait_for_pods(&service.workload).await.unwrap();
+    }
+    assert_eq!(fewest_ready().await, [3; 3]);
+    passes.assert_rights_sufficed();
+}
+
+/// Case N25.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn a_bad_image_and_a_grace_period_take_no_more_pods_than_the_budget_allows() {
+    let services = services("bad", 5).map(|service| service.settling("20s").guarded(2, "15s"));
+    let passes = start(Duration::ZERO, &services).await;
+    spoil_new_pods(&passes).await;
+    let chronicle = Chronicle::begin(&passes.plane);
+    renew_all(&passes, &services, "600h").await;
+    until_stopped(&passes, &services).await;
+    let history = chronicle.history().await;
+    let fewest_ready = services.each_ref().map(|service| history.ready_min(service.name()));
+    println!("the fewest Ready Pods of 5: {fewest_ready:?}");
+    assert!(fewest_ready.iter().all(|ready| (3..5).contains(ready)), "{fewest_ready:?}");
+}
+
+/// Case N04.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn drains_that_share_a_budget_do_not_queue_until_they_are_forced() {
+    let services = services("slow", 5).map(|service| service.guarded(1, "24s"));
+    let passes = start(Duration::from_secs(12), &services).await;
+    let chronicle = Chronicle::begin(&passes.plane);
+    renew_all(&passes, &services, "600h").await;
+    until_renewed(&passes, &services, "600h").await;
+    let history = chronicle.history().await;
+    assert_eq!(services.each_ref().map(|service| history.ready_min(service.name())), [4; 3]);
+}
+
+/// The default `settleTimeout` is longer than the time limit of this test, so no pool may wait for it.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn healthy_workloads_stop_nothing_even_if_they_are_scaled_or_rolled_out() {
+    let without_wait = services("unwatched", 3).map(|service| service.settling("0s"));
+    let [scaled, ..] = services("scaled", 3);
+    let [_, rolled_out, _] = services("rolled-out", 3);
+    let mut changes = vec![
+        (scaled.name().to_owned(), format!("scale deployment {} --replicas=1", scaled.name())),
+        (rolled_out.name().to_owned(), format!("rollout restart deployment {}", rolled_out.name())),
+    ];
+    let services: Vec<Service> = services("healthy", 3).into_iter().chain(without_wait).chain([scaled, rolled_out]).collect();
+    let passes = start(Duration::from_secs(3), &services).await;
+    let chronicle = Chronicle::begin(&passes.plane);
+    renew_all(&passes, &services, "600h").await;
+    let change_in_first_drain = passes.plane.wait_for("both pools drain", LIMIT, async || {
+        let versions = chronicle.since(0);
+        for (pool, change) in std::mem::take(&mut changes) {
+            let mut deleted = versions.iter().filter(|version| version.kind == "NodeClaim" && is_deleting(&version.object));
+            if deleted.any(|claim| name(&claim.object).starts_with(&pool)) {
+                passes.kubectl(&change).await;
+            } else {
+                changes.push((pool, change));
+            }
+        }
+        Ok(changes.is_empty())
+    });
+    let (changed, ()) = tokio::join!(change_in_first_drain, until_renewed(&passes, &services, "600h"));
+    changed.unwrap();
+    assert_eq!(passes.told("WorkloadNotBack", "").await, [""; 0]);
+}

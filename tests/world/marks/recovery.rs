@@ -1,0 +1,322 @@
+//! Nights on which moved Pods don't come back, and budgets that nodes in flight share.
+
+use std::collections::BTreeSet;
+
+use chrono::TimeDelta;
+use control_plane::one_in;
+use noderotation::{
+    api::{
+        keys,
+        time::{Time, later},
+    },
+    cluster::Cluster,
+    effect::Kind,
+    world::{
+        fleet::{Placed, PlacedPod, WorkloadSpec},
+        history::Event,
+        pool::{PoolWorld, pods::Phase},
+        size::Size,
+    },
+};
+use rand::{Rng, SeedableRng};
+use rand_pcg::Pcg64Mcg;
+use serde_json::{Value, json};
+
+use super::{by_karpenter, cases::fill, night::Night};
+use crate::{
+    operator::Operator,
+    scenario::{Scenario, begin, one_of},
+};
+
+/// Seconds that no test outlasts.
+const NEVER: i64 = 100_000_000;
+
+#[derive(Debug, Clone, Copy)]
+enum Way {
+    Placeholder,
+    Marks,
+    Drift,
+}
+
+const WAYS: [Way; 3] = [Way::Placeholder, Way::Marks, Way::Drift];
+
+fn hour(hours: i64) -> Time {
+    later(begin(), TimeDelta::hours(hours))
+}
+
+fn night(way: Way, nodes: usize, at_once: u32, change: impl FnOnce(&mut Scenario)) -> Night {
+    let policy = match way {
+        Way::Placeholder => json!({"surge": {"cooldownAfter": "0s"}}),
+        Way::Marks => by_karpenter(at_once),
+        Way::Drift => json!({"driftInWindows": true, "ageThreshold": "300h", "surge": {"atOnce": at_once}}),
+    };
+    Night::new(nodes, &policy, |scenario| {
+        scenario.model.drift_at = matches!(way, Way::Drift).then(|| later(begin(), TimeDelta::minutes(115)));
+        // A pass sees each launch. Karpenter can replace a drifted node unseen if it takes less than a minute.
+        scenario.model.register = 70..=90;
+        change(scenario);
+    })
+}
+
+/// One Pod of one workload a node, and an image that is corrected at noon.
+fn bad_image(scenario: &mut Scenario) {
+    fill(scenario);
+    scenario.model.bad_image = Some(hour(1)..hour(12));
+}
+
+fn ready(night: &Night) -> u32 {
+    night.pool().workloads[0].ready
+}
+
+/// A workload with one Pod on each of these nodes. No new Pod of it becomes Ready.
+fn tenant(scenario: &mut Scenario, name: &str, nodes: &[usize]) {
+    let on = |node| PlacedPod { node: format!("node-web-{node}"), do_not_disrupt: None, since: None };
+    let workload = WorkloadSpec {
+        name: name.into(),
+        replicas: u32::try_from(nodes.len()).unwrap(),
+        request: Size::pod(10, 16),
+        ready_after: NEVER..=NEVER,
+        ..WorkloadSpec::default()
+    };
+    scenario.pools[0].placed.push(Placed { workload, pods: nodes.iter().map(on).collect() });
+}
+
+#[test]
+fn a_bad_image_takes_one_pod_of_four_and_is_told() {
+    for way in WAYS {
+        let night = night(way, 4, 4, bad_image);
+        night.until("04:05");
+        assert_eq!(ready(&night), 3, "{way:?}");
+        assert!(night.told("WorkloadNotBack", "3 of 4 Pods are Ready") > 0, "{way:?}");
+        assert_eq!(night.pass().not_back, 1, "{way:?}");
+    }
+}
+
+#[test]
+fn without_the_wait_a_bad_image_takes_all_pods() {
+    for way in WAYS {
+        let night = night(way, 4, 4, |scenario| {
+            bad_image(scenario);
+            scenario.policy["surge"]["settleTimeout"] = json!("0s");
+        });
+        night.until("04:05");
+        assert_eq!(ready(&night), 0, "{way:?}");
+    }
+}
+
+#[test]
+fn a_bad_image_takes_no_pod_past_its_budget() {
+    for way in WAYS {
+        let night = night(way, 5, 4, |scenario| {
+            bad_image(scenario);
+            scenario.pools[0].workloads[0].max_unavailable = Some(2);
+        });
+        night.until("06:00");
+        assert_eq!(ready(&night), 4, "{way:?}");
+    }
+}
+
+#[test]
+fn a_pool_recovers_without_help_once_the_image_is_corrected() {
+    for way in WAYS {
+        let night = night(way, 4, 4, bad_image);
+        night.until("01:00");
+        night.until("04:05");
+        assert_eq!((ready(&night), night.old_claims().len(), night.pass().not_back), (4, 0, 0), "{way:?}");
+        assert_eq!(night.pool().view.pools["web"].metadata.annotation(keys::MOVED), None, "{way:?}");
+    }
+}
+
+#[test]
+fn the_wait_makes_a_healthy_pool_no_slower() {
+    for way in [Way::Placeholder, Way::Marks] {
+        let drains = ["10m", "0s"].map(|timeout| {
+            let night = night(way, 6, 3, |scenario| {
+                fill(scenario);
+                scenario.policy["surge"]["settleTimeout"] = json!(timeout);
+                scenario.pools[0].workloads[0].ready_after = 5..=5;
+            });
+            night.until("04:05");
+            night.times(Event::Gone)
+        });
+        assert_eq!((drains[0].len(), drains[0].last()), (6, drains[1].last()), "{way:?}");
+    }
+}
+
+#[test]
+fn a_wide_workload_does_not_slow_a_large_pool() {
+    for way in [Way::Marks, Way::Drift] {
+        let [with, without] = ["10m", "0s"].map(|timeout| {
+            let night = night(way, 30, 6, |scenario| {
+                scenario.policy["surge"]["settleTimeout"] = json!(timeout);
+                scenario.pools[0].workloads[0].max_unavailable = None;
+            });
+            night.until("04:05");
+            assert_eq!((night.count(Event::Gone), night.told("MarkRemoved", "")), (30, 0), "{way:?}");
+            night.pool().history.iter().rfind(|entry| entry.event == Event::Gone).unwrap().at
+        });
+        // Without the wait, drift has no first node that goes alone.
+        let first_node = TimeDelta::minutes(if matches!(way, Way::Drift) { 3 } else { 0 });
+        assert!(with <= without + first_node, "{way:?}: {with}, {without}");
+    }
+}
+
+#[test]
+fn a_workload_that_never_comes_back_holds_only_its_own_nodes() {
+    for way in WAYS {
+        let night = night(way, 20, 4, |scenario| {
+            fill(scenario);
+            tenant(scenario, "tenant", &[0, 7]);
+        });
+        night.until("04:05");
+        assert_eq!(night.old_claims().len(), 1, "{way:?}");
+        assert!(night.told("WorkloadNotBack", "default/tenant") > 0, "{way:?}");
+    }
+}
+
+#[test]
+#[ignore = "make verify"]
+fn fifty_workloads_that_never_come_back_make_no_node_expire() {
+    for policy in [json!({}), by_karpenter(4)] {
+        let scenario = |tenants: usize| {
+            let mut scenario = Scenario::quiet();
+            json_patch::merge(&mut scenario.policy, &policy);
+            if policy != json!({}) {
+                scenario.policy["surge"]["cooldownAfter"] = Value::Null;
+            }
+            scenario.pools = vec![crate::scenario::pool("web", 10, "336h", Some("1h"), 0)];
+            (0..tenants).for_each(|index| tenant(&mut scenario, &format!("tenant-{index}"), &[index % 10, (index + 3) % 10]));
+            scenario
+        };
+        let pool = scenario(50).simulated(15).remove(0);
+        assert!(pool.conditions.contains_key("WorkloadNotBack"), "{policy}");
+        assert_eq!(pool.history.iter().filter(|entry| entry.event == Event::Expired).count(), 0, "{policy}");
+    }
+}
+
+#[test]
+fn a_workload_that_is_scaled_down_during_the_drain_stops_nothing() {
+    let night = night(Way::Placeholder, 4, 1, fill);
+    night.each_minute("04:05", || {
+        if night.count(Event::Draining) == 1 {
+            night.pool().scale(0, 3);
+        }
+    });
+    assert_eq!((night.old_claims().len(), night.told("WorkloadNotBack", "")), (0, 0));
+}
+
+/// Each node has a workload of its own, so none is held.
+fn unrelated_workloads(scenario: &mut Scenario) {
+    bad_image(scenario);
+    let pool = &mut scenario.pools[0];
+    let own = |index| WorkloadSpec { name: format!("own-{index}"), replicas: 1, ..pool.workloads[0].clone() };
+    pool.workloads = (0..pool.nodes.len()).map(own).collect();
+}
+
+#[test]
+fn a_pool_stops_after_two_bad_drains_and_the_next_window_tries_one_node() {
+    for way in WAYS {
+        let night = night(way, 6, 4, |scenario| {
+            unrelated_workloads(scenario);
+            scenario.model.bad_image = Some(hour(1)..hour(100));
+        });
+        night.until("04:05");
+        assert_eq!((night.old_claims().len(), night.pass().are_nodes_bad), (4, true), "{way:?}");
+        assert!(night.told("NewNodesBad", "Nothing more starts") > 0, "{way:?}");
+        night.until("01:00");
+        night.until("04:05");
+        assert!(night.old_claims().len() >= 3, "{way:?}");
+    }
+}
+
+#[test]
+fn a_node_that_is_asked_for_goes_in_a_stopped_pool() {
+    let night = night(Way::Placeholder, 6, 1, unrelated_workloads);
+    night.until("03:00");
+    let asked = night.old_claims().pop().unwrap();
+    night.pool().annotate(Kind::NodeClaim, &asked, keys::ROTATE_REQUESTED, Some("2026-12-01T03:00:00Z"));
+    night.until("04:05");
+    assert!(night.old_claims().len() == 3 && !night.old_claims().contains(&asked));
+}
+
+#[test]
+fn drains_under_one_tight_budget_are_never_forced() {
+    for way in [Way::Marks, Way::Drift] {
+        let night = night(way, 5, 4, |scenario| {
+            let pool = &mut scenario.pools[0];
+            pool.nodes.iter_mut().for_each(|node| node.grace = Some("20m".into()));
+            pool.workloads.truncate(1);
+            pool.workloads[0].request.cpu = 1800;
+            pool.workloads[0].ready_after = 150..=150;
+        });
+        night.until("05:00");
+        assert_eq!((night.old_claims().len(), night.count(Event::Forced)), (0, 0), "{way:?}");
+    }
+}
+
+#[test]
+fn a_pass_that_dies_after_any_write_loses_no_wait() {
+    for way in WAYS {
+        for write in 1.. {
+            let mut night = night(way, 4, 4, bad_image);
+            night.dies_after = write;
+            night.until("02:40");
+            assert_eq!((ready(&night), night.pass().not_back), (3, 1), "{way:?}, after write {write}");
+            if night.writes.get() < write {
+                break;
+            }
+        }
+    }
+}
+
+/// The NodeClaims that aren't leaving, with a Ready Pod of a workload whose failure a pass can see: it has a Pod on a bad
+/// node, for two minutes or with half of its Pods down.
+fn protected(pool: &PoolWorld) -> BTreeSet<String> {
+    let is_stuck = |id: &u32| pool.pods[id].phase == Phase::Starting && pool.is_on_bad_image(*id);
+    let is_late = |id: &u32| pool.pods[id].created.is_some_and(|created| pool.now - created >= TimeDelta::minutes(2));
+    let failing = pool.workloads.iter().filter(|workload| {
+        let is_half_down = workload.ready * 2 <= workload.spec.replicas;
+        workload.pods.iter().any(|id| is_stuck(id) && (is_half_down || is_late(id)))
+    });
+    let ready = failing.flat_map(|workload| &workload.pods).filter(|id| pool.pods[*id].phase == Phase::Ready);
+    let nodes: BTreeSet<String> = ready.filter_map(|id| pool.object(*id)?.spec?.node_name).collect();
+    let staying = pool.view.claims.values().filter(|claim| !claim.is_leaving());
+    staying.filter(|claim| claim.node().is_some_and(|node| nodes.contains(node))).map(|claim| claim.metadata.name.clone()).collect()
+}
+
+/// No node is at its last chance, and nobody asks for one.
+#[test]
+fn no_drain_takes_a_ready_pod_from_a_workload_that_is_not_back() {
+    let mut with_failures = 0;
+    let seeds = Vec::from_iter((0..2000).step_by(one_in(50)));
+    for seed in &seeds {
+        let rng = &mut Pcg64Mcg::seed_from_u64(*seed);
+        let (way, nodes, at_once) = (one_of(rng, WAYS), rng.random_range(3..9), one_of(rng, [1, 2, 4]));
+        let night = night(way, nodes, at_once, |scenario| {
+            scenario.seed = *seed;
+            scenario.model.bad_image = Some(later(hour(2), TimeDelta::minutes(rng.random_range(-5..12)))..hour(12));
+            scenario.policy["surge"]["settleTimeout"] = json!(one_of(rng, ["2m", "10m"]));
+            let workload = |index| WorkloadSpec {
+                name: format!("app-{index}"),
+                replicas: rng.random_range(1..5),
+                request: Size::pod(1500, 1024),
+                max_unavailable: one_of(rng, [None, None, Some(1), Some(2)]),
+                sticky: rng.random_bool(0.2),
+                ..WorkloadSpec::default()
+            };
+            scenario.pools[0].workloads = (0..nodes).map(workload).collect();
+        });
+        let mut has_failure = false;
+        while night.now() < hour(3) {
+            let seen = protected(&night.pool());
+            night.pass();
+            let next = later(night.now(), TimeDelta::minutes(1));
+            night.pool().advance(next);
+            let is_taken = |name: &&String| night.pool().view.claims.get(*name).is_none_or(|claim| claim.is_leaving());
+            assert_eq!(seen.iter().find(is_taken), None, "seed {seed}, {way:?}, before {next}");
+            has_failure |= !seen.is_empty();
+        }
+        with_failures += usize::from(has_failure);
+    }
+    assert!(with_failures * 2 > seeds.len(), "{with_failures}");
+}

@@ -221,6 +221,10 @@ fn surge(surge: &mut impl Fields, settings: &mut Settings) {
         "Stands for the terminationGracePeriod of a pool that sets none. Default: 1h.",
         &DURATION,
     );
+    replacement(surge, settings);
+}
+
+fn replacement(surge: &mut impl Fields, settings: &mut Settings) {
     surge.object("matchNodeRequirements", "Which labels of the old node its replacement must, or should, have too.", |labels| {
         let help = "Labels the replacement must have with the same values; [] is none, on purpose.\n\
                     Default: topology.kubernetes.io/zone, kubernetes.io/arch, karpenter.sh/capacity-type.";

@@ -300,7 +300,8 @@ spec:
                           rule: self.all(key, key != 'kubernetes.io/hostname')
                       required:
                         description: |-
-                          Labels the replacement must have with the same values; [] is none, on purpose.
+                          Labels the replacement must have with the same values; [] is none, on purpose. If unset, zone and
+                          capacity type become preferences after a lack of capacity.
                           Default: topology.kubernetes.io/zone, kubernetes.io/arch, karpenter.sh/capacity-type.
                         items:
                           maxLength: 317

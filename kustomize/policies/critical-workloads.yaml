@@ -23,3 +23,6 @@ spec:
     cooldownAfter: 1h
     drainEstimate: 1h
     drainTimeout: 6h
+    matchNodeRequirements: # Karpenter chooses the capacity type, so nodes return to spot after a shortage
+      required: [kubernetes.io/arch]
+      preferred: [topology.kubernetes.io/zone]

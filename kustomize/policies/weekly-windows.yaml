@@ -16,3 +16,6 @@ spec:
   replaceDrifted: true
   surge:
     readyTimeout: 20m # Karpenter gives an instance 15 minutes to register
+    matchNodeRequirements: # Karpenter chooses the capacity type, so nodes return to spot after a shortage
+      required: [kubernetes.io/arch]
+      preferred: [topology.kubernetes.io/zone]

@@ -80,6 +80,8 @@ pub struct Settings {
     /// Labels of `spec.surge.matchNodeRequirements`.
     pub required: Vec<String>,
     pub preferred: Vec<String>,
+    /// Whether the policy leaves `required` unset.
+    pub requires_default: bool,
     pub forceful_fallback: bool,
     pub whole_node_reservation: bool,
 }
@@ -173,6 +175,7 @@ impl Default for Settings {
             // Zonal volumes can follow, images run, and prices stay.
             required: [keys::ZONE_LABEL, "kubernetes.io/arch", keys::CAPACITY_TYPE_LABEL].map(String::from).into(),
             preferred: Vec::new(),
+            requires_default: true,
             forceful_fallback: false,
             whole_node_reservation: false,
         }

@@ -62,7 +62,7 @@ pub async fn perform(api: &Api, pass: &str, effect: &Effect) -> Result<Outcome, 
         if let Some(doubt) = doubt.take_if(|doubt| doubt.lost >= UNCLEAR_TRIES) {
             return Err(doubt.failure());
         }
-        let new = match write(api, target, verdict, fresh).await? {
+        let new = match write_if_need_be_without_label(api, target, verdict, fresh).await? {
             Sent::Clear(outcome) => return Ok(outcome),
             Sent::Doubtful(new) => new.after(doubt.take()),
         };
@@ -88,6 +88,20 @@ fn already(pass: &str, fresh: Option<Fresh>, doubt: Option<Doubt>) -> Outcome {
         Fresh::Pod(_) => doubt.lost > 0 || doubt.before.is_none(),
     };
     if ours { Outcome::landed(doubt.before, fresh) } else { Outcome::Already }
+}
+
+async fn write_if_need_be_without_label(api: &Api, target: &Target, verdict: Verdict, before: Option<Fresh>) -> Result<Sent, Failure> {
+    let Some(plain) = without_label(&verdict) else { return write(api, target, verdict, before).await };
+    match write(api, target, verdict, before.clone()).await? {
+        Sent::Clear(Outcome::Refused { .. }) if plain == Verdict::Already => Ok(Sent::Clear(Outcome::Already)),
+        Sent::Clear(Outcome::Refused { .. }) => write(api, target, plain, before).await,
+        sent => Ok(sent),
+    }
+}
+
+/// The write to try if this one is refused.
+pub fn without_label(verdict: &Verdict) -> Option<Verdict> {
+    if let Verdict::Patch(patch) = verdict { patch.without_label().map(Verdict::from) } else { None }
 }
 
 async fn write(api: &Api, target: &Target, verdict: Verdict, before: Option<Fresh>) -> Result<Sent, Failure> {

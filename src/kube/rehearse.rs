@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use super::{
     call::{Api, CallError},
-    execute::{Mode, fresh, read, request},
+    execute::{Mode, fresh, read, request, without_label},
 };
 use crate::{
     effect::{Effect, Fresh, Kind, Target, Verdict, rehearse as judge},
@@ -41,7 +41,11 @@ pub async fn rehearse(api: &Api, pass: &str, effect: &Effect, mut known: Option<
             Verdict::Gone => return Answer::Unknown(format!("there is no {target}")),
             write => write,
         };
-        match ask(api, &target, &verdict).await {
+        let mut answer = ask(api, &target, &verdict).await;
+        if let (Ok(Answer::Refused { .. }), Some(plain)) = (&answer, without_label(&verdict)) {
+            answer = ask(api, &target, &plain).await;
+        }
+        match answer {
             Ok(answer) => return answer,
             Err(conflict) => last = conflict,
         }

@@ -52,6 +52,11 @@ impl Size {
         Self { cpu: usable.cpu + 80, memory: usable.memory + usable.memory / 14 + 1, ..usable }
     }
 
+    /// The name of an instance type with this capacity.
+    pub fn type_name(self) -> String {
+        format!("{}m-{}mi", self.cpu, self.memory)
+    }
+
     /// Whether it fits into this room.
     pub fn fits(self, room: Self) -> bool {
         let has_devices = || self.devices.iter().zip(room.devices).all(|(wanted, left)| *wanted <= left.max(0));

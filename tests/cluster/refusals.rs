@@ -4,9 +4,11 @@
 use serde_json::{Value, json};
 
 use crate::{
+    admission::{forbid, rule},
     passes::{NAMESPACE, Passes},
     placeholder,
-    policy::{POLICIES, With, policy},
+    policy::{POLICIES, With, once, policy},
+    pools::{fill, pool},
     shell::{Finish, Pass, program},
 };
 
@@ -88,4 +90,19 @@ fn refuses(pass: &Pass, words: &[&str]) {
     for words in words {
         assert!(said.contains(words), "{words}: {said}");
     }
+}
+
+/// Case P3, as in AKS Automatic.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn a_node_is_replaced_although_labels_and_taints_of_nodes_must_stay() {
+    let passes = Passes::quick().await;
+    let stay = "object.metadata.labels == oldObject.metadata.labels && object.spec.?taints == oldObject.spec.?taints";
+    passes.apply(&forbid("nodes", rule("UPDATE", "", "nodes"), stay)).await;
+    fill(&passes.plane, &pool("web"), 1, 5).await;
+    passes.apply(&[once("web")]).await;
+    passes.until_totals(&[("web", json!({"success": 1}))]).await;
+    assert_eq!(passes.leftovers().await, [""; 0]);
+    assert_eq!(passes.count("SurgeRefused").await + passes.count("CleanupRefused").await, 0);
+    assert!(passes.requests().iter().any(|request| request.code == 422), "nothing was refused");
 }

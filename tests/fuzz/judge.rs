@@ -93,6 +93,9 @@ fn claim(store: &Store, write: &Write<'_>, name: &str) -> Ruling {
         must(claim["metadata"]["deletionTimestamp"].as_str().is_none(), "a mark on a claim that is being deleted")?;
         return must(is_recorded(store, name), "a mark without a record");
     }
+    if write.body["metadata"]["annotations"].get(keys::ORIGINAL_CAPACITY_TYPE).is_some() {
+        return only(&write.body["metadata"]["annotations"], &[keys::ORIGINAL_CAPACITY_TYPE]);
+    }
     let ours =
         [keys::STATE, keys::STARTED_AT, keys::SURGE_CLAIM, keys::WRITTEN_BY, keys::HASH_WAS].iter().any(|key| note(claim, key).is_some());
     must(ours || is_recorded(store, name) || anchor_of(store, name).is_some(), "a write on a claim that no rotation is about")?;
@@ -119,7 +122,9 @@ fn delete_claim(store: &Store, write: &Write<'_>, name: &str) -> Ruling {
     let started = note(old, keys::STARTED_AT).and_then(parse_annotation);
     let created = claim["metadata"]["creationTimestamp"].as_str().and_then(parse_annotation);
     must(started.zip(created).is_some_and(|(started, created)| created >= started), "a delete of a claim older than the attempt")?;
-    let node = claim["status"]["nodeName"].as_str().filter(|node| !node.is_empty()).ok_or("a delete of a claim without a Node")?;
+    let Some(node) = claim["status"]["nodeName"].as_str().filter(|node| !node.is_empty()) else {
+        return must(claim["spec"]["requirements"].to_string().contains(keys::SURGE_FOR), "a delete of a claim that others may wait for");
+    };
     let others = of_kind(store, "pods").filter(|pod| pod["spec"]["nodeName"] == node && is_others(pod, old));
     must(others.count() == 0, "a delete of a Node that others use")
 }

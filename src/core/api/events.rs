@@ -90,6 +90,7 @@ reasons! {
     SurgeNodeNotReady, "NodePool", Warning, Condition, "A new node never became Ready.";
     ShortLead, "NodeClaim", Warning, Condition, "The NodeClaim lives no longer than the lead time, so it is due at once.";
     SurgeUnschedulable, "NodeClaim", Warning, Condition, "Karpenter can't launch a node for the placeholder.";
+    RequirementRelaxed, "NodeClaim", Warning, Condition, "After a lack of capacity, the replacement may have another zone or capacity type.";
     SurgeIgnored, "NodeClaim", Warning, Condition, "Karpenter has said nothing about the placeholder for 2 minutes.";
     SurgeClamped, "NodeClaim", Normal, Condition, "The placeholder's request was lowered to what Karpenter plans for such a node.";
     SurgeClampBandExceeded, "NodeClaim", Warning, Condition, "The request was lowered so far that the replacement may be too small.";

@@ -112,7 +112,7 @@ pub struct NodeClaimSpec {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct NodeClassRef {
-    /// Only the lifetimes of EKS Auto Mode may depend on it.
+    /// Tells the cloud.
     pub group: String,
 }
 
@@ -262,6 +262,17 @@ impl NodeClaim {
     /// Whether this program has changed its hash, so that Karpenter replaces it.
     pub fn is_marked(&self) -> bool {
         self.metadata.annotation(keys::HASH_WAS).is_some()
+    }
+
+    /// Whether Karpenter launched it for a placeholder. It copies the terms of Pods into the NodeClaims that it makes
+    /// for them, and only placeholders have this one.
+    pub fn is_for_placeholder(&self) -> bool {
+        self.spec.requirements.iter().any(|requirement| requirement.key == keys::SURGE_FOR)
+    }
+
+    /// The capacity type that a rotation had to leave, when it brought this NodeClaim.
+    pub fn original_capacity_type(&self) -> Option<&str> {
+        self.metadata.annotation(keys::ORIGINAL_CAPACITY_TYPE).filter(|value| [keys::SPOT, keys::ON_DEMAND].contains(value))
     }
 
     /// Since when it is drifted without a mark.

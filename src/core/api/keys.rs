@@ -47,13 +47,15 @@ keys! {
     FAILED_AT = "noderotation.io/failed-at", "NodeClaim", "RFC 3339", "`retryBackoff` counts from here.";
     RETRY_COUNT = "noderotation.io/retry-count", "NodeClaim", "integer", "Failed attempts.";
     SURGE_CLAIM = "noderotation.io/surge-claim", "NodeClaim", "NodeClaim name", "The replacement.";
+    SHORTAGE = "noderotation.io/shortage", "NodeClaim", "`true`", "An attempt failed for lack of capacity.";
+    ORIGINAL_CAPACITY_TYPE = "noderotation.io/original-capacity-type", "NodeClaim", "`spot`, `on-demand`", "It replaced a node of this type, which its own rotation tries first.";
     ROTATE_REQUESTED = "noderotation.io/rotate-requested", "NodeClaim", "RFC 3339", "Set by the operator: due from this time on, whatever its age.";
     SURGE_FOR = "noderotation.io/surge-for", "Pod, Node", "NodeClaim name", "The rotation that it belongs to.";
     RESERVATION = "noderotation.io/reservation", "Pod", "`whole-node`", "The placeholder is as large as a whole node.";
     DO_NOT_DISRUPT_OWNED = "noderotation.io/do-not-disrupt-owned", "Node", "`true`", "We set `karpenter.sh/do-not-disrupt` here.";
     DO_NOT_DISRUPT_WAS = "noderotation.io/do-not-disrupt-was", "Node", "any", "Your own value, which is put back.";
     CORDONED = "noderotation.io/cordoned", "Node", "`true`", "We cordoned this Node.";
-    MARKED = "noderotation.io/marked", "Node (label)", "`true`, `due`", "The Node has our annotations, or only our taint.";
+    MARKED = "noderotation.io/marked", "Node (label)", "`true`, `due`", "The Node has our annotations, or only our taint. A cordon goes without it if the API server refuses it.";
     DUE = "noderotation.io/due", "Node (label, taint)", "`true`", "`PreferNoSchedule`: Karpenter replaces this node in the open window.";
     WRITTEN_BY = "noderotation.io/written-by", "NodePool, NodeClaim", "pass id", "The last writer during a rotation.";
     LAST_PASS = "noderotation.io/last-pass", "Lease", "JSON", "How the last pass ended, for `status`.";
@@ -79,6 +81,10 @@ pub const DISRUPTED_TAINT: &str = "karpenter.sh/disrupted";
 pub const HOSTNAME_LABEL: &str = "kubernetes.io/hostname";
 /// Karpenter's label with `spot`, `on-demand` or `reserved`.
 pub const CAPACITY_TYPE_LABEL: &str = "karpenter.sh/capacity-type";
+pub const SPOT: &str = "spot";
+pub const ON_DEMAND: &str = "on-demand";
+pub const RESERVED: &str = "reserved";
+pub const INSTANCE_TYPE_LABEL: &str = "node.kubernetes.io/instance-type";
 pub const ZONE_LABEL: &str = "topology.kubernetes.io/zone";
 pub const SURGE_PRIORITY_CLASS: &str = "noderotation-surge";
 /// The name of the Lease, the field manager and the reporting controller.

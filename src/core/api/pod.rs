@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::{
     api::core::v1::{
-        ContainerPort, LocalObjectReference, NodeAffinity, PodAntiAffinity, PodCondition, PodSecurityContext, ResourceRequirements,
-        SecurityContext, Toleration, TopologySpreadConstraint,
+        ContainerPort, LocalObjectReference, NodeAffinity, PodAffinity, PodAntiAffinity, PodCondition, PodSecurityContext,
+        ResourceRequirements, SecurityContext, Toleration, TopologySpreadConstraint,
     },
     apimachinery::pkg::{api::resource::Quantity, apis::meta::v1::Time},
 };
@@ -56,6 +56,7 @@ pub struct PodSpec {
 #[serde(rename_all = "camelCase", default)]
 pub struct Affinity {
     pub node_affinity: Option<NodeAffinity>,
+    pub pod_affinity: Option<PodAffinity>,
     pub pod_anti_affinity: Option<PodAntiAffinity>,
 }
 
@@ -171,6 +172,7 @@ mod tests {
             "spec": {
                 "affinity": {
                     "nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": terms}},
+                    "podAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [{"topologyKey": "zone"}]},
                     "podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [{"topologyKey": "kubernetes.io/hostname"}]},
                 },
                 "automountServiceAccountToken": false, "containers": [container], "enableServiceLinks": false,

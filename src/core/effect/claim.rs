@@ -23,6 +23,12 @@ pub enum ClaimWrite {
     NoteSurgeClaim {
         induced: String,
     },
+    /// Notes that its attempt found no capacity.
+    NoteShortage,
+    /// Notes on a replacement the capacity type that it should have had.
+    NoteOriginal {
+        capacity_type: String,
+    },
     SetDraining {
         from: &'static [State],
     },
@@ -45,7 +51,7 @@ pub enum ClaimWrite {
     Delete {
         uid: String,
     },
-    /// Deletes a NodeClaim that a failed attempt brought.
+    /// Deletes a NodeClaim that an attempt brought in vain.
     Reap {
         uid: String,
     },
@@ -65,13 +71,15 @@ impl ClaimWrite {
         let words = match self {
             Self::BeginAttempt { .. } => "pending, with the start of the attempt",
             Self::NoteSurgeClaim { induced } => &format!("note that {induced} came for it"),
+            Self::NoteShortage => "note the lack of capacity",
+            Self::NoteOriginal { capacity_type } => &format!("note that its successor should be {capacity_type}"),
             Self::SetDraining { .. } => "draining",
             Self::SetFailed { .. } => "failed, one retry more",
             Self::SetExpired { .. } => "expired, if it is being deleted",
             Self::Clear => "forget the rotation",
             Self::BackOff { .. } => "failed, so that other nodes go first",
             Self::Delete { .. } => "delete, so that it drains",
-            Self::Reap { .. } => "delete, since the attempt that brought it failed",
+            Self::Reap { .. } => "delete, since an attempt brought it in vain",
             Self::Mark { .. } => "mark, so that Karpenter replaces it",
             Self::Unmark { .. } => "take the mark back",
         };
@@ -81,7 +89,7 @@ impl ClaimWrite {
     fn guards(&self) -> Vec<Guard<'_>> {
         match self {
             Self::BeginAttempt { from, .. } | Self::BackOff { from, .. } => vec![Guard::In(from), Guard::Staying],
-            Self::NoteSurgeClaim { .. } | Self::SetFailed { .. } => vec![Guard::In(&[State::Pending])],
+            Self::NoteSurgeClaim { .. } | Self::NoteShortage | Self::SetFailed { .. } => vec![Guard::In(&[State::Pending])],
             Self::SetDraining { from } => vec![Guard::In(from)],
             Self::SetExpired { from } => vec![Guard::In(from), Guard::Deleting],
             Self::Clear => vec![Guard::Reversible],
@@ -89,6 +97,7 @@ impl ClaimWrite {
             Self::Reap { uid } => vec![Guard::Uid(uid)],
             Self::Mark { hash } => vec![Guard::In(&[State::None, State::Failed]), Guard::Staying, Guard::Unchanged(keys::HASH, Some(hash))],
             Self::Unmark { .. } => vec![Guard::Staying],
+            Self::NoteOriginal { .. } => vec![Guard::In(&[State::None])],
         }
     }
 
@@ -100,6 +109,8 @@ impl ClaimWrite {
             Self::SetExpired { .. } => State::of(claim) == State::Expired,
             Self::Delete { uid } | Self::Reap { uid } => claim.uid == *uid && claim.is_deleting(),
             Self::BeginAttempt { .. } | Self::NoteSurgeClaim { .. } | Self::Clear | Self::Unmark { .. } => false,
+            Self::NoteShortage => claim.annotation(keys::SHORTAGE).is_some(),
+            Self::NoteOriginal { capacity_type } => claim.annotation(keys::ORIGINAL_CAPACITY_TYPE) == Some(capacity_type),
             Self::Mark { .. } => claim.annotation(keys::HASH) == Some(marks::HASH),
         }
     }
@@ -116,6 +127,8 @@ impl ClaimWrite {
             Self::BeginAttempt { at, .. } => return begin(claim, *at, patch),
             Self::NoteSurgeClaim { induced } if claim.annotation(keys::SURGE_CLAIM) == Some(induced) => return Verdict::Already,
             Self::NoteSurgeClaim { induced } => patch.set(keys::SURGE_CLAIM, induced),
+            Self::NoteShortage => patch.set(keys::SHORTAGE, "true"),
+            Self::NoteOriginal { capacity_type } => Patch::of(claim).set(keys::ORIGINAL_CAPACITY_TYPE, capacity_type),
             Self::SetDraining { .. } => patch.set(keys::STATE, State::Draining.as_str()),
             Self::SetFailed { at } => end_attempt(claim, failed(patch, *at)).set(keys::RETRY_COUNT, next_retry_count(claim).to_string()),
             Self::BackOff { at, .. } => end_attempt(claim, failed(patch, *at)),

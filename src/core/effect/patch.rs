@@ -89,6 +89,13 @@ impl Patch {
         Self { managed_fields: Some(entries), ..self }
     }
 
+    /// The same patch without our label, if it protects a Node. The label only makes such Nodes cheap to find, and some
+    /// clusters forbid all changes of a Node's labels.
+    pub fn without_label(&self) -> Option<Self> {
+        let protects = self.labels.get(keys::MARKED).is_some_and(|value| value.as_deref() == Some("true"));
+        protects.then(|| Self { labels: BTreeMap::new(), ..self.clone() })
+    }
+
     pub fn is_empty(&self) -> bool {
         self.annotations.is_empty()
             && self.labels.is_empty()

@@ -121,6 +121,18 @@ pub fn anti_affinity(pod: &Pod) -> &[PodAffinityTerm] {
     affinity.and_then(|affinity| affinity.required_during_scheduling_ignored_during_execution.as_deref()).unwrap_or_default()
 }
 
+/// Whether a Pod selects zones, spreads over them, or must or must not share one with other Pods.
+pub fn depends_on_zone(pod: &Pod) -> bool {
+    let Some(spec) = &pod.spec else { return false };
+    let selector = spec.node_selector.iter().flat_map(|selector| selector.keys());
+    let wishes = required_terms(pod).iter().flat_map(|term| term.match_expressions.iter().flatten()).map(|wish| &wish.key);
+    let spread = spec.topology_spread_constraints.iter().flatten().map(|constraint| &constraint.topology_key);
+    let together = spec.affinity.as_ref().and_then(|affinity| affinity.pod_affinity.as_ref());
+    let together = together.into_iter().flat_map(|together| together.required_during_scheduling_ignored_during_execution.iter().flatten());
+    let neighbours = together.chain(anti_affinity(pod)).map(|term| &term.topology_key);
+    selector.chain(wishes).chain(spread).chain(neighbours).any(|key| key.ends_with("/zone") || key.ends_with("/zone-id"))
+}
+
 fn selects(term: &PodAffinityTerm, owner: &Pod, other: &Pod) -> bool {
     let listed = term.namespaces.as_deref().unwrap_or_default();
     let in_namespace = match &term.namespace_selector {

@@ -226,10 +226,12 @@ fn surge(surge: &mut impl Fields, settings: &mut Settings) {
 
 fn replacement(surge: &mut impl Fields, settings: &mut Settings) {
     surge.object("matchNodeRequirements", "Which labels of the old node its replacement must, or should, have too.", |labels| {
-        let help = "Labels the replacement must have with the same values; [] is none, on purpose.\n\
+        let help = "Labels the replacement must have with the same values; [] is none, on purpose. If unset, zone and\n\
+                    capacity type become preferences after a lack of capacity.\n\
                     Default: topology.kubernetes.io/zone, kubernetes.io/arch, karpenter.sh/capacity-type.";
         if let Some(keys) = labels.list("required", help, &LABEL_KEYS) {
             settings.required = unique(keys);
+            settings.requires_default = false;
         }
         if let Some(keys) = labels.list("preferred", "Labels the replacement should have with the same values. Default: none.", &LABEL_KEYS)
         {

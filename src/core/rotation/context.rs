@@ -2,7 +2,7 @@
 
 use std::{
     cell::OnceCell,
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     ops::Deref,
     sync::{Arc, LazyLock},
 };
@@ -237,6 +237,13 @@ impl<'a> PoolContext<'a> {
     /// The pool's claim that became this Node.
     pub fn claim_on(&self, node: &str) -> Option<&'a NodeClaim> {
         self.claims.iter().copied().find(|claim| claim.node() == Some(node))
+    }
+
+    /// The Nodes that are protected for the rotation of this claim. An admission policy may forbid our label on them.
+    pub fn nodes_for(&self, claim: &str) -> BTreeSet<&'a str> {
+        let of_pool = self.view.facts.nodes_of_pool.get(self.name()).into_iter().flat_map(|nodes| nodes.iter());
+        let nodes = self.view.marked.iter().chain(of_pool);
+        nodes.filter(|(_, node)| node.metadata.annotation(keys::SURGE_FOR) == Some(claim)).map(|(name, _)| name.as_str()).collect()
     }
 
     /// The policy's settings; defaults if no policy governs the pool.

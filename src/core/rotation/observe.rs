@@ -26,6 +26,10 @@ pub fn observe(context: &PoolContext<'_>) -> Result<PoolState, Missing> {
         // The census looks at the Nodes if they are known.
         context.view.nodes_of_pool(context.name())?;
     }
+    if context.anchor().is_some_and(|claim| context.nodes_for(claim).is_empty()) {
+        // The Nodes of the rotation may lack our label.
+        context.view.or_default(context.view.nodes_of_pool(context.name()).map(drop))?;
+    }
     let anchored = flight::anchored(context);
     let (marks, transitions) = phase::advance(context)?;
     let drift_watch = drift::endless::watch(context);
@@ -70,6 +74,7 @@ fn derive(context: &PoolContext<'_>, policy: &Policy, census: &Census) -> (Deriv
     let mut found = findings::findings(policy, schedule, pool, nodes, &derivation, config.advise);
     findings::add_slow_launches(&mut found, &policy.settings, context.claims);
     found.extend(findings::all_opted_out(pool, &policy.settings, census.due, &census.opted_out));
+    found.extend(findings::dearer_capacity_kept(pool, &policy.settings, context.claims));
     found.extend(blackouts(context, &derivation));
     (derivation, found.into_iter().map(Into::into).collect())
 }

@@ -20,7 +20,7 @@
 //! | | `pending` or without a state, and somebody else deletes it | [`expired::expire`] |
 //! | | the same, and an operator aborts it | [`rollback::abort`] |
 //! | | without a state, and a gate is closed | [`ending::leave`] |
-//! | | `pending` or without a state | [`pending::pending`]: the surge is awaited, or rolled back at `readyTimeout`; once it is Ready, the old node drains |
+//! | | `pending` or without a state | [`pending::pending`]: the surge is awaited, or rolled back at `readyTimeout` or after launches in vain; once it is Ready, the old node drains |
 //! | | `draining` | [`draining::draining`]: the drain is watched; a delete that got lost is sent again if the replacement is there |
 //! | | `failed`, and not counted yet | [`failed::count`] |
 //! | | `failed`, and somebody else deletes it | [`expired::expire`] |
@@ -50,11 +50,13 @@ mod failed;
 mod fallback;
 pub mod flight;
 mod gone;
+mod launches;
 mod pending;
 pub mod ready;
 mod replacement;
 mod rollback;
 mod start;
+mod unbound;
 mod ungoverned;
 
 pub(super) use start::start;

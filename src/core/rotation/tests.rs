@@ -12,6 +12,7 @@ mod check;
 pub mod fleet;
 
 mod broken;
+mod capacity;
 mod cases;
 mod census;
 mod draining;
@@ -23,6 +24,7 @@ mod governance;
 mod guards;
 mod held;
 mod judge;
+mod launches;
 mod marks;
 mod pause;
 mod pending;

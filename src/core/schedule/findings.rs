@@ -16,7 +16,7 @@ mod drift;
 mod karpenter;
 
 use advice::RHYTHM;
-pub use claims::{all_opted_out, blackout_cuts_chances, blackout_cuts_lives, blackout_outlasts_nodes};
+pub use claims::{all_opted_out, blackout_cuts_chances, blackout_cuts_lives, blackout_outlasts_nodes, dearer_capacity_kept};
 pub use drift::drift_not_held;
 pub use karpenter::add_slow_launches;
 
@@ -83,6 +83,7 @@ findings! {
     RequirementDropped, Warn, requirement_dropped, "The NodePool insists on a choice of values (minValues) for a label of which a replacement needs one value.";
     StaticNodePool, Warn, static_pool, "spec.replicas is set: Karpenter launches no node for a Pod in a static pool.";
     AllOptedOut, Warn, of_claims, "Every node that is due carries the operator's karpenter.sh/do-not-disrupt: none is rotated.";
+    DearerCapacityKept, Warn, of_claims, "The NodePool allows spot, but the default of matchNodeRequirements keeps its on-demand nodes on demand.";
     BlackoutCutsChances, Warn, of_claims, "A blackout leaves nodes fewer than K chances before their deadline.";
 }
 
@@ -132,7 +133,8 @@ pub fn findings(
             Some(at_once) if policy.settings.by == Way::Karpenter => format!("set {at_once}"),
             Some(at_once) => {
                 let drift = if policy.settings.replace_drifted { ", with driftInWindows in place of replaceDrifted" } else { "" };
-                format!("set surge.by to Karpenter and {at_once}{drift}. Otherwise, {}", on.advice(finding.code))
+                let labels = if policy.settings.requires_default { "" } else { ", without matchNodeRequirements" };
+                format!("set surge.by to Karpenter and {at_once}{labels}{drift}. Otherwise, {}", on.advice(finding.code))
             }
             None => on.advice(finding.code),
         };

@@ -73,6 +73,7 @@ impl PoolWorld {
             (keys::ZONE_LABEL, &zone_name),
             ("kubernetes.io/arch", "amd64"),
             (keys::CAPACITY_TYPE_LABEL, "on-demand"),
+            (keys::INSTANCE_TYPE_LABEL, &capacity.type_name()),
         ] {
             labels.insert(key.into(), value.into());
         }

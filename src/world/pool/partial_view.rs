@@ -60,6 +60,8 @@ impl PoolWorld {
         let new = self.hosts.iter().rev().filter_map(|(_, host)| claim(&host.claim)).take_while(is_new);
         // An attempt cordons nodes that never became Ready.
         let new = new.chain(self.hosts.unready().filter_map(|host| claim(&host.claim)));
+        // No new node is reaped while another one leaves.
+        let new = new.chain(self.hosts.leaving().filter_map(|host| claim(&host.claim)));
         let urgent = self.urgent(may_start);
         let facts = self.foreseen(&urgent);
         let marked = self.view.marked.keys().filter_map(claim_on);

@@ -118,6 +118,15 @@ impl Pod {
         self.affinity.as_ref()?.node_affinity.as_ref()
     }
 
+    /// The labels that Karpenter tries first: those of the heaviest preference.
+    pub fn preferred(&self) -> impl Iterator<Item = &NodeSelectorRequirement> {
+        let terms = self
+            .node_affinity()
+            .into_iter()
+            .flat_map(|affinity| affinity.preferred_during_scheduling_ignored_during_execution.iter().flatten());
+        terms.max_by_key(|term| term.weight).into_iter().flat_map(|term| term.preference.match_expressions.iter().flatten())
+    }
+
     /// The labels that its Node must have.
     pub fn required(&self) -> impl Iterator<Item = &NodeSelectorRequirement> {
         let required = self.node_affinity().and_then(|affinity| affinity.required_during_scheduling_ignored_during_execution.as_ref());

@@ -10,13 +10,14 @@ use super::{
     pods::{Owner, Phase, Pod},
 };
 use crate::{
-    api::keys,
+    api::{karpenter::Requirement, keys},
     view::{FAILED_SCHEDULING, NOMINATED, PodEvent},
     world::{fleet::NodeSpec, history::Event, size::Size},
 };
 
 /// Labels that Karpenter gives each node.
-const WELL_KNOWN: [&str; 4] = [keys::NODEPOOL_LABEL, keys::ZONE_LABEL, keys::CAPACITY_TYPE_LABEL, "kubernetes.io/arch"];
+const WELL_KNOWN: [&str; 5] =
+    [keys::NODEPOOL_LABEL, keys::ZONE_LABEL, keys::CAPACITY_TYPE_LABEL, keys::INSTANCE_TYPE_LABEL, "kubernetes.io/arch"];
 
 /// Pods that Karpenter plans for one node.
 #[derive(Default)]
@@ -132,6 +133,7 @@ impl PoolWorld {
         let is_refused = |term: &NodeSelectorRequirement| {
             let (key, values) = (term.key.as_str(), term.values.as_deref().unwrap_or_default());
             let is_known = WELL_KNOWN.contains(&key)
+                || term.operator == "DoesNotExist"
                 || template.metadata.labels.contains_key(key)
                 || template.spec.requirements.iter().any(|requirement| requirement.key == key);
             !is_known || (term.operator == "In" && values.len() < self.spec.pool.choice(key))
@@ -144,7 +146,7 @@ impl PoolWorld {
 
     /// The zone that a Pod asks for.
     fn zone_by_term(&self, pod: &Pod) -> Option<usize> {
-        let term = pod.required().find(|term| term.key == keys::ZONE_LABEL && term.operator == "In")?;
+        let term = pod.required().chain(pod.preferred()).find(|term| term.key == keys::ZONE_LABEL && term.operator == "In")?;
         let zone = term.values.as_ref()?.first()?;
         self.spec.zones.iter().position(|known| known == zone)
     }
@@ -154,7 +156,26 @@ impl PoolWorld {
             Some(zone) => zone,
             None => self.between(&(0..=i64::try_from(self.spec.zones.len()).unwrap_or(1) - 1)) as usize,
         };
-        self.launch_instance(capacity, zone)
+        let id = self.launch_instance(capacity, zone);
+        let is_for_placeholder = self.planned_pods(new).any(|pod| pod.required().any(|term| term.key == keys::SURGE_FOR));
+        if is_for_placeholder && let Some(claim) = self.hosts.get(id).and_then(|host| self.view.claims.get_mut(&host.claim)) {
+            claim.spec.requirements.push(Requirement {
+                key: keys::SURGE_FOR.into(),
+                operator: "DoesNotExist".into(),
+                ..Requirement::default()
+            });
+        }
+        id
+    }
+
+    fn planned_pods(&self, new: &Planned) -> impl Iterator<Item = &Pod> {
+        new.pods.iter().filter_map(|id| self.pods.get(id))
+    }
+
+    /// Whether the Pods of a new node like this instance.
+    fn is_preferred(&self, new: &Planned, instance: Size) -> bool {
+        let mut types = self.planned_pods(new).flat_map(Pod::preferred).filter(|term| term.key == keys::INSTANCE_TYPE_LABEL);
+        types.all(|term| term.values.iter().flatten().any(|name| *name == instance.type_name()))
     }
 
     /// The instance for each node of one batch; `None` if none fits, or the limits allow none. Karpenter charges whole
@@ -162,8 +183,9 @@ impl PoolWorld {
     pub(super) fn instances_for(&self, batch: &[Planned]) -> Vec<Option<Size>> {
         let (mut used, count) = self.hosts.staying();
         let instance_for = |new: &Planned| {
-            let mut fitting = self.spec.instances.iter().copied().filter(|size| new.sum.fits(size.allocatable() - self.spec.daemons));
-            let instance = fitting.find(|size| self.is_within_limits(used + *size, count + 1))?;
+            let fitting = self.spec.instances.iter().copied().filter(|size| new.sum.fits(size.allocatable() - self.spec.daemons));
+            let mut allowed = fitting.filter(|size| self.is_within_limits(used + *size, count + 1));
+            let instance = allowed.clone().find(|size| self.is_preferred(new, *size)).or_else(|| allowed.next())?;
             used += instance;
             Some(instance)
         };

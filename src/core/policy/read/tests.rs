@@ -123,6 +123,7 @@ fn the_policy_of_the_seeds_is_read_whole() {
             drain_estimate: Some(span("5m")),
             drain_timeout: span("2h"),
             required: vec![],
+            requires_default: false,
             preferred: vec!["karpenter.sh/capacity-type".into()],
             forceful_fallback: true,
             whole_node_reservation: true,

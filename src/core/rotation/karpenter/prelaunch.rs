@@ -97,7 +97,9 @@ fn make_room(context: &PoolContext<'_>, marks: &Marks) -> Vec<Planned> {
         let Some(pod) = placeholder_of(context.view, name) else { continue };
         let Some(node) = node_of(pod) else { continue };
         let stays = context.claim_on(node).is_some_and(|host| !context.is_due(&host.metadata.name));
-        if stays && context.policy.is_some() {
+        // The sweep finds Nodes by our label. If none has it, an admission policy may forbid it.
+        let can_label = !context.view.marked.is_empty();
+        if stays && can_label && context.policy.is_some() {
             // Karpenter removes empty nodes before it looks at drifted ones. The sweep ends the protection.
             writes.push(context.dispensable(Effect::Node(node.into(), NodeWrite::Protect { claim: name.clone() })));
         }

@@ -2,7 +2,7 @@
 //! counted. And the consequences of a refusal.
 
 use crate::{
-    api::{events::Reason, karpenter::NodeClaim, keys, state::State},
+    api::{events::Reason, karpenter::NodeClaim, state::State},
     effect::{ClaimWrite, Effect, End, NodeWrite, Owner, PoolWrite},
     rotation::{
         context::PoolContext,
@@ -37,8 +37,7 @@ pub fn restore(context: &PoolContext<'_>, node: &str, claim: &str) -> Planned {
 
 pub fn cleanup(context: &PoolContext<'_>, claim: &str) -> Vec<Planned> {
     let placeholders = placeholders_of(context.view, claim).map(|name| surge::delete(context, name, claim));
-    let marked = context.view.marked.values().filter(|node| node.metadata.annotation(keys::SURGE_FOR) == Some(claim));
-    placeholders.chain(marked.map(|node| restore(context, &node.metadata.name, claim))).collect()
+    placeholders.chain(context.nodes_for(claim).into_iter().map(|node| restore(context, node, claim))).collect()
 }
 
 /// Releases the anchor, and removes the signature of the pass.
@@ -85,8 +84,7 @@ pub fn back_off(context: &PoolContext<'_>, claim: &NodeClaim, why: &str) -> Vec<
 fn undo(context: &PoolContext<'_>, claim: &NodeClaim, last: ClaimWrite, why: &str) -> Vec<Planned> {
     let name = &claim.metadata.name;
     let mut undo = cleanup(context, name);
-    let listed = |node: &str| context.view.marked.get(node).is_some_and(|node| node.metadata.annotation(keys::SURGE_FOR) == Some(name));
-    undo.extend(claim.node().filter(|node| !listed(node)).map(|node| restore(context, node, name)));
+    undo.extend(claim.node().filter(|node| !context.nodes_for(name).contains(node)).map(|node| restore(context, node, name)));
     undo.push(context.dispensable(Effect::Claim(name.clone(), last)).gone_is_fine());
     undo.extend(given_up(context, claim, why));
     undo

@@ -1,14 +1,14 @@
 //! `pending`: the surge is awaited, and the old Node held. Every pass re-asserts the whole attempt; at readyTimeout it
 //! is rolled back.
 
-use chrono::TimeDelta;
-
 use super::{
     attempt,
     ending::{delete_claim, leave, refusal, step_aside},
+    launches::{self, InVain},
     ready,
     replacement::{self, Replacement, started},
     rollback::{Cause, rollback},
+    unbound,
 };
 use crate::{
     api::{
@@ -25,16 +25,15 @@ use crate::{
         context::PoolContext,
         drain,
         held::{self, Hold},
-        startup::unlisted_taint,
         step::{Action, Command, OnLanded, Planned, Wait},
         surge::{
-            self, dry_run,
+            self, dry_run, labels,
             pod::{PlaceholderState, placeholder_name, placeholder_of},
             request::Reservation,
             size::{self, Sizing},
         },
     },
-    view::{FAILED_SCHEDULING, Missing, NOMINATED},
+    view::Missing,
 };
 
 pub fn pending(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command, Missing> {
@@ -78,10 +77,10 @@ pub fn pending(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command, 
         // One that ended (a kubelet refused it, it was evicted or preempted) counts as missing.
         PlaceholderState::Terminal { why } => create(context, claim, Some((format!("its placeholder ended ({why})"), size)), next),
         PlaceholderState::Terminating => Ok(next.waiting(format!("the earlier placeholder {pod_name} is terminating"))),
-        PlaceholderState::Unbound => {
-            let created = pod.and_then(|pod| pod.metadata.creation_timestamp);
-            unbound(context, claim, &pod_name, created, next)
-        }
+        PlaceholderState::Unbound => match pod {
+            Some(pod) => await_node(context, claim, pod, next),
+            None => Ok(next),
+        },
         PlaceholderState::Bound { node, waiting } => {
             let why = waiting.unwrap_or_else(|| "its container is starting".into());
             Ok(next.waiting(format!("the placeholder is bound to Node {node} and not Running: {why}")))
@@ -93,7 +92,7 @@ pub fn pending(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command, 
                 Ok(match (veto, refusal) {
                     (Some(hold), _) => await_release(context, claim, &hold, next),
                     (None, Some(refusal)) => next.waiting_on(refusal),
-                    (None, None) => to_draining(context, claim, (&node, host), started, next),
+                    (None, None) => to_draining(context, claim, (&node, host), started, next)?,
                 })
             }
             Replacement::Misfit(why) if whole_node_fits(context, claim, size)? => {
@@ -183,6 +182,11 @@ fn create(
     if anew.is_some() {
         next.effects.push(surge::delete(context, &placeholder_name(name), name));
     }
+    if anew.is_some() && reservation != size(context, placeholder_of(context.view, name)) {
+        let is_outgrown = |came: &&NodeClaim| !launches::is_of_same_type(came, claim);
+        next.effects
+            .extend(launches::unused(context, claim)?.into_iter().filter(is_outgrown).map(|came| launches::reap(context, claim, came)));
+    }
     next.effects.push(attempt::create_placeholder(context, claim, &surge));
     next.events.extend(surge.notices);
     Ok(next.waiting(match anew {
@@ -192,47 +196,20 @@ fn create(
     }))
 }
 
-/// Karpenter answers a Pod by an Event within seconds, whether it plans a node for it or can't.
-const SILENCE: TimeDelta = TimeDelta::minutes(2);
-const SCHEDULER: &str = "default-scheduler";
-
-/// The placeholder has no node yet. Nothing is wrong while Karpenter is bringing one.
-fn unbound(context: &PoolContext<'_>, claim: &NodeClaim, pod: &str, created: Option<Time>, next: Command) -> Result<Command, Missing> {
-    let started = started(context.now, &claim.metadata);
-    let new = context.claims.iter().filter(|came| ready::came_after(came, started)).filter_map(|came| came.node());
-    if let Some(unlisted) = unlisted_taint(context, new)? {
-        // Karpenter's own words are about the next node, which may be beyond the limits.
-        return Ok(next.waiting_on(unlisted));
+/// The placeholder has no node yet. If Karpenter's plan for a type is too generous, it launches one after the other.
+fn await_node(context: &PoolContext<'_>, claim: &NodeClaim, pod: &Pod, next: Command) -> Result<Command, Missing> {
+    match context.view.or_default(launches::in_vain(context, claim, pod))? {
+        None => unbound::wait(context, claim, pod, next),
+        Some(InVain::TooSmall(node)) => {
+            let why = format!("the new node {node} has less room than Karpenter planned with");
+            if size(context, Some(pod)) == Reservation::WholeNode {
+                return rollback(context, claim, Cause::InVain(why));
+            }
+            // The nodes that came in vain use up the limits, and go now.
+            create(context, claim, Some((why, Reservation::WholeNode)), next)
+        }
+        Some(InVain::TooMany(count)) => rollback(context, claim, Cause::InVain(format!("none of {count} new nodes takes the placeholder"))),
     }
-    let said = context.view.events_about(pod)?;
-    if let Some(planned) = said.values().find(|said| said.reason == NOMINATED) {
-        return Ok(next.waiting(format!("Karpenter brings a node for the placeholder {pod}: {}", planned.message)));
-    }
-    if let Some(assigned) = said.get(SCHEDULER).filter(|said| said.reason == "Scheduled") {
-        // Karpenter's words are older.
-        return Ok(next.waiting(assigned.message.clone()));
-    }
-    let words: Vec<String> = said.iter().map(|(reporter, said)| format!("{reporter}: {}", said.message)).collect();
-    let words = words.join("; ");
-    let has_failed = said
-        .iter()
-        .any(|(reporter, said)| [FAILED_SCHEDULING, "InsufficientCapacityError"].contains(&said.reason.as_str()) && reporter != SCHEDULER);
-    // Karpenter drops Events when it has many, so a new NodeClaim is an answer, too.
-    let is_silent = created
-        .is_some_and(|created| context.now - created >= SILENCE && !context.claims.iter().any(|came| ready::came_after(came, created)));
-    let (reason, message) = if has_failed {
-        (Reason::SurgeUnschedulable, format!("The placeholder {pod} has no Node yet. {words}"))
-    } else if is_silent {
-        let silence = format_duration(SILENCE);
-        let message = format!(
-            "Karpenter has not taken up the placeholder {pod} in {silence}. Is Karpenter running? Its log names Pods that it ignores, such \
-             as one to which an admission controller has added a node selector. It is also silent if a capacity reservation is full. {words}"
-        );
-        (Reason::SurgeIgnored, message)
-    } else {
-        return Ok(next.waiting(format!("the placeholder {pod} has no Node yet")));
-    };
-    Ok(next.waiting_on(context.notice_on(claim, reason, message.trim_end().to_owned())))
 }
 
 /// Drains the old node. The placeholder is deleted right before the old NodeClaim; else Karpenter would plan the
@@ -243,7 +220,7 @@ fn to_draining(
     (host, its_claim): (&str, Option<&NodeClaim>),
     started: Time,
     mut next: Command,
-) -> Command {
+) -> Result<Command, Missing> {
     let name = claim.metadata.name.clone();
     let wait = context.now - started;
     // Karpenter may note the Node in its NodeClaim later; until then the Node's own age counts. Times have whole
@@ -255,6 +232,11 @@ fn to_draining(
     next.detail =
         format!("Node {host} ({}) is Ready after {}: NodeClaim {name} is deleted and drains", path.as_str(), format_duration(wait));
     next.wait = drain::wait(context, claim, context.now);
+    let surplus = launches::unused(context, claim)?
+        .into_iter()
+        .filter(|other| its_claim.is_some_and(|host| host.metadata.name != other.metadata.name));
+    next.effects.extend(surplus.map(|other| launches::reap(context, claim, other)));
+    next.effects.extend(its_claim.filter(|_| came).and_then(|new| note_way_back(context, claim, new)));
     next.effects.extend([
         context.dispensable(Effect::Node(host.into(), NodeWrite::Protect { claim: name.clone() })),
         Planned::on_pool(context.pool, PoolWrite::MirrorDraining { claim: name.clone(), at: context.now, surge: Some((wait, path)) }),
@@ -267,5 +249,10 @@ fn to_draining(
         surge::delete(context, &placeholder_name(&name), &name),
         delete_claim(context, claim),
     ]);
-    next
+    Ok(next)
+}
+
+fn note_way_back(context: &PoolContext<'_>, old: &NodeClaim, new: &NodeClaim) -> Option<Planned> {
+    let capacity_type = labels::way_back(context.settings(), old, new)?.into();
+    Some(context.dispensable(Effect::Claim(new.metadata.name.clone(), ClaimWrite::NoteOriginal { capacity_type })).gone_is_fine())
 }

@@ -55,7 +55,7 @@ pub fn came_after(claim: &NodeClaim, started_at: Time) -> bool {
 
 /// Whether the rollback of `rotation` (the old claim's name) may delete the induced claim: it came after the attempt
 /// began, and its Node has only this rotation's placeholder, DaemonSet, mirror and completed Pods. `pods` are those on
-/// its Node; `namespace` is the program's. A claim without a Node is never deleted, for other Pods may wait for it.
+/// its Node; `namespace` is the program's. Other Pods may wait for a claim without a Node.
 pub fn reapable(claim: &NodeClaim, started_at: Time, rotation: &str, pods: &[Pod], namespace: &str) -> bool {
     let is_ours = |pod: &Pod| is_placeholder(pod, namespace) && claim_of(pod) == Some(rotation);
     let is_nothing = |pod: &Pod| is_ours(pod) || is_daemonset(pod) || is_mirror(pod) || is_completed(pod);

@@ -68,8 +68,7 @@ pub fn is_proven(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, M
 
 /// The other Nodes with this rotation's mark.
 pub fn marked<'a>(context: &PoolContext<'a>, claim: &'a NodeClaim) -> impl Iterator<Item = &'a str> {
-    let marked = context.view.marked.iter().filter(|(_, node)| node.metadata.annotation(keys::SURGE_FOR) == Some(&claim.metadata.name));
-    marked.map(|(name, _)| name.as_str()).filter(|name| claim.node() != Some(name))
+    context.nodes_for(&claim.metadata.name).into_iter().filter(|name| claim.node() != Some(name))
 }
 
 fn misfit(context: &PoolContext<'_>, claim: &NodeClaim, host: &Node) -> Result<Option<String>, Missing> {

@@ -1,12 +1,13 @@
-//! The rollback of an attempt, at its timeout or because an operator asked for it.
+//! The rollback of an attempt, at its timeout, after launches in vain, or because an operator asked for it.
 
 use chrono::TimeDelta;
 
 use super::{
     attempt::begin,
     ending::{REFUSED, back_off, cleanup, give_up, given_up, refusal, released},
-    ready,
+    launches, ready,
     replacement::{self, Replacement, started},
+    unbound,
 };
 use crate::{
     api::{
@@ -21,7 +22,7 @@ use crate::{
         context::PoolContext,
         held,
         notice::Notice,
-        step::{Action, Command, OnLanded, Planned},
+        step::{Action, Command, Planned},
         surge::{
             affinity,
             pod::{PlaceholderState, placeholder_name, placeholder_of},
@@ -40,15 +41,17 @@ pub fn abort(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command, Mi
     Ok(Command { effects, ..Command::new(Action::Rollback, format!("gives up the rotation of NodeClaim {}", claim.metadata.name)) })
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Cause {
     /// The surge took longer than this.
     Timeout(TimeDelta),
+    /// Karpenter would go on launching nodes that are of no use, for this reason.
+    InVain(String),
     /// An operator asked for it.
     Operator,
 }
 
-/// Removes the node that the attempt brought, the placeholder and the marks; then marks the claim `failed`, and counts
+/// Removes the nodes that the attempt brought, the placeholder and the marks; then marks the claim `failed`, and counts
 /// that.
 pub fn rollback(context: &PoolContext<'_>, claim: &NodeClaim, cause: Cause) -> Result<Command, Missing> {
     let (name, started) = (&claim.metadata.name, started(context.now, &claim.metadata));
@@ -72,37 +75,34 @@ pub fn rollback(context: &PoolContext<'_>, claim: &NodeClaim, cause: Cause) -> R
             held::veto(context, claim)?.map_or_else(|| state.to_string(), |hold| format!("the old node is held: {}", hold.why))
         }
     };
-    let (detail, why) = match cause {
+    let (detail, why) = match &cause {
         Cause::Timeout(timeout) => {
-            let timeout = format_duration(timeout);
+            let timeout = format_duration(*timeout);
             (
                 format!("readyTimeout {timeout} has passed without a Ready surge for NodeClaim {name}"),
                 format!("no Ready surge within readyTimeout {timeout}: {missing}{hint}"),
             )
         }
+        Cause::InVain(why) => (format!("ends the launches for NodeClaim {name}"), why.clone()),
         Cause::Operator => (format!("rolls back the rotation of NodeClaim {name}"), format!("aborted by the operator: {missing}")),
     };
     let mut next = Command::new(Action::Rollback, detail);
     // If the claim is being deleted, or has moved on, this write fails and nothing is touched.
     next.effects.push(begin(context, claim, &[State::Pending]));
-    let came: Vec<&NodeClaim> =
-        context.claims.iter().copied().filter(|came| ready::came_after(came, started) && came.node().is_some()).collect();
+    let has_node_come = context.claims.iter().any(|came| ready::came_after(came, started) && came.node().is_some());
     // A rollback that is repeated must get further than this write.
     let is_noted = context.pool.metadata.stamp(keys::NO_NODE_AT).time().is_some_and(|noted| started < noted && noted <= context.now);
-    if !is_noted && came.is_empty() && state == PlaceholderState::Unbound && cause != Cause::Operator {
+    if !is_noted && !has_node_come && state == PlaceholderState::Unbound && cause != Cause::Operator {
         next.effects
             .push(context.dispensable(Effect::Pool(context.name().into(), PoolWrite::NoteNoNode { claim: name.clone(), at: context.now })));
     }
-    for came in came.into_iter().filter(|came| !came.metadata.is_deleting()) {
-        // A node that can't be judged stays.
-        if context.view.or_default(may_reap(context, claim, came, &state))? {
-            let reap = Effect::Claim(came.metadata.name.clone(), ClaimWrite::Reap { uid: came.metadata.uid.clone() });
-            let log = format!("reaped NodeClaim {}, which the failed attempt on {name} brought up", came.metadata.name);
-            next.effects.push(context.dispensable(reap).gone_is_fine().on_landed(OnLanded::Log(log)));
-        } else {
-            next.events.extend(not_ready(context, came));
-        }
+    if matches!(cause, Cause::Timeout(_))
+        && let Some(pod) = pod.filter(|_| state == PlaceholderState::Unbound)
+        && context.view.or_default(unbound::lacks_capacity(context, claim, pod))?
+    {
+        next.effects.push(context.dispensable(Effect::Claim(name.clone(), ClaimWrite::NoteShortage)));
     }
+    reap(context, claim, &state, &mut next)?;
     next.effects.extend(cleanup(context, name));
     let message = format!("Attempt {} on NodeClaim {name} failed and was rolled back: {why}", next_retry_count(&claim.metadata));
     let say = context.notice_on(claim, Reason::RotationFailed, message);
@@ -113,17 +113,29 @@ pub fn rollback(context: &PoolContext<'_>, claim: &NodeClaim, cause: Cause) -> R
     Ok(next)
 }
 
-/// Whether a new NodeClaim came for this rotation, and serves nobody else. It came for it if the placeholder was bound
-/// to its node, or if Karpenter's Event about the placeholder names it.
-fn may_reap(context: &PoolContext<'_>, claim: &NodeClaim, came: &NodeClaim, state: &PlaceholderState) -> Result<bool, Missing> {
-    let (name, node) = (&claim.metadata.name, came.node().unwrap_or_default());
-    let names_it = |word: &str| word.strip_prefix("nodeclaim/") == Some(&came.metadata.name) || word.strip_prefix("node/") == Some(node);
-    let nominates = |said: &PodEvent| said.reason == NOMINATED && said.message.split([' ', ',']).any(names_it);
-    let is_ours = claim.metadata.annotation(keys::SURGE_CLAIM) == Some(&came.metadata.name)
+/// Deletes the new NodeClaims that came for this rotation, and serve nobody else. One that can't be judged stays.
+fn reap(context: &PoolContext<'_>, claim: &NodeClaim, state: &PlaceholderState, next: &mut Command) -> Result<(), Missing> {
+    let started = started(context.now, &claim.metadata);
+    let unused = launches::unused(context, claim)?;
+    for came in context.claims.iter().filter(|came| ready::came_after(came, started) && !came.metadata.is_deleting()) {
+        if unused.contains(came) || context.view.or_default(is_own_and_empty(context, claim, came, state))? {
+            next.effects.push(launches::reap(context, claim, came));
+        } else {
+            next.events.extend(not_ready(context, came));
+        }
+    }
+    Ok(())
+}
+
+/// A NodeClaim is the placeholder's own if that was bound to its node, or if Karpenter's Event about it names it.
+fn is_own_and_empty(context: &PoolContext<'_>, claim: &NodeClaim, came: &NodeClaim, state: &PlaceholderState) -> Result<bool, Missing> {
+    let Some(node) = came.node() else { return Ok(false) };
+    let nominates = |said: &PodEvent| said.reason == NOMINATED && unbound::names(said, came);
+    let is_own = claim.metadata.annotation(keys::SURGE_CLAIM) == Some(&came.metadata.name)
         || state.node() == Some(node)
-        || (*state == PlaceholderState::Unbound && context.view.events_about(&placeholder_name(name))?.values().any(nominates));
-    let (started, namespace) = (started(context.now, &claim.metadata), &context.config.placeholder.namespace);
-    Ok(is_ours && ready::reapable(came, started, name, context.view.pods_on(node)?, namespace))
+        || (*state == PlaceholderState::Unbound
+            && context.view.events_about(&placeholder_name(&claim.metadata.name))?.values().any(nominates));
+    Ok(is_own && launches::is_empty(context, claim, came)?)
 }
 
 /// Names a node that has had half of `readyTimeout` to become Ready. Every healthy node is not Ready for a while.

@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 
 use k8s_openapi::api::core::v1::{NodeAffinity, NodeSelector, NodeSelectorRequirement, NodeSelectorTerm, PreferredSchedulingTerm};
 
+use super::labels::Wanted;
 use crate::{
     api::{
         karpenter::{Node, NodeClaim, NodePool, Requirement},
@@ -15,7 +16,7 @@ use crate::{
         pod::Pod,
     },
     pods::{
-        fit::holds,
+        fit::{depends_on_zone, holds},
         has_volume,
         requests::moves,
         required_terms,
@@ -52,23 +53,27 @@ impl std::fmt::Display for Dropped {
     }
 }
 
-/// `required` and `preferred` are the keys of the policy's `matchNodeRequirements`; `pods` are those on the old node.
-/// Labels that these Pods select are required, too, and so is the zone if one of them has a PersistentVolumeClaim.
-pub fn affinity(pool: &NodePool, claim: &NodeClaim, node: &Node, required: &[String], preferred: &[String], pods: &[Pod]) -> Affinity {
+/// `pods` are those on the old node. Labels that these Pods select are required, too. So is the zone if one of them has a
+/// PersistentVolumeClaim, or if the zone is preferred and one of them depends on it.
+pub fn affinity(pool: &NodePool, claim: &NodeClaim, node: &Node, wanted: &Wanted<'_>, pods: &[Pod]) -> Affinity {
     let old = Old { pool, claim, node };
     let moving: Vec<&Pod> = pods.iter().filter(|pod| moves(pod)).collect();
     let needs_zone = moving.iter().any(|pod| has_volume(pod));
-    let zone = needs_zone.then_some(keys::ZONE_LABEL);
+    let prefers_zone = wanted.ranked.contains(&keys::ZONE_LABEL) || wanted.preferred.contains(&keys::ZONE_LABEL);
+    let keeps_zone = needs_zone || (prefers_zone && moving.iter().any(|pod| depends_on_zone(pod)));
+    let required = wanted.required.iter().copied().chain(keeps_zone.then_some(keys::ZONE_LABEL));
     let mut seen = BTreeSet::from([keys::NODEPOOL_LABEL]);
     let mut dropped = Vec::new();
     let mut terms = vec![expression(keys::NODEPOOL_LABEL, "In", vec![pool.metadata.name.clone()])];
-    terms.extend(old.replicate(required.iter().map(String::as_str).chain(zone).filter(|key| seen.insert(key)), &mut dropped));
+    terms.extend(old.replicate(required.filter(|key| seen.insert(key)), &mut dropped));
     old.select(&moving, &mut terms, &mut dropped);
-    let preferred = old.replicate(preferred.iter().map(String::as_str).filter(|key| seen.insert(key)), &mut dropped);
-    let preferred = preferred.into_iter().map(|term| PreferredSchedulingTerm { weight: 1, preference: selector_term(vec![term]) });
+    // No Node has this label. The term shows in each NodeClaim that is launched for the placeholder.
+    terms.push(NodeSelectorRequirement { key: keys::SURGE_FOR.into(), operator: "DoesNotExist".into(), values: None });
+    let ranked = wanted.ranked.iter().filter_map(|key| old.first_choice(key)).filter(|term| !terms.contains(term)).collect();
+    let preferred = old.replicate(wanted.preferred.iter().copied().filter(|key| seen.insert(key)), &mut dropped);
     let node_affinity = NodeAffinity {
         required_during_scheduling_ignored_during_execution: Some(NodeSelector { node_selector_terms: vec![selector_term(terms)] }),
-        preferred_during_scheduling_ignored_during_execution: Some(preferred.collect()).filter(|terms: &Vec<_>| !terms.is_empty()),
+        preferred_during_scheduling_ignored_during_execution: Some(preferences(ranked, preferred)).filter(|terms| !terms.is_empty()),
     };
     let choice = pool.choice(keys::ZONE_LABEL);
     let obstacle = (needs_zone && choice > 1).then(|| {
@@ -81,12 +86,35 @@ pub fn affinity(pool: &NodePool, claim: &NodeClaim, node: &Node, required: &[Str
     Affinity { node_affinity, dropped, obstacle }
 }
 
+/// Karpenter obeys only the heaviest term that it can meet. So each combination of the ranked wishes, with and without
+/// those of the policy, has a term.
+fn preferences(ranked: Vec<NodeSelectorRequirement>, of_policy: Vec<NodeSelectorRequirement>) -> Vec<PreferredSchedulingTerm> {
+    let mut combinations = vec![Vec::new()];
+    if !of_policy.is_empty() {
+        combinations.push(of_policy.clone());
+    }
+    let without_ours = combinations.len();
+    for wish in ranked.iter().rev() {
+        let with_it: Vec<_> = combinations.iter().map(|others| [std::slice::from_ref(wish), others].concat()).collect();
+        combinations.extend(with_it);
+    }
+    let single = of_policy.into_iter().map(|wish| (1, vec![wish]));
+    let terms = single.chain((2..).zip(combinations.split_off(without_ours)));
+    terms.map(|(weight, wishes)| PreferredSchedulingTerm { weight, preference: selector_term(wishes) }).collect()
+}
+
 fn expression(key: &str, operator: &str, values: Vec<String>) -> NodeSelectorRequirement {
     NodeSelectorRequirement { key: key.into(), operator: operator.into(), values: Some(values) }
 }
 
 fn selector_term(expressions: Vec<NodeSelectorRequirement>) -> NodeSelectorTerm {
     NodeSelectorTerm { match_expressions: Some(expressions), match_fields: None }
+}
+
+fn add(values: &mut Vec<String>, value: &str) {
+    if !values.iter().any(|known| known == value) {
+        values.push(value.into());
+    }
 }
 
 struct Old<'a> {
@@ -119,16 +147,38 @@ impl Old<'_> {
         if let Some(why) = self.unknown(key) {
             return Err(drop(why));
         }
-        if key == keys::CAPACITY_TYPE_LABEL && values == ["reserved"] {
+        if key == keys::CAPACITY_TYPE_LABEL {
             // The old node keeps its place in the reservation until it is gone, so the reservation may be full.
-            values.push("on-demand".into());
+            let beside_reservation = (values == [keys::RESERVED]).then_some(keys::ON_DEMAND);
+            for other in beside_reservation.into_iter().chain(self.claim.original_capacity_type()) {
+                add(&mut values, other);
+            }
         }
         let rules = Rules::of(self.pool, key);
         values.retain(|value| rules.allow(value));
         if values.is_empty() {
             return Err(drop(format!("NodePool {} allows only: {rules}", self.pool.metadata.name)));
         }
-        Ok((values.len() >= self.pool.choice(key)).then(|| expression(key, "In", values)))
+        Ok(self.term(key, values))
+    }
+
+    /// The term for a preference of ours.
+    fn first_choice(&self, key: &str) -> Option<NodeSelectorRequirement> {
+        match self.claim.original_capacity_type().filter(|_| key == keys::CAPACITY_TYPE_LABEL).map(str::to_owned) {
+            Some(original) if Rules::of(self.pool, key).allow(&original) => self.term(key, vec![original]),
+            Some(_) | None => self.replicate_key(key).ok()?,
+        }
+    }
+
+    fn term(&self, key: &str, mut values: Vec<String>) -> Option<NodeSelectorRequirement> {
+        if values.len() < self.pool.choice(key) {
+            return None;
+        }
+        // A reservation is paid for, whether it is used or not.
+        if key == keys::CAPACITY_TYPE_LABEL && Rules::of(self.pool, key).allow(&keys::RESERVED.into()) {
+            add(&mut values, keys::RESERVED);
+        }
+        Some(expression(key, "In", values))
     }
 
     /// Adds terms for the labels that the Pods select, unless a term already allows only one value.
@@ -213,7 +263,7 @@ impl Old<'_> {
 /// Whether a placeholder may go only to a capacity reservation.
 pub fn is_reserved(placeholder: &Pod) -> bool {
     let mut wishes = required_terms(placeholder).iter().flat_map(|term| term.match_expressions.iter().flatten());
-    wishes.any(|wish| wish.key == keys::CAPACITY_TYPE_LABEL && wish.values.as_ref().is_some_and(|values| values[..] == ["reserved"]))
+    wishes.any(|wish| wish.key == keys::CAPACITY_TYPE_LABEL && wish.values.as_ref().is_some_and(|values| values[..] == [keys::RESERVED]))
 }
 
 #[cfg(test)]

@@ -10,6 +10,7 @@ use crate::{
 };
 
 mod clamp;
+mod plan;
 
 pub use clamp::{BeyondBand, Limited, SurgeRequest};
 
@@ -23,8 +24,14 @@ pub enum Reservation {
 }
 
 /// The placeholder's request: the requests of the Pods on the old Node, clamped to Karpenter's plan. `pods` are all
-/// Pods of the Node.
-pub fn request(reservation: Reservation, claim: &NodeClaim, node: &Node, pods: &[Pod]) -> Result<SurgeRequest, UnreadableQuantity> {
+/// Pods of the Node, and `claims` all NodeClaims of its pool.
+pub fn request(
+    reservation: Reservation,
+    claim: &NodeClaim,
+    node: &Node,
+    pods: &[Pod],
+    claims: &[&NodeClaim],
+) -> Result<SurgeRequest, UnreadableQuantity> {
     let mut wanted = requests::requests(pods)?;
     let daemonsets = requests::daemonset_requests(pods)?;
     let read =
@@ -34,6 +41,7 @@ pub fn request(reservation: Reservation, claim: &NodeClaim, node: &Node, pods: &
     // A Pod with `spec.nodeName` may request anything. It runs without a device that its node doesn't have.
     let is_offered = |resource: &str| [&allocatable, &reported].iter().any(|list| list.get(resource).is_positive());
     wanted.0.retain(|resource, _| reported.0.is_empty() || matches!(resource.as_str(), "cpu" | "memory") || is_offered(resource));
+    let allocatable = plan::allocatable(claim, allocatable, &reported, claims);
     let request = clamp::clamp(wanted, &allocatable, &daemonsets).judge_band(&reported, &allocatable);
     Ok(match reservation {
         Reservation::Pods => request,
@@ -41,14 +49,12 @@ pub fn request(reservation: Reservation, claim: &NodeClaim, node: &Node, pods: &
     })
 }
 
-/// Whether the Pods are many for their requests: twice as many as their share of the node's cpu and memory. A smaller
-/// node that just holds their requests may lack Pod slots.
-pub fn is_crowded(claim: &NodeClaim, request: &Resources, pods: usize) -> bool {
-    let Ok(node) = Resources::from_raw(&claim.status.allocatable) else { return false };
-    let value = |list: &Resources, resource| i128::from(list.get(resource).value());
-    let (slots, pods) = (value(&node, "pods"), i128::try_from(pods).unwrap_or_default());
-    let is_many = |resource| pods * value(&node, resource) > 2 * slots * value(request, resource);
-    slots > 0 && is_many("cpu") && is_many("memory")
+/// Whether the cheapest machine that holds this request may lack slots for so many Pods. No Pod can request slots, and
+/// no object tells those of other machines. On AWS the smallest have 4, and nearly all have 4 for each cpu or GiB.
+pub fn is_crowded(request: &Resources, pods: usize) -> bool {
+    const SLOTS: i64 = 4;
+    let size = request.get("cpu").value().min(request.get("memory").value() >> 30).max(1);
+    i64::try_from(pods).is_ok_and(|pods| pods > size.saturating_mul(SLOTS))
 }
 
 #[cfg(test)]

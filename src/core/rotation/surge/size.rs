@@ -2,6 +2,7 @@
 
 use super::{
     affinity::{Dropped, affinity},
+    labels::{self, Machine},
     pod::placeholder,
     request::{self, BeyondBand, Limited, Reservation, SurgeRequest},
 };
@@ -67,25 +68,21 @@ fn fit(
     node: &Node,
     pods: &[Pod],
 ) -> Result<Surge, UnreadableQuantity> {
-    let mut reservation = reservation;
-    let mut clamp = request::request(reservation, claim, node, pods)?;
-    if reservation == Reservation::Pods && request::is_crowded(claim, &clamp.request, pods.len()) {
-        let whole = request::request(Reservation::WholeNode, claim, node, pods)?;
-        if headroom(context.pool, &whole.request, context.claims.len())?.is_empty() {
-            (reservation, clamp) = (Reservation::WholeNode, whole);
-        }
-    }
+    let clamp = request::request(reservation, claim, node, pods, context.claims)?;
     // Without limits no claim is looked at.
     let claims = if context.pool.spec.limits.is_some() { context.claims } else { &[] };
     let shortfall: Vec<String> = headroom(context.pool, &clamp.request, claims.len())?.iter().map(ToString::to_string).collect();
-    let settings = context.settings();
-    let affinity = affinity(context.pool, claim, node, &settings.required, &settings.preferred, pods);
+    // The request alone doesn't describe a machine that holds these Pods.
+    let is_vague = reservation == Reservation::WholeNode || !clamp.clamped.is_empty() || request::is_crowded(&clamp.request, pods.len());
+    let machine = if is_vague { Machine::SameType } else { Machine::Cheapest };
+    let affinity = affinity(context.pool, claim, node, &labels::wanted(context.settings(), claim, machine), pods);
     let mut pod = placeholder(&context.config.placeholder, context.pool, &claim.metadata.name, &clamp.request, affinity.node_affinity);
     if reservation == Reservation::WholeNode {
         pod.metadata.annotations.insert(keys::RESERVATION.into(), keys::WHOLE_NODE.into());
     }
     let mut notices = clamp_notices(context, claim, &clamp);
     notices.extend(affinity.dropped.iter().map(|dropped| requirement_dropped(context, claim, dropped)));
+    notices.extend(labels::relaxed(context, claim, &pod));
     if shortfall.is_empty() {
         let doubts = doubts(context.pool, &clamp.request, claims)?;
         notices.extend(headroom_doubtful(context, &doubts));

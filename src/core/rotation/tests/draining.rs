@@ -129,7 +129,11 @@ fn a_claim_that_is_gone_without_the_mirror_ends_the_same_way() {
     assert_like(
         &gone(placed(|pod| pod)),
         &drained,
-        &[("\n  wakes 2026-12-02T03:10:00Z", ""), ("restore node-b from a | gone is fine", "[delete the placeholder]")],
+        &[
+            ("web: complete", "asks nodes of web\nweb: complete"),
+            ("\n  wakes 2026-12-02T03:10:00Z", ""),
+            ("restore node-b from a | gone is fine", "[delete the placeholder]"),
+        ],
     );
 }
 

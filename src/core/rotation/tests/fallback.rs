@@ -54,13 +54,15 @@ fn once_begun_it_is_resumed_whatever_the_state() {
 fn windows_and_freezes_do_not_stop_it_and_a_lost_policy_does() {
     assert_snapshot!(action(&begun(|claim| claim).note(keys::FREEZE, "2027-01-01T00:00:00Z").when(at("2026-12-03T00:00:00Z"))), @"forceful-fallback: deletes NodeClaim a without a surge");
     assert_snapshot!(check(&begun(|claim| claim).ungoverned()), @"
+    asks nodes of web
     web: release: does not delete NodeClaim a: no policy allows a deletion without a replacement, or the deadline isn't near
       restore node-a from a | gone is fine
       clear a | gone is fine
       release web from a now: WithoutOutcome | says RotationReleased
       unsign web | gone is fine
     ");
-    assert_snapshot!(check(&begun(|claim| claim.state("draining").deleting(hours(3))).ungoverned()), @r"
+    assert_snapshot!(check(&begun(|claim| claim.state("draining").deleting(hours(3))).ungoverned()), @"
+    asks nodes of web
     web: await-drain: NodeClaim a drains
       mirror draining of a on web now
     ");

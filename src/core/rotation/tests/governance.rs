@@ -34,13 +34,18 @@ fn a_drain_is_left_to_its_end() {
 
 #[test]
 fn a_node_that_lost_its_owner_is_restored_with_its_claim() {
-    assert_like(&left("pending").change(Kind::Node, "node-a", |node| node.unnote(keys::SURGE_FOR)), &left("pending"), &[]);
+    assert_like(
+        &left("pending").change(Kind::Node, "node-a", |node| node.unnote(keys::SURGE_FOR)),
+        &left("pending"),
+        &[("web: governance", "asks nodes of web\nweb: governance")],
+    );
 }
 
 #[test]
 fn a_claim_that_is_gone_leaves_only_the_anchor() {
     let fleet = fleet().mirrored("a", mins(5)).ungoverned();
-    assert_snapshot!(check(&fleet), @r"
+    assert_snapshot!(check(&fleet), @"
+    asks nodes of web
     web: governance-lost: no RotationPolicy matches this pool any more: the rotation of NodeClaim a is rolled back
       release web from a now: WithoutOutcome | says GovernanceLost
       unsign web | gone is fine

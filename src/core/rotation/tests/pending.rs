@@ -101,7 +101,7 @@ fn a_node_that_is_on_its_way_is_no_warning() {
 fn a_placeholder_that_karpenter_cannot_or_will_not_place_is_told() {
     let scheduler = ("default-scheduler", "FailedScheduling", "0/4 nodes are available.");
     assert_snapshot!(unbound(secs(5), &[scheduler, ("karpenter", "FailedScheduling", "no instance type fits")]), @"
-    web: await-surge: The placeholder noderotation-surge-a has no Node yet. default-scheduler: 0/4 nodes are available.; karpenter: no instance type fits
+    web: await-surge: The placeholder noderotation-surge-a has no Node yet. karpenter: no instance type fits; default-scheduler: 0/4 nodes are available.
       ! Warning SurgeUnschedulable on NodeClaim a: [the words of the action]
     ");
     assert_snapshot!(unbound(mins(2), &[scheduler]), @"

@@ -15,6 +15,7 @@ fn ready_timeout_is_inclusive() {
 fn without_any_surge_the_node_is_restored_and_the_attempt_failed() {
     assert_snapshot!(check(&timed_out().placeholder("a", |pod| pod)), @"
     asks nodes of web
+    asks events about noderotation-surge-a
     web: rollback: readyTimeout 15m has passed without a Ready surge for NodeClaim a
       begin a from [Pending] now | refused: SurgeRefused | instead: give up
       note on web that no node came
@@ -33,12 +34,12 @@ fn a_freeze_that_outlasts_the_timeout_ends_in_the_ordinary_rollback() {
 
 #[test]
 fn the_induced_claim_is_reaped_where_its_node_is_empty() {
-    let reap = "reap claim b (uid-b) | gone is fine | says log: reaped NodeClaim b, which the failed attempt on a brought up";
+    let reap = "reap claim b (uid-b) | gone is fine | says log: reaped NodeClaim b, which the attempt on a brought up in vain";
     assert_like(
         &timed_out().placeholder("a", |pod| pod.on("node-b")).host("b", |claim| claim),
         &timed_out().placeholder("a", |pod| pod),
         &[
-            ("of web\n", "of web\nasks pods on node-b\n"),
+            ("events about noderotation-surge-a", "pods on node-b"),
             ("note on web that no node came", reap),
             ("has no node yet", "is bound to node node-b and doesn't run yet"),
         ],

@@ -15,7 +15,7 @@ use crate::{
 pub const PASS: &str = "this-pass";
 
 /// Every effect on a claim, and the states that it can be found in.
-pub fn on_a_claim() -> ([Effect; 11], Vec<(String, Option<Value>)>) {
+pub fn on_a_claim() -> ([Effect; 13], Vec<(String, Option<Value>)>) {
     let plain = || Object(due().get(Kind::NodeClaim, "a"));
     let mut states = vec![("absent".to_owned(), None)];
     for state in ["none", "pending", "draining", "failed", "expired", "odd"] {
@@ -43,6 +43,8 @@ pub fn on_a_claim() -> ([Effect; 11], Vec<(String, Option<Value>)>) {
         ClaimWrite::BeginAttempt { from: &[State::None, State::Pending], at },
         ClaimWrite::BeginAttempt { from: &[State::None, State::Failed], at },
         ClaimWrite::NoteSurgeClaim { induced: "b".into() },
+        ClaimWrite::NoteShortage,
+        ClaimWrite::NoteOriginal { capacity_type: "spot".into() },
         ClaimWrite::SetDraining { from: &[State::Pending] },
         ClaimWrite::SetFailed { at },
         ClaimWrite::SetExpired { from: &[State::None, State::Pending] },

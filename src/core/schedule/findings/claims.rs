@@ -7,17 +7,37 @@ use chrono::TimeDelta;
 use super::{Code, Finding};
 use crate::{
     api::{
-        karpenter::NodePool,
+        karpenter::{NodeClaim, NodePool},
         keys,
         line::first_of,
+        state::anchor,
         time::{Time, format_duration, later, to_annotation},
     },
-    policy::{Settings, drift::template_warning},
+    policy::{Settings, Way, drift::template_warning},
     schedule::{derive::Derivation, window::Schedule},
 };
 
 /// Claims in a message.
 const NAMED: usize = 10;
+
+/// `DearerCapacityKept`: a node that became on-demand while spot was short stays so, through all its rotations.
+pub fn dearer_capacity_kept(pool: &NodePool, settings: &Settings, claims: &[&NodeClaim]) -> Option<Finding> {
+    let rules = pool.spec.template.spec.requirements.iter().filter(|rule| rule.key == keys::CAPACITY_TYPE_LABEL);
+    let allows_spot = rules.filter(|rule| rule.operator == "In").any(|rule| rule.values.iter().any(|value| value == keys::SPOT));
+    if !allows_spot || !settings.requires_default || settings.by != Way::Placeholder {
+        return None;
+    }
+    let is_on_demand = |claim: &&&NodeClaim| claim.metadata.label(keys::CAPACITY_TYPE_LABEL) == Some(keys::ON_DEMAND);
+    // The rotation in flight is about to note the way back on its new node.
+    let is_settled = |claim: &&&NodeClaim| anchor(&pool.metadata).is_none() || !claim.is_for_placeholder();
+    let kept = claims.iter().filter(is_on_demand).filter(is_settled).filter(|claim| claim.original_capacity_type().is_none()).count();
+    let message = format!(
+        "the NodePool allows spot, but its on-demand nodes ({kept}) get on-demand replacements, which often cost three times as much: set \
+         surge.matchNodeRequirements to {{required: [kubernetes.io/arch], preferred: [{}]}}. Pods that select on-demand keep it",
+        keys::ZONE_LABEL
+    );
+    (kept > 0).then_some(Finding { code: Code::DearerCapacityKept, message })
+}
 
 /// `AllOptedOut`: every one of the `due` claims is opted out.
 pub fn all_opted_out(pool: &NodePool, settings: &Settings, due: usize, opted_out: &BTreeSet<String>) -> Option<Finding> {

@@ -170,5 +170,5 @@ fn the_policy_of_the_docs_is_valid_and_the_documented_defaults_change_nothing() 
     }
     let read = policy(&object);
     assert_eq!(read.problems, []);
-    assert_eq!(read.settings, Settings { windows: read.settings.windows.clone(), ..Settings::default() });
+    assert_eq!(read.settings, Settings { windows: read.settings.windows.clone(), requires_default: false, ..Settings::default() });
 }

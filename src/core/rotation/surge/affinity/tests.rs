@@ -39,6 +39,7 @@ fn shape(affinity: Affinity) -> Vec<Value> {
     let terms = affinity.node_affinity.required_during_scheduling_ignored_during_execution.unwrap().node_selector_terms;
     let mut shape: Vec<Value> = typed(&json!(terms[0].match_expressions));
     assert_eq!((terms.len(), shape.remove(0)), (1, is_in("karpenter.sh/nodepool", &["web"])));
+    assert_eq!(shape.pop(), Some(json!({"key": keys::SURGE_FOR, "operator": "DoesNotExist"})));
     shape.extend(affinity.node_affinity.preferred_during_scheduling_ignored_during_execution.map(|terms| json!(terms)));
     shape.extend(affinity.dropped.iter().map(|drop| dropped(&drop.key, &drop.values.join(", "), &drop.why)));
     shape
@@ -49,8 +50,11 @@ fn dropped(key: &str, values: &str, why: &str) -> Value {
 }
 
 fn asked(pool: &NodePool, node: &Node, keys: &[&str], pods: &[Pod]) -> Vec<Value> {
-    let keys: Vec<String> = keys.iter().map(|key| (*key).into()).collect();
-    shape(affinity(pool, &claim(json!([])), node, &keys, &[], pods))
+    shape(affinity(pool, &claim(json!([])), node, &required(keys), pods))
+}
+
+fn required<'a>(keys: &[&'a str]) -> Wanted<'a> {
+    Wanted { required: keys.into(), ..Wanted::default() }
 }
 
 /// Case C12, policies A and B, and run 3.
@@ -60,7 +64,7 @@ fn required_keys_are_replicated_from_the_node_else_from_the_claim() {
     let labelled = node(json!({ZONE: "c", arch: "arm64"}));
     assert_eq!(asked(&pool, &labelled, &[arch], &[]), [is_in(arch, &["arm64"])]);
     assert_eq!(asked(&pool, &labelled, &[ZONE, arch], &[]), [is_in(ZONE, &["c"]), is_in(arch, &["arm64"])]);
-    let from_claim = |zones| shape(affinity(&pool, &claim(json!([is_in(ZONE, zones)])), &node(json!({})), &[ZONE.into()], &[], &[]));
+    let from_claim = |zones| shape(affinity(&pool, &claim(json!([is_in(ZONE, zones)])), &node(json!({})), &required(&[ZONE]), &[]));
     assert_eq!(from_claim(&["c"]), [is_in(ZONE, &["c"])]);
     assert_eq!(from_claim(&["c", "d", "a"]), [is_in(ZONE, &["c", "a"])]);
 }
@@ -107,8 +111,9 @@ fn each_operator_admits_what_karpenter_admits() {
 #[test]
 fn no_term_names_a_hostname() {
     let host = keys::HOSTNAME_LABEL;
-    let (node, keys) = (node(json!({host: "ip-10-0-0-7", "instance": "m5"})), [host.into(), "instance".into()]);
-    let affinity = affinity(&pool(json!([])), &claim(json!([])), &node, &keys[..1], &keys, &[selecting(host, "NotIn", &["ip-10-0-0-9"])]);
+    let node = node(json!({host: "ip-10-0-0-7", "instance": "m5"}));
+    let wanted = Wanted { preferred: vec![host, "instance"], ..required(&[host]) };
+    let affinity = affinity(&pool(json!([])), &claim(json!([])), &node, &wanted, &[selecting(host, "NotIn", &["ip-10-0-0-9"])]);
     let why = "a new node has another hostname, and Karpenter provisions nothing for a Pod that names one";
     assert_eq!(shape(affinity), [json!([{"weight": 1, "preference": term("instance", "In", &["m5"])}]), dropped(host, "ip-10-0-0-7", why)]);
 }
@@ -120,7 +125,8 @@ fn a_reserved_node_is_replaced_by_one_on_demand_if_the_pool_allows_it() {
     let asked = |allowed: &[&str], value: &str| asked(&pool(json!([is_in(key, allowed)])), &node(json!({key: value})), &[key], &[]);
     assert_eq!(asked(&["reserved", "on-demand"], "reserved"), [is_in(key, &["reserved", "on-demand"])]);
     assert_eq!(asked(&["reserved"], "reserved"), [is_in(key, &["reserved"])]);
-    assert_eq!(asked(&["reserved", "on-demand"], "on-demand"), [is_in(key, &["on-demand"])]);
+    assert_eq!(asked(&["reserved", "on-demand"], "on-demand"), [is_in(key, &["on-demand", "reserved"])]);
+    assert_eq!(asked(&["spot", "on-demand"], "spot"), [is_in(key, &["spot"])]);
 }
 
 /// Case F09.
@@ -133,7 +139,7 @@ fn no_single_value_is_asked_for_where_the_pool_insists_on_a_choice() {
     assert_eq!(asked(&pool, &node, &[ZONE], &[selecting(ZONE, "In", &["a", "b"])]), [is_in(ZONE, &["a", "b"])]);
     let why = "NodePool web insists on a choice of 2 values (minValues)";
     assert_eq!(asked(&pool, &node, &[ZONE], &[selecting(ZONE, "In", &["a"])]), [dropped(ZONE, "a", why)]);
-    let obstacle = affinity(&pool, &claim(json!([])), &node, &[], &[], &[stateful()]).obstacle.unwrap();
+    let obstacle = affinity(&pool, &claim(json!([])), &node, &required(&[]), &[stateful()]).obstacle.unwrap();
     assert_eq!(
         obstacle,
         "its Pods have PersistentVolumes in one zone, and NodePool web insists on a choice of 2 values of topology.kubernetes.io/zone (minValues)"

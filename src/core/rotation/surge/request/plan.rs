@@ -1,0 +1,58 @@
+//! The memory that a request may count on in the next machine of a type.
+//!
+//! The AWS provider estimates it, learns the truth from the first node, and forgets that with each new image. A request
+//! above its present plan gets a larger machine, or none. A request above the truth gets one machine after the other,
+//! and fits none. No object shows the present plan, so the lowest of all that it may be counts.
+
+use crate::api::{
+    karpenter::{DRIFTED, NodeClaim},
+    keys,
+    quantity::{Quantity, Resources},
+};
+
+const MEMORY: &str = "memory";
+/// The groups of the NodeClasses of the AWS provider and of EKS Auto Mode.
+const AWS: [&str; 2] = ["karpenter.k8s.aws", "eks.amazonaws.com"];
+/// The provider's default of `VM_MEMORY_OVERHEAD_PERCENT`, in thousandths.
+const OVERHEAD: i64 = 75;
+/// MiB that the provider leaves to the kernel of an arm64 machine.
+const ARM_RESERVE: i64 = 64;
+
+/// `at_launch` is the allocatable of the NodeClaim, and `reported` that of its Node. `claims` are those of the pool.
+pub fn allocatable(claim: &NodeClaim, at_launch: Resources, reported: &Resources, claims: &[&NodeClaim]) -> Resources {
+    let mut allocatable = at_launch;
+    if let Some(memory) = allocatable.0.get_mut(MEMORY) {
+        let others = [truth(claim, reported), latest_plan(claim, claims), estimate(claim, *memory)];
+        *memory = others.into_iter().flatten().filter(|other| other.is_positive()).fold(*memory, Quantity::min);
+    }
+    allocatable
+}
+
+/// The kubelet's number. The image that follows a drifted one may leave a little less.
+fn truth(claim: &NodeClaim, reported: &Resources) -> Option<Quantity> {
+    let memory = *reported.0.get(MEMORY)?;
+    let has_new_image = claim.condition(DRIFTED).is_some_and(|drift| drift.reason == "AMIDrift");
+    Some(if has_new_image { mib((memory.value() >> 20) / 100 * 99) } else { memory })
+}
+
+/// The plan for the newest NodeClaim of the same type.
+fn latest_plan(claim: &NodeClaim, claims: &[&NodeClaim]) -> Option<Quantity> {
+    let kind = claim.metadata.label(keys::INSTANCE_TYPE_LABEL)?;
+    let alike = claims.iter().filter(|other| other.metadata.label(keys::INSTANCE_TYPE_LABEL) == Some(kind));
+    let newest = alike.max_by_key(|other| other.metadata.creation_timestamp)?;
+    Quantity::parse_value(newest.status.allocatable.get(MEMORY)?)
+}
+
+/// The provider's plan for a type that it has not seen with the present image.
+fn estimate(claim: &NodeClaim, at_launch: Quantity) -> Option<Quantity> {
+    let group = AWS.into_iter().find(|group| *group == claim.spec.node_class_ref.group)?;
+    let nominal = i64::from(claim.metadata.label(&format!("{group}/instance-memory"))?.parse::<u32>().ok()?);
+    let is_arm = claim.metadata.label("kubernetes.io/arch") == Some("arm64");
+    let nominal = if is_arm { nominal - ARM_RESERVE } else { nominal };
+    let reserved = Quantity::parse_value(claim.status.capacity.get(MEMORY)?)?.saturating_sub(at_launch);
+    Some(mib(nominal * (1000 - OVERHEAD) / 1000).saturating_sub(reserved))
+}
+
+fn mib(count: i64) -> Quantity {
+    Quantity::units(count << 20)
+}

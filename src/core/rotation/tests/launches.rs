@@ -1,0 +1,113 @@
+//! The nodes that come for a placeholder: of which type, how many, and which of them go again.
+
+use super::{capacity::asked, *};
+
+const TYPE: &str = keys::INSTANCE_TYPE_LABEL;
+
+/// Adds a NodeClaim that Karpenter has just launched for the placeholder.
+fn launched(fleet: Fleet, name: &str, change: impl FnOnce(Object) -> Object) -> Fleet {
+    let requirements = json!([{"key": keys::SURGE_FOR, "operator": "DoesNotExist"}]);
+    fleet.host(name, |claim| change(claim.spec("requirements", requirements)).age(secs(50)))
+}
+
+fn starting(claim: Object) -> Object {
+    claim.status("nodeName", Value::Null).condition("Initialized", "Unknown")
+}
+
+fn of_type(fleet: Fleet, claim: &str, kind: &str) -> Fleet {
+    fleet
+        .change(Kind::NodeClaim, claim, |claim| claim.label(TYPE, kind))
+        .change(Kind::Node, &format!("node-{claim}"), |node| node.label(TYPE, kind))
+}
+
+fn reaped(fleet: &Fleet) -> Vec<String> {
+    check(fleet).lines().filter_map(|line| Some(line.trim().strip_prefix("reap claim ")?.split(' ').next()?.to_owned())).collect()
+}
+
+/// Case A01.
+#[test]
+fn many_small_pods_and_whole_nodes_prefer_the_old_type() {
+    let few = of_type(due(), "a", "large");
+    let many = (0..4).fold(few.clone(), |fleet, index| fleet.pod(&format!("small-{index}"), "node-a", |pod| pod));
+    assert_snapshot!(asked(&few), @"zone a, arch arm64, capacity-type spot reserved");
+    assert_snapshot!(asked(&many), @"zone a, arch arm64, capacity-type spot reserved; then instance-type large");
+    assert_eq!(asked(&few.surge("wholeNodeReservation", json!(true))), asked(&many));
+    let free = many.surge("matchNodeRequirements", json!({"required": [], "preferred": [keys::ZONE_LABEL]}));
+    assert_snapshot!(asked(&free).replace("; ", "\n"), @"
+    
+    then capacity-type spot reserved, instance-type large, zone a
+    then capacity-type spot reserved, instance-type large
+    then capacity-type spot reserved, zone a
+    then capacity-type spot reserved
+    then instance-type large, zone a
+    then instance-type large
+    then zone a
+    ");
+}
+
+/// Cases A01 and A12.
+#[test]
+fn a_node_that_is_too_small_goes_when_the_placeholder_grows() {
+    let unbound = launched(of_type(placed(|pod| pod.requesting(json!({"cpu": "5"}))), "a", "large"), "b", |claim| claim);
+    let unbound = launched(unbound, "c", starting);
+    assert_tells(&unbound, &["the new node node-b has less room than Karpenter planned with, so one as large as a whole node"]);
+    assert_eq!(reaped(&unbound), ["b", "c"]);
+    assert_eq!(reaped(&of_type(unbound.clone(), "c", "large")), ["b"], "the larger placeholder can use it");
+
+    let whole = unbound.change(Kind::Pod, "noderotation-surge-a", |pod| pod.note(keys::RESERVATION, "whole-node"));
+    assert_tells(&whole, &["web: rollback", "was rolled back: the new node node-b has less room"]);
+    assert_eq!(reaped(&whole), ["b", "c"]);
+
+    let no_slots =
+        launched(surged(mins(5)), "b", |claim| claim).change(Kind::Node, "node-b", |node| node.status("allocatable", json!({"pods": "1"})));
+    assert_eq!(reaped(&no_slots.pod("more", "node-a", |pod| pod)), ["b"]);
+}
+
+#[test]
+fn the_fourth_node_that_does_not_take_the_placeholder_ends_the_attempt() {
+    let with = |names: &[&str]| names.iter().fold(placed(|pod| pod), |fleet, name| launched(fleet, name, |claim| claim));
+    assert_eq!(only_step(&with(&["b", "c", "d"])).action, Action::AwaitSurge);
+    let four = with(&["b", "c", "d", "e"]);
+    assert_tells(&four, &["was rolled back: none of 4 new nodes takes the placeholder"]);
+    assert_eq!(reaped(&four), ["b", "c", "d", "e"]);
+    assert_eq!(only_step(&four.pod("work", "node-b", |pod| pod)).action, Action::AwaitSurge, "others have taken one");
+}
+
+#[test]
+fn surplus_nodes_go_before_the_drain_unless_others_may_need_them() {
+    let surplus = launched(launched(launched(surged(mins(5)), "b", |claim| claim), "c", |claim| claim), "d", starting);
+    assert_eq!(reaped(&surplus), ["c", "d"]);
+    assert_eq!(reaped(&surplus.clone().pod("work", "node-c", |pod| pod)), ["d"]);
+    assert_eq!(reaped(&surplus.clone().pod("waits", "", |pod| pod)), ["c"]);
+    assert_eq!(reaped(&surplus.clone().host("c", |claim| claim)), ["d"], "it came for another Pod");
+    let disrupted = |claim: Object| claim.condition("DisruptionReason", "True");
+    assert_eq!(reaped(&surplus.clone().other_pool("db", days(1)).change(Kind::NodeClaim, "db", disrupted)), ["c"]);
+    assert_eq!(reaped(&surplus.host("e", |claim| claim.age(days(1)).deleting(mins(1)))), [""; 0]);
+}
+
+/// Case A17.
+#[test]
+fn only_the_reason_of_this_pool_is_quoted_and_none_while_a_node_starts() {
+    let mismatch = "key karpenter.sh/nodepool, karpenter.sh/nodepool In [web] not in karpenter.sh/nodepool In [db]";
+    let others = format!(
+        "Failed to schedule pod, incompatible requirements, key zone, a not in b; {mismatch}; did not tolerate taint (taint=gpu); node limits \
+         have been exhausted for nodepool (NodePool=web-2); incompatible with nodepool \"old\", no instance type"
+    );
+    let said = |message: &str| placed(|pod| pod).event("karpenter", "FailedScheduling", message);
+    let told = |message: &str| action(&said(message)).split_once("karpenter: ").unwrap().1.to_owned();
+    for own in
+        ["no instance type has the required offering", "exceed limits (NodePool=web)", "incompatible with nodepool \"web\", too large"]
+    {
+        assert_eq!(told(&format!("{others}; {own}")), own);
+    }
+    assert_eq!(told(&others), "the NodePool has no available offering, or is not Ready");
+    assert_snapshot!(action(&launched(said(&others), "b", starting)), @"await-surge: Karpenter brings a node for the placeholder noderotation-surge-a: NodeClaim b");
+}
+
+/// Case P3.
+#[test]
+fn nodes_without_our_label_are_restored_too() {
+    let done =
+        fleet().mirrored("a", mins(1)).host("b", |claim| claim).change(Kind::Node, "node-b", |node| node.frozen("a").unlabel(keys::MARKED));
+    assert_tells(&done, &["web: complete", "restore node-b from a"]);
+}

@@ -42,6 +42,8 @@ spec:
           restartPolicy: Never
           serviceAccountName: noderotation
           enableServiceLinks: false
+          nodeSelector:
+            kubernetes.io/os: linux
           affinity:
             nodeAffinity:
               preferredDuringSchedulingIgnoredDuringExecution:

@@ -26,6 +26,8 @@ spec:
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
+      nodeSelector:
+        kubernetes.io/os: linux
       affinity:
         nodeAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:

@@ -390,7 +390,9 @@ struct Measured {
 impl Measured {
     fn of(history: &History, place: &Place) -> Self {
         let pool = place.pool.name();
-        let is_deleted = |claim: &&str| history.named("NodeClaim", claim).any(|version| version.gone);
+        // A node that came in vain goes, too.
+        let is_surplus = |claim: &Value| claim["spec"]["requirements"].to_string().contains("noderotation.io/surge-for");
+        let is_deleted = |claim: &&str| history.named("NodeClaim", claim).any(|version| version.gone && !is_surplus(&version.object));
         let old: Vec<_> = history.claims(pool).into_iter().filter(is_deleted).collect();
         let [old] = &old[..] else { panic!("{pool}: {old:?}") };
         let deleted = history.deleted_at(old);

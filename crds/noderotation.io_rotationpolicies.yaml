@@ -25,6 +25,15 @@ spec:
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
+    - jsonPath: .status.dueNodes
+      name: Due
+      type: integer
+    - jsonPath: .status.driftedNodes
+      name: Drifted
+      type: integer
+    - jsonPath: .status.heldNodes
+      name: Held
+      type: integer
     name: v1alpha1
     schema:
       openAPIV3Schema:
@@ -36,13 +45,13 @@ spec:
               ageThreshold:
                 description: |-
                   The age past which a node is replaced: `auto` derives it from the node's own lifetime and the windows; a duration
-                  (whole hours, minutes and seconds, such as 240h) overrides that. Default: auto.
+                  (such as 10d or 240h) overrides that. Default: auto.
                 maxLength: 32
-                pattern: ^(auto|([0-9]+(s|m|h))+)$
+                pattern: ^(auto|([0-9]+(s|m|h|d))+)$
                 type: string
                 x-kubernetes-validations:
-                - message: 'must be auto, or whole hours, minutes and seconds, such as 240h: no days, no fractions'
-                  rule: self.matches('^(auto|([0-9]+(s|m|h))+)$')
+                - message: 'must be auto, or whole days, hours, minutes and seconds, such as 10d or 240h: no fractions'
+                  rule: self.matches('^(auto|([0-9]+(s|m|h|d))+)$')
               blackouts:
                 description: 'Days on which nothing starts, whatever the windows say. Default: none.'
                 items:
@@ -100,7 +109,7 @@ spec:
                   description: A time of the week during which rotations may start.
                   properties:
                     days:
-                      description: 'The days on which it starts: Mon, Tue, Wed, Thu, Fri, Sat, Sun, in any case.'
+                      description: 'The days on which it starts: Mon, Tue, Wed, Thu, Fri, Sat, Sun, or ranges such as Mon-Fri.'
                       items:
                         maxLength: 16
                         type: string
@@ -108,8 +117,8 @@ spec:
                       minItems: 1
                       type: array
                       x-kubernetes-validations:
-                      - message: list the days, each one of Mon, Tue, Wed, Thu, Fri, Sat, Sun
-                        rule: size(self) > 0 && self.all(day, day.lowerAscii() in ['mon', 'tue', 'wed', 'thu', 'fri', 'sat', 'sun'])
+                      - message: list the days, each one of Mon, Tue, Wed, Thu, Fri, Sat, Sun, or a range such as Mon-Fri
+                        rule: size(self) > 0 && self.all(day, day.lowerAscii().matches('^(mon|tue|wed|thu|fri|sat|sun)(-(mon|tue|wed|thu|fri|sat|sun))?$'))
                     end:
                       description: 'The first minute after it, "HH:MM" from "00:00" to "24:00". Not later than start: on the next day.'
                       maxLength: 5
@@ -147,6 +156,16 @@ spec:
                 maxItems: 64
                 minItems: 1
                 type: array
+              maxAge:
+                description: 'The age that no node should pass, such as 21d. Nodes are due early enough for it, but nothing is forced. Default: none.'
+                maxLength: 32
+                pattern: ^([0-9]+(s|m|h|d))+$
+                type: string
+                x-kubernetes-validations:
+                - message: 'must be whole days, hours, minutes and seconds, such as 21d or 1h30m: no fractions'
+                  rule: self.matches('^([0-9]+(s|m|h|d))+$')
+                - message: must be longer than 0, such as 21d
+                  rule: self.matches('[1-9]')
               minRotationChances:
                 description: 'How many windows a node gets to be replaced in before its deadline. Default: 2.'
                 format: int64
@@ -242,37 +261,37 @@ spec:
                   cooldownAfter:
                     description: 'How long nothing starts on a pool after a success; may be 0s. Default: 10m.'
                     maxLength: 32
-                    pattern: ^([0-9]+(s|m|h))+$
+                    pattern: ^([0-9]+(s|m|h|d))+$
                     type: string
                     x-kubernetes-validations:
-                    - message: 'must be whole hours, minutes and seconds, such as 1h30m: no days, no fractions'
-                      rule: self.matches('^([0-9]+(s|m|h))+$')
+                    - message: 'must be whole days, hours, minutes and seconds, such as 21d or 1h30m: no fractions'
+                      rule: self.matches('^([0-9]+(s|m|h|d))+$')
                   drainEstimate:
                     description: |-
                       How long a drain is expected to take, for forecasts only. Default: the shorter of 10m and the pool's
                       terminationGracePeriod.
                     maxLength: 32
-                    pattern: ^([0-9]+(s|m|h))+$
+                    pattern: ^([0-9]+(s|m|h|d))+$
                     type: string
                     x-kubernetes-validations:
-                    - message: 'must be whole hours, minutes and seconds, such as 1h30m: no days, no fractions'
-                      rule: self.matches('^([0-9]+(s|m|h))+$')
+                    - message: 'must be whole days, hours, minutes and seconds, such as 21d or 1h30m: no fractions'
+                      rule: self.matches('^([0-9]+(s|m|h|d))+$')
                   drainTimeout:
                     description: 'Stands for the terminationGracePeriod of a pool that sets none. Default: 1h.'
                     maxLength: 32
-                    pattern: ^([0-9]+(s|m|h))+$
+                    pattern: ^([0-9]+(s|m|h|d))+$
                     type: string
                     x-kubernetes-validations:
-                    - message: 'must be whole hours, minutes and seconds, such as 1h30m: no days, no fractions'
-                      rule: self.matches('^([0-9]+(s|m|h))+$')
+                    - message: 'must be whole days, hours, minutes and seconds, such as 21d or 1h30m: no fractions'
+                      rule: self.matches('^([0-9]+(s|m|h|d))+$')
                   failurePause:
                     description: 'How long nothing starts on a pool after a failure. Default: the longer of 10m and cooldownAfter.'
                     maxLength: 32
-                    pattern: ^([0-9]+(s|m|h))+$
+                    pattern: ^([0-9]+(s|m|h|d))+$
                     type: string
                     x-kubernetes-validations:
-                    - message: 'must be whole hours, minutes and seconds, such as 1h30m: no days, no fractions'
-                      rule: self.matches('^([0-9]+(s|m|h))+$')
+                    - message: 'must be whole days, hours, minutes and seconds, such as 21d or 1h30m: no fractions'
+                      rule: self.matches('^([0-9]+(s|m|h|d))+$')
                   forcefulFallback:
                     description: For a node whose deadline is too near for a surge.
                     properties:
@@ -327,19 +346,19 @@ spec:
                   provisioningEstimate:
                     description: 'How long a replacement is expected to take, for forecasts only. Default: the shorter of 5m and readyTimeout.'
                     maxLength: 32
-                    pattern: ^([0-9]+(s|m|h))+$
+                    pattern: ^([0-9]+(s|m|h|d))+$
                     type: string
                     x-kubernetes-validations:
-                    - message: 'must be whole hours, minutes and seconds, such as 1h30m: no days, no fractions'
-                      rule: self.matches('^([0-9]+(s|m|h))+$')
+                    - message: 'must be whole days, hours, minutes and seconds, such as 21d or 1h30m: no fractions'
+                      rule: self.matches('^([0-9]+(s|m|h|d))+$')
                   readyTimeout:
                     description: 'How long a replacement may take to become Ready before the attempt is rolled back; longer than 0. Default: 15m.'
                     maxLength: 32
-                    pattern: ^([0-9]+(s|m|h))+$
+                    pattern: ^([0-9]+(s|m|h|d))+$
                     type: string
                     x-kubernetes-validations:
-                    - message: 'must be whole hours, minutes and seconds, such as 1h30m: no days, no fractions'
-                      rule: self.matches('^([0-9]+(s|m|h))+$')
+                    - message: 'must be whole days, hours, minutes and seconds, such as 21d or 1h30m: no fractions'
+                      rule: self.matches('^([0-9]+(s|m|h|d))+$')
                     - message: must be longer than 0, such as 15m
                       rule: self.matches('[1-9]')
                   retryBackoff:
@@ -347,11 +366,11 @@ spec:
                       How long a node is left alone after its first failed attempt; doubled with each further one, up to eight times; longer
                       than 0. Default: 30m.
                     maxLength: 32
-                    pattern: ^([0-9]+(s|m|h))+$
+                    pattern: ^([0-9]+(s|m|h|d))+$
                     type: string
                     x-kubernetes-validations:
-                    - message: 'must be whole hours, minutes and seconds, such as 1h30m: no days, no fractions'
-                      rule: self.matches('^([0-9]+(s|m|h))+$')
+                    - message: 'must be whole days, hours, minutes and seconds, such as 21d or 1h30m: no fractions'
+                      rule: self.matches('^([0-9]+(s|m|h|d))+$')
                     - message: must be longer than 0, such as 30m
                       rule: self.matches('[1-9]')
                   settleTimeout:
@@ -359,11 +378,11 @@ spec:
                       How long the next node waits for the Pods of a drain to be Ready again. 0s: no wait, no protection of workloads
                       that aren't back, and no stop for bad nodes. Default: 10m.
                     maxLength: 32
-                    pattern: ^([0-9]+(s|m|h))+$
+                    pattern: ^([0-9]+(s|m|h|d))+$
                     type: string
                     x-kubernetes-validations:
-                    - message: 'must be whole hours, minutes and seconds, such as 1h30m: no days, no fractions'
-                      rule: self.matches('^([0-9]+(s|m|h))+$')
+                    - message: 'must be whole days, hours, minutes and seconds, such as 21d or 1h30m: no fractions'
+                      rule: self.matches('^([0-9]+(s|m|h|d))+$')
                   wholeNodeReservation:
                     description: 'Whether the replacement is a whole empty node, so that a part-filled one can''t stand in for it. Default: false.'
                     type: boolean
@@ -424,6 +443,18 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              driftedNodes:
+                description: How many nodes of its NodePools are drifted.
+                format: int64
+                type: integer
+              dueNodes:
+                description: How many nodes of its NodePools are due, for any reason.
+                format: int64
+                type: integer
+              heldNodes:
+                description: How many due nodes are protected, or could not be drained when a pass last tried.
+                format: int64
+                type: integer
               matchedNodePools:
                 description: How many NodePools it governs.
                 format: int64

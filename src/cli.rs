@@ -6,16 +6,24 @@ use crate::CRD;
 
 #[cfg(feature = "cluster")]
 mod abort;
+mod calendar;
 mod check;
 mod completion;
 #[cfg(feature = "cluster")]
 mod consent;
 mod exit;
 #[cfg(feature = "cluster")]
+mod forecast;
+#[cfg(feature = "cluster")]
 mod freeze;
+mod lifetime;
+#[cfg(feature = "cluster")]
+mod nodes;
 mod objects;
 #[cfg(feature = "cluster")]
 mod only;
+#[cfg(feature = "cluster")]
+mod outcomes;
 #[cfg(feature = "cluster")]
 mod plan;
 #[cfg(feature = "cluster")]
@@ -54,8 +62,9 @@ Examples:
   noderotation simulate                      a month of a made-up fleet, with noderotation and without
   noderotation crd | kubectl apply -f -      install the RotationPolicy CRD
   noderotation check policies/               would these policies work? Needs no cluster
-  noderotation plan                          what would a pass do now, and why? Reads only
-  noderotation status --watch                what is in flight, and what does it wait for?
+  noderotation plan                          will nodes expire, and what comes next? Reads only
+  noderotation status --watch                what is going on, and what happened last night?
+  noderotation nodes --max-age 21d           when does each node go, and is any too old?
   noderotation run --context staging         one pass, from a laptop
 
 `noderotation run --help` tells the exit codes.";
@@ -79,6 +88,7 @@ enum OnCluster {
     Run(Box<run::RunArgs>),
     Plan(plan::PlanArgs),
     Status(status::StatusArgs),
+    Nodes(nodes::NodesArgs),
     Freeze(freeze::FreezeArgs),
     Unfreeze(freeze::UnfreezeArgs),
     Rotate(rotate::RotateArgs),
@@ -123,6 +133,7 @@ impl OnCluster {
             Self::Run(args) => run::run(*args),
             Self::Plan(args) => plan::run(args),
             Self::Status(args) => status::run(args),
+            Self::Nodes(args) => nodes::run(args),
             Self::Freeze(args) => args.consent.run(async |reached| freeze::freeze(&args, reached).await),
             Self::Unfreeze(args) => args.consent.run(async |reached| freeze::unfreeze(&args, reached).await),
             Self::Rotate(args) => args.consent.run(async |reached| rotate::rotate(&args, reached).await),

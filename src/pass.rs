@@ -13,6 +13,7 @@ use crate::{
     rotation::{
         context::Config,
         decide::{Decision, ROUNDS, Schedules, decide, schedules},
+        history::digest::{Closed, Digest, digests},
         placeholder::flight,
         step::{Assessment, Drift, Step},
     },
@@ -21,6 +22,7 @@ use crate::{
 
 mod perform;
 
+use perform::Recorded;
 pub use perform::{Anchored, Performed, take_step};
 
 #[derive(Debug, Default)]
@@ -32,6 +34,10 @@ pub struct PassReport {
     pub had_view: bool,
     /// When a pass could do something next if the cluster doesn't change; `None` for never.
     pub wake_at: Option<Time>,
+    /// The windows that this pass has closed in the last pool of their policy.
+    pub digests: Vec<Digest>,
+    /// Whether the history of a pool may lack something that this pass has seen.
+    pub is_history_behind: bool,
 }
 
 #[derive(Debug)]
@@ -152,19 +158,22 @@ pub async fn carry_out(cluster: &impl Cluster, concurrency: usize, look: Look) -
         report.pools.extend(view.pools.get(pool).map(|seen| (pool.clone(), PoolOutcome::unjudged(&seen.metadata))));
     }
     if report.aborted.is_none() {
-        take_steps(cluster, decision.steps, concurrency, &mut report).await;
+        let closed = take_steps(cluster, decision.steps, concurrency, &mut report).await;
+        report.digests = digests(&view, &closed, now);
     }
+    report.is_history_behind |= report.aborted.is_some();
     write_status(cluster, &view, now, &mut report).await;
     report
 }
 
-async fn take_steps(cluster: &impl Cluster, steps: BTreeMap<String, Step>, concurrency: usize, report: &mut PassReport) {
+async fn take_steps(cluster: &impl Cluster, steps: BTreeMap<String, Step>, concurrency: usize, report: &mut PassReport) -> Closed {
     let work = steps.into_iter().map(async |(pool, step)| {
-        let performed = take_step(cluster, &step).await;
-        (pool, step, performed)
+        let (recorded, performed) = perform::record_and_take(cluster, &step).await;
+        (pool, step, recorded, performed)
     });
+    let mut closed = Closed::new();
     let mut done = stream::iter(work).buffer_unordered(concurrency.max(1));
-    while let Some((pool, step, performed)) = done.next().await {
+    while let Some((pool, step, recorded, performed)) = done.next().await {
         summarize(&pool, &step);
         if let Some(error) = &step.error {
             tracing::error!(nodepool = pool, error, "the pool's step can't be decided");
@@ -174,6 +183,11 @@ async fn take_steps(cluster: &impl Cluster, steps: BTreeMap<String, Step>, concu
         report.wake_at = soonest(report.wake_at, step.wait.until);
         let failed = step.error.is_some() || performed.failed();
         let totals = performed.totals().unwrap_or_else(|| step.assessment.totals.clone());
+        match recorded {
+            Recorded::Landed => closed.extend(step.history.and_then(|entry| Some((pool.clone(), (entry.closed?, entry.history))))),
+            Recorded::Nothing => {}
+            Recorded::Failed => report.is_history_behind = true,
+        }
         let mut assessment = *step.assessment;
         if performed.conditions.iter().any(|refusal| refusal.is(Reason::DriftNotHeld)) {
             assessment.drift = Drift::NotHeld;
@@ -187,6 +201,7 @@ async fn take_steps(cluster: &impl Cluster, steps: BTreeMap<String, Step>, concu
         }
         report.pools.insert(pool, PoolOutcome { assessment, totals, failed });
     }
+    closed
 }
 
 fn summarize(pool: &str, step: &Step) {
@@ -212,10 +227,16 @@ async fn write_status(cluster: &impl Cluster, view: &View, now: Time, report: &m
         }
         let governed = report.pools.values().map(|outcome| &outcome.assessment).filter(|seen| seen.conflict.is_empty());
         let governed: Vec<_> = governed.filter(|seen| seen.policy.as_deref() == Some(policy.name.as_str())).collect();
-        let rotating = governed.iter().filter(|seen| seen.flights().next().is_some()).count();
+        let numbers = status::Numbers {
+            pools: governed.len(),
+            rotating: governed.iter().filter(|seen| seen.flights().next().is_some()).count(),
+            due: governed.iter().flat_map(|seen| seen.due.values()).sum(),
+            drifted: governed.iter().map(|seen| seen.drifted).sum(),
+            held: governed.iter().map(|seen| seen.held).sum(),
+        };
         let tied = report.pools.values().filter(|outcome| outcome.assessment.conflict.contains(&policy.name));
         let tied: Vec<String> = tied.map(|outcome| outcome.assessment.pool.clone()).collect();
-        let status = status::status(policy, governed.len(), rotating, &tied, now);
+        let status = status::status(policy, numbers, &tied, now);
         if !status::changed(policy, &status) {
             continue;
         }

@@ -7,3 +7,5 @@ pub mod log;
 pub mod metrics;
 #[cfg(feature = "cluster")]
 pub mod push;
+#[cfg(feature = "cluster")]
+pub mod webhook;

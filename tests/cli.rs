@@ -48,7 +48,7 @@ fn bad_usage_exits_2_and_says_what_would_be_right() {
         "rotate",
         "turn",
         "check",
-        "check --expire-after 14d -",
+        "check --expire-after 2w -",
         "check --tgp 1h -",
         "freeze web --until tomorrow",
         "freeze web --until 2030-01-07T06:00:00Z --for 1h",
@@ -58,7 +58,7 @@ fn bad_usage_exits_2_and_says_what_would_be_right() {
         "simulate --nodes 2 --pools 3",
         "simulate --window 'Wed 02:00-06:00 CEST'",
         "simulate --window 02:00-06:00",
-        "simulate --expire-after 14d",
+        "simulate --expire-after 2w",
         "simulate --from tomorrow",
         "simulate --fail-capacity 2am",
         "simulate --outage 0s",
@@ -83,7 +83,7 @@ fn completions_are_printed_for_the_usual_shells() {
 
 #[test]
 fn check_ends_with_0_1_or_2() {
-    fed("check -", POLICY).exits(0).prints("nights: P 24h, D 4h, gap 20h\n");
+    fed("check -", POLICY).exits(0).prints("Fit to apply: 1 policy");
     fed("check -", POLICY.replace("01:00", "1:00"))
         .exits(1)
         .prints("-:6:90: error: RotationPolicy nights: spec.maintenanceWindows[0].start: ");

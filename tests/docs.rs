@@ -221,6 +221,6 @@ fn the_forecast_in_the_readme_is_true() {
     let told = String::from_utf8(output.stdout).unwrap();
     let lines: Vec<&str> = told.lines().map(str::trim_end).collect();
     let place = |word: &str| lines.iter().position(|line| line.contains(word)).unwrap_or_else(|| panic!("no {word} in\n{told}"));
-    let sample = [&lines[..1], &["[...]", ""], &lines[place("WITH NODEROTATION")..]].concat().join("\n");
+    let sample = [&lines[..=place("A simulation: nothing is touched")], &["[...]"]].concat().join("\n");
     check_between("README.md", [FORECAST, "\n```"], &sample);
 }

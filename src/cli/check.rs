@@ -11,6 +11,7 @@ use crate::{
     clock::wall,
 };
 
+mod answer;
 mod ci;
 mod judge;
 mod show;
@@ -57,7 +58,7 @@ pub struct CheckArgs {
 const EXAMPLES: &str = "\
 Exit codes:
   0  the API server would accept every policy, and rotations would start
-  1  a policy or a NodePool is invalid, or a finding is fatal
+  1  a policy or a NodePool is invalid, a finding is fatal, or maxAge can't be kept
   2  there is no RotationPolicy, or policies are in conflict; bad usage, or a file can't be read
 
 Examples:
@@ -70,6 +71,8 @@ enum Format {
     /// For people
     #[default]
     Text,
+    /// The same with the numbers behind the age threshold
+    Wide,
     /// One JSON object
     Json,
     /// SARIF 2.1.0, for code scanning
@@ -92,7 +95,8 @@ pub fn run(args: CheckArgs) -> ExitCode {
     let terms = Terms { now: args.at.unwrap_or_else(wall), cadence: args.cadence, nodes: args.nodes, pool };
     let verdict = judge(input, &terms);
     let text = match args.output {
-        Format::Text => show::text(&verdict, &terms, Screen::stdout(true)),
+        Format::Text => answer::text(&verdict, &terms, Screen::stdout(true)),
+        Format::Wide => show::text(&verdict, &terms, Screen::stdout(true)),
         Format::Json => show::json(&verdict, &terms),
         Format::Sarif => ci::sarif(&verdict.diagnostics),
         Format::Github => ci::github(&verdict.diagnostics),

@@ -5,17 +5,18 @@ use clap::Args;
 
 use super::{
     ExitCode,
+    calendar::{Calendar, is_endless},
     consent::ConsentArgs,
     exit::{Ended, fail},
     only::exists,
     reach::Reached,
+    screen::counted,
     typed,
-    when::Reader,
 };
 use crate::{
     api::{
         budget::{self, NO_DRIFT, Obstacle},
-        karpenter::NodePool,
+        karpenter::{NodeClaim, NodePool},
         keys,
         shared::Shared,
         state::anchor,
@@ -28,6 +29,7 @@ use crate::{
         session::Session,
     },
     policy::drift::is_forbidden,
+    view::View,
 };
 
 /// Let no rotation start on a NodePool for a while
@@ -88,46 +90,57 @@ pub async fn freeze(args: &FreezeArgs, reached: &Reached) -> Result<String, Ende
     if until <= now {
         return Err(fail(ExitCode::Usage, &format!("{stamp} has passed: nothing would be frozen")));
     }
-    let Some(name) = &args.pool else {
-        let span = span(until, lease(&session, reached).await?.freeze.as_deref(), Reader::at(now));
-        // An emergency stop must not depend on these lists.
-        let drift = match session.load_as_stored().await {
-            Ok(view) => drift_goes_on(view.pools.values().map(|pool| &**pool)),
-            Err(failure) => format!("\nKarpenter may go on replacing drifted nodes. The NodePools can't be read: {failure}"),
-        };
-        args.consent.ask(&format!("All NodePools: no rotation starts {span}. Drains that have begun go on.{drift}"))?;
-        let session = reached.session().await?;
-        let held = session.annotate_lease(keys::FREEZE, Some(&stamp)).await?.held(session.now());
-        let pass = if held.is_some() { " A pass is at work, and may still take one step in each." } else { "" };
-        return Ok(format!("All NodePools are frozen until {stamp}.{pass}"));
-    };
-    let pool = find(&session, name).await?;
-    let change = told(&pool, until, Reader::at(now)) + &drift_goes_on([&*pool]);
+    let Some(name) = &args.pool else { return freeze_all(args, reached, &session, until).await };
+    let (view, pool) = find(&session, name).await?;
+    let calendar = Calendar::of_pool(&view, name, now);
+    let change = told(&pool, until, calendar) + &expiries(view.claims_of(name), until, calendar) + &drift_goes_on([&*pool]);
     args.consent.write(reached, &change, (Kind::NodePool, &pool.metadata), (keys::FREEZE, Some(&stamp))).await?;
-    Ok(format!("NodePool {name} is frozen until {stamp}."))
+    Ok(format!("NodePool {name} is frozen until {}.", end(until, name, calendar)))
+}
+
+async fn freeze_all(args: &FreezeArgs, reached: &Reached, session: &Session, until: Time) -> Result<String, Ended> {
+    let before = lease(session, reached).await?.freeze;
+    // An emergency stop must not depend on these lists.
+    let view = session.load_as_stored().await;
+    let zone = view.iter().flat_map(|view| view.policies.values()).map(|policy| policy.settings.zone()).next();
+    let calendar = Calendar { now: session.now(), zone: zone.unwrap_or_default() };
+    let rest = match &view {
+        Ok(view) => {
+            expiries(view.claims.values().map(|claim| &**claim), until, calendar) + &drift_goes_on(view.pools.values().map(|pool| &**pool))
+        }
+        Err(failure) => format!("\nKarpenter may go on replacing drifted nodes. The NodePools can't be read: {failure}"),
+    };
+    let end = end(until, "--all", calendar);
+    let earlier = earlier(before.as_deref(), calendar);
+    args.consent.ask(&format!("All NodePools: no rotation starts until {end}{earlier}. Drains that have begun go on.{rest}"))?;
+    let session = reached.session().await?;
+    let held = session.annotate_lease(keys::FREEZE, Some(&to_annotation(until))).await?.held(session.now());
+    let pass = if held.is_some() { " A pass is at work, and may still take one step in each." } else { "" };
+    Ok(format!("All NodePools are frozen until {end}.{pass}"))
 }
 
 pub async fn unfreeze(args: &UnfreezeArgs, reached: &Reached) -> Result<String, Ended> {
     let Some(name) = &args.pool else { return Ok(unfreeze_all(args, reached).await?.into()) };
     let session = reached.session().await?;
-    let pool = find(&session, name).await?;
+    let (view, pool) = find(&session, name).await?;
+    let calendar = Calendar::of_pool(&view, name, session.now());
     let of_all = session.lease().await.ok().flatten().and_then(|lease| lease.freeze);
     let of_all = of_all.filter(|until| parse_annotation(until).is_none_or(|until| session.now() < until));
-    let but = of_all.map(|until| format!(" But all NodePools are frozen until {until}: `unfreeze --all` ends that.")).unwrap_or_default();
+    let but = if of_all.is_some() { " But all NodePools are frozen: `unfreeze --all` ends that." } else { "" };
     let Some(frozen) = pool.metadata.annotation(keys::FREEZE) else {
         return Ok(format!("NodePool {name} is not frozen; nothing was changed.{but}"));
     };
-    let change = format!("NodePool {name}: the freeze ({frozen}) is removed; rotations may start again.");
+    let change = format!("NodePool {name}: the freeze until {} is removed; rotations may start again.", calendar.retell(frozen));
     let session = args.consent.write(reached, &change, (Kind::NodePool, &pool.metadata), (keys::FREEZE, None)).await?;
     forget(&session, |pool, _| pool == name).await;
     Ok(format!("NodePool {name} is no longer frozen.{but}"))
 }
 
 async fn unfreeze_all(args: &UnfreezeArgs, reached: &Reached) -> Result<&'static str, Ended> {
-    let Some(frozen) = lease(&reached.session().await?, reached).await?.freeze else {
+    if lease(&reached.session().await?, reached).await?.freeze.is_none() {
         return Ok("There is no freeze of all NodePools; nothing was changed.");
-    };
-    args.consent.ask(&format!("All NodePools: the freeze ({frozen}) is removed; rotations may start again."))?;
+    }
+    args.consent.ask("All NodePools: the freeze is removed; rotations may start again.")?;
     let session = reached.session().await?;
     session.annotate_lease(keys::FREEZE, None).await?;
     forget(&session, |_, freeze| freeze.all).await;
@@ -149,20 +162,34 @@ async fn lease(session: &Session, reached: &Reached) -> Result<Record, Ended> {
     session.lease().await?.ok_or(missing.into())
 }
 
-fn span(until: Time, before: Option<&str>, reader: Reader) -> String {
-    let end = if until == without_end() { "until you unfreeze it".to_owned() } else { format!("until {}", reader.here(until)) };
-    end + &before.map(|before| format!(" (it was frozen until {before})")).unwrap_or_default()
+/// `target` is the argument of `unfreeze`.
+fn end(until: Time, target: &str, calendar: Calendar) -> String {
+    if is_endless(until) { format!("`unfreeze {target}`") } else { calendar.in_zone(until) }
 }
 
-fn told(pool: &NodePool, until: Time, reader: Reader) -> String {
-    let (name, span) = (&pool.metadata.name, span(until, pool.metadata.annotation(keys::FREEZE), reader));
+fn earlier(before: Option<&str>, calendar: Calendar) -> String {
+    before.map(|before| format!(" (it was frozen until {})", calendar.retell(before))).unwrap_or_default()
+}
+
+/// A line about the nodes that expire during the freeze; empty if there is none.
+fn expiries<'a>(claims: impl Iterator<Item = &'a NodeClaim>, until: Time, calendar: Calendar) -> String {
+    let deadlines = claims.filter(|claim| !claim.is_leaving()).filter_map(NodeClaim::deadline);
+    let deadlines: Vec<Time> = deadlines.filter(|deadline| *deadline < until).collect();
+    let Some(first) = deadlines.iter().min() else { return String::new() };
+    let nodes = if is_endless(until) { "nodes".into() } else { counted(deadlines.len(), "node", "nodes") };
+    format!("\nKarpenter still expires {nodes} meanwhile, from {} on.", calendar.in_zone(*first))
+}
+
+fn told(pool: &NodePool, until: Time, calendar: Calendar) -> String {
+    let name = &pool.metadata.name;
+    let span = end(until, name, calendar) + &earlier(pool.metadata.annotation(keys::FREEZE), calendar);
     let draining = pool.metadata.annotation(keys::ACTIVE_ROTATION_STATE) == Some("draining");
     let flight = match anchor(&pool.metadata) {
         None => String::new(),
         Some(claim) if draining => format!("\nThe rotation of NodeClaim {claim} is draining, and goes on to its end."),
         Some(claim) => format!("\nThe rotation of NodeClaim {claim} is held, and rolled back at its readyTimeout."),
     };
-    format!("NodePool {name}: no rotation starts {span}.{flight}")
+    format!("NodePool {name}: no rotation starts until {span}.{flight}")
 }
 
 /// A line that names the pools in which a freeze doesn't stop drift; empty if there is none.
@@ -176,30 +203,31 @@ fn drift_goes_on<'a>(pools: impl IntoIterator<Item = &'a NodePool>) -> String {
     format!("\nKarpenter goes on replacing drifted nodes in: {}. The budget {NO_DRIFT} in a NodePool stops that.", names.join(", "))
 }
 
-async fn find(session: &Session, name: &str) -> Result<Shared<NodePool>, Ended> {
+async fn find(session: &Session, name: &str) -> Result<(View, Shared<NodePool>), Ended> {
     let view = session.load_as_stored().await?;
     exists(&view, "NodePool", name, &view.pools)?;
-    let unreadable = || format!("NodePool {name} can't be read; `noderotation plan` says why").into();
-    view.pools.get(name).cloned().ok_or_else(unreadable)
+    let unreadable = || format!("NodePool {name} can't be read; `noderotation plan` says why");
+    let pool = view.pools.get(name).cloned().ok_or_else(unreadable)?;
+    Ok((view, pool))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{
-        api::zone::Zone,
-        fixture::{NOW, at, view},
-    };
+    use crate::fixture::{NOW, at, view};
 
     #[test]
     fn what_a_freeze_means_is_told_for_the_pool_as_it_is() {
         let view = view();
-        let reader = Reader { now: at(NOW), zone: Some(Zone::UTC) };
-        let told = |pool: &str, until: Time| told(&view.pools[pool], until, reader);
-        assert_eq!(told("web", without_end()), "NodePool web: no rotation starts until you unfreeze it.");
+        let calendar = Calendar::of_pool(&view, "web", at(NOW));
+        let told = |pool: &str, until: Time| told(&view.pools[pool], until, calendar);
+        assert_eq!(told("web", without_end()), "NodePool web: no rotation starts until `unfreeze web`.");
         assert_eq!(
             told("batch", at("2026-12-05T04:00:00Z")),
-            "NodePool batch: no rotation starts until Sat 04:00 (in 2h).\nThe rotation of NodeClaim batch-1 is held, and rolled back at its readyTimeout."
+            "NodePool batch: no rotation starts until Sat 5 Dec 05:00 Europe/Berlin.\nThe rotation of NodeClaim batch-1 is held, and rolled back at its readyTimeout."
         );
+        let expiries = |until| expiries(view.claims_of("web"), at(until), calendar);
+        assert_eq!(expiries("2026-12-06T08:00:00Z"), "");
+        assert_eq!(expiries("2026-12-07T00:00:00Z"), "\nKarpenter still expires 2 nodes meanwhile, from Sun 6 Dec 09:00 Europe/Berlin on.");
     }
 }

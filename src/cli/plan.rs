@@ -7,6 +7,7 @@ use clap::Args;
 use super::{
     ExitCode,
     exit::Ended,
+    forecast::{Depth, read, words::without_passes},
     only::OnlyArgs,
     reach::{ReachArgs, Reached},
     screen::{Format, OutputArgs, Screen, structured},
@@ -17,19 +18,21 @@ use crate::{
     rotation::context::{Config, LookAhead},
 };
 
+mod answer;
 mod deep;
-pub(super) mod forecast;
+mod forecast;
 mod model;
 mod table;
 
 use model::Plan;
 
-/// Show what the next pass would do with each NodePool, and why
+/// Without POOL, the Pods of so many nodes of each pool are read.
+const CHECKED: usize = 20;
+
+/// Show whether nodes will expire, and what comes next in each NodePool
 ///
-/// Prints a table of the pools: policy, window, age threshold A, guaranteed chances K, starts per window C, the
-/// rotation in flight, and the number of nodes that are due. With POOL: the derivation with its numbers, the gates, the
-/// candidates in order, the writes of the next step with their preconditions, and the nodes that the next windows will
-/// rotate. Reads only, and needs no Lease.
+/// With POOL: the reasons why nothing starts, and the day of each node. -o wide has the numbers behind the age
+/// threshold, and with POOL the writes of the next pass. Reads only, and needs no Lease.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub struct PlanArgs {
@@ -59,7 +62,8 @@ const EXAMPLES: &str = "\
 Examples:
   noderotation plan
   noderotation plan web
-  noderotation plan --policy nights -o wide
+  noderotation plan web -o wide
+  noderotation plan --policy nights
   noderotation plan -o json | jq '.pools[] | select(.due > 0) | .name'";
 
 pub fn run(args: PlanArgs) -> ExitCode {
@@ -76,8 +80,11 @@ pub fn dry_run(reach: &ReachArgs, config: &Config) -> ExitCode {
 }
 
 async fn plan(reached: &Reached, config: &Config, only: &OnlyArgs, output: OutputArgs) -> Result<ExitCode, Ended> {
-    let (look, lease) = reached.look(config, only).await?;
-    let mut plan = Plan::of(&look, config);
+    let (mut look, lease) = reached.look(config, only).await?;
+    let forecasts = read(reached, &mut look, config, |_| if only.pool.is_some() { Depth::All } else { Depth::First(CHECKED) }).await;
+    let mut plan = Plan::of(&look, forecasts);
+    let is_governed = plan.pools.iter().any(|pool| pool.policy.is_some());
+    plan.without_passes = without_passes(&lease, look.now, config.cadence, plan.calendar).filter(|_| is_governed);
     // Operators without the right to read Leases still get the plan.
     plan.lease_holder = lease.ok().flatten().and_then(|record| record.held(look.now)).map(|held| held.to_string());
     let screen = Screen::stdout(!output.no_headers);
@@ -91,13 +98,15 @@ async fn plan(reached: &Reached, config: &Config, only: &OnlyArgs, output: Outpu
 
 /// The plan in this format; in depth for a single pool.
 pub fn render(plan: &Plan, deep: bool, format: Format, screen: Screen, reader: Reader) -> String {
+    let headline = if screen.headers { answer::headline(plan, screen) } else { String::new() };
     match format {
         Format::Json => structured(plan, false),
         Format::Yaml => structured(plan, true),
         Format::Name => plan.pools.iter().map(|pool| format!("nodepool.karpenter.sh/{}\n", pool.name)).collect(),
-        Format::Table | Format::Wide if deep => deep::text(plan, screen, reader),
-        Format::Table => table::text(plan, false, screen, reader),
-        Format::Wide => table::text(plan, true, screen, reader),
+        Format::Table if deep => headline + &answer::pool(plan, screen),
+        Format::Table => headline + &answer::pools(plan, screen),
+        Format::Wide if deep => headline + &deep::text(plan, screen, reader),
+        Format::Wide => headline + &table::text(plan, screen, reader),
     }
 }
 

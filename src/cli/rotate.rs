@@ -4,39 +4,50 @@ mod pool;
 
 use std::ops::Deref;
 
+use chrono::SubsecRound;
 use clap::Args;
 
 use super::{
+    calendar::Calendar,
     consent::{ConsentArgs, unchanged},
     exit::Ended,
+    forecast::{self, Depth, Forecasts, words},
     reach::Reached,
-    when::Reader,
 };
 use crate::{
-    api::{karpenter::NodeClaim, keys, time::to_annotation},
+    api::{
+        karpenter::NodeClaim,
+        keys,
+        state::anchor,
+        time::{self, to_annotation},
+    },
+    cluster::Cluster,
     effect::Kind,
-    pass::{self, Look},
-    rotation::decide::Decision,
+    pass::{Look, decided},
+    rotation::{
+        decide::schedules,
+        forecast::{Fate, LastResort, Node, Obstacle},
+    },
     view::View,
 };
 
 /// Ask for a node, or all nodes of a NodePool, to be rotated whatever their age
 ///
 /// The node is rotated like any other: inside a window, make-before-break. A single node comes before those that are
-/// due by age. This command only writes the request on the NodeClaim or NodePool; the next passes carry it out.
+/// due by age, and goes although it is held. This command only writes the request on the NodeClaim or NodePool; the next passes carry it out.
 #[derive(Debug, Args)]
 #[command(
     after_help = "Examples:\n  noderotation rotate ip-10-0-1-17.eu-central-1.compute.internal\n  noderotation rotate web-7xk2p --yes\n  noderotation rotate --pool web"
 )]
 pub struct RotateArgs {
     /// A Node, or its NodeClaim
-    #[arg(value_name = "NODE|CLAIM", required_unless_present = "pool", conflicts_with_all = ["pool", "cancel"])]
+    #[arg(value_name = "NODE|CLAIM", required_unless_present = "pool", conflicts_with = "pool")]
     name: Option<String>,
     /// Restart this NodePool: every node that exists now is due
     #[arg(long, value_name = "POOL")]
     pool: Option<String>,
-    /// Withdraw the restart of --pool
-    #[arg(long, requires = "pool")]
+    /// Withdraw the request for the node, or the restart of --pool
+    #[arg(long)]
     cancel: bool,
 
     #[command(flatten)]
@@ -48,12 +59,44 @@ pub async fn rotate(args: &RotateArgs, reached: &Reached) -> Result<String, Ende
         return pool::restart(args, reached, name).await;
     }
     let name = args.name.as_deref().unwrap_or_default();
-    let Look { view, decision, now } = pass::look(&reached.session().await?, &reached.config).await?;
-    let claim = find(&view, name).ok_or_else(|| format!("there is no NodeClaim and no Node of one named {name}"))?;
-    let change = told(&decision, claim, Reader::at(now)).map_err(unchanged)?;
-    let request = (keys::ROTATE_REQUESTED, Some(&*to_annotation(now)));
-    args.consent.write(reached, &change, (Kind::NodeClaim, &claim.metadata), request).await?;
-    Ok(format!("NodeClaim {} is asked for; `noderotation plan` shows its turn.", claim.metadata.name))
+    let session = reached.session().await?;
+    let mut view = session.load().await?;
+    let shown = find(&view, name).ok_or_else(|| format!("there is no NodeClaim and no Node of one named {name}"))?.clone();
+    if args.cancel {
+        return cancel(args, reached, &view, &shown).await;
+    }
+    let name = &shown.metadata.name;
+    let now = session.now().trunc_subsecs(0);
+    // As if the request were written already.
+    view.claims
+        .entry(name.clone())
+        .and_modify(|claim| drop(claim.metadata.annotations.insert(keys::ROTATE_REQUESTED.into(), to_annotation(now))));
+    let schedules = schedules(&view, now);
+    let mut look = decided(&session, view, &reached.config, &schedules).await;
+    look.decision.steps.retain(|pool, _| shown.pool() == Some(pool));
+    let forecasts = forecast::read(reached, &mut look, &reached.config, |_| Depth::Only(name)).await;
+    let change = told(&look, &forecasts, &shown).map_err(unchanged)?;
+    args.consent.write(reached, &change, (Kind::NodeClaim, &shown.metadata), (keys::ROTATE_REQUESTED, Some(&to_annotation(now)))).await?;
+    Ok(format!("NodeClaim {name} is asked for; `noderotation rotate {name} --cancel` withdraws that."))
+}
+
+async fn cancel(args: &RotateArgs, reached: &Reached, view: &View, claim: &NodeClaim) -> Result<String, Ended> {
+    let name = &claim.metadata.name;
+    if claim.metadata.annotation(keys::ROTATE_REQUESTED).is_none() {
+        return Ok(format!("NodeClaim {name} is not asked for."));
+    }
+    let pool = claim.pool().unwrap_or_default();
+    let is_anchored = view.pools.get(pool).is_some_and(|pool| anchor(&pool.metadata) == Some(name));
+    let rest = if claim.is_leaving() {
+        " Its replacement has begun, and goes on.".into()
+    } else if is_anchored || claim.is_marked() {
+        format!(" Its rotation has begun: `noderotation abort {pool}` undoes that.")
+    } else {
+        String::new()
+    };
+    let change = format!("The request for NodeClaim {name} ends.{rest}");
+    args.consent.write(reached, &change, (Kind::NodeClaim, &claim.metadata), (keys::ROTATE_REQUESTED, None)).await?;
+    Ok(format!("The request for NodeClaim {name} is withdrawn."))
 }
 
 fn find<'a>(view: &'a View, name: &str) -> Option<&'a NodeClaim> {
@@ -61,13 +104,14 @@ fn find<'a>(view: &'a View, name: &str) -> Option<&'a NodeClaim> {
 }
 
 /// The effect of the request; the error says why it would have none.
-fn told(decision: &Decision, claim: &NodeClaim, reader: Reader) -> Result<String, String> {
+fn told(look: &Look, forecasts: &Forecasts, claim: &NodeClaim) -> Result<String, String> {
     let name = &claim.metadata.name;
     if claim.metadata.is_deleting() {
         return Err(format!("NodeClaim {name} is being deleted already"));
     }
     let pool = claim.pool().unwrap_or_default();
-    let seen = &decision.steps.get(pool).ok_or_else(|| format!("NodeClaim {name} belongs to no NodePool that can be judged"))?.assessment;
+    let seen =
+        &look.decision.steps.get(pool).ok_or_else(|| format!("NodeClaim {name} belongs to no NodePool that can be judged"))?.assessment;
     let policy = seen
         .policy
         .as_ref()
@@ -75,37 +119,57 @@ fn told(decision: &Decision, claim: &NodeClaim, reader: Reader) -> Result<String
     if seen.flights().any(|flight| flight.claim == *name) {
         return Err(format!("NodeClaim {name} is being rotated already"));
     }
-    let node = claim.node().map(|node| format!(" (Node {node})")).unwrap_or_default();
-    let asked = format!(
-        "NodeClaim {name}{node} of NodePool {pool} is asked for under policy {policy}: it is rotated before those that are due by age."
-    );
-    let window = match (seen.window, seen.next_window) {
-        (Some(window), _) if reader.is_always_open(window.end) => "The window is always open.".into(),
-        (Some(window), _) => format!("The window is open until {}.", reader.here(window.end)),
-        (None, Some(next)) => format!("The next window opens {}.", reader.here(next)),
-        (None, None) => "No window ever opens: nothing will start.".into(),
-    };
-    let first = seen.in_flight.as_ref().map(|flight| format!("First the rotation of NodeClaim {} has to end.", flight.claim));
-    Ok([asked, window].into_iter().chain(pool::closed_gates(seen)).chain(first).collect::<Vec<_>>().join("\n"))
+    let calendar = forecast::calendar(look);
+    let mut nodes = forecasts.values().flat_map(|forecast| &forecast.nodes);
+    let node = nodes.find(|node| node.claim == *name).ok_or_else(|| format!("NodeClaim {name} is gone"))?;
+    let mut lines = vec![format!("{} {}.", words::name(node), fate(node, calendar))];
+    if let Some(Obstacle::Held(held)) = &node.obstacle {
+        lines.push(format!("It is {}.", words::why(node, calendar)));
+        lines.push(last_resort(held.last_resort));
+    }
+    lines.extend((!node.is_checked).then(|| "Its Pods can't be read. The request would override a hold.".into()));
+    let mut request = format!("NodeClaim {name} of NodePool {pool} is asked for under policy {policy}");
+    if node.fate.start().is_some() {
+        lines.extend(pool::closed_gates(seen, calendar));
+        request += ", and goes before those that are due by age";
+    }
+    lines.push(request + ".");
+    Ok(lines.join("\n"))
+}
+
+fn fate(node: &Node, calendar: Calendar) -> String {
+    let why = if matches!(node.obstacle, Some(Obstacle::Held(_))) { String::new() } else { format!(": {}", words::why(node, calendar)) };
+    match node.fate {
+        Fate::Replaced(at) | Fate::LastChance(at) if at <= calendar.now => "goes now".into(),
+        Fate::Replaced(at) | Fate::LastChance(at) => format!("goes on {}", calendar.in_zone(at)),
+        Fate::Leaving | Fate::Drifts => "is replaced by Karpenter anyway".into(),
+        Fate::Expires(at) => format!("gets no day, and expires on {}{why}", calendar.in_zone(at)),
+        Fate::Waits | Fate::Stays => format!("gets no day{why}"),
+    }
+}
+
+fn last_resort(last_resort: LastResort) -> String {
+    match last_resort {
+        LastResort::Forced(grace) => format!(
+            "The request overrides that: Karpenter deletes the Pods that are left within {}, past PodDisruptionBudgets and do-not-disrupt.",
+            time::words(grace)
+        ),
+        LastResort::Drained => "The request overrides that: the node is drained.".into(),
+        LastResort::None => "It is not drained before that ends.".into(),
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{api::zone::Zone, fixture::look};
+    use crate::fixture::{config, look};
 
     #[test]
-    fn what_a_wish_comes_to_is_told_or_why_it_comes_to_nothing() {
-        let Look { view, decision, now } = look();
-        let told = |name: &str| told(&decision, find(&view, name).unwrap(), Reader { now, zone: Some(Zone::UTC) });
-        assert_eq!(
-            told("node-web-4").unwrap(),
-            "NodeClaim web-4 (Node node-web-4) of NodePool web is asked for under policy nights: it is rotated before those that are due by age.\n\
-             The window is open until Sat 05:00 (in 3h)."
-        );
-        assert!(told("api-1").unwrap().contains("The next window opens Mon 01:00 (in 1d23h)."));
-        assert_eq!(told("batch-1").unwrap_err(), "NodeClaim batch-1 is being rotated already");
+    fn a_request_that_comes_to_nothing_says_why() {
+        let look = look();
+        let told = |name: &str| told(&look, &forecast::known(&look, &config()), find(&look.view, name).unwrap());
+        assert_eq!(told("node-batch-1").unwrap_err(), "NodeClaim batch-1 is being rotated already");
         assert!(told("alone-1").unwrap_err().starts_with("no RotationPolicy governs NodePool alone"));
-        assert!(find(&view, "nobody").is_none());
+        assert!(find(&look.view, "nobody").is_none());
     }
 }

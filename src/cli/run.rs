@@ -16,6 +16,7 @@ use crate::{
 };
 
 mod execute;
+mod message;
 
 /// Do one pass: look at every NodePool, take at most one step in each, report, end
 ///
@@ -98,6 +99,14 @@ struct ReportingArgs {
     /// A file that metrics are written to, for a textfile collector; - is standard output
     #[arg(long, value_name = "FILE", env = "NODEROTATION_METRICS_FILE")]
     metrics_file: Option<PathBuf>,
+
+    /// A webhook that gets one message for each window, in the form that Slack takes; give it by a Secret
+    #[arg(long, value_name = "URL", env = "NODEROTATION_WEBHOOK")]
+    webhook: Option<String>,
+
+    /// The name of this cluster in those messages
+    #[arg(long, value_name = "NAME", env = "NODEROTATION_CLUSTER_NAME")]
+    cluster_name: Option<String>,
 
     /// The shape of log lines, which go to standard error; NODEROTATION_LOG=debug tells more
     #[arg(long, value_name = "FORMAT", value_enum, default_value_t, env = "NODEROTATION_LOG_FORMAT")]

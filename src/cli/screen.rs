@@ -26,7 +26,7 @@ pub enum Format {
     /// A table that fits the terminal.
     #[default]
     Table,
-    /// The same with more columns.
+    /// The same with all numbers and writes.
     Wide,
     /// JSON; the shape is in docs/commands.md.
     Json,
@@ -144,15 +144,28 @@ impl Screen {
         if self.colour && !code.is_empty() { format!("\u{1b}[{code}m{text}\u{1b}[0m") } else { text.to_owned() }
     }
 
+    /// Sentences, each from a new line on.
+    pub fn lines(self, lines: &[Styled]) -> String {
+        let wrapped = |text: &str| match self.width.map(usize::from).filter(|width| *width > 20) {
+            Some(width) => textwrap::fill(text, unbroken(width).subsequent_indent("  ")),
+            None => text.to_owned(),
+        };
+        lines.iter().map(|Styled(text, tone)| self.paint(&wrapped(text), *tone) + "\n").collect()
+    }
+
     /// Wraps text between words. All lines but the first are indented.
     pub fn wrap(self, text: &str, indent: usize) -> String {
         let Some(width) = self.width.map(usize::from).filter(|width| *width > indent + 20) else { return text.to_owned() };
         let spaces = " ".repeat(indent);
-        let options = Options::new(width).initial_indent(&spaces).subsequent_indent(&spaces);
-        let options = options.break_words(false).word_splitter(WordSplitter::NoHyphenation);
+        let options = unbroken(width).initial_indent(&spaces).subsequent_indent(&spaces);
         // The first line begins after `indent` columns that are written already.
         textwrap::fill(text, options).get(indent..).unwrap_or_default().to_owned()
     }
+}
+
+/// Whole names can be copied.
+fn unbroken<'a>(width: usize) -> Options<'a> {
+    Options::new(width).break_words(false).word_splitter(WordSplitter::NoHyphenation)
 }
 
 /// Pipes get no colour, and neither do terminals if `NO_COLOR` is set.
@@ -185,9 +198,11 @@ pub fn printable(text: &str) -> String {
     printable
 }
 
-/// The meaning of a colour. The text says the same in words.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// The meaning of a colour. The text says the same in words. The most alarming is last.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Tone {
+    /// Less important.
+    Faint,
     Plain,
     /// For headings and names.
     Strong,
@@ -196,8 +211,6 @@ pub enum Tone {
     Doubtful,
     /// Somebody has to act.
     Bad,
-    /// Less important.
-    Faint,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -34,6 +34,14 @@ impl SetupArgs {
             image,
             pull_secrets: Vec::new(),
         };
-        Config { cadence: self.cadence, placeholder, rehearse: false, max_in_flight: None, look_ahead: LookAhead::Nowhere, advise: true }
+        Config {
+            cadence: self.cadence,
+            placeholder,
+            rehearse: false,
+            max_in_flight: None,
+            look_ahead: LookAhead::Nowhere,
+            advise: true,
+            history: None,
+        }
     }
 }

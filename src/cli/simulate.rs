@@ -23,6 +23,7 @@ use crate::{
     world::scenario::{forecast::Forecast, invent::Numbers},
 };
 
+mod answers;
 #[cfg(feature = "cluster")]
 mod cluster;
 mod files;
@@ -175,7 +176,7 @@ struct ToldArgs {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, ValueEnum)]
 enum Format {
-    /// For people: a line a day, and the sums.
+    /// For people: the answers, the sums, and a line a day.
     #[default]
     Text,
     /// The same with every event.

@@ -7,6 +7,7 @@ use clap::Args;
 use super::{
     ExitCode,
     exit::Ended,
+    forecast::{self, Depth},
     only::OnlyArgs,
     reach::{ReachArgs, Reached},
     screen::{CLEAR, Format, OutputArgs, Screen, structured},
@@ -17,19 +18,23 @@ use crate::{
     rotation::context::{Config, LookAhead},
 };
 
+mod answer;
 mod model;
+mod needs;
+mod past;
 mod table;
 
 use model::Status;
 
 /// The pause of `--watch`.
 const PAUSE: Duration = Duration::from_secs(2);
+/// The Pods of so many nodes of a rollout are read. Held nodes are the oldest of those that are left.
+const CHECKED: usize = 20;
 
-/// Show the rotations in flight and what they wait for
+/// Show what needs you, what is going on, and what happened in the last window
 ///
-/// Each rotation with its NodeClaim, Node, state, attempt, and the reason why it waits, in the words of the scheduler
-/// or Karpenter. Then nodes whose attempts failed, the results of earlier rotations, and whether a pass is at work.
-/// Reads only.
+/// Trouble comes first. Then each restart, drift and rotation, with the reason why it waits. Then the last window, and
+/// whether passes run. -o wide has the tables of attempts and totals. Reads only.
 #[derive(Debug, Args)]
 pub struct StatusArgs {
     #[command(flatten)]
@@ -55,7 +60,12 @@ async fn status(args: &StatusArgs, reached: &Reached) -> Result<ExitCode, Ended>
     let mut shown = false;
     loop {
         let status = match reached.look(&config, &args.only).await {
-            Ok((look, lease)) => Status::of(&look, lease.map_err(|failure| failure.to_string()), &config),
+            Ok((mut look, lease)) => {
+                let rolling: Vec<String> = look.view.pools.keys().filter(|pool| past::has_rollout(&look.view, pool)).cloned().collect();
+                let depth = |pool: &str| if rolling.iter().any(|name| name == pool) { Depth::First(CHECKED) } else { Depth::None };
+                let forecasts = forecast::read(reached, &mut look, &config, depth).await;
+                Status::of(&look, &forecasts, lease.map_err(|failure| failure.to_string()), &config)
+            }
             // After the first success, a failure is printed and watching goes on.
             Err(ended) if shown && stop.requested().is_none() => {
                 ended.tell();
@@ -86,8 +96,9 @@ pub fn render(status: &Status, format: Format, screen: Screen, reader: Reader) -
         Format::Json => structured(status, false),
         Format::Yaml => structured(status, true),
         Format::Name => status.in_flight.iter().map(|flight| format!("nodeclaim.karpenter.sh/{}\n", flight.claim)).collect(),
-        Format::Table => table::text(status, false, screen, reader),
-        Format::Wide => table::text(status, true, screen, reader),
+        Format::Table => answer::text(status, screen),
+        Format::Wide if screen.headers => answer::headline(status, screen) + "\n" + &table::text(status, screen, reader),
+        Format::Wide => table::text(status, screen, reader),
     }
 }
 

@@ -3,13 +3,13 @@
 use chrono::{NaiveDate, SubsecRound, TimeDelta};
 
 use crate::{
-    api::time::{Time, parse_annotation, parse_duration},
+    api::time::{Time, format_duration, parse_annotation, parse_duration},
     policy::read::duration,
 };
 
-/// A duration longer than zero, in the form that policies use, too: `50s`, `2m`, `1h30m`.
+/// A duration longer than zero, in the form that policies use, too: `50s`, `1h30m`, `21d`.
 pub fn span(text: &str) -> Result<TimeDelta, &'static str> {
-    let span = duration(text).ok_or("write whole numbers with s, m or h, such as 50s, 2m or 1h30m")?;
+    let span = duration(text).ok_or("write whole numbers with s, m, h or d, such as 50s, 1h30m or 21d")?;
     if span.is_zero() { Err("it must be longer than 0s") } else { Ok(span) }
 }
 
@@ -27,13 +27,14 @@ pub fn instant(text: &str) -> Result<Time, &'static str> {
 
 /// `expireAfter`, as Karpenter takes it.
 pub fn expire_after(text: &str) -> Result<String, &'static str> {
-    if text == "Never" { Ok(text.into()) } else { tgp(text).map_err(|_| "write Never, or a duration such as 336h or 720h0m0s") }
+    if text == "Never" { Ok(text.into()) } else { tgp(text).map_err(|_| "write Never, or a duration such as 14d or 336h") }
 }
 
-/// `terminationGracePeriod`, as Karpenter takes it.
+/// `terminationGracePeriod`, as Karpenter takes it: days become hours.
 pub fn tgp(text: &str) -> Result<String, &'static str> {
-    let is_positive = parse_duration(text).is_some_and(|span| span > TimeDelta::zero());
-    is_positive.then(|| text.into()).ok_or("write a duration such as 1h or 30m")
+    let text = duration(text).filter(|_| text.contains('d')).map_or(text.into(), format_duration);
+    let is_positive = parse_duration(&text).is_some_and(|span| span > TimeDelta::zero());
+    is_positive.then_some(text).ok_or("write a duration such as 1h or 30m")
 }
 
 #[cfg(test)]
@@ -42,14 +43,35 @@ mod tests {
 
     #[test]
     fn durations_are_read_as_policies_write_them() {
-        for (text, seconds) in [("50s", 50), ("2s", 2), ("1m", 60), ("1h30m", 5400), ("1h0m1s", 3601), ("90m", 5400)] {
+        for (text, seconds) in
+            [("50s", 50), ("2s", 2), ("1m", 60), ("1h30m", 5400), ("1h0m1s", 3601), ("90m", 5400), ("21d", 1_814_400), ("1d1s", 86401)]
+        {
             assert_eq!(span(text), Ok(TimeDelta::seconds(seconds)), "{text}");
         }
+        assert_eq!(expire_after("14d"), Ok("336h".into()));
     }
 
     #[test]
     fn anything_else_is_refused_with_the_reason() {
-        for text in ["", "50", "s", "1.5h", "-1m", "+1m", "14d", "1h ", "1m30", "Never", "5ms", "h1", "99999999999999999999h"] {
+        for text in [
+            "",
+            "50",
+            "s",
+            "1.5h",
+            "-1m",
+            "+1m",
+            "1.5d",
+            "d",
+            "2w",
+            "1é",
+            "106752d",
+            "1h ",
+            "1m30",
+            "Never",
+            "5ms",
+            "h1",
+            "99999999999999999999h",
+        ] {
             assert!(span(text).unwrap_err().starts_with("write whole numbers"), "{text}");
         }
         for text in ["0s", "0h0m"] {

@@ -22,7 +22,7 @@ use crate::{
 mod census;
 mod due;
 
-pub use census::{Around, Census};
+pub use census::{Around, Census, is_opted_out};
 
 /// The class of a claim. Each claim is in the first bucket that fits, in this order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]

@@ -57,6 +57,13 @@ pub fn headroom(pool: &NodePool, request: &Resources, claims: usize) -> Result<V
     Ok(limited)
 }
 
+/// A limit that leaves a pool with so many nodes no room for one more, however small.
+pub fn full(pool: &NodePool, nodes: usize) -> Option<Shortfall> {
+    let used = Resources::from_raw(&pool.status.resources).ok()?.0;
+    let one_of_each = used.into_iter().filter(|(_, used)| used.is_positive()).map(|(resource, _)| (resource, Quantity::units(1)));
+    headroom(pool, &Resources(one_of_each.collect()), nodes).ok()?.into_iter().next()
+}
+
 /// Reasons to doubt that Karpenter brings a node for a request that [`headroom`] lets through. Karpenter charges the
 /// whole instance, and every claim of the pool whose capacity would hold the request is larger than the remaining room.
 /// The smallest such claim (by cpu, then memory) is named. Karpenter may know a smaller instance, so this is only a

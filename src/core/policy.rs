@@ -54,6 +54,8 @@ pub enum AgeThreshold {
 #[derive(Debug, Clone, PartialEq)]
 pub struct Settings {
     pub age_threshold: AgeThreshold,
+    /// It only makes nodes due. All that is forced follows `expireAfter`.
+    pub max_age: Option<TimeDelta>,
     /// K in formulas.
     pub min_rotation_chances: i64,
     /// `spec.maintenanceWindows` without wrong ones.
@@ -116,6 +118,11 @@ pub struct Blackout {
 }
 
 impl Settings {
+    /// The zone for people: that of the first window.
+    pub fn zone(&self) -> Zone {
+        self.windows.first().map(|window| window.timezone).unwrap_or_default()
+    }
+
     /// Whether passes watch the condition `Drifted` of all NodeClaims.
     pub fn uses_drift(&self) -> bool {
         self.by == Way::Karpenter || self.holds_drift()
@@ -124,6 +131,11 @@ impl Settings {
     /// Whether drifted nodes are to go in the windows.
     pub fn holds_drift(&self) -> bool {
         self.drift_in_windows || self.replace_drifted
+    }
+
+    /// Whether a node may be due early because others wait behind it.
+    pub fn has_queue(&self) -> bool {
+        self.holds_drift() || self.max_age.is_some() || !self.blackouts.is_empty()
     }
 
     /// The settings that tell the pace of drift in a pool with so many nodes. With `driftInWindows`, Karpenter replaces
@@ -155,6 +167,7 @@ impl Default for Settings {
         let cooldown_after = TimeDelta::minutes(10);
         Self {
             age_threshold: AgeThreshold::Auto,
+            max_age: None,
             min_rotation_chances: 2,
             windows: Vec::new(),
             blackouts: Vec::new(),
@@ -183,6 +196,11 @@ impl Default for Settings {
 }
 
 impl Policy {
+    /// Changes with each edit of the spec.
+    pub fn version(&self) -> String {
+        format!("{}/{}", self.uid, self.generation)
+    }
+
     pub fn is_valid(&self) -> bool {
         self.problems.is_empty()
     }

@@ -140,13 +140,15 @@ fn event(name: &str, notice: &Notice, instance: &str, now: Time) -> Value {
     })
 }
 
-/// The Event's name. It is the same for the same condition, and unique for each transition. `RotationExpired` is the
-/// exception: two passes may both see that end, and it is announced once.
+/// The Event's name. It is the same for the same condition, and unique for each transition. Expiries are the
+/// exception: two passes may both see such an end, and it is announced once.
 fn name(notice: &Notice, pass: &str, now: Time, index: usize) -> String {
     let (regarding, reason) = (&notice.regarding, notice.reason);
     let identity = if regarding.uid.is_empty() { format!("{}/{}", regarding.kind, regarding.name) } else { regarding.uid.clone() };
     let parts = match notice.lasting {
-        _ if notice.is(Reason::RotationExpired) => vec![regarding.kind.to_owned(), regarding.name.clone(), reason.to_owned()],
+        _ if notice.is(Reason::RotationExpired) || notice.is(Reason::NodeExpired) => {
+            vec![regarding.kind.to_owned(), regarding.name.clone(), reason.to_owned()]
+        }
         Lasting::Condition => vec![identity, reason.to_owned(), notice.subject.clone()],
         Lasting::Transition => vec![identity, reason.to_owned(), pass.to_owned(), to_micro(now), index.to_string(), notice.message.clone()],
     };

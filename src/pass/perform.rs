@@ -43,6 +43,34 @@ impl Performed {
     }
 }
 
+/// The result of the write of a pool's history.
+pub enum Recorded {
+    Landed,
+    /// There was nothing to add, or the API server refuses it.
+    Nothing,
+    Failed,
+}
+
+/// Writes the history of a pool, then takes its step. In the other order, the step's outcomes would change the history
+/// that was read. A history that can't be written keeps no rotation back.
+pub async fn record_and_take(cluster: &impl Cluster, step: &Step) -> (Recorded, Performed) {
+    let Some((entry, write)) = step.history.as_ref().and_then(|entry| Some((entry, entry.write.as_ref()?))) else {
+        return (Recorded::Nothing, take_step(cluster, step).await);
+    };
+    cluster.tell(&entry.events).await;
+    let written = alone(cluster, write).await;
+    if written.aborted.is_some() {
+        return (Recorded::Failed, written);
+    }
+    cluster.tell(&written.conditions).await;
+    let recorded = match written.anchored {
+        _ if written.failed() => Recorded::Failed,
+        Anchored::NotWritten => Recorded::Nothing,
+        Anchored::Released | Anchored::On(_) => Recorded::Landed,
+    };
+    (recorded, written.then(take_step(cluster, step).await))
+}
+
 /// Takes a step of one pool: its writes in their order, then its Events.
 pub async fn take_step(cluster: &impl Cluster, step: &Step) -> Performed {
     let mut performed = Performed::default();

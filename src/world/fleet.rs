@@ -61,6 +61,8 @@ pub struct WorkloadSpec {
     pub job: Option<i64>,
     /// `maxUnavailable` of the PodDisruptionBudget; `None` without a budget.
     pub max_unavailable: Option<u32>,
+    /// `namespace/name` of that budget, if it was read from a cluster.
+    pub budget: Option<String>,
     /// Whether it is a StatefulSet with zonal volumes: a Pod comes back under its name once the old one is gone, and
     /// only in the zone of its volume.
     pub sticky: bool,
@@ -84,6 +86,7 @@ impl Default for WorkloadSpec {
             grace_period: GRACE_PERIOD,
             job: None,
             max_unavailable: None,
+            budget: None,
             sticky: false,
             host_port: None,
             apart: false,

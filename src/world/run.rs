@@ -218,7 +218,7 @@ impl Passes {
             }
         }
         watched.most_claims = watched.most_claims.max(pool.borrow().view.claims.len());
-        let has_edges = |policy: &Policy| policy.settings.uses_drift() || !policy.settings.blackouts.is_empty();
+        let has_edges = |policy: &Policy| policy.settings.uses_drift() || policy.settings.has_queue();
         if pool.borrow().view.policies.values().any(has_edges) {
             watched.edge = schedules.values().filter_map(|schedule| next_edge(schedule, now)).min();
         }

@@ -37,6 +37,7 @@ use crate::{
 
 pub mod forecast;
 pub mod invent;
+mod names;
 pub mod objects;
 pub mod progress;
 pub mod sum;

@@ -126,8 +126,8 @@ fn m11_a_budget_that_shortens_the_window_lowers_the_capacity() {
     let twenty_minutes = json!({"nodes": "0", "schedule": "20 1 * * *", "duration": "23h40m", "reasons": ["Drifted"]});
     let [whole, short] = [json!([{"nodes": "10%"}]), json!([{"nodes": "10%"}, twenty_minutes])].map(pool);
     let by_karpenter = "surge: {by: Karpenter}";
-    check(56, &whole, by_karpenter).never_says("warning:").prints("C 73");
-    check(56, &short, by_karpenter).prints("in only 20m of a window of 4h").prints("C 12");
+    check(56, &whole, by_karpenter).never_says("warning:").prints("about 73 nodes");
+    check(56, &short, by_karpenter).prints("in only 20m of a window of 4h").prints("about 12 nodes");
 }
 
 #[test]

@@ -35,7 +35,7 @@ pub fn utf16(text: &str) -> Vec<u8> {
 #[test]
 fn l01_absent_and_null_fields_have_their_defaults() {
     let both = |fields: &str| [check, simulate].map(|command| command(&pool(fields)));
-    check(&pool("")).exits(0).prints("E 720h");
+    check(&pool("")).exits(0).prints("Nodes live 30 days");
     assert_eq!(both(""), both("expireAfter: 720h"));
     assert_eq!(both("expireAfter: null, taints: ~, requirements: , nodeClassRef: null"), both(""));
     assert_eq!(both(AUTO_MODE), both(&format!("{AUTO_MODE}, expireAfter: 336h, terminationGracePeriod: 24h")));
@@ -127,7 +127,7 @@ fn memory_for(nodes: usize, [head, tail]: [&str; 2], item: fn(Value) -> String) 
     for text in [head.into()].into_iter().chain(items).chain([tail.into()]) {
         child.stdin.as_mut().unwrap().write_all(text.as_bytes()).unwrap();
     }
-    assert!(child.wait_with_output().unwrap().stdout.starts_with(format!("{nodes} nodes").as_bytes()));
+    assert!(String::from_utf8_lossy(&child.wait_with_output().unwrap().stdout).contains(&format!("{nodes} nodes")));
     memory.join().unwrap()
 }
 

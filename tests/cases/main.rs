@@ -12,5 +12,7 @@ mod idle;
 mod laptop;
 mod program;
 mod pushgateway;
+mod reading;
 mod server;
 mod surroundings;
+mod webhook;

@@ -38,7 +38,7 @@ pub struct Server {
     pub url: String,
     pub cluster: ApiServer,
     pub kubeconfig: NamedTempFile,
-    heads: Arc<Mutex<Vec<String>>>,
+    requests: Arc<Mutex<Vec<(String, String)>>>,
 }
 
 impl Server {
@@ -52,10 +52,10 @@ impl Server {
 
     pub fn serve(tls: Option<Arc<ServerConfig>>, replace: Arc<Replace>) -> Self {
         let (listener, kubeconfig) = (TcpListener::bind("127.0.0.1:0").unwrap(), NamedTempFile::new().unwrap());
-        let (cluster, heads) = (ApiServer::empty(), Arc::default());
+        let (cluster, requests) = (ApiServer::empty(), Arc::default());
         cluster.store(|store| store.now = Some(wall()));
         let (port, scheme) = (listener.local_addr().unwrap().port(), if tls.is_some() { "https" } else { "http" });
-        let served = Served { cluster: cluster.clone(), heads: Arc::clone(&heads), replace };
+        let served = Served { cluster: cluster.clone(), requests: Arc::clone(&requests), replace };
         thread::spawn(move || {
             for stream in listener.incoming().flatten() {
                 let (served, tls) = (served.clone(), tls.clone());
@@ -65,7 +65,7 @@ impl Server {
                 });
             }
         });
-        Self { port, url: format!("{scheme}://127.0.0.1:{port}"), cluster, kubeconfig, heads }.reached_by(json!({}))
+        Self { port, url: format!("{scheme}://127.0.0.1:{port}"), cluster, kubeconfig, requests }.reached_by(json!({}))
     }
 
     /// Stores objects under their paths.
@@ -106,7 +106,11 @@ impl Server {
 
     /// The number of requests with these words in their head.
     pub fn heard(&self, words: &str) -> usize {
-        self.heads.lock().unwrap().iter().filter(|head| head.contains(words)).count()
+        self.requests.lock().unwrap().iter().filter(|(head, _)| head.contains(words)).count()
+    }
+
+    pub fn bodies(&self) -> Vec<String> {
+        self.requests.lock().unwrap().iter().map(|(_, body)| body.clone()).collect()
     }
 
     #[track_caller]
@@ -120,7 +124,7 @@ impl Server {
 #[derive(Clone)]
 struct Served {
     cluster: ApiServer,
-    heads: Arc<Mutex<Vec<String>>>,
+    requests: Arc<Mutex<Vec<(String, String)>>>,
     replace: Arc<Replace>,
 }
 
@@ -131,7 +135,7 @@ impl Served {
         while reader.read_line(&mut head).ok()? > "\r\n".len() {}
         let mut body = vec![0; head.lines().find_map(|line| line.strip_prefix("content-length: ")?.parse().ok()).unwrap_or(0)];
         reader.read_exact(&mut body).ok()?;
-        self.heads.lock().unwrap().push(head.clone());
+        self.requests.lock().unwrap().push((head.clone(), String::from_utf8_lossy(&body).into()));
 
         let mut words = head.split(' ');
         let request = http::Request::builder().method(words.next()?).uri(words.next()?).body(body.into()).ok()?;

@@ -81,7 +81,7 @@ async fn status_tells_of_the_stuck_drain(passes: &Passes, claim: &str, node: &st
     let waits = flight["waitingFor"].as_str().unwrap();
     assert!(pods.iter().any(|pod| waits.contains(&format!("Pod default/{pod}"))), "{waits}");
     assert!(waits.contains("PodDisruptionBudget held allows no disruption"), "{waits}");
-    let table = passes.operator("status held").await;
+    let table = passes.operator("status held -o wide").await;
     assert_eq!(table.code, Some(0), "{}", table.log);
     assert!(table.stdout.lines().any(|line| line.contains(claim) && line.contains("draining, stuck")), "{}", table.stdout);
 }

@@ -127,7 +127,7 @@ async fn status_tells_of_the_backoff(passes: &Passes, old: &[String]) {
         let outcomes = status["outcomes"].as_array().unwrap().iter().find(|outcomes| outcomes["pool"] == *pool).unwrap();
         assert_eq!((&outcomes["failure"], &outcomes["lastFailureAt"]), (&json!(1), &failed["failedAt"]), "{status:#}");
     }
-    let table = passes.operator("status unready").await;
+    let table = passes.operator("status unready -o wide").await;
     let row = table.stdout.lines().find(|line| line.contains(&old[2])).unwrap_or_else(|| panic!("{}", table.stdout));
     assert!(row.contains("failed") && row.contains("(in 59m"), "{row}");
 }

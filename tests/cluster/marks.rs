@@ -200,7 +200,7 @@ async fn a_restart_stops_at_the_end_of_a_window_and_in_a_freeze() {
     passes.says("plan web").await;
     passes.says("freeze web --for 1h --yes").await;
     let before = rest().await.len();
-    assert!(passes.says("status").await.contains(&format!("{} of 20 NodeClaims", 20 - before)));
+    assert!(passes.says("status").await.contains(&format!("{before} of 20 nodes done")));
     assert!(passes.restart(by_karpenter("web", 8)).await.contains("replaced once more"));
     passes.says("unfreeze web --yes").await;
     passes.until_restarted("web").await;

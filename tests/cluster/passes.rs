@@ -143,7 +143,7 @@ impl Passes {
         self.pool_annotation(pool, "totals").await.map_or(Value::Null, |text| serde_json::from_str(&text).unwrap())
     }
 
-    /// Our keys that are left on any NodePool, NodeClaim, Node or Pod, as `Kind name: key`. The counters,
+    /// Our keys that are left on any NodePool, NodeClaim, Node or Pod, as `Kind name: key`. The counters, the history,
     /// `last-rotation-at`, `no-node-at` and `window-settled-at` stay, so they are left out.
     pub async fn leftovers(&self) -> Vec<String> {
         let mut left = Vec::new();
@@ -154,7 +154,10 @@ impl Passes {
                     let keys = object["metadata"][part].as_object().into_iter().flat_map(|keys| keys.keys());
                     let ours = keys.filter(|key| {
                         key.starts_with(PREFIX)
-                            && !matches!(&key[PREFIX.len()..], "totals" | "no-node-at" | "last-rotation-at" | "window-settled-at")
+                            && !matches!(
+                                &key[PREFIX.len()..],
+                                "totals" | "history" | "no-node-at" | "last-rotation-at" | "window-settled-at"
+                            )
                     });
                     left.extend(ours.map(|key| format!("{kind} {name}: {key}")));
                 }

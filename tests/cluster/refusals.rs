@@ -35,7 +35,7 @@ fn bad_fields() -> Vec<(&'static str, Value, &'static str)> {
         (windows, window("start", json!("24:00")), "must be \"HH:MM\" with two digits each, from \"00:00\" to \"23:59\""),
         (windows, window("end", json!("24:01")), "must be \"HH:MM\" with two digits each, from \"00:00\" to \"24:00\""),
         (windows, window("end", json!("02:00")), "end must be another time than start"),
-        ("ageThreshold", json!("14d"), "must be auto, or whole hours, minutes and seconds"),
+        ("ageThreshold", json!("2w"), "must be auto, or whole days, hours, minutes and seconds"),
         ("ageThreshold", json!(240), "spec.ageThreshold"),
         ("minRotationChances", json!(0), "spec.minRotationChances in body should be greater than or equal to 1"),
         ("surge.maxUnavailable", json!(2), "must be 1"),

@@ -180,6 +180,7 @@ fn richer(random: &mut StdRng, mut fleet: Fleet) -> Fleet {
 fn wishes(random: &mut StdRng, spec: &mut Value) {
     let wishes = [
         ("ageThreshold", json!("100h")),
+        ("maxAge", json!("10d")),
         ("suspend", json!(true)),
         ("pauseWhile", json!("ALERTS")),
         ("minRotationChances", json!(3)),

@@ -17,7 +17,7 @@ fn a_freeze_of_all_pools_stops_starts_and_drains_until_it_is_ended() {
     cluster.run("freeze --all --yes -n typo").logs("there is no Lease in typo");
     cluster.ok("freeze --all --yes");
     cluster.ok("unfreeze frozen --yes").prints("But all NodePools are frozen");
-    cluster.ok("status").prints("All NodePools: frozen until 9999-");
+    cluster.ok("status").prints("All NodePools: frozen until `unfreeze`");
     cluster.ok("run").logs("frozen with all pools");
     cluster.annotate(LEASE, "freeze", Some("true"));
     cluster.ok("run").logs("freeze on the Lease: \"true\" is not an RFC 3339 time");

@@ -103,6 +103,7 @@ fn outputs() -> Lines {
     for line in [
         "plan -o json",
         "status -o json",
+        "nodes -o json --max-age 1s",
         "simulate -o json --from 2027-01-01 --days 20 --nodes 2 --pools 1 --drain 45m --policy tests/promises/policy.yaml",
         "check -o json --at 2027-01-01T00:00:00Z --expire-after 336h --nodes 500 tests/promises/policy.yaml",
         "check -o json --at 2027-01-01T00:00:00Z --expire-after 24h tests/promises/policy.yaml",

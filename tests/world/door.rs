@@ -18,8 +18,9 @@ use noderotation::{
     pass::{PassReport, carry_out, decided},
     policy::Policy,
     rotation::{
-        context::Config,
+        context::{Config, Recording},
         decide::{Schedules, schedules},
+        history::digest::Digest,
         notice::Notice,
     },
     view::{Answer, NO_NODE, Need, View},
@@ -87,6 +88,9 @@ pub struct Door {
     refusal: Option<Refusal>,
     /// Everything that passes told.
     pub told: RefCell<Vec<Notice>>,
+    pub digests: RefCell<Vec<Digest>>,
+    /// The Lease keeps it in a cluster.
+    last_look: Cell<Option<Time>>,
     /// One write in so many meets a fault.
     pub one_in_faults: Cell<u32>,
     /// The fault at the write of this number.
@@ -116,6 +120,8 @@ impl Door {
             defect: None,
             refusal: scenario.refusal,
             told: RefCell::default(),
+            digests: RefCell::default(),
+            last_look: Cell::new(None),
             one_in_faults: Cell::new(scenario.one_in_faults),
             fault_at: Cell::new(fault_at),
             writes: Cell::new(0),
@@ -211,7 +217,14 @@ impl Door {
                 self.schedules.replace((day, view.policies.clone(), schedules(&view, self.now())));
             }
             let schedules = self.schedules.borrow().2.clone();
-            carry_out(self, 1, decided(self, view, &self.config, &schedules).await).await
+            let now = self.now();
+            let history = self.config.history.map(|_| Recording { last_look: self.last_look.get() });
+            let report = carry_out(self, 1, decided(self, view, &Config { history, ..self.config.clone() }, &schedules).await).await;
+            if !report.is_history_behind {
+                self.last_look.set(Some(now));
+            }
+            self.digests.borrow_mut().extend(report.digests.clone());
+            report
         };
         pass.now_or_never().expect("nothing in the world waits")
     }

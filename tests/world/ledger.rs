@@ -14,7 +14,7 @@ use noderotation::{
         notice::Notice,
         surge::pod::{PlaceholderState, claim_of, placeholder_name},
     },
-    world::pool::PoolWorld,
+    world::{history::Event, pool::PoolWorld},
 };
 
 use crate::operator::Operator;
@@ -203,6 +203,11 @@ impl Ledger {
         match effect {
             Effect::Pool(_, PoolWrite::Anchor { is_fallback: true, .. }) => expected.outcomes.fallback += 1,
             Effect::Pool(_, PoolWrite::SettleWindows { missed, .. }) => expected.window_missed += missed,
+            Effect::Pool(_, PoolWrite::History { expired, .. }) => {
+                expected.nodes_expired += u64::from(*expired);
+                let truth = pool.history.iter().filter(|entry| entry.event == Event::Expired).count() as u64;
+                self.demand(self.vandal || expected.nodes_expired <= truth, || format!("(6) {effect}, but only {truth} have expired"));
+            }
             Effect::Pool(_, PoolWrite::Release { claim, end, .. }) => return self.released(claim, *end, &was_totals, &is_totals, pool),
             Effect::Pool(_, PoolWrite::Record(_)) => return,
             _ => {}

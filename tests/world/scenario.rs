@@ -11,7 +11,7 @@ use noderotation::{
     cli::setup::SetupArgs,
     effect::Kind,
     policy::{Policy, read},
-    rotation::context::Config,
+    rotation::context::{Config, Recording},
     world::{
         fleet::{Model, NodeSpec, PoolSpec, WorkloadSpec},
         pool::PoolWorld,
@@ -230,6 +230,10 @@ impl Scenario {
             ways::vary(&mut scenario, rng);
         }
         scenario.policy["surge"]["settleTimeout"] = json!(one_of(rng, ["10m", "10m", "2m", "0s"]));
+        scenario.config.history = (seed % 5 < 2).then_some(Recording { last_look: None });
+        if seed % 11 == 5 {
+            scenario.policy["maxAge"] = json!("6d16h");
+        }
         scenario
     }
 }

@@ -39,6 +39,14 @@ groups:
           summary: "A node of {{ $labels.nodepool }} was deleted before its replacement was Ready"
           description: "Karpenter or a person deleted the NodeClaim. Are there enough windows?"
           runbook_url: docs/runbook.md#noderotationrotationexpired
+      - alert: NoderotationNodeExpired
+        expr: increase(noderotation_nodes_expired_total[1h]) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "Karpenter has expired a node of {{ $labels.nodepool }}"
+          description: "It was not replaced in a window before its deadline. The Event NodeExpired names it."
+          runbook_url: docs/runbook.md#noderotationnodeexpired
       # 5 minutes, here and below: after a restart the Pushgateway has no series until the next pass.
       - alert: NoderotationDrainBlocked
         expr: max_over_time(noderotation_drain_blocked[5m]) > 0
@@ -74,6 +82,14 @@ groups:
           summary: "{{ $value }} due nodes of {{ $labels.nodepool }} can't be drained"
           description: "The Event NodeHeld, PodFitsNoNewNode or NodeUnjudged names the cause. Other nodes are replaced first."
           runbook_url: docs/runbook.md#noderotationnodesheld
+      - alert: NoderotationNodeTooOld
+        expr: max_over_time(noderotation_oldest_node_age_seconds[5m]) > (last_over_time(noderotation_max_age_seconds[5m]) > 0)
+        labels:
+          severity: warning
+        annotations:
+          summary: "A node of {{ $labels.nodepool }} is older than maxAge"
+          description: "It has {{ $value | humanizeDuration }}. The Event NodeTooOld names it."
+          runbook_url: docs/runbook.md#noderotationnodetooold
       - alert: NoderotationShortLead
         expr: max_over_time(noderotation_short_lead_nodes[5m]) > 0
         for: 15m

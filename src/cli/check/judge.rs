@@ -5,12 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use chrono::TimeDelta;
 
 use crate::{
-    api::{
-        budget,
-        karpenter::NodePool,
-        quantity::{Quantity, Resources},
-        time::Time,
-    },
+    api::{budget, karpenter::NodePool, time::Time},
     cli::{
         ExitCode,
         objects::{
@@ -18,14 +13,14 @@ use crate::{
             diagnostic::{Diagnostic, Object, Severity},
         },
     },
-    headroom::headroom,
+    headroom,
     policy::{
         Policy,
         resolve::{Constraint, constraints, governing},
     },
     schedule::{
         derive::Derivation,
-        findings::{Code, Finding, Level, blackout_cuts_lives, drift_not_held, findings},
+        findings::{Code, Finding, Level, blackout_cuts_lives, drift_not_held, findings, max_age_kept_for, max_age_not_kept},
         window::Schedule,
     },
 };
@@ -66,6 +61,8 @@ pub struct OnPool {
     pub policy: String,
     pub derivation: Derivation,
     pub findings: Vec<Finding>,
+    /// The size of the largest pool in which `maxAge` is kept.
+    pub max_age_kept_for: Option<usize>,
 }
 
 impl Verdict {
@@ -92,8 +89,8 @@ pub fn judge(input: Input, terms: &Terms) -> Verdict {
     told.extend(twice(&policies));
     told.extend(policies.iter().filter_map(unevaluated));
     let valid = policies.iter().filter(|judged| judged.policy.is_valid());
-    let mut judged: Vec<OnPool> = valid.map(|judged| alone(judged, terms, &mut told)).collect();
-    judged.retain(|_| terms.pool.is_some());
+    let mut judged: Vec<OnPool> = valid.map(|judged| alone(judged, terms, !pools.is_empty(), &mut told)).collect();
+    judged.retain(|on| terms.pool.is_some() || (pools.is_empty() && on.derivation.max_age.is_some()));
     judged.extend(together(&policies, &pools, terms, &mut told));
     told.sort();
     told.dedup();
@@ -121,17 +118,20 @@ impl OnPool {
         let derivation = Derivation::of_pool(&policy.settings, schedule, pool, nodes, terms.cadence);
         let mut found = findings(policy, schedule, pool, nodes, &derivation, true);
         found.extend(blackout_cuts_lives(pool, schedule, &policy.settings, terms.now, terms.cadence, &derivation));
-        Self { pool: None, policy: policy.name.clone(), derivation, findings: found }
+        found.extend(max_age_not_kept(pool, schedule, &policy.settings, terms.now, &derivation, nodes));
+        let max_age_kept_for = max_age_kept_for(pool, schedule, &policy.settings, terms.now, &derivation).and_then(Result::ok);
+        Self { pool: None, policy: policy.name.clone(), derivation, findings: found, max_age_kept_for }
     }
 }
 
 /// Judges a policy by itself, on the pool of the command line. Without one, only findings that need no pool are told.
-fn alone(judged: &Judged, terms: &Terms, told: &mut Vec<Diagnostic>) -> OnPool {
+fn alone(judged: &Judged, terms: &Terms, has_pools: bool, told: &mut Vec<Diagnostic>) -> OnPool {
     let mut on = match &terms.pool {
         Some(pool) => OnPool::new(judged, pool, terms.nodes, terms),
-        None => OnPool::new(judged, &NodePool::default(), 0, terms),
+        None => OnPool::new(judged, &NodePool::default(), terms.nodes, terms),
     };
-    on.findings.retain(|finding| terms.pool.is_some() || needs_no_pool(finding.code));
+    on.findings
+        .retain(|finding| terms.pool.is_some() || needs_no_pool(finding.code) || (finding.code == Code::MaxAgeNotKept && !has_pools));
     // The command line has no budgets.
     on.findings.retain(|finding| finding.code != Code::DriftBudgetMissing);
     told.extend(on.findings.iter().map(|finding| tell(judged, None, finding)));
@@ -169,7 +169,8 @@ fn together(policies: &[Judged], pools: &[(NodePool, Object)], terms: &Terms, to
                 let new = on.findings.iter().filter(|finding| finding.code != Code::BudgetUnreadable);
                 told.extend(new.map(|finding| tell(judged, Some(object), finding)));
                 told.extend(not_held(judged, pool, object, terms.now));
-                let full = full(pool, terms.nodes);
+                let full = headroom::full(pool, terms.nodes)
+                    .map(|short| format!("no replacement fits, so nothing starts ({short}): raise the limits by at least one node"));
                 told.extend(full.map(|full| Diagnostic::new(Severity::Warning, "InsufficientHeadroom", object, "spec.limits", &full)));
                 governed.push(OnPool { pool: Some(pool.metadata.name.clone()), ..on });
             }
@@ -199,14 +200,6 @@ fn not_held(Judged { policy, schedule, .. }: &Judged, pool: &NodePool, object: &
     Some(Diagnostic::new(Severity::Warning, "DriftNotHeld", object, BUDGETS, &message))
 }
 
-/// Whether the limits of a pool with so many nodes leave no room for one more, however small.
-fn full(pool: &NodePool, nodes: usize) -> Option<String> {
-    let used = Resources::from_raw(&pool.status.resources).ok()?.0;
-    let one_of_each = used.into_iter().filter(|(_, used)| used.is_positive()).map(|(resource, _)| (resource, Quantity::units(1)));
-    let short = headroom(pool, &Resources(one_of_each.collect()), nodes).ok()?;
-    short.first().map(|short| format!("no replacement fits, so nothing starts ({short}): raise the limits by at least one node"))
-}
-
 /// Finds policies that select the same NodePools, so that none of them governs any. `told` are those whose conflict is
 /// told already.
 fn alike(policies: &[Judged], told: &BTreeSet<&str>) -> Vec<Diagnostic> {
@@ -228,8 +221,8 @@ fn alike(policies: &[Judged], told: &BTreeSet<&str>) -> Vec<Diagnostic> {
 
 /// A finding, with the place of the field that causes it.
 fn tell(judged: &Judged, pool: Option<&Object>, finding: &Finding) -> Diagnostic {
-    // EKS refuses a NodePool over its cap.
-    let is_error = finding.code.level() == Level::Fatal || finding.code == Code::HardCapExceeded;
+    // EKS refuses a NodePool over its cap, and a rule on age is broken if it only mostly holds.
+    let is_error = finding.code.level() == Level::Fatal || matches!(finding.code, Code::HardCapExceeded | Code::MaxAgeNotKept);
     let severity = if is_error { Severity::Error } else { Severity::Warning };
     let (code, (of_pool, path)) = (finding.code.name(), field(finding.code));
     match pool.filter(|_| !needs_no_pool(finding.code)) {
@@ -247,6 +240,7 @@ fn field(code: Code) -> (bool, &'static str) {
     match code {
         Code::KBelowOne | Code::KBelowTwo => (false, "spec.minRotationChances"),
         Code::OverrideNonPositive | Code::OverrideGBelowOne | Code::OverrideGBelowK => (false, "spec.ageThreshold"),
+        Code::MaxAgeNotKept => (false, "spec.maxAge"),
         Code::RetryBackoffShort => (false, "spec.surge.retryBackoff"),
         Code::ProvisioningEstimateAboveReadyTimeout => (false, "spec.surge.provisioningEstimate"),
         Code::DrainEstimateAboveTGP => (false, "spec.surge.drainEstimate"),

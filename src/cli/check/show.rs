@@ -1,4 +1,4 @@
-//! Prints a verdict as text or JSON.
+//! Prints a verdict with all its numbers, as text or JSON.
 
 use std::fmt::Write;
 
@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 use super::judge::{Judged, OnPool, Terms, Verdict};
 use crate::{
     api::{
+        history::stored,
         time::{Time, format_duration},
-        zone::Zone,
     },
     cli::{
         objects::diagnostic::Severity,
@@ -21,21 +21,14 @@ use crate::{
 const COMING: usize = 3;
 
 pub fn text(verdict: &Verdict, terms: &Terms, screen: Screen) -> String {
-    let mut text = String::new();
-    for diagnostic in &verdict.diagnostics {
-        let (place, code) = (diagnostic.place(), diagnostic.code);
-        let _ = writeln!(text, "{place}: {}: {} [{code}]", word(diagnostic.severity, screen), diagnostic.sentence());
-    }
+    let mut text = headline(verdict, screen);
     for judged in &verdict.policies {
-        if !text.is_empty() {
-            text.push('\n');
-        }
-        let _ = writeln!(text, "{}: {}", judged.policy.name, windows(judged));
+        let _ = writeln!(text, "\n{}: {}", judged.policy.name, windows(judged));
         for occurrence in coming(judged, terms.now) {
             let _ = writeln!(text, "  next    {}", in_zones(judged, occurrence));
         }
         for Closure { start, end, reason, .. } in judged.schedule.blackouts.ahead(terms.now).take(COMING) {
-            let zone = zone(judged);
+            let zone = judged.policy.settings.zone();
             let [start, end] = [*start, *end].map(|time| minute(zone, time));
             let reason = if reason.is_empty() { String::new() } else { format!(" ({reason})") };
             let _ = writeln!(text, "  closed  {start} to {end} {zone}{reason}");
@@ -44,11 +37,27 @@ pub fn text(verdict: &Verdict, terms: &Terms, screen: Screen) -> String {
             let _ = writeln!(text, "  {}", follows(on));
         }
     }
+    text
+}
+
+/// Whether rotations would start, and each diagnostic with its place.
+pub fn headline(verdict: &Verdict, screen: Screen) -> String {
     let count = |severity| verdict.diagnostics.iter().filter(|diagnostic| diagnostic.severity == severity).count();
+    let (answer, tone) = match (count(Severity::Error), count(Severity::Warning)) {
+        (0, 0) => ("Fit to apply", Tone::Good),
+        (0, _) => ("Fit to apply, but read the warnings", Tone::Doubtful),
+        _ => ("Not fit to apply", Tone::Bad),
+    };
     let policies = counted(verdict.policies.len(), "policy", "policies");
     let errors = counted(count(Severity::Error), "error", "errors");
-    let _ = writeln!(text, "\n{policies}, {errors}, {}", counted(count(Severity::Warning), "warning", "warnings"));
-    text.trim_start().to_owned()
+    let warnings = counted(count(Severity::Warning), "warning", "warnings");
+    let mut text = format!("{}: {policies}, {errors}, {warnings}\n", screen.paint(answer, tone));
+    for diagnostic in &verdict.diagnostics {
+        let (place, code) = (diagnostic.place(), diagnostic.code);
+        let line = format!("{place}: {}: {} [{code}]", word(diagnostic.severity, screen), diagnostic.sentence());
+        let _ = writeln!(text, "{}", screen.wrap(&line, 2));
+    }
+    text
 }
 
 fn word(severity: Severity, screen: Screen) -> String {
@@ -75,7 +84,7 @@ fn windows(judged: &Judged) -> String {
 }
 
 /// The next times at which something may start.
-fn coming(judged: &Judged, now: Time) -> impl Iterator<Item = Occurrence> + '_ {
+pub fn coming(judged: &Judged, now: Time) -> impl Iterator<Item = Occurrence> + '_ {
     let (policy, schedule) = (&judged.policy, &judged.schedule);
     let is_shown = policy.is_valid() && !policy.settings.suspend && !schedule.always_open;
     let occurrences = if is_shown { schedule.occurrences.as_slice() } else { &[] };
@@ -83,12 +92,8 @@ fn coming(judged: &Judged, now: Time) -> impl Iterator<Item = Occurrence> + '_ {
     open.filter(move |open| open.end > now).take(COMING)
 }
 
-fn zone(judged: &Judged) -> Zone {
-    judged.policy.settings.windows.first().map_or(Zone::UTC, |window| window.timezone)
-}
-
 fn in_zones(judged: &Judged, occurrence: Occurrence) -> String {
-    let zone = zone(judged);
+    let zone = judged.policy.settings.zone();
     let (start, end) = (zone.local(occurrence.start), zone.local(occurrence.end));
     let end = if start.date_naive() == end.date_naive() { end.format("%H:%M") } else { end.format("%a %H:%M") };
     format!("{} to {end} {zone}", minute(zone, occurrence.start))
@@ -138,6 +143,8 @@ fn pool(on: &OnPool) -> Value {
         "ageThreshold": derivation.age_threshold.map(format_duration),
         "chances": derivation.chances,
         "capacity": derivation.capacity,
+        "maxAge": derivation.max_age.map(format_duration),
+        "maxAgeKeptFor": on.max_age_kept_for.map(stored),
         "findings": findings,
     })
 }

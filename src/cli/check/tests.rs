@@ -44,7 +44,7 @@ fn judge(files: &[(&str, &str)], terms: &Terms) -> judge::Verdict {
 }
 
 fn told(files: &[(&str, &str)]) -> String {
-    show::text(&judge(files, &terms()), &terms(), PIPE)
+    answer::text(&judge(files, &terms()), &terms(), PIPE)
 }
 
 #[test]
@@ -120,7 +120,7 @@ fn only_times_at_which_something_may_start_are_told() {
     ));
     assert_eq!(
         with("  suspend: true\n"),
-        "nights: suspended: nothing starts until spec.suspend is false\n\n1 policy, 0 errors, 0 warnings\n"
+        "Fit to apply: 1 policy, 0 errors, 0 warnings\n\nnights: suspended: nothing starts until spec.suspend is false\n"
     );
     assert!(with("  pauseWhile: ALERTS\n").contains("check doesn't evaluate the query"));
     assert!(!with("status: {}\nkinds: RotationPolicy\n").contains("  next "), "the API server would refuse it");

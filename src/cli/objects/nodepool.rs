@@ -1,5 +1,6 @@
 //! Judges the fields of a NodePool that this program reads, by the rules of Karpenter's CRD.
 
+use chrono::TimeDelta;
 use serde_json::Value;
 
 use super::envelope::{self, ANNOTATION, LABEL, is_subdomain, kind, text};
@@ -13,7 +14,7 @@ use crate::{
     },
     policy::{
         Problem,
-        read::{Fields, Kind, List, Reader, duration},
+        read::{self, Fields, Kind, List, Reader},
     },
 };
 
@@ -147,6 +148,11 @@ pub fn budget_managers(pool: &Value) -> Vec<(String, bool)> {
     Vec::from_iter(has_budgets.then(|| ("the NodePool's manifest".to_owned(), !is_stored)))
 }
 
+/// Karpenter knows no days.
+fn duration(text: &str) -> Option<TimeDelta> {
+    read::duration(text).filter(|_| !text.contains('d'))
+}
+
 /// Wrong durations in the spec of a NodeClaim or a template. No answer is true without them.
 pub fn lifetimes(spec: &Value, path: &str) -> Vec<Problem> {
     let fields = [("expireAfter", "Never, or a duration such as 336h"), ("terminationGracePeriod", "a duration such as 1h")];
@@ -156,8 +162,7 @@ pub fn lifetimes(spec: &Value, path: &str) -> Vec<Problem> {
         if duration(text).is_some() || (text == "Never" && field == "expireAfter") {
             return None;
         }
-        let days = || parse_duration(&format!("{}h", text.strip_suffix('d')?))?.checked_mul(24);
-        let advice = match parse_duration(text).or_else(days).filter(|span| span.num_seconds() > 0) {
+        let advice = match parse_duration(text).or_else(|| read::duration(text)).filter(|span| span.num_seconds() > 0) {
             Some(span) => format!("must be whole hours, minutes and seconds: write {}", format_duration(span)),
             None if text.contains(['$', '{']) => format!("must be {form}: fill in the template first"),
             None => format!("must be {form}"),

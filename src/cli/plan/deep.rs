@@ -1,4 +1,4 @@
-//! One pool in depth.
+//! One pool with all numbers and writes, for `-o wide`.
 
 use std::fmt::Write;
 
@@ -147,5 +147,9 @@ fn forecast(pool: &Pool, screen: Screen, reader: Reader) -> String {
             Styled::count(forecast.lost as u64, Tone::Bad),
         ]
     });
+    let first = pool.forecast.first().map_or(Time::MIN_UTC, |first| first.window.start);
+    let early = pool.expiring.iter().filter(|expiring| expiring.at <= first).count();
+    let before = ["before these", "-", "-"].map(Styled::plain).into_iter().chain([Styled::count(early as u64, Tone::Bad)]);
+    let rows = (early > 0).then(|| before.collect()).into_iter().chain(rows);
     section("Next windows", &["OPENS", "EXPECTED TO ROTATE", "LEFT DUE", "EXPIRE FIRST"], rows.collect(), screen)
 }

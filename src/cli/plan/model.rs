@@ -5,9 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use chrono::{SubsecRound, TimeDelta};
 use serde::Serialize;
 
-use super::forecast::{Forecast, forecast};
+use super::forecast::{InWindow, by_window};
 use crate::{
     api::{
+        keys,
         quantity::{Quantity, Resources},
         query::QueryResult,
         shared::Shared,
@@ -16,10 +17,14 @@ use crate::{
         zone::Zone,
     },
     candidates::{Bucket, Candidate},
+    cli::{
+        calendar::Calendar,
+        forecast::{Forecasts, calendar},
+    },
     pass::Look,
     policy::{Policy, Way},
     rotation::{
-        context::Config,
+        forecast::{Fate, Forecast},
         notice::Notice,
         step::{Action, Assessment, Drift, Gate, InFlight, Planned, Step},
     },
@@ -42,6 +47,10 @@ pub struct Plan {
     pub pools: Vec<Pool>,
     /// Why a pool, or another object, can't be judged; by its name.
     pub errors: BTreeMap<String, String>,
+    #[serde(skip)]
+    pub calendar: Calendar,
+    #[serde(skip)]
+    pub without_passes: Option<String>,
 }
 
 #[derive(Serialize)]
@@ -78,7 +87,19 @@ pub struct Pool {
     /// Room under `spec.limits`, by resource.
     pub headroom: BTreeMap<String, Room>,
     pub step: NextStep,
-    pub forecast: Vec<Forecast>,
+    pub forecast: Vec<InWindow>,
+    /// NodeClaims that no window will replace before their deadlines.
+    pub expiring: Vec<Expiring>,
+    #[serde(skip)]
+    pub ends: Forecast,
+    #[serde(skip)]
+    pub is_frozen_with_all: bool,
+}
+
+#[derive(Serialize)]
+pub struct Expiring {
+    pub claim: String,
+    pub at: Time,
 }
 
 #[derive(Serialize)]
@@ -91,6 +112,8 @@ pub struct Window {
     /// The zone of the policy's first window, in which tables tell the times.
     #[serde(skip)]
     pub zone: Option<Zone>,
+    #[serde(skip)]
+    pub is_always_open: bool,
 }
 
 #[derive(Serialize)]
@@ -146,7 +169,7 @@ pub struct Write {
 }
 
 impl Plan {
-    pub fn of(Look { view, decision, now }: &Look, config: &Config) -> Self {
+    pub fn of(look @ Look { view, decision, now }: &Look, mut forecasts: Forecasts) -> Self {
         let now = now.trunc_subsecs(0);
         let unreadable = view.unreadable.iter().filter(|broken| broken.kind != "NodePool");
         let unreadable = unreadable.map(|broken| (format!("{} {}", broken.kind, broken.name), broken.why.clone()));
@@ -154,25 +177,36 @@ impl Plan {
             now,
             lease_holder: None,
             sweep: decision.sweep.iter().map(Write::of).collect(),
-            pools: decision.steps.values().map(|step| Pool::of(view, step, now, config)).collect(),
+            pools: decision
+                .steps
+                .iter()
+                .map(|(name, step)| Pool::of(view, step, now, forecasts.remove(name).unwrap_or_default()))
+                .collect(),
             errors: decision.errors.clone().into_iter().chain(unreadable).collect(),
+            calendar: calendar(look),
+            without_passes: None,
         }
     }
 }
 
 impl Pool {
-    fn of(view: &View, step: &Step, now: Time, config: &Config) -> Self {
+    fn of(view: &View, step: &Step, now: Time, ends: Forecast) -> Self {
         let seen = &*step.assessment;
         let policy = seen.policy.as_ref().and_then(|policy| view.policies.get(policy));
         let query = policy.and_then(|policy| policy.settings.pause_while.as_ref());
+        let schedule = policy.map(|policy| Schedule::under(&policy.settings, now)).unwrap_or_default();
+        let expiring = ends.nodes.iter().filter_map(|node| match node.fate {
+            Fate::Expires(at) => Some(Expiring { claim: node.claim.clone(), at }),
+            _ => None,
+        });
         let bucket = |bucket| seen.census.get(&bucket).copied().unwrap_or(0);
         Self {
             name: seen.pool.clone(),
             policy: seen.policy.clone(),
             conflict: seen.conflict.clone(),
-            window: policy.map(|policy| Window::of(seen, policy)),
+            window: policy.map(|policy| Window::of(seen, policy, &schedule)),
             derivation: seen.derivation.map(|derivation| Derived { derivation, nodes: seen.census.values().sum() }),
-            blackouts: policy.map(|policy| blackouts(policy, now)).unwrap_or_default(),
+            blackouts: schedule.blackouts.ahead(now).cloned().collect(),
             gates: seen.gates.clone(),
             pause_while: query.map(|query| view.query(query).cloned().unwrap_or(QueryResult::NotAsked)),
             census: seen.census.iter().map(|(bucket, count)| (bucket.to_string(), *count)).collect(),
@@ -193,13 +227,16 @@ impl Pool {
                 wake_at: step.wait.until,
                 error: step.error.clone(),
             },
-            forecast: policy.map(|policy| forecast(view, seen, policy, now, config, 3)).unwrap_or_default(),
+            forecast: by_window(&ends, &schedule, now),
+            expiring: expiring.collect(),
+            is_frozen_with_all: view.pools.get(&seen.pool).is_some_and(|pool| pool.metadata.annotation(keys::FROZEN_BY_LEASE).is_some()),
+            ends,
         }
     }
 }
 
 impl Window {
-    fn of(seen: &Assessment, policy: &Policy) -> Self {
+    fn of(seen: &Assessment, policy: &Policy, schedule: &Schedule) -> Self {
         let windows = &policy.settings.windows;
         Self {
             open: seen.window.is_some(),
@@ -207,6 +244,7 @@ impl Window {
             next_opens_at: seen.next_window,
             timezones: windows.iter().map(|window| window.timezone.to_string()).collect(),
             zone: windows.first().map(|window| window.timezone),
+            is_always_open: schedule.always_open,
         }
     }
 }
@@ -234,10 +272,6 @@ fn events(step: &Step) -> Vec<Event> {
     };
     let others = step.events().filter(|notice| !is_told(notice));
     others.map(|notice| Event { reason: notice.reason, message: notice.message.clone() }).collect()
-}
-
-fn blackouts(policy: &Policy, now: Time) -> Vec<Closure> {
-    Schedule::under(&policy.settings, now).blackouts.ahead(now).cloned().collect()
 }
 
 /// The limits and what is used of them. `None` if they can't be read: the pool's step then says why.

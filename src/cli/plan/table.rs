@@ -1,4 +1,4 @@
-//! The table of pools.
+//! The table of pools with all numbers, for `-o wide`.
 
 use std::fmt::Write;
 
@@ -12,16 +12,31 @@ use crate::{
     schedule::findings::Level,
 };
 
-const HEADERS: [&str; 10] = ["POOL", "POLICY", "WINDOW", "A", "K", "C", "IN FLIGHT", "DUE", "NEXT DEADLINE", "FINDINGS"];
-const WIDE: [&str; 6] = ["NODES", "P", "LEAD", "T_ROT", "GATES", "NEXT STEP"];
-/// Columns that a narrow terminal can do without, the first ones first: `plan POOL` has them.
-const SPARE: [&str; 4] = ["K", "C", "A", "POLICY"];
+const HEADERS: [&str; 16] = [
+    "POOL",
+    "POLICY",
+    "WINDOW",
+    "A",
+    "K",
+    "C",
+    "IN FLIGHT",
+    "DUE",
+    "NEXT DEADLINE",
+    "FINDINGS",
+    "NODES",
+    "P",
+    "LEAD",
+    "T_ROT",
+    "GATES",
+    "NEXT STEP",
+];
+/// Columns that a narrow terminal can do without, the first ones first: `plan POOL -o wide` has them.
+const SPARE: [&str; 9] = ["T_ROT", "LEAD", "P", "NODES", "K", "C", "GATES", "A", "POLICY"];
 
 /// All pools; below the table what can't be judged, and what is cleaned up.
-pub fn text(plan: &Plan, wide: bool, screen: Screen, reader: Reader) -> String {
-    let headers = if wide { [&HEADERS[..], &WIDE].concat() } else { HEADERS.to_vec() };
-    let rows = plan.pools.iter().map(|pool| row(pool, wide, screen.is_narrow(), reader)).collect();
-    let mut text = screen.table_without(&headers, rows, if wide { &[] } else { &SPARE });
+pub fn text(plan: &Plan, screen: Screen, reader: Reader) -> String {
+    let rows = plan.pools.iter().map(|pool| row(pool, screen.is_narrow(), reader)).collect();
+    let mut text = screen.table_without(&HEADERS, rows, &SPARE);
     if plan.pools.is_empty() && plan.errors.is_empty() {
         text.push_str("There is no NodePool.\n");
     }
@@ -41,9 +56,9 @@ pub fn errors(plan: &Plan, screen: Screen) -> String {
     plan.errors.iter().map(line).collect()
 }
 
-fn row(pool: &Pool, wide: bool, narrow: bool, reader: Reader) -> Vec<Styled> {
+fn row(pool: &Pool, narrow: bool, reader: Reader) -> Vec<Styled> {
     let derived = pool.derivation.as_ref().map(|derived| derived.derivation);
-    let mut row = vec![
+    vec![
         Styled(pool.name.clone(), Tone::Strong),
         policy(pool),
         window(pool, narrow, reader),
@@ -63,18 +78,13 @@ fn row(pool: &Pool, wide: bool, narrow: bool, reader: Reader) -> Vec<Styled> {
         if pool.policy.is_some() { Styled::count(pool.due as u64, Tone::Doubtful) } else { Styled::plain("-") },
         or_dash(pool.next_deadline.map(|deadline| if narrow { distance(deadline, reader.now) } else { reader.here(deadline) })),
         findings(pool, narrow),
-    ];
-    if wide {
-        row.extend([
-            or_dash(pool.derivation.as_ref().map(|derived| derived.nodes)),
-            or_dash(derived.and_then(|derived| derived.period).map(format_duration)),
-            or_dash(derived.and_then(|derived| derived.lead_time).map(format_duration)),
-            or_dash(derived.map(|derived| format_duration(derived.t_rot))),
-            or_dash((!pool.gates.is_empty()).then(|| pool.gates.iter().map(|gate| gate.code.to_string()).collect::<Vec<_>>().join(", "))),
-            Styled::plain(pool.step.action),
-        ]);
-    }
-    row
+        or_dash(pool.derivation.as_ref().map(|derived| derived.nodes)),
+        or_dash(derived.and_then(|derived| derived.period).map(format_duration)),
+        or_dash(derived.and_then(|derived| derived.lead_time).map(format_duration)),
+        or_dash(derived.map(|derived| format_duration(derived.t_rot))),
+        or_dash((!pool.gates.is_empty()).then(|| pool.gates.iter().map(|gate| gate.code.to_string()).collect::<Vec<_>>().join(", "))),
+        Styled::plain(pool.step.action),
+    ]
 }
 
 /// The governing policy, the policies in conflict, or `none`.

@@ -4,8 +4,9 @@ use crate::{
         karpenter::{Condition, NodePool},
         keys,
     },
-    cli::when::Reader,
+    cli::{forecast::known, when::Reader},
     fixture,
+    pass::Look,
     rotation::decide::{decide, schedules},
 };
 
@@ -13,7 +14,8 @@ const SCREEN: Screen = Screen { width: Some(120), height: None, colour: false, h
 
 fn plan(pool: Option<&str>) -> Plan {
     let only = OnlyArgs { pool: pool.map(str::to_owned), policy: None };
-    Plan::of(&only.select(fixture::look()).unwrap(), &fixture::config())
+    let look = only.select(fixture::look()).unwrap();
+    Plan::of(&look, known(&look, &fixture::config()))
 }
 
 fn told(pool: Option<&str>, format: Format, screen: Screen) -> String {
@@ -34,8 +36,13 @@ fn the_table_has_a_line_for_every_pool_and_fits_the_terminal() {
 #[test]
 fn a_pool_in_depth_shows_numbers_gates_candidates_and_the_writes_with_their_conditions() {
     for pool in ["web", "batch", "api"] {
-        insta::assert_snapshot!(format!("deep_{pool}"), told(Some(pool), Format::Table, SCREEN));
+        insta::assert_snapshot!(format!("deep_{pool}"), told(Some(pool), Format::Wide, SCREEN));
     }
+}
+
+#[test]
+fn one_pool_is_told_in_words_with_the_day_of_each_node() {
+    insta::assert_snapshot!("words", ["web", "batch", "tied", "alone"].map(|pool| told(Some(pool), Format::Table, SCREEN)).join("\n---\n"));
 }
 
 #[test]
@@ -54,9 +61,9 @@ fn no_window_promises_a_start_that_a_gate_forbids() {
     let promised = |change: &dyn Fn(&mut NodePool)| {
         let (mut view, now, config) = (fixture::view(), fixture::at(fixture::NOW), fixture::config());
         change(view.pools.get_mut("web").unwrap());
-        let seen = &decide(&view, now, &config, &schedules(&view, now)).steps["web"].assessment;
-        let windows = forecast::forecast(&view, seen, &view.policies["nights"], now, &config, 3);
-        windows.iter().map(|window| window.claims.len()).collect::<Vec<_>>()
+        let look = Look { decision: decide(&view, now, &config, &schedules(&view, now)), view, now };
+        let plan = Plan::of(&look, known(&look, &config));
+        plan.pools.last().unwrap().forecast.iter().map(|window| window.claims.len()).collect::<Vec<_>>()
     };
     let frozen = |until: &str| promised(&|pool| drop(pool.metadata.annotations.insert(keys::FREEZE.into(), until.into())));
     assert_eq!(promised(&|_| ()), [3, 0, 1]);

@@ -4,35 +4,37 @@ use chrono::SubsecRound;
 
 use super::RotateArgs;
 use crate::{
-    api::{
-        keys,
-        time::{Time, later, to_annotation},
+    api::{keys, time::to_annotation},
+    cli::{
+        calendar::Calendar,
+        consent::unchanged,
+        exit::Ended,
+        forecast::{self, Depth, Forecasts, words},
+        only::exists,
+        reach::Reached,
+        screen::{Styled, counted},
     },
-    cli::{consent::unchanged, exit::Ended, only::exists, plan::forecast::forecast, reach::Reached, screen::counted, when::Reader},
     cluster::Cluster,
     effect::Kind,
     pass::{Look, decided},
     rotation::{
-        context::Config,
         decide::schedules,
+        forecast::{Fate, Node, Obstacle},
         step::{Assessment, GateCode},
     },
-    schedule::window::Schedule,
 };
 
-/// Windows in which the last node is looked for.
-const WINDOWS: usize = 366;
-/// Windows that are listed.
+/// Days that are listed.
 const LISTED: usize = 7;
 
 pub async fn restart(args: &RotateArgs, reached: &Reached, name: &str) -> Result<String, Ended> {
     let (session, config) = (reached.session().await?, &reached.config);
     let mut view = session.load().await?;
     exists(&view, "NodePool", name, &view.pools).map_err(unchanged)?;
-    view.pools.retain(|pool, _| pool == name);
+    let calendar = Calendar::of_pool(&view, name, session.now());
     let pool = view.pools.get_mut(name).ok_or_else(|| unchanged(format!("NodePool {name} can't be read")))?;
     let (shown, now) = (pool.metadata.clone(), session.now().trunc_subsecs(0));
-    let earlier = shown.annotation(keys::RESTART_REQUESTED);
+    let earlier = shown.annotation(keys::RESTART_REQUESTED).map(|earlier| calendar.retell(earlier));
     if args.cancel {
         let Some(earlier) = earlier else { return Ok(format!("NodePool {name} is not being restarted.")) };
         let change = format!("The restart of NodePool {name} from {earlier} ends. Replacements that have begun go on.");
@@ -41,43 +43,46 @@ pub async fn restart(args: &RotateArgs, reached: &Reached, name: &str) -> Result
     }
     // As if the request were written already.
     pool.metadata.annotations.insert(keys::RESTART_REQUESTED.into(), to_annotation(now));
+    view.pools.retain(|pool, _| pool == name);
     let schedules = schedules(&view, now);
-    let mut change = told(&decided(&session, view, config, &schedules).await, name, config).map_err(unchanged)?;
+    let mut look = decided(&session, view, config, &schedules).await;
+    let forecasts = forecast::read(reached, &mut look, config, |_| Depth::All).await;
+    let mut change = told(&look, &forecasts, name).map_err(unchanged)?;
     change.extend(earlier.map(|earlier| format!("\nThe restart from {earlier} is not through. Its new nodes are replaced once more.")));
     args.consent.write(reached, &change, (Kind::NodePool, &shown), (keys::RESTART_REQUESTED, Some(&to_annotation(now)))).await?;
     Ok(format!("NodePool {name} is being restarted; `noderotation status` shows the nodes that are left."))
 }
 
-/// The nodes, their windows and the last day. The error says why the request would have no effect.
-fn told(Look { view, decision, now }: &Look, name: &str, config: &Config) -> Result<String, String> {
+/// The nodes, their days and their obstacles. The error says why the request would have no effect.
+fn told(look: &Look, forecasts: &Forecasts, name: &str) -> Result<String, String> {
+    let decision = &look.decision;
     let seen = &decision.steps.get(name).ok_or_else(|| decision.errors.get(name).cloned().unwrap_or_default())?.assessment;
-    let policy = seen.policy.as_ref().and_then(|policy| view.policies.get(policy));
-    let (policy, derivation) = policy.zip(seen.derivation).ok_or_else(|| format!("no RotationPolicy governs NodePool {name}"))?;
-    let zone = policy.settings.windows.first().map(|window| window.timezone).unwrap_or_default();
-    let (at, nodes) = (|time: Time| Reader::at(*now).moment(time, zone), |count| counted(count, "node", "nodes"));
-    let all = view.claims_of(name).filter(|claim| !claim.metadata.is_deleting()).count();
-    let mut lines =
-        vec![format!("NodePool {name} is restarted under policy {}: {}, up to {} at a time.", policy.name, nodes(all), derivation.at_once)];
-    let mut windows = forecast(view, seen, policy, *now, config, WINDOWS);
-    let lost: usize = windows.iter().map(|window| window.lost).sum();
-    windows.retain(|window| !window.claims.is_empty());
-    lines.extend(windows.iter().take(LISTED).map(|one| {
-        let opens = if one.window.start <= *now { "now".into() } else { at(one.window.start) };
-        format!("  {opens}: {}", nodes(one.claims.len()))
-    }));
-    lines.extend((windows.len() > LISTED).then(|| format!("  and {} more windows", windows.len() - LISTED)));
-    if let Some(last) = windows.last() {
-        let from = seen.gates.iter().filter_map(|gate| gate.until).fold(last.window.start.max(*now), Time::max);
-        let pace = derivation.pace(&policy.settings, &Schedule::under(&policy.settings, *now));
-        let end = later(from, pace * i32::try_from(last.claims.len()).unwrap_or_default()).min(last.window.end);
-        lines.push(format!("The last day is {}, unless nodes are held or attempts fail.", zone.local(end).format("%a %-d %b %Y")));
+    let (policy, derivation) =
+        seen.policy.as_ref().zip(seen.derivation).ok_or_else(|| format!("no RotationPolicy governs NodePool {name}"))?;
+    let calendar = forecast::calendar(look);
+    let nodes: Vec<&Node> = forecasts.get(name).into_iter().flat_map(|all| &all.nodes).filter(|node| node.fate != Fate::Leaving).collect();
+    let starts: Vec<_> = nodes.iter().filter_map(|node| if let Fate::Replaced(at) = node.fate { Some(at) } else { None }).collect();
+    let last = starts.last().map(|last| format!(", the last on {}, unless attempts fail", calendar.day(*last))).unwrap_or_default();
+    let mut lines = vec![format!("{} of {} can go in the next windows{last}.", starts.len(), counted(nodes.len(), "node", "nodes"))];
+    let days: Vec<_> = starts.chunk_by(|one, other| calendar.day(*one) == calendar.day(*other)).collect();
+    lines.extend(days.iter().take(LISTED).map(|day| format!("  {}: {}", calendar.in_zone(day[0]), counted(day.len(), "node", "nodes"))));
+    lines.extend((days.len() > LISTED).then(|| format!("  and {} more days", days.len() - LISTED)));
+    lines.extend(words::troubles(nodes.iter().copied(), calendar).into_iter().map(|Styled(sentence, _)| sentence + "."));
+    if nodes.iter().any(|node| matches!(node.obstacle, Some(Obstacle::Held(_)))) {
+        lines.push("A restart overrides no hold. Correct its cause, or ask for each held node by name.".into());
     }
-    lines.extend((lost > 0).then(|| format!("Karpenter expires {} before that.", nodes(lost))));
-    lines.extend(closed_gates(seen));
+    if let unchecked @ 1.. = words::unchecked(forecasts.values()) {
+        lines.push(format!("The Pods of {} can't be read, and may hold them.", counted(unchecked, "node", "nodes")));
+    }
+    if !starts.is_empty() {
+        lines.extend(closed_gates(seen, calendar));
+    }
+    lines.push(format!("NodePool {name} is restarted under policy {policy}, up to {} at a time.", derivation.at_once));
     Ok(lines.join("\n"))
 }
 
 /// A sentence for each closed gate but the window.
-pub fn closed_gates(seen: &Assessment) -> impl Iterator<Item = String> {
-    seen.gates.iter().filter(|gate| gate.code != GateCode::WindowClosed).map(|gate| format!("Nothing starts yet: {}.", gate.detail))
+pub fn closed_gates(seen: &Assessment, calendar: Calendar) -> impl Iterator<Item = String> {
+    let gates = seen.gates.iter().filter(|gate| gate.code != GateCode::WindowClosed);
+    gates.map(move |gate| format!("Nothing starts yet: {}.", calendar.retell(&gate.detail)))
 }

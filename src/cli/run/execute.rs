@@ -5,10 +5,10 @@ use std::{
     time::{Duration, Instant},
 };
 
-use chrono::TimeDelta;
+use chrono::{SubsecRound, TimeDelta};
 use http::Uri;
 
-use super::RunArgs;
+use super::{RunArgs, message};
 use crate::{
     api::{
         state::anchor,
@@ -33,7 +33,10 @@ use crate::{
         metrics::{Extent, PassFacts, text},
         push::{Gateway, write},
     },
-    rotation::step::Step,
+    rotation::{
+        context::{Config, Recording},
+        step::Step,
+    },
 };
 
 pub fn execute(args: &RunArgs, gateway: Option<&Gateway>, prometheus: Prometheus) -> ExitCode {
@@ -43,6 +46,10 @@ pub fn execute(args: &RunArgs, gateway: Option<&Gateway>, prometheus: Prometheus
         let ended = ended.after(stop);
         let finished = clock.get().map_or_else(|| Clock::local().now(), |clock| clock.now());
         report(args, gateway, &ended, finished, began.elapsed()).await;
+        // Last, when the Lease is free again.
+        if let Some(address) = &args.reporting.webhook {
+            message::send(address, args.reporting.cluster_name.as_deref().map(str::trim), &ended.report.digests).await;
+        }
         ended.code
     })
 }
@@ -147,7 +154,9 @@ async fn with_lease(args: &RunArgs, session: Session, stop: &Stop, server: &Uri)
     session.clock().warn_if_local();
     let Record { since, last: before, freezes_seen, .. } = session.lease().await.ok().flatten().unwrap_or_default();
     let late = since.and_then(|since| lateness(session.now() - since, args.reach.setup.cadence)).inspect(|late| tracing::warn!("{late}"));
-    let look = pass::look(&session, &args.config()).await;
+    let last_look = before.as_ref().and_then(|before| before.looked_at);
+    let look = pass::look(&session, &Config { history: Some(Recording { last_look }), ..args.config() }).await;
+    let this_look = look.as_ref().ok().map(|look| look.now.trunc_subsecs(0));
     if let Ok(look) = &look {
         watch_freezes(&session, &freezes_seen, look).await;
     }
@@ -158,7 +167,8 @@ async fn with_lease(args: &RunArgs, session: Session, stop: &Stop, server: &Uri)
     };
     let mut ended = ended.after(stop);
     let events_refused = session.events_refused(before.is_some_and(|before| before.events_refused.is_some())).await;
-    let last = LastPass { events_refused, late, ..ended.last(session.now()).with_queries(queries) };
+    let looked_at = this_look.filter(|_| !ended.report.is_history_behind).or(last_look);
+    let last = LastPass { events_refused, late, looked_at, ..ended.last(session.now()).with_queries(queries) };
     if last.events_refused.is_some() {
         ended.report.errors.insert(Stage::Events, 1);
     }

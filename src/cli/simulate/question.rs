@@ -17,10 +17,7 @@ use crate::{
         karpenter::NodePool,
         time::{Time, later, to_annotation},
     },
-    cli::{
-        objects::names,
-        screen::{counted, minute},
-    },
+    cli::{calendar::Calendar, objects::names, screen::counted},
     clock::wall,
     policy::{Policy, Way, resolve::governing},
     rotation::context::Config,
@@ -172,8 +169,8 @@ fn first_opening(scenario: &Scenario) -> Option<Time> {
 }
 
 fn what_ifs(args: &SimulateArgs, scenario: &Scenario) -> Vec<String> {
-    let zone = scenario.zone();
-    let show = |&(from, to): &(Time, Time)| format!("{} to {} {zone}", minute(zone, from), minute(zone, to));
+    let calendar = Calendar { now: scenario.from, zone: scenario.zone() };
+    let show = |&(from, to): &(Time, Time)| calendar.stretch(from, to);
     let mut told = Vec::new();
     match scenario.model.no_capacity.as_slice() {
         [] => {}
@@ -183,8 +180,8 @@ fn what_ifs(args: &SimulateArgs, scenario: &Scenario) -> Vec<String> {
             told.push(format!("what if no instance is to be had {count} times, first {}, last {}", show(first), show(last)));
         }
     }
-    told.extend(args.trial.drift_at.map(|at| format!("what if the templates of all NodePools change at {}", to_annotation(at))));
-    let bad_image = |at| format!("what if no Pod becomes Ready on nodes that are launched in the 24 hours from {}", to_annotation(at));
+    told.extend(args.trial.drift_at.map(|at| format!("what if the templates of all NodePools change on {}", calendar.moment(at))));
+    let bad_image = |at| format!("what if no Pod becomes Ready on nodes that are launched in the 24 hours from {}", calendar.moment(at));
     told.extend(args.trial.bad_image_at.map(bad_image));
     if let Some(drain) = args.trial.drain {
         told.push(format!("what if every drain takes {} or longer", crate::api::time::format_duration(drain)));

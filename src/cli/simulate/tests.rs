@@ -40,7 +40,7 @@ fn of_yaml(text: &str, flags: &str) -> Result<Forecast, String> {
 }
 
 #[test]
-fn the_text_ends_with_the_answer() {
+fn the_text_begins_with_the_answers() {
     let text = text::text(&small(""), false, SCREEN);
     assert!(text.lines().all(|line| line.chars().count() <= 100), "{text}");
     insta::assert_snapshot!(text);
@@ -59,19 +59,20 @@ fn json_has_the_documented_shape() {
 
 #[test]
 fn rare_windows_have_a_price_and_the_answer_ends_with_the_remedy() {
-    let answer = |window| text::text(&small(&format!("--days 40 --window {window}")), false, SCREEN).lines().last().unwrap().to_owned();
-    assert_eq!(answer("Wed,Sat 02:00-06:00 Europe/Berlin"), "2.1 times the drains. With a window every night: 1.2 times.");
-    assert_eq!(answer("daily 02:00-06:00 Europe/Berlin"), "1.2 times the drains.");
+    let answer = |window| {
+        answers::answers(&small(&format!("--days 40 --window {window}")))[1..].iter().map(|one| &one.text[..]).collect::<Vec<_>>().join(" ")
+    };
+    insta::assert_snapshot!(answer("Wed,Sat 02:00-06:00 Europe/Berlin"), @"2.1 times the drains: 35 instead of 17. Open a window every night: 1.2 times the drains.");
+    insta::assert_snapshot!(answer("daily 02:00-06:00 Europe/Berlin"), @"1.2 times the drains: 20 instead of 17. Nothing.");
     // One node expires before the first window opens at ten.
-    let by_day = text::price(&small("--days 40 --window Wed,Sat 10:00-12:00 Europe/Berlin")).unwrap();
-    assert_eq!(by_day, "2.1 times the drains. With a window every day: 1.2 times, and Karpenter expires 0 nodes instead of 1.");
+    insta::assert_snapshot!(answer("Wed,Sat 10:00-12:00 Europe/Berlin"), @"2.1 times the drains: 35 instead of 17. Open a window every day: 1.2 times the drains, and Karpenter expires 0 nodes instead of 1.");
 }
 
 #[test]
 fn a_long_forecast_is_told_by_the_week() {
     let forecast = small("--days 60 --nodes 2");
     assert!(forecast.stretches(None).len() < 10);
-    assert!(text::text(&forecast, false, SCREEN).contains("week of Mon 07 Dec 2026"));
+    assert!(text::text(&forecast, false, SCREEN).contains("week of Mon 7 Dec 2026"));
 }
 
 #[test]
@@ -83,15 +84,16 @@ fn the_page_is_one_file_without_network_and_escapes_what_it_tells() {
     assert!(!page.contains("<script"), "{page}");
     assert!(!page.contains("http:") && !page.contains("https:"));
     assert!(page.contains("&#60;script&#62;alert(1)&#60;/script&#62;&#38;&#34;"));
-    assert!(page.contains("spec.limits allow 60"));
+    assert!(page.contains("spec.limits allow 60") && page.contains(concat!("noderotation ", env!("CARGO_PKG_VERSION"))));
+    assert!(page.contains("aria-label=\"With noderotation: 1 nodes replaced, 0 expired\""), "{page}");
 }
 
 #[test]
 fn windows_and_times_are_read_as_people_write_them() {
     let days = |text: &str| whatif::window(text).map(|entry| entry["days"].to_string());
     assert_eq!(days("Wed,Sat 02:00-06:00 Europe/Berlin").unwrap(), r#"["Wed","Sat"]"#);
-    assert_eq!(days("Fri-Mon 02:00-06:00").unwrap(), r#"["Fri","Sat","Sun","Mon"]"#);
-    assert_eq!(days("daily 22:00-04:00 UTC").map(|days| days.matches('"').count()), Ok(14));
+    assert_eq!(days("Fri-Mon 02:00-06:00").unwrap(), r#"["Fri-Mon"]"#);
+    assert_eq!(days("daily 22:00-04:00 UTC").unwrap(), r#"["Mon-Sun"]"#);
     for (text, why) in [
         ("Wed 02:00-06:00 CEST", r#"timezone: "CEST": must be an IANA zone name, such as Europe/Berlin or UTC"#),
         ("Wed 2:00-06:00", r#"start: "2:00": must be "HH:MM" with two digits each, from "00:00" to "23:59""#),
@@ -113,17 +115,17 @@ fn what_ifs_are_told_with_their_times() {
     assert_eq!(
         told[3..],
         [
-            "what if no instance is to be had 9 times, first Tue 2026-12-01 02:00 to Tue 2026-12-01 03:00 Europe/Berlin, last Wed 2026-12-09 02:00 to Wed 2026-12-09 03:00 Europe/Berlin",
+            "what if no instance is to be had 9 times, first Tue 1 Dec 02:00 to 03:00, last Wed 9 Dec 02:00 to 03:00",
             "what if every drain takes 45m or longer",
-            "what if no pass runs Tue 2026-12-01 01:00 to Tue 2026-12-01 07:00 Europe/Berlin",
+            "what if no pass runs Tue 1 Dec 01:00 to 07:00",
         ]
     );
     let limited = |max| small(&format!("--max-in-flight {max}"));
     assert_eq!(limited("1").assumed[3..], ["what if no more than 1 rotation is in flight in the cluster"]);
     assert_eq!(limited("2"), small(""));
     let between = small("--outage 2026-12-02T01:00:00Z/2026-12-02T02:00:00Z --fail-capacity 23:30-00:30 UTC").assumed;
-    assert_eq!(between[4], "what if no pass runs Wed 2026-12-02 02:00 to Wed 2026-12-02 03:00 Europe/Berlin");
-    assert!(between[3].starts_with("what if no instance is to be had 10 times, first Tue 2026-12-01 00:30"), "{between:?}");
+    assert_eq!(between[4], "what if no pass runs Wed 2 Dec 02:00 to 03:00");
+    assert!(between[3].starts_with("what if no instance is to be had 10 times, first Tue 1 Dec 00:30"), "{between:?}");
 }
 
 const FLEET: &str = r#"

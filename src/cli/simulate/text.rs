@@ -1,59 +1,71 @@
-//! The forecast as text: assumptions, timeline, pools, and the sums last.
+//! The forecast as text: the answers, the sums, assumptions, pools, and the timeline last.
 
 use std::fmt::Write;
 
-use chrono::Timelike;
+use chrono::NaiveDate;
 
+use super::answers::{Answer, answers};
 use crate::{
-    cli::screen::{Screen, Styled, Tone, counted, minute},
+    cli::{
+        calendar::Calendar,
+        screen::{Screen, Styled, Tone, counted},
+    },
     world::scenario::{
         forecast::{Fate, Forecast, PoolForecast},
         sum::Stretch,
     },
 };
 
+/// The column in which the answers begin.
+const ANSWERS: usize = 23;
+
 /// The whole text; with `every`, it has each event.
 pub fn text(forecast: &Forecast, every: bool, screen: Screen) -> String {
-    let mut text = format!("{}\n", screen.paint(&headline(forecast), Tone::Strong));
-    for line in &forecast.assumed {
+    let mut text = String::new();
+    for Answer { question, text: answer, tone } in answers(forecast) {
+        let question = screen.paint(&format!("{question:<ANSWERS$}"), Tone::Strong);
         // Writing into a String has no way to fail.
+        let _ = writeln!(text, "{question}{}", screen.paint(&screen.wrap(&answer, ANSWERS), tone));
+    }
+    let _ = write!(text, "\n{}\n{}", sums(forecast, screen), screen.lines(&[Styled(headline(forecast), Tone::Strong)]));
+    for line in &forecast.assumed {
         let _ = writeln!(text, "{}", screen.wrap(&format!("- {line}"), 2));
     }
-    let timeline = if every { events(forecast, screen) } else { days(forecast, screen) };
-    let _ = write!(text, "\n{timeline}\n{}", pools(forecast, screen));
     for line in remarks(forecast) {
         let _ = writeln!(text, "\n{}", screen.wrap(&line, 2));
     }
-    let _ = write!(text, "\n{}\n{}\n", sums(forecast, screen), screen.wrap(&verdict(forecast), 0));
-    if let Some(price) = price(forecast) {
-        let _ = writeln!(text, "\n{}", screen.wrap(&price, 0));
-    }
+    let timeline = if every { events(forecast, screen) } else { days(forecast, screen) };
+    let _ = write!(text, "\n{}\n{timeline}", pools(forecast, screen));
     text
+}
+
+pub fn calendar(forecast: &Forecast) -> Calendar {
+    Calendar { now: forecast.from, zone: forecast.zone }
 }
 
 pub fn headline(forecast: &Forecast) -> String {
     let (nodes, pools) = (forecast.sum(|pool| pool.nodes), forecast.pools.len());
     format!(
-        "{} in {}, {} from {} UTC (seed {}). A simulation: nothing is touched.",
+        "{} in {}, {} from {} (seed {}). A simulation: nothing is touched.",
         counted(nodes, "node", "nodes"),
         counted(pools, "NodePool", "NodePools"),
         counted(usize::try_from((forecast.to - forecast.from).num_days()).unwrap_or_default(), "day", "days"),
-        forecast.from.format("%Y-%m-%d %H:%M"),
+        calendar(forecast).in_zone(forecast.from),
         forecast.seed
     )
 }
 
 /// A day, or the first of a week.
-pub fn day(forecast: &Forecast, stretch: &Stretch) -> String {
+pub fn day(forecast: &Forecast, day: NaiveDate) -> String {
     let week = if forecast.step() == 7 { "week of " } else { "" };
-    format!("{week}{}", stretch.day.format("%a %d %b %Y"))
+    format!("{week}{}", day.format("%a %-d %b %Y"))
 }
 
 fn days(forecast: &Forecast, screen: Screen) -> String {
     let row = |stretch: &Stretch| {
         let bad = if stretch.outside.is_empty() { Tone::Plain } else { Tone::Doubtful };
         vec![
-            Styled(day(forecast, stretch), Tone::Strong),
+            Styled(day(forecast, stretch.day), Tone::Strong),
             Styled(stretch.inside.words(), Tone::Good),
             Styled(stretch.outside.words(), bad),
             Styled(stretch.without.words(), Tone::Bad),
@@ -95,7 +107,7 @@ fn pools(forecast: &Forecast, screen: Screen) -> String {
             Styled::count(pool.forced_without as u64, Tone::Bad),
         ]
     };
-    screen.table(&headers, forecast.pools.iter().map(row).collect())
+    screen.table_without(&headers, forecast.pools.iter().map(row).collect(), &["FALLBACK", "POLICY"])
 }
 
 fn governed(pool: &PoolForecast) -> Styled {
@@ -118,7 +130,7 @@ pub fn remarks(forecast: &Forecast) -> Vec<String> {
         }
     }
     let drift = forecast.drift.iter().map(|drift| {
-        let last = drift.last.map(|last| format!(", the last on {}", minute(forecast.zone, last))).unwrap_or_default();
+        let last = drift.last.map(|last| format!(", the last on {}", calendar(forecast).moment(last))).unwrap_or_default();
         let nodes = counted(drift.in_window, "drifted node", "drifted nodes");
         let way = if drift.replace_drifted {
             "replaceDrifted: true, the pools replace".into()
@@ -145,10 +157,11 @@ fn remarks_on(forecast: &Forecast, pool: &PoolForecast) -> Vec<String> {
     let is_finding = |reason: &str| pool.findings.iter().any(|finding| finding.code.name() == reason) || reason == "PolicyConflict";
     let conditions = pool.conditions.iter().filter(|condition| !is_finding(condition.reason));
     remarks.extend(
-        conditions
-            .map(|condition| format!("{}, first at {}: {}", condition.reason, minute(forecast.zone, condition.first), condition.message)),
+        conditions.map(|condition| {
+            format!("{}, first at {}: {}", condition.reason, calendar(forecast).moment(condition.first), condition.message)
+        }),
     );
-    remarks
+    remarks.iter().map(|remark| calendar(forecast).retell(remark)).collect()
 }
 
 /// Rows of the comparison: name, number without noderotation, number with it.
@@ -171,52 +184,4 @@ fn sums(forecast: &Forecast, screen: Screen) -> String {
         vec![Styled::plain(what), Styled::plain(format!("{without:>7}")), Styled::plain(format!("{with:>4}"))]
     });
     screen.table(&["", "WITHOUT", "WITH NODEROTATION"], rows.collect())
-}
-
-pub fn verdict(forecast: &Forecast) -> String {
-    let [without, with] = [fate_of(forecast, |pool| &pool.without), fate_of(forecast, |pool| &pool.with)];
-    format!("Without noderotation, {without}. With it, {with}.")
-}
-
-fn fate_of(forecast: &Forecast, fate: fn(&PoolForecast) -> &Fate) -> String {
-    let sum = |of: fn(&Fate) -> usize| forecast.sum(|pool| of(fate(pool)));
-    let (expired, early) = (sum(|fate| fate.expired), sum(|fate| fate.expired_before_first_window));
-    let mut told = match expired {
-        0 => "no node expires".to_owned(),
-        _ => format!("Karpenter expires {}", counted(expired, "node", "nodes")),
-    };
-    match early {
-        0 => {}
-        all if all == expired => told.push_str(" before the first window opens"),
-        some => told.push_str(&format!(" ({some} of them before the first window opens)")),
-    }
-    match sum(|fate| fate.moved.outside) {
-        0 => told.push_str(", and no Pod is moved outside the windows"),
-        moved => told.push_str(&format!(", and {} moved outside the windows", counted(moved, "Pod is", "Pods are"))),
-    }
-    match sum(|fate| fate.forced) {
-        0 => {}
-        forced => told.push_str(&format!("; {} by force, against PodDisruptionBudgets", counted(forced, "drain ends", "drains end"))),
-    }
-    told
-}
-
-/// How many more nodes are drained than without noderotation, and the remedy: a window every day, if it was tried and
-/// is better.
-pub fn price(forecast: &Forecast) -> Option<String> {
-    let (with, without) = (forecast.sum(|pool| pool.with.ended), forecast.sum(|pool| pool.without.ended));
-    let expired = forecast.sum(|pool| pool.with.expired);
-    let tenths = |drained: usize| (drained * 10 + without / 2).checked_div(without);
-    let show = |tenths: usize| format!("{}.{}", tenths / 10, tenths % 10);
-    let price = tenths(with)?;
-    let mut told = format!("{} times the drains.", show(price));
-    let better = forecast.with_daily_windows.filter(|daily| daily.expired < expired || tenths(daily.ended) < Some(price));
-    let Some(daily) = better.filter(|daily| daily.expired <= expired) else { return (price > 10).then_some(told) };
-    let mut windows = forecast.pools.iter().flat_map(|pool| &pool.windows);
-    let is_by_day = windows.any(|window| (6..18).contains(&forecast.zone.local(window.start).hour()));
-    let _ = write!(told, " With a window every {}: {} times", if is_by_day { "day" } else { "night" }, show(tenths(daily.ended)?));
-    if daily.expired < expired {
-        let _ = write!(told, ", and Karpenter expires {} instead of {expired}", counted(daily.expired, "node", "nodes"));
-    }
-    Some(told + ".")
 }

@@ -14,7 +14,7 @@ use crate::{
     schedule::window::Schedule,
 };
 
-const DAYS: [&str; 7] = ["Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun"];
+const DAILY: &str = "Mon-Sun";
 
 /// The time of a what-if.
 #[derive(Debug, Clone, PartialEq)]
@@ -59,7 +59,7 @@ pub fn hours(text: &str) -> Result<When, String> {
     if rest.is_some() {
         return Err(advice());
     }
-    let entry = json!({"timezone": zone.unwrap_or("UTC"), "days": DAYS, "start": start, "end": end});
+    let entry = json!({"timezone": zone.unwrap_or("UTC"), "days": [DAILY], "start": start, "end": end});
     let policy = under(vec![entry])?;
     let window = policy.settings.windows.into_iter().next().ok_or_else(advice)?;
     Ok(When::Daily(Box::new(window), zone.is_some()))
@@ -75,21 +75,9 @@ pub fn window(text: &str) -> Result<Value, String> {
         _ => return Err(advice()),
     };
     let (start, end) = hours.split_once('-').ok_or_else(advice)?;
-    let days: Vec<String> = days.split(',').flat_map(run_of_days).collect();
+    let days: Vec<&str> = days.split(',').map(|day| if day.eq_ignore_ascii_case("daily") { DAILY } else { day }).collect();
     let entry = json!({"timezone": zone, "days": days, "start": start, "end": end});
     under(vec![entry.clone()]).map(|_| entry)
-}
-
-/// `Mon-Fri` is five days, `daily` is seven.
-fn run_of_days(text: &str) -> Vec<String> {
-    let place = |day: &str| DAYS.iter().position(|known| known.eq_ignore_ascii_case(day));
-    if text.eq_ignore_ascii_case("daily") {
-        return DAYS.map(str::to_owned).into();
-    }
-    match text.split_once('-').and_then(|(first, last)| Some((place(first)?, place(last)?))) {
-        Some((first, last)) => (0..=(last + 7 - first) % 7).map(|step| DAYS[(first + step) % 7].to_owned()).collect(),
-        None => vec![text.to_owned()],
-    }
 }
 
 /// A policy for every pool with these windows. The error names each wrong field.

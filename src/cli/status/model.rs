@@ -5,6 +5,10 @@ use std::collections::BTreeMap;
 use chrono::{SubsecRound, TimeDelta};
 use serde::Serialize;
 
+use super::{
+    needs::{self, Note},
+    past::{self, Past, Progress},
+};
 use crate::{
     api::{
         events::Reason,
@@ -15,6 +19,11 @@ use crate::{
         totals::Outcomes,
     },
     candidates::Rules,
+    cli::{
+        calendar::Calendar,
+        forecast::{Forecasts, calendar, words::MISSED},
+    },
+    effect::{End, Ended},
     kube::lease::{LastPass, Record, freezes::Freeze},
     pass::Look,
     policy::{Policy, Way},
@@ -27,8 +36,6 @@ use crate::{
     view::View,
 };
 
-/// Passes are overdue after this many cadences: the next pass makes up for a single one that is skipped or hangs.
-const MISSED: i32 = 3;
 const NOTED: &[Reason] = &[
     Reason::RestartPending,
     Reason::PausedByQuery,
@@ -61,6 +68,12 @@ pub struct Status {
     pub freezes: Vec<Frozen>,
     /// Totals of the governed pools.
     pub outcomes: Vec<OfPool>,
+    /// Trouble of the pools that stays until somebody acts, the worst first.
+    pub needs_you: Vec<Note>,
+    pub rollouts: Vec<Progress>,
+    pub history: Vec<Past>,
+    #[serde(skip)]
+    pub calendar: Calendar,
     #[serde(skip)]
     pub cadence: TimeDelta,
 }
@@ -110,13 +123,8 @@ pub struct Flight {
     pub by: Way,
     /// Why the node is due.
     pub reason: Option<Due>,
-}
-
-#[derive(Serialize)]
-pub struct Note {
-    pub pool: String,
-    pub reason: &'static str,
-    pub message: String,
+    /// The drain has ended, and the next pass counts the success.
+    pub replaced: bool,
 }
 
 #[derive(Serialize)]
@@ -148,6 +156,8 @@ pub struct OfPool {
     #[serde(flatten)]
     pub outcomes: Outcomes,
     pub window_missed: u64,
+    /// By Karpenter, at their deadlines.
+    pub nodes_expired: u64,
     pub last_rotation_at: Option<Time>,
     pub last_failure_at: Option<Time>,
     /// NodeClaims that are due, by their reason.
@@ -162,7 +172,12 @@ pub struct Frozen {
 }
 
 impl Status {
-    pub fn of(Look { view, decision, now }: &Look, lease: Result<Option<Record>, String>, config: &Config) -> Self {
+    pub fn of(
+        look @ Look { view, decision, now }: &Look,
+        forecasts: &Forecasts,
+        lease: Result<Option<Record>, String>,
+        config: &Config,
+    ) -> Self {
         let now = now.trunc_subsecs(0);
         let steps = &decision.steps;
         let in_flight: Vec<_> =
@@ -170,10 +185,9 @@ impl Status {
         let notes = steps.values().flat_map(Step::events).filter(|notice| {
             NOTED.iter().any(|reason| notice.is(*reason)) && in_flight.iter().all(|flight| flight.waiting_for != notice.message)
         });
-        let note = |notice: &Notice| Note { pool: notice.pool.clone(), reason: notice.reason, message: notice.message.clone() };
-        let notes = notes.map(note).collect();
+        let notes = notes.map(Note::of).collect();
         let is_outage = |notice: &&Notice| notice.is(Reason::WorkloadNotBack) || notice.is(Reason::NewNodesBad);
-        let not_back = steps.values().flat_map(Step::events).filter(is_outage).map(note).collect();
+        let not_back = steps.values().flat_map(Step::events).filter(is_outage).map(Note::of).collect();
         let mut failed = Vec::new();
         for (name, step) in steps {
             let policy = step.assessment.policy.as_ref().and_then(|policy| view.policies.get(policy));
@@ -188,6 +202,7 @@ impl Status {
         let outcomes = governed.map(|(name, step)| OfPool::of(view, name, &step.assessment)).collect();
         let freezes = lease.clone().ok().flatten().unwrap_or_default().freezes_seen.updated(view, now).0.into_iter();
         let freezes = freezes.filter(|(pool, _)| steps.contains_key(pool)).map(|(pool, freeze)| Frozen { pool, freeze }).collect();
+        let (history, rollouts) = past::of(look, forecasts);
         Self {
             now,
             passes: Passes::of(lease, now, config.cadence),
@@ -198,12 +213,21 @@ impl Status {
             notes,
             freezes,
             outcomes,
+            needs_you: needs::of(look, forecasts),
+            rollouts,
+            history,
+            calendar: calendar(look),
             cadence: config.cadence,
         }
     }
 }
 
 impl Passes {
+    pub fn need_somebody(&self) -> bool {
+        let has_failed = self.last.as_ref().is_some_and(|last| last.exit_code != 0 || last.events_refused.is_some());
+        has_failed || self.overdue_since.is_some() || (self.trouble.is_some() && self.renewed.is_none())
+    }
+
     fn of(lease: Result<Option<Record>, String>, now: Time, cadence: TimeDelta) -> Self {
         let whole = |time: Time| time.trunc_subsecs(0);
         let trouble = |trouble| Self { trouble: Some(trouble), ..Self::default() };
@@ -254,6 +278,7 @@ impl Flight {
             stuck: flight.drain == Drain::Stuck,
             by: flight.by,
             reason: flight.due,
+            replaced: claim.is_none() && view.pools.get(&seen.pool).is_some_and(|pool| End::Gone.counts(pool) == Ended::Success),
         }
     }
 }
@@ -287,6 +312,7 @@ impl OfPool {
             pool: pool.into(),
             outcomes: totals.outcomes,
             window_missed: totals.window_missed,
+            nodes_expired: totals.nodes_expired,
             last_rotation_at: stamp(keys::LAST_ROTATION_AT),
             last_failure_at: stamp(keys::LAST_FAILURE_AT),
             due: due.clone(),

@@ -1,4 +1,4 @@
-//! The status for people.
+//! The status as tables, for `-o wide`.
 
 use std::{collections::BTreeMap, fmt::Write};
 
@@ -16,26 +16,14 @@ use crate::{
     kube::lease::{LastPass, freezes::Freeze},
 };
 
-/// Workloads that aren't back come first, then the rotations in flight.
-pub fn text(status: &Status, wide: bool, screen: Screen, reader: Reader) -> String {
+pub fn text(status: &Status, screen: Screen, reader: Reader) -> String {
     let now = status.now;
     // A narrow terminal gets distances only.
     let reader = Some(reader).filter(|_| !screen.is_narrow());
     let mut text = String::new();
-    for note in &status.not_back {
-        let line = format!("{}: {}", screen.paint(&note.pool, Tone::Strong), screen.paint(&note.message, Tone::Bad));
-        let _ = writeln!(text, "{}\n", screen.wrap(&line, 2));
-    }
-    if status.in_flight.is_empty() {
-        text.push_str("No rotation is in flight.\n");
-    }
-    let mut headers = vec!["POOL", "CLAIM", "NODE", "STATE", "SINCE", "ATTEMPT", "UNTIL", "DEADLINE"];
-    if wide {
-        headers.push("NEXT");
-    }
-    headers.push("REASON");
-    let rows = status.in_flight.iter().map(|one| flight(one, wide, now, reader)).collect();
-    text.push_str(&screen.table_without(&headers, rows, &["ATTEMPT"]));
+    let headers = ["POOL", "CLAIM", "NODE", "STATE", "SINCE", "ATTEMPT", "UNTIL", "DEADLINE", "NEXT", "REASON"];
+    let rows = status.in_flight.iter().map(|one| flight(one, now, reader)).collect();
+    text.push_str(&screen.table_without(&headers, rows, &["ATTEMPT", "NEXT", "REASON"]));
     for flight in &status.in_flight {
         let line = format!("{} waits: {}", screen.paint(&flight.pool, Tone::Strong), screen.paint(&flight.waiting_for, drain(flight).1));
         let _ = writeln!(text, "{}", screen.wrap(&line, 2));
@@ -56,7 +44,7 @@ pub fn text(status: &Status, wide: bool, screen: Screen, reader: Reader) -> Stri
     text.push_str(&freezes(status, screen));
     if !status.outcomes.is_empty() {
         let rows = status.outcomes.iter().map(|one| outcomes(one, now)).collect();
-        let headers = ["POOL", "ROTATED", "FAILED", "EXPIRED", "FORCED", "MISSED", "LAST ROTATED", "LAST FAILED"];
+        let headers = ["POOL", "ROTATED", "FAILED", "EXPIRED", "OVERTAKEN", "FORCED", "MISSED", "LAST ROTATED", "LAST FAILED"];
         let _ = write!(text, "\n{}", screen.table_without(&headers, rows, &["LAST FAILED", "LAST ROTATED"]));
     }
     let _ = writeln!(text, "\n{}", screen.wrap(&passes(status, screen), 0));
@@ -64,11 +52,12 @@ pub fn text(status: &Status, wide: bool, screen: Screen, reader: Reader) -> Stri
 }
 
 /// One paragraph for all pools with the same freeze.
-fn freezes(status: &Status, screen: Screen) -> String {
+pub fn freezes(status: &Status, screen: Screen) -> String {
     let mut pools: BTreeMap<Freeze, Vec<&str>> = BTreeMap::new();
     status.freezes.iter().for_each(|frozen| pools.entry(frozen.freeze).or_default().push(&frozen.pool));
     let paragraph = |(freeze, pools): (Freeze, Vec<&str>)| {
-        let (pools, until) = (if freeze.all { "All NodePools".into() } else { pools.join(", ") }, to_annotation(freeze.until));
+        let (pools, until) =
+            (if freeze.all { "All NodePools".into() } else { pools.join(", ") }, status.calendar.retell(&to_annotation(freeze.until)));
         let words = match freeze.removed_at.map(|removed| distance(removed, status.now)) {
             Some(ago) => screen.paint(&format!("the freeze until {until} was removed before its time, {ago}."), Tone::Bad),
             None => format!("frozen until {until}."),
@@ -87,23 +76,21 @@ fn drain(flight: &Flight) -> (&'static str, Tone) {
     }
 }
 
-fn flight(flight: &Flight, wide: bool, now: Time, reader: Option<Reader>) -> Vec<Styled> {
+fn flight(flight: &Flight, now: Time, reader: Option<Reader>) -> Vec<Styled> {
     let (trouble, tone) = drain(flight);
-    let mut row = vec![
+    let state = if flight.replaced { "replaced" } else { flight.state.name() };
+    vec![
         Styled(flight.pool.clone(), Tone::Strong),
         Styled::plain(&flight.claim),
         or_dash(flight.node.as_ref()),
-        Styled(format!("{}{trouble}", flight.state.name()), if tone == Tone::Plain { Tone::Good } else { tone }),
+        Styled(format!("{state}{trouble}"), if tone == Tone::Plain { Tone::Good } else { tone }),
         moment(flight.since, now, None),
         Styled::plain(flight.attempt),
         moment(flight.until, now, reader),
         moment(flight.deadline, now, reader),
-    ];
-    if wide {
-        row.push(Styled::plain(flight.next));
-    }
-    row.push(or_dash(flight.reason));
-    row
+        Styled::plain(flight.next),
+        or_dash(flight.reason),
+    ]
 }
 
 fn failed(failed: &Failed, now: Time, reader: Option<Reader>) -> Vec<Styled> {
@@ -129,6 +116,7 @@ fn outcomes(of: &OfPool, now: Time) -> Vec<Styled> {
         Styled(of.pool.clone(), Tone::Strong),
         Styled::plain(of.outcomes.success),
         bad(of.outcomes.failure),
+        bad(of.nodes_expired),
         bad(of.outcomes.expired),
         bad(of.outcomes.fallback),
         bad(of.window_missed),
@@ -143,7 +131,7 @@ fn moment(time: Option<Time>, now: Time, reader: Option<Reader>) -> Styled {
 }
 
 /// Whether a pass is at work, how the last one ended, and whether the next one is overdue.
-fn passes(status: &Status, screen: Screen) -> String {
+pub fn passes(status: &Status, screen: Screen) -> String {
     let (passes, ago) = (&status.passes, |time| distance(time, status.now));
     let mut sentences = Vec::new();
     let ended = passes.last.as_ref().and_then(|last| parse_annotation(&last.ended_at)).or(passes.released_at).map(ago);

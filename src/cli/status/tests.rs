@@ -9,7 +9,8 @@ use crate::{
 const SCREEN: Screen = Screen { width: Some(120), height: None, colour: false, headers: true };
 
 fn status(lease: Result<Option<Record>, String>) -> Status {
-    Status::of(&fixture::look(), lease, &fixture::config())
+    let look = fixture::look();
+    Status::of(&look, &forecast::known(&look, &fixture::config()), lease, &fixture::config())
 }
 
 /// The Lease, last written at this time of the fixture's day. It is 02:00 now.
@@ -30,6 +31,7 @@ fn what_is_in_flight_is_told_with_what_it_waits_for() {
         assert!(text.lines().all(|line| line.chars().count() <= usize::from(width)), "{text}");
         insta::assert_snapshot!(format!("status_{width}"), text);
     }
+    insta::assert_snapshot!("status_wide", told(&status, Format::Wide, SCREEN));
     insta::assert_snapshot!("status_json", told(&status, Format::Json, SCREEN));
 }
 
@@ -62,6 +64,6 @@ fn the_lease_tells_of_passes_that_work_fail_or_stay_away() {
             &format!("The pass cron was ended without giving the Lease back, begun 1h ago. {overdue}"),
         ),
     ] {
-        assert_eq!(told(&status(lease), Format::Table, Screen { width: None, ..SCREEN }).lines().last(), Some(words));
+        assert_eq!(told(&status(lease), Format::Wide, Screen { width: None, ..SCREEN }).lines().last(), Some(words));
     }
 }

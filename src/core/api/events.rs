@@ -43,10 +43,11 @@ reasons! {
     RotationStarted, "NodePool", Normal, Transition, "A rotation has begun.";
     RotationCompleted, "NodePool", Normal, Transition, "The old NodeClaim is gone.";
     ForcefulFallback, "NodePool", Warning, Transition, "A node near its deadline was drained without a replacement.";
-    GovernanceLost, "NodePool", Warning, Transition, "The pool lost its policy, so its rotation was rolled back.";
+    GovernanceLost, "NodePool", Warning, Transition, "The pool lost its policy, so its rotation was rolled back. A drain goes on.";
     RotationReleased, "NodePool", Warning, Transition, "A rotation ended uncounted: a write was refused, the node stayed held, or only annotations asked for the deletion.";
     RotationFailed, "NodeClaim", Warning, Transition, "An attempt was rolled back, or Karpenter gave it up.";
     RotationExpired, "NodeClaim", Warning, Transition, "Somebody else deleted the NodeClaim first.";
+    NodeExpired, "NodeClaim", Warning, Transition, "Karpenter ended the node at its deadline.";
     RotationSwept, "NodeClaim", Warning, Transition, "The NodePool doesn't name this rotation, so it was marked as failed.";
     MarkRemoved, "NodePool", Normal, Transition, "A mark was taken back, or its NodeClaim went for another reason. No outcome is counted.";
     MarkIgnored, "NodePool", Warning, Condition, "A marked NodeClaim did not become Drifted. The pool goes on by placeholder.";
@@ -66,6 +67,7 @@ reasons! {
     SurgeMutated, "NodePool", Warning, Condition, "An admission controller changes the placeholder's size or placement.";
     RequirementDropped, "NodePool", Warning, Condition, "A label of the old Node can't be asked of its replacement.";
     NodeHeld, "NodePool", Warning, Condition, "A due node can't be drained now.";
+    NodeTooOld, "NodePool", Warning, Condition, "A node is older than maxAge.";
     WorkloadNotBack, "NodePool", Warning, Condition, "A workload has fewer Ready Pods than before a drain, after settleTimeout. Its other nodes are held.";
     NewNodesBad, "NodePool", Warning, Condition, "Most moved workloads aren't back after two drains in a row. The pool stops.";
     WorkloadUnwatched, "NodePool", Warning, Condition, "The Pods of a workload exceed a limit, so no pass waits until they are back.";

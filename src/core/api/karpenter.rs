@@ -157,6 +157,8 @@ fn claim_spec<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Shared<NodeC
 #[serde(rename_all = "camelCase", default)]
 pub struct NodeClaimStatus {
     pub node_name: Option<String>,
+    #[serde(rename = "imageID", deserialize_with = "line::read_some", skip_serializing_if = "Option::is_none")]
+    pub image: Option<String>,
     /// `Launched`, `Registered`, `Initialized`, `Ready`, `Drained`, `VolumesDetached`, …
     pub conditions: Vec<Condition>,
     pub capacity: Shared<RawResources>,

@@ -109,6 +109,21 @@ pub fn show(span: TimeDelta) -> impl fmt::Display {
     })
 }
 
+/// A duration in a sentence: `21 days`, `11 days 20 hours`, `1 hour 19 minutes`. Only its two largest units are told.
+pub fn words(span: TimeDelta) -> impl fmt::Display {
+    fmt::from_fn(move |formatter| {
+        let seconds = span.num_seconds().abs();
+        let parts = [(seconds / 86400, "day"), (seconds / 3600 % 24, "hour"), (seconds / 60 % 60, "minute"), (seconds % 60, "second")];
+        let largest = parts.iter().skip_while(|(count, _)| *count == 0).take(2).filter(|(count, _)| *count > 0);
+        let mut before = if span < TimeDelta::zero() { "-" } else { "" };
+        for (count, unit) in largest {
+            write!(formatter, "{before}{count} {unit}{}", if *count == 1 { "" } else { "s" })?;
+            before = " ";
+        }
+        if seconds == 0 { formatter.write_str("0 seconds") } else { Ok(()) }
+    })
+}
+
 /// Serializes a duration in Go's syntax, for `#[serde(serialize_with)]`.
 pub fn duration<S: Serializer>(span: &(impl Into<Option<TimeDelta>> + Copy), serializer: S) -> Result<S::Ok, S::Error> {
     let span: Option<TimeDelta> = (*span).into();
@@ -155,6 +170,14 @@ mod tests {
         {
             assert_eq!(parse_duration(text), None, "{text}");
         }
+    }
+
+    #[test]
+    fn a_sentence_has_the_two_largest_units() {
+        for (text, told) in [("504h", "21 days"), ("284h36m", "11 days 20 hours"), ("24h5m", "1 day"), ("61m", "1 hour 1 minute")] {
+            assert_eq!(words(parse_duration(text).unwrap()).to_string(), told);
+        }
+        assert_eq!([0, -90].map(|seconds| words(TimeDelta::seconds(seconds)).to_string()), ["0 seconds", "-1 minute 30 seconds"]);
     }
 
     #[test]

@@ -29,8 +29,15 @@ pub struct Totals {
     pub outcomes: Outcomes,
     /// Windows in which nothing could be started though something was due.
     pub window_missed: u64,
+    /// Nodes that Karpenter ended at their deadlines, with or without a rotation in flight.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub nodes_expired: u64,
     pub surge_wait: Histogram,
     pub drain: Histogram,
+}
+
+fn is_zero(count: &u64) -> bool {
+    *count == 0
 }
 
 /// A histogram over [`BUCKETS`].

@@ -52,6 +52,8 @@ pub struct Census {
     /// The next moment at which time alone changes a claim's bucket.
     pub next_change: Option<Time>,
     pub retry_count: u32,
+    /// The creation of the oldest claim, also if it drains.
+    pub oldest: Option<Time>,
 }
 
 impl Rules<'_> {
@@ -120,6 +122,7 @@ impl Rules<'_> {
         let bucket = self.bucket(claim, is_triggered, around);
         *census.buckets.entry(bucket).or_default() += 1;
         census.retry_count = census.retry_count.max(retry_count(&claim.metadata));
+        census.oldest = soonest(census.oldest, claim.metadata.creation_timestamp);
         if is_triggered {
             census.triggered.insert(name.clone());
             census.due += usize::from(!matches!(bucket, Bucket::Deleting | Bucket::Terminal | Bucket::Disrupting));
@@ -188,6 +191,6 @@ impl Rules<'_> {
 }
 
 /// Whether the operator protects this Node: the value is exactly `true`, and not from this program.
-fn is_opted_out(node: &Node) -> bool {
+pub fn is_opted_out(node: &Node) -> bool {
     node.metadata.annotation(keys::DO_NOT_DISRUPT) == Some("true") && node.metadata.annotation(keys::DO_NOT_DISRUPT_OWNED) != Some("true")
 }

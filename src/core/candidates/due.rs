@@ -37,6 +37,19 @@ pub(super) struct Trigger {
     pub is_past: bool,
 }
 
+impl Trigger {
+    fn or(self, next: Self) -> Self {
+        if self.is_past || self.at <= next.at { Self { at: self.at.min(next.at), ..self } } else { next }
+    }
+}
+
+/// The time before which a claim is to be replaced. Each one makes it due by the same rules.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum End {
+    Expiry,
+    MaxAge,
+}
+
 /// A claim with the times of its life. `None` is never.
 pub(super) struct Life<'c> {
     pub claim: &'c NodeClaim,
@@ -87,13 +100,31 @@ impl Rules<'_> {
 
     /// The lives of the claims of one pool, in the same order.
     pub(super) fn lives<'c>(&self, claims: &[&'c NodeClaim]) -> Vec<Life<'c>> {
+        let mut lives = self.lives_until(claims, End::Expiry);
+        if self.settings.max_age.is_some() {
+            for (life, limited) in lives.iter_mut().zip(self.lives_until(claims, End::MaxAge)) {
+                life.trigger = life.trigger.into_iter().chain(limited.trigger).reduce(Trigger::or);
+            }
+        }
+        lives
+    }
+
+    fn derivation_until(&self, claim: &NodeClaim, end: End) -> Derivation {
+        let derivation = self.derivation(claim);
+        match end {
+            End::Expiry => derivation,
+            End::MaxAge => Derivation { expire_after: derivation.max_age, ..derivation },
+        }
+    }
+
+    fn lives_until<'c>(&self, claims: &[&'c NodeClaim], end: End) -> Vec<Life<'c>> {
         let is_same = |one: &NodeClaimSpec, other: &NodeClaimSpec| {
             one.expire_after == other.expire_after && one.termination_grace_period == other.termination_grace_period
         };
         let mut lives = Vec::with_capacity(claims.len());
         // Most claims have the same lifetime.
         for alike in claims.chunk_by(|one, other| is_same(&one.spec, &other.spec)) {
-            let derivation @ Derivation { expire_after, age_threshold, t_rot, .. } = self.derivation(alike[0]);
+            let derivation @ Derivation { expire_after, age_threshold, t_rot, .. } = self.derivation_until(alike[0], end);
             let is_short_lead = derivation.is_short_lead();
             lives.extend(alike.iter().map(|claim| {
                 let at = |age: Option<TimeDelta>| Some(later(claim.metadata.creation_timestamp?, age?));
@@ -109,8 +140,8 @@ impl Rules<'_> {
                 }
             }));
         }
-        self.queue(&mut lives);
-        self.queue_by_age(&mut lives);
+        self.queue(&mut lives, end);
+        self.queue_by_age(&mut lives, end);
         for life in &mut lives {
             life.trigger = self.trigger(life);
         }
@@ -123,17 +154,16 @@ impl Rules<'_> {
             // An age counts past its instant, an event at it.
             Some(Trigger { at, due: *due, is_past: at < self.now || (at == self.now && !matches!(due, Due::Age | Due::Blackout)) })
         });
-        triggers
-            .reduce(|first, next| if first.is_past || first.at <= next.at { Trigger { at: first.at.min(next.at), ..first } } else { next })
+        triggers.reduce(Trigger::or)
     }
 
     /// Gives each claim its turn if a blackout lies ahead. The claims of all its days need the windows before it, and
     /// these admit one rotation after another. So turns are counted back from the claim with the last deadline.
-    fn queue(&self, lives: &mut [Life<'_>]) -> Option<()> {
+    fn queue(&self, lives: &mut [Life<'_>], end: End) -> Option<()> {
         let blackout = self.schedule.blackouts.ahead(self.now).next()?;
         let queue = by_latest_start(lives);
         let (last, youngest) = queue.last().filter(|(latest, _)| blackout.start < *latest)?;
-        let derivation = self.derivation(youngest.claim).in_pool(self.settings, self.schedule, self.pool, queue.len());
+        let derivation = self.derivation_until(youngest.claim, end).in_pool(self.settings, self.schedule, self.pool, queue.len());
         // No turn saves a node from a blackout that is longer than its life.
         if self.schedule.outlasting_gap(self.now, derivation.expire_after? - derivation.t_rot).is_some_and(|gap| gap.from < *last) {
             return None;
@@ -147,14 +177,14 @@ impl Rules<'_> {
     }
 
     /// Gives each claim its turn in a pool that holds drift back: a new image gives all its nodes one age. The last of
-    /// them still gets all its chances.
-    fn queue_by_age(&self, lives: &mut [Life<'_>]) -> Option<()> {
-        if !self.settings.holds_drift() {
+    /// them still gets all its chances. `maxAge` needs turns in every pool, because no expiry ends a node that is late.
+    fn queue_by_age(&self, lives: &mut [Life<'_>], end: End) -> Option<()> {
+        if end == End::Expiry && !self.settings.holds_drift() {
             return None;
         }
         let queue = by_latest_start(lives);
         let (_, youngest) = queue.last()?;
-        let derivation = self.derivation(youngest.claim).in_pool(self.settings, self.schedule, self.pool, queue.len());
+        let derivation = self.derivation_until(youngest.claim, end).in_pool(self.settings, self.schedule, self.pool, queue.len());
         let spare = derivation.lead_time? - derivation.t_rot - derivation.period?;
         let pace = derivation.pace(self.settings, self.schedule);
         let mut next = Time::MAX_UTC;
@@ -174,13 +204,12 @@ fn by_latest_start<'l, 'c>(lives: &'l mut [Life<'c>]) -> Vec<(Time, &'l mut Life
     queue
 }
 
-/// The age threshold, or the claim's turn if that is earlier. But no turn comes in the first half of a life: in a pool
-/// that is too large for its windows, new nodes would be due at once.
-fn by_age(_: &Rules<'_>, life: &Life<'_>) -> Option<Time> {
+/// The age threshold, or the claim's turn if that is earlier.
+fn by_age(rules: &Rules<'_>, life: &Life<'_>) -> Option<Time> {
     let turn = || {
         let turn = life.turn_by_age?;
         let created = life.claim.metadata.creation_timestamp?;
-        Some(turn.max(later(created, (life.old_at? - created) / 2)))
+        Some(turn.max(later(created, rules.schedule.earliest_turn(life.old_at? - created, rules.settings.max_age))))
     };
     soonest(life.old_at, turn())
 }

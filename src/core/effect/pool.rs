@@ -8,6 +8,7 @@ use super::{
     guard::{self, Guard},
 };
 use crate::api::{
+    history::History,
     karpenter::NodePool,
     keys,
     marks::{Mark, Marks, Phase},
@@ -63,6 +64,12 @@ pub enum PoolWrite {
     },
     /// Ends our ownership of that list, if it has none of our entries.
     DisownBudgets,
+    /// Replaces the history, and counts the nodes that Karpenter has expired since `from`.
+    History {
+        from: Option<String>,
+        to: String,
+        expired: u32,
+    },
     /// Changes one annotation; `None` is its absence.
     Note {
         key: &'static str,
@@ -76,7 +83,8 @@ pub enum PoolWrite {
 pub struct Record {
     pub from: Marks,
     pub to: Marks,
-    pub outcomes: Vec<(Ended, Mark)>,
+    /// Each with the name of its NodeClaim.
+    pub outcomes: Vec<(String, Ended, Mark)>,
     pub at: Time,
 }
 
@@ -94,7 +102,7 @@ impl Record {
         {
             patch = patch.clear(keys::ABORT);
         }
-        for (ended, mark) in &self.outcomes {
+        for (_, ended, mark) in &self.outcomes {
             let deleted = mark.phase.deleted();
             let started = if mark.due == Due::Drift { mark.phase.attempt().map(|attempt| attempt.begun) } else { Some(mark.at) };
             let wait = deleted.zip(started).map(|(deleted, started)| deleted - started);
@@ -103,7 +111,7 @@ impl Record {
                 patch = patch.set(keys::LAST_FAILURE_AT, to_annotation(self.at));
             }
         }
-        patch
+        remember(meta, patch, self.outcomes.iter().map(|(claim, ended, _)| (claim.as_str(), *ended)), self.at)
     }
 }
 
@@ -182,6 +190,7 @@ impl PoolWrite {
             }
             Self::Budgets { entries } => format!("set our budgets for drift to {}", Value::from(entries.clone())),
             Self::DisownBudgets => "end our ownership of the budgets".into(),
+            Self::History { expired, .. } => format!("add to the history, and count {expired} expired nodes"),
             Self::Note { key, to, .. } => format!("{} {key}", if to.is_some() { "write" } else { "remove" }),
         };
         (format!("NodePool {pool}: {words}"), guard::words(&self.guards()))
@@ -198,6 +207,7 @@ impl PoolWrite {
             Self::Record(record) if record.starts() => vec![Guard::Recorded(&record.from), Guard::Open(record.at)],
             Self::Record(record) => vec![Guard::Recorded(&record.from)],
             Self::Budgets { .. } | Self::DisownBudgets => Vec::new(),
+            Self::History { from, .. } => vec![Guard::Unchanged(keys::HISTORY, from.as_deref())],
             Self::Note { key, from, .. } => vec![Guard::Unchanged(key, from.as_deref())],
         }
     }
@@ -213,6 +223,7 @@ impl PoolWrite {
             Self::NoteNoNode { at, .. } => meta.annotation(keys::NO_NODE_AT) == Some(&to_annotation(*at)),
             Self::ForgetWriter => meta.annotation(keys::WRITTEN_BY).is_none(),
             Self::Record(record) => meta.annotation(keys::MARKS) == record.to.to_annotation().as_deref(),
+            Self::History { to, .. } => meta.annotation(keys::HISTORY) == Some(to),
             Self::Note { key, to, .. } => meta.annotation(key) == to.as_deref(),
             Self::MirrorDraining { .. } | Self::DropOrphans | Self::Budgets { .. } | Self::DisownBudgets => false,
         }
@@ -236,7 +247,7 @@ impl PoolWrite {
                 keep_pause(meta, patch, *failed_at, *at)
             }
             Self::MirrorDraining { at, surge, .. } => mirror(meta, *at, *surge, pass),
-            Self::Release { end, at, .. } => release(pool, *end, *at, pass),
+            Self::Release { claim, end, at } => remember(meta, release(pool, *end, *at, pass), [(claim.as_str(), end.counts(pool))], *at),
             Self::SettleWindows { to, missed, .. } => settle_windows(meta, to, *missed),
             Self::NoteNoNode { at, .. } => Patch::of(meta).set(keys::NO_NODE_AT, to_annotation(*at)),
             Self::DropOrphans => Patch::of(meta).clear_all(meta, &keys::ROTATION_SCOPED),
@@ -244,6 +255,7 @@ impl PoolWrite {
             Self::Record(record) => record.patch(meta),
             Self::Budgets { entries } => budgets::replace(pool, entries),
             Self::DisownBudgets => budgets::disown(pool),
+            Self::History { to, expired, .. } => add_to_history(meta, to, *expired),
             Self::Note { key, to, .. } => Patch::of(meta).note(meta, key, to.clone()),
         })
     }
@@ -327,6 +339,35 @@ fn count(
         Ended::Nothing => return patch,
     };
     *counter = counter.saturating_add(1);
+    patch.set(keys::TOTALS, totals.to_annotation())
+}
+
+/// Adds outcomes to the history, if the pool has one.
+fn remember<'a>(meta: &Meta, patch: Patch, outcomes: impl IntoIterator<Item = (&'a str, Ended)>, at: Time) -> Patch {
+    let Some(mut history) = History::of(meta) else { return patch };
+    for (claim, ended) in outcomes {
+        match ended {
+            Ended::Success => {
+                history.current.replaced.add(claim, at);
+                history.deadlines.remove(claim);
+            }
+            Ended::Failure if meta.annotation(keys::ABORT) == Some(claim) => history.current.aborted.add(claim, at),
+            Ended::Failure => history.current.failed.add(claim, at),
+            // Only its deadline tells whether Karpenter did it.
+            Ended::Expired | Ended::Nothing => {}
+        }
+    }
+    patch.note(meta, keys::HISTORY, Some(history.into_annotation()))
+}
+
+/// One write takes the expired nodes out of the history's deadlines and counts them, so each counts once.
+fn add_to_history(meta: &Meta, to: &str, expired: u32) -> Patch {
+    let patch = Patch::of(meta).set(keys::HISTORY, to);
+    if expired == 0 {
+        return patch;
+    }
+    let mut totals = Totals::of(meta).unwrap_or_default();
+    totals.nodes_expired = totals.nodes_expired.saturating_add(expired.into());
     patch.set(keys::TOTALS, totals.to_annotation())
 }
 

@@ -6,6 +6,7 @@
 
 use std::collections::BTreeSet;
 
+use chrono::WeekdaySet;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, LabelSelectorRequirement};
 use serde_json::Value;
 
@@ -61,9 +62,11 @@ fn spec(spec: &mut impl Fields, chosen: &mut Option<LabelSelector>, settings: &m
         &mut settings.age_threshold,
         "ageThreshold",
         "The age past which a node is replaced: `auto` derives it from the node's own lifetime and the windows; a duration\n\
-         (whole hours, minutes and seconds, such as 240h) overrides that. Default: auto.",
+         (such as 10d or 240h) overrides that. Default: auto.",
         &AGE,
     );
+    let help = "The age that no node should pass, such as 21d. Nodes are due early enough for it, but nothing is forced. Default: none.";
+    settings.max_age = spec.value("maxAge", help, &kinds::MAX_AGE);
     spec.set(
         &mut settings.min_rotation_chances,
         "minRotationChances",
@@ -149,13 +152,13 @@ fn window(window: &mut impl Fields) -> Option<Window> {
     window.require(&["days", "end", "start", "timezone"]);
     let zone = "The zone its times are in: an IANA name such as Europe/Berlin or UTC; no abbreviation, no offset.";
     let timezone = window.value("timezone", zone, &ZONE);
-    let days = window.list("days", "The days on which it starts: Mon, Tue, Wed, Thu, Fri, Sat, Sun, in any case.", &DAYS);
+    let days = window.list("days", "The days on which it starts: Mon, Tue, Wed, Thu, Fri, Sat, Sun, or ranges such as Mon-Fri.", &DAYS);
     let start = window.value("start", "Its first minute, \"HH:MM\" from \"00:00\" to \"23:59\".", &START);
     let help = "The first minute after it, \"HH:MM\" from \"00:00\" to \"24:00\". Not later than start: on the next day.";
     let end = window.value("end", help, &END);
     let message = "end must be another time than start; a whole day is \"00:00\" to \"24:00\"";
     window.rule("end", "self.start != self.end", message, start != end);
-    Some(Window { timezone: timezone?, days: days?.into_iter().collect(), start: start?, end: end? })
+    Some(Window { timezone: timezone?, days: days?.into_iter().fold(WeekdaySet::EMPTY, WeekdaySet::union), start: start?, end: end? })
 }
 
 fn blackout(blackout: &mut impl Fields) -> Option<Blackout> {

@@ -1,4 +1,4 @@
-//! The status of a policy: whether it can be used, and the number of its pools. No rotation depends on it.
+//! The status of a policy: whether it can be used, and the numbers of its pools and nodes. No rotation depends on it.
 
 use serde_json::{Map, Value, json};
 
@@ -11,10 +11,20 @@ use crate::api::{
 /// Problems or pools in a message; the others are counted.
 const NAMED: usize = 10;
 
-/// The policy governs `matched` pools, and `rotating` of them have a rotation in flight. Another policy is equally
-/// specific for the `tied_pools`. `lastTransitionTime` changes only with the condition's status. Conditions of others
-/// stay.
-pub fn status(policy: &Policy, matched: usize, rotating: usize, tied_pools: &[String], now: Time) -> Value {
+/// The pools that a policy governs, and their nodes.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Numbers {
+    pub pools: usize,
+    /// Pools with a rotation in flight.
+    pub rotating: usize,
+    pub due: usize,
+    pub drifted: usize,
+    pub held: usize,
+}
+
+/// Another policy is equally specific for the `tied_pools`. `lastTransitionTime` changes only with the condition's
+/// status. Conditions of others stay.
+pub fn status(policy: &Policy, numbers: Numbers, tied_pools: &[String], now: Time) -> Value {
     let (ready, reason, message) = verdict(policy, tied_pools);
     let stored = policy.status["conditions"].as_array().map(Vec::as_slice).unwrap_or_default();
     let mut condition = json!({
@@ -36,8 +46,11 @@ pub fn status(policy: &Policy, matched: usize, rotating: usize, tied_pools: &[St
     let conditions: Vec<Value> = std::iter::once(condition).chain(others).collect();
     json!({
         "observedGeneration": policy.generation,
-        "matchedNodePools": matched,
-        "rotatingNodePools": rotating,
+        "matchedNodePools": numbers.pools,
+        "rotatingNodePools": numbers.rotating,
+        "dueNodes": numbers.due,
+        "driftedNodes": numbers.drifted,
+        "heldNodes": numbers.held,
         "conditions": conditions,
     })
 }
@@ -91,7 +104,11 @@ mod tests {
     }
 
     fn whole(matched: usize, rotating: usize, conditions: Value) -> Value {
-        json!({"observedGeneration": 3, "matchedNodePools": matched, "rotatingNodePools": rotating, "conditions": conditions})
+        json!({"observedGeneration": 3, "matchedNodePools": matched, "rotatingNodePools": rotating, "dueNodes": 5, "driftedNodes": 4, "heldNodes": 3, "conditions": conditions})
+    }
+
+    fn numbers(pools: usize, rotating: usize) -> Numbers {
+        Numbers { pools, rotating, due: 5, drifted: 4, held: 3 }
     }
 
     const ACCEPTED: &str = "Every field can be used, and no other policy is equally specific.";
@@ -109,7 +126,7 @@ mod tests {
             (&valid, &tied[..], ready("False", "Conflict", conflict, NOW)),
             (&invalid, &tied[..], ready("False", "Invalid", INVALID, NOW)),
         ] {
-            assert_eq!(status(policy, 2, 1, tied, at(NOW)), whole(2, 1, json!([expected])));
+            assert_eq!(status(policy, numbers(2, 1), tied, at(NOW)), whole(2, 1, json!([expected])));
         }
     }
 
@@ -117,8 +134,11 @@ mod tests {
     fn the_transition_time_moves_only_with_the_status() {
         let stored = |condition: Value| whole(2, 0, json!([condition]));
         let accepted = || stored(ready("True", "Accepted", ACCEPTED, THEN));
-        assert_eq!(status(&valid(accepted()), 3, 1, &[], at(NOW)), whole(3, 1, json!([ready("True", "Accepted", ACCEPTED, THEN)])));
-        let invalid = |before: Value| status(&policy(json!([]), before), 2, 0, &[], at(NOW))["conditions"][0].clone();
+        assert_eq!(
+            status(&valid(accepted()), numbers(3, 1), &[], at(NOW)),
+            whole(3, 1, json!([ready("True", "Accepted", ACCEPTED, THEN)]))
+        );
+        let invalid = |before: Value| status(&policy(json!([]), before), numbers(2, 0), &[], at(NOW))["conditions"][0].clone();
         assert_eq!(invalid(accepted()), ready("False", "Invalid", INVALID, NOW));
         // Another reason for the same status is no transition.
         assert_eq!(invalid(stored(ready("False", "Conflict", "tied", THEN))), ready("False", "Invalid", INVALID, THEN));
@@ -129,10 +149,10 @@ mod tests {
         let foreign = json!({"type": "Reviewed", "status": "True"});
         let stored = whole(2, 0, json!([ready("True", "Accepted", ACCEPTED, THEN), foreign]));
         let policy = valid(stored.clone());
-        let same = status(&policy, 2, 0, &[], at(NOW));
+        let same = status(&policy, numbers(2, 0), &[], at(NOW));
         assert_eq!(same, stored);
         assert!(!changed(&policy, &same));
-        assert!(changed(&policy, &status(&policy, 2, 1, &[], at(NOW))));
+        assert!(changed(&policy, &status(&policy, numbers(2, 1), &[], at(NOW))));
         assert!(changed(&valid(json!(null)), &same));
     }
 
@@ -140,7 +160,7 @@ mod tests {
     fn a_stored_status_of_any_shape_is_replaced() {
         for stored in [json!(7), json!([]), json!({"conditions": "none"}), json!({"conditions": [{"type": "Ready", "status": "True"}]})] {
             let policy = valid(stored);
-            let fresh = status(&policy, 0, 0, &[], at(NOW));
+            let fresh = status(&policy, numbers(0, 0), &[], at(NOW));
             assert_eq!(fresh, whole(0, 0, json!([ready("True", "Accepted", ACCEPTED, NOW)])));
             assert!(changed(&policy, &fresh));
         }
@@ -149,7 +169,7 @@ mod tests {
     #[test]
     fn many_pools_are_counted_beyond_ten() {
         let tied: Vec<String> = (0..12).map(|number| format!("pool-{number}")).collect();
-        let message = status(&valid(json!(null)), 0, 0, &tied, at(NOW))["conditions"][0]["message"].clone();
+        let message = status(&valid(json!(null)), numbers(0, 0), &tied, at(NOW))["conditions"][0]["message"].clone();
         assert!(message.as_str().unwrap().contains("pool-9, and 2 more: give"), "{message}");
     }
 }

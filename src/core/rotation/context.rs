@@ -19,7 +19,7 @@ use crate::{
         events::Reason,
         karpenter::{NodeClaim, NodePool},
         keys,
-        marks::Marks,
+        marks::{Mark, Marks},
         meta::Stamp,
         state::anchor,
         time::{Time, later},
@@ -50,6 +50,14 @@ pub struct Config {
     pub look_ahead: LookAhead,
     /// Whether findings come with advice.
     pub advise: bool,
+    /// `None` for forecasts and commands, which keep no history.
+    pub history: Option<Recording>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Recording {
+    /// When a pass last brought the histories of all pools up to date.
+    pub last_look: Option<Time>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -213,6 +221,11 @@ impl<'a> PoolContext<'a> {
     /// The name of the claim whose rotation is in flight.
     pub fn anchor(&self) -> Option<&'a str> {
         anchor(&self.pool.metadata)
+    }
+
+    /// By the stored state, for both ways.
+    pub fn is_in_flight(&self, claim: &str) -> bool {
+        self.anchor() == Some(claim) || self.marks.claims.get(claim).is_some_and(Mark::is_in_flight)
     }
 
     /// Whether an operator has asked for the end of this claim's rotation.

@@ -252,7 +252,7 @@ pub fn drain_ends(claim: &NodeClaim, hold: &Hold) -> bool {
 
 /// The beginning of the last window in which a rotation can end before the claim's deadline; `None` if it has no
 /// deadline.
-fn last_chance(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Time> {
+pub fn last_chance(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Time> {
     let latest = context.rules().latest_start(claim)?;
     if context.schedule.always_open {
         return Some(later(latest, -context.config.cadence));

@@ -76,6 +76,11 @@ fn derive(context: &PoolContext<'_>, policy: &Policy, census: &Census) -> (Deriv
     found.extend(findings::all_opted_out(pool, &policy.settings, census.due, &census.opted_out));
     found.extend(findings::dearer_capacity_kept(pool, &policy.settings, context.claims));
     found.extend(blackouts(context, &derivation));
+    if policy.settings.max_age.is_some() {
+        // A replacement is Ready before the old node goes.
+        let nodes = context.size().saturating_sub(usize::from(context.anchor().is_some()));
+        found.extend(findings::max_age_not_kept(pool, schedule, &policy.settings, context.now, &derivation, nodes));
+    }
     (derivation, found.into_iter().map(Into::into).collect())
 }
 

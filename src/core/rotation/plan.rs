@@ -4,7 +4,7 @@
 use super::{
     context::PoolContext,
     drift::{self, limit::Taken},
-    held,
+    held, history,
     karpenter::{self, Followed},
     moved::Moved,
     placeholder, recovery, restart,
@@ -61,9 +61,12 @@ pub fn plan(context: PoolContext<'_>, state: PoolState) -> Result<Step, Missing>
     events::add_new(&mut events, &planning, preview.events);
     events.extend(events::of_pool(&context, &state));
     events.extend(upkeep.events);
+    let history = history::update(&context, &state, &planning.skipped);
+    let held = history.as_ref().map_or(0, |entry| history::count_held(&context, &entry.history));
     let assessment = report::assessment(context, state, &planning, &command, flights, budget.state);
     Ok(Step {
-        assessment: Assessment { drift_stalled: stalled.nodes, ..assessment }.into(),
+        history,
+        assessment: Assessment { drift_stalled: stalled.nodes, drifted: stalled.drifted, held, ..assessment }.into(),
         before: upkeep.writes,
         running: command.effects,
         start: planning.start,

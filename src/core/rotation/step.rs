@@ -5,7 +5,11 @@ use std::fmt;
 use serde::Serialize;
 
 use super::notice::Notice;
-use crate::{api::state::State, candidates::Candidate};
+use crate::{
+    api::{history::History, state::State},
+    candidates::Candidate,
+    schedule::window::Occurrence,
+};
 
 mod assessment;
 mod gate;
@@ -22,6 +26,8 @@ pub use wait::{Awaited, Wait};
 /// The fields with writes stand in the order in which they are sent.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Step {
+    /// Only real passes have one. It stands alone.
+    pub history: Option<Box<Entry>>,
     /// Bookkeeping, and all that stops Karpenter. Each write stands alone.
     pub before: Vec<Planned>,
     /// The rotation by placeholder that is in flight. Each write needs the earlier ones.
@@ -39,6 +45,19 @@ pub struct Step {
     pub wait: Wait,
     /// Why the pool counts as failed in this pass although its writes may land.
     pub error: Option<String>,
+}
+
+/// The part that a pass adds to the history of a pool.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Entry {
+    /// The history after the write.
+    pub history: History,
+    /// The last window that the write closes.
+    pub closed: Option<Occurrence>,
+    /// `None` if there is nothing to add.
+    pub write: Option<Planned>,
+    /// Recorded before the write, because a pass may die after it. The API server refuses a second one.
+    pub events: Vec<Notice>,
 }
 
 /// The beginning of one rotation by placeholder, or of several by Karpenter.
@@ -150,7 +169,7 @@ impl Step {
             Action::Start | Action::ForcefulFallback | Action::Retry => false,
             Action::Account | Action::Release | Action::Expire | Action::GovernanceLost => false,
         };
-        is_safe.then(|| Self { before: Vec::new(), start: None, after: Vec::new(), opening: None, ..self.clone() })
+        is_safe.then(|| Self { history: None, before: Vec::new(), start: None, after: Vec::new(), opening: None, ..self.clone() })
     }
 }
 

@@ -34,7 +34,7 @@ pub fn settlement(context: &PoolContext<'_>, state: &PoolState) -> Result<Option
     let settled = settle(&Pool {
         now: context.now,
         schedule: context.schedule,
-        policy: &format!("{}/{}", policy.uid, policy.generation),
+        policy: &policy.version(),
         stamp,
         held: state.gates.iter().any(Gate::is_lasting),
         frozen_until: match meta.stamp(keys::FREEZE) {

@@ -74,6 +74,42 @@ impl Schedule {
         if now > latest { 0 } else { count(in_time.saturating_sub(over)) }
     }
 
+    /// The lowest age threshold that `maxAge` may cause. Below it, a window would replace its own new nodes.
+    pub fn youngest_due(&self, max_age: TimeDelta) -> TimeDelta {
+        self.shortest.unwrap_or(max_age).min(max_age / 2)
+    }
+
+    /// The lowest age at which a node gets its turn. In a pool that is too large for its windows, new nodes would
+    /// otherwise be due at once.
+    pub fn earliest_turn(&self, age_threshold: TimeDelta, max_age: Option<TimeDelta>) -> TimeDelta {
+        (age_threshold / 2).max(max_age.map(|max_age| self.youngest_due(max_age)).unwrap_or_default())
+    }
+
+    /// The starts that the worst stretch of this length admits from `now` on, if one follows the other at this pace.
+    pub(super) fn fewest_starts<'a>(
+        &self,
+        open: impl Iterator<Item = &'a Occurrence>,
+        now: Time,
+        length: TimeDelta,
+        pace: TimeDelta,
+    ) -> usize {
+        let open: Vec<&Occurrence> = open.filter(|part| now < part.end).collect();
+        let starts = |span: TimeDelta| usize::try_from(span.num_seconds() / pace.num_seconds().max(1)).unwrap_or_default();
+        if let [only] = open[..] {
+            return starts(length.min(only.end - now));
+        }
+        let known_until = open.last().map_or(now, |part| part.end);
+        let length = length.min((known_until - now) / 2);
+        // The worst stretch begins when a window closes.
+        let stretches = open.iter().enumerate().take_while(|(_, part)| part.end + length <= known_until);
+        let admitted = stretches.map(|(index, before)| {
+            let end = before.end + length;
+            let inside = open[index + 1..].iter().take_while(|part| part.start < end);
+            inside.map(|part| starts(part.end.min(end) - part.start).max(1)).sum()
+        });
+        admitted.min().unwrap_or_default()
+    }
+
     /// The worst times for a node to be created: `now`, and the end of each open time.
     pub fn unlucky_births(&self, now: Time) -> impl Iterator<Item = Time> {
         let ends = self.blackouts.chances.iter().flatten().map(|part| part.end);

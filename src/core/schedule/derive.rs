@@ -34,6 +34,8 @@ pub struct Derivation {
     /// `E`.
     #[serde(serialize_with = "duration")]
     pub expire_after: Option<TimeDelta>,
+    #[serde(serialize_with = "duration")]
+    pub max_age: Option<TimeDelta>,
     /// `P`: the time between passes when always open; `None` if no window ever opens.
     #[serde(serialize_with = "duration")]
     pub period: Option<TimeDelta>,
@@ -54,7 +56,7 @@ pub struct Derivation {
     /// `leadTime`; `None` if no window ever opens.
     #[serde(serialize_with = "duration")]
     pub lead_time: Option<TimeDelta>,
-    /// `A`. Without an override, it is `None` for `Never`, and if no window ever opens.
+    /// `A`. Without an override or `maxAge`, it is `None` for `Never`, and if no window ever opens.
     #[serde(serialize_with = "duration")]
     pub age_threshold: Option<TimeDelta>,
     /// `G`; `None` without a deadline.
@@ -110,10 +112,13 @@ impl Derivation {
         let (t_rot, min_rotation_chances) = (self.t_rot, settings.min_rotation_chances);
         let period = if schedule.always_open { self.period } else { schedule.period };
         let lead_time = period.map(|period| times(period, min_rotation_chances.max(0)) + t_rot);
-        let age_threshold = match settings.age_threshold {
+        let by_expiry = match settings.age_threshold {
             AgeThreshold::Override(age) => Some(age),
             AgeThreshold::Auto => expire_after.zip(lead_time).map(|(lifetime, lead)| lifetime - lead),
         };
+        let max_age = settings.max_age;
+        let by_max_age = max_age.zip(lead_time).map(|(max_age, lead)| (max_age - lead).max(schedule.youngest_due(max_age)));
+        let age_threshold = by_expiry.into_iter().chain(by_max_age).min();
         let chances = expire_after.map(|lifetime| match (settings.age_threshold, period) {
             (_, None) => 0,
             (AgeThreshold::Auto, Some(_)) => min_rotation_chances,
@@ -122,7 +127,7 @@ impl Derivation {
         // If windows never close, each start counts as an occurrence.
         let capacity =
             if schedule.always_open { self.at_once } else { schedule.shortest.map_or(0, |shortest| self.capacity_of(shortest, settings)) };
-        Self { expire_after, period, min_rotation_chances, lead_time, age_threshold, chances, capacity, ..*self }
+        Self { expire_after, max_age, period, min_rotation_chances, lead_time, age_threshold, chances, capacity, ..*self }
     }
 
     /// The starts in a window. While the NodePool's budgets forbid drift, its nodes go by placeholder.

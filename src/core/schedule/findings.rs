@@ -14,11 +14,13 @@ mod checks;
 mod claims;
 mod drift;
 mod karpenter;
+mod max_age;
 
 use advice::RHYTHM;
 pub use claims::{all_opted_out, blackout_cuts_chances, blackout_cuts_lives, blackout_outlasts_nodes, dearer_capacity_kept};
 pub use drift::drift_not_held;
 pub use karpenter::add_slow_launches;
+pub use max_age::{max_age_kept_for, max_age_not_kept};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Level {
@@ -85,6 +87,7 @@ findings! {
     AllOptedOut, Warn, of_claims, "Every node that is due carries the operator's karpenter.sh/do-not-disrupt: none is rotated.";
     DearerCapacityKept, Warn, of_claims, "The NodePool allows spot, but the default of matchNodeRequirements keeps its on-demand nodes on demand.";
     BlackoutCutsChances, Warn, of_claims, "A blackout leaves nodes fewer than K chances before their deadline.";
+    MaxAgeNotKept, Warn, of_claims, "The windows are too few to keep every node younger than maxAge.";
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]

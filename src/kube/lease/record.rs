@@ -90,6 +90,9 @@ pub struct LastPass {
     /// RFC 3339.
     pub ended_at: String,
     pub exit_code: u8,
+    /// When this pass, or an earlier one, last brought the histories of the pools up to date.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub looked_at: Option<Time>,
     #[serde(default)]
     pub failed: Vec<String>,
     /// The reason for an early end, or the stages with errors. Empty if nothing failed.

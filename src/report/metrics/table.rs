@@ -110,6 +110,16 @@ pub const METRICS: &[Metric] = &[
         "When Karpenter expires the first of the pool's NodeClaims, in Unix seconds; 0 for never.",
         |pool| instant(pool.next_deadline),
     ),
+    gauge("noderotation_oldest_node_age_seconds", "The age of the pool's oldest NodeClaim; 0 without one.", |pool| {
+        seconds(pool.oldest_age)
+    }),
+    gauge("noderotation_max_age_seconds", "maxAge of the pool's policy; 0 without one.", |pool| span(pool, |derived| derived.max_age)),
+    Metric {
+        name: "noderotation_nodes_expired_total",
+        labels: POOL,
+        help: "Nodes that Karpenter ended at their deadlines.",
+        source: Source::PoolCounters(|totals| vec![("", totals.nodes_expired)]),
+    },
     Metric {
         name: "noderotation_completed_total",
         labels: &[POOL_LABEL, "outcome"],
@@ -204,5 +214,9 @@ fn derivation(pool: &Assessment) -> Option<&Derivation> {
 }
 
 fn span(pool: &Assessment, read: impl Fn(&Derivation) -> Option<TimeDelta>) -> f64 {
-    derivation(pool).and_then(read).map_or(0, |span| span.num_seconds()) as f64
+    seconds(derivation(pool).and_then(read))
+}
+
+fn seconds(span: Option<TimeDelta>) -> f64 {
+    span.map_or(0, |span| span.num_seconds()) as f64
 }

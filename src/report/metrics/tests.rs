@@ -28,6 +28,7 @@ fn of_idle(derivation: Option<Derivation>) -> String {
 
 fn derivation() -> Derivation {
     Derivation {
+        max_age: Some(TimeDelta::days(21)),
         budget_time: None,
         at_once: 1,
         cadence: TimeDelta::minutes(1),
@@ -59,6 +60,7 @@ fn busy() -> Assessment {
         short_lead: 2,
         next_deadline: Some(at("2030-01-09T00:00:00Z")),
         retry_count: 4,
+        oldest_age: Some(TimeDelta::days(12)),
         in_flight: Some(InFlight {
             state: State::Draining,
             since: Some(at("2030-01-02T02:04:00Z")),
@@ -72,7 +74,7 @@ fn busy() -> Assessment {
 
 fn totals() -> Totals {
     let outcomes = Outcomes { success: 3, failure: 1, expired: 0, fallback: 1 };
-    let mut totals = Totals { outcomes, window_missed: 2, ..Totals::default() };
+    let mut totals = Totals { outcomes, window_missed: 2, nodes_expired: 4, ..Totals::default() };
     for seconds in [30, 31, 100_000] {
         totals.surge_wait.observe(TimeDelta::seconds(seconds));
     }

@@ -52,9 +52,9 @@ impl PoolWorld {
         let started = attempts.filter_map(|claim| claim.metadata.stamp(keys::STARTED_AT).time()).min();
         let is_new = |claim: &&Shared<NodeClaim>| started.is_some() && claim.metadata.creation_timestamp > started;
         let hosts = self.view.placeholders.values().filter_map(|pod| claim_on(pod.spec.as_ref()?.node_name.as_ref()?));
-        // Under blackouts, all claims decide whether one is due.
-        let has_blackouts = self.view.policies.values().any(|policy| !policy.settings.blackouts.is_empty());
-        if has_blackouts && (may_start || !hosts.clone().all(|host| is_new(&host))) {
+        // Under blackouts or `maxAge`, all claims decide whether one is due.
+        let has_queue = self.view.policies.values().any(|policy| policy.settings.has_queue());
+        if has_queue && (may_start || !hosts.clone().all(|host| is_new(&host))) {
             return None;
         }
         let new = self.hosts.iter().rev().filter_map(|(_, host)| claim(&host.claim)).take_while(is_new);
@@ -76,8 +76,7 @@ impl PoolWorld {
             *governing(&self.view.policies, &pool.metadata.labels).first().filter(|policy| policy.settings.by == Way::Karpenter)?;
         let needs_all = [keys::RESTART_REQUESTED, keys::DRIFT_WATCH, keys::ACTIVE_ROTATION].into_iter().any(|key| self.has(key));
         let counts_nodes = pool.spec.limits.as_ref().is_some_and(|limits| limits.contains_key("nodes"));
-        let has_queue = policy.settings.holds_drift() || !policy.settings.blackouts.is_empty();
-        if needs_all || counts_nodes || !self.is_uniform || has_queue {
+        if needs_all || counts_nodes || !self.is_uniform || policy.settings.has_queue() {
             return None;
         }
         let rules = Rules::new(pool, &policy.settings, schedules.get(&policy.name)?, cadence, self.now);

@@ -1,13 +1,19 @@
 //! The answer to a [`Scenario`]: the future of each pool with noderotation and without. `simulate -o json` prints it,
 //! and `docs/commands.md` describes it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
+use chrono::TimeDelta;
 use serde::Serialize;
 
-use super::{Played, Rule, Scenario};
+use super::{Played, Rule, Scenario, names::Names};
 use crate::{
-    api::{quantity::Quantity, time::Time, totals::Outcomes, zone::Zone},
+    api::{
+        quantity::Quantity,
+        time::{Time, duration},
+        totals::Outcomes,
+        zone::Zone,
+    },
     schedule::{
         findings::{Finding, findings},
         window::{Closure, Occurrence},
@@ -85,6 +91,12 @@ pub struct PoolForecast {
     pub conditions: Vec<Condition>,
     /// The limit on `nodes` in `spec.limits`.
     pub node_limit: Option<i64>,
+    /// These two only if its policy has `maxAge`.
+    #[serde(serialize_with = "duration", skip_serializing_if = "Option::is_none")]
+    pub max_age: Option<TimeDelta>,
+    /// The greatest age of a node with noderotation.
+    #[serde(serialize_with = "duration", skip_serializing_if = "Option::is_none")]
+    pub oldest: Option<TimeDelta>,
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
@@ -148,8 +160,12 @@ impl Forecast {
 
 impl PoolForecast {
     /// Sums up a pool's two histories, and returns them, too.
-    pub fn of(scenario: &Scenario, rule: &Rule<'_>, with: Played, without: Played) -> (Self, Vec<Entry>, Vec<Entry>) {
+    pub fn of(scenario: &Scenario, rule: &Rule<'_>, mut with: Played, without: Played) -> (Self, Vec<Entry>, Vec<Entry>) {
         let Rule { pool, tied, policy, schedule, open, derivation } = rule;
+        let names = Names::of(&pool.placed);
+        with.conditions.values_mut().for_each(|condition| names.restore(&mut condition.message));
+        with.history.iter_mut().for_each(|entry| names.restore(&mut entry.detail));
+        let max_age = policy.and_then(|policy| policy.settings.max_age);
         let nodes = pool.nodes.len();
         let fate = |played: &Played| Fate::of(played, open, scenario.from, nodes);
         let without_fate = fate(&without);
@@ -167,11 +183,26 @@ impl PoolForecast {
             windows: open.to_vec(),
             blackouts: schedule.blackouts.ahead(scenario.from).filter(|closure| closure.start < scenario.until).cloned().collect(),
             findings: policy.map(|policy| findings(policy, schedule, &pool.pool, nodes, derivation, true)).unwrap_or_default(),
+            max_age,
+            oldest: max_age.and_then(|_| oldest(rule, &with.history, scenario.until)),
             conditions: with.conditions.into_values().collect(),
             node_limit: limit.and_then(Quantity::parse_value).map(|limit| limit.value()),
         };
         (forecast, with.history, without.history)
     }
+}
+
+fn oldest(rule: &Rule<'_>, history: &[Entry], until: Time) -> Option<TimeDelta> {
+    let mut created: BTreeMap<&str, Time> = rule.pool.nodes.iter().map(|node| (node.claim.as_str(), node.created)).collect();
+    let mut oldest = None;
+    for entry in history {
+        match entry.event {
+            Event::Launched => drop(created.insert(&entry.claim, entry.at)),
+            Event::Gone | Event::LaunchFailed => oldest = oldest.max(created.remove(entry.claim.as_str()).map(|at| entry.at - at)),
+            _ => {}
+        }
+    }
+    oldest.max(created.into_values().map(|at| until - at).max())
 }
 
 impl Fate {

@@ -12,6 +12,7 @@ use crate::{
         labels::selects,
         time::{Time, later},
     },
+    pods::template::Rules,
     policy::{Policy, resolve::governing},
     world::{
         fleet::{NodeSpec, PoolSpec, WorkloadSpec},
@@ -47,6 +48,8 @@ const STATEFUL: &str = "data";
 const REPLICAS: u32 = 14;
 /// An instance of unknown size: cpus and GiB.
 pub const INSTANCE: (i64, i64) = (8, 32);
+/// Other numbers of cpus, in the order in which they are tried.
+const CPUS: [i64; 9] = [INSTANCE.0, 4, 2, 1, 16, 32, 48, 64, 96];
 /// The requests of DaemonSets on each node.
 pub const DAEMONS: Size = Size { cpu: 200, memory: 512, pods: 4, devices: [0; DEVICES.len()] };
 
@@ -131,7 +134,9 @@ impl Numbers {
 /// The number and the size of nodes for a pool of which none is known, with a sentence if the pool doesn't allow the
 /// wanted ones. Its limits must have room for one more: the replacement.
 pub fn fitting(pool: &NodePool, wanted: usize) -> (usize, Size, Option<String>) {
-    let (name, ordinary) = (&pool.metadata.name, Size::instance(INSTANCE.0, INSTANCE.1));
+    let name = &pool.metadata.name;
+    let sizes = allowed_sizes(pool);
+    let ordinary = sizes.first().copied().unwrap_or(Size::instance(INSTANCE.0, INSTANCE.1));
     if let Some(replicas) = pool.spec.replicas.and_then(|replicas| u16::try_from(replicas).ok()) {
         return (replicas.into(), ordinary, Some(format!("{name} has as many nodes as its spec.replicas: {replicas}")));
     }
@@ -139,8 +144,7 @@ pub fn fitting(pool: &NodePool, wanted: usize) -> (usize, Size, Option<String>) 
         let sums = std::iter::successors(Some(size), |sum| Some(*sum + size));
         (1..=wanted + 1).zip(sums).take_while(|(nodes, sum)| sum.is_within_limits(*nodes, pool)).count()
     };
-    let sizes = [1, 2, 4, 8].map(|part| Size::instance(INSTANCE.0 / part, INSTANCE.1 / part));
-    let size = [2, 1].into_iter().find_map(|least| sizes.into_iter().find(|size| allowed(*size) >= least)).unwrap_or(ordinary);
+    let size = [2, 1].into_iter().find_map(|least| sizes.iter().copied().find(|size| allowed(*size) >= least)).unwrap_or(ordinary);
     let (count, why) = match allowed(size) {
         most if most > wanted => return (wanted, size, None),
         0 => (0, "no node".to_owned()),
@@ -151,6 +155,28 @@ pub fn fitting(pool: &NodePool, wanted: usize) -> (usize, Size, Option<String>) 
         }
     };
     (count, size, Some(format!("spec.limits of {name} allow {why}")))
+}
+
+/// The instances that the pool's requirements allow, the ordinary one first. Each cloud has its own labels for sizes.
+fn allowed_sizes(pool: &NodePool) -> Vec<Size> {
+    let allows = |endings: &[&str], value: i64| {
+        let keys = pool.spec.template.spec.requirements.iter().map(|requirement| &requirement.key);
+        keys.filter(|key| endings.iter().any(|ending| key.ends_with(ending))).all(|key| Rules::of(pool, key).allow(&value.to_string()))
+    };
+    let needs = |ending: &str| {
+        let named = pool.spec.template.spec.requirements.iter().filter(|requirement| requirement.key.ends_with(ending));
+        named.into_iter().any(|requirement| matches!(requirement.operator.as_str(), "In" | "Exists"))
+    };
+    let has_gpu = ["gpu-name", "gpu-manufacturer", "gpu-count"].into_iter().any(needs);
+    let gpus = (i64::from(has_gpu)..=16).find(|gpus| allows(&["gpu-count"], *gpus)).unwrap_or_default();
+    // The limits name the vendor, if they matter.
+    let is_limited = |device: &&str| pool.spec.limits.as_ref().is_some_and(|limits| limits.contains_key(*device));
+    let mut devices = [0; DEVICES.len()];
+    devices[DEVICES.iter().position(|device| device.ends_with("/gpu") && is_limited(device)).unwrap_or_default()] = gpus;
+    let sizes = [4, 2, 8].into_iter().flat_map(|gib| CPUS.map(|cpus| Size { devices, ..Size::instance(cpus, cpus * gib) }));
+    let is_allowed =
+        |size: &Size| allows(&["instance-cpu", "sku-cpu"], size.cpu / 1000) && allows(&["instance-memory", "sku-memory"], size.memory);
+    sizes.filter(is_allowed).collect()
 }
 
 /// Makes policies govern pools whose labels are unknown. If a policy governs none of them, or a pool has no policy, the

@@ -107,8 +107,8 @@ impl Objects {
         let pools: Vec<PoolSpec> = pools.collect();
         if is_bare {
             let count: usize = pools.iter().map(|pool| pool.nodes.len()).sum();
-            assumed
-                .insert(about_nodes, format!("there is no NodeClaim in what was given: {count} nodes of all ages are assumed (--nodes)"));
+            let nodes = if count == 1 { "1 node is".into() } else { format!("{count} nodes of all ages are") };
+            assumed.insert(about_nodes, format!("there is no NodeClaim in what was given: {nodes} assumed (--nodes)"));
         }
         assumed.extend(workloads.assumed());
         if late > 0 {
@@ -190,7 +190,7 @@ impl Objects {
         let all: Vec<&NodeClaim> = self.claims.values().map(Deref::deref).filter(|claim| claim.pool() == Some(name)).collect();
         let claims: Vec<&NodeClaim> = all.iter().copied().filter(|claim| claim.deadline().is_none_or(|deadline| deadline > from)).collect();
         *late += all.len() - claims.len();
-        let zones = self.zones(&claims);
+        let zones = self.zones(&pool, &claims);
         let nodes: Vec<NodeSpec> = claims.iter().map(|claim| self.node(claim, &zones)).collect();
         let mut instances: Vec<Size> = nodes.iter().map(|node| node.capacity).collect();
         instances.sort_unstable_by_key(|size| (size.cpu, size.memory));
@@ -206,9 +206,11 @@ impl Objects {
         Some(PoolSpec { pool, instances, zones, daemons, nodes, workloads: Vec::new(), placed, edits, start })
     }
 
-    fn zones(&self, claims: &[&NodeClaim]) -> Vec<String> {
+    fn zones(&self, pool: &NodePool, claims: &[&NodeClaim]) -> Vec<String> {
         let zones: BTreeSet<String> = claims.iter().filter_map(|claim| self.zone(claim)).collect();
-        if zones.is_empty() { vec!["zone-a".into()] } else { zones.into_iter().collect() }
+        let mut requirements = pool.spec.template.spec.requirements.iter();
+        let required = requirements.find(|rule| rule.key == keys::ZONE_LABEL && rule.operator == "In" && !rule.values.is_empty());
+        if zones.is_empty() { required.map_or(vec!["zone-a".into()], |rule| rule.values.clone()) } else { zones.into_iter().collect() }
     }
 
     fn zone(&self, claim: &NodeClaim) -> Option<String> {

@@ -22,7 +22,7 @@ fn whole() -> Value {
             "ageThreshold": "240h",
             "minRotationChances": 2,
             "maintenanceWindows": [
-                {"timezone": "Europe/Berlin", "days": ["Wed", "sat"], "start": "02:00", "end": "06:00"},
+                {"timezone": "Europe/Berlin", "days": ["Tue-Wed", "sat"], "start": "02:00", "end": "06:00"},
                 {"timezone": "UTC", "days": ["Sun"], "start": "22:00", "end": "24:00"},
             ],
             "blackouts": [{"timezone": "Europe/Berlin", "from": "2026-12-19", "to": "2027-01-04", "reason": "holidays"}],
@@ -48,7 +48,7 @@ fn whole() -> Value {
 /// Values that replace a field.
 fn replacements() -> Vec<Value> {
     let short = r#"[
-        null, "", " ", "x", "auto", "Never", "0s", "1h", "1h30m", "14d", "1.5h", "-1h", "1H", "h", "00:00", "24:00", "24:01",
+        null, "", " ", "x", "auto", "Never", "0s", "1h", "1h30m", "14d", "0d", "Fri-mon", "Mon-", "1.5h", "-1h", "1H", "h", "00:00", "24:00", "24:01",
         "2:00", "02:60", "06:00", "Mon", "MON", "Monday", "In", "Exists", "in", "2026-12-19", "2026-02-30", "2026-2-3",
         "2028-02-29", "2027-02-29", "UTC", "utc", "kubernetes.io/hostname", "a/b/c", "-a", 0, 1, 2, -1, 1.0, 1.5,
         9223372036854775807, true, false, [], {}, [null], [""], ["x"], ["Mon", "mon"], [1], {"enabled": true}, {"x": "y"},

@@ -133,7 +133,9 @@ async fn dashboard(passes: &Passes, prometheus: &Prometheus) {
     let mut queries: Vec<(&str, String)> = panels
         .iter()
         .flat_map(|panel| panel["targets"].as_array().into_iter().flatten().map(move |target| (&panel["title"], &target["expr"])))
-        .map(|(title, expression)| (title.as_str().unwrap(), expression.as_str().unwrap().replace("$nodepool", ".*")))
+        .map(|(title, expression)| {
+            (title.as_str().unwrap(), expression.as_str().unwrap().replace("$nodepool", ".*").replace("$cluster", ".*"))
+        })
         .collect();
     assert!(queries.len() > 25);
     let start = std::time::Instant::now();

@@ -257,6 +257,67 @@ tests:
   - eval_time: 30m
     alertname: NoderotationRotationExpired
     exp_alerts: []
+- name: 'NoderotationNodeExpired: the first one'
+  interval: 1m
+  input_series:
+  - series: noderotation_nodes_expired_total{job="noderotation",nodepool="web",cluster="blue"}
+    values: 0x10 1x200
+  alert_rule_test:
+  - eval_time: 9m
+    alertname: NoderotationNodeExpired
+    exp_alerts: []
+  - eval_time: 15m
+    alertname: NoderotationNodeExpired
+    exp_alerts:
+    - exp_labels:
+        job: noderotation
+        nodepool: web
+        cluster: blue
+        severity: warning
+      exp_annotations:
+        summary: Karpenter has expired a node of web
+        description: It was not replaced in a window before its deadline. The Event NodeExpired names it.
+        runbook_url: docs/runbook.md#noderotationnodeexpired
+  - eval_time: 90m
+    alertname: NoderotationNodeExpired
+    exp_alerts: []
+- name: 'NoderotationNodeTooOld: until the node goes'
+  interval: 1m
+  input_series:
+  - series: noderotation_oldest_node_age_seconds{job="noderotation",nodepool="web",cluster="blue"}
+    values: 3000+60x20 600x60
+  - series: noderotation_max_age_seconds{job="noderotation",nodepool="web",cluster="blue"}
+    values: '3600x80'
+  alert_rule_test:
+  - eval_time: 10m
+    alertname: NoderotationNodeTooOld
+    exp_alerts: []
+  - eval_time: 20m
+    alertname: NoderotationNodeTooOld
+    exp_alerts:
+    - exp_labels:
+        job: noderotation
+        nodepool: web
+        cluster: blue
+        severity: warning
+      exp_annotations:
+        summary: A node of web is older than maxAge
+        description: It has 1h 10m 0s. The Event NodeTooOld names it.
+        runbook_url: docs/runbook.md#noderotationnodetooold
+  - eval_time: 30m
+    alertname: NoderotationNodeTooOld
+    exp_alerts: []
+- name: 'NoderotationNodeTooOld: no maxAge'
+  interval: 1m
+  input_series:
+  - series: noderotation_oldest_node_age_seconds{job="noderotation",nodepool="web",cluster="blue"}
+    values: 3000+60x20
+  - series: noderotation_max_age_seconds{job="noderotation",nodepool="web",cluster="blue"}
+    values: '0x20'
+  alert_rule_test:
+  - eval_time: 20m
+    alertname: NoderotationNodeTooOld
+    exp_alerts: []
 - name: 'NoderotationWindowMissed: one more'
   interval: 1m
   input_series:

@@ -37,7 +37,7 @@ pub async fn stops_survive_as_documented(plane: &ControlPlane, pool: &Pool, oper
     assert_eq!(kept().await, [true, true]);
     flux().await;
     assert_eq!(kept().await, [true, false]);
-    assert!(program("status").await.contains("web: the freeze until 2099-01-01T00:00:00Z was removed before its time"));
+    assert!(program("status").await.contains("1 Jan 2099 00:00 was removed before its time"));
     program("run").await;
     assert_eq!(kubectl("get events -n default --field-selector reason=FreezeRemoved -o name").await.lines().count(), 1);
 

@@ -14,13 +14,14 @@ use crate::{
 
 const CONTAINER: &str = "/spec/jobTemplate/spec/template/spec/containers/0";
 
-pub const COMPONENTS: [&str; 10] = [
+pub const COMPONENTS: [&str; 11] = [
     "image-mirror",
     "pull-secrets",
     "cadence",
     "cluster-label",
     "max-in-flight",
     "prometheus",
+    "webhook",
     "runbook-links",
     "monitoring-namespace",
     "eks-auto-mode",
@@ -29,7 +30,7 @@ pub const COMPONENTS: [&str; 10] = [
 
 /// A text that a component adds to the stored objects, and the number of its occurrences. Without the component, the
 /// text must be missing.
-const CHANGES: [(&str, usize, &str); 14] = [
+const CHANGES: [(&str, usize, &str); 15] = [
     ("image-mirror", 1, r#""image":"registry.example.com/mirror/noderotation:0.1.0""#),
     ("image-mirror", 1, r#""image":"registry.example.com/mirror/prom/pushgateway:"#),
     ("image-mirror", 1, r#"{"name":"NODEROTATION_PLACEHOLDER_IMAGE","value":"registry.example.com/mirror/pause:"#),
@@ -40,7 +41,8 @@ const CHANGES: [(&str, usize, &str); 14] = [
     ("cluster-label", 1, r#"{"name":"NODEROTATION_GROUPING","value":"cluster=blue"}"#),
     ("max-in-flight", 1, r#"{"name":"NODEROTATION_MAX_IN_FLIGHT","value":"2"}"#),
     ("prometheus", 1, r#"{"name":"NODEROTATION_PROMETHEUS","value":"http://prometheus.monitoring:9090"}"#),
-    ("runbook-links", 21, r#""runbook_url":"https://git.example.com/noderotation/docs/runbook.md#noderotation"#),
+    ("webhook", 3, "noderotation-webhook"),
+    ("runbook-links", 23, r#""runbook_url":"https://git.example.com/noderotation/docs/runbook.md#noderotation"#),
     ("monitoring-namespace", 1, r#""values":["monitoring"]"#),
     ("eks-auto-mode", 1, "CriticalAddonsOnly"),
     ("none", 0, "settings"),

@@ -25,6 +25,7 @@ const light = ([r, g, b]) => { const f = v => { v /= 255; return v <= 0.04045 ? 
   return 0.2126 * f(r) + 0.7152 * f(g) + 0.0722 * f(b); };
 const behind = element => { for (let e = element; e; e = e.parentElement) {
   const colour = parse(getComputedStyle(e).backgroundColor); if (colour[3] > 0) return colour; } return [255, 255, 255, 1]; };
+for (const e of document.querySelectorAll('details')) e.open = true;
 const poor = []; let seen = 0;
 for (const e of document.body.querySelectorAll('*')) {
   const own = [...e.childNodes].some(n => n.nodeType === 3 && n.textContent.trim());
@@ -33,6 +34,7 @@ for (const e of document.body.querySelectorAll('*')) {
   const [a, b] = [light(parse(getComputedStyle(e).color)), light(behind(e))].sort((x, y) => y - x);
   if ((a + 0.05) / (b + 0.05) < 4.5) poor.push(e.outerHTML.slice(0, 120));
 }
+for (const e of document.querySelectorAll('details')) e.open = false;
 return {seen, poor, page: getComputedStyle(document.body).backgroundColor};";
 
 fn written() -> (tempfile::TempDir, String) {
@@ -95,6 +97,8 @@ fn every_mark_is_reached(browser: &Browser) {
     assert_eq!(reached, all);
     browser.run("document.querySelector('.mark').focus()");
     browser.press('\u{e007}');
-    let row = browser.run("const row = document.querySelector(':target'); return [row.tagName, row.id === location.hash.slice(1)]");
+    let row = browser.run(
+        "const row = document.querySelector(':target'); return [row.tagName, row.id === location.hash.slice(1) && row.checkVisibility()]",
+    );
     assert_eq!(row, json!(["TR", true]));
 }

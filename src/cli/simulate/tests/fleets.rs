@@ -170,3 +170,44 @@ fn pods_that_request_a_device_which_their_node_lacks_delay_no_rotation() {
     };
     assert_eq!([0, 12, 40].map(fate), [(40, 0, 0, 0); 3]);
 }
+
+/// W6.
+#[test]
+fn a_forecast_names_budgets_and_workloads_that_exist() {
+    let budget = json!({
+        "apiVersion": "policy/v1", "kind": "PodDisruptionBudget", "metadata": {"name": "quorum", "namespace": "shop"},
+        "spec": {"maxUnavailable": 0, "selector": {"matchLabels": {"app": "db-5"}}},
+    });
+    let objects = [pool("web", &life(), [300]), pods("db-5", "web", [0], |_| ()), vec![budget]].concat();
+    let forecast = of_yaml(&json!(objects).to_string(), "--days 3").unwrap();
+    let told = json!([forecast.pools[0].conditions, forecast.timeline]).to_string();
+    assert!(told.contains("Pod of ReplicaSet shop/db-5: PodDisruptionBudget shop/quorum allows no"), "{told}");
+    assert!(!told.contains("default/") && !told.contains("/ReplicaSet/"), "{told}");
+}
+
+/// The greatest age under `maxAge: 21d`, of nodes that never expire and begin with one age.
+fn oldest(days: &str, more: Value, nodes: usize, length: usize) -> TimeDelta {
+    let window = json!({"timezone": "Europe/Berlin", "days": [days], "start": "01:00", "end": "05:00"});
+    let spec = crate::fleet::merged(json!({"nodePoolSelector": {}, "maxAge": "21d", "maintenanceWindows": [window]}), &more);
+    let policy = json!({"apiVersion": "noderotation.io/v1alpha1", "kind": "RotationPolicy", "metadata": {"name": "rule"}, "spec": spec});
+    let objects = [pool("web", &json!({"expireAfter": "Never", "terminationGracePeriod": "1h"}), vec![0; nodes]), vec![policy]].concat();
+    let forecast = of_yaml(&json!(objects).to_string(), &format!("--days {length} --pods-per-node 2")).unwrap();
+    assert!(forecast.pools[0].conditions.iter().all(|met| met.reason != "MaxAgeNotKept"), "{:?}", forecast.pools[0].conditions);
+    forecast.pools[0].oldest.unwrap()
+}
+
+#[test]
+fn under_max_age_more_nodes_of_one_age_than_two_windows_take_all_stay_younger() {
+    assert!((TimeDelta::days(14)..=TimeDelta::days(21)).contains(&oldest("Mon-Sun", json!({}), 36, 23)));
+}
+
+#[test]
+#[ignore = "make verify"]
+fn under_max_age_no_node_of_the_largest_proven_pool_is_older_in_a_year() {
+    let holidays = json!({"blackouts": [{"timezone": "Europe/Berlin", "from": "2026-12-19", "to": "2027-01-02"}]});
+    for (days, more, nodes) in [("Mon-Sun", json!({}), 86), ("Tue-Thu", json!({}), 48), ("Sat", json!({}), 16), ("Mon-Sun", holidays, 45)] {
+        let oldest = oldest(days, more, nodes, 366);
+        println!("{days}, {nodes} nodes: the oldest reaches {}", crate::api::time::show(oldest));
+        assert!(oldest <= TimeDelta::days(21), "{days}");
+    }
+}

@@ -1,6 +1,6 @@
 //! The types of a policy's values, with the API server's rules and the program's.
 
-use chrono::{NaiveDate, TimeDelta, Weekday};
+use chrono::{NaiveDate, TimeDelta, Weekday, WeekdaySet};
 use serde_json::Value;
 
 use super::fields::{Kind, List, Rule};
@@ -60,16 +60,17 @@ pub const AT_ONCE: Kind<Nodes> = Kind {
 };
 
 pub const DURATION: Kind<TimeDelta> = Kind {
-    schema: r#"{"type": "string", "maxLength": 32, "pattern": "^([0-9]+(s|m|h))+$"}"#,
-    message: "must be whole hours, minutes and seconds, such as 1h30m: no days, no fractions",
+    schema: r#"{"type": "string", "maxLength": 32, "pattern": "^([0-9]+(s|m|h|d))+$"}"#,
+    message: "must be whole days, hours, minutes and seconds, such as 21d or 1h30m: no fractions",
     read: |value| duration(value.as_str()?),
     rule: None,
 };
 pub const READY_TIMEOUT: Kind<TimeDelta> = longer_than_0("must be longer than 0, such as 15m");
 pub const RETRY_BACKOFF: Kind<TimeDelta> = longer_than_0("must be longer than 0, such as 30m");
+pub const MAX_AGE: Kind<TimeDelta> = longer_than_0("must be longer than 0, such as 21d");
 pub const AGE: Kind<AgeThreshold> = Kind {
-    schema: r#"{"type": "string", "maxLength": 32, "pattern": "^(auto|([0-9]+(s|m|h))+)$"}"#,
-    message: "must be auto, or whole hours, minutes and seconds, such as 240h: no days, no fractions",
+    schema: r#"{"type": "string", "maxLength": 32, "pattern": "^(auto|([0-9]+(s|m|h|d))+)$"}"#,
+    message: "must be auto, or whole days, hours, minutes and seconds, such as 10d or 240h: no fractions",
     read: |value| match value.as_str()? {
         "auto" => Some(AgeThreshold::Auto),
         text => duration(text).map(AgeThreshold::Override),
@@ -99,18 +100,18 @@ pub const END: Kind<u16> = Kind {
     rule: None,
 };
 /// People read "no days" as "every day" and as "never", so an empty list is refused.
-pub const DAYS: List<Weekday> = List {
+pub const DAYS: List<WeekdaySet> = List {
     sizes: 1..=14,
-    message: "list the days, each one of Mon, Tue, Wed, Thu, Fri, Sat, Sun",
+    message: "list the days, each one of Mon, Tue, Wed, Thu, Fri, Sat, Sun, or a range such as Mon-Fri",
     item: Kind {
         schema: r#"{"type": "string", "maxLength": 16}"#,
-        message: "must be one of Mon, Tue, Wed, Thu, Fri, Sat, Sun",
-        read: |value| value.as_str().filter(|day| day.len() == 3)?.parse().ok(),
+        message: "must be one of Mon, Tue, Wed, Thu, Fri, Sat, Sun, or a range such as Mon-Fri",
+        read: |value| days(value.as_str()?),
         rule: None,
     },
     rule: Some(Rule {
-        cel: "size(self) > 0 && self.all(day, day.lowerAscii() in ['mon', 'tue', 'wed', 'thu', 'fri', 'sat', 'sun'])",
-        message: "list the days, each one of Mon, Tue, Wed, Thu, Fri, Sat, Sun",
+        cel: "size(self) > 0 && self.all(day, day.lowerAscii().matches('^(mon|tue|wed|thu|fri|sat|sun)(-(mon|tue|wed|thu|fri|sat|sun))?$'))",
+        message: "list the days, each one of Mon, Tue, Wed, Thu, Fri, Sat, Sun, or a range such as Mon-Fri",
         holds: |_| true,
     }),
 };
@@ -173,10 +174,24 @@ const fn longer_than_0(message: &'static str) -> Kind<TimeDelta> {
     Kind { rule: Some(Rule { cel: "self.matches('[1-9]')", message, holds: |span| *span > TimeDelta::zero() }), ..DURATION }
 }
 
-/// Reads whole hours, minutes and seconds. Go's syntax also has signs, fractions and milliseconds.
+/// Reads whole days, hours, minutes and seconds. A day has 24 hours. Go's syntax has no days, but signs, fractions and
+/// milliseconds.
 pub fn duration(text: &str) -> Option<TimeDelta> {
-    let is_plain = text.bytes().all(|byte| byte.is_ascii_digit() || b"hms".contains(&byte)) && !text.contains("ms");
-    parse_duration(text).filter(|_| is_plain && text != "0" && text.len() <= 32)
+    let in_go_syntax = |part: &str| {
+        let (number, unit) = part.split_at_checked(part.len() - 1)?;
+        let number: u64 = number.parse().ok().filter(|_| !number.starts_with('+'))?;
+        Some(if unit == "d" { format!("{}h", number.checked_mul(24)?) } else { part.to_owned() })
+    };
+    let parts: Option<String> = text.split_inclusive(['d', 'h', 'm', 's']).map(in_go_syntax).collect();
+    parse_duration(&parts?).filter(|_| text.len() <= 32)
+}
+
+/// `Mon`, or a range such as `Mon-Fri` or `Fri-Mon`.
+fn days(text: &str) -> Option<WeekdaySet> {
+    let day = |name: &str| name.parse::<Weekday>().ok().filter(|_| name.len() == 3);
+    let (first, last) = text.split_once('-').unwrap_or((text, text));
+    let last = day(last)?;
+    Some(std::iter::successors(Some(day(first)?), |day| (*day != last).then(|| day.succ())).collect())
 }
 
 const MIDNIGHT: u16 = 24 * 60;

@@ -17,7 +17,7 @@ use crate::{
 mod crd;
 
 const KEY: &str = "must be a label key, such as workload or example.com/team";
-const DURATION: &str = "must be whole hours, minutes and seconds, such as 1h30m: no days, no fractions";
+const DURATION: &str = "must be whole days, hours, minutes and seconds, such as 21d or 1h30m: no fractions";
 
 fn spec(fields: Value) -> Policy {
     policy(&json!({"metadata": {"name": "api"}, "spec": fields}))
@@ -98,6 +98,7 @@ fn the_policy_of_the_seeds_is_read_whole() {
             "matchExpressions": [{"key": "region", "operator": "NotIn", "values": ["eu", "us"]}],
         })),
         settings: Settings {
+            max_age: None,
             by: crate::policy::Way::Placeholder,
             at_once: crate::api::budget::Nodes::Percent(10),
             drift_in_windows: false,
@@ -153,7 +154,7 @@ fn what_is_unset_or_null_has_its_default() {
 fn a_wrong_field_is_named_and_the_others_are_read() {
     let policy = with(json!({
         "minRotationChances": 2.5,
-        "ageThreshold": "14d",
+        "ageThreshold": "2w",
         "surge": {
             "maxUnavailable": 2, "readyTimeout": "0s", "cooldownAfter": 600, "retryBackoff": "1.5h", "drainTimeout": "2h",
             "matchNodeRequirements": {"required": ["kubernetes.io/hostname", 3, "a b"], "preferred": "zone"},
@@ -162,13 +163,13 @@ fn a_wrong_field_is_named_and_the_others_are_read() {
         "prePull": {"enabled": true},
         "pause": true,
     }));
-    let fields = "nodePoolSelector, ageThreshold, minRotationChances, maintenanceWindows, blackouts, suspend, pauseWhile, driftInWindows, replaceDrifted, surge, prePull";
+    let fields = "nodePoolSelector, ageThreshold, maxAge, minRotationChances, maintenanceWindows, blackouts, suspend, pauseWhile, driftInWindows, replaceDrifted, surge, prePull";
     let surge = "maxUnavailable, readyTimeout, cooldownAfter, settleTimeout, failurePause, retryBackoff, provisioningEstimate, drainEstimate, drainTimeout, \
                  matchNodeRequirements, wholeNodeReservation, forcefulFallback, by, atOnce";
     let hostname = "kubernetes.io/hostname names the very node that is to be replaced: leave it out";
     let required = "spec.surge.matchNodeRequirements.required";
     let expected = [
-        "spec.ageThreshold: \"14d\": must be auto, or whole hours, minutes and seconds, such as 240h: no days, no fractions".into(),
+        "spec.ageThreshold: \"2w\": must be auto, or whole days, hours, minutes and seconds, such as 10d or 240h: no fractions".into(),
         "spec.minRotationChances: 2.5: must be a whole number, at least 1".into(),
         "spec.surge.maxUnavailable: 2: must be 1: for more nodes at a time, use surge.by and surge.atOnce".into(),
         "spec.surge.readyTimeout: \"0s\": must be longer than 0, such as 15m".into(),
@@ -200,8 +201,8 @@ fn a_window_may_end_at_midnight_or_after_it() {
 #[test]
 fn a_window_that_could_be_misread_is_refused_with_its_field() {
     let entry = "spec.maintenanceWindows[0]";
-    let list = "list the days, each one of Mon, Tue, Wed, Thu, Fri, Sat, Sun";
-    let day = "must be one of Mon, Tue, Wed, Thu, Fri, Sat, Sun";
+    let list = "list the days, each one of Mon, Tue, Wed, Thu, Fri, Sat, Sun, or a range such as Mon-Fri";
+    let day = "must be one of Mon, Tue, Wed, Thu, Fri, Sat, Sun, or a range such as Mon-Fri";
     let start = "must be \"HH:MM\" with two digits each, from \"00:00\" to \"23:59\"";
     let end = "must be \"HH:MM\" with two digits each, from \"00:00\" to \"24:00\"";
     let other = "end must be another time than start; a whole day is \"00:00\" to \"24:00\"";
@@ -300,7 +301,7 @@ fn durations_are_whole_units_of_go_and_never_overflow() {
         "h",
         "5",
         "1h5",
-        "14d",
+        "2w",
         "1.5h",
         "-1h",
         "+1h",
@@ -389,6 +390,17 @@ fn what_is_longer_than_the_api_server_takes_is_named() {
             "spec.surge.matchNodeRequirements.preferred",
         ]
     );
+}
+
+#[test]
+fn days_may_be_ranges_also_over_the_weekend() {
+    let read = |days: Value| with(json!({"maintenanceWindows": [{"timezone": "UTC", "days": days, "start": "02:00", "end": "06:00"}]}));
+    let days = |days: Value| read(days).settings.windows.first().map(|window| window.days.to_string());
+    assert_eq!(days(json!(["mon-WED", "Sat"])).unwrap(), "[Mon, Tue, Wed, Sat]");
+    assert_eq!(days(json!(["Sat-Mon", "Thu-Thu"])).unwrap(), "[Mon, Thu, Sat, Sun]");
+    for wrong in ["Mon-", "-Fri", "Mon-Wed-Fri", "Mon - Fri", "Monday-Friday"] {
+        assert_eq!(days(json!([wrong])), None, "{wrong}");
+    }
 }
 
 #[test]

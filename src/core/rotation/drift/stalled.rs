@@ -43,6 +43,7 @@ struct Progress {
 
 #[derive(Default)]
 pub struct Stalled {
+    pub drifted: usize,
     /// Those that have stayed through two windows.
     pub nodes: usize,
     /// The write of the record, and Events about nodes that have stayed through one window.
@@ -54,7 +55,7 @@ pub fn watch(context: &PoolContext<'_>, state: &PoolState) -> Result<Stalled, Mi
     let mut drifted: Vec<(Time, &NodeClaim)> = staying.filter_map(|claim| Some((claim.drifted_at()?, *claim))).collect();
     drifted.sort_by_key(|(since, _)| *since);
 
-    let mut next = Stalled::default();
+    let mut next = Stalled { drifted: drifted.len(), ..Stalled::default() };
     let from = context.pool.metadata.annotation(keys::DRIFT_PROGRESS);
     let progress = (context.settings().holds_drift() && !drifted.is_empty()).then(|| Progress::updated(context, from, drifted.len()));
     let to = progress.and_then(|progress| serde_json::to_string(&progress).ok());

@@ -221,8 +221,8 @@ fn record(context: &PoolContext<'_>, state: &PoolState, marks: &Marks) -> Option
     }
     let outcome = |transition: &Transition| match transition.change {
         Change::Started => None,
-        Change::Failed(_) => Some((Ended::Failure, transition.mark.clone())),
-        Change::Ended(ended) => Some((ended, transition.mark.clone())),
+        Change::Failed(_) => Some((transition.claim.clone(), Ended::Failure, transition.mark.clone())),
+        Change::Ended(ended) => Some((transition.claim.clone(), ended, transition.mark.clone())),
     };
     let outcomes = state.transitions.iter().filter_map(outcome).collect();
     let events = state.transitions.iter().filter_map(|transition| event(context, transition)).collect();

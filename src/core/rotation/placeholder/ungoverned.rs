@@ -13,7 +13,12 @@ use crate::{
 
 /// Undoes the rotation of this claim, which may be gone.
 pub fn undo(context: &PoolContext<'_>, name: &str) -> Command {
-    let detail = format!("no RotationPolicy matches this pool any more: the rotation of NodeClaim {name} is rolled back");
+    let end = match context.claim(name) {
+        Some(claim) if !claim.metadata.is_deleting() => format!("the rotation of NodeClaim {name} is rolled back"),
+        Some(_) => format!("the drain of NodeClaim {name} goes on to its end, and is not counted"),
+        None => format!("NodeClaim {name} is gone, and its rotation is not counted"),
+    };
+    let detail = format!("no RotationPolicy matches this pool any more: {end}");
     let mut next = Command::new(Action::GovernanceLost, detail.clone());
     next.effects = cleanup(context, name);
     let unlabelled = |node: &&str| context.view.marked.get(*node).is_some_and(|node| node.metadata.annotation(keys::SURGE_FOR).is_none());

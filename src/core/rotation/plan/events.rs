@@ -2,7 +2,13 @@
 
 use super::start::Planning;
 use crate::{
-    api::{events::Reason, karpenter::NodeClaim, keys, meta::Stamp, time::format_duration},
+    api::{
+        events::Reason,
+        karpenter::NodeClaim,
+        keys,
+        meta::Stamp,
+        time::{format_duration, words},
+    },
     rotation::{context::PoolContext, notice::Notice, state::PoolState, step::GateCode, unreadable},
 };
 
@@ -41,9 +47,18 @@ pub fn of_pool(context: &PoolContext<'_>, state: &PoolState) -> Vec<Notice> {
     }
     events.extend(state.pause_event.clone());
     events.extend(unreadable::notices(context));
+    events.extend(too_old(context));
     let short = context.census.iter().flat_map(|census| &census.short_lead);
     events.extend(short.filter_map(|name| short_lead(context, context.claim(name)?)));
     events
+}
+
+fn too_old(context: &PoolContext<'_>) -> Option<Notice> {
+    let max_age = context.settings().max_age?;
+    let created = context.census.as_ref()?.oldest.filter(|created| context.now - *created > max_age)?;
+    let name = &context.claims.iter().find(|claim| claim.metadata.creation_timestamp == Some(created))?.metadata.name;
+    let message = format!("NodeClaim {name} is older than maxAge {}. `noderotation nodes {name}` says why", words(max_age));
+    Some(context.notice(Reason::NodeTooOld, message).on(name))
 }
 
 fn short_lead(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Notice> {

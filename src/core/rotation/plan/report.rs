@@ -55,6 +55,9 @@ pub fn assessment(
         is_mark_ignored: state.marks.ignored_at.is_some(),
         drift,
         drift_stalled: 0,
+        drifted: 0,
+        held: 0,
+        oldest_age: census.oldest.map(|created| context.now - created),
         totals: context.totals.unwrap_or_default(),
     }
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use chrono::TimeDelta;
 use serde::Serialize;
 
 use super::Gate;
@@ -60,6 +61,11 @@ pub struct Assessment {
     pub drift: Drift,
     /// Drifted NodeClaims that have stayed through two windows, while no other has gone.
     pub drift_stalled: usize,
+    /// Drifted NodeClaims that are not being deleted.
+    pub drifted: usize,
+    /// Due NodeClaims that are held or protected, as far as passes have seen them.
+    pub held: usize,
+    pub oldest_age: Option<TimeDelta>,
     /// The durable totals as they were read.
     pub totals: Totals,
 }

@@ -62,7 +62,15 @@ pub fn config() -> Config {
         image: "pause".into(),
         pull_secrets: Vec::new(),
     };
-    Config { cadence: mins(1), placeholder, rehearse: false, max_in_flight: None, look_ahead: LookAhead::Nowhere, advise: true }
+    Config {
+        cadence: mins(1),
+        placeholder,
+        rehearse: false,
+        max_in_flight: None,
+        look_ahead: LookAhead::Nowhere,
+        advise: true,
+        history: None,
+    }
 }
 
 /// One object.

@@ -49,8 +49,9 @@ fn a_freeze_that_cannot_be_read_counts_as_frozen() {
 
 #[test]
 fn a_fatal_finding() {
-    let why = "nodes live 336h, but K = 9 windows that are up to 96h apart (from the opening of 2026-11-28T02:00:00Z to that of \
-               2026-12-02T02:00:00Z), and a rotation of up to 1h19m, need more than 865h19m: open a window every night";
+    let why = "nodes live 14 days, but 9 windows that are up to 4 days apart (from the opening of 2026-11-28T02:00:00Z to that of \
+               2026-12-02T02:00:00Z), and a rotation of up to 1 hour 19 minutes, need more than 36 days 1 hour: open a window every \
+               night";
     let short = "ShortLead on NodeClaim a: expireAfter 336h is not longer than the lead time 865h19m: the node is rotated at the first \
                  opportunity. Raise expireAfter, or add maintenance windows.";
     let expected = gated("finding", &format!("ANonPositive: {why}"), &[&format!("ANonPositive on NodePool web: {why}"), short]);
@@ -71,8 +72,8 @@ fn a_conflict_of_policies() {
 
 #[test]
 fn an_invalid_policy() {
-    let why = "RotationPolicy weekly: spec.surge.readyTimeout: \"soon\": must be whole hours, minutes and seconds, such as 1h30m: \
-               no days, no fractions";
+    let why = "RotationPolicy weekly: spec.surge.readyTimeout: \"soon\": must be whole days, hours, minutes and seconds, such as 21d \
+               or 1h30m: no fractions";
     let warning = format!("PolicyInvalid on NodePool web: No rotation starts: {why}");
     assert_eq!(check(&due().surge("readyTimeout", json!("soon"))), gated("invalid-policy", why, &[&warning]));
 }

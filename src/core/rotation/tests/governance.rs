@@ -28,7 +28,8 @@ fn so_is_one_without_a_state_and_a_failed_one() {
 #[test]
 fn a_drain_is_left_to_its_end() {
     for state in ["draining", "expired"] {
-        assert_like(&left(state).old_claim(|claim| claim.deleting(mins(1))), &left("pending"), &[("  clear a | gone is fine\n", "")]);
+        let told = ("the rotation of NodeClaim a is rolled back", "the drain of NodeClaim a goes on to its end, and is not counted");
+        assert_like(&left(state).old_claim(|claim| claim.deleting(mins(1))), &left("pending"), &[told, ("  clear a | gone is fine\n", "")]);
     }
 }
 
@@ -46,7 +47,7 @@ fn a_claim_that_is_gone_leaves_only_the_anchor() {
     let fleet = fleet().mirrored("a", mins(5)).ungoverned();
     assert_snapshot!(check(&fleet), @"
     asks nodes of web
-    web: governance-lost: no RotationPolicy matches this pool any more: the rotation of NodeClaim a is rolled back
+    web: governance-lost: no RotationPolicy matches this pool any more: NodeClaim a is gone, and its rotation is not counted
       release web from a now: WithoutOutcome | says GovernanceLost
       unsign web | gone is fine
     ");

@@ -11,7 +11,7 @@ fn row(fleet: &Fleet) -> String {
     });
     let record = records.map(|record| {
         let phases: Vec<_> = record.to.claims.values().map(|mark| (&mark.phase, mark.launch_failed)).collect();
-        let outcomes: Vec<_> = record.outcomes.iter().map(|(ended, _)| ended).collect();
+        let outcomes: Vec<_> = record.outcomes.iter().map(|(_, ended, _)| ended).collect();
         format!("\nrecord: {phases:?}\ncounts: {outcomes:?}")
     });
     check(fleet) + &record.collect::<String>()

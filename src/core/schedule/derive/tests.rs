@@ -34,6 +34,7 @@ fn derive(days: &str, fields: &str, lifetime: Lifetime) -> Derivation {
 #[test]
 fn the_worked_example_comes_out_as_the_docs_say() {
     let example = Derivation {
+        max_age: None,
         at_once: 1,
         budget_time: None,
         cadence: MINUTE,

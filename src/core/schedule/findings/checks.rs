@@ -8,7 +8,7 @@ use crate::{
     api::{
         karpenter::AUTO_MODE_CAP,
         keys,
-        time::{show, to_annotation},
+        time::{show, to_annotation, words},
     },
     policy::{AgeThreshold, Way, drift::template_warning},
     schedule::derive::Derivation,
@@ -36,10 +36,10 @@ impl On<'_> {
         if self.settings.age_threshold != AgeThreshold::Auto || age_threshold? > TimeDelta::zero() {
             return None;
         }
-        let [lifetime, lead, period, rotation] = [expire_after?, lead_time?, period?, t_rot].map(show);
+        let [lifetime, lead, period, rotation] = [expire_after?, lead_time?, period?, t_rot].map(words);
         let (k, between) = (self.k(), self.longest_wait());
         Some(format!(
-            "nodes live {lifetime}, but K = {k} windows that are up to {period} apart{between}, and a rotation of up to {rotation}, need \
+            "nodes live {lifetime}, but {k} windows that are up to {period} apart{between}, and a rotation of up to {rotation}, need \
              more than {lead}"
         ))
     }
@@ -56,14 +56,14 @@ impl On<'_> {
 
     pub(super) fn override_g_below_k(&self) -> Option<String> {
         let (chances, message) = self.override_chances()?;
-        (1 <= chances && chances < self.k()).then(|| format!("{message}, fewer than minRotationChances {}", self.k()))
+        (1 <= chances && chances < self.k()).then_some(message)
     }
 
     pub(super) fn a_very_aggressive(&self) -> Option<String> {
         let (age, period) = (self.derivation.age_threshold?, self.derivation.period?);
-        let (a, p) = (show(age), show(period));
+        let [young, apart] = [age, period].map(words);
         (TimeDelta::zero() < age && age < period)
-            .then(|| format!("nodes are replaced after A = {a}, in nearly every window, because windows are up to P = {p} apart"))
+            .then(|| format!("nodes are replaced after {young}, in nearly every window, because windows are up to {apart} apart"))
     }
 
     pub(super) fn grace_unset(&self) -> Option<String> {
@@ -112,18 +112,19 @@ impl On<'_> {
         let (claims, capacity) = (self.claims, self.derivation.capacity);
         // The product may be too long for a `TimeDelta`.
         let product = |span: TimeDelta, count: i64| i128::from(span.num_milliseconds()) * i128::from(count);
-        let (a, p) = (show(age), show(period));
+        let [within, each] = [age, period].map(words);
         (product(age, capacity) < product(period, claims))
-            .then(|| format!("{claims} NodeClaims come due within A = {a}, but only C = {capacity} may start in P = {p}"))
+            .then(|| format!("{claims} nodes come due within {within}, but only {capacity} may start in {each}"))
     }
 
     pub(super) fn throughput_burst_shortfall(&self) -> Option<String> {
         self.derivation.period?;
+        // Nodes that never expire can wait for their turn.
+        self.derivation.expire_after?;
         let (claims, k, capacity) = (self.claims, self.k(), self.derivation.capacity);
         let admitted = k * capacity;
-        (k > 0 && claims > admitted).then(|| {
-            format!("{claims} NodeClaims of the same age are more than K = {k} windows with C = {capacity} starts each admit ({admitted})")
-        })
+        (k > 0 && claims > admitted)
+            .then(|| format!("if all {claims} nodes have one age, their {k} windows replace only {admitted} of them"))
     }
 
     pub(super) fn rotation_spans_next_window(&self) -> Option<String> {
@@ -131,7 +132,7 @@ impl On<'_> {
         let [rotation, cooldown, sum, between] = [self.derivation.t_rot_est, self.settings.cooldown_after, service, gap].map(show);
         (service > gap).then(|| {
             format!(
-                "t_rot_est {rotation} + cooldownAfter {cooldown} = {sum} is longer than the {between} between two windows: a rotation that \
+                "a rotation of {rotation} + cooldownAfter {cooldown} = {sum} is longer than the {between} between two windows: a rotation that \
                  starts late costs the next window a start; leave more time between them, or join them"
             )
         })
@@ -184,10 +185,13 @@ impl On<'_> {
     /// `G` of an override, and how it comes about. `None` where nothing is guaranteed anyway: no deadline, no window.
     fn override_chances(&self) -> Option<(i64, String)> {
         let Derivation { expire_after, period, chances, t_rot, .. } = *self.derivation;
-        let [age, lifetime, period, rotation] = [self.override_age()?, expire_after?, period?, t_rot].map(show);
+        let [age, lifetime, period, rotation] = [self.override_age()?, expire_after?, period?, t_rot].map(words);
         let (chances, between) = (chances?, self.longest_wait());
         let message = format!(
-            "ageThreshold {age} guarantees G = {chances} chances, floor((expireAfter {lifetime} - t_rot {rotation} - {age}) / P {period}{between})"
+            "nodes live {lifetime}, windows are up to {period} apart{between}, and a rotation may take {rotation}, so an ageThreshold of \
+             {age} guarantees {} of {} chances",
+            chances.max(0),
+            self.k()
         );
         Some((chances, message))
     }

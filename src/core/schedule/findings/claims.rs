@@ -117,7 +117,7 @@ pub fn blackout_cuts_chances<'a>(
     (number > 0).then(|| Finding {
         code: Code::BlackoutCutsChances,
         message: format!(
-            "blackouts leave {number} NodeClaims fewer than K = {k} chances: {names}; open a window before the blackout, or shorten it"
+            "blackouts leave {number} NodeClaims fewer than {k} chances: {names}; open a window before the blackout, or shorten it"
         ),
     })
 }
@@ -148,7 +148,7 @@ pub fn blackout_cuts_lives(
     let [created, latest] = [created, latest].map(to_annotation);
     let advice = "end the blackout sooner, or leave out a day that has a window";
     let message = format!(
-        "a blackout leaves nodes fewer than K = {k} chances: one that is created at {created} has {left} of {regular} windows until its latest start at {latest}; {advice}"
+        "a blackout leaves nodes fewer than {k} chances: one that is created at {created} has {left} of {regular} windows until its latest start at {latest}; {advice}"
     );
     Some(Finding { code: Code::BlackoutCutsChances, message })
 }
@@ -192,7 +192,7 @@ mod tests {
         let claims = [("late", "2027-01-09T00:00:00Z"), ("early", "2026-12-20T00:00:00Z"), ("fine", "2027-01-13T03:00:00Z")];
         assert_eq!(
             cut("2026-12-17T00:00:00Z", &claims).unwrap(),
-            "blackouts leave 2 NodeClaims fewer than K = 2 chances: early has 0 of 1 windows until its latest start at 2026-12-20T00:00:00Z, \
+            "blackouts leave 2 NodeClaims fewer than 2 chances: early has 0 of 1 windows until its latest start at 2026-12-20T00:00:00Z, \
              late has 1 of 6 windows until its latest start at 2027-01-09T00:00:00Z; open a window before the blackout, or shorten it"
         );
         // Two weeks earlier there are chances enough.
@@ -221,7 +221,7 @@ mod tests {
         // Of Dec 12 one needs the windows of Dec 16 and Jan 6, which is 24 days and 20 hours later.
         assert_eq!(
             told("2026-10-01T00:00:00Z", 24).unwrap(),
-            "a blackout leaves nodes fewer than K = 2 chances: one that is created at 2026-12-12T06:00:00Z has 1 of 6 windows until its latest \
+            "a blackout leaves nodes fewer than 2 chances: one that is created at 2026-12-12T06:00:00Z has 1 of 6 windows until its latest \
              start at 2027-01-05T04:41:00Z; end the blackout sooner, or leave out a day that has a window"
         );
         // 600h, as advised.

@@ -70,9 +70,9 @@ fn a_setting_just_beyond_its_bound() {
         (
             "ageThreshold",
             json!(["142h42m", "142h41m"]),
-            "OverrideGBelowK: ageThreshold 142h42m guarantees G = 1 chances, floor((expireAfter 336h - t_rot 1h19m - 142h42m) / P 96h \
-             (from the opening of 2026-11-27T17:00:00Z to that of 2026-12-01T17:00:00Z)), fewer than minRotationChances 2: set \
-             ageThreshold to auto",
+            "OverrideGBelowK: nodes live 14 days, windows are up to 4 days apart (from the opening of 2026-11-27T17:00:00Z to that \
+             of 2026-12-01T17:00:00Z), and a rotation may take 1 hour 19 minutes, so an ageThreshold of 5 days 22 hours guarantees 1 \
+             of 2 chances: set ageThreshold to auto",
         ),
         (
             "surge.retryBackoff",
@@ -102,8 +102,9 @@ fn a_setting_just_beyond_its_bound() {
 fn a_non_positive() {
     assert_eq!(
         found(json!({}), template("193h19m", "1h"), 0),
-        ["ANonPositive: nodes live 193h19m, but K = 2 windows that are up to 96h apart (from the opening of 2026-11-27T17:00:00Z to \
-             that of 2026-12-01T17:00:00Z), and a rotation of up to 1h19m, need more than 193h19m: open a window every night"]
+        ["ANonPositive: nodes live 8 days 1 hour, but 2 windows that are up to 4 days apart (from the opening of \
+          2026-11-27T17:00:00Z to that of 2026-12-01T17:00:00Z), and a rotation of up to 1 hour 19 minutes, need more than 8 days 1 \
+          hour: open a window every night"]
     );
     assert_eq!(names(json!({}), template("193h20m", "1h"), 0), ["AVeryAggressive"]);
     let saturdays = json!({"maintenanceWindows": [{"timezone": "UTC", "days": ["Sat"], "start": "02:00", "end": "06:00"}]});
@@ -115,8 +116,9 @@ fn a_non_positive_names_the_week_that_is_an_hour_longer() {
     let fridays = json!({"maintenanceWindows": [{"timezone": "America/Los_Angeles", "days": ["Fri"], "start": "21:00", "end": "05:00"}]});
     assert_eq!(
         found(fridays.clone(), template("339h19m", "1h"), 0),
-        ["ANonPositive: nodes live 339h19m, but K = 2 windows that are up to 169h apart (from the opening of 2027-11-06T04:00:00Z to \
-             that of 2027-11-13T05:00:00Z), and a rotation of up to 1h19m, need more than 339h19m: open a window every night"]
+        ["ANonPositive: nodes live 14 days 3 hours, but 2 windows that are up to 7 days 1 hour apart (from the opening of \
+          2027-11-06T04:00:00Z to that of 2027-11-13T05:00:00Z), and a rotation of up to 1 hour 19 minutes, need more than 14 days 3 \
+          hours: open a window every night"]
     );
     assert_eq!(names(fridays, template("339h20m", "1h"), 0), ["AVeryAggressive"]);
 }
@@ -134,16 +136,16 @@ fn override_non_positive() {
 fn override_g_below_one() {
     assert_eq!(
         found(json!({"ageThreshold": "238h42m"}), json!({}), 6),
-        ["OverrideGBelowOne: ageThreshold 238h42m guarantees G = 0 chances, floor((expireAfter 336h - t_rot 1h19m - 238h42m) / P \
-             96h (from the opening of 2026-11-27T17:00:00Z to that of 2026-12-01T17:00:00Z)): set \
-             ageThreshold to auto"]
+        ["OverrideGBelowOne: nodes live 14 days, windows are up to 4 days apart (from the opening of 2026-11-27T17:00:00Z to that of \
+          2026-12-01T17:00:00Z), and a rotation may take 1 hour 19 minutes, so an ageThreshold of 9 days 22 hours guarantees 0 of 2 \
+          chances: set ageThreshold to auto"]
     );
     assert_eq!(names(json!({"ageThreshold": "238h41m"}), json!({}), 6), ["OverrideGBelowK"]);
     assert_eq!(
         found(json!({"ageThreshold": "238h42m"}), template("97h", "1h"), 6),
-        ["OverrideGBelowOne: ageThreshold 238h42m guarantees G = -2 chances, floor((expireAfter 97h - t_rot 1h19m - 238h42m) / P \
-             96h (from the opening of 2026-11-27T17:00:00Z to that of 2026-12-01T17:00:00Z)): open a \
-             window every night, and set ageThreshold to auto"]
+        ["OverrideGBelowOne: nodes live 4 days 1 hour, windows are up to 4 days apart (from the opening of 2026-11-27T17:00:00Z to \
+          that of 2026-12-01T17:00:00Z), and a rotation may take 1 hour 19 minutes, so an ageThreshold of 9 days 22 hours guarantees \
+          0 of 2 chances: open a window every night, and set ageThreshold to auto"]
     );
 }
 
@@ -151,8 +153,8 @@ fn override_g_below_one() {
 fn a_very_aggressive() {
     assert_eq!(
         found(json!({}), template("289h18m", "1h"), 6),
-        ["AVeryAggressive: nodes are replaced after A = 95h59m, in nearly every window, because windows are up to P = 96h apart: open \
-             a window every night"]
+        ["AVeryAggressive: nodes are replaced after 3 days 23 hours, in nearly every window, because windows are up to 4 days apart: \
+          open a window every night"]
     );
     assert_eq!(found(json!({}), template("289h19m", "1h"), 6), NONE);
 }
@@ -257,8 +259,8 @@ fn whoever_follows_the_advice_has_no_finding_left() {
 fn throughput_below_arrival() {
     assert_eq!(
         found(json!({}), json!({}), 15),
-        ["ThroughputBelowArrival: 15 NodeClaims come due within A = 142h41m, but only C = 10 may start in P = 96h: open a window \
-             every night"]
+        ["ThroughputBelowArrival: 15 nodes come due within 5 days 22 hours, but only 10 may start in 4 days: open a window every \
+          night"]
     );
     assert_eq!(found(json!({}), json!({}), 14), NONE);
     // As many as come due is enough: A = P, N = C.
@@ -270,8 +272,7 @@ fn throughput_below_arrival() {
 fn throughput_burst_shortfall() {
     assert_eq!(
         found(json!({}), template("480h", "1h"), 21),
-        ["ThroughputBurstShortfall: 21 NodeClaims of the same age are more than K = 2 windows with C = 10 starts each admit (20): \
-             make each window 5h long"]
+        ["ThroughputBurstShortfall: if all 21 nodes have one age, their 2 windows replace only 20 of them: make each window 5h long"]
     );
     assert_eq!(found(json!({}), template("480h", "1h"), 20), NONE);
 }
@@ -282,8 +283,8 @@ fn always_open_takes_one_rotation_after_the_other() {
     let always = json!({"maintenanceWindows": [{"timezone": "UTC", "days": every_day, "start": "00:00", "end": "24:00"}]});
     assert_eq!(
         found(always.clone(), json!({}), 3),
-        ["ThroughputBurstShortfall: 3 NodeClaims of the same age are more than K = 2 windows with C = 1 starts each admit (2): \
-             set minRotationChances to 75"]
+        ["ThroughputBurstShortfall: if all 3 nodes have one age, their 2 windows replace only 2 of them: set minRotationChances to \
+          75"]
     );
     assert_eq!(found(always.clone(), json!({}), 2), NONE);
     // 25m each: 803 of them within A = 334h39m.
@@ -299,7 +300,7 @@ fn rotation_spans_next_window() {
     };
     assert_eq!(
         found(second("04:24"), json!({}), 6),
-        ["RotationSpansNextWindow: t_rot_est 15m + cooldownAfter 10m = 25m is longer than the 24m between two windows: a rotation \
+        ["RotationSpansNextWindow: a rotation of 15m + cooldownAfter 10m = 25m is longer than the 24m between two windows: a rotation \
              that starts late costs the next window a start; leave more time between them, or join them"]
     );
     assert_eq!(found(second("04:25"), json!({}), 6), NONE);

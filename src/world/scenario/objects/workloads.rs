@@ -100,6 +100,7 @@ impl<'a> Workloads<'a> {
         self.unfit.extend((!devices.fits(offered)).then(|| name.clone()));
         let workload = WorkloadSpec {
             max_unavailable: self.max_unavailable(&name, replicas),
+            budget: self.budgets.get(&name).and_then(|budgets| budgets.first()).map(|budget| budget_name(budget)),
             job: name.contains("/Job/").then(|| self.job(&name, &pods)),
             name,
             replicas,

@@ -1,0 +1,99 @@
+//! The one form of time on a screen: dates in the zone of the windows.
+
+use chrono::{Datelike, TimeDelta};
+
+use crate::{
+    api::{
+        time::{Time, parse_annotation},
+        zone::Zone,
+    },
+    policy::resolve::governing,
+    view::View,
+};
+
+/// A day that is further away is told with its year.
+const NEAR: TimeDelta = TimeDelta::days(180);
+/// The length of `2030-01-07T06:00:00Z`.
+const STAMP: usize = 20;
+/// A freeze without an end lasts until this year ends in UTC.
+const LAST_YEAR: i32 = 9999;
+
+#[derive(Debug, Clone, Copy)]
+pub struct Calendar {
+    pub now: Time,
+    pub zone: Zone,
+}
+
+impl Calendar {
+    /// In the zone of a pool's windows; UTC without a policy.
+    pub fn of_pool(view: &View, pool: &str, now: Time) -> Self {
+        let policy = view.pools.get(pool).and_then(|pool| governing(&view.policies, &pool.metadata.labels).first().copied());
+        Self { now, zone: policy.map(|policy| policy.settings.zone()).unwrap_or_default() }
+    }
+
+    /// `Sat 26 Dec`.
+    pub fn day(self, time: Time) -> String {
+        self.zone.local(time).format(if (time - self.now).abs() > NEAR { "%a %-d %b %Y" } else { "%a %-d %b" }).to_string()
+    }
+
+    /// `01:00`.
+    pub fn clock(self, time: Time) -> String {
+        self.zone.local(time).format("%H:%M").to_string()
+    }
+
+    /// `Sat 26 Dec 01:00`.
+    pub fn moment(self, time: Time) -> String {
+        format!("{} {}", self.day(time), self.clock(time))
+    }
+
+    /// `Sat 26 Dec 01:00 Europe/Berlin`. A screen names its zone once.
+    pub fn in_zone(self, time: Time) -> String {
+        format!("{} {}", self.moment(time), self.zone)
+    }
+
+    /// `Sat 26 Dec 01:00 to 05:00`.
+    pub fn stretch(self, from: Time, to: Time) -> String {
+        let end = if self.day(from) == self.day(to) { self.clock(to) } else { self.moment(to) };
+        format!("{} to {end}", self.moment(from))
+    }
+
+    /// A message of a pass, with its instants in this form.
+    pub fn retell(self, message: &str) -> String {
+        let mut told = String::new();
+        let mut rest = message;
+        while let Some(letter) = rest.chars().next() {
+            let stamp = rest.get(..STAMP).filter(|stamp| letter.is_ascii_digit() && stamp.ends_with('Z'));
+            match stamp.and_then(parse_annotation) {
+                Some(time) => {
+                    told += &if is_endless(time) { "`unfreeze`".into() } else { self.moment(time) };
+                    rest = &rest[STAMP..];
+                }
+                None => {
+                    told.push(letter);
+                    rest = &rest[letter.len_utf8()..];
+                }
+            }
+        }
+        told
+    }
+}
+
+pub fn is_endless(freeze: Time) -> bool {
+    freeze.year() >= LAST_YEAR
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fixture::{NOW, at};
+
+    #[test]
+    fn messages_of_passes_get_the_dates_of_the_screen() {
+        let calendar = Calendar { now: at(NOW), zone: "Europe/Berlin".parse().unwrap() };
+        assert_eq!(
+            calendar.retell("größer: from 2026-12-05T23:30:00Z, to 2027-12-05T00:00:00Z until 9999-12-31T23:59:59Z; 2026-12-05"),
+            "größer: from Sun 6 Dec 00:30, to Sun 5 Dec 2027 01:00 until `unfreeze`; 2026-12-05"
+        );
+        assert_eq!(calendar.stretch(at(NOW), at("2026-12-05T23:00:00Z")), "Sat 5 Dec 03:00 to Sun 6 Dec 00:00");
+    }
+}

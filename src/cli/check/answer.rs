@@ -1,0 +1,85 @@
+//! A verdict in plain words.
+
+use chrono::{Weekday, WeekdaySet};
+
+use super::{
+    judge::{Judged, OnPool, Terms, Verdict},
+    show,
+};
+use crate::{
+    api::{line::first_of, time::words},
+    cli::{
+        calendar::Calendar,
+        lifetime,
+        screen::{Screen, Styled, counted},
+    },
+    policy::Window,
+    schedule::findings::Code,
+};
+
+/// Windows and blackouts that a sentence names.
+const NAMED: usize = 3;
+
+pub fn text(verdict: &Verdict, terms: &Terms, screen: Screen) -> String {
+    let mut text = show::headline(verdict, screen);
+    for judged in &verdict.policies {
+        text += "\n";
+        text += &screen.lines(&[Styled::plain(format!("{}: {}", judged.policy.name, windows(judged, terms)))]);
+        let pools = verdict.pools.iter().filter(|on| on.policy == judged.policy.name);
+        for on in pools {
+            let name = on.pool.as_ref().map(|name| format!("{name}: ")).unwrap_or_default();
+            // Without a pool or a lifetime, only maxAge can be judged.
+            let is_known = on.pool.is_some() || terms.pool.is_some();
+            let life = is_known.then(|| lifetime::sentences(&on.derivation, judged.schedule.always_open));
+            let sentences: Vec<String> = life.into_iter().chain(max_age(on)).collect();
+            text.extend((!sentences.is_empty()).then(|| format!("  {}\n", screen.wrap(&(name + &sentences.join(" ")), 4))));
+        }
+    }
+    text
+}
+
+fn windows(judged: &Judged, terms: &Terms) -> String {
+    let Judged { policy, schedule, .. } = judged;
+    if !policy.is_valid() {
+        return "invalid: nothing starts under it".into();
+    }
+    if policy.settings.suspend {
+        return "suspended: nothing starts until spec.suspend is false".into();
+    }
+    let calendar = Calendar { now: terms.now, zone: policy.settings.zone() };
+    let mut entries: Vec<String> = policy.settings.windows.iter().map(window).collect();
+    entries.dedup();
+    let mut text = if schedule.always_open { "always open".into() } else { first_of(entries, NAMED, ["; "; 2]) };
+    text += &match show::coming(judged, terms.now).next() {
+        Some(next) if next.start <= terms.now => format!(". Open until {}.", calendar.moment(next.end)),
+        Some(next) => format!(". Next: {}.", calendar.moment(next.start)),
+        None => ".".into(),
+    };
+    for closure in schedule.blackouts.ahead(terms.now).take(NAMED) {
+        let reason = if closure.reason.is_empty() { String::new() } else { format!(" ({})", closure.reason) };
+        text += &format!(" Closed from {}{reason}.", calendar.stretch(closure.start, closure.end));
+    }
+    text
+}
+
+/// `every night 01:00 to 05:00 Europe/Berlin`.
+fn window(window: &Window) -> String {
+    let is_by_day = (6 * 60..18 * 60).contains(&window.start);
+    let days = match window.days {
+        WeekdaySet::ALL if is_by_day => "every day".into(),
+        WeekdaySet::ALL => "every night".into(),
+        days => days.iter(Weekday::Mon).map(|day| day.to_string()).collect::<Vec<_>>().join(", "),
+    };
+    let [start, end] = [window.start, window.end].map(|minutes| format!("{:02}:{:02}", minutes / 60, minutes % 60));
+    format!("{days} {start} to {end} {}", window.timezone)
+}
+
+/// A diagnostic says why it isn't kept.
+fn max_age(on: &OnPool) -> Option<String> {
+    let limit = words(on.derivation.max_age?);
+    let most = on.max_age_kept_for.filter(|_| on.findings.iter().all(|finding| finding.code != Code::MaxAgeNotKept))?;
+    Some(match most {
+        usize::MAX => format!("No node gets older than {limit}, because Karpenter expires it before."),
+        most => format!("No free node gets older than {limit}, in a pool of up to {}.", counted(most, "node", "nodes")),
+    })
+}

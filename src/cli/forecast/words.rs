@@ -1,0 +1,146 @@
+//! A forecast in words.
+
+use chrono::TimeDelta;
+
+use crate::{
+    api::{
+        keys,
+        state::Due,
+        time::{Time, later},
+    },
+    cli::{
+        calendar::Calendar,
+        reach::Lease,
+        screen::{Styled, Tone, counted},
+    },
+    rotation::{
+        forecast::{Fate, Forecast, Held, LastResort, Node, Obstacle},
+        step::GateCode,
+    },
+};
+
+/// Passes are overdue after this many cadences: the next pass makes up for a single one that is skipped or hangs.
+pub const MISSED: i32 = 3;
+
+/// The name that people know.
+pub fn name(node: &Node) -> &str {
+    node.node.as_ref().unwrap_or(&node.claim)
+}
+
+/// When a node goes.
+pub fn goes(node: &Node, calendar: Calendar) -> Styled {
+    match node.fate {
+        Fate::Leaving => Styled("now".into(), Tone::Good),
+        Fate::Replaced(at) => Styled::plain(format!("{}, about {}", calendar.day(at), calendar.clock(at))),
+        Fate::LastChance(at) if is_forced(node) => Styled(format!("{}, by force", calendar.day(at)), Tone::Doubtful),
+        Fate::LastChance(at) => Styled(format!("{} at the latest", calendar.day(at)), Tone::Doubtful),
+        Fate::Drifts => Styled("at any hour".into(), Tone::Doubtful),
+        Fate::Expires(at) => Styled(format!("expires {}", calendar.moment(at)), Tone::Bad),
+        Fate::Waits => Styled("not known".into(), Tone::Doubtful),
+        Fate::Stays => Styled::plain("never"),
+    }
+}
+
+pub fn is_forced(node: &Node) -> bool {
+    matches!(node.obstacle, Some(Obstacle::Held(Held { last_resort: LastResort::Forced(_), .. })))
+}
+
+/// Why it goes then.
+pub fn why(node: &Node, calendar: Calendar) -> String {
+    let reason = node.due.map(|(due, _)| if due == Due::Blackout { "before a blackout".into() } else { due.to_string() });
+    match (&node.obstacle, node.fate, reason) {
+        (Some(obstacle), ..) => cause(obstacle, calendar),
+        (None, Fate::Drifts, _) => "drift, which no policy holds back".into(),
+        (None, Fate::Leaving, reason) => reason.unwrap_or("it is being removed".into()),
+        (None, Fate::Replaced(_), Some(reason)) if !node.is_checked => format!("{reason}, unless it is held"),
+        (None, _, Some(reason)) => reason,
+        (None, _, None) if node.node.is_none() => "it has no Node yet".into(),
+        (None, _, None) => "nothing makes it due".into(),
+    }
+}
+
+fn cause(obstacle: &Obstacle, calendar: Calendar) -> String {
+    match obstacle {
+        Obstacle::NoPolicy => "no policy selects the pool".into(),
+        Obstacle::Protected => format!("protected by {} on the Node", keys::DO_NOT_DISRUPT),
+        Obstacle::Held(held) => format!("held by {}", calendar.retell(held.why.trim_end_matches('.'))),
+        Obstacle::Gate(gate) if gate.code == GateCode::Finding => {
+            format!("the fatal finding {} stops all starts", gate.detail.split(':').next().unwrap_or_default())
+        }
+        Obstacle::Gate(gate) => calendar.retell(gate.detail.trim_end_matches('.')),
+        Obstacle::NotReady => "not Ready".into(),
+        Obstacle::NoWindow => "no window opens in time".into(),
+        Obstacle::NoPlace => "the windows are too short for all nodes".into(),
+    }
+}
+
+/// One sentence for each kind of trouble among these nodes, with the first such node's day and cause.
+pub fn troubles<'a>(nodes: impl IntoIterator<Item = &'a Node>, calendar: Calendar) -> Vec<Styled> {
+    let mut groups: Vec<(&Node, usize)> = Vec::new();
+    let kind = |node: &Node| (std::mem::discriminant(&node.fate), node.obstacle.as_ref().map(std::mem::discriminant));
+    for node in nodes {
+        match groups.iter_mut().find(|(first, _)| kind(first) == kind(node)) {
+            Some((_, count)) => *count += 1,
+            None => groups.push((node, 1)),
+        }
+    }
+    groups.into_iter().filter_map(|(first, count)| trouble(first, count, calendar)).collect()
+}
+
+fn trouble(first: &Node, count: usize, calendar: Calendar) -> Option<Styled> {
+    let why = why(first, calendar);
+    let which = if count == 1 { "" } else { ", the first" };
+    Some(match first.fate {
+        Fate::Leaving | Fate::Replaced(_) => return None,
+        Fate::Stays if first.due.is_none() => return None,
+        Fate::Stays => Styled(format!("{}: {why}", counted(count, "node stays", "nodes stay")), Tone::Doubtful),
+        Fate::Waits => Styled(format!("{}: {why}", counted(count, "node waits", "nodes wait")), Tone::Doubtful),
+        Fate::Drifts => {
+            Styled(format!("Karpenter replaces {} at any hour", counted(count, "drifted node", "drifted nodes")), Tone::Doubtful)
+        }
+        Fate::LastChance(at) => {
+            let how = if is_forced(first) { "by force" } else { "at the latest" };
+            Styled(format!("{}{which} on {} {how}: {why}", counted(count, "node goes", "nodes go"), calendar.day(at)), Tone::Doubtful)
+        }
+        Fate::Expires(at) => {
+            Styled(format!("{}{which} on {}: {why}", counted(count, "node expires", "nodes expire"), calendar.moment(at)), Tone::Bad)
+        }
+    })
+}
+
+/// Whether nodes will expire. Those without a policy are told apart: that may be on purpose.
+pub fn expiries<'a>(forecasts: impl IntoIterator<Item = &'a Forecast>) -> Styled {
+    let nodes: Vec<&Node> = forecasts.into_iter().flat_map(|forecast| &forecast.nodes).collect();
+    let (alone, governed): (Vec<&Node>, Vec<&Node>) = nodes.iter().partition(|node| node.obstacle == Some(Obstacle::NoPolicy));
+    let expiring = governed.iter().filter(|node| matches!(node.fate, Fate::Expires(_))).count();
+    let waiting = governed.iter().filter(|node| node.fate == Fate::Waits && node.deadline.is_some()).count();
+    let all = counted(governed.len(), "node", "nodes");
+    let Styled(answer, tone) = match (expiring, waiting) {
+        _ if nodes.is_empty() => return Styled::plain("There is no node."),
+        _ if governed.is_empty() => return Styled("No node has a policy.".into(), Tone::Doubtful),
+        (0, 0) => Styled("No node will expire.".into(), Tone::Good),
+        (0, _) => Styled(format!("{waiting} of {all} may expire, because nothing starts for now."), Tone::Doubtful),
+        _ => Styled(format!("Karpenter will expire {expiring} of {all}."), Tone::Bad),
+    };
+    let others = if alone.is_empty() { String::new() } else { format!(" {} no policy.", counted(alone.len(), "more has", "more have")) };
+    Styled(answer + &others, tone)
+}
+
+/// The number of nodes that have a day, although nobody has looked at their Pods.
+pub fn unchecked<'a>(forecasts: impl IntoIterator<Item = &'a Forecast>) -> usize {
+    let nodes = forecasts.into_iter().flat_map(|forecast| &forecast.nodes);
+    nodes.filter(|node| matches!(node.fate, Fate::Replaced(_)) && !node.is_checked).count()
+}
+
+/// A warning if no passes run: they would have to carry the forecast out.
+pub fn without_passes(lease: &Lease, now: Time, cadence: TimeDelta, calendar: Calendar) -> Option<String> {
+    let since = match lease.as_ref().ok()? {
+        None => "here yet".into(),
+        Some(record) => {
+            // A Pod may take minutes to start.
+            let is_overdue = |last: &Time| later(*last, (cadence * MISSED).max(TimeDelta::minutes(5))) < now;
+            format!("since {}", calendar.moment(record.since.filter(is_overdue)?))
+        }
+    };
+    Some(format!("No pass has run {since}. Without passes, no node is replaced."))
+}

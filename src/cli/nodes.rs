@@ -1,0 +1,143 @@
+//! `nodes`: the age of each node, and the day and the reason of its end.
+
+use chrono::TimeDelta;
+use clap::{Args, ValueEnum};
+
+use super::{
+    ExitCode,
+    exit::{Ended, print},
+    forecast::{self, Depth, words::without_passes},
+    reach::{ReachArgs, Reached},
+    screen::{Screen, structured},
+    typed,
+};
+use crate::{
+    api::karpenter::NodeClaim,
+    cluster::Cluster,
+    kube::{
+        fleet::fleet,
+        lease::{Record, freezes::freeze_all},
+    },
+    pass::decided,
+    rotation::decide::schedules,
+    view::View,
+};
+
+mod model;
+mod show;
+
+use model::Nodes;
+
+/// Show the age and the image of each node, and when it goes
+///
+/// Lists the nodes of Karpenter in the order of their ends. It reads the Pods of each node, so a held node gets no day
+/// that it would miss. Reads only, and needs nothing of this program in the cluster.
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub struct NodesArgs {
+    /// Only this Node, NodeClaim or NodePool
+    #[arg(value_name = "NAME")]
+    name: Option<String>,
+
+    /// End with exit code 1 if a node is older than this, such as 21d
+    #[arg(long, value_name = "DURATION", value_parser = typed::span)]
+    max_age: Option<TimeDelta>,
+
+    /// How to tell it
+    #[arg(short, long, value_name = "FORMAT", value_enum, default_value_t, help_heading = "Output")]
+    output: Format,
+
+    /// Print only the rows of the table
+    #[arg(long, help_heading = "Output")]
+    no_headers: bool,
+
+    #[command(flatten)]
+    reach: ReachArgs,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, ValueEnum)]
+enum Format {
+    /// A table that fits the terminal.
+    #[default]
+    Table,
+    /// The same with NodeClaims and deadlines.
+    Wide,
+    /// JSON; the shape is in docs/commands.md.
+    Json,
+    /// The same as YAML.
+    Yaml,
+    /// The nodes of the JSON, for a spreadsheet.
+    Csv,
+    /// Only the NodeClaims, as `kubectl` takes them.
+    Name,
+}
+
+const EXAMPLES: &str = "\
+Examples:
+  noderotation nodes
+  noderotation nodes ip-10-0-1-17.eu-central-1.compute.internal
+  noderotation nodes --max-age 21d -o csv > nodes.csv";
+
+pub fn run(args: NodesArgs) -> ExitCode {
+    args.reach.run(async |reached| nodes(&args, reached).await)
+}
+
+async fn nodes(args: &NodesArgs, reached: &Reached) -> Result<ExitCode, Ended> {
+    let session = reached.unproven();
+    let (view, lease) = futures::join!(fleet(&session), session.lease());
+    let mut view = view.map_err(|error| reached.not_ready(&error))?;
+    if let Ok(Some(Record { freeze: Some(freeze), .. })) = &lease {
+        freeze_all(&mut view, freeze);
+    }
+    let only = args.name.as_deref().map(|name| Only::find(&view, name)).transpose()?.unwrap_or_default();
+    let schedules = schedules(&view, session.now());
+    let mut look = decided(&session, view, &reached.config, &schedules).await;
+    look.decision.steps.retain(|pool, _| only.has_pool(Some(pool)));
+    let depth = |_: &str| only.claim.as_deref().map_or(Depth::All, Depth::Only);
+    let forecasts = forecast::read(reached, &mut look, &reached.config, depth).await;
+    let mut nodes = Nodes::of(&look, forecasts, &only, args.max_age);
+    let is_governed = look.decision.steps.values().any(|step| step.assessment.governed);
+    nodes.without_passes = without_passes(&lease, look.now, reached.config.cadence, nodes.calendar).filter(|_| is_governed);
+    Ok(match print(&render(&nodes, args.output, Screen::stdout(!args.no_headers))) {
+        ExitCode::Done if !nodes.errors.is_empty() => ExitCode::Failed,
+        ExitCode::Done if args.max_age.is_some() && nodes.nodes.iter().any(|node| node.too_old) => ExitCode::Failed,
+        code => code,
+    })
+}
+
+fn render(nodes: &Nodes, format: Format, screen: Screen) -> String {
+    match format {
+        Format::Table => show::table(nodes, false, screen),
+        Format::Wide => show::table(nodes, true, screen),
+        Format::Json => structured(nodes, false),
+        Format::Yaml => structured(nodes, true),
+        Format::Csv => show::csv(nodes, screen.headers),
+        Format::Name => nodes.nodes.iter().map(|node| format!("nodeclaim.karpenter.sh/{}\n", node.claim)).collect(),
+    }
+}
+
+/// The nodes that were asked for; by default all.
+#[derive(Default)]
+struct Only {
+    pool: Option<String>,
+    claim: Option<String>,
+}
+
+impl Only {
+    fn find(view: &View, name: &str) -> Result<Self, String> {
+        let is_named = |claim: &&NodeClaim| claim.metadata.name == name || claim.node() == Some(name);
+        match view.claims.values().map(|claim| &**claim).find(is_named) {
+            Some(claim) => Ok(Self { pool: claim.pool().map(str::to_owned), claim: Some(claim.metadata.name.clone()) }),
+            None if view.pools.contains_key(name) => Ok(Self { pool: Some(name.into()), claim: None }),
+            None => Err(format!("there is no NodePool, no NodeClaim and no Node of one named {name}")),
+        }
+    }
+
+    fn has_pool(&self, pool: Option<&str>) -> bool {
+        self.pool.is_none() || self.pool.as_deref() == pool
+    }
+
+    fn has(&self, claim: &NodeClaim) -> bool {
+        self.has_pool(claim.pool()) && self.claim.as_ref().is_none_or(|name| *name == claim.metadata.name)
+    }
+}

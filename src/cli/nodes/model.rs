@@ -1,0 +1,150 @@
+//! The data that `nodes` tells, in the shape that JSON has.
+
+use std::collections::BTreeMap;
+
+use chrono::{SubsecRound, TimeDelta};
+use serde::Serialize;
+
+use super::Only;
+use crate::{
+    api::{
+        karpenter::NodeClaim,
+        state::Due,
+        time::{Time, duration, later},
+    },
+    cli::{
+        calendar::Calendar,
+        forecast::{self, Forecasts, words},
+    },
+    pass::Look,
+    rotation::{
+        forecast::{Fate, Node, Obstacle},
+        step::{Gate, GateCode},
+    },
+};
+
+#[derive(Serialize)]
+pub struct Nodes {
+    pub now: Time,
+    /// In the order of their ends.
+    pub nodes: Vec<Row>,
+    /// Why an object can't be judged; by its name.
+    pub errors: BTreeMap<String, String>,
+    #[serde(skip)]
+    pub calendar: Calendar,
+    #[serde(skip)]
+    pub without_passes: Option<String>,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Row {
+    pub node: Option<String>,
+    pub claim: String,
+    pub pool: Option<String>,
+    pub created_at: Time,
+    pub age_seconds: i64,
+    /// `--max-age`, or `maxAge` of its policy.
+    #[serde(serialize_with = "duration")]
+    pub max_age: Option<TimeDelta>,
+    pub too_old: bool,
+    pub image: Option<String>,
+    pub fate: &'static str,
+    pub at: Option<Time>,
+    pub deadline: Option<Time>,
+    pub reason: Option<Due>,
+    pub obstacle: Option<&'static str>,
+    pub why: String,
+    pub checked: bool,
+    #[serde(skip)]
+    pub forecast: Node,
+    /// When it will pass `max_age`, unless it is expected to go before.
+    #[serde(skip)]
+    pub too_old_at: Option<Time>,
+}
+
+impl Nodes {
+    pub(super) fn of(look: &Look, forecasts: Forecasts, only: &Only, max_age: Option<TimeDelta>) -> Self {
+        let Look { view, decision, .. } = look;
+        let calendar = Calendar { now: look.now.trunc_subsecs(0), ..forecast::calendar(look) };
+        let mut ends: BTreeMap<String, (Node, TimeDelta)> = BTreeMap::new();
+        for forecast in forecasts.into_values() {
+            ends.extend(forecast.nodes.into_iter().map(|node| (node.claim.clone(), (node, forecast.rotation))));
+        }
+        let row = |claim: &NodeClaim| {
+            let error = decision.errors.get(claim.pool().unwrap_or_default());
+            let (node, rotation) =
+                ends.remove(&claim.metadata.name).unwrap_or_else(|| (unjudged(claim, error, calendar.now), TimeDelta::zero()));
+            let of_policy = || decision.steps.get(claim.pool()?)?.assessment.derivation?.max_age;
+            Row::of(claim, node, rotation, max_age.or_else(of_policy), calendar)
+        };
+        let mut nodes: Vec<Row> = view.claims.values().map(|claim| &**claim).filter(|claim| only.has(claim)).map(row).collect();
+        nodes.sort_by_key(|row| row.forecast.order());
+        let unreadable = view.unreadable.iter().filter(|broken| broken.kind == "NodeClaim" && only.claim.is_none());
+        let unreadable = unreadable.filter(|broken| only.has_pool(broken.pool.as_deref()));
+        let errors = unreadable.map(|broken| (format!("NodeClaim {}", broken.name), broken.why.clone())).collect();
+        Self { now: calendar.now, nodes, errors, calendar, without_passes: None }
+    }
+}
+
+/// A NodeClaim without a NodePool, or of one that can't be judged. Its age counts all the same.
+fn unjudged(claim: &NodeClaim, error: Option<&String>, now: Time) -> Node {
+    let gate = |error| Obstacle::Gate(Gate::new(GateCode::Refused, format!("its pool can't be judged: {error}")));
+    Node {
+        claim: claim.metadata.name.clone(),
+        node: claim.node().map(str::to_owned),
+        created: claim.metadata.creation_timestamp.unwrap_or(now),
+        deadline: claim.deadline(),
+        due: None,
+        fate: if error.is_some() { Fate::Waits } else { claim.deadline().map_or(Fate::Stays, Fate::Expires) },
+        obstacle: Some(error.map_or(Obstacle::NoPolicy, gate)),
+        is_checked: false,
+    }
+}
+
+impl Row {
+    fn of(claim: &NodeClaim, node: Node, rotation: TimeDelta, max_age: Option<TimeDelta>, calendar: Calendar) -> Self {
+        let age = calendar.now - node.created;
+        let end = match node.fate {
+            Fate::Leaving | Fate::Drifts => Some(calendar.now),
+            Fate::Replaced(at) | Fate::LastChance(at) => Some(later(at, rotation)),
+            Fate::Expires(_) | Fate::Waits | Fate::Stays => node.deadline,
+        };
+        let limit = max_age.map(|max_age| later(node.created, max_age));
+        Self {
+            node: node.node.clone(),
+            claim: node.claim.clone(),
+            pool: claim.pool().map(str::to_owned),
+            created_at: node.created,
+            age_seconds: age.num_seconds(),
+            max_age,
+            too_old: max_age.is_some_and(|max_age| age > max_age),
+            image: claim.status.image.clone().filter(|image| !image.is_empty()),
+            fate: match node.fate {
+                Fate::Leaving => "leaving",
+                Fate::Replaced(_) => "replaced",
+                Fate::LastChance(_) => "last-chance",
+                Fate::Drifts => "drifts",
+                Fate::Expires(_) => "expires",
+                Fate::Waits => "waits",
+                Fate::Stays => "stays",
+            },
+            at: node.fate.at().map(|at| at.trunc_subsecs(0)),
+            deadline: node.deadline,
+            reason: node.due.map(|(due, _)| due),
+            obstacle: node.obstacle.as_ref().map(|obstacle| match obstacle {
+                Obstacle::NoPolicy => "no-policy",
+                Obstacle::Protected => "protected",
+                Obstacle::Held(_) => "held",
+                Obstacle::Gate(_) => "gate",
+                Obstacle::NotReady => "not-ready",
+                Obstacle::NoWindow => "no-window",
+                Obstacle::NoPlace => "no-place",
+            }),
+            why: words::why(&node, calendar),
+            checked: node.is_checked,
+            too_old_at: limit.filter(|limit| calendar.now <= *limit && end.is_none_or(|end| *limit < end)),
+            forecast: node,
+        }
+    }
+}

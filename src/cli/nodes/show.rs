@@ -1,0 +1,116 @@
+//! The nodes as a table, and as CSV.
+
+use std::collections::BTreeSet;
+
+use chrono::TimeDelta;
+use serde_json::{Value, json};
+
+use super::model::{Nodes, Row};
+use crate::{
+    api::time::words,
+    cli::{
+        forecast::words::{goes, name},
+        screen::{Screen, Styled, Tone, counted, or_dash},
+        when::short,
+    },
+};
+
+/// Fields of the JSON.
+const COLUMNS: [&str; 15] = [
+    "node",
+    "claim",
+    "pool",
+    "createdAt",
+    "ageSeconds",
+    "maxAge",
+    "tooOld",
+    "image",
+    "fate",
+    "at",
+    "deadline",
+    "reason",
+    "obstacle",
+    "why",
+    "checked",
+];
+/// Letters of an image in a table that isn't wide: those of an AMI. Other clouds have the version at the end of a path.
+const IMAGE: usize = 21;
+
+pub fn table(nodes: &Nodes, wide: bool, screen: Screen) -> String {
+    let calendar = nodes.calendar;
+    let row = |row: &Row| {
+        let mut cells = vec![
+            Styled(name(&row.forecast).into(), Tone::Strong),
+            or_dash(row.pool.as_ref()),
+            Styled(short(nodes.now - row.created_at), if row.too_old { Tone::Bad } else { Tone::Plain }),
+            or_dash(row.image.as_deref().map(|image| if wide { image.into() } else { end_of(image) })),
+            goes(&row.forecast, calendar),
+        ];
+        if wide {
+            cells.extend([Styled::plain(&row.claim), or_dash(row.deadline.map(|deadline| calendar.moment(deadline)))]);
+        }
+        cells.push(Styled::plain(&row.why));
+        cells
+    };
+    let more: &[&str] = if wide { &["CLAIM", "DEADLINE"] } else { &[] };
+    let headers = [&["NODE", "POOL", "AGE", "IMAGE", "GOES"], more, &["WHY"]].concat();
+    let table = screen.table_without(&headers, nodes.nodes.iter().map(row).collect(), if wide { &[] } else { &["IMAGE", "POOL"] });
+    if screen.headers { format!("{}\n{table}", screen.lines(&answer(nodes))) } else { table }
+}
+
+fn end_of(image: &str) -> String {
+    let skipped = image.chars().count().saturating_sub(IMAGE);
+    if skipped == 0 { image.into() } else { std::iter::once('…').chain(image.chars().skip(skipped + 1)).collect() }
+}
+
+fn answer(nodes: &Nodes) -> Vec<Styled> {
+    let mut lines: Vec<Styled> = nodes.errors.iter().map(|(name, why)| Styled(format!("{name} can't be read: {why}"), Tone::Bad)).collect();
+    let Some(oldest) = nodes.nodes.iter().map(|row| row.created_at).min() else {
+        lines.push(Styled::plain("Karpenter has no node here."));
+        return lines;
+    };
+    let all = counted(nodes.nodes.len(), "node", "nodes");
+    let fleet = format!("Karpenter has {all}, up to {} old.", words(nodes.now - oldest));
+    let limits: BTreeSet<Option<TimeDelta>> = nodes.nodes.iter().map(|row| row.max_age).collect();
+    let limit = match Vec::from_iter(limits)[..] {
+        [None] => None,
+        [Some(limit)] => Some(words(limit).to_string()),
+        _ => Some("their maxAge".into()),
+    };
+    let Styled(mut answer, tone) = match (limit, nodes.nodes.iter().filter(|row| row.too_old).count()) {
+        (None, _) => Styled::plain(fleet),
+        (Some(limit), 0) => Styled(format!("No node is older than {limit}. {fleet}"), Tone::Good),
+        (Some(limit), count) => Styled(format!("{} older than {limit}. {fleet}", counted(count, "node is", "nodes are")), Tone::Bad),
+    };
+    let coming = nodes.nodes.iter().filter_map(|row| row.too_old_at);
+    if let Some(first) = coming.clone().min() {
+        answer += &format!(" {} will pass the limit, from {} on.", coming.count(), nodes.calendar.day(first));
+    }
+    lines.push(Styled(format!("{answer} Times are in {}.", nodes.calendar.zone), tone));
+    lines.extend(nodes.without_passes.clone().map(|line| Styled(line, Tone::Bad)));
+    lines
+}
+
+pub fn csv(nodes: &Nodes, headers: bool) -> String {
+    let rows = nodes.nodes.iter().map(|row| {
+        let row = json!(row);
+        COLUMNS.map(|column| cell(&row[column]))
+    });
+    let mut writer = csv::Writer::from_writer(Vec::new());
+    for record in headers.then(|| COLUMNS.map(str::to_owned)).into_iter().chain(rows) {
+        // Records of one length, into memory: writing has no way to fail.
+        let _ = writer.write_record(record);
+    }
+    String::from_utf8(writer.into_inner().unwrap_or_default()).unwrap_or_default()
+}
+
+/// A spreadsheet would run text that begins like a formula. In some countries it also begins a cell after a semicolon.
+fn cell(value: &Value) -> String {
+    let as_text =
+        |part: &str| if part.trim_start_matches([' ', '"']).starts_with(['=', '+', '-', '@']) { format!("'{part}") } else { part.into() };
+    match value {
+        Value::Null => String::new(),
+        Value::String(text) => text.split(';').map(as_text).collect::<Vec<_>>().join(";"),
+        other => other.to_string(),
+    }
+}

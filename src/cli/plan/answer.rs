@@ -1,0 +1,161 @@
+//! The plan in plain words: whether nodes will expire, then the next thing that happens in each pool.
+
+use std::{collections::BTreeMap, fmt::Write};
+
+use super::{
+    model::{Plan, Pool},
+    table,
+};
+use crate::{
+    api::{line::first_of, time::Time},
+    cli::{
+        calendar::{Calendar, is_endless},
+        forecast::words,
+        lifetime,
+        screen::{Screen, Styled, Tone, counted, or_dash},
+        when::short,
+    },
+    rotation::{
+        forecast::{Fate, Node},
+        step::GateCode,
+    },
+    schedule::findings::Level,
+};
+
+/// Nodes of a single pool that are listed.
+const LISTED: usize = 20;
+/// Pools that a sentence names.
+const NAMED: usize = 5;
+
+/// The first lines of each form of the plan.
+pub fn headline(plan: &Plan, screen: Screen) -> String {
+    let calendar = plan.calendar;
+    let mut lines = freezes(plan).into_iter().map(|line| Styled(line, Tone::Doubtful)).collect::<Vec<_>>();
+    let Styled(answer, tone) = match plan.errors.len() {
+        0 => words::expiries(plan.pools.iter().map(|pool| &pool.ends)),
+        count => Styled(format!("The answer is not known: {} be judged.", counted(count, "object can't", "objects can't")), Tone::Bad),
+    };
+    lines.push(Styled(format!("{}. {answer}", calendar.in_zone(plan.now)), tone));
+    lines.extend(plan.without_passes.clone().map(|line| Styled(line, Tone::Bad)));
+    screen.lines(&lines) + "\n"
+}
+
+fn freezes(plan: &Plan) -> Vec<String> {
+    let mut frozen: BTreeMap<(bool, Option<Time>), Vec<&str>> = BTreeMap::new();
+    for pool in &plan.pools {
+        if let Some(gate) = pool.gates.iter().find(|gate| gate.code == GateCode::Frozen) {
+            frozen.entry((pool.is_frozen_with_all, gate.until)).or_default().push(&pool.name);
+        }
+    }
+    let line = |((with_all, until), pools): ((bool, Option<Time>), Vec<&str>)| {
+        let place = if with_all { String::new() } else { format!(" in {}", first_of(pools, NAMED, [", "; 2])) };
+        let command = if with_all { "`unfreeze --all`" } else { "`unfreeze POOL`" };
+        let end = until.filter(|until| !is_endless(*until)).map_or(command.into(), |until| plan.calendar.moment(until));
+        format!("FROZEN: nothing starts{place} until {end}.")
+    };
+    frozen.into_iter().rev().map(line).collect()
+}
+
+/// One row for each pool, those with trouble first.
+pub fn pools(plan: &Plan, screen: Screen) -> String {
+    let row = |pool: &Pool| {
+        let oldest = pool.ends.nodes.iter().map(|node| node.created).min();
+        let mut next = next(pool, plan.calendar);
+        next.extend(findings(pool));
+        let tone = next.iter().map(|Styled(_, tone)| *tone).max().unwrap_or(Tone::Plain);
+        let next: Vec<String> = next.into_iter().map(|Styled(sentence, _)| sentence).collect();
+        vec![
+            Styled(pool.name.clone(), Tone::Strong),
+            Styled::plain(pool.ends.nodes.len()),
+            or_dash(oldest.map(|created| short(plan.now - created))),
+            Styled(next.join("; "), tone),
+        ]
+    };
+    let mut rows: Vec<Vec<Styled>> = plan.pools.iter().map(row).collect();
+    rows.sort_by_key(|row| std::cmp::Reverse(row.last().map(|Styled(_, tone)| *tone).filter(|tone| *tone >= Tone::Doubtful)));
+    let text = screen.table(&["POOL", "NODES", "OLDEST", "NEXT"], rows) + &table::errors(plan, screen);
+    text + &unchecked(plan, screen)
+}
+
+fn unchecked(plan: &Plan, screen: Screen) -> String {
+    let count = words::unchecked(plan.pools.iter().map(|pool| &pool.ends));
+    if count == 0 || !screen.headers {
+        return String::new();
+    }
+    let line = format!("The Pods of {} were not read, and may hold them: `noderotation nodes` reads all.", counted(count, "node", "nodes"));
+    format!("\n{}", screen.lines(&[Styled(line, Tone::Faint)]))
+}
+
+/// The rotations in flight, the trouble, and the next day on which nodes go.
+fn next(pool: &Pool, calendar: Calendar) -> Vec<Styled> {
+    let nodes = &pool.ends.nodes;
+    let mut next = Vec::from_iter(pool.step.error.as_ref().map(|error| Styled(format!("passes fail: {error}"), Tone::Bad)));
+    let leaving = nodes.iter().filter(|node| node.fate == Fate::Leaving).count();
+    next.extend((leaving > 0).then(|| Styled(counted(leaving, "node is leaving", "nodes are leaving"), Tone::Good)));
+    let mut days = nodes.iter().filter_map(|node| if let Fate::Replaced(at) = node.fate { Some(at) } else { None }).peekable();
+    if let Some(first) = days.peek().copied() {
+        let count = days.filter(|at| calendar.day(*at) == calendar.day(first)).count();
+        let when =
+            if first <= calendar.now { "from now on".into() } else { format!("on {} from {}", calendar.day(first), calendar.clock(first)) };
+        next.push(Styled::plain(format!("{} {when}", counted(count, "node goes", "nodes go"))));
+    }
+    next.extend(words::troubles(nodes, calendar));
+    if next.is_empty() {
+        next.push(Styled(if pool.policy.is_some() { "no node comes due" } else { "no policy selects the pool" }.into(), Tone::Faint));
+    }
+    next
+}
+
+/// A fatal finding is a gate, and is told with the nodes behind it.
+fn findings(pool: &Pool) -> Option<Styled> {
+    let names: Vec<&str> = pool.findings.iter().map(|finding| finding.code.name()).collect();
+    (!names.is_empty()).then(|| Styled(format!("`plan {}` explains {}", pool.name, names.join(", ")), Tone::Doubtful))
+}
+
+/// A single pool, with its nodes.
+pub fn pool(plan: &Plan, screen: Screen) -> String {
+    let one = |pool: &Pool| format!("{}\n{}", screen.lines(&about(pool, plan.calendar)), nodes(pool, plan.calendar, screen));
+    plan.pools.iter().map(one).collect::<String>() + &table::errors(plan, screen) + &unchecked(plan, screen)
+}
+
+fn about(pool: &Pool, calendar: Calendar) -> Vec<Styled> {
+    let (Some(policy), Some(derived)) = (&pool.policy, &pool.derivation) else {
+        return vec![Styled(format!("No policy selects NodePool {}, so it is not rotated.", pool.name), Tone::Doubtful)];
+    };
+    let life = lifetime::sentences(&derived.derivation, pool.window.as_ref().is_some_and(|window| window.is_always_open));
+    let mut lines = vec![Styled::plain(format!("NodePool {} follows the policy {policy}. {life}", pool.name))];
+    let message = |tone, lead: &str, text: &str| Styled(format!("{lead}: {}", calendar.retell(text)), tone);
+    for gate in pool.gates.iter().filter(|gate| gate.code != GateCode::Finding) {
+        lines.push(message(if gate.is_lasting() { Tone::Bad } else { Tone::Plain }, &format!("No start ({})", gate.code), &gate.detail));
+    }
+    for finding in &pool.findings {
+        let is_fatal = finding.code.level() == Level::Fatal;
+        let lead = format!("{} ({})", if is_fatal { "No start" } else { "Warning" }, finding.code.name());
+        lines.push(message(if is_fatal { Tone::Bad } else { Tone::Doubtful }, &lead, &finding.message));
+    }
+    lines.extend(pool.pause_while.iter().map(|result| Styled::plain(format!("The last pass: pauseWhile {result}"))));
+    let mut events: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    pool.events.iter().for_each(|event| events.entry(event.reason).or_default().push(&event.message));
+    for (reason, messages) in events {
+        let lead = if messages.len() > 1 { format!("{reason}, the first of {}", messages.len()) } else { reason.into() };
+        lines.push(message(Tone::Doubtful, &lead, messages[0]));
+    }
+    lines.extend(pool.step.error.iter().map(|error| message(Tone::Bad, "Passes fail", error)));
+    if pool.gates.is_empty() || pool.in_flight.is_some() {
+        lines.push(message(Tone::Plain, "The next pass", &pool.step.detail));
+    }
+    lines
+}
+
+fn nodes(pool: &Pool, calendar: Calendar, screen: Screen) -> String {
+    let row = |node: &Node| {
+        let [name, age, why] =
+            [words::name(node).into(), short(calendar.now - node.created), words::why(node, calendar)].map(Styled::plain);
+        vec![name, age, words::goes(node, calendar), why]
+    };
+    let mut text = screen.table(&["NODE", "AGE", "GOES", "WHY"], pool.ends.nodes.iter().take(LISTED).map(row).collect());
+    if let more @ 1.. = pool.ends.nodes.len().saturating_sub(LISTED) {
+        let _ = writeln!(text, "and {more} more: `noderotation nodes {}` lists all", pool.name);
+    }
+    text
+}

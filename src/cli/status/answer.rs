@@ -1,0 +1,157 @@
+//! The status in plain words: trouble, then rotations and rollouts, then the last window.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use chrono::TimeDelta;
+
+use super::{
+    model::{Flight, Status},
+    past::{Past, Progress},
+    table,
+};
+use crate::{
+    api::{
+        events::Reason,
+        history::{Gap, RolloutKind},
+        line::first_of,
+        state::State,
+        time::Time,
+    },
+    cli::{
+        calendar::Calendar,
+        outcomes::{self, OfPool},
+        screen::{Screen, Styled, Tone, counted},
+    },
+};
+
+/// Rollouts that have ended and gaps are told for this long.
+const RECENT: TimeDelta = TimeDelta::days(7);
+/// Lines of one kind, and pools in a sentence. `-o wide` has all.
+const NAMED: usize = 10;
+
+pub fn text(status: &Status, screen: Screen) -> String {
+    let mut text = headline(status, screen);
+    let rows = in_pools(status).into_iter().map(|(pool, sentence)| vec![Styled(pool.into(), Tone::Strong), sentence]).collect();
+    let work = Screen { headers: false, ..screen }.table(&["", ""], rows);
+    let passes = Some(table::passes(status, screen)).filter(|_| !status.passes.need_somebody());
+    let passes = passes.map(|passes| screen.wrap(&passes, 0) + "\n").unwrap_or_default();
+    for part in [work, screen.lines(&past(status)), table::freezes(status, screen).trim_start().into(), passes] {
+        if !part.is_empty() {
+            text += &format!("\n{part}");
+        }
+    }
+    text
+}
+
+/// Whether somebody has to act.
+pub fn headline(status: &Status, screen: Screen) -> String {
+    let calendar = status.calendar;
+    let mut needs: Vec<String> = status.needs_you.iter().map(|note| format!("{}: {}", note.pool, calendar.retell(&note.message))).collect();
+    let more = needs.split_off(needs.len().min(NAMED)).len();
+    needs.extend((more > 0).then(|| format!("{more} more, which -o json lists.")));
+    needs.extend(status.passes.need_somebody().then(|| table::passes(status, Screen { colour: false, ..screen })));
+    let mut lines: Vec<Styled> = needs.into_iter().map(|need| Styled(format!("Needs you: {need}"), Tone::Bad)).collect();
+    let flights = match status.in_flight.len() {
+        0 => "No rotation is".into(),
+        count => counted(count, "rotation is", "rotations are"),
+    };
+    let calm = if lines.is_empty() { "Nothing needs you. " } else { "" };
+    lines.push(Styled::plain(format!("{calm}{flights} in flight on {}.", calendar.in_zone(status.now))));
+    screen.lines(&lines)
+}
+
+fn in_pools(status: &Status) -> Vec<(&str, Styled)> {
+    let calendar = status.calendar;
+    let is_recent = |rollout: &&Progress| rollout.ended_at.is_none_or(|at| status.now - at < RECENT);
+    let last_of_kind: BTreeMap<(&str, bool), &Progress> =
+        status.rollouts.iter().filter(is_recent).map(|one| ((one.pool.as_str(), one.kind == RolloutKind::Drift), one)).collect();
+    let mut rows: Vec<(&str, Styled)> = last_of_kind.iter().map(|((pool, _), one)| (*pool, rollout(one, calendar))).collect();
+    for of_pool in status.in_flight.chunk_by(|one, other| one.pool == other.pool) {
+        rows.extend(of_pool.iter().take(NAMED).map(|one| (one.pool.as_str(), flight(one, calendar))));
+        rows.extend(of_pool.get(NAMED).map(|one| (one.pool.as_str(), Styled::plain(format!("and {} more", of_pool.len() - NAMED)))));
+    }
+    for failed in status.failed.iter().filter(|failed| failed.state == State::Failed).take(NAMED) {
+        let again = failed.backoff_until.map(|until| format!(", and waits until {}", calendar.moment(until))).unwrap_or_default();
+        let attempts = counted(failed.attempts as usize, "failed attempt", "failed attempts");
+        rows.push((&failed.pool, Styled(format!("{} has {attempts}{again}", failed.claim), Tone::Doubtful)));
+    }
+    let has_progress = |pool: &str| last_of_kind.get(&(pool, false)).is_some_and(|restart| restart.ended_at.is_none());
+    for note in status.notes.iter().filter(|note| status.needs_you.iter().all(|need| need.message != note.message)) {
+        if note.reason != Reason::RestartPending.about().name || !has_progress(&note.pool) {
+            rows.push((&note.pool, Styled::plain(calendar.retell(&note.message))));
+        }
+    }
+    rows.sort_by_key(|(pool, _)| *pool);
+    rows
+}
+
+fn rollout(rollout: &Progress, calendar: Calendar) -> Styled {
+    let Progress { nodes, done, under_way, without_day, .. } = *rollout;
+    let since = calendar.moment(rollout.since);
+    let kind = match rollout.kind {
+        RolloutKind::Restart => "Restart",
+        RolloutKind::Drift => "Drift",
+    };
+    let done_of = format!("{done} of {}", counted(nodes, "node", "nodes"));
+    if let Some(ended) = rollout.ended_at {
+        let end = if done < nodes { "withdrawn" } else { "done" };
+        return Styled::plain(format!("{kind} of {since}: {end} on {}, {done_of}", calendar.moment(ended)));
+    }
+    let end = match rollout.expected_end {
+        Some(end) => format!(", the last by about {}", calendar.moment(end)),
+        None if without_day > 0 => format!(", {without_day} without a day: `noderotation nodes {}` says why", rollout.pool),
+        None => String::new(),
+    };
+    Styled::plain(format!("{kind} since {since}: {done_of} done, {under_way} under way{end}"))
+}
+
+fn flight(flight: &Flight, calendar: Calendar) -> Styled {
+    let name = flight.node.as_ref().unwrap_or(&flight.claim);
+    if flight.replaced {
+        return Styled(format!("{name} is replaced"), Tone::Good);
+    }
+    let since = flight.since.map(|since| format!(" since {}", calendar.moment(since))).unwrap_or_default();
+    let state = match flight.state {
+        State::None | State::Pending => "waits for its replacement",
+        State::Draining => "drains",
+        State::Failed => "is rolled back",
+        State::Expired => "is being deleted by somebody else",
+    };
+    let is_repeated = flight.waiting_for.starts_with(&format!("NodeClaim {} drains since", flight.claim));
+    let why = if is_repeated { String::new() } else { format!(": {}", calendar.retell(&flight.waiting_for)) };
+    Styled::plain(format!("{name} {state}{since}{why}"))
+}
+
+/// The last window of each policy, the time after it, and gaps.
+fn past(status: &Status) -> Vec<Styled> {
+    let calendar = status.calendar;
+    let mut last: BTreeMap<(Time, Time), Vec<OfPool<'_>>> = BTreeMap::new();
+    for Past { pool, windows, .. } in &status.history {
+        let Some(window) = windows.last() else { continue };
+        last.entry((window.opens_at, window.closes_at)).or_default().push(OfPool { pool, tally: &window.tally, held: window.held });
+    }
+    let mut lines = Vec::new();
+    for ((opens, closes), pools) in &last {
+        let names =
+            if last.len() > 1 { format!(" of {}", first_of(pools.iter().map(|of| of.pool), NAMED, [", "; 2])) } else { String::new() };
+        let lead = format!("Last window{names}, {}", calendar.stretch(*opens, *closes));
+        lines.push(outcomes_of(&lead, pools, calendar).unwrap_or(Styled::plain(format!("{lead}: no node was replaced."))));
+    }
+    let since: Vec<OfPool<'_>> = status.history.iter().map(|past| OfPool { pool: &past.pool, tally: &past.current, held: 0 }).collect();
+    lines.extend(outcomes_of(if last.is_empty() { "So far" } else { "Since then" }, &since, calendar));
+    let gaps = status.history.iter().flat_map(|past| &past.gaps).filter(|gap| status.now - gap.to < RECENT);
+    let gaps: Vec<&Gap> = BTreeSet::from_iter(gaps).into_iter().rev().collect();
+    if !gaps.is_empty() {
+        let gaps = first_of(gaps.iter().map(|gap| calendar.stretch(gap.from, gap.to)), 3, ["; "; 2]);
+        lines.push(Styled(format!("No pass ran: {gaps}."), Tone::Doubtful));
+    }
+    lines
+}
+
+fn outcomes_of(lead: &str, pools: &[OfPool<'_>], calendar: Calendar) -> Option<Styled> {
+    let words = outcomes::words(pools)?;
+    Some(match pools.iter().flat_map(|of| outcomes::lost(of.tally)).filter_map(|nodes| nodes.last).max() {
+        Some(at) => Styled(format!("{lead}: {words}. The last expiry was on {}.", calendar.moment(at)), Tone::Bad),
+        None => Styled::plain(format!("{lead}: {words}.")),
+    })
+}

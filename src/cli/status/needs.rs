@@ -1,0 +1,78 @@
+//! The trouble that stays until somebody acts.
+
+use chrono::TimeDelta;
+use serde::Serialize;
+
+use crate::{
+    api::{events::Reason, time::later},
+    cli::{
+        forecast::{self, Forecasts, words},
+        screen::Styled,
+    },
+    pass::Look,
+    rotation::{
+        forecast::{Fate, Node},
+        notice::Notice,
+        step::{Gate, GateCode, Step},
+    },
+};
+
+/// The worst is first.
+const TROUBLE: [Reason; 14] = [
+    Reason::WorkloadNotBack,
+    Reason::NewNodesBad,
+    Reason::DrainStuck,
+    Reason::DrainBlocked,
+    Reason::NodeTooOld,
+    Reason::NodeHeld,
+    Reason::NodeUnjudged,
+    Reason::PodFitsNoNewNode,
+    Reason::NoLaunches,
+    Reason::QueryFailed,
+    Reason::MarkIgnored,
+    Reason::DriftNotHeld,
+    Reason::EndlessDrift,
+    Reason::DriftStalled,
+];
+/// `plan` tells later expiries.
+const SOON: TimeDelta = TimeDelta::days(1);
+
+#[derive(Serialize)]
+pub struct Note {
+    pub pool: String,
+    pub reason: &'static str,
+    pub message: String,
+}
+
+impl Note {
+    pub fn of(notice: &Notice) -> Self {
+        Self { pool: notice.pool.clone(), reason: notice.reason, message: notice.message.clone() }
+    }
+}
+
+pub fn of(look: &Look, forecasts: &Forecasts) -> Vec<Note> {
+    let steps = &look.decision.steps;
+    let events =
+        |reason: &Reason| steps.values().flat_map(Step::events).filter(|notice| notice.is(*reason)).map(Note::of).collect::<Vec<_>>();
+    let (outages, others) = TROUBLE.split_at(4);
+    let mut needs: Vec<Note> = outages.iter().flat_map(events).collect();
+    let mut add = |pool: &String, reason, message| needs.push(Note { pool: pool.clone(), reason, message });
+    for (pool, error) in &look.decision.errors {
+        add(pool, "Unjudged", format!("it can't be judged: {error}"));
+    }
+    for (pool, step) in steps.iter().filter(|(_, step)| step.assessment.governed) {
+        step.error.iter().for_each(|error| add(pool, "Unjudged", format!("passes fail: {error}")));
+        let broken = step.assessment.gates.iter().filter(|gate| is_broken(gate));
+        broken.for_each(|gate| add(pool, "Gate", format!("nothing starts: {}", gate.detail)));
+        let expires_soon = |node: &&Node| matches!(node.fate, Fate::Expires(at) if at < later(look.now, SOON));
+        let expiring = forecasts.get(pool).into_iter().flat_map(|forecast| &forecast.nodes).filter(expires_soon);
+        words::troubles(expiring, forecast::calendar(look)).into_iter().for_each(|Styled(sentence, _)| add(pool, "Expiring", sentence));
+    }
+    needs.extend(others.iter().flat_map(events));
+    needs
+}
+
+/// The other gates that last are somebody's choice, or have an Event of their own.
+fn is_broken(gate: &Gate) -> bool {
+    gate.is_lasting() && !matches!(gate.code, GateCode::Suspended | GateCode::StaticPool | GateCode::Deleting | GateCode::QueryFailed)
+}

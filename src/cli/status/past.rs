@@ -1,0 +1,88 @@
+//! The histories of the pools, and the progress of their rollouts, in the shape that JSON has.
+
+use serde::Serialize;
+
+use crate::{
+    api::{
+        history::{Gap, History, Rollout, RolloutKind, Tally, Window},
+        time::{Time, later},
+    },
+    cli::forecast::Forecasts,
+    pass::Look,
+    rotation::{
+        forecast::{Fate, Forecast, Node},
+        history::rollouts::is_left,
+    },
+    view::View,
+};
+
+#[derive(Serialize)]
+pub struct Past {
+    pub pool: String,
+    /// The oldest is first.
+    pub windows: Vec<Window>,
+    /// The outcomes after the last of them.
+    pub current: Tally,
+    pub gaps: Vec<Gap>,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Progress {
+    pub pool: String,
+    pub kind: RolloutKind,
+    pub since: Time,
+    pub nodes: usize,
+    pub done: usize,
+    pub under_way: usize,
+    /// Nodes that the forecast gives no day.
+    pub without_day: usize,
+    /// `None` if it has ended, or some nodes have no day.
+    pub expected_end: Option<Time>,
+    pub ended_at: Option<Time>,
+}
+
+/// Whether a rollout goes on in a pool.
+pub fn has_rollout(view: &View, pool: &str) -> bool {
+    let history = view.pools.get(pool).and_then(|pool| History::of(&pool.metadata));
+    history.is_some_and(|history| history.rollouts.iter().any(|rollout| rollout.ended_at.is_none()))
+}
+
+pub fn of(Look { view, decision, now }: &Look, forecasts: &Forecasts) -> (Vec<Past>, Vec<Progress>) {
+    let mut pasts = Vec::new();
+    let mut progress = Vec::new();
+    for (pool, _) in decision.steps.iter().filter(|(_, step)| step.assessment.governed) {
+        let history = view.pools.get(pool).and_then(|pool| History::of(&pool.metadata));
+        let Some((History { windows, current, gaps, rollouts, .. }, forecast)) = history.zip(forecasts.get(pool)) else { continue };
+        progress.extend(rollouts.iter().map(|rollout| Progress::of(pool, rollout, view, forecast, *now)));
+        pasts.push(Past { pool: pool.clone(), windows, current, gaps });
+    }
+    (pasts, progress)
+}
+
+impl Progress {
+    fn of(pool: &str, rollout: &Rollout, view: &View, forecast: &Forecast, now: Time) -> Self {
+        let goes_on = rollout.ended_at.is_none();
+        let belongs = |node: &&Node| goes_on && view.claims.get(&node.claim).is_some_and(|claim| is_left(rollout, claim));
+        let left: Vec<&Node> = forecast.nodes.iter().filter(belongs).collect();
+        let start = |node: &&Node| match node.fate {
+            Fate::Leaving => Some(now),
+            Fate::Replaced(at) => Some(at),
+            Fate::LastChance(_) | Fate::Drifts | Fate::Expires(_) | Fate::Waits | Fate::Stays => None,
+        };
+        let without_day = left.iter().filter(|node| start(node).is_none()).count();
+        let last = left.iter().filter_map(start).max().filter(|_| without_day == 0);
+        let nodes = left.len().max(rollout.nodes as usize);
+        Self {
+            pool: pool.into(),
+            kind: rollout.kind,
+            since: rollout.since,
+            nodes,
+            done: nodes.saturating_sub(if goes_on { left.len() } else { rollout.left as usize }),
+            under_way: left.iter().filter(|node| node.fate == Fate::Leaving).count(),
+            without_day,
+            expected_end: last.map(|last| later(chrono::SubsecRound::trunc_subsecs(last, 0), forecast.rotation)),
+            ended_at: rollout.ended_at,
+        }
+    }
+}

@@ -1,0 +1,63 @@
+//! The summary of one window over all pools of a policy. Only the pass that closes the window in the last of these
+//! pools gets it, so no two passes get the same.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::{
+    api::{
+        history::{Gap, History, Window},
+        time::Time,
+        zone::Zone,
+    },
+    policy::{Policy, resolve::governing},
+    schedule::window::{Occurrence, Schedule},
+    view::View,
+};
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Digest {
+    pub policy: String,
+    pub zone: Zone,
+    pub window: Occurrence,
+    /// `None` if the windows never close, or none opens any more.
+    pub next: Option<Time>,
+    pub pools: BTreeMap<String, Window>,
+    /// Times without passes that reach into the window.
+    pub gaps: BTreeSet<Gap>,
+}
+
+/// The histories in which this pass has closed a window, by pool, each with the last such window.
+pub type Closed = BTreeMap<String, (Occurrence, History)>;
+
+pub fn digests(view: &View, closed: &Closed, now: Time) -> Vec<Digest> {
+    if closed.is_empty() {
+        return Vec::new();
+    }
+    view.policies.values().filter_map(|policy| digest(view, policy, closed, now)).collect()
+}
+
+fn digest(view: &View, policy: &Policy, closed: &Closed, now: Time) -> Option<Digest> {
+    let mut histories = BTreeMap::new();
+    for (name, pool) in &view.pools {
+        if governing(&view.policies, &pool.metadata.labels).first().is_some_and(|first| first.name == policy.name) {
+            let history = closed.get(name).map(|(_, history)| history.clone()).or_else(|| History::of(&pool.metadata));
+            histories.extend(history.map(|history| (name, history)));
+        }
+    }
+    let window = histories.keys().filter_map(|name| closed.get(*name)).map(|(window, _)| *window).max()?;
+    let is_pending = |history: &History| history.policy == policy.version() && history.since < window.end;
+    if histories.values().any(is_pending) {
+        return None;
+    }
+    let entry = |history: &History| history.windows.iter().rfind(|entry| entry.closes_at == window.end).cloned();
+    let gaps = histories.values().flat_map(|history| history.gaps.iter().copied());
+    let schedule = Schedule::under(&policy.settings, now);
+    Some(Digest {
+        policy: policy.name.clone(),
+        zone: policy.settings.zone(),
+        window,
+        next: schedule.next_start(window.end),
+        pools: histories.iter().filter_map(|(name, history)| Some(((*name).clone(), entry(history)?))).collect(),
+        gaps: gaps.filter(|gap| gap.from < window.end && window.start < gap.to).collect(),
+    })
+}

@@ -1,0 +1,110 @@
+//! Nodes that Karpenter expires. It leaves no Event, and the NodeClaim may be gone before the next pass. So passes
+//! record the nearest deadlines, and the write that removes a name from that record also counts it.
+
+use std::collections::BTreeMap;
+
+use chrono::{NaiveTime, TimeDelta};
+
+use crate::{
+    api::{
+        events::Reason,
+        history::History,
+        karpenter::NodeClaim,
+        state::State,
+        time::{Time, later, to_annotation},
+    },
+    rotation::{
+        context::PoolContext,
+        notice::{Notice, Regarding},
+    },
+};
+
+/// Deadlines are recorded until the end of tomorrow, so that time alone changes the record only once a day.
+const AHEAD: TimeDelta = TimeDelta::days(2);
+/// Bytes of the record: about 300 nodes with short names.
+const BYTES: usize = 12 * 1024;
+/// Bytes of an entry beside its name.
+const ENTRY: usize = r#""":"2030-01-01T00:00:00Z","#.len();
+/// A NodeClaim may outlive its deadline by a moment, and the outcome of its rotation takes a pass.
+const PASSES_LATE: i32 = 2;
+
+enum Fate {
+    /// A later pass will know.
+    Open,
+    Expired,
+    Unseen,
+    WentEarlier,
+}
+
+/// Judges the recorded NodeClaims, and records the next ones. Returns an Event for each expiry. `last_look` is `None`
+/// after a gap.
+pub fn count(context: &PoolContext<'_>, history: &mut History, last_look: Option<Time>) -> Vec<Notice> {
+    let mut events = Vec::new();
+    let mut open = BTreeMap::new();
+    for (name, deadline) in std::mem::take(&mut history.deadlines) {
+        match fate(context, &name, deadline, last_look) {
+            Fate::Open => drop(open.insert(name, deadline)),
+            Fate::Expired => {
+                history.current.expired.add(&name, deadline);
+                events.push(event(context, &name, deadline));
+            }
+            Fate::Unseen => history.current.unseen.add(&name, deadline),
+            Fate::WentEarlier => {}
+        }
+    }
+    history.deadlines = nearest(context, open);
+    events
+}
+
+fn fate(context: &PoolContext<'_>, name: &str, deadline: Time, last_look: Option<Time>) -> Fate {
+    if let Some(claim) = context.claim(name) {
+        return match claim.metadata.deletion_timestamp {
+            None => Fate::Open,
+            Some(deleted) if deadline <= deleted && State::of(&claim.metadata) != State::Draining => Fate::Expired,
+            Some(_) => Fate::WentEarlier,
+        };
+    }
+    if context.view.why_unreadable("NodeClaim", name).is_some() {
+        return Fate::Open;
+    }
+    if context.now < deadline {
+        return Fate::WentEarlier;
+    }
+    // If it was a success, the write that counts it removes the name.
+    if context.is_in_flight(name) {
+        return Fate::Open;
+    }
+    let just_after = later(deadline, context.config.cadence * PASSES_LATE + TimeDelta::minutes(1));
+    if last_look.is_some_and(|last| last <= just_after) { Fate::Expired } else { Fate::Unseen }
+}
+
+/// The open entries and the NodeClaims that stay, as far as they fit.
+fn nearest(context: &PoolContext<'_>, mut all: BTreeMap<String, Time>) -> BTreeMap<String, Time> {
+    let horizon = later(context.now.date_naive().and_time(NaiveTime::MIN).and_utc(), AHEAD);
+    let near = |claim: &&NodeClaim| {
+        let deadline = claim.deadline().filter(|deadline| *deadline < horizon && !claim.metadata.is_deleting())?;
+        Some((claim.metadata.name.clone(), deadline))
+    };
+    // The census knows the first deadline, so most passes need not look at any NodeClaim again.
+    if context.census.as_ref().and_then(|census| census.next_deadline).is_some_and(|first| first < horizon) {
+        all.extend(context.claims.iter().filter_map(near));
+    }
+    let mut all = Vec::from_iter(all);
+    all.sort_by_key(|(_, deadline)| *deadline);
+    let mut bytes = 0;
+    let fits = |(name, _): &(String, Time)| {
+        bytes += name.len() + ENTRY;
+        bytes <= BYTES
+    };
+    all.into_iter().take_while(fits).collect()
+}
+
+fn event(context: &PoolContext<'_>, name: &str, deadline: Time) -> Notice {
+    let place = if context.schedule.open_part(deadline).is_some() { "inside" } else { "outside" };
+    let message = format!(
+        "Karpenter expired NodeClaim {name} of NodePool {} at {}, {place} a maintenance window, and no replacement was waited for",
+        context.name(),
+        to_annotation(deadline)
+    );
+    Notice::new(Reason::NodeExpired, Regarding::gone(name), context.name(), message)
+}

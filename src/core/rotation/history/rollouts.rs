@@ -1,0 +1,53 @@
+//! The beginning and the end of restarts and of drift. Their progress is read from the NodeClaims, and never stored.
+
+use chrono::SubsecRound;
+
+use crate::{
+    api::{
+        history::{History, Rollout, RolloutKind, stored},
+        karpenter::NodeClaim,
+        keys,
+        time::Time,
+    },
+    rotation::context::PoolContext,
+};
+
+/// Whether a rollout has yet to replace this NodeClaim.
+pub fn is_left(rollout: &Rollout, claim: &NodeClaim) -> bool {
+    match rollout.kind {
+        RolloutKind::Restart => claim.metadata.creation_timestamp < Some(rollout.since),
+        RolloutKind::Drift => claim.drifted_at().is_some(),
+    }
+}
+
+pub(super) fn follow(context: &PoolContext<'_>, history: &mut History) {
+    let now = context.now.trunc_subsecs(0);
+    let restart = context.pool.metadata.stamp(keys::RESTART_REQUESTED).time().filter(|at| *at <= context.now);
+    let drifted: Vec<Time> = context.claims.iter().filter_map(|claim| claim.drifted_at()).collect();
+    let left = |rollout: &Rollout| stored(context.claims.iter().filter(|claim| is_left(rollout, claim)).count());
+
+    let is_known = |since: Time| history.rollouts.iter().any(|known| known.kind == RolloutKind::Restart && known.since == since);
+    let is_drifting = history.rollouts.iter().any(|known| known.kind == RolloutKind::Drift && known.ended_at.is_none());
+    let new_restart = restart.filter(|since| !is_known(*since)).map(|since| (RolloutKind::Restart, since));
+    let new_drift = drifted.iter().min().filter(|_| !is_drifting).map(|since| (RolloutKind::Drift, *since));
+    for (kind, since) in new_restart.into_iter().chain(new_drift) {
+        history.rollouts.push(Rollout { kind, since, joined_at: since, nodes: 0, ended_at: None, left: 0 });
+    }
+
+    for rollout in history.rollouts.iter_mut().filter(|rollout| rollout.ended_at.is_none()) {
+        if rollout.kind == RolloutKind::Drift {
+            let joined = drifted.iter().copied().filter(|at| rollout.joined_at < *at);
+            rollout.nodes = rollout.nodes.saturating_add(stored(joined.clone().count()));
+            rollout.joined_at = joined.max().unwrap_or(rollout.joined_at);
+        }
+        let left = left(rollout);
+        rollout.nodes = rollout.nodes.max(left);
+        let is_withdrawn = rollout.kind == RolloutKind::Restart && restart != Some(rollout.since);
+        if left == 0 || is_withdrawn {
+            rollout.ended_at = Some(now);
+            rollout.left = left;
+        }
+    }
+    // The oldest entries are dropped, and those must not be the ones that go on.
+    history.rollouts.sort_by_key(|rollout| (rollout.ended_at.is_none(), rollout.ended_at));
+}

@@ -1,0 +1,113 @@
+//! The part that one pass adds to the history. `tests/world/history.rs` plays whole nights.
+
+use super::*;
+use crate::{
+    api::history::{History, MOST_BYTES, RolloutKind, Window},
+    effect::{Fresh, Verdict, apply},
+    rotation::{
+        context::{Config, Recording},
+        step::Step,
+    },
+};
+
+fn step(fleet: &Fleet) -> Step {
+    let last_look = Some(now() + fleet.delay - mins(1));
+    decided(fleet, &Config { history: Some(Recording { last_look }), ..config() }).steps.remove("web").unwrap()
+}
+
+/// The fleet after the pass's writes on the NodePool.
+fn after(fleet: Fleet) -> Fleet {
+    let step = step(&fleet);
+    let writes = step.history.iter().flat_map(|entry| &entry.write).chain(&step.running);
+    writes.fold(fleet, |fleet, planned| match apply(&planned.effect, Some(&Fresh::NodePool(fleet.load().pools["web"].clone())), "pass") {
+        Verdict::Patch(patch) => fleet.patch(Kind::NodePool, "web", patch.to_value()),
+        _ => fleet,
+    })
+}
+
+fn history(fleet: &Fleet) -> History {
+    History::of(&fleet.load().pools["web"].metadata).unwrap()
+}
+
+fn later(fleet: &Fleet, span: TimeDelta) -> Fleet {
+    after(fleet.when(now() + span))
+}
+
+#[test]
+fn an_idle_pass_adds_nothing_until_a_window_closes() {
+    let fleet = after(fleet().host("a", |claim| claim));
+    let writes = |span| step(&fleet.when(now() + span)).history.unwrap().write.is_some();
+    assert_eq!([mins(1), mins(179), mins(180)].map(writes), [false, false, true]);
+}
+
+#[test]
+fn a_window_waits_for_its_rotation_and_names_it() {
+    let draining = after(fleet().claim("a", |claim| claim.state("draining").deleting(mins(1))).mirrored("a", mins(1)));
+    assert_eq!(history(&later(&draining, mins(181))).windows, []);
+    assert_eq!(history(&later(&draining, hours(5))).windows.len(), 1, "but not for ever");
+    let done = later(&later(&draining.without(Kind::NodeClaim, "a"), mins(182)), mins(183));
+    assert_eq!(history(&done).windows[0].tally.replaced.claims, ["a"]);
+}
+
+#[test]
+fn our_own_deletion_just_before_a_deadline_is_no_expiry() {
+    let near = after(fleet().claim("a", |claim| claim.age(days(14) - secs(30))).setting("suspend", json!(true)));
+    assert_eq!(history(&near).deadlines.len(), 1);
+    let drained = near.mirrored("a", secs(1)).without(Kind::NodeClaim, "a");
+    let tally = history(&later(&later(&drained, mins(1)), mins(2))).current;
+    assert_eq!((tally.replaced.count, tally.expired.count, tally.unseen.count), (1, 0, 0));
+}
+
+#[test]
+fn a_held_node_counts_after_its_window_until_it_goes() {
+    let closed = later(&after(due().budgeted()), hours(4));
+    assert_eq!((history(&closed).windows[0].held, step(&closed).assessment.held), (1, 1));
+    assert_eq!(step(&closed.without(Kind::NodeClaim, "a")).assessment.held, 0);
+}
+
+#[test]
+fn rollouts_have_a_beginning_a_size_and_an_end() {
+    let drifted = |claim: Object| claim.condition("Drifted", "True");
+    let begun = after(fleet().host("a", drifted).host("b", |claim| claim).note(keys::RESTART_REQUESTED, ago(secs(1))));
+    let told = |fleet: &Fleet| history(fleet).rollouts.iter().map(|one| (one.kind, one.nodes, one.ended_at, one.left)).collect::<Vec<_>>();
+    assert_eq!(told(&begun), [(RolloutKind::Restart, 2, None, 0), (RolloutKind::Drift, 1, None, 0)]);
+    let withdrawn = begun.without(Kind::NodeClaim, "a").change(Kind::NodePool, "web", |pool| pool.unnote(keys::RESTART_REQUESTED));
+    let end = Some(now() + mins(9));
+    assert_eq!(told(&later(&withdrawn, mins(9))), [(RolloutKind::Restart, 2, end, 1), (RolloutKind::Drift, 1, end, 0)]);
+}
+
+#[test]
+fn each_day_is_a_window_if_they_never_close() {
+    let always = json!([{"timezone": "Asia/Tokyo", "days": ["Mon-Sun"], "start": "00:00", "end": "24:00"}]);
+    let windows = history(&later(&after(fleet().setting("maintenanceWindows", always)), days(30))).windows;
+    assert_eq!((windows.len(), windows[6].closes_at), (7, at("2026-12-31T15:00:00Z")));
+}
+
+#[test]
+fn a_broken_history_begins_anew_with_a_warning() {
+    for broken in ["{", r#"{"policy":"","since":"2026-12-02T03:00:00Z","held":["a\nb"]}"#] {
+        let entry = step(&fleet().note(keys::HISTORY, broken)).history.unwrap();
+        assert_eq!((entry.write.is_some(), entry.events[0].reason), (true, "StateUnreadable"));
+    }
+}
+
+#[test]
+fn it_is_bounded_however_many_nodes_end_and_however_long_their_names_are() {
+    for length in [20, 253] {
+        let name = |number: usize| format!("{number:0length$}");
+        let add = |fleet: Fleet, number| {
+            fleet.host(&name(number), |claim| claim).change(Kind::NodeClaim, &name(number), |claim| claim.age(days(13)))
+        };
+        // More than the record holds.
+        let fleet = after((0..400).fold(fleet(), add).setting("suspend", json!(true)));
+        let mut full = history(&fleet);
+        let tally = &mut full.current;
+        for nodes in [&mut tally.replaced, &mut tally.failed, &mut tally.aborted, &mut tally.expired, &mut tally.unseen] {
+            (0..5000).for_each(|number| nodes.add(&name(number), now()));
+        }
+        let window = Window { opens_at: now(), closes_at: now(), tally: tally.clone(), held: 5000 };
+        full.windows = vec![window; 7];
+        let text = full.into_annotation();
+        assert!(text.len() <= MOST_BYTES && history(&fleet.note(keys::HISTORY, text)).deadlines.len() > 40);
+    }
+}

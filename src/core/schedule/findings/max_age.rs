@@ -1,0 +1,75 @@
+//! The proof that the windows can keep `maxAge`.
+
+use chrono::TimeDelta;
+
+use super::{Code, Finding};
+use crate::{
+    api::{
+        karpenter::NodePool,
+        time::{Time, words},
+    },
+    policy::Settings,
+    schedule::{derive::Derivation, window::Schedule},
+};
+
+/// `MaxAgeNotKept` for a pool with so many nodes.
+pub fn max_age_not_kept(
+    pool: &NodePool,
+    schedule: &Schedule,
+    settings: &Settings,
+    now: Time,
+    derivation: &Derivation,
+    nodes: usize,
+) -> Option<Finding> {
+    let max_age = settings.max_age?;
+    let why = match max_age_kept_for(pool, schedule, settings, now, derivation)? {
+        Ok(most) if nodes <= most => return None,
+        Ok(most) => format!(
+            "the windows can replace {most} nodes of one age in time, and the pool has {nodes}. Add windows, make them longer, or let \
+             Karpenter replace more at a time (surge.by, surge.atOnce)"
+        ),
+        Err(why) => why,
+    };
+    Some(Finding { code: Code::MaxAgeNotKept, message: format!("nodes may get older than maxAge {}: {why}", words(max_age)) })
+}
+
+/// The size of the largest pool in which no free node gets older than `maxAge`, even if all have one age. The error
+/// says why there is none. `None` without `maxAge`, or without windows.
+pub fn max_age_kept_for(
+    pool: &NodePool,
+    schedule: &Schedule,
+    settings: &Settings,
+    now: Time,
+    derivation: &Derivation,
+) -> Option<Result<usize, String>> {
+    let max_age = settings.max_age?;
+    if derivation.expire_after.is_some_and(|life| life + derivation.drain_bound <= max_age) {
+        return Some(Ok(usize::MAX));
+    }
+    if pool.spec.replicas.is_some() {
+        return Some(Err("no rotation starts in a static pool. Set its expireAfter".into()));
+    }
+    let lead = derivation.lead_time?;
+    if max_age - lead < schedule.youngest_due(max_age) {
+        let least = lead + schedule.shortest.unwrap_or(lead).min(lead);
+        return Some(Err(format!(
+            "{} windows that are up to {} apart, and a rotation of up to {}, need a maxAge of {}. Add windows, or lower \
+             minRotationChances",
+            settings.min_rotation_chances,
+            words(derivation.period?),
+            words(derivation.t_rot),
+            words(TimeDelta::hours(least.num_hours() + 1)),
+        )));
+    }
+    let life = max_age - derivation.t_rot;
+    if let Some(gap) = schedule.outlasting_gap(now, life) {
+        let first = gap.days.0.format("%-d %B");
+        return Some(Err(format!("no window opens for {} in the blackout from {first} on. Shorten it", words(gap.to - gap.from))));
+    }
+    // Before a blackout, a turn may come at any age.
+    let earliest = schedule.earliest_turn(max_age - lead, Some(max_age));
+    let pace = derivation.pace(settings, schedule);
+    let regular = schedule.fewest_starts(schedule.occurrences.iter(), now, life - earliest, pace);
+    let in_blackouts = schedule.fewest_starts(schedule.blackouts.chances.iter().flatten(), now, life, pace);
+    Some(Ok(if schedule.blackouts.matter(now) { regular.min(in_blackouts) } else { regular }))
+}

@@ -1,0 +1,53 @@
+//! Posts a message to a webhook, once. Its address is a secret, so no error and no log line has any part of it.
+
+use std::time::Duration;
+
+use reqwest::{Client, StatusCode, Url, header::CONTENT_TYPE, redirect::Policy};
+use serde_json::Value;
+use tracing::subscriber::{NoSubscriber, set_default};
+
+use crate::tls;
+
+/// How long all messages of a pass may take together.
+const TIMEOUT: Duration = Duration::from_secs(5);
+
+pub struct Webhook(Url);
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum Error {
+    #[error("--webhook is no address: it must begin with https:// or http://")]
+    Address,
+    #[error("no client for the webhook: is there a CA certificate (SSL_CERT_FILE, SSL_CERT_DIR)?")]
+    Client,
+    #[error("the webhook doesn't answer within {} seconds", TIMEOUT.as_secs())]
+    Timeout,
+    #[error("no connection to the webhook: check its address, the network, and the CA certificates")]
+    Connection,
+    #[error("the webhook answers {0}")]
+    Refused(StatusCode),
+}
+
+impl Webhook {
+    /// The value of a Secret often ends with a line break.
+    pub fn new(address: &str) -> Result<Self, Error> {
+        Url::parse(address.trim()).ok().filter(|url| matches!(url.scheme(), "http" | "https")).map(Self).ok_or(Error::Address)
+    }
+
+    /// Posts the messages side by side. None is tried again: the first may have arrived.
+    pub async fn post(&self, messages: &[Value]) -> Vec<Result<(), Error>> {
+        // The libraries name the host in their own log lines. The runtime has one thread, so this covers their tasks.
+        let _silence = set_default(NoSubscriber::default());
+        tls::choose_provider();
+        let Ok(client) = Client::builder().timeout(TIMEOUT).redirect(Policy::none()).build() else { return vec![Err(Error::Client)] };
+        let post = async |message: &Value| {
+            let request = client.post(self.0.clone()).header(CONTENT_TYPE, "application/json").body(message.to_string());
+            match request.send().await {
+                Ok(response) if response.status().is_success() => Ok(()),
+                Ok(response) => Err(Error::Refused(response.status())),
+                Err(error) if error.is_timeout() => Err(Error::Timeout),
+                Err(_) => Err(Error::Connection),
+            }
+        };
+        futures::future::join_all(messages.iter().map(post)).await
+    }
+}

@@ -1,0 +1,77 @@
+//! The message about a window, and receivers that are down or slow.
+
+use std::time::Duration;
+
+use chrono::{DurationRound, TimeDelta};
+use serde_json::{Value, json};
+
+use crate::{
+    program::{Ended, POLICY, ended},
+    reading::{POOLS, change, pool},
+    server::{LEASE, Reply, Server},
+};
+
+const PATH: &str = "/services/T0/secret";
+
+/// A window has just closed, in which `web` replaced 12 nodes.
+fn after_a_window() -> Server {
+    let server = Server::healthy();
+    let closed = server.cluster.store(|store| store.now.unwrap()).duration_trunc(TimeDelta::minutes(1)).unwrap();
+    let [start, end] = [closed - TimeDelta::hours(1), closed].map(|time| time.format("%R").to_string());
+    let mut policy: Value = serde_yaml_ng::from_str(POLICY).unwrap();
+    policy["spec"]["maintenanceWindows"] = json!([{"timezone": "UTC", "days": ["Mon-Sun"], "start": start, "end": end}]);
+    let server = server.with([pool("db"), pool("web"), policy]);
+    for (pool, count) in [("db", 0), ("web", 12)] {
+        let history = json!({"policy": "/0", "since": closed - TimeDelta::hours(2), "current": {"replaced": {"count": count}}});
+        change(&server, &format!("{POOLS}/{pool}"), json!({"metadata": {"annotations": {"noderotation.io/history": history.to_string()}}}));
+    }
+    server
+}
+
+/// No trouble with the webhook fails the pass, or shows its address.
+fn pass(cluster: &Server, address: &str) -> Ended {
+    let mut command = cluster.command("run --cluster-name <!channel>");
+    let ended = ended(command.env("NODEROTATION_WEBHOOK", format!("{address}{PATH}\n")).env("NODEROTATION_LOG", "trace"));
+    ended.exits(0).never_says("secret").never_says(address.trim_start_matches("http://"))
+}
+
+#[test]
+fn one_message_tells_a_window_of_all_pools_and_names_stay_text() {
+    let cluster = after_a_window();
+    let receiver = Server::start(|_, _| Some(Reply::Text("200", "ok".into())));
+    for _ in 0..2 {
+        pass(&cluster, &receiver.url);
+    }
+    let [message] = &receiver.bodies()[..] else { panic!("{:?}", receiver.bodies()) };
+    let message: Value = serde_json::from_str(message).unwrap();
+    let text = message["text"].as_str().unwrap();
+    assert!(text.starts_with("&lt;!channel&gt;, nights, ") && text.contains(" UTC: 12 nodes replaced (web). Next window: "), "{text}");
+    assert_eq!((&message["mrkdwn"], &message["noderotation"]["pools"]["web"]["replaced"]["count"]), (&json!(false), &json!(12)));
+    assert_eq!(receiver.heard(&format!("POST {PATH} ")), 1);
+}
+
+#[test]
+fn a_receiver_in_trouble_gets_no_second_message_and_keeps_no_pass_back() {
+    type Answer = fn() -> Reply;
+    let troubles: [(Answer, &str); 3] = [
+        (|| Reply::Text("500", PATH.into()), "the webhook answers 500"),
+        (|| Reply::Text("307\r\nlocation: /elsewhere", String::new()), "the webhook answers 307"),
+        (|| Reply::Raw(Vec::new(), Duration::ZERO), "no connection to the webhook"),
+    ];
+    for (reply, words) in troubles {
+        let (cluster, receiver) = (after_a_window(), Server::start(move |_, _| Some(reply())));
+        pass(&cluster, &receiver.url).logs(words);
+        pass(&cluster, &receiver.url).never_says(words);
+        assert_eq!(receiver.heard("POST"), 1);
+    }
+    pass(&after_a_window(), "hooks.example.com").logs("--webhook is no address");
+}
+
+#[test]
+fn the_lease_is_free_before_a_slow_receiver_is_waited_for() {
+    let cluster = after_a_window();
+    let api = cluster.cluster.clone();
+    let is_free = move || api.get(LEASE).unwrap()["spec"]["holderIdentity"] == "";
+    let receiver = Server::start(move |_, _| Some(if is_free() { Reply::Stall("") } else { Reply::Text("423", String::new()) }));
+    pass(&cluster, &receiver.url).logs("the webhook doesn't answer within 5 seconds");
+}

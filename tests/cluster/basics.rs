@@ -93,6 +93,7 @@ async fn rotate(passes: &Passes) {
     }
     let started = log.lines().filter(|line| line.contains("RotationStarted")).count();
     assert_eq!(started, 4, "{log}");
+    passes.until("the moved Pods are back", async || passes.leftovers().await.is_empty()).await;
     for pass in passes.idle(3).await {
         assert_eq!(pass.log.lines().filter(|line| line.contains("action=\"idle\"")).count(), 2, "{}", pass.log);
     }

@@ -220,7 +220,7 @@ async fn every_gate_names_its_reason(passes: &Passes) {
         ("frozen", "no start (frozen): frozen by the operator, until 20"),
         ("unreadable", "no start (frozen): noderotation.io/freeze: \"tomorrow\" is not an RFC 3339 time, and counts as frozen"),
         ("static", "no start (static-pool): StaticNodePool: spec.replicas is 1: Karpenter launches no node for a Pod in a static pool"),
-        ("doubted", "no start (finding): OverrideGBelowOne: ageThreshold 1s guarantees G = -"),
+        ("doubted", "no start (finding): OverrideGBelowOne: nodes live 33 minutes"),
         ("full", "no start (headroom): the surge for full-"),
         ("held", "no start (cooldown): cooldownAfter 1h after the last rotation, until 20"),
         ("outlast", "no start (failure-pause): failurePause 1h after the last failure, until 20"),
@@ -337,7 +337,7 @@ async fn check_statuses(passes: &Passes) {
     }
     let table = passes.kubectl("get rotpol").await;
     let rows: Vec<Vec<&str>> = table.lines().map(|line| line.split_whitespace().collect()).collect();
-    assert_eq!(rows[0], ["NAME", "READY", "POOLS", "ROTATING", "AGE"]);
+    assert_eq!(rows[0], ["NAME", "READY", "POOLS", "ROTATING", "AGE", "DUE", "DRIFTED", "HELD"]);
     assert_eq!(rows[1][..4], ["absorb", "True", "1", "0"]);
 }
 

@@ -72,7 +72,9 @@ async fn with_a_prefix_in_another_namespace(passes: &Passes, gateway: &Pushgatew
 }
 
 fn environment(pod: &Value) -> BTreeMap<&str, &str> {
-    let variables = pod["spec"]["containers"][0]["env"].as_array().unwrap().iter().map(|variable| {
+    // No Secret exists here.
+    let is_set = |variable: &&Value| variable["valueFrom"]["secretKeyRef"]["optional"] != true;
+    let variables = pod["spec"]["containers"][0]["env"].as_array().unwrap().iter().filter(is_set).map(|variable| {
         let value = match variable["valueFrom"]["fieldRef"]["fieldPath"].as_str() {
             Some("metadata.namespace") => &pod["metadata"]["namespace"],
             _ => &variable["value"],
@@ -127,7 +129,8 @@ async fn as_designed(plane: &ControlPlane, pod: &Value) {
     assert_eq!(spec["restartPolicy"], "Never");
     assert_eq!(spec["serviceAccountName"], "noderotation");
     assert_eq!(spec["priority"], 0, "a pass pushes no Pod out");
-    let tokens = spec["volumes"].as_array().unwrap().iter().map(|volume| &volume["projected"]["sources"][0]["serviceAccountToken"]);
+    let volumes = spec["volumes"].as_array().unwrap().iter().filter(|volume| volume["name"] != "webhook-ca");
+    let tokens = volumes.map(|volume| &volume["projected"]["sources"][0]["serviceAccountToken"]);
     assert_eq!(tokens.collect::<Vec<_>>(), [&json!({"expirationSeconds": 600, "path": "token"})], "and no default token");
     assert_eq!(pod["metadata"]["labels"]["sidecar.istio.io/inject"], "false");
     assert_eq!(pod["metadata"]["annotations"], json!({"linkerd.io/inject": "disabled", "sidecar.istio.io/inject": "false"}));

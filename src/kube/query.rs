@@ -86,9 +86,8 @@ impl Prometheus {
         let mut url = address.url();
         // The server may give up when we have.
         url.query_pairs_mut().append_pair("query", query).append_pair("timeout", &(limit.as_secs() + 1).to_string());
-        tls::choose_provider();
         // A redirect mostly leads to a login page.
-        let mut request = Client::builder().redirect(Policy::none()).build().map_err(failed)?.get(url);
+        let mut request = tls::client(&url, || Client::builder().redirect(Policy::none())).map_err(failed)?.get(url);
         if let Some(file) = &self.token_file {
             let token = std::fs::read_to_string(file).map_err(|error| format!("reading the token in {}: {error}", file.display()))?;
             request = request.bearer_auth(token.trim());

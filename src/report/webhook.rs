@@ -37,8 +37,8 @@ impl Webhook {
     pub async fn post(&self, messages: &[Value]) -> Vec<Result<(), Error>> {
         // The libraries name the host in their own log lines. The runtime has one thread, so this covers their tasks.
         let _silence = set_default(NoSubscriber::default());
-        tls::choose_provider();
-        let Ok(client) = Client::builder().timeout(TIMEOUT).redirect(Policy::none()).build() else { return vec![Err(Error::Client)] };
+        let builder = || Client::builder().timeout(TIMEOUT).redirect(Policy::none());
+        let Ok(client) = tls::client(&self.0, builder) else { return vec![Err(Error::Client)] };
         let post = async |message: &Value| {
             let request = client.post(self.0.clone()).header(CONTENT_TYPE, "application/json").body(message.to_string());
             match request.send().await {

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use base64::prelude::{BASE64_STANDARD, Engine};
 use chrono::{DurationRound, TimeDelta};
 use serde_json::{Value, json};
 
@@ -15,7 +16,9 @@ const PATH: &str = "/services/T0/secret";
 
 /// A window has just closed, in which `web` replaced 12 nodes.
 fn after_a_window() -> Server {
-    let server = Server::healthy();
+    // As in a Pod, the cluster brings its own authority.
+    let authority = rcgen::generate_simple_self_signed(["cluster".into()]).unwrap().cert.pem();
+    let server = Server::healthy().reached_by(json!({"certificate-authority-data": BASE64_STANDARD.encode(authority)}));
     let closed = server.cluster.store(|store| store.now.unwrap()).duration_trunc(TimeDelta::minutes(1)).unwrap();
     let [start, end] = [closed - TimeDelta::hours(1), closed].map(|time| time.format("%R").to_string());
     let mut policy: Value = serde_yaml_ng::from_str(POLICY).unwrap();
@@ -31,6 +34,8 @@ fn after_a_window() -> Server {
 /// No trouble with the webhook fails the pass, or shows its address.
 fn pass(cluster: &Server, address: &str) -> Ended {
     let mut command = cluster.command("run --cluster-name <!channel>");
+    // The image has no CA certificates.
+    command.env("SSL_CERT_FILE", "/dev/null").env_remove("SSL_CERT_DIR");
     let ended = ended(command.env("NODEROTATION_WEBHOOK", format!("{address}{PATH}\n")).env("NODEROTATION_LOG", "trace"));
     ended.exits(0).never_says("secret").never_says(address.trim_start_matches("http://"))
 }

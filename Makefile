@@ -33,14 +33,14 @@ ACTIONLINT := github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
 
 .PHONY: help
 help: ## Say what can be made
-	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  %-13s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  %-13s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 .PHONY: test
 test: ## Build what is missing; run lints, tests, and tests on a real control plane
 	@tests/tools/test
 
 .PHONY: verify
-verify: ## Before a release: `make test` with all cases of its long tests, then soak, fuzz, kill, other versions, images, and demo
+verify: ## Before a release: `make test` with all cases of its long tests, then soak, fuzz, kill, other versions, images, aws, e2e, and demo
 	@$(call install,$(IMAGE_PACKAGES))
 	@tests/tools/test all
 
@@ -82,6 +82,16 @@ kill: ## Kill passes on a real control plane at KILLS=500 random moments; every 
 .PHONY: matrix
 matrix: ## Test each pair of Karpenter and Kubernetes versions; PAIR=1.0.8/1.31.0 tests one
 	@tests/tools/matrix $(PAIR)
+
+.PHONY: aws
+aws: ## Test on Karpenter's AWS provider, without a network; ONLY=cases or ONLY=seeded runs a part
+	@$(call install,iproute2:ip unzip:unzip)
+	@tests/tools/aws $(ONLY)
+
+.PHONY: e2e
+e2e: tools ## Install as README.md says, with a real kubelet and real containers; needs root
+	@$(call install,$(IMAGE_PACKAGES) iproute2:ip dnsmasq-base:dnsmasq)
+	@tests/tools/e2e
 
 .PHONY: cluster
 cluster: ## Start a real control plane with a demo pool, until Ctrl-C

@@ -4,6 +4,7 @@
 mod admission;
 mod alerting;
 mod commands;
+mod container;
 mod cronjob;
 mod documented;
 mod gitops;

@@ -11,6 +11,7 @@ mod administrator;
 mod admission;
 mod agreement;
 mod audit;
+mod aws;
 mod basics;
 mod chronicle;
 mod churn;

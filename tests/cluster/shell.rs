@@ -13,7 +13,8 @@ pub const PROGRAM: &str = env!("CARGO_BIN_EXE_noderotation");
 
 /// The program with these words as its arguments.
 pub fn program(kubeconfig: &Path, words: &str) -> Command {
-    let mut command = Command::new(PROGRAM);
+    // Another build shows how a test ends with an earlier version.
+    let mut command = Command::new(std::env::var_os("PROGRAM_UNDER_TEST").unwrap_or(PROGRAM.into()));
     command.args(words.split(' ')).args(["--cadence=2s", "--kubeconfig"]).arg(kubeconfig).env_remove("KUBECONFIG");
     command.env("NO_COLOR", "1").stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
     command

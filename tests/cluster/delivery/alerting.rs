@@ -14,18 +14,19 @@ use crate::{
 };
 
 const CONFLICT: &str = "NoderotationPolicyConflict";
-const NO_SUCCESS: &str = "NoderotationNoSuccessfulPass";
+pub const NO_SUCCESS: &str = "NoderotationNoSuccessfulPass";
 const ABSENT: &str = "NoderotationPassAbsent";
 
 fn shipped(file: &str) -> String {
     std::fs::read_to_string(root().join("kustomize/overlays/monitoring").join(file)).unwrap()
 }
 
-/// The shipped rules, with seconds instead of minutes.
-fn quick_rules() -> String {
+/// The shipped rules, with seconds instead of minutes. Passes may rest for `pause` seconds.
+pub fn quick_rules(pause: u32) -> String {
     let mut rules = shipped("rules.yaml");
+    let limit = format!("> {pause}");
     let seconds = [
-        ("> 900", "> 25"),
+        ("> 900", limit.as_str()),
         ("[1d:1m]", "[10m:1s]"),
         ("[5m:1m]", "[10s:1s]"),
         ("[5m]", "[10s]"),
@@ -89,7 +90,7 @@ async fn alerts_reach_a_webhook_when_passes_fail_and_end_after_the_repair() {
         push(&gateway, version, "DELETE", "");
     }
     push(&gateway, "other", "PUT", "kube_node_info 1\n");
-    let prometheus = Prometheus::start(&scrape(&gateway), &quick_rules(), &alertmanager).await.unwrap();
+    let prometheus = Prometheus::start(&scrape(&gateway.url().replace("http://", "")), &quick_rules(25), &alertmanager).await.unwrap();
 
     rotate_one(&passes).await;
     dashboard(&passes, &prometheus).await;
@@ -105,13 +106,13 @@ fn push(gateway: &Pushgateway, cluster: &str, method: &str, text: &str) {
 }
 
 /// Scrapes as the operator does for the shipped ServiceMonitor.
-fn scrape(gateway: &Pushgateway) -> Value {
+pub fn scrape(address: &str) -> Value {
     let text = shipped("servicemonitor.yaml");
     let monitor: Value = serde_yaml_ng::from_str(&text.replace("sourceLabels", "source_labels")).unwrap();
     let endpoint = &monitor["spec"]["endpoints"][0];
     json!({
         "job_name": "pushed", "honor_labels": endpoint["honorLabels"], "metric_relabel_configs": endpoint["metricRelabelings"],
-        "static_configs": [{"targets": [gateway.url().replace("http://", "")], "labels": {"pod": "pushgateway-1"}}],
+        "static_configs": [{"targets": [address], "labels": {"pod": "pushgateway-1"}}],
     })
 }
 

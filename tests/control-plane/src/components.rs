@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use crate::credentials::{ADMINS, Tokens, server_certificate, signing_key, write_kubeconfig};
 use crate::directory::write;
 use crate::error::{Attempt, Error};
-use crate::loopback::free_ports;
+use crate::loopback::{free_ports, is_isolated};
 use crate::options::Options;
 use crate::process::Process;
 use crate::programs::Programs;
@@ -161,7 +161,7 @@ pub(crate) fn start_kwok(programs: &Programs, folder: &Path, ports: &Ports, opti
     Process::start(&programs.binary("kwok"), folder, &arguments, &[])
 }
 
-/// Starts Karpenter with its KWOK provider.
+/// Starts Karpenter, by default with its KWOK provider.
 pub(crate) fn start_karpenter(programs: &Programs, folder: &Path, ports: &Ports, options: &Options) -> Result<Process, Error> {
     let mut environment = vec![
         ("KUBECONFIG", kubeconfig(folder, "karpenter").display().to_string()),
@@ -177,7 +177,13 @@ pub(crate) fn start_karpenter(programs: &Programs, folder: &Path, ports: &Ports,
     if let Some(file) = &options.instance_types {
         environment.push(("INSTANCE_TYPES_FILE_PATH", file.display().to_string()));
     }
-    Process::start(&programs.binary("karpenter"), folder, &[], &environment)
+    let Some(provider) = &options.provider else { return Process::start(&programs.binary("karpenter"), folder, &[], &environment) };
+    // The SDK of a cloud looks for its real endpoints and credentials wherever a setting is missing.
+    if !is_isolated() {
+        return Err(Error("a cloud's provider runs only in a network namespace that has nothing but loopback: use `make aws`".into()));
+    }
+    environment.extend(provider.environment.iter().cloned());
+    Process::start(&provider.program, folder, &[], &environment)
 }
 
 fn kubeconfig(folder: &Path, user: &str) -> PathBuf {

@@ -89,7 +89,8 @@ impl ControlPlane {
             directory,
         };
         if options.karpenter {
-            plane.install_crds(&programs.file("crds")).await?;
+            let crds = options.provider.as_ref().map_or_else(|| programs.file("crds"), |provider| provider.crds.clone());
+            plane.install_crds(&crds).await?;
             plane.start_karpenter()?;
         }
         let ready = plane.all_ready().await;

@@ -36,8 +36,8 @@
 //! | A Node that registers, but never becomes Ready | [`ControlPlane::hold_new_nodes`], from now on |
 //! | Nothing at all | [`ControlPlane::stop_karpenter`] |
 //!
-//! One case is missing: the provider never refuses a launch for lack of capacity, because it treats every offering as
-//! available.
+//! The KWOK provider never refuses a launch for lack of capacity, because it treats every offering as available.
+//! [`Options::provider`] runs one that does.
 
 mod audit;
 mod components;
@@ -67,8 +67,9 @@ pub use error::{Attempt, Error};
 pub use fill::{has_condition, is_ready};
 pub use fleet::{INSTANCE_TYPE, Pool, Workload};
 pub use kubectl::api;
+pub use loopback::is_isolated;
 pub use monitoring::{Alertmanager, Prometheus, Pushgateway};
-pub use options::{Kubelet, Options};
+pub use options::{Kubelet, Options, Provider};
 pub use peak::peak_memory;
 pub use sample::one_in;
 pub use stages::{BUSY_LABEL, NEVER_READY_LABEL};

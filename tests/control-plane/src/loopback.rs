@@ -16,6 +16,12 @@ const ANSWER_LIMIT: Duration = Duration::from_secs(2);
 /// Ports that no process gets by chance. Linux takes the source ports of connections from above.
 const PORTS: Range<u16> = 10_000..32_768;
 
+/// Whether the network namespace of this process has no other device than loopback.
+pub fn is_isolated() -> bool {
+    let devices = std::fs::read_to_string("/proc/self/net/dev").unwrap_or_default();
+    devices.lines().filter_map(|line| Some(line.split_once(':')?.0.trim())).eq(["lo"])
+}
+
 /// `N` free ports, different from all earlier ones of this process. Another process may take one of them first. The
 /// caller then starts again with other ports.
 pub(crate) fn free_ports<const N: usize>() -> Result<[u16; N], Error> {

@@ -20,6 +20,16 @@ pub struct Options {
     pub batch_idle: Duration,
     /// The answers of kubelets to `kubectl logs` and `kubectl port-forward`. By default kubelets have no port.
     pub kubelet: Option<Kubelet>,
+    /// Another build of Karpenter than the one with the KWOK provider.
+    pub provider: Option<Provider>,
+}
+
+/// Karpenter with the provider of a cloud. It creates no Nodes, so the test must.
+#[derive(Clone, Debug)]
+pub struct Provider {
+    pub program: PathBuf,
+    pub crds: PathBuf,
+    pub environment: Vec<(&'static str, String)>,
 }
 
 /// Answers requests in place of a kubelet, because no container runs.
@@ -39,6 +49,7 @@ impl Default for Options {
             instance_types: None,
             batch_idle: Duration::from_secs(1),
             kubelet: None,
+            provider: None,
         }
     }
 }

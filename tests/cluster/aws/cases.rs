@@ -1,0 +1,219 @@
+//! Situations that only a real provider has. Each case returns its mistakes, so that one run shows all of them.
+
+use std::time::Duration;
+
+use control_plane::has_condition;
+use futures::{FutureExt, future::join_all};
+use noderotation::api::keys::ZONE_LABEL;
+use serde_json::json;
+use tokio::time::sleep;
+
+use super::{
+    Cloud,
+    ec2::ZONES,
+    fleet::{Fleet, Rotation, impatient, label},
+    mib,
+};
+use crate::{
+    delivery::{blocks, root},
+    policy::With,
+    pools::name,
+};
+
+const ON_DEMAND: &[&str] = &["on-demand"];
+const BOTH: &[&str] = &["spot", "on-demand"];
+/// The provider remembers a shortage for 3 minutes.
+const FORGETS: Duration = Duration::from_secs(200);
+/// It plans with the memory of a node within 5 minutes.
+const LEARNS: Duration = Duration::from_secs(320);
+
+type Mistakes = Vec<String>;
+
+#[derive(Clone, Copy, PartialEq)]
+enum Image {
+    Same,
+    New,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum Load {
+    WholeNode,
+    Full,
+    Crowded,
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn each_node_gets_one_replacement_of_the_right_kind() {
+    let cloud = &Cloud::start().await;
+    let cases = [
+        small_pods(cloud, "control", &["m7i.large", "m7i.xlarge"], 2).boxed_local(),
+        small_pods(cloud, "a01-9", &["t3.micro", "t3.small", "t3.medium"], 9).boxed_local(),
+        small_pods(cloud, "a01-12", &["c6g.medium", "c6g.large", "c6g.xlarge"], 12).boxed_local(),
+        small_pods(cloud, "a01-24", &["c6g.medium", "c6g.large", "c6g.xlarge"], 24).boxed_local(),
+        memory(cloud, "a12-new-image", 100, Load::WholeNode, Image::New).boxed_local(),
+        memory(cloud, "a12-same-image", 100, Load::WholeNode, Image::Same).boxed_local(),
+        memory(cloud, "a13-whole", 45, Load::WholeNode, Image::New).boxed_local(),
+        memory(cloud, "a13-full", 45, Load::Full, Image::New).boxed_local(),
+        memory(cloud, "a13-crowded", 45, Load::Crowded, Image::New).boxed_local(),
+        too_small(cloud).boxed_local(),
+        short_zone(cloud).boxed_local(),
+        short_zone_with_spread(cloud).boxed_local(),
+        short_spot(cloud).boxed_local(),
+        spot_is_back(cloud).boxed_local(),
+        reservation(cloud).boxed_local(),
+        at_its_limit(cloud).boxed_local(),
+    ];
+    let mut mistakes = cloud.play(join_all(cases)).await.concat();
+    // No Event is about a node that starts, or about other pools.
+    for told in cloud.passes.told("SurgeUnschedulable", "").await {
+        let is_short = ["surge-a06", "surge-a08", "surge-a17"].iter().any(|pool| told.contains(pool));
+        mistakes.extend((!is_short || told.contains("incompatible")).then_some(told));
+    }
+    assert!(mistakes.is_empty(), "{mistakes:#?}");
+}
+
+fn unless(is_right: bool, rotation: &Rotation) -> Mistakes {
+    Vec::from_iter((!is_right).then(|| rotation.to_string()))
+}
+
+/// Whether the pool went smoothly to one node, whose type, zone or capacity type is this.
+fn to_one(rotation: &Rotation, word: &str) -> Mistakes {
+    unless(rotation.is_smooth() && rotation.after[0].contains(word), rotation)
+}
+
+fn shortage(fleet: &Fleet<'_>, family: &str, zones: &[&str], capacity: &str) {
+    fleet.cloud.ec2().short.extend(zones.iter().map(|zone| [family, zone, capacity].map(String::from)));
+}
+
+async fn end_shortage(fleet: &Fleet<'_>, family: &str) {
+    fleet.cloud.ec2().short.retain(|[short, ..]| short != family);
+    sleep(FORGETS).await;
+}
+
+/// Case A01.
+async fn small_pods(cloud: &Cloud, pool: &str, types: &[&str], count: u32) -> Mistakes {
+    let fleet = cloud.fleet(pool, types, ON_DEMAND).await;
+    let pods = fleet.pods(count, "20m", 16);
+    fleet.deploy(&pods).await;
+    let rotation = fleet.rotate(impatient(pool), &pods, 1).await;
+    unless(rotation.is_smooth() && rotation.is_no_dearer(), &rotation)
+}
+
+/// Cases A12 and A13: machines have less or more memory than the provider expects.
+async fn memory(cloud: &Cloud, pool: &str, lost: i64, load: Load, image: Image) -> Mistakes {
+    cloud.lost.borrow_mut().insert(pool.into(), lost);
+    let fleet = cloud.fleet(pool, &["m5.large", "m5.xlarge"], ON_DEMAND).await;
+    let mut pods = if load == Load::Crowded { fleet.pods(24, "20m", 16) } else { fleet.pods(2, "500m", 256) };
+    fleet.deploy(&pods).await;
+    sleep(LEARNS).await;
+    if lost < 75 {
+        // The next NodeClaim has the memory that the provider has learnt.
+        let first = name(&fleet.claims().await[0]);
+        cloud.passes.delete_claim(&first).await;
+        fleet.deploy(&pods).await;
+    }
+    if load == Load::Full {
+        let room = mib(&fleet.claims().await[0]["status"]["allocatable"]) - 64;
+        cloud.passes.kubectl(&format!("delete deployment {pool} --cascade=foreground")).await;
+        pods = fleet.pods(2, "500m", room / 2);
+        fleet.deploy(&pods).await;
+    }
+    if image == Image::New {
+        fleet.new_image().await;
+        fleet.until(async || has_condition(&fleet.claims().await[0], "Drifted")).await;
+    }
+    let policy = impatient(pool).with("surge.wholeNodeReservation", load == Load::WholeNode);
+    to_one(&fleet.rotate(policy, &pods, 1).await, "m5.large")
+}
+
+/// The Pods fit a smaller type by the provider's estimate, but not its machines. Alone, it would launch one after the other.
+async fn too_small(cloud: &Cloud) -> Mistakes {
+    cloud.lost.borrow_mut().insert("too-small".into(), 100);
+    let fleet = cloud.fleet("too-small", &["m6i.large", "m6i.xlarge"], ON_DEMAND).await;
+    fleet.deploy(&fleet.pods(3, "100m", 3390)).await;
+    let pods = fleet.pods(2, "100m", 3390);
+    fleet.deploy(&pods).await;
+    let rotation = fleet.rotate(impatient("too-small"), &pods, 1).await;
+    unless(rotation.is_done && rotation.wait == 0 && rotation.after.len() == 1, &rotation)
+}
+
+/// Case A06.
+async fn short_zone(cloud: &Cloud) -> Mistakes {
+    let fleet = cloud.fleet("a06", &["r5.large", "r5.xlarge"], ON_DEMAND).await;
+    let pods = fleet.pods(2, "500m", 256);
+    fleet.deploy(&pods).await;
+    shortage(&fleet, "r5", &[label(&fleet.claims().await[0], ZONE_LABEL)], "on-demand");
+    let rotation = fleet.rotate(impatient("a06"), &pods, 3).await;
+    let is_told = cloud.passes.told("RequirementRelaxed", "NodeClaim a06-").await.iter().any(|told| told.contains(ZONE_LABEL));
+    unless(rotation.is_smooth() && rotation.is_no_dearer() && is_told, &rotation)
+}
+
+async fn short_zone_with_spread(cloud: &Cloud) -> Mistakes {
+    let fleet = cloud.fleet("a06-spread", &["r6i.large"], ON_DEMAND).await;
+    let selector = json!({"matchLabels": {"app": fleet.name}});
+    let spread = json!([{"maxSkew": 1, "topologyKey": ZONE_LABEL, "whenUnsatisfiable": "DoNotSchedule", "labelSelector": selector}]);
+    let pods = fleet.pods(1, "500m", 256).pod_spec("topologySpreadConstraints", spread);
+    fleet.deploy(&pods).await;
+    shortage(&fleet, "r6i", &[label(&fleet.claims().await[0], ZONE_LABEL)], "on-demand");
+    let rotation = fleet.rotate(impatient("a06-spread"), &pods, 2).await;
+    unless(!rotation.is_done && rotation.launches == 0, &rotation)
+}
+
+/// Case A08, and the way back.
+async fn short_spot(cloud: &Cloud) -> Mistakes {
+    let fleet = cloud.fleet("a08", &["c5.large", "c5.xlarge"], BOTH).await;
+    let pods = fleet.pods(2, "500m", 256);
+    fleet.deploy(&pods).await;
+    shortage(&fleet, "c5", &ZONES, "spot");
+    let out = fleet.rotate(impatient("a08"), &pods, 3).await;
+    if !out.is_done {
+        return unless(false, &out);
+    }
+    end_shortage(&fleet, "c5").await;
+    [to_one(&out, "on-demand"), to_one(&fleet.rotate(impatient("a08"), &pods, 1).await, "spot")].concat()
+}
+
+/// Case A09: with the default, and then with the labels of README's policy.
+async fn spot_is_back(cloud: &Cloud) -> Mistakes {
+    let fleet = cloud.fleet("a09", &["c6i.large", "c6i.xlarge"], BOTH).await;
+    shortage(&fleet, "c6i", &ZONES, "spot");
+    let pods = fleet.pods(2, "500m", 256);
+    fleet.deploy(&pods).await;
+    end_shortage(&fleet, "c6i").await;
+    let kept = fleet.rotate(impatient("a09"), &pods, 1).await;
+    let is_told = cloud.passes.told_about("a09").await.contains(&"DearerCapacityKept".into());
+    let readme: serde_json::Value = serde_yaml_ng::from_str(&blocks(&root().join("README.md"), "yaml")[1]).unwrap();
+    let policy = impatient("a09").with("surge.matchNodeRequirements", readme["spec"]["surge"]["matchNodeRequirements"].clone());
+    [to_one(&kept, "on-demand"), unless(is_told, &kept), to_one(&fleet.rotate(policy, &pods, 1).await, "spot")].concat()
+}
+
+/// Case A17: Karpenter lists the reasons of all pools.
+async fn at_its_limit(cloud: &Cloud) -> Mistakes {
+    let fleet = cloud.fleet("a17", &["m7i.large"], ON_DEMAND).await;
+    let pods = fleet.pods(1, "500m", 256);
+    fleet.deploy(&pods).await;
+    cloud.passes.kubectl(r#"patch nodepool a17 --type=merge -p {"spec":{"limits":{"cpu":3}}}"#).await;
+    fleet.rotate(impatient("a17"), &pods, 1).await;
+    let told = cloud.passes.told("SurgeUnschedulable", "surge-a17").await.concat();
+    println!("{told}");
+    Vec::from_iter((!told.contains("exceed limits")).then_some(told))
+}
+
+/// A spot node goes into a free reservation. The next rotation finds that full, and returns to spot.
+async fn reservation(cloud: &Cloud) -> Mistakes {
+    let fleet = cloud.fleet("reservation", &["m6a.large"], &["reserved", "spot", "on-demand"]).await;
+    let pods = fleet.pods(2, "500m", 256);
+    fleet.deploy(&pods).await;
+    let place = ["m6a.large", label(&fleet.claims().await[0], ZONE_LABEL)].map(String::from);
+    cloud.ec2().reservations.insert("cr-1".into(), place);
+    cloud
+        .passes
+        .kubectl(r#"patch ec2nodeclass reservation --type=merge -p {"spec":{"capacityReservationSelectorTerms":[{"id":"cr-1"}]}}"#)
+        .await;
+    let path = "/apis/karpenter.k8s.aws/v1/ec2nodeclasses/reservation";
+    fleet.until(async || cloud.passes.read(path).await["status"]["capacityReservations"].is_array()).await;
+    let free = fleet.rotate(impatient("reservation"), &pods, 1).await;
+    let full = fleet.rotate(impatient("reservation"), &pods, 1).await;
+    [to_one(&free, "reserved"), to_one(&full, "spot")].concat()
+}

@@ -8,7 +8,7 @@ use std::{
     sync::Arc,
 };
 
-use k8s_openapi::api::{core::v1::NodeSelectorTerm, policy::v1::PodDisruptionBudget};
+use k8s_openapi::api::core::v1::NodeSelectorTerm;
 
 use crate::{
     api::{
@@ -18,7 +18,10 @@ use crate::{
         shared::Shared,
     },
     effect::{ClaimWrite, Effect, Fresh, Kind, Target},
-    pods::workload::{Replicas, Workload},
+    pods::{
+        budgets::Budgets,
+        workload::{Replicas, Workload},
+    },
     policy::Policy,
 };
 
@@ -196,7 +199,7 @@ pub struct Facts {
     pub nodes: BTreeMap<String, Option<Shared<Node>>>,
     pub pods_on: BTreeMap<String, Vec<Pod>>,
     pub pods_of: BTreeMap<Workload, Replicas>,
-    pub budgets: BTreeMap<String, Vec<PodDisruptionBudget>>,
+    pub budgets: BTreeMap<String, Budgets>,
     /// By namespace and name of the claim.
     pub volumes: BTreeMap<(String, String), Volume>,
     /// By Pod: the newest Event of each reporter, by reporter.
@@ -244,8 +247,8 @@ impl View {
         self.facts.pods_of.get(workload).ok_or_else(|| Missing::one(Need::PodsOf(workload.clone())))
     }
 
-    pub fn budgets_in(&self, namespace: &str) -> Result<&[PodDisruptionBudget], Missing> {
-        self.facts.budgets.get(namespace).map(Vec::as_slice).ok_or_else(|| Missing::one(Need::BudgetsIn(namespace.into())))
+    pub fn budgets_in(&self, namespace: &str) -> Result<&Budgets, Missing> {
+        self.facts.budgets.get(namespace).ok_or_else(|| Missing::one(Need::BudgetsIn(namespace.into())))
     }
 
     pub fn volume(&self, namespace: &str, claim: &str) -> Result<&Volume, Missing> {

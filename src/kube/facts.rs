@@ -124,7 +124,7 @@ async fn answer(api: &Api, pass: &str, need: &Need, view: &View) -> Result<Store
         }
         Need::BudgetsIn(namespace) => {
             let found = budgets_in(api, &namespace).await?;
-            Box::new(|facts| drop(facts.budgets.insert(namespace, found)))
+            Box::new(|facts| drop(facts.budgets.insert(namespace, found.into_iter().collect())))
         }
         Need::Volume(namespace, claim) => {
             let found = super::volume::read(api, &namespace, &claim).await?;

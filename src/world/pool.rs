@@ -45,6 +45,7 @@ mod scheduler;
 mod wait;
 
 use host::{Host, Hosts};
+pub use partial_view::is_about_pods;
 pub use pods::Replicas;
 use pods::{Pod, Workload};
 

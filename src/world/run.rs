@@ -9,7 +9,7 @@ use std::{
 use chrono::{NaiveDate, TimeDelta};
 use futures::FutureExt;
 
-use super::pool::{PoolWorld, door::PoolDoor};
+use super::pool::{PoolWorld, door::PoolDoor, is_about_pods};
 use crate::{
     api::{
         state::anchor,
@@ -100,7 +100,7 @@ impl Watched<'_> {
         let needs_place = step.wait.on == Awaited::Place;
         self.next = if needs_place { Some(self.earliest) } else { step.wait.until.map(|until| until.max(self.earliest)) };
         self.has_completed = step.action == Action::Complete && step.wait.on != Awaited::Nothing;
-        if shortcuts && step.before.is_empty() {
+        if shortcuts && step.before.iter().all(is_about_pods) {
             self.wait = step.wait;
         }
     }

@@ -60,7 +60,7 @@ async fn load(reached: &Reached) -> Result<Found, Ended> {
     let sampled = (sample.len() < named.len()).then_some(sample);
     let View { policies, pools, claims, facts, .. } = view;
     let nodes: BTreeMap<_, _> = facts.nodes_of_pool.into_values().flat_map(|nodes| nodes.as_ref().clone()).collect();
-    let budgets = facts.budgets.into_values().flatten().collect();
+    let budgets = facts.budgets.into_values().flat_map(|budgets| budgets.into_vec()).collect();
     let objects = Objects { pools, claims, nodes, pods, budgets: Some(budgets), sampled };
     if objects.is_empty() {
         return Err(fail(ExitCode::Usage, "there is no NodePool in this cluster"));

@@ -9,10 +9,14 @@ use std::{
 use chrono::TimeDelta;
 use k8s_openapi::api::{core::v1::Taint, policy::v1::PodDisruptionBudget};
 
-use super::{fit::untolerated, is_completed, is_daemonset, is_mirror, is_ready, phase, pod_name, runs_to_completion};
+use super::{
+    budgets::{Budgets, beside},
+    fit::untolerated,
+    is_completed, is_daemonset, is_mirror, is_ready, phase, pod_name, runs_to_completion,
+};
 use crate::api::{
     karpenter::{Condition, NodeClaim},
-    keys, labels,
+    keys,
     line::{first_of, one_line},
     pod::Pod,
     time::{Time, from_api, later, parse_duration, to_annotation},
@@ -61,7 +65,7 @@ pub fn namespaces(pods: &[Pod], now: Time) -> BTreeSet<&str> {
 }
 
 /// `pods` are those on the claim's Node, `budgets` those of their [`namespaces`].
-pub fn blockers(pods: &[Pod], budgets: &BTreeMap<String, Vec<PodDisruptionBudget>>, claim: &NodeClaim, now: Time) -> Blockers {
+pub fn blockers(pods: &[Pod], budgets: &BTreeMap<String, Budgets>, claim: &NodeClaim, now: Time) -> Blockers {
     let mut blocking: Vec<Blocker> = first_tier(pods, now)
         .into_iter()
         .map(|pod| Blocker { pod: pod_name(pod), held_by: held_by(pod, beside(pod, budgets), now) })
@@ -89,7 +93,7 @@ const SLOW_STOP_SECONDS: i64 = 300;
 /// all their namespaces; `bound` gives the reason why a Pod can't leave the node.
 pub fn holding<'a>(
     pods: impl Iterator<Item = &'a Pod>,
-    budgets: &BTreeMap<String, Vec<PodDisruptionBudget>>,
+    budgets: &BTreeMap<String, Budgets>,
     bound: impl Fn(&Pod) -> Option<String>,
     now: Time,
 ) -> Option<(String, bool)> {
@@ -107,11 +111,6 @@ pub fn holding<'a>(
     }
     held.sort_by(|one, other| one.pod.cmp(&other.pod));
     (!held.is_empty()).then(|| (summary(&held), all_end))
-}
-
-/// The budgets in the Pod's namespace.
-pub fn beside<'a>(pod: &Pod, budgets: &'a BTreeMap<String, Vec<PodDisruptionBudget>>) -> &'a [PodDisruptionBudget] {
-    budgets.get(&pod.metadata.namespace).map(Vec::as_slice).unwrap_or_default()
 }
 
 /// Karpenter evicts tier by tier, each after the earlier one is gone.
@@ -144,7 +143,7 @@ fn tolerates_disrupted(pod: &Pod) -> bool {
 }
 
 /// Everything that holds a Pod. One that is terminating has nothing else to wait for.
-fn held_by(pod: &Pod, budgets: &[PodDisruptionBudget], now: Time) -> Vec<String> {
+fn held_by(pod: &Pod, budgets: &Budgets, now: Time) -> Vec<String> {
     if pod.metadata.is_deleting() {
         return vec![terminating_since(pod)];
     }
@@ -175,11 +174,12 @@ fn do_not_disrupt(pod: &Pod, now: Time) -> Option<String> {
 }
 
 /// The budget that refuses the Pod's eviction, judged as the eviction API judges it.
-fn budget(pod: &Pod, budgets: &[PodDisruptionBudget]) -> Option<String> {
+fn budget(pod: &Pod, budgets: &Budgets) -> Option<String> {
     if phase(pod) == "Pending" {
         return None;
     }
-    let matching: Vec<&PodDisruptionBudget> = budgets.iter().filter(|budget| selects(budget, pod)).collect();
+    let mut matching: Vec<&PodDisruptionBudget> = budgets.selecting(pod).collect();
+    matching.sort_by_key(|budget| budget_name(budget));
     match matching.as_slice() {
         [] => None,
         [budget] => refusal(pod, budget),
@@ -190,19 +190,13 @@ fn budget(pod: &Pod, budgets: &[PodDisruptionBudget]) -> Option<String> {
     }
 }
 
-/// Whether a budget is about a Pod: its namespace and its selector.
-pub fn selects(budget: &PodDisruptionBudget, pod: &Pod) -> bool {
-    let selector = budget.spec.as_ref().and_then(|spec| spec.selector.as_ref());
-    selector.is_some_and(|selector| labels::selects(selector, &pod.metadata.labels))
-        && budget.metadata.namespace.as_deref().unwrap_or_default() == pod.metadata.namespace
-}
-
 fn budget_name(budget: &PodDisruptionBudget) -> &str {
     budget.metadata.name.as_deref().unwrap_or_default()
 }
 
 fn refusal(pod: &Pod, budget: &PodDisruptionBudget) -> Option<String> {
-    let status = budget.status.clone().unwrap_or_default();
+    let unjudged = Default::default();
+    let status = budget.status.as_ref().unwrap_or(&unjudged);
     if !is_ready(pod) {
         let policy = budget.spec.as_ref().and_then(|spec| spec.unhealthy_pod_eviction_policy.as_deref());
         let has_enough = status.current_healthy >= status.desired_healthy && status.desired_healthy > 0;

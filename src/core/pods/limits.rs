@@ -1,9 +1,10 @@
 //! Limits on Pods and budgets, which anybody with a namespace writes. Rules compare their terms with one another, so
 //! these limits bound the time of a decision. `docs/security.md` states them.
 
-use k8s_openapi::{api::policy::v1::PodDisruptionBudget, apimachinery::pkg::apis::meta::v1::LabelSelector};
+use std::collections::BTreeMap;
 
 use super::{
+    budgets::{Budgets, beside, size},
     fit::{anti_affinity, host_ports},
     pod_name, required_terms, volume_claims,
 };
@@ -27,11 +28,10 @@ pub fn of_pods(pods: &[Pod]) -> Option<String> {
 }
 
 /// The limit that the budgets of these Pods exceed.
-pub fn of_budgets<'a>(pods: &[Pod], budgets: impl Fn(&Pod) -> &'a [PodDisruptionBudget]) -> Option<String> {
+pub fn of_budgets(pods: &[Pod], budgets: &BTreeMap<String, Budgets>) -> Option<String> {
     let mut comparisons = 0;
     let last = pods.iter().find(|pod| {
-        let selectors = budgets(pod).iter().filter_map(|budget| budget.spec.as_ref()?.selector.as_ref());
-        comparisons += selectors.map(size).sum::<usize>();
+        comparisons += beside(pod, budgets).entries();
         comparisons > COMPARISONS
     })?;
     Some(format!("its Pods and the PodDisruptionBudgets in namespace {} need more than {COMPARISONS} comparisons", last.metadata.namespace))
@@ -56,9 +56,4 @@ fn entries(pod: &Pod) -> usize {
     let tolerations = spec.tolerations.as_ref().map_or(0, |tolerations| tolerations.len());
     let lists = [terms(pod), tolerations, spec.containers.len(), length(&spec.init_containers), host_ports(pod).count()];
     values.chain(apart).chain(spread).chain(lists).sum()
-}
-
-fn size(selector: &LabelSelector) -> usize {
-    let expressions = selector.match_expressions.iter().flatten().map(|expression| length(&expression.values).max(1));
-    expressions.sum::<usize>() + selector.match_labels.iter().flatten().count()
 }

@@ -87,7 +87,7 @@ fn blockers(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Blockers, Mi
     };
     budgets(context, &blockers::namespaces(pods, context.now))?;
     let budgets = &context.view.facts.budgets;
-    let excess = limits::of_budgets(pods, |pod| blockers::beside(pod, budgets));
+    let excess = limits::of_budgets(pods, budgets);
     Ok(excess.map_or_else(|| blockers::blockers(pods, budgets, claim, context.now), unjudged))
 }
 

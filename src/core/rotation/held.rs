@@ -24,7 +24,7 @@ use crate::{
         time::{Time, from_api, later, to_annotation},
     },
     candidates::Census,
-    pods::{blockers, fit, is_placeholder, limits, pod_name, template},
+    pods::{blockers, budgets::beside, fit, is_placeholder, limits, pod_name, template},
     schedule::derive::Derivation,
     view::{Missing, Unread},
 };
@@ -59,9 +59,7 @@ pub enum By {
 
 /// The hold on a claim's node.
 pub fn hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Hold>, Missing> {
-    // A claim without a Node has no Pods.
-    let Some(node) = claim.node() else { return Ok(None) };
-    let (hold, absence) = Missing::both(of_pods(context, node), by_absence(context, claim))?;
+    let (hold, absence) = Missing::both(of_pods(context, claim), by_absence(context, claim))?;
     Ok(hold.or(absence))
 }
 
@@ -73,7 +71,10 @@ pub fn by_absence(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option
     Ok(absence.map(|absence| Hold { by: if absence.is_overdue() { By::Absence } else { By::Settling }, why: absence.message }))
 }
 
-fn of_pods(context: &PoolContext<'_>, node: &str) -> Result<Option<Hold>, Missing> {
+/// The hold by the node's Pods, their budgets or their volumes.
+pub fn of_pods(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Hold>, Missing> {
+    // A claim without a Node has no Pods.
+    let Some(node) = claim.node() else { return Ok(None) };
     judge(context, node).or_else(|missing| {
         let (need, unread) = context.view.unread(missing)?;
         let by = match unread {
@@ -92,7 +93,7 @@ fn judge(context: &PoolContext<'_>, node: &str) -> Result<Option<Hold>, Missing>
     }
     let namespaces: BTreeSet<&str> = pods.iter().map(|pod| pod.metadata.namespace.as_str()).collect();
     Missing::both(budgets(context, &namespaces), Missing::all(pods.iter().map(|pod| volumes::local(context, pod))))?;
-    if let Some(why) = limits::of_budgets(pods, |pod| blockers::beside(pod, all)) {
+    if let Some(why) = limits::of_budgets(pods, all) {
         return beyond(why);
     }
     // A placeholder is protected, too, but its rotation removes it.
@@ -242,7 +243,7 @@ fn has_moved_pods(context: &PoolContext<'_>, pool: &NodePool) -> bool {
 fn budgets_of<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> impl Iterator<Item = &'a PodDisruptionBudget> {
     let view = context.view;
     let pods = view.pods_on(claim.node().unwrap_or_default()).unwrap_or_default();
-    pods.iter().flat_map(|pod| blockers::beside(pod, &view.facts.budgets).iter().filter(|budget| blockers::selects(budget, pod)))
+    pods.iter().flat_map(|pod| beside(pod, &view.facts.budgets).selecting(pod))
 }
 
 /// Whether a drain would end even if nobody lifts the hold.

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{context::PoolContext, held, step::Shares};
 use crate::{
     api::{karpenter::NodeClaim, marks::Marks, state::anchor},
-    pods::{blockers, limits, workload::is_serving},
+    pods::{blockers, budgets::beside, limits, workload::is_serving},
     rotation::step::Share,
     view::Missing,
 };
@@ -23,18 +23,21 @@ pub struct Ledger {
 impl Ledger {
     /// Notes a node, unless it would share a tight budget.
     pub fn take(&mut self, context: &PoolContext<'_>, marks: &Marks, claim: &NodeClaim) -> Result<bool, Missing> {
+        let own = self.fitting(context, marks, claim)?;
+        Ok(own.map(|own| self.started.extend(own)).is_some())
+    }
+
+    /// The shares of a node; `None` if it would share a tight budget.
+    pub fn fitting(&mut self, context: &PoolContext<'_>, marks: &Marks, claim: &NodeClaim) -> Result<Option<Shares>, Missing> {
         let own = shares(context, claim)?;
         if own.0.is_empty() {
-            return Ok(true);
+            return Ok(Some(own));
         }
         let in_flight = match &self.in_flight {
             Some(in_flight) => in_flight,
             None => self.in_flight.insert(in_flight(context, marks)?),
         };
-        let own = own.beside(in_flight);
-        let fits = own.as_ref().is_some_and(|own| self.started.admit(own));
-        self.started.extend(own.filter(|_| fits).unwrap_or_default());
-        Ok(fits)
+        Ok(own.beside(in_flight).filter(|own| self.started.admit(own)))
     }
 }
 
@@ -77,16 +80,16 @@ fn shares(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Shares, Missin
         Ok(pods)
     };
     let pods = context.view.or_default(read())?;
-    let budgets = |pod: &_| blockers::beside(pod, &context.view.facts.budgets);
+    let budgets = &context.view.facts.budgets;
     let mut shares = Shares::default();
     if limits::of_budgets(pods, budgets).is_some() {
         return Ok(shares);
     }
     for pod in pods.iter().filter(|pod| is_serving(pod) && blockers::is_waited_for(pod, context.now)) {
-        for budget in budgets(pod).iter().filter(|budget| blockers::selects(budget, pod)) {
+        for budget in beside(pod, budgets).selecting(pod) {
             let allowed = budget.status.as_ref().map_or(0, |status| status.disruptions_allowed);
             let share = Share { pods: 1, allowed: usize::try_from(allowed).unwrap_or_default(), has_grace: claim.spec.grace().is_some() };
-            shares.add(format!("{}/{}", pod.metadata.namespace, budget.metadata.name.as_deref().unwrap_or_default()), share);
+            shares.add([&pod.metadata.namespace, "/", budget.metadata.name.as_deref().unwrap_or_default()].concat(), share);
         }
     }
     Ok(shares)

@@ -33,7 +33,7 @@ async fn each_need_is_answered_or_failed_on_its_own() {
     assert!(facts.nodes["n1"].as_ref().unwrap().spec.unschedulable);
     assert_eq!(facts.nodes["n2"], None);
     assert_eq!(facts.pods_on["n1"].len(), 1);
-    assert_eq!(facts.budgets["shop"].len(), 1);
+    assert_eq!(facts.budgets["shop"].clone().into_vec().len(), 1);
     assert!(facts.events["ours"].is_empty());
     let log = fake.log();
     assert!(log.iter().any(|line| line.starts_with("GET /api/v1/pods?") && line.contains("fieldSelector=spec.nodeName%3Dn1")), "{log:?}");

@@ -107,6 +107,8 @@ impl PoolWorld {
                 answer(Need::Node(node.into()));
                 answer(Need::PodsOn(node.into()));
             }
+            let pods = old.and_then(|node| self.host(node)).into_iter().flat_map(|host| &host.pods);
+            pods.filter_map(|id| self.workload_of(*id)).for_each(|workload| answer(Need::PodsOf(workload)));
         }
         facts
     }
@@ -138,7 +140,7 @@ impl PoolWorld {
             }
             Need::PodsOf(workload) => self.count_pods_of(workload, facts.pods_of.entry(workload.clone()).or_default()),
             Need::BudgetsIn(namespace) => {
-                facts.budgets.insert(namespace.clone(), self.budgets(namespace));
+                facts.budgets.insert(namespace.clone(), self.budgets(namespace).into_iter().collect());
             }
             // Simulated volumes are bound to zones only.
             Need::Volume(namespace, claim) => drop(facts.volumes.insert((namespace.clone(), claim.clone()), Volume::Unbound)),

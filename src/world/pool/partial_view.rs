@@ -27,14 +27,15 @@ use crate::{
         notice::Notice,
         step::{Action, Planned, Start, Step},
     },
+    schedule::window::Occurrence,
     view::{Facts, Need},
     world::history::is_open,
 };
 
 /// A start on a partial View passes over no more held nodes than this. Every pass looks at that many candidates.
 const HELD: usize = 40;
-/// The facts of so many candidates for marks are foreseen. More would often be wasted: a window begins with one node.
-const STARTS: usize = 10;
+/// A pass looks at no more candidates.
+const CANDIDATES: usize = 100;
 
 type Claims = BTreeMap<String, Shared<NodeClaim>>;
 
@@ -104,21 +105,39 @@ impl PoolWorld {
         (claims, facts)
     }
 
-    /// The facts about marks that wait, the next candidates, drains that are over, and the newest Node.
+    /// The facts about marks that wait, the candidates, the nodes whose budgets these may share, drains that are over, and
+    /// the newest Node.
     fn foreseen_for_marks(&self, due: usize, places: usize) -> Facts {
         let is_waiting = |claim: &&String| self.host(claim).is_some_and(|host| !host.disrupted && host.deleting.is_none());
         let waiting = self.written.iter().filter(is_waiting);
         let due = self.by_deadline.iter().take(due).map(|(.., claim)| claim);
-        let starts = if is_open(&self.windows, self.now) { places.min(STARTS) } else { 0 };
-        let next = due.filter(|claim| !self.written.contains(*claim)).take(starts);
+        let next: Vec<&String> = due.filter(|claim| !self.written.contains(*claim)).take(self.candidates_read(places)).collect();
+        let in_flight = self.written.iter().filter(|_| !next.is_empty());
         let drained = self.hosts.leaving().filter(|host| host.ending).map(|host| &host.claim);
-        let claims = waiting.chain(next).chain(drained).filter_map(|claim| self.view.claims.get(claim));
+        let names: BTreeSet<&String> = waiting.chain(in_flight).chain(drained).chain(next.iter().copied()).collect();
+        let claims = names.into_iter().filter_map(|claim| self.view.claims.get(claim));
         let mut facts = self.foreseen(&Vec::from_iter(claims));
         let newest = self.by_deadline.iter().rev().find_map(|(.., claim)| self.view.claims.get(claim)?.node());
         if let Some(node) = newest {
             self.answer(&Need::Node(node.into()), &mut facts);
         }
         facts
+    }
+
+    /// A window begins with one node. After it, most candidates wait for a budget, so a pass reads them all.
+    fn candidates_read(&self, places: usize) -> usize {
+        if places == 0 || !is_open(&self.windows, self.now) {
+            0
+        } else if self.has_rotated_since(self.windows.iter().rfind(|window| window.start <= self.now)) {
+            CANDIDATES
+        } else {
+            usize::from(self.written.is_empty())
+        }
+    }
+
+    fn has_rotated_since(&self, window: Option<&Occurrence>) -> bool {
+        let rotated = self.view.pools.get(&self.name).and_then(|pool| pool.metadata.stamp(keys::LAST_ROTATION_AT).time());
+        window.is_some_and(|window| Some(window.start) <= rotated)
     }
 
     /// The NodeClaims with the first deadlines, up to the first one that nothing holds. Empty if nothing may start.
@@ -158,18 +177,21 @@ impl PoolWorld {
         // Only the first notice of each reason is kept.
         let is_known = |notice: &Notice| self.conditions.contains_key(notice.reason);
         // A window with a rotation is not missed, whatever else was due.
-        let rotated = self.view.pools.get(&self.name).and_then(|pool| pool.metadata.stamp(keys::LAST_ROTATION_AT).time());
         let is_settled = |planned: &Planned| {
             matches!(planned.effect, Effect::Pool(_, PoolWrite::SettleWindows { .. }))
-                && self.windows.iter().rfind(|window| window.end <= self.now).is_some_and(|last| Some(last.start) <= rotated)
+                && self.has_rotated_since(self.windows.iter().rfind(|window| window.end <= self.now))
         };
-        let is_about_pods = |planned: &Planned| matches!(planned.effect, Effect::Pool(_, PoolWrite::Note { key: keys::MOVED, .. }));
         is_same && step.before.iter().all(|planned| is_settled(planned) || is_about_pods(planned)) && step.events().all(is_known)
     }
 
     fn has(&self, key: &str) -> bool {
         self.view.pools.values().any(|pool| pool.metadata.annotation(key).is_some())
     }
+}
+
+/// Whether a write only keeps the record of moved workloads.
+pub fn is_about_pods(planned: &Planned) -> bool {
+    matches!(planned.effect, Effect::Pool(_, PoolWrite::Note { key: keys::MOVED, .. }))
 }
 
 /// The place of a claim among the candidates that nobody has asked for.

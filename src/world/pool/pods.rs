@@ -24,7 +24,7 @@ use crate::{
         shared::Shared,
         time::Time,
     },
-    pods::{fit::untolerated, workload},
+    pods::{budgets::Budgets, fit::untolerated, workload},
     view::PodEvent,
     world::{fleet::WorkloadSpec, history::MostDown, size::Size},
 };
@@ -445,7 +445,7 @@ impl PoolWorld {
 
     /// Adds the budgets that can hold the Pods of a Node to those that a pass knows: one that is used up, and with a grace
     /// period one that nodes in flight may share.
-    pub(super) fn add_budgets_on(&self, node: &str, known: &mut BTreeMap<String, Vec<PodDisruptionBudget>>) {
+    pub(super) fn add_budgets_on(&self, node: &str, known: &mut BTreeMap<String, Budgets>) {
         let known = known.entry(NAMESPACE.into()).or_default();
         let may_share = self.spec.pool.spec.template.spec.termination_grace_period.is_some()
             && self.view.policies.values().any(|policy| policy.settings.uses_drift());
@@ -453,8 +453,8 @@ impl PoolWorld {
             let Some(&Pod { owner: Owner::Workload(workload), .. }) = self.pods.get(id) else { continue };
             let workload = &self.workloads[workload];
             let can_hold = workload.allowed() == 0 || (may_share && workload.allowed() < workload.spec.replicas);
-            if can_hold && known.iter().all(|budget| budget.metadata.name.as_ref() != Some(&workload.spec.name)) {
-                known.extend(workload.budget());
+            if can_hold && known.selecting(&workload.template).next().is_none() {
+                workload.budget().into_iter().for_each(|budget| known.add(budget));
             }
         }
     }

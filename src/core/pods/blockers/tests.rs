@@ -38,7 +38,7 @@ fn claim(conditions: Value) -> NodeClaim {
 }
 
 fn held(pods: &[Pod], budgets: Vec<PodDisruptionBudget>) -> Vec<String> {
-    let budgets = BTreeMap::from([("shop".to_owned(), budgets)]);
+    let budgets = BTreeMap::from([("shop".to_owned(), Budgets::from_iter(budgets))]);
     blockers(pods, &budgets, &claim(json!([])), now()).pods.iter().map(ToString::to_string).collect()
 }
 
@@ -166,7 +166,7 @@ fn the_summary_names_a_few_those_that_are_held_first() {
         .chain([pod("z", json!({"metadata": {"labels": {"app": "db"}}}))])
         .collect();
     let db = budget("db", json!({"spec": {"selector": {"matchLabels": {"app": "db"}}}}));
-    let found = blockers(&pods, &BTreeMap::from([("shop".to_owned(), vec![db])]), &claim(json!([])), now());
+    let found = blockers(&pods, &BTreeMap::from([("shop".to_owned(), Budgets::from_iter([db]))]), &claim(json!([])), now());
     assert_eq!(
         found.summary,
         "Pod shop/z: PodDisruptionBudget db allows no disruption (2 healthy, 2 wanted); Pod shop/a: waits for its eviction; \

@@ -19,6 +19,8 @@ use crate::{
 
 /// Nodes that one pass protects, or whose Pods it reads for their budgets.
 const IN_A_PASS: usize = 100;
+/// Those of them that are read first.
+const FIRST: usize = 6;
 /// With more nodes to protect, the budget stays closed.
 const MOST: usize = 500;
 
@@ -77,7 +79,9 @@ fn by_shared_budgets(context: &PoolContext<'_>, drifted: &[&NodeClaim], at_once:
     }
     let mut next = drifted.to_vec();
     next.sort_by_key(|claim| (!claim.is_leaving(), claim.drifted_at()));
-    let is_safe = shared_budgets::allow_any(context, next.into_iter().take(IN_A_PASS.max(2 * at_once)), at_once)?;
+    let allow = |count: usize| shared_budgets::allow_any(context, next.iter().copied().take(count), at_once);
+    // If any nodes share a budget, the first ones mostly do. That saves the lists of the others' Pods.
+    let is_safe = allow(FIRST)? && allow(IN_A_PASS.max(2 * at_once))?;
     Ok(if is_safe { at_once } else { 1 })
 }
 

@@ -165,11 +165,12 @@ fn objection(context: &PoolContext<'_>, state: &PoolState, claim: &NodeClaim, is
     if !context.is_due(&claim.metadata.name) {
         return Ok(Some("it is no longer due".into()));
     }
-    if let Some(hold) = held::by_absence(context, claim)?.filter(|hold| !held::may_start(context, claim, hold)) {
+    let (absence, hold) = Missing::both(held::by_absence(context, claim), held::of_pods(context, claim))?;
+    if let Some(hold) = absence.filter(|hold| !held::may_start(context, claim, hold)) {
         return Ok(Some(format!("its node is held: {}", hold.why)));
     }
     // With a grace period, Karpenter drains a held node without a replacement.
-    let hold = held::hold(context, claim)?.filter(|hold| matches!(hold.by, By::Work | By::Protection));
+    let hold = hold.filter(|hold| matches!(hold.by, By::Work | By::Protection));
     let hold = hold.filter(|hold| !(is_busy && held::is_passing(context, claim, hold)));
     Ok(hold.map(|hold| format!("its node is held: {}", hold.why)))
 }

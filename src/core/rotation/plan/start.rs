@@ -210,6 +210,10 @@ impl<'a> Search<'a> {
     }
 
     fn try_either_way(&mut self, selected: Selected<'a>, turn: Turn) -> Result<(), Missing> {
+        if self.waits_for_its_budget(selected)? {
+            self.skipped.push(Skip::LATER);
+            return Ok(());
+        }
         match select::choose(self.context, self.state, &self.places, selected, turn)? {
             Choice::Placeholder => self.try_placeholder(selected)?,
             Choice::Karpenter => self.try_mark(selected)?,
@@ -221,6 +225,16 @@ impl<'a> Search<'a> {
             Choice::Skip(skip) => self.skipped.push(skip),
         }
         Ok(())
+    }
+
+    /// While a large pool drains, most candidates do. Nothing else about them needs to be judged then.
+    fn waits_for_its_budget(&mut self, Selected { claim, .. }: Selected<'a>) -> Result<bool, Missing> {
+        if self.state.marks.in_flight() == 0 || !self.places.admit_mark(claim) {
+            return Ok(false);
+        }
+        let node = || self.context.view.node(claim.node().unwrap_or_default());
+        let shares = self.budgets.fitting(self.context, &self.state.marks, claim).map_err(|missing| missing.and(node()))?;
+        Ok(shares.is_none() && !held::cannot_wait(self.context, claim))
     }
 
     fn try_mark(&mut self, selected: Selected<'a>) -> Result<(), Missing> {

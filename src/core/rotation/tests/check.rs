@@ -21,7 +21,7 @@ pub fn check(fleet: &Fleet) -> String {
     let (mut view, asked) = read(fleet, &config());
     let decision = decide(fleet, &view, &config());
     view.facts.pods_on.values_mut().for_each(|pods| pods.reverse());
-    view.facts.budgets.values_mut().for_each(|budgets| budgets.reverse());
+    view.facts.budgets.values_mut().for_each(|budgets| *budgets = budgets.clone().into_vec().into_iter().rev().collect());
     view.unreadable.reverse();
     assert_eq!(decision, decide(fleet, &view, &config()), "the order of lists must not matter");
     let text = (asked + &render(&decision)).replace(&format!("at {}", to_annotation(now())), "now");

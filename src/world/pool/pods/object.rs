@@ -17,6 +17,7 @@ use crate::{
         shared::Shared,
         time::to_api,
     },
+    pods::workload,
     world::{fleet::WorkloadSpec, pool::PoolWorld, size::Size},
 };
 
@@ -101,6 +102,11 @@ impl PoolWorld {
             objects.push(agent);
         }
         objects
+    }
+
+    pub(in crate::world::pool) fn workload_of(&self, id: u32) -> Option<workload::Workload> {
+        let Owner::Workload(index) = self.pods.get(&id)?.owner else { return None };
+        workload::Workload::of(&self.workloads[index].template)
     }
 
     pub fn object(&self, id: u32) -> Option<Object> {

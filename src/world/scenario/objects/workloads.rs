@@ -14,7 +14,7 @@ use crate::{
         time::{Time, from_api},
     },
     pods::{
-        blockers::selects,
+        budgets::selects,
         fit::{host_ports, repels},
         has_volume, is_completed, is_daemonset, is_mirror, is_placeholder, node_of,
     },

@@ -22,6 +22,10 @@ pub struct SetupArgs {
     /// How often passes are started; deadlines leave room for four of them
     #[arg(long, value_name = "DURATION", default_value = "1m", value_parser = typed::span, env = "NODEROTATION_CADENCE")]
     pub cadence: TimeDelta,
+
+    /// Deployments with one replica that have opted in move by a rollout, without a gap. It needs rights on Deployments
+    #[arg(long, env = "NODEROTATION_ROLLOUTS")]
+    pub rollouts: bool,
 }
 
 impl SetupArgs {
@@ -39,6 +43,7 @@ impl SetupArgs {
             placeholder,
             rehearse: false,
             max_in_flight: None,
+            rollouts: self.rollouts,
             look_ahead: LookAhead::Nowhere,
             advise: true,
             history: None,

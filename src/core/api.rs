@@ -3,6 +3,7 @@
 
 pub mod budget;
 pub mod cron;
+pub mod deployment;
 pub mod events;
 pub mod history;
 pub mod json;

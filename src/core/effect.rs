@@ -4,6 +4,7 @@
 use std::fmt;
 
 use crate::api::{
+    deployment::Deployment,
     karpenter::{Node, NodeClaim, NodePool},
     meta::Meta,
     pod::Pod,
@@ -12,6 +13,7 @@ use crate::api::{
 
 mod budgets;
 mod claim;
+mod deployment;
 mod guard;
 mod node;
 mod patch;
@@ -19,6 +21,7 @@ mod placeholder;
 mod pool;
 
 pub use claim::ClaimWrite;
+pub use deployment::DeploymentWrite;
 pub use node::{NodeWrite, Owner, is_marked, is_tainted};
 pub use patch::Patch;
 pub use placeholder::PlaceholderWrite;
@@ -31,6 +34,7 @@ pub enum Effect {
     Claim(String, ClaimWrite),
     Node(String, NodeWrite),
     Placeholder(PlaceholderWrite),
+    Deployment { namespace: String, name: String, write: DeploymentWrite },
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -39,6 +43,7 @@ pub enum Kind {
     NodeClaim,
     Node,
     Pod,
+    Deployment,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -63,6 +68,7 @@ pub enum Fresh {
     NodeClaim(Shared<NodeClaim>),
     Node(Shared<Node>),
     Pod(Shared<Pod>),
+    Deployment(Shared<Deployment>),
 }
 
 /// The result of holding a write against a fresh copy.
@@ -123,6 +129,7 @@ impl Fresh {
             Self::NodeClaim(claim) => &claim.metadata,
             Self::Node(node) => &node.metadata,
             Self::Pod(pod) => &pod.metadata,
+            Self::Deployment(deployment) => &deployment.metadata,
         }
     }
 }
@@ -135,6 +142,7 @@ pub fn apply(effect: &Effect, fresh: Option<&Fresh>, pass: &str) -> Verdict {
         (Effect::Node(_, write), Some(Fresh::Node(node))) => write.judge(node),
         (Effect::Placeholder(write), Some(Fresh::Pod(pod))) => write.judge(pod),
         (Effect::Placeholder(PlaceholderWrite::Create { pod, .. }), None) => Verdict::Create(pod.clone()),
+        (Effect::Deployment { write, .. }, Some(Fresh::Deployment(deployment))) => write.judge(deployment),
         (_, None) => Verdict::Gone,
         (_, Some(_)) => Verdict::NotMine(format!("{effect}: the object has another kind")),
     }
@@ -160,6 +168,7 @@ impl Effect {
             Self::Claim(name, _) => (Kind::NodeClaim, "", name.as_str()),
             Self::Node(name, _) => (Kind::Node, "", name.as_str()),
             Self::Placeholder(write) => (Kind::Pod, write.namespace(), write.name()),
+            Self::Deployment { namespace, name, .. } => (Kind::Deployment, namespace.as_str(), name.as_str()),
         };
         Target { kind, namespace: namespace.into(), name: name.into() }
     }
@@ -176,6 +185,7 @@ impl Effect {
             Self::Claim(name, write) => write.words(name),
             Self::Node(name, write) => write.words(name),
             Self::Placeholder(write) => write.words(),
+            Self::Deployment { namespace, name, write } => write.words(namespace, name),
         }
     }
 }

@@ -22,6 +22,7 @@ mod plan;
 pub mod pressure;
 mod recovery;
 mod restart;
+pub mod rollouts;
 mod select;
 mod shared_budgets;
 mod skip;

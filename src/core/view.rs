@@ -12,6 +12,7 @@ use k8s_openapi::api::core::v1::NodeSelectorTerm;
 
 use crate::{
     api::{
+        deployment::Deployment,
         karpenter::{Node, NodeClaim, NodePool},
         pod::Pod,
         query::QueryResult,
@@ -86,6 +87,8 @@ pub enum Need {
     PodsOn(String),
     /// The Pods of a workload, on all nodes.
     PodsOf(Workload),
+    /// By namespace and name.
+    Deployment(String, String),
     /// The PodDisruptionBudgets of a namespace.
     BudgetsIn(String),
     /// The PersistentVolume of a PersistentVolumeClaim, by namespace and name.
@@ -108,6 +111,7 @@ impl fmt::Display for Need {
             Self::Node(node) => write!(formatter, "Node {node}"),
             Self::PodsOn(node) => write!(formatter, "the Pods on Node {node}"),
             Self::PodsOf(workload) => write!(formatter, "the Pods of {workload}"),
+            Self::Deployment(namespace, name) => write!(formatter, "Deployment {namespace}/{name}"),
             Self::BudgetsIn(namespace) => write!(formatter, "the PodDisruptionBudgets in namespace {namespace}"),
             Self::Volume(namespace, claim) => write!(formatter, "the volume of PersistentVolumeClaim {namespace}/{claim}"),
             Self::EventsAbout(pod) => write!(formatter, "the Events about Pod {pod}"),
@@ -199,6 +203,8 @@ pub struct Facts {
     pub nodes: BTreeMap<String, Option<Shared<Node>>>,
     pub pods_on: BTreeMap<String, Vec<Pod>>,
     pub pods_of: BTreeMap<Workload, Replicas>,
+    /// By namespace and name; `None` for one that does not exist.
+    pub deployments: BTreeMap<(String, String), Option<Shared<Deployment>>>,
     pub budgets: BTreeMap<String, Budgets>,
     /// By namespace and name of the claim.
     pub volumes: BTreeMap<(String, String), Volume>,
@@ -245,6 +251,11 @@ impl View {
 
     pub fn pods_of(&self, workload: &Workload) -> Result<&Replicas, Missing> {
         self.facts.pods_of.get(workload).ok_or_else(|| Missing::one(Need::PodsOf(workload.clone())))
+    }
+
+    pub fn deployment(&self, namespace: &str, name: &str) -> Result<Option<&Deployment>, Missing> {
+        let key = (namespace.to_owned(), name.to_owned());
+        self.facts.deployments.get(&key).map(Option::as_deref).ok_or_else(|| Missing::one(Need::Deployment(key.0, key.1)))
     }
 
     pub fn budgets_in(&self, namespace: &str) -> Result<&Budgets, Missing> {
@@ -301,6 +312,7 @@ impl View {
             Kind::NodeClaim => self.claims.get(name).cloned().map(Fresh::NodeClaim),
             Kind::Node => self.facts.nodes.get(name)?.clone().map(Fresh::Node),
             Kind::Pod => self.placeholders.get(name).cloned().map(Fresh::Pod),
+            Kind::Deployment => self.facts.deployments.get(&(target.namespace.clone(), name.clone()))?.clone().map(Fresh::Deployment),
         }
     }
 

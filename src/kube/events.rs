@@ -68,9 +68,12 @@ impl Teller {
 
     async fn write(&self, api: &Api, name: String, notice: &Notice, now: Time) {
         let attempted = format!("tell {} of {} {}", notice.reason, notice.regarding.kind, notice.regarding.name);
-        match api.write(create(&events(NAMESPACE), &event(&name, notice, &self.instance, now))).await {
+        match api.write(create(&events(namespace(notice)), &event(&name, notice, &self.instance, now))).await {
             Err(error) if error.code() != Some(409) => {
-                self.note(&error);
+                // The admission policies of a tenant's namespace say nothing about our rights.
+                if notice.regarding.namespace.is_none() {
+                    self.note(&error);
+                }
                 tracing::warn!("{}", error.failure(&attempted));
             }
             _ => {}
@@ -119,11 +122,15 @@ async fn already_said(api: &Api) -> BTreeSet<String> {
     }
 }
 
+fn namespace(notice: &Notice) -> &str {
+    notice.regarding.namespace.as_deref().unwrap_or(NAMESPACE)
+}
+
 fn event(name: &str, notice: &Notice, instance: &str, now: Time) -> Value {
-    json!({
+    let mut event = json!({
         "apiVersion": "events.k8s.io/v1",
         "kind": "Event",
-        "metadata": {"name": name, "namespace": NAMESPACE},
+        "metadata": {"name": name, "namespace": namespace(notice)},
         "eventTime": to_micro(now),
         "reportingController": REPORTING_CONTROLLER,
         "reportingInstance": cut(instance, INSTANCE),
@@ -137,7 +144,12 @@ fn event(name: &str, notice: &Notice, instance: &str, now: Time) -> Value {
             "uid": notice.regarding.uid,
         },
         "note": cut(&notice.message, NOTE),
-    })
+    });
+    if let Some(namespace) = &notice.regarding.namespace {
+        event["regarding"]["apiVersion"] = json!("apps/v1");
+        event["regarding"]["namespace"] = json!(namespace);
+    }
+    event
 }
 
 /// The Event's name. It is the same for the same condition, and unique for each transition. Expiries are the

@@ -84,7 +84,7 @@ fn already(pass: &str, fresh: Option<Fresh>, doubt: Option<Doubt>) -> Outcome {
     let (Some(found), Some(doubt)) = (&fresh, doubt) else { return Outcome::Already };
     let ours = match found {
         Fresh::NodePool(_) | Fresh::NodeClaim(_) => found.meta().is_signed(pass),
-        Fresh::Node(_) => doubt.lost > 0,
+        Fresh::Node(_) | Fresh::Deployment(_) => doubt.lost > 0,
         Fresh::Pod(_) => doubt.lost > 0 || doubt.before.is_none(),
     };
     if ours { Outcome::landed(doubt.before, fresh) } else { Outcome::Already }
@@ -169,6 +169,12 @@ impl Doubt {
 
 /// Reads an effect's object. `None`: it does not exist.
 pub async fn read(api: &Api, target: &Target) -> Result<Option<Fresh>, Failure> {
+    // A tenant writes the owners of a Pod, and with them the name of its Deployment.
+    let is_plain = |letter: char| letter.is_ascii_alphanumeric() || matches!(letter, '-' | '.');
+    let is_name = target.name.starts_with(|first: char| first.is_ascii_alphanumeric()) && target.name.chars().all(is_plain);
+    if target.kind == Kind::Deployment && !is_name {
+        return Ok(None);
+    }
     let attempted = format!("get {target}");
     match api.read(get(&collection(target), &target.name)).await {
         Ok(body) => fresh(target.kind, &body).map(Some).map_err(|why| Failure::Call { attempted, why: why.to_string() }),
@@ -184,6 +190,7 @@ pub fn fresh(kind: Kind, body: &Bytes) -> Result<Fresh, Unreadable> {
         Kind::NodeClaim => Fresh::NodeClaim(json::direct(body)?),
         Kind::Node => Fresh::Node(json::direct(body)?),
         Kind::Pod => Fresh::Pod(json::from_slice(body)?),
+        Kind::Deployment => Fresh::Deployment(json::from_slice(body)?),
     })
 }
 

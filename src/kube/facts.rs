@@ -84,7 +84,7 @@ fn allows<'n>(api: &Api, need: &'n Need, volumes: &mut BTreeMap<&'n str, usize>)
             return Err(Unread::OverLimit(format!("more than {VOLUMES} volumes in one namespace")));
         }
     }
-    let is_of_tenants = matches!(need, Need::PodsOn(_) | Need::BudgetsIn(_) | Need::Volume(..));
+    let is_of_tenants = matches!(need, Need::PodsOn(_) | Need::BudgetsIn(_) | Need::Deployment(..) | Need::Volume(..));
     if is_of_tenants { has_time_for_tenants(api) } else { Ok(()) }
 }
 
@@ -121,6 +121,12 @@ async fn answer(api: &Api, pass: &str, need: &Need, view: &View) -> Result<Store
         Need::PodsOf(workload) => {
             let found = workloads::read(api, &[&workload], SMALL_PAGE).await?;
             Box::new(|facts| facts.pods_of.extend(found))
+        }
+        Need::Deployment(namespace, name) => {
+            let target = Target { kind: Kind::Deployment, namespace: namespace.clone(), name: name.clone() };
+            let found = execute::read(api, &target).await?;
+            let deployment = found.and_then(|found| if let Fresh::Deployment(deployment) = found { Some(deployment) } else { None });
+            Box::new(|facts| drop(facts.deployments.insert((namespace, name), deployment)))
         }
         Need::BudgetsIn(namespace) => {
             let found = budgets_in(api, &namespace).await?;

@@ -42,6 +42,7 @@ pub fn collection(target: &Target) -> String {
         Kind::NodeClaim => NODECLAIMS.into(),
         Kind::Node => NODES.into(),
         Kind::Pod => pods(&target.namespace),
+        Kind::Deployment => format!("/apis/apps/v1/namespaces/{}/deployments", target.namespace),
     }
 }
 

@@ -72,6 +72,8 @@ pub struct WorkloadSpec {
     pub apart: bool,
     /// A label that its Pods select. Only the Nodes on which they begin have it, and Karpenter doesn't know it.
     pub node_label: Option<String>,
+    /// Whether it is a Deployment that has opted in to move by a rollout.
+    pub rolls_out: bool,
 }
 
 impl Default for WorkloadSpec {
@@ -91,6 +93,7 @@ impl Default for WorkloadSpec {
             host_port: None,
             apart: false,
             node_label: None,
+            rolls_out: false,
         }
     }
 }

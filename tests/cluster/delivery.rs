@@ -8,7 +8,7 @@ mod container;
 mod cronjob;
 mod documented;
 mod gitops;
-mod kustomizations;
+pub mod kustomizations;
 mod page;
 mod removal;
 mod rights;

@@ -4,7 +4,7 @@ mod entries;
 mod schedules;
 mod table;
 mod tofu;
-mod tools;
+pub mod tools;
 
 use std::time::Duration;
 

@@ -42,6 +42,7 @@ mod policy;
 mod pools;
 mod recovery;
 mod refusals;
+mod rollouts;
 #[allow(dead_code, reason = "shared with the embedded world's own tests")]
 #[path = "../world/served.rs"]
 mod served;

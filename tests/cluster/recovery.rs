@@ -125,7 +125,7 @@ async fn spoil_new_pods(passes: &Passes) {
     passes.wait_for("new Pods are spoilt", async || are_new_pods_spoilt(passes).await).await;
 }
 
-async fn are_new_pods_spoilt(passes: &Passes) -> bool {
+pub async fn are_new_pods_spoilt(passes: &Passes) -> bool {
     let pod =
         json!({"metadata": {"name": "probe", "labels": {"app": "probe"}}, "spec": {"containers": [{"name": "main", "image": "none"}]}});
     let stored = passes.plane.admits("/api/v1/namespaces/default/pods", &pod).await.unwrap();

@@ -31,6 +31,9 @@ pub fn cluster(random: &mut StdRng) -> Cluster {
     if random.random_bool(0.3) {
         fleet = with_moved_pods(random, fleet);
     }
+    if fleet.objects.contains_key(&(Kind::Pod, "app-a".into())) && random.random_bool(0.3) {
+        fleet = fleet.opting_in("a");
+    }
     let mut objects = paths(&fleet);
     objects.extend(budgets(random));
     let breaks = [0, 0, 1, 1, 2, 3, 5, 8, 13].choose(random).copied().unwrap_or(1);
@@ -127,7 +130,7 @@ fn with_drift(random: &mut StdRng, mut fleet: Fleet) -> Fleet {
             Kind::NodeClaim if random.random_bool(0.2) => hashed(taken).spec("terminationGracePeriod", Value::Null),
             Kind::NodeClaim => hashed(taken),
             Kind::Node if random.random_bool(0.1) => taken.condition("Ready", "Unknown"),
-            Kind::Node | Kind::Pod => taken,
+            Kind::Node | Kind::Pod | Kind::Deployment => taken,
         };
     }
     if random.random_bool(0.3) { fleet.note(keys::RESTART_REQUESTED, ago(mins(10))) } else { fleet }

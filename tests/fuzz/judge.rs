@@ -30,6 +30,8 @@ fn ruling(store: &Store, write: &Write<'_>) -> Ruling {
         ("PATCH", ["api", "v1", "nodes", name]) => node(store, write, name),
         ("POST", ["api", "v1", "namespaces", NAMESPACE, "pods"]) => create(store, write),
         ("DELETE", ["api", "v1", "namespaces", NAMESPACE, "pods", _]) => delete_pod(store, write),
+        ("PATCH", ["apis", "apps", "v1", "namespaces", _, "deployments", _]) => deployment(store, write),
+        ("POST", ["apis", "events.k8s.io", "v1", "namespaces", _, "events"]) if write.body["regarding"]["kind"] == "Deployment" => Ok(()),
         _ => Err("a write that is none of ours".into()),
     }
 }
@@ -80,6 +82,16 @@ fn pool(store: &Store, write: &Write<'_>, name: &str) -> Ruling {
     let claim = object(store, "nodeclaims", claim).ok_or("a start of a claim that isn't there")?;
     must(claim["metadata"]["labels"][keys::NODEPOOL_LABEL] == *name, "a start of another pool's claim")?;
     must(claim["metadata"]["deletionTimestamp"].as_str().is_none(), "a start of a claim that is being deleted")
+}
+
+fn deployment(store: &Store, write: &Write<'_>) -> Ruling {
+    let template = &write.body["spec"]["template"];
+    only(&write.body["metadata"], &["resourceVersion"])?;
+    only(&write.body["spec"], &["template"])?;
+    only(template, &["metadata"])?;
+    only(&template["metadata"], &["annotations"])?;
+    only(&template["metadata"]["annotations"], &[keys::MOVED_AT])?;
+    must(note(&stored(store, write)?["spec"]["template"], keys::MOVE) == Some(keys::BY_ROLLOUT), "a rollout without an opt-in")
 }
 
 fn claim(store: &Store, write: &Write<'_>, name: &str) -> Ruling {

@@ -361,7 +361,7 @@ impl Cluster for Door {
                     let by_name: BTreeMap<_, _> = budgets.map(|budget| (budget.metadata.name.clone(), budget)).collect();
                     facts.budgets.insert(namespace.clone(), by_name.into_values().collect());
                 }
-                Need::Volume(..) | Need::ClaimEvents(_) | Need::Query(_) | Need::PodsOf(_) => {
+                Need::Volume(..) | Need::ClaimEvents(_) | Need::Query(_) | Need::PodsOf(_) | Need::Deployment(..) => {
                     pools().for_each(|pool| pool.answer(need, facts))
                 }
                 Need::PodsOn(node) if node == NO_NODE => drop(facts.pods_on.insert(node.clone(), Default::default())),

@@ -298,11 +298,15 @@ pub fn history(pool: &PoolWorld) -> Vec<String> {
         .collect()
 }
 
-/// Whether the placeholder of a claim really runs, on a Node that is Ready.
+/// Whether the placeholder of a claim really runs, on a Node that is Ready. Or it did, and has made room for rollouts.
 pub fn surge_runs(pool: &PoolWorld, claim: &str) -> bool {
     match PlaceholderState::of(pool.view.placeholders.get(&placeholder_name(claim)).map(|pod| &**pod)) {
         PlaceholderState::Running { node } => pool.nodes.get(&node).is_some_and(|node| node.is_ready()),
-        _ => false,
+        _ => {
+            let record = pool.view.claims.get(claim).and_then(|claim| claim.metadata.annotation(keys::ROLLOUTS));
+            let record = record.and_then(|record| serde_json::from_str::<noderotation::rotation::rollouts::Record>(record).ok());
+            record.is_some_and(|record| pool.nodes.get(&record.node).is_some_and(|node| node.is_ready()))
+        }
     }
 }
 

@@ -5,6 +5,7 @@ mod cases;
 mod drift;
 mod night;
 mod recovery;
+mod rollouts;
 
 use chrono::TimeDelta;
 use control_plane::one_in;

@@ -35,7 +35,7 @@ pub fn begin() -> Time {
 }
 
 pub fn config() -> Config {
-    SetupArgs { namespace: "rotation".into(), cadence: TimeDelta::minutes(1) }.config()
+    SetupArgs { namespace: "rotation".into(), cadence: TimeDelta::minutes(1), rollouts: false }.config()
 }
 
 /// The beginning of a simulated cluster, and its troubles.
@@ -229,12 +229,20 @@ impl Scenario {
         if !seed.is_multiple_of(3) {
             ways::vary(&mut scenario, rng);
         }
-        scenario.policy["surge"]["settleTimeout"] = json!(one_of(rng, ["10m", "10m", "2m", "0s"]));
-        scenario.config.history = (seed % 5 < 2).then_some(Recording { last_look: None });
-        if seed % 11 == 5 {
-            scenario.policy["maxAge"] = json!("6d16h");
+        scenario.with_options(rng)
+    }
+
+    /// Draws the settings that concern every way.
+    fn with_options(mut self, rng: &mut Pcg64Mcg) -> Self {
+        self.policy["surge"]["settleTimeout"] = json!(one_of(rng, ["10m", "10m", "2m", "0s"]));
+        self.config.history = (self.seed % 5 < 2).then_some(Recording { last_look: None });
+        if self.seed % 11 == 5 {
+            self.policy["maxAge"] = json!("6d16h");
         }
-        scenario
+        if !self.calm && rng.random_bool(0.3) {
+            ways::add_single_pods(&mut self, rng);
+        }
+        self
     }
 }
 

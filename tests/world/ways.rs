@@ -5,7 +5,7 @@ use chrono::TimeDelta;
 use noderotation::{
     api::{budget, time::later},
     world::{
-        fleet::{Placed, PlacedPod, PoolSpec, WorkloadSpec},
+        fleet::{NodeSpec, Placed, PlacedPod, PoolSpec, WorkloadSpec},
         size::Size,
     },
 };
@@ -73,6 +73,25 @@ fn replace_drifted(scenario: &mut Scenario, rng: &mut Pcg64Mcg) {
     }
     let at = later(begin(), TimeDelta::minutes(rng.random_range(0..scenario.trouble.num_minutes())));
     scenario.meddling.push((at, Meddling::ChangeTemplate));
+}
+
+/// Deployments of one replica that move by a rollout.
+pub fn add_single_pods(scenario: &mut Scenario, rng: &mut Pcg64Mcg) {
+    scenario.config.rollouts = true;
+    for spec in &mut scenario.pools {
+        let single = |node: &NodeSpec| Placed {
+            workload: WorkloadSpec {
+                name: format!("single-{}", node.claim),
+                request: Size::pod(100, 64),
+                max_unavailable: one_of(rng, [None, Some(0)]),
+                rolls_out: true,
+                ..WorkloadSpec::default()
+            },
+            pods: vec![PlacedPod { node: node.node.clone(), do_not_disrupt: None, since: None }],
+        };
+        let singles: Vec<Placed> = spec.nodes.iter().take(2).map(single).collect();
+        spec.placed.extend(singles);
+    }
 }
 
 fn larger(spec: &PoolSpec, rng: &mut Pcg64Mcg) -> PoolSpec {

@@ -74,6 +74,11 @@ reasons! {
     NodeUnjudged, "NodePool", Warning, Condition, "A node's Pods or budgets can't be read, or exceed a limit.";
     PodFitsNoNewNode, "NodePool", Warning, Condition, "A taint or label keeps a Pod off every new node. Its node is left alone.";
     PodNotRecreated, "NodePool", Warning, Condition, "A drain will end a Pod that has no owner.";
+    GapExpected, "NodePool", Normal, Condition, "A drain will evict the only Pod of a workload. Only `plan POOL` tells it.";
+    RolloutStarted, "Deployment", Normal, Transition, "A rollout moves its Pod away from a node that is replaced.";
+    RolloutSkipped, "Deployment", Warning, Condition, "It has opted in, but its Pod is evicted. The message says why.";
+    RolloutFailed, "Deployment", Warning, Transition, "Its new Pod wasn't Ready in time. The old one stays, and holds its node.";
+    RolloutRefused, "NodePool", Warning, Condition, "The API server refuses the write on a Deployment.";
     PodGraceTooLong, "NodePool", Warning, Condition, "A Pod may take as long to stop as its node, so Karpenter will delete it past its PodDisruptionBudget.";
     PodStranded, "NodePool", Warning, Condition, "A Pod of the last drain has had no node for 5 minutes, and passes may not read its volume: no start.";
     PausedByQuery, "NodePool", Normal, Condition, "pauseWhile has a result. Nothing starts.";

@@ -1,6 +1,8 @@
 //! Our annotations, labels and names. A test compares `docs/state.md` with [`ANNOTATIONS`].
 
 pub const PREFIX: &str = "noderotation.io/";
+/// The value of [`MOVE`].
+pub const BY_ROLLOUT: &str = "rollout";
 
 /// An annotation or label of ours: its key, the kinds that carry it, the form of its value, and its purpose.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -48,6 +50,10 @@ keys! {
     FAILED_AT = "noderotation.io/failed-at", "NodeClaim", "RFC 3339", "`retryBackoff` counts from here.";
     RETRY_COUNT = "noderotation.io/retry-count", "NodeClaim", "integer", "Failed attempts.";
     SURGE_CLAIM = "noderotation.io/surge-claim", "NodeClaim", "NodeClaim name", "The replacement.";
+    ROLLOUTS = "noderotation.io/rollouts", "NodeClaim", "JSON", "The Deployments that leave by a rollout in this attempt, and since when.";
+    ROLLOUTS_FAILED = "noderotation.io/rollouts-failed", "NodeClaim", "namespace/name, …", "Deployments whose new Pods weren't Ready in time. They hold the node.";
+    MOVE = "noderotation.io/move", "Pod template", "`rollout`", "Set by the owner: the Deployment moves by a rollout.";
+    MOVED_AT = "noderotation.io/moved-at", "Pod template", "RFC 3339, digest", "Starts that rollout. The digest shows whether the owner has deployed since.";
     SHORTAGE = "noderotation.io/shortage", "NodeClaim", "`true`", "An attempt failed for lack of capacity.";
     ORIGINAL_CAPACITY_TYPE = "noderotation.io/original-capacity-type", "NodeClaim", "`spot`, `on-demand`", "It replaced a node of this type, which its own rotation tries first.";
     ROTATE_REQUESTED = "noderotation.io/rotate-requested", "NodeClaim", "RFC 3339", "Set by the operator: due from this time on, whatever its age.";

@@ -29,6 +29,12 @@ pub enum ClaimWrite {
     NoteOriginal {
         capacity_type: String,
     },
+    NoteRollouts {
+        record: String,
+    },
+    NoteFailedRollouts {
+        deployments: String,
+    },
     SetDraining {
         from: &'static [State],
     },
@@ -73,6 +79,8 @@ impl ClaimWrite {
             Self::NoteSurgeClaim { induced } => &format!("note that {induced} came for it"),
             Self::NoteShortage => "note the lack of capacity",
             Self::NoteOriginal { capacity_type } => &format!("note that its successor should be {capacity_type}"),
+            Self::NoteRollouts { .. } => "note the Deployments that move by a rollout",
+            Self::NoteFailedRollouts { deployments } => &format!("note that the rollouts of {deployments} failed"),
             Self::SetDraining { .. } => "draining",
             Self::SetFailed { .. } => "failed, one retry more",
             Self::SetExpired { .. } => "expired, if it is being deleted",
@@ -90,6 +98,7 @@ impl ClaimWrite {
         match self {
             Self::BeginAttempt { from, .. } | Self::BackOff { from, .. } => vec![Guard::In(from), Guard::Staying],
             Self::NoteSurgeClaim { .. } | Self::NoteShortage | Self::SetFailed { .. } => vec![Guard::In(&[State::Pending])],
+            Self::NoteRollouts { .. } | Self::NoteFailedRollouts { .. } => vec![Guard::In(&[State::Pending]), Guard::Staying],
             Self::SetDraining { from } => vec![Guard::In(from)],
             Self::SetExpired { from } => vec![Guard::In(from), Guard::Deleting],
             Self::Clear => vec![Guard::Reversible],
@@ -106,6 +115,8 @@ impl ClaimWrite {
         match self {
             Self::SetDraining { .. } => State::of(claim) == State::Draining,
             Self::SetFailed { .. } | Self::BackOff { .. } => State::of(claim) == State::Failed && claim.is_signed(pass),
+            Self::NoteRollouts { record } => claim.annotation(keys::ROLLOUTS) == Some(record),
+            Self::NoteFailedRollouts { deployments } => claim.annotation(keys::ROLLOUTS_FAILED) == Some(deployments),
             Self::SetExpired { .. } => State::of(claim) == State::Expired,
             Self::Delete { uid } | Self::Reap { uid } => claim.uid == *uid && claim.is_deleting(),
             Self::BeginAttempt { .. } | Self::NoteSurgeClaim { .. } | Self::Clear | Self::Unmark { .. } => false,
@@ -129,11 +140,13 @@ impl ClaimWrite {
             Self::NoteSurgeClaim { induced } => patch.set(keys::SURGE_CLAIM, induced),
             Self::NoteShortage => patch.set(keys::SHORTAGE, "true"),
             Self::NoteOriginal { capacity_type } => Patch::of(claim).set(keys::ORIGINAL_CAPACITY_TYPE, capacity_type),
+            Self::NoteRollouts { record } => patch.set(keys::ROLLOUTS, record),
+            Self::NoteFailedRollouts { deployments } => patch.set(keys::ROLLOUTS_FAILED, deployments),
             Self::SetDraining { .. } => patch.set(keys::STATE, State::Draining.as_str()),
             Self::SetFailed { at } => end_attempt(claim, failed(patch, *at)).set(keys::RETRY_COUNT, next_retry_count(claim).to_string()),
             Self::BackOff { at, .. } => end_attempt(claim, failed(patch, *at)),
             Self::SetExpired { .. } => end_attempt(claim, patch.set(keys::STATE, State::Expired.as_str())),
-            Self::Clear => Patch::of(claim).clear_all(claim, &[keys::STATE, keys::STARTED_AT, keys::SURGE_CLAIM, keys::WRITTEN_BY]),
+            Self::Clear => end_attempt(claim, Patch::of(claim)).clear_all(claim, &[keys::STATE, keys::WRITTEN_BY]),
             Self::Delete { uid } | Self::Reap { uid } => return Verdict::Delete { uid: uid.clone() },
             Self::Mark { hash } => {
                 let was = format!("{}/{hash}", claim.annotation(keys::HASH_VERSION).unwrap_or_default());
@@ -171,5 +184,5 @@ fn failed(patch: Patch, at: Time) -> Patch {
 }
 
 fn end_attempt(claim: &Meta, patch: Patch) -> Patch {
-    patch.clear_all(claim, &[keys::STARTED_AT, keys::SURGE_CLAIM])
+    patch.clear_all(claim, &[keys::STARTED_AT, keys::SURGE_CLAIM, keys::ROLLOUTS])
 }

@@ -12,14 +12,16 @@ use crate::api::{
     meta::Meta,
 };
 
-/// A merge patch of annotations, labels, a Node's cordon and taints, and a NodePool's budgets with their owners:
-/// nothing else is ever changed. It is sent as JSON.
+/// A merge patch of annotations, labels, a Node's cordon and taints, a NodePool's budgets with their owners, and one
+/// annotation of a Deployment's template: nothing else is ever changed. It is sent as JSON.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Patch {
     version: String,
     /// `None` removes the key.
     annotations: BTreeMap<String, Option<String>>,
     labels: BTreeMap<String, Option<String>>,
+    /// The annotations of a Pod template.
+    template: BTreeMap<&'static str, Option<String>>,
     unschedulable: Option<bool>,
     taints: Option<Vec<Taint>>,
     budgets: Option<Vec<Value>>,
@@ -74,6 +76,15 @@ impl Patch {
         self
     }
 
+    /// Sets (`Some`) or removes (`None`) [`keys::MOVED_AT`].
+    pub fn template(self, moved_at: Option<String>) -> Self {
+        Self { template: [(keys::MOVED_AT, moved_at)].into(), ..self }
+    }
+
+    pub fn into_moved_at(self) -> Option<String> {
+        self.template.into_values().next().flatten()
+    }
+
     /// Replaces the whole list.
     pub fn taints(self, taints: Vec<Taint>) -> Self {
         Self { taints: Some(taints), ..self }
@@ -99,6 +110,7 @@ impl Patch {
     pub fn is_empty(&self) -> bool {
         self.annotations.is_empty()
             && self.labels.is_empty()
+            && self.template.is_empty()
             && self.unschedulable.is_none()
             && self.taints.is_none()
             && self.budgets.is_none()
@@ -148,6 +160,9 @@ impl Patch {
         if let Some(cordoned) = self.unschedulable {
             // As kubectl does, which leaves no `false` behind.
             patch["spec"] = json!({"unschedulable": cordoned.then_some(true)});
+        }
+        if !self.template.is_empty() {
+            patch["spec"]["template"]["metadata"]["annotations"] = json!(self.template);
         }
         if let Some(taints) = &self.taints {
             patch["spec"]["taints"] = json!(taints);

@@ -113,7 +113,7 @@ fn swept_away(view: &View, effect: Effect, pool: Option<&str>) -> Planned {
     let target = effect.target();
     let message = format!("{target} keeps leftovers of a rotation, because the API server refuses the write");
     let pool = pool.unwrap_or_default();
-    let gone = || Regarding { kind: "NodePool", name: pool.into(), uid: String::new() };
+    let gone = || Regarding { kind: "NodePool", namespace: None, name: pool.into(), uid: String::new() };
     let regarding = view.pools.get(pool).map_or_else(gone, |pool| Regarding::pool(&pool.metadata));
     let notice = Notice::new(Reason::CleanupRefused, regarding, pool, message).on(target.name);
     Planned::new(effect).gone_is_fine().dispensable(notice)

@@ -47,6 +47,8 @@ pub struct Config {
     pub rehearse: bool,
     /// How many rotations may be in flight in the cluster; `None` for no limit.
     pub max_in_flight: Option<usize>,
+    /// Whether Deployments may be read, and moved by a rollout.
+    pub rollouts: bool,
     pub look_ahead: LookAhead,
     /// Whether findings come with advice.
     pub advise: bool,

@@ -170,7 +170,7 @@ fn hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Check, Missing> 
         (By::Failure, _) => return Ok(Check::Unread),
         (By::Limit, _) | (By::Protection, None) => LastResort::None,
         (By::Work | By::Protection, Some(grace)) => LastResort::Forced(grace),
-        (By::Work | By::Absence | By::Settling, _) => LastResort::Drained,
+        (By::Work | By::Absence | By::Settling | By::Rollout, _) => LastResort::Drained,
     };
     Ok(Check::Held(Held { why: hold.why, last_resort }))
 }

@@ -12,6 +12,7 @@ use super::{
     notice::Notice,
     pressure,
     recovery::protection,
+    rollouts::{self, OptedIn},
     skip::{Cause, Skip},
     volumes,
 };
@@ -51,6 +52,8 @@ pub enum By {
     Settling,
     /// The same, after `settleTimeout`.
     Absence,
+    /// The rollout of a Deployment has failed, and the node isn't at its last chance.
+    Rollout,
     /// Its Pods or their budgets are too large to be judged.
     Limit,
     /// Its Pods or their budgets can't be read.
@@ -59,8 +62,16 @@ pub enum By {
 
 /// The hold on a claim's node.
 pub fn hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Hold>, Missing> {
-    let (hold, absence) = Missing::both(of_pods(context, claim), by_absence(context, claim))?;
-    Ok(hold.or(absence))
+    let of_evicted = rollouts::moving(context, claim).and_then(|moving| judge(context, claim, &moving));
+    let (hold, absence) = Missing::both(or_unjudged(context, of_evicted), by_absence(context, claim))?;
+    Ok(by_rollout(context, claim)?.or(hold).or(absence))
+}
+
+/// Not even a request ends it: the eviction would end a Pod whose successor is known to fail.
+fn by_rollout(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Hold>, Missing> {
+    let failure = context.view.or_default(rollouts::failure(context, claim))?;
+    let can_wait = |_: &String| !is_last_chance(context, claim) && excess(context) == 0;
+    Ok(failure.filter(can_wait).map(|why| Hold { why, by: By::Rollout }))
 }
 
 /// The hold by a workload that isn't back.
@@ -71,11 +82,13 @@ pub fn by_absence(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option
     Ok(absence.map(|absence| Hold { by: if absence.is_overdue() { By::Absence } else { By::Settling }, why: absence.message }))
 }
 
-/// The hold by the node's Pods, their budgets or their volumes.
+/// The hold by the node's Pods, their budgets or their volumes, if all Pods were evicted.
 pub fn of_pods(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Hold>, Missing> {
-    // A claim without a Node has no Pods.
-    let Some(node) = claim.node() else { return Ok(None) };
-    judge(context, node).or_else(|missing| {
+    or_unjudged(context, judge(context, claim, &[]))
+}
+
+fn or_unjudged(context: &PoolContext<'_>, hold: Result<Option<Hold>, Missing>) -> Result<Option<Hold>, Missing> {
+    hold.or_else(|missing| {
         let (need, unread) = context.view.unread(missing)?;
         let by = match unread {
             Unread::OverLimit(_) => By::Limit,
@@ -85,7 +98,9 @@ pub fn of_pods(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Ho
     })
 }
 
-fn judge(context: &PoolContext<'_>, node: &str) -> Result<Option<Hold>, Missing> {
+fn judge(context: &PoolContext<'_>, claim: &NodeClaim, moving: &[OptedIn<'_>]) -> Result<Option<Hold>, Missing> {
+    // A claim without a Node has no Pods.
+    let Some(node) = claim.node() else { return Ok(None) };
     let (pods, all) = (context.view.pods_on(node)?, &context.view.facts.budgets);
     let beyond = |why| Ok(Some(Hold { why, by: By::Limit }));
     if let Some(why) = limits::of_pods(pods) {
@@ -98,7 +113,8 @@ fn judge(context: &PoolContext<'_>, node: &str) -> Result<Option<Hold>, Missing>
     }
     // A placeholder is protected, too, but its rotation removes it.
     let others = pods.iter().filter(|pod| !is_placeholder(pod, &context.config.placeholder.namespace));
-    let holding = blockers::holding(others, all, |pod| volumes::local(context, pod).ok()?, context.now);
+    let evicted = others.filter(|pod| !moving.iter().any(|moving| std::ptr::eq(moving.pod, *pod)));
+    let holding = blockers::holding(evicted, all, |pod| volumes::local(context, pod).ok()?, context.now);
     Ok(holding.map(|(why, all_end)| Hold { why, by: if all_end { By::Work } else { By::Protection } }))
 }
 
@@ -163,6 +179,10 @@ pub fn preview(context: &PoolContext<'_>) -> Result<Preview, Missing> {
             None => preview.events.extend(losses::notices(context, claim)),
         }
     }
+    if context.config.look_ahead != LookAhead::Everywhere {
+        let gaps = Missing::all(holds(context)?.into_iter().map(|(claim, _)| context.view.or_default(rollouts::gaps(context, claim))))?;
+        preview.events.extend(gaps.into_iter().flatten());
+    }
     Ok(preview)
 }
 
@@ -186,7 +206,7 @@ pub fn may_start(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Hold) -> b
         By::Work | By::Protection => cannot_wait(context, claim),
         // One tenant can hold all nodes in this way, and their last window would be too short for them.
         By::Absence => cannot_wait(context, claim) || excess(context) > 0,
-        By::Settling | By::Limit | By::Failure => false,
+        By::Settling | By::Rollout | By::Limit | By::Failure => false,
     }
 }
 
@@ -274,7 +294,7 @@ pub fn notice(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Hold) -> Noti
         return context.notice(Reason::NodeUnjudged, message).on(name);
     }
     let (then, remedy) = match (claim.spec.grace(), hold.by) {
-        (Some(_), _) | (None, By::Absence) => ("replaced", ""),
+        (Some(_), _) | (None, By::Absence | By::Rollout) => ("replaced", ""),
         (None, By::Work) => ("cordoned", " It goes when these Pods have ended."),
         (None, _) => {
             ("cordoned", " It is drained as soon as nothing holds it: add a replica, let the budget allow a disruption, or move the Pod.")

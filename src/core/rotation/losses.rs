@@ -3,7 +3,7 @@
 
 use chrono::TimeDelta;
 
-use super::{context::PoolContext, notice::Notice};
+use super::{context::PoolContext, notice::Notice, rollouts};
 use crate::{
     api::{events::Reason, karpenter::NodeClaim, line::first_of, pod::Pod, time::format_duration},
     pods::{blockers::is_waited_for, is_ownerless, is_placeholder, pod_name},
@@ -37,7 +37,7 @@ pub fn notices(context: &PoolContext<'_>, claim: &NodeClaim) -> Vec<Notice> {
         );
         Some(context.notice(Reason::PodGraceTooLong, message).on(name))
     });
-    lost.into_iter().chain(hurried).collect()
+    lost.into_iter().chain(hurried).chain(rollouts::notices(context, claim)).collect()
 }
 
 fn list(pods: impl Iterator<Item = String>) -> Option<String> {

@@ -10,8 +10,10 @@ use crate::{
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Regarding {
-    /// `NodePool` or `NodeClaim`.
+    /// `NodePool`, `NodeClaim` or `Deployment`.
     pub kind: &'static str,
+    /// Only a Deployment has one.
+    pub namespace: Option<String>,
     pub name: String,
     /// Empty if the object is gone.
     pub uid: String,
@@ -19,16 +21,20 @@ pub struct Regarding {
 
 impl Regarding {
     pub fn pool(meta: &Meta) -> Self {
-        Self { kind: "NodePool", name: meta.name.clone(), uid: meta.uid.clone() }
+        Self { kind: "NodePool", namespace: None, name: meta.name.clone(), uid: meta.uid.clone() }
     }
 
     /// A NodeClaim that is gone.
     pub fn gone(claim: &str) -> Self {
-        Self { kind: "NodeClaim", name: claim.into(), uid: String::new() }
+        Self { kind: "NodeClaim", namespace: None, name: claim.into(), uid: String::new() }
     }
 
     pub fn claim(meta: &Meta) -> Self {
-        Self { kind: "NodeClaim", name: meta.name.clone(), uid: meta.uid.clone() }
+        Self { kind: "NodeClaim", namespace: None, name: meta.name.clone(), uid: meta.uid.clone() }
+    }
+
+    pub fn deployment(meta: &Meta) -> Self {
+        Self { kind: "Deployment", namespace: Some(meta.namespace.clone()), name: meta.name.clone(), uid: meta.uid.clone() }
     }
 }
 

@@ -20,7 +20,7 @@
 //! | | `pending` or without a state, and somebody else deletes it | [`expired::expire`] |
 //! | | the same, and an operator aborts it | [`rollback::abort`] |
 //! | | without a state, and a gate is closed | [`ending::leave`] |
-//! | | `pending` or without a state | [`pending::pending`]: the surge is awaited, or rolled back at `readyTimeout` or after launches in vain; once it is Ready, the old node drains |
+//! | | `pending` or without a state | [`pending::pending`]: the surge is awaited, or rolled back at `readyTimeout` or after launches in vain; once it is Ready, and after the [`rolling_out`] of Deployments that opted in, the old node drains |
 //! | | `draining` | [`draining::draining`]: the drain is watched; a delete that got lost is sent again if the replacement is there |
 //! | | `failed`, and not counted yet | [`failed::count`] |
 //! | | `failed`, and somebody else deletes it | [`expired::expire`] |
@@ -32,6 +32,7 @@
 
 use super::{
     context::PoolContext,
+    rollouts::Record,
     state::PoolState,
     step::{Action, Command, GateCode},
     surge::pod::placeholder_of,
@@ -55,6 +56,7 @@ mod pending;
 pub mod ready;
 mod replacement;
 mod rollback;
+mod rolling_out;
 mod start;
 mod unbound;
 mod ungoverned;
@@ -69,7 +71,11 @@ pub(super) fn next(context: &PoolContext<'_>, state: &PoolState, name: &str) -> 
     let claim = match context.view.claims.get(name) {
         Some(claim) if claim.pool() != Some(context.name()) => return Ok(gone::foreign(context, claim)),
         Some(claim) if is_fallback => return fallback::resume(context, claim),
-        Some(_) | None if is_ungoverned => return Ok(ungoverned::undo(context, name)),
+        claim if is_ungoverned => {
+            let mut undo = ungoverned::undo(context, name);
+            undo.effects.splice(..0, claim.map_or(Ok(Vec::new()), |claim| rolling_out::restore(context, claim))?);
+            return Ok(undo);
+        }
         None => return Ok(gone::complete(context, name)),
         Some(claim) => claim,
     };
@@ -96,7 +102,9 @@ pub(super) fn next(context: &PoolContext<'_>, state: &PoolState, name: &str) -> 
 pub fn needs_no_node(context: &PoolContext<'_>, next: &Command) -> bool {
     let has_placeholder = context.anchor().is_some_and(|claim| placeholder_of(context.view, claim).is_some());
     let writes_placeholder = next.effects.iter().any(|planned| matches!(planned.effect, Effect::Placeholder(_)));
-    matches!(next.action, Action::AwaitDrain | Action::AwaitSurge) && !has_placeholder && !writes_placeholder
+    // The replacement must keep its room for the old node's Pods.
+    let is_rolling_out = context.anchor().and_then(|name| Record::of(context, context.claim(name)?)).is_some();
+    matches!(next.action, Action::AwaitDrain | Action::AwaitSurge) && !has_placeholder && !writes_placeholder && !is_rolling_out
 }
 
 /// Whether a rotation is anchored whose node doesn't drain yet.

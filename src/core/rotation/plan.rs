@@ -7,6 +7,7 @@ use super::{
     held, history,
     karpenter::{self, Followed},
     moved::Moved,
+    notice::Notice,
     placeholder, recovery, restart,
     state::PoolState,
     step::{Action, Assessment, Command, Step, Upkeep, Wait},
@@ -60,6 +61,7 @@ pub fn plan(context: PoolContext<'_>, state: PoolState) -> Result<Step, Missing>
     let mut events = command.events.clone();
     events::add_new(&mut events, &planning, preview.events);
     events.extend(events::of_pool(&context, &state));
+    events.extend(planning.finding.iter().map(|finding| Notice::of_finding(finding, &context.pool.metadata)));
     events.extend(upkeep.events);
     let history = history::update(&context, &state, &planning.skipped);
     let held = history.as_ref().map_or(0, |entry| history::count_held(&context, &entry.history));

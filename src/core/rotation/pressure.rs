@@ -22,16 +22,25 @@ pub fn is_queue_at_risk(context: &PoolContext<'_>, derivation: &Derivation) -> b
 pub fn excess(context: &PoolContext<'_>, derivation: &Derivation) -> usize {
     let latest_starts = latest_starts(context);
     let mut windows = later_windows(context).peekable();
+    let by = context.settings().by;
     let mut earlier_starts = 0;
     let mut excess = 0;
     for (queued, latest) in (1_usize..).zip(&latest_starts) {
         while let Some(over) = windows.next_if(|window| window.end <= *latest && earlier_starts < latest_starts.len()) {
-            earlier_starts += starts_in(context, derivation, over.end - over.start);
+            earlier_starts += starts_in(context, derivation, by, over.end - over.start);
         }
         let open = windows.peek().map_or(TimeDelta::zero(), |window| *latest - window.start);
-        excess = excess.max(queued.saturating_sub(earlier_starts + starts_in(context, derivation, open)));
+        excess = excess.max(queued.saturating_sub(earlier_starts + starts_in(context, derivation, by, open)));
     }
     excess
+}
+
+/// The due nodes at their last chance that the placeholder alone couldn't replace in the rest of the present window.
+pub fn beyond_placeholder(context: &PoolContext<'_>, derivation: &Derivation) -> usize {
+    let next = later_windows(context).next().map(|window| window.start);
+    let queued = latest_starts(context).into_iter().filter(|latest| next.is_none_or(|next| *latest < next)).count();
+    let open = context.schedule.open_part(context.now).map_or(TimeDelta::zero(), |open| open.end - context.now);
+    queued.saturating_sub(starts_in(context, derivation, Way::Placeholder, open))
 }
 
 /// The earliest first.
@@ -58,7 +67,7 @@ fn later_windows<'a>(context: &PoolContext<'a>) -> impl Iterator<Item = Occurren
 }
 
 /// The starts in this much open time, if every pass is late and no moved Pod comes back.
-fn starts_in(context: &PoolContext<'_>, derivation: &Derivation, open: TimeDelta) -> usize {
+fn starts_in(context: &PoolContext<'_>, derivation: &Derivation, by: Way, open: TimeDelta) -> usize {
     if open <= TimeDelta::zero() {
         return 0;
     }
@@ -66,7 +75,7 @@ fn starts_in(context: &PoolContext<'_>, derivation: &Derivation, open: TimeDelta
     let pause = settings.cooldown_after.max(settings.settle_timeout);
     let round = derivation.t_rot_est + pause + context.config.cadence * 4;
     let rounds = open.num_seconds() / round.num_seconds().max(1);
-    let starts = match settings.by {
+    let starts = match by {
         Way::Placeholder => rounds + 1,
         Way::Karpenter => (1 + (rounds - 1).max(0) * derivation.at_once).min(derivation.starts_in(open, settings)),
     };

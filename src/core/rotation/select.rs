@@ -10,6 +10,7 @@
 //! | is too late for any surge, with `forcefulFallback` | Placeholder | The fallback deletes it at once |
 //! | is in a pool that has only reserved capacity | Placeholder | Karpenter may drain it first, to free its slot |
 //! | has no place for a mark | Queued | Its facts aren't even read |
+//! | has a Pod that moves by a rollout | Rollout | Karpenter would evict it. By placeholder, if the window has the time |
 //! | has a Pod that no new node takes | Skip | The Pod would stay Pending |
 //! | is drifted | Skip | It needs no mark |
 //! | is being disrupted, or has no Node | Skip | Karpenter is at it |
@@ -23,6 +24,7 @@ use super::{
     context::PoolContext,
     held::{self, Hold, TOGETHER},
     karpenter::limits::Places,
+    rollouts,
     skip::{Cause, Skip},
     state::{BAD_NODES, PoolState},
 };
@@ -54,6 +56,8 @@ pub enum Turn {
     Free,
     /// After all free nodes, in spite of a workload that isn't back.
     LastChance,
+    /// After all free nodes, in spite of Pods that would move by a rollout.
+    Eviction,
 }
 
 pub enum Choice {
@@ -61,6 +65,7 @@ pub enum Choice {
     Karpenter,
     /// In spite of the hold, unless a free node goes.
     LastChance(Hold),
+    Rollout,
     Queued,
     Skip(Skip),
 }
@@ -126,6 +131,9 @@ pub fn choose(
     }
     if needs_placeholder {
         return Ok(Choice::Placeholder);
+    }
+    if turn != Turn::Eviction && !rollouts::moving(context, claim)?.is_empty() {
+        return Ok(Choice::Rollout);
     }
     if let Some(skip) = held::irreplaceable(context, claim)? {
         return Ok(Choice::Skip(skip));

@@ -34,6 +34,7 @@ mod phases;
 mod recovery;
 mod rehearsal;
 mod rollback;
+mod rollouts;
 mod start;
 mod sweep;
 mod wishes;

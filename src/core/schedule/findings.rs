@@ -88,6 +88,7 @@ findings! {
     DearerCapacityKept, Warn, of_claims, "The NodePool allows spot, but the default of matchNodeRequirements keeps its on-demand nodes on demand.";
     BlackoutCutsChances, Warn, of_claims, "A blackout leaves nodes fewer than K chances before their deadline.";
     MaxAgeNotKept, Warn, of_claims, "The windows are too few to keep every node younger than maxAge.";
+    RolloutsDoNotFit, Warn, of_claims, "With by: Karpenter, the last window is too short to replace all nodes by placeholder whose Pods move by a rollout.";
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -10,7 +10,7 @@ use crate::{
 const EVENTS: &str = "/apis/events.k8s.io/v1/namespaces/default/events";
 
 fn notice(reason: Reason, kind: &'static str, name: &str, uid: &str) -> Notice {
-    Notice::new(reason, Regarding { kind, name: name.into(), uid: uid.into() }, "web", "7 of 8 cpu".into())
+    Notice::new(reason, Regarding { kind, namespace: None, name: name.into(), uid: uid.into() }, "web", "7 of 8 cpu".into())
 }
 
 fn blocked() -> Notice {

@@ -137,3 +137,13 @@ async fn the_workloads_of_a_namespace_share_one_list() {
     assert_eq!(counts, [(1, 1), (1, 0)]);
     assert_eq!(fake.log().iter().filter(|line| line.contains("/pods?")).count(), 1, "{:?}", fake.log());
 }
+
+#[tokio::test]
+async fn the_name_of_a_deployment_cannot_change_a_request() {
+    let fake = server().with("/apis/apps/v1/namespaces/shop/deployments/cart", json!({"metadata": {"name": "cart"}}));
+    let needs = ["../../other/deployments/cart", "cart", "cart?watch=1"].map(|name| Need::Deployment("shop".into(), name.into()));
+    let mut view = View::default();
+    session(&fake).await.read(&mut view, &needs.into()).await;
+    assert_eq!(view.facts.deployments.values().map(Option::is_some).collect::<Vec<_>>(), [false, true, false]);
+    assert_eq!(fake.log().iter().filter(|line| line.contains("/deployments/")).count(), 1);
+}

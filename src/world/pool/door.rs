@@ -33,6 +33,7 @@ impl PoolWorld {
         match target.kind {
             // The View has only those that are marked, and of them the metadata.
             Kind::Node => self.nodes.get(&target.name).map(|node| Fresh::Node(node.clone())),
+            Kind::Deployment => self.deployment(&target.name).map(|deployment| Fresh::Deployment(deployment.into())),
             Kind::NodePool | Kind::NodeClaim | Kind::Pod => self.view.copy_of(target),
         }
     }
@@ -78,6 +79,7 @@ impl PoolWorld {
                 self.compare_hash(name);
             }
             Kind::Node => self.with_node(name, |node| patch.merge_node(node)),
+            Kind::Deployment => self.change_deployment(name, patch.into_moved_at()),
             // No effect patches a Pod.
             Kind::Pod => {}
         }
@@ -139,6 +141,10 @@ impl PoolWorld {
                 facts.pods_on.insert(node.clone(), pods);
             }
             Need::PodsOf(workload) => self.count_pods_of(workload, facts.pods_of.entry(workload.clone()).or_default()),
+            Need::Deployment(namespace, name) => {
+                let known = facts.deployments.entry((namespace.clone(), name.clone())).or_default();
+                *known = known.take().or_else(|| self.deployment(name).map(Into::into));
+            }
             Need::BudgetsIn(namespace) => {
                 facts.budgets.insert(namespace.clone(), self.budgets(namespace).into_iter().collect());
             }

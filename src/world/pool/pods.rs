@@ -30,6 +30,7 @@ use crate::{
 };
 
 mod object;
+mod rollout;
 
 pub use object::agent;
 use object::{selecting, status, template};
@@ -46,8 +47,8 @@ pub struct Workload {
     pub template: Object,
     /// The zone of each replica's volume in a StatefulSet, by ordinal.
     pub volumes: BTreeMap<u32, usize>,
-    /// Pods of new Jobs that are not Ready yet. They replace no Pod that was disrupted, so they don't count as down.
-    new_jobs: u32,
+    /// Pods of new Jobs and of rollouts that are not Ready yet. They replace no Pod that was disrupted, so they don't count as down.
+    surplus: u32,
     /// Its Pods in other pools, which share its PodDisruptionBudget.
     pub elsewhere: Replicas,
 }
@@ -192,7 +193,7 @@ impl PoolWorld {
             pods: BTreeSet::new(),
             template,
             volumes: BTreeMap::new(),
-            new_jobs: 0,
+            surplus: 0,
             elsewhere: Replicas::default(),
         });
         self.down_by(i32::try_from(replicas).unwrap_or(i32::MAX));
@@ -283,12 +284,9 @@ impl PoolWorld {
         pod.phase = Phase::Ready;
         match owner {
             Owner::Workload(workload) => {
-                let workload = &mut self.workloads[workload];
-                workload.ready += 1;
-                match workload.new_jobs.checked_sub(1) {
-                    Some(others) => workload.new_jobs = others,
-                    None => self.down_by(-1),
-                }
+                self.workloads[workload].ready += 1;
+                self.count_as_up(workload);
+                self.end_surplus(workload, id);
             }
             Owner::Placeholder(name) => {
                 if self.one_in(self.model.one_in_refused) {
@@ -303,11 +301,18 @@ impl PoolWorld {
         }
     }
 
+    fn count_as_up(&mut self, workload: usize) {
+        match self.workloads[workload].surplus.checked_sub(1) {
+            Some(others) => self.workloads[workload].surplus = others,
+            None => self.down_by(-1),
+        }
+    }
+
     /// Ends a Job's Pod that has done its work. The next one goes where the scheduler finds room.
     pub(super) fn job_done(&mut self, id: u32) {
         let Some(&Pod { owner: Owner::Workload(workload), phase: Phase::Ready, .. }) = self.pods.get(&id) else { return };
         self.workloads[workload].ready -= 1;
-        self.workloads[workload].new_jobs += 1;
+        self.workloads[workload].surplus += 1;
         self.pod_gone(id);
         self.new_pod(workload, None);
         self.ask_karpenter();

@@ -211,3 +211,22 @@ fn under_max_age_no_node_of_the_largest_proven_pool_is_older_in_a_year() {
         assert!(oldest <= TimeDelta::days(21), "{days}");
     }
 }
+
+#[test]
+fn a_workload_with_one_pod_is_named_and_moves_without_a_gap_once_it_has_opted_in() {
+    let fleet = |annotations: Value, flags| {
+        let single = pods("api", "web", [0], |pod| {
+            pod["metadata"]["annotations"] = annotations.clone();
+            pod["metadata"]["labels"]["pod-template-hash"] = json!("5d");
+            pod["metadata"]["ownerReferences"][0]["name"] = json!("api-5d");
+        });
+        forecast(&[pool("web", &life(), [300]), single, budget("maxUnavailable", 0)], flags)
+    };
+    let evicted = fleet(json!({}), "3 --rollouts");
+    assert!(assumes(&evicted, "move by a rollout (docs/one-replica.md) (Deployment shop/api)"), "{:?}", evicted.assumed);
+    let moving = fleet(json!({"noderotation.io/move": "rollout"}), "3 --rollouts");
+    assert!(!assumes(&moving, "has a gap"));
+    let fate =
+        |forecast: Forecast| (forecast.pools[0].with.most_down.inside, forecast.pools[0].with.forced, forecast.pools[0].outcomes.success);
+    assert_eq!([evicted, moving].map(fate), [(1, 1, 1), (0, 0, 1)]);
+}

@@ -87,7 +87,7 @@ fn more_than_one_budget_blocks_whatever_they_allow() {
     let allows = json!({"status": {"disruptionsAllowed": 1}});
     assert_eq!(
         held(&[pod("a", json!({}))], vec![budget("web", allows.clone()), budget("all", allows)]),
-        ["Pod shop/a: 2 PodDisruptionBudgets (web, all) select it, and eviction refuses more than one"]
+        ["Pod shop/a: 2 PodDisruptionBudgets (all, web) select it, and eviction refuses more than one"]
     );
 }
 

@@ -80,7 +80,7 @@ fn by_shared_budgets(context: &PoolContext<'_>, drifted: &[&NodeClaim], at_once:
     let mut next = drifted.to_vec();
     next.sort_by_key(|claim| (!claim.is_leaving(), claim.drifted_at()));
     let allow = |count: usize| shared_budgets::allow_any(context, next.iter().copied().take(count), at_once);
-    // If any nodes share a budget, the first ones mostly do. That saves the lists of the others' Pods.
+    // If any nodes share a budget, the first ones mostly do. The Pods of the others need no list then.
     let is_safe = allow(FIRST)? && allow(IN_A_PASS.max(2 * at_once))?;
     Ok(if is_safe { at_once } else { 1 })
 }

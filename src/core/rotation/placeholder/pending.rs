@@ -1,6 +1,8 @@
 //! `pending`: the surge is awaited, and the old Node held. Every pass re-asserts the whole attempt; at readyTimeout it
 //! is rolled back.
 
+use chrono::TimeDelta;
+
 use super::{
     attempt,
     ending::{delete_claim, leave, refusal, step_aside},
@@ -8,7 +10,7 @@ use super::{
     ready,
     replacement::{self, Replacement, started},
     rollback::{Cause, rollback},
-    unbound,
+    rolling_out, unbound,
 };
 use crate::{
     api::{
@@ -25,6 +27,7 @@ use crate::{
         context::PoolContext,
         drain,
         held::{self, Hold},
+        rollouts::{self, Record},
         step::{Action, Command, OnLanded, Planned, Wait},
         surge::{
             self, dry_run, labels,
@@ -40,7 +43,8 @@ pub fn pending(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command, 
     if claim.is("DisruptionReason") {
         return Ok(left_to_karpenter(context, claim));
     }
-    let started = started(context.now, &claim.metadata);
+    let record = Record::of(context, claim);
+    let started = record.as_ref().map_or_else(|| started(context.now, &claim.metadata), |record| record.since);
     let timeout = context.settings().ready_timeout;
     if context.now - started > timeout {
         return rollback(context, claim, Cause::Timeout(timeout));
@@ -63,6 +67,9 @@ pub fn pending(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command, 
             "the surge for {name} is held until {until}; the attempt times out at {}",
             to_annotation(later(started, timeout))
         )));
+    }
+    if let Some(record) = record {
+        return await_rollouts(context, claim, &record, next);
     }
     if let Some(node) = state.node()
         && let Some(anew) = misplaced(context, claim, size, node, host)?
@@ -87,19 +94,48 @@ pub fn pending(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command, 
         }
         PlaceholderState::Running { .. } => match replacement::of(context, claim)? {
             Replacement::Ready(_) if is_disrupted(context, claim)? => Ok(left_to_karpenter(context, claim)),
-            Replacement::Ready(node) => {
-                let (veto, refusal) = Missing::both(held::veto(context, claim), dry_run::drain(context, claim))?;
-                Ok(match (veto, refusal) {
-                    (Some(hold), _) => await_release(context, claim, &hold, next),
-                    (None, Some(refusal)) => next.waiting_on(refusal),
-                    (None, None) => to_draining(context, claim, (&node, host), started, next)?,
-                })
-            }
+            Replacement::Ready(node) => leave_for(context, claim, &node, context.now, next),
             Replacement::Misfit(why) if whole_node_fits(context, claim, size)? => {
                 create(context, claim, Some((why, Reservation::WholeNode)), next)
             }
             Replacement::Misfit(why) | Replacement::Awaited(why) => Ok(next.waiting(why)),
         },
+    }
+}
+
+/// The Pods leave for a replacement that has been Ready since then: by their rollouts first, then by the drain.
+fn leave_for(context: &PoolContext<'_>, claim: &NodeClaim, node: &str, ready: Time, mut next: Command) -> Result<Command, Missing> {
+    match Missing::both(held::veto(context, claim), dry_run::drain(context, claim))? {
+        (Some(hold), _) => return Ok(await_release(context, claim, &hold, next)),
+        (None, Some(refusal)) => return Ok(next.waiting_on(refusal)),
+        (None, None) => {}
+    }
+    let path = take_over(context, claim, node, &mut next)?;
+    let moving = rollouts::moving(context, claim)?;
+    if !moving.is_empty() {
+        return rolling_out::begin(context, claim, node, &moving, next);
+    }
+    let wait = (ready - started(context.now, &claim.metadata)).max(TimeDelta::zero());
+    Ok(to_draining(context, claim, node, (wait, path), next))
+}
+
+/// No placeholder proves the replacement any more, so its mark must.
+fn await_rollouts(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record, next: Command) -> Result<Command, Missing> {
+    let next = Command { wait: Wait::until(context.horizon()), ..next };
+    let staying = match record.staying(context, claim) {
+        Ok(staying) => staying,
+        // The attempt must still reach its rollback.
+        Err(missing) => return Ok(next.waiting(context.view.failure(missing)?)),
+    };
+    let is_marked = replacement::marked(context, claim).any(|node| node == record.node);
+    if !staying.is_empty() {
+        rolling_out::wait(context, claim, record, &staying, next)
+    } else if is_disrupted(context, claim)? {
+        Ok(left_to_karpenter(context, claim))
+    } else if is_marked && replacement::is_proven(context, claim)? {
+        leave_for(context, claim, &record.node, record.since, next)
+    } else {
+        Ok(next.waiting(format!("Node {} can no longer take the Pods of the old one", record.node)))
     }
 }
 
@@ -212,33 +248,37 @@ fn await_node(context: &PoolContext<'_>, claim: &NodeClaim, pod: &Pod, next: Com
     }
 }
 
+/// Protects the replacement, and removes the nodes that came beside it.
+fn take_over(context: &PoolContext<'_>, claim: &NodeClaim, host: &str, next: &mut Command) -> Result<SurgePath, Missing> {
+    let its_claim = context.claim_on(host);
+    let started = started(context.now, &claim.metadata);
+    // Karpenter may note the Node in its NodeClaim later; until then the Node's own age counts. Times have whole
+    // seconds, so a node of the same second is new.
+    let of_node = || context.view.node(host).ok().flatten().and_then(|node| node.metadata.creation_timestamp);
+    let came = its_claim.map_or_else(of_node, |claim| claim.metadata.creation_timestamp).is_some_and(|created| created >= started);
+    let is_surplus = |other: &&NodeClaim| its_claim.is_some_and(|host| host.metadata.name != other.metadata.name);
+    next.effects
+        .extend(launches::unused(context, claim)?.into_iter().filter(is_surplus).map(|other| launches::reap(context, claim, other)));
+    next.effects.extend(its_claim.filter(|_| came).and_then(|new| note_way_back(context, claim, new)));
+    next.effects.push(context.dispensable(Effect::Node(host.into(), NodeWrite::Protect { claim: claim.metadata.name.clone() })));
+    Ok(if came { SurgePath::Provisioned } else { SurgePath::Absorbed })
+}
+
 /// Drains the old node. The placeholder is deleted right before the old NodeClaim; else Karpenter would plan the
 /// drained Pods beside it, and launch a third node.
 fn to_draining(
     context: &PoolContext<'_>,
     claim: &NodeClaim,
-    (host, its_claim): (&str, Option<&NodeClaim>),
-    started: Time,
+    host: &str,
+    (wait, path): (TimeDelta, SurgePath),
     mut next: Command,
-) -> Result<Command, Missing> {
+) -> Command {
     let name = claim.metadata.name.clone();
-    let wait = context.now - started;
-    // Karpenter may note the Node in its NodeClaim later; until then the Node's own age counts. Times have whole
-    // seconds, so a node of the same second is new.
-    let of_node = || context.view.node(host).ok().flatten().and_then(|node| node.metadata.creation_timestamp);
-    let came = its_claim.map_or_else(of_node, |claim| claim.metadata.creation_timestamp).is_some_and(|created| created >= started);
-    let path = if came { SurgePath::Provisioned } else { SurgePath::Absorbed };
     next.action = Action::Drain;
     next.detail =
         format!("Node {host} ({}) is Ready after {}: NodeClaim {name} is deleted and drains", path.as_str(), format_duration(wait));
     next.wait = drain::wait(context, claim, context.now);
-    let surplus = launches::unused(context, claim)?
-        .into_iter()
-        .filter(|other| its_claim.is_some_and(|host| host.metadata.name != other.metadata.name));
-    next.effects.extend(surplus.map(|other| launches::reap(context, claim, other)));
-    next.effects.extend(its_claim.filter(|_| came).and_then(|new| note_way_back(context, claim, new)));
     next.effects.extend([
-        context.dispensable(Effect::Node(host.into(), NodeWrite::Protect { claim: name.clone() })),
         Planned::on_pool(context.pool, PoolWrite::MirrorDraining { claim: name.clone(), at: context.now, surge: Some((wait, path)) }),
         Planned::new(Effect::Claim(name.clone(), ClaimWrite::SetDraining { from: &[State::Pending] }))
             .on_landed(OnLanded::Log(format!(
@@ -249,7 +289,7 @@ fn to_draining(
         surge::delete(context, &placeholder_name(&name), &name),
         delete_claim(context, claim),
     ]);
-    Ok(next)
+    next
 }
 
 fn note_way_back(context: &PoolContext<'_>, old: &NodeClaim, new: &NodeClaim) -> Option<Planned> {

@@ -7,13 +7,14 @@ use super::{
     ending::{REFUSED, back_off, cleanup, give_up, given_up, refusal, released},
     launches, ready,
     replacement::{self, Replacement, started},
-    unbound,
+    rolling_out, unbound,
 };
 use crate::{
     api::{
         events::Reason,
         karpenter::NodeClaim,
         keys,
+        meta::Stamp,
         state::{State, next_retry_count},
         time::format_duration,
     },
@@ -22,6 +23,7 @@ use crate::{
         context::PoolContext,
         held,
         notice::Notice,
+        rollouts::Record,
         step::{Action, Command, Planned},
         surge::{
             affinity,
@@ -57,7 +59,8 @@ pub fn rollback(context: &PoolContext<'_>, claim: &NodeClaim, cause: Cause) -> R
     let (name, started) = (&claim.metadata.name, started(context.now, &claim.metadata));
     let pod = placeholder_of(context.view, name);
     let state = PlaceholderState::of(pod);
-    let has_ordered = pod.is_some() || claim.metadata.annotation(keys::SURGE_CLAIM).is_some();
+    let record = Record::of(context, claim);
+    let has_ordered = pod.is_some() || record.is_some() || claim.metadata.annotation(keys::SURGE_CLAIM).is_some();
     if !has_ordered && let Some(hold) = held::veto(context, claim)? {
         // Only the cordon was tried, so nothing has failed.
         let why = format!("its node is still held: {}", hold.why);
@@ -66,29 +69,18 @@ pub fn rollback(context: &PoolContext<'_>, claim: &NodeClaim, cause: Cause) -> R
             ..Command::new(Action::Release, format!("leaves NodeClaim {name} alone: {why}"))
         });
     }
-    let is_full = state == PlaceholderState::Unbound && pod.is_some_and(affinity::is_reserved);
-    let hint =
-        if is_full { ". A full capacity reservation has no room for a replacement: let the NodePool also use on-demand" } else { "" };
-    let missing = match replacement::of(context, claim)? {
-        Replacement::Misfit(why) | Replacement::Awaited(why) => why,
-        Replacement::Ready(_) => {
-            held::veto(context, claim)?.map_or_else(|| state.to_string(), |hold| format!("the old node is held: {}", hold.why))
-        }
-    };
-    let (detail, why) = match &cause {
-        Cause::Timeout(timeout) => {
-            let timeout = format_duration(*timeout);
-            (
-                format!("readyTimeout {timeout} has passed without a Ready surge for NodeClaim {name}"),
-                format!("no Ready surge within readyTimeout {timeout}: {missing}{hint}"),
-            )
-        }
-        Cause::InVain(why) => (format!("ends the launches for NodeClaim {name}"), why.clone()),
-        Cause::Operator => (format!("rolls back the rotation of NodeClaim {name}"), format!("aborted by the operator: {missing}")),
+    // A freeze keeps rollouts from beginning, so nobody is blamed under it.
+    let has_had_its_time = matches!(cause, Cause::Timeout(_)) && context.freeze() == Stamp::Absent;
+    let failure = record.filter(|_| has_had_its_time).map_or(Ok(None), |record| rolling_out::failure(context, claim, &record))?;
+    let (detail, why) = match &failure {
+        Some(failure) => (format!("readyTimeout has passed for the rollouts of NodeClaim {name}"), failure.why.clone()),
+        None => words(context, claim, &cause)?,
     };
     let mut next = Command::new(Action::Rollback, detail);
     // If the claim is being deleted, or has moved on, this write fails and nothing is touched.
     next.effects.push(begin(context, claim, &[State::Pending]));
+    next.effects.extend(failure.map(|failure| failure.note));
+    next.effects.extend(rolling_out::restore(context, claim)?);
     let has_node_come = context.claims.iter().any(|came| ready::came_after(came, started) && came.node().is_some());
     // A rollback that is repeated must get further than this write.
     let is_noted = context.pool.metadata.stamp(keys::NO_NODE_AT).time().is_some_and(|noted| started < noted && noted <= context.now);
@@ -111,6 +103,34 @@ pub fn rollback(context: &PoolContext<'_>, claim: &NodeClaim, cause: Cause) -> R
     next.effects.push(Planned::new(mark).on_landed(say).refused(Some(refusal(context, claim)), given_up(context, claim, REFUSED).into()));
     next.effects.extend(released(context, claim, End::Failed { failed_at: context.now }));
     Ok(next)
+}
+
+/// The action, and the reason of the failure.
+fn words(context: &PoolContext<'_>, claim: &NodeClaim, cause: &Cause) -> Result<(String, String), Missing> {
+    let name = &claim.metadata.name;
+    let pod = placeholder_of(context.view, name);
+    let state = PlaceholderState::of(pod);
+    let is_full = state == PlaceholderState::Unbound && pod.is_some_and(affinity::is_reserved);
+    let hint =
+        if is_full { ". A full capacity reservation has no room for a replacement: let the NodePool also use on-demand" } else { "" };
+    let missing = match replacement::of(context, claim)? {
+        _ if Record::of(context, claim).is_some() => "its drain had not begun after the start of its rollouts".into(),
+        Replacement::Misfit(why) | Replacement::Awaited(why) => why,
+        Replacement::Ready(_) => {
+            held::veto(context, claim)?.map_or_else(|| state.to_string(), |hold| format!("the old node is held: {}", hold.why))
+        }
+    };
+    Ok(match cause {
+        Cause::Timeout(timeout) => {
+            let timeout = format_duration(*timeout);
+            (
+                format!("readyTimeout {timeout} has passed without a Ready surge for NodeClaim {name}"),
+                format!("no Ready surge within readyTimeout {timeout}: {missing}{hint}"),
+            )
+        }
+        Cause::InVain(why) => (format!("ends the launches for NodeClaim {name}"), why.clone()),
+        Cause::Operator => (format!("rolls back the rotation of NodeClaim {name}"), format!("aborted by the operator: {missing}")),
+    })
 }
 
 /// Deletes the new NodeClaims that came for this rotation, and serve nobody else. One that can't be judged stays.

@@ -37,7 +37,7 @@ pub fn assessment(
         census: census.buckets,
         candidates: census.candidates,
         derivation: state.derivation,
-        findings: state.findings,
+        findings: state.findings.into_iter().chain(planning.finding.clone().map(Into::into)).collect(),
         gates,
         window: state.window,
         next_window: state.next_window,

@@ -15,7 +15,7 @@ use crate::{
         karpenter::{self, limits::Places},
         losses,
         notice::Notice,
-        placeholder,
+        placeholder, pressure,
         select::{self, Choice, Selected, Turn},
         shared_budgets::Ledger,
         skip::{Cause, Skip},
@@ -23,6 +23,7 @@ use crate::{
         step::{Action, Awaited, Command, Gate, GateCode, Shares, Start, Wait},
         volumes,
     },
+    schedule::findings::{Code, Finding},
     view::{Missing, Need},
 };
 
@@ -40,6 +41,8 @@ pub struct Planning {
     pub command: Command,
     /// A gate that only the search has found.
     pub gate: Option<Gate>,
+    /// The same for a finding.
+    pub finding: Option<Finding>,
     pub skipped: Vec<Skip>,
 }
 
@@ -73,6 +76,7 @@ pub fn search(context: &PoolContext<'_>, state: &PoolState, marks: &Marks) -> Re
     }
     let mut search = Search::new(context, state);
     search.free_nodes()?;
+    let finding = search.crowded_nodes()?;
     search.held_nodes()?;
     let Search { by_placeholder, to_mark, skipped, places, budgets, .. } = search;
     let wants_placeholder = by_placeholder.is_some();
@@ -83,7 +87,7 @@ pub fn search(context: &PoolContext<'_>, state: &PoolState, marks: &Marks) -> Re
     };
     let start = start.map(|start| Start { shares: budgets.started, ..start });
     let marked = to_mark.iter().filter(|_| !wants_placeholder).map(|selected| selected.candidate.claim.clone()).collect();
-    let mut planning = Planning { start, marked, wants_placeholder, skipped, ..Planning::default() };
+    let mut planning = Planning { start, marked, wants_placeholder, finding, skipped, ..Planning::default() };
     planning.forget_started();
     match &planning.start {
         Some(Start { command, .. }) => {
@@ -135,6 +139,8 @@ struct Search<'a> {
     by_placeholder: Option<Start>,
     to_mark: Vec<Selected<'a>>,
     last_chance: Vec<(Selected<'a>, Hold)>,
+    /// Nodes with Pods that move by a rollout, while the placeholder hasn't the time for all.
+    crowded: Vec<Selected<'a>>,
     skipped: Vec<Skip>,
     missing: Missing,
     /// Candidates whose facts are missing.
@@ -154,6 +160,7 @@ impl<'a> Search<'a> {
             by_placeholder: None,
             to_mark: Vec::new(),
             last_chance: Vec::new(),
+            crowded: Vec::new(),
             skipped: Vec::new(),
             missing: Missing::default(),
             unknown: 0,
@@ -163,6 +170,40 @@ impl<'a> Search<'a> {
 
     fn free_nodes(&mut self) -> Result<(), Missing> {
         self.take_turns(select::candidates(self.context, self.state), |search, selected| search.try_either_way(selected, Turn::Free))
+    }
+
+    /// No more of them get a mark than the placeholder couldn't take.
+    fn crowded_nodes(&mut self) -> Result<Option<Finding>, Missing> {
+        let crowded = std::mem::take(&mut self.crowded);
+        if crowded.is_empty() {
+            return Ok(None);
+        }
+        self.take_turns(crowded, |search, selected| {
+            let needs_mark = search.undrained() < search.beyond_placeholder();
+            let is_free = || Ok(held::of_pods(search.context, selected.claim)?.is_none());
+            if needs_mark && is_free()? {
+                search.try_either_way(selected, Turn::Eviction)
+            } else if search.to_mark.is_empty() {
+                search.try_placeholder(selected)
+            } else {
+                Ok(())
+            }
+        })?;
+        let message = format!(
+            "{} nodes at their last chance are more than the placeholder can replace in this window, so Karpenter evicts some Pods \
+             that would move by a rollout: add windows, or raise minRotationChances",
+            self.beyond_placeholder()
+        );
+        Ok(Some(Finding { code: Code::RolloutsDoNotFit, message }))
+    }
+
+    fn beyond_placeholder(&self) -> usize {
+        self.state.derivation.as_ref().map_or(0, |derivation| pressure::beyond_placeholder(self.context, derivation))
+    }
+
+    /// Marked nodes that don't drain yet, with those of this pass.
+    fn undrained(&self) -> usize {
+        self.to_mark.len() + self.state.marks.marked().filter(|mark| !matches!(mark.phase, Phase::Draining { .. })).count()
     }
 
     /// In a large pool some free nodes are always in flight, so held ones only wait until a place is left over.
@@ -175,14 +216,13 @@ impl<'a> Search<'a> {
         self.take_turns(held, |search, (selected, hold)| match hold.by {
             By::Absence if search.is_urgent(selected) => search.try_either_way(selected, Turn::LastChance),
             By::Absence => Ok(()),
-            By::Work | By::Protection | By::Settling | By::Limit | By::Failure => search.try_placeholder(selected),
+            By::Work | By::Protection | By::Settling | By::Rollout | By::Limit | By::Failure => search.try_placeholder(selected),
         })
     }
 
     /// No more protected nodes go than the later windows couldn't take.
     fn is_urgent(&self, selected: Selected<'_>) -> bool {
-        let undrained = self.state.marks.marked().filter(|mark| !matches!(mark.phase, Phase::Draining { .. })).count();
-        held::cannot_wait(self.context, selected.claim) || undrained + self.to_mark.len() < held::excess(self.context)
+        held::cannot_wait(self.context, selected.claim) || self.undrained() < held::excess(self.context)
     }
 
     fn take_turns<T>(
@@ -215,7 +255,10 @@ impl<'a> Search<'a> {
             return Ok(());
         }
         match select::choose(self.context, self.state, &self.places, selected, turn)? {
-            Choice::Placeholder => self.try_placeholder(selected)?,
+            Choice::Rollout if held::is_last_chance(self.context, selected.claim) && self.beyond_placeholder() > 0 => {
+                self.crowded.push(selected)
+            }
+            Choice::Placeholder | Choice::Rollout => self.try_placeholder(selected)?,
             Choice::Karpenter => self.try_mark(selected)?,
             Choice::LastChance(hold) => {
                 self.skipped.push(held::skip(self.context, selected.claim, &hold));

@@ -85,6 +85,7 @@ pub fn read(fleet: &Fleet, config: &Config) -> (View, String) {
 
 pub fn decide(fleet: &Fleet, view: &View, config: &Config) -> Decision {
     let now = now() + fleet.delay;
+    let config = &Config { rollouts: fleet.rollouts, ..config.clone() };
     decide::decide(view, now, config, &decide::schedules(view, now))
 }
 
@@ -96,6 +97,7 @@ fn asks(need: &Need) -> String {
         Need::PodsOn(node) if node.is_empty() => "pods without a node".into(),
         Need::PodsOn(node) => format!("pods on {node}"),
         Need::PodsOf(workload) => format!("pods of {}", workload.name),
+        Need::Deployment(..) => need.to_string(),
         Need::BudgetsIn(namespace) => format!("budgets in {namespace}"),
         Need::Volume(_, claim) => format!("volume of {claim}"),
         Need::ClaimEvents(_) | Need::Query(_) => need.to_string(),

@@ -1,6 +1,6 @@
 //! A small cluster as JSON objects, in the words of the field: `fleet().claim("a", |claim| claim.age(days(6)))`.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use chrono::TimeDelta;
 pub use json_patch::merge;
@@ -8,22 +8,22 @@ use serde_json::{Value, json};
 
 use crate::{
     api::{
-        karpenter::Node,
         keys,
         quantity::{Quantity, Resources},
         query::QueryResult,
-        shared::Shared,
         time::{Time, later, parse_annotation, to_annotation},
     },
-    effect::{ClaimWrite, Effect, Kind},
-    pods::workload::Workload,
-    policy::read,
+    effect::Kind,
     rotation::{
         context::{Config, LookAhead, PlaceholderSettings},
         surge::pod::{placeholder_name, surge_for_label},
     },
-    view::{Answer, Need, PodEvent, Unread, Unreadable, View, Volume},
+    view::{Answer, Need, PodEvent, Unreadable, Volume},
 };
+
+// The program's crate includes this file, too.
+#[path = "fleet/answers.rs"]
+mod answers;
 
 /// A Wednesday, an hour into the window.
 pub fn now() -> Time {
@@ -67,6 +67,7 @@ pub fn config() -> Config {
         placeholder,
         rehearse: false,
         max_in_flight: None,
+        rollouts: false,
         look_ahead: LookAhead::Nowhere,
         advise: true,
         history: None,
@@ -174,6 +175,8 @@ pub struct Fleet {
     pub policies: BTreeMap<String, Value>,
     pub objects: BTreeMap<(Kind, String), Object>,
     pub budgets: Vec<Value>,
+    /// Whether passes have `--rollouts`.
+    pub rollouts: bool,
     /// Behind every PersistentVolumeClaim.
     pub volume: Option<Volume>,
     /// Events about every placeholder, by their reporter.
@@ -364,6 +367,22 @@ impl Fleet {
         self.add(Kind::Pod, name, merged(object, &owned("apps/v1", "ReplicaSet")), change)
     }
 
+    /// Makes the Pod of this claim the only one of a Deployment of the same name, which has opted in.
+    pub fn opting_in(mut self, name: &str) -> Self {
+        let owner = json!({"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": format!("{name}-5d"), "uid": "u", "controller": true});
+        let annotations = json!({keys::MOVE: keys::BY_ROLLOUT});
+        let labels = json!({"app": name, "pod-template-hash": "5d"});
+        let deployment = json!({
+            "metadata": {"name": name, "namespace": "shop", "uid": "uid-app", "resourceVersion": "1", "generation": 2},
+            "spec": {"replicas": 1, "template": {"metadata": {"annotations": annotations}, "spec": {}}},
+            "status": {"observedGeneration": 2, "replicas": 1, "updatedReplicas": 1, "availableReplicas": 1},
+        });
+        self.objects.insert((Kind::Deployment, name.into()), Object(deployment));
+        self.rollouts = true;
+        let of_pod = json!({"metadata": {"annotations": annotations, "labels": labels, "ownerReferences": [owner]}});
+        self.patch(Kind::Pod, &format!("app-{name}"), of_pod)
+    }
+
     /// Adds the placeholder of a rotation of `web`, not bound yet.
     pub fn placeholder(self, claim: &str, change: impl FnOnce(Object) -> Object) -> Self {
         let labels = json!({keys::SURGE_FOR: surge_for_label(claim), keys::NODEPOOL_LABEL: "web"});
@@ -379,90 +398,6 @@ impl Fleet {
             "node-a",
             |node| node.held("a"),
         )
-    }
-
-    fn all(&self, kind: Kind) -> impl Iterator<Item = (String, &Object)> {
-        self.objects.iter().filter(move |((of, _), _)| *of == kind).map(|((_, name), object)| (name.clone(), object))
-    }
-
-    /// The answers to the lists.
-    pub fn load(&self) -> View {
-        let has = |object: &Object, key: &str| object.0["metadata"]["labels"].get(key).is_some();
-        View {
-            policies: self.policies.iter().map(|(name, policy)| (name.clone(), read::policy(policy))).collect(),
-            pools: self.all(Kind::NodePool).map(|(name, object)| (name, typed(&object.0))).collect(),
-            claims: self.all(Kind::NodeClaim).map(|(name, object)| (name, typed(&object.0))).collect(),
-            placeholders: self
-                .all(Kind::Pod)
-                .filter(|(_, pod)| has(pod, keys::SURGE_FOR))
-                .map(|(name, object)| (name, typed(&object.0)))
-                .collect(),
-            marked: self
-                .all(Kind::Node)
-                .filter(|(_, node)| has(node, keys::MARKED))
-                .map(|(name, node)| (name, metadata(node).into()))
-                .collect(),
-            unreadable: self.unreadable.clone(),
-            ..View::default()
-        }
-    }
-
-    /// Answers what is asked.
-    pub fn answer(&self, view: &mut View, needs: &BTreeSet<Need>) {
-        let facts = &mut view.facts;
-
-        for need in needs {
-            if let Some(why) = self.failing.get(need) {
-                facts.failed.insert(need.clone(), Unread::Failed(why.clone()));
-                continue;
-            }
-            match need {
-                Need::NodesOfPool(pool) => {
-                    let nodes = self.all(Kind::Node).filter(|(_, node)| node.0["metadata"]["labels"][keys::NODEPOOL_LABEL] == *pool);
-                    let nodes: BTreeMap<String, Shared<Node>> = nodes.map(|(name, node)| (name, metadata(node).into())).collect();
-                    facts.nodes_of_pool.insert(pool.clone(), nodes.into());
-                }
-                Need::UnreadyNodes(pool) => {
-                    let unready = self.all(Kind::Node).filter(|(_, node)| !typed::<Node>(&node.0).is_ready());
-                    facts.unready_nodes.insert(pool.clone(), unready.map(|(name, _)| name).collect());
-                }
-                Need::Node(name) => {
-                    let node = self.objects.get(&(Kind::Node, name.clone())).map(|node| typed(&node.0));
-                    facts.nodes.insert(name.clone(), node);
-                }
-                Need::PodsOn(node) => {
-                    let pods = self.all(Kind::Pod).filter(|(_, pod)| pod.0["spec"]["nodeName"] == *node).map(|(_, pod)| typed(&pod.0));
-                    facts.pods_on.insert(node.clone(), pods.collect());
-                }
-                Need::PodsOf(workload) => {
-                    let replicas = facts.pods_of.entry(workload.clone()).or_default();
-                    let pods = self.all(Kind::Pod).map(|(_, pod)| typed(&pod.0));
-                    pods.filter(|pod| Workload::of(pod).as_ref() == Some(workload)).for_each(|pod| replicas.add(&pod));
-                }
-                Need::BudgetsIn(namespace) => {
-                    let budgets = self.budgets.iter().filter(|budget| budget["metadata"]["namespace"] == *namespace).map(typed);
-                    facts.budgets.insert(namespace.clone(), budgets.collect());
-                }
-                Need::Volume(namespace, claim) => {
-                    drop(facts.volumes.insert((namespace.clone(), claim.clone()), self.volume.clone().unwrap_or(Volume::Unbound)))
-                }
-                Need::ClaimEvents(reason) => drop(facts.claim_events.insert(reason, self.said_of_claims.clone())),
-                Need::Query(query) => drop(facts.queries.insert(query.clone(), self.query.clone().unwrap_or(QueryResult::Empty))),
-                Need::EventsAbout(pod) => {
-                    facts.events.insert(pod.clone(), self.said.clone());
-                }
-                Need::Rehearsal(rehearsal) => {
-                    let kind = match &rehearsal.0 {
-                        Effect::Claim(_, ClaimWrite::Delete { .. }) => "delete",
-                        Effect::Claim(..) => "stamp",
-                        Effect::Node(..) => "hold",
-                        Effect::Pool(..) | Effect::Placeholder(_) => "create",
-                    };
-                    let refusal = self.answers.get(&(kind, rehearsal.0.target().name)).cloned();
-                    facts.rehearsals.insert(rehearsal.clone(), refusal.unwrap_or(Answer::Agreed { after: None }));
-                }
-            }
-        }
     }
 }
 
@@ -492,9 +427,4 @@ pub fn resources(list: &[(&str, &str)]) -> Resources {
 
 pub fn typed<T: serde::de::DeserializeOwned>(object: &Value) -> T {
     serde_json::from_value(object.clone()).unwrap()
-}
-
-/// A Node as a metadata list has it.
-fn metadata(node: &Object) -> Node {
-    Node { metadata: typed(&node.0["metadata"]), ..Node::default() }
 }

@@ -14,6 +14,7 @@ fn fresh(kind: Kind, object: &Value) -> Fresh {
         Kind::NodeClaim => Fresh::NodeClaim(typed(object)),
         Kind::Node => Fresh::Node(typed(object)),
         Kind::Pod => Fresh::Pod(typed(object)),
+        Kind::Deployment => Fresh::Deployment(typed(object)),
     }
 }
 

@@ -39,6 +39,11 @@ pub(super) fn template(pool: &NodePool, workload: &WorkloadSpec) -> Object {
     let tolerated = pool.spec.template.spec.taints.iter().map(|taint| Some(taint.key.clone()));
     let mut pod = ready_pod(owner, (NAMESPACE, &workload.name), workload.request, tolerated);
     pod.metadata.labels.insert("app".into(), workload.name.clone());
+    if workload.rolls_out {
+        pod.metadata.annotations.insert(keys::MOVE.into(), keys::BY_ROLLOUT.into());
+        pod.metadata.labels.insert("pod-template-hash".into(), "1".into());
+        pod.metadata.owner_references.iter_mut().for_each(|replica_set| replica_set.name += "-1");
+    }
     let spec = pod.spec.get_or_insert_default();
     let own_label = workload.node_label.clone().map(|label| (label, "true".into()));
     spec.node_selector = Some([(keys::NODEPOOL_LABEL.into(), pool.metadata.name.clone())].into_iter().chain(own_label).collect());

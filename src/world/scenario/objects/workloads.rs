@@ -17,7 +17,9 @@ use crate::{
         budgets::selects,
         fit::{host_ports, repels},
         has_volume, is_completed, is_daemonset, is_mirror, is_placeholder, node_of,
+        workload::Workload,
     },
+    rotation::rollouts::REMEDY,
     world::{
         fleet::{GRACE_PERIOD, NodeSpec, Placed, PlacedPod, WorkloadSpec},
         size::Size,
@@ -40,6 +42,10 @@ pub(super) struct Workloads<'a> {
     budgets: BTreeMap<String, Vec<&'a PodDisruptionBudget>>,
     /// The number of Pods under each budget, in all pools and outside of them.
     selected: BTreeMap<String, u32>,
+    /// The owners of one Pod that is meant to stay Ready.
+    alone: BTreeSet<String>,
+    /// These workloads by their names for people, apart by whether they have opted in to move by a rollout.
+    single: [BTreeSet<String>; 2],
     jobs: BTreeSet<String>,
     /// Workloads that request a device which no node of their pool has.
     unfit: BTreeSet<String>,
@@ -62,6 +68,8 @@ impl<'a> Workloads<'a> {
         for budget in objects.budgets.iter().flatten() {
             in_namespace.entry(budget.metadata.namespace.as_deref().unwrap_or_default()).or_default().push(budget);
         }
+        let alone = owners.iter().filter(|(_, (pod, count))| *count == 1 && Workload::of(pod).is_some());
+        let alone = alone.map(|(owner, _)| owner.clone()).collect();
         let (mut budgets, mut selected) = (BTreeMap::<_, Vec<_>>::new(), BTreeMap::new());
         for (owner, (pod, count)) in owners {
             for budget in in_namespace.get(pod.metadata.namespace.as_str()).into_iter().flatten().filter(|budget| selects(budget, pod)) {
@@ -70,7 +78,7 @@ impl<'a> Workloads<'a> {
             }
         }
         let [jobs, unfit, shared, tight] = Default::default();
-        Self { objects, numbers, from, by_node, budgets, selected, jobs, unfit, shared, tight }
+        Self { objects, numbers, from, by_node, budgets, selected, alone, single: Default::default(), jobs, unfit, shared, tight }
     }
 
     /// The workloads of a pool's nodes, each with its Pods.
@@ -98,6 +106,7 @@ impl<'a> Workloads<'a> {
         let grace = first.spec.as_ref().and_then(|spec| spec.termination_grace_period_seconds).unwrap_or(GRACE_PERIOD);
         let devices = Size { devices: request.devices, ..Size::default() };
         self.unfit.extend((!devices.fits(offered)).then(|| name.clone()));
+        let is_alone = self.alone.contains(&name);
         let workload = WorkloadSpec {
             max_unavailable: self.max_unavailable(&name, replicas),
             budget: self.budgets.get(&name).and_then(|budgets| budgets.first()).map(|budget| budget_name(budget)),
@@ -113,7 +122,9 @@ impl<'a> Workloads<'a> {
             host_port: host_ports(first).find_map(|port| port.host_port),
             apart: repels(first, first),
             node_label: None,
+            rolls_out: is_alone && has_opted_in(first),
         };
+        self.single[usize::from(workload.rolls_out)].extend(Workload::of(first).filter(|_| is_alone).as_ref().map(Workload::to_string));
         let pods = pods.into_iter().map(|(pod, node)| PlacedPod {
             node,
             do_not_disrupt: pod.metadata.annotations.get(keys::DO_NOT_DISRUPT).cloned(),
@@ -159,11 +170,27 @@ impl<'a> Workloads<'a> {
         let shared = "each workload in each NodePool may use all disruptions of a PodDisruptionBudget that it shares with other Pods";
         let tight = "workloads keep their size, so a PodDisruptionBudget that needs all their Pods holds every drain; in a cluster, more replicas end that";
         let unfit = "Pods that request a device which no node of their pool has find no new node, and no budget is assumed for them";
-        [(jobs, self.jobs), (unfit.into(), self.unfit), (shared.into(), self.shared), (tight.into(), self.tight)]
-            .into_iter()
-            .filter(|(_, names)| !names.is_empty())
-            .map(|(sentence, names)| format!("{sentence} ({})", first_of(names, NAMED, [", "; 2])))
+        let [evicted, moving] = self.single;
+        let of_sample = if self.objects.sampled.is_some() { " among those that were read" } else { "" };
+        let gap = format!("a workload with one Pod{of_sample} has a gap whenever its node goes. {REMEDY}");
+        let rollout = "with --rollouts, Deployments that have opted in move without a gap; their strategies are taken to allow that";
+        [
+            (gap, evicted),
+            (rollout.into(), moving),
+            (jobs, self.jobs),
+            (unfit.into(), self.unfit),
+            (shared.into(), self.shared),
+            (tight.into(), self.tight),
+        ]
+        .into_iter()
+        .filter(|(_, names)| !names.is_empty())
+        .map(|(sentence, names)| format!("{sentence} ({})", first_of(names, NAMED, [", "; 2])))
     }
+}
+
+fn has_opted_in(pod: &Pod) -> bool {
+    let is_of_deployment = Workload::of(pod).is_some_and(|workload| workload.kind == "Deployment");
+    is_of_deployment && pod.metadata.annotation(keys::MOVE) == Some(keys::BY_ROLLOUT) && !has_volume(pod)
 }
 
 fn started(pod: &Pod) -> Option<Time> {

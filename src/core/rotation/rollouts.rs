@@ -1,0 +1,171 @@
+//! The Pods of a node that move by a rollout of their Deployment, in place of an eviction. The new Pod is Ready before the
+//! old one ends, so a Deployment with one replica has no gap. `placeholder/rolling_out.rs` has the steps.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+
+use super::{
+    context::PoolContext,
+    notice::{Notice, Regarding},
+};
+use crate::{
+    api::{
+        deployment::Deployment,
+        events::Reason,
+        karpenter::NodeClaim,
+        keys,
+        line::{first_of, one_line},
+        pod::Pod,
+        state::State,
+        time::{Time, later},
+    },
+    pods::{
+        blockers::is_waited_for,
+        workload::{Workload, is_serving},
+    },
+    view::Missing,
+};
+
+/// Workloads that one Event names.
+const NAMED: usize = 5;
+
+/// The rollouts of an attempt, on its NodeClaim. It stands there before the first one begins.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Record {
+    /// When the replacement was Ready.
+    pub since: Time,
+    /// The replacement.
+    pub node: String,
+    /// By `namespace/name`.
+    pub deployments: BTreeSet<String>,
+}
+
+impl Record {
+    pub fn of(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Self> {
+        let text = claim.metadata.annotation(keys::ROLLOUTS).filter(|_| State::of(&claim.metadata) == State::Pending)?;
+        // Anybody who may annotate can write it.
+        serde_json::from_str(text).ok().filter(|record: &Self| record.since <= context.horizon() && one_line(&record.node) == record.node)
+    }
+
+    /// Its Pods that haven't left yet.
+    pub fn staying<'a>(&self, context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Vec<OptedIn<'a>>, Missing> {
+        Ok(opted_in(context, claim)?.filter(|pod| self.deployments.contains(&pod.name())).collect())
+    }
+}
+
+/// A Ready Pod that has the annotation of the opt-in, with any value.
+pub struct OptedIn<'a> {
+    pub pod: &'a Pod,
+    pub workload: Workload,
+}
+
+impl OptedIn<'_> {
+    pub fn name(&self) -> String {
+        format!("{}/{}", self.workload.namespace, self.workload.name)
+    }
+
+    pub fn deployment<'a>(&self, context: &PoolContext<'a>) -> Result<Option<&'a Deployment>, Missing> {
+        context.view.deployment(&self.workload.namespace, &self.workload.name)
+    }
+
+    /// An Event where the owner looks.
+    pub fn notice(&self, context: &PoolContext<'_>, reason: Reason, message: String) -> Notice {
+        let deployment = self.deployment(context).ok().flatten();
+        let regarding = deployment.map_or_else(|| Regarding::pool(&context.pool.metadata), |found| Regarding::deployment(&found.metadata));
+        Notice::new(reason, regarding, context.name(), message).on(self.name())
+    }
+}
+
+fn opted_in<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<impl Iterator<Item = OptedIn<'a>> + use<'a>, Missing> {
+    let pods = claim.node().map_or(Ok(&[][..]), |node| context.view.pods_on(node))?;
+    let annotated = pods.iter().filter(|pod| pod.metadata.annotation(keys::MOVE).is_some() && is_serving(pod));
+    Ok(annotated.filter_map(|pod| Some(OptedIn { pod, workload: Workload::of(pod)? })))
+}
+
+/// The Pods that move by a rollout, or would if the replacement were Ready now.
+pub fn moving<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Vec<OptedIn<'a>>, Missing> {
+    // A pass without the right must not evict these Pods either.
+    if let Some(record) = Record::of(context, claim) {
+        return record.staying(context, claim);
+    }
+    Ok(judged(context, claim)?.into_iter().filter_map(|(pod, obstacle)| obstacle.is_none().then_some(pod)).collect())
+}
+
+/// Each Pod that has opted in, with the reason why it is evicted all the same.
+fn judged<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Vec<(OptedIn<'a>, Option<String>)>, Missing> {
+    if !context.config.rollouts {
+        return Ok(Vec::new());
+    }
+    Missing::all(opted_in(context, claim)?.map(|pod| obstacle(context, claim, &pod).map(|obstacle| (pod, obstacle))))
+}
+
+fn obstacle(context: &PoolContext<'_>, claim: &NodeClaim, opted: &OptedIn<'_>) -> Result<Option<String>, Missing> {
+    let meta = &opted.pod.metadata;
+    let value = meta.annotation(keys::MOVE).unwrap_or_default();
+    if opted.workload.kind != "Deployment" {
+        return Ok(Some("it is no Deployment".into()));
+    }
+    let Some(deployment) = opted.deployment(context)? else { return Ok(Some("it doesn't exist".into())) };
+    Ok(if value != keys::BY_ROLLOUT {
+        Some(format!("the annotation {} is {value:.40?}, and must be {:?}", keys::MOVE, keys::BY_ROLLOUT))
+    } else if meta.annotation(keys::DO_NOT_DISRUPT).is_some_and(|value| value != "false") {
+        Some(format!("its Pod has {}", keys::DO_NOT_DISRUPT))
+    } else if failed(claim).contains(opted.name().as_str()) {
+        Some("its last rollout failed".into())
+    } else if !has_time(context, claim) {
+        Some("the node's deadline is too near".into())
+    } else {
+        deployment.obstacle()
+    })
+}
+
+/// Rollouts may take as long again as the replacement, and deadlines leave no room for that.
+fn has_time(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
+    let is_pending = State::of(&claim.metadata) == State::Pending;
+    let started = claim.metadata.stamp(keys::STARTED_AT).time().filter(|_| is_pending).unwrap_or(context.now);
+    context.rules().latest_start(claim).is_none_or(|latest| later(started, context.settings().ready_timeout) <= latest)
+}
+
+/// The Deployments whose new Pods weren't Ready in an earlier attempt, by `namespace/name`.
+pub fn failed(claim: &NodeClaim) -> BTreeSet<&str> {
+    claim.metadata.annotation(keys::ROLLOUTS_FAILED).into_iter().flat_map(|names| names.split(',')).collect()
+}
+
+/// The reason why the node keeps the only Ready Pod of such a Deployment.
+pub fn failure(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<String>, Missing> {
+    let failed = failed(claim);
+    if failed.is_empty() {
+        return Ok(None);
+    }
+    let first = opted_in(context, claim)?.filter(|pod| failed.contains(pod.name().as_str())).map(|pod| pod.workload).min();
+    Ok(first.map(|workload| format!("the rollout of {workload} brought no Ready Pod, and the old one is all that serves")))
+}
+
+/// Tells the owners whose Pods are evicted although they have opted in. The facts were read for the node's hold.
+pub fn notices(context: &PoolContext<'_>, claim: &NodeClaim) -> Vec<Notice> {
+    let judged = judged(context, claim).unwrap_or_default().into_iter();
+    judged.filter_map(|(pod, obstacle)| Some(skipped(context, claim, &pod, &obstacle?))).collect()
+}
+
+pub fn skipped(context: &PoolContext<'_>, claim: &NodeClaim, pod: &OptedIn<'_>, why: &str) -> Notice {
+    let (workload, node) = (&pod.workload, claim.node().unwrap_or_default());
+    pod.notice(context, Reason::RolloutSkipped, format!("{workload} leaves Node {node} by an eviction, and not by a rollout: {why}."))
+}
+
+/// Names the workloads whose only Pod a drain would evict. It takes a list of Pods for each namespace, so only people ask.
+pub fn gaps(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Notice>, Missing> {
+    let pods = context.view.pods_on(claim.node().unwrap_or_default())?;
+    let moving = moving(context, claim)?;
+    let evicted = pods.iter().filter(|pod| is_serving(pod) && is_waited_for(pod, context.now)).filter_map(Workload::of);
+    let evicted: BTreeSet<Workload> = evicted.filter(|workload| moving.iter().all(|pod| pod.workload != *workload)).collect();
+    let counted = Missing::all(evicted.iter().map(|workload| Ok((workload, context.view.pods_of(workload)?.ready))))?;
+    let alone: Vec<&Workload> = counted.into_iter().filter_map(|(workload, ready)| (ready == 1).then_some(workload)).collect();
+    Ok((!alone.is_empty()).then(|| {
+        let (name, workloads) = (&claim.metadata.name, first_of(alone, NAMED, [", "; 2]));
+        let message = format!("The drain of NodeClaim {name} leaves these without a Ready Pod for a while: {workloads}. {REMEDY}");
+        context.notice(Reason::GapExpected, message).on(name)
+    }))
+}
+
+pub const REMEDY: &str = "Add a replica, or let a Deployment move by a rollout (docs/one-replica.md)";

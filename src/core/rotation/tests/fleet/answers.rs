@@ -1,0 +1,107 @@
+//! The answers of the cluster to the lists and the questions of a pass.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{Fleet, Object, typed};
+use crate::{
+    api::{karpenter::Node, keys, query::QueryResult, shared::Shared},
+    effect::{ClaimWrite, Effect, Kind},
+    pods::workload::Workload,
+    policy::read,
+    view::{Answer, Need, Unread, View, Volume},
+};
+
+impl Fleet {
+    fn all(&self, kind: Kind) -> impl Iterator<Item = (String, &Object)> {
+        self.objects.iter().filter(move |((of, _), _)| *of == kind).map(|((_, name), object)| (name.clone(), object))
+    }
+
+    /// The answers to the lists.
+    pub fn load(&self) -> View {
+        let has = |object: &Object, key: &str| object.0["metadata"]["labels"].get(key).is_some();
+        View {
+            policies: self.policies.iter().map(|(name, policy)| (name.clone(), read::policy(policy))).collect(),
+            pools: self.all(Kind::NodePool).map(|(name, object)| (name, typed(&object.0))).collect(),
+            claims: self.all(Kind::NodeClaim).map(|(name, object)| (name, typed(&object.0))).collect(),
+            placeholders: self
+                .all(Kind::Pod)
+                .filter(|(_, pod)| has(pod, keys::SURGE_FOR))
+                .map(|(name, object)| (name, typed(&object.0)))
+                .collect(),
+            marked: self
+                .all(Kind::Node)
+                .filter(|(_, node)| has(node, keys::MARKED))
+                .map(|(name, node)| (name, metadata(node).into()))
+                .collect(),
+            unreadable: self.unreadable.clone(),
+            ..View::default()
+        }
+    }
+
+    /// Answers what is asked.
+    pub fn answer(&self, view: &mut View, needs: &BTreeSet<Need>) {
+        let facts = &mut view.facts;
+
+        for need in needs {
+            if let Some(why) = self.failing.get(need) {
+                facts.failed.insert(need.clone(), Unread::Failed(why.clone()));
+                continue;
+            }
+            match need {
+                Need::NodesOfPool(pool) => {
+                    let nodes = self.all(Kind::Node).filter(|(_, node)| node.0["metadata"]["labels"][keys::NODEPOOL_LABEL] == *pool);
+                    let nodes: BTreeMap<String, Shared<Node>> = nodes.map(|(name, node)| (name, metadata(node).into())).collect();
+                    facts.nodes_of_pool.insert(pool.clone(), nodes.into());
+                }
+                Need::UnreadyNodes(pool) => {
+                    let unready = self.all(Kind::Node).filter(|(_, node)| !typed::<Node>(&node.0).is_ready());
+                    facts.unready_nodes.insert(pool.clone(), unready.map(|(name, _)| name).collect());
+                }
+                Need::Node(name) => {
+                    let node = self.objects.get(&(Kind::Node, name.clone())).map(|node| typed(&node.0));
+                    facts.nodes.insert(name.clone(), node);
+                }
+                Need::PodsOn(node) => {
+                    let pods = self.all(Kind::Pod).filter(|(_, pod)| pod.0["spec"]["nodeName"] == *node).map(|(_, pod)| typed(&pod.0));
+                    facts.pods_on.insert(node.clone(), pods.collect());
+                }
+                Need::PodsOf(workload) => {
+                    let replicas = facts.pods_of.entry(workload.clone()).or_default();
+                    let pods = self.all(Kind::Pod).map(|(_, pod)| typed(&pod.0));
+                    pods.filter(|pod| Workload::of(pod).as_ref() == Some(workload)).for_each(|pod| replicas.add(&pod));
+                }
+                Need::Deployment(namespace, name) => {
+                    let found = self.objects.get(&(Kind::Deployment, name.clone())).map(|found| typed(&found.0));
+                    facts.deployments.insert((namespace.clone(), name.clone()), found);
+                }
+                Need::BudgetsIn(namespace) => {
+                    let budgets = self.budgets.iter().filter(|budget| budget["metadata"]["namespace"] == *namespace).map(typed);
+                    facts.budgets.insert(namespace.clone(), budgets.collect());
+                }
+                Need::Volume(namespace, claim) => {
+                    drop(facts.volumes.insert((namespace.clone(), claim.clone()), self.volume.clone().unwrap_or(Volume::Unbound)))
+                }
+                Need::ClaimEvents(reason) => drop(facts.claim_events.insert(reason, self.said_of_claims.clone())),
+                Need::Query(query) => drop(facts.queries.insert(query.clone(), self.query.clone().unwrap_or(QueryResult::Empty))),
+                Need::EventsAbout(pod) => {
+                    facts.events.insert(pod.clone(), self.said.clone());
+                }
+                Need::Rehearsal(rehearsal) => {
+                    let kind = match &rehearsal.0 {
+                        Effect::Claim(_, ClaimWrite::Delete { .. }) => "delete",
+                        Effect::Claim(..) => "stamp",
+                        Effect::Node(..) => "hold",
+                        Effect::Pool(..) | Effect::Placeholder(_) | Effect::Deployment { .. } => "create",
+                    };
+                    let refusal = self.answers.get(&(kind, rehearsal.0.target().name)).cloned();
+                    facts.rehearsals.insert(rehearsal.clone(), refusal.unwrap_or(Answer::Agreed { after: None }));
+                }
+            }
+        }
+    }
+}
+
+/// A Node as a metadata list has it.
+fn metadata(node: &Object) -> Node {
+    Node { metadata: typed(&node.0["metadata"]), ..Node::default() }
+}

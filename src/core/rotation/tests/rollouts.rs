@@ -1,0 +1,161 @@
+//! Pods that move by a rollout of their Deployment.
+
+use super::{
+    marks::{by_karpenter, starts},
+    *,
+};
+use crate::{
+    api::deployment::Deployment,
+    effect::{DeploymentWrite, Effect, Fresh, Verdict, apply},
+    rotation::context::{Config, LookAhead},
+};
+
+impl Fleet {
+    fn deployment(self, patch: Value) -> Self {
+        self.patch(Kind::Deployment, "a", patch)
+    }
+}
+
+/// The replacement of `a` was Ready that long ago. The rollout is recorded, and has not begun.
+fn recorded(since: TimeDelta) -> Fleet {
+    let record = json!({"since": ago(since), "node": "node-b", "deployments": ["shop/a"]});
+    let fleet = fleet().awaiting(since + mins(5)).opting_in("a").budgeted().host("b", |claim| claim);
+    fleet.change(Kind::Node, "node-b", |node| node.frozen("a")).old_claim(|claim| claim.note(keys::ROLLOUTS, record.to_string()))
+}
+
+/// The same with a new Pod that isn't Ready.
+fn rolling(since: TimeDelta) -> Fleet {
+    let mut fleet = recorded(since);
+    let stamp = typed::<Deployment>(&fleet.get(Kind::Deployment, "a")).spec.template.stamp(now() - since);
+    let waiting = json!([{"state": {"waiting": {"reason": "ImagePullBackOff"}}}]);
+    let new = Object(fleet.get(Kind::Pod, "app-a")).on("node-b").age(since).condition("Ready", "False");
+    fleet.objects.insert((Kind::Pod, "new".into()), new.status("containerStatuses", waiting));
+    fleet.deployment(json!({"spec": {"template": {"metadata": {"annotations": {keys::MOVED_AT: stamp}}}}, "status": {"replicas": 2}}))
+}
+
+#[track_caller]
+fn assert_silent_about(fleet: &Fleet, words: &[&str]) {
+    let told = check(fleet);
+    assert!(!words.iter().any(|words| told.contains(words)), "{words:?}\n{told}");
+}
+
+#[test]
+fn without_the_flag_no_deployment_is_read_and_the_budget_holds() {
+    let fleet = due().opting_in("a").budgeted();
+    assert_eq!(action(&fleet), STARTS);
+    assert_like(&Fleet { rollouts: false, ..fleet }, &due().budgeted(), &[]);
+}
+
+#[test]
+fn with_a_ready_replacement_the_placeholder_goes_and_the_rollout_begins() {
+    assert_snapshot!(check(&surged(mins(5)).opting_in("a").budgeted()));
+}
+
+#[test]
+fn the_node_waits_for_its_pod_without_a_new_placeholder() {
+    assert_tells(&recorded(mins(1)), &["start a rollout"]);
+    for fleet in [rolling(mins(14)), Fleet { rollouts: false, ..rolling(mins(1)) }] {
+        assert_tells(&fleet, &["waits for the rollouts of Deployment shop/a"]);
+        assert_silent_about(&fleet, &["start a rollout", "create the placeholder", "delete claim"]);
+    }
+}
+
+#[test]
+fn the_node_drains_when_its_pod_has_left_and_the_replacement_is_still_there() {
+    let left = rolling(mins(1)).change(Kind::Pod, "app-a", |pod| pod.deleting(secs(-20)));
+    assert_tells(&left, &["delete claim a", "surge provisioned 5m"]);
+    assert_silent_about(&left.clone().without(Kind::Node, "node-b"), &["delete claim"]);
+    assert_silent_about(&left.note(keys::FREEZE, ago(hours(-1))), &["delete claim"]);
+}
+
+#[test]
+fn each_obstacle_is_told_to_the_owner_and_the_budget_holds_again() {
+    let strategy = |update: Value| json!({"spec": {"strategy": {"rollingUpdate": update}}});
+    let pod = |spec: Value| json!({"spec": {"template": {"spec": spec}}});
+    let apart = json!({"requiredDuringSchedulingIgnoredDuringExecution": [{"topologyKey": keys::ZONE_LABEL}]});
+    let obstacles = [
+        (json!({"spec": {"replicas": 2}}), "spec.replicas is 2"),
+        (json!({"spec": {"strategy": {"type": "Recreate"}}}), "must be RollingUpdate"),
+        (strategy(json!({"maxSurge": "0%"})), "maxSurge"),
+        (strategy(json!({"maxUnavailable": 1})), "maxUnavailable"),
+        (strategy(json!({"maxUnavailable": "100%"})), "maxUnavailable"),
+        (json!({"spec": {"paused": true}}), "paused"),
+        (json!({"metadata": {"generation": 3}}), "under way"),
+        (json!({"status": {"replicas": 2}}), "under way"),
+        (
+            json!({"metadata": {"ownerReferences": [{"apiVersion": "a/v1", "kind": "A", "name": "a", "uid": "a", "controller": true}]}}),
+            "owns",
+        ),
+        (pod(json!({"volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]})), "PersistentVolumeClaim"),
+        (pod(json!({"resourceClaims": [{"resourceClaimName": "gpu"}]})), "ResourceClaim"),
+        (pod(json!({"affinity": {"podAntiAffinity": apart}})), "anti-affinity"),
+        (pod(json!({"topologySpreadConstraints": [{"topologyKey": keys::ZONE_LABEL, "whenUnsatisfiable": "DoNotSchedule"}]})), "spread"),
+    ];
+    let opted = || due().opting_in("a");
+    let of_pod = |key, value: &str| opted().change(Kind::Pod, "app-a", |pod| pod.note(key, value));
+    let others =
+        [(of_pod(keys::MOVE, "yes"), r#"is "yes", and must be "rollout""#), (of_pod(keys::DO_NOT_DISRUPT, "1s"), "do-not-disrupt")];
+    for (fleet, why) in obstacles.map(|(patch, why)| (opted().deployment(patch), why)).into_iter().chain(others) {
+        let fleet = fleet.change(Kind::Pod, "app-a", |pod| pod.status("startTime", json!(ago(hours(1)))));
+        assert_tells(&fleet, &["web: start:", "RolloutSkipped on Deployment a", why]);
+        assert_tells(&fleet.budgeted(), &["web: idle:", "NodeHeld"]);
+    }
+    let harmless = json!({"volumes": [{"name": "a", "emptyDir": {}}], "topologySpreadConstraints": [{"topologyKey": keys::ZONE_LABEL}]});
+    assert_silent_about(&opted().deployment(pod(harmless)).deployment(strategy(json!({"maxUnavailable": "99%"}))), &["RolloutSkipped"]);
+}
+
+#[test]
+fn a_pod_that_is_not_ready_in_time_is_rolled_back_and_holds_its_node_until_the_last_chance() {
+    assert_snapshot!(check(&rolling(mins(16))));
+    let failed = due().opting_in("a").old_claim(|claim| claim.failed(hours(2)).note(keys::ROLLOUTS_FAILED, "shop/a"));
+    assert_tells(&failed, &["web: idle:", "the rollout of Deployment shop/a brought no Ready Pod"]);
+    assert_tells(&failed.clone().old_claim(|claim| claim.note(keys::ROTATE_REQUESTED, ago(mins(1)))), &["web: idle:"]);
+    assert_tells(&failed.old_claim(|claim| claim.age(days(13))), &["web: start:", "its last rollout failed"]);
+}
+
+#[test]
+fn an_abort_a_freeze_or_a_lost_policy_takes_the_rollout_back_and_blames_nobody() {
+    let frozen = rolling(mins(16)).note(keys::FREEZE, ago(hours(-1)));
+    for fleet in [rolling(mins(1)).note(keys::ABORT, "a"), frozen, rolling(mins(1)).ungoverned()] {
+        assert_tells(&fleet, &["take our rollout back"]);
+        assert_silent_about(&fleet, &["RolloutFailed", "note that the rollouts"]);
+        assert_tells(&Fleet { rollouts: false, ..fleet }, &["note that the rollouts of shop/a failed"]);
+    }
+}
+
+#[test]
+fn a_rollback_leaves_a_template_alone_that_its_owner_has_changed() {
+    let restore = |fleet: Fleet| {
+        let write = DeploymentWrite::Restore { at: now() - mins(16), to: None };
+        let effect = Effect::Deployment { namespace: "shop".into(), name: "a".into(), write };
+        apply(&effect, Some(&Fresh::Deployment(typed(&fleet.get(Kind::Deployment, "a")))), "pass")
+    };
+    let Verdict::Patch(patch) = restore(rolling(mins(16)).deployment(json!({"spec": {"replicas": 2}}))) else { panic!("no patch") };
+    assert_eq!(patch.to_value()["spec"], json!({"template": {"metadata": {"annotations": {keys::MOVED_AT: null}}}}));
+    let deployed = json!({"spec": {"template": {"spec": {"containers": [{"image": "new"}]}}}});
+    assert_eq!(restore(rolling(mins(16)).deployment(deployed)), Verdict::Already);
+}
+
+#[test]
+fn with_marks_such_a_node_goes_by_placeholder_as_long_as_its_last_window_has_the_time() {
+    let pool = |age, count: usize| {
+        let names = (0..count).map(|index| format!("n{index:02}"));
+        names.fold(by_karpenter().proven(), |fleet, name| fleet.hashed(&name, |claim| claim.age(age)).opting_in(&name))
+    };
+    assert_eq!(starts(&pool(days(6), 12)), "placeholder n00");
+    assert_eq!(starts(&pool(days(13), 3)), "placeholder n00");
+    assert_eq!(starts(&pool(days(13), 12)), "n00 n01 n02");
+    assert_tells(&pool(days(13), 12), &["RolloutsDoNotFit"]);
+}
+
+#[test]
+fn people_who_ask_learn_which_workloads_will_have_a_gap() {
+    let gaps = |fleet: &Fleet, look_ahead| {
+        let config = Config { look_ahead, ..config() };
+        let step = decided(fleet, &config).steps.remove("web").unwrap();
+        step.events().filter(|event| event.reason == "GapExpected" && event.message.contains("Deployment shop/a. Add a replica")).count()
+    };
+    let (moving, asked) = (due().opting_in("a"), || LookAhead::In("web".into()));
+    let evicted = Fleet { rollouts: false, ..moving.clone() };
+    assert_eq!([gaps(&evicted, asked()), gaps(&moving, asked()), gaps(&evicted, LookAhead::Nowhere)], [1, 0, 0]);
+}

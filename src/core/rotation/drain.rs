@@ -94,3 +94,20 @@ fn blockers(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Blockers, Mi
 fn unjudged(why: String) -> Blockers {
     Blockers { pods: Vec::new(), summary: format!("the node can't be judged: {why}") }
 }
+
+/// Karpenter counts nodes that are not Ready against the budgets, and those that drain. It says nothing about it. A
+/// NodeClaim stays Ready when its Node is not, so whole Nodes are read.
+pub fn lasting_budget_users(context: &PoolContext<'_>, derivation: &Derivation) -> Result<Vec<String>, Missing> {
+    let unready = context.view.or_default(context.view.unready_nodes(context.name()).map(Some))?;
+    let user = |claim: &&NodeClaim| {
+        if !claim.is("Initialized") || claim.is("InstanceTerminating") {
+            return None;
+        }
+        if is_hanging(context, derivation, claim.metadata.deletion_timestamp) {
+            return Some(format!("NodeClaim {} hangs in its drain", claim.metadata.name));
+        }
+        let node = claim.node().filter(|node| unready.is_some_and(|unready| unready.contains(*node)))?;
+        (!claim.metadata.is_deleting()).then(|| format!("Node {node} is not Ready"))
+    };
+    Ok(context.claims.iter().filter_map(user).collect())
+}

@@ -212,6 +212,7 @@ impl PoolWorld {
     fn set_disrupted(&mut self, id: u32, is_disrupted: bool) {
         self.set_condition(id, "DisruptionReason", is_disrupted.then_some(DRIFTED));
         self.hosts.change(id, |host| host.disrupted = is_disrupted);
+        self.refresh_resources();
         let Some(node) = self.hosts.get(id).map(|host| host.node.clone()) else { return };
         self.with_node(&node, |node| {
             node.spec.taints.retain(|taint| taint.key != keys::DISRUPTED_TAINT);

@@ -198,7 +198,8 @@ fn is_ours_throughout(history: &History, life: &Life<'_>, deleted: &Seen<'_>) ->
     let is_told = deleted.pool.explained.contains(&deleted.claim.metadata.uid) && has_proof(history, life, deleted);
     let is_ours = match deleted.pool.commands.get(name) {
         None => history.moments[deleted.moment].is_our_write,
-        Some(Origin::Mark) => is_told,
+        // A rival pass without the Lease may take the name out of the record before the mark is written.
+        Some(Origin::Mark) => is_told && (recorded(deleted.pool).contains(name) || was_read_by_a_whole_pass()),
         Some(Origin::Drift) => is_told && was_read_by_a_whole_pass(),
     };
     is_ours && is_governed && !is_wiped

@@ -24,6 +24,7 @@ use serde_json::{Value, json};
 
 use super::{by_karpenter, cases::fill, night::Night};
 use crate::{
+    ledger::history,
     operator::Operator,
     scenario::{Scenario, begin, one_of},
 };
@@ -288,7 +289,8 @@ fn protected(pool: &PoolWorld) -> BTreeSet<String> {
 #[test]
 fn no_drain_takes_a_ready_pod_from_a_workload_that_is_not_back() {
     let mut with_failures = 0;
-    let seeds = Vec::from_iter((0..2000).step_by(one_in(50)));
+    let only = std::env::var("NODEROTATION_SEED").ok().and_then(|seed| seed.parse().ok());
+    let seeds = only.map_or_else(|| Vec::from_iter((0..2000).step_by(one_in(50))), |seed| vec![seed]);
     for seed in &seeds {
         let rng = &mut Pcg64Mcg::seed_from_u64(*seed);
         let (way, nodes, at_once) = (one_of(rng, WAYS), rng.random_range(3..9), one_of(rng, [1, 2, 4]));
@@ -313,7 +315,9 @@ fn no_drain_takes_a_ready_pod_from_a_workload_that_is_not_back() {
             let next = later(night.now(), TimeDelta::minutes(1));
             night.pool().advance(next);
             let is_taken = |name: &&String| night.pool().view.claims.get(*name).is_none_or(|claim| claim.is_leaving());
-            assert_eq!(seen.iter().find(is_taken), None, "seed {seed}, {way:?}, before {next}");
+            let story = || history(&night.pool()).join("\n");
+            let record = || night.pool().view.pools["web"].metadata.annotation(keys::MOVED).map(str::to_owned);
+            assert_eq!(seen.iter().find(is_taken), None, "seed {seed}, {way:?}, before {next}\n{}\n{:?}", story(), record());
             has_failure |= !seen.is_empty();
         }
         with_failures += usize::from(has_failure);

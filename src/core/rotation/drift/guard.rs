@@ -4,7 +4,11 @@
 use std::collections::BTreeSet;
 
 use crate::{
-    api::{karpenter::NodeClaim, keys, marks::Mark},
+    api::{
+        karpenter::NodeClaim,
+        keys,
+        marks::{Mark, Phase},
+    },
     effect::{Effect, NodeWrite},
     rotation::{
         context::PoolContext,
@@ -41,7 +45,7 @@ pub fn guard(context: &PoolContext<'_>, state: &PoolState) -> Result<Guard, Miss
     }
     let drifted: Vec<&NodeClaim> = context.claims.iter().copied().filter(|claim| claim.drifted_at().is_some()).collect();
     let at_once = settings.at_once.of(context.size().max(1));
-    let at_once = at_once.min(by_canary(context, state));
+    let at_once = at_once.min(by_canary(context, state, &drifted)?);
     if drifted.iter().all(|claim| claim.is_leaving()) {
         return Ok(Guard { at_most: Some(at_once), ..Guard::default() });
     }
@@ -53,24 +57,31 @@ pub fn guard(context: &PoolContext<'_>, state: &PoolState) -> Result<Guard, Miss
 }
 
 /// The window's first node goes alone. The budget closes behind it, or Karpenter would take the next when it is gone.
-fn by_canary(context: &PoolContext<'_>, state: &PoolState) -> usize {
+fn by_canary(context: &PoolContext<'_>, state: &PoolState, drifted: &[&NodeClaim]) -> Result<usize, Missing> {
     let recovery = &state.recovery;
     if recovery.is_stopped {
-        return 0;
+        return Ok(0);
     }
     if recovery.is_proven || context.settings().settle_timeout.is_zero() {
-        return usize::MAX;
+        return Ok(usize::MAX);
     }
-    let Some(derivation) = &state.derivation else { return 0 };
+    let Some(derivation) = &state.derivation else { return Ok(0) };
     let is_canary = |mark: &Mark| {
         let has_begun = mark.phase.attempt().is_some_and(|attempt| attempt.begun >= verdict::recent(context));
         has_begun && !drain::is_hanging(context, derivation, mark.phase.deleted())
     };
     if recovery.settling > 0 || state.marks.claims.values().any(is_canary) {
-        return 0;
+        return Ok(0);
     }
-    // Karpenter counts a node that hangs against the budget.
-    1 + context.claims.iter().filter(|claim| drain::is_hanging(context, derivation, claim.metadata.deletion_timestamp)).count()
+    let has_waiting_mark = state.marks.marked().any(|mark| mark.phase == Phase::Marked);
+    if !has_waiting_mark && drifted.is_empty() {
+        return Ok(1);
+    }
+    // Other nodes use the budget, too. Drift can wait for the end of their drains, but a mark would time out.
+    let is_draining =
+        |claim: &&&NodeClaim| claim.metadata.is_deleting() && !drain::is_hanging(context, derivation, claim.metadata.deletion_timestamp);
+    let draining = if has_waiting_mark { context.claims.iter().filter(is_draining).count() } else { 0 };
+    Ok(1 + draining + drain::lasting_budget_users(context, derivation)?.len())
 }
 
 fn by_shared_budgets(context: &PoolContext<'_>, drifted: &[&NodeClaim], at_once: usize) -> Result<usize, Missing> {

@@ -16,7 +16,7 @@ use crate::{
     policy::Way,
     rotation::{
         context::PoolContext,
-        drain::is_hanging,
+        drain::{is_hanging, lasting_budget_users},
         notice::Notice,
         recovery::verdict,
         state::{DriftWatch, Marking, Obstacle, PoolState},
@@ -94,23 +94,6 @@ fn own_budget(context: &PoolContext<'_>) -> usize {
         Some(_) => 1,
         None => context.settings().at_once.of(context.size().max(1)),
     }
-}
-
-/// Karpenter counts nodes that are not Ready against the budgets, and those that drain. It says nothing about it. A
-/// NodeClaim stays Ready when its Node is not, so whole Nodes are read.
-fn lasting_budget_users(context: &PoolContext<'_>, derivation: &Derivation) -> Result<Vec<String>, Missing> {
-    let unready = context.view.or_default(context.view.unready_nodes(context.name()).map(Some))?;
-    let user = |claim: &&NodeClaim| {
-        if !claim.is("Initialized") || claim.is("InstanceTerminating") {
-            return None;
-        }
-        if is_hanging(context, derivation, claim.metadata.deletion_timestamp) {
-            return Some(format!("NodeClaim {} hangs in its drain", claim.metadata.name));
-        }
-        let node = claim.node().filter(|node| unready.is_some_and(|unready| unready.contains(*node)))?;
-        (!claim.metadata.is_deleting()).then(|| format!("Node {node} is not Ready"))
-    };
-    Ok(context.claims.iter().filter_map(user).collect())
 }
 
 /// The nodes that the NodePool's own budgets let Karpenter disrupt at a time.

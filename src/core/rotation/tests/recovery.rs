@@ -136,3 +136,13 @@ fn of_two_pools_under_one_tight_budget_the_more_urgent_starts() {
 fn a_record_that_cannot_be_read_is_told_and_stops_nothing() {
     assert_tells(&due().note(keys::MOVED, "{"), &["StateUnreadable", "web: start:"]);
 }
+
+#[test]
+fn the_budget_for_the_first_node_leaves_room_beside_nodes_that_use_it() {
+    let lost = |fleet: Fleet| fleet.host("lost", |claim| claim).change(Kind::Node, "node-lost", |node| node.condition("Ready", "Unknown"));
+    let draining = |fleet: Fleet| fleet.host("going", |claim| claim.deleting(mins(1)));
+    let drifting = by_karpenter().setting("driftInWindows", json!(true)).host("x", Object::drifted);
+    let marked = waiting(mins(1)).setting("driftInWindows", json!(true));
+    let budget = |fleet: Fleet| budgets(&only_step(&fleet)).concat();
+    assert_eq!([drifting.clone(), lost(drifting.clone()), draining(drifting), draining(marked)].map(budget), ["1", "2", "1", "2"]);
+}

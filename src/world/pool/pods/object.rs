@@ -18,6 +18,7 @@ use crate::{
         time::to_api,
     },
     pods::workload,
+    view::NO_NODE,
     world::{fleet::WorkloadSpec, pool::PoolWorld, size::Size},
 };
 
@@ -97,6 +98,9 @@ impl Workload {
 
 impl PoolWorld {
     pub fn objects_on(&self, node: &str) -> Vec<Object> {
+        if node == NO_NODE {
+            return self.pending.iter().filter_map(|id| self.object(*id)).collect();
+        }
         let Some(host) = self.host(node) else { return Vec::new() };
         let mut objects = Vec::with_capacity(host.pods.len() + 1);
         objects.extend(host.pods.iter().filter_map(|id| self.object(*id)));

@@ -289,6 +289,7 @@ fn protected(pool: &PoolWorld) -> BTreeSet<String> {
 #[test]
 fn no_drain_takes_a_ready_pod_from_a_workload_that_is_not_back() {
     let mut with_failures = 0;
+    let mut wrong = Vec::new();
     let only = std::env::var("NODEROTATION_SEED").ok().and_then(|seed| seed.parse().ok());
     let seeds = only.map_or_else(|| Vec::from_iter((0..2000).step_by(one_in(50))), |seed| vec![seed]);
     for seed in &seeds {
@@ -315,12 +316,13 @@ fn no_drain_takes_a_ready_pod_from_a_workload_that_is_not_back() {
             let next = later(night.now(), TimeDelta::minutes(1));
             night.pool().advance(next);
             let is_taken = |name: &&String| night.pool().view.claims.get(*name).is_none_or(|claim| claim.is_leaving());
-            let story = || history(&night.pool()).join("\n");
-            let record = || night.pool().view.pools["web"].metadata.annotation(keys::MOVED).map(str::to_owned);
-            assert_eq!(seen.iter().find(is_taken), None, "seed {seed}, {way:?}, before {next}\n{}\n{:?}", story(), record());
+            if let Some(claim) = seen.iter().find(is_taken) {
+                wrong.push(format!("NODEROTATION_SEED={seed}: {way:?} takes {claim} before {next}\n{}", history(&night.pool()).join("\n")));
+            }
             has_failure |= !seen.is_empty();
         }
         with_failures += usize::from(has_failure);
     }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
     assert!(with_failures * 2 > seeds.len(), "{with_failures}");
 }

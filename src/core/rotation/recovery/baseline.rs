@@ -73,7 +73,8 @@ fn count(context: &PoolContext<'_>, workloads: BTreeSet<Workload>, since: Time) 
 
 /// Returns the workloads without a count, or without room in the record.
 fn enter(moved: &mut Moved, claim: &str, counts: Vec<(Workload, Option<usize>)>, since: Time, is_canary: bool) -> Vec<Workload> {
-    let is_canary = moved.drains.remove(claim).map_or(is_canary, |earlier| earlier.is_canary);
+    let earlier = moved.drains.remove(claim);
+    let is_canary = earlier.as_ref().map_or(is_canary, |earlier| earlier.is_canary);
     let mut room = moved.room();
     let mut drained = Drained { since, workloads: Vec::new(), is_canary, ended: None, overdue: None };
     let mut unwatched = Vec::new();
@@ -86,6 +87,8 @@ fn enter(moved: &mut Moved, claim: &str, counts: Vec<(Workload, Option<usize>)>,
             None => unwatched.push(workload),
         }
     }
+    // The same counts need no write.
+    let drained = earlier.filter(|earlier| earlier.workloads == drained.workloads && earlier.ended.is_none()).unwrap_or(drained);
     if !drained.workloads.is_empty() {
         moved.drains.insert(claim.into(), drained);
     }

@@ -7,7 +7,6 @@ use chrono::{SubsecRound, TimeDelta};
 use super::{baseline, protection};
 use crate::{
     api::{
-        karpenter::NodeClaim,
         keys,
         marks::{Marks, Phase},
         time::{Time, later, to_annotation},
@@ -83,10 +82,9 @@ fn counted(context: &PoolContext<'_>, marks: &Marks, transitions: &[Transition],
     let is_in_flight = |name: &str| context.anchor() == Some(name) || marks.claims.get(name).is_some_and(|mark| mark.is_in_flight());
     moved.drains.retain(|name, _| context.has_drain_begun(name) || is_in_flight(name));
 
-    // Pods may have come to a marked node while it waited.
-    let is_launching = |marks: &Marks, name: &str| marks.claims.get(name).is_some_and(|mark| matches!(mark.phase, Phase::Launching(_)));
-    let begun = marks.claims.keys().filter(|name| is_launching(marks, name) && !is_launching(&context.marks, name));
-    let begun: Vec<&NodeClaim> = begun.filter_map(|name| context.claim(name)).collect();
+    // Pods come to a node while it waits, and become Ready there while its replacement is launched.
+    let begun = marks.claims.iter().filter(|(_, mark)| matches!(mark.phase, Phase::Launching(_)));
+    let begun = begun.filter_map(|(name, _)| context.claim(name));
     // Karpenter goes on whatever a pass can read, so a missing count must not keep the pass from its other writes.
     context.view.or_default(baseline::add(context, &mut moved, begun, is_canary))?;
 

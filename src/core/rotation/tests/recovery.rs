@@ -1,7 +1,7 @@
 //! The wait for moved Pods, the protection of workloads that aren't back, and budgets that nodes in flight share.
 
 use super::{
-    marks::{budgets, by_karpenter, starts, waiting},
+    marks::{budgets, by_karpenter, launching, starts, waiting},
     *,
 };
 use crate::view::Need;
@@ -54,6 +54,13 @@ fn the_workloads_of_a_node_are_counted_before_its_deletion() {
     let told = check(&surged(mins(5)).serving("node-a").serving("node-x"));
     let at = |words: &str| told.find(words).unwrap_or_else(|| panic!("{words}: {told}"));
     assert!(at(keys::MOVED) < at("delete claim a"), "{told}");
+}
+
+#[test]
+fn they_are_counted_anew_until_karpenter_drains_the_node() {
+    let drained = json!({"since": ago(mins(2)), "workloads": [[["shop", "StatefulSet", "db", [1, ""]], 1]]});
+    let counted = launching(mins(2)).serving("node-a").note(keys::MOVED, json!({"drains": {"a": drained}}).to_string());
+    assert_eq!([counted.clone(), counted.serving("node-a")].map(|fleet| check(&fleet).contains(keys::MOVED)), [false, true]);
 }
 
 #[test]

@@ -78,7 +78,7 @@ async fn karpenter_replaces_marked_nodes_behind_our_budget() {
     fill(&passes.plane, &pool("web"), 2, 5).await;
     let chronicle = Chronicle::begin(&passes.plane);
     let shown = passes.restart(by_karpenter("web", 1).with("driftInWindows", true)).await;
-    assert!(shown.contains("2 nodes, up to 1 at a time") && shown.contains("The last day is"), "{shown}");
+    assert!(shown.contains("2 of 2 nodes can go") && shown.contains("up to 1 at a time"), "{shown}");
     // Otherwise the first node may be gone before anybody has looked.
     passes.plane.stop_karpenter();
     passes.idle(1).await;

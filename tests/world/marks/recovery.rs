@@ -291,7 +291,9 @@ fn no_drain_takes_a_ready_pod_from_a_workload_that_is_not_back() {
     let mut with_failures = 0;
     let mut wrong = Vec::new();
     let only = std::env::var("NODEROTATION_SEED").ok().and_then(|seed| seed.parse().ok());
-    let seeds = only.map_or_else(|| Vec::from_iter((0..2000).step_by(one_in(50))), |seed| vec![seed]);
+    // In these, Karpenter drains several drifted nodes between two passes.
+    let quick = [707, 963, 1319];
+    let seeds = only.map_or_else(|| Vec::from_iter((0..2000).step_by(one_in(50)).chain(quick)), |seed| vec![seed]);
     for seed in &seeds {
         let rng = &mut Pcg64Mcg::seed_from_u64(*seed);
         let (way, nodes, at_once) = (one_of(rng, WAYS), rng.random_range(3..9), one_of(rng, [1, 2, 4]));

@@ -53,8 +53,14 @@ pub fn add_afterwards(context: &PoolContext<'_>, moved: &mut Moved, name: &str, 
     let (left, came) = Missing::both(Missing::all(old_node.map(pods_on)), Missing::all(new_nodes.chain([NO_NODE]).map(pods_on)))?;
     let came = came.into_iter().flatten().filter(|pod| pod.metadata.creation_timestamp >= Some(since));
     let came = came.filter(|pod| template::refusal(pod, context.pool, None).is_none());
-    let workloads = left.into_iter().flatten().chain(came).filter_map(Workload::of).collect();
-    enter(moved, name, count(context, workloads, since)?, since, is_canary);
+    let left = left.into_iter().flatten();
+    let mut counts = count(context, left.clone().chain(came).filter_map(Workload::of).collect(), since)?;
+    // A StatefulSet creates the next Pod only when the old one is gone.
+    let ending = left.filter(|pod| pod.metadata.is_deleting()).filter_map(Workload::of);
+    for ending in ending.filter(|workload| workload.kind == "StatefulSet") {
+        counts.iter_mut().filter(|(workload, _)| *workload == ending).flat_map(|(_, ready)| ready).for_each(|ready| *ready += 1);
+    }
+    enter(moved, name, counts, since, is_canary);
     Ok(())
 }
 

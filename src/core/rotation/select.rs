@@ -71,6 +71,7 @@ pub enum Choice {
 }
 
 /// The urgent candidates, and in each pass another batch of the rest. So held nodes can't hide a free one for good.
+/// A batch is spread over the whole queue: nodes of one age have the same workloads, and would wait for one budget.
 pub fn candidates<'a>(context: &'a PoolContext<'_>, state: &PoolState) -> Vec<Selected<'a>> {
     let select = |candidate: &'a Candidate| Some(Selected { candidate, claim: context.claim(&candidate.claim)? });
     let is_broken = |candidate: &Candidate| state.recovery.is_broken(&candidate.node);
@@ -86,7 +87,7 @@ pub fn candidates<'a>(context: &'a PoolContext<'_>, state: &PoolState) -> Vec<Se
     let batches = queue.len().saturating_sub(URGENT).div_ceil(TOGETHER).max(1);
     let cadence = context.config.cadence.num_seconds().max(60);
     let pass = usize::try_from(context.now.timestamp() / cadence).unwrap_or_default();
-    let batch = queue.iter().skip(URGENT + pass % batches * TOGETHER).take(TOGETHER);
+    let batch = queue.iter().skip(URGENT + pass % batches).step_by(batches);
     queue.iter().take(URGENT).chain(batch).copied().filter_map(select).collect()
 }
 

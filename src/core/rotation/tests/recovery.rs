@@ -133,6 +133,18 @@ fn nodes_go_together_only_if_their_budget_allows_all_their_pods() {
 }
 
 #[test]
+fn a_pass_looks_past_many_nodes_of_one_age_that_share_a_budget() {
+    let node = |fleet: Fleet, place: usize| {
+        let name = format!("n{place:03}");
+        let fleet = fleet.hashed(&name, |claim| claim);
+        if place < 120 { fleet.serving(&format!("node-{name}")) } else { fleet }
+    };
+    let fleet = (0..140).fold(by_karpenter().proven(), node).allowing(1);
+    let marked = |minute| starts(&fleet.when(now() + mins(minute))).split(' ').count();
+    assert_eq!([0, 1, 2].map(marked), [3, 3, 3]);
+}
+
+#[test]
 fn of_two_pools_under_one_tight_budget_the_more_urgent_starts() {
     let fleet = due().other_pool("other", days(7)).serving("node-a").serving("node-other");
     assert_tells(&fleet.clone().allowing(1), &["other: start:", "no start (shared-budget)"]);

@@ -11,6 +11,7 @@ use crate::{
     effect::{ClaimWrite, Effect, Fresh, Kind, Outcome, Patch, Target, Verdict, apply},
     pods::volume_claims,
     rotation::{
+        moved::Moved,
         notice::Notice,
         surge::pod::{PlaceholderState, claim_of},
     },
@@ -92,6 +93,9 @@ impl PoolWorld {
         let mut answer = |need| self.answer(&need, &mut facts);
         answer(Need::NodesOfPool(self.name.clone()));
         answer(Need::PodsOn(NO_NODE.into()));
+        let moved = self.view.pools.get(&self.name).and_then(|pool| Moved::of(&pool.metadata)).unwrap_or_default();
+        let drains = moved.drains.into_values();
+        let mut workloads: BTreeSet<_> = drains.flat_map(|drained| drained.workloads).map(|(workload, _)| workload).collect();
         for node in urgent.iter().filter_map(|claim| claim.node()) {
             answer(Need::Node(node.into()));
             answer(Need::PodsOn(node.into()));
@@ -110,8 +114,9 @@ impl PoolWorld {
                 answer(Need::PodsOn(node.into()));
             }
             let pods = old.and_then(|node| self.host(node)).into_iter().flat_map(|host| &host.pods);
-            pods.filter_map(|id| self.workload_of(*id)).for_each(|workload| answer(Need::PodsOf(workload)));
+            workloads.extend(pods.filter_map(|id| self.workload_of(*id)));
         }
+        workloads.into_iter().for_each(|workload| answer(Need::PodsOf(workload)));
         facts
     }
 

@@ -72,7 +72,7 @@ spec:
                       maxLength: 256
                       type: string
                     timezone:
-                      description: 'The zone its days are in: an IANA name such as Europe/Berlin or UTC; no abbreviation, no offset.'
+                      description: 'The zone its days are in: a name of the IANA database, such as Europe/Berlin or UTC. PST and UTC+2 are none.'
                       maxLength: 64
                       minLength: 1
                       pattern: ^[A-Za-z][A-Za-z0-9_+-]*(/[A-Za-z0-9_+-]+)*$
@@ -136,7 +136,7 @@ spec:
                       - message: must be "HH:MM" with two digits each, from "00:00" to "23:59"
                         rule: self.matches('^([01][0-9]|2[0-3]):[0-5][0-9]$')
                     timezone:
-                      description: 'The zone its times are in: an IANA name such as Europe/Berlin or UTC; no abbreviation, no offset.'
+                      description: 'The zone its times are in: a name of the IANA database, such as Europe/Berlin or UTC. PST and UTC+2 are none.'
                       maxLength: 64
                       minLength: 1
                       pattern: ^[A-Za-z][A-Za-z0-9_+-]*(/[A-Za-z0-9_+-]+)*$

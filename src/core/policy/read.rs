@@ -150,7 +150,7 @@ fn expression(expression: &mut impl Fields) -> Option<LabelSelectorRequirement> 
 
 fn window(window: &mut impl Fields) -> Option<Window> {
     window.require(&["days", "end", "start", "timezone"]);
-    let zone = "The zone its times are in: an IANA name such as Europe/Berlin or UTC; no abbreviation, no offset.";
+    let zone = "The zone its times are in: a name of the IANA database, such as Europe/Berlin or UTC. PST and UTC+2 are none.";
     let timezone = window.value("timezone", zone, &ZONE);
     let days = window.list("days", "The days on which it starts: Mon, Tue, Wed, Thu, Fri, Sat, Sun, or ranges such as Mon-Fri.", &DAYS);
     let start = window.value("start", "Its first minute, \"HH:MM\" from \"00:00\" to \"23:59\".", &START);
@@ -163,7 +163,7 @@ fn window(window: &mut impl Fields) -> Option<Window> {
 
 fn blackout(blackout: &mut impl Fields) -> Option<Blackout> {
     blackout.require(&["from", "timezone", "to"]);
-    let zone = "The zone its days are in: an IANA name such as Europe/Berlin or UTC; no abbreviation, no offset.";
+    let zone = "The zone its days are in: a name of the IANA database, such as Europe/Berlin or UTC. PST and UTC+2 are none.";
     let timezone = blackout.value("timezone", zone, &ZONE);
     let from = blackout.value("from", "The first day, \"YYYY-MM-DD\".", &DATE);
     let to = blackout.value("to", "The last day, \"YYYY-MM-DD\"; it is part of the blackout.", &DATE);

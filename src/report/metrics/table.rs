@@ -123,7 +123,7 @@ pub const METRICS: &[Metric] = &[
     Metric {
         name: "noderotation_completed_total",
         labels: &[POOL_LABEL, "outcome"],
-        help: "Rotations that ended, by outcome: success, failure (rolled back at readyTimeout) or expired (deleted by someone else).",
+        help: "Rotations that ended, by outcome: success, failure (rolled back or aborted) or expired (deleted by someone else).",
         source: Source::PoolCounters(|totals| {
             vec![("success", totals.outcomes.success), ("failure", totals.outcomes.failure), ("expired", totals.outcomes.expired)]
         }),

@@ -113,8 +113,9 @@ impl On<'_> {
         // The product may be too long for a `TimeDelta`.
         let product = |span: TimeDelta, count: i64| i128::from(span.num_milliseconds()) * i128::from(count);
         let [within, each] = [age, period].map(words);
+        let nodes = if claims == 1 { "node comes" } else { "nodes come" };
         (product(age, capacity) < product(period, claims))
-            .then(|| format!("{claims} nodes come due within {within}, but only {capacity} may start in {each}"))
+            .then(|| format!("{claims} {nodes} due within {within}, but only {capacity} may start in {each}"))
     }
 
     pub(super) fn throughput_burst_shortfall(&self) -> Option<String> {

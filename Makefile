@@ -21,6 +21,7 @@ if (( $${#missing[@]} )); then \
 fi
 endef
 
+VERSION := $(shell sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml | head -1)
 BUILT := $(or $(CARGO_TARGET_DIR),target)/debug
 
 # All clones share these.
@@ -40,7 +41,7 @@ test: ## Build what is missing; run lints, tests, and tests on a real control pl
 	@tests/tools/test
 
 .PHONY: verify
-verify: ## Before a release: `make test` with all cases of its long tests, then soak, fuzz, kill, other versions, images, aws, e2e, and demo
+verify: ## Before a release: `make test` with all cases of its long tests, then soak, fuzz, kill, other versions, images, dist, aws, e2e, and demo
 	@$(call install,$(IMAGE_PACKAGES))
 	@tests/tools/test all
 
@@ -100,14 +101,21 @@ cluster: ## Start a real control plane with a demo pool, until Ctrl-C
 	@$(BUILT)/cluster
 
 .PHONY: tools
-tools: ## Build the control plane's programs and install the Debian packages that tests need
+tools: ## Build the control plane's programs and install Helm and the Debian packages that tests need
 	@$(call install,$(PACKAGES))
+	@tests/tools/deploy-tools helm4
 	@tests/tools/build
 
 .PHONY: image
 image: ## Build the static program for amd64 and arm64, and an image of each
 	@$(call install,$(IMAGE_PACKAGES))
 	@.ci/image
+
+.PHONY: dist
+dist: ## Build the files of a release into target/dist; IMAGE= and PROJECT_URL= say where they will be
+	@$(call install,$(IMAGE_PACKAGES) jq:jq)
+	@.ci/image $(if $(IMAGE),$(IMAGE):$(VERSION))
+	@.ci/dist
 
 .PHONY: sbom
 sbom: $(CARGO_CYCLONEDX) ## List every crate in the program that `make image` built, as CycloneDX
@@ -127,7 +135,7 @@ rust:
 .PHONY: scripts
 scripts:
 	@$(call install,shellcheck:shellcheck)
-	shellcheck .ci/* $$(grep --files-with-matches '^#!.*bash' tests/tools/*)
+	shellcheck .ci/* docs/clean-up.sh $$(grep --files-with-matches '^#!.*bash' tests/tools/*)
 	tests/tools/go run $(ACTIONLINT)
 
 .PHONY: licences

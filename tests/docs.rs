@@ -71,13 +71,13 @@ fn code(text: &str) -> String {
 #[test]
 fn metrics_are_documented() {
     let rows = METRICS.iter().map(|metric| {
-        let kind = format!("{:?}", metric.kind()).to_lowercase();
+        let kind = format!(" ({:?})", metric.kind()).to_lowercase().replace(" (gauge)", "");
         let heading = if metric.labels.contains(&"nodepool") { "With the label `nodepool`" } else { "About the pass" };
         let labels: Vec<&str> = metric.labels.iter().copied().filter(|label| *label != "nodepool").collect();
         let name = if labels.is_empty() { metric.name.into() } else { format!("{}{{{}}}", metric.name, labels.join(",")) };
-        (heading.into(), vec![code(&name), kind, metric.help.into()])
+        (heading.into(), vec![code(&name) + &kind, metric.help.into()])
     });
-    check("metrics.md", &tables(&["Metric", "Type", "Meaning"], rows));
+    check("metrics.md", &tables(&["Metric", "Meaning"], rows));
 }
 
 #[test]
@@ -100,18 +100,18 @@ fn events_are_documented() {
 fn findings_are_documented() {
     let rows = FINDINGS.iter().map(|(_, name, level, meaning)| {
         let level = match level {
-            Level::Fatal => "fatal",
-            Level::Warn => "warning",
+            Level::Fatal => " (fatal)",
+            Level::Warn => "",
         };
-        vec![code(name), level.into(), (*meaning).into()]
+        vec![code(name) + level, (*meaning).into()]
     });
-    check("findings.md", &table(&["Finding", "Level", "Meaning"], rows));
+    check("findings.md", &table(&["Finding", "Meaning"], rows));
 }
 
 #[test]
 fn state_is_documented() {
-    let rows = ANNOTATIONS.iter().map(|key| vec![code(key.key), key.on.into(), key.value.into(), key.purpose.into()]);
-    check("state.md", &table(&["Key", "On", "Value", "Purpose"], rows));
+    let rows = ANNOTATIONS.iter().map(|key| (format!("On a {}", key.on), vec![code(key.key), key.value.into(), key.purpose.into()]));
+    check("state.md", &tables(&["Key", "Value", "Purpose"], rows));
 }
 
 #[test]
@@ -125,9 +125,9 @@ fn settings_are_documented() {
         let variable = flag.get_env().unwrap().to_str().unwrap();
         let long = flag.get_long().unwrap();
         assert_eq!(variable, format!("NODEROTATION_{}", long.to_uppercase().replace('-', "_")));
-        vec![format!("`--{long}`"), code(variable), value.unwrap_or(in_words.into()), meaning.into()]
+        vec![format!("`--{long}`"), value.unwrap_or(in_words.into()), meaning.into()]
     });
-    check("commands.md", &table(&["Flag", "Variable", "Default", "Meaning"], rows));
+    check("commands.md", &table(&["Flag", "Default", "Meaning"], rows));
 }
 
 /// Each name of an enum without fields, from its source: the program itself needs no list of them.
@@ -187,18 +187,29 @@ fn every_command_is_run_by_a_test() {
         .map(|command| format!("{}: {}", command.page.display(), command.text))
         .collect();
     assert!(by_none.is_empty(), "\nhave a test run it (tests/cluster/delivery/commands.rs says which can):\n  {}\n", by_none.join("\n  "));
-    for (command, why) in BY_NOBODY {
-        assert!(commands.iter().any(|other| other.text == command), "no page has {command:?} any more ({why})");
-    }
-    for command in commands.iter().filter(|command| command.run_by() == Some(RunBy::Nobody)) {
-        let page = fs::read_to_string(&command.page).unwrap();
-        let marked = page.lines().any(|line| line.contains(&command.text) && line.contains("no test runs"));
-        assert!(marked, "say \"no test runs\" on the line of {command:?}");
+    let page = fs::read_to_string("docs/contributing.md").unwrap();
+    let (_, untested) = page.split_once("\n## Untested\n").unwrap();
+    for command in BY_NOBODY {
+        assert!(commands.iter().any(|other| other.text == command), "no page has {command:?} any more");
+        let name = command.split(' ').take(2).collect::<Vec<_>>().join(" ");
+        assert!(untested.contains(&name), "docs/contributing.md must say why no test runs {command:?}");
     }
     let checks = fs::read_to_string("tests/tools/test").unwrap();
     for command in commands.iter().filter(|command| command.run_by() == Some(RunBy::Checks)) {
         assert!(checks.contains(&command.text), "tests/tools/test doesn't run {:?}", command.text);
     }
+}
+
+#[test]
+fn the_manual_is_short_and_each_guide_fits_a_screen() {
+    let texts = pages(Path::new(env!("CARGO_MANIFEST_DIR"))).into_iter().map(|page| (fs::read_to_string(&page).unwrap(), page));
+    let mut words = 0;
+    for (text, page) in texts {
+        words += text.split_whitespace().count();
+        let lines: usize = text.lines().map(|line| line.len().div_ceil(160).max(1)).sum();
+        assert!(!page.starts_with("docs/guides") || lines <= 55, "{} has {lines} lines", page.display());
+    }
+    assert!(words <= 21_000, "the manual has {words} words: say each thing once");
 }
 
 #[test]

@@ -5,7 +5,7 @@
 use std::{collections::BTreeSet, fs, path::Path};
 
 use noderotation::{cli::setup::DEFAULT_PLACEHOLDER_IMAGE, report::metrics::METRICS};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 fn read(path: &str) -> String {
     fs::read_to_string(path).unwrap_or_else(|error| panic!("{path}: {error}"))
@@ -52,6 +52,7 @@ fn every_alert_says_how_bad_what_and_what_to_do() {
         }
         assert_eq!(alert["annotations"]["runbook_url"], format!("docs/runbook.md#{}", name.to_lowercase()));
         assert!(read("docs/runbook.md").contains(&format!("\n### {name}\n")), "docs/runbook.md lacks {name}");
+        assert!(read(&format!("docs/runbook/{name}.md")).contains(&format!("(../runbook.md#{})", name.to_lowercase())));
     }
 }
 
@@ -108,7 +109,40 @@ fn the_network_policy_admits_passes_to_the_pushgateway() {
 fn the_image_has_the_version_of_the_program() {
     let image = &documents("cronjob/cronjob.yaml")[0]["spec"]["jobTemplate"]["spec"]["template"]["spec"]["containers"][0]["image"];
     assert_eq!(image, &format!("noderotation:{}", env!("CARGO_PKG_VERSION")));
+    let chart = &documents("charts/noderotation/Chart.yaml")[0];
+    assert_eq!([&chart["version"], &chart["appVersion"]], [env!("CARGO_PKG_VERSION"); 2]);
     assert!(read("Dockerfile").contains(concat!("/rust:", env!("CARGO_PKG_RUST_VERSION"))));
+}
+
+/// Turns a schema of a CRD into JSON Schema. Helm and editors then refuse unknown fields, too.
+fn to_json_schema(schema: &mut Value) {
+    let Some(fields) = schema.as_object_mut() else { return };
+    if fields.remove("x-kubernetes-int-or-string").is_some() {
+        fields.insert("type".into(), json!(["integer", "string"]));
+    }
+    fields.retain(|key, _| key != "format" && !key.starts_with("x-kubernetes-"));
+    if let Some(Value::Object(properties)) = fields.get_mut("properties") {
+        properties.values_mut().for_each(to_json_schema);
+        fields.insert("additionalProperties".into(), false.into());
+    }
+    for key in ["items", "additionalProperties"] {
+        fields.get_mut(key).into_iter().for_each(to_json_schema);
+    }
+}
+
+#[test]
+fn the_chart_has_the_schema_of_the_crd() {
+    const SCHEMA: &str = "charts/noderotation/values.schema.json";
+    let crd: Value = serde_yaml_ng::from_str(noderotation::CRD).unwrap();
+    let mut wanted: Value = read(SCHEMA).parse().unwrap();
+    let policy = &mut wanted["definitions"]["policy"];
+    *policy = crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"].clone();
+    to_json_schema(policy);
+    let wanted = format!("{wanted:#}\n");
+    if std::env::var_os("UPDATE_CRD").is_some() {
+        return fs::write(SCHEMA, wanted).unwrap();
+    }
+    assert!(read(SCHEMA) == wanted, "{SCHEMA} differs from the CRD; UPDATE_CRD=1 cargo test --test monitoring writes it anew");
 }
 
 #[test]
@@ -168,13 +202,15 @@ fn security_md_explains_every_right() {
     let page = read("docs/security.md");
     let explained: BTreeSet<Right> = page
         .lines()
-        .skip_while(|line| !line.starts_with("| In | Group"))
+        .skip_while(|line| !line.starts_with("| In | Resource"))
         .skip(2)
         .take_while(|line| line.starts_with('|'))
-        .map(|line| {
+        .flat_map(|line| {
             let cells: Vec<&str> = line.trim_matches('|').split('|').map(|cell| cell.trim().trim_matches('`')).collect();
-            assert!(cells.len() == 5 && !cells[4].is_empty(), "{line}");
-            (cells[0].into(), cells[1].into(), cells[2].into(), cells[3].into())
+            assert!(cells.len() == 4 && !cells[3].is_empty(), "{line}");
+            let (resource, name) = cells[1].split_once('/').map_or((cells[1], String::new()), |(kind, name)| (kind, format!("/{name}")));
+            let (resource, group) = resource.split_once('.').unwrap_or((resource, "core"));
+            cells[2].split(", ").map(|verb| (cells[0].into(), group.into(), format!("{resource}{name}"), verb.into())).collect::<Vec<_>>()
         })
         .collect();
     assert_eq!(explained, granted(), "docs/security.md (left), kustomize/without-cronjob/rbac.yaml (right)");

@@ -320,9 +320,10 @@ fn no_path_of_a_machine_is_in_any_file() {
 }
 
 /// Hosts that the project may name.
-const HOSTS: [&str; 8] = [
+const HOSTS: [&str; 9] = [
     "docs.aws.amazon.com",
     "github.com",
+    "json-schema.org",
     "json.schemastore.org",
     "karpenter.sh",
     "kubernetes.io",

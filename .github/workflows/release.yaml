@@ -1,4 +1,4 @@
-# On a tag: tests, the images, a list of what is in them, signatures, and an attestation of how they were built.
+# On a tag: tests, the images, the downloads, a list of what is in them, signatures, and an attestation of how they were built.
 # Compiling runs code of every crate, so the jobs that compile may only read. Another job signs and publishes.
 name: release
 on:
@@ -19,8 +19,24 @@ jobs:
       - uses: actions/setup-go@924ae3a1cded613372ab5595356fb5720e22ba16 # v6.5.0
         with: {go-version: "1.27", cache: false}
       - run: sudo --preserve-env=PATH,HOME make verify
+  macos:
+    runs-on: macos-15
+    permissions: {contents: read}
+    steps:
+      - uses: actions/checkout@d23441a48e516b6c34aea4fa41551a30e30af803 # v6.1.0
+        with: {persist-credentials: false}
+      - run: |
+          for pair in amd64:x86_64-apple-darwin arm64:aarch64-apple-darwin; do
+            rustup target add "${pair#*:}"
+            cargo build --release --locked --target "${pair#*:}" --bin noderotation
+            mkdir -p "target/darwin/${pair%:*}"
+            cp "target/${pair#*:}/release/noderotation" "target/darwin/${pair%:*}/"
+          done
+          target/darwin/arm64/noderotation simulate
+      - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
+        with: {name: darwin, path: target/darwin, if-no-files-found: error}
   build:
-    needs: [advisories, test]
+    needs: [advisories, test, macos]
     runs-on: ubuntu-24.04
     permissions: {contents: read}
     steps:
@@ -28,8 +44,10 @@ jobs:
         with: {persist-credentials: false}
       - name: The tag is the version
         run: test "$GITHUB_REF_NAME" = "v$(sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml | head -1)"
-      - run: sudo apt-get update && sudo apt-get install --yes --no-install-recommends buildah skopeo gcc-aarch64-linux-gnu libc6-dev-arm64-cross
-      - run: .ci/image "ghcr.io/$GITHUB_REPOSITORY:${GITHUB_REF_NAME#v}"
+      - run: sudo apt-get update && sudo apt-get install --yes --no-install-recommends buildah skopeo docker-registry gcc-aarch64-linux-gnu libc6-dev-arm64-cross
+      - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
+        with: {name: darwin, path: target/darwin}
+      - run: make dist IMAGE="ghcr.io/$GITHUB_REPOSITORY" PROJECT_URL="$GITHUB_SERVER_URL/$GITHUB_REPOSITORY"
       - name: Built once more, the bytes are the same
         run: |
           sha256sum target/image/*/noderotation > before
@@ -41,6 +59,8 @@ jobs:
         run: make sbom
       - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         with: {name: image, path: target/image, if-no-files-found: error}
+      - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
+        with: {name: dist, path: target/dist, if-no-files-found: error}
   publish:
     needs: build
     # Waits for the required reviewers of this environment. Set them in the settings of the repository.
@@ -48,16 +68,19 @@ jobs:
     runs-on: ubuntu-24.04
     permissions:
       contents: write # the release and its files
-      packages: write # the image
+      packages: write # the image and the chart
       id-token: write # the keyless signature
       attestations: write
     env:
       IMAGE: ghcr.io/${{ github.repository }}
+      CHARTS: ghcr.io/${{ github.repository_owner }}/charts
     steps:
       - uses: actions/checkout@d23441a48e516b6c34aea4fa41551a30e30af803 # v6.1.0
         with: {persist-credentials: false}
       - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
         with: {name: image, path: target/image}
+      - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
+        with: {name: dist, path: target/dist}
       - run: sudo apt-get update && sudo apt-get install --yes --no-install-recommends skopeo
       - name: Push
         id: push
@@ -65,8 +88,10 @@ jobs:
           TOKEN: ${{ secrets.GITHUB_TOKEN }}
         run: |
           skopeo login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$TOKEN"
-          skopeo copy --all --digestfile digest oci-archive:target/image/noderotation.tar "docker://$IMAGE:${GITHUB_REF_NAME#v}"
+          skopeo copy --all --preserve-digests --digestfile digest oci-archive:target/image/noderotation.tar "docker://$IMAGE:${GITHUB_REF_NAME#v}"
           echo "digest=$(cat digest)" >> "$GITHUB_OUTPUT"
+          helm registry login "${CHARTS%%/*}" --username "$GITHUB_ACTOR" --password-stdin <<<"$TOKEN"
+          helm push target/dist/noderotation-*.tgz "oci://$CHARTS"
       - uses: sigstore/cosign-installer@7e8b541eb2e61bf99390e1afd4be13a184e9ebc5 # v3.10.1
       - run: cosign sign --yes --recursive "$IMAGE@${{ steps.push.outputs.digest }}"
       - run: cosign attest --yes --type cyclonedx --predicate target/image/noderotation.cdx.json "$IMAGE@${{ steps.push.outputs.digest }}"
@@ -79,10 +104,4 @@ jobs:
       - name: Release
         env:
           GH_TOKEN: ${{ secrets.GITHUB_TOKEN }}
-        run: |
-          sed -i "s|image: noderotation:.*|image: $IMAGE:${GITHUB_REF_NAME#v}@${{ steps.push.outputs.digest }}|" cronjob/cronjob.yaml
-          sed -i "s|runbook_url: docs/|runbook_url: $GITHUB_SERVER_URL/$GITHUB_REPOSITORY/blob/$GITHUB_REF_NAME/docs/|" kustomize/overlays/monitoring/*.yaml
-          tar --create --gzip --file noderotation-manifests.tar.gz cronjob crds kustomize docs
-          for architecture in amd64 arm64; do cp "target/image/$architecture/noderotation" "noderotation-linux-$architecture"; done
-          sha256sum noderotation-* > SHA256SUMS
-          gh release create "$GITHUB_REF_NAME" --generate-notes noderotation-* target/image/noderotation.cdx.json SHA256SUMS
+        run: gh release create "$GITHUB_REF_NAME" --generate-notes target/dist/* target/image/noderotation.cdx.json

@@ -1,27 +1,54 @@
-//! Tests of everything that is shipped with the program: manifests, rights, uninstall, documented commands, alerts, and
-//! the HTML page of `simulate` in a real browser.
+//! Tests of everything that is shipped with the program: manifests, chart, rights, uninstall, documented commands,
+//! alerts, and the HTML page of `simulate` in a real browser.
 
 mod admission;
 mod alerting;
+mod chart;
 mod commands;
 mod container;
 mod cronjob;
+mod dist;
 mod documented;
 mod gitops;
+mod helm;
 pub mod kustomizations;
+mod migration;
 mod page;
 mod removal;
 mod rights;
 mod webhook;
 
-use std::path::{Path, PathBuf};
+use std::{
+    fs,
+    os::unix::fs::symlink,
+    path::{Path, PathBuf},
+};
 
 use control_plane::ControlPlane;
 use serde_json::Value;
 
+use crate::shell::PROGRAM;
+
 /// The project's folder.
 pub fn root() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR"))
+}
+
+/// The folder of somebody who follows the documents. It has the project as `noderotation`, the command, and each block of
+/// YAML whose first line names a file.
+pub fn readers_folder() -> tempfile::TempDir {
+    let folder = tempfile::tempdir().unwrap();
+    fs::create_dir(folder.path().join("programs")).unwrap();
+    symlink(root(), folder.path().join("noderotation")).unwrap();
+    symlink(root().join("kustomize/policies"), folder.path().join("policies")).unwrap();
+    for name in ["noderotation", "kubectl-noderotation"] {
+        symlink(PROGRAM, folder.path().join("programs").join(name)).unwrap();
+    }
+    for block in commands::pages(&root()).iter().flat_map(|page| blocks(&root().join(page), "yaml")) {
+        let name = block.lines().next().and_then(|line| line.strip_prefix("# ")).filter(|name| name.ends_with(".yaml"));
+        name.into_iter().for_each(|name| fs::write(folder.path().join(name), &block).unwrap());
+    }
+    folder
 }
 
 /// All objects of a kind, as JSON.
@@ -32,7 +59,7 @@ pub async fn list(plane: &ControlPlane, arguments: &[&str]) -> Vec<Value> {
 
 /// The code blocks of a Markdown file in one language, in order.
 pub fn blocks(page: &Path, language: &str) -> Vec<String> {
-    let text = std::fs::read_to_string(page).unwrap();
+    let text = fs::read_to_string(page).unwrap();
     let opening = format!("{language}\n");
     text.split("```").skip(1).step_by(2).filter_map(|block| block.strip_prefix(&opening)).map(str::to_owned).collect()
 }

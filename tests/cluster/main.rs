@@ -17,6 +17,7 @@ mod chronicle;
 mod churn;
 mod commands;
 mod delivery;
+mod deploy_tools;
 mod doomed;
 mod drains;
 mod drift;

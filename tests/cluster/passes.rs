@@ -34,6 +34,11 @@ impl Passes {
     pub async fn start(options: Options) -> Self {
         let plane = ControlPlane::start(options).await.unwrap();
         plane.apply_kustomization(&Path::new(env!("CARGO_MANIFEST_DIR")).join("kustomize/without-cronjob")).await.unwrap();
+        Self::on(plane).await
+    }
+
+    /// For a control plane that has the program already.
+    pub async fn on(plane: ControlPlane) -> Self {
         let kubeconfig = plane.kubeconfig_for(NAMESPACE, "noderotation").await.unwrap();
         Self { plane, kubeconfig, arguments: Vec::new() }
     }

@@ -33,6 +33,7 @@ fn nothing_is_gone_or_has_another_type() {
     let mut present = outputs();
     present.extend(command_line().into_iter().chain(names()));
     schema("crd ", &documents(CRD)[0]["spec"]["versions"][0]["schema"]["openAPIV3Schema"], &mut present);
+    schema("values ", &serde_json::from_str(include_str!("../../charts/noderotation/values.schema.json")).unwrap(), &mut present);
     for folder in ["crds", "cronjob", "kustomize", "docs/runbook"] {
         files(Path::new(folder), &mut present);
     }

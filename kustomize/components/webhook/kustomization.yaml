@@ -1,4 +1,4 @@
-# Passes post one message for each window to the address in the Secret `noderotation-webhook` (../../../docs/install.md).
+# Passes post one message for each window to the address in the Secret `noderotation-webhook` (../../../docs/monitoring.md).
 # All of it is optional, so that a missing Secret stops no pass.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component

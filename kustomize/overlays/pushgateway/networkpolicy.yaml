@@ -1,5 +1,5 @@
 # Admits only passes and Prometheus. The Prometheus operator and the Helm chart `prometheus` set this label on their
-# Pods. docs/install.md shows how to admit another scraper.
+# Pods. docs/monitoring.md shows how to admit another scraper.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

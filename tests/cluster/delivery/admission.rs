@@ -120,7 +120,7 @@ pub async fn refused_as(plane: &ControlPlane, user: &[&str], arguments: &[&str],
 }
 
 /// A Pod that fits on no Node.
-fn placeholder(claim: &str) -> Value {
+pub fn placeholder(claim: &str) -> Value {
     json!({
         "apiVersion": "v1", "kind": "Pod",
         "metadata": {

@@ -7,16 +7,16 @@ use std::{
 };
 
 /// The first word of a command in the middle of a text.
-const PROGRAMS: [&str; 8] = ["kubectl ", "noderotation ", "make ", "cargo ", "skopeo ", "sed ", "curl ", ".ci/"];
+const PROGRAMS: [&str; 9] = ["helm ", "kubectl ", "noderotation ", "make ", "cargo ", "skopeo ", "sed ", "curl ", ".ci/"];
 
-/// Commands that no test runs, and the reason. Their pages must say so.
-pub const BY_NOBODY: [(&str, &str); 6] = [
-    ("cargo install --locked --path .", "writes outside the project; the images have the same build"),
-    ("docker build --tag YOUR/REPOSITORY/noderotation:0.1.0 .", "needs an engine, and Docker Hub"),
-    ("docker push YOUR/REPOSITORY/noderotation:0.1.0", "needs an engine"),
-    ("make bench", "measures, so it wants the machine for itself"),
-    ("make bench-cluster", "measures, too, and fills a cluster for half an hour"),
-    ("make advisories", "the advisory database can't be reached from everywhere"),
+/// Commands that no test runs. `docs/contributing.md` has the reasons.
+pub const BY_NOBODY: [&str; 6] = [
+    "cargo install --locked --path .",
+    "docker build --tag YOUR/REPOSITORY/noderotation:0.1.0 .",
+    "docker push YOUR/REPOSITORY/noderotation:0.1.0",
+    "make bench",
+    "make bench-cluster",
+    "make advisories",
 ];
 
 /// One command: a line, or a block whose lines need each other.
@@ -33,6 +33,12 @@ pub struct Command {
 pub enum RunBy {
     /// `documented.rs`, on a control plane.
     ControlPlane,
+    /// `helm.rs`, with both versions of Helm.
+    Helm,
+    /// `migration.rs`, during a rotation of the other controller.
+    Migration,
+    /// `dist.rs`, with the files of a release.
+    Dist,
     /// `removal.rs`, during rotations.
     Removal,
     /// `tests/tools/image`.
@@ -41,21 +47,30 @@ pub enum RunBy {
     Checks,
     /// The command runs tests itself.
     Itself,
-    /// None. [`BY_NOBODY`] has the reason.
+    /// None: it is in [`BY_NOBODY`].
     Nobody,
 }
 
 impl Command {
-    /// The test that runs this command. `None` if there is none, and no reason in [`BY_NOBODY`].
+    /// The test that runs this command. `None` if there is none, and it isn't in [`BY_NOBODY`].
     pub fn run_by(&self) -> Option<RunBy> {
         let begins = |words: &[&str]| words.iter().any(|word| self.text.starts_with(word));
+        if self.page == Path::new("docs/guides/migrate.md") {
+            return Some(RunBy::Migration);
+        }
+        if begins(&["helm "]) {
+            return Some(RunBy::Helm);
+        }
+        if begins(&["tar ", "ln "]) {
+            return Some(RunBy::Dist);
+        }
         if self.page == Path::new("docs/uninstall.md") {
             return Some(RunBy::Removal);
         }
         if begins(&["make test", "make verify", "make matrix PAIR=", "cargo test --"]) {
             return Some(RunBy::Itself);
         }
-        if BY_NOBODY.iter().any(|(command, _)| self.text == *command) {
+        if BY_NOBODY.contains(&self.text.as_str()) {
             return Some(RunBy::Nobody);
         }
         if begins(&["kubectl ", "noderotation ", "oncall "]) {
@@ -71,7 +86,7 @@ impl Command {
 /// All pages for users.
 pub fn pages(root: &Path) -> Vec<PathBuf> {
     let mut pages = vec![PathBuf::from("README.md"), PathBuf::from("kustomize/components/README.md")];
-    for folder in ["docs", "docs/runbook"] {
+    for folder in ["docs", "docs/guides", "docs/runbook"] {
         let entries = fs::read_dir(root.join(folder)).unwrap().map(|entry| entry.unwrap().path());
         let texts = entries.filter(|path| path.extension().is_some_and(|extension| extension == "md"));
         pages.extend(texts.map(|path| path.strip_prefix(root).unwrap().to_owned()));
@@ -82,11 +97,17 @@ pub fn pages(root: &Path) -> Vec<PathBuf> {
 
 /// All commands of all pages. A command on several pages comes once for each.
 pub fn commands(root: &Path) -> BTreeSet<Command> {
-    let of_page = |page: PathBuf| {
+    let on = |page: PathBuf| {
         let text = fs::read_to_string(root.join(&page)).unwrap();
         in_text(&text).into_iter().map(move |text| Command { text, page: page.clone() })
     };
-    pages(root).into_iter().flat_map(of_page).collect()
+    pages(root).into_iter().flat_map(on).collect()
+}
+
+/// The commands of one page that a test runs, in their order.
+pub fn of_page(root: &Path, page: &str, test: RunBy) -> Vec<String> {
+    let all = in_text(&fs::read_to_string(root.join(page)).unwrap()).into_iter().map(|text| Command { text, page: page.into() });
+    all.filter(|command| command.run_by() == Some(test)).map(|command| command.text).collect()
 }
 
 fn in_text(text: &str) -> Vec<String> {

@@ -58,11 +58,7 @@ async fn with_a_prefix_in_another_namespace(passes: &Passes, gateway: &Pushgatew
     plane.apply_kustomization(with_lines(composed(&COMPONENTS), "namespace: ops\nnamePrefix: eu-").path()).await.unwrap();
     passes.kubectl("create job elsewhere --from=cronjob/eu-noderotation --namespace=ops").await;
     let (pod, told) = (started(plane, "elsewhere").await, passes.count("RotationCompleted").await);
-    let variables = environment(&pod);
-    let address = variables
-        .iter()
-        .fold(variables["NODEROTATION_PUSHGATEWAY"].to_owned(), |text, (name, value)| text.replace(&format!("$({name})"), value));
-    assert_eq!(address, "http://eu-noderotation-pushgateway.ops.svc:9091");
+    assert_eq!(pushgateway(&environment(&pod)).unwrap(), "http://eu-noderotation-pushgateway.ops.svc:9091");
     played(passes, gateway, &pod).await;
     assert_eq!(passes.count("RotationCompleted").await, told + 1);
     refused_as(plane, &["--as=system:serviceaccount:ops:eu-noderotation"], &["label", "nodepool", "web", "a=b"], "", "must stay").await;
@@ -84,6 +80,12 @@ fn environment(pod: &Value) -> BTreeMap<&str, &str> {
     variables.collect()
 }
 
+/// Its address as the program reads it.
+pub fn pushgateway(variables: &BTreeMap<&str, &str>) -> Option<String> {
+    let address = variables.get("NODEROTATION_PUSHGATEWAY")?.to_string();
+    Some(variables.iter().fold(address, |text, (name, value)| text.replace(&format!("$({name})"), value)))
+}
+
 /// The program with the arguments, the environment and a ServiceAccount token of the Pod.
 pub async fn as_in_pod(plane: &ControlPlane, pod: &Value) -> tokio::process::Command {
     let [namespace, account] = [&pod["metadata"]["namespace"], &pod["spec"]["serviceAccountName"]].map(|name| name.as_str().unwrap());
@@ -94,7 +96,7 @@ pub async fn as_in_pod(plane: &ControlPlane, pod: &Value) -> tokio::process::Com
 }
 
 /// The Pod of the Job whose name starts like this.
-async fn started(plane: &ControlPlane, job: &str) -> Value {
+pub async fn started(plane: &ControlPlane, job: &str) -> Value {
     let mut found = None;
     let awaited = plane
         .wait_for("a Pod of the CronJob", Duration::from_secs(90), async || {

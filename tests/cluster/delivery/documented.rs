@@ -4,7 +4,6 @@
 use std::{
     collections::BTreeSet,
     net::{Ipv4Addr, TcpListener},
-    os::unix::fs::symlink,
     path::Path,
     time::Duration,
 };
@@ -16,12 +15,12 @@ use super::{
     commands::{Command, RunBy, commands},
     cronjob::as_in_pod,
     kustomizations::monitoring_crds,
-    root,
+    readers_folder, root,
 };
 use crate::{
     policy::{With, policy},
     pools::pool,
-    shell::{Finish, PROGRAM, Pass, bash},
+    shell::{Finish, Pass, bash},
 };
 
 const LIMIT: Duration = Duration::from_secs(90);
@@ -31,7 +30,6 @@ const PUSHGATEWAY_PORT: u16 = 9091;
 /// A person's terminal on a control plane.
 struct Terminal {
     plane: ControlPlane,
-    /// The working folder. It has the kustomizations, and a copy of the project as `noderotation`.
     folder: tempfile::TempDir,
     /// The values of names that the documents leave open, such as POOL.
     names: Vec<(&'static str, String)>,
@@ -61,20 +59,12 @@ async fn every_documented_command_works() {
 
 impl Terminal {
     async fn start(gateway: &Pushgateway) -> Self {
-        let folder = tempfile::tempdir().unwrap();
+        let folder = readers_folder();
         let port = gateway.url().rsplit(':').next().unwrap().parse().unwrap();
         let kubelet = Kubelet { log: folder.path().join("pods.log"), forward: (PUSHGATEWAY_PORT, port) };
         let options = Options { pod_ready_delay: Duration::ZERO, kubelet: Some(kubelet), ..Options::default() };
         let plane = ControlPlane::start(options).await.unwrap();
         monitoring_crds(&plane).await;
-        for (link, target) in [("noderotation", root()), ("policies", root().join("kustomize/policies"))] {
-            symlink(target, folder.path().join(link)).unwrap();
-        }
-        let programs = folder.path().join("programs");
-        std::fs::create_dir(&programs).unwrap();
-        for name in ["noderotation", "kubectl-noderotation"] {
-            symlink(PROGRAM, programs.join(name)).unwrap();
-        }
         Self { plane, folder, names: Vec::new() }
     }
 

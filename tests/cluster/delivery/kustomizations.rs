@@ -98,6 +98,7 @@ async fn every_kustomization_is_accepted_and_each_component_changes_only_its_set
     let plane = passes.plane;
     monitoring_crds(&plane).await;
     warned(&plane);
+    super::chart::has_the_objects_of_kustomize_and_refuses_wrong_values(&plane).await;
     under_other_names(&plane).await;
 
     let names = ["crds", "cronjob", "kustomize/base", "kustomize/without-cronjob"].map(|name| root().join(name));

@@ -3,7 +3,7 @@
 use control_plane::{Pool, Workload};
 use serde_json::Value;
 
-use super::{blocks, list, root};
+use super::{blocks, kustomizations::over, list, root};
 use crate::{
     passes::{NAMESPACE, Passes, annotation},
     policy::{With, by_karpenter, policy},
@@ -21,15 +21,15 @@ struct Documented {
 }
 
 fn documented() -> Documented {
-    let all: [String; 4] = blocks(&root().join("docs/uninstall.md"), "sh").try_into().expect("four blocks: a new one has to be run here");
-    let [policies, left, rest, clean_up] = all;
+    let all: [String; 5] = blocks(&root().join("docs/uninstall.md"), "sh").try_into().expect("five blocks: a new one has to be run here");
+    let [policies, left, rest, _by_helm, clean_up] = all;
     let left: Vec<String> = left.lines().map(str::to_owned).collect();
     Documented { policies, left: left.try_into().expect("two lines"), rest, clean_up }
 }
 
-/// Runs a command as a person would, in the project's folder.
+/// Runs a command as a person would, in the folder of their kustomization.
 fn shell(passes: &Passes, script: &str) -> String {
-    bash(&passes.plane, &root(), script).succeeded().stdout
+    bash(&passes.plane, over("base").path(), script).succeeded().stdout
 }
 
 /// Two pools during rotations. `slow` has a drain that can't end, and `web` waits for a node that never becomes Ready.

@@ -4,18 +4,12 @@ use std::{
     fs,
     path::{Path, PathBuf},
     process::Command,
-    sync::LazyLock,
 };
 
 use control_plane::ControlPlane;
 use serde_json::{Value, json};
 
-use crate::{delivery::root, pools::name, shell::Pass};
-
-static INSTALLED: LazyLock<PathBuf> = LazyLock::new(|| {
-    let installed = Pass::of(Command::new(root().join("tests/tools/deploy-tools")).output().unwrap()).succeeded();
-    installed.stdout.trim().into()
-});
+use crate::{deploy_tools::installed, pools::name, shell::Pass};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Tool {
@@ -68,7 +62,7 @@ impl Tool {
 
 fn helm(plane: &ControlPlane, version: &str, chart: &Path, release: &str) -> Pass {
     fs::write(chart.join("Chart.yaml"), "{apiVersion: v2, name: pool, version: 1.0.0}").unwrap();
-    let mut helm = Command::new(INSTALLED.join(version).join("bin/helm"));
+    let mut helm = Command::new(installed(version).join("bin/helm"));
     helm.args(["upgrade", "--install", release]).arg(chart);
     Pass::of(helm.env("KUBECONFIG", plane.kubeconfig()).env("HOME", plane.directory()).output().unwrap())
 }
@@ -90,12 +84,12 @@ impl Module<'_> {
         fs::write(self.folder.join("main.tf.json"), configuration.to_string()).unwrap();
         if !self.folder.join(".terraform").exists() {
             // With this folder it asks no registry.
-            self.run(&format!("init -plugin-dir={}", INSTALLED.join("tofu/plugins").display())).succeeded();
+            self.run(&format!("init -plugin-dir={}", installed("tofu").join("plugins").display())).succeeded();
         }
     }
 
     pub fn run(&self, words: &str) -> Pass {
-        let mut tofu = Command::new(INSTALLED.join("tofu/bin/tofu"));
+        let mut tofu = Command::new(installed("tofu").join("bin/tofu"));
         tofu.current_dir(&self.folder).args(words.split(' ')).env("TF_CLI_ARGS", "-no-color").env("HOME", self.plane.directory());
         Pass::of(tofu.output().unwrap())
     }

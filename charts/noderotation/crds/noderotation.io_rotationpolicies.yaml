@@ -1,0 +1,1 @@
+../../../crds/noderotation.io_rotationpolicies.yaml

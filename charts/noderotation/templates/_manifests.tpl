@@ -1,0 +1,52 @@
+{{/*
+The chart reads the manifests of kustomize, so each object is written once. Takes the context and a path, and returns
+the objects of that file as a JSON array.
+*/}}
+{{- define "noderotation.read" -}}
+{{- $path := print "manifests/" (last .) }}
+{{- $text := (first .).Files.Get $path | required (print $path " is missing: check the repository out with symbolic links") }}
+{{- $objects := list }}
+{{- range splitList "\n---\n" $text }}
+  {{- $objects = append $objects (fromYaml .) }}
+{{- end }}
+{{- toJson $objects }}
+{{- end }}
+
+{{/* Takes the context and an object, and prints it with the namespace, the ServiceAccount and the labels of the release. */}}
+{{- define "noderotation.print" -}}
+{{- $root := first . }}
+{{- $object := last . }}
+{{- if eq (get $object.metadata "namespace") "node-rotation-system" }}
+  {{- $_ := set $object.metadata "namespace" $root.Release.Namespace }}
+{{- end }}
+{{- range $object.subjects }}
+  {{- if eq .kind "ServiceAccount" }}
+    {{- $_ := set . "name" $root.Values.serviceAccount.name }}
+    {{- $_ := set . "namespace" $root.Release.Namespace }}
+  {{- end }}
+{{- end }}
+{{- $labels := dict
+  "app.kubernetes.io/name" "noderotation"
+  "app.kubernetes.io/instance" $root.Release.Name
+  "app.kubernetes.io/managed-by" $root.Release.Service
+  "helm.sh/chart" (print $root.Chart.Name "-" $root.Chart.Version | replace "+" "_") }}
+{{- $_ := set $object.metadata "labels" (merge dict ($object.metadata.labels | default dict) $root.Values.additionalLabels $labels) }}
+---
+{{ toYaml $object }}
+{{- end }}
+
+{{/* Takes the context and a path, and prints all objects of that file. */}}
+{{- define "noderotation.printFile" -}}
+{{- range include "noderotation.read" . | fromJsonArray }}
+  {{- include "noderotation.print" (list (first $) .) }}
+{{- end }}
+{{- end }}
+
+{{/* Takes a map and another one, and copies those fields of the second that aren't empty. */}}
+{{- define "noderotation.override" -}}
+{{- range $key, $value := last . }}
+  {{- if $value }}
+    {{- $_ := set (first $) $key $value }}
+  {{- end }}
+{{- end }}
+{{- end }}

@@ -1,0 +1,1 @@
+{{- include "noderotation.printFile" (list . "kustomize/without-cronjob/priorityclasses.yaml") }}

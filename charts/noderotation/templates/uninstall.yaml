@@ -1,0 +1,53 @@
+# Only passes undo cordons, marks and budgets, so they must outlive the policies. `helm uninstall` first creates this
+# ConfigMap, and the two admission policies refuse it with the next step. The check needs no Pod, so it can't hang.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: noderotation-uninstall
+  namespace: {{ .Release.Namespace | quote }}
+  annotations:
+    helm.sh/hook: pre-delete
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+{{- range $check := list "policies" "pools" }}
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: noderotation-uninstall-{{ $check }}
+spec:
+  # Karpenter may have been removed first.
+  failurePolicy: Ignore
+  matchConstraints:
+    resourceRules:
+      - apiGroups: [""]
+        apiVersions: [v1]
+        operations: [CREATE]
+        resources: [configmaps]
+        resourceNames: [noderotation-uninstall]
+  {{- if eq $check "policies" }}
+  paramKind: {apiVersion: noderotation.io/v1alpha1, kind: RotationPolicy}
+  validations:
+    - expression: "false"
+      message: >-
+        nothing was removed. First run `kubectl delete rotationpolicies --all`, and remove your budgets for
+        replaceDrifted. Then uninstall again
+  {{- else }}
+  paramKind: {apiVersion: karpenter.sh/v1, kind: NodePool}
+  validations:
+    - expression: >-
+        ['active-rotation', 'drift-budgets', 'marks', 'moved-workloads'].all(key,
+        !params.metadata.?annotations[?('noderotation.io/' + key)].hasValue())
+      messageExpression: >-
+        'nothing was removed. NodePool ' + params.metadata.name + ' still has a rotation or budgets of noderotation.'
+        + ' Run `kubectl delete rotationpolicies --all`, remove your budgets for replaceDrifted, and wait for the next passes'
+  {{- end }}
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: noderotation-uninstall-{{ $check }}
+spec:
+  policyName: noderotation-uninstall-{{ $check }}
+  paramRef: {selector: {}, parameterNotFoundAction: Allow}
+  validationActions: [Deny]
+{{- end }}

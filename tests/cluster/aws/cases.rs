@@ -16,7 +16,7 @@ use super::{
 };
 use crate::{
     delivery::{blocks, root},
-    policy::With,
+    policy::{With, by_placeholder},
     pools::name,
 };
 
@@ -96,7 +96,7 @@ async fn small_pods(cloud: &Cloud, pool: &str, types: &[&str], count: u32) -> Mi
     let fleet = cloud.fleet(pool, types, ON_DEMAND).await;
     let pods = fleet.pods(count, "20m", 16);
     fleet.deploy(&pods).await;
-    let rotation = fleet.rotate(impatient(pool), &pods, 1).await;
+    let rotation = fleet.rotate(by_placeholder(pool), &pods, 1).await;
     unless(rotation.is_smooth() && rotation.is_no_dearer(), &rotation)
 }
 
@@ -123,7 +123,7 @@ async fn memory(cloud: &Cloud, pool: &str, lost: i64, load: Load, image: Image) 
         fleet.new_image().await;
         fleet.until(async || has_condition(&fleet.claims().await[0], "Drifted")).await;
     }
-    let policy = impatient(pool).with("surge.wholeNodeReservation", load == Load::WholeNode);
+    let policy = by_placeholder(pool).with("surge.wholeNodeReservation", load == Load::WholeNode);
     to_one(&fleet.rotate(policy, &pods, 1).await, "m5.large")
 }
 
@@ -134,7 +134,7 @@ async fn too_small(cloud: &Cloud) -> Mistakes {
     fleet.deploy(&fleet.pods(3, "100m", 3390)).await;
     let pods = fleet.pods(2, "100m", 3390);
     fleet.deploy(&pods).await;
-    let rotation = fleet.rotate(impatient("too-small"), &pods, 1).await;
+    let rotation = fleet.rotate(by_placeholder("too-small"), &pods, 1).await;
     unless(rotation.is_done && rotation.wait == 0 && rotation.after.len() == 1, &rotation)
 }
 
@@ -171,7 +171,7 @@ async fn short_spot(cloud: &Cloud) -> Mistakes {
         return unless(false, &out);
     }
     end_shortage(&fleet, "c5").await;
-    [to_one(&out, "on-demand"), to_one(&fleet.rotate(impatient("a08"), &pods, 1).await, "spot")].concat()
+    [to_one(&out, "on-demand"), to_one(&fleet.rotate(by_placeholder("a08"), &pods, 1).await, "spot")].concat()
 }
 
 /// Case A09: with the default, and then with the labels of README's policy.
@@ -181,10 +181,10 @@ async fn spot_is_back(cloud: &Cloud) -> Mistakes {
     let pods = fleet.pods(2, "500m", 256);
     fleet.deploy(&pods).await;
     end_shortage(&fleet, "c6i").await;
-    let kept = fleet.rotate(impatient("a09"), &pods, 1).await;
+    let kept = fleet.rotate(by_placeholder("a09"), &pods, 1).await;
     let is_told = cloud.passes.told_about("a09").await.contains(&"DearerCapacityKept".into());
     let readme: serde_json::Value = serde_yaml_ng::from_str(&blocks(&root().join("README.md"), "yaml")[1]).unwrap();
-    let policy = impatient("a09").with("surge.matchNodeRequirements", readme["spec"]["surge"]["matchNodeRequirements"].clone());
+    let policy = by_placeholder("a09").with("surge.matchNodeRequirements", readme["spec"]["surge"]["matchNodeRequirements"].clone());
     [to_one(&kept, "on-demand"), unless(is_told, &kept), to_one(&fleet.rotate(policy, &pods, 1).await, "spot")].concat()
 }
 
@@ -213,7 +213,7 @@ async fn reservation(cloud: &Cloud) -> Mistakes {
         .await;
     let path = "/apis/karpenter.k8s.aws/v1/ec2nodeclasses/reservation";
     fleet.until(async || cloud.passes.read(path).await["status"]["capacityReservations"].is_array()).await;
-    let free = fleet.rotate(impatient("reservation"), &pods, 1).await;
-    let full = fleet.rotate(impatient("reservation"), &pods, 1).await;
+    let free = fleet.rotate(by_placeholder("reservation"), &pods, 1).await;
+    let full = fleet.rotate(by_placeholder("reservation"), &pods, 1).await;
     [to_one(&free, "reserved"), to_one(&full, "spot")].concat()
 }

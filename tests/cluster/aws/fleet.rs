@@ -60,7 +60,7 @@ impl fmt::Display for Rotation {
     }
 }
 
-/// A policy that tries again soon.
+/// For attempts that must fail: it gives them up soon, and tries again.
 pub fn impatient(name: &str) -> Value {
     by_placeholder(name).with("surge.readyTimeout", "90s").with("surge.retryBackoff", "5s")
 }

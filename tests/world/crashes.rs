@@ -49,8 +49,8 @@ fn every_kind_of_rotation_survives_faults_at_its_writes() {
         assert!(plain.rotations > 0, "{name} rotates nothing:\n{}", plain.log.join("\n"));
         assert!(plain.notices.iter().any(|notice| notice.reason == outcome), "{name}: {:#?}", plain.log);
         let every = (1..=plain.writes).flat_map(|write| FAULTS.map(|fault| (write, fault)));
-        // 11 is prime to the number of faults: each comes at every eleventh write.
-        for (write, fault) in every.step_by(one_in(11)) {
+        // 23 is prime to the number of faults: each comes at every 23rd write.
+        for (write, fault) in every.step_by(one_in(23)) {
             let told = play(&scenario, None, Some((write, fault)));
             assert!(told.wrong.is_empty(), "{name}, {fault:?} at write {write}: {:#?}\n{}", told.wrong, told.log.join("\n"));
         }

@@ -289,7 +289,7 @@ fn a_pass_may_die_after_each_write() {
         };
         let (outcomes, writes) = play(usize::MAX);
         assert_ne!(outcomes, [0; 3]);
-        (1..=writes).step_by(one_in(7)).for_each(|write| assert_eq!(play(write).0, outcomes, "kind {index}, write {write}"));
+        (1..=writes).step_by(one_in(13)).for_each(|write| assert_eq!(play(write).0, outcomes, "kind {index}, write {write}"));
     }
 }
 

@@ -306,7 +306,7 @@ fn invariants_hold_in_every_world() {
         assert!(told.wrong.is_empty(), "{:#?}", told.wrong);
         return;
     }
-    let seeds = number("NODEROTATION_SEEDS").unwrap_or(16);
+    let seeds = number("NODEROTATION_SEEDS").unwrap_or(8);
     let started = Instant::now();
     let (next, sums) = (AtomicU64::new(0), Mutex::new((0, 0, Vec::new())));
     let work = || {

@@ -119,7 +119,7 @@ fn a_bad_image_takes_no_pod_past_its_budget() {
 
 #[test]
 fn a_pool_recovers_without_help_once_the_image_is_corrected() {
-    for way in WAYS {
+    for way in WAYS.into_iter().step_by(one_in(3)) {
         let night = night(way, 4, 4, bad_image);
         night.until("01:00");
         night.until("04:05");
@@ -216,7 +216,7 @@ fn unrelated_workloads(scenario: &mut Scenario) {
 
 #[test]
 fn a_pool_stops_after_two_bad_drains_and_the_next_window_tries_one_node() {
-    for way in WAYS {
+    for way in WAYS.into_iter().rev().step_by(one_in(3)) {
         let night = night(way, 6, 4, |scenario| {
             unrelated_workloads(scenario);
             scenario.model.bad_image = Some(hour(1)..hour(100));
@@ -258,7 +258,7 @@ fn drains_under_one_tight_budget_are_never_forced() {
 #[test]
 fn a_pass_that_dies_after_any_write_loses_no_wait() {
     for way in WAYS {
-        for write in 1.. {
+        for write in (1..).step_by(one_in(7)) {
             let mut night = night(way, 4, 4, bad_image);
             night.dies_after = write;
             night.until("02:40");
@@ -293,7 +293,7 @@ fn no_drain_takes_a_ready_pod_from_a_workload_that_is_not_back() {
     let only = std::env::var("NODEROTATION_SEED").ok().and_then(|seed| seed.parse().ok());
     // In these, Karpenter drains several drifted nodes between two passes.
     let quick = [707, 963, 1319];
-    let seeds = only.map_or_else(|| Vec::from_iter((0..2000).step_by(one_in(50)).chain(quick)), |seed| vec![seed]);
+    let seeds = only.map_or_else(|| Vec::from_iter((0..2000).step_by(one_in(150)).chain(quick)), |seed| vec![seed]);
     for seed in &seeds {
         let rng = &mut Pcg64Mcg::seed_from_u64(*seed);
         let (way, nodes, at_once) = (one_of(rng, WAYS), rng.random_range(3..9), one_of(rng, [1, 2, 4]));

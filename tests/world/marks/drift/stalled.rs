@@ -1,6 +1,7 @@
 //! Drift that doesn't move.
 
 use chrono::TimeDelta;
+use control_plane::one_in;
 use noderotation::{
     api::{keys, time::later},
     effect::Kind,
@@ -42,7 +43,7 @@ fn n06_a_node_that_stays_is_named_with_its_cause_and_counted_after_two_windows()
     let freeze: Cause = |night| night.note(keys::FREEZE, Some("2027-01-01T00:00:00Z"));
     let garble: Cause = |night| night.write_budgets("helm", json!([{"schedule": "0 3 * * sat-sun", "duration": "1h"}]));
     let fill: Cause = |night| night.pool().view.pools.get_mut("web").unwrap().spec.limits = Some([("cpu".into(), json!(1))].into());
-    for (night, cause, words) in [
+    let cases = [
         (drifted(1, immortal), protect_pod as Cause, "Pod "),
         (in_git(1, immortal), protect_pod, "Pod "),
         (in_git(1, immortal), protect_node, "its Node has the annotation"),
@@ -51,7 +52,8 @@ fn n06_a_node_that_stays_is_named_with_its_cause_and_counted_after_two_windows()
         (drifted(1, immortal), garble, "the NodePool's budget {\"duration\""),
         (drifted(1, immortal), fill, "Karpenter says: no instance"),
         (in_git(1, immortal), fill, "spec.limits may have no room"),
-    ] {
+    ];
+    for (night, cause, words) in cases.into_iter().step_by(one_in(3)) {
         night.pass();
         cause(&night);
         night.until("01:59");

@@ -143,7 +143,7 @@ async fn without_the_right_to_read_volumes(passes: &Passes) {
     let mut role = passes.read("/apis/rbac.authorization.k8s.io/v1/clusterroles/noderotation").await;
     role["rules"].as_array_mut().unwrap().retain(|rule| rule["resources"][0] != "persistentvolumeclaims");
     passes.plane.run_kubectl(&["replace", "-f", "-"], &role.to_string()).await.unwrap();
-    passes.apply(&[hasty("local").with("surge.readyTimeout", "3m")]).await;
+    passes.apply(&[hasty("local").with("surge.readyTimeout", "3m").with("surge.settleTimeout", "0s")]).await;
     passes.until_totals(&[("local", json!({"success": 1}))]).await;
     let log = passes.pass().await.log;
     assert!(log.contains("no start (pod-stranded): Pod default/local-special"), "{log}");

@@ -83,7 +83,6 @@ async fn an_attempt_without_a_replacement_is_undone_and_repeated() {
 
     passes.apply(&[hasty("unregistered", "3m", "1s"), hasty("unready", "3m", "1s"), hasty("shared", "3m", "1s")]).await;
     passes.install(&unregistered).await;
-    passes.delete_claim(&name(&passes.newcomer("unregistered", &old[1]).await.unwrap())).await;
     plane.release_new_nodes().unwrap();
     let both = json!({"failure": 1, "success": 1});
     passes.until_totals(&POOLS.map(|pool| (pool, both.clone()))).await;
@@ -132,14 +131,13 @@ async fn status_tells_of_the_backoff(passes: &Passes, old: &[String]) {
     assert!(row.contains("failed") && row.contains("(in 59m"), "{row}");
 }
 
-/// A rollback deletes the new Node only if it registered and nobody else uses it.
+/// A rollback deletes the new NodeClaim unless somebody else uses it.
 async fn spares_and_reaps(passes: &Passes, old: &[String], reaped: &str, spared: &str) {
     passes.wait_for("the Node that never became Ready is ended", async || passes.claim(reaped).await.is_none()).await;
     assert!(!is_deleting(&passes.claim(spared).await.unwrap()));
     let told = passes.told_once("SurgeNodeNotReady", "").await;
     assert!(told.contains(spared), "{told:?}");
-    let unregistered = passes.newcomer("unregistered", &old[1]).await.unwrap();
-    assert!(!has_condition(&unregistered, "Registered") && !is_deleting(&unregistered));
+    passes.wait_for("the NodeClaim without a Node is ended", async || passes.newcomer("unregistered", &old[1]).await.is_none()).await;
     assert_eq!(passes.newcomer("late", &old[0]).await, None);
 }
 

@@ -1,6 +1,8 @@
 //! Several pools in one test. Each has a policy of the same name. These functions stop their replacements, read their
 //! Events, and make the checks at the end of a test.
 
+use std::time::Duration;
+
 use control_plane::{ControlPlane, Pool, Workload};
 use serde_json::{Value, json};
 
@@ -145,16 +147,21 @@ impl Passes {
         .await
     }
 
-    /// The counters of a pool that are not 0.
+    /// The counters of a pool's rotations and windows that are not 0.
     pub async fn outcomes(&self, pool: &str) -> Value {
         let totals = self.totals(pool).await;
         let counters = totals.as_object().into_iter().flatten().filter(|(_, count)| count.as_u64().is_some_and(|count| count > 0));
-        counters.map(|(name, count)| (name.clone(), count.clone())).collect()
+        counters.filter(|(name, _)| *name != "nodesExpired").map(|(name, count)| (name.clone(), count.clone())).collect()
     }
 
     /// Each test ends with this check: only counters and the times of pauses are left, there is no placeholder, and the
     /// counters are right.
     pub async fn assert_settled(&self, expected: &[(&str, Value)]) {
+        // The Pods of the last drain may become Ready after the pass that counts it.
+        let are_back = async || !self.leftovers().await.iter().any(|key| key.ends_with("/moved-workloads"));
+        if !are_back().await {
+            self.within(Duration::from_secs(60), "the moved Pods are back", are_back).await;
+        }
         let mut left = self.leftovers().await;
         left.retain(|key| !key.ends_with(": noderotation.io/last-failure-at"));
         assert_eq!(left, [""; 0]);

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::{root, webhook::Webhook};
 use crate::{
     passes::Passes,
-    policy::{by_placeholder, policy},
+    policy::{With, by_placeholder, policy},
     pools::pool,
 };
 
@@ -123,7 +123,7 @@ async fn rotate_one(passes: &Passes) {
     passes.apply(&[policy("web")]).await;
     let done = async || passes.totals("web").await["success"] == 1;
     passes.until("a rotation has succeeded", done).await;
-    passes.apply(&[by_placeholder("web")]).await;
+    passes.apply(&[by_placeholder("web").with("maxAge", "21d")]).await;
 }
 
 /// Every query of the dashboard finds something in the pushed metrics.

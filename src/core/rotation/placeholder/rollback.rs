@@ -53,7 +53,7 @@ pub enum Cause {
     Operator,
 }
 
-/// Removes the nodes that the attempt brought, the placeholder and the marks; then marks the claim `failed`, and counts
+/// Removes the placeholder, the marks and the nodes that the attempt brought; then marks the claim `failed`, and counts
 /// that.
 pub fn rollback(context: &PoolContext<'_>, claim: &NodeClaim, cause: Cause) -> Result<Command, Missing> {
     let (name, started) = (&claim.metadata.name, started(context.now, &claim.metadata));
@@ -94,8 +94,7 @@ pub fn rollback(context: &PoolContext<'_>, claim: &NodeClaim, cause: Cause) -> R
     {
         next.effects.push(context.dispensable(Effect::Claim(name.clone(), ClaimWrite::NoteShortage)));
     }
-    reap(context, claim, &state, &mut next)?;
-    next.effects.extend(cleanup(context, name));
+    clean_up_and_reap(context, claim, &state, &mut next)?;
     let message = format!("Attempt {} on NodeClaim {name} failed and was rolled back: {why}", next_retry_count(&claim.metadata));
     let say = context.notice_on(claim, Reason::RotationFailed, message);
     // An unmarked failure isn't counted.
@@ -134,16 +133,21 @@ fn words(context: &PoolContext<'_>, claim: &NodeClaim, cause: &Cause) -> Result<
 }
 
 /// Deletes the new NodeClaims that came for this rotation, and serve nobody else. One that can't be judged stays.
-fn reap(context: &PoolContext<'_>, claim: &NodeClaim, state: &PlaceholderState, next: &mut Command) -> Result<(), Missing> {
+/// They go after the placeholder, or Karpenter would launch another for it. Only one that nothing but the placeholder
+/// shows as ours goes before.
+fn clean_up_and_reap(context: &PoolContext<'_>, claim: &NodeClaim, state: &PlaceholderState, next: &mut Command) -> Result<(), Missing> {
     let started = started(context.now, &claim.metadata);
     let unused = launches::unused(context, claim)?;
-    for came in context.claims.iter().filter(|came| ready::came_after(came, started) && !came.metadata.is_deleting()) {
-        if unused.contains(came) || context.view.or_default(is_own_and_empty(context, claim, came, state))? {
+    let new = context.claims.iter().filter(|came| ready::came_after(came, started) && !came.metadata.is_deleting());
+    for came in new.filter(|came| !unused.contains(came)) {
+        if context.view.or_default(is_own_and_empty(context, claim, came, state))? {
             next.effects.push(launches::reap(context, claim, came));
         } else {
             next.events.extend(not_ready(context, came));
         }
     }
+    next.effects.extend(cleanup(context, &claim.metadata.name));
+    next.effects.extend(unused.iter().map(|came| launches::reap(context, claim, came)));
     Ok(())
 }
 

@@ -73,6 +73,14 @@ fn the_fourth_node_that_does_not_take_the_placeholder_ends_the_attempt() {
     assert_eq!(only_step(&four.pod("work", "node-b", |pod| pod)).action, Action::AwaitSurge, "others have taken one");
 }
 
+/// Karpenter needs about a second to launch another node for a placeholder that is still there.
+#[test]
+fn a_rollback_deletes_the_placeholder_before_its_node() {
+    let told = check(&launched(placed(|pod| pod), "b", starting).note(keys::ABORT, "a"));
+    let at = |words: &str| told.find(words).unwrap_or_else(|| panic!("{words}: {told}"));
+    assert!(at("delete the placeholder") < at("reap claim b"), "{told}");
+}
+
 #[test]
 fn surplus_nodes_go_before_the_drain_unless_others_may_need_them() {
     let surplus = launched(launched(launched(surged(mins(5)), "b", |claim| claim), "c", |claim| claim), "d", starting);

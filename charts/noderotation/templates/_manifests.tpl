@@ -12,6 +12,11 @@ the objects of that file as a JSON array.
 {{- toJson $objects }}
 {{- end }}
 
+{{/* The same for a file with one object. */}}
+{{- define "noderotation.readOne" -}}
+{{- include "noderotation.read" . | fromJsonArray | first | toJson }}
+{{- end }}
+
 {{/* Takes the context and an object, and prints it with the namespace, the ServiceAccount and the labels of the release. */}}
 {{- define "noderotation.print" -}}
 {{- $root := first . }}

@@ -7,7 +7,7 @@
     {{- end }}
   {{- end }}
   {{- if and $.Values.rollouts.enabled (eq .kind "ValidatingAdmissionPolicy") (eq .metadata.name "noderotation-events") }}
-    {{- $component := include "noderotation.read" (list $ "kustomize/components/rollouts/kustomization.yaml") | fromJsonArray | first }}
+    {{- $component := include "noderotation.readOne" (list $ "kustomize/components/rollouts/kustomization.yaml") | fromJson }}
     {{- $operation := (last $component.patches).patch | fromYamlArray | first }}
     {{- $_ := set .spec "validations" $operation.value }}
   {{- end }}

@@ -1,4 +1,4 @@
-{{- $cronjob := include "noderotation.read" (list . "cronjob/cronjob.yaml") | fromJsonArray | first }}
+{{- $cronjob := include "noderotation.readOne" (list . "cronjob/cronjob.yaml") | fromJson }}
 {{- $template := $cronjob.spec.jobTemplate.spec.template }}
 {{- $pod := $template.spec }}
 {{- $container := first $pod.containers }}
@@ -11,7 +11,7 @@
 
 {{- $_ := set $pod "serviceAccountName" .Values.serviceAccount.name }}
 {{- if .Values.eksAutoMode }}
-  {{- $placement := include "noderotation.read" (list . "kustomize/components/eks-auto-mode/placement.yaml") | fromJsonArray | first }}
+  {{- $placement := include "noderotation.readOne" (list . "kustomize/components/eks-auto-mode/placement.yaml") | fromJson }}
   {{- include "noderotation.override" (list $pod $placement.spec.jobTemplate.spec.template.spec) }}
 {{- end }}
 {{- include "noderotation.override" (list $pod (pick .Values "affinity" "imagePullSecrets" "nodeSelector" "priorityClassName")) }}
@@ -24,7 +24,7 @@
 {{- $mounts := $container.volumeMounts }}
 {{- $volumes := $pod.volumes }}
 {{- if .Values.webhook.enabled }}
-  {{- $component := include "noderotation.read" (list . "kustomize/components/webhook/kustomization.yaml") | fromJsonArray | first }}
+  {{- $component := include "noderotation.readOne" (list . "kustomize/components/webhook/kustomization.yaml") | fromJson }}
   {{- $patch := (fromYaml (first $component.patches).patch).spec.jobTemplate.spec.template.spec }}
   {{- $env = concat $env (first $patch.containers).env }}
   {{- $mounts = concat $mounts (first $patch.containers).volumeMounts }}

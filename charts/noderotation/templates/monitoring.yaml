@@ -3,7 +3,7 @@
   {{- fail "monitoring.enabled needs metrics: set pushgateway.enabled or pushgateway.url" }}
 {{- end }}
 
-{{- $rule := include "noderotation.read" (list . "kustomize/overlays/monitoring/prometheusrule.yaml") | fromJsonArray | first }}
+{{- $rule := include "noderotation.readOne" (list . "kustomize/overlays/monitoring/prometheusrule.yaml") | fromJson }}
 {{- range (first $rule.spec.groups).rules }}
   {{- $page := trimPrefix "docs" .annotations.runbook_url }}
   {{- $_ := set .annotations "runbook_url" (print (trimSuffix "/" $.Values.monitoring.runbookUrl) $page) }}

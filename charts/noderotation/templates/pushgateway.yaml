@@ -10,7 +10,7 @@
 {{- end }}
 
 {{- if $values.networkPolicy.enabled }}
-  {{- $policy := include "noderotation.read" (list . "kustomize/overlays/pushgateway/networkpolicy.yaml") | fromJsonArray | first }}
+  {{- $policy := include "noderotation.readOne" (list . "kustomize/overlays/pushgateway/networkpolicy.yaml") | fromJson }}
   {{- with $values.networkPolicy.monitoringNamespace }}
     {{- $rule := first $policy.spec.ingress }}
     {{- $term := dict "key" "kubernetes.io/metadata.name" "operator" "In" "values" (list .) }}

@@ -1,4 +1,4 @@
-{{- $account := include "noderotation.read" (list . "kustomize/without-cronjob/serviceaccount.yaml") | fromJsonArray | first }}
+{{- $account := include "noderotation.readOne" (list . "kustomize/without-cronjob/serviceaccount.yaml") | fromJson }}
 {{- include "noderotation.override" (list $account.metadata .Values.serviceAccount) }}
 {{- include "noderotation.print" (list . $account) }}
 {{- include "noderotation.printFile" (list . "kustomize/without-cronjob/rbac.yaml") }}

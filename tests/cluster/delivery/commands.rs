@@ -97,17 +97,17 @@ pub fn pages(root: &Path) -> Vec<PathBuf> {
 
 /// All commands of all pages. A command on several pages comes once for each.
 pub fn commands(root: &Path) -> BTreeSet<Command> {
-    let on = |page: PathBuf| {
-        let text = fs::read_to_string(root.join(&page)).unwrap();
-        in_text(&text).into_iter().map(move |text| Command { text, page: page.clone() })
-    };
-    pages(root).into_iter().flat_map(on).collect()
+    pages(root).iter().flat_map(|page| on(root, page)).collect()
 }
 
 /// The commands of one page that a test runs, in their order.
 pub fn of_page(root: &Path, page: &str, test: RunBy) -> Vec<String> {
-    let all = in_text(&fs::read_to_string(root.join(page)).unwrap()).into_iter().map(|text| Command { text, page: page.into() });
-    all.filter(|command| command.run_by() == Some(test)).map(|command| command.text).collect()
+    on(root, Path::new(page)).into_iter().filter(|command| command.run_by() == Some(test)).map(|command| command.text).collect()
+}
+
+fn on(root: &Path, page: &Path) -> Vec<Command> {
+    let text = fs::read_to_string(root.join(page)).unwrap();
+    in_text(&text).into_iter().map(|text| Command { text, page: page.into() }).collect()
 }
 
 fn in_text(text: &str) -> Vec<String> {

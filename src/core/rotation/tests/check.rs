@@ -176,3 +176,10 @@ fn told(notice: &Notice, action: &str) -> String {
     let subject = if notice.subject.is_empty() { String::new() } else { format!(" ({})", notice.subject) };
     format!("{kind:?} {} on {} {}{subject}: {message}", notice.reason, notice.regarding.kind, notice.regarding.name)
 }
+
+#[track_caller]
+pub fn assert_in_order(fleet: &Fleet, first: &str, second: &str) {
+    let told = check(fleet);
+    let at = |words: &str| told.find(words).unwrap_or_else(|| panic!("{words}: {told}"));
+    assert!(at(first) < at(second), "{told}");
+}

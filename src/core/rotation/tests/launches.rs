@@ -76,9 +76,8 @@ fn the_fourth_node_that_does_not_take_the_placeholder_ends_the_attempt() {
 /// Karpenter needs about a second to launch another node for a placeholder that is still there.
 #[test]
 fn a_rollback_deletes_the_placeholder_before_its_node() {
-    let told = check(&launched(placed(|pod| pod), "b", starting).note(keys::ABORT, "a"));
-    let at = |words: &str| told.find(words).unwrap_or_else(|| panic!("{words}: {told}"));
-    assert!(at("delete the placeholder") < at("reap claim b"), "{told}");
+    let aborted = launched(placed(|pod| pod), "b", starting).note(keys::ABORT, "a");
+    assert_in_order(&aborted, "delete the placeholder", "reap claim b");
 }
 
 #[test]

@@ -51,9 +51,7 @@ fn just_gone() -> Value {
 
 #[test]
 fn the_workloads_of_a_node_are_counted_before_its_deletion() {
-    let told = check(&surged(mins(5)).serving("node-a").serving("node-x"));
-    let at = |words: &str| told.find(words).unwrap_or_else(|| panic!("{words}: {told}"));
-    assert!(at(keys::MOVED) < at("delete claim a"), "{told}");
+    assert_in_order(&surged(mins(5)).serving("node-a").serving("node-x"), keys::MOVED, "delete claim a");
 }
 
 #[test]

@@ -7,6 +7,7 @@ use clap::Args;
 use super::{consent::ConsentArgs, exit::Ended, reach::Reached};
 use crate::{
     api::{
+        karpenter::NodeClaim,
         keys,
         marks::Marks,
         meta::Meta,
@@ -45,7 +46,8 @@ pub struct AbortArgs {
 /// Writes the request on the NodePool: from now on, every pass undoes the rotation. Then takes the pool's step itself,
 /// so that it also works while no passes run.
 pub async fn abort(args: &AbortArgs, reached: &Reached) -> Result<String, Ended> {
-    let shown = decide(&reached.session().await?, &reached.config, &args.pool).await?;
+    let first = reached.session().await?;
+    let shown = decide(&first, first.load().await?, &reached.config, &args.pool).await?;
     let request = (keys::ABORT, Some(shown.claim.as_str()));
     let mut session = args.consent.write(reached, &told(&args.pool, &shown.step), (Kind::NodePool, &shown.pool), request).await?;
     if let Some(held) = session.take_lease(PATIENCE).await? {
@@ -57,7 +59,12 @@ pub async fn abort(args: &AbortArgs, reached: &Reached) -> Result<String, Ended>
 }
 
 async fn undo(session: &Session, config: &Config, pool: &str, shown: &InFlight) -> Result<String, Ended> {
-    let InFlight { claim, step, .. } = decide(session, config, pool).await?;
+    let view = session.load().await?;
+    // A pass may have had the Lease first, and has obeyed the request.
+    if is_undone(&view, pool, &shown.claim) {
+        return Ok(success(shown, &shown.step));
+    }
+    let InFlight { claim, step, .. } = decide(session, view, config, pool).await?;
     if claim != shown.claim {
         return Err(unchanged(&format!("another rotation is in flight on NodePool {pool} than was shown: look again")));
     }
@@ -68,16 +75,28 @@ async fn undo(session: &Session, config: &Config, pool: &str, shown: &InFlight) 
     if let Some(failure) = performed.aborted {
         return Err(failure.into());
     }
-    if performed.errors.is_empty() && anchor(&shown.pool) != Some(&claim) {
-        let has_begun = step.assessment.marked.iter().any(|flight| flight.begun.is_some());
-        let rest = if has_begun { " Karpenter finishes the replacements that it has begun." } else { "" };
-        return Ok(format!("The marks on NodePool {pool} are taken back.{rest}"));
-    }
-    if !performed.errors.is_empty() || performed.anchored != Anchored::Released {
+    if !performed.errors.is_empty() || (shown.is_anchored() && performed.anchored != Anchored::Released) {
         let why = if performed.errors.is_empty() { "something else changed meanwhile".into() } else { performed.errors.join("; ") };
         return Err(format!("the rollback did not get to its end, and the next pass goes on with it: {why}").into());
     }
-    Ok(format!("The rotation on NodePool {pool} is ended and undone."))
+    Ok(success(shown, &step))
+}
+
+/// Whether the NodeClaim stays, and its pool has neither an anchor nor a mark to take back.
+fn is_undone(view: &View, pool: &str, claim: &str) -> bool {
+    let staying = || view.claims_of(pool).filter(|claim| !claim.metadata.is_deleting());
+    let has_anchor = view.pools.get(pool).is_some_and(|pool| anchor(&pool.metadata).is_some());
+    staying().any(|staying| staying.metadata.name == claim) && !has_anchor && !staying().any(NodeClaim::is_marked)
+}
+
+fn success(shown: &InFlight, step: &Step) -> String {
+    let pool = &shown.pool.name;
+    if shown.is_anchored() {
+        return format!("The rotation on NodePool {pool} is ended and undone.");
+    }
+    let has_begun = step.assessment.marked.iter().any(|flight| flight.begun.is_some());
+    let rest = if has_begun { " Karpenter finishes the replacements that it has begun." } else { "" };
+    format!("The marks on NodePool {pool} are taken back.{rest}")
 }
 
 /// A rotation that can still be undone, and the step that undoes it.
@@ -87,8 +106,13 @@ struct InFlight {
     step: Step,
 }
 
-async fn decide(session: &Session, config: &Config, name: &str) -> Result<InFlight, Ended> {
-    let mut view = session.load().await?;
+impl InFlight {
+    fn is_anchored(&self) -> bool {
+        anchor(&self.pool) == Some(&self.claim)
+    }
+}
+
+async fn decide(session: &Session, mut view: View, config: &Config, name: &str) -> Result<InFlight, Ended> {
     let claim = abortable(&view, name).map_err(|why| unchanged(&why))?.to_owned();
     view.pools.retain(|pool, _| pool == name);
     let pool = view.pools[name].metadata.clone();
@@ -168,5 +192,17 @@ mod tests {
         assert!(refusal(&|view| state(view, "failed")).contains("has failed already"));
         assert!(refusal(&|view| state(view, "expired")).contains("by somebody else"));
         assert!(refusal(&|view| drop(view.claims.remove("batch-1"))).contains("is gone"));
+    }
+
+    #[test]
+    fn a_rotation_is_undone_only_if_it_has_ended_and_its_node_stays() {
+        let mut view = view();
+        assert!(!is_undone(&view, "batch", "batch-1"));
+        view.pools.get_mut("batch").unwrap().metadata.annotations.remove(keys::ACTIVE_ROTATION);
+        assert!(is_undone(&view, "batch", "batch-1"));
+        view.claims.get_mut("batch-1").unwrap().metadata.deletion_timestamp = Some(at(NOW));
+        assert!(!is_undone(&view, "batch", "batch-1"));
+        view.claims.remove("batch-1");
+        assert!(!is_undone(&view, "batch", "batch-1"));
     }
 }

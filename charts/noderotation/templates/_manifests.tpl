@@ -17,6 +17,16 @@ the objects of that file as a JSON array.
 {{- include "noderotation.read" . | fromJsonArray | first | toJson }}
 {{- end }}
 
+{{/* The labels of every object, as JSON. */}}
+{{- define "noderotation.labels" -}}
+{{- $ofRelease := dict
+  "app.kubernetes.io/name" "noderotation"
+  "app.kubernetes.io/instance" .Release.Name
+  "app.kubernetes.io/managed-by" .Release.Service
+  "helm.sh/chart" (print .Chart.Name "-" .Chart.Version | replace "+" "_") }}
+{{- merge dict .Values.additionalLabels $ofRelease | toJson }}
+{{- end }}
+
 {{/* Takes the context and an object, and prints it with the namespace, the ServiceAccount and the labels of the release. */}}
 {{- define "noderotation.print" -}}
 {{- $root := first . }}
@@ -30,12 +40,8 @@ the objects of that file as a JSON array.
     {{- $_ := set . "namespace" $root.Release.Namespace }}
   {{- end }}
 {{- end }}
-{{- $labels := dict
-  "app.kubernetes.io/name" "noderotation"
-  "app.kubernetes.io/instance" $root.Release.Name
-  "app.kubernetes.io/managed-by" $root.Release.Service
-  "helm.sh/chart" (print $root.Chart.Name "-" $root.Chart.Version | replace "+" "_") }}
-{{- $_ := set $object.metadata "labels" (merge dict ($object.metadata.labels | default dict) $root.Values.additionalLabels $labels) }}
+{{- $labels := include "noderotation.labels" $root | fromJson }}
+{{- $_ := set $object.metadata "labels" (merge dict ($object.metadata.labels | default dict) $labels) }}
 ---
 {{ toYaml $object }}
 {{- end }}

@@ -19,6 +19,7 @@ apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
   name: noderotation-pod-security
+  labels: {{ include "noderotation.labels" $ }}
 spec:
   matchConstraints:
     namespaceSelector:
@@ -53,6 +54,7 @@ apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
 metadata:
   name: noderotation-pod-security
+  labels: {{ include "noderotation.labels" $ }}
 spec:
   policyName: noderotation-pod-security
   validationActions: [Deny]

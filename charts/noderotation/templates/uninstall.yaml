@@ -4,6 +4,7 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   name: noderotation-uninstall
+  labels: {{ include "noderotation.labels" $ }}
   namespace: {{ .Release.Namespace | quote }}
   annotations:
     helm.sh/hook: pre-delete
@@ -14,6 +15,7 @@ apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
   name: noderotation-uninstall-{{ $check }}
+  labels: {{ include "noderotation.labels" $ }}
 spec:
   # Karpenter may have been removed first.
   failurePolicy: Ignore
@@ -46,6 +48,7 @@ apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
 metadata:
   name: noderotation-uninstall-{{ $check }}
+  labels: {{ include "noderotation.labels" $ }}
 spec:
   policyName: noderotation-uninstall-{{ $check }}
   paramRef: {selector: {}, parameterNotFoundAction: Allow}

@@ -104,7 +104,11 @@ fn each_value_reaches_the_pods(version: &str) {
     });
     json_patch::merge(&mut values, &placement);
     values["pushgateway"]["enabled"] = true.into();
-    let all = json!(objects(&helm(version, "template", &values).succeeded().stdout)).to_string();
+    let objects = objects(&helm(version, "template", &values).succeeded().stdout);
+    for (name, object) in &objects {
+        assert_eq!(object["metadata"]["labels"]["of"], "all", "{name}");
+    }
+    let all = json!(objects).to_string();
     let once = ["noderotation:edge\"", "\"Always\"", "\"account\"", "\"of\":\"cronjob\"", "\"label\"", "\"annotation\"", "\"high\""];
     for part in once.into_iter().chain(["\"EXTRA\"", "\"volume\"", "\"mount\"", "\"1Gi\""]) {
         assert_eq!(all.matches(part).count(), 1, "{part} in {all}");

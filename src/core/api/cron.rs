@@ -3,7 +3,7 @@
 
 use std::ops::RangeInclusive;
 
-use chrono::{Datelike, NaiveDate, NaiveTime, TimeDelta};
+use chrono::{Datelike, NaiveDate, NaiveTime, TimeDelta, Timelike};
 
 use crate::api::time::{Time, later};
 
@@ -53,10 +53,11 @@ impl Cron {
 
     /// The first hit after this instant. `None` if there is none, as on 30 February.
     pub fn next(&self, after: Time) -> Option<Time> {
-        let first = later(after, TimeDelta::seconds(1)).date_naive();
-        let dates = first.iter_days().take_while(|date| date.year() <= first.year() + YEARS);
+        let first = later(after, TimeDelta::seconds(1));
+        let first_hour = |date| if date == first.date_naive() { first.hour() } else { 0 };
+        let dates = first.date_naive().iter_days().take_while(|date| date.year() <= first.year() + YEARS);
         let mut dates = dates.filter(|date| self.has_day(*date));
-        dates.find_map(|date| self.times().map(|time| date.and_time(time).and_utc()).find(|hit| after < *hit))
+        dates.find_map(|date| self.times(first_hour(date)).map(|time| date.and_time(time).and_utc()).find(|hit| after < *hit))
     }
 
     fn has_day(&self, date: NaiveDate) -> bool {
@@ -67,9 +68,9 @@ impl Cron {
         self.months.has(date.month()) && if needs_both { by_day && by_weekday } else { by_day || by_weekday }
     }
 
-    fn times(&self) -> impl Iterator<Item = NaiveTime> {
+    fn times(&self, first_hour: u32) -> impl Iterator<Item = NaiveTime> {
         let in_hour = |hour| self.minutes.iter().filter_map(move |minute| NaiveTime::from_hms_opt(hour, minute, 0));
-        self.hours.iter().flat_map(in_hour)
+        self.hours.iter().filter(move |hour| first_hour <= *hour).flat_map(in_hour)
     }
 }
 

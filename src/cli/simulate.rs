@@ -240,7 +240,7 @@ fn forecast(args: &SimulateArgs, found: Found) -> Result<Forecast, String> {
         is_played.store(true, Ordering::Relaxed);
         forecast
     });
-    let drift = scenario.drift(&|day| show(" to compare the settings for drift", day));
+    let drift = scenario.drift(&forecast, &|day| show(" to compare the settings for drift", day));
     if is_watched {
         eprint!("{CLEAR_LINE}");
     }

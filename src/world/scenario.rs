@@ -98,12 +98,13 @@ impl Scenario {
         let rules = self.rules();
         let without = (0..self.pools.len()).map(|index| (index..index + 1, false));
         let mut played = self.histories(&rules, self.with_passes().into_iter().chain(without).collect(), on_day);
+        let drift = Vec::from_iter(self.count_drifted(&rules, &played));
         let mut forecasts = Vec::new();
         for (index, rule) in rules.iter().enumerate() {
             let (Some(with), Some(without)) = (played.remove(&(index, true)), played.remove(&(index, false))) else { continue };
             forecasts.push(PoolForecast::of(self, rule, with, without));
         }
-        Forecast::of(self, forecasts)
+        Forecast { drift, ..Forecast::of(self, forecasts) }
     }
 
     /// The nodes that end with passes if each window opens every day; `None` if it does.
@@ -121,39 +122,45 @@ impl Scenario {
     }
 
     /// The change of the templates: without `driftInWindows`, with it, and as the policies are if one has
-    /// `replaceDrifted`.
-    pub fn drift(&self, on_day: OnDay<'_>) -> Vec<Drifted> {
-        let Some(changed_at) = self.model.drift_at else { return Vec::new() };
+    /// `replaceDrifted`. `forecast` is that of this scenario.
+    pub fn drift(&self, forecast: &Forecast, on_day: OnDay<'_>) -> Vec<Drifted> {
+        let Some(&as_they_are) = forecast.drift.first() else { return Vec::new() };
         let by_karpenter = [false, true].map(|drift_in_windows| {
             let mut other = self.clone();
             for policy in other.policies.values_mut() {
                 policy.settings.drift_in_windows = drift_in_windows;
                 policy.settings.replace_drifted = false;
             }
-            other.count_drifted(changed_at, Drifted { drift_in_windows, ..Drifted::default() }, on_day)
+            let play = || {
+                let rules = other.rules();
+                other.count_drifted(&rules, &other.histories(&rules, other.with_passes(), on_day)).unwrap_or_default()
+            };
+            Drifted { drift_in_windows, ..if other.policies == self.policies { as_they_are } else { play() } }
         });
         let replaces = self.policies.values().any(|policy| policy.settings.replace_drifted);
-        let by_placeholder =
-            replaces.then(|| self.count_drifted(changed_at, Drifted { replace_drifted: true, ..Drifted::default() }, on_day));
+        let by_placeholder = replaces.then_some(Drifted { replace_drifted: true, ..as_they_are });
         by_karpenter.into_iter().chain(by_placeholder).collect()
     }
 
-    fn count_drifted(&self, changed_at: Time, mut sum: Drifted, on_day: OnDay<'_>) -> Drifted {
-        let rules = self.rules();
-        for ((index, _), played) in self.histories(&rules, self.with_passes(), on_day) {
-            let by_placeholder = rules[index].policy.is_some_and(|policy| policy.settings.replace_drifted);
+    /// `None` if the templates don't change.
+    fn count_drifted(&self, rules: &[Rule<'_>], histories: &BTreeMap<(usize, bool), Played>) -> Option<Drifted> {
+        let changed_at = self.model.drift_at?;
+        let mut sum = Drifted::default();
+        for ((index, _), played) in histories.iter().filter(|((_, with_passes), _)| *with_passes) {
+            let Rule { policy, open, .. } = &rules[*index];
+            let by_placeholder = policy.is_some_and(|policy| policy.settings.replace_drifted);
             let mut new = BTreeSet::new();
             for entry in &played.history {
                 let is_later = entry.at >= changed_at;
                 match entry.event {
                     Event::Launched if is_later => drop(new.insert(&entry.claim)),
-                    Event::Drifted => sum.add(entry.at, &rules[index].open),
-                    Event::Draining if by_placeholder && is_later && !new.contains(&entry.claim) => sum.add(entry.at, &rules[index].open),
+                    Event::Drifted => sum.add(entry.at, open),
+                    Event::Draining if by_placeholder && is_later && !new.contains(&entry.claim) => sum.add(entry.at, open),
                     _ => {}
                 }
             }
         }
-        sum
+        Some(sum)
     }
 
     /// The futures of pools, by index and whether with passes.

@@ -49,7 +49,7 @@ pub struct Outside {
     pub in_flight: usize,
     /// NodePools whose names come first.
     pub pools_before: usize,
-    /// NodeClaims of the View's only pool. They are Ready, and not due.
+    /// NodeClaims of the View's only pool. They are Ready, and no rule would act on them.
     pub claims: usize,
 }
 
@@ -201,7 +201,7 @@ pub struct Facts {
     pub unready_nodes: BTreeMap<String, BTreeSet<String>>,
     /// Whole Nodes; `None` for one that does not exist.
     pub nodes: BTreeMap<String, Option<Shared<Node>>>,
-    pub pods_on: BTreeMap<String, Vec<Pod>>,
+    pub pods_on: BTreeMap<String, Shared<Vec<Pod>>>,
     pub pods_of: BTreeMap<Workload, Replicas>,
     /// By namespace and name; `None` for one that does not exist.
     pub deployments: BTreeMap<(String, String), Option<Shared<Deployment>>>,
@@ -246,7 +246,7 @@ impl View {
     }
 
     pub fn pods_on(&self, node: &str) -> Result<&[Pod], Missing> {
-        self.facts.pods_on.get(node).map(Vec::as_slice).ok_or_else(|| Missing::one(Need::PodsOn(node.into())))
+        self.facts.pods_on.get(node).map(|pods| pods.as_slice()).ok_or_else(|| Missing::one(Need::PodsOn(node.into())))
     }
 
     pub fn pods_of(&self, workload: &Workload) -> Result<&Replicas, Missing> {

@@ -19,8 +19,8 @@ const VALUES: usize = 50;
 pub fn batches<'a>(workloads: impl Iterator<Item = &'a Workload>) -> Vec<Vec<&'a Workload>> {
     let mut alike: BTreeMap<_, Vec<&Workload>> = BTreeMap::new();
     for workload in workloads {
-        let key = workload.label.as_ref().map(|(key, _)| *key);
-        alike.entry((&workload.namespace, key)).or_default().push(workload);
+        let key = workload.label().map(|(key, _)| key);
+        alike.entry((workload.namespace(), key)).or_default().push(workload);
     }
     let chunks = alike.into_iter().flat_map(|((_, key), workloads)| {
         let size = if key.is_some() { VALUES } else { workloads.len() };
@@ -31,10 +31,10 @@ pub fn batches<'a>(workloads: impl Iterator<Item = &'a Workload>) -> Vec<Vec<&'a
 
 /// Pods are counted as they are read, and none is kept. One that can't be read is left out.
 pub async fn read(api: &Api, batch: &[&Workload], page: u32) -> Result<BTreeMap<Workload, Replicas>, Unread> {
-    let Some(Workload { namespace, label, .. }) = batch.first() else { return Ok(BTreeMap::new()) };
+    let Some((namespace, label)) = batch.first().map(|first| (first.namespace(), first.label())) else { return Ok(BTreeMap::new()) };
     let mut list = List::of("Pod", pods(namespace)).where_field("status.phase!=Succeeded,status.phase!=Failed");
     if let Some((key, _)) = label {
-        let values: BTreeSet<&str> = batch.iter().filter_map(|workload| Some(workload.label.as_ref()?.1.as_str())).collect();
+        let values: BTreeSet<&str> = batch.iter().filter_map(|workload| Some(workload.label()?.1)).collect();
         list = list.labelled(format!("{key} in ({})", Vec::from_iter(values).join(",")));
     }
     let found: BTreeMap<Workload, Replicas> = batch.iter().map(|workload| ((*workload).clone(), Replicas::default())).collect();

@@ -27,6 +27,7 @@ use crate::{
         shared::Shared,
         time::{Time, later},
     },
+    effect::is_marked,
     policy::Policy,
     schedule::window::Occurrence,
     view::View,
@@ -35,6 +36,7 @@ use crate::{
 pub mod door;
 mod drift;
 mod failures;
+mod foresight;
 mod host;
 mod karpenter;
 mod partial_view;
@@ -45,7 +47,7 @@ mod scheduler;
 mod wait;
 
 use host::{Host, Hosts};
-pub use partial_view::is_about_pods;
+pub use partial_view::{Part, is_about_pods};
 pub use pods::Replicas;
 use pods::{Pod, Workload};
 
@@ -81,8 +83,12 @@ pub struct PoolWorld {
     may_have_limits: bool,
     /// NodeClaims that passes or operators have written on.
     written: BTreeSet<String>,
-    /// NodeClaims that are not being deleted, by [`partial_view::place`].
-    by_deadline: BTreeSet<(Time, Option<Time>, String)>,
+    /// The workloads that drains have moved, by NodeClaim, while passes wait for them.
+    drained: BTreeMap<String, Vec<usize>>,
+    /// Nodes that passes have cordoned or protected.
+    protected: BTreeSet<String>,
+    /// Hosts that are not being deleted, by [`partial_view::place`].
+    by_deadline: BTreeMap<(Time, Option<Time>, String), u32>,
     /// Resources as objects have them. Nodes of one size share them.
     sizes: FxHashMap<Size, Shared<RawResources>>,
     /// Pods of placeholders, by their names.
@@ -152,7 +158,9 @@ impl PoolWorld {
             is_uniform: true,
             may_have_limits: true,
             written: BTreeSet::new(),
-            by_deadline: BTreeSet::new(),
+            drained: BTreeMap::new(),
+            protected: BTreeSet::new(),
+            by_deadline: BTreeMap::new(),
             sizes: FxHashMap::default(),
             placeholders: BTreeMap::new(),
             model,
@@ -319,11 +327,13 @@ impl PoolWorld {
     fn with_node(&mut self, name: &str, change: impl FnOnce(&mut Node)) {
         let serial = self.next();
         self.view.marked.remove(name);
+        self.protected.remove(name);
         let Some(node) = Arc::make_mut(&mut self.nodes).get_mut(name) else { return };
         change(node);
         node.metadata.resource_version = serial.to_string();
         if node.metadata.labels.contains_key(keys::MARKED) {
             self.view.marked.insert(name.into(), node.clone());
+            self.protected.extend(is_marked(&node.metadata).then(|| name.into()));
         }
         if let Some(id) = self.host_of.get(name).copied() {
             self.hosts.change(id, |host| {

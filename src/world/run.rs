@@ -9,7 +9,7 @@ use std::{
 use chrono::{NaiveDate, TimeDelta};
 use futures::FutureExt;
 
-use super::pool::{PoolWorld, door::PoolDoor, is_about_pods};
+use super::pool::{Part, PoolWorld, door::PoolDoor, is_about_pods};
 use crate::{
     api::{
         state::anchor,
@@ -204,17 +204,11 @@ impl Passes {
         watched.schedules.take_if(|(day, _)| *day != now.date_naive());
         let (_, schedules) = watched.schedules.get_or_insert_with(|| (now.date_naive(), self.calendar.at(&pool.borrow().view, now)));
         let may_start = !is_rotating && !watched.has_completed;
-        let for_marks = (shortcuts && !needs_all).then(|| pool.borrow().partial_view_for_marks(schedules, self.config.cadence)).flatten();
-        let left_out = for_marks.as_ref().map(|(claims, _)| pool.borrow().view.claims.len() - claims.len());
-        let partial = for_marks.or_else(|| (shortcuts && !needs_all).then(|| pool.borrow().partial_view(may_start))?);
-        if let Some((claims, facts)) = partial {
-            pool.borrow_mut().view.outside.claims = left_out.unwrap_or(0);
-            let all = std::mem::replace(&mut pool.borrow_mut().view.claims, claims);
-            let mut decision = self.look(pool, facts, schedules).await;
-            pool.borrow_mut().view.claims = all;
-            pool.borrow_mut().view.outside.claims = 0;
-            if left_out.is_some() || decision.steps.values_mut().next().is_some_and(|step| pool.borrow().accepts(step)) {
-                return decision;
+        if shortcuts && !needs_all {
+            for part in [Part::FreeCandidates, Part::DueClaims, Part::Rotation { may_start }] {
+                if let Some(decision) = self.decide_on(part, pool, schedules).await {
+                    return decision;
+                }
             }
         }
         watched.most_claims = watched.most_claims.max(pool.borrow().view.claims.len());
@@ -224,6 +218,16 @@ impl Passes {
         }
         let facts = pool.borrow().foreseen(&pool.borrow().urgent(may_start));
         self.look(pool, facts, schedules).await
+    }
+
+    /// `None` if this part isn't enough.
+    async fn decide_on(&self, part: Part, pool: &RefCell<PoolWorld>, schedules: &Schedules) -> Option<Decision> {
+        let mut partial = pool.borrow().partial_view(part, schedules, &self.config)?;
+        pool.borrow_mut().swap_view(&mut partial);
+        let mut decision = self.look(pool, std::mem::take(&mut partial.facts), schedules).await;
+        pool.borrow_mut().swap_view(&mut partial);
+        let step = decision.steps.values_mut().next()?;
+        pool.borrow().accepts(part, &partial, step).then_some(decision)
     }
 
     /// Decides on the View of a pool, which lends it meanwhile.

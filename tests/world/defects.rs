@@ -140,7 +140,8 @@ impl Defect {
             Self::BlindToLostNodes => view.facts.unready_nodes.values_mut().for_each(BTreeSet::clear),
             Self::InventEvents => {
                 let Some(events) = view.facts.claim_events.get_mut(TERMINATING) else { return };
-                let recorded = view.pools.values().flat_map(|pool| Marks::of(&pool.metadata).unwrap_or_default().claims.into_values());
+                let recorded =
+                    view.pools.values().flat_map(|pool| Marks::of(&pool.metadata).unwrap_or_default().claims.into_inner().into_values());
                 events.extend(recorded.map(|mark| (mark.uid, DRIFTED.to_owned())));
             }
             _ => {}

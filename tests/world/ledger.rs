@@ -76,7 +76,7 @@ pub fn anchor(pool: &PoolWorld) -> Option<&str> {
 
 /// The claims in the record of Karpenter's way.
 fn recorded(pool: &PoolWorld) -> BTreeSet<String> {
-    Marks::of(&pool.view.pools[&pool.name].metadata).unwrap_or_default().claims.into_keys().collect()
+    Marks::of(&pool.view.pools[&pool.name].metadata).unwrap_or_default().claims.into_inner().into_keys().collect()
 }
 
 impl Ledger {

@@ -11,6 +11,7 @@ use crate::api::{
     keys,
     line::one_line,
     meta::Meta,
+    shared::Shared,
     state::Due,
     time::Time,
 };
@@ -26,7 +27,7 @@ pub const HASH: &str = keys::PROGRAM;
 #[serde(rename_all = "camelCase", default)]
 pub struct Marks {
     /// Invariant: a name stands here before its NodeClaim is marked, and until the mark is gone.
-    pub claims: BTreeMap<String, Mark>,
+    pub claims: Shared<BTreeMap<String, Mark>>,
     /// Invariant: true while a Node of the pool has our taint.
     pub tainted: bool,
     /// When a mark was last ignored or refused. The next success of a mark removes it.

@@ -57,13 +57,20 @@ impl Stamp {
     }
 }
 
+/// Most keys differ in their length, so among a few a test for equality is quicker than the map's comparisons.
+fn value<'a>(map: &'a BTreeMap<String, String>, key: &str) -> Option<&'a str> {
+    const FEW: usize = 11;
+    let value = if map.len() <= FEW { map.iter().find(|(known, _)| *known == key).map(|(_, value)| value) } else { map.get(key) };
+    value.map(String::as_str)
+}
+
 impl Meta {
     pub fn annotation(&self, key: &str) -> Option<&str> {
-        self.annotations.get(key).map(String::as_str)
+        value(&self.annotations, key)
     }
 
     pub fn label(&self, key: &str) -> Option<&str> {
-        self.labels.get(key).map(String::as_str)
+        value(&self.labels, key)
     }
 
     pub fn stamp(&self, key: &str) -> Stamp {

@@ -152,10 +152,10 @@ pub fn untolerated<'t>(taints: &'t [Taint], pod: Option<&Pod>) -> Option<&'t Tai
 
 /// Matches as the scheduler does.
 fn tolerates(toleration: &Toleration, taint: &Taint) -> bool {
-    let text = |field: &Option<String>| field.clone().unwrap_or_default();
-    let (key, effect, operator) = (text(&toleration.key), text(&toleration.effect), text(&toleration.operator));
+    let [key, effect, operator, value] =
+        [&toleration.key, &toleration.effect, &toleration.operator, &toleration.value].map(|field| field.as_deref().unwrap_or_default());
     let by_key = key == taint.key || (key.is_empty() && operator == "Exists");
-    let is_equal = matches!(operator.as_str(), "" | "Equal") && text(&toleration.value) == text(&taint.value);
+    let is_equal = matches!(operator, "" | "Equal") && value == taint.value.as_deref().unwrap_or_default();
     let by_value = operator == "Exists" || is_equal;
     by_key && by_value && (effect.is_empty() || effect == taint.effect)
 }

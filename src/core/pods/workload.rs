@@ -1,8 +1,8 @@
 //! Workloads, as far as their Pods tell: passes have no right to read Deployments or StatefulSets.
 
-use std::{collections::BTreeSet, fmt};
+use std::{borrow::Cow, collections::BTreeSet, fmt, sync::Arc};
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, Serializer};
 
 use super::{is_completed, is_daemonset, is_mirror, is_ready, node_of, phase, runs_to_completion};
 use crate::api::{
@@ -15,23 +15,29 @@ use crate::api::{
 const LABELS: [&str; 4] = ["app.kubernetes.io/name", "app", "k8s-app", "app.kubernetes.io/instance"];
 /// The controllers of ReplicaSets, each with the label that ends the names of its ReplicaSets.
 const ABOVE_REPLICASETS: [(&str, &str); 2] = [("Deployment", "pod-template-hash"), ("Rollout", "rollouts-pod-template-hash")];
+/// It sorts before all that a name may have.
+const SEPARATOR: &str = "\0";
 /// Characters of a Pod's reason that are kept.
 const REASON: usize = 200;
 
 /// A controller whose Pods are meant to stay Ready. A Deployment stays the same across its ReplicaSets.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(try_from = "Stored", into = "Stored")]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
+#[serde(try_from = "Stored<'de>")]
 pub struct Workload {
-    pub namespace: String,
-    pub kind: String,
-    pub name: String,
-    /// One label of its Pods.
-    pub label: Option<(&'static str, String)>,
+    /// Namespace, kind, name, and the key and value of a label. A pass compares thousands, so they stand in one text.
+    text: Arc<str>,
+    /// Of the first four.
+    lengths: [u8; 4],
 }
 
 /// Short, because one annotation holds thousands. A label's value is empty if it is the workload's name.
 #[derive(Serialize, Deserialize)]
-struct Stored(String, String, String, Option<(usize, String)>);
+struct Stored<'a>(
+    #[serde(borrow)] Cow<'a, str>,
+    #[serde(borrow)] Cow<'a, str>,
+    #[serde(borrow)] Cow<'a, str>,
+    Option<(usize, Cow<'a, str>)>,
+);
 
 impl Workload {
     /// `None` for Pods of Jobs and DaemonSets, and for those without a controller.
@@ -46,8 +52,8 @@ impl Workload {
             Some((*kind, name))
         });
         let (kind, name) = above.unwrap_or((&owner.kind, &owner.name));
-        let label = LABELS.iter().find_map(|key| Some((*key, meta.label(key).filter(|value| is_label_value(value))?.to_owned())));
-        Some(Self { namespace: meta.namespace.clone(), kind: kind.into(), name: name.into(), label }).filter(Self::is_plain)
+        let label = LABELS.iter().find_map(|key| Some((*key, meta.label(key).filter(|value| is_label_value(value))?)));
+        Self::new(&meta.namespace, kind, name, label)
     }
 
     /// The workloads with a Ready Pod among these.
@@ -55,47 +61,80 @@ impl Workload {
         pods.iter().filter(|pod| is_serving(pod)).filter_map(Self::of).collect()
     }
 
-    /// About the bytes of its stored form, with a number.
-    pub fn bytes(&self) -> usize {
-        let label = self.label.as_ref().filter(|(_, value)| *value != self.name);
-        self.namespace.len() + self.kind.len() + self.name.len() + label.map_or(0, |(_, value)| value.len()) + 28
+    /// Its parts go into requests and messages. A tenant writes the owners of a Pod, and the API server hardly checks them.
+    fn new(namespace: &str, kind: &str, name: &str, label: Option<(&str, &str)>) -> Option<Self> {
+        let is_plain = |name: &str| name.len() <= 253 && !name.contains(['"', '\\']) && one_line(name) == name;
+        // The first test is quicker, and nearly always enough.
+        let is_name = |name: &str| is_label_value(name) || is_plain(name);
+        let is_label_plain = label.is_none_or(|(_, value)| is_label_value(value));
+        if !(is_label_value(namespace) && is_label_value(kind) && is_name(name) && is_label_plain) {
+            return None;
+        }
+        let (key, value) = label.unwrap_or_default();
+        let lengths = [namespace, kind, name, key].map(|part| u8::try_from(part.len()).unwrap_or(u8::MAX));
+        Some(Self { text: [namespace, kind, name, key, value].join(SEPARATOR).into(), lengths })
     }
 
-    /// Its parts go into requests and messages. A tenant writes the owners of a Pod, and the API server hardly checks them.
-    fn is_plain(&self) -> bool {
-        let is_name = |name: &str| name.len() <= 253 && !name.contains(['"', '\\']) && one_line(name) == name;
-        let is_label_plain = self.label.as_ref().is_none_or(|(_, value)| is_label_value(value));
-        is_label_value(&self.namespace) && is_label_value(&self.kind) && is_name(&self.name) && is_label_plain
+    fn parts(&self) -> [&str; 5] {
+        let mut rest = &*self.text;
+        let [namespace, kind, name, key] = self.lengths.map(|length| {
+            let (part, after) = rest.split_at(length.into());
+            rest = &after[SEPARATOR.len()..];
+            part
+        });
+        [namespace, kind, name, key, rest]
+    }
+
+    pub fn namespace(&self) -> &str {
+        self.parts()[0]
+    }
+
+    pub fn kind(&self) -> &str {
+        self.parts()[1]
+    }
+
+    pub fn name(&self) -> &str {
+        self.parts()[2]
+    }
+
+    /// One label of its Pods.
+    pub fn label(&self) -> Option<(&str, &str)> {
+        let [.., key, value] = self.parts();
+        Some((key, value)).filter(|_| !key.is_empty())
+    }
+
+    /// About the bytes of its stored form, with a number.
+    pub fn bytes(&self) -> usize {
+        let [namespace, kind, name, _, value] = self.parts();
+        namespace.len() + kind.len() + name.len() + if value == name { 0 } else { value.len() } + 28
     }
 }
 
 fn is_label_value(text: &str) -> bool {
-    let is_inner = |letter: char| letter.is_ascii_alphanumeric() || matches!(letter, '-' | '_' | '.');
-    text.len() <= 63 && text.starts_with(|first: char| first.is_ascii_alphanumeric()) && text.chars().all(is_inner)
+    let is_inner = |letter: u8| letter.is_ascii_alphanumeric() || matches!(letter, b'-' | b'_' | b'.');
+    text.len() <= 63 && text.starts_with(|first: char| first.is_ascii_alphanumeric()) && text.bytes().all(is_inner)
 }
 
 impl fmt::Display for Workload {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(formatter, "{} {}/{}", self.kind, self.namespace, self.name)
+        write!(formatter, "{} {}/{}", self.kind(), self.namespace(), self.name())
     }
 }
 
-impl From<Workload> for Stored {
-    fn from(Workload { namespace, kind, name, label }: Workload) -> Self {
-        let label = label.and_then(|(key, value)| {
-            let index = LABELS.iter().position(|known| *known == key)?;
-            Some((index, if value == name { String::new() } else { value }))
-        });
-        Self(namespace, kind, name, label)
+impl Serialize for Workload {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let [namespace, kind, name, key, value] = self.parts();
+        let label = LABELS.iter().position(|known| *known == key).map(|index| (index, if value == name { "" } else { value }.into()));
+        Stored(namespace.into(), kind.into(), name.into(), label).serialize(serializer)
     }
 }
 
-impl TryFrom<Stored> for Workload {
+impl TryFrom<Stored<'_>> for Workload {
     type Error = &'static str;
 
-    fn try_from(Stored(namespace, kind, name, label): Stored) -> Result<Self, Self::Error> {
-        let label = label.and_then(|(index, value)| Some((*LABELS.get(index)?, if value.is_empty() { name.clone() } else { value })));
-        Some(Self { namespace, kind, name, label }).filter(Self::is_plain).ok_or("no workload has such a name")
+    fn try_from(Stored(namespace, kind, name, label): Stored<'_>) -> Result<Self, Self::Error> {
+        let label = label.as_ref().and_then(|(index, value)| Some((*LABELS.get(*index)?, if value.is_empty() { &*name } else { value })));
+        Self::new(&namespace, &kind, &name, label).ok_or("no workload has such a name")
     }
 }
 

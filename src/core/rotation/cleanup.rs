@@ -17,15 +17,15 @@ use crate::{
     },
     effect::{ClaimWrite, Effect, NodeWrite, Owner, PlaceholderWrite, PoolWrite, is_marked},
     rotation::{
-        moved::Moved,
         notice::{Notice, Regarding},
+        records::{OfPool, Records},
         step::{OnLanded, Planned},
     },
     view::View,
 };
 
-pub fn sweep(view: &View, now: Time) -> Vec<Planned> {
-    let anchored = owned(view);
+pub fn sweep(view: &View, records: &Records<'_>, now: Time) -> Vec<Planned> {
+    let anchored = owned(view, records);
     let pods = leftovers(view, &anchored).filter(|(pod, ..)| !is_of_unreadable_pool(view, &pod.metadata));
     let mut effects =
         pods.map(|(pod, effect, say)| swept_away(view, effect, pod.metadata.label(keys::NODEPOOL_LABEL)).on_landed(say)).collect();
@@ -36,12 +36,11 @@ pub fn sweep(view: &View, now: Time) -> Vec<Planned> {
 }
 
 /// The NodeClaims that may have a placeholder, and Nodes that are protected for them.
-fn owned(view: &View) -> BTreeSet<String> {
-    let mut owned = BTreeSet::new();
-    for pool in view.pools.values() {
-        owned.extend(anchor(&pool.metadata).map(str::to_owned));
-        owned.extend(Marks::of(&pool.metadata).unwrap_or_default().prelaunched().cloned());
-        owned.extend(Moved::of(&pool.metadata).unwrap_or_default().protected);
+fn owned(view: &View, records: &Records<'_>) -> BTreeSet<String> {
+    let mut owned: BTreeSet<String> = view.pools.values().filter_map(|pool| anchor(&pool.metadata)).map(str::to_owned).collect();
+    for OfPool { marks, moved } in records.values() {
+        owned.extend(marks.prelaunched().cloned());
+        owned.extend(moved.iter().flat_map(|moved| &moved.protected).cloned());
     }
     owned
 }

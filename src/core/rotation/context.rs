@@ -4,6 +4,7 @@ use std::{
     cell::OnceCell,
     collections::{BTreeMap, BTreeSet},
     ops::Deref,
+    rc::Rc,
     sync::{Arc, LazyLock},
 };
 
@@ -12,6 +13,7 @@ use chrono::TimeDelta;
 use super::{
     moved::{Drained, Moved},
     notice::{Notice, Regarding},
+    records::{OfPool, Records},
     step::Planned,
 };
 use crate::{
@@ -96,20 +98,24 @@ pub struct PoolContext<'a> {
     /// Rotations in flight in the whole cluster. They are counted only under a limit.
     pub in_flight: usize,
     /// Empty if the record can't be read.
-    pub marks: Marks,
+    pub marks: &'a Marks,
     /// `None` if they can't be read.
     pub totals: Option<Totals>,
     /// `None` if the record can't be read.
-    pub moved: Option<Moved>,
+    pub moved: Option<&'a Moved>,
+    /// Those of all pools.
+    pub(super) records: &'a Records<'a>,
     /// For `held::excess`.
     pub(super) excess: OnceCell<usize>,
+    /// For `protection::among`.
+    pub(super) is_none_late: OnceCell<bool>,
     size: OnceCell<usize>,
     baselines: OnceCell<BTreeMap<Workload, Vec<Baseline>>>,
 }
 
 /// A workload before a drain that has begun.
 pub struct Baseline {
-    pub claim: String,
+    pub claim: Rc<str>,
     pub ready: usize,
     pub since: Time,
     pub is_canary: bool,
@@ -117,16 +123,20 @@ pub struct Baseline {
 }
 
 impl Baseline {
-    pub fn of(claim: &str, drained: &Drained, ready: usize) -> Self {
-        Self { claim: claim.into(), ready, since: drained.since, is_canary: drained.is_canary, is_overdue: drained.overdue.is_some() }
+    pub fn all_of<'a>(claim: &str, drained: &'a Drained) -> impl Iterator<Item = (&'a Workload, Self)> + use<'a> {
+        let claim = Rc::from(claim);
+        let Drained { since, is_canary, overdue, .. } = *drained;
+        let of = move |ready| Self { claim: Rc::clone(&claim), ready, since, is_canary, is_overdue: overdue.is_some() };
+        drained.workloads.iter().map(move |(workload, ready)| (workload, of(*ready)))
     }
 }
 
 impl<'a> PoolContext<'a> {
     /// Resolves the policy of the pool and takes the census.
-    pub fn new(
+    pub(super) fn new(
         (view, now, config): (&'a View, Time, &'a Config),
         (pool, claims): (&'a NodePool, &'a [&'a NodeClaim]),
+        records: &'a Records<'a>,
         schedules: &'a Schedules,
         in_flight: usize,
     ) -> Self {
@@ -136,7 +146,7 @@ impl<'a> PoolContext<'a> {
         static NEVER: LazyLock<Schedule> = LazyLock::new(Schedule::default);
         let schedule = policy.and_then(|policy| schedules.get(&policy.name)).map_or(&*NEVER, AsRef::as_ref);
         let totals = Totals::of(&pool.metadata).ok();
-        let marks = Marks::of(&pool.metadata).unwrap_or_default();
+        let OfPool { marks, moved } = &records[pool.metadata.name.as_str()];
         let mut context = Self {
             view,
             now,
@@ -150,13 +160,15 @@ impl<'a> PoolContext<'a> {
             in_flight,
             marks,
             totals,
-            moved: Moved::of(&pool.metadata),
+            moved: moved.as_ref(),
+            records,
             excess: OnceCell::new(),
+            is_none_late: OnceCell::new(),
             size: OnceCell::new(),
             baselines: OnceCell::new(),
         };
         let nodes = view.facts.nodes_of_pool.get(context.name()).map(AsRef::as_ref);
-        let around = Around { nodes, in_flight: context.anchor(), marks: &context.marks };
+        let around = Around { nodes, in_flight: context.anchor(), marks };
         context.census = policy.map(|_| context.rules().census(claims, around));
         context
     }
@@ -174,13 +186,12 @@ impl<'a> PoolContext<'a> {
     /// The workloads that drains have moved in any pool, by the stored records.
     pub fn baselines(&self) -> &BTreeMap<Workload, Vec<Baseline>> {
         self.baselines.get_or_init(|| {
-            let others = self.view.pools.values().filter(|pool| pool.metadata.name != self.name());
-            let others: Vec<Moved> = others.filter_map(|pool| Moved::of(&pool.metadata)).collect();
-            let drains = self.moved.iter().chain(&others).flat_map(|moved| &moved.drains);
+            let others = self.records.iter().filter(|(pool, _)| **pool != self.name()).filter_map(|(_, other)| other.moved.as_ref());
+            let drains = self.moved.into_iter().chain(others).flat_map(|moved| &moved.drains);
             let mut baselines: BTreeMap<Workload, Vec<Baseline>> = BTreeMap::new();
             for (claim, drained) in drains.filter(|(claim, _)| self.has_drain_begun(claim)) {
-                for (workload, ready) in &drained.workloads {
-                    baselines.entry(workload.clone()).or_default().push(Baseline::of(claim, drained, *ready));
+                for (workload, baseline) in Baseline::all_of(claim, drained) {
+                    baselines.entry(workload.clone()).or_default().push(baseline);
                 }
             }
             baselines

@@ -21,6 +21,7 @@ use super::{
     context::{Config, PoolContext},
     observe::observe,
     plan::plan,
+    records,
     step::{Planned, Step},
 };
 use crate::{
@@ -52,11 +53,12 @@ pub const ROUNDS: usize = 24;
 pub fn decide(view: &View, now: Time, config: &Config, schedules: &Schedules) -> Decision {
     let in_flight = admit::in_flight(view, config);
     let claims = claims_by_pool(view);
+    let records = records::read(view);
     let mut decision = Decision::default();
     for (name, pool) in &view.pools {
         let claims = claims.get(name.as_str()).map_or(&[][..], Vec::as_slice);
         let step = || {
-            let context = PoolContext::new((view, now, config), (pool, claims), schedules, in_flight);
+            let context = PoolContext::new((view, now, config), (pool, claims), &records, schedules, in_flight);
             let state = observe(&context)?;
             plan(context, state)
         };
@@ -72,7 +74,7 @@ pub fn decide(view: &View, now: Time, config: &Config, schedules: &Schedules) ->
         let error = format!("NodePool {}: {}", pool.name, pool.why);
         decision.errors.insert(pool.name.clone(), error);
     }
-    decision.sweep = cleanup::sweep(view, now);
+    decision.sweep = cleanup::sweep(view, &records, now);
     decision
 }
 

@@ -9,6 +9,7 @@ use chrono::TimeDelta;
 use super::{
     context::{Config, PoolContext, Schedules},
     held::{self, By},
+    records,
     step::{Assessment, Drain, Drift, Gate, GateCode},
 };
 use crate::{
@@ -147,7 +148,9 @@ impl Basis<'_> {
 
     fn in_pool<T>(self, name: &str, answer: impl FnOnce(&PoolContext<'_>) -> T) -> Option<T> {
         let claims: Vec<&NodeClaim> = self.view.claims_of(name).collect();
-        Some(answer(&PoolContext::new((self.view, self.now, self.config), (self.view.pools.get(name)?, &claims), self.schedules, 0)))
+        let pool = self.view.pools.get(name)?;
+        let records = records::read(self.view);
+        Some(answer(&PoolContext::new((self.view, self.now, self.config), (pool, &claims), &records, self.schedules, 0)))
     }
 }
 

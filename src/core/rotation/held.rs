@@ -21,7 +21,6 @@ use crate::{
         events::Reason,
         karpenter::{NodeClaim, NodePool},
         keys,
-        marks::Marks,
         time::{Time, from_api, later, to_annotation},
     },
     candidates::Census,
@@ -256,7 +255,7 @@ fn has_moved_pods(context: &PoolContext<'_>, pool: &NodePool) -> bool {
     let is_going = |name: &String| context.has_drain_begun(name);
     pool.annotation(keys::ACTIVE_ROTATION_STATE).is_some()
         || pool.stamp(keys::LAST_ROTATION_AT).time().is_some_and(|at| just_now.contains(&at))
-        || Marks::of(pool).is_some_and(|marks| marks.claims.keys().any(is_going))
+        || context.records[pool.name.as_str()].marks.claims.keys().any(is_going)
 }
 
 /// The budgets of the Pods on a judged node.

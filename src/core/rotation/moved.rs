@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    api::{keys, line::one_line, meta::Meta, time::Time},
+    api::{keys, line::one_line, meta::Meta, shared::Shared, time::Time},
     pods::workload::Workload,
 };
 
@@ -28,7 +28,7 @@ pub struct Drained {
     /// When the workloads were counted.
     pub since: Time,
     /// Those with a Ready Pod on the node, each with the number of all its Ready Pods.
-    pub workloads: Vec<(Workload, usize)>,
+    pub workloads: Shared<Vec<(Workload, usize)>>,
     /// Whether the node was the first of its window.
     #[serde(rename = "first", default, skip_serializing_if = "std::ops::Not::not")]
     pub is_canary: bool,
@@ -65,7 +65,11 @@ impl Moved {
 
     /// The bytes that further workloads may take.
     pub fn room(&self) -> usize {
-        BYTES.saturating_sub(self.drains.values().map(Drained::bytes).sum())
+        BYTES.saturating_sub(self.bytes())
+    }
+
+    pub fn bytes(&self) -> usize {
+        self.drains.values().map(Drained::bytes).sum()
     }
 }
 

@@ -62,11 +62,11 @@ pub struct OptedIn<'a> {
 
 impl OptedIn<'_> {
     pub fn name(&self) -> String {
-        format!("{}/{}", self.workload.namespace, self.workload.name)
+        format!("{}/{}", self.workload.namespace(), self.workload.name())
     }
 
     pub fn deployment<'a>(&self, context: &PoolContext<'a>) -> Result<Option<&'a Deployment>, Missing> {
-        context.view.deployment(&self.workload.namespace, &self.workload.name)
+        context.view.deployment(self.workload.namespace(), self.workload.name())
     }
 
     /// An Event where the owner looks.
@@ -103,7 +103,7 @@ fn judged<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Vec<(Opted
 fn obstacle(context: &PoolContext<'_>, claim: &NodeClaim, opted: &OptedIn<'_>) -> Result<Option<String>, Missing> {
     let meta = &opted.pod.metadata;
     let value = meta.annotation(keys::MOVE).unwrap_or_default();
-    if opted.workload.kind != "Deployment" {
+    if opted.workload.kind() != "Deployment" {
         return Ok(Some("it is no Deployment".into()));
     }
     let Some(deployment) = opted.deployment(context)? else { return Ok(Some("it doesn't exist".into())) };

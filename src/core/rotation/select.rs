@@ -20,6 +20,8 @@
 //! A held node is skipped in both ways. At its last chance it goes by placeholder, after all free nodes: Karpenter
 //! would drain it without a replacement. If only a workload that isn't back holds it, the table decides then.
 
+use chrono::TimeDelta;
+
 use super::{
     context::PoolContext,
     held::{self, Hold, TOGETHER},
@@ -33,6 +35,7 @@ use crate::{
         karpenter::{DRIFTED, NodeClaim},
         keys,
         state::{Due, State, retry_count},
+        time::Time,
     },
     candidates::Candidate,
     pods::{fit, template},
@@ -60,7 +63,7 @@ pub enum Turn {
     Eviction,
 }
 
-pub enum Choice {
+pub(super) enum Choice {
     Placeholder,
     Karpenter,
     /// In spite of the hold, unless a free node goes.
@@ -70,9 +73,8 @@ pub enum Choice {
     Skip(Skip),
 }
 
-/// The urgent candidates, and in each pass another batch of the rest. So held nodes can't hide a free one for good.
-/// A batch is spread over the whole queue: nodes of one age have the same workloads, and would wait for one budget.
-pub fn candidates<'a>(context: &'a PoolContext<'_>, state: &PoolState) -> Vec<Selected<'a>> {
+/// The candidates of this pass, in their order.
+pub(super) fn candidates<'a>(context: &'a PoolContext<'_>, state: &PoolState) -> Vec<Selected<'a>> {
     let select = |candidate: &'a Candidate| Some(Selected { candidate, claim: context.claim(&candidate.claim)? });
     let is_broken = |candidate: &Candidate| state.recovery.is_broken(&candidate.node);
     let is_wanted = |candidate: &Candidate| context.settings().replace_drifted || is_broken(candidate);
@@ -84,11 +86,16 @@ pub fn candidates<'a>(context: &'a PoolContext<'_>, state: &PoolState) -> Vec<Se
     if state.recovery.overdue().next().is_some() {
         queue.sort_by_cached_key(|candidate| candidate.due != Due::Asked && !is_broken(candidate));
     }
+    in_this_pass(&queue, context.now, context.config.cadence).copied().filter_map(select).collect()
+}
+
+/// The urgent candidates, and in each pass another batch of the rest. So held nodes can't hide a free one for good.
+/// A batch is spread over the whole queue: nodes of one age have the same workloads, and would wait for one budget.
+pub fn in_this_pass<T>(queue: &[T], now: Time, cadence: TimeDelta) -> impl Iterator<Item = &T> {
     let batches = queue.len().saturating_sub(URGENT).div_ceil(TOGETHER).max(1);
-    let cadence = context.config.cadence.num_seconds().max(60);
-    let pass = usize::try_from(context.now.timestamp() / cadence).unwrap_or_default();
+    let pass = usize::try_from(now.timestamp() / cadence.num_seconds().max(60)).unwrap_or_default();
     let batch = queue.iter().skip(URGENT + pass % batches).step_by(batches);
-    queue.iter().take(URGENT).chain(batch).copied().filter_map(select).collect()
+    queue.iter().take(URGENT).chain(batch)
 }
 
 /// Nodes that keep failing go behind the others. Their backoff ends with each new window, so they would use up every one.
@@ -104,7 +111,7 @@ fn setbacks(context: &PoolContext<'_>, Selected { candidate, claim }: Selected<'
 }
 
 /// The table above.
-pub fn choose(
+pub(super) fn choose(
     context: &PoolContext<'_>,
     state: &PoolState,
     places: &Places,

@@ -43,17 +43,11 @@ impl Ledger {
 
 /// `marks` is the present record of this pool.
 fn in_flight(context: &PoolContext<'_>, marks: &Marks) -> Result<Shares, Missing> {
-    let in_flight = |marks: &Marks| -> Vec<String> {
-        marks.claims.iter().filter(|(_, mark)| mark.is_in_flight()).map(|(name, _)| name.clone()).collect()
-    };
-    let mut names = BTreeSet::from_iter(in_flight(marks));
-    for pool in context.view.pools.values().map(|pool| &pool.metadata) {
-        names.extend(anchor(pool).map(str::to_owned));
-        if pool.name != context.name() {
-            names.extend(in_flight(&Marks::of(pool).unwrap_or_default()));
-        }
-    }
-    let claims = names.iter().filter_map(|name| context.view.claims.get(name));
+    let others = context.records.iter().filter(|(pool, _)| **pool != context.name()).map(|(_, other)| &other.marks);
+    let by_karpenter = others.chain([marks]).flat_map(|marks| &marks.claims).filter(|(_, mark)| mark.is_in_flight());
+    let anchored = context.view.pools.values().filter_map(|pool| anchor(&pool.metadata));
+    let names: BTreeSet<&str> = by_karpenter.map(|(name, _)| name.as_str()).chain(anchored).collect();
+    let claims = names.into_iter().filter_map(|name| context.view.claims.get(name));
     let mut all = Shares::default();
     Missing::all(claims.map(|claim| shares(context, claim)))?.into_iter().for_each(|own| all.extend(own));
     Ok(all)

@@ -24,7 +24,7 @@ pub fn notices(context: &PoolContext<'_>) -> Vec<Notice> {
     if context.totals.is_none() {
         broken.push((pool, keys::TOTALS, "the totals restart at zero"));
     }
-    if context.marks == Marks::default() && Marks::of(pool).is_none() {
+    if *context.marks == Marks::default() && Marks::of(pool).is_none() {
         broken.push((pool, keys::MARKS, "all marks are taken back"));
     }
     if context.moved.is_none() {

@@ -4,18 +4,14 @@ use std::{cell::RefCell, collections::BTreeSet, sync::Arc};
 
 use serde_json::Value;
 
-use super::PoolWorld;
+use super::{PoolWorld, pods::Tightness};
 use crate::{
-    api::{events::Reason, karpenter::NodeClaim, query::QueryResult, shared::Shared, time::Time},
+    api::{events::Reason, query::QueryResult, time::Time},
     cluster::{Cluster, Failure},
     effect::{ClaimWrite, Effect, Fresh, Kind, Outcome, Patch, Target, Verdict, apply},
     pods::volume_claims,
-    rotation::{
-        moved::Moved,
-        notice::Notice,
-        surge::pod::{PlaceholderState, claim_of},
-    },
-    view::{Answer, Facts, NO_NODE, Need, View, Volume},
+    rotation::notice::Notice,
+    view::{Answer, Facts, Need, View, Volume},
     world::history::{Condition, Event},
 };
 
@@ -70,6 +66,7 @@ impl PoolWorld {
                     patch.merge_pool(pool);
                     pool.metadata.resource_version = version;
                 }
+                self.forget_drains();
             }
             Kind::NodeClaim => {
                 if let Some(claim) = self.view.claims.get_mut(name) {
@@ -87,39 +84,6 @@ impl PoolWorld {
         self.note_change();
     }
 
-    /// The facts that the next pass will ask for. Each question would cost it one more decision.
-    pub fn foreseen(&self, urgent: &[&Shared<NodeClaim>]) -> Facts {
-        let mut facts = Facts::default();
-        let mut answer = |need| self.answer(&need, &mut facts);
-        answer(Need::NodesOfPool(self.name.clone()));
-        answer(Need::PodsOn(NO_NODE.into()));
-        let moved = self.view.pools.get(&self.name).and_then(|pool| Moved::of(&pool.metadata)).unwrap_or_default();
-        let drains = moved.drains.into_values();
-        let mut workloads: BTreeSet<_> = drains.flat_map(|drained| drained.workloads).map(|(workload, _)| workload).collect();
-        for node in urgent.iter().filter_map(|claim| claim.node()) {
-            answer(Need::Node(node.into()));
-            answer(Need::PodsOn(node.into()));
-        }
-        for (name, pod) in self.view.placeholders.iter().take(1) {
-            let PlaceholderState::Running { node } = PlaceholderState::of(Some(pod)) else {
-                answer(Need::EventsAbout(name.clone()));
-                if let Some((_, newest)) = self.hosts.iter().next_back() {
-                    answer(Need::Node(newest.node.clone()));
-                }
-                continue;
-            };
-            let old = claim_of(pod).and_then(|claim| self.view.claims.get(claim)?.node());
-            for node in old.into_iter().chain([node.as_str()]) {
-                answer(Need::Node(node.into()));
-                answer(Need::PodsOn(node.into()));
-            }
-            let pods = old.and_then(|node| self.host(node)).into_iter().flat_map(|host| &host.pods);
-            workloads.extend(pods.filter_map(|id| self.workload_of(*id)));
-        }
-        workloads.into_iter().for_each(|workload| answer(Need::PodsOf(workload)));
-        facts
-    }
-
     pub fn answer(&self, need: &Need, facts: &mut Facts) {
         match need {
             Need::NodesOfPool(pool) => {
@@ -133,19 +97,11 @@ impl PoolWorld {
             Need::Node(name) => {
                 facts.nodes.insert(name.clone(), self.nodes.get(name).cloned());
             }
-            Need::PodsOn(node) => {
-                let pods = self.objects_on(node);
-                for pod in &pods {
-                    volume_claims(pod).for_each(|claim| self.answer(&Need::Volume(pod.metadata.namespace.clone(), claim.into()), facts));
-                }
-                self.add_budgets_on(node, &mut facts.budgets);
-                facts.budgets.entry(self.agent.metadata.namespace.clone()).or_default();
-                for pod in self.view.placeholders.values() {
-                    facts.budgets.entry(pod.metadata.namespace.clone()).or_default();
-                }
-                facts.pods_on.insert(node.clone(), pods);
+            Need::PodsOn(node) => self.add_pods_on(node, Tightness::Shared, facts),
+            Need::PodsOf(workload) => {
+                let replicas = facts.pods_of.entry(workload.clone()).or_default();
+                self.workload_named.get(workload.name()).into_iter().for_each(|index| self.count_pods_of(*index, replicas));
             }
-            Need::PodsOf(workload) => self.count_pods_of(workload, facts.pods_of.entry(workload.clone()).or_default()),
             Need::Deployment(namespace, name) => {
                 let known = facts.deployments.entry((namespace.clone(), name.clone())).or_default();
                 *known = known.take().or_else(|| self.deployment(name).map(Into::into));
@@ -166,6 +122,22 @@ impl PoolWorld {
                 facts.rehearsals.insert(rehearsal.clone(), Answer::Agreed { after: None });
             }
         }
+    }
+
+    /// Adds the Pods of a Node with their volumes, and with those of their budgets that are this tight.
+    pub(super) fn add_pods_on(&self, node: &str, tightness: Tightness, facts: &mut Facts) {
+        let pods = self.shown_on(node);
+        for pod in &pods {
+            volume_claims(pod).for_each(|claim| self.answer(&Need::Volume(pod.metadata.namespace.clone(), claim.into()), facts));
+        }
+        self.add_budgets_on(node, tightness, &mut facts.budgets);
+        let others = self.view.placeholders.values().next().map(|pod| &**pod).into_iter().chain([&self.agent]);
+        for namespace in others.map(|pod| &pod.metadata.namespace) {
+            if !facts.budgets.contains_key(namespace) {
+                facts.budgets.insert(namespace.clone(), Default::default());
+            }
+        }
+        facts.pods_on.insert(node.into(), pods);
     }
 
     /// Adds a notice to the history if it is about a transition, else to the conditions.

@@ -129,12 +129,12 @@ impl PoolWorld {
             self.drift.hosts.retain(|(_, id)| self.hosts.get(*id).is_some_and(|host| host.deleting.is_none()));
         }
         let budgeted = self.hosts.budgeted();
-        let allowed = self.view.pools.get(&self.name).map_or(0, |pool| budget::allowed(budget::all(pool), budgeted.nodes, self.now));
+        let allowed = || self.view.pools.get(&self.name).map_or(0, |pool| budget::allowed(budget::all(pool), budgeted.nodes, self.now));
         // Karpenter waits until each of its NodeClaims has an instance.
         let is_synced = self.hosts.iter().next_back().is_none_or(|(_, host)| host.stage > Stage::Claimed);
-        let may_begin = is_synced && budgeted.unavailable < allowed;
         // Protections and shortages also end by time alone.
-        let has_begun = may_begin && (is_new || self.now.timestamp() % 60 < POLL) && self.command();
+        let may_differ = is_new || self.now.timestamp() % 60 < POLL;
+        let has_begun = is_synced && may_differ && budgeted.unavailable < allowed() && self.command();
         self.drift.is_polling = !(self.drift.hosts.is_empty() && self.drift.commands.is_empty());
         if self.drift.is_polling {
             self.after(if has_begun || !is_synced { 1 } else { POLL }, Due::Disrupt);

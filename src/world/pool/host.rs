@@ -1,12 +1,14 @@
 //! Hosts: a NodeClaim with its Node, as the models know them.
 
 use std::{
+    cell::RefCell,
     cmp::Reverse,
     collections::{BTreeMap, BTreeSet},
 };
 
 use rustc_hash::FxHashMap;
 
+use super::pods::Shown;
 use crate::{
     api::{shared::Shared, time::Time},
     world::size::Size,
@@ -28,6 +30,7 @@ pub(super) enum Stage {
 /// A NodeClaim and the Node it becomes.
 #[derive(Debug, Clone)]
 pub(super) struct Host {
+    pub id: u32,
     pub claim: String,
     pub node: String,
     pub labels: Labels,
@@ -54,6 +57,7 @@ pub(super) struct Host {
     /// Pods whose eviction their budgets refused: how often, and when it is tried again.
     pub refused: BTreeMap<u32, (usize, Time)>,
     pub pods: BTreeSet<u32>,
+    pub shown: RefCell<Option<Shown>>,
 }
 
 impl Host {
@@ -66,7 +70,7 @@ impl Host {
         !self.cordoned && !self.lost && !self.is_leaving()
     }
 
-    fn is_leaving(&self) -> bool {
+    pub fn is_leaving(&self) -> bool {
         self.disrupted || self.deleting.is_some()
     }
 
@@ -155,7 +159,8 @@ impl Hosts {
         oldest
     }
 
-    pub fn insert(&mut self, id: u32, host: Host) {
+    pub fn insert(&mut self, host: Host) {
+        let id = host.id;
         self.remove(id);
         self.count(id, Counted::of(&host));
         self.by_id.insert(id, host);

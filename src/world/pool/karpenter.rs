@@ -96,35 +96,34 @@ impl PoolWorld {
         if let Some(deadline) = object.deadline() {
             self.at(deadline, Due::Expire(id));
         }
-        self.by_deadline.insert(place(&object));
+        self.by_deadline.insert(place(&object), id);
         self.written.extend(object.metadata.is_annotated().then(|| claim.clone()));
         self.view.claims.insert(claim.clone(), object.into());
         self.host_of.insert(claim.clone(), id);
         self.host_of.insert(node.clone(), id);
         let room = capacity.allocatable() - self.spec.daemons;
-        self.hosts.insert(
+        self.hosts.insert(Host {
             id,
-            Host {
-                claim,
-                node,
-                labels,
-                zone,
-                capacity,
-                room,
-                used: Size::default(),
-                stage: Stage::Claimed,
-                cordoned: false,
-                avoided: false,
-                disrupted: false,
-                lost: false,
-                hangs: false,
-                deleting: None,
-                ending: false,
-                forced: false,
-                refused: BTreeMap::new(),
-                pods: BTreeSet::new(),
-            },
-        );
+            claim,
+            node,
+            labels,
+            zone,
+            capacity,
+            room,
+            used: Size::default(),
+            stage: Stage::Claimed,
+            cordoned: false,
+            avoided: false,
+            disrupted: false,
+            lost: false,
+            hangs: false,
+            deleting: None,
+            ending: false,
+            forced: false,
+            refused: BTreeMap::new(),
+            pods: BTreeSet::new(),
+            shown: Default::default(),
+        });
         self.refresh_resources();
         self.note_change();
         id
@@ -240,6 +239,7 @@ impl PoolWorld {
             (host.claim.clone(), host.node.clone())
         });
         let Some((name, node)) = changed else { return };
+        self.note_drain(id);
         let serial = self.next();
         let mut grace = None;
         if let Some(claim) = self.view.claims.get_mut(&name) {
@@ -380,6 +380,7 @@ impl PoolWorld {
         }
         self.written.remove(&host.claim);
         self.view.marked.remove(&host.node);
+        self.protected.remove(&host.node);
         Arc::make_mut(&mut self.nodes).remove(&host.node);
         if host.deleting.is_none() {
             self.refresh_resources();

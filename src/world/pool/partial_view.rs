@@ -6,43 +6,78 @@ use std::{
     sync::Arc,
 };
 
-use chrono::TimeDelta;
-
 use super::{PoolWorld, pods::Phase};
 use crate::{
     api::{
         events::Reason,
-        karpenter::NodeClaim,
+        karpenter::{Node, NodeClaim},
         keys,
         shared::Shared,
         state::retry_count,
-        time::{Time, later},
+        time::Time,
     },
-    candidates::Rules,
     effect::{Effect, PoolWrite},
-    pods::node_of,
-    policy::{Way, resolve::governing},
     rotation::{
+        context::Config,
         decide::Schedules,
         notice::Notice,
         step::{Action, Planned, Start, Step},
     },
     schedule::window::Occurrence,
-    view::{Facts, Need},
+    view::Facts,
     world::history::is_open,
 };
 
+mod marks;
+mod queue;
+
 /// A start on a partial View passes over no more held nodes than this. Every pass looks at that many candidates.
 const HELD: usize = 40;
-/// A pass looks at no more candidates.
-const CANDIDATES: usize = 100;
 
 type Claims = BTreeMap<String, Shared<NodeClaim>>;
 
+/// The kinds of partial Views.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Part {
+    /// With marks: of the due NodeClaims, only those that may start.
+    FreeCandidates,
+    /// With marks: all that are due.
+    DueClaims,
+    /// By placeholder.
+    Rotation { may_start: bool },
+}
+
+pub struct Partial {
+    claims: Claims,
+    marked: BTreeMap<String, Shared<Node>>,
+    pub facts: Facts,
+    /// The NodeClaims that a decision counts without seeing them.
+    outside: usize,
+    /// See [`queue::Queue::last_untainted`].
+    last_untainted: usize,
+}
+
 impl PoolWorld {
+    /// `None` if this part can't be enough.
+    pub fn partial_view(&self, part: Part, schedules: &Schedules, config: &Config) -> Option<Partial> {
+        match part {
+            Part::FreeCandidates | Part::DueClaims => self.partial_view_for_marks(part, schedules, config),
+            Part::Rotation { may_start } => self.partial_view_for_placeholder(may_start),
+        }
+    }
+
+    /// Whether the whole View would have given this step of a partial View.
+    pub fn accepts(&self, part: Part, partial: &Partial, step: &mut Step) -> bool {
+        match part {
+            Part::FreeCandidates => self.is_same_with_all_candidates(step, partial.last_untainted),
+            Part::DueClaims => true,
+            Part::Rotation { .. } => self.accepts_for_placeholder(step),
+        }
+    }
+
     /// The NodeClaims that passes or operators have written on, those that came during the attempt in flight, and the
-    /// placeholder's. If a rotation `may_start`, the most urgent ones, too. `None` if that can't be enough.
-    pub fn partial_view(&self, may_start: bool) -> Option<(Claims, Facts)> {
+    /// placeholder's. If a rotation `may_start`, the most urgent ones, too.
+    fn partial_view_for_placeholder(&self, may_start: bool) -> Option<Partial> {
         if self.view.policies.values().any(|policy| policy.settings.uses_drift()) || self.has(keys::RESTART_REQUESTED) {
             return None;
         }
@@ -70,69 +105,23 @@ impl PoolWorld {
         Some(self.reduced_to(claims.map(|claim| &claim.metadata.name), facts))
     }
 
-    /// The same for a pool that Karpenter rotates: the NodeClaims that are due, the next one, and those that come or go.
-    pub fn partial_view_for_marks(&self, schedules: &Schedules, cadence: TimeDelta) -> Option<(Claims, Facts)> {
-        let pool = self.view.pools.get(&self.name)?;
-        let policy =
-            *governing(&self.view.policies, &pool.metadata.labels).first().filter(|policy| policy.settings.by == Way::Karpenter)?;
-        let needs_all = [keys::RESTART_REQUESTED, keys::DRIFT_WATCH, keys::ACTIVE_ROTATION].into_iter().any(|key| self.has(key));
-        let counts_nodes = pool.spec.limits.as_ref().is_some_and(|limits| limits.contains_key("nodes"));
-        if needs_all || counts_nodes || !self.is_uniform || policy.settings.has_queue() {
-            return None;
-        }
-        let rules = Rules::new(pool, &policy.settings, schedules.get(&policy.name)?, cadence, self.now);
-        let age = rules.derivation(self.view.claims.values().next()?).age_threshold?;
-        let due = self.by_deadline.iter().take_while(|(_, created, _)| *created <= Some(later(self.now, -age))).count();
-        let oldest = self.by_deadline.iter().take(due + 1).map(|(.., claim)| claim);
-        let longest = TimeDelta::seconds(self.model.launch.end() + self.model.register.end());
-        let newest =
-            self.by_deadline.iter().rev().take_while(|(_, created, _)| *created >= Some(self.now - longest)).map(|(.., claim)| claim);
-        let nodes = self.view.placeholders.values().filter_map(|pod| node_of(pod)).chain(self.view.marked.keys().map(String::as_str));
-        let ids = nodes.filter_map(|node| self.host_of.get(node)).chain(self.drift.hosts.iter().map(|(_, id)| id));
-        let hosts = ids.filter_map(|id| self.hosts.get(*id)).chain(self.hosts.leaving()).chain(self.hosts.unready());
-        let names = oldest.chain(newest).chain(&self.written).chain(hosts.map(|host| &host.claim));
-        let places = policy.settings.at_once.of(self.by_deadline.len()).saturating_sub(self.written.len());
-        Some(self.reduced_to(names, self.foreseen_for_marks(due, places)))
-    }
-
-    /// These NodeClaims, and the facts with no other Nodes of the pool than theirs.
-    fn reduced_to<'a>(&self, names: impl Iterator<Item = &'a String>, mut facts: Facts) -> (Claims, Facts) {
+    /// These NodeClaims, with no other Nodes of the pool than theirs.
+    fn reduced_to<'a>(&self, names: impl Iterator<Item = &'a String>, mut facts: Facts) -> Partial {
         let names = BTreeSet::from_iter(names);
         let claims: Claims = names.into_iter().filter_map(|name| Some((name.clone(), self.view.claims.get(name)?.clone()))).collect();
         let nodes = claims.values().filter_map(|claim| self.nodes.get_key_value(claim.node()?));
-        let nodes = nodes.map(|(name, node)| (name.clone(), node.clone())).collect();
+        let nodes: BTreeMap<_, _> = nodes.map(|(name, node)| (name.clone(), node.clone())).collect();
+        let marked = nodes.iter().filter(|(_, node)| node.metadata.labels.contains_key(keys::MARKED));
+        let marked = marked.map(|(name, node)| (name.clone(), node.clone())).collect();
         facts.nodes_of_pool.insert(self.name.clone(), Arc::new(nodes));
-        (claims, facts)
+        Partial { claims, marked, facts, outside: 0, last_untainted: 0 }
     }
 
-    /// The facts about marks that wait, the candidates, the nodes whose budgets these may share, drains that are over, and
-    /// the newest Node.
-    fn foreseen_for_marks(&self, due: usize, places: usize) -> Facts {
-        let is_waiting = |claim: &&String| self.host(claim).is_some_and(|host| !host.disrupted && host.deleting.is_none());
-        let waiting = self.written.iter().filter(is_waiting);
-        let due = self.by_deadline.iter().take(due).map(|(.., claim)| claim);
-        let next: Vec<&String> = due.filter(|claim| !self.written.contains(*claim)).take(self.candidates_read(places)).collect();
-        let in_flight = self.written.iter().filter(|_| !next.is_empty());
-        let drained = self.hosts.leaving().filter(|host| host.ending).map(|host| &host.claim);
-        let names: BTreeSet<&String> = waiting.chain(in_flight).chain(drained).chain(next.iter().copied()).collect();
-        let claims = names.into_iter().filter_map(|claim| self.view.claims.get(claim));
-        let mut facts = self.foreseen(&Vec::from_iter(claims));
-        let newest = self.by_deadline.iter().rev().find_map(|(.., claim)| self.view.claims.get(claim)?.node());
-        if let Some(node) = newest {
-            self.answer(&Need::Node(node.into()), &mut facts);
-        }
-        facts
-    }
-
-    /// A window begins with one node. After it, most candidates wait for a budget, so a pass reads them all.
-    fn candidates_read(&self, places: usize) -> usize {
-        if places == 0 || !is_open(&self.windows, self.now) {
-            0
-        } else if self.has_rotated_since(self.windows.iter().rfind(|window| window.start <= self.now)) {
-            CANDIDATES
-        } else {
-            usize::from(self.written.is_empty())
-        }
+    /// Exchanges the NodeClaims and the marked Nodes of the View with those of a partial one.
+    pub fn swap_view(&mut self, partial: &mut Partial) {
+        std::mem::swap(&mut self.view.claims, &mut partial.claims);
+        std::mem::swap(&mut self.view.marked, &mut partial.marked);
+        std::mem::swap(&mut self.view.outside.claims, &mut partial.outside);
     }
 
     fn has_rotated_since(&self, window: Option<&Occurrence>) -> bool {
@@ -150,7 +139,7 @@ impl PoolWorld {
         let is_refused = |id: &u32| !self.may_evict(*id) && self.pods.get(id).is_some_and(|pod| pod.phase == Phase::Ready);
         let is_told = self.conditions.contains_key(Reason::NodeHeld.about().name);
         let first =
-            self.by_deadline.iter().map(|(.., claim)| claim).take(if may_start && is_open(&self.windows, self.now) { HELD } else { 0 });
+            self.by_deadline.keys().map(|(.., claim)| claim).take(if may_start && is_open(&self.windows, self.now) { HELD } else { 0 });
         let count = first.clone().position(|claim| pods(claim).all(may_go)).map_or(0, |held| held + 1);
         first
             .take(count)
@@ -159,8 +148,8 @@ impl PoolWorld {
             .collect()
     }
 
-    /// Whether the whole View would have given this step of a partial View. Its findings are taken out: they count claims.
-    pub fn accepts(&self, step: &mut Step) -> bool {
+    /// The findings of the step are taken out: they count claims.
+    fn accepts_for_placeholder(&self, step: &mut Step) -> bool {
         let seen = &step.assessment;
         step.events.retain(|notice| seen.findings.iter().all(|finding| finding.code.name() != notice.reason));
         let is_most_urgent = |start: &Start| {

@@ -6,16 +6,7 @@ use std::{
     sync::Arc,
 };
 
-use k8s_openapi::{
-    api::{
-        core::v1::{NodeAffinity, NodeSelectorRequirement},
-        policy::v1::{PodDisruptionBudget, PodDisruptionBudgetSpec, PodDisruptionBudgetStatus},
-    },
-    apimachinery::pkg::{
-        apis::meta::v1::{LabelSelector, ObjectMeta},
-        util::intstr::IntOrString,
-    },
-};
+use k8s_openapi::api::core::v1::{NodeAffinity, NodeSelectorRequirement};
 
 use super::{Due, PoolWorld};
 use crate::{
@@ -24,15 +15,17 @@ use crate::{
         shared::Shared,
         time::Time,
     },
-    pods::{budgets::Budgets, fit::untolerated, workload},
+    pods::{fit::untolerated, workload},
     view::PodEvent,
     world::{fleet::WorkloadSpec, history::MostDown, size::Size},
 };
 
+mod budgets;
 mod object;
 mod rollout;
 
-pub use object::agent;
+pub use budgets::Tightness;
+pub use object::{Shown, agent};
 use object::{selecting, status, template};
 
 const NAMESPACE: &str = "default";
@@ -40,6 +33,8 @@ const NAMESPACE: &str = "default";
 #[derive(Clone)]
 pub struct Workload {
     pub spec: Arc<WorkloadSpec>,
+    /// As passes know it. They don't wait for Jobs.
+    pub name: Option<workload::Workload>,
     /// How many of its Pods are Ready.
     pub ready: u32,
     pub pods: BTreeSet<u32>,
@@ -152,28 +147,6 @@ impl Workload {
     fn is_budget_met(&self) -> bool {
         self.spec.max_unavailable.is_none_or(|max| self.replicas().ready + max >= self.replicas().wanted)
     }
-
-    pub fn budget(&self) -> Option<PodDisruptionBudget> {
-        let max = self.spec.max_unavailable?;
-        let count = |pods: u32| i32::try_from(pods).unwrap_or(i32::MAX);
-        let name = Some(self.spec.name.clone());
-        let labels = BTreeMap::from([("app".to_owned(), self.spec.name.clone())]);
-        Some(PodDisruptionBudget {
-            metadata: ObjectMeta { name, namespace: Some(NAMESPACE.into()), ..ObjectMeta::default() },
-            spec: Some(PodDisruptionBudgetSpec {
-                max_unavailable: Some(IntOrString::Int(count(max))),
-                selector: Some(LabelSelector { match_labels: Some(labels), match_expressions: None }),
-                ..PodDisruptionBudgetSpec::default()
-            }),
-            status: Some(PodDisruptionBudgetStatus {
-                disruptions_allowed: count(self.allowed()),
-                current_healthy: count(self.replicas().ready),
-                expected_pods: count(self.replicas().wanted),
-                desired_healthy: count(self.replicas().wanted.saturating_sub(max)),
-                ..PodDisruptionBudgetStatus::default()
-            }),
-        })
-    }
 }
 
 impl PoolWorld {
@@ -181,7 +154,7 @@ impl PoolWorld {
     /// or not, and the others on these hosts.
     pub(super) fn add_workload(&mut self, spec: WorkloadSpec, nodes: &[String], hosts: &[u32]) {
         let index = self.workloads.len();
-        let template = template(&self.spec.pool, &spec);
+        let template = template(&self.spec.pool, &spec, self.workloads.last().map(|last| &last.template));
         self.workload_named.insert(spec.name.clone(), index);
         if let Some(label) = &spec.node_label {
             nodes.iter().for_each(|node| self.label_node(node, label));
@@ -189,6 +162,7 @@ impl PoolWorld {
         let (replicas, sticky) = (spec.replicas, spec.sticky);
         self.workloads.push(Workload {
             spec: Arc::new(spec),
+            name: workload::Workload::of(&template),
             ready: 0,
             pods: BTreeSet::new(),
             template,
@@ -448,25 +422,9 @@ impl PoolWorld {
         self.workloads[workload].volumes.get(&ordinal).copied()
     }
 
-    /// Adds the budgets that can hold the Pods of a Node to those that a pass knows: one that is used up, and with a grace
-    /// period one that nodes in flight may share.
-    pub(super) fn add_budgets_on(&self, node: &str, known: &mut BTreeMap<String, Budgets>) {
-        let known = known.entry(NAMESPACE.into()).or_default();
-        let may_share = self.spec.pool.spec.template.spec.termination_grace_period.is_some()
-            && self.view.policies.values().any(|policy| policy.settings.uses_drift());
-        for id in self.host(node).into_iter().flat_map(|host| &host.pods) {
-            let Some(&Pod { owner: Owner::Workload(workload), .. }) = self.pods.get(id) else { continue };
-            let workload = &self.workloads[workload];
-            let can_hold = workload.allowed() == 0 || (may_share && workload.allowed() < workload.spec.replicas);
-            if can_hold && known.selecting(&workload.template).next().is_none() {
-                workload.budget().into_iter().for_each(|budget| known.add(budget));
-            }
-        }
-    }
-
     /// Adds this pool's Pods of a workload.
-    pub(super) fn count_pods_of(&self, wanted: &workload::Workload, replicas: &mut workload::Replicas) {
-        let Some(workload) = self.workload_named.get(&wanted.name).map(|index| &self.workloads[*index]) else { return };
+    pub(super) fn count_pods_of(&self, index: usize, replicas: &mut workload::Replicas) {
+        let workload = &self.workloads[index];
         if workload.pods.len() == workload.ready as usize && workload.elsewhere == Replicas::default() {
             replicas.ready += workload.pods.len();
             return;
@@ -481,12 +439,5 @@ impl PoolWorld {
                 Phase::Ending => {}
             }
         }
-    }
-
-    pub fn budgets(&self, namespace: &str) -> Vec<PodDisruptionBudget> {
-        if namespace != NAMESPACE {
-            return Vec::new();
-        }
-        self.workloads.iter().filter_map(Workload::budget).collect()
     }
 }

@@ -24,7 +24,7 @@ use crate::{
     rotation::context::Config,
     world::{
         fleet::{Model, Placed, PlacedPod, PoolSpec},
-        history::Event,
+        history::{Condition, Entry, Event},
         pool::PoolWorld,
         size::Size,
     },
@@ -406,14 +406,37 @@ fn shortcuts_make_the_same_history_as_a_whole_pass_after_each_change() {
             scenario.policies.get_mut("weekly").unwrap().settings.by_karpenter("25%".parse().unwrap());
             scenario.pools[0].pool.spec.disruption = json!({"budgets": []});
         }
-        let history = |shortcuts| {
-            let model = Arc::new(Model { drain: 600, ..scenario.model.clone() });
-            let pools = [PoolWorld::new(scenario.pools[0].clone(), &scenario.policies, model, 1, day(0))
-                .under(scenario.rules().remove(0).open)
-                .into()];
-            scenario.passes().run(&pools, day(5), shortcuts, |_| {});
-            pools.map(|pool| pool.into_inner()).map(|pool| (pool.history, pool.conditions))
-        };
-        assert_eq!(history(true), history(false), "trouble {index}");
+        scenario.until = day(5);
+        assert_eq!(history(&scenario, true), history(&scenario, false), "trouble {index}");
     }
+}
+
+/// More nodes are due than a pass looks at, and most wait for a budget.
+#[test]
+fn shortcuts_leave_out_only_candidates_that_would_be_skipped() {
+    let pools = Numbers { nodes: 130, pools: 1, pods_per_node: 2, ..numbers() }.fleet(day(0));
+    let mut scenario = Scenario { pools, policies: weekly(json!({}), "03:30"), from: day(1), until: day(2), ..scenario() };
+    let settings = &mut scenario.policies.get_mut("weekly").unwrap().settings;
+    settings.by_karpenter("25%".parse().unwrap());
+    let threshold = scenario.rules()[0].derivation.age_threshold.unwrap();
+    let pool = &mut scenario.pools[0];
+    pool.pool.spec.disruption = json!({"budgets": []});
+    pool.workloads.iter_mut().step_by(2).for_each(|workload| workload.max_unavailable = Some(2));
+    // The first nodes are at their last chance, or further ones come due until the window closes.
+    for (oldest, gap) in [(day(-10), 50), (day(1) - TimeDelta::hours(3) - threshold, 3)] {
+        (0..).zip(&mut scenario.pools[0].nodes).for_each(|(turn, node)| node.created = oldest + TimeDelta::minutes(turn * gap));
+        let played = history(&scenario, true);
+        assert!(played.0.iter().filter(|entry| entry.event == Event::Completed).count() > 30);
+        assert_eq!(played, history(&scenario, false), "{gap}");
+    }
+}
+
+/// Plays the first pool.
+fn history(scenario: &Scenario, shortcuts: bool) -> (Vec<Entry>, BTreeMap<&'static str, Condition>) {
+    let model = Arc::new(Model { drain: 600, ..scenario.model.clone() });
+    let world = PoolWorld::new(scenario.pools[0].clone(), &scenario.policies, model, 1, scenario.from);
+    let pools = [world.under(scenario.rules().remove(0).open).into()];
+    scenario.passes().run(&pools, scenario.until, shortcuts, |_| {});
+    let [world] = pools.map(|pool| pool.into_inner());
+    (world.history, world.conditions)
 }

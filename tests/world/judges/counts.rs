@@ -121,7 +121,7 @@ fn inherited(history: &History, name: &str) -> Vec<String> {
 }
 
 fn recorded(pool: &Pool) -> Vec<String> {
-    Marks::of(&pool.object.metadata).unwrap_or_default().claims.into_keys().collect()
+    Marks::of(&pool.object.metadata).unwrap_or_default().claims.into_inner().into_keys().collect()
 }
 
 fn gone(life: &Life<'_>) -> usize {

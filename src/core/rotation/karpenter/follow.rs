@@ -217,7 +217,7 @@ fn retries(claim: &NodeClaim, mark: &Mark) -> u32 {
 /// One write stores the phases and counts the outcomes.
 fn record(context: &PoolContext<'_>, state: &PoolState, marks: &Marks) -> Option<Planned> {
     let is_leftover = *marks == Marks::default() && context.pool.metadata.annotation(keys::MARKS).is_some();
-    if *marks == context.marks && !is_leftover {
+    if marks == context.marks && !is_leftover {
         return None;
     }
     let outcome = |transition: &Transition| match transition.change {

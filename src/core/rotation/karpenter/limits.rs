@@ -157,7 +157,7 @@ impl Places {
 
     /// The placeholder checks the limits itself, but not against nodes that Karpenter is replacing.
     pub fn admit_placeholder(&self, context: &PoolContext<'_>, candidate: &Candidate) -> bool {
-        let fits = || context.claim(&candidate.claim).is_some_and(|claim| spare(context, &context.marks).holds(claim));
+        let fits = || context.claim(&candidate.claim).is_some_and(|claim| spare(context, context.marks).holds(claim));
         self.is_placeholder_free && (context.marks.in_flight() == 0 || fits())
     }
 

@@ -68,7 +68,7 @@ struct Next(Option<Mark>, Option<Change>);
 
 /// The record with each NodeClaim in its present phase.
 pub fn advance(context: &PoolContext<'_>) -> Result<(Marks, Vec<Transition>), Missing> {
-    let stored = &context.marks;
+    let stored = context.marks;
     let ignored_at = stored.ignored_at.filter(|_| context.settings().by == Way::Karpenter);
     let mut marks = Marks { ignored_at, tainted: stored.tainted, ..Marks::default() };
     let mut transitions = Vec::new();

@@ -87,7 +87,7 @@ fn roll_out(context: &PoolContext<'_>, claim: &NodeClaim, pod: &OptedIn<'_>, at:
 }
 
 fn write(context: &PoolContext<'_>, pod: &OptedIn<'_>, write: DeploymentWrite) -> Planned {
-    let (namespace, name) = (pod.workload.namespace.clone(), pod.workload.name.clone());
+    let (namespace, name) = (pod.workload.namespace().to_owned(), pod.workload.name().to_owned());
     let refused = context.notice(Reason::RolloutRefused, format!("The API server refuses the write on {}", pod.workload)).on(pod.name());
     Planned::new(Effect::Deployment { namespace, name, write }).dispensable(refused).gone_is_fine()
 }

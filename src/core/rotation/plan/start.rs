@@ -133,6 +133,8 @@ struct Search<'a> {
     context: &'a PoolContext<'a>,
     state: &'a PoolState,
     places: Places,
+    /// The nodes that Karpenter is replacing.
+    in_flight: usize,
     budgets: Ledger,
     /// The bytes that are left in the record of moved workloads.
     room: usize,
@@ -155,6 +157,7 @@ impl<'a> Search<'a> {
             context,
             state,
             places: Places::of(context, state),
+            in_flight: state.marks.in_flight(),
             budgets: Ledger::default(),
             room: state.recovery.moved.room(),
             by_placeholder: None,
@@ -272,7 +275,7 @@ impl<'a> Search<'a> {
 
     /// While a large pool drains, most candidates do. Nothing else about them needs to be judged then.
     fn waits_for_its_budget(&mut self, Selected { claim, .. }: Selected<'a>) -> Result<bool, Missing> {
-        if self.state.marks.in_flight() == 0 || !self.places.admit_mark(claim) {
+        if self.in_flight == 0 || !self.places.admit_mark(claim) {
             return Ok(false);
         }
         let node = || self.context.view.node(claim.node().unwrap_or_default());
@@ -283,7 +286,7 @@ impl<'a> Search<'a> {
     fn try_mark(&mut self, selected: Selected<'a>) -> Result<(), Missing> {
         let pods = self.context.view.pods_on(&selected.candidate.node)?;
         let bytes: usize = Workload::ready_among(pods).iter().map(Workload::bytes).sum();
-        let is_alone = self.state.marks.in_flight() == 0 && self.to_mark.is_empty();
+        let is_alone = self.in_flight == 0 && self.to_mark.is_empty();
         if (bytes > self.room && !is_alone) || !self.budgets.take(self.context, &self.state.marks, selected.claim)? {
             self.skipped.push(Skip::LATER);
             return Ok(());

@@ -12,7 +12,7 @@ use crate::{
     pods::{template, workload::Workload},
     rotation::{
         context::PoolContext,
-        moved::{Drained, Moved},
+        moved::{BYTES, Drained, Moved},
     },
     view::{Missing, NO_NODE},
 };
@@ -21,6 +21,8 @@ use crate::{
 const PASSES: i32 = 3;
 /// The new nodes on which the Pods of such a drain are looked for.
 const NEW_NODES: usize = 20;
+
+type Counts = Vec<(Workload, Option<usize>)>;
 
 /// Adds these nodes to the record, or counts them anew. Returns the workloads that can't be watched.
 pub fn add<'a>(
@@ -32,13 +34,9 @@ pub fn add<'a>(
     let since = context.now.trunc_subsecs(0);
     let counted = claims.into_iter().map(|claim| {
         let pods = claim.node().map_or(Ok(&[][..]), |node| context.view.pods_on(node))?;
-        Ok((claim, count(context, Workload::ready_among(pods), since)?))
+        Ok((claim.metadata.name.as_str(), count(context, Workload::ready_among(pods), since)?))
     });
-    let mut unwatched = Vec::new();
-    for (claim, counts) in Missing::all(counted)? {
-        unwatched.extend(enter(moved, &claim.metadata.name, counts, since, is_canary));
-    }
-    Ok(unwatched)
+    Ok(enter(moved, Missing::all(counted)?, since, is_canary))
 }
 
 /// Karpenter may drain a drifted node between two passes. Its workloads are then taken to be those with a Pod that is
@@ -57,17 +55,17 @@ pub fn add_afterwards(context: &PoolContext<'_>, moved: &mut Moved, name: &str, 
     let mut counts = count(context, left.clone().chain(came).filter_map(Workload::of).collect(), since)?;
     // A StatefulSet creates the next Pod only when the old one is gone.
     let ending = left.filter(|pod| pod.metadata.is_deleting()).filter_map(Workload::of);
-    for ending in ending.filter(|workload| workload.kind == "StatefulSet") {
+    for ending in ending.filter(|workload| workload.kind() == "StatefulSet") {
         counts.iter_mut().filter(|(workload, _)| *workload == ending).flat_map(|(_, ready)| ready).for_each(|ready| *ready += 1);
     }
-    enter(moved, name, counts, since, is_canary);
+    enter(moved, vec![(name, counts)], since, is_canary);
     Ok(())
 }
 
 /// The Ready Pods that each workload had at `since`; `None` if its Pods are over a limit. Each Pod that was created
 /// since stands for one that was Ready. Pods that still start after another drain count, too: one of them would make up
 /// for a Pod of this node.
-fn count(context: &PoolContext<'_>, workloads: BTreeSet<Workload>, since: Time) -> Result<Vec<(Workload, Option<usize>)>, Missing> {
+fn count(context: &PoolContext<'_>, workloads: BTreeSet<Workload>, since: Time) -> Result<Counts, Missing> {
     Missing::all(workloads.into_iter().map(|workload| {
         let replicas = context.view.within_limits(context.view.pods_of(&workload))?;
         let ready = replicas.map(|replicas| replicas.ready + replicas.unready_since(since).count());
@@ -77,26 +75,30 @@ fn count(context: &PoolContext<'_>, workloads: BTreeSet<Workload>, since: Time) 
     }))
 }
 
-/// Returns the workloads without a count, or without room in the record.
-fn enter(moved: &mut Moved, claim: &str, counts: Vec<(Workload, Option<usize>)>, since: Time, is_canary: bool) -> Vec<Workload> {
-    let earlier = moved.drains.remove(claim);
-    let is_canary = earlier.as_ref().map_or(is_canary, |earlier| earlier.is_canary);
-    let mut room = moved.room();
-    let mut drained = Drained { since, workloads: Vec::new(), is_canary, ended: None, overdue: None };
+/// `counted` is by NodeClaim. Returns the workloads without a count, or without room in the record.
+fn enter(moved: &mut Moved, counted: Vec<(&str, Counts)>, since: Time, is_canary: bool) -> Vec<Workload> {
+    let mut used = moved.bytes();
     let mut unwatched = Vec::new();
-    for (workload, ready) in counts {
-        match ready.zip(room.checked_sub(workload.bytes())) {
-            Some((ready, rest)) => {
-                room = rest;
-                drained.workloads.push((workload, ready));
+    for (claim, counts) in counted {
+        let earlier = moved.drains.remove(claim);
+        used -= earlier.as_ref().map_or(0, Drained::bytes);
+        let is_canary = earlier.as_ref().map_or(is_canary, |earlier| earlier.is_canary);
+        let mut drained = Drained { since, workloads: Default::default(), is_canary, ended: None, overdue: None };
+        for (workload, ready) in counts {
+            let with_it = used + workload.bytes();
+            match ready.filter(|_| with_it <= BYTES) {
+                Some(ready) => {
+                    used = with_it;
+                    drained.workloads.push((workload, ready));
+                }
+                None => unwatched.push(workload),
             }
-            None => unwatched.push(workload),
         }
-    }
-    // The same counts need no write.
-    let drained = earlier.filter(|earlier| earlier.workloads == drained.workloads && earlier.ended.is_none()).unwrap_or(drained);
-    if !drained.workloads.is_empty() {
-        moved.drains.insert(claim.into(), drained);
+        // The same counts need no write.
+        let drained = earlier.filter(|earlier| earlier.workloads == drained.workloads && earlier.ended.is_none()).unwrap_or(drained);
+        if !drained.workloads.is_empty() {
+            moved.drains.insert(claim.into(), drained);
+        }
     }
     unwatched
 }

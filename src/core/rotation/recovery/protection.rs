@@ -58,14 +58,15 @@ fn is_starting(context: &PoolContext<'_>, baseline: &Baseline, replicas: &Replic
 /// A wide workload always has a Pod that starts while a large pool drains. A node that is gone doesn't wait for those
 /// that may come from a later drain, which watches them itself.
 fn is_left_to_another_drain(context: &PoolContext<'_>, workload: &Workload, own: &Baseline, replicas: &Replicas, oldest: &Unready) -> bool {
-    let deleted = |baseline: &Baseline| context.view.claims.get(&baseline.claim)?.metadata.deletion_timestamp;
+    let deleted = |baseline: &Baseline| context.view.claims.get(&*baseline.claim)?.metadata.deletion_timestamp;
     let watches = |other: &Baseline| replicas.ready < other.ready && deleted(other).is_some_and(|at| other.since.max(at) <= oldest.created);
     deleted(own).is_none() && context.baselines().get(workload).is_some_and(|others| others.iter().any(watches))
 }
 
 /// A workload with a Ready Pod among these that is late; one that is overdue, if there is any.
 pub fn among(context: &PoolContext<'_>, pods: &[Pod]) -> Result<Option<Absence>, Missing> {
-    if context.baselines().is_empty() {
+    let is_none_late = || everywhere(context).is_ok_and(|absent| absent.iter().all(|absence| absence.stage == Stage::Starting));
+    if *context.is_none_late.get_or_init(is_none_late) {
         return Ok(None);
     }
     let absent = absences(context, Workload::ready_among(pods).iter())?;

@@ -22,7 +22,7 @@ const TOLD: usize = 10;
 /// Stores the record as this pass has found it, with the drifted NodeClaims that are protected now.
 pub fn plan(context: &PoolContext<'_>, recovery: &Recovery, moved: &Moved) -> Upkeep {
     let mut upkeep = Upkeep::default();
-    if context.moved.as_ref() != Some(moved) {
+    if context.moved != Some(moved) {
         let from = context.pool.metadata.annotation(keys::MOVED).map(str::to_owned);
         upkeep.writes.push(write(context, from, moved));
     }
@@ -64,7 +64,7 @@ pub fn count_first<'a>(
     let unwatched = baseline::add(context, &mut counted, claims, !recovery.is_proven)?;
     if counted != *moved {
         let stored = context.pool.metadata.annotation(keys::MOVED).map(str::to_owned);
-        let from = if context.moved.as_ref() == Some(moved) { stored } else { moved.to_annotation() };
+        let from = if context.moved == Some(moved) { stored } else { moved.to_annotation() };
         command.effects.insert(0, write(context, from, &counted));
     }
     if !unwatched.is_empty() {

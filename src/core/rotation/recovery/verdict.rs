@@ -78,7 +78,7 @@ fn has_succeeded(context: &PoolContext<'_>, transitions: &[Transition]) -> bool 
 
 /// The stored record without rotations that ended before their drain, and with those that Karpenter has just begun.
 fn counted(context: &PoolContext<'_>, marks: &Marks, transitions: &[Transition], is_canary: bool) -> Result<Moved, Missing> {
-    let mut moved = context.moved.clone().unwrap_or_default();
+    let mut moved = context.moved.cloned().unwrap_or_default();
     let is_in_flight = |name: &str| context.anchor() == Some(name) || marks.claims.get(name).is_some_and(|mark| mark.is_in_flight());
     moved.drains.retain(|name, _| context.has_drain_begun(name) || is_in_flight(name));
 
@@ -102,8 +102,7 @@ fn absences(context: &PoolContext<'_>, claim: &str, drained: &Drained) -> Result
     if !context.has_drain_begun(claim) {
         return Ok(Vec::new());
     }
-    let absent =
-        drained.workloads.iter().map(|(workload, ready)| protection::absence(context, workload, &Baseline::of(claim, drained, *ready)));
+    let absent = Baseline::all_of(claim, drained).map(|(workload, baseline)| protection::absence(context, workload, &baseline));
     Ok(Missing::all(absent)?.into_iter().flatten().collect())
 }
 
@@ -170,13 +169,13 @@ fn keep_small(moved: &mut Moved) {
     }
     let mut bytes: BTreeMap<String, usize> = BTreeMap::new();
     for (workload, _) in left.iter().flat_map(|drained| &drained.workloads) {
-        *bytes.entry(workload.namespace.clone()).or_default() += workload.bytes();
+        *bytes.entry(workload.namespace().into()).or_default() += workload.bytes();
     }
     while bytes.values().sum::<usize>() > moved::BYTES / 2
         && let Some(largest) = bytes.iter().max_by_key(|(_, bytes)| **bytes).map(|(namespace, _)| namespace.clone())
     {
         bytes.remove(&largest);
-        left.iter_mut().for_each(|drained| drained.workloads.retain(|(workload, _)| workload.namespace != largest));
+        left.iter_mut().for_each(|drained| drained.workloads.retain(|(workload, _)| workload.namespace() != largest));
     }
     moved.drains.retain(|_, drained| !drained.workloads.is_empty());
 }

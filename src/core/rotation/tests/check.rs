@@ -96,7 +96,7 @@ fn asks(need: &Need) -> String {
         Need::Node(node) => node.clone(),
         Need::PodsOn(node) if node.is_empty() => "pods without a node".into(),
         Need::PodsOn(node) => format!("pods on {node}"),
-        Need::PodsOf(workload) => format!("pods of {}", workload.name),
+        Need::PodsOf(workload) => format!("pods of {}", workload.name()),
         Need::Deployment(..) => need.to_string(),
         Need::BudgetsIn(namespace) => format!("budgets in {namespace}"),
         Need::Volume(_, claim) => format!("volume of {claim}"),

@@ -17,7 +17,6 @@ use crate::{
         shared::Shared,
         time::to_api,
     },
-    pods::workload,
     view::NO_NODE,
     world::{fleet::WorkloadSpec, pool::PoolWorld, size::Size},
 };
@@ -32,7 +31,7 @@ pub(super) fn status(phase: &str, ready: Option<&str>) -> PodStatus {
 }
 
 /// The common part of a workload's Pods. They tolerate the taints of their pool's Nodes.
-pub(super) fn template(pool: &NodePool, workload: &WorkloadSpec) -> Object {
+pub(super) fn template(pool: &NodePool, workload: &WorkloadSpec, other: Option<&Object>) -> Object {
     let owner = match workload.job {
         Some(_) => ("batch/v1", "Job"),
         None => ("apps/v1", if workload.sticky { "StatefulSet" } else { "ReplicaSet" }),
@@ -56,7 +55,24 @@ pub(super) fn template(pool: &NodePool, workload: &WorkloadSpec) -> Object {
         let own = json!([{"topologyKey": keys::HOSTNAME_LABEL, "labelSelector": {"matchLabels": pod.metadata.labels}}]);
         spec.affinity = json::from_value(&json!({"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": own}})).ok();
     }
+    other.into_iter().for_each(|other| share_parts(&mut pod, other));
     pod
+}
+
+/// A pass reads hundreds of Pods, and is much quicker if their equal parts stay in the processor's cache.
+fn share_parts(pod: &mut Object, other: &Object) {
+    fn share<T: Clone + PartialEq>(part: &mut T, other: &T) {
+        if part == other {
+            part.clone_from(other);
+        }
+    }
+    share(&mut pod.metadata.annotations, &other.metadata.annotations);
+    share(&mut pod.status, &other.status);
+    if let Some((spec, other)) = pod.spec.as_mut().zip(other.spec.as_ref()) {
+        share(&mut spec.containers, &other.containers);
+        share(&mut spec.node_selector, &other.node_selector);
+        share(&mut spec.tolerations, &other.tolerations);
+    }
 }
 
 /// The terms of a Pod that selects this label.
@@ -96,7 +112,28 @@ impl Workload {
     }
 }
 
+/// The Pods of a host, as a pass has last read them.
+#[derive(Debug, Clone)]
+pub struct Shown {
+    ids: Vec<u32>,
+    objects: Shared<Vec<Object>>,
+}
+
 impl PoolWorld {
+    /// The same as [`Self::objects_on`]. Ready Pods change only in their annotations, so their objects are kept.
+    pub(in crate::world::pool) fn shown_on(&self, node: &str) -> Shared<Vec<Object>> {
+        let Some(host) = self.host(node) else { return self.objects_on(node).into() };
+        let is_ready = |pod: &&Pod| pod.phase == Phase::Ready && matches!(pod.owner, Owner::Workload(_));
+        let ready = |id: &u32| self.pods.get(id).filter(is_ready);
+        let is_same = |(id, object): (&u32, &Object)| ready(id).is_some_and(|pod| pod.annotations == object.metadata.annotations);
+        let is_current = |shown: &Shown| shown.ids.iter().eq(&host.pods) && shown.ids.iter().zip(&shown.objects).all(is_same);
+        let shown = host.shown.take().filter(is_current);
+        let shown = shown.unwrap_or_else(|| Shown { ids: host.pods.iter().copied().collect(), objects: self.objects_on(node).into() });
+        let objects = shown.objects.clone();
+        host.shown.replace(Some(shown).filter(|shown| shown.ids.iter().all(|id| ready(id).is_some())));
+        objects
+    }
+
     pub fn objects_on(&self, node: &str) -> Vec<Object> {
         if node == NO_NODE {
             return self.pending.iter().filter_map(|id| self.object(*id)).collect();
@@ -111,11 +148,6 @@ impl PoolWorld {
             objects.push(agent);
         }
         objects
-    }
-
-    pub(in crate::world::pool) fn workload_of(&self, id: u32) -> Option<workload::Workload> {
-        let Owner::Workload(index) = self.pods.get(&id)?.owner else { return None };
-        workload::Workload::of(&self.workloads[index].template)
     }
 
     pub fn object(&self, id: u32) -> Option<Object> {

@@ -189,7 +189,7 @@ impl<'a> Workloads<'a> {
 }
 
 fn has_opted_in(pod: &Pod) -> bool {
-    let is_of_deployment = Workload::of(pod).is_some_and(|workload| workload.kind == "Deployment");
+    let is_of_deployment = Workload::of(pod).is_some_and(|workload| workload.kind() == "Deployment");
     is_of_deployment && pod.metadata.annotation(keys::MOVE) == Some(keys::BY_ROLLOUT) && !has_volume(pod)
 }
 

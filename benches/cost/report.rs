@@ -19,10 +19,9 @@ const REQUESTS: usize = 8;
 const MEMORY: u64 = 32_000;
 /// Limit for the peak memory with Pods, as a multiple of that without Pods.
 const WITH_PODS: f64 = 1.05;
-/// Limits for CPU time and peak memory at 100 NodeClaims.
-const SMALL: (Duration, u64) = (Duration::from_millis(60), 15_000);
-/// Limit for the size of the program in bytes.
-const BINARY: u64 = 13_000_000;
+/// Limits for CPU time and peak memory at 100 NodeClaims. Most of that memory is the program's own pages, so it follows the
+/// limit for its size in `tests/tools/image`.
+const SMALL: (Duration, u64) = (Duration::from_millis(60), 17_000);
 
 impl Seen {
     /// The number of requests that are pages of NodeClaims.
@@ -83,7 +82,7 @@ impl Verdict {
 }
 
 /// Prints every value beside its limit. Fails if a limit is exceeded.
-pub fn verdict(seen: &[Seen], without_pods: &Seen, program: &str) -> ExitCode {
+pub fn verdict(seen: &[Seen], without_pods: &Seen) -> ExitCode {
     let mut verdict = Verdict(true);
     let at = |mood: Mood, claims: usize| seen.iter().find(|seen| seen.mood == mood && seen.claims == claims).unwrap();
     let (first, last) = (seen[0].claims, seen[seen.len() - 1].claims);
@@ -105,7 +104,6 @@ pub fn verdict(seen: &[Seen], without_pods: &Seen, program: &str) -> ExitCode {
     let small = at(Mood::Outside, first);
     verdict.number(&format!("idle at {first} claims: CPU in ms"), small.pass.cpu.as_secs_f64() * 1e3, SMALL.0.as_secs_f64() * 1e3);
     verdict.number(&format!("idle at {first} claims: peak RSS in MB"), small.pass.memory as f64 / 1000.0, SMALL.1 as f64 / 1000.0);
-    verdict.number("the stripped program in MB", std::fs::metadata(program).unwrap().len() as f64 / 1e6, BINARY as f64 / 1e6);
     for claims in seen.iter().filter(|seen| seen.mood == Mood::Rotating).map(|seen| seen.claims) {
         let rotating = at(Mood::Rotating, claims);
         println!("ten pools at {claims} claims: {} writes", writes(rotating));

@@ -68,7 +68,7 @@ pub async fn bench(flags: &Flags) -> ExitCode {
     println!("bench: {}", stage.fleet);
     let without_pods = stage.measure(Mood::Outside, flags.sizes[flags.sizes.len() - 1], 0).await;
     report::print(&without_pods);
-    report::verdict(&seen, &without_pods, env!("CARGO_BIN_EXE_noderotation"))
+    report::verdict(&seen, &without_pods)
 }
 
 impl Stage {

@@ -231,6 +231,9 @@ impl Ledger {
         let ungoverned = pool.view.policies.is_empty();
         let state = pool.view.claims.get(claim).map(|claim| State::of(&claim.metadata));
         let ours = pool.view.claims.get(claim).is_some_and(|claim| self.deleted.contains(&claim.metadata.uid));
+        let is_deleting = pool.view.claims.get(claim).is_some_and(|claim| claim.metadata.is_deleting());
+        // The API server may refuse the note on the claim.
+        let is_expired = state == Some(State::Expired) || (is_deleting && self.refusal);
         let words = || format!("(6) the release of {claim} ({end:?}; {rotation:?}; {state:?}) counted {counted:?}");
         let right = match counted {
             // Governance that is lost ends a rotation without outcome, wherever it stands.
@@ -238,7 +241,7 @@ impl Ledger {
             FAILURE => rotation.failed,
             SUCCESS => rotation.draining && gone && !rotation.failed,
             // A claim that somebody else deleted first is expired, even if we had marked it as draining.
-            EXPIRED => (gone && !rotation.draining) || (state == Some(State::Expired) && !ours),
+            EXPIRED => (gone && !rotation.draining) || (is_expired && !ours),
             _ => false,
         };
         self.demand(right, words);

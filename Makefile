@@ -66,7 +66,8 @@ bench-cluster: ## Measure passes over 100, 1,000 and 5,000 NodeClaims with 50,00
 
 .PHONY: soak
 soak: ## Play SEEDS=2000 embedded worlds with faults and operators; SEED=N repeats one of them, with its log
-	@NODEROTATION_SEEDS=$(or $(SEEDS),2000) NODEROTATION_SEED=$(SEED) cargo test --workspace --test world soak -- --nocapture
+	@NODEROTATION_SEEDS=$(or $(SEEDS),2000) NODEROTATION_SEED=$(SEED) \
+	  cargo test --workspace $(if $(SEED),,--profile fuzz) --test world soak -- --nocapture
 
 .PHONY: fuzz
 fuzz: ## Put broken objects (COUNT=1000000 of them, from SEED=1 on) through whole passes; judge every write

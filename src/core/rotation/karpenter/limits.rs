@@ -158,7 +158,7 @@ impl Places {
     /// The placeholder checks the limits itself, but not against nodes that Karpenter is replacing.
     pub fn admit_placeholder(&self, context: &PoolContext<'_>, candidate: &Candidate) -> bool {
         let fits = || context.claim(&candidate.claim).is_some_and(|claim| spare(context, context.marks).holds(claim));
-        self.is_placeholder_free && (context.marks.in_flight() == 0 || fits())
+        self.is_placeholder_free && unrecorded_marks(context).next().is_none() && (context.marks.in_flight() == 0 || fits())
     }
 
     pub fn take(&mut self, claim: &NodeClaim) {

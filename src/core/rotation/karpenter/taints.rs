@@ -1,7 +1,9 @@
 //! The taint on the nodes that the open window will replace. Without it, Pods move from one of them to the next.
 
+use std::collections::BTreeSet;
+
 use crate::{
-    api::{keys, quantity::Resources},
+    api::{keys, meta::Meta, quantity::Resources},
     candidates::Candidate,
     effect::{Effect, NodeWrite, is_tainted},
     headroom::{Spare, headroom},
@@ -39,14 +41,28 @@ pub fn plan(context: &PoolContext<'_>, state: &PoolState) -> Result<Taints, Miss
     let missing = next.iter().filter(|candidate| may_add && !has_taint(&candidate.node));
     let stale = tainted.iter().filter(|(claim, _)| !are_wanted || !context.is_due(claim));
     let added = missing.map(|candidate| write(&candidate.node, true));
-    let removed = stale.map(|(_, node)| write(node, false));
-    Ok(Taints { writes: added.chain(removed).take(IN_A_PASS).collect(), is_any_left: !next.is_empty() || !tainted.is_empty() })
+    let unclaimed = unclaimed(context);
+    let removed = stale.map(|(_, node)| node).chain(&unclaimed).map(|node| write(node, false));
+    let is_any_left = !next.is_empty() || !tainted.is_empty() || !unclaimed.is_empty();
+    Ok(Taints { writes: added.chain(removed).take(IN_A_PASS).collect(), is_any_left })
+}
+
+/// Tainted Nodes without a NodeClaim. A Node stays if somebody removes the finalizer of its NodeClaim.
+fn unclaimed<'a>(context: &PoolContext<'a>) -> Vec<&'a str> {
+    let claimed: BTreeSet<&str> = context.claims.iter().filter_map(|claim| claim.node()).collect();
+    let nodes = context.view.marked.values().map(|node| &node.metadata);
+    let staying = nodes.filter(|node| !claimed.contains(node.name.as_str()) && !node.is_deleting());
+    staying.filter(|node| is_tainted_in(context, node)).map(|node| node.name.as_str()).collect()
+}
+
+fn is_tainted_in(context: &PoolContext<'_>, node: &Meta) -> bool {
+    is_tainted(node) && node.label(keys::NODEPOOL_LABEL) == Some(context.name())
 }
 
 /// A NodePool may lose its annotations, so the Nodes are asked, too.
 fn may_have_some(context: &PoolContext<'_>) -> bool {
     let mut nodes = context.view.marked.values().map(|node| &node.metadata);
-    context.marks.tainted || nodes.any(|node| is_tainted(node) && node.label(keys::NODEPOOL_LABEL) == Some(context.name()))
+    context.marks.tainted || nodes.any(|node| is_tainted_in(context, node))
 }
 
 /// Karpenter plans no Pod for a tainted node. If no further node fits the limits, the old nodes have the only room.

@@ -211,6 +211,22 @@ fn a_pool_at_its_limits_gets_one_mark_at_a_time_and_no_taint() {
 }
 
 #[test]
+fn a_node_that_has_lost_its_claim_loses_the_taint() {
+    let fleet = by_karpenter().with("a").change(Kind::Node, "node-a", |node| node.label(keys::DUE, "true").label(keys::MARKED, "due"));
+    let without_claim = fleet.clone().without(Kind::NodeClaim, "a");
+    assert_eq!([&fleet, &without_claim, &without_claim.clone().ungoverned()].map(taints), [[0, 0], [0, 1], [0, 1]]);
+    assert_eq!(taints(&without_claim.change(Kind::Node, "node-a", |node| node.deleting(mins(1)))), [0, 0]);
+}
+
+#[test]
+fn no_placeholder_starts_in_the_pass_that_takes_a_lost_mark_back() {
+    let unhashed = by_karpenter().claim("b", |claim| claim);
+    assert_eq!(only_step(&unhashed).action, Action::Start);
+    let lost = unhashed.hashed("a", |claim| claim.note(keys::HASH_WAS, "v3/1").age(days(1)));
+    assert_eq!(only_step(&lost).action, Action::AwaitKarpenter);
+}
+
+#[test]
 fn the_room_of_a_node_that_still_drains_brings_no_taint() {
     let limited = |cpu: &str| draining(mins(1)).with("b c").limits(json!({"cpu": cpu}), json!({"cpu": "8"}));
     assert_eq!(["12", "16"].map(|cpu| taints(&limited(cpu))), [[0, 0], [2, 0]]);

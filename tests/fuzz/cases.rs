@@ -222,6 +222,7 @@ fn between(store: &mut Store, random: &mut StdRng) {
     let span = [TimeDelta::minutes(1), TimeDelta::minutes(16), TimeDelta::hours(2), TimeDelta::days(3)][random.random_range(0..4)];
     let now = later(store.now.unwrap(), span);
     store.now = Some(now);
+    delete_nodes_of_deleted_claims(store);
     let paths: Vec<String> = store.objects.keys().cloned().collect();
     for path in paths {
         let mut object = store.objects[&path].clone();
@@ -237,10 +238,23 @@ fn between(store: &mut Store, random: &mut StdRng) {
             store.put(&path, object);
         }
     }
+    delete_nodes_of_deleted_claims(store);
     if random.random_bool(0.5) {
         let newcomer = Fleet::default().host("b", |claim| claim);
         for (path, object) in generate::paths(&newcomer) {
             store.put(&path, Object(object).age(crate::fleet::now() - now).0);
+        }
+    }
+}
+
+fn delete_nodes_of_deleted_claims(store: &mut Store) {
+    let claims = store.objects.iter().filter(|(path, _)| path.starts_with(NODECLAIMS)).map(|(_, claim)| claim);
+    let deleted =
+        claims.filter_map(|claim| Some((claim["status"]["nodeName"].as_str()?, claim["metadata"]["deletionTimestamp"].as_str()?)));
+    for (path, at) in Vec::from_iter(deleted.map(|(node, at)| (format!("/api/v1/nodes/{node}"), json!(at)))) {
+        if let Some(mut node) = store.objects.get(&path).filter(|node| node["metadata"].is_object()).cloned() {
+            node["metadata"]["deletionTimestamp"] = at;
+            store.put(&path, node);
         }
     }
 }

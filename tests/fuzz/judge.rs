@@ -190,10 +190,12 @@ fn node(store: &Store, write: &Write<'_>, name: &str) -> Ruling {
     let anchored = |node: &Value| {
         anchors(store).any(|(pool, claim)| {
             let own = object(store, "nodeclaims", claim).is_some_and(|claim| claim["status"]["nodeName"] == *name);
-            own || node["metadata"]["labels"][keys::NODEPOOL_LABEL] == pool["metadata"]["name"]
+            let is_of_pool = |object: &Value| object["metadata"]["labels"][keys::NODEPOOL_LABEL] == pool["metadata"]["name"];
+            own || is_of_pool(node) || of_kind(store, "nodeclaims").any(|claim| claim["status"]["nodeName"] == *name && is_of_pool(claim))
         })
     };
-    must(marked || anchored(node), "a write on a Node that no rotation is about")
+    let is_in_a_record = new(keys::SURGE_FOR).and_then(Value::as_str).is_some_and(|claim| may_protect_a_node(store, claim));
+    must(marked || anchored(node) || is_in_a_record, "a write on a Node that no rotation is about")
 }
 
 /// The list of taints is written whole, and must keep those of others.
@@ -245,6 +247,15 @@ fn anchors(store: &Store) -> impl Iterator<Item = (&Value, &str)> {
 fn is_recorded(store: &Store, claim: &str) -> bool {
     let mut records = of_kind(store, "nodepools").filter_map(|pool| serde_json::from_str::<Value>(note(pool, keys::MARKS)?).ok());
     records.any(|record| record["claims"].get(claim).is_some())
+}
+
+/// Whether a record has a placeholder for this NodeClaim's mark, or keeps its drifted node from Karpenter.
+fn may_protect_a_node(store: &Store, claim: &str) -> bool {
+    let record = |pool: &Value, key| note(pool, key).and_then(|text| serde_json::from_str::<Value>(text).ok()).unwrap_or_default();
+    of_kind(store, "nodepools").any(|pool| {
+        let is_kept = record(pool, keys::MOVED)["protected"].as_array().is_some_and(|names| names.iter().any(|name| name == claim));
+        is_kept || record(pool, keys::MARKS)["claims"][claim]["ordered"] == true
+    })
 }
 
 /// The pool that names this NodeClaim as being replaced.

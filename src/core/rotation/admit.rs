@@ -8,6 +8,7 @@ use super::{
     context::Config,
     gates::at_most,
     notice::{Notice, Regarding},
+    records::Records,
     step::{Awaited, Command, Gate, GateCode, Shares, Start, Step, Wait},
     surge::pod::placeholder_of,
 };
@@ -41,30 +42,32 @@ pub fn admit(steps: &mut Steps, view: &View, now: Time, config: &Config, in_flig
 }
 
 /// The rotations in flight in the cluster. They are counted only under a limit.
-pub fn in_flight(view: &View, config: &Config) -> usize {
+pub(super) fn in_flight(view: &View, records: &Records<'_>, config: &Config) -> usize {
     if config.max_in_flight.is_none() {
         return 0;
     }
-    let recorded: usize = view.pools.values().map(|pool| in_flight_in(view, pool)).sum();
-    recorded + unrecorded(view) + view.outside.in_flight
+    let recorded: usize = view.pools.values().map(|pool| named(view, pool, &records[pool.metadata.name.as_str()].marks)).sum();
+    recorded + unrecorded(view, records) + view.outside.in_flight
 }
 
 /// The rotations that a NodePool names. Karpenter may have begun with a drifted node since the record was written.
 pub fn in_flight_in(view: &View, pool: &NodePool) -> usize {
+    named(view, pool, &Marks::of(&pool.metadata).unwrap_or_default())
+}
+
+fn named(view: &View, pool: &NodePool, marks: &Marks) -> usize {
     let has_begun = |name: &String| view.claims.get(name).is_some_and(|claim| claim.is_disrupted_for_drift());
-    let marks = Marks::of(&pool.metadata).unwrap_or_default();
     let by_karpenter = marks.claims.iter().filter(|(name, mark)| mark.is_in_flight() || has_begun(name)).count();
     usize::from(anchor(&pool.metadata).is_some()) + by_karpenter
 }
 
 /// The rotations that only their NodeClaims show, such as after `kubectl replace` of the NodePool.
-fn unrecorded(view: &View) -> usize {
-    let mut records: BTreeMap<&str, Marks> = BTreeMap::new();
+fn unrecorded(view: &View, records: &Records<'_>) -> usize {
     let mut count = 0;
     for claim in view.claims.values().filter(|claim| claim.is_marked() || claim.is_disrupted_for_drift()) {
         let Some(pool) = claim.pool().and_then(|name| view.pools.get(name)) else { continue };
         let holds_drift = || governing(&view.policies, &pool.metadata.labels).iter().any(|policy| policy.settings.drift_in_windows);
-        let record = records.entry(&pool.metadata.name).or_insert_with(|| Marks::of(&pool.metadata).unwrap_or_default());
+        let record = &records[pool.metadata.name.as_str()].marks;
         let name = &claim.metadata.name;
         let is_named = record.claims.contains_key(name) || anchor(&pool.metadata) == Some(name);
         count += usize::from(!is_named && (claim.is_marked() || holds_drift()));

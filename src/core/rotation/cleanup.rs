@@ -9,7 +9,6 @@ use crate::{
         events::Reason,
         karpenter::NodeClaim,
         keys,
-        marks::Marks,
         meta::Meta,
         pod::Pod,
         state::{State, anchor},
@@ -31,7 +30,7 @@ pub fn sweep(view: &View, records: &Records<'_>, now: Time) -> Vec<Planned> {
         pods.map(|(pod, effect, say)| swept_away(view, effect, pod.metadata.label(keys::NODEPOOL_LABEL)).on_landed(say)).collect();
     nodes(view, &anchored, &mut effects);
     claims(view, &anchored, now, &mut effects);
-    pools(view, &mut effects);
+    pools(view, records, &mut effects);
     effects
 }
 
@@ -124,9 +123,9 @@ fn is_stateless_leftover(claim: &NodeClaim) -> bool {
     claim.metadata.annotation(keys::STATE).is_none() && keys.iter().any(|key| claim.metadata.annotation(key).is_some())
 }
 
-fn pools(view: &View, effects: &mut Vec<Planned>) {
+fn pools(view: &View, records: &Records<'_>, effects: &mut Vec<Planned>) {
     for pool in view.pools.values().filter(|pool| anchor(&pool.metadata).is_none()) {
-        let is_marked = |claim| Marks::of(&pool.metadata).is_some_and(|marks| marks.claims.contains_key(claim));
+        let is_marked = |claim| records[pool.metadata.name.as_str()].marks.claims.contains_key(claim);
         if keys::ROTATION_SCOPED.iter().any(|key| pool.metadata.annotation(key).is_some())
             && !pool.metadata.annotation(keys::ABORT).is_some_and(is_marked)
         {

@@ -51,9 +51,9 @@ pub const ROUNDS: usize = 24;
 
 /// Decides the whole pass. A pool whose facts are missing has an error in place of a step.
 pub fn decide(view: &View, now: Time, config: &Config, schedules: &Schedules) -> Decision {
-    let in_flight = admit::in_flight(view, config);
-    let claims = claims_by_pool(view);
     let records = records::read(view);
+    let in_flight = admit::in_flight(view, &records, config);
+    let claims = claims_by_pool(view);
     let mut decision = Decision::default();
     for (name, pool) in &view.pools {
         let claims = claims.get(name.as_str()).map_or(&[][..], Vec::as_slice);

@@ -4,7 +4,9 @@ use super::*;
 use crate::{
     effect::{ClaimWrite, Effect, NodeWrite, PoolWrite},
     rotation::{
+        admit,
         context::Config,
+        records,
         step::{GateCode, Step},
     },
 };
@@ -331,7 +333,10 @@ fn a_begun_mark_without_a_record_enters_it_again_even_in_a_freeze() {
 fn rotations_that_the_record_does_not_show_yet_take_their_places_in_the_cluster() {
     let drifts = by_karpenter().hashed("a", |claim| claim.age(days(1)).drifted().disrupted("Drifted", secs(50)));
     let held = drifts.clone().setting("driftInWindows", json!(true));
-    let in_flight = |fleet: Fleet| crate::rotation::admit::in_flight(&fleet.load(), &Config { max_in_flight: Some(1), ..config() });
+    let in_flight = |fleet: Fleet| {
+        let view = fleet.load();
+        admit::in_flight(&view, &records::read(&view), &Config { max_in_flight: Some(1), ..config() })
+    };
     assert_eq!(in_flight(held.clone().recorded("a", json!({"due": "drift"}))), 1);
     assert_eq!([held, drifts].map(in_flight), [1, 0]);
     assert_eq!([without_record(waiting(mins(1))), waiting(mins(1))].map(in_flight), [1, 1]);

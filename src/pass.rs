@@ -12,9 +12,10 @@ use crate::{
     policy::status,
     rotation::{
         context::Config,
-        decide::{Decision, ROUNDS, Schedules, decide, schedules},
+        decide::{Decision, ROUNDS, Schedules, decide_with, schedules},
         history::digest::{Closed, Digest, digests},
         placeholder::flight,
+        records::{self, Records},
         step::{Assessment, Drift, Step},
     },
     view::View,
@@ -100,11 +101,16 @@ pub async fn look(cluster: &impl Cluster, config: &Config) -> Result<Look, Failu
 
 /// Decides on a View that was read. Reads the facts that steps ask for, until they have them all or the rounds are
 /// over.
-pub async fn decided(cluster: &impl Cluster, mut view: View, config: &Config, schedules: &Schedules) -> Look {
+pub async fn decided(cluster: &impl Cluster, view: View, config: &Config, schedules: &Schedules) -> Look {
+    decided_with(&records::read(&view), cluster, view, config, schedules).await
+}
+
+/// The same, if the records of this View are read already.
+pub async fn decided_with(records: &Records, cluster: &impl Cluster, mut view: View, config: &Config, schedules: &Schedules) -> Look {
     let mut rounds = 0;
     loop {
         let now = cluster.now();
-        let decision = decide(&view, now, config, schedules);
+        let decision = decide_with(records, &view, now, config, schedules);
         if decision.needs.is_empty() || rounds == ROUNDS {
             return Look { view, decision, now };
         }

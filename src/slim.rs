@@ -15,7 +15,7 @@ use serde::Deserialize;
 use crate::api::{
     karpenter::{Node, NodeClaim, RawResources, Requirement},
     keys,
-    meta::Meta,
+    meta::{Meta, StringMap},
     pod::{Pod, PodSpec, PodStatus},
     shared::Shared,
 };
@@ -27,7 +27,7 @@ const RESIZE_PENDING: &str = "PodResizePending";
 /// Slims the objects of a list. Most of them have the same labels, sizes and containers: equal values are kept once.
 #[derive(Default)]
 pub struct Slimmer {
-    labels: Seen<BTreeMap<String, String>>,
+    labels: Seen<StringMap>,
     requirements: Seen<Vec<Requirement>>,
     resources: Seen<RawResources>,
     /// The spec of the last Pod. Lists are sorted by name, so Pods of one workload follow one another.
@@ -42,7 +42,7 @@ impl Slimmer {
         claim
             .metadata
             .annotations
-            .retain(|key, _| key.starts_with(keys::PREFIX) || [keys::HASH, keys::HASH_VERSION].contains(&key.as_str()));
+            .retain(|key, _| key.starts_with(keys::PREFIX) || [keys::HASH, keys::HASH_VERSION].contains(&key.as_ref()));
         claim.status.conditions.shrink_to_fit();
         self.labels.share(&mut claim.metadata.labels);
         self.labels.share(&mut claim.metadata.annotations);
@@ -100,7 +100,7 @@ fn adopt<T: PartialEq + Clone>(value: &mut T, other: &T) {
 
 /// Keeps the annotations that rules read. An owner may have written any number of others.
 fn annotations(metadata: &mut Meta) {
-    let is_used = |key: &String| key.starts_with(keys::PREFIX) || [keys::DO_NOT_DISRUPT, keys::MIRROR].contains(&key.as_str());
+    let is_used = |key: &str| key.starts_with(keys::PREFIX) || [keys::DO_NOT_DISRUPT, keys::MIRROR].contains(&key);
     metadata.annotations.retain(|key, _| is_used(key));
 }
 

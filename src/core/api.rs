@@ -4,6 +4,7 @@
 pub mod budget;
 pub mod cron;
 pub mod deployment;
+pub mod encoded;
 pub mod events;
 pub mod history;
 pub mod json;

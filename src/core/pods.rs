@@ -8,6 +8,7 @@ pub mod blockers;
 pub mod budgets;
 pub mod fit;
 pub mod limits;
+pub mod on_node;
 pub mod requests;
 pub mod template;
 pub mod workload;

@@ -20,7 +20,7 @@ mod pause;
 pub mod placeholder;
 mod plan;
 pub mod pressure;
-mod records;
+pub mod records;
 mod recovery;
 mod restart;
 pub mod rollouts;
@@ -34,6 +34,9 @@ pub mod surge;
 mod unreadable;
 mod volumes;
 mod windows;
+
+pub use drift::guard::FIRST_DRIFTED;
+pub use karpenter::TAINTS_IN_A_PASS;
 
 #[cfg(test)]
 pub(crate) mod tests;

@@ -21,6 +21,7 @@ use crate::{
     effect::{ClaimWrite, Effect, Fresh, Kind, Target},
     pods::{
         budgets::Budgets,
+        on_node::OnNode,
         workload::{Replicas, Workload},
     },
     policy::Policy,
@@ -43,7 +44,7 @@ pub struct View {
 }
 
 /// The part of the cluster that a partial View leaves out. The View of a real pass is whole.
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Debug, Clone, Default)]
 pub struct Outside {
     /// Rotations in flight in other pools.
     pub in_flight: usize,
@@ -51,6 +52,8 @@ pub struct Outside {
     pub pools_before: usize,
     /// NodeClaims of the View's only pool. They are Ready, and no rule would act on them.
     pub claims: usize,
+    /// Candidates of the View that this pass would skip, or not reach among all.
+    pub without_turn: BTreeSet<String>,
 }
 
 /// The reason why a fact will not come in this pass.
@@ -201,7 +204,7 @@ pub struct Facts {
     pub unready_nodes: BTreeMap<String, BTreeSet<String>>,
     /// Whole Nodes; `None` for one that does not exist.
     pub nodes: BTreeMap<String, Option<Shared<Node>>>,
-    pub pods_on: BTreeMap<String, Shared<Vec<Pod>>>,
+    pub pods_on: BTreeMap<String, Shared<OnNode>>,
     pub pods_of: BTreeMap<Workload, Replicas>,
     /// By namespace and name; `None` for one that does not exist.
     pub deployments: BTreeMap<(String, String), Option<Shared<Deployment>>>,
@@ -245,8 +248,13 @@ impl View {
         self.facts.nodes.get(name).map(Option::as_deref).ok_or_else(|| Missing::one(Need::Node(name.into())))
     }
 
-    pub fn pods_on(&self, node: &str) -> Result<&[Pod], Missing> {
-        self.facts.pods_on.get(node).map(|pods| pods.as_slice()).ok_or_else(|| Missing::one(Need::PodsOn(node.into())))
+    pub fn pods_on(&self, node: &str) -> Result<&OnNode, Missing> {
+        self.facts.pods_on.get(node).map(Deref::deref).ok_or_else(|| Missing::one(Need::PodsOn(node.into())))
+    }
+
+    /// A NodeClaim without a Node has none.
+    pub fn pods_of_claim(&self, claim: &NodeClaim) -> Result<&OnNode, Missing> {
+        claim.node().map_or(Ok(Default::default()), |node| self.pods_on(node))
     }
 
     pub fn pods_of(&self, workload: &Workload) -> Result<&Replicas, Missing> {

@@ -116,7 +116,7 @@ async fn answer(api: &Api, pass: &str, need: &Need, view: &View) -> Result<Store
         }
         Need::PodsOn(node) => {
             let pods = pods_on(api, &node, view).await?;
-            Box::new(|facts| drop(facts.pods_on.insert(node, pods.into())))
+            Box::new(|facts| drop(facts.pods_on.insert(node, pods.into_iter().collect())))
         }
         Need::PodsOf(workload) => {
             let found = workloads::read(api, &[&workload], SMALL_PAGE).await?;

@@ -186,13 +186,13 @@ impl Performed {
     }
 
     fn refused(&mut self, planned: &Planned, status: u16, words: &str) -> After {
-        let (notice, after) = match &planned.on_refused {
-            OnRefused::GoOn(notice) => (Some(notice), After::Next),
-            OnRefused::Instead(notice, _) => (notice.as_ref(), After::Instead),
+        let (refusal, after) = match &planned.on_refused {
+            OnRefused::GoOn(refusal) => (Some(refusal), After::Next),
+            OnRefused::Instead(refusal, _) => (refusal.as_ref(), After::Instead),
         };
-        self.conditions.extend(notice.map(|notice| {
-            let message = format!("{} ({status}): {words}", notice.message);
-            Notice { message, ..(**notice).clone() }
+        self.conditions.extend(refusal.map(|refusal| {
+            let notice = refusal.notice(&planned.effect);
+            Notice { message: format!("{} ({status}): {words}", notice.message), ..notice }
         }));
         if let After::Next = after {
             return after;

@@ -1,14 +1,11 @@
 //! The beginning of a simulated cluster: NodePools with their nodes and workloads, and how long things take there.
 
-use std::{
-    collections::BTreeMap,
-    ops::{Range, RangeInclusive},
-};
+use std::ops::{Range, RangeInclusive};
 
 use chrono::TimeDelta;
 
 use super::size::Size;
-use crate::api::{karpenter::NodePool, shared::Shared, time::Time};
+use crate::api::{karpenter::NodePool, meta::StringMap, shared::Shared, time::Time};
 
 /// Kubernetes' default of `terminationGracePeriodSeconds`.
 pub const GRACE_PERIOD: i64 = 30;
@@ -126,9 +123,9 @@ pub struct PlacedPod {
 pub struct Edits {
     pub claim: String,
     /// Annotations of the NodeClaim.
-    pub on_claim: BTreeMap<String, String>,
+    pub on_claim: StringMap,
     /// Annotations of the Node.
-    pub on_node: BTreeMap<String, String>,
+    pub on_node: StringMap,
     pub cordoned: bool,
     pub deleting: bool,
 }

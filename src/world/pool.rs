@@ -44,9 +44,10 @@ pub mod pods;
 mod protection;
 mod provisioning;
 mod scheduler;
+mod shown;
 mod wait;
 
-use host::{Host, Hosts};
+use host::{Host, Hosts, Labels};
 pub use partial_view::{Part, is_about_pods};
 pub use pods::Replicas;
 use pods::{Pod, Workload};
@@ -83,14 +84,16 @@ pub struct PoolWorld {
     may_have_limits: bool,
     /// NodeClaims that passes or operators have written on.
     written: BTreeSet<String>,
-    /// The workloads that drains have moved, by NodeClaim, while passes wait for them.
-    drained: BTreeMap<String, Vec<usize>>,
+    /// The workloads whose Pods have changed since [`PoolWorld::recount`].
+    uncounted: Vec<usize>,
     /// Nodes that passes have cordoned or protected.
     protected: BTreeSet<String>,
     /// Hosts that are not being deleted, by [`partial_view::place`].
     by_deadline: BTreeMap<(Time, Option<Time>, String), u32>,
     /// Resources as objects have them. Nodes of one size share them.
     sizes: FxHashMap<Size, Shared<RawResources>>,
+    /// The same for the labels of NodeClaims, by size and zone.
+    labels: FxHashMap<(Size, usize), Labels>,
     /// Pods of placeholders, by their names.
     placeholders: BTreeMap<String, u32>,
     model: Arc<Model>,
@@ -158,10 +161,11 @@ impl PoolWorld {
             is_uniform: true,
             may_have_limits: true,
             written: BTreeSet::new(),
-            drained: BTreeMap::new(),
+            uncounted: Vec::new(),
             protected: BTreeSet::new(),
             by_deadline: BTreeMap::new(),
             sizes: FxHashMap::default(),
+            labels: FxHashMap::default(),
             placeholders: BTreeMap::new(),
             model,
             provisioning: false,

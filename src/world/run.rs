@@ -12,16 +12,20 @@ use futures::FutureExt;
 use super::pool::{Part, PoolWorld, door::PoolDoor, is_about_pods};
 use crate::{
     api::{
+        encoded::Encoded,
+        marks::Marks,
         state::anchor,
         time::{Time, later},
     },
     candidates::soonest,
-    pass::{Look, decided, take_step},
+    pass::{Look, decided_with, take_step},
+    pods::workload::{Replicas, Workload},
     policy::Policy,
     rotation::{
         admit,
         context::Config,
         decide::{Decision, Schedules},
+        records::{self, Records},
         step::{Action, Awaited, Step, Wait},
     },
     schedule::window::Schedule,
@@ -83,7 +87,31 @@ struct Watched<'a> {
     most_claims: usize,
     /// The [`next_edge`] after the last pass over all NodeClaims. Only blackouts and drift need it.
     edge: Option<Time>,
-    schedules: Option<(NaiveDate, Schedules)>,
+    known: Known,
+}
+
+/// The things that a pass over a pool can take from the last one.
+#[derive(Default)]
+struct Known {
+    /// The UTC day of the schedules.
+    day: Option<NaiveDate>,
+    schedules: Schedules,
+    records: Records,
+    replicas: BTreeMap<Workload, Replicas>,
+}
+
+impl Known {
+    fn update(&mut self, pool: &mut PoolWorld, calendar: &Calendar) {
+        let today = Some(pool.now.date_naive());
+        if std::mem::replace(&mut self.day, today) != today {
+            self.schedules = calendar.at(&pool.view, pool.now);
+        }
+        match self.records.get_mut(&pool.name).zip(pool.view.pools.get(&pool.name)) {
+            Some((records, object)) => records.update(&object.metadata),
+            None => self.records = records::read(&pool.view),
+        }
+        pool.recount(&mut self.replicas);
+    }
 }
 
 impl Watched<'_> {
@@ -97,6 +125,11 @@ impl Watched<'_> {
     /// Takes up the wait of a step that was just taken. Bookkeeping may bring more of it, so a pass looks again.
     fn follow(&mut self, step: Step, shortcuts: bool) {
         self.idle();
+        if shortcuts {
+            self.known.records.values_mut().for_each(|records| records.expect(&step));
+        } else {
+            self.known = Known::default();
+        }
         let needs_place = step.wait.on == Awaited::Place;
         self.next = if needs_place { Some(self.earliest) } else { step.wait.until.map(|until| until.max(self.earliest)) };
         self.has_completed = step.action == Action::Complete && step.wait.on != Awaited::Nothing;
@@ -122,7 +155,7 @@ impl Passes {
             has_completed: false,
             most_claims: 0,
             edge: None,
-            schedules: None,
+            known: Known::default(),
         };
         let mut watched: Vec<Watched<'_>> = pools.iter().map(watch).collect();
         watched.iter_mut().for_each(|watched| watched.next = self.wait(watched, until));
@@ -201,40 +234,42 @@ impl Passes {
         let elsewhere = if in_flight > 0 { in_flight - in_flight_in(&pool.borrow()) } else { 0 };
         pool.borrow_mut().view.outside.in_flight = elsewhere;
         let needs_all = watched.needs_all(now);
-        watched.schedules.take_if(|(day, _)| *day != now.date_naive());
-        let (_, schedules) = watched.schedules.get_or_insert_with(|| (now.date_naive(), self.calendar.at(&pool.borrow().view, now)));
+        let known = &mut watched.known;
+        known.update(&mut pool.borrow_mut(), &self.calendar);
+        let marks = known.records.values().next().map(|records| records.marks.clone()).unwrap_or_default();
         let may_start = !is_rotating && !watched.has_completed;
-        if shortcuts && !needs_all {
-            for part in [Part::FreeCandidates, Part::DueClaims, Part::Rotation { may_start }] {
-                if let Some(decision) = self.decide_on(part, pool, schedules).await {
-                    return decision;
-                }
+        watched.most_claims = watched.most_claims.max(pool.borrow().view.claims.len());
+        // With marks, rules count the NodeClaims that they don't see.
+        let parts = [Part::FreeCandidates, Part::DueClaims].into_iter().chain((!needs_all).then_some(Part::Rotation { may_start }));
+        for part in parts.filter(|_| shortcuts) {
+            if let Some(decision) = self.decide_on(part, pool, &marks, known).await {
+                return decision;
             }
         }
-        watched.most_claims = watched.most_claims.max(pool.borrow().view.claims.len());
-        let has_edges = |policy: &Policy| policy.settings.uses_drift() || policy.settings.has_queue();
-        if pool.borrow().view.policies.values().any(has_edges) {
-            watched.edge = schedules.values().filter_map(|schedule| next_edge(schedule, now)).min();
+        if pool.borrow().view.policies.values().any(|policy| policy.settings.has_queue()) {
+            watched.edge = known.schedules.values().filter_map(|schedule| next_edge(schedule, now)).min();
         }
-        let facts = pool.borrow().foreseen(&pool.borrow().urgent(may_start));
-        self.look(pool, facts, schedules).await
+        let facts = pool.borrow().foreseen_for_all(&marks, &pool.borrow().urgent(may_start));
+        self.look(pool, facts, known).await
     }
 
     /// `None` if this part isn't enough.
-    async fn decide_on(&self, part: Part, pool: &RefCell<PoolWorld>, schedules: &Schedules) -> Option<Decision> {
-        let mut partial = pool.borrow().partial_view(part, schedules, &self.config)?;
+    async fn decide_on(&self, part: Part, pool: &RefCell<PoolWorld>, marks: &Encoded<Marks>, known: &mut Known) -> Option<Decision> {
+        let mut partial = pool.borrow().partial_view(part, marks, &known.schedules, &self.config)?;
         pool.borrow_mut().swap_view(&mut partial);
-        let mut decision = self.look(pool, std::mem::take(&mut partial.facts), schedules).await;
+        let mut decision = self.look(pool, std::mem::take(&mut partial.facts), known).await;
         pool.borrow_mut().swap_view(&mut partial);
         let step = decision.steps.values_mut().next()?;
         pool.borrow().accepts(part, &partial, step).then_some(decision)
     }
 
     /// Decides on the View of a pool, which lends it meanwhile.
-    async fn look(&self, pool: &RefCell<PoolWorld>, facts: Facts, schedules: &Schedules) -> Decision {
+    async fn look(&self, pool: &RefCell<PoolWorld>, facts: Facts, known: &mut Known) -> Decision {
+        let facts = Facts { pods_of: std::mem::take(&mut known.replicas), ..facts };
         let view = View { facts, ..std::mem::take(&mut pool.borrow_mut().view) };
-        let Look { view, decision, .. } = decided(&PoolDoor(pool), view, &self.config, schedules).await;
-        pool.borrow_mut().view = View { facts: Facts::default(), ..view };
+        let Look { mut view, decision, .. } = decided_with(&known.records, &PoolDoor(pool), view, &self.config, &known.schedules).await;
+        known.replicas = std::mem::take(&mut view.facts).pods_of;
+        pool.borrow_mut().view = view;
         decision
     }
 }

@@ -173,7 +173,7 @@ fn typed(patch: &Value) -> Patch {
         None => typed.clear(key.clone()),
     });
     for (key, value) in patch["metadata"]["labels"].as_object().into_iter().flatten() {
-        typed = typed.label(key, value.as_str());
+        typed = typed.label(key.clone(), value.as_str());
     }
     if let Some(taints) = patch["spec"].get("taints") {
         typed = typed.taints(json::from_value(taints).unwrap());

@@ -1,11 +1,9 @@
 //! Pools under `--max-in-flight`, played by `simulate`, which leaves passes out, and by whole passes, one every minute
 //! over all of them.
 
-use std::collections::BTreeMap;
-
 use chrono::TimeDelta;
 use noderotation::{
-    api::{time::later, totals::Totals},
+    api::{meta::StringMap, time::later, totals::Totals},
     world::{
         history::{Entry, Event},
         pool::PoolWorld,
@@ -30,7 +28,7 @@ fn scenario(max_in_flight: Option<usize>) -> Scenario {
 }
 
 /// The end of a pool: the events of its models, the totals, and the annotations of the NodePool.
-type End = (Vec<Entry>, Totals, BTreeMap<String, String>);
+type End = (Vec<Entry>, Totals, StringMap);
 
 fn end(pool: PoolWorld) -> End {
     let meta = pool.view.pools[&pool.name].metadata.clone();

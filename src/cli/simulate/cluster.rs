@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{SimulateArgs, files::Found};
 use crate::{
-    api::shared::Shared,
     cli::{
         ExitCode,
         exit::{Ended, fail},
@@ -51,7 +50,7 @@ async fn load(reached: &Reached) -> Result<Found, Ended> {
     for nodes in Vec::from_iter(&sample).chunks(IN_A_SESSION) {
         reached.unproven().read(&mut view, &nodes.iter().map(|node| Need::PodsOn((*node).clone())).collect()).await;
     }
-    let pods: Vec<_> = std::mem::take(&mut view.facts.pods_on).into_values().flat_map(Shared::into_inner).collect();
+    let pods: Vec<_> = std::mem::take(&mut view.facts.pods_on).into_values().flat_map(|pods| pods.to_vec()).collect();
     let namespaces: BTreeSet<Need> = pods.iter().map(|pod| Need::BudgetsIn(pod.metadata.namespace.clone())).collect();
     reached.unproven().read(&mut view, &namespaces).await;
     if let Some((_, why)) = view.facts.failed.first_key_value() {

@@ -3,7 +3,7 @@
 
 use std::ops::RangeInclusive;
 
-use chrono::{Datelike, NaiveDate, NaiveTime, TimeDelta, Timelike};
+use chrono::{Datelike, Months, NaiveDate, NaiveTime, TimeDelta, Timelike};
 
 use crate::api::time::{Time, later};
 
@@ -54,10 +54,15 @@ impl Cron {
     /// The first hit after this instant. `None` if there is none, as on 30 February.
     pub fn next(&self, after: Time) -> Option<Time> {
         let first = later(after, TimeDelta::seconds(1));
-        let first_hour = |date| if date == first.date_naive() { first.hour() } else { 0 };
-        let dates = first.date_naive().iter_days().take_while(|date| date.year() <= first.year() + YEARS);
-        let mut dates = dates.filter(|date| self.has_day(*date));
-        dates.find_map(|date| self.times(first_hour(date)).map(|time| date.and_time(time).and_utc()).find(|hit| after < *hit))
+        let earliest = |date| if date == first.date_naive() { first.time() } else { NaiveTime::MIN };
+        let dates = std::iter::successors(Some(first.date_naive()), |date| self.date_after(*date));
+        let mut dates = dates.take_while(|date| date.year() <= first.year() + YEARS).filter(|date| self.has_day(*date));
+        dates.find_map(|date| self.times(earliest(date)).map(|time| date.and_time(time).and_utc()).find(|hit| after < *hit))
+    }
+
+    /// Leaps over the rest of a month without hits.
+    fn date_after(&self, date: NaiveDate) -> Option<NaiveDate> {
+        if self.months.has(date.month()) { date.succ_opt() } else { date.with_day(1)?.checked_add_months(Months::new(1)) }
     }
 
     fn has_day(&self, date: NaiveDate) -> bool {
@@ -68,9 +73,11 @@ impl Cron {
         self.months.has(date.month()) && if needs_both { by_day && by_weekday } else { by_day || by_weekday }
     }
 
-    fn times(&self, first_hour: u32) -> impl Iterator<Item = NaiveTime> {
-        let in_hour = |hour| self.minutes.iter().filter_map(move |minute| NaiveTime::from_hms_opt(hour, minute, 0));
-        self.hours.iter().filter(move |hour| first_hour <= *hour).flat_map(in_hour)
+    /// From the minute of `earliest` on.
+    fn times(&self, earliest: NaiveTime) -> impl Iterator<Item = NaiveTime> {
+        let first_minute = move |hour| if hour == earliest.hour() { earliest.minute() } else { 0 };
+        let in_hour = move |hour| self.minutes.from(first_minute(hour)).filter_map(move |minute| NaiveTime::from_hms_opt(hour, minute, 0));
+        self.hours.from(earliest.hour()).flat_map(in_hour)
     }
 }
 
@@ -98,7 +105,8 @@ impl Field {
             if values.is_empty() {
                 return None;
             }
-            values.step_by(step).for_each(|value| field.values |= 1 << value);
+            let all = (2 << values.end()) - (1 << values.start());
+            field.values |= if step == 1 { all } else { values.step_by(step).map(|value| 1 << value).sum() };
         }
         Some(field)
     }
@@ -107,8 +115,8 @@ impl Field {
         self.values & (1 << value) != 0
     }
 
-    fn iter(self) -> impl Iterator<Item = u32> {
-        (0..60).filter(move |value| self.has(*value))
+    fn from(self, first: u32) -> impl Iterator<Item = u32> {
+        (first..60).filter(move |value| self.has(*value))
     }
 }
 
@@ -128,6 +136,7 @@ mod tests {
             ("0 2 9 * 5", "04 02:00"),
             ("0 2 */1 * 5", "04 02:00"),
             ("0 2 */2 * 5", "03 02:00"),
+            ("0 2 * 1 mon", "04 02:00"),
             ("0 2 30 2 *", "never"),
             ("0 3 * * sat-sun", "unreadable"),
             ("0 22-4 * * *", "unreadable"),

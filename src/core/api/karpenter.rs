@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use super::{
     keys, line,
-    meta::Meta,
+    meta::{Key, Meta},
     shared::Shared,
     time::{Time, later, parse_duration},
 };
@@ -171,8 +171,8 @@ pub struct NodeClaimStatus {
 #[serde(rename_all = "camelCase", default)]
 pub struct Condition {
     #[serde(rename = "type")]
-    pub kind: String,
-    pub status: String,
+    pub kind: Key,
+    pub status: Key,
     #[serde(deserialize_with = "line::read")]
     pub reason: String,
     #[serde(deserialize_with = "line::read")]

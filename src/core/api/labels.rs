@@ -1,8 +1,8 @@
 //! Labels, compared as Kubernetes does.
 
-use std::collections::BTreeMap;
-
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
+
+use super::meta::StringMap;
 
 /// Whether an operator with these values admits a label's value; `None` if the operator is unknown.
 pub fn admits(operator: &str, values: &[String], value: Option<&String>) -> Option<bool> {
@@ -27,10 +27,10 @@ pub fn admits(operator: &str, values: &[String], value: Option<&String>) -> Opti
 
 /// Whether an object with these labels is selected. An empty selector selects every object; one with an unknown
 /// operator none.
-pub fn selects(selector: &LabelSelector, labels: &BTreeMap<String, String>) -> bool {
-    selector.match_labels.iter().flatten().all(|(key, value)| labels.get(key) == Some(value))
+pub fn selects(selector: &LabelSelector, labels: &StringMap) -> bool {
+    selector.match_labels.iter().flatten().all(|(key, value)| labels.get(key.as_str()) == Some(value))
         && selector.match_expressions.iter().flatten().all(|expression| {
             let values = expression.values.as_deref().unwrap_or_default();
-            admits(&expression.operator, values, labels.get(&expression.key)).unwrap_or(false)
+            admits(&expression.operator, values, labels.get(expression.key.as_str())).unwrap_or(false)
         })
 }

@@ -55,8 +55,8 @@ pub fn read_some<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<St
 
 /// Annotations. Messages quote the values of ours, and anybody who may annotate can write them. The operator's own
 /// `do-not-disrupt` is only put back, unchanged.
-pub fn read_annotations<'de, D: Deserializer<'de>, T: From<BTreeMap<String, String>>>(deserializer: D) -> Result<T, D::Error> {
-    let mut annotations: BTreeMap<String, String> = Option::deserialize(deserializer)?.unwrap_or_default();
+pub fn read_annotations<'de, D: Deserializer<'de>, T: From<BTreeMap<Cow<'static, str>, String>>>(deserializer: D) -> Result<T, D::Error> {
+    let mut annotations: BTreeMap<Cow<'static, str>, String> = Option::deserialize(deserializer)?.unwrap_or_default();
     for (_, value) in annotations.iter_mut().filter(|(key, _)| key.starts_with(keys::PREFIX) && *key != keys::DO_NOT_DISRUPT_WAS) {
         *value = one_line(value).into_owned();
     }

@@ -13,7 +13,7 @@ use crate::api::{
     meta::Meta,
     shared::Shared,
     state::Due,
-    time::Time,
+    time::{StoredTime, Time},
 };
 
 /// The most NodeClaims in a record. All annotations of an object may have 256 KiB.
@@ -78,28 +78,29 @@ pub struct Attempt {
 struct Stored {
     uid: String,
     due: Due,
-    at: Time,
-    deadline: Option<Time>,
+    at: StoredTime,
+    deadline: Option<StoredTime>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     ordered: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
-    launch_failed: Option<Time>,
+    launch_failed: Option<StoredTime>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    begun: Option<Time>,
+    begun: Option<StoredTime>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    deleted: Option<Time>,
+    deleted: Option<StoredTime>,
     #[serde(skip_serializing_if = "Option::is_none")]
     reason: Option<String>,
 }
 
 impl From<Stored> for Mark {
     fn from(Stored { uid, due, at, deadline, ordered, launch_failed, begun, deleted, reason }: Stored) -> Self {
+        let [deadline, launch_failed, begun, deleted] = [deadline, launch_failed, begun, deleted].map(|time| Some(time?.0));
         let phase = match (begun, deleted) {
             (Some(begun), Some(deleted)) => Phase::Draining { attempt: Attempt { begun, reason }, deleted },
             (Some(begun), None) => Phase::Launching(Attempt { begun, reason }),
             (None, _) => Phase::waiting(due),
         };
-        Self { uid, due, at, deadline, is_prelaunched: ordered, launch_failed, phase }
+        Self { uid, due, at: at.0, deadline, is_prelaunched: ordered, launch_failed, phase }
     }
 }
 
@@ -107,7 +108,8 @@ impl From<Mark> for Stored {
     fn from(Mark { uid, due, at, deadline, is_prelaunched, launch_failed, phase }: Mark) -> Self {
         let begun = phase.attempt().map(|attempt| attempt.begun);
         let reason = phase.attempt().and_then(|attempt| attempt.reason.clone());
-        Self { uid, due, at, deadline, ordered: is_prelaunched, launch_failed, begun, deleted: phase.deleted(), reason }
+        let [deadline, launch_failed, begun, deleted] = [deadline, launch_failed, begun, phase.deleted()].map(|time| time.map(StoredTime));
+        Self { uid, due, at: StoredTime(at), deadline, ordered: is_prelaunched, launch_failed, begun, deleted, reason }
     }
 }
 
@@ -182,11 +184,6 @@ impl Marks {
         let Some(text) = pool.annotation(keys::MARKS) else { return Some(Self::default()) };
         // Messages quote the names, and anybody who may annotate can write them.
         serde_json::from_str(text).ok().filter(|marks: &Self| marks.claims.keys().all(|name| one_line(name) == *name))
-    }
-
-    /// `None` if there is nothing to record.
-    pub fn to_annotation(&self) -> Option<String> {
-        serde_json::to_string(self).ok().filter(|_| *self != Self::default())
     }
 
     /// The entries whose NodeClaims got a mark.

@@ -1,6 +1,6 @@
 //! The used fields of `metadata`.
 
-use std::collections::BTreeMap;
+use std::{borrow::Cow, collections::BTreeMap};
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use serde::{Deserialize, Deserializer, Serialize};
@@ -10,6 +10,11 @@ use super::{
     shared::Shared,
     time::{Time, parse_annotation},
 };
+
+/// A text that is mostly one of our constants. A forecast has millions of them, and so copies none.
+pub type Key = Cow<'static, str>;
+/// Labels or annotations.
+pub type StringMap = BTreeMap<Key, String>;
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -25,9 +30,9 @@ pub struct Meta {
     pub creation_timestamp: Option<Time>,
     pub deletion_timestamp: Option<Time>,
     #[serde(deserialize_with = "null_is_empty")]
-    pub labels: Shared<BTreeMap<String, String>>,
+    pub labels: Shared<StringMap>,
     #[serde(deserialize_with = "line::read_annotations")]
-    pub annotations: Shared<BTreeMap<String, String>>,
+    pub annotations: Shared<StringMap>,
     /// This and the next two are used of Pods alone.
     pub deletion_grace_period_seconds: Option<i64>,
     #[serde(deserialize_with = "null_is_empty")]
@@ -57,20 +62,13 @@ impl Stamp {
     }
 }
 
-/// Most keys differ in their length, so among a few a test for equality is quicker than the map's comparisons.
-fn value<'a>(map: &'a BTreeMap<String, String>, key: &str) -> Option<&'a str> {
-    const FEW: usize = 11;
-    let value = if map.len() <= FEW { map.iter().find(|(known, _)| *known == key).map(|(_, value)| value) } else { map.get(key) };
-    value.map(String::as_str)
-}
-
 impl Meta {
     pub fn annotation(&self, key: &str) -> Option<&str> {
-        value(&self.annotations, key)
+        self.annotations.get(key).map(String::as_str)
     }
 
     pub fn label(&self, key: &str) -> Option<&str> {
-        value(&self.labels, key)
+        self.labels.get(key).map(String::as_str)
     }
 
     pub fn stamp(&self, key: &str) -> Stamp {

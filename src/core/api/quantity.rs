@@ -169,7 +169,7 @@ impl Resources {
             Some(quantity) => Ok((resource.clone(), quantity)),
             None => Err(unreadable(resource, value.to_string())),
         };
-        Ok(Self(raw.iter().map(read).collect::<Result<_, _>>()?))
+        Self::of(raw.iter().map(read))
     }
 
     /// Reads the requests of a Pod. One below 0 would take room away that other Pods need.
@@ -179,7 +179,17 @@ impl Resources {
             Some(quantity) => Ok((resource.clone(), quantity)),
             None => Err(unreadable(resource, format!("{text:?}"))),
         };
-        Ok(Self(list.iter().map(read).collect::<Result<_, _>>()?))
+        Self::of(list.iter().map(read))
+    }
+
+    /// For so few, `collect` would take twice as long.
+    fn of(entries: impl Iterator<Item = Result<(String, Quantity), UnreadableQuantity>>) -> Result<Self, UnreadableQuantity> {
+        let mut resources = Self::default();
+        for entry in entries {
+            let (resource, quantity) = entry?;
+            resources.0.insert(resource, quantity);
+        }
+        Ok(resources)
     }
 
     /// As a list of the Kubernetes API, in canonical form.

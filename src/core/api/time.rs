@@ -4,7 +4,7 @@ use std::fmt;
 
 use chrono::{DateTime, SecondsFormat, TimeDelta, Utc};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1 as meta;
-use serde::{Serialize, Serializer};
+use serde::{Deserialize, Serialize, Serializer};
 
 pub type Time = DateTime<Utc>;
 
@@ -38,6 +38,16 @@ pub fn to_micro(time: Time) -> String {
 /// Reads any form of RFC 3339.
 pub fn parse_annotation(text: &str) -> Option<Time> {
     DateTime::parse_from_rfc3339(text.trim()).ok().map(|time| time.with_timezone(&Utc))
+}
+
+/// A [`Time`] in a record with hundreds of them. It has the same form, and is written much more quickly.
+#[derive(Clone, Copy, Deserialize)]
+pub struct StoredTime(pub Time);
+
+impl Serialize for StoredTime {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        self.0.to_rfc3339_opts(SecondsFormat::AutoSi, true).serialize(serializer)
+    }
 }
 
 /// Reads a duration in Go's syntax, such as `24h0m0s`. `Never` is `None`, and so is a duration that Go could not hold.

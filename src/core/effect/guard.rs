@@ -2,6 +2,7 @@
 
 use super::Verdict;
 use crate::api::{
+    encoded::Encoded,
     keys,
     marks::Marks,
     meta::{Meta, Stamp},
@@ -24,7 +25,7 @@ pub enum Guard<'a> {
     Uid(&'a str),
     /// An annotation, and its value.
     Unchanged(&'a str, Option<&'a str>),
-    Recorded(&'a Marks),
+    Recorded(&'a Encoded<Marks>),
 }
 
 impl Guard<'_> {
@@ -66,7 +67,8 @@ impl Guard<'_> {
             },
             Self::Settled(note) => (meta.annotation(keys::WINDOW_SETTLED_AT) != note).then(|| "another pass has judged the windows".into()),
             Self::Unchanged(key, value) => (meta.annotation(key) != value).then(|| format!("{key} has changed")),
-            Self::Recorded(marks) => (Marks::of(meta).unwrap_or_default() != *marks).then(|| format!("{} has changed", keys::MARKS)),
+            Self::Recorded(marks) if meta.annotation(keys::MARKS) == marks.text() => None,
+            Self::Recorded(marks) => (Marks::of(meta).unwrap_or_default() != **marks).then(|| format!("{} has changed", keys::MARKS)),
             Self::In(states) => (!states.contains(&State::of(meta))).then(found),
             Self::Deleting => (!is_deleting).then(found),
             Self::Staying => is_deleting.then(found),

@@ -67,7 +67,7 @@ impl NodeWrite {
 }
 
 pub fn is_marked(node: &Meta) -> bool {
-    node.annotations.keys().any(|key| MARKS.contains(&key.as_str())) || node.label(keys::MARKED) == Some(TRUE)
+    node.annotations.keys().any(|key| MARKS.contains(&key.as_ref())) || node.label(keys::MARKED) == Some(TRUE)
 }
 
 pub fn is_tainted(node: &Meta) -> bool {

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use crate::api::{
     karpenter::{Node, NodePool},
     keys,
-    meta::Meta,
+    meta::{Key, Meta},
 };
 
 /// A merge patch of annotations, labels, a Node's cordon and taints, a NodePool's budgets with their owners, and one
@@ -18,8 +18,8 @@ use crate::api::{
 pub struct Patch {
     version: String,
     /// `None` removes the key.
-    annotations: BTreeMap<String, Option<String>>,
-    labels: BTreeMap<String, Option<String>>,
+    annotations: BTreeMap<Key, Option<String>>,
+    labels: BTreeMap<Key, Option<String>>,
     /// The annotations of a Pod template.
     template: BTreeMap<&'static str, Option<String>>,
     unschedulable: Option<bool>,
@@ -40,24 +40,24 @@ impl Patch {
     }
 
     /// Sets an annotation.
-    pub fn set(mut self, key: impl Into<String>, value: impl Into<String>) -> Self {
+    pub fn set(mut self, key: impl Into<Key>, value: impl Into<String>) -> Self {
         self.annotations.insert(key.into(), Some(value.into()));
         self
     }
 
     /// Removes an annotation.
-    pub fn clear(mut self, key: impl Into<String>) -> Self {
+    pub fn clear(mut self, key: impl Into<Key>) -> Self {
         self.annotations.insert(key.into(), None);
         self
     }
 
     /// Removes those of these annotations that the object has.
-    pub fn clear_all(self, meta: &Meta, keys: &[&str]) -> Self {
+    pub fn clear_all(self, meta: &Meta, keys: &[&'static str]) -> Self {
         keys.iter().filter(|key| meta.annotation(key).is_some()).fold(self, |patch, key| patch.clear(*key))
     }
 
     /// Sets (`Some`) or removes (`None`) a label.
-    pub fn label(mut self, key: &str, value: Option<&str>) -> Self {
+    pub fn label(mut self, key: impl Into<Key>, value: Option<&str>) -> Self {
         self.labels.insert(key.into(), value.map(str::to_owned));
         self
     }
@@ -69,7 +69,7 @@ impl Patch {
     }
 
     /// Sets (`Some`) or removes (`None`) an annotation, unless the object has it so.
-    pub fn note(mut self, meta: &Meta, key: &str, value: Option<String>) -> Self {
+    pub fn note(mut self, meta: &Meta, key: &'static str, value: Option<String>) -> Self {
         if meta.annotation(key) != value.as_deref() {
             self.annotations.insert(key.into(), value);
         }

@@ -8,6 +8,7 @@ use super::{
     guard::{self, Guard},
 };
 use crate::api::{
+    encoded::Encoded,
     history::History,
     karpenter::NodePool,
     keys,
@@ -81,8 +82,8 @@ pub enum PoolWrite {
 /// One write changes the record of marks and counts the outcomes, so each outcome counts once.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Record {
-    pub from: Marks,
-    pub to: Marks,
+    pub from: Encoded<Marks>,
+    pub to: Encoded<Marks>,
     /// Each with the name of its NodeClaim.
     pub outcomes: Vec<(String, Ended, Mark)>,
     pub at: Time,
@@ -95,7 +96,7 @@ impl Record {
 
     fn patch(&self, meta: &Meta) -> Patch {
         let (mut patch, mut totals) =
-            (Patch::of(meta).note(meta, keys::MARKS, self.to.to_annotation()), Totals::of(meta).unwrap_or_default());
+            (Patch::of(meta).note(meta, keys::MARKS, self.to.text().map(str::to_owned)), Totals::of(meta).unwrap_or_default());
         if meta
             .annotation(keys::ABORT)
             .is_some_and(|name| self.from.claims.contains_key(name) && !self.to.claims.contains_key(name) && anchor(meta) != Some(name))
@@ -222,7 +223,7 @@ impl PoolWrite {
             Self::SettleWindows { to, .. } => meta.annotation(keys::WINDOW_SETTLED_AT) == Some(to),
             Self::NoteNoNode { at, .. } => meta.annotation(keys::NO_NODE_AT) == Some(&to_annotation(*at)),
             Self::ForgetWriter => meta.annotation(keys::WRITTEN_BY).is_none(),
-            Self::Record(record) => meta.annotation(keys::MARKS) == record.to.to_annotation().as_deref(),
+            Self::Record(record) => meta.annotation(keys::MARKS) == record.to.text(),
             Self::History { to, .. } => meta.annotation(keys::HISTORY) == Some(to),
             Self::Note { key, to, .. } => meta.annotation(key) == to.as_deref(),
             Self::MirrorDraining { .. } | Self::DropOrphans | Self::Budgets { .. } | Self::DisownBudgets => false,

@@ -1,10 +1,6 @@
 //! The reasons why a drain doesn't end, judged as Karpenter's terminator and the eviction API do. Nothing is forced.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    fmt,
-    sync::LazyLock,
-};
+use std::{collections::BTreeMap, fmt, sync::LazyLock};
 
 use chrono::TimeDelta;
 use k8s_openapi::api::{core::v1::Taint, policy::v1::PodDisruptionBudget};
@@ -59,12 +55,7 @@ impl Blockers {
     }
 }
 
-/// [`blockers`] needs the budgets of these namespaces.
-pub fn namespaces(pods: &[Pod], now: Time) -> BTreeSet<&str> {
-    first_tier(pods, now).into_iter().map(|pod| pod.metadata.namespace.as_str()).collect()
-}
-
-/// `pods` are those on the claim's Node, `budgets` those of their [`namespaces`].
+/// `pods` are those on the claim's Node, `budgets` those of their [`first_tier`].
 pub fn blockers(pods: &[Pod], budgets: &BTreeMap<String, Budgets>, claim: &NodeClaim, now: Time) -> Blockers {
     let mut blocking: Vec<Blocker> = first_tier(pods, now)
         .into_iter()
@@ -114,7 +105,7 @@ pub fn holding<'a>(
 }
 
 /// Karpenter evicts tier by tier, each after the earlier one is gone.
-fn first_tier(pods: &[Pod], now: Time) -> Vec<&Pod> {
+pub fn first_tier(pods: &[Pod], now: Time) -> Vec<&Pod> {
     let waited_for: Vec<&Pod> = pods.iter().filter(|pod| is_waited_for(pod, now)).collect();
     let first = waited_for.iter().map(|pod| tier(pod)).min();
     waited_for.into_iter().filter(|pod| Some(tier(pod)) == first).collect()
@@ -178,16 +169,14 @@ fn budget(pod: &Pod, budgets: &Budgets) -> Option<String> {
     if phase(pod) == "Pending" {
         return None;
     }
-    let mut matching: Vec<&PodDisruptionBudget> = budgets.selecting(pod).collect();
-    matching.sort_by_key(|budget| budget_name(budget));
-    match matching.as_slice() {
-        [] => None,
-        [budget] => refusal(pod, budget),
-        several => {
-            let names: Vec<&str> = several.iter().map(|budget| budget_name(budget)).collect();
-            Some(format!("{} PodDisruptionBudgets ({}) select it, and eviction refuses more than one", several.len(), names.join(", ")))
-        }
+    let mut matching = budgets.selecting(pod);
+    let first = matching.next()?;
+    if matching.next().is_none() {
+        return refusal(pod, first);
     }
+    let mut names: Vec<&str> = budgets.selecting(pod).map(budget_name).collect();
+    names.sort_unstable();
+    Some(format!("{} PodDisruptionBudgets ({}) select it, and eviction refuses more than one", names.len(), names.join(", ")))
 }
 
 fn budget_name(budget: &PodDisruptionBudget) -> &str {

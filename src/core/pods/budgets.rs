@@ -1,37 +1,55 @@
 //! The PodDisruptionBudgets of one namespace. It may have hundreds, and a pass asks for each Pod of many nodes.
 
-use std::collections::BTreeMap;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    hash::BuildHasher,
+};
 
 use k8s_openapi::{api::policy::v1::PodDisruptionBudget, apimachinery::pkg::apis::meta::v1::LabelSelector};
+use rustc_hash::FxBuildHasher;
 
-use crate::api::{labels, pod::Pod};
+use crate::api::{labels, pod::Pod, shared::Shared};
 
 #[derive(Debug, Clone, Default)]
 pub struct Budgets {
-    all: Vec<PodDisruptionBudget>,
-    /// Indices, by the key and the value of one label that the selector needs.
-    by_label: BTreeMap<String, BTreeMap<String, Vec<usize>>>,
+    all: Vec<Shared<PodDisruptionBudget>>,
+    /// Indices, behind the hash of one label that the selector needs.
+    by_label: BTreeSet<(u64, usize)>,
     /// Those whose selectors have no `matchLabels`.
     others: Vec<usize>,
     entries: usize,
 }
 
 impl Budgets {
-    pub fn add(&mut self, budget: PodDisruptionBudget) {
-        if let Some(selector) = budget.spec.as_ref().and_then(|spec| spec.selector.as_ref()) {
-            let indices = match selector.match_labels.iter().flatten().next() {
-                Some((key, value)) => self.by_label.entry(key.clone()).or_default().entry(value.clone()).or_default(),
-                None => &mut self.others,
-            };
-            indices.push(self.all.len());
+    pub fn add(&mut self, budget: Shared<PodDisruptionBudget>) {
+        if let Some(selector) = selector(&budget) {
+            match selector.match_labels.iter().flatten().next() {
+                Some((key, value)) => drop(self.by_label.insert((hash(key, value), self.all.len()))),
+                None => self.others.push(self.all.len()),
+            }
             self.entries += size(selector);
         }
         self.all.push(budget);
     }
 
     pub fn selecting<'a>(&'a self, pod: &'a Pod) -> impl Iterator<Item = &'a PodDisruptionBudget> {
-        let labelled = pod.metadata.labels.iter().filter_map(|(key, value)| self.by_label.get(key)?.get(value)).flatten();
-        labelled.chain(&self.others).map(|index| &self.all[*index]).filter(|budget| selects(budget, pod))
+        let mut hashes = Vec::from_iter(label_hashes(pod));
+        // Two labels may have one hash.
+        hashes.sort_unstable();
+        hashes.dedup();
+        let labelled = hashes.into_iter().flat_map(|hash| self.by_hash(hash));
+        let others = self.others.iter().map(|index| &*self.all[*index]);
+        labelled.chain(others).filter(|budget| selects(budget, pod))
+    }
+
+    /// False if it is certain that none selects a Pod with only these [`label_hashes`].
+    pub(super) fn may_select(&self, labels: &[u64]) -> bool {
+        !self.others.is_empty() || labels.iter().any(|hash| self.by_hash(*hash).next().is_some())
+    }
+
+    fn by_hash(&self, hash: u64) -> impl Iterator<Item = &PodDisruptionBudget> {
+        let alike = self.by_label.range((hash, 0)..).take_while(move |(other, _)| *other == hash);
+        alike.map(|(_, index)| &*self.all[*index])
     }
 
     /// The entries of all their selectors.
@@ -40,29 +58,40 @@ impl Budgets {
     }
 
     pub fn into_vec(self) -> Vec<PodDisruptionBudget> {
-        self.all
+        self.all.into_iter().map(Shared::into_inner).collect()
     }
 }
 
 impl FromIterator<PodDisruptionBudget> for Budgets {
     fn from_iter<I: IntoIterator<Item = PodDisruptionBudget>>(all: I) -> Self {
         let mut budgets = Self::default();
-        all.into_iter().for_each(|budget| budgets.add(budget));
+        all.into_iter().for_each(|budget| budgets.add(budget.into()));
         budgets
     }
 }
 
 /// The budgets in the Pod's namespace.
 pub fn beside<'a>(pod: &Pod, by_namespace: &'a BTreeMap<String, Budgets>) -> &'a Budgets {
-    static NONE: Budgets = Budgets { all: Vec::new(), by_label: BTreeMap::new(), others: Vec::new(), entries: 0 };
+    static NONE: Budgets = Budgets { all: Vec::new(), by_label: BTreeSet::new(), others: Vec::new(), entries: 0 };
     by_namespace.get(&pod.metadata.namespace).unwrap_or(&NONE)
 }
 
 /// Whether a budget is about a Pod: its namespace and its selector.
 pub fn selects(budget: &PodDisruptionBudget, pod: &Pod) -> bool {
-    let selector = budget.spec.as_ref().and_then(|spec| spec.selector.as_ref());
-    selector.is_some_and(|selector| labels::selects(selector, &pod.metadata.labels))
+    selector(budget).is_some_and(|selector| labels::selects(selector, &pod.metadata.labels))
         && budget.metadata.namespace.as_deref().unwrap_or_default() == pod.metadata.namespace
+}
+
+pub(super) fn label_hashes(pod: &Pod) -> impl Iterator<Item = u64> {
+    pod.metadata.labels.iter().map(|(key, value)| hash(key, value))
+}
+
+fn hash(key: &str, value: &str) -> u64 {
+    FxBuildHasher.hash_one((key, value))
+}
+
+fn selector(budget: &PodDisruptionBudget) -> Option<&LabelSelector> {
+    budget.spec.as_ref()?.selector.as_ref()
 }
 
 /// The entries of a selector.

@@ -1,8 +1,6 @@
 //! Whether a node can take Pods: the scheduler's filters, as far as the node and its Pods tell them. Room for requests
 //! is left to the scheduler itself.
 
-use std::collections::BTreeMap;
-
 use k8s_openapi::{
     api::core::v1::{ContainerPort, NodeSelectorRequirement, NodeSelectorTerm, PodAffinityTerm, Taint, Toleration},
     apimachinery::pkg::apis::meta::v1::LabelSelector,
@@ -12,6 +10,7 @@ use super::{comes_back, is_completed, is_daemonset, is_placeholder, pod_name, re
 use crate::api::{
     karpenter::{Node, NodeClaim},
     keys, labels,
+    meta::StringMap,
     pod::Pod,
     quantity::Resources,
 };
@@ -145,8 +144,7 @@ fn selects(term: &PodAffinityTerm, owner: &Pod, other: &Pod) -> bool {
 }
 
 pub fn untolerated<'t>(taints: &'t [Taint], pod: Option<&Pod>) -> Option<&'t Taint> {
-    let tolerations: Vec<&Toleration> =
-        pod.and_then(|pod| pod.spec.as_ref()).into_iter().flat_map(|spec| spec.tolerations.iter().flatten()).collect();
+    let tolerations = pod.and_then(|pod| pod.spec.as_ref()?.tolerations.as_deref()).map_or(&[][..], Vec::as_slice);
     taints.iter().find(|taint| taint.effect != "PreferNoSchedule" && !tolerations.iter().any(|toleration| tolerates(toleration, taint)))
 }
 
@@ -160,8 +158,8 @@ fn tolerates(toleration: &Toleration, taint: &Taint) -> bool {
     by_key && by_value && (effect.is_empty() || effect == taint.effect)
 }
 
-pub fn holds(wish: &NodeSelectorRequirement, labels: &BTreeMap<String, String>) -> bool {
-    admits(&wish.operator, wish.values.as_deref().unwrap_or_default(), labels.get(&wish.key))
+pub fn holds(wish: &NodeSelectorRequirement, labels: &StringMap) -> bool {
+    admits(&wish.operator, wish.values.as_deref().unwrap_or_default(), labels.get(wish.key.as_str()))
 }
 
 /// An unknown operator admits every value. A placeholder that asks for too much times out harmlessly, while one in the

@@ -15,7 +15,7 @@ const TERMS_OF_A_POD: usize = 100;
 /// Of all Pods of a node: the same, with their values, tolerations, containers and host ports.
 const ENTRIES_OF_A_NODE: usize = 10_000;
 /// The Pods of a node, each times the entries in the selectors of its namespace's budgets.
-const COMPARISONS: usize = 500_000;
+pub(super) const COMPARISONS: usize = 500_000;
 
 /// The limit that the Pods of a node exceed.
 pub fn of_pods(pods: &[Pod]) -> Option<String> {

@@ -44,9 +44,11 @@ fn sum<'a>(pods: impl Iterator<Item = &'a Pod>) -> Result<Resources, UnreadableQ
 pub fn effective_requests(pod: &Pod) -> Result<Resources, UnreadableQuantity> {
     let reader = Reader { pod };
     let Some(spec) = &pod.spec else { return Ok(Resources::default()) };
-    let mut running = Resources::default();
-    for (index, container) in spec.containers.iter().enumerate() {
-        running.add(&reader.container("spec.containers", index, container, true)?);
+    let mut containers =
+        spec.containers.iter().enumerate().map(|(index, container)| reader.container("spec.containers", index, container, true));
+    let mut running = containers.next().transpose()?.unwrap_or_default();
+    for container in containers {
+        running.add(&container?);
     }
     let mut sidecars = Resources::default();
     let mut peak = Resources::default();

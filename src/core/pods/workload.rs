@@ -1,7 +1,8 @@
 //! Workloads, as far as their Pods tell: passes have no right to read Deployments or StatefulSets.
 
-use std::{borrow::Cow, collections::BTreeSet, fmt, sync::Arc};
+use std::{borrow::Cow, collections::BTreeSet, fmt, hash::BuildHasher, sync::Arc};
 
+use rustc_hash::FxBuildHasher;
 use serde::{Deserialize, Serialize, Serializer};
 
 use super::{is_completed, is_daemonset, is_mirror, is_ready, node_of, phase, runs_to_completion};
@@ -15,19 +16,21 @@ use crate::api::{
 const LABELS: [&str; 4] = ["app.kubernetes.io/name", "app", "k8s-app", "app.kubernetes.io/instance"];
 /// The controllers of ReplicaSets, each with the label that ends the names of its ReplicaSets.
 const ABOVE_REPLICASETS: [(&str, &str); 2] = [("Deployment", "pod-template-hash"), ("Rollout", "rollouts-pod-template-hash")];
-/// It sorts before all that a name may have.
-const SEPARATOR: &str = "\0";
 /// Characters of a Pod's reason that are kept.
 const REASON: usize = 200;
 
-/// A controller whose Pods are meant to stay Ready. A Deployment stays the same across its ReplicaSets.
+/// A controller whose Pods are meant to stay Ready. A Deployment stays the same across its ReplicaSets. Their order is
+/// fixed, but not that of the alphabet.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
 #[serde(try_from = "Stored<'de>")]
 pub struct Workload {
-    /// Namespace, kind, name, and the key and value of a label. A pass compares thousands, so they stand in one text.
+    /// Of the text. A pass compares thousands of workloads, and most texts begin alike.
+    hash: u64,
+    /// Namespace, kind, name, and the key and value of a label.
     text: Arc<str>,
     /// Of the first four.
     lengths: [u8; 4],
+    bytes: u16,
 }
 
 /// Short, because one annotation holds thousands. A label's value is empty if it is the workload's name.
@@ -56,11 +59,6 @@ impl Workload {
         Self::new(&meta.namespace, kind, name, label)
     }
 
-    /// The workloads with a Ready Pod among these.
-    pub fn ready_among(pods: &[Pod]) -> BTreeSet<Self> {
-        pods.iter().filter(|pod| is_serving(pod)).filter_map(Self::of).collect()
-    }
-
     /// Its parts go into requests and messages. A tenant writes the owners of a Pod, and the API server hardly checks them.
     fn new(namespace: &str, kind: &str, name: &str, label: Option<(&str, &str)>) -> Option<Self> {
         let is_plain = |name: &str| name.len() <= 253 && !name.contains(['"', '\\']) && one_line(name) == name;
@@ -72,14 +70,16 @@ impl Workload {
         }
         let (key, value) = label.unwrap_or_default();
         let lengths = [namespace, kind, name, key].map(|part| u8::try_from(part.len()).unwrap_or(u8::MAX));
-        Some(Self { text: [namespace, kind, name, key, value].join(SEPARATOR).into(), lengths })
+        let text = [namespace, kind, name, key, value].concat();
+        let bytes = namespace.len() + kind.len() + name.len() + if value == name { 0 } else { value.len() } + 28;
+        Some(Self { hash: FxBuildHasher.hash_one(&text), text: text.into(), lengths, bytes: bytes.try_into().ok()? })
     }
 
     fn parts(&self) -> [&str; 5] {
         let mut rest = &*self.text;
         let [namespace, kind, name, key] = self.lengths.map(|length| {
             let (part, after) = rest.split_at(length.into());
-            rest = &after[SEPARATOR.len()..];
+            rest = after;
             part
         });
         [namespace, kind, name, key, rest]
@@ -105,8 +105,7 @@ impl Workload {
 
     /// About the bytes of its stored form, with a number.
     pub fn bytes(&self) -> usize {
-        let [namespace, kind, name, _, value] = self.parts();
-        namespace.len() + kind.len() + name.len() + if value == name { 0 } else { value.len() } + 28
+        self.bytes.into()
     }
 }
 

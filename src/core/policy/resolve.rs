@@ -8,11 +8,11 @@ use std::collections::BTreeMap;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 
 use super::Policy;
-use crate::api::labels::selects;
+use crate::api::{labels::selects, meta::StringMap};
 
 /// The policy of a pool with these labels. Several policies, sorted by name, are a conflict: all of them match with
 /// equal specificity.
-pub fn governing<'a>(policies: &'a BTreeMap<String, Policy>, labels: &BTreeMap<String, String>) -> Vec<&'a Policy> {
+pub fn governing<'a>(policies: &'a BTreeMap<String, Policy>, labels: &StringMap) -> Vec<&'a Policy> {
     let specificity = |policy: &'a Policy| {
         let selector = policy.selector.as_ref().filter(|selector| selects(selector, labels))?;
         Some((selector.match_labels.iter().flatten().count() + selector.match_expressions.iter().flatten().count(), policy))
@@ -117,7 +117,7 @@ mod tests {
         }));
         assert!(!invalid.is_valid());
         policies.insert("api".into(), invalid.clone());
-        let labels = BTreeMap::from([("workload".to_owned(), "api".to_owned())]);
+        let labels = BTreeMap::from([("workload".into(), "api".to_owned())]);
         assert_eq!(governing(&policies, &labels), [&invalid]);
     }
 }

@@ -42,7 +42,7 @@ pub fn admit(steps: &mut Steps, view: &View, now: Time, config: &Config, in_flig
 }
 
 /// The rotations in flight in the cluster. They are counted only under a limit.
-pub(super) fn in_flight(view: &View, records: &Records<'_>, config: &Config) -> usize {
+pub(super) fn in_flight(view: &View, records: &Records, config: &Config) -> usize {
     if config.max_in_flight.is_none() {
         return 0;
     }
@@ -62,7 +62,7 @@ fn named(view: &View, pool: &NodePool, marks: &Marks) -> usize {
 }
 
 /// The rotations that only their NodeClaims show, such as after `kubectl replace` of the NodePool.
-fn unrecorded(view: &View, records: &Records<'_>) -> usize {
+fn unrecorded(view: &View, records: &Records) -> usize {
     let mut count = 0;
     for claim in view.claims.values().filter(|claim| claim.is_marked() || claim.is_disrupted_for_drift()) {
         let Some(pool) = claim.pool().and_then(|name| view.pools.get(name)) else { continue };

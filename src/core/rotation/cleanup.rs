@@ -23,7 +23,7 @@ use crate::{
     view::View,
 };
 
-pub fn sweep(view: &View, records: &Records<'_>, now: Time) -> Vec<Planned> {
+pub fn sweep(view: &View, records: &Records, now: Time) -> Vec<Planned> {
     let anchored = owned(view, records);
     let pods = leftovers(view, &anchored).filter(|(pod, ..)| !is_of_unreadable_pool(view, &pod.metadata));
     let mut effects =
@@ -35,11 +35,11 @@ pub fn sweep(view: &View, records: &Records<'_>, now: Time) -> Vec<Planned> {
 }
 
 /// The NodeClaims that may have a placeholder, and Nodes that are protected for them.
-fn owned(view: &View, records: &Records<'_>) -> BTreeSet<String> {
+fn owned(view: &View, records: &Records) -> BTreeSet<String> {
     let mut owned: BTreeSet<String> = view.pools.values().filter_map(|pool| anchor(&pool.metadata)).map(str::to_owned).collect();
-    for OfPool { marks, moved } in records.values() {
+    for OfPool { marks, moved, .. } in records.values() {
         owned.extend(marks.prelaunched().cloned());
-        owned.extend(moved.iter().flat_map(|moved| &moved.protected).cloned());
+        owned.extend(moved.protected.iter().cloned());
     }
     owned
 }
@@ -123,7 +123,7 @@ fn is_stateless_leftover(claim: &NodeClaim) -> bool {
     claim.metadata.annotation(keys::STATE).is_none() && keys.iter().any(|key| claim.metadata.annotation(key).is_some())
 }
 
-fn pools(view: &View, records: &Records<'_>, effects: &mut Vec<Planned>) {
+fn pools(view: &View, records: &Records, effects: &mut Vec<Planned>) {
     for pool in view.pools.values().filter(|pool| anchor(&pool.metadata).is_none()) {
         let is_marked = |claim| records[pool.metadata.name.as_str()].marks.claims.contains_key(claim);
         if keys::ROTATION_SCOPED.iter().any(|key| pool.metadata.annotation(key).is_some())

@@ -3,7 +3,6 @@
 use std::{
     cell::OnceCell,
     collections::{BTreeMap, BTreeSet},
-    ops::Deref,
     rc::Rc,
     sync::{Arc, LazyLock},
 };
@@ -11,10 +10,10 @@ use std::{
 use chrono::TimeDelta;
 
 use super::{
-    moved::{Drained, Moved},
+    moved::Drained,
     notice::{Notice, Regarding},
     records::{OfPool, Records},
-    step::Planned,
+    step::{Planned, Refusal},
 };
 use crate::{
     api::{
@@ -23,9 +22,9 @@ use crate::{
         keys,
         marks::{Mark, Marks},
         meta::Stamp,
+        shared::Shared,
         state::anchor,
         time::{Time, later},
-        totals::Totals,
     },
     candidates::{Around, Candidate, Census, Rules},
     effect::Effect,
@@ -99,17 +98,15 @@ pub struct PoolContext<'a> {
     pub in_flight: usize,
     /// Empty if the record can't be read.
     pub marks: &'a Marks,
-    /// `None` if they can't be read.
-    pub totals: Option<Totals>,
-    /// `None` if the record can't be read.
-    pub moved: Option<&'a Moved>,
+    pub(super) stored: &'a OfPool,
     /// Those of all pools.
-    pub(super) records: &'a Records<'a>,
+    pub(super) records: &'a Records,
     /// For `held::excess`.
     pub(super) excess: OnceCell<usize>,
     /// For `protection::among`.
     pub(super) is_none_late: OnceCell<bool>,
     size: OnceCell<usize>,
+    regarding: OnceCell<Shared<Regarding>>,
     baselines: OnceCell<BTreeMap<Workload, Vec<Baseline>>>,
 }
 
@@ -136,7 +133,7 @@ impl<'a> PoolContext<'a> {
     pub(super) fn new(
         (view, now, config): (&'a View, Time, &'a Config),
         (pool, claims): (&'a NodePool, &'a [&'a NodeClaim]),
-        records: &'a Records<'a>,
+        records: &'a Records,
         schedules: &'a Schedules,
         in_flight: usize,
     ) -> Self {
@@ -145,8 +142,8 @@ impl<'a> PoolContext<'a> {
         let tied = if governing.len() > 1 { governing } else { Vec::new() };
         static NEVER: LazyLock<Schedule> = LazyLock::new(Schedule::default);
         let schedule = policy.and_then(|policy| schedules.get(&policy.name)).map_or(&*NEVER, AsRef::as_ref);
-        let totals = Totals::of(&pool.metadata).ok();
-        let OfPool { marks, moved } = &records[pool.metadata.name.as_str()];
+        let stored = &records[&pool.metadata.name];
+        let marks = &stored.marks;
         let mut context = Self {
             view,
             now,
@@ -159,12 +156,12 @@ impl<'a> PoolContext<'a> {
             census: None,
             in_flight,
             marks,
-            totals,
-            moved: moved.as_ref(),
+            stored,
             records,
             excess: OnceCell::new(),
             is_none_late: OnceCell::new(),
             size: OnceCell::new(),
+            regarding: OnceCell::new(),
             baselines: OnceCell::new(),
         };
         let nodes = view.facts.nodes_of_pool.get(context.name()).map(AsRef::as_ref);
@@ -186,8 +183,8 @@ impl<'a> PoolContext<'a> {
     /// The workloads that drains have moved in any pool, by the stored records.
     pub fn baselines(&self) -> &BTreeMap<Workload, Vec<Baseline>> {
         self.baselines.get_or_init(|| {
-            let others = self.records.iter().filter(|(pool, _)| **pool != self.name()).filter_map(|(_, other)| other.moved.as_ref());
-            let drains = self.moved.into_iter().chain(others).flat_map(|moved| &moved.drains);
+            let others = self.records.iter().filter(|(pool, _)| **pool != self.name()).map(|(_, other)| other);
+            let drains = [self.stored].into_iter().chain(others).flat_map(|stored| &stored.moved.drains);
             let mut baselines: BTreeMap<Workload, Vec<Baseline>> = BTreeMap::new();
             for (claim, drained) in drains.filter(|(claim, _)| self.has_drain_begun(claim)) {
                 for (workload, baseline) in Baseline::all_of(claim, drained) {
@@ -225,10 +222,8 @@ impl<'a> PoolContext<'a> {
 
     /// A write without which the rotation can go on, or end.
     pub fn dispensable(&self, effect: Effect) -> Planned {
-        let target = effect.target();
-        let message = format!("{target} stays as it is, because the API server refuses the write");
-        let notice = self.notice(Reason::CleanupRefused, message).on(target.name);
-        Planned::new(effect).dispensable(notice)
+        let pool = self.regarding.get_or_init(|| Regarding::pool(&self.pool.metadata).into());
+        Planned::new(effect).dispensable(Refusal::Dispensable(pool.clone()))
     }
 
     /// The name of the claim whose rotation is in flight.
@@ -247,7 +242,8 @@ impl<'a> PoolContext<'a> {
     }
 
     pub fn claim(&self, name: &str) -> Option<&'a NodeClaim> {
-        self.view.claims.get(name).map(Deref::deref).filter(|claim| claim.pool() == Some(self.name()))
+        let index = self.claims.binary_search_by(|claim| claim.metadata.name.as_str().cmp(name));
+        index.ok().map(|index| self.claims[index])
     }
 
     /// Whether a claim is past its trigger, even if something else holds it.

@@ -21,7 +21,7 @@ use super::{
     context::{Config, PoolContext},
     observe::observe,
     plan::plan,
-    records,
+    records::{self, Records},
     step::{Planned, Step},
 };
 use crate::{
@@ -51,14 +51,18 @@ pub const ROUNDS: usize = 24;
 
 /// Decides the whole pass. A pool whose facts are missing has an error in place of a step.
 pub fn decide(view: &View, now: Time, config: &Config, schedules: &Schedules) -> Decision {
-    let records = records::read(view);
-    let in_flight = admit::in_flight(view, &records, config);
+    decide_with(&records::read(view), view, now, config, schedules)
+}
+
+/// The same, if the records of this View are read already.
+pub fn decide_with(records: &Records, view: &View, now: Time, config: &Config, schedules: &Schedules) -> Decision {
+    let in_flight = admit::in_flight(view, records, config);
     let claims = claims_by_pool(view);
     let mut decision = Decision::default();
     for (name, pool) in &view.pools {
         let claims = claims.get(name.as_str()).map_or(&[][..], Vec::as_slice);
         let step = || {
-            let context = PoolContext::new((view, now, config), (pool, claims), &records, schedules, in_flight);
+            let context = PoolContext::new((view, now, config), (pool, claims), records, schedules, in_flight);
             let state = observe(&context)?;
             plan(context, state)
         };
@@ -74,7 +78,7 @@ pub fn decide(view: &View, now: Time, config: &Config, schedules: &Schedules) ->
         let error = format!("NodePool {}: {}", pool.name, pool.why);
         decision.errors.insert(pool.name.clone(), error);
     }
-    decision.sweep = cleanup::sweep(view, &records, now);
+    decision.sweep = cleanup::sweep(view, records, now);
     decision
 }
 

@@ -32,7 +32,7 @@ pub fn watch(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command, Mi
     let elapsed = context.now - since;
     let (estimate, bound) = (derivation.drain_estimate, derivation.drain_bound);
     if elapsed <= estimate {
-        next.wait = wait(context, claim, since);
+        next.wait = wait_by(&derivation, claim, since);
         return Ok(next.waiting(format!("NodeClaim {name} drains since {}", to_annotation(since))));
     }
     let found = blockers(context, claim).or_else(|missing| context.view.failure(missing).map(unjudged))?;
@@ -64,7 +64,10 @@ pub fn watch(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command, Mi
 
 /// The wait for a drain that began then, and goes as expected.
 pub fn wait(context: &PoolContext<'_>, claim: &NodeClaim, since: Time) -> Wait {
-    let derivation = context.rules().derivation(claim);
+    wait_by(&context.rules().derivation(claim), claim, since)
+}
+
+fn wait_by(derivation: &Derivation, claim: &NodeClaim, since: Time) -> Wait {
     let on = Awaited::Drain { claim: claim.metadata.name.clone(), stuck_at: past(since, derivation.drain_bound) };
     Wait { until: Some(past(since, derivation.drain_estimate)), on }
 }
@@ -81,11 +84,8 @@ fn past(since: Time, span: TimeDelta) -> Time {
 }
 
 fn blockers(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Blockers, Missing> {
-    let pods = match claim.node() {
-        Some(node) => context.view.pods_on(node)?,
-        None => &[],
-    };
-    budgets(context, &blockers::namespaces(pods, context.now))?;
+    let pods = context.view.pods_of_claim(claim)?;
+    budgets(context, blockers::first_tier(pods, context.now))?;
     let budgets = &context.view.facts.budgets;
     let excess = limits::of_budgets(pods, budgets);
     Ok(excess.map_or_else(|| blockers::blockers(pods, budgets, claim, context.now), unjudged))

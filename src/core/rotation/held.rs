@@ -1,8 +1,6 @@
 //! Candidates whose nodes can't be drained now, because of a Pod, its budget, its volume or its workload. They go last: other nodes
 //! are replaced first, and a held node waits for its last chance before its deadline.
 
-use std::collections::BTreeSet;
-
 use chrono::TimeDelta;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 
@@ -21,6 +19,7 @@ use crate::{
         events::Reason,
         karpenter::{NodeClaim, NodePool},
         keys,
+        pod::Pod,
         time::{Time, from_api, later, to_annotation},
     },
     candidates::Census,
@@ -98,15 +97,16 @@ fn or_unjudged(context: &PoolContext<'_>, hold: Result<Option<Hold>, Missing>) -
 }
 
 fn judge(context: &PoolContext<'_>, claim: &NodeClaim, moving: &[OptedIn<'_>]) -> Result<Option<Hold>, Missing> {
-    // A claim without a Node has no Pods.
-    let Some(node) = claim.node() else { return Ok(None) };
-    let (pods, all) = (context.view.pods_on(node)?, &context.view.facts.budgets);
+    let (pods, all) = (context.view.pods_of_claim(claim)?, &context.view.facts.budgets);
     let beyond = |why| Ok(Some(Hold { why, by: By::Limit }));
-    if let Some(why) = limits::of_pods(pods) {
-        return beyond(why);
+    if let Some(why) = pods.excess() {
+        return beyond(why.into());
     }
-    let namespaces: BTreeSet<&str> = pods.iter().map(|pod| pod.metadata.namespace.as_str()).collect();
-    Missing::both(budgets(context, &namespaces), Missing::all(pods.iter().map(|pod| volumes::local(context, pod))))?;
+    if !pods.may_hold_by_themselves() && !pods.may_have_budgets(all) {
+        return Ok(None);
+    }
+    let volumes = Missing::all(pods.iter().map(|pod| volumes::local(context, pod).map(drop)));
+    Missing::both(budgets(context, pods), volumes)?;
     if let Some(why) = limits::of_budgets(pods, all) {
         return beyond(why);
     }
@@ -194,9 +194,9 @@ pub fn skip(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Hold) -> Skip {
     Skip { cause, why: hold.why.clone(), event: Some(notice(context, claim, hold)) }
 }
 
-/// Makes sure that the budgets of these namespaces are known.
-pub fn budgets(context: &PoolContext<'_>, namespaces: &BTreeSet<&str>) -> Result<(), Missing> {
-    Missing::all(namespaces.iter().map(|namespace| context.view.budgets_in(namespace))).map(drop)
+/// Makes sure that the budgets of these Pods' namespaces are known.
+pub fn budgets<'a>(context: &PoolContext<'_>, pods: impl IntoIterator<Item = &'a Pod>) -> Result<(), Missing> {
+    Missing::all(pods.into_iter().map(|pod| context.view.budgets_in(&pod.metadata.namespace).map(drop))).map(drop)
 }
 
 /// Whether a held node gets its turn all the same: at its last chance, or if an operator asked for it.
@@ -229,7 +229,8 @@ pub fn is_passing(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Hold) -> 
     let can_allow =
         |budget: &PodDisruptionBudget| budget.status.as_ref().is_some_and(|status| status.expected_pods > status.desired_healthy);
     let other_holds = || blockers::holding(pods.iter(), &Default::default(), |pod| volumes::local(context, pod).ok()?, context.now);
-    matches!(hold.by, By::Work | By::Protection) && budgets_of(context, claim).all(can_allow) && other_holds().is_none()
+    let has_other_holds = || pods.may_hold_by_themselves() && other_holds().is_some();
+    matches!(hold.by, By::Work | By::Protection) && budgets_of(context, claim).all(can_allow) && !has_other_holds()
 }
 
 /// Whether our own drains, in any pool, hold a node for a moment, as by its budgets. Nobody needs a warning about that.

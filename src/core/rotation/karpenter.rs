@@ -20,3 +20,4 @@ mod taints;
 
 pub use follow::{Followed, follow};
 pub use mark::start;
+pub use taints::TAINTS_IN_A_PASS;

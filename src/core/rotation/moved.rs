@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    api::{keys, line::one_line, meta::Meta, shared::Shared, time::Time},
+    api::{encoded::Encoded, keys, line::one_line, meta::Meta, time::Time},
     pods::workload::Workload,
 };
 
@@ -28,7 +28,7 @@ pub struct Drained {
     /// When the workloads were counted.
     pub since: Time,
     /// Those with a Ready Pod on the node, each with the number of all its Ready Pods.
-    pub workloads: Shared<Vec<(Workload, usize)>>,
+    pub workloads: Encoded<Vec<(Workload, usize)>>,
     /// Whether the node was the first of its window.
     #[serde(rename = "first", default, skip_serializing_if = "std::ops::Not::not")]
     pub is_canary: bool,
@@ -58,11 +58,6 @@ impl Moved {
         serde_json::from_str(text).ok().filter(|moved: &Self| moved.drains.keys().all(|name| one_line(name) == *name))
     }
 
-    /// `None` if there is nothing to record.
-    pub fn to_annotation(&self) -> Option<String> {
-        Some(self).filter(|moved| **moved != Self::default()).and_then(|moved| serde_json::to_string(moved).ok())
-    }
-
     /// The bytes that further workloads may take.
     pub fn room(&self) -> usize {
         BYTES.saturating_sub(self.bytes())
@@ -74,6 +69,10 @@ impl Moved {
 }
 
 impl Drained {
+    pub fn retain(&mut self, mut stays: impl FnMut(&Workload) -> bool) {
+        self.workloads = Vec::from_iter(self.workloads.iter().filter(|(workload, _)| stays(workload)).cloned()).into();
+    }
+
     pub fn bytes(&self) -> usize {
         self.workloads.iter().map(|(workload, _)| workload.bytes()).sum()
     }

@@ -13,7 +13,7 @@ use super::{
     step::{Action, Assessment, Command, Step, Upkeep, Wait},
     windows,
 };
-use crate::{policy::Way, view::Missing};
+use crate::{api::encoded::Encoded, policy::Way, view::Missing};
 
 mod events;
 mod report;
@@ -31,7 +31,10 @@ pub fn plan(context: PoolContext<'_>, state: PoolState) -> Result<Step, Missing>
     };
     let guard = drift::guard::guard(&context, &state)?;
     let moved = Moved { protected: guard.protected, ..state.recovery.moved.clone() };
-    count_workloads(&context, &state, &moved, running.as_mut(), &mut planning)?;
+    let changed = context.stored.moved.changed_to(&moved);
+    let of_recovery = recovery::upkeep::plan(&context, &state.recovery, changed.as_ref());
+    let mut moved = changed.unwrap_or_else(|| context.stored.moved.clone());
+    count_workloads(&context, &state, &mut moved, running.as_mut(), &mut planning)?;
     let preview = held::preview(&context)?;
     let settlement = windows::settlement(&context, &state)?;
     let taken = Taken {
@@ -45,7 +48,7 @@ pub fn plan(context: PoolContext<'_>, state: PoolState) -> Result<Step, Missing>
     // The budget closes before marks are taken back. Otherwise Karpenter could take a drifted node in their place.
     let mut upkeep = Upkeep { writes: Vec::from_iter(settlement), ..Upkeep::default() };
     upkeep.append(budget.upkeep);
-    upkeep.append(recovery::upkeep::plan(&context, &state.recovery, &moved));
+    upkeep.append(of_recovery);
     upkeep.writes.extend(guard.writes);
     upkeep.append(of_marks);
     upkeep.append(state.drift_watch.upkeep.clone());
@@ -74,6 +77,7 @@ pub fn plan(context: PoolContext<'_>, state: PoolState) -> Result<Step, Missing>
         start: planning.start,
         after: prelaunch,
         opening: budget.opening,
+        moved,
         action: command.action,
         detail: command.detail,
         events,
@@ -86,7 +90,7 @@ pub fn plan(context: PoolContext<'_>, state: PoolState) -> Result<Step, Missing>
 fn count_workloads(
     context: &PoolContext<'_>,
     state: &PoolState,
-    moved: &Moved,
+    moved: &mut Encoded<Moved>,
     running: Option<&mut Command>,
     planning: &mut Planning,
 ) -> Result<(), Missing> {

@@ -78,7 +78,7 @@ impl OptedIn<'_> {
 }
 
 fn opted_in<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<impl Iterator<Item = OptedIn<'a>> + use<'a>, Missing> {
-    let pods = claim.node().map_or(Ok(&[][..]), |node| context.view.pods_on(node))?;
+    let pods = context.view.pods_of_claim(claim)?;
     let annotated = pods.iter().filter(|pod| pod.metadata.annotation(keys::MOVE).is_some() && is_serving(pod));
     Ok(annotated.filter_map(|pod| Some(OptedIn { pod, workload: Workload::of(pod)? })))
 }

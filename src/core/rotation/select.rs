@@ -46,7 +46,7 @@ use crate::{
 /// The most urgent candidates are looked at in each pass.
 const URGENT: usize = 4 * TOGETHER;
 /// The most candidates that one pass looks at.
-pub const IN_A_PASS: usize = URGENT + TOGETHER;
+pub(super) const IN_A_PASS: usize = URGENT + TOGETHER;
 
 #[derive(Clone, Copy)]
 pub struct Selected<'a> {
@@ -79,7 +79,8 @@ pub(super) fn candidates<'a>(context: &'a PoolContext<'_>, state: &PoolState) ->
     let is_broken = |candidate: &Candidate| state.recovery.is_broken(&candidate.node);
     let is_wanted = |candidate: &Candidate| context.settings().replace_drifted || is_broken(candidate);
     let is_ours = |candidate: &&Candidate| candidate.due != Due::Drift || (is_wanted(candidate) && !state.drift_watch.is_endless);
-    let mut queue: Vec<&Candidate> = context.candidates().iter().filter(is_ours).collect();
+    let has_turn = |candidate: &&Candidate| !context.view.outside.without_turn.contains(&candidate.claim);
+    let mut queue: Vec<&Candidate> = context.candidates().iter().filter(is_ours).filter(has_turn).collect();
     if context.census.as_ref().is_some_and(|census| census.retry_count > 0) {
         queue.sort_by_cached_key(|candidate| select(candidate).map(|selected| setbacks(context, selected)));
     }

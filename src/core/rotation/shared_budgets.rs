@@ -18,32 +18,36 @@ pub struct Ledger {
     /// Read when the first candidate has a budget.
     in_flight: Option<Shares>,
     pub started: Shares,
+    /// The NodeClaim that was judged last, with its shares, if it fits.
+    fitting: Option<(String, Shares)>,
 }
 
 impl Ledger {
     /// Notes a node, unless it would share a tight budget.
     pub fn take(&mut self, context: &PoolContext<'_>, marks: &Marks, claim: &NodeClaim) -> Result<bool, Missing> {
-        let own = self.fitting(context, marks, claim)?;
-        Ok(own.map(|own| self.started.extend(own)).is_some())
+        let is_judged = self.fitting.as_ref().is_some_and(|(name, _)| *name == claim.metadata.name);
+        if !is_judged && !self.fits(context, marks, claim)? {
+            return Ok(false);
+        }
+        self.started.extend(self.fitting.take().map(|(_, own)| own).unwrap_or_default());
+        Ok(true)
     }
 
-    /// The shares of a node; `None` if it would share a tight budget.
-    pub fn fitting(&mut self, context: &PoolContext<'_>, marks: &Marks, claim: &NodeClaim) -> Result<Option<Shares>, Missing> {
+    /// False if a node would share a tight budget.
+    pub fn fits(&mut self, context: &PoolContext<'_>, marks: &Marks, claim: &NodeClaim) -> Result<bool, Missing> {
         let own = shares(context, claim)?;
-        if own.0.is_empty() {
-            return Ok(Some(own));
+        if !own.0.is_empty() && self.in_flight.is_none() {
+            self.in_flight = Some(in_flight(context, marks)?);
         }
-        let in_flight = match &self.in_flight {
-            Some(in_flight) => in_flight,
-            None => self.in_flight.insert(in_flight(context, marks)?),
-        };
-        Ok(own.beside(in_flight).filter(|own| self.started.admit(own)))
+        let own = own.beside(self.in_flight.as_ref().unwrap_or(&Shares::default())).filter(|own| self.started.admit(own));
+        self.fitting = own.map(|own| (claim.metadata.name.clone(), own));
+        Ok(self.fitting.is_some())
     }
 }
 
 /// `marks` is the present record of this pool.
 fn in_flight(context: &PoolContext<'_>, marks: &Marks) -> Result<Shares, Missing> {
-    let others = context.records.iter().filter(|(pool, _)| **pool != context.name()).map(|(_, other)| &other.marks);
+    let others = context.records.iter().filter(|(pool, _)| **pool != context.name()).map(|(_, other)| &*other.marks);
     let by_karpenter = others.chain([marks]).flat_map(|marks| &marks.claims).filter(|(_, mark)| mark.is_in_flight());
     let anchored = context.view.pools.values().filter_map(|pool| anchor(&pool.metadata));
     let names: BTreeSet<&str> = by_karpenter.map(|(name, _)| name.as_str()).chain(anchored).collect();
@@ -68,19 +72,19 @@ pub fn allow_any<'a>(context: &PoolContext<'_>, claims: impl Iterator<Item = &'a
 
 /// The budgets over the Ready Pods of a node. A node that can't be judged has none: it is held, or it drains already.
 fn shares(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Shares, Missing> {
-    let read = || {
-        let pods = claim.node().map_or(Ok(&[][..]), |node| context.view.pods_on(node))?;
-        held::budgets(context, &pods.iter().map(|pod| pod.metadata.namespace.as_str()).collect())?;
-        Ok(pods)
-    };
-    let pods = context.view.or_default(read())?;
+    let pods = context.view.or_default(context.view.pods_of_claim(claim))?;
     let budgets = &context.view.facts.budgets;
     let mut shares = Shares::default();
-    if limits::of_budgets(pods, budgets).is_some() {
+    if !pods.may_have_budgets(budgets) {
         return Ok(shares);
     }
-    for pod in pods.iter().filter(|pod| is_serving(pod) && blockers::is_waited_for(pod, context.now)) {
-        for budget in beside(pod, budgets).selecting(pod) {
+    let are_read = context.view.or_default(held::budgets(context, pods).map(|()| true))?;
+    if !are_read || limits::of_budgets(pods, budgets).is_some() {
+        return Ok(shares);
+    }
+    for pod in pods {
+        let is_evicted = || is_serving(pod) && blockers::is_waited_for(pod, context.now);
+        for budget in beside(pod, budgets).selecting(pod).filter(|_| is_evicted()) {
             let allowed = budget.status.as_ref().map_or(0, |status| status.disruptions_allowed);
             let share = Share { pods: 1, allowed: usize::try_from(allowed).unwrap_or_default(), has_grace: claim.spec.grace().is_some() };
             shares.add([&pod.metadata.namespace, "/", budget.metadata.name.as_deref().unwrap_or_default()].concat(), share);

@@ -4,7 +4,6 @@ use super::{context::PoolContext, notice::Notice};
 use crate::api::{
     events::Reason,
     keys,
-    marks::Marks,
     meta::{Meta, Stamp},
     state::State,
     time::parse_duration,
@@ -21,13 +20,13 @@ pub fn notices(context: &PoolContext<'_>) -> Vec<Notice> {
     let pool = &context.pool.metadata;
     let mut broken: Vec<(&Meta, &str, &str)> = stamps(context, pool, &POOL_STAMPS);
     // Unreadable totals restart at zero.
-    if context.totals.is_none() {
+    if context.stored.totals.is_broken() {
         broken.push((pool, keys::TOTALS, "the totals restart at zero"));
     }
-    if *context.marks == Marks::default() && Marks::of(pool).is_none() {
+    if context.stored.marks.is_broken() {
         broken.push((pool, keys::MARKS, "all marks are taken back"));
     }
-    if context.moved.is_none() {
+    if context.stored.moved.is_broken() {
         broken.push((pool, keys::MOVED, "no pass waits for the workloads of earlier drains"));
     }
     if pool.stamp(keys::RESTART_REQUESTED) == Stamp::Unreadable {

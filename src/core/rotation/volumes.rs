@@ -14,7 +14,7 @@ use crate::{
         pod::Pod,
         time::{later, to_annotation},
     },
-    pods::{is_daemonset, limits, node_of, pod_name, requests::name_nodes, template, volume_claims},
+    pods::{has_volume, is_daemonset, limits, node_of, pod_name, requests::name_nodes, template, volume_claims},
     schedule::derive::Derivation,
     view::{Missing, NO_NODE, Volume},
 };
@@ -24,8 +24,10 @@ const STRANDED_AFTER: TimeDelta = TimeDelta::minutes(5);
 
 /// The volume that binds a Pod to its node, with the remedy.
 pub fn local(context: &PoolContext<'_>, pod: &Pod) -> Result<Option<String>, Missing> {
-    let claims = volume_claims(pod).filter(|_| !is_daemonset(pod));
-    let volumes = Missing::all(claims.map(|claim| Ok((claim, context.view.volume(&pod.metadata.namespace, claim)?))))?;
+    if !has_volume(pod) || is_daemonset(pod) {
+        return Ok(None);
+    }
+    let volumes = Missing::all(volume_claims(pod).map(|claim| Ok((claim, context.view.volume(&pod.metadata.namespace, claim)?))))?;
     Ok(volumes.into_iter().find_map(|(claim, volume)| match volume {
         Volume::Bound { name, terms } if name_nodes(terms, node_of(pod)) => Some(format!(
             "PersistentVolume {name} can't follow it to a new node (move the data, then delete PersistentVolumeClaim {claim} and the Pod)"

@@ -33,7 +33,9 @@ pub fn allowance(schedule: &Schedule, pool: &NodePool, nodes: usize) -> Option<A
     let week = first + TimeDelta::weeks(1)..first + TimeDelta::weeks(2);
     let mut worst: Option<(usize, &Value)> = None;
     let mut shortened: Vec<Shortened> = Vec::new();
-    for window in schedule.occurrences.iter().take_while(|window| window.start < week.end) {
+    let windows = schedule.occurrences.iter().skip_while(|window| window.end <= week.start);
+    let are_all_alike = entries.iter().all(|entry| entry["schedule"].is_null());
+    for window in windows.take_while(|window| window.start < week.end).take(if are_all_alike { 1 } else { usize::MAX }) {
         let start = window.start.max(week.start);
         let end = window.end.min(start + TimeDelta::days(1));
         let mut best: Option<(usize, &Value)> = None;
@@ -53,4 +55,26 @@ pub fn allowance(schedule: &Schedule, pool: &NodePool, nodes: usize) -> Option<A
     let (nodes, entry) = worst?;
     let shortened = shortened.into_iter().min_by_key(|window| window.left).filter(|_| nodes > 0);
     Some(Allowance { nodes, entry: entry.clone(), shortened })
+}
+
+#[cfg(test)]
+mod tests {
+    use chrono::WeekdaySet;
+    use serde_json::json;
+
+    use super::*;
+    use crate::{api::zone::Zone, policy::Window, rotation::tests::fleet::typed};
+
+    #[test]
+    fn the_worst_window_of_the_week_decides() {
+        let nightly = Window { timezone: Zone::UTC, days: WeekdaySet::ALL, start: 120, end: 360 };
+        let schedule = Schedule::of(&[nightly], "2026-12-02T03:00:00Z".parse().unwrap());
+        let allowed =
+            |budgets: Value| allowance(&schedule, &typed(&json!({"spec": {"disruption": {"budgets": budgets}}})), 50).unwrap().nodes;
+        assert_eq!(allowed(json!([{"nodes": "10%"}])), 5);
+        for day in 0..7 {
+            let on_one_day = json!({"nodes": "2", "schedule": format!("0 0 * * {day}"), "duration": "24h"});
+            assert_eq!(allowed(json!([{"nodes": "10%"}, on_one_day])), 2, "day {day}");
+        }
+    }
 }

@@ -4,11 +4,14 @@ use std::{cell::RefCell, collections::BTreeSet, sync::Arc};
 
 use serde_json::Value;
 
-use super::{PoolWorld, pods::Tightness};
+use super::{
+    PoolWorld,
+    pods::{NAMESPACE, Tightness},
+};
 use crate::{
     api::{events::Reason, query::QueryResult, time::Time},
     cluster::{Cluster, Failure},
-    effect::{ClaimWrite, Effect, Fresh, Kind, Outcome, Patch, Target, Verdict, apply},
+    effect::{ClaimWrite, Effect, Fresh, Kind, Outcome, Patch, PoolWrite, Target, Verdict, apply},
     pods::volume_claims,
     rotation::notice::Notice,
     view::{Answer, Facts, Need, View, Volume},
@@ -37,16 +40,22 @@ impl PoolWorld {
 
     /// Judges an effect on its object, and stores the write. `pass` signs it.
     pub fn perform(&mut self, effect: &Effect, pass: &str) -> Outcome {
+        let before = self.fresh(&effect.target());
+        match self.write(effect, pass) {
+            Outcome::Landed { after, .. } => Outcome::landed(before, after),
+            outcome => outcome,
+        }
+    }
+
+    /// The same without the old object, which would have to be copied.
+    fn write(&mut self, effect: &Effect, pass: &str) -> Outcome {
         let target = effect.target();
-        let before = self.fresh(&target);
-        match apply(effect, before.as_ref(), pass) {
+        let verdict = apply(effect, self.fresh(&target).as_ref(), pass);
+        match verdict {
             Verdict::Already => return Outcome::Already,
             Verdict::NotMine(why) => return Outcome::Raced(why),
             Verdict::Gone => return Outcome::Gone,
-            Verdict::Patch(patch) => {
-                self.patch(&target, patch);
-                return Outcome::landed(before, self.fresh(&target));
-            }
+            Verdict::Patch(patch) => self.patch(&target, patch),
             Verdict::Create(pod) => self.add_placeholder(pod),
             Verdict::Delete { .. } if target.kind == Kind::Pod => self.remove_placeholder(&target.name),
             Verdict::Delete { .. } => self.host_of.get(&target.name).copied().into_iter().for_each(|host| self.delete(host)),
@@ -66,7 +75,6 @@ impl PoolWorld {
                     patch.merge_pool(pool);
                     pool.metadata.resource_version = version;
                 }
-                self.forget_drains();
             }
             Kind::NodeClaim => {
                 if let Some(claim) = self.view.claims.get_mut(name) {
@@ -126,16 +134,20 @@ impl PoolWorld {
 
     /// Adds the Pods of a Node with their volumes, and with those of their budgets that are this tight.
     pub(super) fn add_pods_on(&self, node: &str, tightness: Tightness, facts: &mut Facts) {
-        let pods = self.shown_on(node);
-        for pod in &pods {
-            volume_claims(pod).for_each(|claim| self.answer(&Need::Volume(pod.metadata.namespace.clone(), claim.into()), facts));
-        }
-        self.add_budgets_on(node, tightness, &mut facts.budgets);
-        let others = self.view.placeholders.values().next().map(|pod| &**pod).into_iter().chain([&self.agent]);
-        for namespace in others.map(|pod| &pod.metadata.namespace) {
+        let placeholder = self.view.placeholders.values().next().map(|pod| pod.metadata.namespace.as_str());
+        for namespace in [NAMESPACE, &self.agent.metadata.namespace].into_iter().chain(placeholder) {
             if !facts.budgets.contains_key(namespace) {
-                facts.budgets.insert(namespace.clone(), Default::default());
+                facts.budgets.insert(namespace.into(), Default::default());
             }
+        }
+        let host = self.host(node);
+        if let Some((host, known)) = host.zip(facts.budgets.get_mut(NAMESPACE)) {
+            self.add_budgets_of(self.workloads_on(host).iter().map(|(workload, _)| *workload), tightness, known);
+        }
+        let pods = host.map_or_else(|| self.objects_on(node).into_iter().collect(), |host| self.shown_on(host));
+        let has_volumes = |host| self.workloads_on(host).iter().any(|(workload, _)| self.workloads[*workload].spec.sticky);
+        if host.is_none_or(has_volumes) {
+            pods.iter().flat_map(volume_claims).for_each(|claim| self.answer(&Need::Volume(NAMESPACE.into(), claim.into()), facts));
         }
         facts.pods_on.insert(node.into(), pods);
     }
@@ -178,7 +190,9 @@ impl Cluster for PoolDoor<'_> {
     async fn apply(&self, effect: &Effect) -> Result<Outcome, Failure> {
         let mut pool = self.0.borrow_mut();
         let pass = format!("pass-{}", pool.now.timestamp());
-        Ok(pool.perform(effect, &pass))
+        // Only the Event about an outcome needs the old object.
+        let is_release = matches!(effect, Effect::Pool(_, PoolWrite::Release { .. }));
+        Ok(if is_release { pool.perform(effect, &pass) } else { pool.write(effect, &pass) })
     }
 
     async fn tell(&self, notices: &[Notice]) {

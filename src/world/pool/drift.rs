@@ -82,7 +82,7 @@ impl PoolWorld {
     /// Gives the pool a new hash.
     pub fn change_template(&mut self) {
         self.drift.hash =
-            [(keys::HASH.to_owned(), self.serial.to_string()), (keys::HASH_VERSION.to_owned(), "v3".to_owned())].into_iter().collect();
+            [(keys::HASH.into(), self.serial.to_string()), (keys::HASH_VERSION.into(), "v3".to_owned())].into_iter().collect();
         self.view.pools.values_mut().for_each(|pool| pool.metadata.annotations.extend((*self.drift.hash).clone()));
         Vec::from_iter(self.view.claims.keys().cloned()).iter().for_each(|claim| self.compare_hash(claim));
     }
@@ -111,7 +111,7 @@ impl PoolWorld {
         }
     }
 
-    fn set_condition(&mut self, id: u32, kind: &str, reason: Option<&str>) {
+    fn set_condition(&mut self, id: u32, kind: &'static str, reason: Option<&str>) {
         let version = self.next().to_string();
         let Some(claim) = self.hosts.get(id).and_then(|host| self.view.claims.get_mut(&host.claim)) else { return };
         let holds = Condition { kind: kind.into(), status: "True".into(), last_transition_time: Some(self.now), ..Condition::default() };

@@ -1,70 +1,89 @@
 //! The facts that the next pass will ask for. Each question would cost it one more decision.
 
-use super::{PoolWorld, host::Host, pods::Owner};
+use std::collections::BTreeMap;
+
+use super::{
+    PoolWorld,
+    host::{Host, Stage},
+    pods::Tightness,
+};
 use crate::{
-    api::{karpenter::NodeClaim, keys, shared::Shared},
-    pods::workload::Replicas,
-    rotation::surge::pod::{PlaceholderState, claim_of},
+    api::{karpenter::NodeClaim, marks::Marks, shared::Shared},
+    pods::workload::{Replicas, Workload},
+    rotation::{
+        FIRST_DRIFTED,
+        surge::pod::{PlaceholderState, claim_of},
+    },
     view::{Facts, NO_NODE, Need},
 };
 
 impl PoolWorld {
-    /// The facts about the placeholder, the drains in the record of moved workloads, and these candidates.
-    pub fn foreseen(&self, urgent: &[&Shared<NodeClaim>]) -> Facts {
-        self.foreseen_with(urgent.iter().filter_map(|claim| self.host(claim.node()?)), Vec::new())
-    }
-
-    /// A pass reads the Nodes and the Pods of `judged` hosts, and counts the workloads of `counted` ones.
-    pub(super) fn foreseen_with<'a>(&'a self, judged: impl Iterator<Item = &'a Host>, mut counted: Vec<&'a Host>) -> Facts {
+    /// The facts about the placeholder and these candidates.
+    pub(super) fn foreseen<'a>(&'a self, judged: impl Iterator<Item = &'a Host>) -> Facts {
         let mut facts = Facts::default();
-        let mut needs = vec![Need::NodesOfPool(self.name.clone()), Need::PodsOn(NO_NODE.into())];
+        self.answer(&Need::PodsOn(NO_NODE.into()), &mut facts);
         let mut judged = Vec::from_iter(judged);
         for (name, pod) in self.view.placeholders.iter().take(1) {
             let PlaceholderState::Running { node } = PlaceholderState::of(Some(pod)) else {
-                needs.push(Need::EventsAbout(name.clone()));
-                needs.extend(self.hosts.iter().next_back().map(|(_, newest)| Need::Node(newest.node.clone())));
+                self.answer(&Need::EventsAbout(name.clone()), &mut facts);
+                self.add_newest_node(self.hosts.iter().rev().map(|(_, host)| host).take(1), &mut facts);
                 continue;
             };
-            let old = claim_of(pod).and_then(|claim| self.host(claim));
-            judged.extend(old.into_iter().chain(self.host(&node)));
-            counted.extend(old);
+            judged.extend(claim_of(pod).and_then(|claim| self.host(claim)).into_iter().chain(self.host(&node)));
         }
-        needs.extend(judged.iter().flat_map(|host| [Need::Node(host.node.clone()), Need::PodsOn(host.node.clone())]));
-        needs.iter().for_each(|need| self.answer(need, &mut facts));
-
-        let drained = self.drained.values().flatten().copied();
-        let mut workloads: Vec<usize> = counted.iter().flat_map(|host| self.workloads_on(host)).chain(drained).collect();
-        workloads.sort_unstable();
-        workloads.dedup();
-        let count = |index: usize| {
-            let mut replicas = Replicas::default();
-            self.count_pods_of(index, &mut replicas);
-            Some((self.workloads[index].name.clone()?, replicas))
-        };
-        facts.pods_of = workloads.into_iter().filter_map(count).collect();
+        judged.into_iter().for_each(|host| self.add_host(host, Tightness::Shared, &mut facts));
         facts
     }
 
-    /// Notes the workloads of a host whose drain begins, if passes will wait for them.
-    pub(super) fn note_drain(&mut self, id: u32) {
-        let Some(host) = self.hosts.get(id).filter(|host| self.moved_record().contains(&host.claim)) else { return };
-        self.drained.insert(host.claim.clone(), self.workloads_on(host).collect());
+    /// The same with the marks in flight, and the newest of the `seen` Nodes.
+    pub(super) fn foreseen_for_marks<'a>(&self, marks: &Marks, judged: &[&Host], seen: impl Iterator<Item = &'a Host>) -> Facts {
+        let mut facts = self.foreseen(judged.iter().copied());
+        // A drain that goes on matters only to candidates, which may share a budget with it.
+        let is_read = |host: &&Host| !judged.is_empty() || host.deleting.is_none() || host.ending;
+        let in_flight = marks.claims.iter().filter(|(_, mark)| mark.is_in_flight()).filter_map(|(claim, _)| self.host(claim));
+        // Such a budget comes with the candidate.
+        in_flight.filter(is_read).for_each(|host| self.add_host(host, Tightness::UsedUp, &mut facts));
+        self.add_newest_node(seen, &mut facts);
+        facts
     }
 
-    pub(super) fn forget_drains(&mut self) {
-        let mut drained = std::mem::take(&mut self.drained);
-        drained.retain(|claim, _| self.host_of.contains_key(claim) || self.moved_record().contains(claim));
-        self.drained = drained;
+    /// The same for the whole View, with the drifted nodes that go first.
+    pub fn foreseen_for_all(&self, marks: &Marks, urgent: &[&Shared<NodeClaim>]) -> Facts {
+        let drifted = self.drift.hosts.iter().filter_map(|(since, id)| Some((self.hosts.get(*id)?, since)));
+        let mut drifted = Vec::from_iter(drifted.map(|(host, since)| (!host.is_leaving(), since, host.claim.as_str())));
+        drifted.sort_unstable();
+        let drifted = drifted.into_iter().map(|(.., claim)| claim).take(FIRST_DRIFTED);
+        let judged = urgent.iter().map(|claim| claim.metadata.name.as_str()).chain(drifted).filter_map(|claim| self.host(claim));
+        let newest = self.hosts.iter().rev().map(|(_, host)| host).find(|host| host.stage >= Stage::Registered);
+        let mut facts = self.foreseen_for_marks(marks, &Vec::from_iter(judged), newest.into_iter());
+        self.answer(&Need::NodesOfPool(self.name.clone()), &mut facts);
+        facts
     }
 
-    fn moved_record(&self) -> &str {
-        self.view.pools.get(&self.name).and_then(|pool| pool.metadata.annotation(keys::MOVED)).unwrap_or_default()
+    /// Brings the counts of all workloads up to date.
+    pub fn recount(&mut self, counts: &mut BTreeMap<Workload, Replicas>) {
+        while let Some(index) = self.uncounted.pop() {
+            let mut replicas = Replicas::default();
+            self.count_pods_of(index, &mut replicas);
+            let workload = &mut self.workloads[index];
+            workload.is_counted = true;
+            counts.extend(workload.name.clone().map(|name| (name, replicas)));
+        }
     }
 
-    fn workloads_on(&self, host: &Host) -> impl Iterator<Item = usize> {
-        host.pods.iter().filter_map(|id| match self.pods.get(id)?.owner {
-            Owner::Workload(workload) => Some(workload),
-            Owner::Placeholder(_) => None,
-        })
+    fn add_host(&self, host: &Host, tightness: Tightness, facts: &mut Facts) {
+        if host.deleting.is_none() {
+            self.add_node_of(host, facts);
+        }
+        self.add_pods_on(&host.node, tightness, facts);
+    }
+
+    fn add_newest_node<'a>(&self, hosts: impl Iterator<Item = &'a Host>, facts: &mut Facts) {
+        let newest = hosts.filter(|host| host.stage >= Stage::Registered).max_by_key(|host| host.id);
+        newest.into_iter().for_each(|host| self.add_node_of(host, facts));
+    }
+
+    fn add_node_of(&self, host: &Host, facts: &mut Facts) {
+        facts.nodes.insert(host.node.clone(), self.nodes.get(&host.node).cloned());
     }
 }

@@ -1,21 +1,21 @@
 //! Hosts: a NodeClaim with its Node, as the models know them.
 
 use std::{
-    cell::RefCell,
-    cmp::Reverse,
-    collections::{BTreeMap, BTreeSet},
+    cell::OnceCell,
+    collections::{BTreeMap, BTreeSet, btree_map::Entry},
 };
 
 use rustc_hash::FxHashMap;
 
-use super::pods::Shown;
+use super::pods::Phase;
 use crate::{
-    api::{shared::Shared, time::Time},
+    api::{meta::StringMap, shared::Shared, time::Time},
+    pods::on_node::OnNode,
     world::size::Size,
 };
 
 /// Labels of a NodeClaim and its Node.
-pub(super) type Labels = Shared<BTreeMap<String, String>>;
+pub(super) type Labels = Shared<StringMap>;
 
 /// The stages of an instance.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -57,7 +57,14 @@ pub(super) struct Host {
     /// Pods whose eviction their budgets refused: how often, and when it is tried again.
     pub refused: BTreeMap<u32, (usize, Time)>,
     pub pods: BTreeSet<u32>,
-    pub shown: RefCell<Option<Shown>>,
+    pub shown: Shown,
+}
+
+/// Answers about the Pods of a host. Each change of such a Pod resets them.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Shown {
+    pub objects: OnceCell<Shared<OnNode>>,
+    pub workloads: OnceCell<Vec<(usize, Phase)>>,
 }
 
 impl Host {
@@ -86,7 +93,7 @@ pub(super) struct Hosts {
     by_id: FxHashMap<u32, Host>,
     ids: BTreeSet<u32>,
     /// For each [`Offer`], those that are open, by the cpu that is left.
-    open: [BTreeSet<(i64, Reverse<u32>)>; 3],
+    open: [BTreeMap<i64, BTreeSet<u32>>; 3],
     leaving: BTreeSet<u32>,
     unready: BTreeSet<u32>,
     /// The capacity of those that are not leaving.
@@ -138,23 +145,16 @@ impl Hosts {
     /// Those that take Pods and have so much cpu left: the one with the most first, then the oldest. Avoided ones
     /// come last.
     pub fn open(&self, cpu: i64) -> impl Iterator<Item = (u32, &Host)> {
-        let open = [Offer::Ready, Offer::Avoided]
-            .into_iter()
-            .map(|offer| &self.open[offer as usize])
-            .flat_map(move |hosts| hosts.iter().rev().take_while(move |(free, _)| cpu <= *free));
-        open.filter_map(|(_, Reverse(id))| Some((*id, self.by_id.get(id)?)))
+        let rooms = [Offer::Ready, Offer::Avoided].into_iter().flat_map(move |offer| self.open[offer as usize].range(cpu..).rev());
+        rooms.flat_map(|(_, alike)| alike).filter_map(|id| Some((*id, self.by_id.get(id)?)))
     }
 
     /// The oldest one from `first` on that is open, has so much cpu left, and `fits`.
     pub fn oldest(&self, cpu: i64, first: u32, fits: impl Fn(u32, &Host) -> bool) -> Option<u32> {
         let mut oldest = None;
-        for hosts in [Offer::Ready, Offer::Coming].map(|offer| &self.open[offer as usize]) {
-            // Hosts with the same room stand together, by their age.
-            let rooms = std::iter::successors(hosts.last(), |(free, _)| hosts.range(..(*free, Reverse(u32::MAX))).next_back());
-            for &(free, _) in rooms.take_while(|(free, _)| cpu <= *free) {
-                let older = hosts.range((free, Reverse(oldest.unwrap_or(u32::MAX)))..=(free, Reverse(first)));
-                oldest = older.rev().map(|(_, Reverse(id))| *id).find(|id| self.get(*id).is_some_and(|host| fits(*id, host))).or(oldest);
-            }
+        for (_, alike) in [Offer::Ready, Offer::Coming].into_iter().flat_map(|offer| self.open[offer as usize].range(cpu..)) {
+            let mut older = alike.range(first..).copied().take_while(|id| oldest.is_none_or(|oldest| *id < oldest));
+            oldest = older.find(|id| self.get(*id).is_some_and(|host| fits(*id, host))).or(oldest);
         }
         oldest
     }
@@ -188,6 +188,10 @@ impl Hosts {
         Some(changed)
     }
 
+    pub fn reset_shown(&mut self, id: u32) {
+        self.by_id.entry(id).and_modify(|host| host.shown = Shown::default());
+    }
+
     /// Brings a host to a stage.
     pub fn advance(&mut self, id: u32, stage: Stage) -> Option<&Host> {
         self.change(id, |host| host.stage = stage)?;
@@ -208,7 +212,7 @@ impl Hosts {
             self.staying += host.capacity;
         }
         if let Some(cpu) = host.free {
-            self.open[host.offer as usize].insert((cpu, Reverse(id)));
+            self.open[host.offer as usize].entry(cpu).or_default().insert(id);
         }
     }
 
@@ -220,8 +224,13 @@ impl Hosts {
         } else {
             self.staying -= host.capacity;
         }
-        if let Some(cpu) = host.free {
-            self.open[host.offer as usize].remove(&(cpu, Reverse(id)));
+        if let Some(cpu) = host.free
+            && let Entry::Occupied(mut alike) = self.open[host.offer as usize].entry(cpu)
+        {
+            alike.get_mut().remove(&id);
+            if alike.get().is_empty() {
+                alike.remove();
+            }
         }
     }
 }

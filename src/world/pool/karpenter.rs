@@ -39,10 +39,10 @@ const EVICTION: i64 = 10;
 const STAGES: [(&str, Stage); 4] =
     [("Launched", Stage::Launched), ("Registered", Stage::Registered), ("Initialized", Stage::Ready), ("Ready", Stage::Ready)];
 
-fn set(conditions: &mut Vec<Condition>, kind: &str, status: &str, since: Option<Time>) {
+fn set(conditions: &mut Vec<Condition>, kind: &'static str, status: &'static str, since: Option<Time>) {
     match conditions.iter_mut().find(|condition| condition.kind == kind) {
         Some(condition) => {
-            status.clone_into(&mut condition.status);
+            condition.status = status.into();
             condition.last_transition_time = since;
         }
         None => {
@@ -64,19 +64,10 @@ impl PoolWorld {
     pub(super) fn claim(&mut self, new: NodeSpec) -> u32 {
         let NodeSpec { claim, node, created, expire_after, grace, capacity, zone } = new;
         let id = u32::try_from(self.next()).unwrap_or(u32::MAX);
+        let of_claim = self.claim_labels(capacity, zone);
+        let mut labels = of_claim.clone();
+        labels.insert(keys::HOSTNAME_LABEL.into(), node.clone());
         let template = &self.spec.pool.spec.template;
-        let mut labels: Labels = template.metadata.labels.clone();
-        let zone_name = self.spec.zones.get(zone).cloned().unwrap_or_default();
-        for (key, value) in [
-            (keys::NODEPOOL_LABEL, self.name.as_str()),
-            (keys::HOSTNAME_LABEL, &node),
-            (keys::ZONE_LABEL, &zone_name),
-            ("kubernetes.io/arch", "amd64"),
-            (keys::CAPACITY_TYPE_LABEL, "on-demand"),
-            (keys::INSTANCE_TYPE_LABEL, &capacity.type_name()),
-        ] {
-            labels.insert(key.into(), value.into());
-        }
         let mut spec = template.spec.clone();
         if (&spec.expire_after, &spec.termination_grace_period) != (&expire_after, &grace) {
             (spec.expire_after, spec.termination_grace_period) = (expire_after, grace);
@@ -84,7 +75,7 @@ impl PoolWorld {
         }
         let mut metadata = Meta {
             name: claim.clone(),
-            labels: labels.clone(),
+            labels: of_claim,
             annotations: template.metadata.annotations.clone(),
             creation_timestamp: Some(created),
             ..Meta::default()
@@ -127,6 +118,24 @@ impl PoolWorld {
         self.refresh_resources();
         self.note_change();
         id
+    }
+
+    /// Without the hostname, which a pass drops, too. So NodeClaims can share them.
+    fn claim_labels(&mut self, capacity: Size, zone: usize) -> Labels {
+        let labels = self.labels.entry((capacity, zone)).or_insert_with(|| {
+            let mut labels = self.spec.pool.spec.template.metadata.labels.clone();
+            for (key, value) in [
+                (keys::NODEPOOL_LABEL, self.name.clone()),
+                (keys::ZONE_LABEL, self.spec.zones.get(zone).cloned().unwrap_or_default()),
+                ("kubernetes.io/arch", "amd64".into()),
+                (keys::CAPACITY_TYPE_LABEL, "on-demand".into()),
+                (keys::INSTANCE_TYPE_LABEL, capacity.type_name()),
+            ] {
+                labels.insert(key.into(), value);
+            }
+            labels
+        });
+        labels.clone()
     }
 
     /// Brings a host, its NodeClaim and its Node to this stage.
@@ -239,7 +248,6 @@ impl PoolWorld {
             (host.claim.clone(), host.node.clone())
         });
         let Some((name, node)) = changed else { return };
-        self.note_drain(id);
         let serial = self.next();
         let mut grace = None;
         if let Some(claim) = self.view.claims.get_mut(&name) {

@@ -9,9 +9,11 @@ use std::{
 use super::{PoolWorld, pods::Phase};
 use crate::{
     api::{
+        encoded::Encoded,
         events::Reason,
         karpenter::{Node, NodeClaim},
         keys,
+        marks::Marks,
         shared::Shared,
         state::retry_count,
         time::Time,
@@ -47,21 +49,24 @@ pub enum Part {
     Rotation { may_start: bool },
 }
 
+#[derive(Default)]
 pub struct Partial {
     claims: Claims,
     marked: BTreeMap<String, Shared<Node>>,
     pub facts: Facts,
     /// The NodeClaims that a decision counts without seeing them.
     outside: usize,
-    /// See [`queue::Queue::last_untainted`].
-    last_untainted: usize,
+    without_turn: BTreeSet<String>,
+    /// The Nodes of [`queue::Queue::untainted`].
+    untainted: BTreeMap<String, usize>,
 }
 
 impl PoolWorld {
     /// `None` if this part can't be enough.
-    pub fn partial_view(&self, part: Part, schedules: &Schedules, config: &Config) -> Option<Partial> {
+    pub fn partial_view(&self, part: Part, marks: &Encoded<Marks>, schedules: &Schedules, config: &Config) -> Option<Partial> {
         match part {
-            Part::FreeCandidates | Part::DueClaims => self.partial_view_for_marks(part, schedules, config),
+            Part::FreeCandidates | Part::DueClaims if marks.is_broken() => None,
+            Part::FreeCandidates | Part::DueClaims => self.partial_view_for_marks(part, marks, schedules, config),
             Part::Rotation { may_start } => self.partial_view_for_placeholder(may_start),
         }
     }
@@ -69,7 +74,7 @@ impl PoolWorld {
     /// Whether the whole View would have given this step of a partial View.
     pub fn accepts(&self, part: Part, partial: &Partial, step: &mut Step) -> bool {
         match part {
-            Part::FreeCandidates => self.is_same_with_all_candidates(step, partial.last_untainted),
+            Part::FreeCandidates => self.fit_to_all_candidates(step, &partial.untainted),
             Part::DueClaims => true,
             Part::Rotation { .. } => self.accepts_for_placeholder(step),
         }
@@ -99,7 +104,7 @@ impl PoolWorld {
         // No new node is reaped while another one leaves.
         let new = new.chain(self.hosts.leaving().filter_map(|host| claim(&host.claim)));
         let urgent = self.urgent(may_start);
-        let facts = self.foreseen(&urgent);
+        let facts = self.foreseen(urgent.iter().filter_map(|claim| self.host(&claim.metadata.name)));
         let marked = self.view.marked.keys().filter_map(claim_on);
         let claims = written.chain(new).chain(hosts).chain(urgent).chain(marked);
         Some(self.reduced_to(claims.map(|claim| &claim.metadata.name), facts))
@@ -109,12 +114,16 @@ impl PoolWorld {
     fn reduced_to<'a>(&self, names: impl Iterator<Item = &'a String>, mut facts: Facts) -> Partial {
         let names = BTreeSet::from_iter(names);
         let claims: Claims = names.into_iter().filter_map(|name| Some((name.clone(), self.view.claims.get(name)?.clone()))).collect();
-        let nodes = claims.values().filter_map(|claim| self.nodes.get_key_value(claim.node()?));
+        // No rule looks at the Node of a mark that drains.
+        let is_read = |claim: &&Shared<NodeClaim>| {
+            !(claim.metadata.is_deleting() && claim.is_marked()) || claim.node().is_some_and(|node| self.protected.contains(node))
+        };
+        let nodes = claims.values().filter(is_read).filter_map(|claim| self.nodes.get_key_value(claim.node()?));
         let nodes: BTreeMap<_, _> = nodes.map(|(name, node)| (name.clone(), node.clone())).collect();
         let marked = nodes.iter().filter(|(_, node)| node.metadata.labels.contains_key(keys::MARKED));
         let marked = marked.map(|(name, node)| (name.clone(), node.clone())).collect();
         facts.nodes_of_pool.insert(self.name.clone(), Arc::new(nodes));
-        Partial { claims, marked, facts, outside: 0, last_untainted: 0 }
+        Partial { claims, marked, facts, ..Partial::default() }
     }
 
     /// Exchanges the NodeClaims and the marked Nodes of the View with those of a partial one.
@@ -122,6 +131,7 @@ impl PoolWorld {
         std::mem::swap(&mut self.view.claims, &mut partial.claims);
         std::mem::swap(&mut self.view.marked, &mut partial.marked);
         std::mem::swap(&mut self.view.outside.claims, &mut partial.outside);
+        std::mem::swap(&mut self.view.outside.without_turn, &mut partial.without_turn);
     }
 
     fn has_rotated_since(&self, window: Option<&Occurrence>) -> bool {

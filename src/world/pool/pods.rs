@@ -2,6 +2,7 @@
 //! StatefulSet has a zonal volume. Its first Pod's Node decides the zone, and scaling leaves the volume where it is.
 
 use std::{
+    cell::RefCell,
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
 };
@@ -11,6 +12,7 @@ use k8s_openapi::api::core::v1::{NodeAffinity, NodeSelectorRequirement};
 use super::{Due, PoolWorld};
 use crate::{
     api::{
+        meta::StringMap,
         pod::{Affinity, Pod as Object, PodStatus},
         shared::Shared,
         time::Time,
@@ -24,11 +26,12 @@ mod budgets;
 mod object;
 mod rollout;
 
+use budgets::ShownBudget;
 pub use budgets::Tightness;
-pub use object::{Shown, agent};
+pub use object::agent;
 use object::{selecting, status, template};
 
-const NAMESPACE: &str = "default";
+pub(super) const NAMESPACE: &str = "default";
 
 #[derive(Clone)]
 pub struct Workload {
@@ -39,13 +42,16 @@ pub struct Workload {
     pub ready: u32,
     pub pods: BTreeSet<u32>,
     /// Its Pods when they are Ready, without name, uid, node and volumes.
-    pub template: Object,
+    pub template: Box<Object>,
     /// The zone of each replica's volume in a StatefulSet, by ordinal.
     pub volumes: BTreeMap<u32, usize>,
     /// Pods of new Jobs and of rollouts that are not Ready yet. They replace no Pod that was disrupted, so they don't count as down.
     surplus: u32,
     /// Its Pods in other pools, which share its PodDisruptionBudget.
     pub elsewhere: Replicas,
+    /// False while it stands in [`PoolWorld::uncounted`].
+    pub(super) is_counted: bool,
+    shown_budget: RefCell<Option<ShownBudget>>,
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -81,7 +87,7 @@ pub struct Pod {
     pub created: Option<Time>,
     /// When its kubelet took it.
     pub since: Option<Time>,
-    pub annotations: Shared<BTreeMap<String, String>>,
+    pub annotations: Shared<StringMap>,
     /// The terms for its Node.
     pub affinity: Option<Shared<Affinity>>,
     /// Whether it tolerates the taints of the pool's Nodes.
@@ -154,7 +160,7 @@ impl PoolWorld {
     /// or not, and the others on these hosts.
     pub(super) fn add_workload(&mut self, spec: WorkloadSpec, nodes: &[String], hosts: &[u32]) {
         let index = self.workloads.len();
-        let template = template(&self.spec.pool, &spec, self.workloads.last().map(|last| &last.template));
+        let template = template(&self.spec.pool, &spec, self.workloads.last().map(|last| &*last.template));
         self.workload_named.insert(spec.name.clone(), index);
         if let Some(label) = &spec.node_label {
             nodes.iter().for_each(|node| self.label_node(node, label));
@@ -165,11 +171,14 @@ impl PoolWorld {
             name: workload::Workload::of(&template),
             ready: 0,
             pods: BTreeSet::new(),
-            template,
+            template: template.into(),
             volumes: BTreeMap::new(),
             surplus: 0,
             elsewhere: Replicas::default(),
+            is_counted: false,
+            shown_budget: RefCell::default(),
         });
+        self.uncounted.push(index);
         self.down_by(i32::try_from(replicas).unwrap_or(i32::MAX));
         // Onto one host after another, as the scheduler's spreading would in the long run.
         let mut turn = hosts.iter().copied().cycle().skip(usize::try_from(self.next()).unwrap_or_default() % hosts.len().max(1));
@@ -194,8 +203,8 @@ impl PoolWorld {
 
     fn label_node(&mut self, node: &str, label: &str) {
         let Some(&id) = self.host_of.get(node) else { return };
-        self.hosts.change(id, |host| host.labels.insert(label.into(), "true".into()));
-        self.with_node(node, |node| drop(node.metadata.labels.insert(label.into(), "true".into())));
+        self.hosts.change(id, |host| host.labels.insert(label.to_owned().into(), "true".into()));
+        self.with_node(node, |node| drop(node.metadata.labels.insert(label.to_owned().into(), "true".into())));
     }
 
     /// Adds a Pod to a workload; `ordinal` is its replica in a StatefulSet.
@@ -205,6 +214,8 @@ impl PoolWorld {
         let affinity = spec.node_label.as_deref().and_then(selecting);
         let id = self.add_pod(Pod { ordinal, affinity, ..pod });
         self.workloads[workload].pods.insert(id);
+        // Its workload has changed.
+        self.pod_mut(id);
         id
     }
 
@@ -219,16 +230,18 @@ impl PoolWorld {
 
     /// Gives a Pod to a Node.
     pub(super) fn bind(&mut self, id: u32, host: u32) {
-        let Some(pod) = self.pods.get_mut(&id) else { return };
+        let Some(&Pod { request, .. }) = self.pods.get(&id) else { return };
         let taken = self.hosts.change(host, |node| {
-            node.used += pod.request;
+            node.used += request;
             node.pods.insert(id);
+            node.shown = Default::default();
             node.zone
         });
-        let Some(zone) = taken else { return };
+        let now = self.now;
+        let Some((zone, pod)) = taken.zip(self.pod_mut(id)) else { return };
         pod.host = Some(host);
         pod.phase = Phase::Starting;
-        pod.since = Some(self.now);
+        pod.since = Some(now);
         let ordinal = pod.ordinal;
         let owner = pod.owner.clone();
         match owner {
@@ -253,7 +266,7 @@ impl PoolWorld {
     }
 
     pub(super) fn pod_up(&mut self, id: u32) {
-        let Some(pod) = self.pods.get_mut(&id).filter(|pod| pod.phase == Phase::Starting) else { return };
+        let Some(pod) = self.pod_mut(id).filter(|pod| pod.phase == Phase::Starting) else { return };
         let owner = pod.owner.clone();
         pod.phase = Phase::Ready;
         match owner {
@@ -315,7 +328,7 @@ impl PoolWorld {
 
     /// Ends a Pod, with its grace or without.
     pub fn end_pod(&mut self, id: u32, at_once: bool) {
-        let Some(pod) = self.pods.get_mut(&id) else { return };
+        let Some(pod) = self.pod_mut(id) else { return };
         if pod.phase == Phase::Ending && !at_once {
             return;
         }
@@ -364,7 +377,7 @@ impl PoolWorld {
     }
 
     fn free(&mut self, id: u32) {
-        let Some(pod) = self.pods.get_mut(&id) else { return };
+        let Some(pod) = self.pod_mut(id) else { return };
         let Some(host) = pod.host.take() else { return };
         let request = pod.request;
         let freed = self.hosts.change(host, |node| {

@@ -49,9 +49,9 @@ impl PoolWorld {
 
     /// Sets an annotation of a workload's Pod (`None` removes it). Karpenter looks at it again.
     pub fn annotate_pod(&mut self, id: u32, key: &str, value: Option<&str>) {
-        let Some(pod) = self.pods.get_mut(&id) else { return };
+        let Some(pod) = self.pod_mut(id) else { return };
         match value {
-            Some(value) => drop(pod.annotations.insert(key.into(), value.into())),
+            Some(value) => drop(pod.annotations.insert(key.to_owned().into(), value.into())),
             None => drop(pod.annotations.remove(key)),
         }
         self.look_again_at(id);
@@ -84,7 +84,7 @@ impl PoolWorld {
             if pod.host.is_some() {
                 pod.since = placed.since.map(|since| since.min(self.now)).or(pod.since);
             }
-            pod.annotations.extend(placed.do_not_disrupt.clone().map(|value| (keys::DO_NOT_DISRUPT.to_owned(), value)));
+            pod.annotations.extend(placed.do_not_disrupt.clone().map(|value| (keys::DO_NOT_DISRUPT.into(), value)));
             if let Some((since, work)) = pod.since.zip(job) {
                 self.at(later(since, seconds(work)), Due::JobDone(id));
             }

@@ -10,6 +10,7 @@ use crate::{
     api::{
         karpenter::NodePool,
         labels::selects,
+        meta::StringMap,
         time::{Time, later},
     },
     pods::template::Rules,
@@ -193,15 +194,15 @@ pub fn put_under<'a>(policies: &BTreeMap<String, Policy>, pools: impl IntoIterat
     if pools.is_empty() || !governing.contains(&None) && policies.keys().all(|name| governing.contains(&Some(name))) {
         return false;
     }
-    let selected: Vec<BTreeMap<String, String>> = policies.values().filter_map(|policy| policy.selector.as_ref()).map(labels).collect();
+    let selected: Vec<StringMap> = policies.values().filter_map(|policy| policy.selector.as_ref()).map(labels).collect();
     for (pool, labels) in pools.into_iter().zip(selected.iter().cycle()) {
         pool.pool.metadata.labels = labels.clone().into();
     }
     selected.iter().any(|labels| !labels.is_empty())
 }
 
-fn labels(selector: &LabelSelector) -> BTreeMap<String, String> {
-    let mut labels = selector.match_labels.clone().unwrap_or_default();
+fn labels(selector: &LabelSelector) -> StringMap {
+    let mut labels: StringMap = selector.match_labels.iter().flatten().map(|(key, value)| (key.clone().into(), value.clone())).collect();
     for LabelSelectorRequirement { key, operator, values } in selector.match_expressions.iter().flatten() {
         let values = match operator.as_str() {
             "In" => values.clone().unwrap_or_default(),
@@ -211,9 +212,9 @@ fn labels(selector: &LabelSelector) -> BTreeMap<String, String> {
         // Another expression may exclude some of the values.
         let same_key = selector.match_expressions.iter().flatten().filter(|other| other.key == *key).cloned().collect();
         let about_key = LabelSelector { match_expressions: Some(same_key), match_labels: None };
-        let value = values.into_iter().find(|value| selects(&about_key, &BTreeMap::from([(key.clone(), value.clone())])));
+        let value = values.into_iter().find(|value| selects(&about_key, &BTreeMap::from([(key.clone().into(), value.clone())])));
         if let Some(value) = value {
-            labels.entry(key.clone()).or_insert(value);
+            labels.entry(key.clone().into()).or_insert(value);
         }
     }
     labels

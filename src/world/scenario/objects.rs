@@ -255,8 +255,8 @@ impl Objects {
         let is_frozen_by_us = meta.annotations.contains_key(keys::DO_NOT_DISRUPT_OWNED);
         let is_from_pass = |key: &str| is_ours(key) || (is_frozen_by_us && key == keys::DO_NOT_DISRUPT);
         let mut on_claim = (*claim.metadata.annotations).clone();
-        on_claim.retain(|key, _| !is_from_pass(key) && ![keys::HASH, keys::HASH_VERSION].contains(&key.as_str()));
-        on_claim.extend(claim.drifted_at().map(|_| (keys::HASH.to_owned(), "earlier".to_owned())));
+        on_claim.retain(|key, _| !is_from_pass(key) && ![keys::HASH, keys::HASH_VERSION].contains(&key.as_ref()));
+        on_claim.extend(claim.drifted_at().map(|_| (keys::HASH.into(), "earlier".to_owned())));
         let cordoned = node.is_some_and(|node| node.spec.unschedulable) && !meta.annotations.contains_key(keys::CORDONED);
         let mut on_node = (*meta.annotations).clone();
         on_node.retain(|key, _| !is_from_pass(key));

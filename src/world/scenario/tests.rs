@@ -23,7 +23,7 @@ use crate::{
     policy::{Blackout, Policy},
     rotation::context::Config,
     world::{
-        fleet::{Model, Placed, PlacedPod, PoolSpec},
+        fleet::{Model, Placed, PlacedPod, PoolSpec, WorkloadSpec},
         history::{Condition, Entry, Event},
         pool::PoolWorld,
         size::Size,
@@ -277,7 +277,7 @@ fn objects_become_a_fleet_and_what_is_left_out_is_told() {
     let named: Vec<(&str, &str)> = pool.nodes.iter().map(|node| (node.claim.as_str(), node.node.as_str())).collect();
     assert_eq!(named, [("a", "node-a"), ("b", "node-b")]);
     assert_eq!(assumed, ["1 NodeClaims have passed their deadline by 2026-12-01T00:00:00Z and are left out: --from takes an earlier time"]);
-    let annotations: Vec<&String> = pool.pool.metadata.annotations.keys().collect();
+    let annotations: Vec<_> = pool.pool.metadata.annotations.keys().collect();
     assert_eq!(annotations, ["noderotation.io/freeze"]);
     let [Placed { workload: cart, pods }] = pool.placed.as_slice() else { panic!("{:?}", pool.placed) };
     assert_eq!((cart.name.as_str(), cart.replicas, cart.max_unavailable), ("shop/ReplicaSet/cart", 3, Some(1)));
@@ -429,6 +429,27 @@ fn shortcuts_leave_out_only_candidates_that_would_be_skipped() {
         assert!(played.0.iter().filter(|entry| entry.event == Event::Completed).count() > 30);
         assert_eq!(played, history(&scenario, false), "{gap}");
     }
+}
+
+/// A budget holds the old nodes, so the queue stays long. Free nodes come due at its end.
+#[test]
+fn shortcuts_give_no_turn_to_a_candidate_that_a_pass_would_not_reach() {
+    let pools = Numbers { nodes: 140, pools: 1, ..numbers() }.fleet(day(0));
+    let mut scenario = Scenario { pools, policies: weekly(json!({}), "03:30"), from: day(1), until: day(2), ..scenario() };
+    scenario.policies.get_mut("weekly").unwrap().settings.by_karpenter("100%".parse().unwrap());
+    let threshold = scenario.rules()[0].derivation.age_threshold.unwrap();
+    let pool = &mut scenario.pools[0];
+    pool.pool.spec.disruption = json!({"budgets": []});
+    let oldest = day(1) - TimeDelta::hours(4) - threshold;
+    (0..).zip(&mut pool.nodes).for_each(|(turn, node)| node.created = oldest + TimeDelta::minutes(turn * 3));
+    for ((nodes, max_unavailable), workload) in pool.nodes.chunks(120).zip([Some(0), None]).zip(std::mem::take(&mut pool.workloads)) {
+        let pods = nodes.iter().map(|node| PlacedPod { node: node.node.clone(), since: None, do_not_disrupt: None }).collect();
+        let workload = WorkloadSpec { replicas: nodes.len().try_into().unwrap(), max_unavailable, ..workload };
+        pool.placed.push(Placed { workload, pods });
+    }
+    let played = history(&scenario, true);
+    assert!(played.0.iter().filter(|entry| entry.event == Event::Completed).count() > 15);
+    assert_eq!(played, history(&scenario, false));
 }
 
 /// Plays the first pool.

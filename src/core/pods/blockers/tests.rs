@@ -172,7 +172,6 @@ fn the_summary_names_a_few_those_that_are_held_first() {
         "Pod shop/z: PodDisruptionBudget db allows no disruption (2 healthy, 2 wanted); Pod shop/a: waits for its eviction; \
          Pod shop/b: waits for its eviction; and 2 more"
     );
-    assert_eq!(namespaces(&pods, now()), BTreeSet::from(["shop"]));
 }
 
 #[test]

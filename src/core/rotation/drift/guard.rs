@@ -24,7 +24,7 @@ use crate::{
 /// Nodes that one pass protects, or whose Pods it reads for their budgets.
 const IN_A_PASS: usize = 100;
 /// Those of them that are read first.
-const FIRST: usize = 6;
+pub const FIRST_DRIFTED: usize = 6;
 /// With more nodes to protect, the budget stays closed.
 const MOST: usize = 500;
 
@@ -92,7 +92,7 @@ fn by_shared_budgets(context: &PoolContext<'_>, drifted: &[&NodeClaim], at_once:
     next.sort_by_key(|claim| (!claim.is_leaving(), claim.drifted_at()));
     let allow = |count: usize| shared_budgets::allow_any(context, next.iter().copied().take(count), at_once);
     // If any nodes share a budget, the first ones mostly do. The Pods of the others need no list then.
-    let is_safe = allow(FIRST)? && allow(IN_A_PASS.max(2 * at_once))?;
+    let is_safe = allow(FIRST_DRIFTED)? && allow(IN_A_PASS.max(2 * at_once))?;
     Ok(if is_safe { at_once } else { 1 })
 }
 

@@ -10,6 +10,7 @@ use super::{
 };
 use crate::{
     api::{
+        encoded::Encoded,
         events::Reason,
         karpenter::{DRIFTED, NodeClaim},
         keys,
@@ -38,7 +39,7 @@ const NAMED: usize = 5;
 #[derive(Default)]
 pub struct Followed {
     /// The record after the writes.
-    pub marks: Marks,
+    pub marks: Encoded<Marks>,
     pub flights: Vec<InFlight>,
     pub upkeep: Upkeep,
     /// They need the record. Without it, each pass would sweep the placeholders and create them anew.
@@ -69,7 +70,10 @@ pub fn follow(context: &PoolContext<'_>, state: &PoolState) -> Result<Followed, 
     // Karpenter may begin in the same moment, so the names of lost marks stay for one pass, too.
     let lost = limits::unrecorded_marks(context).take(MOST.saturating_sub(marks.claims.len()));
     marks.claims.extend(lost.map(|claim| (claim.metadata.name.clone(), phase::lost_entry(context, claim))));
-    upkeep.writes.extend(record(context, state, &marks));
+    let is_leftover = marks == Marks::default() && context.stored.marks.text().is_some();
+    let changed = if is_leftover { Some(marks.into()) } else { context.stored.marks.changed_to(&marks) };
+    upkeep.writes.extend(changed.clone().map(|marks| record(context, state, marks)));
+    let marks = changed.unwrap_or_else(|| context.stored.marks.clone());
     upkeep.writes.extend(taints.writes);
     upkeep.events.extend(obstacles(context, state));
     upkeep.append(of_placeholders);
@@ -215,11 +219,7 @@ fn retries(claim: &NodeClaim, mark: &Mark) -> u32 {
 }
 
 /// One write stores the phases and counts the outcomes.
-fn record(context: &PoolContext<'_>, state: &PoolState, marks: &Marks) -> Option<Planned> {
-    let is_leftover = *marks == Marks::default() && context.pool.metadata.annotation(keys::MARKS).is_some();
-    if marks == context.marks && !is_leftover {
-        return None;
-    }
+fn record(context: &PoolContext<'_>, state: &PoolState, to: Encoded<Marks>) -> Planned {
     let outcome = |transition: &Transition| match transition.change {
         Change::Started => None,
         Change::Failed(_) => Some((transition.claim.clone(), Ended::Failure, transition.mark.clone())),
@@ -227,8 +227,8 @@ fn record(context: &PoolContext<'_>, state: &PoolState, marks: &Marks) -> Option
     };
     let outcomes = state.transitions.iter().filter_map(outcome).collect();
     let events = state.transitions.iter().filter_map(|transition| event(context, transition)).collect();
-    let record = Record { from: context.marks.clone(), to: marks.clone(), outcomes, at: context.now };
-    Some(Planned::on_pool(context.pool, PoolWrite::Record(record.into())).on_landed(OnLanded::Events(events)))
+    let record = Record { from: context.stored.marks.clone(), to, outcomes, at: context.now };
+    Planned::on_pool(context.pool, PoolWrite::Record(record.into())).on_landed(OnLanded::Events(events))
 }
 
 fn event(context: &PoolContext<'_>, Transition { claim: name, mark, change }: &Transition) -> Option<Notice> {

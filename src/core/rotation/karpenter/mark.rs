@@ -4,6 +4,7 @@ use chrono::SubsecRound;
 
 use crate::{
     api::{
+        encoded::Encoded,
         events::Reason,
         karpenter::NodeClaim,
         keys,
@@ -21,16 +22,17 @@ use crate::{
 /// The names go into the record, then the NodeClaims are marked. `None` without candidates.
 pub fn start<'a>(
     context: &PoolContext<'_>,
-    from: &Marks,
+    from: &Encoded<Marks>,
     selected: impl Iterator<Item = (&'a Candidate, &'a NodeClaim)> + Clone,
 ) -> Option<Start> {
     let (first, _) = selected.clone().next()?;
-    let mut to = from.clone();
+    let mut to = Marks::clone(from);
     for (candidate, claim) in selected.clone() {
         to.claims.insert(candidate.claim.clone(), Mark::new(claim, candidate.due, context.now));
     }
     let ignored = Marks { ignored_at: Some(context.now.trunc_subsecs(0)), ..to.clone() };
-    let if_refused = record(context, to.clone(), ignored);
+    let to = Encoded::from(to);
+    let if_refused = record(context, to.clone(), ignored.into());
     let names: Vec<&str> = selected.clone().map(|(candidate, _)| candidate.claim.as_str()).collect();
     let mut command = Command::new(Action::Start, format!("marks {} for Karpenter", names.join(", ")));
     command.effects.push(record(context, from.clone(), to));
@@ -41,7 +43,7 @@ pub fn start<'a>(
     Some(Start { candidate: first.clone(), places: names.len(), shares: Shares::default(), command })
 }
 
-fn record(context: &PoolContext<'_>, from: Marks, to: Marks) -> Planned {
+fn record(context: &PoolContext<'_>, from: Encoded<Marks>, to: Encoded<Marks>) -> Planned {
     let record = Record { from, to, outcomes: Vec::new(), at: context.now };
     Planned::on_pool(context.pool, PoolWrite::Record(record.into()))
 }

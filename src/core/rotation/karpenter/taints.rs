@@ -13,7 +13,7 @@ use crate::{
 };
 
 /// Nodes that one pass writes.
-const IN_A_PASS: usize = 100;
+pub const TAINTS_IN_A_PASS: usize = 100;
 
 #[derive(Default)]
 pub struct Taints {
@@ -44,7 +44,7 @@ pub fn plan(context: &PoolContext<'_>, state: &PoolState) -> Result<Taints, Miss
     let unclaimed = unclaimed(context);
     let removed = stale.map(|(_, node)| node).chain(&unclaimed).map(|node| write(node, false));
     let is_any_left = !next.is_empty() || !tainted.is_empty() || !unclaimed.is_empty();
-    Ok(Taints { writes: added.chain(removed).take(IN_A_PASS).collect(), is_any_left })
+    Ok(Taints { writes: added.chain(removed).take(TAINTS_IN_A_PASS).collect(), is_any_left })
 }
 
 /// Tainted Nodes without a NodeClaim. A Node stays if somebody removes the finalizer of its NodeClaim.

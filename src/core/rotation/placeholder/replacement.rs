@@ -9,7 +9,7 @@ use crate::{
         state::State,
         time::Time,
     },
-    pods::{fit, limits},
+    pods::fit,
     rotation::{
         context::PoolContext,
         surge::pod::{PlaceholderState, placeholder_of},
@@ -76,5 +76,5 @@ fn misfit(context: &PoolContext<'_>, claim: &NodeClaim, host: &Node) -> Result<O
     let pods = Missing::both(context.view.pods_on(old), context.view.pods_on(&host.metadata.name));
     let (old, (pods, there)) = Missing::both(context.view.node(old), pods)?;
     let misfit = || fit::misfit(&fit::moving(pods, claim, old?), host, there, &context.config.placeholder.namespace);
-    Ok(limits::of_pods(pods).or_else(|| limits::of_pods(there)).or_else(misfit))
+    Ok(pods.excess().or_else(|| there.excess()).map(str::to_owned).or_else(misfit))
 }

@@ -2,6 +2,7 @@
 
 use crate::{
     api::{
+        encoded::Encoded,
         keys,
         marks::{Marks, Phase},
         state::Due,
@@ -70,7 +71,7 @@ impl Planning {
 }
 
 /// `marks` is the record after the bookkeeping of this pass.
-pub fn search(context: &PoolContext<'_>, state: &PoolState, marks: &Marks) -> Result<Planning, Missing> {
+pub fn search(context: &PoolContext<'_>, state: &PoolState, marks: &Encoded<Marks>) -> Result<Planning, Missing> {
     if let Some(closed) = closed(context, state)? {
         return Ok(closed);
     }
@@ -279,13 +280,13 @@ impl<'a> Search<'a> {
             return Ok(false);
         }
         let node = || self.context.view.node(claim.node().unwrap_or_default());
-        let shares = self.budgets.fitting(self.context, &self.state.marks, claim).map_err(|missing| missing.and(node()))?;
-        Ok(shares.is_none() && !held::cannot_wait(self.context, claim))
+        let fits = self.budgets.fits(self.context, &self.state.marks, claim).map_err(|missing| missing.and(node()))?;
+        Ok(!fits && !held::cannot_wait(self.context, claim))
     }
 
     fn try_mark(&mut self, selected: Selected<'a>) -> Result<(), Missing> {
         let pods = self.context.view.pods_on(&selected.candidate.node)?;
-        let bytes: usize = Workload::ready_among(pods).iter().map(Workload::bytes).sum();
+        let bytes: usize = pods.ready_workloads().iter().map(Workload::bytes).sum();
         let is_alone = self.in_flight == 0 && self.to_mark.is_empty();
         if (bytes > self.room && !is_alone) || !self.budgets.take(self.context, &self.state.marks, selected.claim)? {
             self.skipped.push(Skip::LATER);

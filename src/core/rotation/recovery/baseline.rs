@@ -33,8 +33,8 @@ pub fn add<'a>(
 ) -> Result<Vec<Workload>, Missing> {
     let since = context.now.trunc_subsecs(0);
     let counted = claims.into_iter().map(|claim| {
-        let pods = claim.node().map_or(Ok(&[][..]), |node| context.view.pods_on(node))?;
-        Ok((claim.metadata.name.as_str(), count(context, Workload::ready_among(pods), since)?))
+        let pods = context.view.pods_of_claim(claim)?;
+        Ok((claim.metadata.name.as_str(), count(context, pods.ready_workloads(), since)?))
     });
     Ok(enter(moved, Missing::all(counted)?, since, is_canary))
 }
@@ -52,7 +52,7 @@ pub fn add_afterwards(context: &PoolContext<'_>, moved: &mut Moved, name: &str, 
     let came = came.into_iter().flatten().filter(|pod| pod.metadata.creation_timestamp >= Some(since));
     let came = came.filter(|pod| template::refusal(pod, context.pool, None).is_none());
     let left = left.into_iter().flatten();
-    let mut counts = count(context, left.clone().chain(came).filter_map(Workload::of).collect(), since)?;
+    let mut counts = count(context, &left.clone().chain(came).filter_map(Workload::of).collect(), since)?;
     // A StatefulSet creates the next Pod only when the old one is gone.
     let ending = left.filter(|pod| pod.metadata.is_deleting()).filter_map(Workload::of);
     for ending in ending.filter(|workload| workload.kind() == "StatefulSet") {
@@ -65,13 +65,13 @@ pub fn add_afterwards(context: &PoolContext<'_>, moved: &mut Moved, name: &str, 
 /// The Ready Pods that each workload had at `since`; `None` if its Pods are over a limit. Each Pod that was created
 /// since stands for one that was Ready. Pods that still start after another drain count, too: one of them would make up
 /// for a Pod of this node.
-fn count(context: &PoolContext<'_>, workloads: BTreeSet<Workload>, since: Time) -> Result<Counts, Missing> {
-    Missing::all(workloads.into_iter().map(|workload| {
-        let replicas = context.view.within_limits(context.view.pods_of(&workload))?;
+fn count(context: &PoolContext<'_>, workloads: &BTreeSet<Workload>, since: Time) -> Result<Counts, Missing> {
+    Missing::all(workloads.iter().map(|workload| {
+        let replicas = context.view.within_limits(context.view.pods_of(workload))?;
         let ready = replicas.map(|replicas| replicas.ready + replicas.unready_since(since).count());
-        let earlier = context.baselines().get(&workload).into_iter().flatten().filter(|earlier| !earlier.is_overdue);
+        let earlier = context.baselines().get(workload).into_iter().flatten().filter(|earlier| !earlier.is_overdue);
         let ready = ready.map(|ready| earlier.map(|earlier| earlier.ready).fold(ready, usize::max));
-        Ok((workload, ready))
+        Ok((workload.clone(), ready))
     }))
 }
 
@@ -83,19 +83,20 @@ fn enter(moved: &mut Moved, counted: Vec<(&str, Counts)>, since: Time, is_canary
         let earlier = moved.drains.remove(claim);
         used -= earlier.as_ref().map_or(0, Drained::bytes);
         let is_canary = earlier.as_ref().map_or(is_canary, |earlier| earlier.is_canary);
-        let mut drained = Drained { since, workloads: Default::default(), is_canary, ended: None, overdue: None };
+        let mut workloads = Vec::new();
         for (workload, ready) in counts {
             let with_it = used + workload.bytes();
             match ready.filter(|_| with_it <= BYTES) {
                 Some(ready) => {
                     used = with_it;
-                    drained.workloads.push((workload, ready));
+                    workloads.push((workload, ready));
                 }
                 None => unwatched.push(workload),
             }
         }
         // The same counts need no write.
-        let drained = earlier.filter(|earlier| earlier.workloads == drained.workloads && earlier.ended.is_none()).unwrap_or(drained);
+        let same = earlier.filter(|earlier| *earlier.workloads == workloads && earlier.ended.is_none());
+        let drained = same.unwrap_or_else(|| Drained { since, workloads: workloads.into(), is_canary, ended: None, overdue: None });
         if !drained.workloads.is_empty() {
             moved.drains.insert(claim.into(), drained);
         }

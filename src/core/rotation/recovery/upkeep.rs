@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::baseline;
 use crate::{
-    api::{events::Reason, karpenter::NodeClaim, keys, line::first_of},
+    api::{encoded::Encoded, events::Reason, karpenter::NodeClaim, keys, line::first_of},
     effect::PoolWrite,
     rotation::{
         context::PoolContext,
@@ -19,13 +19,10 @@ use crate::{
 /// Workloads that get an Event in one pass. The gauge counts all.
 const TOLD: usize = 10;
 
-/// Stores the record as this pass has found it, with the drifted NodeClaims that are protected now.
-pub fn plan(context: &PoolContext<'_>, recovery: &Recovery, moved: &Moved) -> Upkeep {
+/// `changed` is the record as this pass has found it, with the drifted NodeClaims that are protected now.
+pub fn plan(context: &PoolContext<'_>, recovery: &Recovery, changed: Option<&Encoded<Moved>>) -> Upkeep {
     let mut upkeep = Upkeep::default();
-    if context.moved != Some(moved) {
-        let from = context.pool.metadata.annotation(keys::MOVED).map(str::to_owned);
-        upkeep.writes.push(write(context, from, moved));
-    }
+    upkeep.writes.extend(changed.map(|moved| write(context, &context.stored.moved, moved)));
     // No object of the pool changes when a Pod becomes Ready.
     let holds_nodes = recovery.overdue().next().is_some() && context.schedule.open_at(context.now).is_some();
     if recovery.settling > 0 || holds_nodes {
@@ -53,19 +50,18 @@ fn bad_nodes(context: &PoolContext<'_>, recovery: &Recovery) -> Notice {
 pub fn count_first<'a>(
     context: &PoolContext<'_>,
     recovery: &Recovery,
-    moved: &Moved,
+    moved: &mut Encoded<Moved>,
     claims: impl IntoIterator<Item = &'a NodeClaim>,
     command: &mut Command,
 ) -> Result<(), Missing> {
     if context.settings().settle_timeout.is_zero() {
         return Ok(());
     }
-    let mut counted = moved.clone();
+    let mut counted = Moved::clone(moved);
     let unwatched = baseline::add(context, &mut counted, claims, !recovery.is_proven)?;
-    if counted != *moved {
-        let stored = context.pool.metadata.annotation(keys::MOVED).map(str::to_owned);
-        let from = if context.moved == Some(moved) { stored } else { moved.to_annotation() };
-        command.effects.insert(0, write(context, from, &counted));
+    if counted != **moved {
+        let before = std::mem::replace(moved, counted.into());
+        command.effects.insert(0, write(context, &before, moved));
     }
     if !unwatched.is_empty() {
         let workloads = first_of(BTreeSet::from_iter(unwatched), TOLD, [", "; 2]);
@@ -75,6 +71,7 @@ pub fn count_first<'a>(
     Ok(())
 }
 
-fn write(context: &PoolContext<'_>, from: Option<String>, to: &Moved) -> Planned {
-    Planned::on_pool(context.pool, PoolWrite::Note { key: keys::MOVED, from, to: to.to_annotation() })
+fn write(context: &PoolContext<'_>, from: &Encoded<Moved>, to: &Encoded<Moved>) -> Planned {
+    let [from, to] = [from, to].map(|moved| moved.text().map(str::to_owned));
+    Planned::on_pool(context.pool, PoolWrite::Note { key: keys::MOVED, from, to })
 }

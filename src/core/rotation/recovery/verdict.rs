@@ -48,6 +48,7 @@ pub fn observe(context: &PoolContext<'_>, marks: &Marks, transitions: &[Transiti
         bad_drains.extend((is_bad && !was_overdue).then(|| claim.clone()));
         recovery.moved.drains.extend(drained.map(|drained| (claim, drained)));
     }
+    protection::note_own(context, &recovery.absent);
     if has_good_drain {
         end_the_row(&mut recovery.moved, &bad_drains);
     }
@@ -78,7 +79,7 @@ fn has_succeeded(context: &PoolContext<'_>, transitions: &[Transition]) -> bool 
 
 /// The stored record without rotations that ended before their drain, and with those that Karpenter has just begun.
 fn counted(context: &PoolContext<'_>, marks: &Marks, transitions: &[Transition], is_canary: bool) -> Result<Moved, Missing> {
-    let mut moved = context.moved.cloned().unwrap_or_default();
+    let mut moved = Moved::clone(&context.stored.moved);
     let is_in_flight = |name: &str| context.anchor() == Some(name) || marks.claims.get(name).is_some_and(|mark| mark.is_in_flight());
     moved.drains.retain(|name, _| context.has_drain_begun(name) || is_in_flight(name));
 
@@ -140,7 +141,7 @@ fn follow(
     let Overdue { at, moved, in_a_row } = drained.overdue.unwrap_or(Overdue { at: now, moved: drained.workloads.len(), in_a_row: true });
     drained.overdue = Some(Overdue { at: at.min(now), moved, in_a_row: in_a_row && absent.len() * 2 > moved });
     if drained.ended.is_some() {
-        drained.workloads.retain(|(workload, _)| absent.iter().any(|absence| absence.workload == *workload));
+        drained.retain(|workload| absent.iter().any(|absence| absence.workload == *workload));
     }
     recovery.absent.extend(absent.into_iter().map(|absence| Absence { stage: Stage::Overdue, ..absence }));
     Some(drained)
@@ -165,17 +166,17 @@ fn keep_small(moved: &mut Moved) {
     left.sort_by_key(|drained| drained.since);
     for drained in &mut left {
         let is_needed = is_bad(drained);
-        drained.workloads.retain(|(workload, _)| known.insert(workload.clone()) || is_needed);
+        drained.retain(|workload| known.insert(workload.clone()) || is_needed);
     }
     let mut bytes: BTreeMap<String, usize> = BTreeMap::new();
-    for (workload, _) in left.iter().flat_map(|drained| &drained.workloads) {
+    for (workload, _) in left.iter().flat_map(|drained| drained.workloads.iter()) {
         *bytes.entry(workload.namespace().into()).or_default() += workload.bytes();
     }
     while bytes.values().sum::<usize>() > moved::BYTES / 2
         && let Some(largest) = bytes.iter().max_by_key(|(_, bytes)| **bytes).map(|(namespace, _)| namespace.clone())
     {
         bytes.remove(&largest);
-        left.iter_mut().for_each(|drained| drained.workloads.retain(|(workload, _)| workload.namespace() != largest));
+        left.iter_mut().for_each(|drained| drained.retain(|workload| workload.namespace() != largest));
     }
     moved.drains.retain(|_, drained| !drained.workloads.is_empty());
 }

@@ -69,7 +69,7 @@ pub fn placeholders_of<'a>(view: &'a View, claim: &str) -> impl Iterator<Item = 
 }
 
 pub fn placeholder(settings: &PlaceholderSettings, pool: &NodePool, claim: &str, request: &Resources, node_affinity: NodeAffinity) -> Pod {
-    let text = |key: &str, value: String| (key.to_owned(), value);
+    let text = |key: &'static str, value: String| (key.into(), value);
     let labels = [text(keys::SURGE_FOR, surge_for_label(claim)), text(keys::NODEPOOL_LABEL, pool.metadata.name.clone())];
     let annotations = [text(keys::SURGE_FOR, claim.to_owned()), text(keys::DO_NOT_DISRUPT, "true".to_owned())];
     // A sidecar of a service mesh would make it larger, or break its Pod Security level.

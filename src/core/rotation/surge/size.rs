@@ -1,5 +1,7 @@
 //! The placeholder that a node needs, and the room for it in `spec.limits`.
 
+use std::borrow::Cow;
+
 use super::{
     affinity::{Dropped, affinity},
     labels::{self, Machine},
@@ -16,7 +18,7 @@ use crate::{
         shared::Shared,
     },
     headroom::{Doubt, doubts, headroom},
-    pods::{fit::moving, is_daemonset, limits},
+    pods::{fit::moving, is_daemonset},
     rotation::{context::PoolContext, notice::Notice},
     view::Missing,
 };
@@ -52,11 +54,12 @@ pub fn surge_of(reservation: Reservation, context: &PoolContext<'_>, claim: &Nod
     let Some(name) = claim.node() else { return Ok(Sizing::Failed(format!("NodeClaim {} has no Node", claim.metadata.name))) };
     let (node, pods) = Missing::both(context.view.node(name), context.view.pods_on(name))?;
     let Some(node) = node else { return Ok(Sizing::Failed(format!("Node {name} of NodeClaim {} is gone", claim.metadata.name))) };
-    if let Some(why) = limits::of_pods(pods) {
+    if let Some(why) = pods.excess() {
         return Ok(Sizing::Failed(format!("Node {name} can't be judged: {why}")));
     }
     let daemons = pods.iter().filter(|pod| is_daemonset(pod));
-    let pods: Vec<Pod> = moving(pods, claim, node).into_iter().chain(daemons).cloned().collect();
+    let counted: Vec<&Pod> = moving(pods, claim, node).into_iter().chain(daemons).collect();
+    let pods: Cow<'_, [Pod]> = if counted.len() == pods.len() { pods[..].into() } else { counted.into_iter().cloned().collect() };
     Ok(fit(reservation, context, claim, node, &pods)
         .map_or_else(|error| Sizing::Failed(format!("pool {}: {error}", context.name())), Sizing::Done))
 }

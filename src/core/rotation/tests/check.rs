@@ -5,12 +5,12 @@ use super::{
     writes::words,
 };
 use crate::{
-    api::{events::Reason, time::to_annotation},
+    api::time::to_annotation,
     rotation::{
         context::Config,
         decide::{self, Decision, ROUNDS},
         notice::Notice,
-        step::{OnLanded, OnRefused, Planned, Step},
+        step::{OnLanded, OnRefused, Planned, Refusal, Step},
     },
     view::{Need, View},
 };
@@ -20,7 +20,7 @@ use crate::{
 pub fn check(fleet: &Fleet) -> String {
     let (mut view, asked) = read(fleet, &config());
     let decision = decide(fleet, &view, &config());
-    view.facts.pods_on.values_mut().for_each(|pods| pods.reverse());
+    view.facts.pods_on.values_mut().for_each(|pods| *pods = pods.iter().rev().cloned().collect());
     view.facts.budgets.values_mut().for_each(|budgets| *budgets = budgets.clone().into_vec().into_iter().rev().collect());
     view.unreadable.reverse();
     assert_eq!(decision, decide(fleet, &view, &config()), "the order of lists must not matter");
@@ -140,10 +140,7 @@ fn effect(planned: &Planned) -> String {
     if planned.gone_is_fine {
         text += " | gone is fine";
     }
-    let is_of_every_write = |notice: &Notice| notice.reason == Reason::NodePoolRefused.about().name;
-    if let OnRefused::Instead(Some(notice), _) = &planned.on_refused
-        && !is_of_every_write(notice)
-    {
+    if let OnRefused::Instead(Some(Refusal::Worded(notice)), _) = &planned.on_refused {
         text += &format!(" | refused: {}", notice.reason);
     }
     if !planned.instead().is_empty() {

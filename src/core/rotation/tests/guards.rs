@@ -63,6 +63,15 @@ fn a_pod_that_stops_slowly_is_told_and_holds_its_node_while_it_stops() {
 }
 
 #[test]
+fn a_budget_holds_a_node_by_any_kind_of_selector() {
+    for selector in [json!({"matchLabels": {"tier": "db"}}), json!({"matchExpressions": [{"key": "tier", "operator": "Exists"}]})] {
+        let mut fleet = app(two(), json!({"metadata": {"labels": {"tier": "db"}}}));
+        fleet.budgets.push(json!({"metadata": {"namespace": "shop", "name": "db"}, "spec": {"selector": selector}}));
+        assert_tells(&fleet, &[B, "PodDisruptionBudget db allows no disruption"]);
+    }
+}
+
+#[test]
 fn a_volume_on_the_node_holds_it() {
     let mount = json!({"spec": {"volumes": [{"persistentVolumeClaim": {"claimName": "data"}}]}});
     let with =
@@ -86,10 +95,13 @@ fn a_node_behind_a_limit_lets_the_others_go_first() {
     assert_tells(&terms(100), &[A]);
     assert_tells(&terms(101), &[B, "NodeUnjudged", "Pod shop/app-a has 101 scheduling terms"]);
     assert_tells(&app(two(), json!({"spec": {"tolerations": vec![json!({}); 10_000]}})), &[B, "10001 scheduling entries"]);
-    let mut crowded = (0..100).fold(two(), |fleet, index| fleet.pod(&format!("p{index}"), "node-a", |pod| pod));
-    let selector = json!({"matchExpressions": [{"key": "k", "operator": "In", "values": vec!["v"; 5000]}]});
-    crowded.budgets.push(json!({"metadata": {"namespace": "shop"}, "spec": {"selector": selector}}));
-    assert_tells(&crowded, &[B, "more than 500000 comparisons"]);
+    let expressions = json!([{"key": "k", "operator": "In", "values": vec!["v"; 5000]}]);
+    for labels in [json!({}), json!({"of": "another"})] {
+        let mut crowded = (0..100).fold(two(), |fleet, index| fleet.pod(&format!("p{index}"), "node-a", |pod| pod));
+        let selector = json!({"matchLabels": labels, "matchExpressions": expressions});
+        crowded.budgets.push(json!({"metadata": {"namespace": "shop"}, "spec": {"selector": selector}}));
+        assert_tells(&crowded, &[B, "more than 500000 comparisons"]);
+    }
 
     let unread = |fleet| Fleet { failing: [(Need::PodsOn("node-a".into()), "too large".into())].into(), ..fleet };
     assert_tells(&unread(two()), &[B, "can't be judged: the Pods on Node node-a: too large"]);

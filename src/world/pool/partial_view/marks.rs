@@ -1,5 +1,7 @@
 //! The partial View of a pool that Karpenter rotates: the NodeClaims that are due, the next one, and those that come or go.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use chrono::TimeDelta;
 
 use super::{Part, Partial, queue::Queue};
@@ -9,20 +11,15 @@ use crate::{
     pods::node_of,
     policy::{Settings, Way, resolve::governing},
     rotation::{context::Config, decide::Schedules, select},
-    view::{Facts, Need},
     world::{
         history::is_open,
-        pool::{
-            PoolWorld,
-            host::{Host, Stage},
-            pods::Tightness,
-        },
+        pool::{PoolWorld, host::Host},
     },
 };
 
 impl PoolWorld {
     /// `None` if such a View can't be enough.
-    pub(super) fn partial_view_for_marks(&self, part: Part, schedules: &Schedules, config: &Config) -> Option<Partial> {
+    pub(super) fn partial_view_for_marks(&self, part: Part, marks: &Marks, schedules: &Schedules, config: &Config) -> Option<Partial> {
         // Rules for rollouts count the due nodes.
         if part == Part::FreeCandidates && (config.rollouts || !is_open(&self.windows, self.now)) {
             return None;
@@ -40,23 +37,28 @@ impl PoolWorld {
         let born = later(self.now, -derivation.age_threshold?);
         let mut by_age = self.by_deadline.iter().filter_map(|((_, created, _), id)| Some((*created, self.hosts.get(*id)?))).peekable();
         let due = Vec::from_iter(std::iter::from_fn(|| Some(by_age.next_if(|(created, _)| *created < Some(born))?.1)));
-        let marks = Marks::of(&pool.metadata)?;
-        let queue = Queue::of(self, &due, &marks);
+        let queue = Queue::of(self, &due, marks);
         let mut hosts = self.changing();
         hosts.extend(by_age.next().map(|(_, next)| next));
         let mut judged = Vec::from_iter(select::in_this_pass(&queue.candidates, self.now, config.cadence).copied());
+        let mut untainted = BTreeMap::new();
+        let mut without_turn = BTreeSet::new();
         if part == Part::FreeCandidates {
             let next_window = rules.schedule.next_start(self.now).filter(|_| !rules.schedule.always_open)?;
-            judged = queue.needed(&judged, &hosts, later(next_window, derivation.t_rot))?;
+            judged = queue.free(&judged, later(next_window, derivation.t_rot))?;
+            untainted.extend(queue.untainted().map(|(index, host)| (host.node.clone(), index)));
+            hosts.extend(queue.first().into_iter().chain(queue.untainted().map(|(_, host)| host)));
+            let is_skipped = |host: &&&Host| !marks.claims.contains_key(&host.claim) && judged.iter().all(|free| free.id != host.id);
+            without_turn.extend(hosts.iter().filter(is_skipped).map(|host| host.claim.clone()));
             hosts.extend(&judged);
         } else {
             hosts.extend(due);
             hosts.extend(self.view.marked.keys().filter_map(|node| self.host(node)));
         }
-        judged.truncate(self.candidates_read(&policy.settings, &marks));
-        let facts = self.foreseen_for_marks(&marks, &judged, &hosts);
+        judged.truncate(self.candidates_read(&policy.settings, marks));
+        let facts = self.foreseen_for_marks(marks, &judged, hosts.iter().copied());
         let partial = self.reduced_to(hosts.into_iter().map(|host| &host.claim), facts);
-        Some(Partial { outside: self.view.claims.len() - partial.claims.len(), last_untainted: queue.last_untainted(), ..partial })
+        Some(Partial { outside: self.view.claims.len() - partial.claims.len(), untainted, without_turn, ..partial })
     }
 
     /// The hosts that come or go, that passes have written on, or that have a placeholder.
@@ -69,29 +71,12 @@ impl PoolWorld {
         names.filter_map(|name| self.host(name)).chain(drifted).chain(self.hosts.leaving()).chain(self.hosts.unready()).collect()
     }
 
-    /// The facts about marks that wait, these candidates, the nodes whose budgets they may share, drains that are over, and
-    /// the newest Node.
-    fn foreseen_for_marks(&self, marks: &Marks, candidates: &[&Host], seen: &[&Host]) -> Facts {
-        let is_read = |host: &&Host| !candidates.is_empty() || host.deleting.is_none() || host.ending;
-        let in_flight = marks.claims.keys().filter_map(|claim| self.host(claim)).filter(is_read);
-        let counted = in_flight.clone().chain(candidates.iter().copied()).filter(|host| host.deleting.is_none()).collect();
-        let mut facts = self.foreseen_with(candidates.iter().copied(), counted);
-        for host in in_flight {
-            self.answer(&Need::Node(host.node.clone()), &mut facts);
-            // The budgets that they share with a candidate come with that one.
-            self.add_pods_on(&host.node, Tightness::UsedUp, &mut facts);
-        }
-        let created = |host: &Host| self.view.claims.get(&host.claim)?.metadata.creation_timestamp;
-        let newest = seen.iter().filter(|host| host.stage >= Stage::Registered).max_by_key(|host| (created(host), &host.node));
-        newest.into_iter().for_each(|host| self.answer(&Need::Node(host.node.clone()), &mut facts));
-        facts
-    }
-
     /// A window begins with one node. After it, a pass reads all that it looks at.
     fn candidates_read(&self, settings: &Settings, marks: &Marks) -> usize {
-        if marks.in_flight() >= settings.at_once.of(self.by_deadline.len()) || !is_open(&self.windows, self.now) {
+        let gone = marks.claims.keys().filter(|claim| !self.host_of.contains_key(*claim)).count();
+        if marks.in_flight() >= settings.at_once.of(self.by_deadline.len()) + gone || !is_open(&self.windows, self.now) {
             0
-        } else if self.has_rotated_since(self.windows.iter().rfind(|window| window.start <= self.now)) {
+        } else if gone > 0 || self.has_rotated_since(self.windows.iter().rfind(|window| window.start <= self.now)) {
             usize::MAX
         } else {
             usize::from(marks.in_flight() == 0)

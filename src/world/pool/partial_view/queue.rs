@@ -1,6 +1,8 @@
 //! The candidates of a pool that Karpenter rotates. Most of them share a tight budget with a node in flight. A pass
 //! only skips those, so a partial View can do without them.
 
+use std::collections::BTreeMap;
+
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use crate::{
@@ -11,13 +13,13 @@ use crate::{
     candidates::is_opted_out,
     effect::{Effect, NodeWrite},
     rotation::{
-        select::IN_A_PASS,
+        TAINTS_IN_A_PASS,
         step::{Planned, Step},
     },
     world::pool::{
         PoolWorld,
         host::{Host, Stage},
-        pods::{self, Owner, Pod},
+        pods,
     },
 };
 
@@ -30,18 +32,17 @@ pub struct Queue<'a> {
 
 impl<'a> Queue<'a> {
     pub fn of(world: &'a PoolWorld, due: &[&'a Host], marks: &'a Marks) -> Self {
-        let recorded = ids(marks.claims.keys().filter_map(|claim| world.host(claim)));
+        let recorded: FxHashSet<u32> = marks.claims.keys().filter_map(|claim| world.host_of.get(claim).copied()).collect();
         let is_idle = |host: &&Host| host.stage == Stage::Ready && !host.disrupted && !recorded.contains(&host.id);
         // Only candidates get the taint.
         let may_go = |host: &&Host| host.avoided || world.nodes.get(&host.node).is_some_and(|node| !is_opted_out(node));
         Self { candidates: due.iter().copied().filter(is_idle).filter(may_go).collect(), world, marks }
     }
 
-    /// The candidates for a View that has the `seen` hosts anyway: those that may start, those that lack the taint, and
-    /// the first. `None` if it needs them all. A node with a deadline before `last_chance` waits for no budget.
-    pub fn needed(&self, looked_at: &[&Host], seen: &[&Host], last_chance: Time) -> Option<Vec<&'a Host>> {
-        // A pass that takes all taints back shows that by this one.
-        let first = *self.candidates.first().filter(|first| first.avoided)?;
+    /// Those of the `looked_at` candidates that may start. `None` if a View needs all candidates. A node with a deadline
+    /// before `last_chance` waits for no budget.
+    pub fn free(&self, looked_at: &[&'a Host], last_chance: Time) -> Option<Vec<&'a Host>> {
+        let first = self.first().filter(|first| first.avoided)?;
         if self.marks.in_flight() == 0 || !self.is_in_order() {
             return None;
         }
@@ -50,27 +51,17 @@ impl<'a> Queue<'a> {
         let can_all_wait = can_wait(first);
         let shares_budget = |host: &Host| self.ready_workloads(host).any(|workload| used_up.contains(&workload));
         let waits = |host: &Host| shares_budget(host) && (can_all_wait || can_wait(host));
-
-        let looked_at = ids(looked_at.iter().copied());
-        let seen = ids(seen.iter().copied().chain([first]));
-        let mut needed = Vec::new();
-        for &host in &self.candidates {
-            let is_seen = !host.avoided || seen.contains(&host.id);
-            let is_looked_at = looked_at.contains(&host.id);
-            // In the short queue it would get a turn that it hasn't in the whole one.
-            if is_seen && !is_looked_at && !waits(host) {
-                return None;
-            }
-            if is_seen || (is_looked_at && !waits(host)) {
-                needed.push(host);
-            }
-        }
-        Some(needed).filter(|needed| needed.len() <= IN_A_PASS)
+        Some(looked_at.iter().copied().filter(|host| !waits(host)).collect())
     }
 
-    /// The place of the last candidate without our taint, counted from 1; 0 if all have it.
-    pub fn last_untainted(&self) -> usize {
-        self.candidates.iter().rposition(|host| !host.avoided).map_or(0, |index| index + 1)
+    /// A pass that takes all taints back shows that by this one.
+    pub fn first(&self) -> Option<&'a Host> {
+        self.candidates.first().copied()
+    }
+
+    /// The candidates that may get our taint in this pass, each with its index.
+    pub fn untainted(&self) -> impl Iterator<Item = (usize, &'a Host)> {
+        self.candidates.iter().copied().enumerate().filter(|(_, host)| !host.avoided).take(TAINTS_IN_A_PASS)
     }
 
     fn is_in_order(&self) -> bool {
@@ -94,27 +85,26 @@ impl<'a> Queue<'a> {
 
     /// One for each Ready Pod.
     fn ready_workloads(&self, host: &Host) -> impl Iterator<Item = usize> {
-        host.pods.iter().filter_map(|id| match self.world.pods.get(id)? {
-            Pod { owner: Owner::Workload(workload), phase: pods::Phase::Ready, .. } => Some(*workload),
-            _ => None,
-        })
+        let ready = self.world.workloads_on(host).iter().filter(|(_, phase)| *phase == pods::Phase::Ready);
+        ready.map(|(workload, _)| *workload)
     }
 }
 
-fn ids<'a>(hosts: impl Iterator<Item = &'a Host>) -> FxHashSet<u32> {
-    hosts.map(|host| host.id).collect()
-}
-
 impl PoolWorld {
-    /// Whether the whole queue would have given this step of a short one.
-    pub(super) fn is_same_with_all_candidates(&self, step: &Step, last_untainted: usize) -> bool {
+    /// Turns the step of a short queue into that of the whole one. False if it can't. `untainted` are Nodes with their
+    /// indices in the whole queue.
+    pub(super) fn fit_to_all_candidates(&self, step: &mut Step, untainted: &BTreeMap<String, usize>) -> bool {
         let seen = &step.assessment;
         let policy = seen.policy.as_ref().and_then(|name| self.view.policies.get(name));
         let (Some(policy), Some(derivation), Some(window)) = (policy, seen.derivation, seen.window) else { return false };
         // Only the candidates for which the window has time get the taint.
         let tainted = usize::try_from(derivation.starts_in(window.end - self.now, &policy.settings)).unwrap_or_default();
+        step.before.retain(|planned| match &planned.effect {
+            Effect::Node(node, NodeWrite::Taint { is_due: true }) => untainted.get(node).is_none_or(|index| *index < tainted),
+            _ => true,
+        });
         let takes_taint_back = |planned: &Planned| matches!(planned.effect, Effect::Node(_, NodeWrite::Taint { is_due: false }));
         // With a workload that isn't back, rules count the due nodes.
-        last_untainted <= tainted && !step.before.iter().any(takes_taint_back) && seen.not_back == 0
+        !step.before.iter().any(takes_taint_back) && seen.not_back == 0
     }
 }

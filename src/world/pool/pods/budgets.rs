@@ -10,8 +10,8 @@ use k8s_openapi::{
     },
 };
 
-use super::{NAMESPACE, Owner, Pod, Workload};
-use crate::{pods::budgets::Budgets, world::pool::PoolWorld};
+use super::{NAMESPACE, Replicas, Workload};
+use crate::{api::shared::Shared, pods::budgets::Budgets, world::pool::PoolWorld};
 
 /// The budgets that can hold a Pod.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -21,8 +21,25 @@ pub enum Tightness {
     Shared,
 }
 
+/// The last object of a budget, with the numbers that it was made of.
+#[derive(Clone)]
+pub(super) struct ShownBudget {
+    max_unavailable: u32,
+    replicas: Replicas,
+    object: Shared<PodDisruptionBudget>,
+}
+
 impl Workload {
-    pub fn budget(&self) -> Option<PodDisruptionBudget> {
+    fn shown_budget(&self) -> Option<Shared<PodDisruptionBudget>> {
+        let (max_unavailable, replicas) = (self.spec.max_unavailable?, self.replicas());
+        let mut shown = self.shown_budget.borrow_mut();
+        if shown.as_ref().is_none_or(|shown| shown.max_unavailable != max_unavailable || shown.replicas != replicas) {
+            *shown = Some(ShownBudget { max_unavailable, replicas, object: self.budget()?.into() });
+        }
+        shown.as_ref().map(|shown| shown.object.clone())
+    }
+
+    fn budget(&self) -> Option<PodDisruptionBudget> {
         let max = self.spec.max_unavailable?;
         let count = |pods: u32| i32::try_from(pods).unwrap_or(i32::MAX);
         let name = Some(self.spec.name.clone());
@@ -46,18 +63,15 @@ impl Workload {
 }
 
 impl PoolWorld {
-    /// Adds the budgets that can hold the Pods of a Node to those that a pass knows.
-    pub fn add_budgets_on(&self, node: &str, tightness: Tightness, known: &mut BTreeMap<String, Budgets>) {
-        let known = known.entry(NAMESPACE.into()).or_default();
+    /// Adds the budgets that can hold Pods of these workloads to those that a pass knows.
+    pub fn add_budgets_of(&self, workloads: impl Iterator<Item = usize>, tightness: Tightness, known: &mut Budgets) {
         let may_share = tightness == Tightness::Shared
             && self.spec.pool.spec.template.spec.termination_grace_period.is_some()
             && self.view.policies.values().any(|policy| policy.settings.uses_drift());
-        for id in self.host(node).into_iter().flat_map(|host| &host.pods) {
-            let Some(&Pod { owner: Owner::Workload(workload), .. }) = self.pods.get(id) else { continue };
-            let workload = &self.workloads[workload];
+        for workload in workloads.map(|index| &self.workloads[index]) {
             let can_hold = workload.allowed() == 0 || (may_share && workload.allowed() < workload.spec.replicas);
             if can_hold && known.selecting(&workload.template).next().is_none() {
-                workload.budget().into_iter().for_each(|budget| known.add(budget));
+                workload.shown_budget().into_iter().for_each(|budget| known.add(budget));
             }
         }
     }

@@ -112,28 +112,7 @@ impl Workload {
     }
 }
 
-/// The Pods of a host, as a pass has last read them.
-#[derive(Debug, Clone)]
-pub struct Shown {
-    ids: Vec<u32>,
-    objects: Shared<Vec<Object>>,
-}
-
 impl PoolWorld {
-    /// The same as [`Self::objects_on`]. Ready Pods change only in their annotations, so their objects are kept.
-    pub(in crate::world::pool) fn shown_on(&self, node: &str) -> Shared<Vec<Object>> {
-        let Some(host) = self.host(node) else { return self.objects_on(node).into() };
-        let is_ready = |pod: &&Pod| pod.phase == Phase::Ready && matches!(pod.owner, Owner::Workload(_));
-        let ready = |id: &u32| self.pods.get(id).filter(is_ready);
-        let is_same = |(id, object): (&u32, &Object)| ready(id).is_some_and(|pod| pod.annotations == object.metadata.annotations);
-        let is_current = |shown: &Shown| shown.ids.iter().eq(&host.pods) && shown.ids.iter().zip(&shown.objects).all(is_same);
-        let shown = host.shown.take().filter(is_current);
-        let shown = shown.unwrap_or_else(|| Shown { ids: host.pods.iter().copied().collect(), objects: self.objects_on(node).into() });
-        let objects = shown.objects.clone();
-        host.shown.replace(Some(shown).filter(|shown| shown.ids.iter().all(|id| ready(id).is_some())));
-        objects
-    }
-
     pub fn objects_on(&self, node: &str) -> Vec<Object> {
         if node == NO_NODE {
             return self.pending.iter().filter_map(|id| self.object(*id)).collect();
@@ -156,7 +135,7 @@ impl PoolWorld {
             Owner::Placeholder(name) => return self.view.placeholders.get(name).map(|object| (**object).clone()),
             Owner::Workload(workload) => &self.workloads[*workload],
         };
-        let mut object = workload.template.clone();
+        let mut object = Object::clone(&workload.template);
         object.metadata.name = workload.pod_name(id, pod);
         object.metadata.uid = [&self.name, "-pod-", &id.to_string()].concat();
         object.metadata.creation_timestamp = pod.created;

@@ -22,14 +22,18 @@ const GROWTHS: [Growth; 3] = [
     Growth { small: "--pools 1 --nodes 500 --at-once 21", large: "--pools 1 --nodes 5000 --at-once 209", limit: 15.0 },
     Growth { small: "--pools 10 --nodes 1000 --days 36", large: "--pools 10 --nodes 1000 --days 360", limit: 15.0 },
 ];
-const RUNS: usize = 3;
+const TURNS: u8 = 5;
+/// In each turn. The speed of a shared machine varies within seconds, so both forecasts get about the same time.
+const SMALL_RUNS: u8 = 10;
 
 fn main() -> ExitCode {
     let mut code = ExitCode::SUCCESS;
     for Growth { small, large, limit } in GROWTHS {
-        let runs = [[small, large]; RUNS].map(|pair| pair.map(cpu_seconds));
-        let of_small = median(runs.map(|[small, _]| small));
-        let of_large = median(runs.map(|[_, large]| large));
+        let (mut of_small, mut of_large) = (0.0, 0.0);
+        for _ in 0..TURNS {
+            of_small += (0..SMALL_RUNS).map(|_| cpu_seconds(small)).sum::<f64>() / f64::from(TURNS * SMALL_RUNS);
+            of_large += cpu_seconds(large) / f64::from(TURNS);
+        }
         let ratio = of_large / of_small;
         let is_within = ratio <= limit;
         println!("{small:40} {of_small:6.2} s");
@@ -40,11 +44,6 @@ fn main() -> ExitCode {
         }
     }
     code
-}
-
-fn median(mut times: [f64; RUNS]) -> f64 {
-    times.sort_by(f64::total_cmp);
-    times[RUNS / 2]
 }
 
 fn cpu_seconds(flags: &str) -> f64 {

@@ -88,7 +88,10 @@ pub fn verdict(seen: &[Seen], without_pods: &Seen) -> ExitCode {
     let (first, last) = (seen[0].claims, seen[seen.len() - 1].claims);
     println!("\n{:64} {:>12} {:>12}", "", "measured", "at most");
     let large = at(Mood::Outside, last);
-    verdict.number(&format!("idle at {last} claims: wall / raw lists"), large.wall_ratio(), WALL);
+    // In a small cluster, the requests for the Lease take as long as the lists.
+    if last >= 1000 {
+        verdict.number(&format!("idle at {last} claims: wall / raw lists"), large.wall_ratio(), WALL);
+    }
     verdict.number(&format!("idle at {last} claims: bytes / raw lists"), large.bytes_ratio(), BYTES);
     let besides = large.requests.len() - large.pages();
     verdict.number("idle: requests besides the pages of NodeClaims", besides as f64, REQUESTS as f64);

@@ -1,3 +1,5 @@
+use std::collections::BTreeSet;
+
 use serde_json::{Value, json};
 
 use super::*;
@@ -172,6 +174,8 @@ fn the_summary_names_a_few_those_that_are_held_first() {
         "Pod shop/z: PodDisruptionBudget db allows no disruption (2 healthy, 2 wanted); Pod shop/a: waits for its eviction; \
          Pod shop/b: waits for its eviction; and 2 more"
     );
+    let namespaces = BTreeSet::from_iter(first_tier(&pods, now()).into_iter().map(|pod| pod.metadata.namespace.as_str()));
+    assert_eq!(namespaces, BTreeSet::from(["shop"]));
 }
 
 #[test]

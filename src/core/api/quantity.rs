@@ -182,7 +182,7 @@ impl Resources {
         Self::of(list.iter().map(read))
     }
 
-    /// For so few, `collect` would take twice as long.
+    /// `collect` would first copy these few entries into a list and sort it.
     fn of(entries: impl Iterator<Item = Result<(String, Quantity), UnreadableQuantity>>) -> Result<Self, UnreadableQuantity> {
         let mut resources = Self::default();
         for entry in entries {

@@ -40,7 +40,7 @@ pub fn parse_annotation(text: &str) -> Option<Time> {
     DateTime::parse_from_rfc3339(text.trim()).ok().map(|time| time.with_timezone(&Utc))
 }
 
-/// A [`Time`] in a record with hundreds of them. It has the same form, and is written much more quickly.
+/// A [`Time`] in a record with hundreds of them. It has the same form, and is written in one piece.
 #[derive(Clone, Copy, Deserialize)]
 pub struct StoredTime(pub Time);
 

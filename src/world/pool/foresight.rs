@@ -22,16 +22,16 @@ impl PoolWorld {
     pub(super) fn foreseen<'a>(&'a self, judged: impl Iterator<Item = &'a Host>) -> Facts {
         let mut facts = Facts::default();
         self.answer(&Need::PodsOn(NO_NODE.into()), &mut facts);
-        let mut judged = Vec::from_iter(judged);
+        judged.for_each(|host| self.add_host(host, Tightness::Shared, &mut facts));
         for (name, pod) in self.view.placeholders.iter().take(1) {
             let PlaceholderState::Running { node } = PlaceholderState::of(Some(pod)) else {
                 self.answer(&Need::EventsAbout(name.clone()), &mut facts);
                 self.add_newest_node(self.hosts.iter().rev().map(|(_, host)| host).take(1), &mut facts);
                 continue;
             };
-            judged.extend(claim_of(pod).and_then(|claim| self.host(claim)).into_iter().chain(self.host(&node)));
+            let old = claim_of(pod).and_then(|claim| self.host(claim));
+            old.into_iter().chain(self.host(&node)).for_each(|host| self.add_host(host, Tightness::Shared, &mut facts));
         }
-        judged.into_iter().for_each(|host| self.add_host(host, Tightness::Shared, &mut facts));
         facts
     }
 

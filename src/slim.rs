@@ -39,10 +39,7 @@ impl Slimmer {
         // It differs from claim to claim.
         claim.metadata.labels.remove(keys::HOSTNAME_LABEL);
         (claim.metadata.finalizers, claim.metadata.owner_references) = Default::default();
-        claim
-            .metadata
-            .annotations
-            .retain(|key, _| key.starts_with(keys::PREFIX) || [keys::HASH, keys::HASH_VERSION].contains(&key.as_ref()));
+        keep_annotations(&mut claim.metadata, [keys::HASH, keys::HASH_VERSION]);
         claim.status.conditions.shrink_to_fit();
         self.labels.share(&mut claim.metadata.labels);
         self.labels.share(&mut claim.metadata.annotations);
@@ -100,8 +97,14 @@ fn adopt<T: PartialEq + Clone>(value: &mut T, other: &T) {
 
 /// Keeps the annotations that rules read. An owner may have written any number of others.
 fn annotations(metadata: &mut Meta) {
-    let is_used = |key: &str| key.starts_with(keys::PREFIX) || [keys::DO_NOT_DISRUPT, keys::MIRROR].contains(&key);
-    metadata.annotations.retain(|key, _| is_used(key));
+    keep_annotations(metadata, [keys::DO_NOT_DISRUPT, keys::MIRROR]);
+}
+
+/// Ours stay, too. `retain` would keep the memory of the others.
+fn keep_annotations(metadata: &mut Meta, used: [&str; 2]) {
+    let is_used = |key: &str| key.starts_with(keys::PREFIX) || used.contains(&key);
+    let kept = metadata.annotations.iter().filter(|(key, _)| is_used(key));
+    metadata.annotations = kept.map(|(key, value)| (key.clone(), value.clone())).collect();
 }
 
 fn keep<T>(items: Option<&mut Vec<T>>, is_used: impl FnMut(&T) -> bool) {

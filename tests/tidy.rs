@@ -121,6 +121,11 @@ fn the_core_is_pure_and_exact() {
         in_core,
         "the core uses BTreeMap and BTreeSet, whose order never varies, and no floating-point numbers",
     );
+    forbid(
+        &["FxHashMap", "FxHashSet"],
+        |source, index, line| in_core(source, index, line) && source.path != "src/core/view.rs",
+        "only the View has a hash table, for facts that rules look up and never list",
+    );
 }
 
 /// Modules from the lowest layer to the highest. docs/architecture.md has the same table.

@@ -9,6 +9,7 @@ use std::{
 };
 
 use k8s_openapi::api::core::v1::NodeSelectorTerm;
+use rustc_hash::FxHashMap;
 
 use crate::{
     api::{
@@ -52,6 +53,8 @@ pub struct Outside {
     pub pools_before: usize,
     /// NodeClaims of the View's only pool. They are Ready, and no rule would act on them.
     pub claims: usize,
+    /// Whether NodeClaims are left out without a count. Only fatal findings hold then: warnings count them.
+    pub is_uncounted: bool,
     /// Candidates of the View that this pass would skip, or not reach among all.
     pub without_turn: BTreeSet<String>,
 }
@@ -205,7 +208,8 @@ pub struct Facts {
     /// Whole Nodes; `None` for one that does not exist.
     pub nodes: BTreeMap<String, Option<Shared<Node>>>,
     pub pods_on: BTreeMap<String, Shared<OnNode>>,
-    pub pods_of: BTreeMap<Workload, Replicas>,
+    /// Rules only look entries up, so their order decides nothing.
+    pub pods_of: FxHashMap<Workload, Replicas>,
     /// By namespace and name; `None` for one that does not exist.
     pub deployments: BTreeMap<(String, String), Option<Shared<Deployment>>>,
     pub budgets: BTreeMap<String, Budgets>,

@@ -33,6 +33,7 @@ use crate::{
     view::View,
 };
 
+mod by_id;
 pub mod door;
 mod drift;
 mod failures;
@@ -47,8 +48,9 @@ mod scheduler;
 mod shown;
 mod wait;
 
+use by_id::ById;
 use host::{Host, Hosts, Labels};
-pub use partial_view::{Part, is_about_pods};
+pub use partial_view::{Part, is_final};
 pub use pods::Replicas;
 use pods::{Pod, Workload};
 
@@ -69,7 +71,7 @@ pub struct PoolWorld {
     pub spec: PoolSpec,
     /// Hosts by the names of their NodeClaims and of their Nodes.
     pub host_of: FxHashMap<String, u32>,
-    pub pods: FxHashMap<u32, Pod>,
+    pub pods: ById<Pod>,
     /// Pods without a Node.
     pub pending: Vec<u32>,
     pub workloads: Vec<Workload>,
@@ -151,7 +153,7 @@ impl PoolWorld {
             most_down: MostDown::default(),
             moved: Moved::default(),
             host_of: FxHashMap::default(),
-            pods: FxHashMap::default(),
+            pods: ById::default(),
             pending: Vec::new(),
             workloads: Vec::new(),
             workload_named: BTreeMap::new(),
@@ -159,7 +161,7 @@ impl PoolWorld {
             hosts: Hosts::default(),
             drift: drift::Drift::default(),
             is_uniform: true,
-            may_have_limits: true,
+            may_have_limits: false,
             written: BTreeSet::new(),
             uncounted: Vec::new(),
             protected: BTreeSet::new(),
@@ -203,6 +205,7 @@ impl PoolWorld {
         for workload in std::mem::take(&mut self.spec.workloads) {
             self.add_workload(workload, &[], &hosts);
         }
+        self.may_have_limits = true;
         self.refresh_resources();
         for placed in std::mem::take(&mut self.spec.placed) {
             let nodes: Vec<String> = placed.pods.iter().map(|pod| pod.node.clone()).collect();

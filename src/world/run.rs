@@ -8,8 +8,9 @@ use std::{
 
 use chrono::{NaiveDate, TimeDelta};
 use futures::FutureExt;
+use rustc_hash::FxHashMap;
 
-use super::pool::{Part, PoolWorld, door::PoolDoor, is_about_pods};
+use super::pool::{Part, PoolWorld, door::PoolDoor, is_final};
 use crate::{
     api::{
         encoded::Encoded,
@@ -20,7 +21,7 @@ use crate::{
     candidates::soonest,
     pass::{Look, decided_with, take_step},
     pods::workload::{Replicas, Workload},
-    policy::Policy,
+    policy::{Policy, Way},
     rotation::{
         admit,
         context::Config,
@@ -97,7 +98,7 @@ struct Known {
     day: Option<NaiveDate>,
     schedules: Schedules,
     records: Records,
-    replicas: BTreeMap<Workload, Replicas>,
+    replicas: FxHashMap<Workload, Replicas>,
 }
 
 impl Known {
@@ -133,7 +134,7 @@ impl Watched<'_> {
         let needs_place = step.wait.on == Awaited::Place;
         self.next = if needs_place { Some(self.earliest) } else { step.wait.until.map(|until| until.max(self.earliest)) };
         self.has_completed = step.action == Action::Complete && step.wait.on != Awaited::Nothing;
-        if shortcuts && step.before.iter().all(is_about_pods) {
+        if shortcuts && step.before.iter().all(is_final) {
             self.wait = step.wait;
         }
     }
@@ -240,7 +241,9 @@ impl Passes {
         let may_start = !is_rotating && !watched.has_completed;
         watched.most_claims = watched.most_claims.max(pool.borrow().view.claims.len());
         // With marks, rules count the NodeClaims that they don't see.
-        let parts = [Part::FreeCandidates, Part::DueClaims].into_iter().chain((!needs_all).then_some(Part::Rotation { may_start }));
+        let has_marks = pool.borrow().view.policies.values().any(|policy| policy.settings.by == Way::Karpenter);
+        let parts = [Part::FreeCandidates, Part::DueClaims].into_iter().filter(|_| has_marks);
+        let parts = parts.chain((!needs_all).then_some(Part::Rotation { may_start }));
         for part in parts.filter(|_| shortcuts) {
             if let Some(decision) = self.decide_on(part, pool, &marks, known).await {
                 return decision;

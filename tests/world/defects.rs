@@ -142,7 +142,7 @@ impl Defect {
                 let Some(events) = view.facts.claim_events.get_mut(TERMINATING) else { return };
                 let recorded =
                     view.pools.values().flat_map(|pool| Marks::of(&pool.metadata).unwrap_or_default().claims.into_inner().into_values());
-                events.extend(recorded.map(|mark| (mark.uid, DRIFTED.to_owned())));
+                events.extend(recorded.map(|mark| (mark.uid.clone(), DRIFTED.to_owned())));
             }
             _ => {}
         }

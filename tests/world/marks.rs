@@ -166,7 +166,7 @@ fn marks_are_taken_back_when_their_reason_goes() {
 fn a_mark_without_a_record_gets_the_hash_that_karpenter_expects() {
     for (version, hash) in [("v3", None), ("v4", Some("new"))] {
         let night = with_waiting_marks();
-        let (claim, was) = (night.waiting().remove(0), night.pool().view.pools["web"].metadata.annotations[keys::HASH].clone());
+        let (claim, was) = (night.waiting().remove(0), night.pool().view.pools["web"].metadata.annotation(keys::HASH).unwrap().to_owned());
         [(keys::MARKS, "{"), (keys::HASH, "new"), (keys::HASH_VERSION, version)]
             .into_iter()
             .for_each(|(key, value)| night.note(key, Some(value)));

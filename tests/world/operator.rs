@@ -71,8 +71,7 @@ impl Operator for PoolWorld {
     }
 
     fn clear_pods_of(&mut self, key: &str) {
-        let mut pods: Vec<u32> = self.pods.iter().filter(|(_, pod)| pod.annotations.contains_key(key)).map(|(id, _)| *id).collect();
-        pods.sort_unstable();
+        let pods: Vec<u32> = self.pods.iter().filter(|(_, pod)| pod.annotations.contains_key(key)).map(|(id, _)| id).collect();
         for id in pods {
             self.annotate_pod(id, key, None);
         }

@@ -47,7 +47,9 @@ impl<T: Clone + Default + PartialEq + Serialize> Encoded<T> {
     pub fn changed_to(&self, value: &T) -> Option<Self> {
         (self.is_broken() || **self != *value).then(|| value.clone().into())
     }
+}
 
+impl<T: Serialize> Encoded<T> {
     fn written(&self) -> Option<&RawValue> {
         let (value, Text::Own(text)) = &*self.0 else { return None };
         text.get_or_init(|| to_raw_value(value).ok()).as_deref()
@@ -62,11 +64,11 @@ impl<T> From<T> for Encoded<T> {
 
 impl<T: Default> Default for Encoded<T> {
     fn default() -> Self {
-        T::default().into()
+        Self(Arc::new((T::default(), Text::Found(None))))
     }
 }
 
-impl<T: Clone + Default + PartialEq + Serialize> Serialize for Encoded<T> {
+impl<T: Serialize> Serialize for Encoded<T> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         match self.written() {
             Some(json) => json.serialize(serializer),

@@ -1,10 +1,8 @@
 //! Text from the cluster in our output.
 
-use std::{borrow::Cow, collections::BTreeMap, fmt::Display};
+use std::{borrow::Cow, fmt::Display};
 
 use serde::{Deserialize, Deserializer};
-
-use super::keys;
 
 /// Makes text safe for one line: it can neither begin another line, nor hide text, nor send commands to a terminal or
 /// to the runner of GitHub Actions. The runner obeys `::` at the start of a line, and `##[` anywhere.
@@ -51,16 +49,6 @@ pub fn read<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Err
 
 pub fn read_some<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<String>, D::Error> {
     Option::<String>::deserialize(deserializer).map(|text| text.map(|text| one_line(&text).into_owned()))
-}
-
-/// Annotations. Messages quote the values of ours, and anybody who may annotate can write them. The operator's own
-/// `do-not-disrupt` is only put back, unchanged.
-pub fn read_annotations<'de, D: Deserializer<'de>, T: From<BTreeMap<Cow<'static, str>, String>>>(deserializer: D) -> Result<T, D::Error> {
-    let mut annotations: BTreeMap<Cow<'static, str>, String> = Option::deserialize(deserializer)?.unwrap_or_default();
-    for (_, value) in annotations.iter_mut().filter(|(key, _)| key.starts_with(keys::PREFIX) && *key != keys::DO_NOT_DISRUPT_WAS) {
-        *value = one_line(value).into_owned();
-    }
-    Ok(annotations.into())
 }
 
 #[cfg(test)]

@@ -7,6 +7,7 @@ use chrono::SubsecRound;
 use serde::{Deserialize, Serialize};
 
 use crate::api::{
+    encoded::Encoded,
     karpenter::{DRIFTED, NodeClaim},
     keys,
     line::one_line,
@@ -27,7 +28,7 @@ pub const HASH: &str = keys::PROGRAM;
 #[serde(rename_all = "camelCase", default)]
 pub struct Marks {
     /// Invariant: a name stands here before its NodeClaim is marked, and until the mark is gone.
-    pub claims: Shared<BTreeMap<String, Mark>>,
+    pub claims: Shared<BTreeMap<String, Encoded<Mark>>>,
     /// Invariant: true while a Node of the pool has our taint.
     pub tainted: bool,
     /// When a mark was last ignored or refused. The next success of a mark removes it.
@@ -186,9 +187,17 @@ impl Marks {
         serde_json::from_str(text).ok().filter(|marks: &Self| marks.claims.keys().all(|name| one_line(name) == *name))
     }
 
+    pub fn is_empty(&self) -> bool {
+        self.claims.is_empty() && !self.tainted && self.ignored_at.is_none()
+    }
+
+    pub fn has_in_flight(&self, claim: &str) -> bool {
+        self.claims.get(claim).is_some_and(|mark| mark.is_in_flight())
+    }
+
     /// The entries whose NodeClaims got a mark.
     pub fn marked(&self) -> impl Iterator<Item = &Mark> {
-        self.claims.values().filter(|mark| mark.due != Due::Drift)
+        self.claims.values().map(|mark| &**mark).filter(|mark| mark.due != Due::Drift)
     }
 
     pub fn prelaunched(&self) -> impl Iterator<Item = &String> {

@@ -3,7 +3,8 @@
 use std::{borrow::Cow, collections::BTreeMap};
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
-use serde::{Deserialize, Deserializer, Serialize};
+use litemap::LiteMap;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::{
     keys, line,
@@ -13,8 +14,8 @@ use super::{
 
 /// A text that is mostly one of our constants. A forecast has millions of them, and so copies none.
 pub type Key = Cow<'static, str>;
-/// Labels or annotations.
-pub type StringMap = BTreeMap<Key, String>;
+/// Labels or annotations, as a sorted list.
+pub type StringMap = LiteMap<Key, String>;
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -29,9 +30,9 @@ pub struct Meta {
     pub generation: Option<i64>,
     pub creation_timestamp: Option<Time>,
     pub deletion_timestamp: Option<Time>,
-    #[serde(deserialize_with = "null_is_empty")]
+    #[serde(deserialize_with = "read_map", serialize_with = "write_map")]
     pub labels: Shared<StringMap>,
-    #[serde(deserialize_with = "line::read_annotations")]
+    #[serde(deserialize_with = "read_annotations", serialize_with = "write_map")]
     pub annotations: Shared<StringMap>,
     /// This and the next two are used of Pods alone.
     pub deletion_grace_period_seconds: Option<i64>,
@@ -43,6 +44,29 @@ pub struct Meta {
 
 pub fn null_is_empty<'de, D: Deserializer<'de>, T: Default + Deserialize<'de>>(deserializer: D) -> Result<T, D::Error> {
     Ok(Option::deserialize(deserializer)?.unwrap_or_default())
+}
+
+fn read_map<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Shared<StringMap>, D::Error> {
+    null_is_empty::<_, BTreeMap<Key, String>>(deserializer).map(Shared::from_iter)
+}
+
+/// Messages quote the values of ours, and anybody who may annotate can write them. The operator's own
+/// `do-not-disrupt` is only put back, unchanged.
+fn read_annotations<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Shared<StringMap>, D::Error> {
+    let mut annotations = read_map(deserializer)?;
+    for (_, value) in annotations.iter_mut().filter(|(key, _)| key.starts_with(keys::PREFIX) && *key != keys::DO_NOT_DISRUPT_WAS) {
+        *value = line::one_line(value).into_owned();
+    }
+    Ok(annotations)
+}
+
+fn write_map<S: Serializer>(map: &StringMap, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.collect_map(map.iter())
+}
+
+/// Our keys begin alike, but most differ in length. A binary search would compare their bytes at each step.
+fn find<'a>(map: &'a StringMap, key: &str) -> Option<&'a str> {
+    map.iter().find(|(known, _)| *known == key).map(|(_, value)| value.as_str())
 }
 
 /// An annotation that should hold an instant.
@@ -64,11 +88,11 @@ impl Stamp {
 
 impl Meta {
     pub fn annotation(&self, key: &str) -> Option<&str> {
-        self.annotations.get(key).map(String::as_str)
+        find(&self.annotations, key)
     }
 
     pub fn label(&self, key: &str) -> Option<&str> {
-        self.labels.get(key).map(String::as_str)
+        find(&self.labels, key)
     }
 
     pub fn stamp(&self, key: &str) -> Stamp {

@@ -5,7 +5,7 @@
 //! units becomes the largest one instead of wrapping. A text without any digit (`m`, `.`, `+`) is refused instead of
 //! being 0.
 
-use std::{collections::BTreeMap, fmt};
+use std::{borrow::Cow, collections::BTreeMap, fmt};
 
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity as ApiQuantity;
 use serde_json::Value;
@@ -57,7 +57,7 @@ impl Quantity {
             return None;
         }
         let (factor, power) = read_suffix(suffix)?;
-        let digits = [whole, fraction].concat();
+        let digits = if fraction.is_empty() { Cow::Borrowed(whole) } else { [whole, fraction].concat().into() };
         let digits = digits.trim_start_matches('0');
         // So many digits fit into an `i128` beside the factor. Further ones only round up.
         let (digits, cut) = digits.split_at(digits.len().min(if factor == 1 { 38 } else { 20 }));

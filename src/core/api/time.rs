@@ -93,11 +93,15 @@ fn part(whole: &str, fraction: &str, unit: &str) -> Option<i64> {
         _ => return None,
     };
     let number = |text: &str| if text.is_empty() { Some(0) } else { text.parse::<i64>().ok() };
+    let nanoseconds = number(whole)?.checked_mul(scale)?;
+    if fraction.is_empty() {
+        return Some(nanoseconds);
+    }
     // More decimals than nanoseconds of an hour have are cut off, as Go does.
     let fraction = &fraction[..fraction.len().min(15)];
     let divisor = 10_i128.pow(u32::try_from(fraction.len()).ok()?);
     let decimals = i128::from(number(fraction)?) * i128::from(scale) / divisor;
-    number(whole)?.checked_mul(scale)?.checked_add(i64::try_from(decimals).ok()?)
+    nanoseconds.checked_add(i64::try_from(decimals).ok()?)
 }
 
 /// A duration for people and annotations, in Go's syntax without empty units: `119h41m`, `1h19m`, `45s`, `0s`.

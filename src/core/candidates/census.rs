@@ -8,7 +8,7 @@ use super::{Bucket, Candidate, Rules, due::Life, soonest, urgency};
 use crate::api::{
     karpenter::{Node, NodeClaim},
     keys,
-    marks::{Mark, Marks},
+    marks::Marks,
     shared::Shared,
     state::{Due, State, retry_count},
     time::{Time, later},
@@ -158,7 +158,7 @@ impl Rules<'_> {
     fn bucket(&self, claim: &NodeClaim, is_triggered: bool, around: Around<'_>) -> Bucket {
         let meta = &claim.metadata;
         let state = State::of(meta);
-        if around.in_flight == Some(meta.name.as_str()) || around.marks.claims.get(&meta.name).is_some_and(Mark::is_in_flight) {
+        if around.in_flight == Some(meta.name.as_str()) || around.marks.has_in_flight(&meta.name) {
             return Bucket::InFlight;
         }
         if meta.is_deleting() {

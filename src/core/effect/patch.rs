@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1::Taint;
+use litemap::LiteMap;
 use serde::{Serialize, Serializer};
 use serde_json::{Value, json};
 
@@ -18,8 +19,8 @@ use crate::api::{
 pub struct Patch {
     version: String,
     /// `None` removes the key.
-    annotations: BTreeMap<Key, Option<String>>,
-    labels: BTreeMap<Key, Option<String>>,
+    annotations: LiteMap<Key, Option<String>>,
+    labels: LiteMap<Key, Option<String>>,
     /// The annotations of a Pod template.
     template: BTreeMap<&'static str, Option<String>>,
     unschedulable: Option<bool>,
@@ -104,7 +105,7 @@ impl Patch {
     /// clusters forbid all changes of a Node's labels.
     pub fn without_label(&self) -> Option<Self> {
         let protects = self.labels.get(keys::MARKED).is_some_and(|value| value.as_deref() == Some("true"));
-        protects.then(|| Self { labels: BTreeMap::new(), ..self.clone() })
+        protects.then(|| Self { labels: LiteMap::new(), ..self.clone() })
     }
 
     pub fn is_empty(&self) -> bool {
@@ -154,7 +155,7 @@ impl Patch {
         let mut patch = json!({"metadata": {"resourceVersion": self.version}});
         for (field, changes) in [("annotations", &self.annotations), ("labels", &self.labels)] {
             if !changes.is_empty() {
-                patch["metadata"][field] = json!(changes);
+                patch["metadata"][field] = changes.iter().map(|(key, value)| (key.as_ref(), value.as_deref())).collect();
             }
         }
         if let Some(cordoned) = self.unschedulable {

@@ -8,7 +8,7 @@ use k8s_openapi::api::{core::v1::Taint, policy::v1::PodDisruptionBudget};
 use super::{
     budgets::{Budgets, beside},
     fit::untolerated,
-    is_completed, is_daemonset, is_mirror, is_ready, phase, pod_name, runs_to_completion,
+    has_volume, is_completed, is_daemonset, is_mirror, is_ready, phase, pod_name, runs_to_completion,
 };
 use crate::api::{
     karpenter::{Condition, NodeClaim},
@@ -81,17 +81,16 @@ fn summary(blocking: &[Blocker]) -> String {
 const SLOW_STOP_SECONDS: i64 = 300;
 
 /// The Pods that would hold a drain if it began now, and whether all of them end by themselves. `budgets` are those of
-/// all their namespaces; `bound` gives the reason why a Pod can't leave the node.
+/// all their namespaces. Each Pod comes with the reason why it can't leave the node, if it has one.
 pub fn holding<'a>(
-    pods: impl Iterator<Item = &'a Pod>,
+    pods: impl Iterator<Item = (&'a Pod, Option<String>)>,
     budgets: &BTreeMap<String, Budgets>,
-    bound: impl Fn(&Pod) -> Option<String>,
     now: Time,
 ) -> Option<(String, bool)> {
     let is_leaving = |pod: &Pod| pod.metadata.is_deleting() && pod.metadata.deletion_grace_period_seconds <= Some(SLOW_STOP_SECONDS);
     let (mut held, mut all_end) = (Vec::new(), true);
-    for pod in pods.filter(|pod| is_waited_for(pod, now)) {
-        let (budgets, bound) = (beside(pod, budgets), bound(pod));
+    for (pod, bound) in pods.filter(|(pod, _)| is_waited_for(pod, now)) {
+        let budgets = beside(pod, budgets);
         let mut held_by = if is_leaving(pod) { Vec::new() } else { held_by(pod, budgets, now) };
         if !held_by.is_empty() || bound.is_some() {
             let is_timed = pod.metadata.annotation(keys::DO_NOT_DISRUPT) != Some("true") && budget(pod, budgets).is_none();
@@ -133,8 +132,17 @@ fn tolerates_disrupted(pod: &Pod) -> bool {
     untolerated(&*DISRUPTED, Some(pod)).is_none()
 }
 
+/// False if only a budget could hold the Pod.
+pub(super) fn may_hold_by_itself(pod: &Pod) -> bool {
+    pod.metadata.is_deleting() || pod.metadata.annotation(keys::DO_NOT_DISRUPT).is_some() || has_volume(pod)
+}
+
 /// Everything that holds a Pod. One that is terminating has nothing else to wait for.
 fn held_by(pod: &Pod, budgets: &Budgets, now: Time) -> Vec<String> {
+    // Callers skip whole nodes by this test. It stands here, too, so that no new kind of hold can miss it.
+    if !may_hold_by_itself(pod) {
+        return Vec::from_iter(budget(pod, budgets));
+    }
     if pod.metadata.is_deleting() {
         return vec![terminating_since(pod)];
     }

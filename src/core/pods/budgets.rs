@@ -23,7 +23,7 @@ pub struct Budgets {
 impl Budgets {
     pub fn add(&mut self, budget: Shared<PodDisruptionBudget>) {
         if let Some(selector) = selector(&budget) {
-            match selector.match_labels.iter().flatten().next() {
+            match first_label(&budget) {
                 Some((key, value)) => drop(self.by_label.insert((hash(key, value), self.all.len()))),
                 None => self.others.push(self.all.len()),
             }
@@ -33,11 +33,10 @@ impl Budgets {
     }
 
     pub fn selecting<'a>(&'a self, pod: &'a Pod) -> impl Iterator<Item = &'a PodDisruptionBudget> {
-        let mut hashes = Vec::from_iter(label_hashes(pod));
-        // Two labels may have one hash.
-        hashes.sort_unstable();
-        hashes.dedup();
-        let labelled = hashes.into_iter().flat_map(|hash| self.by_hash(hash));
+        let labelled = pod.metadata.labels.iter().flat_map(|(key, value)| {
+            // Two labels may have one hash.
+            self.by_hash(hash(key, value)).filter(move |budget| first_label(budget).is_some_and(|(first, _)| first == key))
+        });
         let others = self.others.iter().map(|index| &*self.all[*index]);
         labelled.chain(others).filter(|budget| selects(budget, pod))
     }
@@ -92,6 +91,10 @@ fn hash(key: &str, value: &str) -> u64 {
 
 fn selector(budget: &PodDisruptionBudget) -> Option<&LabelSelector> {
     budget.spec.as_ref()?.selector.as_ref()
+}
+
+fn first_label(budget: &PodDisruptionBudget) -> Option<(&String, &String)> {
+    selector(budget)?.match_labels.as_ref()?.first_key_value()
 }
 
 /// The entries of a selector.

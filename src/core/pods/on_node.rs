@@ -7,22 +7,23 @@ use std::{
 };
 
 use super::{
+    blockers::may_hold_by_itself,
     budgets::{Budgets, label_hashes},
-    has_volume, limits,
+    limits,
     workload::{Workload, is_serving},
 };
-use crate::api::{keys, pod::Pod};
+use crate::api::pod::Pod;
 
 #[derive(Debug, Clone, Default)]
 pub struct OnNode {
     pods: Vec<Pod>,
     ready: OnceLock<BTreeSet<Workload>>,
+    excess: OnceLock<Option<String>>,
     summary: OnceLock<Summary>,
 }
 
 #[derive(Debug, Clone)]
 struct Summary {
-    excess: Option<String>,
     may_hold_by_themselves: bool,
     /// The [`label_hashes`] of all Pods, by namespace.
     labels: BTreeMap<String, Vec<u64>>,
@@ -36,7 +37,7 @@ impl OnNode {
 
     /// The limit that they exceed.
     pub fn excess(&self) -> Option<&str> {
-        self.summary().excess.as_deref()
+        self.excess.get_or_init(|| limits::of_pods(&self.pods)).as_deref()
     }
 
     /// False if it is certain that none of them has a budget, and that the limit on comparisons is kept.
@@ -54,13 +55,11 @@ impl OnNode {
 
     fn summary(&self) -> &Summary {
         self.summary.get_or_init(|| {
-            let may_hold =
-                |pod: &Pod| pod.metadata.is_deleting() || pod.metadata.annotation(keys::DO_NOT_DISRUPT).is_some() || has_volume(pod);
             let mut labels: BTreeMap<String, Vec<u64>> = BTreeMap::new();
             for alike in self.pods.chunk_by(|one, other| one.metadata.namespace == other.metadata.namespace) {
                 labels.entry(alike[0].metadata.namespace.clone()).or_default().extend(alike.iter().flat_map(label_hashes));
             }
-            Summary { excess: limits::of_pods(&self.pods), may_hold_by_themselves: self.pods.iter().any(may_hold), labels }
+            Summary { may_hold_by_themselves: self.pods.iter().any(may_hold_by_itself), labels }
         })
     }
 }
@@ -73,7 +72,7 @@ impl FromIterator<Pod> for OnNode {
 
 impl Default for &OnNode {
     fn default() -> Self {
-        static NONE: OnNode = OnNode { pods: Vec::new(), ready: OnceLock::new(), summary: OnceLock::new() };
+        static NONE: OnNode = OnNode { pods: Vec::new(), ready: OnceLock::new(), excess: OnceLock::new(), summary: OnceLock::new() };
         &NONE
     }
 }

@@ -24,10 +24,11 @@ pub fn known_as(key: &str) -> &str {
 /// The reason why no new node of the pool takes a Pod, which ran on the node of `old`.
 pub fn refusal(pod: &Pod, pool: &NodePool, old: Option<&NodeClaim>) -> Option<String> {
     unwelcome(pod, &pool.spec.template.spec.taints, |wish| {
-        let rules = Rules::of(pool, known_as(wish.key));
         if wish.key == keys::NODEPOOL_LABEL {
-            wish.admits(Some(&pool.metadata.name))
-        } else if rules.label.is_none() && rules.requirements.is_empty() && old.is_some_and(|old| is_of_old_template(wish.key, old)) {
+            return wish.admits(Some(&pool.metadata.name));
+        }
+        let rules = Rules::of(pool, known_as(wish.key));
+        if rules.label.is_none() && rules.requirements.is_empty() && old.is_some_and(|old| is_of_old_template(wish.key, old)) {
             wish.admits(None)
         } else {
             rules.may_meet(wish)

@@ -1,6 +1,12 @@
 //! Workloads, as far as their Pods tell: passes have no right to read Deployments or StatefulSets.
 
-use std::{borrow::Cow, collections::BTreeSet, fmt, hash::BuildHasher, sync::Arc};
+use std::{
+    borrow::Cow,
+    collections::BTreeSet,
+    fmt,
+    hash::{BuildHasher, Hash, Hasher},
+    sync::Arc,
+};
 
 use rustc_hash::FxBuildHasher;
 use serde::{Deserialize, Serialize, Serializer};
@@ -112,6 +118,12 @@ impl Workload {
 fn is_label_value(text: &str) -> bool {
     let is_inner = |letter: u8| letter.is_ascii_alphanumeric() || matches!(letter, b'-' | b'_' | b'.');
     text.len() <= 63 && text.starts_with(|first: char| first.is_ascii_alphanumeric()) && text.bytes().all(is_inner)
+}
+
+impl Hash for Workload {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        state.write_u64(self.hash);
+    }
 }
 
 impl fmt::Display for Workload {

@@ -58,8 +58,8 @@ mod tests {
     }
 
     fn names(selectors: &[(&str, Value)], labels: Value) -> Vec<String> {
-        let (policies, labels) = (policies(selectors), serde_json::from_value(labels).unwrap());
-        governing(&policies, &labels).into_iter().map(|policy| policy.name.clone()).collect()
+        let labels: BTreeMap<_, _> = serde_json::from_value(labels).unwrap();
+        governing(&policies(selectors), &StringMap::from_iter(labels)).into_iter().map(|policy| policy.name.clone()).collect()
     }
 
     #[test]
@@ -117,7 +117,7 @@ mod tests {
         }));
         assert!(!invalid.is_valid());
         policies.insert("api".into(), invalid.clone());
-        let labels = BTreeMap::from([("workload".into(), "api".to_owned())]);
+        let labels = StringMap::from_iter([("workload".into(), "api".to_owned())]);
         assert_eq!(governing(&policies, &labels), [&invalid]);
     }
 }

@@ -36,7 +36,8 @@ pub fn sweep(view: &View, records: &Records, now: Time) -> Vec<Planned> {
 
 /// The NodeClaims that may have a placeholder, and Nodes that are protected for them.
 fn owned(view: &View, records: &Records) -> BTreeSet<String> {
-    let mut owned: BTreeSet<String> = view.pools.values().filter_map(|pool| anchor(&pool.metadata)).map(str::to_owned).collect();
+    let mut owned = BTreeSet::new();
+    owned.extend(view.pools.values().filter_map(|pool| anchor(&pool.metadata)).map(str::to_owned));
     for OfPool { marks, moved, .. } in records.values() {
         owned.extend(marks.prelaunched().cloned());
         owned.extend(moved.protected.iter().cloned());

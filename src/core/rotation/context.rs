@@ -20,7 +20,7 @@ use crate::{
         events::Reason,
         karpenter::{NodeClaim, NodePool},
         keys,
-        marks::{Mark, Marks},
+        marks::Marks,
         meta::Stamp,
         shared::Shared,
         state::anchor,
@@ -105,13 +105,23 @@ pub struct PoolContext<'a> {
     pub(super) excess: OnceCell<usize>,
     /// For `protection::among`.
     pub(super) is_none_late: OnceCell<bool>,
+    /// For `ending::step_aside`.
+    pub(super) undo: OnceCell<Shared<Undo>>,
     size: OnceCell<usize>,
     regarding: OnceCell<Shared<Regarding>>,
-    baselines: OnceCell<BTreeMap<Workload, Vec<Baseline>>>,
+    baselines: OnceCell<Vec<Baseline>>,
+}
+
+/// The consequences if a write of a rotation by placeholder is refused.
+pub(super) struct Undo {
+    pub claim: String,
+    pub refusal: Refusal,
+    pub writes: Shared<Vec<Planned>>,
 }
 
 /// A workload before a drain that has begun.
 pub struct Baseline {
+    pub workload: Workload,
     pub claim: Rc<str>,
     pub ready: usize,
     pub since: Time,
@@ -120,11 +130,16 @@ pub struct Baseline {
 }
 
 impl Baseline {
-    pub fn all_of<'a>(claim: &str, drained: &'a Drained) -> impl Iterator<Item = (&'a Workload, Self)> + use<'a> {
+    pub fn all_of<'a>(claim: &str, drained: &'a Drained) -> impl Iterator<Item = Self> + use<'a> {
         let claim = Rc::from(claim);
-        let Drained { since, is_canary, overdue, .. } = *drained;
-        let of = move |ready| Self { claim: Rc::clone(&claim), ready, since, is_canary, is_overdue: overdue.is_some() };
-        drained.workloads.iter().map(move |(workload, ready)| (workload, of(*ready)))
+        drained.workloads.iter().map(move |(workload, ready)| Self {
+            workload: workload.clone(),
+            claim: Rc::clone(&claim),
+            ready: *ready,
+            since: drained.since,
+            is_canary: drained.is_canary,
+            is_overdue: drained.overdue.is_some(),
+        })
     }
 }
 
@@ -160,6 +175,7 @@ impl<'a> PoolContext<'a> {
             records,
             excess: OnceCell::new(),
             is_none_late: OnceCell::new(),
+            undo: OnceCell::new(),
             size: OnceCell::new(),
             regarding: OnceCell::new(),
             baselines: OnceCell::new(),
@@ -180,19 +196,22 @@ impl<'a> PoolContext<'a> {
             + *self.size.get_or_init(|| self.claims.iter().filter(|claim| claim.is("Initialized") && !claim.metadata.is_deleting()).count())
     }
 
-    /// The workloads that drains have moved in any pool, by the stored records.
-    pub fn baselines(&self) -> &BTreeMap<Workload, Vec<Baseline>> {
+    /// The workloads that drains have moved in any pool, by the stored records. They are sorted by workload.
+    pub fn baselines(&self) -> &[Baseline] {
         self.baselines.get_or_init(|| {
             let others = self.records.iter().filter(|(pool, _)| **pool != self.name()).map(|(_, other)| other);
             let drains = [self.stored].into_iter().chain(others).flat_map(|stored| &stored.moved.drains);
-            let mut baselines: BTreeMap<Workload, Vec<Baseline>> = BTreeMap::new();
-            for (claim, drained) in drains.filter(|(claim, _)| self.has_drain_begun(claim)) {
-                for (workload, baseline) in Baseline::all_of(claim, drained) {
-                    baselines.entry(workload.clone()).or_default().push(baseline);
-                }
-            }
+            let begun = drains.filter(|(claim, _)| self.has_drain_begun(claim));
+            let mut baselines = Vec::from_iter(begun.flat_map(|(claim, drained)| Baseline::all_of(claim, drained)));
+            baselines.sort_by(|one, other| one.workload.cmp(&other.workload));
             baselines
         })
+    }
+
+    pub fn baselines_of(&self, workload: &Workload) -> impl Iterator<Item = &Baseline> {
+        let all = self.baselines();
+        let first = all.partition_point(|baseline| baseline.workload < *workload);
+        all[first..].iter().take_while(move |baseline| baseline.workload == *workload)
     }
 
     /// Whether a NodeClaim of any pool is being deleted, or gone.
@@ -233,7 +252,7 @@ impl<'a> PoolContext<'a> {
 
     /// By the stored state, for both ways.
     pub fn is_in_flight(&self, claim: &str) -> bool {
-        self.anchor() == Some(claim) || self.marks.claims.get(claim).is_some_and(Mark::is_in_flight)
+        self.anchor() == Some(claim) || self.marks.has_in_flight(claim)
     }
 
     /// Whether an operator has asked for the end of this claim's rotation.
@@ -265,7 +284,10 @@ impl<'a> PoolContext<'a> {
     pub fn nodes_for(&self, claim: &str) -> BTreeSet<&'a str> {
         let of_pool = self.view.facts.nodes_of_pool.get(self.name()).into_iter().flat_map(|nodes| nodes.iter());
         let nodes = self.view.marked.iter().chain(of_pool);
-        nodes.filter(|(_, node)| node.metadata.annotation(keys::SURGE_FOR) == Some(claim)).map(|(name, _)| name.as_str()).collect()
+        let mut names = BTreeSet::new();
+        // `collect` would first sort them in a list.
+        names.extend(nodes.filter(|(_, node)| node.metadata.annotation(keys::SURGE_FOR) == Some(claim)).map(|(name, _)| name.as_str()));
+        names
     }
 
     /// The policy's settings; defaults if no policy governs the pool.

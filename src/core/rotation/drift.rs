@@ -78,10 +78,10 @@ pub fn budget(context: &PoolContext<'_>, state: &PoolState, taken: Taken) -> Bud
 
 fn wanted(context: &PoolContext<'_>, state: &PoolState) -> Wanted {
     let settings = context.settings();
-    let has_ours = budget::has_ours(context.pool);
+    let has_ours = || budget::has_ours(context.pool);
     if doubt(context).is_some() {
         let is_asked = settings.drift_in_windows || context.tied.iter().any(|policy| policy.settings.drift_in_windows);
-        return if has_ours || is_asked { Wanted::Closed } else { Wanted::NoEntries };
+        return if has_ours() || is_asked { Wanted::Closed } else { Wanted::NoEntries };
     }
     let is_stopped = state.drift_watch.is_endless || state.gates.iter().any(Gate::stops_drift);
     if settings.drift_in_windows {
@@ -91,7 +91,7 @@ fn wanted(context: &PoolContext<'_>, state: &PoolState) -> Wanted {
     // Marks go before the budget. Otherwise Karpenter would replace their nodes at once.
     let marks_must_go = settings.by != Way::Karpenter || is_stopped;
     let has_marks = || context.claims.iter().any(|claim| claim.is_marked() && !claim.metadata.is_deleting());
-    if has_ours && marks_must_go && has_marks() { Wanted::Closed } else { Wanted::NoEntries }
+    if marks_must_go && has_marks() && has_ours() { Wanted::Closed } else { Wanted::NoEntries }
 }
 
 fn report(context: &PoolContext<'_>, state: &PoolState, wanted: Wanted) -> Drift {
@@ -148,7 +148,7 @@ fn change(context: &PoolContext<'_>, entries: Vec<Value>) -> Option<Planned> {
 
 fn write(context: &PoolContext<'_>, entries: Vec<Value>) -> Planned {
     let refusal = context.notice(Reason::DriftNotHeld, "The API server refuses the write to spec.disruption.budgets".into());
-    Planned::new(Effect::Pool(context.name().into(), PoolWrite::Budgets { entries })).refused(Some(refusal), Vec::new())
+    Planned::new(Effect::Pool(context.name().into(), PoolWrite::Budgets { entries })).refused(refusal, Vec::new())
 }
 
 fn not_held(context: &PoolContext<'_>, obstacle: &Obstacle) -> Notice {

@@ -105,15 +105,15 @@ fn judge(context: &PoolContext<'_>, claim: &NodeClaim, moving: &[OptedIn<'_>]) -
     if !pods.may_hold_by_themselves() && !pods.may_have_budgets(all) {
         return Ok(None);
     }
-    let volumes = Missing::all(pods.iter().map(|pod| volumes::local(context, pod).map(drop)));
-    Missing::both(budgets(context, pods), volumes)?;
+    let volumes = Missing::all(pods.iter().map(|pod| Ok((pod, volumes::local(context, pod)?))));
+    let ((), volumes) = Missing::both(budgets(context, pods), volumes)?;
     if let Some(why) = limits::of_budgets(pods, all) {
         return beyond(why);
     }
     // A placeholder is protected, too, but its rotation removes it.
-    let others = pods.iter().filter(|pod| !is_placeholder(pod, &context.config.placeholder.namespace));
-    let evicted = others.filter(|pod| !moving.iter().any(|moving| std::ptr::eq(moving.pod, *pod)));
-    let holding = blockers::holding(evicted, all, |pod| volumes::local(context, pod).ok()?, context.now);
+    let others = volumes.into_iter().filter(|(pod, _)| !is_placeholder(pod, &context.config.placeholder.namespace));
+    let evicted = others.filter(|(pod, _)| !moving.iter().any(|moving| std::ptr::eq(moving.pod, *pod)));
+    let holding = blockers::holding(evicted, all, context.now);
     Ok(holding.map(|(why, all_end)| Hold { why, by: if all_end { By::Work } else { By::Protection } }))
 }
 
@@ -228,7 +228,8 @@ pub fn is_passing(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Hold) -> 
     let pods = context.view.pods_on(claim.node().unwrap_or_default()).unwrap_or_default();
     let can_allow =
         |budget: &PodDisruptionBudget| budget.status.as_ref().is_some_and(|status| status.expected_pods > status.desired_healthy);
-    let other_holds = || blockers::holding(pods.iter(), &Default::default(), |pod| volumes::local(context, pod).ok()?, context.now);
+    let volumes = pods.iter().map(|pod| (pod, volumes::local(context, pod).unwrap_or_default()));
+    let other_holds = || blockers::holding(volumes, &Default::default(), context.now);
     let has_other_holds = || pods.may_hold_by_themselves() && other_holds().is_some();
     matches!(hold.by, By::Work | By::Protection) && budgets_of(context, claim).all(can_allow) && !has_other_holds()
 }

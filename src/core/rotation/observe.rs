@@ -71,6 +71,9 @@ fn derive(context: &PoolContext<'_>, policy: &Policy, census: &Census) -> (Deriv
     // Many replacements at a time would bring findings that go with them.
     let nodes = if policy.settings.uses_drift() { context.size() } else { census.claims };
     let derivation = Derivation::of_pool(&policy.settings, schedule, pool, nodes, config.cadence);
+    if context.view.outside.is_uncounted {
+        return (derivation, findings::fatal(policy, schedule, pool, &derivation).into_iter().map(Into::into).collect());
+    }
     let mut found = findings::findings(policy, schedule, pool, nodes, &derivation, config.advise);
     findings::add_slow_launches(&mut found, &policy.settings, context.claims);
     found.extend(findings::all_opted_out(pool, &policy.settings, census.due, &census.opted_out));

@@ -22,23 +22,23 @@ pub struct OfPool {
 pub fn read(view: &View) -> Records {
     let mut records = Records::new();
     for pool in view.pools.values() {
-        records.entry(pool.metadata.name.clone()).or_default().update(&pool.metadata);
+        let totals = Encoded::found(pool.metadata.annotation(keys::TOTALS), Totals::of(&pool.metadata).ok());
+        let mut of_pool = OfPool { totals, ..OfPool::default() };
+        of_pool.update(&pool.metadata);
+        records.insert(pool.metadata.name.clone(), of_pool);
     }
     records
 }
 
 impl OfPool {
-    /// Reads those whose text is new.
+    /// Reads the marks and the moved workloads, if their text is new. No decision depends on the totals.
     pub fn update(&mut self, pool: &Meta) {
-        let [marks, moved, totals] = [keys::MARKS, keys::MOVED, keys::TOTALS].map(|key| pool.annotation(key));
+        let [marks, moved] = [keys::MARKS, keys::MOVED].map(|key| pool.annotation(key));
         if marks != self.marks.text() {
             self.marks = Encoded::found(marks, Marks::of(pool));
         }
         if moved != self.moved.text() {
             self.moved = Encoded::found(moved, Moved::of(pool));
-        }
-        if totals != self.totals.text() {
-            self.totals = Encoded::found(totals, Totals::of(pool).ok());
         }
     }
 

@@ -189,7 +189,7 @@ impl Cluster for PoolDoor<'_> {
 
     async fn apply(&self, effect: &Effect) -> Result<Outcome, Failure> {
         let mut pool = self.0.borrow_mut();
-        let pass = format!("pass-{}", pool.now.timestamp());
+        let pass = pool.now.timestamp().to_string();
         // Only the Event about an outcome needs the old object.
         let is_release = matches!(effect, Effect::Pool(_, PoolWrite::Release { .. }));
         Ok(if is_release { pool.perform(effect, &pass) } else { pool.write(effect, &pass) })

@@ -1,6 +1,6 @@
 //! The facts that the next pass will ask for. Each question would cost it one more decision.
 
-use std::collections::BTreeMap;
+use rustc_hash::FxHashMap;
 
 use super::{
     PoolWorld,
@@ -21,7 +21,6 @@ impl PoolWorld {
     /// The facts about the placeholder and these candidates.
     pub(super) fn foreseen<'a>(&'a self, judged: impl Iterator<Item = &'a Host>) -> Facts {
         let mut facts = Facts::default();
-        self.answer(&Need::PodsOn(NO_NODE.into()), &mut facts);
         judged.for_each(|host| self.add_host(host, Tightness::Shared, &mut facts));
         for (name, pod) in self.view.placeholders.iter().take(1) {
             let PlaceholderState::Running { node } = PlaceholderState::of(Some(pod)) else {
@@ -38,6 +37,7 @@ impl PoolWorld {
     /// The same with the marks in flight, and the newest of the `seen` Nodes.
     pub(super) fn foreseen_for_marks<'a>(&self, marks: &Marks, judged: &[&Host], seen: impl Iterator<Item = &'a Host>) -> Facts {
         let mut facts = self.foreseen(judged.iter().copied());
+        self.add_unbound_pods(&mut facts);
         // A drain that goes on matters only to candidates, which may share a budget with it.
         let is_read = |host: &&Host| !judged.is_empty() || host.deleting.is_none() || host.ending;
         let in_flight = marks.claims.iter().filter(|(_, mark)| mark.is_in_flight()).filter_map(|(claim, _)| self.host(claim));
@@ -61,7 +61,7 @@ impl PoolWorld {
     }
 
     /// Brings the counts of all workloads up to date.
-    pub fn recount(&mut self, counts: &mut BTreeMap<Workload, Replicas>) {
+    pub fn recount(&mut self, counts: &mut FxHashMap<Workload, Replicas>) {
         while let Some(index) = self.uncounted.pop() {
             let mut replicas = Replicas::default();
             self.count_pods_of(index, &mut replicas);
@@ -69,6 +69,11 @@ impl PoolWorld {
             workload.is_counted = true;
             counts.extend(workload.name.clone().map(|name| (name, replicas)));
         }
+    }
+
+    /// Each start looks at them.
+    pub(super) fn add_unbound_pods(&self, facts: &mut Facts) {
+        facts.pods_on.insert(NO_NODE.into(), self.objects_on(NO_NODE).into_iter().collect());
     }
 
     fn add_host(&self, host: &Host, tightness: Tightness, facts: &mut Facts) {

@@ -5,9 +5,7 @@ use std::{
     collections::{BTreeMap, BTreeSet, btree_map::Entry},
 };
 
-use rustc_hash::FxHashMap;
-
-use super::pods::Phase;
+use super::{by_id::ById, pods::Phase};
 use crate::{
     api::{meta::StringMap, shared::Shared, time::Time},
     pods::on_node::OnNode,
@@ -31,10 +29,13 @@ pub(super) enum Stage {
 #[derive(Debug, Clone)]
 pub(super) struct Host {
     pub id: u32,
+    /// For the UID of its Node.
+    pub serial: u64,
     pub claim: String,
     pub node: String,
     pub labels: Labels,
     pub zone: usize,
+    pub deadline: Option<Time>,
     pub capacity: Size,
     /// The room for Pods beside the DaemonSets.
     pub room: Size,
@@ -90,8 +91,8 @@ impl Host {
 /// The hosts of a pool by id, with sums and an order by free room.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Hosts {
-    by_id: FxHashMap<u32, Host>,
-    ids: BTreeSet<u32>,
+    by_id: ById<Host>,
+    len: usize,
     /// For each [`Offer`], those that are open, by the cpu that is left.
     open: [BTreeMap<i64, BTreeSet<u32>>; 3],
     leaving: BTreeSet<u32>,
@@ -117,16 +118,20 @@ impl Hosts {
 
     /// The oldest first.
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = (u32, &Host)> {
-        self.ids.iter().filter_map(|id| Some((*id, self.by_id.get(id)?)))
+        self.by_id.iter()
     }
 
     pub fn len(&self) -> usize {
-        self.by_id.len()
+        self.len
+    }
+
+    pub fn next_id(&self) -> u32 {
+        self.by_id.next_id()
     }
 
     /// The capacity of those that are not leaving, and how many they are.
     pub fn staying(&self) -> (Size, usize) {
-        (self.staying, self.by_id.len() - self.leaving.len())
+        (self.staying, self.len - self.leaving.len())
     }
 
     pub fn budgeted(&self) -> Budgeted {
@@ -159,17 +164,16 @@ impl Hosts {
         oldest
     }
 
-    pub fn insert(&mut self, host: Host) {
-        let id = host.id;
-        self.remove(id);
-        self.count(id, Counted::of(&host));
-        self.by_id.insert(id, host);
-        self.ids.insert(id);
+    /// The host must have the [`Self::next_id`].
+    pub fn push(&mut self, host: Host) {
+        self.count(host.id, Counted::of(&host));
+        self.by_id.push(host);
+        self.len += 1;
     }
 
-    pub fn remove(&mut self, id: u32) -> Option<Host> {
+    pub fn remove(&mut self, id: u32) -> Option<Box<Host>> {
         let host = self.by_id.remove(&id)?;
-        self.ids.remove(&id);
+        self.len -= 1;
         self.unready.remove(&id);
         self.discount(id, Counted::of(&host));
         Some(host)
@@ -189,7 +193,7 @@ impl Hosts {
     }
 
     pub fn reset_shown(&mut self, id: u32) {
-        self.by_id.entry(id).and_modify(|host| host.shown = Shown::default());
+        self.by_id.get_mut(&id).into_iter().for_each(|host| host.shown = Shown::default());
     }
 
     /// Brings a host to a stage.
@@ -267,7 +271,7 @@ impl Counted {
                 Host { stage: Stage::Ready, .. } => Offer::Ready,
                 _ => Offer::Coming,
             },
-            free: host.is_open().then(|| host.free().cpu),
+            free: host.is_open().then(|| host.room.cpu - host.used.cpu),
         }
     }
 

@@ -63,7 +63,7 @@ impl PoolWorld {
 
     pub(super) fn claim(&mut self, new: NodeSpec) -> u32 {
         let NodeSpec { claim, node, created, expire_after, grace, capacity, zone } = new;
-        let id = u32::try_from(self.next()).unwrap_or(u32::MAX);
+        let (id, serial) = (self.hosts.next_id(), self.next());
         let of_claim = self.claim_labels(capacity, zone);
         let mut labels = of_claim.clone();
         labels.insert(keys::HOSTNAME_LABEL.into(), node.clone());
@@ -84,7 +84,8 @@ impl PoolWorld {
         self.stamp(&mut metadata);
         let status = Shared::default();
         let object = NodeClaim { metadata, spec, status };
-        if let Some(deadline) = object.deadline() {
+        let deadline = object.deadline();
+        if let Some(deadline) = deadline {
             self.at(deadline, Due::Expire(id));
         }
         self.by_deadline.insert(place(&object), id);
@@ -93,12 +94,14 @@ impl PoolWorld {
         self.host_of.insert(claim.clone(), id);
         self.host_of.insert(node.clone(), id);
         let room = capacity.allocatable() - self.spec.daemons;
-        self.hosts.insert(Host {
+        self.hosts.push(Host {
             id,
+            serial,
             claim,
             node,
             labels,
             zone,
+            deadline,
             capacity,
             room,
             used: Size::default(),
@@ -140,40 +143,40 @@ impl PoolWorld {
 
     /// Brings a host, its NodeClaim and its Node to this stage.
     fn stage(&mut self, id: u32, stage: Stage) {
-        let Some(host) = self.hosts.advance(id, stage) else { return };
-        let (claim, node, labels) = (host.claim.clone(), host.node.clone(), host.labels.clone());
-        let [capacity, allocatable] =
-            [host.capacity, host.capacity.allocatable()].map(|size| self.sizes.entry(size).or_insert_with(|| size.raw().into()).clone());
-        let serial = self.next();
+        let version = self.next();
         let now = self.now;
-        if let Some(claim) = self.view.claims.get_mut(&claim) {
+        let Some(host) = self.hosts.advance(id, stage) else { return };
+        let mut raw = |size: Size| self.sizes.entry(size).or_insert_with(|| size.raw().into()).clone();
+        if let Some(claim) = self.view.claims.get_mut(&host.claim) {
             let status = &mut *claim.status;
             for (kind, from) in STAGES {
                 set(&mut status.conditions, kind, if stage >= from { "True" } else { "Unknown" }, Some(now));
             }
-            status.node_name = (stage >= Stage::Registered).then(|| node.clone());
+            status.node_name = (stage >= Stage::Registered).then(|| host.node.clone());
             if status.capacity.is_empty() {
-                (status.capacity, status.allocatable) = (capacity, allocatable.clone());
+                status.capacity = raw(host.capacity);
+                status.allocatable = raw(host.capacity.allocatable());
             }
-            claim.metadata.resource_version = serial.to_string();
+            claim.metadata.resource_version = version.to_string();
         }
         if stage >= Stage::Registered {
             let nodes = Arc::make_mut(&mut self.nodes);
-            let node = nodes.entry(node).or_insert_with_key(|name| {
+            let node = nodes.entry(host.node.clone()).or_insert_with_key(|name| {
                 let metadata = Meta {
                     name: name.clone(),
-                    uid: format!("{}-node-{id}", self.name),
+                    uid: format!("{}-node-{}", self.name, host.serial),
                     creation_timestamp: Some(now),
-                    labels,
+                    labels: host.labels.clone(),
                     annotations: self.spec.pool.spec.template.metadata.annotations.clone(),
                     ..Meta::default()
                 };
                 let spec = ObjectSpec { unschedulable: false, taints: self.spec.pool.spec.template.spec.taints.clone() };
-                Node { metadata, spec, status: NodeStatus { allocatable, conditions: Vec::new() }.into() }.into()
+                let status = NodeStatus { allocatable: raw(host.capacity.allocatable()), conditions: Vec::new() };
+                Node { metadata, spec, status: status.into() }.into()
             });
             let ready = if stage == Stage::Ready { "True" } else { "False" };
             set(&mut node.status.conditions, "Ready", ready, None);
-            node.metadata.resource_version = serial.to_string();
+            node.metadata.resource_version = version.to_string();
         }
         self.look_for_room();
         self.note_change();

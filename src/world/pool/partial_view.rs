@@ -18,6 +18,7 @@ use crate::{
         state::retry_count,
         time::Time,
     },
+    candidates::Bucket,
     effect::{Effect, PoolWrite},
     rotation::{
         context::Config,
@@ -56,7 +57,10 @@ pub struct Partial {
     pub facts: Facts,
     /// The NodeClaims that a decision counts without seeing them.
     outside: usize,
+    is_uncounted: bool,
     without_turn: BTreeSet<String>,
+    /// The last of [`PoolWorld::urgent`].
+    first_free: Option<Shared<NodeClaim>>,
     /// The Nodes of [`queue::Queue::untainted`].
     untainted: BTreeMap<String, usize>,
 }
@@ -76,7 +80,7 @@ impl PoolWorld {
         match part {
             Part::FreeCandidates => self.fit_to_all_candidates(step, &partial.untainted),
             Part::DueClaims => true,
-            Part::Rotation { .. } => self.accepts_for_placeholder(step),
+            Part::Rotation { .. } => self.accepts_for_placeholder(step, partial),
         }
     }
 
@@ -104,26 +108,32 @@ impl PoolWorld {
         // No new node is reaped while another one leaves.
         let new = new.chain(self.hosts.leaving().filter_map(|host| claim(&host.claim)));
         let urgent = self.urgent(may_start);
-        let facts = self.foreseen(urgent.iter().filter_map(|claim| self.host(&claim.metadata.name)));
+        let mut facts = self.foreseen(urgent.iter().filter_map(|claim| self.host(&claim.metadata.name)));
+        if may_start {
+            self.add_unbound_pods(&mut facts);
+        }
         let marked = self.view.marked.keys().filter_map(claim_on);
-        let claims = written.chain(new).chain(hosts).chain(urgent).chain(marked);
-        Some(self.reduced_to(claims.map(|claim| &claim.metadata.name), facts))
+        let first_free = urgent.last().copied().cloned();
+        let partial = self.reduced_to(written.chain(new).chain(hosts).chain(urgent).chain(marked), facts);
+        Some(Partial { is_uncounted: true, first_free, ..partial })
     }
 
     /// These NodeClaims, with no other Nodes of the pool than theirs.
-    fn reduced_to<'a>(&self, names: impl Iterator<Item = &'a String>, mut facts: Facts) -> Partial {
-        let names = BTreeSet::from_iter(names);
-        let claims: Claims = names.into_iter().filter_map(|name| Some((name.clone(), self.view.claims.get(name)?.clone()))).collect();
-        // No rule looks at the Node of a mark that drains.
-        let is_read = |claim: &&Shared<NodeClaim>| {
-            !(claim.metadata.is_deleting() && claim.is_marked()) || claim.node().is_some_and(|node| self.protected.contains(node))
-        };
-        let nodes = claims.values().filter(is_read).filter_map(|claim| self.nodes.get_key_value(claim.node()?));
-        let nodes: BTreeMap<_, _> = nodes.map(|(name, node)| (name.clone(), node.clone())).collect();
-        let marked = nodes.iter().filter(|(_, node)| node.metadata.labels.contains_key(keys::MARKED));
-        let marked = marked.map(|(name, node)| (name.clone(), node.clone())).collect();
-        facts.nodes_of_pool.insert(self.name.clone(), Arc::new(nodes));
-        Partial { claims, marked, facts, ..Partial::default() }
+    fn reduced_to<'a>(&self, claims: impl Iterator<Item = &'a Shared<NodeClaim>>, facts: Facts) -> Partial {
+        let mut partial = Partial { facts, ..Partial::default() };
+        let mut nodes = BTreeMap::new();
+        for claim in claims {
+            let is_new = partial.claims.insert(claim.metadata.name.clone(), claim.clone()).is_none();
+            // No rule looks at the Node of a mark that drains.
+            let is_read = |node: &&str| !(claim.metadata.is_deleting() && claim.is_marked()) || self.protected.contains(*node);
+            let Some(node) = claim.node().filter(|_| is_new).filter(is_read).and_then(|node| self.nodes.get(node)) else { continue };
+            if node.metadata.label(keys::MARKED).is_some() {
+                partial.marked.insert(node.metadata.name.clone(), node.clone());
+            }
+            nodes.insert(node.metadata.name.clone(), node.clone());
+        }
+        partial.facts.nodes_of_pool.insert(self.name.clone(), Arc::new(nodes));
+        partial
     }
 
     /// Exchanges the NodeClaims and the marked Nodes of the View with those of a partial one.
@@ -131,6 +141,7 @@ impl PoolWorld {
         std::mem::swap(&mut self.view.claims, &mut partial.claims);
         std::mem::swap(&mut self.view.marked, &mut partial.marked);
         std::mem::swap(&mut self.view.outside.claims, &mut partial.outside);
+        std::mem::swap(&mut self.view.outside.is_uncounted, &mut partial.is_uncounted);
         std::mem::swap(&mut self.view.outside.without_turn, &mut partial.without_turn);
     }
 
@@ -158,15 +169,19 @@ impl PoolWorld {
             .collect()
     }
 
-    /// The findings of the step are taken out: they count claims.
-    fn accepts_for_placeholder(&self, step: &mut Step) -> bool {
+    fn accepts_for_placeholder(&self, step: &Step, partial: &Partial) -> bool {
         let seen = &step.assessment;
-        step.events.retain(|notice| seen.findings.iter().all(|finding| finding.code.name() != notice.reason));
         let is_most_urgent = |start: &Start| {
-            let free = self.urgent(true).pop().filter(|free| retry_count(&free.metadata) == 0);
+            let free = partial.first_free.as_ref().filter(|free| retry_count(&free.metadata) == 0);
             free.is_some_and(|free| start.candidate.claim == free.metadata.name)
         };
+        // Nodes of one lifetime come due in the order of their deadlines.
+        let is_none_due = || {
+            let has_first = self.by_deadline.keys().next().is_some_and(|(.., first)| partial.claims.contains_key(first));
+            self.is_uniform && has_first && seen.census.keys().all(|bucket| *bucket == Bucket::NotTriggered)
+        };
         let is_same = match step.action {
+            Action::Idle => is_none_due(),
             Action::AwaitSurge | Action::Drain | Action::AwaitDrain => seen.in_flight.is_some(),
             Action::Complete | Action::Expire | Action::Rollback => seen.in_flight.is_some(),
             Action::Gated => seen.gates.iter().any(|gate| gate.until.is_some()),
@@ -176,11 +191,9 @@ impl PoolWorld {
         // Only the first notice of each reason is kept.
         let is_known = |notice: &Notice| self.conditions.contains_key(notice.reason);
         // A window with a rotation is not missed, whatever else was due.
-        let is_settled = |planned: &Planned| {
-            matches!(planned.effect, Effect::Pool(_, PoolWrite::SettleWindows { .. }))
-                && self.has_rotated_since(self.windows.iter().rfind(|window| window.end <= self.now))
-        };
-        is_same && step.before.iter().all(|planned| is_settled(planned) || is_about_pods(planned)) && step.events().all(is_known)
+        let has_rotated = || self.has_rotated_since(self.windows.iter().rfind(|window| window.end <= self.now));
+        let needs_no_others = |planned: &Planned| is_about_pods(planned) || (is_about_windows(planned) && has_rotated());
+        is_same && step.before.iter().all(needs_no_others) && step.events().all(is_known)
     }
 
     fn has(&self, key: &str) -> bool {
@@ -188,8 +201,16 @@ impl PoolWorld {
     }
 }
 
-/// Whether a write only keeps the record of moved workloads.
-pub fn is_about_pods(planned: &Planned) -> bool {
+/// Whether a write only keeps a record, and brings no further step.
+pub fn is_final(planned: &Planned) -> bool {
+    is_about_pods(planned) || is_about_windows(planned)
+}
+
+fn is_about_windows(planned: &Planned) -> bool {
+    matches!(planned.effect, Effect::Pool(_, PoolWrite::SettleWindows { .. }))
+}
+
+fn is_about_pods(planned: &Planned) -> bool {
     matches!(planned.effect, Effect::Pool(_, PoolWrite::Note { key: keys::MOVED, .. }))
 }
 

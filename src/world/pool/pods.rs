@@ -78,6 +78,8 @@ pub enum Phase {
 
 #[derive(Debug, Clone)]
 pub struct Pod {
+    /// For its name and UID.
+    pub serial: u64,
     pub owner: Owner,
     pub request: Size,
     pub host: Option<u32>,
@@ -101,6 +103,7 @@ pub struct Pod {
 impl Pod {
     fn new(owner: Owner, request: Size, object: &Object) -> Self {
         Self {
+            serial: 0,
             owner,
             request,
             host: None,
@@ -220,9 +223,8 @@ impl PoolWorld {
     }
 
     fn add_pod(&mut self, pod: Pod) -> u32 {
-        // Ids only have to differ within a pool; serials grow by far less than this in any history.
-        let id = u32::try_from(self.next()).unwrap_or(u32::MAX);
-        self.pods.insert(id, Pod { created: Some(self.now), ..pod });
+        let serial = self.next();
+        let id = self.pods.push(Pod { serial, created: Some(self.now), ..pod });
         self.pending.push(id);
         self.look_for_room();
         id
@@ -442,7 +444,7 @@ impl PoolWorld {
             replicas.ready += workload.pods.len();
             return;
         }
-        for (id, pod) in workload.pods.iter().filter_map(|id| self.pods.get_key_value(id)) {
+        for (id, pod) in workload.pods.iter().filter_map(|id| Some((id, self.pods.get(id)?))) {
             match pod.phase {
                 Phase::Ready => {
                     replicas.ready += 1;

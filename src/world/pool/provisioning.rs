@@ -80,9 +80,9 @@ impl PoolWorld {
                 pod.request.fits(room) && self.may_run(pod, volume, host) && others.is_none_or(|others| !self.conflicts(pod, &others.pods))
             };
 
-            let first = last.filter(|(request, _)| *request == pod.request).map_or(0, |(_, host)| host);
-            let same = Some(first).filter(|id| self.hosts.get(*id).is_some_and(|host| fits(*id, host)));
-            let fitting = same.or_else(|| self.hosts.oldest(pod.request.cpu, first, fits));
+            let first = last.filter(|(request, _)| *request == pod.request).map(|(_, host)| host);
+            let same = first.filter(|id| self.hosts.get(*id).is_some_and(|host| fits(*id, host)));
+            let fitting = same.or_else(|| self.hosts.oldest(pod.request.cpu, first.unwrap_or_default(), fits));
             last = self.is_plain(pod).then(|| (pod.request, fitting.unwrap_or(u32::MAX))).or(last);
             if let Some(host) = fitting {
                 let others = taken.entry(host).or_default();

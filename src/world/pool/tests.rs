@@ -186,7 +186,7 @@ fn no_node_comes_for_pods_that_their_budget_never_lets_go() {
 fn no_node_comes_for_pods_that_are_protected() {
     let launched = |value: &str| {
         let mut world = deleted(1, 1, None);
-        let pods: Vec<u32> = world.pods.keys().copied().collect();
+        let pods: Vec<u32> = world.pods.iter().map(|(id, _)| id).collect();
         for id in pods {
             world.annotate_pod(id, keys::DO_NOT_DISRUPT, Some(value));
         }
@@ -258,6 +258,27 @@ fn app(name: &str, nodes: &[usize], cpu: i64) -> (WorkloadSpec, Vec<usize>) {
     (WorkloadSpec { name: name.into(), replicas, request: Size::pod(cpu, 64), ..like }, nodes.to_vec())
 }
 
+fn running(spec: PoolSpec, workloads: Vec<(WorkloadSpec, Vec<usize>)>) -> PoolSpec {
+    let on = |index: &usize| PlacedPod { node: format!("node-{index}"), do_not_disrupt: None, since: None };
+    let placed = workloads.into_iter().map(|(workload, nodes)| Placed { workload, pods: nodes.iter().map(on).collect() });
+    PoolSpec { workloads: Vec::new(), placed: placed.collect(), ..spec }
+}
+
+#[test]
+fn karpenter_plans_each_pod_for_the_oldest_node_that_still_takes_it() {
+    let plan = |mut workloads: Vec<_>| {
+        workloads.extend([app("fills", &[1], 7000), app("half", &[2], 4000)]);
+        let mut world = PoolWorld::new(running(spec(3), workloads), &BTreeMap::new(), Arc::default(), 1, begin());
+        world.delete(world.host_of["web-0"]);
+        let (new, placed) = world.plan(world.homeless().collect());
+        (Vec::from_iter(placed.into_iter().filter_map(|(_, host)| host)), new.len())
+    };
+    assert_eq!(plan(vec![app("large", &[0; 2], 3000), app("small", &[0; 2], 800)]), (vec![2, 1, 2], 1));
+    let mut apart = app("apart", &[0; 3], 100);
+    apart.0.apart = true;
+    assert_eq!(plan(vec![apart]), (vec![1, 2], 1));
+}
+
 /// Replaces the first Node, while the others are young. Returns the number of new Nodes, and for how many seconds a Pod
 /// had no Node.
 fn replaced(workloads: Vec<(WorkloadSpec, Vec<usize>)>) -> (usize, usize) {
@@ -269,10 +290,7 @@ fn replaced(workloads: Vec<(WorkloadSpec, Vec<usize>)>) -> (usize, usize) {
         node.created = later(begin, -TimeDelta::hours(if index == 0 { 320 } else { 1 }));
         node.capacity = spec.instances[1];
     }
-    spec.workloads.clear();
-    let on = |index: &usize| PlacedPod { node: format!("node-{index}"), do_not_disrupt: None, since: None };
-    spec.placed = workloads.into_iter().map(|(workload, nodes)| Placed { workload, pods: nodes.iter().map(on).collect() }).collect();
-    let (pools, passes) = governed(spec);
+    let (pools, passes) = governed(running(spec, workloads));
     let mut waited = 0;
     for second in 1..3600 {
         run(&pools, Some(&passes), later(begin, TimeDelta::seconds(second)));
@@ -323,7 +341,7 @@ fn kept_answers_about_pods_follow_each_change() {
         |world| world.delete(world.host_of["web-0"]),
         |world| world.lose_node("web-1"),
     ];
-    let mut kept = BTreeMap::new();
+    let mut kept = Default::default();
     for second in 0..1600 {
         if second % 400 == 1 {
             changes[second / 400](&mut world);

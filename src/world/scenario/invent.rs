@@ -212,7 +212,7 @@ fn labels(selector: &LabelSelector) -> StringMap {
         // Another expression may exclude some of the values.
         let same_key = selector.match_expressions.iter().flatten().filter(|other| other.key == *key).cloned().collect();
         let about_key = LabelSelector { match_expressions: Some(same_key), match_labels: None };
-        let value = values.into_iter().find(|value| selects(&about_key, &BTreeMap::from([(key.clone().into(), value.clone())])));
+        let value = values.into_iter().find(|value| selects(&about_key, &StringMap::from_iter([(key.clone().into(), value.clone())])));
         if let Some(value) = value {
             labels.entry(key.clone().into()).or_insert(value);
         }

@@ -56,9 +56,7 @@ impl Tally {
     }
 
     fn count(&mut self, event: Event) {
-        if COUNTED.iter().any(|(counted, _)| *counted == event) {
-            *self.0.entry(event).or_default() += 1;
-        }
+        *self.0.entry(event).or_default() += 1;
     }
 }
 
@@ -71,10 +69,11 @@ impl Forecast {
     /// All stretches in which something happens, in order: of one pool, or of all.
     pub fn stretches(&self, pool: Option<&str>) -> Vec<Stretch> {
         let pools: BTreeMap<&str, &Vec<Occurrence>> = self.pools.iter().map(|pool| (pool.name.as_str(), &pool.windows)).collect();
+        let is_counted = |entry: &&Entry| COUNTED.iter().any(|(event, _)| *event == entry.event);
         let of_pool = |entry: &&Entry| pool.is_none_or(|pool| entry.pool == pool);
         let mut stretches: BTreeMap<NaiveDate, Stretch> = BTreeMap::new();
         let mut fallbacks: BTreeSet<(&str, &str)> = BTreeSet::new();
-        for entry in self.timeline.iter().filter(of_pool) {
+        for entry in self.timeline.iter().filter(is_counted).filter(of_pool) {
             let key = (entry.pool.as_str(), entry.claim.as_str());
             // Such a node is counted when it drains.
             if entry.event == Event::Fallback {
@@ -86,11 +85,10 @@ impl Forecast {
             let inside = pools.get(key.0).is_some_and(|open| is_open(open, entry.at));
             if inside { &mut stretch.inside } else { &mut stretch.outside }.count(event);
         }
-        for entry in self.timeline_without.iter().filter(of_pool) {
+        for entry in self.timeline_without.iter().filter(is_counted).filter(of_pool) {
             self.stretch(&mut stretches, entry.at).without.count(entry.event);
         }
-        let is_empty = |stretch: &Stretch| stretch.inside.is_empty() && stretch.outside.is_empty() && stretch.without.is_empty();
-        stretches.into_values().filter(|stretch| !is_empty(stretch)).collect()
+        stretches.into_values().collect()
     }
 
     fn stretch<'a>(&self, stretches: &'a mut BTreeMap<NaiveDate, Stretch>, at: Time) -> &'a mut Stretch {

@@ -23,7 +23,7 @@ use crate::{
     policy::{Blackout, Policy},
     rotation::context::Config,
     world::{
-        fleet::{Model, Placed, PlacedPod, PoolSpec, WorkloadSpec},
+        fleet::{Edits, Model, Placed, PlacedPod, PoolSpec, WorkloadSpec},
         history::{Condition, Entry, Event},
         pool::PoolWorld,
         size::Size,
@@ -331,7 +331,7 @@ fn forced(value: &str, pods: &[usize]) -> Vec<String> {
     objects.nodes.clear();
     for index in pods {
         let pod = &mut objects.pods[*index];
-        pod.metadata.annotations = BTreeMap::from([("karpenter.sh/do-not-disrupt".into(), value.into())]).into();
+        pod.metadata.annotations = [("karpenter.sh/do-not-disrupt".into(), value.into())].into_iter().collect();
         pod.status.as_mut().unwrap().start_time = Some(to_api(later(day(0), -TimeDelta::hours(1))));
     }
     let (pools, _) = fleet_of(objects);
@@ -368,10 +368,10 @@ fn what_protects_every_pod_of_a_workload_protects_those_that_follow() {
         let (mut pools, _) = fleet_of(objects());
         pools[0].placed = pools[0].placed.drain(..).map(|placed| spec(placed.workload)).collect();
         let mut world = PoolWorld::new(pools.remove(0), &BTreeMap::new(), Arc::default(), 1, day(0));
-        let before: Vec<u32> = world.pods.keys().copied().collect();
+        let before: Vec<u32> = world.pods.iter().map(|(id, _)| id).collect();
         before.iter().for_each(|id| world.end_pod(*id, true));
         world.advance(day(1));
-        world.pods.values().filter(|pod| pod.annotations.contains_key(keys::DO_NOT_DISRUPT)).count()
+        world.pods.iter().filter(|(_, pod)| pod.annotations.contains_key(keys::DO_NOT_DISRUPT)).count()
     };
     assert_eq!((follows(&[true; 3]), follows(&[true, false, true])), (3, 0));
 }
@@ -397,6 +397,7 @@ fn shortcuts_make_the_same_history_as_a_whole_pass_after_each_change() {
             (0..).zip(&mut scenario.pools[0].nodes).for_each(|(turn, node)| node.created = day(-13) + TimeDelta::minutes(turn * 25));
         },
         |scenario| scenario.policies.get_mut("weekly").unwrap().settings.cooldown_after = TimeDelta::days(4),
+        |scenario| scenario.policies.get_mut("weekly").unwrap().settings.min_rotation_chances = 9,
     ];
     let by_karpenter = [0, 2, 4].map(|index| (troubles[index], true));
     for (index, (trouble, is_marked)) in troubles.map(|trouble| (trouble, false)).into_iter().chain(by_karpenter).enumerate() {
@@ -412,6 +413,33 @@ fn shortcuts_make_the_same_history_as_a_whole_pass_after_each_change() {
 }
 
 /// More nodes are due than a pass looks at, and most wait for a budget.
+#[test]
+fn shortcuts_wait_for_the_oldest_node_only_if_no_other_is_due_earlier() {
+    let troubles: [fn(&mut PoolSpec); _] = [
+        |_| {},
+        |pool| pool.nodes[3].grace = Some("48h".into()),
+        |pool| {
+            let on_node = [(keys::DO_NOT_DISRUPT.into(), "true".into())].into_iter().collect();
+            pool.edits.push(Edits { claim: pool.nodes[0].claim.clone(), on_node, ..Edits::default() });
+        },
+        |pool| {
+            let pods = vec![PlacedPod { node: pool.nodes[0].node.clone(), since: None, do_not_disrupt: None }];
+            pool.placed
+                .push(Placed { workload: WorkloadSpec { name: "held".into(), max_unavailable: Some(0), ..Default::default() }, pods });
+        },
+    ];
+    for (index, trouble) in troubles.into_iter().enumerate() {
+        let mut scenario = Scenario { pools: Numbers { nodes: 4, pools: 1, ..numbers() }.fleet(day(0)), ..scenario() };
+        let first = day(1) + TimeDelta::minutes(150) - scenario.rules()[0].derivation.age_threshold.unwrap();
+        let hours = [0, 1, 73, 100].map(TimeDelta::hours);
+        scenario.pools[0].nodes.iter_mut().zip(hours).for_each(|(node, later)| node.created = first + later);
+        trouble(&mut scenario.pools[0]);
+        let played = history(&scenario, true);
+        assert!(played.0.iter().filter(|entry| entry.event == Event::Completed).count() >= 3, "trouble {index}");
+        assert_eq!(played, history(&scenario, false), "trouble {index}");
+    }
+}
+
 #[test]
 fn shortcuts_leave_out_only_candidates_that_would_be_skipped() {
     let pools = Numbers { nodes: 130, pools: 1, pods_per_node: 2, ..numbers() }.fleet(day(0));

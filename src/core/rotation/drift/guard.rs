@@ -70,7 +70,7 @@ fn by_canary(context: &PoolContext<'_>, state: &PoolState, drifted: &[&NodeClaim
         let has_begun = mark.phase.attempt().is_some_and(|attempt| attempt.begun >= verdict::recent(context));
         has_begun && !drain::is_hanging(context, derivation, mark.phase.deleted())
     };
-    if recovery.settling > 0 || state.marks.claims.values().any(is_canary) {
+    if recovery.settling > 0 || state.marks.claims.values().any(|mark| is_canary(mark)) {
         return Ok(0);
     }
     let has_waiting_mark = state.marks.marked().any(|mark| mark.phase == Phase::Marked);

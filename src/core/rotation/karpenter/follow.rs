@@ -47,6 +47,9 @@ pub struct Followed {
 }
 
 pub fn follow(context: &PoolContext<'_>, state: &PoolState) -> Result<Followed, Missing> {
+    if !is_involved(context) {
+        return Ok(Followed::default());
+    }
     let prelaunch = prelaunch::plan(context, state);
     let (Prelaunch { marks, creations, upkeep: of_placeholders }, taints) = Missing::both(prelaunch, taints::plan(context, state))?;
     let mut marks = Marks { tainted: taints.is_any_left, ..marks };
@@ -68,9 +71,10 @@ pub fn follow(context: &PoolContext<'_>, state: &PoolState) -> Result<Followed, 
     }
 
     // Karpenter may begin in the same moment, so the names of lost marks stay for one pass, too.
-    let lost = limits::unrecorded_marks(context).take(MOST.saturating_sub(marks.claims.len()));
-    marks.claims.extend(lost.map(|claim| (claim.metadata.name.clone(), phase::lost_entry(context, claim))));
-    let is_leftover = marks == Marks::default() && context.stored.marks.text().is_some();
+    for lost in limits::unrecorded_marks(context).take(MOST.saturating_sub(marks.claims.len())) {
+        marks.claims.insert(lost.metadata.name.clone(), phase::lost_entry(context, lost));
+    }
+    let is_leftover = marks.is_empty() && context.stored.marks.text().is_some();
     let changed = if is_leftover { Some(marks.into()) } else { context.stored.marks.changed_to(&marks) };
     upkeep.writes.extend(changed.clone().map(|marks| record(context, state, marks)));
     let marks = changed.unwrap_or_else(|| context.stored.marks.clone());
@@ -81,8 +85,16 @@ pub fn follow(context: &PoolContext<'_>, state: &PoolState) -> Result<Followed, 
     Ok(Followed { marks, flights, upkeep, prelaunch: creations })
 }
 
+/// Whether Karpenter replaces nodes of this pool for us, or something of that is left.
+fn is_involved(context: &PoolContext<'_>) -> bool {
+    context.settings().uses_drift()
+        || context.stored.marks.text().is_some()
+        || context.claims.iter().any(|claim| claim.is_marked())
+        || taints::may_have_some(context)
+}
+
 fn wait(context: &PoolContext<'_>, state: &PoolState, marks: &Marks) -> Wait {
-    if *marks == Marks::default() {
+    if marks.is_empty() {
         return Wait::NOTHING;
     }
     let next_try = marks.ignored_at.map(|at| later(at, limits::BY_PLACEHOLDER)).filter(|at| context.now <= *at);

@@ -78,7 +78,7 @@ fn obstacle(context: &PoolContext<'_>, marks: &Marks, drift: &DriftWatch, deriva
     }
     let is_advancing = |mark: &Mark| mark.phase.attempt().is_some() && !is_hanging(context, derivation, mark.phase.deleted());
     let has_work = !context.candidates().is_empty() || marks.claims.values().any(|mark| mark.phase == Phase::Marked);
-    if !has_work || marks.claims.values().any(is_advancing) {
+    if !has_work || marks.claims.values().any(|mark| is_advancing(mark)) {
         return Ok(None);
     }
     let users = lasting_budget_users(context, derivation)?;

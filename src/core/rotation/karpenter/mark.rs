@@ -28,7 +28,7 @@ pub fn start<'a>(
     let (first, _) = selected.clone().next()?;
     let mut to = Marks::clone(from);
     for (candidate, claim) in selected.clone() {
-        to.claims.insert(candidate.claim.clone(), Mark::new(claim, candidate.due, context.now));
+        to.claims.insert(candidate.claim.clone(), Mark::new(claim, candidate.due, context.now).into());
     }
     let ignored = Marks { ignored_at: Some(context.now.trunc_subsecs(0)), ..to.clone() };
     let to = Encoded::from(to);
@@ -56,7 +56,7 @@ fn mark(context: &PoolContext<'_>, candidate: &Candidate, claim: &NodeClaim, if_
     Planned::new(Effect::Claim(name.clone(), ClaimWrite::Mark { hash }))
         .gone_is_fine()
         .on_landed(context.notice(Reason::RotationStarted, started).on(name))
-        .refused(Some(context.notice(Reason::SurgeRefused, refusal).on(name)), vec![if_refused])
+        .refused(context.notice(Reason::SurgeRefused, refusal).on(name), vec![if_refused])
 }
 
 /// With `retries`, the NodeClaim backs off.

@@ -33,6 +33,7 @@ use chrono::{SubsecRound, TimeDelta};
 use super::outcome;
 use crate::{
     api::{
+        encoded::Encoded,
         karpenter::{DRIFTED, Node, NodeClaim, PATIENCE},
         marks::{self, Attempt, Mark, Marks, Phase},
         state::Due,
@@ -80,12 +81,14 @@ pub fn advance(context: &PoolContext<'_>) -> Result<(Marks, Vec<Transition>), Mi
         let has_begun = after.as_ref().is_some_and(Mark::is_in_flight) || change == Some(Change::Ended(Ended::Success));
         let is_first_start = has_begun && !before.is_in_flight() && before.launch_failed.is_none();
         let changes = is_first_start.then_some(Change::Started).into_iter().chain(change);
-        transitions.extend(changes.map(|change| Transition { claim: name.clone(), mark: before.clone(), change }));
+        transitions.extend(changes.map(|change| Transition { claim: name.clone(), mark: Mark::clone(before), change }));
         if after.as_ref().is_some_and(|mark| is_ignored(context, name, mark)) {
             marks.ignored_at = Some(context.now.trunc_subsecs(0));
         } else if change == Some(Change::Ended(Ended::Success)) && before.due != Due::Drift {
             marks.ignored_at = None;
         }
+        // An entry without a change keeps its JSON.
+        let after = after.map(|mark| if mark == **before { before.clone() } else { mark.into() });
         marks.claims.extend(after.map(|mark| (name.clone(), mark)));
     }
     Ok((marks, transitions))
@@ -185,7 +188,7 @@ fn is_ignored(context: &PoolContext<'_>, name: &str, mark: &Mark) -> bool {
 }
 
 /// Marked NodeClaims that the record lacks, and with which Karpenter has begun. It is too late to take their marks back.
-fn adopted<'a>(context: &PoolContext<'a>) -> Vec<(&'a String, Mark)> {
+fn adopted<'a>(context: &PoolContext<'a>) -> Vec<(&'a String, Encoded<Mark>)> {
     let recorded = &context.marks.claims;
     let begun = context.claims.iter().copied().filter(|claim| claim.is_marked() && claim.is_leaving());
     let lost = begun.filter(|claim| !recorded.contains_key(&claim.metadata.name));
@@ -194,14 +197,14 @@ fn adopted<'a>(context: &PoolContext<'a>) -> Vec<(&'a String, Mark)> {
 }
 
 /// The entry of a marked NodeClaim that the record lacks.
-pub fn lost_entry(context: &PoolContext<'_>, claim: &NodeClaim) -> Mark {
+pub fn lost_entry(context: &PoolContext<'_>, claim: &NodeClaim) -> Encoded<Mark> {
     let due = context.rules().upcoming(&[claim]).first().map_or(Due::Age, |candidate| candidate.due);
     let marked_at = claim.condition(DRIFTED).and_then(|drifted| drifted.last_transition_time);
-    Mark::new(claim, due, marked_at.unwrap_or(context.now))
+    Mark::new(claim, due, marked_at.unwrap_or(context.now)).into()
 }
 
 /// Drifted NodeClaims that the record lacks, in Karpenter's order. Those that wait fill half of it at most.
-fn newly_drifted<'a>(context: &PoolContext<'a>, places_taken: usize) -> Vec<(&'a String, Mark)> {
+fn newly_drifted<'a>(context: &PoolContext<'a>, places_taken: usize) -> Vec<(&'a String, Encoded<Mark>)> {
     if !context.settings().drift_in_windows {
         return Vec::new();
     }
@@ -211,7 +214,7 @@ fn newly_drifted<'a>(context: &PoolContext<'a>, places_taken: usize) -> Vec<(&'a
     new.sort_by_key(|claim| (!claim.is_leaving(), claim.drifted_at()));
     let places = (places_taken..marks::MOST).zip(new);
     let admitted = places.filter(|(place, claim)| *place < marks::MOST / 2 || claim.is_leaving());
-    admitted.map(|(_, claim)| (&claim.metadata.name, Mark::new(claim, Due::Drift, context.now))).collect()
+    admitted.map(|(_, claim)| (&claim.metadata.name, Mark::new(claim, Due::Drift, context.now).into())).collect()
 }
 
 /// The gate after a failure that the NodePool doesn't show yet.

@@ -42,7 +42,8 @@ pub fn plan(context: &PoolContext<'_>, state: &PoolState) -> Result<Prelaunch, M
     let queue = queue(context, state);
     let mut marks = state.marks.clone();
     for claim in &queue {
-        marks.claims.entry(claim.metadata.name.clone()).and_modify(|mark| mark.is_prelaunched = true);
+        let Some(mark) = marks.claims.get_mut(&claim.metadata.name) else { continue };
+        *mark = Mark { is_prelaunched: true, ..Mark::clone(mark) }.into();
     }
     let (creations, refusal) = context.view.or_default(create(context, &queue))?;
     let upkeep = Upkeep { writes: make_room(context, &marks), events: Vec::from_iter(refusal), ..Upkeep::default() };

@@ -60,7 +60,7 @@ fn is_tainted_in(context: &PoolContext<'_>, node: &Meta) -> bool {
 }
 
 /// A NodePool may lose its annotations, so the Nodes are asked, too.
-fn may_have_some(context: &PoolContext<'_>) -> bool {
+pub fn may_have_some(context: &PoolContext<'_>) -> bool {
     let mut nodes = context.view.marked.values().map(|node| &node.metadata);
     context.marks.tainted || nodes.any(|node| is_tainted_in(context, node))
 }

@@ -3,7 +3,7 @@
 
 use chrono::TimeDelta;
 
-use super::ending::{REFUSED, given_up, refusal, step_aside};
+use super::ending::{REFUSED, given_up, needed, step_aside};
 use crate::{
     api::{
         karpenter::NodeClaim,
@@ -25,8 +25,8 @@ use crate::{
 /// Begins or re-asserts the attempt. If this is refused, nothing but the anchor was written.
 pub fn begin(context: &PoolContext<'_>, claim: &NodeClaim, from: &'static [State]) -> Planned {
     let begin = ClaimWrite::BeginAttempt { from, at: context.now };
-    Planned::new(Effect::Claim(claim.metadata.name.clone(), begin))
-        .refused(Some(refusal(context, claim)), given_up(context, claim, REFUSED).into())
+    let refusal = step_aside(context, claim).refusal.clone();
+    Planned::new(Effect::Claim(claim.metadata.name.clone(), begin)).refused(refusal, Vec::from(given_up(context, claim, REFUSED)))
 }
 
 /// The same, and protects and cordons the claim's Node. Nodes that never became Ready are cordoned, too: Karpenter would
@@ -34,7 +34,7 @@ pub fn begin(context: &PoolContext<'_>, claim: &NodeClaim, from: &'static [State
 pub fn cordon(context: &PoolContext<'_>, claim: &NodeClaim, from: &'static [State]) -> Vec<Planned> {
     let cordon = |node: &str| Effect::Node(node.to_owned(), NodeWrite::Cordon { claim: claim.metadata.name.clone() });
     // A Node that is gone needs no protection.
-    let own = |node| Planned::new(cordon(node)).gone_is_fine().refused(Some(refusal(context, claim)), step_aside(context, claim));
+    let own = |node| needed(context, claim, cordon(node)).gone_is_fine();
     let latest = later(context.now, -context.settings().ready_timeout);
     let is_dead = |came: &&&NodeClaim| {
         let is_late = came.metadata.creation_timestamp.is_some_and(|created| created < latest);
@@ -51,7 +51,8 @@ pub fn create_placeholder(context: &PoolContext<'_>, claim: &NodeClaim, surge: &
     let create = surge::create(claim, surge);
     let is_new = placeholder_of(context.view, name).is_none();
     let created = is_new.then(|| surge::delete(context, &placeholder_name(name), name));
-    Planned::new(create).refused(Some(refusal(context, claim)), created.into_iter().chain(step_aside(context, claim)).collect())
+    let undo = step_aside(context, claim);
+    Planned::new(create).refused(undo.refusal.clone(), Vec::from_iter(created.into_iter().chain(undo.writes.iter().cloned())))
 }
 
 /// All writes of a new attempt.

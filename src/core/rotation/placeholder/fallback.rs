@@ -3,7 +3,7 @@
 
 use super::{
     draining::{drain, mirror, unproven},
-    ending::{delete_claim, refusal, step_aside},
+    ending::{delete_claim, needed},
 };
 use crate::{
     api::{karpenter::NodeClaim, state::State},
@@ -36,5 +36,5 @@ pub fn resume(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command, M
 pub fn delete(context: &PoolContext<'_>, claim: &NodeClaim) -> Vec<Planned> {
     let from = &[State::None, State::Pending, State::Failed, State::Expired];
     let mark = Effect::Claim(claim.metadata.name.clone(), ClaimWrite::SetDraining { from });
-    vec![Planned::new(mark).refused(Some(refusal(context, claim)), step_aside(context, claim)), delete_claim(context, claim)]
+    vec![needed(context, claim, mark), delete_claim(context, claim)]
 }

@@ -5,7 +5,7 @@ use chrono::TimeDelta;
 
 use super::{
     attempt,
-    ending::{delete_claim, leave, refusal, step_aside},
+    ending::{delete_claim, leave, needed},
     launches::{self, InVain},
     ready,
     replacement::{self, Replacement, started},
@@ -278,14 +278,11 @@ fn to_draining(
     next.detail =
         format!("Node {host} ({}) is Ready after {}: NodeClaim {name} is deleted and drains", path.as_str(), format_duration(wait));
     next.wait = drain::wait(context, claim, context.now);
+    let set_draining = Effect::Claim(name.clone(), ClaimWrite::SetDraining { from: &[State::Pending] });
+    let log = format!("the surge for NodeClaim {name} is Ready on Node {host} after {}: draining", format_duration(wait));
     next.effects.extend([
         Planned::on_pool(context.pool, PoolWrite::MirrorDraining { claim: name.clone(), at: context.now, surge: Some((wait, path)) }),
-        Planned::new(Effect::Claim(name.clone(), ClaimWrite::SetDraining { from: &[State::Pending] }))
-            .on_landed(OnLanded::Log(format!(
-                "the surge for NodeClaim {name} is Ready on Node {host} after {}: draining",
-                format_duration(wait)
-            )))
-            .refused(Some(refusal(context, claim)), step_aside(context, claim)),
+        needed(context, claim, set_draining).on_landed(OnLanded::Log(log)),
         surge::delete(context, &placeholder_name(&name), &name),
         delete_claim(context, claim),
     ]);

@@ -99,7 +99,7 @@ pub fn rollback(context: &PoolContext<'_>, claim: &NodeClaim, cause: Cause) -> R
     let say = context.notice_on(claim, Reason::RotationFailed, message);
     // An unmarked failure isn't counted.
     let mark = Effect::Claim(name.clone(), ClaimWrite::SetFailed { at: context.now });
-    next.effects.push(Planned::new(mark).on_landed(say).refused(Some(refusal(context, claim)), given_up(context, claim, REFUSED).into()));
+    next.effects.push(Planned::new(mark).on_landed(say).refused(refusal(context, claim), Vec::from(given_up(context, claim, REFUSED))));
     next.effects.extend(released(context, claim, End::Failed { failed_at: context.now }));
     Ok(next)
 }

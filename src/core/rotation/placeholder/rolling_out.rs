@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use chrono::SubsecRound;
 
-use super::ending::{refusal, step_aside};
+use super::ending::needed;
 use crate::{
     api::{
         events::Reason,
@@ -44,7 +44,7 @@ pub fn begin(
 fn store(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record) -> Planned {
     let record = serde_json::to_string(record).unwrap_or_default();
     let write = Effect::Claim(claim.metadata.name.clone(), ClaimWrite::NoteRollouts { record });
-    Planned::new(write).refused(Some(refusal(context, claim)), step_aside(context, claim))
+    needed(context, claim, write)
 }
 
 /// Makes room on the replacement, and starts the rollouts that haven't begun. A Deployment that can no longer have one

@@ -69,7 +69,7 @@ fn count(context: &PoolContext<'_>, workloads: &BTreeSet<Workload>, since: Time)
     Missing::all(workloads.iter().map(|workload| {
         let replicas = context.view.within_limits(context.view.pods_of(workload))?;
         let ready = replicas.map(|replicas| replicas.ready + replicas.unready_since(since).count());
-        let earlier = context.baselines().get(workload).into_iter().flatten().filter(|earlier| !earlier.is_overdue);
+        let earlier = context.baselines_of(workload).filter(|earlier| !earlier.is_overdue);
         let ready = ready.map(|ready| earlier.map(|earlier| earlier.ready).fold(ready, usize::max));
         Ok((workload.clone(), ready))
     }))

@@ -20,8 +20,8 @@ use crate::{
 const PATIENCE: TimeDelta = TimeDelta::minutes(2);
 
 /// `None` if the workload is back. One whose Pods can't be read is not known to be back.
-pub fn absence(context: &PoolContext<'_>, workload: &Workload, baseline: &Baseline) -> Result<Option<Absence>, Missing> {
-    let Baseline { claim, ready, since, is_overdue, .. } = baseline;
+pub fn absence(context: &PoolContext<'_>, baseline: &Baseline) -> Result<Option<Absence>, Missing> {
+    let Baseline { workload, claim, ready, since, is_overdue, .. } = baseline;
     let absent = |why: String| Absence {
         workload: workload.clone(),
         stage: if *is_overdue { Stage::Overdue } else { Stage::Late },
@@ -36,7 +36,7 @@ pub fn absence(context: &PoolContext<'_>, workload: &Workload, baseline: &Baseli
     };
     let Some(oldest) = replicas.unready_since(*since).min() else { return Ok(None) };
     let is_starting = is_starting(context, baseline, replicas, oldest);
-    if is_starting && is_left_to_another_drain(context, workload, baseline, replicas, oldest) {
+    if is_starting && is_left_to_another_drain(context, baseline, replicas, oldest) {
         return Ok(None);
     }
     let place = oldest.node.as_ref().map_or("has no node".into(), |node| format!("is on Node {node}"));
@@ -59,10 +59,10 @@ fn is_starting(context: &PoolContext<'_>, baseline: &Baseline, replicas: &Replic
 
 /// A wide workload always has a Pod that starts while a large pool drains. A node that is gone doesn't wait for those
 /// that may come from a later drain, which watches them itself.
-fn is_left_to_another_drain(context: &PoolContext<'_>, workload: &Workload, own: &Baseline, replicas: &Replicas, oldest: &Unready) -> bool {
+fn is_left_to_another_drain(context: &PoolContext<'_>, own: &Baseline, replicas: &Replicas, oldest: &Unready) -> bool {
     let deleted = |baseline: &Baseline| context.view.claims.get(&*baseline.claim)?.metadata.deletion_timestamp;
     let watches = |other: &Baseline| replicas.ready < other.ready && deleted(other).is_some_and(|at| other.since.max(at) <= oldest.created);
-    deleted(own).is_none() && context.baselines().get(workload).is_some_and(|others| others.iter().any(watches))
+    deleted(own).is_none() && context.baselines_of(&own.workload).any(watches)
 }
 
 /// A workload with a Ready Pod among these that is late; one that is overdue, if there is any.
@@ -84,14 +84,14 @@ pub fn note_own(context: &PoolContext<'_>, own: &[Absence]) {
 
 /// The workloads that aren't back after a drain in any pool.
 pub fn everywhere(context: &PoolContext<'_>) -> Result<Vec<Absence>, Missing> {
-    absences(context, context.baselines().keys())
+    let by_workload = context.baselines().chunk_by(|one, other| one.workload == other.workload);
+    absences(context, by_workload.map(|alike| &alike[0].workload))
 }
 
 /// One for each workload that isn't back.
 fn absences<'a>(context: &PoolContext<'_>, workloads: impl Iterator<Item = &'a Workload>) -> Result<Vec<Absence>, Missing> {
     let absent = workloads.map(|workload| {
-        let baselines = context.baselines().get(workload).into_iter().flatten();
-        let found = Missing::all(baselines.map(|baseline| absence(context, workload, baseline)))?;
+        let found = Missing::all(context.baselines_of(workload).map(|baseline| absence(context, baseline)))?;
         Ok(found.into_iter().flatten().max_by_key(|absence| absence.stage))
     });
     Ok(Missing::all(absent)?.into_iter().flatten().collect())

@@ -36,6 +36,10 @@ pub fn observe(context: &PoolContext<'_>, marks: &Marks, transitions: &[Transiti
         return Ok(recovery);
     }
     recovery.moved = counted(context, marks, transitions, !has_succeeded)?;
+    if recovery.moved.drains.is_empty() {
+        protection::note_own(context, &[]);
+        return Ok(recovery);
+    }
     let drains = std::mem::take(&mut recovery.moved.drains);
     let judged = drains.into_iter().map(|(claim, drained)| Ok((absences(context, &claim, &drained)?, claim, drained)));
     let mut has_good_drain = false;
@@ -80,7 +84,7 @@ fn has_succeeded(context: &PoolContext<'_>, transitions: &[Transition]) -> bool 
 /// The stored record without rotations that ended before their drain, and with those that Karpenter has just begun.
 fn counted(context: &PoolContext<'_>, marks: &Marks, transitions: &[Transition], is_canary: bool) -> Result<Moved, Missing> {
     let mut moved = Moved::clone(&context.stored.moved);
-    let is_in_flight = |name: &str| context.anchor() == Some(name) || marks.claims.get(name).is_some_and(|mark| mark.is_in_flight());
+    let is_in_flight = |name: &str| context.anchor() == Some(name) || marks.has_in_flight(name);
     moved.drains.retain(|name, _| context.has_drain_begun(name) || is_in_flight(name));
 
     // Pods come to a node while it waits, and become Ready there while its replacement is launched.
@@ -103,7 +107,7 @@ fn absences(context: &PoolContext<'_>, claim: &str, drained: &Drained) -> Result
     if !context.has_drain_begun(claim) {
         return Ok(Vec::new());
     }
-    let absent = Baseline::all_of(claim, drained).map(|(workload, baseline)| protection::absence(context, workload, &baseline));
+    let absent = Baseline::all_of(claim, drained).map(|baseline| protection::absence(context, &baseline));
     Ok(Missing::all(absent)?.into_iter().flatten().collect())
 }
 

@@ -22,13 +22,13 @@ pub enum OnRefused {
     /// The other writes don't need this one.
     GoOn(Refusal),
     /// These writes take the place of the rest; most undo the earlier ones. The pool counts as failed in this pass.
-    Instead(Option<Refusal>, Vec<Planned>),
+    Instead(Option<Refusal>, Option<Shared<Vec<Planned>>>),
 }
 
 /// The Event about a refusal. Few writes are refused, so the usual ones get their words only then.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Refusal {
-    Worded(Box<Notice>),
+    Worded(Shared<Notice>),
     /// The object stays as it is, and this NodePool goes on.
     Dispensable(Shared<Regarding>),
     /// The NodePool with this UID can't be annotated.
@@ -80,12 +80,12 @@ impl From<Notice> for OnLanded {
 impl Planned {
     /// An effect after which only `Landed` and `Already` go on.
     pub fn new(effect: Effect) -> Self {
-        Self { effect, on_landed: None, gone_is_fine: false, on_refused: OnRefused::Instead(None, Vec::new()) }
+        Self { effect, on_landed: None, gone_is_fine: false, on_refused: OnRefused::Instead(None, None) }
     }
 
     /// A write on the NodePool. While the API server refuses it, no other rotation can be noted there.
     pub fn on_pool(pool: &NodePool, write: PoolWrite) -> Self {
-        let on_refused = OnRefused::Instead(Some(Refusal::OfPool(pool.metadata.uid.clone())), Vec::new());
+        let on_refused = OnRefused::Instead(Some(Refusal::OfPool(pool.metadata.uid.clone())), None);
         Self { on_refused, ..Self::new(Effect::Pool(pool.metadata.name.clone(), write)) }
     }
 
@@ -99,13 +99,13 @@ impl Planned {
     }
 
     /// If it is refused: records the Event, and sends these writes in place of the rest.
-    pub fn refused(self, event: Option<Notice>, instead: Vec<Self>) -> Self {
-        Self { on_refused: OnRefused::Instead(event.map(Refusal::from), instead), ..self }
+    pub fn refused(self, event: impl Into<Refusal>, instead: impl Into<Shared<Vec<Self>>>) -> Self {
+        Self { on_refused: OnRefused::Instead(Some(event.into()), Some(instead.into())), ..self }
     }
 
     /// The writes in place of the rest if it is refused.
     pub fn instead(&self) -> &[Self] {
-        if let OnRefused::Instead(_, writes) = &self.on_refused { writes } else { &[] }
+        if let OnRefused::Instead(_, Some(writes)) = &self.on_refused { writes } else { &[] }
     }
 
     /// If it is refused: records the Event, and goes on with the rest.

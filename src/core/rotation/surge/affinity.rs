@@ -86,6 +86,11 @@ pub fn affinity(pool: &NodePool, claim: &NodeClaim, node: &Node, wanted: &Wanted
     Affinity { node_affinity, dropped, obstacle }
 }
 
+fn select_alike(one: &Pod, other: &Pod) -> bool {
+    let [selector, other_selector] = [one, other].map(|pod| pod.spec.as_ref()?.node_selector.as_ref());
+    selector == other_selector && required_terms(one) == required_terms(other)
+}
+
 /// Karpenter obeys only the heaviest term that it can meet. So each combination of the ranked wishes, with and without
 /// those of the policy, has a term.
 fn preferences(ranked: Vec<NodeSelectorRequirement>, of_policy: Vec<NodeSelectorRequirement>) -> Vec<PreferredSchedulingTerm> {
@@ -184,7 +189,7 @@ impl Old<'_> {
     /// Adds terms for the labels that the Pods select, unless a term already allows only one value.
     fn select(&self, pods: &[&Pod], terms: &mut Vec<NodeSelectorRequirement>, dropped: &mut Vec<Dropped>) {
         let mut seen = BTreeSet::new();
-        let wishes = pods.iter().flat_map(|pod| self.selected(pod));
+        let wishes = pods.chunk_by(|one, other| select_alike(one, other)).flat_map(|alike| self.selected(alike[0]));
         for wish in wishes.filter(|wish| seen.insert((wish.key.clone(), wish.operator.clone(), wish.values.clone()))).take(WISHES) {
             let is_pinned = |term: &NodeSelectorRequirement| {
                 term.key == wish.key && term.operator == "In" && term.values.as_ref().is_some_and(|values| values.len() == 1)

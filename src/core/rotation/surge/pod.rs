@@ -29,7 +29,7 @@ const USER: i64 = 65535;
 
 /// The name of a claim's placeholder. A name that would be too long ends with a hash.
 pub fn placeholder_name(claim: &str) -> String {
-    shortened(&format!("{}{claim}", keys::PLACEHOLDER_PREFIX), NAME_MAX)
+    shortened(&[keys::PLACEHOLDER_PREFIX, claim].concat(), NAME_MAX)
 }
 
 /// The value of the label `surge-for`: the claim's name, or its beginning and a hash if a label can't hold the name. So

@@ -309,6 +309,24 @@ fn without_record(fleet: Fleet) -> Fleet {
 }
 
 #[test]
+fn a_mark_and_a_record_each_go_alone_after_a_change_to_the_placeholder() {
+    let changed = |fleet: Fleet| fleet.surge("by", json!("Placeholder")).surge("atOnce", Value::Null);
+    assert_tells(&changed(without_record(waiting(mins(1)))), &["NodeClaim a: take the mark back"]);
+    assert_tells(&changed(by_karpenter().recorded("gone", json!({}))), &["record 0 NodeClaims"]);
+}
+
+#[test]
+fn drifted_nodes_are_recorded_in_a_pool_that_goes_by_placeholder() {
+    assert_tells(&fleet().setting("driftInWindows", json!(true)).host("x", Object::drifted), &["record 1 NodeClaims"]);
+}
+
+#[test]
+fn a_record_that_only_notes_an_ignored_mark_is_not_written_again() {
+    let ignored = by_karpenter().note(keys::MARKS, json!({"ignoredAt": ago(mins(1))}).to_string());
+    assert!(!check(&ignored).contains("record 0 NodeClaims"));
+}
+
+#[test]
 fn a_mark_without_a_record_is_taken_back_before_another_is_set() {
     let fleet = without_record(waiting(mins(1))).with("b").proven();
     assert_tells(&fleet, &["NodeClaim a: take the mark back", "MarkRemoved"]);

@@ -95,6 +95,16 @@ fn a_ready_pod_holds_its_node_in_every_pool_until_the_last_chance() {
 }
 
 #[test]
+fn each_of_many_workloads_of_a_drain_holds_its_nodes() {
+    for others in 0..8 {
+        let names = (0..others).map(|other| format!("other-{other}")).chain(["db".into()]);
+        let workloads = Vec::from_iter(names.map(|name| json!([["shop", "StatefulSet", name, [1, ""]], 2])));
+        let fleet = due().half_down().drained("other", 2, merged(overdue(), &json!({"workloads": workloads})));
+        assert_tells(&fleet, &["web: idle:", "StatefulSet shop/db is not back"]);
+    }
+}
+
+#[test]
 fn a_mark_stays_only_while_the_pod_is_young_and_most_are_ready_and_the_first_node_is_through() {
     let is_taken_back = |others: usize, age, entry| {
         let fleet = (0..others).fold(waiting(mins(1)).serving("node-a"), |fleet, _| fleet.serving("node-x"));

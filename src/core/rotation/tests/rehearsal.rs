@@ -69,6 +69,15 @@ fn a_refused_write_gives_the_turn_to_the_next_and_is_told_with_the_servers_words
 }
 
 #[test]
+fn the_next_candidate_has_its_own_way_back() {
+    let config = Config { rehearse: true, ..config() };
+    let start = |fleet: &Fleet| decided(fleet, &config).steps.remove("web").unwrap().start.unwrap();
+    let mut fleet = four();
+    fleet.answers.insert(("stamp", "a".into()), refused());
+    assert_eq!(start(&fleet), start(&four().without(Kind::NodeClaim, "a")));
+}
+
+#[test]
 fn what_cannot_be_told_goes_on() {
     let mut fleet = four();
     for (kind, name) in [("stamp", "a"), ("hold", "node-a"), ("create", "noderotation-surge-a"), ("delete", "a")] {

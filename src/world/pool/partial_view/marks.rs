@@ -55,9 +55,11 @@ impl PoolWorld {
             hosts.extend(due);
             hosts.extend(self.view.marked.keys().filter_map(|node| self.host(node)));
         }
+        hosts.sort_unstable_by_key(|host| host.id);
+        hosts.dedup_by_key(|host| host.id);
         judged.truncate(self.candidates_read(&policy.settings, marks));
         let facts = self.foreseen_for_marks(marks, &judged, hosts.iter().copied());
-        let partial = self.reduced_to(hosts.into_iter().map(|host| &host.claim), facts);
+        let partial = self.reduced_to(hosts.into_iter().filter_map(|host| self.view.claims.get(&host.claim)), facts);
         Some(Partial { outside: self.view.claims.len() - partial.claims.len(), untainted, without_turn, ..partial })
     }
 

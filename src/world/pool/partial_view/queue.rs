@@ -42,15 +42,14 @@ impl<'a> Queue<'a> {
     /// Those of the `looked_at` candidates that may start. `None` if a View needs all candidates. A node with a deadline
     /// before `last_chance` waits for no budget.
     pub fn free(&self, looked_at: &[&'a Host], last_chance: Time) -> Option<Vec<&'a Host>> {
-        let first = self.first().filter(|first| first.avoided)?;
-        if self.marks.in_flight() == 0 || !self.is_in_order() {
+        let is_tainted = self.first()?.avoided;
+        if !is_tainted || self.marks.in_flight() == 0 || !self.is_in_order() {
             return None;
         }
         let used_up = self.used_up();
-        let can_wait = |host: &Host| self.world.view.claims[&host.claim].deadline().is_some_and(|deadline| last_chance <= deadline);
-        let can_all_wait = can_wait(first);
+        let can_wait = |host: &Host| host.deadline.is_some_and(|deadline| last_chance <= deadline);
         let shares_budget = |host: &Host| self.ready_workloads(host).any(|workload| used_up.contains(&workload));
-        let waits = |host: &Host| shares_budget(host) && (can_all_wait || can_wait(host));
+        let waits = |host: &Host| shares_budget(host) && can_wait(host);
         Some(looked_at.iter().copied().filter(|host| !waits(host)).collect())
     }
 

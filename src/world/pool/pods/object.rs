@@ -1,5 +1,7 @@
 //! Pods as objects, made for each request.
 
+use std::collections::BTreeMap;
+
 use k8s_openapi::{
     api::core::v1::{ContainerPort, PodCondition, ResourceRequirements, Toleration},
     apimachinery::pkg::{api::resource::Quantity, apis::meta::v1::OwnerReference},
@@ -52,7 +54,8 @@ pub(super) fn template(pool: &NodePool, workload: &WorkloadSpec, other: Option<&
     spec.containers[0].ports =
         workload.host_port.map(|port| vec![ContainerPort { container_port: port, host_port: Some(port), ..Default::default() }]);
     if workload.apart {
-        let own = json!([{"topologyKey": keys::HOSTNAME_LABEL, "labelSelector": {"matchLabels": pod.metadata.labels}}]);
+        let labels = BTreeMap::from_iter(pod.metadata.labels.iter());
+        let own = json!([{"topologyKey": keys::HOSTNAME_LABEL, "labelSelector": {"matchLabels": labels}}]);
         spec.affinity = json::from_value(&json!({"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": own}})).ok();
     }
     other.into_iter().for_each(|other| share_parts(&mut pod, other));
@@ -107,8 +110,8 @@ fn ready_pod(
 
 impl Workload {
     /// The name of its Pod: a StatefulSet's keeps it, a Deployment's gets another each time.
-    fn pod_name(&self, id: u32, pod: &Pod) -> String {
-        [&self.spec.name, "-", &pod.ordinal.unwrap_or(id).to_string()].concat()
+    fn pod_name(&self, pod: &Pod) -> String {
+        [&self.spec.name, "-", &pod.ordinal.map_or(pod.serial, u64::from).to_string()].concat()
     }
 }
 
@@ -136,8 +139,8 @@ impl PoolWorld {
             Owner::Workload(workload) => &self.workloads[*workload],
         };
         let mut object = Object::clone(&workload.template);
-        object.metadata.name = workload.pod_name(id, pod);
-        object.metadata.uid = [&self.name, "-pod-", &id.to_string()].concat();
+        object.metadata.name = workload.pod_name(pod);
+        object.metadata.uid = [&self.name, "-pod-", &pod.serial.to_string()].concat();
         object.metadata.creation_timestamp = pod.created;
         object.metadata.annotations = pod.annotations.clone();
         let host = pod.host.and_then(|host| self.hosts.get(host));

@@ -161,6 +161,9 @@ fn what_the_moving_pods_select_is_asked_for() {
     let expected = [is_in("kubernetes.io/arch", &["arm64"]), is_in("team", &["billing"]), is_in(ZONE, &["b", "c"]), not_c];
     assert_eq!(asked(&pool, &node, &["kubernetes.io/arch"], &pods), expected);
 
+    let two = [json!({"team": "billing"}), json!({"size": "m-4x"})].map(|labels| pod(json!({"nodeSelector": labels})));
+    assert_eq!(asked(&pool, &node, &[], &two), [is_in("team", &["billing"]), is_in("size", &["m-4x"])]);
+
     let agent = typed(&merged(json!(pods[0]), &owned("apps/v1", "DaemonSet")));
     assert_eq!(asked(&pool, &node, &[], &[agent]), [""; 0], "a Pod that does not move");
 }

@@ -88,7 +88,7 @@ fn long_names_get_different_valid_labels_and_the_annotation_has_the_whole() {
     assert!(["abc-", "-abc", "a b", "", "é"].into_iter().all(|odd| is_label_value(&surge_for_label(odd))));
     let pod = placeholder(&settings(), &pool(), &first, &Resources::default(), NodeAffinity::default());
     assert_eq!(claim_of(&pod), Some(first.as_str()));
-    assert_eq!(pod.metadata.labels[keys::SURGE_FOR], labels[0]);
+    assert_eq!(pod.metadata.label(keys::SURGE_FOR).unwrap(), labels[0]);
 }
 
 #[test]

@@ -1,0 +1,52 @@
+//! Hosts and Pods by their numbers. A hash table would scatter the entries of one age, which are used together.
+
+use std::ops::Index;
+
+/// Numbers rise, and none is given twice.
+#[derive(Debug, Clone)]
+pub struct ById<T>(Vec<Option<Box<T>>>);
+
+impl<T> ById<T> {
+    /// The number that [`Self::push`] gives next.
+    pub fn next_id(&self) -> u32 {
+        u32::try_from(self.0.len()).unwrap_or(u32::MAX)
+    }
+
+    pub fn push(&mut self, object: T) -> u32 {
+        let id = self.next_id();
+        self.0.push(Some(Box::new(object)));
+        id
+    }
+
+    pub fn get(&self, id: &u32) -> Option<&T> {
+        self.0.get(*id as usize)?.as_deref()
+    }
+
+    pub fn get_mut(&mut self, id: &u32) -> Option<&mut T> {
+        self.0.get_mut(*id as usize)?.as_deref_mut()
+    }
+
+    pub fn remove(&mut self, id: &u32) -> Option<Box<T>> {
+        self.0.get_mut(*id as usize)?.take()
+    }
+
+    /// The oldest first. It passes over all that were removed, too.
+    pub fn iter(&self) -> impl DoubleEndedIterator<Item = (u32, &T)> {
+        (0..self.next_id()).zip(&self.0).filter_map(|(id, object)| Some((id, object.as_deref()?)))
+    }
+}
+
+impl<T> Index<&u32> for ById<T> {
+    type Output = T;
+
+    #[allow(clippy::expect_used, reason = "as the index of a map")]
+    fn index(&self, id: &u32) -> &T {
+        self.get(id).expect("no object has this number")
+    }
+}
+
+impl<T> Default for ById<T> {
+    fn default() -> Self {
+        Self(Vec::new())
+    }
+}

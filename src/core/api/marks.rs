@@ -187,10 +187,6 @@ impl Marks {
         serde_json::from_str(text).ok().filter(|marks: &Self| marks.claims.keys().all(|name| one_line(name) == *name))
     }
 
-    pub fn is_empty(&self) -> bool {
-        self.claims.is_empty() && !self.tainted && self.ignored_at.is_none()
-    }
-
     pub fn has_in_flight(&self, claim: &str) -> bool {
         self.claims.get(claim).is_some_and(|mark| mark.is_in_flight())
     }

@@ -64,9 +64,11 @@ fn write_map<S: Serializer>(map: &StringMap, serializer: S) -> Result<S::Ok, S::
     serializer.collect_map(map.iter())
 }
 
-/// Our keys begin alike, but most differ in length. A binary search would compare their bytes at each step.
+/// Most keys differ in their length, so among a few a test for equality is quicker than the map's comparisons.
 fn find<'a>(map: &'a StringMap, key: &str) -> Option<&'a str> {
-    map.iter().find(|(known, _)| *known == key).map(|(_, value)| value.as_str())
+    const FEW: usize = 11;
+    let value = if map.len() <= FEW { map.iter().find(|(known, _)| *known == key).map(|(_, value)| value) } else { map.get(key) };
+    value.map(String::as_str)
 }
 
 /// An annotation that should hold an instant.

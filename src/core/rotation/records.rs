@@ -16,14 +16,14 @@ pub type Records = BTreeMap<String, OfPool>;
 pub struct OfPool {
     pub marks: Encoded<Marks>,
     pub moved: Encoded<Moved>,
-    pub totals: Encoded<Totals>,
+    /// `None` if they can't be read.
+    pub totals: Option<Totals>,
 }
 
 pub fn read(view: &View) -> Records {
     let mut records = Records::new();
     for pool in view.pools.values() {
-        let totals = Encoded::found(pool.metadata.annotation(keys::TOTALS), Totals::of(&pool.metadata).ok());
-        let mut of_pool = OfPool { totals, ..OfPool::default() };
+        let mut of_pool = OfPool { totals: Totals::of(&pool.metadata).ok(), ..OfPool::default() };
         of_pool.update(&pool.metadata);
         records.insert(pool.metadata.name.clone(), of_pool);
     }

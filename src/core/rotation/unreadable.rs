@@ -20,7 +20,7 @@ pub fn notices(context: &PoolContext<'_>) -> Vec<Notice> {
     let pool = &context.pool.metadata;
     let mut broken: Vec<(&Meta, &str, &str)> = stamps(context, pool, &POOL_STAMPS);
     // Unreadable totals restart at zero.
-    if context.stored.totals.is_broken() {
+    if context.stored.totals.is_none() {
         broken.push((pool, keys::TOTALS, "the totals restart at zero"));
     }
     if context.stored.marks.is_broken() {

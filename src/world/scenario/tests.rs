@@ -412,7 +412,6 @@ fn shortcuts_make_the_same_history_as_a_whole_pass_after_each_change() {
     }
 }
 
-/// More nodes are due than a pass looks at, and most wait for a budget.
 #[test]
 fn shortcuts_wait_for_the_oldest_node_only_if_no_other_is_due_earlier() {
     let troubles: [fn(&mut PoolSpec); _] = [
@@ -440,6 +439,7 @@ fn shortcuts_wait_for_the_oldest_node_only_if_no_other_is_due_earlier() {
     }
 }
 
+/// More nodes are due than a pass looks at, and most wait for a budget.
 #[test]
 fn shortcuts_leave_out_only_candidates_that_would_be_skipped() {
     let pools = Numbers { nodes: 130, pools: 1, pods_per_node: 2, ..numbers() }.fleet(day(0));

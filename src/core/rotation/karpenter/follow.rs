@@ -74,7 +74,7 @@ pub fn follow(context: &PoolContext<'_>, state: &PoolState) -> Result<Followed, 
     for lost in limits::unrecorded_marks(context).take(MOST.saturating_sub(marks.claims.len())) {
         marks.claims.insert(lost.metadata.name.clone(), phase::lost_entry(context, lost));
     }
-    let is_leftover = marks.is_empty() && context.stored.marks.text().is_some();
+    let is_leftover = marks == Marks::default() && context.stored.marks.text().is_some();
     let changed = if is_leftover { Some(marks.into()) } else { context.stored.marks.changed_to(&marks) };
     upkeep.writes.extend(changed.clone().map(|marks| record(context, state, marks)));
     let marks = changed.unwrap_or_else(|| context.stored.marks.clone());
@@ -94,7 +94,7 @@ fn is_involved(context: &PoolContext<'_>) -> bool {
 }
 
 fn wait(context: &PoolContext<'_>, state: &PoolState, marks: &Marks) -> Wait {
-    if marks.is_empty() {
+    if *marks == Marks::default() {
         return Wait::NOTHING;
     }
     let next_try = marks.ignored_at.map(|at| later(at, limits::BY_PLACEHOLDER)).filter(|at| context.now <= *at);

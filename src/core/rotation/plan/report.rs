@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::start::Planning;
 use crate::{
-    api::{keys, totals::Totals},
+    api::keys,
     candidates::{Bucket, Census},
     rotation::{
         context::PoolContext,
@@ -58,7 +58,7 @@ pub fn assessment(
         drifted: 0,
         held: 0,
         oldest_age: census.oldest.map(|created| context.now - created),
-        totals: Totals::clone(&context.stored.totals),
+        totals: context.stored.totals.clone().unwrap_or_default(),
     }
 }
 

@@ -50,7 +50,6 @@ impl SetupArgs {
             rollouts: self.rollouts,
             drains: self.drains,
             look_ahead: LookAhead::Nowhere,
-            advise: true,
             history: None,
         }
     }

@@ -146,7 +146,7 @@ impl Scenario {
         Self {
             seed: 1,
             // The search for advice is slow, and changes only the words of findings.
-            config: Config { advise: false, ..config() },
+            config: config(),
             policy: json!({
                 "nodePoolSelector": {},
                 "maintenanceWindows": [{"timezone": "UTC", "days": ["Tue", "Thu", "Sat"], "start": "02:00", "end": "04:00"}],

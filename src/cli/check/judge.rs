@@ -119,7 +119,7 @@ impl OnPool {
         let nodes = terms.nodes;
         let derivation = Derivation::of_pool(&policy.settings, schedule, pool, nodes, terms.cadence);
         let rules = Rules::new(pool, &policy.settings, schedule, terms.cadence, terms.now);
-        let found = rules.findings(policy, &derivation, Population::Count(nodes), pools, true);
+        let found = rules.findings(policy, &derivation, Population::Count(nodes), pools);
         let max_age_kept_for = max_age_kept_for(pool, schedule, &policy.settings, terms.now, &derivation).and_then(Result::ok);
         Self { pool: None, policy: policy.name.clone(), derivation, findings: found, max_age_kept_for }
     }

@@ -77,8 +77,7 @@ pub fn scenario(args: &Question<'_>, found: Found) -> Result<Scenario, String> {
             bad_image: args.trial.bad_image_at.map(|at| at..at + TimeDelta::days(1)),
             ..Model::default()
         },
-        // The forecast has the advice. Passes would work it out again and again.
-        config: Config { advise: false, max_in_flight: args.trial.max_in_flight.map(NonZeroUsize::get), ..args.cluster.setup.config() },
+        config: Config { max_in_flight: args.trial.max_in_flight.map(NonZeroUsize::get), ..args.cluster.setup.config() },
         from,
         until,
         seed: args.trial.seed,

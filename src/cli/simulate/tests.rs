@@ -346,6 +346,7 @@ fn with_the_at_once_of_the_finding_no_node_expires() {
     };
     let one = play("1");
     let (_, advised) = one.findings[0].message.split_once("set surge.atOnce to ").unwrap();
+    assert!(one.conditions.iter().any(|condition| condition.message == one.findings[0].message), "passes advise the same: {one:?}");
     let enough = play(advised);
     assert!(one.with.expired > 0 && enough.with.expired == 0 && enough.findings.is_empty(), "{enough:?}");
 }

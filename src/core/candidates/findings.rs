@@ -26,15 +26,8 @@ pub enum Population<'a> {
 }
 
 impl Rules<'_> {
-    /// `derivation` is that of the pool's template, and `pools` are all NodePools. Without `advise`, no remedy is looked for.
-    pub fn findings(
-        &self,
-        policy: &Policy,
-        derivation: &Derivation,
-        population: Population<'_>,
-        pools: &[&NodePool],
-        advise: bool,
-    ) -> Vec<Finding> {
+    /// `derivation` is that of the pool's template, and `pools` are all NodePools.
+    pub fn findings(&self, policy: &Policy, derivation: &Derivation, population: Population<'_>, pools: &[&NodePool]) -> Vec<Finding> {
         let Self { pool, settings, schedule, now, cadence, .. } = *self;
         let (nodes, staying) = match population {
             Population::Count(nodes) => (nodes, nodes),
@@ -45,7 +38,7 @@ impl Rules<'_> {
                 (nodes, size.saturating_sub(usize::from(anchor(&pool.metadata).is_some())))
             }
         };
-        let mut found = findings::findings(policy, schedule, pool, nodes, derivation, advise);
+        let mut found = findings::findings(policy, schedule, pool, nodes, derivation);
         match population {
             Population::Count(_) => {
                 found.extend(findings::of_weights(pool, settings, pools, nodes, &[]));

@@ -53,8 +53,6 @@ pub struct Config {
     /// Whether `do-not-disrupt` may be removed from Pods that have opted in.
     pub drains: bool,
     pub look_ahead: LookAhead,
-    /// Whether findings come with advice.
-    pub advise: bool,
     /// `None` for forecasts and commands, which keep no history.
     pub history: Option<Recording>,
 }

@@ -120,16 +120,8 @@ impl Code {
 
 /// Findings on a policy and a pool, in the order of [`FINDINGS`]. Findings on single claims are [`all_opted_out`],
 /// [`blackout_cuts_chances`], and [`blackout_cuts_lives`] if no claims are known. `claims` is the number of NodeClaims
-/// (`N`); `derivation` is that of the pool's template. Without `advise`, no remedy is looked for, which saves
-/// milliseconds.
-pub fn findings(
-    policy: &Policy,
-    schedule: &Schedule,
-    pool: &NodePool,
-    claims: usize,
-    derivation: &Derivation,
-    advise: bool,
-) -> Vec<Finding> {
+/// (`N`); `derivation` is that of the pool's template.
+pub fn findings(policy: &Policy, schedule: &Schedule, pool: &NodePool, claims: usize, derivation: &Derivation) -> Vec<Finding> {
     let on = On { settings: &policy.settings, schedule, pool, claims: i64::try_from(claims).unwrap_or(i64::MAX), derivation };
     let mut found: Vec<Finding> =
         FINDINGS.iter().filter_map(|(code, ..)| on.check(*code).map(|message| Finding { code: *code, message })).collect();
@@ -138,7 +130,7 @@ pub fn findings(
     let worst = RHYTHM.into_iter().find(|code| found.iter().any(|finding| finding.code == *code));
     // EKS refuses such a NodePool, so no other finding may hide this one.
     found.retain(|finding| finding.code == Code::HardCapExceeded || !RHYTHM.contains(&finding.code) || Some(finding.code) == worst);
-    if let Some(finding) = found.iter_mut().find(|finding| advise && Some(finding.code) == worst) {
+    if let Some(finding) = found.iter_mut().find(|finding| Some(finding.code) == worst) {
         let advice = match on.enough_at_once(finding.code).map(|enough| on.at_once_in_words(enough)) {
             Some(at_once) if policy.settings.by == Way::Karpenter => format!("set {at_once}"),
             Some(at_once) => {

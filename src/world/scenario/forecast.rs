@@ -179,7 +179,7 @@ impl PoolForecast {
         let findings = |policy: &Policy| {
             let rules = Rules::new(&pool.pool, &policy.settings, schedule, scenario.config.cadence, scenario.from);
             let pools = Vec::from_iter(scenario.pools.iter().map(|spec| &*spec.pool));
-            rules.findings(policy, derivation, Population::Count(nodes), &pools, true)
+            rules.findings(policy, derivation, Population::Count(nodes), &pools)
         };
         let with_fate = fate(&with);
         let forecast = Self {

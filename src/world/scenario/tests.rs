@@ -58,7 +58,7 @@ pub(super) fn scenario() -> Scenario {
         given: Given::default(),
         policies: weekly(json!({"workload": "api"}), "06:00"),
         model: Model::default(),
-        config: Config { advise: false, ..config() },
+        config: config(),
         from,
         until: day(DAYS),
         seed: 1,

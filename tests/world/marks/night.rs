@@ -55,7 +55,7 @@ impl Night {
         change(&mut scenario);
         let world = scenario.world();
         world.borrow_mut().advance(later(begin(), TimeDelta::minutes(110)));
-        let (schedules, config) = (schedules(&world.borrow().view, begin()), Config { advise: false, ..scenario.config });
+        let (schedules, config) = (schedules(&world.borrow().view, begin()), scenario.config);
         Self { world, config, schedules, notices: RefCell::default(), writes: Cell::new(0), dies_after: usize::MAX, refuses: |_| false }
     }
 

@@ -27,8 +27,7 @@ pub fn observe(context: &PoolContext<'_>) -> Result<PoolState, Missing> {
     let mut state = PoolState { anchored: flight::anchored(context), marks, transitions, drift_watch, ..PoolState::default() };
     if let Some((policy, census)) = governed {
         let population = Population::Claims { claims: context.claims, census, size: context.size };
-        state.findings =
-            context.rules().findings(policy, &context.derivation, population, &context.view.all_pools(), context.config.advise);
+        state.findings = context.rules().findings(policy, &context.derivation, population, &context.view.all_pools());
         state.recovery = verdict::observe(context, &state.marks, &state.transitions)?;
         state.window = context.window();
         state.next_window = context.schedule.next_start(context.now);

@@ -70,7 +70,6 @@ pub fn config() -> Config {
         rollouts: false,
         drains: false,
         look_ahead: LookAhead::Nowhere,
-        advise: true,
         history: None,
     }
 }

@@ -22,7 +22,7 @@ fn found(spec: Value, pool: Value, claims: usize) -> Vec<String> {
     let template = &pool.spec.template.spec;
     let lifetime = Lifetime { expire_after: template.expire_after(), grace: template.grace() };
     let derivation = Derivation::of(&policy.settings, &schedule, lifetime, TimeDelta::minutes(1));
-    let findings = findings(&policy, &schedule, &pool, claims, &derivation, true);
+    let findings = findings(&policy, &schedule, &pool, claims, &derivation);
     let told = |Finding { code, message }| {
         let advice = message.strip_suffix(&format!(". {}", template_warning(&pool, &policy.settings)));
         let changes_template = ["set expireAfter", "NodePool's template"].iter().any(|words| message.contains(words));

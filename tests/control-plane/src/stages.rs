@@ -27,27 +27,33 @@ pub(crate) fn write(path: &Path, programs: &Programs, options: &Options, nodes_h
         adapt(&mut stage, options, nodes_held);
         documents.push_str(&format!("---\n{stage:#}\n")); // JSON is YAML
     }
-    documents.push_str(&format!("---\n{:#}\n", registration()));
-    for answer in options.kubelet.iter().flat_map(answers) {
-        documents.push_str(&format!("---\n{answer:#}\n"));
+    for document in heartbeats().into_iter().chain(options.kubelet.iter().flat_map(answers)) {
+        documents.push_str(&format!("---\n{document:#}\n"));
     }
     std::fs::write(path, documents).attempt(format!("write {}", path.display()))
 }
 
-/// Writes to a Ready Node that is not registered after 3 s, as a kubelet does. Otherwise Karpenter 1.0 may overlook the
-/// Node on a busy machine. kwok decides before the delay, so the `resourceVersion` prevents a write to a Node that is
-/// registered by then.
-fn registration() -> Value {
+/// A kubelet writes to its Node now and then. Without that, Karpenter 1.0 may overlook a Ready Node on a busy machine.
+fn heartbeats() -> [Value; 2] {
+    let unregistered = [json!({"key": ".spec.taints.[].key", "operator": "In", "values": ["karpenter.sh/unregistered"]})];
+    let uninitialized = [
+        json!({"key": ".metadata.labels[\"karpenter.sh/registered\"]", "operator": "Exists"}),
+        json!({"key": ".metadata.labels[\"karpenter.sh/initialized\"]", "operator": "DoesNotExist"}),
+    ];
+    // The second is seldom, because a Node with a startup taint may stay uninitialized for the whole test.
+    [heartbeat("node-registration", &unregistered, 3), heartbeat("node-initialization", &uninitialized, 30)]
+}
+
+/// kwok decides before the delay, so the `resourceVersion` prevents a write to a Node that has changed by then.
+fn heartbeat(name: &str, expressions: &[Value], seconds: u64) -> Value {
+    let ready = json!({"key": ".status.conditions.[] | select( .type == \"Ready\" ) | .status", "operator": "In", "values": ["True"]});
     let patch = "{resourceVersion: {{ .metadata.resourceVersion | Quote }}, annotations: {control-plane.test/written: {{ Now | Quote }}}}";
     json!({
-        "apiVersion": "kwok.x-k8s.io/v1alpha1", "kind": "Stage", "metadata": {"name": "node-registration"},
+        "apiVersion": "kwok.x-k8s.io/v1alpha1", "kind": "Stage", "metadata": {"name": name},
         "spec": {
             "resourceRef": {"apiGroup": "v1", "kind": "Node"},
-            "selector": {"matchExpressions": [
-                {"key": ".spec.taints.[].key", "operator": "In", "values": ["karpenter.sh/unregistered"]},
-                {"key": ".status.conditions.[] | select( .type == \"Ready\" ) | .status", "operator": "In", "values": ["True"]},
-            ]},
-            "delay": {"durationMilliseconds": 3000},
+            "selector": {"matchExpressions": ([expressions, &[ready]].concat())},
+            "delay": {"durationMilliseconds": seconds * 1000},
             "next": {"patches": [{"root": "metadata", "type": "merge", "template": patch}]},
         },
     })

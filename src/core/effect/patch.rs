@@ -8,7 +8,6 @@ use serde::{Serialize, Serializer};
 use serde_json::{Value, json};
 
 use crate::api::{
-    karpenter::{Node, NodePool},
     keys,
     meta::{Key, Meta},
 };
@@ -19,14 +18,14 @@ use crate::api::{
 pub struct Patch {
     version: String,
     /// `None` removes the key.
-    annotations: LiteMap<Key, Option<String>>,
-    labels: LiteMap<Key, Option<String>>,
+    pub annotations: LiteMap<Key, Option<String>>,
+    pub labels: LiteMap<Key, Option<String>>,
     /// The annotations of a Pod template.
-    template: BTreeMap<&'static str, Option<String>>,
-    unschedulable: Option<bool>,
-    taints: Option<Vec<Taint>>,
-    budgets: Option<Vec<Value>>,
-    managed_fields: Option<Vec<Value>>,
+    pub template: BTreeMap<&'static str, Option<String>>,
+    pub unschedulable: Option<bool>,
+    pub taints: Option<Vec<Taint>>,
+    pub budgets: Option<Vec<Value>>,
+    pub managed_fields: Option<Vec<Value>>,
 }
 
 impl Patch {
@@ -82,10 +81,6 @@ impl Patch {
         Self { template: [(keys::MOVED_AT, moved_at)].into(), ..self }
     }
 
-    pub fn into_moved_at(self) -> Option<String> {
-        self.template.into_values().next().flatten()
-    }
-
     /// Replaces the whole list.
     pub fn taints(self, taints: Vec<Taint>) -> Self {
         Self { taints: Some(taints), ..self }
@@ -116,39 +111,6 @@ impl Patch {
             && self.taints.is_none()
             && self.budgets.is_none()
             && self.managed_fields.is_none()
-    }
-
-    /// Does it to the metadata of an object, whatever its version.
-    pub fn merge(self, meta: &mut Meta) {
-        for (changes, list) in [(self.annotations, &mut meta.annotations), (self.labels, &mut meta.labels)] {
-            for (key, value) in changes {
-                match value {
-                    Some(value) => drop(list.insert(key, value)),
-                    None => drop(list.remove(&key)),
-                }
-            }
-        }
-    }
-
-    /// Does it to a Node.
-    pub fn merge_node(mut self, node: &mut Node) {
-        if let Some(taints) = self.taints.take() {
-            node.spec.taints = taints;
-        }
-        node.spec.unschedulable = self.unschedulable.unwrap_or(node.spec.unschedulable);
-        self.merge(&mut node.metadata);
-    }
-
-    /// Does it to a NodePool.
-    pub fn merge_pool(mut self, pool: &mut NodePool) {
-        if let Some(budgets) = self.budgets.take() {
-            pool.spec.disruption = json!({"budgets": budgets});
-            pool.budget_managers = vec![(keys::PROGRAM.into(), false)];
-        }
-        if self.managed_fields.is_some() {
-            pool.budget_managers.retain(|(name, _)| name != keys::PROGRAM);
-        }
-        self.merge(&mut pool.metadata);
     }
 
     pub fn to_value(&self) -> Value {

@@ -234,11 +234,6 @@ fn budget(pod: &Pod, budgets: &Budgets) -> Option<Hold> {
     Some(Hold::new(Cause::SeveralBudgets, words))
 }
 
-/// Whether the eviction API refuses a Pod that these budgets select.
-pub fn is_refused<'a>(pod: &Pod, mut budgets: impl Iterator<Item = &'a PodDisruptionBudget>) -> bool {
-    phase(pod) != "Pending" && budgets.next().is_some_and(|first| budgets.next().is_some() || refusal(pod, first).is_some())
-}
-
 /// The disruption controller's words, if it can't compute the status of a budget.
 pub fn has_failed_to_sync(budget: &PodDisruptionBudget) -> Option<&str> {
     let mut conditions = budget.status.iter().flat_map(|status| status.conditions.iter().flatten());
@@ -250,7 +245,7 @@ fn budget_name(budget: &PodDisruptionBudget) -> &str {
     budget.metadata.name.as_deref().unwrap_or_default()
 }
 
-fn refusal(pod: &Pod, budget: &PodDisruptionBudget) -> Option<Hold> {
+pub fn refusal(pod: &Pod, budget: &PodDisruptionBudget) -> Option<Hold> {
     let unjudged = Default::default();
     let status = budget.status.as_ref().unwrap_or(&unjudged);
     if !is_ready(pod) {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 
-use super::{World, host::Host, origin::status};
+use super::{World, host::Host, merge, origin::status};
 use crate::{
     api::{events::Reason, meta::Meta, pod::Pod, query::QueryResult, shared::Shared},
     effect::{ClaimWrite, Effect, Fresh, Kind, Outcome, Patch, Target, Verdict, apply},
@@ -69,22 +69,22 @@ impl World {
         match target.kind {
             Kind::NodePool => {
                 if let Some(pool) = self.view.pools.get_mut(name) {
-                    patch.merge_pool(pool);
+                    merge::pool(pool, patch);
                     pool.metadata.resource_version = version;
                 }
             }
             Kind::NodeClaim => {
                 if let Some(claim) = self.view.claims.get_mut(name) {
-                    patch.merge(&mut claim.metadata);
+                    merge::metadata(&mut claim.metadata, patch);
                     claim.metadata.resource_version = version;
                 }
                 self.compare_hash(name);
             }
-            Kind::Node => self.with_node(name, |node| patch.merge_node(node)),
-            Kind::Deployment => self.change_deployment(&target.namespace, name, patch.into_moved_at()),
+            Kind::Node => self.with_node(name, |node| merge::node(node, patch)),
+            Kind::Deployment => self.change_deployment(&target.namespace, name, patch.template.into_values().next().flatten()),
             Kind::Pod => {
                 if let Some(id) = self.pod_named(target) {
-                    self.pods.get_mut(&id).into_iter().for_each(|pod| patch.clone().merge(&mut pod.object.metadata));
+                    self.pods.get_mut(&id).into_iter().for_each(|pod| merge::metadata(&mut pod.object.metadata, patch.clone()));
                     self.look_again_at(id);
                 }
             }

@@ -15,7 +15,8 @@ use crate::{
     },
     pods::{
         budgets::Budgets as InNamespace,
-        eviction::{has_failed_to_sync, is_refused},
+        eviction::{has_failed_to_sync, refusal},
+        phase,
     },
     world::fleet::{desired_healthy, is_judged},
 };
@@ -91,7 +92,12 @@ impl Budgets {
 
     /// Whether the eviction API refuses a Pod under these budgets.
     pub fn refuse(&self, indices: &[usize], pod: &Pod) -> bool {
-        is_refused(pod, indices.iter().map(|index| &*self.all[*index]))
+        match indices {
+            _ if phase(pod) == "Pending" => false,
+            [] => false,
+            [only] => refusal(pod, &self.all[*only]).is_some(),
+            _ => true,
+        }
     }
 
     /// Whether Karpenter sees that these budgets never let their Pod go.

@@ -5,7 +5,13 @@ use std::path::PathBuf;
 use chrono::TimeDelta;
 use clap::{Args, ValueEnum};
 
-use super::{ExitCode, exit::fail, objects::Input, screen::Screen, typed};
+use super::{
+    ExitCode,
+    exit::{fail, print, print_commands},
+    objects::Input,
+    screen::Screen,
+    typed,
+};
 use crate::{
     api::{karpenter::NodePool, time::Time},
     clock::wall,
@@ -94,14 +100,14 @@ pub fn run(args: CheckArgs) -> ExitCode {
     });
     let terms = Terms { now: args.at.unwrap_or_else(wall), cadence: args.cadence, nodes: args.nodes, pool };
     let verdict = judge(input, &terms);
-    let text = match args.output {
-        Format::Text => answer::text(&verdict, &terms, Screen::stdout(true)),
-        Format::Wide => show::text(&verdict, &terms, Screen::stdout(true)),
-        Format::Json => show::json(&verdict, &terms),
-        Format::Sarif => ci::sarif(&verdict.diagnostics),
-        Format::Github => ci::github(&verdict.diagnostics),
+    let printed = match args.output {
+        Format::Text => print(&answer::text(&verdict, &terms, Screen::stdout(true))),
+        Format::Wide => print(&show::text(&verdict, &terms, Screen::stdout(true))),
+        Format::Json => print(&show::json(&verdict, &terms)),
+        Format::Sarif => print(&ci::sarif(&verdict.diagnostics)),
+        Format::Github => print_commands(&ci::github(&verdict.diagnostics)),
     };
-    match super::exit::print(&text) {
+    match printed {
         ExitCode::Done => verdict.exit_code(),
         code => code,
     }

@@ -65,8 +65,17 @@ impl From<String> for Ended {
 
 /// Writes a command's result to standard output. A reader that goes away early is no error.
 pub fn print(text: &str) -> ExitCode {
+    write(&printable(text))
+}
+
+/// The same for workflow commands of GitHub Actions, each without the `::` with which it begins.
+pub fn print_commands(commands: &[String]) -> ExitCode {
+    write(&String::from_iter(commands.iter().map(|command| format!("::{}\n", printable(command)))))
+}
+
+fn write(text: &str) -> ExitCode {
     let mut stdout = std::io::stdout().lock();
-    match stdout.write_all(printable(text).as_bytes()).and_then(|()| stdout.flush()) {
+    match stdout.write_all(text.as_bytes()).and_then(|()| stdout.flush()) {
         Ok(()) => ExitCode::Done,
         Err(error) if error.kind() == ErrorKind::BrokenPipe => ExitCode::Done,
         Err(error) => {

@@ -65,7 +65,7 @@ pub struct InitArgs {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, ValueEnum)]
 enum Format {
-    /// The policies. All else stands in comments, and on standard error if the output is redirected.
+    /// The policies. All else goes to standard error.
     #[default]
     Yaml,
     /// JSON; the shape is in docs/commands.md.
@@ -135,8 +135,7 @@ fn tell(format: Format, answer: &Answer) -> ExitCode {
         Format::Json => print(&structured(answer, false)),
         Format::Yaml => print(&text::manifest(answer)),
     };
-    // Nobody reads the comments of a file that goes straight to kubectl.
-    if format == Format::Yaml && !std::io::stdout().is_terminal() {
+    if format == Format::Yaml {
         say(text::report(answer).trim_end());
     }
     if printed == ExitCode::Done && !answer.is_safe { ExitCode::Failed } else { printed }

@@ -25,7 +25,7 @@ use crate::{
 };
 
 pub mod diagnostic;
-mod envelope;
+pub mod envelope;
 mod json;
 mod nodepool;
 mod paths;

@@ -7,7 +7,7 @@ use comfy_table::{Attribute, Cell, Color, ColumnConstraint, ContentArrangement, 
 use serde::Serialize;
 use textwrap::{Options, WordSplitter, core::display_width};
 
-use crate::api::{time::Time, zone::Zone};
+use crate::api::{line::for_screen, time::Time, zone::Zone};
 
 /// Spaces between two columns.
 const GAP: u16 = 2;
@@ -181,21 +181,12 @@ fn words(headers: &[&str], rows: &[Vec<Styled>]) -> Vec<u16> {
     columns.map(|width| u16::try_from(width).unwrap_or(u16::MAX).saturating_add(GAP)).collect()
 }
 
-/// Escapes control characters, so that text from the cluster can't command a terminal. Our own colours stay, and
-/// [`CLEAR`] at the very start.
+/// Text that commands neither a terminal nor a CI runner. Our own colours stay, and [`CLEAR`] at the very start.
 pub fn printable(text: &str) -> String {
-    let begin = if text.starts_with(CLEAR) { CLEAR.len() } else { 0 };
+    let (clear, text) = text.split_at(if text.starts_with(CLEAR) { CLEAR.len() } else { 0 });
     let is_colour =
         |rest: &str| rest.strip_prefix("\u{1b}[").and_then(|rest| rest.split_once('m')).is_some_and(|(codes, _)| COLOURS.contains(&codes));
-    let mut printable = String::with_capacity(text.len());
-    for (at, letter) in text.char_indices() {
-        if !letter.is_control() || matches!(letter, '\n' | '\t') || at < begin || is_colour(&text[at..]) {
-            printable.push(letter);
-        } else {
-            printable.extend(letter.escape_default());
-        }
-    }
-    printable
+    clear.to_owned() + &for_screen(text, is_colour)
 }
 
 /// The meaning of a colour. The text says the same in words. The most alarming is last.
@@ -277,8 +268,8 @@ mod tests {
         let table = Screen { colour: true, ..SCREEN }.table(&["A"], cells.into());
         assert_eq!(printable(&table), table);
         assert_eq!(printable(&CLEAR.repeat(2)).matches(CLEAR).count(), 1);
-        assert_eq!(printable("\u{1b}[8mhidden"), "\\u{1b}[8mhidden");
-        assert_eq!(printable("a\tb\n\u{1b}]0;title\u{7}\u{1b}[2J\u{9b}31m"), "a\tb\n\\u{1b}]0;title\\u{7}\\u{1b}[2J\\u{9b}31m");
+        assert_eq!(printable("\u{1b}[8mhidden"), "\\u001b[8mhidden");
+        assert_eq!(printable("a\tb\n\u{1b}]0;title\u{7}\u{1b}[2J\u{9b}31m"), "a\tb\n\\u001b]0;title\\u0007\\u001b[2J\\u009b31m");
     }
 
     #[test]

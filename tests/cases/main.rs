@@ -19,4 +19,5 @@ mod reading;
 mod screens;
 mod server;
 mod surroundings;
+mod tenants;
 mod webhook;

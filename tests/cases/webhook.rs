@@ -65,6 +65,15 @@ fn one_message_tells_a_window_of_all_pools_and_names_stay_text() {
 }
 
 #[test]
+fn a_message_mentions_nobody_and_links_to_nothing() {
+    let receiver = Server::start(|_, _| Some(Reply::Text("200", "ok".into())));
+    pass_with(&after_a_window(), &receiver.url, &[("NODEROTATION_CLUSTER_NAME", "@everyone [a](https://b.example)")]);
+    let message: Value = receiver.bodies()[0].parse().unwrap();
+    let text = message["text"].as_str().unwrap();
+    assert!(text.contains("everyone") && ["@everyone", "](", "://"].iter().all(|sign| !text.contains(sign)), "{text}");
+}
+
+#[test]
 fn a_receiver_in_trouble_gets_no_second_message_and_keeps_no_pass_back() {
     type Answer = fn() -> Reply;
     let troubles: [(Answer, &str); 3] = [

@@ -10,8 +10,8 @@ use crate::{
     schedule::findings::FINDINGS,
 };
 
-/// Workflow commands of GitHub Actions, one a line.
-pub fn github(diagnostics: &[Diagnostic]) -> String {
+/// Workflow commands of GitHub Actions, without their first `::`.
+pub fn github(diagnostics: &[Diagnostic]) -> Vec<String> {
     // A command ends with its line, and a property at `,` or `:`.
     let escaped = |text: &str| text.replace('%', "%25").replace('\r', "%0D").replace('\n', "%0A");
     let command = |diagnostic: &Diagnostic| {
@@ -22,7 +22,7 @@ pub fn github(diagnostics: &[Diagnostic]) -> String {
             Severity::Note => "notice",
         };
         let file = escaped(file).replace(':', "%3A").replace(',', "%2C");
-        format!("::{command} file={file},line={line},col={column},title={code}::{}\n", escaped(&diagnostic.sentence()))
+        format!("{command} file={file},line={line},col={column},title={code}::{}", escaped(&diagnostic.sentence()))
     };
     diagnostics.iter().map(command).collect()
 }

@@ -87,7 +87,7 @@ fn json_has_the_documented_shape() {
 fn ci_systems_get_each_diagnostic_with_its_place() {
     let told = judge(&[("a,b.yaml", &format!("{POLICY}  suspend: 5%\n"))], &terms()).diagnostics;
     let message = r#"RotationPolicy nights: spec.suspend: "5%": must be true or false"#;
-    assert_eq!(ci::github(&told), format!("::error file=a%2Cb.yaml,line=12,col=12,title=InvalidField::{}\n", message.replace('%', "%25")));
+    assert_eq!(ci::github(&told), [format!("error file=a%2Cb.yaml,line=12,col=12,title=InvalidField::{}", message.replace('%', "%25"))]);
     let sarif: serde_json::Value = serde_json::from_str(&ci::sarif(&told)).unwrap();
     let expected = serde_json::json!([{
         "ruleId": "InvalidField", "level": "error", "message": {"text": message},

@@ -9,6 +9,7 @@ use crate::{
         budget::{self, NO_DRIFT, Nodes},
         karpenter::{DRIFTED, NodePool},
         keys,
+        line::one_line,
     },
     policy::{Settings, Way, drift::is_forbidden},
     schedule::{allowance::allowance, window::Schedule},
@@ -91,5 +92,5 @@ fn leave_to_passes(pool: &mut NodePool, at_once: Nodes) -> Change {
 /// An entry as people write it.
 fn flow(entry: &Value) -> String {
     let fields = entry.as_object().into_iter().flatten().map(|(field, value)| format!("{field}: {value}"));
-    format!("{{{}}}", Vec::from_iter(fields).join(", "))
+    format!("{{{}}}", one_line(&Vec::from_iter(fields).join(", ")))
 }

@@ -9,7 +9,8 @@ use serde_json::{Value, json};
 use super::choice::{Choice, Chosen, Why};
 use crate::{
     api::{karpenter::NodePool, line::first_of, time::format_duration},
-    policy::drift::Setting,
+    cli::objects::envelope::is_subdomain,
+    policy::{drift::Setting, read::is_label_key},
 };
 
 /// The label for pools that no label of their own tells apart.
@@ -62,7 +63,8 @@ fn selector(members: &[&NodePool], all: &[&NodePool]) -> Option<String> {
     let fitting = keys.filter_map(|key| {
         let values: BTreeSet<&str> = members.iter().map(|pool| pool.metadata.label(key)).collect::<Option<_>>()?;
         let selected = all.iter().filter(|pool| pool.metadata.label(key).is_some_and(|value| values.contains(value)));
-        (selected.count() == members.len()).then_some((key, values))
+        let is_valid = is_label_key(key) && values.iter().all(|value| value.is_empty() || is_label_key(value));
+        (is_valid && selected.count() == members.len()).then_some((key, values))
     });
     let (key, values) = fitting.min_by_key(|(_, values)| values.len())?;
     Some(match Vec::from_iter(values)[..] {
@@ -72,6 +74,7 @@ fn selector(members: &[&NodePool], all: &[&NodePool]) -> Option<String> {
 }
 
 fn head(name: &str, pools: &[String], selector: &str, wish: &Wish) -> String {
+    let pools = pools.iter().map(|pool| if is_subdomain(pool) { pool } else { "a NodePool without a valid name" });
     let pools = first_of(pools, NAMED, [", "; 2]);
     let mut text = format!(
         "# For {pools}.\napiVersion: noderotation.io/v1alpha1\nkind: RotationPolicy\nmetadata:\n  name: {name}\nspec:\n  \

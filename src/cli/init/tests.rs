@@ -67,7 +67,8 @@ fn each_pool_gets_its_way_and_the_changes_for_it() {
         pool("fixed", 2, 9, &json!({"metadata": {"labels": {"team": "db"}}, "spec": {"replicas": 2}})),
         vec![rival],
     ];
-    insta::assert_snapshot!(text::manifest(&init(&fleet.concat(), NIGHTS)));
+    let answer = init(&fleet.concat(), NIGHTS);
+    insta::assert_snapshot!(text::manifest(&answer) + "\n" + &text::report(&answer));
 }
 
 #[test]

@@ -9,21 +9,20 @@ use super::{
     changes::Change,
 };
 use crate::{
-    api::line::first_of,
+    api::line::{first_of, shell_word},
     cli::{
         screen::Screen,
         simulate::text::{headline, remarks, three_answers},
     },
 };
 
-/// A comment has two more columns.
 const PAGE: Screen = Screen { width: Some(116), height: None, colour: false, headers: true };
 /// Pools that a sentence names.
 const NAMED: usize = 20;
 
+/// An administrator applies it, so it has no text from the cluster but valid names.
 pub fn manifest(answer: &Answer) -> String {
-    let comments: String = report(answer).lines().map(|line| format!("# {line}").trim_end().to_owned() + "\n").collect();
-    format!("{}\n{comments}", answer.manifests.join("---\n"))
+    answer.manifests.join("---\n")
 }
 
 pub fn report(answer: &Answer) -> String {
@@ -54,7 +53,9 @@ fn changes(changes: &[Change]) -> Vec<String> {
     let part = |((manifest, cost), changes): ((&str, &str), Vec<&Change>)| {
         let pools = Vec::from_iter(changes.iter().map(|change| change.pool.as_str()));
         let lines: String = manifest.lines().map(|line| format!("    {line}\n")).collect();
-        let command = |kind, patch: &Value| format!("    kubectl patch nodepool {} --type={kind} -p '{patch}'\n", pools.join(" "));
+        let words = Vec::from_iter(pools.iter().map(|pool| shell_word(pool))).join(" ");
+        let command =
+            |kind, patch: &Value| format!("    kubectl patch nodepool {words} --type={kind} -p {}\n", shell_word(&patch.to_string()));
         let mut text = paragraph(&format!("Change the manifest of NodePool {}:", pools.join(", ")));
         text += &format!("{lines}{}Without a manifest:\n{}", paragraph(cost), command("merge", &changes[0].patch));
         text.extend(

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::ReportingArgs;
 use crate::{
-    api::line::first_of,
+    api::line::{first_of, for_chat},
     cli::{
         calendar::Calendar,
         outcomes::{self, OfPool},
@@ -55,8 +55,7 @@ fn message(digest: &Digest, cluster: Option<&str>) -> Value {
     text.extend(gaps.iter().map(|gap| format!(" No pass ran from {}.", calendar.stretch(gap.from, gap.to))));
     text.extend(next.map(|next| format!(" Next window: {}.", calendar.moment(next))));
     json!({
-        // Slack reads these three signs as mentions and links, even without `mrkdwn`.
-        "text": text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;"),
+        "text": for_chat(&text),
         "mrkdwn": false,
         "unfurl_links": false,
         "noderotation": {

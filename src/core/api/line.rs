@@ -1,4 +1,4 @@
-//! Text from the cluster in our output.
+//! Text from the cluster in our output: cleaned when it is read, and quoted for each reader that could obey it.
 
 use std::{borrow::Cow, fmt::Display};
 
@@ -18,6 +18,38 @@ pub fn one_line(text: &str) -> Cow<'_, str> {
     };
     let plain: String = text.chars().map(plain).collect();
     Cow::Owned(plain.replacen("::", ": :", usize::from(is_command)).replace("##[", "## ["))
+}
+
+/// Makes a whole screen safe, after it is wrapped. `is_ours` gets the text from an unprintable letter on, and says whether
+/// that letter stays. The escapes are those of JSON, so JSON keeps its meaning.
+pub fn for_screen(text: &str, is_ours: impl Fn(&str) -> bool) -> String {
+    let mut safe = String::with_capacity(text.len());
+    let mut is_start_of_line = true;
+    for (at, letter) in text.char_indices() {
+        let rest = &text[at..];
+        let begins_command = (is_start_of_line && rest.starts_with("::")) || rest.starts_with("##[");
+        let is_hidden = is_unprintable(letter) && !matches!(letter, '\n' | '\t') && !is_ours(rest);
+        if begins_command || is_hidden {
+            safe += &format!("\\u{:04x}", u32::from(letter));
+        } else {
+            safe.push(letter);
+        }
+        is_start_of_line = letter == '\n' || (is_start_of_line && letter.is_whitespace());
+    }
+    safe
+}
+
+/// The text as one word of a POSIX shell.
+pub fn shell_word(text: &str) -> Cow<'_, str> {
+    let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "-_./:".contains(letter);
+    if !text.is_empty() && text.chars().all(is_plain) { text.into() } else { format!("'{}'", text.replace('\'', r"'\''")).into() }
+}
+
+/// Text that mentions nobody in a chat, and links to nothing. Slack reads `<` even without `mrkdwn`. Receivers that take
+/// its form also read `@everyone` and Markdown, unless a space without width breaks them.
+pub fn for_chat(text: &str) -> String {
+    let escapes = [("&", "&amp;"), ("<", "&lt;"), (">", "&gt;"), ("@", "@\u{200b}"), ("](", "]\u{200b}("), ("://", ":\u{200b}//")];
+    escapes.iter().fold(one_line(text).into_owned(), |text, (sign, escape)| text.replace(sign, escape))
 }
 
 /// Control characters, Unicode's own line breaks, and marks that turn the direction of text.
@@ -40,11 +72,16 @@ pub fn with_colons(parts: &[&str]) -> String {
     parts.iter().copied().filter(|part| !part.is_empty()).collect::<Vec<_>>().join(": ")
 }
 
+pub fn clean(text: &mut String) {
+    if let Cow::Owned(plain) = one_line(text) {
+        *text = plain;
+    }
+}
+
 pub fn read<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
-    String::deserialize(deserializer).map(|text| match one_line(&text) {
-        Cow::Borrowed(_) => text,
-        Cow::Owned(plain) => plain,
-    })
+    let mut text = String::deserialize(deserializer)?;
+    clean(&mut text);
+    Ok(text)
 }
 
 pub fn read_some<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<String>, D::Error> {
@@ -60,5 +97,19 @@ mod tests {
         assert_eq!(one_line("no\nERROR forged \u{1b}[2Jx\u{9b}1m"), "no ERROR forged \\u{1b}[2Jx\\u{9b}1m");
         assert_eq!(one_line(" ::stop-commands::x ##[error] \u{202e}"), " : :stop-commands::x ## [error] \\u{202e}");
         assert_eq!(one_line("größer als 3 µs"), "größer als 3 µs");
+    }
+
+    #[test]
+    fn a_wrapped_line_begins_no_command_and_json_keeps_its_meaning() {
+        assert_eq!(for_screen("a::b\n  ::error::x", |_| false), "a::b\n  \\u003a:error::x");
+        let odd = serde_json::json!("\u{2028}\u{9b}\u{202e} ##[error]");
+        let printed = for_screen(&odd.to_string(), |_| false);
+        assert!(printed.is_ascii() && !printed.contains("##["), "{printed}");
+        assert_eq!(printed.parse::<serde_json::Value>().unwrap(), odd);
+    }
+
+    #[test]
+    fn a_quote_ends_no_word_of_a_shell() {
+        assert_eq!(["web", "", "a'; b"].map(shell_word), ["web", "''", r"'a'\''; b'"]);
     }
 }

@@ -36,9 +36,9 @@ pub struct Meta {
     pub annotations: Shared<StringMap>,
     /// This and the next two are used of Pods alone.
     pub deletion_grace_period_seconds: Option<i64>,
-    #[serde(deserialize_with = "null_is_empty")]
+    #[serde(deserialize_with = "read_finalizers")]
     pub finalizers: Vec<String>,
-    #[serde(deserialize_with = "null_is_empty")]
+    #[serde(deserialize_with = "read_owners")]
     pub owner_references: Shared<Vec<OwnerReference>>,
 }
 
@@ -55,9 +55,22 @@ fn read_map<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Shared<StringM
 fn read_annotations<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Shared<StringMap>, D::Error> {
     let mut annotations = read_map(deserializer)?;
     for (_, value) in annotations.iter_mut().filter(|(key, _)| key.starts_with(keys::PREFIX) && *key != keys::DO_NOT_DISRUPT_WAS) {
-        *value = line::one_line(value).into_owned();
+        line::clean(value);
     }
     Ok(annotations)
+}
+
+fn read_finalizers<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<String>, D::Error> {
+    let mut finalizers: Vec<String> = null_is_empty(deserializer)?;
+    finalizers.iter_mut().for_each(line::clean);
+    Ok(finalizers)
+}
+
+/// The API server takes any text as the kind and the name of an owner.
+fn read_owners<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Shared<Vec<OwnerReference>>, D::Error> {
+    let mut owners: Vec<OwnerReference> = null_is_empty(deserializer)?;
+    owners.iter_mut().flat_map(|owner| [&mut owner.kind, &mut owner.name]).for_each(line::clean);
+    Ok(owners.into())
 }
 
 fn write_map<S: Serializer>(map: &StringMap, serializer: S) -> Result<S::Ok, S::Error> {

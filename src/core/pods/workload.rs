@@ -232,7 +232,7 @@ mod tests {
         assert_eq!(of("ReplicaSet", "cart-7f", hashed("7f")).unwrap(), "Deployment shop/cart");
         assert_eq!(of("ReplicaSet", "cart", json!({})).unwrap(), "ReplicaSet shop/cart");
         assert_eq!(of("StatefulSet", "db", json!({})).unwrap(), "StatefulSet shop/db");
-        assert_eq!([of("Job", "a", json!({})), of("DaemonSet", "a", json!({})), of("Odd", "a\nb", json!({}))], [None, None, None]);
+        assert_eq!([of("Job", "a", json!({})), of("DaemonSet", "a", json!({})), of("Odd", "a\"b", json!({}))], [None, None, None]);
     }
 
     #[test]

@@ -4,6 +4,7 @@ use super::{Settings, Way};
 use crate::api::{
     budget::{self, NO_DRIFT, Obstacle},
     karpenter::NodePool,
+    line::shell_word,
 };
 
 /// The merge patch after which a NodePool has Karpenter's default.
@@ -63,7 +64,7 @@ pub fn remedy(pool: &NodePool, settings: &Settings) -> Option<String> {
             Some(Obstacle::Owned(owner)) if is_by_hand(&owner) => changes.push(format!(
                 "take the list from {owner} by `kubectl patch nodepool {} --type=merge -p '{WITHOUT_BUDGETS}'`, and edit it again when passes have \
                  added their entries",
-                pool.metadata.name
+                shell_word(&pool.metadata.name)
             )),
             Some(Obstacle::Owned(_)) => changes.push("leave budgets out of the NodePool's manifest".into()),
             Some(Obstacle::Full) => changes.push("remove two entries from spec.disruption.budgets".into()),

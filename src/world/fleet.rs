@@ -1,7 +1,7 @@
 //! The beginning of a simulated cluster: NodePools with their nodes and workloads, and how long things take there.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     ops::{Range, RangeInclusive},
     sync::Arc,
 };
@@ -76,6 +76,8 @@ pub struct Given {
     pub volumes: Arc<BTreeMap<(String, String), Volume>>,
     /// By namespace.
     pub scales: BTreeMap<String, Scales>,
+    /// The namespaces whose label opts their Deployments in to rollouts.
+    pub rollout_namespaces: BTreeSet<String>,
 }
 
 #[derive(Debug, Clone)]

@@ -86,7 +86,8 @@ async fn load(reached: &Reached) -> Result<Found, Ended> {
     let budgets = facts.budgets.into_values().flat_map(|budgets| budgets.into_vec()).collect();
     let mut scales: BTreeMap<String, Scales> = BTreeMap::new();
     facts.scales.into_iter().for_each(|((namespace, _), found)| scales.entry(namespace).or_default().extend(found));
-    let objects = Objects { pools, claims, nodes, pods, volumes: facts.volumes, scales, budgets: Some(budgets), sampled };
+    let objects =
+        Objects { pools, claims, nodes, pods, volumes: facts.volumes, scales, budgets: Some(budgets), sampled, ..Objects::default() };
     if objects.is_empty() {
         return Err(fail(ExitCode::Usage, "there is no NodePool in this cluster"));
     }

@@ -45,6 +45,8 @@ pub struct Objects {
     pub volumes: BTreeMap<(String, String), Volume>,
     /// By namespace.
     pub scales: BTreeMap<String, Scales>,
+    /// The namespaces whose label opts their Deployments in to rollouts.
+    pub rollout_namespaces: BTreeSet<String>,
     /// PodDisruptionBudgets; `None` if they are unknown.
     pub budgets: Option<Vec<PodDisruptionBudget>>,
     /// The Nodes whose Pods are known; `None` for all.

@@ -80,6 +80,7 @@ impl Objects {
             budgets: budgets.into_iter().map(Shared::from).collect(),
             volumes: Arc::new(self.volumes),
             scales: self.scales,
+            rollout_namespaces: self.rollout_namespaces,
         }
     }
 

@@ -24,7 +24,7 @@ mod census;
 mod due;
 mod findings;
 
-pub use backlog::Backlog;
+pub use backlog::{Backlog, Excess, beyond_time_left};
 pub use census::{Around, Census, is_opted_out};
 pub use findings::Population;
 
@@ -104,6 +104,12 @@ impl<'a> Rules<'a> {
     /// The latest start that still ends before the claim's deadline: deadline - t_rot. `None` for never.
     pub fn latest_start(&self, claim: &NodeClaim) -> Option<Time> {
         Some(later(claim.deadline()?, -self.derivation(claim).t_rot))
+    }
+
+    /// The latest start whose drain begins before the claim's deadline. Karpenter doesn't expire a node that drains.
+    pub fn start_before_expiry(&self, claim: &NodeClaim) -> Option<Time> {
+        let grace = claim.spec.grace().unwrap_or(self.settings.drain_timeout).max(TimeDelta::zero());
+        Some(later(self.latest_start(claim)?, grace))
     }
 
     /// When a failed claim may be tried again: after its escalated backoff, or when the next occurrence opens.

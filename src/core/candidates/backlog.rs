@@ -21,37 +21,42 @@ const PRESENT: TimeDelta = TimeDelta::hours(1);
 /// Nodes in flight count until they drain, so that the numbers hold for a whole rotation.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Backlog {
-    /// The due nodes that would miss their deadlines if the pool waited for one more round.
+    /// The due nodes whose longest drains would end after their deadlines, if the pool waited for one more round.
     pub nodes: usize,
-    /// The nodes whose latest start is no later than this compete for that time.
-    pub until: Option<Time>,
     /// The nodes at their last chance that the placeholder alone couldn't replace in the rest of the present window.
     pub beyond_placeholder: usize,
 }
 
+/// The starts that the windows couldn't take in time, if the pool waited for one more round.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Excess {
+    pub nodes: usize,
+    /// The nodes that must start by then compete for that time.
+    pub until: Option<Time>,
+}
+
 impl Backlog {
     pub fn of(rules: &Rules<'_>, derivation: &Derivation, census: &Census, claims: &[&NodeClaim]) -> Self {
-        let is_waiting = |name: &String| census.triggered.contains(name) && !census.opted_out.contains(name);
-        let waiting = claims.iter().filter(|claim| is_waiting(&claim.metadata.name) && !claim.metadata.is_deleting());
+        let waiting = claims.iter().filter(|claim| census.is_waiting(claim));
         let mut latest_starts: Vec<Time> = waiting.filter_map(|claim| rules.latest_start(claim)).collect();
         if latest_starts.is_empty() {
             return Self::default();
         }
         latest_starts.sort();
         Self {
+            nodes: beyond_time_left(rules, derivation, &latest_starts).nodes,
             beyond_placeholder: beyond_placeholder(rules, derivation, &latest_starts),
-            ..beyond_time_left(rules, derivation, &latest_starts)
         }
     }
 }
 
-/// The spare round is for the wait for our own drains, in any pool.
-fn beyond_time_left(rules: &Rules<'_>, derivation: &Derivation, latest_starts: &[Time]) -> Backlog {
+/// `latest_starts` are in order. The spare round is for the wait for our own drains, in any pool.
+pub fn beyond_time_left(rules: &Rules<'_>, derivation: &Derivation, latest_starts: &[Time]) -> Excess {
     let starts_in = |open| starts_in(rules, derivation, rules.settings.by, open);
     let round = derivation.throughput(rules.settings, rules.settings.by).round(Case::Worst);
     let mut windows = rules.schedule.open_from(later(rules.now, round)).peekable();
     let mut earlier_starts = 0;
-    let mut backlog = Backlog::default();
+    let mut backlog = Excess::default();
     for (queued, latest) in (1_usize..).zip(latest_starts) {
         while let Some(over) = windows.next_if(|window| window.end <= *latest && earlier_starts < latest_starts.len()) {
             earlier_starts += starts_in(over.end - over.start);

@@ -56,6 +56,14 @@ pub struct Census {
     pub oldest: Option<Time>,
 }
 
+impl Census {
+    /// Whether a claim is due, doesn't drain yet, and is not opted out.
+    pub fn is_waiting(&self, claim: &NodeClaim) -> bool {
+        let name = &claim.metadata.name;
+        self.triggered.contains(name) && !self.opted_out.contains(name) && !claim.metadata.is_deleting()
+    }
+}
+
 impl Rules<'_> {
     pub fn census(&self, claims: &[&NodeClaim], mut around: Around<'_>) -> Census {
         let lives = self.lives(claims);

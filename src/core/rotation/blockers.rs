@@ -4,6 +4,7 @@
 pub mod blocker;
 pub mod daemon_sets;
 pub(super) mod gates;
+pub(super) mod last_moment;
 pub(super) mod launches;
 pub(super) mod marks;
 pub(super) mod node;
@@ -19,3 +20,4 @@ pub(super) mod urgency;
 pub(super) mod volumes;
 mod waiver;
 pub(super) mod workloads;
+pub(super) mod yielding;

@@ -1,6 +1,7 @@
 //! One pool's part of the View, with its policy: the input of every stage.
 
 use std::{
+    cell::OnceCell,
     collections::{BTreeMap, BTreeSet},
     sync::{Arc, LazyLock},
 };
@@ -17,7 +18,7 @@ use crate::{
         state::anchor,
         time::{Time, later},
     },
-    candidates::{Around, Backlog, Candidate, Census, Rules},
+    candidates::{Around, Backlog, Candidate, Census, Excess, Rules},
     effect::Effect,
     pods::workload::Workload,
     policy::{Policy, Settings, resolve::governing},
@@ -31,7 +32,7 @@ use crate::{
         once,
         window::{Occurrence, Schedule},
     },
-    view::View,
+    view::{Missing, View},
 };
 
 /// The schedule of each policy, by name. It is computed once for all pools and rounds of a pass.
@@ -115,6 +116,8 @@ pub struct PoolContext<'a> {
     /// The nodes of which a share is taken. A node and its replacement count as one.
     pub size: usize,
     pub backlog: Backlog,
+    /// Only a safeguard needs it, and it takes the Pods of many nodes.
+    pub(super) out_of_time: OnceCell<Result<Excess, Missing>>,
 }
 
 impl<'a> PoolContext<'a> {
@@ -159,6 +162,7 @@ impl<'a> PoolContext<'a> {
             derivation,
             size,
             backlog,
+            out_of_time: OnceCell::new(),
         }
     }
 

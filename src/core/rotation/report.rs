@@ -12,3 +12,4 @@ pub(super) mod restart;
 pub(super) mod stalled;
 mod unreadable;
 pub(super) mod windows;
+pub(super) mod yields;

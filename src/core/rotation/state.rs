@@ -10,7 +10,10 @@ use crate::{
     effect::Ended,
     pods::workload::Workload,
     rotation::{
-        blockers::blocker::Blockers,
+        blockers::{
+            blocker::{Blocker, Blockers},
+            table::Act,
+        },
         notice::Notice,
         records::moved::Moved,
         step::{Awaited, Bookkeeping, InFlight, Wait},
@@ -22,6 +25,8 @@ use crate::{
 pub struct PoolState {
     pub findings: Vec<Finding>,
     pub blockers: Blockers,
+    /// The safeguards of the pool while some node is out of time. They close no gate then, but hold each other node.
+    pub of_each_node: Blockers,
     pub pause_event: Option<Notice>,
     /// The occurrence that is open now.
     pub window: Option<Occurrence>,
@@ -148,6 +153,11 @@ pub struct DriftWatch {
 }
 
 impl PoolState {
+    /// The blockers of the pool that may stop this act for a node.
+    pub fn stopping(&self, act: Act) -> impl Iterator<Item = &Blocker> {
+        self.blockers.stopping(act).chain(self.of_each_node.stopping(act))
+    }
+
     /// Lasts until time alone lets the pool start a rotation, or settle a window.
     pub fn wait(&self) -> Wait {
         let opening = self.blockers.gates().filter_map(|gate| gate.until).min();

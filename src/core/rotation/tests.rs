@@ -27,6 +27,7 @@ mod guards;
 mod held;
 mod history;
 mod judge;
+mod last_moment;
 mod launches;
 mod marks;
 mod max_age;

@@ -1,6 +1,6 @@
 //! A new node must run the DaemonSets that were Ready on the old one, before a pass drains that.
 
-use super::{blocker::Blocker, table::BlockerCode, urgency};
+use super::{blocker::Blocker, table::BlockerCode, yielding};
 use crate::{
     api::karpenter::{Node, NodeClaim},
     pods::{daemons, fit::unwelcome, workload::is_serving},
@@ -10,7 +10,7 @@ use crate::{
 
 /// `None` also if it yields.
 pub fn hold(context: &PoolContext<'_>, claim: &NodeClaim, new: &Node) -> Result<Option<Blocker>, Missing> {
-    if context.settings().settle_timeout.is_zero() || urgency::of_node(context, claim, BlockerCode::DaemonSetNotReady).is_some() {
+    if context.settings().settle_timeout.is_zero() || yielding::to(context, claim, BlockerCode::DaemonSetNotReady)?.is_some() {
         return Ok(None);
     }
     let name = &new.metadata.name;

@@ -5,7 +5,7 @@ use super::{
     pods::{self, Drainer},
     services,
     table::{Act, BlockerCode, Check, Shown, Then, Urgency},
-    urgency, workloads,
+    urgency, workloads, yielding,
 };
 use crate::{
     api::{events::Reason, karpenter::NodeClaim, time::to_annotation},
@@ -18,6 +18,12 @@ pub const TOGETHER: usize = 20;
 
 const CHECKS: [Check; 4] = [Check::Rollouts, Check::Pods, Check::Workloads, Check::Services];
 
+/// A hold, and whether it yields now.
+struct Judged {
+    hold: Blocker,
+    yields: bool,
+}
+
 /// The hold against a start that speaks for the node. The caller asks whether it yields, because free nodes go first.
 pub fn hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
     Ok(gravest(context, claim, holds(context, claim, Act::Start)?))
@@ -26,22 +32,23 @@ pub fn hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Block
 /// The hold that forbids a retry or a drain now. Every deletion of an old NodeClaim asks for it.
 pub fn veto(context: &PoolContext<'_>, claim: &NodeClaim, act: Act) -> Result<Option<Blocker>, Missing> {
     let mut holds = holds(context, claim, act)?;
-    holds.retain(|hold| !(yields(context, claim, hold) && drain_ends(claim, hold)));
+    holds.retain(|Judged { hold, yields }| !(*yields && drain_ends(claim, hold)));
     Ok(gravest(context, claim, holds))
 }
 
 /// Of those that don't yield now, the one that lasts and yields to least. If all yield, the first.
-fn gravest(context: &PoolContext<'_>, claim: &NodeClaim, holds: Vec<Blocker>) -> Option<Blocker> {
-    holds.into_iter().min_by_key(|hold| match yields(context, claim, hold) {
+fn gravest(context: &PoolContext<'_>, claim: &NodeClaim, holds: Vec<Judged>) -> Option<Blocker> {
+    let gravest = holds.into_iter().min_by_key(|Judged { hold, yields }| match yields {
         false => (false, is_brief(context, claim, hold), hold.code.yields_to().len()),
         true => (true, false, 0),
-    })
+    });
+    gravest.map(|judged| judged.hold)
 }
 
 /// The hold that takes a waiting mark back. The last check is named first: Karpenter knows nothing of its holds.
 pub fn against_mark(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
-    let gives_way = |hold: &Blocker| hold.code.then() == Some(Then::GoesLast) && yields(context, claim, hold);
-    Ok(holds(context, claim, Act::KeepMark)?.into_iter().rfind(|hold| !gives_way(hold)))
+    let gives_way = |Judged { hold, yields }: &Judged| *yields && hold.code.then() == Some(Then::GoesLast);
+    Ok(holds(context, claim, Act::KeepMark)?.into_iter().rfind(|judged| !gives_way(judged)).map(|judged| judged.hold))
 }
 
 /// Those of the drifted nodes that Karpenter must not take, each with its hold.
@@ -60,11 +67,17 @@ pub fn against_drift<'a>(
     Ok(drifted.iter().enumerate().filter_map(|(index, claim)| Some((*claim, first(index)?))).collect())
 }
 
-fn holds(context: &PoolContext<'_>, claim: &NodeClaim, act: Act) -> Result<Vec<Blocker>, Missing> {
+fn holds(context: &PoolContext<'_>, claim: &NodeClaim, act: Act) -> Result<Vec<Judged>, Missing> {
+    let judged = all(context, claim, act)?.into_iter().map(|hold| Ok(Judged { yields: yields(context, claim, &hold)?, hold }));
+    let is_lifted = |Judged { hold, yields }: &Judged| *yields && hold.code.then() == Some(Then::Lifted);
+    Ok(Missing::all(judged)?.into_iter().filter(|judged| !is_lifted(judged)).collect())
+}
+
+/// The holds against this act, also those that yield.
+pub fn all(context: &PoolContext<'_>, claim: &NodeClaim, act: Act) -> Result<Vec<Blocker>, Missing> {
     let checks = CHECKS.into_iter().filter(|check| check.may_stop(act));
     let found = Missing::all(checks.map(|check| run(context, claim, check, act)))?;
-    let is_lifted = |hold: &Blocker| hold.code.then() == Some(Then::Lifted) && yields(context, claim, hold);
-    Ok(found.into_iter().flatten().filter(|hold| hold.stops(act) && !is_lifted(hold)).collect())
+    Ok(found.into_iter().flatten().filter(|hold| hold.stops(act)).collect())
 }
 
 fn run(context: &PoolContext<'_>, claim: &NodeClaim, check: Check, act: Act) -> Result<Vec<Blocker>, Missing> {
@@ -81,8 +94,8 @@ fn run(context: &PoolContext<'_>, claim: &NodeClaim, check: Check, act: Act) -> 
     hold.map(Vec::from_iter)
 }
 
-pub fn yields(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> bool {
-    urgency::of_node(context, claim, hold.code).is_some()
+pub fn yields(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> Result<bool, Missing> {
+    Ok(yielding::to(context, claim, hold.code)?.is_some())
 }
 
 /// Whether a drain would end even if nobody lifts the hold.

@@ -12,40 +12,24 @@ use crate::{
         blockers::{
             blocker::{Blocker, Blockers},
             table::{Act, BlockerCode},
-            urgency,
         },
         context::PoolContext,
-        notice::Notice,
     },
     view::Missing,
 };
 
-pub enum Pause {
-    Open,
-    Closed(Blocker),
-    /// The gate yields, with this Event.
-    Lifted(Notice),
-}
-
 /// `gates` are the other closed ones.
-pub fn observe(context: &PoolContext<'_>, gates: &Blockers, marks: &Marks) -> Result<Pause, Missing> {
-    let Some(query) = &context.settings().pause_while else { return Ok(Pause::Open) };
-    if !could_start(context, gates, marks) {
-        return Ok(Pause::Open);
-    }
+pub fn observe(context: &PoolContext<'_>, gates: &Blockers, marks: &Marks) -> Result<Option<Blocker>, Missing> {
+    let Some(query) = context.settings().pause_while.as_ref().filter(|_| could_start(context, gates, marks)) else { return Ok(None) };
     let result = context.view.query(query)?;
     let (code, reason, advice) = match result {
-        QueryResult::Empty | QueryResult::NotAsked => return Ok(Pause::Open),
+        QueryResult::Empty | QueryResult::NotAsked => return Ok(None),
         QueryResult::Found { .. } => (BlockerCode::Paused, Reason::PausedByQuery, "The pool goes on when the query has no result."),
         QueryResult::Failed { .. } => (BlockerCode::QueryFailed, Reason::QueryFailed, "Check the query, and --prometheus of the passes."),
     };
     let detail = format!("pauseWhile {result}");
-    if urgency::lifts_for_pool(context, code) {
-        let message = format!("Rotations go on, because the time that is left is just enough for the due nodes. But {detail}.");
-        return Ok(Pause::Lifted(context.notice(Reason::PauseOverridden, message)));
-    }
-    let event = context.notice(reason, format!("No rotation starts: {detail}. {advice}"));
-    Ok(Pause::Closed(Blocker::new(code, detail).with_event(event)))
+    let event = context.notice(reason, format!("No rotation starts that has time: {detail}. {advice}"));
+    Ok(Some(Blocker::new(code, detail).with_event(event)))
 }
 
 fn could_start(context: &PoolContext<'_>, gates: &Blockers, marks: &Marks) -> bool {

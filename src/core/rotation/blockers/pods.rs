@@ -11,7 +11,7 @@ use crate::{
         keys,
         time::{from_api, later},
     },
-    pods::{budgets::beside, eviction, is_placeholder, limits},
+    pods::{budgets::beside, eviction, fit, is_placeholder, limits, pod_name, template},
     rotation::{context::PoolContext, rollouts},
     view::{Missing, Unread},
 };
@@ -35,6 +35,21 @@ pub fn hold(context: &PoolContext<'_>, claim: &NodeClaim, drainer: Drainer) -> R
 pub fn needs_waiver(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, Missing> {
     let pods = context.view.or_default(context.view.pods_of_claim(claim))?;
     Ok(pods.iter().any(eviction::has_opted_in) && hold(context, claim, Drainer::Karpenter)?.is_some())
+}
+
+/// A Pod that no new node of the pool could take.
+pub fn irreplaceable(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
+    let (name, node) = (&claim.metadata.name, claim.node().unwrap_or_default());
+    let (Some(node), pods) = Missing::both(context.view.node(node), context.view.pods_on(node))? else { return Ok(None) };
+    let moving = fit::moving(pods, claim, node).into_iter();
+    let refused = moving.filter_map(|pod| template::refusal(pod, context.pool, Some(claim)).map(|why| (pod_name(pod), why))).min();
+    Ok(refused.map(|(pod, why)| {
+        let message = format!(
+            "NodeClaim {name} is not replaced, because no new node of the pool could take Pod {pod}: it {why}. Change the Pod, or move it \
+             to another pool. Other nodes go first."
+        );
+        Blocker::of_event(BlockerCode::FitsNoNewNode, context.notice(Reason::PodFitsNoNewNode, message).on(name))
+    }))
 }
 
 /// The hold of a node with a fact that will not come.

@@ -2,35 +2,34 @@
 
 use super::{
     blocker::{Blocker, Blockers},
-    gates, marks,
-    pause::{self, Pause},
+    gates, marks, node, pause,
     table::{Act, BlockerCode},
-    workloads,
+    workloads, yielding,
 };
 use crate::{
-    api::budget,
+    api::{budget, karpenter::NodeClaim},
     policy::Way,
-    rotation::{context::PoolContext, notice::Notice, state::PoolState},
+    rotation::{context::PoolContext, state::PoolState},
     view::Missing,
 };
 
-/// `state` has all but its blockers. Also returns the Event about `pauseWhile`.
-pub fn collect(context: &PoolContext<'_>, state: &PoolState) -> Result<(Blockers, Option<Notice>), Missing> {
+/// Adds its blockers to the state.
+pub fn collect(context: &PoolContext<'_>, state: PoolState) -> Result<PoolState, Missing> {
     let mut all = Blockers::default();
-    let mut pause_event = None;
+    let mut paused = None;
     if let Some(policy) = context.policy {
         all.0 = gates::closed(context, policy, &state.findings, &state.transitions);
-        match pause::observe(context, &all, &state.marks)? {
-            Pause::Open => {}
-            Pause::Lifted(event) => pause_event = Some(event),
-            Pause::Closed(gate) => {
-                pause_event = gate.event();
-                all.0.push(gate);
-            }
-        }
+        paused = pause::observe(context, &all, &state.marks)?;
     }
+    let pause_event = paused.as_ref().and_then(Blocker::event);
+    let mut bad_nodes = workloads::bad_nodes(&state.recovery);
+    let mut of_each_node = Blockers::default();
+    if (paused.is_some() || bad_nodes.is_some()) && yielding::is_any_out_of_time(context)? {
+        of_each_node.0.extend(paused.take().into_iter().chain(bad_nodes.take()));
+    }
+    all.0.extend(paused);
     // These two are named before all gates.
-    all.0.splice(..0, not_by_karpenter(context).into_iter().chain(workloads::bad_nodes(&state.recovery)));
+    all.0.splice(..0, not_by_karpenter(context).into_iter().chain(bad_nodes));
     all.0.extend(marks::ignored(context, &state.marks));
     all.0.extend(state.drift_watch.is_endless.then(|| Blocker::new(BlockerCode::EndlessDrift, "new nodes of the pool drift, too")));
     // It may take a list of whole Nodes.
@@ -45,7 +44,23 @@ pub fn collect(context: &PoolContext<'_>, state: &PoolState) -> Result<(Blockers
         // With marks, each drain keeps only its own slot.
         all.0.extend(workloads::settling(&state.recovery));
     }
-    Ok((all, pause_event))
+    Ok(PoolState { blockers: all, of_each_node, pause_event, ..state })
+}
+
+/// The first of these blockers of the pool that doesn't yield for this node.
+pub fn against<'a>(
+    context: &PoolContext<'_>,
+    state: &PoolState,
+    claim: &NodeClaim,
+    blockers: impl IntoIterator<Item = &'a Blocker>,
+) -> Result<Option<&'a Blocker>, Missing> {
+    for blocker in blockers {
+        let may_heal = blocker.code == BlockerCode::NewNodesBad && claim.node().is_some_and(|node| state.recovery.is_broken(node));
+        if !may_heal && !node::yields(context, claim, blocker)? {
+            return Ok(Some(blocker));
+        }
+    }
+    Ok(None)
 }
 
 /// Whether drifted nodes are left to Karpenter, and a placeholder could take over.

@@ -1,10 +1,9 @@
 //! Reasons why no new node could take the place of this one.
 
-use super::{blocker::Blocker, table::BlockerCode};
+use super::{blocker::Blocker, pods::irreplaceable, table::BlockerCode};
 use crate::{
     api::{events::Reason, karpenter::NodeClaim},
     headroom,
-    pods::{fit, pod_name, template},
     rotation::{
         context::PoolContext,
         surge::size::{self, Sizing, Surge},
@@ -31,21 +30,6 @@ pub fn surge(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Result<Surg
         }
         Sizing::Done(surge) => Ok(surge),
     })
-}
-
-/// A Pod that no new node of the pool could take.
-pub fn irreplaceable(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
-    let (name, node) = (&claim.metadata.name, claim.node().unwrap_or_default());
-    let (Some(node), pods) = Missing::both(context.view.node(node), context.view.pods_on(node))? else { return Ok(None) };
-    let moving = fit::moving(pods, claim, node).into_iter();
-    let refused = moving.filter_map(|pod| template::refusal(pod, context.pool, Some(claim)).map(|why| (pod_name(pod), why))).min();
-    Ok(refused.map(|(pod, why)| {
-        let message = format!(
-            "NodeClaim {name} is not replaced, because no new node of the pool could take Pod {pod}: it {why}. Change the Pod, or move it \
-             to another pool. Other nodes go first."
-        );
-        Blocker::of_event(BlockerCode::FitsNoNewNode, context.notice(Reason::PodFitsNoNewNode, message).on(name))
-    }))
 }
 
 /// Karpenter brings a replacement of its own.

@@ -25,7 +25,7 @@ pub enum Urgency {
     Requested,
     /// No later window is in time for its deadline.
     LastChance,
-    /// The open time that is left is just enough for it and the other due nodes of its pool.
+    /// The open time that is left is just enough for it, and for the nodes that compete with it and can go.
     Backlog,
     /// If the attempt in flight fails, no other one is in time.
     LastAttempt,
@@ -227,6 +227,11 @@ impl BlockerCode {
             Yields::Never => &[],
             Yields::To(urgencies, _) => urgencies,
         }
+    }
+
+    /// Whether it is there against an outage, and so yields later than to a last chance.
+    pub fn is_safeguard(self) -> bool {
+        self.then().is_some() && !self.yields_to().contains(&Urgency::LastChance)
     }
 
     /// `None` if it never yields.

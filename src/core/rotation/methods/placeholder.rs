@@ -34,7 +34,7 @@ use crate::{
     api::{keys, state::State},
     effect::Effect,
     rotation::{
-        blockers::table::Act,
+        blockers::{pool, table::Act},
         context::PoolContext,
         rollouts::Record,
         state::PoolState,
@@ -81,14 +81,15 @@ pub(in crate::rotation) fn next(context: &PoolContext<'_>, state: &PoolState, na
         Some(claim) => claim,
     };
     let is_deleting = claim.metadata.is_deleting();
-    let gate = state.blockers.stopping(Act::Retry).next();
+    let stopping = |act| pool::against(context, state, claim, state.stopping(act));
+    let gate = stopping(Act::Retry)?;
     Ok(match State::of(&claim.metadata) {
         // A claim that somebody deleted must not be surged for.
         State::None | State::Pending if is_deleting => expired::expire(context, claim),
         State::None | State::Pending if context.is_aborted(name) => rollback::abort(context, claim)?,
         // Anybody who may annotate the NodePool can write an anchor.
         State::None if let Some(gate) = gate => ending::leave(context, claim, &gate.detail),
-        State::None | State::Pending => pending::pending(context, claim, state.blockers.stopping(Act::Drain).next())?,
+        State::None | State::Pending => pending::pending(context, claim, stopping(Act::Drain)?)?,
         State::Draining => draining::draining(context, claim)?,
         State::Failed if failed::uncounted(context, claim).is_some() => failed::count(context, claim),
         State::Failed if is_deleting => expired::expire(context, claim),

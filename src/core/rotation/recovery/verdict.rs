@@ -20,7 +20,6 @@ use crate::{
     effect::Ended,
     pods::workload::Workload,
     rotation::{
-        blockers::{table::BlockerCode, urgency},
         context::PoolContext,
         records::{
             Baseline,
@@ -76,7 +75,7 @@ fn judge_rows(context: &PoolContext<'_>, recovery: &mut Recovery) {
         None
     };
     let row = || drains().filter_map(|drained| drained.overdue).filter(|overdue| overdue.in_a_row || overdue.is_losing);
-    let is_in_doubt = row().next().is_some() && !urgency::lifts_for_pool(context, BlockerCode::NewNodesBad);
+    let is_in_doubt = row().next().is_some();
     recovery.is_stopped = bad_nodes.is_some() && is_in_doubt && row().any(|overdue| overdue.at >= recent(context));
     // The drain of a node without Ready Pods succeeds, and proves nothing.
     recovery.is_proven &= !is_in_doubt;
@@ -93,10 +92,8 @@ fn judge_trial(context: &PoolContext<'_>, recovery: &mut Recovery) -> Result<(),
         Evidence::Proof(proof) => recovery.proof = proof,
         Evidence::Failure(why) => {
             recovery.bad_nodes = Some(why);
-            if !urgency::lifts_for_pool(context, BlockerCode::NewNodesBad) {
-                recovery.proof = Proof::Lacking;
-                recovery.is_stopped |= is_recent;
-            }
+            recovery.proof = Proof::Lacking;
+            recovery.is_stopped |= is_recent;
         }
     }
     Ok(())

@@ -18,7 +18,7 @@ use crate::{
     rotation::{
         blockers::{
             blocker::Blocker,
-            node, replacement,
+            node, pods,
             table::{BlockerCode, Then, Urgency},
             urgency::last_chance,
         },
@@ -171,7 +171,7 @@ fn hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Check, Missing> 
     if claim.node().is_none() {
         return Ok(Check::Free);
     }
-    let (hold, irreplaceable) = Missing::both(node::hold(context, claim), replacement::irreplaceable(context, claim))?;
+    let (hold, irreplaceable) = Missing::both(node::hold(context, claim), pods::irreplaceable(context, claim))?;
     let hold = hold.filter(|hold| !node::is_brief(context, claim, hold));
     let Some(hold) = irreplaceable.or(hold) else { return Ok(Check::Free) };
     if hold.fails_pass() {

@@ -8,7 +8,7 @@ use crate::{
         blockers::{
             blocker::Blocker,
             node::{self, TOGETHER},
-            replacement,
+            pods,
         },
         context::{LookAhead, PoolContext},
         notice::Notice,
@@ -50,7 +50,7 @@ pub fn of_pool(context: &PoolContext<'_>) -> Result<Preview, Missing> {
     }
     let judged = holds(context)?.into_iter().map(|(claim, hold)| match hold {
         Some(hold) => Ok((claim, Some(node::reported(context, claim, hold)))),
-        None => Ok((claim, replacement::irreplaceable(context, claim)?)),
+        None => Ok((claim, pods::irreplaceable(context, claim)?)),
     });
     for (claim, skip) in Missing::all(judged)? {
         match skip {

@@ -21,9 +21,8 @@ use crate::{
     rotation::{
         blockers::{
             blocker::Blocker,
-            node,
+            node, pods,
             policy::doubt,
-            replacement,
             table::{Act, Ends},
         },
         context::PoolContext,
@@ -173,7 +172,7 @@ fn of_node(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<String
     if let Some(hold) = node::hold(context, claim)? {
         return Ok(Some(hold.detail));
     }
-    Ok(replacement::irreplaceable(context, claim)?.map(|blocker| blocker.detail))
+    Ok(pods::irreplaceable(context, claim)?.map(|blocker| blocker.detail))
 }
 
 /// The likeliest cause, if nothing is known for sure.

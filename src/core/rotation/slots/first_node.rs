@@ -16,7 +16,7 @@ use crate::{
 };
 
 pub fn for_marks(context: &PoolContext<'_>, state: &PoolState) -> usize {
-    if state.recovery.is_proven && state.recovery.proof == Proof::Given {
+    if state.recovery.is_stopped || (state.recovery.is_proven && state.recovery.proof == Proof::Given) {
         return usize::MAX;
     }
     let is_taken = state.recovery.settling > 0
@@ -27,7 +27,7 @@ pub fn for_marks(context: &PoolContext<'_>, state: &PoolState) -> usize {
 
 /// Our NodePool budget closes behind the first node. Otherwise Karpenter would take the next when it is gone.
 pub fn for_drift(context: &PoolContext<'_>, state: &PoolState) -> Result<usize, Missing> {
-    if state.recovery.is_proven || context.settings().settle_timeout.is_zero() {
+    if state.recovery.is_stopped || state.recovery.is_proven || context.settings().settle_timeout.is_zero() {
         return Ok(usize::MAX);
     }
     let has_begun = |mark: &Mark| mark.phase.attempt().is_some_and(|attempt| is_first(context, mark, attempt.begun));

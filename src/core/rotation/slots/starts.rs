@@ -15,7 +15,7 @@ use crate::{
             blocker::Blocker,
             services,
             table::{Act, BlockerCode},
-            urgency,
+            yielding,
         },
         context::PoolContext,
         notice::Notice,
@@ -86,7 +86,7 @@ impl<'a> Slots<'a> {
             return Ok(None);
         }
         let fits = self.pdbs.fitting(self.context, &self.state.marks, claim)?.is_some();
-        let waits = !fits && urgency::of_node(self.context, claim, BlockerCode::OwnDrains).is_none();
+        let waits = !fits && yielding::to(self.context, claim, BlockerCode::OwnDrains)?.is_none();
         Ok(waits.then(own_drains))
     }
 
@@ -109,7 +109,7 @@ impl<'a> Slots<'a> {
     /// The same for the placeholder. Its start replaces all marks of this pass.
     pub fn take_placeholder(&mut self, claim: &NodeClaim) -> Result<Result<(), Blocker>, Missing> {
         let mut pdbs = PdbUse::default();
-        let can_wait = urgency::of_node(self.context, claim, BlockerCode::SharedBudget).is_none();
+        let can_wait = yielding::to(self.context, claim, BlockerCode::SharedBudget)?.is_none();
         if can_wait && !pdbs.take(self.context, &self.state.marks, claim)? {
             return Ok(Err(own_drains()));
         }

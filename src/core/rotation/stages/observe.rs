@@ -33,6 +33,5 @@ pub fn observe(context: &PoolContext<'_>) -> Result<PoolState, Missing> {
         state.next_window = context.schedule.next_start(context.now);
         state.next_change = census.next_change;
     }
-    let (blockers, pause_event) = pool::collect(context, &state)?;
-    Ok(PoolState { blockers, pause_event, ..state })
+    pool::collect(context, state)
 }

@@ -14,7 +14,7 @@ use crate::{
         notice::Notice,
         records::moved::Moved,
         recovery,
-        report::{assessment, events, history, once, preview, restart, stalled, windows},
+        report::{assessment, events, history, once, preview, restart, stalled, windows, yields},
         slots::{
             cluster,
             count::{self, Method},
@@ -42,7 +42,7 @@ pub fn plan(context: PoolContext<'_>, state: PoolState) -> Result<Step, Missing>
     let changed = context.stored.moved.changed_to(&moved);
     let of_recovery = recovery::bookkeeping::plan(&context, &state.recovery, changed.as_ref());
     let mut moved = changed.unwrap_or_else(|| context.stored.moved.clone());
-    count_workloads(&context, &state, &mut moved, running.as_mut(), &mut planning)?;
+    before_drains(&context, &state, &mut moved, running.as_mut(), &mut planning)?;
     let preview = preview::of_pool(&context)?;
     let settlement = windows::settlement(&context, &state)?;
     // Karpenter counts a node by placeholder only once it drains.
@@ -57,6 +57,7 @@ pub fn plan(context: PoolContext<'_>, state: PoolState) -> Result<Step, Missing>
     bookkeeping.append(budget.bookkeeping);
     bookkeeping.append(of_recovery);
     bookkeeping.writes.extend(guard.writes);
+    bookkeeping.events.extend(guard.events);
     bookkeeping.append(of_marks);
     bookkeeping.append(state.drift_watch.bookkeeping.clone());
     bookkeeping.append(stalled.bookkeeping);
@@ -95,8 +96,8 @@ pub fn plan(context: PoolContext<'_>, state: PoolState) -> Result<Step, Missing>
     })
 }
 
-/// Every command that lets a drain begin counts the workloads of its nodes first.
-fn count_workloads(
+/// Every command that lets a drain begin counts the workloads of its nodes first, and names the safeguards that yield.
+fn before_drains(
     context: &PoolContext<'_>,
     state: &PoolState,
     moved: &mut Encoded<Moved>,
@@ -111,6 +112,7 @@ fn count_workloads(
         (_, None) => return Ok(()),
     };
     let claims = Vec::from_iter(names.into_iter().filter_map(|name| context.claim(name)));
+    command.events.extend(Missing::all(claims.iter().map(|claim| yields::of_node(context, state, claim)))?.into_iter().flatten());
     recovery::bookkeeping::count_first(context, &state.recovery, moved, &claims, command)
 }
 

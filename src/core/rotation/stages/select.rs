@@ -2,7 +2,7 @@
 //!
 //! | The candidate | Choice | Why |
 //! |---|---|---|
-//! | is in a pool whose new nodes are bad | Skip | Unless it was asked for by name, or it is such a node |
+//! | is in a pool that is paused, or whose new nodes are bad | Skip | Unless that yields for this node |
 //! | shares a tight PodDisruptionBudget with nodes in flight | Skip | Most do while a large pool drains. Nothing else is read |
 //! | is drifted, and has only unready Pods of a workload that isn't back | Placeholder | A corrected image must arrive first |
 //! | is in a pool that goes by placeholder now | Placeholder | By the policy, or Karpenter would replace nothing |
@@ -37,7 +37,7 @@ use crate::{
         blockers::{
             blocker::Blocker,
             node::{self, TOGETHER},
-            pods, replacement,
+            pods, pool, replacement,
             table::{Act, BlockerCode},
             urgency,
         },
@@ -126,8 +126,7 @@ pub fn choose(
     Selected { candidate, claim }: Selected<'_>,
     turn: Turn,
 ) -> Result<Choice, Missing> {
-    let mut stops = state.blockers.stopping(Act::Start).filter(|stop| !node::yields(context, claim, stop));
-    if let Some(stop) = stops.next().filter(|_| !state.recovery.is_broken(&candidate.node)) {
+    if let Some(stop) = pool::against(context, state, claim, state.stopping(Act::Start))? {
         return Ok(Choice::Skip(stop.clone()));
     }
     // Both ways need the Node, so it is read in the same round.
@@ -146,7 +145,7 @@ pub fn choose(
     }
     let hold = node::hold(context, claim).map_err(|missing| missing.and(object()))?;
     if let (Some(hold), Turn::Free) = (hold, turn) {
-        return Ok(choose_held(context, claim, hold));
+        return choose_held(context, claim, hold);
     }
     if needs_placeholder || pods::needs_waiver(context, claim)? {
         return Ok(Choice::Placeholder);
@@ -155,7 +154,7 @@ pub fn choose(
         let is_crowded = context.backlog.beyond_placeholder > 0 && urgency::is_last_chance(context, claim);
         return Ok(if is_crowded { Choice::Crowded } else { Choice::Placeholder });
     }
-    if let Some(blocker) = replacement::irreplaceable(context, claim)? {
+    if let Some(blocker) = pods::irreplaceable(context, claim)? {
         return Ok(Choice::Skip(blocker));
     }
     if is_drifted(context, claim) {
@@ -171,13 +170,13 @@ pub fn choose(
     Ok(Choice::Karpenter)
 }
 
-fn choose_held(context: &PoolContext<'_>, claim: &NodeClaim, hold: Blocker) -> Choice {
+fn choose_held(context: &PoolContext<'_>, claim: &NodeClaim, hold: Blocker) -> Result<Choice, Missing> {
     // Marks are quicker than the placeholder, even if they must wait for our own drains.
     let is_marked_soon = || context.settings().by == Way::Karpenter && node::is_brief(context, claim, &hold);
-    if node::yields(context, claim, &hold) && !is_marked_soon() {
-        return Choice::Held(hold);
+    if node::yields(context, claim, &hold)? && !is_marked_soon() {
+        return Ok(Choice::Held(hold));
     }
-    Choice::Skip(node::reported(context, claim, hold))
+    Ok(Choice::Skip(node::reported(context, claim, hold)))
 }
 
 fn has_hash_of_same_version(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {

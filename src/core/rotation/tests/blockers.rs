@@ -17,7 +17,7 @@ use crate::{
     },
 };
 
-mod troubles;
+pub mod troubles;
 
 const ACTS: [Act; 7] = [Act::Start, Act::Retry, Act::KeepMark, Act::GoByMarks, Act::OpenDrift, Act::Drain, Act::Launch];
 

@@ -76,9 +76,9 @@ fn the_gate_yields_only_when_the_time_that_is_left_is_just_enough() {
         |age| fleet().claim("a", |claim| claim.age(age)).setting("maintenanceWindows", always.clone()).setting("ageThreshold", json!("1h"));
     for closed in [firing, failing] {
         assert_tells(&closed(one_chance()), &["no start ("]);
-        assert_tells(&closed(one_chance()).when(now() + mins(160)), &["web: start:", "Warning PauseOverridden"]);
-        assert_tells(&closed(never_closing(days(14) - mins(130))), &["no start ("]);
-        assert_tells(&closed(never_closing(days(14) - mins(90))), &["web: start:", "Warning PauseOverridden"]);
+        assert_tells(&closed(one_chance()).when(now() + mins(160)), &["web: start:"]);
+        assert_tells(&closed(never_closing(days(14) - mins(70))), &["no start ("]);
+        assert_tells(&closed(never_closing(days(14) - mins(30))), &["web: start:"]);
     }
 }
 

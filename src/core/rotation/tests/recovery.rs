@@ -7,7 +7,7 @@ use super::{
 use crate::view::Need;
 
 /// The age at which the time that is left is just enough for one node.
-pub const LAST_MOMENT: TimeDelta = TimeDelta::minutes(14 * 24 * 60 - 90);
+pub const LAST_MOMENT: TimeDelta = TimeDelta::minutes(14 * 24 * 60 - 30);
 
 impl Fleet {
     /// Adds a Ready Pod of the StatefulSet `db`.

@@ -8,10 +8,12 @@ use crate::{
     effect::{Effect, NodeWrite},
     rotation::{
         blockers::{
-            node,
+            node, pool,
             table::{Act, Ends},
         },
         context::PoolContext,
+        notice::Notice,
+        report::yields,
         state::PoolState,
         step::Planned,
     },
@@ -30,6 +32,8 @@ pub struct Guard {
     pub protected: BTreeSet<String>,
     /// They need the record with `protected`.
     pub writes: Vec<Planned>,
+    /// About the nodes that are left to Karpenter in spite of a safeguard.
+    pub events: Vec<Notice>,
 }
 
 pub fn guard(context: &PoolContext<'_>, state: &PoolState) -> Result<Guard, Missing> {
@@ -39,7 +43,15 @@ pub fn guard(context: &PoolContext<'_>, state: &PoolState) -> Result<Guard, Miss
     if !context.settings().drift_in_windows || waiting.is_empty() || state.blockers.gates().any(|gate| gate.stops(Act::OpenDrift)) {
         return Ok(guard);
     }
-    for (claim, hold) in node::against_drift(context, &state.recovery, &waiting)? {
+    let mut held = node::against_drift(context, &state.recovery, &waiting)?;
+    for claim in waiting.into_iter().filter(|_| !state.of_each_node.allow(Act::OpenDrift)) {
+        match pool::against(context, state, claim, state.of_each_node.stopping(Act::OpenDrift))? {
+            _ if held.iter().any(|(other, _)| other.metadata.name == claim.metadata.name) => {}
+            Some(safeguard) => held.push((claim, safeguard.clone())),
+            None => guard.events.extend(yields::of_pool(context, state, claim)?),
+        }
+    }
+    for (claim, hold) in held {
         // For a short time, a closed budget is cheaper than a write on each held node.
         if hold.code.row().ends == Ends::Soon || guard.protected.len() == MOST {
             guard.closes_budget = true;

@@ -23,7 +23,7 @@ use crate::{
         blockers::{
             blocker::Blocker,
             marks::{BY_PLACEHOLDER, last_mark},
-            node, pods,
+            node, pods, pool,
             table::{Act, BlockerCode},
         },
         context::PoolContext,
@@ -143,7 +143,7 @@ fn watch(
         }
         Phase::Launching(_) => {
             // Karpenter finishes its attempt without the mark, but begins no other.
-            if claim.is_marked() && (is_late(context, mark) || !state.blockers.allow(Act::KeepMark)) {
+            if claim.is_marked() && (is_late(context, mark) || against_mark(context, state, claim)?.is_some()) {
                 bookkeeping.writes.push(unmark(context, claim, None));
             }
             format!("Karpenter brings the replacement of NodeClaim {name}")
@@ -168,7 +168,7 @@ fn watch(
 
 /// The reason why a mark that waits may not stay.
 fn objection(context: &PoolContext<'_>, state: &PoolState, claim: &NodeClaim, is_busy: bool) -> Result<Option<String>, Missing> {
-    if let Some(blocker) = state.blockers.against_marks() {
+    if let Some(blocker) = against_mark(context, state, claim)? {
         return Ok(Some(blocker.detail.clone()));
     }
     if !context.is_due(&claim.metadata.name) {
@@ -177,6 +177,11 @@ fn objection(context: &PoolContext<'_>, state: &PoolState, claim: &NodeClaim, is
     let hold = node::against_mark(context, claim)?;
     let hold = hold.filter(|hold| !(is_busy && pods::is_passing(context, claim, hold)));
     Ok(hold.map(|hold| format!("its node is held: {}", hold.detail)))
+}
+
+/// The blocker of the pool that lets this mark not stay.
+fn against_mark<'a>(context: &PoolContext<'_>, state: &'a PoolState, claim: &NodeClaim) -> Result<Option<&'a Blocker>, Missing> {
+    Ok(state.blockers.against_marks().or(pool::against(context, state, claim, state.of_each_node.stopping(Act::KeepMark))?))
 }
 
 fn is_late(context: &PoolContext<'_>, mark: &Mark) -> bool {

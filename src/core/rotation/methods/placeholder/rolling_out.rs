@@ -16,7 +16,7 @@ use crate::{
     },
     effect::{ClaimWrite, DeploymentWrite, Effect},
     rotation::{
-        blockers::{table::BlockerCode, urgency},
+        blockers::{table::BlockerCode, yielding},
         context::PoolContext,
         rollouts::{self, OptedIn, Record},
         step::{Action, Command, OnLanded, Planned, Wait},
@@ -136,7 +136,7 @@ pub fn failure(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record) ->
 /// At the timeout of the rollouts, if no time is left for another attempt: their Pods are evicted after all.
 pub fn give_up(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record) -> Result<Option<Command>, Missing> {
     let pods = context.view.or_default(record.staying(context, claim))?;
-    if pods.is_empty() || urgency::of_node(context, claim, BlockerCode::NoRollout).is_none() {
+    if pods.is_empty() || yielding::to(context, claim, BlockerCode::NoRollout)?.is_none() {
         return Ok(None);
     }
     let mut next = Command::new(Action::AwaitSurge, "");

@@ -12,10 +12,11 @@ use crate::{
     rotation::{
         blockers::{
             blocker::Blocker,
+            last_moment,
             node::{self, TOGETHER},
             pods::{self, Drainer},
             table::{Act, BlockerCode, Check, Shown, Then, Urgency},
-            urgency, volumes,
+            volumes, yielding,
         },
         context::PoolContext,
         methods::{karpenter, placeholder},
@@ -141,7 +142,9 @@ fn wait_behind_gates(context: &PoolContext<'_>, state: &PoolState) -> Wait {
     if is_cluster_full && state.window.is_some() && !context.candidates().is_empty() {
         return Wait { on: Awaited::Slot, ..state.wait() };
     }
-    state.wait()
+    // The last moment comes by time alone.
+    let may_yield = state.window.is_some() && state.blockers.gates().any(|gate| gate.code.is_safeguard());
+    if may_yield { Wait::until(context.horizon()) } else { state.wait() }
 }
 
 struct Search<'a> {
@@ -224,9 +227,9 @@ impl<'a> Search<'a> {
     }
 
     fn try_held(&mut self, selected: Selected<'a>, hold: &Blocker) -> Result<(), Missing> {
-        let is_for_backlog = urgency::of_node(self.context, selected.claim, hold.code) == Some(Urgency::Backlog);
+        let is_for_backlog = yielding::to(self.context, selected.claim, hold.code)? == Some(Urgency::Backlog);
         // No more held nodes go than the time that is left demands.
-        if is_for_backlog && self.undrained() >= self.context.backlog.nodes {
+        if is_for_backlog && self.undrained() >= last_moment::of_pool(self.context)?.nodes {
             return Ok(());
         }
         match hold.code.then() {

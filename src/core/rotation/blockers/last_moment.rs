@@ -1,0 +1,57 @@
+//! The nodes that are out of time: the windows that are left just suffice for them, and for the nodes that compete with
+//! them and can go.
+
+use super::{
+    blocker::Blocker,
+    pods::{self, Drainer},
+    services,
+    table::{Shown, Then, Urgency},
+};
+use crate::{
+    api::{karpenter::NodeClaim, time::Time},
+    candidates::{Excess, beyond_time_left},
+    rotation::context::PoolContext,
+    view::Missing,
+};
+
+/// The competing nodes whose Pods are read. The others are taken to be able to go.
+const LOOKED_AT: usize = 100;
+
+pub fn has_come(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, Missing> {
+    let Some(start) = context.rules().start_before_expiry(claim) else { return Ok(false) };
+    Ok(Some(start) <= of_pool(context)?.until)
+}
+
+pub fn of_pool(context: &PoolContext<'_>) -> Result<Excess, Missing> {
+    context.out_of_time.get_or_init(|| reckon(context)).clone()
+}
+
+fn reckon(context: &PoolContext<'_>) -> Result<Excess, Missing> {
+    let Some(census) = &context.census else { return Ok(Excess::default()) };
+    let rules = context.rules();
+    let excess = |queue: &[(Time, &NodeClaim)]| {
+        beyond_time_left(&rules, &context.derivation, &Vec::from_iter(queue.iter().map(|(start, _)| *start)))
+    };
+    let waiting = context.claims.iter().copied().filter(|claim| census.is_waiting(claim) && claim.is("Ready"));
+    let mut queue = Vec::from_iter(waiting.filter_map(|claim| Some((rules.start_before_expiry(claim)?, claim))));
+    queue.sort_by_key(|(start, _)| *start);
+    let until = excess(&queue).until;
+    queue.retain(|(start, _)| Some(*start) <= until);
+    let stuck = queue.iter().take(LOOKED_AT).map(|(_, claim)| context.view.or_default(is_stuck(context, claim)));
+    let mut stuck = Missing::all(stuck)?.into_iter();
+    queue.retain(|_| stuck.next() != Some(true));
+    Ok(excess(&queue))
+}
+
+/// Whether the node would stay although its time is over.
+fn is_stuck(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, Missing> {
+    let of_pods = Missing::both(pods::irreplaceable(context, claim), pods::hold(context, claim, Drainer::Pass));
+    let ((irreplaceable, hold), of_services) = Missing::both(of_pods, services::holds(context, claim))?;
+    let stays = |hold: &Blocker| match hold.code.then() {
+        None => true,
+        Some(Then::NeedsGrace) => claim.spec.grace().is_none() && !pods::is_by_our_drains(context, claim, hold),
+        Some(Then::Lifted | Then::GoesLast | Then::AwaitsPods) => hold.code.yields_to() == [Urgency::Requested],
+    };
+    let mut lasting = irreplaceable.iter().chain(&hold).chain(&of_services).filter(|hold| hold.code.row().shown == Shown::Held);
+    Ok(lasting.any(stays))
+}

@@ -1,0 +1,61 @@
+//! The only place that says whether a blocker yields for a node now, and the Event about a safeguard that does.
+
+use super::{
+    blocker::Blocker,
+    last_moment,
+    table::{BlockerCode, Urgency},
+    urgency,
+};
+use crate::{
+    api::{events::Reason, karpenter::NodeClaim, keys},
+    rotation::{context::PoolContext, notice::Notice},
+    view::Missing,
+};
+
+/// The first urgency of this node to which the blocker yields.
+pub fn to(context: &PoolContext<'_>, claim: &NodeClaim, code: BlockerCode) -> Result<Option<Urgency>, Missing> {
+    for &urgency in code.yields_to() {
+        if has(context, claim, urgency)? {
+            return Ok(Some(urgency));
+        }
+    }
+    Ok(None)
+}
+
+pub fn has(context: &PoolContext<'_>, claim: &NodeClaim, urgency: Urgency) -> Result<bool, Missing> {
+    Ok(match urgency {
+        Urgency::Requested => context.rules().is_asked_for(claim),
+        _ if is_in_window_for_once(context) && !has_begun_before(context, claim) => false,
+        Urgency::LastChance => urgency::is_last_chance(context, claim),
+        Urgency::Backlog => last_moment::has_come(context, claim)?,
+        Urgency::LastAttempt => urgency::is_last_attempt(context, claim),
+    })
+}
+
+/// Whether some node of the pool may pass a safeguard for lack of time.
+pub fn is_any_out_of_time(context: &PoolContext<'_>) -> Result<bool, Missing> {
+    Ok(!is_in_window_for_once(context) && last_moment::of_pool(context)?.nodes > 0)
+}
+
+/// Nothing yields to a deadline then: the operator has asked for time, and not for force.
+fn is_in_window_for_once(context: &PoolContext<'_>) -> bool {
+    context.window().is_some() && context.schedule.open_at(context.now).is_none()
+}
+
+fn has_begun_before(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
+    claim.metadata.stamp(keys::STARTED_AT).time().is_some_and(|started| context.schedule.open_at(started).is_some())
+}
+
+pub fn event(context: &PoolContext<'_>, claim: &NodeClaim, safeguard: &Blocker, urgency: Urgency) -> Notice {
+    let Blocker { code, detail, .. } = safeguard;
+    let is_pause = matches!(code, BlockerCode::Paused | BlockerCode::QueryFailed);
+    let reason = if is_pause { Reason::PauseOverridden } else { Reason::SafeguardYielded };
+    let why = match urgency {
+        Urgency::Requested => "it was asked for",
+        Urgency::LastChance | Urgency::Backlog => "the windows that are left are just enough",
+        Urgency::LastAttempt => "no later attempt is in time",
+    };
+    let name = &claim.metadata.name;
+    let message = format!("NodeClaim {name} goes in spite of a safeguard ({code}), because {why}. But {detail}.");
+    context.notice(reason, message).on(format!("{name}: {code}"))
+}

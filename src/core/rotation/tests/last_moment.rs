@@ -1,0 +1,90 @@
+//! A safeguard yields for one node, and says so.
+
+use super::{
+    blockers::troubles,
+    marks::{budgets, by_karpenter, starts, waiting},
+    recovery::LAST_MOMENT,
+    *,
+};
+use crate::rotation::blockers::table::BlockerCode::{self, FitsNoNewNode, NewNodesBad, Paused, QueryFailed, WorkloadDown};
+
+const OF_A_POOL: [BlockerCode; 3] = [Paused, QueryFailed, NewNodesBad];
+
+fn out_of_time(fleet: Fleet) -> Fleet {
+    fleet.old_claim(|claim| claim.age(LAST_MOMENT))
+}
+
+/// Case R50.
+#[test]
+fn a_node_that_cannot_go_lifts_no_safeguard_for_the_others() {
+    let stuck = troubles::add(out_of_time(due()), FitsNoNewNode).setting("replaceDrifted", json!(true)).host("b", Object::drifted);
+    assert_eq!(starts(&stuck), "placeholder b");
+    for safeguard in OF_A_POOL {
+        assert_eq!(starts(&troubles::add(stuck.clone(), safeguard)), "", "{safeguard}");
+    }
+}
+
+#[test]
+fn nodes_that_cannot_go_do_not_use_up_the_time_of_one_that_can() {
+    let beside = |grace: Value| {
+        let protected = |fleet: Fleet, index: usize| {
+            let fleet =
+                fleet.claim(&format!("p{index}"), |claim| claim.age(days(13) + mins(1)).spec("terminationGracePeriod", grace.clone()));
+            fleet.change(Kind::Pod, &format!("app-p{index}"), |pod| pod.note(keys::DO_NOT_DISRUPT, "true"))
+        };
+        starts(&troubles::add((0..9).fold(due().old_claim(|claim| claim.age(days(13))), protected), Paused))
+    };
+    // A grace period ends the drains of the protected nodes.
+    assert_eq!([json!("1h"), Value::Null].map(beside), ["placeholder a", ""]);
+}
+
+#[test]
+fn only_the_node_that_is_out_of_time_is_marked_and_an_event_names_it() {
+    let fleet = out_of_time(by_karpenter().proven().hashed("a", |claim| claim).hashed("b", |claim| claim));
+    assert_eq!(starts(&fleet), "a b");
+    for (safeguard, reason) in OF_A_POOL.into_iter().zip(["PauseOverridden", "PauseOverridden", "SafeguardYielded"]) {
+        let fleet = troubles::add(fleet.clone(), safeguard);
+        assert_eq!(starts(&fleet), "a", "{safeguard}");
+        assert_tells(&fleet, &[reason, &format!("NodeClaim a goes in spite of a safeguard ({safeguard}), because the windows")]);
+    }
+}
+
+#[test]
+fn the_mark_of_a_node_that_has_time_is_taken_back_while_another_one_has_none() {
+    let fleet = troubles::add(waiting(mins(1)).hashed("late", |claim| claim.age(LAST_MOMENT)), Paused);
+    assert_tells(&fleet, &["NodeClaim a: take the mark back"]);
+}
+
+#[test]
+fn the_drain_of_a_node_that_has_time_waits_while_another_one_has_none() {
+    let fleet = troubles::add(surged(mins(5)).claim("late", |claim| claim.age(LAST_MOMENT)), Paused);
+    assert_tells(&fleet, &["is held until pauseWhile"]);
+    assert_tells(&out_of_time(fleet), &["delete claim a", "PauseOverridden"]);
+}
+
+#[test]
+fn drifted_nodes_that_have_time_are_kept_from_karpenter_while_another_one_has_none() {
+    let fleet = out_of_time(by_karpenter().hashed("a", |claim| claim)).setting("driftInWindows", json!(true)).host("x", Object::drifted);
+    let paused = troubles::add(fleet, Paused);
+    assert_tells(&paused, &["freeze node-x for x"]);
+    assert_eq!(budgets(&only_step(&paused)), ["0"]);
+}
+
+/// Case O4.
+#[test]
+fn a_long_grace_period_leaves_the_nodes_their_last_windows() {
+    let node = |fleet: Fleet, index: usize| {
+        fleet.claim(&format!("n{index:02}"), |claim| claim.age(days(12) + hours(10)).spec("terminationGracePeriod", json!("24h")))
+    };
+    let nightly = json!([{"timezone": "UTC", "days": ["Mon-Sun"], "start": "02:00", "end": "06:00"}]);
+    let fleet = troubles::add((0..13).fold(fleet().setting("maintenanceWindows", nightly), node), Paused);
+    assert_eq!(starts(&fleet), "");
+    assert_eq!(starts(&fleet.when(now() + mins(90))), "placeholder n00");
+}
+
+#[test]
+fn a_hold_that_yields_is_named_at_the_drain() {
+    let ill = troubles::add(surged(mins(5)), WorkloadDown);
+    assert_tells(&out_of_time(ill.clone()), &["delete claim a", "Warning SafeguardYielded", "shop/db would have 0 of 2 Pods left"]);
+    assert_tells(&ill.old_claim(|claim| claim.note(keys::ROTATE_REQUESTED, ago(mins(1)))), &["SafeguardYielded", "it was asked for"]);
+}

@@ -10,16 +10,18 @@
 //! | File | Job |
 //! |---|---|
 //! | [`baseline`] | Counts the workloads of a node before its drain |
-//! | [`verdict`] | Follows each drain, and says whether the pool waits or stops |
+//! | [`verdict`] | Follows each drain, until its workloads are back or overdue |
+//! | [`new_nodes`] | Says whether the new nodes of the pool are good |
 //! | [`service`] | The Pods that a workload wants, and those that serve |
 //! | [`earlier`] | Looks once more at workloads that are back: their Pods may crash later |
-//! | [`proof`] | Looks for Pods that run on a new node, before more than one node is marked |
+//! | [`proof`] | Looks for the Pods of workloads and DaemonSets that run on a new node |
 //! | [`protection`] | Holds the nodes with the Ready Pods of a workload that isn't back |
 //! | [`bookkeeping`] | Writes the record, and the Events |
 
 pub mod baseline;
 pub mod bookkeeping;
 pub mod earlier;
+pub mod new_nodes;
 pub mod proof;
 pub mod protection;
 pub mod service;

@@ -56,26 +56,47 @@ pub struct Recovery {
     pub settles_at: Option<Time>,
     /// Drains that go on, with Pods that are late.
     pub late: usize,
-    /// Whether the window's first node is through.
-    pub is_proven: bool,
-    /// Marks also need this.
-    pub proof: Proof,
-    /// The evidence that new nodes are bad.
-    pub bad_nodes: Option<String>,
-    pub is_stopped: bool,
+    pub new_nodes: NewNodes,
     /// When a workload that is back is looked at once more, or forgotten.
     pub next_look: Option<Time>,
 }
 
-/// Whether Pods have shown that a new node works.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub enum Proof {
-    #[default]
-    Given,
-    /// No new node has such Pods, so the next node goes alone, too.
-    Lacking,
-    /// The Pods of DaemonSets still have time.
-    Starting,
+/// Whether the new nodes of a pool are good. A `doubt` is the evidence of an earlier window against them.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum NewNodes {
+    /// One node goes alone.
+    Untried {
+        doubt: Option<String>,
+    },
+    /// Its Pods, or those of its replacement's DaemonSets, still have time.
+    OnTrial {
+        doubt: Option<String>,
+    },
+    Good,
+    /// Only nodes go that can't wait.
+    Bad(String),
+}
+
+impl Default for NewNodes {
+    fn default() -> Self {
+        Self::Untried { doubt: None }
+    }
+}
+
+impl NewNodes {
+    /// Whether this window has shown how they are.
+    pub fn are_tried(&self) -> bool {
+        matches!(self, Self::Good | Self::Bad(_))
+    }
+
+    /// The evidence that they are bad.
+    pub fn evidence(&self) -> Option<&String> {
+        match self {
+            Self::Untried { doubt } | Self::OnTrial { doubt } => doubt.as_ref(),
+            Self::Good => None,
+            Self::Bad(why) => Some(why),
+        }
+    }
 }
 
 /// A workload that isn't back.

@@ -31,6 +31,7 @@ mod last_moment;
 mod launches;
 mod marks;
 mod max_age;
+mod new_nodes;
 mod pause;
 mod pending;
 mod phases;

@@ -1,26 +1,52 @@
-//! A new node must run the DaemonSets that were Ready on the old one, before a pass drains that.
+//! A placeholder's node must run the DaemonSets that were Ready on the old one, before a pass drains that.
 
-use super::{blocker::Blocker, table::BlockerCode, yielding};
+use super::{
+    blocker::Blocker,
+    table::{BlockerCode, Urgency},
+    yielding,
+};
 use crate::{
-    api::karpenter::{Node, NodeClaim},
-    pods::{daemons, fit::unwelcome, workload::is_serving},
-    rotation::context::PoolContext,
+    api::{
+        karpenter::NodeClaim,
+        time::{Time, later},
+    },
+    rotation::{context::PoolContext, recovery::proof, state::NewNodes},
     view::Missing,
 };
 
-/// `None` also if it yields.
-pub fn hold(context: &PoolContext<'_>, claim: &NodeClaim, new: &Node) -> Result<Option<Blocker>, Missing> {
-    if context.settings().settle_timeout.is_zero() || yielding::to(context, claim, BlockerCode::DaemonSetNotReady)?.is_some() {
+/// The passes that an attempt keeps for its drain.
+const LAST_PASSES: i32 = 2;
+
+pub fn hold(context: &PoolContext<'_>, claim: &NodeClaim, new: &str) -> Result<Option<Blocker>, Missing> {
+    if context.settings().settle_timeout.is_zero() {
         return Ok(None);
     }
-    let name = &new.metadata.name;
-    let (old, there) = Missing::both(context.view.pods_of_claim(claim), context.view.pods_on(name))?;
-    let there = daemons::by_name(there);
-    let unready = daemons::ready(old).find(|(daemon_set, old)| match there.get(daemon_set) {
-        Some(pod) => !is_serving(pod),
-        // It is still to come, unless the DaemonSet isn't for such a node.
-        None => unwelcome(old, &new.spec.taints, |wish| wish.admits(new.metadata.labels.get(wish.key))).is_none(),
-    });
-    let words = |daemon_set| format!("DaemonSet {daemon_set} is Ready on the old node, and not on the new Node {name}");
-    Ok(unready.map(|(daemon_set, _)| Blocker::new(BlockerCode::DaemonSetNotReady, words(daemon_set))))
+    let trial = proof::trial(context, claim, context.now).map_err(|missing| missing.and(context.view.pods_on(new)))?;
+    let words = |daemon_set| format!("DaemonSet {daemon_set} is Ready on the old node, and not on the new Node {new}");
+    Ok(proof::unready(context, &trial, new)?.map(|daemon_set| Blocker::new(BlockerCode::DaemonSetNotReady, words(daemon_set))))
+}
+
+/// The urgency to which that hold yields, in an attempt that began at `started`. A slow DaemonSet gets the time that
+/// the attempt can spare.
+pub fn yields_to(
+    context: &PoolContext<'_>,
+    new_nodes: &NewNodes,
+    claim: &NodeClaim,
+    (new, started): (&str, Time),
+) -> Result<Option<Urgency>, Missing> {
+    let settings = context.settings();
+    let end = claim.deadline().into_iter().fold(later(started, settings.ready_timeout), Time::min);
+    let is_ending = later(context.now, context.config.cadence * LAST_PASSES) >= end;
+    for &urgency in BlockerCode::DaemonSetNotReady.yields_to() {
+        let has_waited = match urgency {
+            Urgency::Requested => true,
+            // The window's first node proves the image for all others.
+            Urgency::Backlog => new_nodes.are_tried() && context.now - started >= context.derivation.provisioning_estimate(),
+            Urgency::LastChance | Urgency::LastAttempt => is_ending || proof::is_ready_for(context, new, settings.settle_timeout),
+        };
+        if has_waited && yielding::has(context, claim, urgency)? {
+            return Ok(Some(urgency));
+        }
+    }
+    Ok(None)
 }

@@ -6,7 +6,7 @@ use crate::{
     rotation::{
         context::PoolContext,
         recovery::protection,
-        state::{Absence, Recovery, Stage},
+        state::{Absence, NewNodes, Recovery, Stage},
     },
     view::Missing,
 };
@@ -46,5 +46,6 @@ pub fn settling(recovery: &Recovery) -> Option<Blocker> {
 }
 
 pub fn bad_nodes(recovery: &Recovery) -> Option<Blocker> {
-    recovery.bad_nodes.as_ref().filter(|_| recovery.is_stopped).map(|why| Blocker::new(BlockerCode::NewNodesBad, why))
+    let NewNodes::Bad(why) = &recovery.new_nodes else { return None };
+    Some(Blocker::new(BlockerCode::NewNodesBad, why))
 }

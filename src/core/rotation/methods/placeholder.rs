@@ -89,7 +89,7 @@ pub(in crate::rotation) fn next(context: &PoolContext<'_>, state: &PoolState, na
         State::None | State::Pending if context.is_aborted(name) => rollback::abort(context, claim)?,
         // Anybody who may annotate the NodePool can write an anchor.
         State::None if let Some(gate) = gate => ending::leave(context, claim, &gate.detail),
-        State::None | State::Pending => pending::pending(context, claim, stopping(Act::Drain)?)?,
+        State::None | State::Pending => pending::pending(context, &state.recovery.new_nodes, claim, stopping(Act::Drain)?)?,
         State::Draining => draining::draining(context, claim)?,
         State::Failed if failed::uncounted(context, claim).is_some() => failed::count(context, claim),
         State::Failed if is_deleting => expired::expire(context, claim),

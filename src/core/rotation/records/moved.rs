@@ -28,7 +28,7 @@ pub struct Moved {
     /// Workloads that have come back from a drain, the oldest first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub earlier: Vec<Earlier>,
-    /// It stands here from the first mark of a window until a new node is proved.
+    /// It stands here while Karpenter replaces nodes in a window, and after a failure until a new node is proved.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub trial: Option<Trial>,
 }
@@ -46,7 +46,7 @@ pub struct Earlier {
     pub in_doubt: bool,
 }
 
-/// The Pods that must run on a new node before more than one node is marked.
+/// The Pods that must run on a new node before more than one node goes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Trial {
@@ -56,6 +56,11 @@ pub struct Trial {
     pub daemon_sets: BTreeSet<String>,
     /// Whether the old node had a Pod of a workload.
     pub has_workload: bool,
+    #[serde(rename = "passed", default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_passed: bool,
+    /// Names the DaemonSet that has failed on the node that came at `since`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failure: Option<String>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -96,7 +101,9 @@ impl Moved {
     pub fn of(pool: &Meta) -> Option<Self> {
         let Some(text) = pool.annotation(keys::MOVED) else { return Some(Self::default()) };
         // Messages quote the names, and anybody who may annotate can write them.
-        serde_json::from_str(text).ok().filter(|moved: &Self| moved.drains.keys().all(|name| one_line(name) == *name))
+        let moved: Self = serde_json::from_str(text).ok()?;
+        let mut quoted = moved.drains.keys().chain(moved.trial.iter().flat_map(|trial| &trial.failure));
+        quoted.all(|text| one_line(text) == *text).then_some(moved)
     }
 
     /// The bytes that further workloads may take.

@@ -48,10 +48,15 @@ pub fn add<'a>(
     Ok(enter(moved, Missing::all(counted)?, since, is_canary))
 }
 
+/// The earliest beginning of a replacement that this pass is the first to see.
+pub fn earliest_unseen(context: &PoolContext<'_>) -> Time {
+    later(context.now.trunc_subsecs(0), -(context.config.cadence * PASSES).min(TimeDelta::hours(1)))
+}
+
 /// Karpenter may drain a drifted node between two passes. Its workloads are then taken to be those with a Pod that is
 /// still there, or has just come to a new node of the pool, or waits for one.
 pub fn add_afterwards(context: &PoolContext<'_>, moved: &mut Moved, name: &str, is_canary: bool) -> Result<(), Missing> {
-    let since = later(context.now.trunc_subsecs(0), -(context.config.cadence * PASSES).min(TimeDelta::hours(1)));
+    let since = earliest_unseen(context);
     let mut new: Vec<&NodeClaim> = context.claims.iter().copied().filter(|claim| !claim.is(DRIFTED)).collect();
     new.sort_by_key(|claim| Reverse(claim.metadata.creation_timestamp));
     let new_nodes = new.into_iter().filter_map(NodeClaim::node).take(NEW_NODES);

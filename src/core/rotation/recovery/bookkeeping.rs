@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{baseline, proof};
+use super::{baseline, new_nodes};
 use crate::{
     api::{encoded::Encoded, events::Reason, karpenter::NodeClaim, keys, line::first_of},
     effect::PoolWrite,
@@ -10,7 +10,7 @@ use crate::{
         context::PoolContext,
         notice::Notice,
         records::moved::Moved,
-        state::{Proof, Recovery},
+        state::{NewNodes, Recovery},
         step::{Action, Bookkeeping, Command, Planned, Wait},
     },
     view::Missing,
@@ -25,7 +25,7 @@ pub fn plan(context: &PoolContext<'_>, recovery: &Recovery, changed: Option<&Enc
     bookkeeping.writes.extend(changed.map(|moved| write(context, &context.stored.moved, moved)));
     // No object of the pool changes when a Pod becomes Ready.
     let holds_nodes = recovery.overdue().next().is_some() && context.window().is_some();
-    if recovery.settling > 0 || recovery.proof == Proof::Starting || holds_nodes {
+    if recovery.settling > 0 || matches!(recovery.new_nodes, NewNodes::OnTrial { .. }) || holds_nodes {
         bookkeeping.wait = Wait::until(context.horizon());
     } else if let Some(next) = recovery.next_look.filter(|next| context.now < *next || recovery.overdue().next().is_none()) {
         bookkeeping.wait = Wait::until(next.max(context.horizon()));
@@ -34,15 +34,15 @@ pub fn plan(context: &PoolContext<'_>, recovery: &Recovery, changed: Option<&Enc
         let message = format!("{}. Nodes with its Ready Pods are held for as long as there is time.", absence.message);
         bookkeeping.events.push(context.notice(Reason::WorkloadNotBack, message).on(absence.workload.to_string()));
     }
-    bookkeeping.events.extend(recovery.bad_nodes.as_ref().map(|why| bad_nodes(context, recovery, why)));
+    bookkeeping.events.extend(recovery.new_nodes.evidence().map(|why| bad_nodes(context, recovery, why)));
     bookkeeping
 }
 
 fn bad_nodes(context: &PoolContext<'_>, recovery: &Recovery, why: &str) -> Notice {
-    let consequence = if recovery.is_stopped {
-        "Nothing more starts until that ends, or until the next window, which tries one node"
+    let consequence = if recovery.new_nodes.are_tried() {
+        "Nothing more starts that has time, until that ends, or until the next window, which tries one node"
     } else {
-        "Each window tries one node, and goes on when the time that is left is just enough for the due nodes"
+        "Each window tries one node. Other nodes go only when they are out of time"
     };
     let message = format!("New nodes seem bad: {why}. {consequence}. Is the machine image bad?");
     context.notice(Reason::NewNodesBad, message)
@@ -60,11 +60,11 @@ pub fn count_first(
         return Ok(());
     }
     let mut counted = Moved::clone(moved);
-    let is_first = !recovery.is_proven || recovery.proof != Proof::Given;
+    let is_first = recovery.new_nodes != NewNodes::Good;
     let unwatched = baseline::add(context, &mut counted, claims.iter().copied(), is_first)?;
     // A placeholder's node is proved before the drain.
-    if let Some(first) = claims.first().filter(|_| is_first && command.action == Action::Start) {
-        proof::begin(context, &mut counted, first)?;
+    if let Some(first) = claims.first().filter(|_| command.action == Action::Start) {
+        new_nodes::begin_for_mark(context, &recovery.new_nodes, &mut counted, first)?;
     }
     if counted != **moved {
         let before = std::mem::replace(moved, counted.into());

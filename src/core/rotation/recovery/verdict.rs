@@ -1,45 +1,32 @@
-//! Follows each drain of the record, and says whether the pool waits, goes on, or stops.
+//! Follows each drain of the record, until its workloads are back or overdue.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use chrono::{SubsecRound, TimeDelta};
+use chrono::SubsecRound;
 
-use super::{
-    baseline, earlier,
-    proof::{self, Evidence},
-    protection,
-};
+use super::{baseline, earlier, new_nodes, protection};
 use crate::{
     api::{
-        keys,
-        line::first_of,
         marks::{Marks, Phase},
         time::{Time, later},
     },
     candidates::soonest,
-    effect::Ended,
-    pods::workload::Workload,
     rotation::{
         context::PoolContext,
         records::{
             Baseline,
             moved::{self, Drained, Moved, Overdue},
         },
-        state::{Absence, Change, Proof, Recovery, Stage, Transition},
+        state::{Absence, Change, NewNodes, Recovery, Stage, Transition},
     },
     view::Missing,
 };
 
-/// In a long window, an older drain says nothing about the present machine image.
-const PROVEN: TimeDelta = TimeDelta::hours(6);
-/// After so many bad drains in a row, the pool stops.
-const IN_A_ROW: usize = 2;
-
 pub fn observe(context: &PoolContext<'_>, marks: &Marks, transitions: &[Transition]) -> Result<Recovery, Missing> {
-    let has_succeeded = has_succeeded(context, transitions);
-    let mut recovery = Recovery { is_proven: has_succeeded, ..Recovery::default() };
+    let has_succeeded = new_nodes::has_succeeded(context, transitions);
+    let mut recovery = Recovery::default();
     if context.settings().settle_timeout.is_zero() {
-        return Ok(recovery);
+        return Ok(if has_succeeded { Recovery { new_nodes: NewNodes::Good, ..recovery } } else { recovery });
     }
     recovery.moved = counted(context, marks, transitions, !has_succeeded)?;
     let drains = std::mem::take(&mut recovery.moved.drains);
@@ -57,58 +44,8 @@ pub fn observe(context: &PoolContext<'_>, marks: &Marks, transitions: &[Transiti
     end_rows(&mut recovery.moved, &through);
     keep_small(&mut recovery.moved);
     earlier::review(context, &mut recovery)?;
-    judge_rows(context, &mut recovery);
-    judge_trial(context, &mut recovery)?;
+    recovery.new_nodes = new_nodes::judge(context, &mut recovery, transitions)?;
     Ok(recovery)
-}
-
-fn judge_rows(context: &PoolContext<'_>, recovery: &mut Recovery) {
-    let drains = || recovery.moved.drains.values();
-    let is_lost = |workload: &&Workload| recovery.absent.iter().any(|absence| absence.is_overdue() && absence.workload == **workload);
-    let losing = || drains().filter(|drained| drained.overdue.is_some_and(|overdue| overdue.is_losing));
-    let lost: BTreeSet<&Workload> = losing().flat_map(Drained::whole_before).filter(is_lost).collect();
-    let bad_nodes = if drains().filter(|drained| is_bad(drained)).count() >= IN_A_ROW {
-        Some("most moved workloads aren't back after two drains in a row".to_owned())
-    } else if losing().count() >= IN_A_ROW && lost.len() >= IN_A_ROW {
-        Some(format!("two drains in a row have lost workloads that were whole before: {}", first_of(lost, IN_A_ROW, [", "; 2])))
-    } else {
-        None
-    };
-    let row = || drains().filter_map(|drained| drained.overdue).filter(|overdue| overdue.in_a_row || overdue.is_losing);
-    let is_in_doubt = row().next().is_some();
-    recovery.is_stopped = bad_nodes.is_some() && is_in_doubt && row().any(|overdue| overdue.at >= recent(context));
-    // The drain of a node without Ready Pods succeeds, and proves nothing.
-    recovery.is_proven &= !is_in_doubt;
-    recovery.bad_nodes = bad_nodes;
-}
-
-/// A trial that has failed stays as long as its evidence. It stops only its own window.
-fn judge_trial(context: &PoolContext<'_>, recovery: &mut Recovery) -> Result<(), Missing> {
-    let Some(trial) = &recovery.moved.trial else { return Ok(()) };
-    let is_recent = (recent(context)..=context.horizon()).contains(&trial.since);
-    match proof::look(context, trial)? {
-        Evidence::Proof(Proof::Given) => recovery.moved.trial = None,
-        Evidence::Proof(Proof::Lacking) if !is_recent => recovery.moved.trial = None,
-        Evidence::Proof(proof) => recovery.proof = proof,
-        Evidence::Failure(why) => {
-            recovery.bad_nodes = Some(why);
-            recovery.proof = Proof::Lacking;
-            recovery.is_stopped |= is_recent;
-        }
-    }
-    Ok(())
-}
-
-/// The beginning of the time in which a drain says something about the present nodes.
-pub fn recent(context: &PoolContext<'_>) -> Time {
-    let window = context.window();
-    window.map_or(context.now, |window| window.start.max(later(context.now, -PROVEN)))
-}
-
-fn has_succeeded(context: &PoolContext<'_>, transitions: &[Transition]) -> bool {
-    let stamp = |key| context.pool.metadata.stamp(key).time().filter(|at| *at <= context.horizon());
-    let has_just_succeeded = transitions.iter().any(|transition| transition.change == Change::Ended(Ended::Success));
-    has_just_succeeded || stamp(keys::LAST_ROTATION_AT) > stamp(keys::LAST_FAILURE_AT).max(Some(recent(context)))
 }
 
 /// The stored record without rotations that ended before their drain, and with those that Karpenter has just begun.
@@ -162,7 +99,6 @@ fn follow(context: &PoolContext<'_>, claim: &str, mut drained: Drained, absent: 
         if drained.ended.is_some() {
             recovery.settling += 1;
             recovery.settles_at = soonest(recovery.settles_at, Some(timeout));
-            recovery.is_proven &= !drained.is_canary;
         } else if absent.iter().any(|absence| absence.stage != Stage::Starting) {
             recovery.late += 1;
         }
@@ -179,11 +115,6 @@ fn follow(context: &PoolContext<'_>, claim: &str, mut drained: Drained, absent: 
     }
     recovery.absent.extend(absent.into_iter().map(|absence| Absence { stage: Stage::Overdue, ..absence }));
     Some(drained)
-}
-
-/// Whether most of its workloads aren't back, and no good drain has followed.
-fn is_bad(drained: &Drained) -> bool {
-    drained.overdue.is_some_and(|overdue| overdue.in_a_row)
 }
 
 /// A good drain ends a row of bad ones. Drains that are through in the same pass begin a new row.

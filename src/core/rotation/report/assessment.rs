@@ -48,7 +48,7 @@ pub fn of_pool(
         marked,
         due: census.reasons,
         not_back: state.recovery.overdue().count(),
-        are_nodes_bad: state.recovery.bad_nodes.is_some(),
+        are_nodes_bad: state.recovery.new_nodes.evidence().is_some(),
         is_mark_ignored: state.marks.ignored_at.is_some(),
         drift,
         drift_stalled: 0,

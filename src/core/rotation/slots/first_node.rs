@@ -8,30 +8,29 @@ use crate::{
     rotation::{
         context::PoolContext,
         drain,
-        recovery::verdict,
+        recovery::new_nodes,
         slots::nodepool_budget,
-        state::{PoolState, Proof},
+        state::{NewNodes, PoolState},
     },
     view::Missing,
 };
 
+/// If new nodes are bad, their blocker says which nodes go.
 pub fn for_marks(context: &PoolContext<'_>, state: &PoolState) -> usize {
-    if state.recovery.is_stopped || (state.recovery.is_proven && state.recovery.proof == Proof::Given) {
-        return usize::MAX;
+    match state.recovery.new_nodes {
+        NewNodes::Good | NewNodes::Bad(_) => usize::MAX,
+        NewNodes::OnTrial { .. } => 0,
+        NewNodes::Untried { .. } => usize::from(!state.marks.marked().any(|mark| is_first(context, mark, mark.at))),
     }
-    let is_taken = state.recovery.settling > 0
-        || state.recovery.proof == Proof::Starting
-        || state.marks.marked().any(|mark| is_first(context, mark, mark.at));
-    usize::from(!is_taken)
 }
 
 /// Our NodePool budget closes behind the first node. Otherwise Karpenter would take the next when it is gone.
 pub fn for_drift(context: &PoolContext<'_>, state: &PoolState) -> Result<usize, Missing> {
-    if state.recovery.is_stopped || state.recovery.is_proven || context.settings().settle_timeout.is_zero() {
+    if state.recovery.new_nodes.are_tried() || context.settings().settle_timeout.is_zero() {
         return Ok(usize::MAX);
     }
     let has_begun = |mark: &Mark| mark.phase.attempt().is_some_and(|attempt| is_first(context, mark, attempt.begun));
-    if state.recovery.settling > 0 || state.marks.claims.values().any(|mark| has_begun(mark)) {
+    if matches!(state.recovery.new_nodes, NewNodes::OnTrial { .. }) || state.marks.claims.values().any(|mark| has_begun(mark)) {
         return Ok(0);
     }
     let has_waiting_mark = state.marks.marked().any(|mark| mark.phase == Phase::Marked);
@@ -45,5 +44,5 @@ pub fn for_drift(context: &PoolContext<'_>, state: &PoolState) -> Result<usize, 
 }
 
 fn is_first(context: &PoolContext<'_>, mark: &Mark, begun: Time) -> bool {
-    begun >= verdict::recent(context) && !drain::is_hanging(context, mark.phase.deleted())
+    begun >= new_nodes::recent(context) && !drain::is_hanging(context, mark.phase.deleted())
 }

@@ -131,16 +131,3 @@ fn a_node_whose_workloads_cannot_be_read_is_not_marked() {
     assert_eq!(starts(&fleet), "");
     assert_tells(&fleet, &["NodeUnjudged", "no time is left"]);
 }
-
-#[test]
-fn the_drain_waits_for_the_daemon_sets_of_the_new_node_and_the_failure_names_them() {
-    let new = |since, old: &str, new: &str| {
-        let fleet = surged(since);
-        let node = fleet.load().placeholders.values().find_map(|pod| pod.spec.clone()?.node_name).unwrap();
-        check(&fleet.agent("node-a", old).agent(&node, new))
-    };
-    let drains = |(old, there)| new(mins(5), old, there).contains("delete claim a");
-    assert_eq!([("True", "True"), ("False", "False"), ("True", "False")].map(drains), [true, true, false]);
-    let failed = new(mins(16), "True", "False");
-    assert!(failed.contains("RotationFailed") && failed.contains("DaemonSet shop/agent is Ready on the old node"), "{failed}");
-}

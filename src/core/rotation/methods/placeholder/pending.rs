@@ -25,12 +25,14 @@ use crate::{
     rotation::{
         blockers::{
             blocker::Blocker,
-            node,
+            daemon_sets, node,
             table::{Act, BlockerCode},
+            yielding,
         },
         context::PoolContext,
         drain,
         rollouts::{self, Record},
+        state::NewNodes,
         step::{Action, Command, OnLanded, Planned, Wait},
         surge::{
             self, dry_run, labels,
@@ -43,7 +45,7 @@ use crate::{
 };
 
 /// `gate` stops the drain.
-pub fn pending(context: &PoolContext<'_>, claim: &NodeClaim, gate: Option<&Blocker>) -> Result<Command, Missing> {
+pub fn pending(context: &PoolContext<'_>, new_nodes: &NewNodes, claim: &NodeClaim, gate: Option<&Blocker>) -> Result<Command, Missing> {
     if claim.is("DisruptionReason") {
         return Ok(left_to_karpenter(context, claim));
     }
@@ -100,15 +102,39 @@ pub fn pending(context: &PoolContext<'_>, claim: &NodeClaim, gate: Option<&Block
             let why = waiting.unwrap_or_else(|| "its container is starting".into());
             Ok(next.waiting(format!("the placeholder is bound to Node {node} and not Running: {why}")))
         }
-        PlaceholderState::Running { .. } => match replacement::of(context, claim)? {
-            Replacement::Ready(_) if is_disrupted(context, claim)? => Ok(left_to_karpenter(context, claim)),
-            Replacement::Ready(node) => leave_for(context, claim, &node, context.now, next),
-            Replacement::Misfit(why) if whole_node_fits(context, claim, size)? => {
-                create(context, claim, Some((why, Reservation::WholeNode)), next)
-            }
-            Replacement::Misfit(why) | Replacement::Awaited(why) => Ok(next.waiting(why)),
-        },
+        PlaceholderState::Running { .. } => await_replacement(context, new_nodes, claim, size, next),
     }
+}
+
+/// The placeholder runs.
+fn await_replacement(
+    context: &PoolContext<'_>,
+    new_nodes: &NewNodes,
+    claim: &NodeClaim,
+    size: Reservation,
+    next: Command,
+) -> Result<Command, Missing> {
+    let (node, yielded) = match replacement::of(context, claim)? {
+        Replacement::Ready(node) => (node, None),
+        Replacement::Unproven(node, hold) => {
+            let attempt = (node.as_str(), started(context.now, &claim.metadata));
+            match daemon_sets::yields_to(context, new_nodes, claim, attempt)? {
+                Some(urgency) => (node, Some(yielding::event(context, claim, &hold, urgency))),
+                None => return Ok(Command { wait: Wait::until(context.horizon()), ..next }.waiting(hold.detail)),
+            }
+        }
+        Replacement::Misfit(why) if whole_node_fits(context, claim, size)? => {
+            return create(context, claim, Some((why, Reservation::WholeNode)), next);
+        }
+        Replacement::Misfit(why) | Replacement::Awaited(why) => return Ok(next.waiting(why)),
+    };
+    if is_disrupted(context, claim)? {
+        return Ok(left_to_karpenter(context, claim));
+    }
+    let mut next = leave_for(context, claim, &node, context.now, next)?;
+    let is_held = node::veto(context, claim, Act::Drain)?.is_some();
+    next.events.extend(yielded.filter(|_| !is_held));
+    Ok(next)
 }
 
 /// The Pods leave for a replacement that has been Ready since then: by their rollouts first, then by the drain.

@@ -11,7 +11,7 @@ use crate::{
     },
     pods::fit,
     rotation::{
-        blockers::daemon_sets,
+        blockers::{blocker::Blocker, daemon_sets},
         context::PoolContext,
         surge::pod::{PlaceholderState, placeholder_of},
     },
@@ -27,6 +27,8 @@ pub fn started(now: Time, claim: &Meta) -> Time {
 pub enum Replacement {
     /// This Node can take over.
     Ready(String),
+    /// The same once its DaemonSets are Ready.
+    Unproven(String, Blocker),
     /// The placeholder's node is Ready, but can't take the Pods that move, for this reason.
     Misfit(String),
     /// The old node waits for this.
@@ -45,9 +47,9 @@ pub fn of(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Replacement, M
         Err(words) => return Ok(Replacement::Awaited(words)),
     };
     let Some(host) = host else { return Ok(Replacement::Ready(node)) };
-    Ok(match Missing::both(misfit(context, claim, host), daemon_sets::hold(context, claim, host)) {
+    Ok(match Missing::both(misfit(context, claim, host), daemon_sets::hold(context, claim, &node)) {
         Ok((None, None)) => Replacement::Ready(node),
-        Ok((None, Some(hold))) => Replacement::Awaited(hold.detail),
+        Ok((None, Some(hold))) => Replacement::Unproven(node, hold),
         Ok((Some(why), _)) => Replacement::Misfit(format!("the placeholder's node {node} can't take the Pods of the old one: {why}")),
         // The attempt must still reach its rollback.
         Err(missing) => Replacement::Awaited(context.view.failure(missing)?),

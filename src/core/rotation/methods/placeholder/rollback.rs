@@ -136,6 +136,7 @@ fn words(context: &PoolContext<'_>, claim: &NodeClaim, cause: &Cause) -> Result<
         _ if Record::of(context, claim).is_some() => "its drain had not begun after the start of its rollouts".into(),
         _ if let Some(words) = unbound::unregistered(context, claim) => words,
         Replacement::Misfit(why) | Replacement::Awaited(why) => why,
+        Replacement::Unproven(_, hold) => hold.detail,
         Replacement::Ready(_) => node::veto(context, claim, Act::Drain)?
             .map_or_else(|| state.to_string(), |hold| format!("the old node is held: {}", hold.detail)),
     };

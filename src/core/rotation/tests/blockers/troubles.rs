@@ -87,7 +87,9 @@ pub fn add(fleet: Fleet, code: BlockerCode) -> Fleet {
         BlockerCode::LastPods => {
             fleet.other_pool("other", mins(20)).serving("node-a").unready("node-x", hours(1)).in_doubt("other", mins(1))
         }
-        BlockerCode::DaemonSetNotReady => fleet.agent("node-a", "True"),
+        BlockerCode::DaemonSetNotReady => {
+            fleet.proven().surge("settleTimeout", json!("1m")).agent("node-a", "True").agent("node-b", "False")
+        }
         BlockerCode::NoRollout => fleet.opting_in("a").patch(Kind::Deployment, "a", json!({"status": {"replicas": 2}})),
         BlockerCode::OverLimit => pod(fleet, json!({"spec": {"tolerations": vec![json!({"key": "k"}); 10_001]}})),
         BlockerCode::Unreadable => Fleet { failing: [(Need::BudgetsIn("shop".into()), "timeout".into())].into(), ..fleet },

@@ -1,0 +1,97 @@
+//! The proof of a pool's new nodes by their DaemonSets.
+
+use super::{
+    marks::{budgets, by_karpenter, starts},
+    recovery::LAST_MOMENT,
+    *,
+};
+
+const DRAINS: &str = "delete claim a";
+
+/// The DaemonSet is Ready on the old node. The attempt began that long ago, and its node came two minutes later.
+fn failing(since: TimeDelta) -> Fleet {
+    surged(since).change(Kind::NodeClaim, "b", |claim| claim.age(since - mins(2))).agent("node-a", "True").agent("node-b", "False")
+}
+
+fn trial(fleet: Fleet, trial: Value) -> Fleet {
+    let begun = json!({"since": ago(mins(40)), "daemonSets": ["shop/agent"], "hasWorkload": false});
+    fleet.note(keys::MOVED, json!({"trial": merged(begun, &trial)}).to_string())
+}
+
+/// Three due nodes, and a first one that has gone.
+fn marking() -> Fleet {
+    ["a", "b", "c"].into_iter().fold(by_karpenter().proven(), |fleet, name| fleet.hashed(name, |claim| claim))
+}
+
+#[test]
+fn the_drain_waits_for_the_daemon_sets_of_the_new_node_and_the_failure_stops_the_pool() {
+    let drains = |(old, new)| check(&surged(mins(5)).agent("node-a", old).agent("node-b", new)).contains(DRAINS);
+    assert_eq!([("True", "True"), ("False", "False"), ("True", "False")].map(drains), [true, true, false]);
+    assert_tells(&failing(mins(16)), &["RotationFailed", "NewNodesBad", "DaemonSet shop/agent was Ready on the old node", keys::MOVED]);
+    assert_eq!(starts(&trial(due(), json!({"failure": "it fails"}))), "");
+}
+
+#[test]
+fn a_node_that_came_just_before_the_timeout_stops_nothing() {
+    let told = check(&failing(mins(16)).change(Kind::NodeClaim, "b", |claim| claim.age(mins(2))));
+    assert!(told.contains("RotationFailed") && !told.contains("NewNodesBad"), "{told}");
+}
+
+/// Case Y04. A tenant's Pod that names a DaemonSet as its owner looks the same.
+#[test]
+fn a_daemon_set_without_a_pod_on_the_new_node_holds_the_drain_only_while_its_controller_has_time() {
+    let drains =
+        |age| check(&surged(mins(5)).agent("node-a", "True").change(Kind::NodeClaim, "b", |claim| claim.age(age))).contains(DRAINS);
+    assert_eq!([secs(59), secs(60)].map(drains), [false, true]);
+}
+
+#[test]
+fn it_holds_marks_and_drift_no_longer() {
+    let drifting = by_karpenter().proven().setting("driftInWindows", json!(true)).host("x", |claim| claim.age(days(1)).drifted());
+    let with_new_node = |fleet: &Fleet, age| trial(fleet.clone(), json!({})).host("new", |claim| claim.age(age));
+    assert_eq!([secs(59), secs(60)].map(|age| starts(&with_new_node(&marking(), age))), ["", "a b c"]);
+    assert_eq!([secs(59), secs(60)].map(|age| budgets(&only_step(&with_new_node(&drifting, age))).concat()), ["0", "3"]);
+}
+
+#[test]
+fn imitations_in_one_namespace_do_not_crowd_a_daemon_set_out() {
+    let imitation = |fleet: Fleet, index: usize| {
+        let owner = json!({"apiVersion": "apps/v1", "kind": "DaemonSet", "name": format!("d{index}"), "uid": "d"});
+        let (name, patch) = (format!("d{index}"), json!({"metadata": {"namespace": "aaa", "ownerReferences": [owner]}}));
+        fleet.pod(&name, "node-a", |pod| pod).patch(Kind::Pod, &name, patch)
+    };
+    assert!(!check(&(0..40).fold(failing(mins(5)), imitation)).contains(DRAINS));
+}
+
+/// Case O4.
+#[test]
+fn the_first_node_of_a_window_proves_the_image_although_it_is_out_of_time() {
+    // Nine nodes have the rest of this window.
+    let crowd = |fleet: Fleet| (0..8).fold(fleet, |fleet, index| fleet.claim(&format!("n{index}"), |claim| claim.age(days(13))));
+    let pressed = |since| crowd(failing(since).old_claim(|claim| claim.age(days(13))));
+    assert_eq!([mins(6), mins(14)].map(|since| check(&pressed(since)).contains(DRAINS)), [false, false]);
+    assert_tells(&pressed(mins(6)).proven(), &[DRAINS, "SafeguardYielded", "DaemonSet shop/agent"]);
+    assert_tells(&trial(pressed(mins(6)), json!({"failure": "it fails", "since": ago(mins(30))})), &[DRAINS]);
+}
+
+#[test]
+fn at_the_last_attempt_a_daemon_set_gets_all_time_that_is_left() {
+    let last = |since| failing(since).old_claim(|claim| claim.age(LAST_MOMENT));
+    assert!(!check(&last(mins(11))).contains(DRAINS));
+    assert_tells(&last(mins(13)), &[DRAINS, "SafeguardYielded", "no later attempt is in time"]);
+}
+
+#[test]
+fn an_image_that_goes_bad_after_the_proof_stops_the_marks() {
+    let passed = trial(marking(), json!({"passed": true})).host("good", |claim| claim.age(mins(30))).agent("node-good", "True");
+    let with_bad_node = |age| passed.clone().host("bad", |claim| claim.age(age)).agent("node-bad", "False");
+    assert_eq!([mins(9), mins(10)].map(|age| starts(&with_bad_node(age))), ["a b c", ""]);
+}
+
+#[test]
+fn the_next_window_tries_one_node_and_so_does_a_corrected_image() {
+    let failed = |since| trial(marking().note(keys::LAST_ROTATION_AT, ago(days(4))), json!({"failure": "it fails", "since": ago(since)}));
+    assert_eq!([mins(30), days(4)].map(|since| starts(&failed(since))), ["", "a"]);
+    assert_eq!(starts(&failed(days(4)).proven()), "");
+    assert_eq!(starts(&failed(mins(30)).host("bad", |claim| claim.age(mins(30)).drifted_since(mins(1)))), "a");
+}

@@ -326,10 +326,11 @@ fn f11_no_moved_pod_waits_for_a_node() {
     assert_eq!(replaced(on_port(81)), (0, 0));
 
     let replicas = |apart: bool| {
-        let mut workloads = vec![app("web", &[0, 1], 1000)];
+        let mut workloads = vec![app("web", &[0, 1, 2], 1000)];
         workloads[0].0.apart = apart;
         workloads
     };
     assert_eq!(replaced(replicas(true)), (1, 0));
     assert_eq!(replaced(replicas(false)), (0, 0));
+    assert_eq!(replaced(vec![app("pair", &[0, 1], 1000)]), (1, 0), "the other Node would have both replicas");
 }

@@ -68,6 +68,16 @@ pub fn shares(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Shares, Mi
     Ok(shares)
 }
 
+/// A workload whose other Ready Pods all stand on the node that is to take those of this one.
+pub fn gathering(context: &PoolContext<'_>, claim: &NodeClaim, host: &str) -> Result<Option<Blocker>, Missing> {
+    let is_gathered = |(workload, service): &(&Workload, Service<'_>)| {
+        let on_host = service.serving.iter().find(|(node, _)| *node == host);
+        on_host.is_some_and(|(_, ready)| ready.pods == sight(context, claim, workload, service).left)
+    };
+    let gathered = context.view.or_default(services(context, claim))?.into_iter().find(is_gathered);
+    Ok(gathered.map(|(workload, _)| Blocker::new(BlockerCode::Gathering, format!("Node {host} would have all Ready Pods of {workload}"))))
+}
+
 /// The workloads with a Ready Pod on the node. Those over a limit have their Event when the node goes.
 fn services<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Vec<(&'a Workload, Service<'a>)>, Missing> {
     if context.settings().settle_timeout.is_zero() {

@@ -194,6 +194,8 @@ blockers! {
         To(&[Requested], GoesLast), ByItself, Some(Services), SEE_NOT_BACK;
     DaemonSetNotReady, "A DaemonSet isn't Ready on the new node", Quiet, [Drain],
         To(&[Requested, Backlog, LastAttempt], Lifted), ByItself, None, READ_EVENT;
+    Gathering, "The placeholder's node would have all Ready Pods of a workload", Quiet, [Drain],
+        To(&[Backlog, LastAttempt], Lifted), Soon, None, NOTHING;
     // Not to a request: the eviction would end a Pod whose successor is known to fail.
     NoRollout, "A rollout has failed in this window, is under way, or would be refused", Held, [Start, Retry, Drain],
         To(&[Backlog, LastAttempt], Lifted), ByRepair, Some(Rollouts), "[Repair the Deployment](workloads.md#move-by-a-rollout)";

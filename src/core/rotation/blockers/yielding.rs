@@ -47,14 +47,18 @@ fn has_begun_before(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
 }
 
 pub fn event(context: &PoolContext<'_>, claim: &NodeClaim, safeguard: &Blocker, urgency: Urgency) -> Notice {
-    let Blocker { code, detail, .. } = safeguard;
-    let is_pause = matches!(code, BlockerCode::Paused | BlockerCode::QueryFailed);
-    let reason = if is_pause { Reason::PauseOverridden } else { Reason::SafeguardYielded };
     let why = match urgency {
         Urgency::Requested => "it was asked for",
         Urgency::LastChance | Urgency::Backlog => "the windows that are left are just enough",
         Urgency::LastAttempt => "no later attempt is in time",
     };
+    event_because(context, claim, safeguard, why)
+}
+
+pub fn event_because(context: &PoolContext<'_>, claim: &NodeClaim, safeguard: &Blocker, why: &str) -> Notice {
+    let Blocker { code, detail, .. } = safeguard;
+    let is_pause = matches!(code, BlockerCode::Paused | BlockerCode::QueryFailed);
+    let reason = if is_pause { Reason::PauseOverridden } else { Reason::SafeguardYielded };
     let name = &claim.metadata.name;
     let message = format!("NodeClaim {name} goes in spite of a safeguard ({code}), because {why}. But {detail}.");
     context.notice(reason, message).on(format!("{name}: {code}"))

@@ -44,6 +44,7 @@ use crate::{
     view::Missing,
 };
 
+mod apart;
 mod attempt;
 mod draining;
 mod ending;

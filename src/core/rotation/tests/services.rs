@@ -131,3 +131,15 @@ fn a_node_whose_workloads_cannot_be_read_is_not_marked() {
     assert_eq!(starts(&fleet), "");
     assert_tells(&fleet, &["NodeUnjudged", "no time is left"]);
 }
+
+#[test]
+fn two_replicas_are_not_put_on_one_node_unless_no_other_is_to_be_had() {
+    let beside = || surged(mins(5)).serving("node-a").serving("node-b");
+    assert_tells(&beside(), &["Node node-b would have all Ready Pods of StatefulSet shop/db, so one as large as a whole node"]);
+    assert_eq!(action(&beside().serving("node-x")), action(&surged(mins(5))));
+    let in_shortage = beside().old_claim(|claim| claim.note(keys::SHORTAGE, "true"));
+    let at_limit = beside().limits(json!({"nodes": "2"}), json!({"nodes": "2"}));
+    for fleet in [in_shortage, at_limit] {
+        assert_tells(&fleet, &["delete claim a", "SafeguardYielded", "no other node is to be had"]);
+    }
+}

@@ -4,7 +4,7 @@
 use chrono::TimeDelta;
 
 use super::{
-    attempt,
+    apart, attempt,
     ending::{delete_claim, leave, needed},
     launches::{self, InVain},
     ready,
@@ -132,8 +132,9 @@ fn await_replacement(
         return Ok(left_to_karpenter(context, claim));
     }
     let mut next = leave_for(context, claim, &node, context.now, next)?;
-    let is_held = node::veto(context, claim, Act::Drain)?.is_some();
-    next.events.extend(yielded.filter(|_| !is_held));
+    if node::veto(context, claim, Act::Drain)?.is_none() {
+        next.events.extend(yielded.into_iter().chain(apart::given_up(context, claim, &node)?));
+    }
     Ok(next)
 }
 
@@ -216,8 +217,12 @@ fn misplaced(
     let is_due = !ready::came_after(host, started(context.now, &claim.metadata)) && context.is_due(&host.metadata.name);
     // The Pods would move twice. Not every version of Karpenter accepts a term that keeps a Pod off a node. But a Pod
     // as large as a whole node finds no room beside others.
-    let larger = is_due && whole_node_fits(context, claim, size)?;
-    Ok(larger.then(|| (format!("the placeholder's node {node} is due itself"), Reservation::WholeNode)))
+    let objection =
+        if is_due { Some(format!("the placeholder's node {node} is due itself")) } else { apart::objection(context, claim, node)? };
+    match objection {
+        Some(why) if whole_node_fits(context, claim, size)? => Ok(Some((why, Reservation::WholeNode))),
+        Some(_) | None => Ok(None),
+    }
 }
 
 /// Whether a placeholder as large as a whole node can follow one of this size.

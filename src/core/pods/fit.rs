@@ -120,16 +120,31 @@ pub fn anti_affinity(pod: &Pod) -> &[PodAffinityTerm] {
     affinity.and_then(|affinity| affinity.required_during_scheduling_ignored_during_execution.as_deref()).unwrap_or_default()
 }
 
-/// Whether a Pod selects zones, spreads over them, or must or must not share one with other Pods.
+/// Whether a Pod selects zones, must spread over them, or must or must not share one with other Pods.
 pub fn depends_on_zone(pod: &Pod) -> bool {
     let Some(spec) = &pod.spec else { return false };
     let selector = spec.node_selector.iter().flat_map(|selector| selector.keys());
     let wishes = required_terms(pod).iter().flat_map(|term| term.match_expressions.iter().flatten()).map(|wish| &wish.key);
-    let spread = spec.topology_spread_constraints.iter().flatten().map(|constraint| &constraint.topology_key);
+    let strict = spec.topology_spread_constraints.iter().flatten().filter(|constraint| constraint.when_unsatisfiable != "ScheduleAnyway");
+    let spread = strict.map(|constraint| &constraint.topology_key);
     let together = spec.affinity.as_ref().and_then(|affinity| affinity.pod_affinity.as_ref());
     let together = together.into_iter().flat_map(|together| together.required_during_scheduling_ignored_during_execution.iter().flatten());
     let neighbours = together.chain(anti_affinity(pod)).map(|term| &term.topology_key);
-    selector.chain(wishes).chain(spread).chain(neighbours).any(|key| key.ends_with("/zone") || key.ends_with("/zone-id"))
+    selector.chain(wishes).chain(spread).chain(neighbours).any(|key| is_zone(key))
+}
+
+/// Whether a Pod asks to be in another zone than its kind, also softly.
+pub fn spreads_over_zones(pod: &Pod) -> bool {
+    let Some(spec) = &pod.spec else { return false };
+    let spread = spec.topology_spread_constraints.iter().flatten().map(|constraint| &constraint.topology_key);
+    let apart = spec.affinity.as_ref().and_then(|affinity| affinity.pod_anti_affinity.as_ref());
+    let preferred = apart.into_iter().flat_map(|apart| apart.preferred_during_scheduling_ignored_during_execution.iter().flatten());
+    let terms = preferred.map(|weighted| &weighted.pod_affinity_term).chain(anti_affinity(pod));
+    spread.chain(terms.map(|term| &term.topology_key)).any(|key| is_zone(key))
+}
+
+fn is_zone(key: &str) -> bool {
+    key.ends_with("/zone") || key.ends_with("/zone-id")
 }
 
 fn selects(term: &PodAffinityTerm, owner: &Pod, other: &Pod) -> bool {

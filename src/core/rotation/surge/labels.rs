@@ -7,9 +7,14 @@ use crate::{
         keys::{self, CAPACITY_TYPE_LABEL, INSTANCE_TYPE_LABEL, ZONE_LABEL},
         pod::Pod,
     },
-    pods::required_terms,
+    pods::{fit::spreads_over_zones, requests::moves, required_terms},
     policy::Settings,
-    rotation::{context::PoolContext, notice::Notice},
+    rotation::{
+        blockers::{table::Urgency, yielding},
+        context::PoolContext,
+        notice::Notice,
+    },
+    view::Missing,
 };
 
 /// A shortage ends at the border of these.
@@ -33,7 +38,21 @@ pub enum Machine {
     SameType,
 }
 
-pub fn wanted<'a>(settings: &'a Settings, claim: &NodeClaim, machine: Machine) -> Wanted<'a> {
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Zone {
+    ByPolicy,
+    /// Replicas that stood in different zones stay so.
+    Kept,
+}
+
+/// A shortage may be one of this zone, and a node that is out of time takes any replacement.
+pub fn zone(context: &PoolContext<'_>, claim: &NodeClaim, pods: &[Pod]) -> Result<Zone, Missing> {
+    let is_on = !context.settings().settle_timeout.is_zero() && claim.metadata.annotation(keys::SHORTAGE).is_none();
+    let is_asked_for = is_on && pods.iter().any(|pod| moves(pod) && spreads_over_zones(pod));
+    Ok(if is_asked_for && !yielding::has(context, claim, Urgency::Backlog)? { Zone::Kept } else { Zone::ByPolicy })
+}
+
+pub fn wanted<'a>(settings: &'a Settings, claim: &NodeClaim, machine: Machine, zone: Zone) -> Wanted<'a> {
     let is_relaxed = is_relaxed(settings, claim);
     let keeps_type = machine == Machine::SameType;
     // Another type on spot is cheaper than the same type on demand.
@@ -43,8 +62,9 @@ pub fn wanted<'a>(settings: &'a Settings, claim: &NodeClaim, machine: Machine) -
         keeps_type.then_some(INSTANCE_TYPE_LABEL),
         is_relaxed.then_some(ZONE_LABEL),
     ];
+    let of_policy = settings.required.iter().map(String::as_str).filter(|key| !(is_relaxed && SCARCE.contains(key)));
     Wanted {
-        required: settings.required.iter().map(String::as_str).filter(|key| !(is_relaxed && SCARCE.contains(key))).collect(),
+        required: of_policy.chain((zone == Zone::Kept).then_some(ZONE_LABEL)).collect(),
         ranked: ranked.into_iter().flatten().collect(),
         preferred: settings.preferred.iter().map(String::as_str).collect(),
     }

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use super::{
     affinity::{Dropped, affinity},
-    labels::{self, Machine},
+    labels::{self, Machine, Zone},
     pod::placeholder,
     request::{self, BeyondBand, Limited, Reservation, SurgeRequest},
 };
@@ -60,12 +60,14 @@ pub fn surge_of(reservation: Reservation, context: &PoolContext<'_>, claim: &Nod
     let daemons = pods.iter().filter(|pod| is_daemonset(pod));
     let counted: Vec<&Pod> = moving(pods, claim, node).into_iter().chain(daemons).collect();
     let pods: Cow<'_, [Pod]> = if counted.len() == pods.len() { pods[..].into() } else { counted.into_iter().cloned().collect() };
-    Ok(fit(reservation, context, claim, node, &pods)
+    let zone = labels::zone(context, claim, &pods)?;
+    Ok(fit(reservation, zone, context, claim, node, &pods)
         .map_or_else(|error| Sizing::Failed(format!("pool {}: {error}", context.name())), Sizing::Done))
 }
 
 fn fit(
     reservation: Reservation,
+    zone: Zone,
     context: &PoolContext<'_>,
     claim: &NodeClaim,
     node: &Node,
@@ -78,7 +80,7 @@ fn fit(
     // The request alone doesn't describe a machine that holds these Pods.
     let is_vague = reservation == Reservation::WholeNode || !clamp.clamped.is_empty() || request::is_crowded(&clamp.request, pods.len());
     let machine = if is_vague { Machine::SameType } else { Machine::Cheapest };
-    let affinity = affinity(context.pool, claim, node, &labels::wanted(context.settings(), claim, machine), pods);
+    let affinity = affinity(context.pool, claim, node, &labels::wanted(context.settings(), claim, machine, zone), pods);
     let mut pod = placeholder(&context.config.placeholder, context.pool, &claim.metadata.name, &clamp.request, affinity.node_affinity);
     if reservation == Reservation::WholeNode {
         pod.metadata.annotations.insert(keys::RESERVATION.into(), keys::WHOLE_NODE.into());

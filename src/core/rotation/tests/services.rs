@@ -5,7 +5,7 @@ use super::{
     recovery::{LAST_MOMENT, just_gone},
     *,
 };
-use crate::view::Need;
+use crate::{effect::Effect, view::Need};
 
 fn wanting(fleet: Fleet, pods: usize) -> Fleet {
     Fleet { scales: [(("StatefulSet".into(), "db".into()), pods)].into(), ..fleet }
@@ -141,5 +141,24 @@ fn two_replicas_are_not_put_on_one_node_unless_no_other_is_to_be_had() {
     let at_limit = beside().limits(json!({"nodes": "2"}), json!({"nodes": "2"}));
     for fleet in [in_shortage, at_limit] {
         assert_tells(&fleet, &["delete claim a", "SafeguardYielded", "no other node is to be had"]);
+    }
+}
+
+#[test]
+fn a_pod_that_prefers_another_zone_than_its_kind_keeps_its_zone_while_there_is_time_and_capacity() {
+    let term = json!({"weight": 1, "podAffinityTerm": {"topologyKey": keys::ZONE_LABEL}});
+    let apart = json!({"affinity": {"podAntiAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [term]}}});
+    let spread = json!({"topologySpreadConstraints": [{"topologyKey": keys::ZONE_LABEL, "whenUnsatisfiable": "ScheduleAnyway"}]});
+    let keeps_zone = |fleet: Fleet, spec: &Value| {
+        let fleet = fleet.surge("matchNodeRequirements", json!({"required": ["kubernetes.io/arch"]}));
+        let step = only_step(&fleet.patch(Kind::Pod, "app-a", json!({"spec": spec})));
+        let placeholder = step.effects().find(|planned| matches!(planned.effect, Effect::Placeholder(_))).unwrap();
+        format!("{:?}", placeholder.effect).contains(keys::ZONE_LABEL)
+    };
+    assert!(!keeps_zone(due(), &json!({})));
+    for spec in [apart, spread] {
+        let in_shortage = due().old_claim(|claim| claim.note(keys::SHORTAGE, "true"));
+        let out_of_time = due().old_claim(|claim| claim.age(LAST_MOMENT));
+        assert_eq!([due(), in_shortage, out_of_time].map(|fleet| keeps_zone(fleet, &spec)), [true, false, false]);
     }
 }

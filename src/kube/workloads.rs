@@ -46,9 +46,13 @@ pub async fn read(api: &Api, batch: &[&Workload], page: u32) -> Result<BTreeMap<
     // A list begins again if its continuation expires.
     let seen = RefCell::new(BTreeSet::new());
     let count = |pod: Pod| {
-        let mut found = found.borrow_mut();
-        let replicas = found.get_mut(&Workload::of(&pod)?)?;
-        seen.borrow_mut().insert(pod.metadata.name.clone()).then(|| replicas.add(&pod))
+        for workload in Workload::all_of(&pod) {
+            if let Some(replicas) = found.borrow_mut().get_mut(&workload)
+                && seen.borrow_mut().insert((workload, pod.metadata.name.clone()))
+            {
+                replicas.add(&pod);
+            }
+        }
     };
     list.limited(format!("namespace {namespace}"), page).read(api, |raw| json::direct(raw).map(count)).await?;
     Ok(found.into_inner())

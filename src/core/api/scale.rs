@@ -56,10 +56,11 @@ impl Scalable {
         let owners = self.metadata.owner_references.iter();
         let above =
             owners.filter(|owner| owner.controller == Some(true)).find(|owner| ["Deployment", "Rollout"].contains(&owner.kind.as_str()));
-        let Some(above) = above.filter(|_| controller == Controller::ReplicaSet) else {
-            scales.insert((controller.kind().into(), self.metadata.name), replicas);
-            return;
-        };
+        let above = above.filter(|_| controller == Controller::ReplicaSet);
+        if above.is_none_or(|above| above.kind != "Deployment") {
+            scales.insert((controller.kind().into(), self.metadata.name.clone()), replicas);
+        }
+        let Some(above) = above else { return };
         let wanted = scales.entry((above.kind.clone(), above.name.clone())).or_default();
         // An old ReplicaSet without Pods keeps the number of its last day.
         let desired = DESIRED.iter().find_map(|key| self.metadata.annotation(key)?.parse().ok()).filter(|_| replicas > 0);

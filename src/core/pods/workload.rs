@@ -14,12 +14,14 @@ use crate::api::{
 
 /// Labels that narrow the list of a workload's Pods. The stored form names one by its index, so add new ones at the end.
 const LABELS: [&str; 4] = ["app.kubernetes.io/name", "app", "k8s-app", "app.kubernetes.io/instance"];
-/// The controllers of ReplicaSets, each with the label that ends the names of its ReplicaSets.
-const ABOVE_REPLICASETS: [(&str, &str); 2] = [("Deployment", "pod-template-hash"), ("Rollout", "rollouts-pod-template-hash")];
+/// Controllers of ReplicaSets, each with the label that ends the names of its ReplicaSets.
+const DEPLOYMENT: (&str, &str) = ("Deployment", "pod-template-hash");
+const ARGO_ROLLOUT: (&str, &str) = ("Rollout", "rollouts-pod-template-hash");
 /// Characters of a Pod's reason that are kept.
 const REASON: usize = 200;
 
-/// A controller whose Pods are meant to stay Ready. A Deployment stays the same across its ReplicaSets.
+/// A controller whose Pods are meant to stay Ready. A Deployment stays the same across its ReplicaSets. Each
+/// ReplicaSet of an Argo Rollout is one of its own, because a preview serves nobody.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
 #[serde(try_from = "Stored<'de>")]
 pub struct Workload(Arc<Name>);
@@ -45,16 +47,24 @@ struct Stored<'a>(
 impl Workload {
     /// `None` for Pods of Jobs and DaemonSets, and for those without a controller.
     pub fn of(pod: &Pod) -> Option<Self> {
+        Self::below(DEPLOYMENT, pod)
+    }
+
+    /// Also the whole Argo Rollout, which stored records may name.
+    pub fn all_of(pod: &Pod) -> impl Iterator<Item = Self> {
+        let rollout = pod.metadata.label(ARGO_ROLLOUT.1).and_then(|_| Self::below(ARGO_ROLLOUT, pod));
+        Self::of(pod).into_iter().chain(rollout.filter(|rollout| rollout.kind() == ARGO_ROLLOUT.0))
+    }
+
+    fn below((above, hash): (&str, &str), pod: &Pod) -> Option<Self> {
         if is_daemonset(pod) || is_mirror(pod) || runs_to_completion(pod) {
             return None;
         }
         let meta = &pod.metadata;
         let owner = meta.owner_references.iter().find(|owner| owner.controller == Some(true))?;
-        let above = ABOVE_REPLICASETS.iter().filter(|_| owner.kind == "ReplicaSet").find_map(|(kind, hash)| {
-            let name = owner.name.strip_suffix(meta.label(hash)?)?.strip_suffix('-')?;
-            Some((*kind, name))
-        });
-        let (kind, name) = above.unwrap_or((&owner.kind, &owner.name));
+        let hash = meta.label(hash).filter(|_| owner.kind == "ReplicaSet");
+        let name_above = hash.and_then(|hash| owner.name.strip_suffix(hash)?.strip_suffix('-'));
+        let (kind, name) = name_above.map_or((&*owner.kind, &*owner.name), |name| (above, name));
         let label = LABELS.iter().find_map(|key| Some((*key, meta.label(key).filter(|value| is_label_value(value))?)));
         Self::new(&meta.namespace, kind, name, label)
     }

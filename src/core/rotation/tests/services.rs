@@ -162,3 +162,26 @@ fn a_pod_that_prefers_another_zone_than_its_kind_keeps_its_zone_while_there_is_t
         assert_eq!([due(), in_shortage, out_of_time].map(|fleet| keeps_zone(fleet, &spec)), [true, false, false]);
     }
 }
+
+/// Adds a Ready Pod of the ReplicaSet with this hash, below the Argo Rollout `cart`.
+fn of_rollout(fleet: Fleet, hash: &str, node: &str) -> Fleet {
+    let owner = json!({"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": format!("cart-{hash}"), "uid": hash, "controller": true});
+    let name = format!("cart-{}", fleet.objects.len());
+    let fleet = fleet.pod(&name, node, |pod| pod.label("rollouts-pod-template-hash", hash));
+    fleet.patch(Kind::Pod, &name, json!({"metadata": {"ownerReferences": [owner]}}))
+}
+
+#[test]
+fn preview_pods_do_not_stand_in_for_the_active_ones_of_an_argo_rollout() {
+    let pods = [("blue", "node-a"), ("blue", "node-other"), ("green", "node-x"), ("green", "node-x"), ("green", "node-x")];
+    let fleet = pods.into_iter().fold(due().other_pool("other", days(7)), |fleet, (hash, node)| of_rollout(fleet, hash, node));
+    assert_tells(&fleet, &["other: start:", "shares ReplicaSet shop/cart-blue with a more urgent node"]);
+}
+
+#[test]
+fn a_stored_drain_that_names_a_whole_argo_rollout_is_followed() {
+    let entry = merged(just_gone(), &json!({"workloads": [[["shop", "Rollout", "cart", null], 1]]}));
+    let fleet = Fleet { scales: [(("Rollout".into(), "cart".into()), 1)].into(), ..due().drained("web", 1, entry) };
+    assert_tells(&fleet, &["no start (settling)"]);
+    assert_eq!(starts(&of_rollout(fleet, "blue", "node-x")), "placeholder a");
+}

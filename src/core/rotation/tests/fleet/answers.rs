@@ -77,7 +77,7 @@ impl Fleet {
                 Need::PodsOf(workload) => {
                     let replicas = facts.pods_of.entry(workload.clone()).or_default();
                     let pods = self.all(Kind::Pod).map(|(_, pod)| typed(&pod.0));
-                    pods.filter(|pod| Workload::of(pod).as_ref() == Some(workload)).for_each(|pod| replicas.add(&pod));
+                    pods.filter(|pod| Workload::all_of(pod).any(|own| own == *workload)).for_each(|pod| replicas.add(&pod));
                 }
                 Need::Deployment(namespace, name) => {
                     let found = self.objects.get(&(Kind::Deployment, name.clone())).map(|found| typed(&found.0));

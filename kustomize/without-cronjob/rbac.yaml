@@ -32,7 +32,7 @@ rules:
     verbs: [list]
   # Know how many Pods a workload wants.
   - apiGroups: [apps]
-    resources: [replicasets, statefulsets]
+    resources: [deployments, replicasets, statefulsets]
     verbs: [list]
   # Find volumes that exist on one node only.
   - apiGroups: [""]

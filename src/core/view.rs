@@ -79,6 +79,8 @@ pub enum Need {
     PodsOf(Workload),
     /// The wanted Pods of these controllers in a namespace. None is known without the right to list them.
     Scales(String, Controller),
+    /// The same of one workload, if its namespace has too many.
+    Scale(Workload),
     /// By namespace and name.
     Deployment(String, String),
     /// The PodDisruptionBudgets of a namespace.
@@ -105,6 +107,7 @@ impl fmt::Display for Need {
             Self::PodsOn(node) => write!(formatter, "the Pods on Node {node}"),
             Self::PodsOf(workload) => write!(formatter, "the Pods of {workload}"),
             Self::Scales(namespace, controller) => write!(formatter, "the {}s in namespace {namespace}", controller.kind()),
+            Self::Scale(workload) => write!(formatter, "the wanted Pods of {workload}"),
             Self::Deployment(namespace, name) => write!(formatter, "Deployment {namespace}/{name}"),
             Self::BudgetsIn(namespace) => write!(formatter, "the PodDisruptionBudgets in namespace {namespace}"),
             Self::Volume(namespace, claim) => write!(formatter, "the volume of PersistentVolumeClaim {namespace}/{claim}"),
@@ -199,8 +202,11 @@ pub struct Facts {
     pub nodes: BTreeMap<String, Option<Shared<Node>>>,
     pub pods_on: BTreeMap<String, Shared<OnNode>>,
     pub pods_of: BTreeMap<Workload, Replicas>,
+    /// What was read of the workloads whose Pods are over a limit.
+    pub some_pods_of: BTreeMap<Workload, Replicas>,
     /// By namespace.
     pub scales: BTreeMap<(String, Controller), Scales>,
+    pub scale: BTreeMap<Workload, Option<usize>>,
     /// By namespace and name; `None` for one that does not exist.
     pub deployments: BTreeMap<(String, String), Option<Shared<Deployment>>>,
     pub budgets: BTreeMap<String, Budgets>,
@@ -269,8 +275,10 @@ impl View {
     pub fn scale(&self, workload: &Workload) -> Result<Option<usize>, Missing> {
         let Some(controller) = Controller::of(workload.kind()) else { return Ok(None) };
         let key = (workload.namespace().to_owned(), controller);
-        let scales = self.facts.scales.get(&key).ok_or_else(|| Missing::one(Need::Scales(key.0.clone(), controller)))?;
-        Ok(scales.get(&(workload.kind().into(), workload.name().into())).copied())
+        match self.within_limits(self.facts.scales.get(&key).ok_or_else(|| Missing::one(Need::Scales(key.0.clone(), controller))))? {
+            Some(scales) => Ok(scales.get(&(workload.kind().into(), workload.name().into())).copied()),
+            None => self.facts.scale.get(workload).copied().ok_or_else(|| Missing::one(Need::Scale(workload.clone()))),
+        }
     }
 
     pub fn deployment(&self, namespace: &str, name: &str) -> Result<Option<&Deployment>, Missing> {

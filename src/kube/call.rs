@@ -22,6 +22,7 @@ use crate::{
         time::{Time, format_duration},
     },
     cluster::Failure,
+    view::Unread,
 };
 
 const READ_LIMIT: Duration = Duration::from_secs(15);
@@ -127,6 +128,12 @@ impl From<kube::core::request::Error> for CallError {
 }
 
 impl Api {
+    /// The other pools must keep time for their writes.
+    pub fn has_time_for_tenants(&self) -> Result<(), Unread> {
+        let is_late = Instant::now() >= self.deadline - self.terms.deadline / 3;
+        if is_late { Err(Unread::Failed("not read, because two thirds of --deadline have passed".into())) } else { Ok(()) }
+    }
+
     /// For a pass that begins now. It has no Lease yet.
     pub fn new(client: kube::Client, terms: Terms) -> Self {
         Self {

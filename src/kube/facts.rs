@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures::{StreamExt, stream};
 use k8s_openapi::api::{events::v1::Event, policy::v1::PodDisruptionBudget};
-use tokio::time::Instant;
 
 use super::{
     call::Api,
@@ -14,7 +13,7 @@ use super::{
     list::{List, Listed},
     rehearse::rehearse,
     resource::{NODES, PODS, budgets, events},
-    workloads,
+    workloads::{self, Found},
 };
 use crate::{
     api::{
@@ -63,14 +62,14 @@ pub async fn read(api: &Api, pass: &str, view: &mut View, needs: &BTreeSet<Need>
 
 async fn read_workloads(api: &Api, facts: &mut Facts, needs: &BTreeSet<Need>) {
     let wanted = needs.iter().filter_map(|need| if let Need::PodsOf(workload) = need { Some(workload) } else { None });
-    let answers = stream::iter(workloads::batches(wanted)).map(async |batch| {
-        let answer = if let Err(why) = has_time_for_tenants(api) { Err(why) } else { workloads::read(api, &batch, SMALL_PAGE).await };
-        (batch, answer)
-    });
-    for (batch, answer) in answers.buffer_unordered(AT_ONCE).collect::<Vec<_>>().await {
-        match answer {
-            Ok(found) => facts.pods_of.extend(found),
-            Err(why) => facts.failed.extend(batch.into_iter().map(|workload| (Need::PodsOf(workload.clone()), why.clone()))),
+    let answers = stream::iter(workloads::batches(wanted)).map(async |batch| workloads::read(api, &batch, SMALL_PAGE).await);
+    for (workload, found) in answers.buffer_unordered(AT_ONCE).concat().await {
+        match found {
+            Found::All(replicas) => drop(facts.pods_of.insert(workload, replicas)),
+            Found::Some(replicas, why) => {
+                facts.some_pods_of.insert(workload.clone(), replicas);
+                facts.failed.insert(Need::PodsOf(workload), why);
+            }
         }
     }
 }
@@ -85,13 +84,7 @@ fn allows<'n>(api: &Api, need: &'n Need, volumes: &mut BTreeMap<&'n str, usize>)
         }
     }
     let is_of_tenants = matches!(need, Need::PodsOn(_) | Need::BudgetsIn(_) | Need::Scales(..) | Need::Deployment(..) | Need::Volume(..));
-    if is_of_tenants { has_time_for_tenants(api) } else { Ok(()) }
-}
-
-/// The other pools must keep time for their writes.
-fn has_time_for_tenants(api: &Api) -> Result<(), Unread> {
-    let is_late = Instant::now() >= api.deadline - api.terms.deadline / 3;
-    if is_late { Err(Unread::Failed("not read, because two thirds of --deadline have passed".into())) } else { Ok(()) }
+    if is_of_tenants { api.has_time_for_tenants() } else { Ok(()) }
 }
 
 async fn answer(api: &Api, pass: &str, need: &Need, view: &View) -> Result<Store, Unread> {
@@ -119,9 +112,9 @@ async fn answer(api: &Api, pass: &str, need: &Need, view: &View) -> Result<Store
             let pods = pods_on(api, &node, view).await?;
             Box::new(|facts| drop(facts.pods_on.insert(node, pods.into_iter().collect())))
         }
-        Need::PodsOf(workload) => {
-            let found = workloads::read(api, &[&workload], SMALL_PAGE).await?;
-            Box::new(|facts| facts.pods_of.extend(found))
+        Need::Scale(workload) => {
+            let wanted = workloads::controller(api, &workload).await?.map(|controller| controller.replicas());
+            Box::new(move |facts| _ = facts.scale.insert(workload, wanted))
         }
         Need::Scales(namespace, controller) => {
             let found = workloads::scales(api, &namespace, controller, SMALL_PAGE).await?;
@@ -154,8 +147,8 @@ async fn answer(api: &Api, pass: &str, need: &Need, view: &View) -> Result<Store
                 drop(facts.claim_events.insert(reason, said.into_iter().flatten().map(|(_, uid, note)| (uid, note)).collect()))
             })
         }
-        // The session asks Prometheus.
-        Need::Query(_) => Box::new(|_| ()),
+        // The session asks Prometheus, and workloads are read in batches.
+        Need::Query(_) | Need::PodsOf(_) => Box::new(|_| ()),
         Need::EventsAbout(pod) => {
             let uid = view.placeholders.get(&pod).map(|pod| format!(",regarding.uid={}", pod.metadata.uid)).unwrap_or_default();
             let list = List::of("Event", events(&api.terms.namespace)).where_field(format!("regarding.kind=Pod,regarding.name={pod}{uid}"));

@@ -5,6 +5,9 @@ use std::{
     collections::{BTreeMap, BTreeSet},
 };
 
+use futures::{StreamExt, stream};
+use kube::core::Selector;
+
 use super::{call::Api, list::List, resource::pods};
 use crate::{
     api::{
@@ -18,6 +21,8 @@ use crate::{
 
 /// Values in one label selector.
 const VALUES: usize = 50;
+/// Workloads of one list that are read alone at once.
+const AT_ONCE: usize = 4;
 
 /// The workloads that one list serves: those of a namespace whose labels have the same key.
 pub fn batches<'a>(workloads: impl Iterator<Item = &'a Workload>) -> Vec<Vec<&'a Workload>> {
@@ -33,19 +38,47 @@ pub fn batches<'a>(workloads: impl Iterator<Item = &'a Workload>) -> Vec<Vec<&'a
     chunks.collect()
 }
 
+/// The Pods of one workload.
+pub enum Found {
+    All(Replicas),
+    /// Those that were read before the list failed.
+    Some(Replicas, Unread),
+}
+
+/// If their common list is over a limit, each is read by its own selector, so that a neighbour costs it nothing.
+pub async fn read(api: &Api, batch: &[&Workload], page: u32) -> Vec<(Workload, Found)> {
+    let Some(first) = batch.first() else { return Vec::new() };
+    let values: BTreeSet<&str> = batch.iter().filter_map(|workload| Some(workload.label()?.1)).collect();
+    let selector = first.label().map(|(key, _)| format!("{key} in ({})", Vec::from_iter(values).join(",")));
+    let together = count(api, batch, selector, format!("namespace {}", first.namespace()), page).await;
+    let each = stream::iter(together).map(async |(workload, found)| {
+        let own = if matches!(found, Found::Some(_, Unread::OverLimit(_))) { read_alone(api, &workload, page).await } else { None };
+        own.unwrap_or((workload, found))
+    });
+    each.buffered(AT_ONCE).collect().await
+}
+
+/// `None` if nothing tells its Pods from those of its neighbours.
+async fn read_alone(api: &Api, workload: &Workload, page: u32) -> Option<(Workload, Found)> {
+    let of_controller = match controller(api, workload).await {
+        Ok(controller) => controller.and_then(|controller| Selector::try_from(controller.selector()?.clone()).ok()),
+        Err(why) => return Some((workload.clone(), Found::Some(Replicas::default(), why))),
+    };
+    let by_label = || workload.label().map(|(key, value)| format!("{key}={value}"));
+    let selector = of_controller.map(|selector| selector.to_string()).or_else(by_label)?;
+    count(api, &[workload], Some(selector), own_share(workload), page).await.pop()
+}
+
 /// Pods are counted as they are read, and none is kept. One that can't be read is left out.
-pub async fn read(api: &Api, batch: &[&Workload], page: u32) -> Result<BTreeMap<Workload, Replicas>, Unread> {
-    let Some((namespace, label)) = batch.first().map(|first| (first.namespace(), first.label())) else { return Ok(BTreeMap::new()) };
-    let mut list = List::of("Pod", pods(namespace)).where_field("status.phase!=Succeeded,status.phase!=Failed");
-    if let Some((key, _)) = label {
-        let values: BTreeSet<&str> = batch.iter().filter_map(|workload| Some(workload.label()?.1)).collect();
-        list = list.labelled(format!("{key} in ({})", Vec::from_iter(values).join(",")));
-    }
+async fn count(api: &Api, batch: &[&Workload], selector: Option<String>, owner: String, page: u32) -> Vec<(Workload, Found)> {
+    let Some(first) = batch.first() else { return Vec::new() };
+    let list = List::of("Pod", pods(first.namespace())).where_field("status.phase!=Succeeded,status.phase!=Failed");
+    let list = selector.into_iter().fold(list, List::labelled).limited(owner, page);
     let found: BTreeMap<Workload, Replicas> = batch.iter().map(|workload| ((*workload).clone(), Replicas::default())).collect();
     let found = RefCell::new(found);
     // A list begins again if its continuation expires.
     let seen = RefCell::new(BTreeSet::new());
-    let count = |pod: Pod| {
+    let add = |pod: Pod| {
         for workload in Workload::all_of(&pod) {
             if let Some(replicas) = found.borrow_mut().get_mut(&workload)
                 && seen.borrow_mut().insert((workload, pod.metadata.name.clone()))
@@ -54,13 +87,39 @@ pub async fn read(api: &Api, batch: &[&Workload], page: u32) -> Result<BTreeMap<
             }
         }
     };
-    list.limited(format!("namespace {namespace}"), page).read(api, |raw| json::direct(raw).map(count)).await?;
-    Ok(found.into_inner())
+    let listed = async {
+        api.has_time_for_tenants()?;
+        Ok::<_, Unread>(list.read(api, |raw| json::direct(raw).map(add)).await?)
+    };
+    let failure = listed.await.err();
+    let with_end = |(workload, replicas)| match &failure {
+        None => (workload, Found::All(replicas)),
+        Some(why) => (workload, Found::Some(replicas, why.clone())),
+    };
+    found.into_inner().into_iter().map(with_end).collect()
+}
+
+/// `None` for the kinds of operators, and without the right to list it.
+pub async fn controller(api: &Api, workload: &Workload) -> Result<Option<Scalable>, Unread> {
+    let Some(kind) = ["Deployment", "ReplicaSet", "StatefulSet"].into_iter().find(|kind| *kind == workload.kind()) else { return Ok(None) };
+    api.has_time_for_tenants()?;
+    let name = workload.name().replace(',', "\\,").replace('=', "\\=");
+    let list = apps(kind, workload.namespace()).where_field(format!("metadata.name={name}"));
+    Ok(list.limited(own_share(workload), 1).read_if_allowed(api, json::direct).await?.pop())
+}
+
+/// The common lists may have used up the share of the namespace.
+fn own_share(workload: &Workload) -> String {
+    format!("the workloads of namespace {}", workload.namespace())
+}
+
+fn apps(kind: &'static str, namespace: &str) -> List {
+    List::of(kind, format!("/apis/apps/v1/namespaces/{namespace}/{}s", kind.to_lowercase()))
 }
 
 /// The objects are counted as they are read, and none is kept.
 pub async fn scales(api: &Api, namespace: &str, controller: Controller, page: u32) -> Result<Scales, Unread> {
-    let list = List::of(controller.kind(), format!("/apis/apps/v1/namespaces/{namespace}/{}s", controller.kind().to_lowercase()));
+    let list = apps(controller.kind(), namespace);
     let scales = RefCell::new(Scales::new());
     let add = |object: Scalable| object.add_to(&mut scales.borrow_mut(), controller);
     list.limited(format!("namespace {namespace}"), page).read_if_allowed(api, |raw| json::direct(raw).map(add)).await?;

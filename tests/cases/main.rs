@@ -12,6 +12,7 @@ mod files;
 mod hangs;
 mod idle;
 mod laptop;
+mod neighbours;
 mod open;
 mod program;
 mod pushgateway;

@@ -17,7 +17,7 @@ rules:
     resources: [poddisruptionbudgets]
     verbs: [get, list, watch]
   - apiGroups: [apps]
-    resources: [replicasets, statefulsets]
+    resources: [deployments, replicasets, statefulsets]
     verbs: [list]
   - apiGroups: [""]
     resources: [persistentvolumeclaims, persistentvolumes]

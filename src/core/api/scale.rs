@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use serde::Deserialize;
 
 use super::meta::Meta;
@@ -36,7 +37,7 @@ impl Controller {
 /// The wanted Pods of the workloads of one namespace, by kind and name.
 pub type Scales = BTreeMap<(String, String), usize>;
 
-/// The used fields of a ReplicaSet or a StatefulSet.
+/// The used fields of a Deployment, a ReplicaSet or a StatefulSet.
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default)]
 pub struct Scalable {
@@ -48,11 +49,20 @@ pub struct Scalable {
 #[serde(default)]
 struct Spec {
     replicas: Option<usize>,
+    selector: Option<LabelSelector>,
 }
 
 impl Scalable {
+    pub fn replicas(&self) -> usize {
+        self.spec.replicas.unwrap_or(1)
+    }
+
+    pub fn selector(&self) -> Option<&LabelSelector> {
+        self.spec.selector.as_ref()
+    }
+
     pub fn add_to(self, scales: &mut Scales, controller: Controller) {
-        let replicas = self.spec.replicas.unwrap_or(1);
+        let replicas = self.replicas();
         let owners = self.metadata.owner_references.iter();
         let above =
             owners.filter(|owner| owner.controller == Some(true)).find(|owner| ["Deployment", "Rollout"].contains(&owner.kind.as_str()));

@@ -116,6 +116,8 @@ impl World {
                 let scales = shown.map(|(name, index)| ((name.kind().into(), name.name().into()), self.workloads[*index].wanted as usize));
                 facts.scales.insert((namespace.clone(), *controller), scales.collect());
             }
+            // No list of this cluster is over a limit.
+            Need::Scale(workload) => drop(facts.scale.insert(workload.clone(), None)),
             Need::Deployment(namespace, name) => {
                 facts.deployments.insert((namespace.clone(), name.clone()), self.deployment(namespace, name).map(Into::into));
             }

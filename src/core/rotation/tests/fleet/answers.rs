@@ -57,6 +57,7 @@ impl Fleet {
                         .insert(pool.clone(), BTreeMap::from_iter(nodes.map(|node| (node.into(), Shared::default()))).into());
                 }
                 Need::Scales(namespace, controller) => drop(facts.scales.insert((namespace.clone(), *controller), self.scales.clone())),
+                Need::Scale(workload) => drop(facts.scale.insert(workload.clone(), None)),
                 Need::NodesOfPool(pool) => {
                     let nodes = self.all(Kind::Node).filter(|(_, node)| node.0["metadata"]["labels"][keys::NODEPOOL_LABEL] == *pool);
                     let nodes: BTreeMap<String, Shared<Node>> = nodes.map(|(name, node)| (name, metadata(node).into())).collect();

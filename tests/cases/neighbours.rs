@@ -1,0 +1,75 @@
+//! A namespace whose lists are over a limit. The only Ready Pod of `cart` is on the node that is due.
+
+use chrono::TimeDelta;
+use noderotation::api::time::parse_annotation;
+use serde_json::{Value, json};
+
+use crate::{
+    program::POLICY,
+    reading::{node, pool},
+    server::{Reply, Server},
+};
+
+const IN_A_WINDOW: &str = "2026-12-26T02:00:00Z";
+const STARTS: &str = "create Pod";
+/// So many objects with a ballast are more than a list may have.
+const TOO_MANY: usize = 350;
+
+fn ballast() -> Value {
+    json!({"ballast": "x".repeat(50_000)})
+}
+
+fn pod(deployment: &str, number: usize, node: &str, ready: &str) -> Value {
+    let owner = json!({"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": format!("{deployment}-5d"), "uid": "1", "controller": true});
+    let metadata = json!({
+        "name": format!("{deployment}-{number:03}"), "namespace": "shop", "creationTimestamp": "2026-12-01T00:00:00Z",
+        "labels": {"service": deployment, "pod-template-hash": "5d"}, "ownerReferences": [owner],
+    });
+    json!({
+        "apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": {"nodeName": node, "containers": []},
+        "status": {"phase": "Running", "conditions": [{"type": "Ready", "status": ready}]},
+    })
+}
+
+fn large_pods(deployment: &str, ready: &str) -> Vec<Value> {
+    let mut pods = Vec::from_iter((2..2 + TOO_MANY).map(|number| pod(deployment, number, "elsewhere", ready)));
+    pods.iter_mut().for_each(|pod| pod["metadata"]["annotations"] = ballast());
+    pods
+}
+
+fn old_replica_sets() -> impl Iterator<Item = Value> {
+    (0..TOO_MANY).map(|number| {
+        let metadata = json!({"name": format!("old-{number}"), "namespace": "shop", "annotations": ballast()});
+        json!({"apiVersion": "apps/v1", "kind": "ReplicaSet", "metadata": metadata, "spec": {"replicas": 0}})
+    })
+}
+
+fn shop(server: Server, replicas: usize) -> Server {
+    let now = parse_annotation(IN_A_WINDOW).unwrap();
+    server.cluster.store(|store| store.now = Some(now));
+    let cart = json!({
+        "apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "cart", "namespace": "shop"},
+        "spec": {"replicas": replicas, "selector": {"matchLabels": {"service": "cart"}}},
+    });
+    let elsewhere = json!({"apiVersion": "v1", "kind": "Node", "metadata": {"name": "elsewhere"}});
+    let server = server.with([pool("web"), serde_yaml_ng::from_str(POLICY).unwrap(), cart, elsewhere]);
+    server.with(node("web-1", now - TimeDelta::hours(680))).with([pod("cart", 0, "ip-web-1", "True")])
+}
+
+#[test]
+fn y03_a_large_neighbour_neither_frees_nor_holds_a_node() {
+    let beside = |ready| shop(Server::healthy(), 2).with(large_pods("batch", "True")).with([pod("cart", 1, "elsewhere", ready)]);
+    beside("False").run("run --dry-run").exits(0).never_says(STARTS).prints("Deployment shop/cart would have 0 of 2 Pods left");
+    beside("True").run("run --dry-run").exits(0).prints(STARTS);
+}
+
+#[test]
+fn y03_a_pod_that_was_not_created_is_missed_among_too_many_replica_sets() {
+    shop(Server::healthy(), 2).with(old_replica_sets()).run("run --dry-run").exits(0).never_says(STARTS).prints("has not been created");
+}
+
+#[test]
+fn y03_without_the_right_to_list_deployments_the_pods_stand_in() {
+    let old_rights = Server::start(|head, _| head.contains("/deployments").then(|| Reply::Text("403", "{}".into())));
+    shop(old_rights, 2).with(old_replica_sets()).run("run --dry-run").exits(0).prints(STARTS);
+}

@@ -167,6 +167,7 @@ fn yields(yields: Yields) -> String {
         Urgency::Requested => "a request",
         Urgency::LastChance => "the last chance",
         Urgency::Backlog => "the last moment",
+        Urgency::TwoWindows => "two windows, if there is no deadline",
         Urgency::LastAttempt => "the last attempt",
     };
     let then = match then {

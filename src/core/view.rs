@@ -202,7 +202,7 @@ pub struct Facts {
     pub nodes: BTreeMap<String, Option<Shared<Node>>>,
     pub pods_on: BTreeMap<String, Shared<OnNode>>,
     pub pods_of: BTreeMap<Workload, Replicas>,
-    /// What was read of the workloads whose Pods are over a limit.
+    /// The Pods that were read before the list of their workload went over a limit.
     pub some_pods_of: BTreeMap<Workload, Replicas>,
     /// By namespace.
     pub scales: BTreeMap<(String, Controller), Scales>,

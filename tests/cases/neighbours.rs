@@ -73,3 +73,12 @@ fn y03_without_the_right_to_list_deployments_the_pods_stand_in() {
     let old_rights = Server::start(|head, _| head.contains("/deployments").then(|| Reply::Text("403", "{}".into())));
     shop(old_rights, 2).with(old_replica_sets()).run("run --dry-run").exits(0).prints(STARTS);
 }
+
+#[test]
+fn y03_a_workload_that_is_itself_too_large_is_judged_by_the_part_that_was_read() {
+    let with = |ready| shop(Server::healthy(), TOO_MANY + 1).with(large_pods("cart", ready));
+    with("True").run("run --dry-run").exits(0).prints(STARTS);
+    let unready = with("False");
+    unready.run("run --dry-run").exits(0).never_says(STARTS);
+    unready.run("status").prints("only 0 Pods of Deployment shop/cart");
+}

@@ -39,7 +39,7 @@ pub fn yields_to(
     let is_ending = later(context.now, context.config.cadence * LAST_PASSES) >= end;
     for &urgency in BlockerCode::DaemonSetNotReady.yields_to() {
         let has_waited = match urgency {
-            Urgency::Requested => true,
+            Urgency::Requested | Urgency::TwoWindows => true,
             // The window's first node proves the image for all others.
             Urgency::Backlog => new_nodes.are_tried() && context.now - started >= context.derivation.provisioning_estimate(),
             Urgency::LastChance | Urgency::LastAttempt => is_ending || proof::is_ready_for(context, new, settings.settle_timeout),

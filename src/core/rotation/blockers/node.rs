@@ -128,6 +128,7 @@ fn node_held(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> No
     let last = last.map(|last| format!("; it is {then} from {} on", to_annotation(last))).unwrap_or_default();
     let last = match hold.code.yields_to() {
         [Urgency::Requested] => format!("; it is left to its expiry, unless `noderotation rotate {name}` asks for it"),
+        [.., Urgency::TwoWindows] if claim.deadline().is_none() => "; it goes when it has been due for two windows".into(),
         urgencies if urgencies.contains(&Urgency::Backlog) => "; it goes when the time that is left is just enough".into(),
         _ => last,
     };

@@ -12,8 +12,11 @@ use crate::{
         recovery::service::{NOT_CREATED, Service, on_lost_node},
         step::{Share, Shares},
     },
-    view::Missing,
+    view::{Missing, Need},
 };
+
+/// With so many Ready Pods on other nodes, a workload doesn't miss those of one node.
+const MANY: usize = 10;
 
 /// The reason why a wanted Pod is missing. The gravest is last.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -49,10 +52,23 @@ struct Sight<'a> {
 }
 
 pub fn holds(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Vec<Blocker>, Missing> {
-    match services(context, claim) {
-        Ok(services) => Ok(services.iter().flat_map(|(workload, service)| judge(context, claim, workload, service)).collect()),
-        Err(missing) => Ok(vec![unread(context, claim, missing)?]),
-    }
+    let services = match services(context, claim) {
+        Ok(services) => services,
+        Err(missing) => return Ok(vec![unread(context, claim, missing)?]),
+    };
+    let of_known = services.iter().flat_map(|(workload, service)| judge(context, claim, workload, service));
+    Ok(of_known.chain(workloads(context, claim)?.find_map(|workload| unknown(context, claim, workload))).collect())
+}
+
+/// The hold by a workload whose Pods are over a limit.
+fn unknown(context: &PoolContext<'_>, claim: &NodeClaim, workload: &Workload) -> Option<Blocker> {
+    let (facts, own) = (&context.view.facts, claim.node()?);
+    let why = facts.failed.get(&Need::PodsOf(workload.clone()))?;
+    let read = facts.some_pods_of.get(workload).into_iter().flat_map(|replicas| &replicas.ready);
+    let left: usize = read.filter(|(node, _)| *node != own && going(context, node, own).is_none()).map(|(_, ready)| ready.pods).sum();
+    let detail = format!("only {left} Pods of {workload} are known to be Ready on other nodes: {why}");
+    let remedy = format!("Look at the workload, and let the node go by `noderotation rotate {}`", claim.metadata.name);
+    (left < MANY).then(|| Blocker { remedy: Some(remedy), ..Blocker::new(BlockerCode::WorkloadUnknown, detail) })
 }
 
 /// The Pods that this node takes from each workload, and how many may go with nodes that start in the same pass.
@@ -78,13 +94,16 @@ pub fn gathering(context: &PoolContext<'_>, claim: &NodeClaim, host: &str) -> Re
     Ok(gathered.map(|(workload, _)| Blocker::new(BlockerCode::Gathering, format!("Node {host} would have all Ready Pods of {workload}"))))
 }
 
-/// The workloads with a Ready Pod on the node. Those over a limit have their Event when the node goes.
+/// The workloads with a Ready Pod on the node.
+fn workloads<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<impl Iterator<Item = &'a Workload> + use<'a>, Missing> {
+    let is_off = context.settings().settle_timeout.is_zero();
+    let pods = if is_off { Default::default() } else { context.view.or_default(context.view.pods_of_claim(claim))? };
+    Ok(pods.ready_workloads().iter())
+}
+
+/// Those of them that are within the limits.
 fn services<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Vec<(&'a Workload, Service<'a>)>, Missing> {
-    if context.settings().settle_timeout.is_zero() {
-        return Ok(Vec::new());
-    }
-    let pods = context.view.or_default(context.view.pods_of_claim(claim))?;
-    let found = pods.ready_workloads().iter().map(|workload| Ok(Service::of(context, workload)?.map(|service| (workload, service))));
+    let found = workloads(context, claim)?.map(|workload| Ok(Service::of(context, workload)?.map(|service| (workload, service))));
     Ok(Missing::all(found)?.into_iter().flatten().collect())
 }
 

@@ -29,6 +29,8 @@ pub enum Urgency {
     Backlog,
     /// If the attempt in flight fails, no other one is in time.
     LastAttempt,
+    /// It has no deadline, and has been due for two windows.
+    TwoWindows,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -189,6 +191,8 @@ blockers! {
         To(&[Requested, Backlog], Lifted), Soon, Some(Services), NOTHING;
     WorkloadDown, "A workload misses a Pod, and half or fewer would be left", Held, [Start, Retry, KeepMark, Drain],
         To(&[Requested, Backlog], GoesLast), ByItself, Some(Services), "Tell the owner of the Pod that `NodeHeld` names";
+    WorkloadUnknown, "A workload has too many Pods to be read, and few are known to be Ready elsewhere", Held, [Start, Retry, KeepMark, Drain],
+        To(&[Requested, Backlog, TwoWindows], GoesLast), ByRepair, Some(Services), READ_EVENT;
     // An expiry is only what happens without us.
     LastPods, "The last Ready Pods of a workload that was whole before our drain", Held, [Start, Retry, KeepMark, Drain],
         To(&[Requested], GoesLast), ByItself, Some(Services), SEE_NOT_BACK;

@@ -1,5 +1,7 @@
 //! The times from which a node can't wait. `last_moment` has the one that depends on other nodes.
 
+use chrono::TimeDelta;
+
 use crate::{
     api::{
         karpenter::NodeClaim,
@@ -15,6 +17,14 @@ pub fn is_last_attempt(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
     let failed = later(started, context.settings().ready_timeout).max(context.now);
     let retry = context.rules().retry_after_failure(claim, later(failed, context.config.cadence * 2));
     context.schedule.open_from(retry).next().is_none_or(|open| open.start > latest)
+}
+
+/// A window that never closes counts by days. The schedule knows only the windows of the last week.
+pub fn has_waited_two_windows(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
+    let Some(candidate) = context.rules().upcoming(&[claim]).pop().filter(|_| claim.deadline().is_none()) else { return false };
+    let second = context.schedule.open_from(candidate.triggered_at).nth(1);
+    let period = context.schedule.period.unwrap_or(TimeDelta::days(1));
+    second.is_some_and(|second| second.end <= context.now) || context.now - candidate.triggered_at >= period * 2
 }
 
 pub fn is_last_chance(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {

@@ -28,6 +28,7 @@ pub fn has(context: &PoolContext<'_>, claim: &NodeClaim, urgency: Urgency) -> Re
         _ if is_in_window_for_once(context) && !has_begun_before(context, claim) => false,
         Urgency::LastChance => urgency::is_last_chance(context, claim),
         Urgency::Backlog => last_moment::has_come(context, claim)?,
+        Urgency::TwoWindows => urgency::has_waited_two_windows(context, claim),
         Urgency::LastAttempt => urgency::is_last_attempt(context, claim),
     })
 }
@@ -50,6 +51,7 @@ pub fn event(context: &PoolContext<'_>, claim: &NodeClaim, safeguard: &Blocker, 
     let why = match urgency {
         Urgency::Requested => "it was asked for",
         Urgency::LastChance | Urgency::Backlog => "the windows that are left are just enough",
+        Urgency::TwoWindows => "it has no deadline, and has waited for two windows",
         Urgency::LastAttempt => "no later attempt is in time",
     };
     event_because(context, claim, safeguard, why)

@@ -3,6 +3,7 @@
 use super::{
     marks::{budgets, by_karpenter, waiting},
     recovery::LAST_MOMENT,
+    services::without_deadline,
     *,
 };
 use crate::{
@@ -21,7 +22,7 @@ pub mod troubles;
 
 const ACTS: [Act; 7] = [Act::Start, Act::Retry, Act::KeepMark, Act::GoByMarks, Act::OpenDrift, Act::Drain, Act::Launch];
 
-const URGENCIES: [Urgency; 4] = [Urgency::Requested, Urgency::LastChance, Urgency::Backlog, Urgency::LastAttempt];
+const URGENCIES: [Urgency; 5] = [Urgency::Requested, Urgency::LastChance, Urgency::Backlog, Urgency::LastAttempt, Urgency::TwoWindows];
 
 /// The step of the pool `web`.
 fn step(code: Option<BlockerCode>, fleet: Fleet) -> Step {
@@ -74,6 +75,7 @@ fn urgent(fleet: Fleet, urgency: Urgency) -> Fleet {
         Urgency::Requested => fleet.old_claim(|claim| claim.note(keys::ROTATE_REQUESTED, ago(mins(1)))),
         Urgency::LastChance => fleet.old_claim(|claim| claim.age(days(13))),
         Urgency::Backlog => fleet.old_claim(|claim| claim.age(LAST_MOMENT)),
+        Urgency::TwoWindows => without_deadline(fleet, days(8)),
         Urgency::LastAttempt => fleet.old_claim(|claim| claim.age(days(13))).surge("retryBackoff", json!("5h")),
     }
 }
@@ -136,7 +138,9 @@ fn each_blocker_does_what_its_row_says() {
 
         let row = code.row();
         // A node at its last moment, or in its last attempt, is at its last chance, too.
-        let is_implied = |urgency: &Urgency| *urgency != Urgency::Requested && code.yields_to().contains(&Urgency::LastChance);
+        let is_implied = |urgency: &Urgency| {
+            matches!(urgency, Urgency::Backlog | Urgency::LastAttempt) && code.yields_to().contains(&Urgency::LastChance)
+        };
         let said = Vec::from_iter(URGENCIES.into_iter().filter(|urgency| code.yields_to().contains(urgency) || is_implied(urgency)));
         let of_row = format!("{code:?}: {:?}, stops {:?}, yields to {said:?}, {:?}", row.shown, row.stops, code.then());
         wrong.extend((line != of_row).then(|| format!("seen {line}\nsaid {of_row}")));

@@ -189,6 +189,8 @@ pub struct Fleet {
     pub unreadable: Vec<Unreadable>,
     /// The result of every query; by default it is empty.
     pub query: Option<QueryResult>,
+    /// Whether the lists of the Pods of workloads end at a limit.
+    pub is_over_limit: bool,
     pub failing: BTreeMap<Need, String>,
     /// Rehearsals with another answer than that the API server agrees, by kind of write and name.
     pub answers: BTreeMap<(&'static str, String), Answer>,

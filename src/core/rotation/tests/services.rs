@@ -185,3 +185,26 @@ fn a_stored_drain_that_names_a_whole_argo_rollout_is_followed() {
     assert_tells(&fleet, &["no start (settling)"]);
     assert_eq!(starts(&of_rollout(fleet, "blue", "node-x")), "placeholder a");
 }
+
+/// The list of the Pods of `db` ends at a limit.
+pub fn over_limit(fleet: Fleet) -> Fleet {
+    Fleet { is_over_limit: true, ..fleet }
+}
+
+/// The node `a` never expires, and has been due for so long.
+pub fn without_deadline(fleet: Fleet, due: TimeDelta) -> Fleet {
+    fleet.note(keys::RESTART_REQUESTED, ago(due)).old_claim(|claim| claim.age(days(30)).spec("expireAfter", json!("Never")))
+}
+
+#[test]
+fn a_workload_over_a_limit_holds_its_node_unless_many_pods_are_ready_elsewhere() {
+    assert_tells(&over_limit(with_pods(due(), 9, 0)), &["web: idle:", "NodeHeld", "only 9 Pods of StatefulSet shop/db are known"]);
+    assert_eq!(starts(&over_limit(with_pods(due(), 10, 0))), "placeholder a");
+}
+
+#[test]
+fn without_a_deadline_it_holds_the_node_for_two_windows() {
+    let after = |due_for| over_limit(with_pods(without_deadline(due(), due_for), 0, 0));
+    assert_tells(&after(days(5)), &["web: idle:", "it goes when it has been due for two windows"]);
+    assert_eq!(starts(&after(days(8))), "placeholder a");
+}

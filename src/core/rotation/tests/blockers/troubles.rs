@@ -2,6 +2,7 @@
 
 use super::super::{
     recovery::{just_gone, overdue},
+    services::over_limit,
     *,
 };
 use crate::{
@@ -84,6 +85,7 @@ pub fn add(fleet: Fleet, code: BlockerCode) -> Fleet {
         }
         BlockerCode::WorkloadStarting => fleet.serving("node-a").unready("node-x", mins(1)),
         BlockerCode::WorkloadDown => fleet.serving("node-a").unready("node-x", hours(1)),
+        BlockerCode::WorkloadUnknown => over_limit(fleet.serving("node-a")),
         BlockerCode::LastPods => {
             fleet.other_pool("other", mins(20)).serving("node-a").unready("node-x", hours(1)).in_doubt("other", mins(1))
         }

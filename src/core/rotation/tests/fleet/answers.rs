@@ -79,6 +79,10 @@ impl Fleet {
                     let replicas = facts.pods_of.entry(workload.clone()).or_default();
                     let pods = self.all(Kind::Pod).map(|(_, pod)| typed(&pod.0));
                     pods.filter(|pod| Workload::all_of(pod).any(|own| own == *workload)).for_each(|pod| replicas.add(&pod));
+                    if self.is_over_limit {
+                        facts.some_pods_of.extend(facts.pods_of.remove_entry(workload));
+                        facts.failed.insert(need.clone(), Unread::OverLimit("too many".into()));
+                    }
                 }
                 Need::Deployment(namespace, name) => {
                     let found = self.objects.get(&(Kind::Deployment, name.clone())).map(|found| typed(&found.0));

@@ -82,3 +82,10 @@ fn y03_a_workload_that_is_itself_too_large_is_judged_by_the_part_that_was_read()
     unready.run("run --dry-run").exits(0).never_says(STARTS);
     unready.run("status").prints("only 0 Pods of Deployment shop/cart");
 }
+
+#[test]
+fn y02_a_forecast_goes_on_and_names_what_it_left_out() {
+    let server = shop(Server::healthy(), 2).with(old_replica_sets());
+    server.run("simulate --from-cluster --days 3").logs("the ReplicaSets in namespace shop are left out").prints("safe?");
+    server.run("init").logs("the ReplicaSets in namespace shop are left out").prints("kind: RotationPolicy");
+}

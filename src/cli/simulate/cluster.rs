@@ -17,7 +17,7 @@ use crate::{
     cluster::Cluster,
     kube::fleet::fleet,
     pods::{volume_claims, workload::Workload},
-    view::{NO_NODE, NO_POOL, Need, View},
+    view::{NO_NODE, NO_POOL, Need, Unread, View},
     world::scenario::objects::Objects,
 };
 
@@ -54,7 +54,7 @@ async fn load(reached: &Reached) -> Result<Found, Ended> {
     session.read(&mut view, &needs).await;
     let named: BTreeSet<String> = view.claims.values().filter_map(|claim| claim.node().map(str::to_owned)).collect();
     let others: BTreeSet<String> = view.nodes_of_pool(NO_POOL).into_iter().flat_map(BTreeMap::keys).cloned().collect();
-    let [sample, of_others] =
+    let [mut sample, of_others] =
         [&named, &others].map(|all| BTreeSet::from_iter(all.iter().step_by(all.len().div_ceil(SAMPLE).max(1)).cloned()));
     for nodes in Vec::from_iter(sample.iter().chain(&of_others)).chunks(IN_A_SESSION) {
         let needs = nodes.iter().flat_map(|node| [Need::Node((*node).clone()), Need::PodsOn((*node).clone())]);
@@ -75,9 +75,13 @@ async fn load(reached: &Reached) -> Result<Found, Ended> {
     for volumes in Vec::from_iter(claims).chunks(VOLUMES_IN_A_SESSION) {
         reached.unproven().read(&mut view, &volumes.iter().cloned().collect()).await;
     }
-    if let Some((_, why)) = view.facts.failed.first_key_value() {
-        return Err(fail(ExitCode::Failed, &why.to_string()));
+    for (need, why) in &view.facts.failed {
+        match why {
+            Unread::OverLimit(why) => crate::cli::exit::say(&format!("warning: {need} are left out: {why}")),
+            Unread::Failed(why) => return Err(fail(ExitCode::Failed, why)),
+        }
     }
+    sample.retain(|node| !view.facts.failed.contains_key(&Need::PodsOn(node.clone())));
     let now = session.now();
     let sampled = (sample.len() < named.len()).then_some(sample);
     let View { policies, pools, claims, facts, .. } = view;

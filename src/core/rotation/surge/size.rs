@@ -18,9 +18,9 @@ use crate::{
         shared::Shared,
     },
     headroom::{Doubt, doubts, headroom},
-    pods::{fit::moving, is_daemonset},
+    pods::{fit::moving, is_daemonset, required_terms},
     rotation::{context::PoolContext, notice::Notice},
-    view::Missing,
+    view::{Missing, NO_NODE},
 };
 
 /// The surge that an attempt needs.
@@ -57,12 +57,24 @@ pub fn surge_of(reservation: Reservation, context: &PoolContext<'_>, claim: &Nod
     if let Some(why) = pods.excess() {
         return Ok(Sizing::Failed(format!("Node {name} can't be judged: {why}")));
     }
-    let daemons = pods.iter().filter(|pod| is_daemonset(pod));
+    let pending = if reservation == Reservation::WholeNode { pending_daemons(context, claim)? } else { Vec::new() };
+    let daemons = pods.iter().filter(|pod| is_daemonset(pod)).chain(pending.iter().copied());
     let counted: Vec<&Pod> = moving(pods, claim, node).into_iter().chain(daemons).collect();
-    let pods: Cow<'_, [Pod]> = if counted.len() == pods.len() { pods[..].into() } else { counted.into_iter().cloned().collect() };
+    let pods: Cow<'_, [Pod]> =
+        if pending.is_empty() && counted.len() == pods.len() { pods[..].into() } else { counted.into_iter().cloned().collect() };
     let zone = labels::zone(context, claim, &pods)?;
     Ok(fit(reservation, zone, context, claim, node, &pods)
         .map_or_else(|error| Sizing::Failed(format!("pool {}: {error}", context.name())), Sizing::Done))
+}
+
+/// The Pods of DaemonSets that find no room on the old node. On a new one they come first.
+pub fn pending_daemons<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Vec<&'a Pod>, Missing> {
+    let is_for_it = |pod: &Pod| {
+        let fields = required_terms(pod).iter().flat_map(|term| term.match_fields.iter().flatten());
+        fields.flat_map(|field| field.values.iter().flatten()).any(|node| claim.node() == Some(node))
+    };
+    let pending = context.view.or_default(context.view.pods_on(NO_NODE))?;
+    Ok(pending.iter().filter(|pod| is_daemonset(pod) && is_for_it(pod)).collect())
 }
 
 fn fit(

@@ -118,3 +118,20 @@ fn nodes_without_our_label_are_restored_too() {
         fleet().mirrored("a", mins(1)).host("b", |claim| claim).change(Kind::Node, "node-b", |node| node.frozen("a").unlabel(keys::MARKED));
     assert_tells(&done, &["web: complete", "restore node-b from a"]);
 }
+
+/// Case U04.
+#[test]
+fn a_placeholder_that_fits_no_node_leaves_room_for_a_daemon_set_that_is_pending_on_the_old_one() {
+    let with_agent_for = |fleet: Fleet, node: &str| {
+        let term = json!({"matchFields": [{"key": "metadata.name", "operator": "In", "values": [node]}]});
+        let affinity = json!({"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [term]}}});
+        let fleet = fleet.agent("", "False").change(Kind::Pod, "agent-", |pod| pod.requesting(json!({"cpu": "3500m"})));
+        check(&fleet.patch(Kind::Pod, "agent-", json!({"spec": {"affinity": affinity}})))
+    };
+    let declined = || placed(|pod| pod).event("karpenter", "FailedScheduling", "no instance type has enough resources");
+    let told = with_agent_for(declined(), "node-a");
+    assert!(told.contains("DaemonSets that are Pending") && told.contains("500m"), "{told}");
+    for told in [with_agent_for(declined(), "node-x"), with_agent_for(placed(|pod| pod), "node-a")] {
+        assert!(!told.contains("DaemonSets that are Pending"), "{told}");
+    }
+}

@@ -119,6 +119,7 @@ fn a_placeholder_on_a_node_that_is_due_makes_way_for_one_as_large_as_a_node() {
     assert_snapshot!(check(&due), @"
     asks nodes of web
     asks node-a, pods on node-a
+    asks pods without a node
     web: await-surge: the placeholder's node node-b is due itself, so one as large as a whole node takes its place
       [begin a]
       [hold node-a] | instead: clean up
@@ -139,6 +140,7 @@ fn a_bound_placeholder_that_does_not_run_is_told_with_the_reason_and_its_claim_n
     let fleet = placed(|pod| pod.on("node-b").status("containerStatuses", pulling));
     assert_snapshot!(check(&fleet.host("b", |claim| claim)), @r"
     asks nodes of web
+    asks pods on node-a
     web: await-surge: the placeholder is bound to Node node-b and not Running: image pause: ErrImagePull: no such host
       [begin a]
       [hold node-a] | instead: clean up
@@ -152,6 +154,7 @@ fn a_running_placeholder_on_a_node_that_is_not_ready_waits() {
     let fleet = surged(mins(5)).change(Kind::Node, "node-b", |node| node.condition("Ready", "False"));
     assert_snapshot!(check(&fleet), @r"
     asks nodes of web
+    asks pods on node-a
     asks node-b
     web: await-surge: the placeholder's node node-b is not Ready
       [begin a]
@@ -169,8 +172,9 @@ fn a_running_placeholder_on_a_node_that_is_not_ready_waits() {
 fn a_ready_surge_drains_the_old_node() {
     assert_snapshot!(check(&surged(mins(5))), @"
     asks nodes of web
+    asks pods on node-a
     asks node-b
-    asks node-a, pods on node-a, pods on node-b
+    asks node-a, pods on node-b
     asks budgets in shop
     web: drain: Node node-b (provisioned) is Ready after 5m: NodeClaim a is deleted and drains
       [begin a]

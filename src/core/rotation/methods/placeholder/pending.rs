@@ -277,6 +277,10 @@ fn create(
 /// The placeholder has no node yet. If Karpenter's plan for a type is too generous, it launches one after the other.
 fn await_node(context: &PoolContext<'_>, claim: &NodeClaim, pod: &Pod, next: Command) -> Result<Command, Missing> {
     match context.view.or_default(launches::in_vain(context, claim, pod))? {
+        None if is_crowded_out(context, claim, pod)? => {
+            let why = "no node holds the placeholder beside the DaemonSets that are Pending on the old one".into();
+            create(context, claim, Some((why, Reservation::WholeNode)), next)
+        }
         None => unbound::wait(context, claim, pod, next),
         Some(InVain::TooSmall(node)) => {
             let why = format!("the new node {node} has less room than Karpenter planned with");
@@ -288,6 +292,12 @@ fn await_node(context: &PoolContext<'_>, claim: &NodeClaim, pod: &Pod, next: Com
         }
         Some(InVain::TooMany(count)) => rollback(context, claim, Cause::InVain(format!("none of {count} new nodes takes the placeholder"))),
     }
+}
+
+/// A larger machine would hold both, so Karpenter is asked first. A whole node's request leaves the DaemonSets their room.
+fn is_crowded_out(context: &PoolContext<'_>, claim: &NodeClaim, pod: &Pod) -> Result<bool, Missing> {
+    let is_declined = size(context, Some(pod)) == Reservation::Pods && context.view.or_default(unbound::is_declined(context, pod))?;
+    Ok(is_declined && !size::pending_daemons(context, claim)?.is_empty())
 }
 
 /// Protects the replacement, and removes the nodes that came beside it.

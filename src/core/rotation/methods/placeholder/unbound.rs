@@ -99,6 +99,12 @@ pub fn lacks_capacity(context: &PoolContext<'_>, claim: &NodeClaim, placeholder:
     Ok(affinity::is_reserved(placeholder) || context.view.events_about(&placeholder.metadata.name)?.values().any(tells_it))
 }
 
+/// Whether Karpenter's last word is that it can plan no node for this placeholder.
+pub fn is_declined(context: &PoolContext<'_>, placeholder: &Pod) -> Result<bool, Missing> {
+    let mut said = context.view.events_about(&placeholder.metadata.name)?.iter();
+    Ok(said.any(|(reporter, said)| reporter != SCHEDULER && said.reason == FAILED_SCHEDULING))
+}
+
 /// Whether a nomination is for this NodeClaim.
 pub fn names(said: &PodEvent, came: &NodeClaim) -> bool {
     let names_it = |word: &str| match word.split_once('/') {

@@ -76,7 +76,7 @@ reasons! {
     PodFitsNoNewNode, "NodePool", Warning, Condition, "A taint or label keeps a Pod off every new node. Its node is left alone.";
     PodNotRecreated, "NodePool", Warning, Condition, "A drain will end a Pod that has no owner.";
     GapExpected, "NodePool", Normal, Condition, "A drain will evict all Ready Pods of a workload. Only `plan POOL` tells it.";
-    ForceExpected, "NodePool", Warning, Condition, "The Pods of a node leave one by one under a PodDisruptionBudget, and its grace period is too short for that.";
+    ForceExpected, "NodePool", Warning, Condition, "A PodDisruptionBudget allows no disruption; or the Pods of a node leave one by one under it, and its grace period is too short for that.";
     DrainForced, "NodePool", Warning, Transition, "Karpenter ends Pods of our drain by force, past their PodDisruptionBudget or their protection.";
     ProtectionRemoved, "NodePool", Normal, Transition, "A Pod on a draining node has opted in, so its do-not-disrupt was removed.";
     RolloutStarted, "Deployment", Normal, Transition, "A rollout moves its Pod away from a node that is replaced.";

@@ -13,7 +13,7 @@ use crate::{
         time::{Time, format_duration, from_api, later, to_annotation},
     },
     pods::{budgets::beside, eviction, is_placeholder, limits, pod_name, workload::is_serving},
-    rotation::{context::PoolContext, notice::Notice},
+    rotation::{context::PoolContext, notice::Notice, rollouts},
     view::Missing,
 };
 
@@ -28,13 +28,18 @@ pub fn expected(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Notice> 
     let (grace, pods) = (claim.spec.grace()?, context.view.pods_of_claim(claim).ok()?);
     let budgets = Some(&context.view.facts.budgets).filter(|budgets| limits::of_budgets(pods, budgets).is_none())?;
     let mut queues: BTreeMap<_, Vec<&Pod>> = BTreeMap::new();
-    for pod in pods.iter().filter(|pod| is_serving(pod) && eviction::is_waited_for(pod, context.now)) {
+    let by_rollout = rollouts::not_evicted(context, claim).unwrap_or_default();
+    let is_evicted = |pod: &Pod| eviction::is_waited_for(pod, context.now) && !by_rollout.iter().any(|other| std::ptr::eq(*other, pod));
+    for pod in pods.iter().filter(|pod| is_serving(pod) && is_evicted(pod)) {
         for budget in beside(pod, budgets).selecting(pod) {
             let allowed = budget.status.as_ref().map_or(0, |status| status.disruptions_allowed);
             queues.entry((&pod.metadata.namespace, budget.metadata.name.as_deref(), allowed)).or_default().push(pod);
         }
     }
     queues.into_iter().find_map(|((namespace, budget, allowed), pods)| {
+        if allowed == 0 {
+            return never_allowed(context, claim, &format!("{namespace}/{}", budget.unwrap_or_default()), &pods);
+        }
         let start = pods.iter().filter_map(|pod| time_to_start(pod)).min()?;
         let waits = (i32::try_from(pods.len()).ok()? - 1).checked_div(allowed).filter(|waits| *waits > 0)?;
         let needed = start * waits + pods.iter().map(|pod| own_grace(pod)).max()?;
@@ -48,6 +53,20 @@ pub fn expected(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Notice> 
             );
             context.notice(Reason::ForceExpected, message).on(name)
         })
+    })
+}
+
+/// A Pod that has opted in is meant to end with the grace period.
+fn never_allowed(context: &PoolContext<'_>, claim: &NodeClaim, budget: &str, pods: &[&Pod]) -> Option<Notice> {
+    let (name, grace) = (&claim.metadata.name, format_duration(claim.spec.grace()?));
+    let held = Vec::from_iter(pods.iter().filter(|pod| !eviction::has_opted_in(pod)).map(|pod| pod_name(pod)));
+    (!held.is_empty()).then(|| {
+        let pods = first_of(BTreeSet::from_iter(held), NAMED, [", "; 2]);
+        let message = format!(
+            "PodDisruptionBudget {budget} allows no disruption. If that lasts, Karpenter ends these Pods of NodeClaim {name} by force \
+             when its drain has taken {grace}: {pods}. Add a replica, or loosen the budget."
+        );
+        context.notice(Reason::ForceExpected, message).on(name)
     })
 }
 

@@ -208,3 +208,9 @@ fn without_a_deadline_it_holds_the_node_for_two_windows() {
     assert_tells(&after(days(5)), &["web: idle:", "it goes when it has been due for two windows"]);
     assert_eq!(starts(&after(days(8))), "placeholder a");
 }
+
+#[test]
+fn a_node_that_goes_although_a_budget_allows_nothing_is_warned_of() {
+    let asked_for = due().budgeted().old_claim(|claim| claim.note(keys::ROTATE_REQUESTED, ago(mins(1))));
+    assert_tells(&asked_for, &["web: start:", "ForceExpected", "PodDisruptionBudget shop/app allows no disruption", "shop/app-a"]);
+}

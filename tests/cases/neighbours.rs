@@ -89,3 +89,14 @@ fn y02_a_forecast_goes_on_and_names_what_it_left_out() {
     server.run("simulate --from-cluster --days 3").logs("the ReplicaSets in namespace shop are left out").prints("safe?");
     server.run("init").logs("the ReplicaSets in namespace shop are left out").prints("kind: RotationPolicy");
 }
+
+#[test]
+fn u12_a_deploy_that_hangs_holds_no_node_in_a_pass_or_in_a_forecast() {
+    let owner = json!({"apiVersion": "apps/v1", "kind": "Deployment", "name": "cart", "uid": "1", "controller": true});
+    let metadata = json!({"name": "cart-5d", "namespace": "shop", "ownerReferences": [owner]});
+    let set = json!({"apiVersion": "apps/v1", "kind": "ReplicaSet", "metadata": metadata, "spec": {"replicas": 2}});
+    let pods = [pod("cart", 1, "elsewhere", "True"), pod("cart", 2, "elsewhere", "False")];
+    let server = shop(Server::healthy(), 2).with([set]).with(pods);
+    server.run("run --dry-run").exits(0).prints(STARTS);
+    server.run("simulate --from-cluster --days 3").never_says("would have 1 of 3 Pods left");
+}

@@ -31,9 +31,8 @@ impl World {
         given.pods.iter().for_each(|pod| self.add_given_pod(pod));
         for workload in &mut self.workloads {
             let scale = |name: &Workload| given.scales.get(name.namespace())?.get(&(name.kind().into(), name.name().into())).copied();
-            // Pods that their controller has not created stay missing.
-            workload.wanted =
-                workload.wanted.max(workload.name.as_ref().and_then(scale).and_then(|pods| pods.try_into().ok()).unwrap_or(0));
+            // Pods that their controller has not created stay missing, and the surge of a deploy that hangs is not wanted.
+            workload.wanted = workload.name.as_ref().and_then(scale).and_then(|pods| pods.try_into().ok()).unwrap_or(workload.wanted);
         }
         given.budgets.iter().filter(|budget| is_judged(budget)).for_each(|budget| self.budgets.restore(budget));
         for pool in 0..self.pools.len() {

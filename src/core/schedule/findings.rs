@@ -68,6 +68,7 @@ findings! {
     OverrideGBelowOne, Fatal, override_g_below_one, "The explicit ageThreshold leaves less than one guaranteed chance.";
     OverrideGBelowK, Warn, override_g_below_k, "The explicit ageThreshold guarantees fewer chances than minRotationChances.";
     AVeryAggressive, Warn, a_very_aggressive, "The age threshold is shorter than the window period: every node rotates in nearly every window.";
+    NoTimeToPause, Warn, no_time_to_pause, "The windows never close and ageThreshold is auto: a node comes due at its last moment, so pauseWhile holds none.";
     TGPUnset, Warn, grace_unset, "terminationGracePeriod is unset: a drain may last for ever.";
     HardCapExceeded, Warn, hard_cap_exceeded, "expireAfter + terminationGracePeriod exceed the 21 days of EKS Auto Mode.";
     RetryBackoffShort, Warn, retry_backoff_short, "retryBackoff is shorter than readyTimeout.";

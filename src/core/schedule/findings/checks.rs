@@ -66,6 +66,20 @@ impl On<'_> {
             .then(|| format!("nodes are replaced after {young}, in nearly every window, because windows are up to {apart} apart"))
     }
 
+    pub(super) fn no_time_to_pause(&self) -> Option<String> {
+        let comes_due_late =
+            self.schedule.always_open && self.settings.age_threshold == AgeThreshold::Auto && self.settings.max_age.is_none();
+        let age = self.derivation.age_threshold.filter(|_| comes_due_late && self.settings.pause_while.is_some())?.num_hours();
+        let spare = (age / 2).min(24);
+        (spare > 0).then(|| {
+            format!(
+                "the windows never close, so a node comes due only at its last moment, and pauseWhile never holds it: set ageThreshold \
+                 to {}h, which lets it wait for {spare}h",
+                age - spare
+            )
+        })
+    }
+
     pub(super) fn grace_unset(&self) -> Option<String> {
         let spec = &self.pool.spec.template.spec;
         let why = match (&spec.termination_grace_period, spec.grace()) {

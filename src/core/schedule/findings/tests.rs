@@ -343,3 +343,13 @@ fn a_pool_that_never_expires_has_no_finding_about_deadlines() {
     }
     assert_eq!(found(json!({"ageThreshold": "240h"}), template("Never", "1h"), 6), NONE);
 }
+
+#[test]
+fn a_pause_under_windows_that_never_close_needs_an_age_threshold() {
+    let days = ["Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun"];
+    let halves =
+        [("00:00", "12:00"), ("12:00", "00:00")].map(|(start, end)| json!({"timezone": "UTC", "days": days, "start": start, "end": end}));
+    let under = |threshold| found(json!({"maintenanceWindows": halves, "pauseWhile": "ALERTS", "ageThreshold": threshold}), json!({}), 1);
+    assert!(under("auto")[0].ends_with("set ageThreshold to 310h, which lets it wait for 24h"), "{:?}", under("auto"));
+    assert_eq!(under("310h"), NONE);
+}

@@ -33,7 +33,7 @@ fn without_a_command_it_prints_help_and_exits_2() {
 #[test]
 fn bad_usage_exits_2_and_says_what_would_be_right() {
     let cases = [
-        "run --cadence 1.5h",
+        "run --cadence 1.5",
         "run --deadline 0s",
         "run --concurrency 0",
         "run --log-format xml",
@@ -47,7 +47,7 @@ fn bad_usage_exits_2_and_says_what_would_be_right() {
         "rotate",
         "turn",
         "check",
-        "check --expire-after 2w -",
+        "check --expire-after 2y -",
         "check --tgp 1h -",
         "freeze web --until tomorrow",
         "freeze web --until 2030-01-07T06:00:00Z --for 1h",
@@ -57,7 +57,7 @@ fn bad_usage_exits_2_and_says_what_would_be_right() {
         "simulate --nodes 2 --pools 3",
         "simulate --window 'Wed 02:00-06:00 CEST'",
         "simulate --window 02:00-06:00",
-        "simulate --expire-after 2w",
+        "simulate --expire-after 2y",
         "simulate --from tomorrow",
         "simulate --fail-capacity 2am",
         "simulate --outage 0s",

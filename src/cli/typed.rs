@@ -1,16 +1,49 @@
-//! Durations and instants as they are typed on the command line. An error says what to write instead.
+//! Durations and instants as they are typed on the command line. Each form with one meaning is read, above all those
+//! that we print. An error says what to write instead.
 
-use chrono::{NaiveDate, SubsecRound, TimeDelta};
+use chrono::{DateTime, Datelike, NaiveDate, NaiveDateTime, SubsecRound, TimeDelta};
 
 use crate::{
-    api::time::{Time, format_duration, parse_annotation, parse_duration},
-    policy::read::duration,
+    api::{
+        time::{Time, format_duration, parse_annotation, parse_duration},
+        zone::Zone,
+    },
+    clock::wall,
 };
 
-/// A duration longer than zero, in the form that policies use, too: `50s`, `1h30m`, `21d`.
+pub mod window;
+
+/// The seconds of each unit. Months and years have no fixed length.
+const UNITS: [(&[&str], i32); 5] = [
+    (&["s", "sec", "secs", "second", "seconds"], 1),
+    (&["m", "min", "mins", "minute", "minutes"], 60),
+    (&["h", "hr", "hrs", "hour", "hours"], 60 * 60),
+    (&["d", "day", "days"], 24 * 60 * 60),
+    (&["w", "week", "weeks"], 7 * 24 * 60 * 60),
+];
+
+/// Whole seconds, more than none: `50s`, `1h30m`, `1.5h`, `3w`, `11 days 20 hours`.
 pub fn span(text: &str) -> Result<TimeDelta, &'static str> {
-    let span = duration(text).ok_or("write whole numbers with s, m, h or d, such as 50s, 1h30m or 21d")?;
+    let span = sum_of_parts(text).filter(|span| span.subsec_nanos() == 0 && span.num_nanoseconds().is_some());
+    let span = span.ok_or("write numbers with s, m, h, d or w, such as 50s, 1h30m or 21d")?;
     if span.is_zero() { Err("it must be longer than 0s") } else { Ok(span) }
+}
+
+fn sum_of_parts(text: &str) -> Option<TimeDelta> {
+    let mut rest = text.trim();
+    let mut sum = TimeDelta::zero();
+    loop {
+        let (number, after) = rest.split_at(rest.find(|next: char| !next.is_ascii_digit() && next != '.')?);
+        let after = after.trim_start();
+        let (unit, after) = after.split_at(after.find(|next: char| !next.is_ascii_alphabetic()).unwrap_or(after.len()));
+        // Many programs read `M` as a month.
+        let (_, seconds) = UNITS.iter().find(|(names, _)| unit != "M" && names.contains(&unit.to_lowercase().as_str()))?;
+        sum = sum.checked_add(&parse_duration(&format!("{number}s"))?.checked_mul(*seconds)?)?;
+        rest = after.trim_start();
+        if rest.is_empty() {
+            return Some(sum);
+        }
+    }
 }
 
 /// The same for timers.
@@ -18,64 +51,121 @@ pub fn timeout(text: &str) -> Result<std::time::Duration, &'static str> {
     Ok(span(text)?.to_std().unwrap_or_default())
 }
 
-/// An instant, or the midnight in UTC that a day begins with.
+/// A time with its offset or zone, or the midnight in UTC that a day begins with.
 pub fn instant(text: &str) -> Result<Time, &'static str> {
+    instant_near(text.trim(), wall().year()).map(|time| time.trunc_subsecs(0))
+}
+
+fn instant_near(text: &str, year: i32) -> Result<Time, &'static str> {
+    const FORM: &str = "write a day such as 2030-01-07, or a time such as 2030-01-07T06:00Z or \"2030-01-07 06:00 Europe/Berlin\"";
     let day = NaiveDate::parse_from_str(text, "%Y-%m-%d").ok().and_then(|day| day.and_hms_opt(0, 0, 0));
-    let time = day.map(|midnight| midnight.and_utc()).or_else(|| parse_annotation(text));
-    time.map(|time| time.trunc_subsecs(0)).ok_or("write a day such as 2030-01-07, or an instant such as 2030-01-07T06:00:00Z")
+    let without_seconds = || ["%FT%R%#z", "%F %R%#z"].iter().find_map(|form| DateTime::parse_from_str(text, form).ok());
+    let with_offset = parse_annotation(text).or_else(|| without_seconds().map(|time| time.to_utc()));
+    if let Some(time) = day.map(|midnight| midnight.and_utc()).or(with_offset) {
+        return Ok(time);
+    }
+    if wall_clock(text, year).is_some() {
+        return Err("the time needs a zone: add UTC, or a name such as Europe/Berlin");
+    }
+    let (local, zone) = text.rsplit_once(' ').ok_or(FORM)?;
+    let instants = Zone::in_any_case(zone).zip(wall_clock(local, year)).and_then(|(zone, local)| zone.instants(local));
+    let (first, last) = instants.ok_or(FORM)?;
+    if first == last { Ok(first) } else { Err("the clock shows this time twice on that day: write it in UTC") }
+}
+
+/// `2030-01-07 06:00`, or `Mon 7 Jan 06:00` as screens have it. Its weekday fits only one of the years around this one.
+fn wall_clock(text: &str, year: i32) -> Option<NaiveDateTime> {
+    let read = |text: &str, form| NaiveDateTime::parse_from_str(text, form).ok();
+    let whole = ["%F %R", "%FT%R", "%F %T", "%FT%T", "%a %d %b %Y %R"].into_iter().find_map(|form| read(text, form));
+    whole.or_else(|| (year - 1..=year + 1).find_map(|year| read(&format!("{year} {text}"), "%Y %a %d %b %R")))
 }
 
 /// `expireAfter`, as Karpenter takes it.
 pub fn expire_after(text: &str) -> Result<String, &'static str> {
-    if text == "Never" { Ok(text.into()) } else { tgp(text).map_err(|_| "write Never, or a duration such as 14d or 336h") }
+    if text.eq_ignore_ascii_case("never") {
+        return Ok("Never".into());
+    }
+    tgp(text).map_err(|_| "write Never, or a duration such as 14d or 336h")
 }
 
 /// `terminationGracePeriod`, as Karpenter takes it: days become hours.
 pub fn tgp(text: &str) -> Result<String, &'static str> {
-    let text = duration(text).filter(|_| text.contains('d')).map_or(text.into(), format_duration);
-    let is_positive = parse_duration(&text).is_some_and(|span| span > TimeDelta::zero());
-    is_positive.then_some(text).ok_or("write a duration such as 1h or 30m")
+    if parse_duration(text).is_some_and(|span| span > TimeDelta::zero()) {
+        return Ok(text.into());
+    }
+    span(text).map(format_duration).map_err(|_| "write a duration such as 1h or 30m")
 }
 
 #[cfg(test)]
+#[cfg(feature = "cluster")]
 mod tests {
     use super::*;
+    use crate::{
+        api::time::words,
+        cli::{calendar::Calendar, when::short},
+        fixture::{NOW, at},
+    };
 
     #[test]
-    fn durations_are_read_as_policies_write_them() {
-        for (text, seconds) in
-            [("50s", 50), ("2s", 2), ("1m", 60), ("1h30m", 5400), ("1h0m1s", 3601), ("90m", 5400), ("21d", 1_814_400), ("1d1s", 86401)]
-        {
+    fn a_duration_with_one_meaning_is_read() {
+        for (text, seconds) in [
+            ("50s", 50),
+            ("1h0m1s", 3601),
+            ("90m", 5400),
+            ("1d1s", 86401),
+            ("30min", 1800),
+            ("1.5h", 5400),
+            ("2H ", 7200),
+            ("3w", 1_814_400),
+            ("3d 20h", 331_200),
+        ] {
             assert_eq!(span(text), Ok(TimeDelta::seconds(seconds)), "{text}");
         }
-        assert_eq!(expire_after("14d"), Ok("336h".into()));
+        assert_eq!(["14d", "2 weeks", "336h0m0s", "never"].map(|text| expire_after(text).unwrap()), ["336h", "336h", "336h0m0s", "Never"]);
     }
 
     #[test]
-    fn anything_else_is_refused_with_the_reason() {
-        for text in [
-            "",
-            "50",
-            "s",
-            "1.5h",
-            "-1m",
-            "+1m",
-            "1.5d",
-            "d",
-            "2w",
-            "1é",
-            "106752d",
-            "1h ",
-            "1m30",
-            "Never",
-            "5ms",
-            "h1",
-            "99999999999999999999h",
-        ] {
-            assert!(span(text).unwrap_err().starts_with("write whole numbers"), "{text}");
+    fn any_other_duration_is_refused_with_the_reason() {
+        let too_long = ["106752d", "99999999999999999999h"];
+        for text in
+            ["", "50", "s", "-1m", "+1m", "1.5s", "1.2.3h", "1M", "1 month", "1é", "1m30", "Never", "5ms", "h1"].iter().chain(&too_long)
+        {
+            assert!(span(text).unwrap_err().starts_with("write numbers"), "{text}");
         }
         for text in ["0s", "0h0m"] {
             assert_eq!(span(text), Err("it must be longer than 0s"), "{text}");
+        }
+    }
+
+    #[test]
+    fn the_durations_and_times_that_screens_print_are_read() {
+        for printed in [45, 61, 4740, 86400, 1_022_400].map(TimeDelta::seconds) {
+            for text in [format_duration(printed), short(printed), words(printed).to_string()] {
+                assert_eq!(span(&text), Ok(printed), "{text}");
+            }
+        }
+        let calendar = Calendar { now: at(NOW), zone: "America/New_York".parse().unwrap() };
+        for printed in (-400..400).step_by(13).map(|days| at(NOW) + TimeDelta::days(days)) {
+            assert_eq!(instant_near(&calendar.in_zone(printed), 2026), Ok(printed), "{}", calendar.in_zone(printed));
+        }
+    }
+
+    #[test]
+    fn a_time_needs_no_seconds_but_a_zone() {
+        for text in
+            ["2030-01-07T06:00Z", "2030-01-07T07:00+01:00", "2030-01-07 06:00Z", "2030-01-07 06:00 utc", "2030-01-07T07:00 Europe/Berlin"]
+        {
+            assert_eq!(instant(text), Ok(at("2030-01-07T06:00:00Z")), "{text}");
+        }
+        for (text, why) in [
+            ("2030-01-07T06:00", "the time needs a zone"),
+            ("Sat 26 Dec 01:00", "the time needs a zone"),
+            ("2027-10-31 02:30 Europe/Berlin", "the clock shows this time twice"),
+            ("Tue 26 Dec 01:00 UTC", "write a day"),
+            ("2030-01-07 06:00 PST", "write a day"),
+            ("tomorrow", "write a day"),
+        ] {
+            assert!(instant_near(text, 2026).unwrap_err().starts_with(why), "{text}");
         }
     }
 }

@@ -97,7 +97,7 @@ fn windows_and_times_are_read_as_people_write_them() {
     assert_eq!(days("daily 22:00-04:00 UTC").unwrap(), r#"["Mon-Sun"]"#);
     for (text, why) in [
         ("Wed 02:00-06:00 CEST", r#"timezone: "CEST": must be an IANA zone name, such as Europe/Berlin or UTC"#),
-        ("Wed 2:00-06:00", r#"start: "2:00": must be "HH:MM" with two digits each, from "00:00" to "23:59""#),
+        ("Wed 2-06:00", r#"start: "2": must be "HH:MM" with two digits each, from "00:00" to "23:59""#),
         ("02:00-06:00", r#"write days, hours and a zone, such as "Wed,Sat 02:00-06:00 Europe/Berlin"; without a zone it is UTC"#),
     ] {
         assert_eq!(days(text).unwrap_err(), why);

@@ -53,30 +53,16 @@ pub fn hours(text: &str) -> Result<When, String> {
         return when;
     }
     let advice = || "write hours such as 02:00-03:00 or \"02:00-03:00 Europe/Berlin\", or FROM/TO with two instants".to_owned();
-    let mut words = text.split_whitespace();
-    let (start, end) = words.next().and_then(|hours| hours.split_once('-')).ok_or_else(advice)?;
-    let (zone, rest) = (words.next(), words.next());
-    if rest.is_some() {
-        return Err(advice());
-    }
-    let entry = json!({"timezone": zone.unwrap_or("UTC"), "days": [DAILY], "start": start, "end": end});
+    let entry = typed::window::entry(&format!("daily {text}")).map_err(|_| advice())?;
+    let has_zone = text.split_whitespace().last().is_some_and(|word| word.starts_with(char::is_alphabetic));
     let policy = under(vec![entry])?;
     let window = policy.settings.windows.into_iter().next().ok_or_else(advice)?;
-    Ok(When::Daily(Box::new(window), zone.is_some()))
+    Ok(When::Daily(Box::new(window), has_zone))
 }
 
 /// An entry of `maintenanceWindows`: `Wed,Sat 02:00-06:00 Europe/Berlin`.
 pub fn window(text: &str) -> Result<Value, String> {
-    let advice = || "write days, hours and a zone, such as \"Wed,Sat 02:00-06:00 Europe/Berlin\"; without a zone it is UTC".to_owned();
-    let words: Vec<&str> = text.split_whitespace().collect();
-    let (days, hours, zone) = match words.as_slice() {
-        [days, hours] => (days, hours, "UTC"),
-        [days, hours, zone] => (days, hours, *zone),
-        _ => return Err(advice()),
-    };
-    let (start, end) = hours.split_once('-').ok_or_else(advice)?;
-    let days: Vec<&str> = days.split(',').map(|day| if day.eq_ignore_ascii_case("daily") { DAILY } else { day }).collect();
-    let entry = json!({"timezone": zone, "days": days, "start": start, "end": end});
+    let entry = typed::window::entry(text)?;
     under(vec![entry.clone()]).map(|_| entry)
 }
 

@@ -30,6 +30,11 @@ static ZONES: LazyLock<BTreeMap<&str, OnceLock<Option<TimeZone>>>> =
 impl Zone {
     pub const UTC: Self = Self(&UTC);
 
+    /// For the command line. A policy needs the exact name.
+    pub fn in_any_case(name: &str) -> Option<Self> {
+        ZONES.keys().find(|known| known.eq_ignore_ascii_case(name))?.parse().ok()
+    }
+
     pub fn name(self) -> &'static str {
         self.0.iana_name().unwrap_or_default()
     }

@@ -38,7 +38,10 @@ fn pools() -> Fleet {
         [("nights", "web", &["Wed", "Sat"][..]), ("weekdays", "api", &["Mon", "Thu"]), ("a", "tied", &["Sat"]), ("b", "tied", &["Sun"])]
     {
         let window = json!({"timezone": "Europe/Berlin", "days": days, "start": "02:00", "end": "06:00"});
-        fleet = fleet.policy(name, json!({"team": team}), |spec| spec["maintenanceWindows"][0] = window);
+        fleet = fleet.policy(name, json!({"team": team}), |spec| {
+            spec["maintenanceWindows"][0] = window;
+            spec["ageThreshold"] = json!("auto");
+        });
         fleet.policies.get_mut(name).unwrap()["metadata"]["generation"].take();
     }
     for (name, team) in [("web", "web"), ("batch", "web"), ("api", "api"), ("tied", "tied"), ("alone", "none")] {

@@ -22,3 +22,4 @@ mod server;
 mod surroundings;
 mod tenants;
 mod webhook;
+mod weekends;

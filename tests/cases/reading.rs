@@ -220,8 +220,8 @@ fn w8_check_proves_a_maximum_age_or_fails() {
     insta::assert_snapshot!("check", check("maxAge: 21d", never).exits(0).stdout);
     check("maxAge: 21d", "").exits(0).prints("No free node gets older than 21 days, in a pool of up to 48 nodes.");
     check("maxAge: 21d", "--nodes 49").exits(1).prints("MaxAgeNotKept").never_says("No free node");
-    check("maxAge: 10d", never).exits(1).prints("need a maxAge of 10 days 6 hours");
-    check("maxAge: 10d6h", never).exits(0);
+    check("maxAge: 6d", never).exits(1).prints("need a maxAge of 6 days 6 hours");
+    check("maxAge: 6d6h", never).exits(0);
     let holidays = "maxAge: 21d\n  blackouts: [{timezone: UTC, from: 2026-12-10, to: 2027-01-10}]";
     check(holidays, never).exits(1).prints("in the blackout from 10 December on");
 }

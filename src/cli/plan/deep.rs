@@ -95,7 +95,7 @@ fn derivation(Derived { derivation, nodes }: &Derived) -> String {
     let (bound, estimate) = (format_duration(derivation.t_rot), format_duration(derivation.t_rot_est));
     let chances = derivation.chances.map_or("-".into(), |chances| chances.to_string());
     format!(
-        "{age}; expireAfter E {lifetime}, leadTime {lead} = K {} x P {period} + t_rot {bound}; guaranteed windows G {chances}; C {} starts a window at {estimate} each; N {nodes} nodes",
+        "{age}; expireAfter E {lifetime}, leadTime {lead} for K {} windows and t_rot {bound}; P {period}; guaranteed windows G {chances}; C {} starts a window at {estimate} each; N {nodes} nodes",
         derivation.min_rotation_chances, derivation.capacity
     )
 }

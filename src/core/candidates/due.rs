@@ -10,6 +10,7 @@ use crate::{
         state::Due,
         time::{Time, later},
     },
+    policy::AgeThreshold,
     schedule::derive::Derivation,
 };
 
@@ -21,7 +22,7 @@ const REASONS: [(Due, Since); 5] = [
     // First, because such a claim goes before all others, whatever its age.
     (Due::Asked, |_, life| requested_at(life.claim)),
     (Due::Restart, |rules, life| rules.restart.filter(|at| life.claim.metadata.creation_timestamp < Some(*at))),
-    (Due::Age, by_age),
+    (Due::Age, |_, life| soonest(life.old_at(), life.turn_by_age)),
     // A blackout only brings forward what age would do.
     (Due::Blackout, before_blackout),
     // Last, because with `driftInWindows` only the other reasons let this program start.
@@ -56,12 +57,12 @@ pub(super) struct Life<'c> {
     pub deadline: Option<Time>,
     pub is_short_lead: bool,
     pub trigger: Option<Trigger>,
-    /// When it reaches the age threshold.
-    old_at: Option<Time>,
+    age_threshold: Option<TimeDelta>,
+    cautious_age: Option<TimeDelta>,
     t_rot: TimeDelta,
     /// When it must start so that the claims behind it get their turn, in spite of a blackout.
     turn: Option<Time>,
-    /// The same among many claims of one age, with windows to spare.
+    /// The same among many claims of one age.
     turn_by_age: Option<Time>,
 }
 
@@ -85,6 +86,10 @@ impl Life<'_> {
             triggered_at: at,
             due,
         })
+    }
+
+    fn old_at(&self) -> Option<Time> {
+        Some(later(self.claim.metadata.creation_timestamp?, self.age_threshold?))
     }
 
     fn latest_start(&self) -> Option<Time> {
@@ -129,8 +134,10 @@ impl Rules<'_> {
         let mut lives = Vec::with_capacity(claims.len());
         // Most claims have the same lifetime.
         for alike in claims.chunk_by(|one, other| is_same(&one.spec, &other.spec)) {
-            let derivation @ Derivation { expire_after, age_threshold, t_rot, .. } = self.derivation_until(alike[0], end);
+            let derivation @ Derivation { expire_after, age_threshold, cautious_age, t_rot, .. } = self.derivation_until(alike[0], end);
             let is_short_lead = derivation.is_short_lead();
+            // No window replaces its own new nodes.
+            let cautious_age = cautious_age.zip(expire_after).map(|(age, life)| age.max(self.schedule.youngest_due(life) * 2));
             lives.extend(alike.iter().map(|claim| {
                 let at = |age: Option<TimeDelta>| Some(later(claim.metadata.creation_timestamp?, age?));
                 Life {
@@ -138,7 +145,8 @@ impl Rules<'_> {
                     deadline: at(expire_after),
                     is_short_lead,
                     trigger: None,
-                    old_at: at(age_threshold),
+                    age_threshold,
+                    cautious_age,
                     t_rot,
                     turn: None,
                     turn_by_age: None,
@@ -181,23 +189,38 @@ impl Rules<'_> {
         Some(())
     }
 
-    /// Gives each claim its turn in a pool that holds drift back: a new image gives all its nodes one age. The last of
-    /// them still gets all its chances. `maxAge` needs turns in every pool, because no expiry ends a node that is late.
+    /// Gives each claim its turn, so that the last of many with one age still gets all its chances. A pool needs that if
+    /// it holds drift back: a new image gives all its nodes one age. It needs that under uneven windows, where a long wait
+    /// follows the last chance. And `maxAge` needs it, because no expiry ends a node that is late.
     fn queue_by_age(&self, lives: &mut [Life<'_>], end: End) -> Option<()> {
-        if end == End::Expiry && !self.settings.holds_drift() {
+        let Self { settings, schedule, cadence, .. } = *self;
+        let is_uneven = schedule.rhythm.is_uneven();
+        if end == End::Expiry && !settings.holds_drift() && !(is_uneven && settings.age_threshold == AgeThreshold::Auto) {
             return None;
         }
         let queue = by_latest_start(lives);
         let (_, youngest) = queue.last()?;
-        let derivation = self.derivation_until(youngest.claim, end).in_pool(self.settings, self.schedule, self.pool, queue.len());
-        let spare = derivation.lead_time? - derivation.t_rot - derivation.period?;
-        let pace = derivation.throughput(self.settings, self.settings.by).turn(self.schedule);
-        let mut next = Time::MAX_UTC;
+        let derivation = self.derivation_until(youngest.claim, end).in_pool(settings, schedule, self.pool, queue.len());
+        derivation.lead_time?;
+        let pace = derivation.throughput(settings, settings.by).turn(schedule);
+        let spare = (settings.min_rotation_chances - 1).max(0);
+        let mut with_spare = Time::MAX_UTC;
+        let mut without_spare = Time::MAX_UTC;
         for (latest, life) in queue.into_iter().rev() {
-            next = self.schedule.open_time_before(next.min(later(latest, -spare)), pace);
-            life.turn_by_age = Some(next);
+            with_spare = schedule.open_time_before(with_spare.min(schedule.windows_before(latest, spare, cadence)), pace);
+            life.turn_by_age = self.not_too_young(life, with_spare, life.age_threshold);
+            // A younger node goes only if it would otherwise be too late.
+            if is_uneven {
+                without_spare = schedule.open_time_before(without_spare.min(latest), pace);
+                life.turn_by_age = soonest(life.turn_by_age, self.not_too_young(life, without_spare, life.cautious_age));
+            }
         }
         Some(())
+    }
+
+    fn not_too_young(&self, life: &Life<'_>, turn: Time, age_threshold: Option<TimeDelta>) -> Option<Time> {
+        let youngest = self.schedule.earliest_turn(age_threshold?, self.settings.max_age);
+        Some(turn.max(later(life.claim.metadata.creation_timestamp?, youngest)))
     }
 }
 
@@ -207,16 +230,6 @@ fn by_latest_start<'l, 'c>(lives: &'l mut [Life<'c>]) -> Vec<(Time, &'l mut Life
     let mut queue: Vec<_> = staying.filter_map(|life| Some((life.latest_start()?, life))).collect();
     queue.sort_by_key(|(latest, _)| *latest);
     queue
-}
-
-/// The age threshold, or the claim's turn if that is earlier.
-fn by_age(rules: &Rules<'_>, life: &Life<'_>) -> Option<Time> {
-    let turn = || {
-        let turn = life.turn_by_age?;
-        let created = life.claim.metadata.creation_timestamp?;
-        Some(turn.max(later(created, rules.schedule.earliest_turn(life.old_at? - created, rules.settings.max_age))))
-    };
-    soonest(life.old_at, turn())
 }
 
 /// The time from which an operator wants this claim replaced.

@@ -6,7 +6,7 @@ use super::{
     derive::times,
     window::{Blackouts, Closure, Occurrence, Schedule},
 };
-use crate::api::time::Time;
+use crate::api::time::{Time, later};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Gap {
@@ -83,6 +83,17 @@ impl Schedule {
     /// otherwise be due at once.
     pub fn earliest_turn(&self, age_threshold: TimeDelta, max_age: Option<TimeDelta>) -> TimeDelta {
         (age_threshold / 2).max(max_age.map(|max_age| self.youngest_due(max_age)).unwrap_or_default())
+    }
+
+    /// The same place in the window that comes `count` windows before the last one until `latest`. If the windows never
+    /// close, each pass is one.
+    pub fn windows_before(&self, latest: Time, count: i64, cadence: TimeDelta) -> Time {
+        if self.always_open {
+            return later(latest, -times(cadence, count));
+        }
+        let in_time = &self.occurrences[..self.occurrences.partition_point(|window| window.start <= latest)];
+        let earlier = in_time.iter().nth_back(usize::try_from(count).unwrap_or_default());
+        in_time.last().zip(earlier).map_or(Time::MIN_UTC, |(last, earlier)| later(earlier.start, latest - last.start).min(earlier.end))
     }
 
     /// The starts that the worst stretch of this length admits from `now` on, if one follows the other at this pace.

@@ -60,6 +60,9 @@ pub struct Derivation {
     /// `A`. Without an override or `maxAge`, it is `None` for `Never`, and if no window ever opens.
     #[serde(serialize_with = "duration")]
     pub age_threshold: Option<TimeDelta>,
+    /// `A` if each of the `K` windows came only after the longest wait.
+    #[serde(skip)]
+    pub cautious_age: Option<TimeDelta>,
     /// `G`; `None` without a deadline.
     pub chances: Option<i64>,
     /// `C`: starts that one occurrence admits; 0 if no window ever opens.
@@ -88,7 +91,7 @@ impl Derivation {
             (estimate, _) => estimate.unwrap_or(DRAIN).min(grace),
         };
         let t_rot_est = provisioning + drain_estimate;
-        let known = Self { period: Some(cadence), t_rot, t_rot_est, drain_estimate, drain_bound, at_once: 1, cadence, ..Self::default() };
+        let known = Self { t_rot, t_rot_est, drain_estimate, drain_bound, at_once: 1, cadence, ..Self::default() };
         known.under(settings, schedule, lifetime.expire_after)
     }
 
@@ -113,26 +116,43 @@ impl Derivation {
 
     /// The same rotations under other windows, or for nodes with another `expireAfter`.
     pub(super) fn under(&self, settings: &Settings, schedule: &Schedule, expire_after: Option<TimeDelta>) -> Self {
-        let (t_rot, min_rotation_chances) = (self.t_rot, settings.min_rotation_chances);
-        let period = if schedule.always_open { self.period } else { schedule.period };
-        let lead_time = period.map(|period| times(period, min_rotation_chances.max(0)) + t_rot);
-        let by_expiry = match settings.age_threshold {
-            AgeThreshold::Override(age) => Some(age),
-            AgeThreshold::Auto => expire_after.zip(lead_time).map(|(lifetime, lead)| lifetime - lead),
+        let (t_rot, min_rotation_chances, max_age) = (self.t_rot, settings.min_rotation_chances, settings.max_age);
+        let period = if schedule.always_open { Some(self.cadence) } else { schedule.period };
+        let cautious_lead = period.map(|period| times(period, min_rotation_chances.max(0)) + t_rot);
+        let lead_time = schedule.rhythm.wait_for(min_rotation_chances).map(|wait| wait + t_rot).or(cautious_lead);
+        let age_before = |lead_time: Option<TimeDelta>| {
+            let by_expiry = match settings.age_threshold {
+                AgeThreshold::Override(age) => Some(age),
+                AgeThreshold::Auto => expire_after.zip(lead_time).map(|(lifetime, lead)| lifetime - lead),
+            };
+            let by_max_age = max_age.zip(lead_time).map(|(max_age, lead)| (max_age - lead).max(schedule.youngest_due(max_age)));
+            by_expiry.into_iter().chain(by_max_age).min()
         };
-        let max_age = settings.max_age;
-        let by_max_age = max_age.zip(lead_time).map(|(max_age, lead)| (max_age - lead).max(schedule.youngest_due(max_age)));
-        let age_threshold = by_expiry.into_iter().chain(by_max_age).min();
         let chances = expire_after.map(|lifetime| match (settings.age_threshold, period) {
             (_, None) => 0,
             (AgeThreshold::Auto, Some(_)) => min_rotation_chances,
-            (AgeThreshold::Override(age), Some(period)) => floor_ratio(lifetime - t_rot - age, period),
+            (AgeThreshold::Override(age), Some(period)) => {
+                let left = lifetime - t_rot - age;
+                schedule.rhythm.starts_within(left).unwrap_or_else(|| floor_ratio(left, period))
+            }
         });
         // If windows never close, each start counts as an occurrence.
         let of_window = |window| self.throughput(settings, settings.by).capacity(window);
         let capacity = if schedule.always_open { self.at_once } else { schedule.shortest.map_or(0, of_window) };
         let usual_capacity = schedule.usually_shortest.map(of_window).filter(|usual| *usual > capacity);
-        Self { expire_after, max_age, period, min_rotation_chances, lead_time, age_threshold, chances, capacity, usual_capacity, ..*self }
+        Self {
+            expire_after,
+            max_age,
+            period,
+            min_rotation_chances,
+            lead_time,
+            age_threshold: age_before(lead_time),
+            cautious_age: age_before(cautious_lead),
+            chances,
+            capacity,
+            usual_capacity,
+            ..*self
+        }
     }
 
     /// The part of `t_rot_est` until the replacement is Ready.

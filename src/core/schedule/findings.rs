@@ -67,7 +67,7 @@ findings! {
     OverrideNonPositive, Fatal, override_non_positive, "The explicit ageThreshold is not positive.";
     OverrideGBelowOne, Fatal, override_g_below_one, "The explicit ageThreshold leaves less than one guaranteed chance.";
     OverrideGBelowK, Warn, override_g_below_k, "The explicit ageThreshold guarantees fewer chances than minRotationChances.";
-    AVeryAggressive, Warn, a_very_aggressive, "The age threshold is shorter than the window period: every node rotates in nearly every window.";
+    AVeryAggressive, Warn, a_very_aggressive, "The age threshold is shorter than the time between any two windows: every node rotates in nearly every window.";
     NoTimeToPause, Warn, no_time_to_pause, "The windows never close and ageThreshold is auto: a node comes due at its last moment, so pauseWhile holds none.";
     TGPUnset, Warn, grace_unset, "terminationGracePeriod is unset: a drain may last for ever.";
     HardCapExceeded, Warn, hard_cap_exceeded, "expireAfter + terminationGracePeriod exceed the 21 days of EKS Auto Mode.";
@@ -141,7 +141,7 @@ pub fn findings(policy: &Policy, schedule: &Schedule, pool: &NodePool, claims: u
             }
             None => on.advice(finding.code),
         };
-        finding.message = format!("{}: {advice}", finding.message);
+        finding.message = format!("{}: {advice}{}", finding.message, on.one_chance(finding.code));
     }
     found
 }

@@ -12,6 +12,10 @@ use crate::{
     policy::{Blackout, Settings, Window},
 };
 
+mod rhythm;
+
+pub use rhythm::Rhythm;
+
 /// Occurrences of the last week are known, so that each weekly window has occurred once. The eighth day is for windows
 /// across the edge.
 const BEHIND: TimeDelta = TimeDelta::days(8);
@@ -127,6 +131,7 @@ pub struct Schedule {
     pub usually_shortest: Option<TimeDelta>,
     /// The shortest closed interval between occurrences.
     pub gap: Option<TimeDelta>,
+    pub rhythm: Rhythm,
     /// The other fields are those of the windows alone.
     pub blackouts: Blackouts,
 }
@@ -180,9 +185,15 @@ impl Schedule {
             shortest: lengths.iter().copied().min(),
             usually_shortest: lengths.iter().copied().filter(is_usual).min(),
             gap: whole.windows(2).map(|pair| pair[1].start - pair[0].end).min(),
+            rhythm: Rhythm::of(whole),
             occurrences,
             ..Self::default()
         }
+    }
+
+    /// Other windows in about the same months.
+    pub fn instead(&self, windows: &[Window]) -> Option<Self> {
+        Some(Self::of(windows, later(self.occurrences.first()?.start, BEHIND)))
     }
 
     pub fn open_at(&self, now: Time) -> Option<Occurrence> {

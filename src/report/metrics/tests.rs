@@ -41,6 +41,7 @@ fn derivation() -> Derivation {
         min_rotation_chances: 2,
         lead_time: Some(TimeDelta::days(8) + TimeDelta::minutes(79)),
         age_threshold: Some(TimeDelta::days(6) - TimeDelta::minutes(79)),
+        cautious_age: None,
         chances: Some(2),
         capacity: 10,
         usual_capacity: None,

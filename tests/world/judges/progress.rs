@@ -119,8 +119,9 @@ fn is_due(history: &History, pool: &Pool, settings: &Settings, claim: &NodeClaim
     let threshold = match settings.age_threshold {
         AgeThreshold::Override(age) => Some(age),
         AgeThreshold::Auto => {
-            let chances = i32::try_from(settings.min_rotation_chances).unwrap_or(1);
-            claim.spec.expire_after().zip(history.schedule(settings, at).period).map(|(life, period)| life - period * chances)
+            let schedule = history.schedule(settings, at);
+            let wait = schedule.rhythm.wait_for(settings.min_rotation_chances);
+            claim.spec.expire_after().zip(wait).map(|(life, wait)| life - wait)
         }
     };
     is_asked_for || is_restarted || threshold.is_some_and(|age| later(created, age) < at)

@@ -9,7 +9,11 @@ fn requesting(cpu: &str) -> Fleet {
 
 #[test]
 fn c01_a_node_is_due_after_its_age_threshold_and_not_earlier() {
-    let aged = |minutes| fleet().claim("a", |claim| claim.age(hours(119) + mins(minutes)).spec("terminationGracePeriod", json!("24h0m0s")));
+    let aged = |minutes| {
+        fleet()
+            .with_derived_age()
+            .claim("a", |claim| claim.age(hours(143) + mins(minutes)).spec("terminationGracePeriod", json!("24h0m0s")))
+    };
     assert_eq!([41, 42].map(|minutes| only_step(&aged(minutes)).action), [Action::Idle, Action::Start]);
 }
 

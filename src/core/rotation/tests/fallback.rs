@@ -30,7 +30,7 @@ fn less_than_t_rot_before_the_deadline_it_starts() {
 fn it_is_off_by_default_gated_like_any_start_and_never_without_a_deadline() {
     assert_snapshot!(action(&near(mins(5)).surge("forcefulFallback", json!({}))), @"start: starts the rotation of NodeClaim a on Node node-a, age 335h55m, deadline 2026-12-02T03:05:00Z");
     assert_snapshot!(action(&near(mins(5)).note(keys::FREEZE, "2027-01-01T00:00:00Z")), @"gated: no start (frozen): frozen by the operator, until 2027-01-01T00:00:00Z");
-    let never = near(mins(5)).old_claim(|claim| claim.spec("expireAfter", json!("Never")));
+    let never = near(mins(5)).with_derived_age().old_claim(|claim| claim.spec("expireAfter", json!("Never")));
     assert_eq!(action(&never), IDLE);
 }
 

@@ -274,10 +274,16 @@ impl Fleet {
         self.pool(name, |pool| pool).claim(name, |claim| of_pool(claim).age(age)).change(Kind::Node, &format!("node-{name}"), of_pool)
     }
 
+    pub fn with_derived_age(self) -> Self {
+        self.setting("ageThreshold", json!("auto"))
+    }
+
     /// Adds a policy for the pools with these labels.
     pub fn policy(mut self, name: &str, labels: Value, change: impl FnOnce(&mut Value)) -> Self {
         let window = json!({"timezone": "UTC", "days": ["Wed", "Sat"], "start": "02:00", "end": "06:00"});
         let mut spec = json!({"nodePoolSelector": {"matchLabels": labels}, "maintenanceWindows": [window], "surge": {}});
+        // A day before the derived one, so that a due node has this window and two more.
+        spec["ageThreshold"] = json!("142h41m");
         change(&mut spec);
         let object =
             json!({"metadata": {"name": name, "uid": format!("uid-{name}"), "generation": 1, "resourceVersion": "1"}, "spec": spec});

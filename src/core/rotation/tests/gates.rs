@@ -49,13 +49,12 @@ fn a_freeze_that_cannot_be_read_counts_as_frozen() {
 
 #[test]
 fn a_fatal_finding() {
-    let why = "nodes live 14 days, but 9 windows that are up to 4 days apart (from the opening of 2026-11-28T02:00:00Z to that of \
-               2026-12-02T02:00:00Z), and a rotation of up to 1 hour 19 minutes, need more than 36 days 1 hour: open a window every \
-               night";
-    let short = "ShortLead on NodeClaim a: expireAfter 336h is not longer than the lead time 865h19m: the node is rotated at the first \
+    let why = "nodes live 14 days, but a wait of up to 32 days for 9 windows, and a rotation of up to 1 hour 19 minutes, need more than \
+               32 days 1 hour: open a window every night";
+    let short = "ShortLead on NodeClaim a: expireAfter 336h is not longer than the lead time 769h19m: the node is rotated at the first \
                  opportunity. Raise expireAfter, or add maintenance windows.";
     let expected = gated("finding", &format!("ANonPositive: {why}"), &[&format!("ANonPositive on NodePool web: {why}"), short]);
-    assert_eq!(check(&due().setting("minRotationChances", json!(9))), expected);
+    assert_eq!(check(&due().with_derived_age().setting("minRotationChances", json!(9))), expected);
 }
 
 #[test]

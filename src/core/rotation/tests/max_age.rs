@@ -3,10 +3,10 @@
 use super::*;
 use crate::{api::events::Reason, schedule::findings::Code};
 
-/// The lead time is 8 days and 79 minutes.
+/// The lead time is 7 days and 79 minutes.
 fn limited(max_age: &str, age: TimeDelta) -> Fleet {
     let never = |claim: Object| claim.age(age).spec("expireAfter", json!("Never"));
-    fleet().claim("a", never).template(json!({"expireAfter": "Never"})).setting("maxAge", json!(max_age))
+    fleet().with_derived_age().claim("a", never).template(json!({"expireAfter": "Never"})).setting("maxAge", json!(max_age))
 }
 
 fn findings(fleet: &Fleet) -> Vec<Code> {
@@ -15,7 +15,7 @@ fn findings(fleet: &Fleet) -> Vec<Code> {
 
 #[test]
 fn a_node_is_due_with_its_chances_before_max_age() {
-    let threshold = days(13) - mins(79);
+    let threshold = days(14) - mins(79);
     assert_eq!([threshold, threshold + secs(1)].map(|age| only_step(&limited("21d", age)).action), [Action::Idle, Action::Start]);
     assert_eq!(findings(&limited("21d", threshold)), []);
     assert_eq!(action(&due().setting("maxAge", json!("90d"))), STARTS, "an earlier expiry still counts");

@@ -193,7 +193,10 @@ pub fn over_limit(fleet: Fleet) -> Fleet {
 
 /// The node `a` never expires, and has been due for so long.
 pub fn without_deadline(fleet: Fleet, due: TimeDelta) -> Fleet {
-    fleet.note(keys::RESTART_REQUESTED, ago(due)).old_claim(|claim| claim.age(days(30)).spec("expireAfter", json!("Never")))
+    fleet
+        .with_derived_age()
+        .note(keys::RESTART_REQUESTED, ago(due))
+        .old_claim(|claim| claim.age(days(30)).spec("expireAfter", json!("Never")))
 }
 
 #[test]

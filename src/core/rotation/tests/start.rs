@@ -83,13 +83,13 @@ fn a_fact_that_cannot_be_read_fails_the_pool_alone() {
 
 #[test]
 fn a_claim_that_lives_no_longer_than_its_lead_is_told_and_due_at_once() {
-    let fleet = due().old_claim(|claim| claim.age(hours(1)).spec("expireAfter", json!("192h")));
-    let start = check(&due()).replace("144h, deadline 2026-12-10T03", "1h, deadline 2026-12-10T02");
+    let fleet = due().with_derived_age().old_claim(|claim| claim.age(hours(1)).spec("expireAfter", json!("168h")));
+    let start = check(&due()).replace("144h, deadline 2026-12-10T03", "1h, deadline 2026-12-09T02");
     assert_tells(
         &fleet,
         &[
             start.split("  wakes").next().unwrap(),
-            "! Warning ShortLead on NodeClaim a: expireAfter 192h is not longer than the lead time 193h19m",
+            "! Warning ShortLead on NodeClaim a: expireAfter 168h is not longer than the lead time 169h19m",
         ],
     );
 }

@@ -1,7 +1,9 @@
+use proptest::prelude::*;
+
 use super::*;
 use crate::{
     api::time::{parse_annotation, parse_duration},
-    policy::read,
+    policy::{Window, read},
 };
 
 const MINUTE: TimeDelta = TimeDelta::minutes(1);
@@ -45,16 +47,18 @@ fn the_worked_example_comes_out_as_the_docs_say() {
         drain_estimate: span("10m"),
         drain_bound: span("1h4m"),
         min_rotation_chances: 2,
-        lead_time: Some(span("193h19m")),
-        age_threshold: Some(span("142h41m")),
+        lead_time: Some(span("169h19m")),
+        age_threshold: Some(span("166h41m")),
+        cautious_age: Some(span("142h41m")),
         chances: Some(2),
         capacity: 10,
         usual_capacity: None,
     };
     assert_eq!(derive("Wed, Sat", "surge: {}", lifetime("336h", "1h")), example);
     let saturdays = derive("Sat", "surge: {}", lifetime("336h", "1h"));
+    let age = Some(span("-1h19m"));
     let expected =
-        Derivation { period: Some(span("168h")), lead_time: Some(span("337h19m")), age_threshold: Some(span("-1h19m")), ..example };
+        Derivation { period: Some(span("168h")), lead_time: Some(span("337h19m")), age_threshold: age, cautious_age: age, ..example };
     assert_eq!(saturdays, expected);
     assert!(saturdays.is_short_lead() && !example.is_short_lead());
 }
@@ -102,7 +106,7 @@ fn an_occurrence_admits_the_start_that_just_fits() {
 #[test]
 fn an_override_is_the_trigger_and_its_chances_are_counted() {
     let of = |age: &str, expire: &str| derive("Wed, Sat", &format!("ageThreshold: {age}"), lifetime(expire, "1h"));
-    for (age, chances) in [("46h41m", 3), ("46h42m", 2), ("142h41m", 2), ("142h42m", 1), ("238h42m", 0), ("334h42m", -1)] {
+    for (age, chances) in [("70h41m", 3), ("70h42m", 2), ("166h41m", 2), ("166h42m", 1), ("238h42m", 0), ("334h42m", -1)] {
         let derived = of(age, "336h");
         assert_eq!((derived.age_threshold, derived.chances), (Some(span(age)), Some(chances)), "{age}");
     }
@@ -113,8 +117,8 @@ fn an_override_is_the_trigger_and_its_chances_are_counted() {
 
 #[test]
 fn a_lifetime_that_equals_its_lead_is_short() {
-    assert!(derive("Wed, Sat", "surge: {}", lifetime("193h19m", "1h")).is_short_lead());
-    assert!(!derive("Wed, Sat", "surge: {}", lifetime("193h19m1s", "1h")).is_short_lead());
+    assert!(derive("Wed, Sat", "surge: {}", lifetime("169h19m", "1h")).is_short_lead());
+    assert!(!derive("Wed, Sat", "surge: {}", lifetime("169h19m1s", "1h")).is_short_lead());
 }
 
 #[test]
@@ -140,5 +144,50 @@ fn the_longest_spans_overflow_nothing() {
                 Derivation::of(&settings, &schedule, lifetime, MINUTE).is_short_lead();
             }
         }
+    }
+}
+
+#[test]
+fn the_windows_of_a_weekend_are_two_chances_in_one_week() {
+    assert_eq!(derive("Sat, Sun", "surge: {}", lifetime("336h", "1h")).lead_time, Some(span("169h19m")));
+    assert_eq!(derive("Mon-Fri", "surge: {}", lifetime("336h", "1h")).lead_time, Some(span("97h19m")));
+    assert_eq!(derive("Mon-Sun", "surge: {}", lifetime("336h", "1h")).lead_time, Some(span("49h19m")));
+}
+
+fn any_window() -> impl Strategy<Value = Window> {
+    let zones = vec!["UTC", "Europe/Berlin", "America/Los_Angeles", "Australia/Lord_Howe", "America/Havana", "Africa/Casablanca"];
+    (prop::sample::select(zones), 1..128_u8, 0..48_u16, 1..24_u16).prop_map(|(zone, days, start, length)| Window {
+        timezone: zone.parse().unwrap(),
+        days: (0..7).filter(|day| days & (1 << day) != 0).map(|day| chrono::Weekday::try_from(day).unwrap()).collect(),
+        start: start * 30,
+        end: (start + length) % 48 * 30,
+    })
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { rng_seed: prop::test_runner::RngSeed::Fixed(1), ..ProptestConfig::default() })]
+
+    /// The worst time to come due is just after a start. The known 400 days have both changes of the clock.
+    #[test]
+    fn each_node_has_its_chances_and_a_higher_threshold_would_cost_one(
+        windows in prop::collection::vec(any_window(), 1..4),
+        k in prop_oneof![4 => 1..6_i64, 1 => 6..50_i64],
+        day in 0..365_i64,
+    ) {
+        let now = parse_annotation("2026-12-01T00:00:00Z").unwrap() + TimeDelta::days(day);
+        let schedule = Schedule::of(&windows, now);
+        prop_assume!(!schedule.always_open);
+        let settings = Settings { windows, min_rotation_chances: k, ..Settings::default() };
+        let derived = Derivation::of(&settings, &schedule, lifetime("9000h", "1h"), MINUTE);
+        let left = span("9000h") - derived.t_rot - derived.age_threshold.unwrap();
+        let starts = Vec::from_iter(schedule.occurrences.iter().map(|window| window.start));
+        let fewest = |left: TimeDelta| {
+            let known = starts.iter().enumerate().filter(|(_, due)| **due + left <= starts[starts.len() - 1]);
+            known.map(|(index, due)| i64::try_from(starts[index + 1..].partition_point(|start| *start <= *due + left)).unwrap()).min()
+        };
+        prop_assert!(fewest(left) >= Some(k), "{:?} of {k}", fewest(left));
+        prop_assert!(k > 28 || fewest(left - MINUTE) < Some(k));
+        prop_assert!(derived.age_threshold >= derived.cautious_age);
+        prop_assert_eq!(schedule.rhythm.starts_within(left), Some(k));
     }
 }

@@ -1,7 +1,7 @@
 //! Advice for a policy that doesn't fit its pool. Each change is tried on the same policy and pool before it is
 //! advised.
 
-use chrono::TimeDelta;
+use chrono::{TimeDelta, Weekday, WeekdaySet};
 
 use super::{Code, FINDINGS, Level, On};
 use crate::{
@@ -36,8 +36,6 @@ const COOLDOWN: TimeDelta = TimeDelta::minutes(10);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Change {
-    /// A window every night.
-    Nightly,
     /// The length of every window, in hours.
     Hours(i64),
     Cooldown(TimeDelta),
@@ -51,10 +49,15 @@ enum Change {
     Pools(i64),
 }
 
+/// Windows on more days.
+struct MoreDays {
+    advice: String,
+    schedule: Schedule,
+}
+
 impl std::fmt::Display for Change {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            Self::Nightly => formatter.write_str("open a window every night"),
             Self::Hours(hours) => write!(formatter, "make each window {hours}h long"),
             Self::Cooldown(pause) => write!(formatter, "set cooldownAfter to {}", show(*pause)),
             Self::Auto => formatter.write_str("set ageThreshold to auto"),
@@ -72,14 +75,17 @@ impl On<'_> {
         let up_to_worst = RHYTHM.iter().take_while(|code| **code != worst).count() + 1;
         // Nobody likes to divide a NodePool.
         let rounds = [(RHYTHM.len(), false), (up_to_worst, false), (RHYTHM.len(), true), (up_to_worst, true)];
-        let old: Vec<Code> = FINDINGS.iter().map(|(code, ..)| *code).filter(|code| self.check(*code).is_some()).collect();
+        let (old, more_days) = (self.holding(), self.more_days());
         let works = rounds.into_iter().find_map(|(count, may_divide)| {
-            let mut tries = self.tries().filter(|tried| may_divide || !matches!(tried.last(), Some(Change::Pools(_))));
-            tries.find(|tried| self.ends(tried, &RHYTHM[..count], &old))
+            let changes = self.tries().filter(|tried| may_divide || !matches!(tried.last(), Some(Change::Pools(_))));
+            let days = std::iter::once(None).chain(more_days.iter().map(Some));
+            let mut tries = changes.flat_map(|tried| days.clone().map(move |days| (days, tried.clone())));
+            tries.find(|(days, tried)| self.ends(days.map_or(self.schedule, |days| &days.schedule), tried, &RHYTHM[..count], &old))
         });
         match works {
-            Some(works) => {
-                let advice = works.iter().map(ToString::to_string).collect::<Vec<_>>().join(", and ");
+            Some((days, works)) => {
+                let parts = days.map(|days| days.advice.clone()).into_iter().chain(works.iter().map(ToString::to_string));
+                let advice = Vec::from_iter(parts).join(", and ");
                 let changes_template = works.iter().any(|change| matches!(change, Change::Life(_)));
                 if changes_template { format!("{advice}. {}", template_warning(self.pool, self.settings)) } else { advice }
             }
@@ -90,17 +96,43 @@ impl On<'_> {
         }
     }
 
+    /// A further sentence for those who can't add a window, if a single chance would let rotations start.
+    pub(super) fn one_chance(&self, worst: Code) -> &'static str {
+        let ended = [Code::ANonPositive, Code::ThroughputBelowArrival, Code::ThroughputBurstShortfall];
+        let is_next_step = worst == Code::ANonPositive && self.settings.min_rotation_chances == 2;
+        if is_next_step && self.ends(self.schedule, &[Change::Chances(1)], &ended, &self.holding()) {
+            ". Or set minRotationChances to 1, and a node that misses its one window expires at any hour"
+        } else {
+            ""
+        }
+    }
+
+    fn holding(&self) -> Vec<Code> {
+        FINDINGS.iter().map(|(code, ..)| *code).filter(|code| self.check(*code).is_some()).collect()
+    }
+
+    /// A second day beside an only one, then every day.
+    fn more_days(&self) -> Vec<MoreDays> {
+        let windows = &self.settings.windows;
+        let only = windows.iter().fold(WeekdaySet::EMPTY, |days, window| days.union(window.days)).single_day();
+        let second = only.map(|only| if only == Weekday::Sun { Weekday::Sat } else { only.succ() });
+        let second = second.map(|day| (format!("open the window on {day} too"), WeekdaySet::single(day)));
+        let nightly = self.schedule.period.filter(|period| *period > DAY).map(|_| ("open a window every night".into(), WeekdaySet::ALL));
+        let with = |(advice, more): (String, WeekdaySet)| {
+            let windows = Vec::from_iter(windows.iter().map(|window| Window { days: window.days.union(more), ..window.clone() }));
+            Some(MoreDays { advice, schedule: self.schedule.instead(&windows)? })
+        };
+        second.into_iter().chain(nightly).filter_map(with).collect()
+    }
+
     /// Changes to try, the most welcome first.
     fn tries(&self) -> impl Iterator<Item = Vec<Change>> {
         // These two are wrong whatever else is changed.
         let chances = (self.settings.min_rotation_chances == 1).then_some(Change::Chances(2));
         let life = self.hard_cap_exceeded().and(self.pool.spec.template.spec.longest_life()).map(Change::Life);
-        let nightly = self.schedule.period.filter(|period| *period > DAY).map(|_| Change::Nightly);
         let auto = (self.settings.age_threshold != AgeThreshold::Auto).then_some(Some(Change::Auto));
         let singles = auto.into_iter().chain([None]).chain(self.others().map(Some));
-        let both = singles.flat_map(move |single| [None, nightly].map(|nightly| (nightly, single)));
-        both.map(move |(nightly, single)| [nightly, chances, life, single].into_iter().flatten().collect::<Vec<_>>())
-            .filter(|changes| !changes.is_empty())
+        singles.map(move |single| [chances, life, single].into_iter().flatten().collect())
     }
 
     fn others(&self) -> impl Iterator<Item = Change> {
@@ -127,22 +159,18 @@ impl On<'_> {
         TimeDelta::minutes(self.settings.windows.iter().map(minutes).min().unwrap_or_default())
     }
 
-    /// Whether these changes end these findings, and cause none that isn't `old`.
-    fn ends(&self, changes: &[Change], ended: &[Code], old: &[Code]) -> bool {
+    /// Whether these windows and changes end these findings, and cause none that isn't `old`.
+    fn ends(&self, windows: &Schedule, changes: &[Change], ended: &[Code], old: &[Code]) -> bool {
         let (mut settings, mut claims, mut expire_after) = (self.settings.clone(), self.claims, self.derivation.expire_after);
-        let Schedule { always_open, mut period, mut shortest, mut gap, .. } = *self.schedule;
+        let Schedule { always_open, period, mut shortest, mut gap, .. } = *windows;
+        let mut rhythm = windows.rhythm.clone();
         for change in changes {
             match change {
-                Change::Nightly => {
-                    period = Some(DAY);
-                    // In one night of the year the clock is put forward.
-                    shortest = Some(self.length() - TimeDelta::hours(1));
-                    gap = Some(TimeDelta::hours(23) - self.length());
-                }
                 Change::Hours(hours) => {
                     let more = TimeDelta::hours(*hours) - self.length();
                     gap = gap.map(|gap| gap - more);
                     shortest = shortest.map(|shortest| shortest + more);
+                    rhythm.week.iter_mut().for_each(|length| *length = (*length + more).min(TimeDelta::hours(*hours)));
                 }
                 Change::Cooldown(pause) => settings.cooldown_after = *pause,
                 Change::Auto => settings.age_threshold = AgeThreshold::Auto,
@@ -153,7 +181,7 @@ impl On<'_> {
         }
         let is_costly =
             |age: TimeDelta| changes.iter().any(|change| matches!(change, Change::Chances(3..))) && Some(age * 2) < expire_after;
-        let schedule = Schedule { always_open, period, shortest, gap, ..Schedule::default() };
+        let schedule = Schedule { always_open, period, shortest, gap, rhythm, ..Schedule::default() };
         let derivation = self.derivation.under(&settings, &schedule, expire_after);
         // Each further chance makes nodes live shorter.
         if derivation.age_threshold.is_some_and(is_costly) {

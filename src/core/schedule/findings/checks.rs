@@ -32,15 +32,14 @@ impl On<'_> {
     }
 
     pub(super) fn a_non_positive(&self) -> Option<String> {
-        let Derivation { expire_after, lead_time, age_threshold, period, t_rot, .. } = *self.derivation;
+        let Derivation { expire_after, lead_time, age_threshold, t_rot, .. } = *self.derivation;
         if self.settings.age_threshold != AgeThreshold::Auto || age_threshold? > TimeDelta::zero() {
             return None;
         }
-        let [lifetime, lead, period, rotation] = [expire_after?, lead_time?, period?, t_rot].map(words);
-        let (k, between) = (self.k(), self.longest_wait());
+        let [lifetime, lead, wait, rotation] = [expire_after?, lead_time?, lead_time? - t_rot, t_rot].map(words);
+        let k = self.k();
         Some(format!(
-            "nodes live {lifetime}, but {k} windows that are up to {period} apart{between}, and a rotation of up to {rotation}, need \
-             more than {lead}"
+            "nodes live {lifetime}, but a wait of up to {wait} for {k} windows, and a rotation of up to {rotation}, need more than {lead}"
         ))
     }
 
@@ -60,10 +59,10 @@ impl On<'_> {
     }
 
     pub(super) fn a_very_aggressive(&self) -> Option<String> {
-        let (age, period) = (self.derivation.age_threshold?, self.derivation.period?);
-        let [young, apart] = [age, period].map(words);
-        (TimeDelta::zero() < age && age < period)
-            .then(|| format!("nodes are replaced after {young}, in nearly every window, because windows are up to {apart} apart"))
+        let (age, closest) = (self.derivation.age_threshold?, self.schedule.rhythm.closest.or(self.derivation.period)?);
+        let [young, apart] = [age, closest].map(words);
+        (TimeDelta::zero() < age && age < closest)
+            .then(|| format!("nodes are replaced after {young}, in nearly every window, because windows are at least {apart} apart"))
     }
 
     pub(super) fn no_time_to_pause(&self) -> Option<String> {
@@ -118,12 +117,18 @@ impl On<'_> {
         })
     }
 
-    /// Starts per P: `C`; nodes that come due per P: `N x P / A`.
+    /// Compares the starts of a week with the nodes that come due in it.
     pub(super) fn throughput_below_arrival(&self) -> Option<String> {
         let age = self.derivation.age_threshold.filter(|age| *age > TimeDelta::zero())?;
-        // If windows never close, one rotation follows the other.
-        let period = if self.schedule.always_open { self.service() } else { self.derivation.period? };
-        let (claims, capacity) = (self.claims, self.derivation.capacity);
+        let (period, capacity) = if self.schedule.always_open {
+            // One rotation follows the other.
+            (self.service(), self.derivation.capacity)
+        } else {
+            let throughput = self.derivation.throughput(self.settings, self.settings.by);
+            let starts = self.schedule.rhythm.week.iter().map(|window| throughput.capacity(*window));
+            (TimeDelta::weeks(1), starts.reduce(i64::saturating_add)?)
+        };
+        let claims = self.claims;
         // The product may be too long for a `TimeDelta`.
         let product = |span: TimeDelta, count: i64| i128::from(span.num_milliseconds()) * i128::from(count);
         let [within, each] = [age, period].map(words);

@@ -9,7 +9,10 @@ use crate::{
         time::{Time, words},
     },
     policy::Settings,
-    schedule::{derive::Derivation, window::Schedule},
+    schedule::{
+        derive::{Derivation, times},
+        window::Schedule,
+    },
 };
 
 /// `MaxAgeNotKept` for a pool with so many nodes.
@@ -53,10 +56,10 @@ pub fn max_age_kept_for(
     if max_age - lead < schedule.youngest_due(max_age) {
         let least = lead + schedule.shortest.unwrap_or(lead).min(lead);
         return Some(Err(format!(
-            "{} windows that are up to {} apart, and a rotation of up to {}, need a maxAge of {}. Add windows, or lower \
+            "a wait of up to {} for {} windows, and a rotation of up to {}, need a maxAge of {}. Add windows, or lower \
              minRotationChances",
+            words(lead - derivation.t_rot),
             settings.min_rotation_chances,
-            words(derivation.period?),
             words(derivation.t_rot),
             words(TimeDelta::hours(least.num_hours() + 1)),
         )));
@@ -66,8 +69,10 @@ pub fn max_age_kept_for(
         let first = gap.days.0.format("%-d %B");
         return Some(Err(format!("no window opens for {} in the blackout from {first} on. Shorten it", words(gap.to - gap.from))));
     }
+    let cautious_lead = times(derivation.period?, settings.min_rotation_chances.max(0)) + derivation.t_rot;
+    let turn_lead = if schedule.rhythm.is_uneven() { cautious_lead } else { lead };
     // Before a blackout, a turn may come at any age.
-    let earliest = schedule.earliest_turn(max_age - lead, Some(max_age));
+    let earliest = schedule.earliest_turn(max_age - turn_lead, Some(max_age));
     let pace = derivation.throughput(settings, settings.by).turn(schedule);
     let regular = schedule.fewest_starts(schedule.occurrences.iter(), now, life - earliest, pace);
     let in_blackouts = schedule.fewest_starts(schedule.blackouts.chances.iter().flatten(), now, life, pace);

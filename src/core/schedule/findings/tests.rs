@@ -69,9 +69,9 @@ fn a_setting_just_beyond_its_bound() {
         ),
         (
             "ageThreshold",
-            json!(["142h42m", "142h41m"]),
+            json!(["166h42m", "166h41m"]),
             "OverrideGBelowK: nodes live 14 days, windows are up to 4 days apart (from the opening of 2026-11-27T17:00:00Z to that \
-             of 2026-12-01T17:00:00Z), and a rotation may take 1 hour 19 minutes, so an ageThreshold of 5 days 22 hours guarantees 1 \
+             of 2026-12-01T17:00:00Z), and a rotation may take 1 hour 19 minutes, so an ageThreshold of 6 days 22 hours guarantees 1 \
              of 2 chances: set ageThreshold to auto",
         ),
         (
@@ -101,26 +101,34 @@ fn a_setting_just_beyond_its_bound() {
 #[test]
 fn a_non_positive() {
     assert_eq!(
-        found(json!({}), template("193h19m", "1h"), 0),
-        ["ANonPositive: nodes live 8 days 1 hour, but 2 windows that are up to 4 days apart (from the opening of \
-          2026-11-27T17:00:00Z to that of 2026-12-01T17:00:00Z), and a rotation of up to 1 hour 19 minutes, need more than 8 days 1 \
-          hour: open a window every night"]
+        found(json!({}), template("169h19m", "1h"), 11),
+        ["ANonPositive: nodes live 7 days 1 hour, but a wait of up to 7 days for 2 windows, and a rotation of up to 1 hour 19 minutes, \
+          need more than 7 days 1 hour: open a window every night"]
     );
-    assert_eq!(names(json!({}), template("193h20m", "1h"), 0), ["AVeryAggressive"]);
-    let saturdays = json!({"maintenanceWindows": [{"timezone": "UTC", "days": ["Sat"], "start": "02:00", "end": "06:00"}]});
-    assert_eq!(names(saturdays, json!({}), 6), ["ANonPositive"]);
+    assert_eq!(names(json!({}), template("169h20m", "1h"), 0), ["AVeryAggressive"]);
+}
+
+fn on_days(days: &[&str]) -> Value {
+    json!({"maintenanceWindows": [{"timezone": "Europe/Berlin", "days": days, "start": "01:00", "end": "05:00"}]})
 }
 
 #[test]
-fn a_non_positive_names_the_week_that_is_an_hour_longer() {
-    let fridays = json!({"maintenanceWindows": [{"timezone": "America/Los_Angeles", "days": ["Fri"], "start": "21:00", "end": "05:00"}]});
+fn a_weekly_window_needs_a_second_day_or_does_with_one_chance() {
     assert_eq!(
-        found(fridays.clone(), template("339h19m", "1h"), 0),
-        ["ANonPositive: nodes live 14 days 3 hours, but 2 windows that are up to 7 days 1 hour apart (from the opening of \
-          2027-11-06T04:00:00Z to that of 2027-11-13T05:00:00Z), and a rotation of up to 1 hour 19 minutes, need more than 14 days 3 \
-          hours: open a window every night"]
+        found(on_days(&["Sat"]), template("336h", "24h"), 6),
+        ["ANonPositive: nodes live 14 days, but a wait of up to 14 days 1 hour for 2 windows, and a rotation of up to 1 day, need more \
+          than 15 days 1 hour: open the window on Sun too. Or set minRotationChances to 1, and a node that misses its one window \
+          expires at any hour"]
     );
-    assert_eq!(names(fridays, template("339h20m", "1h"), 0), ["AVeryAggressive"]);
+    assert_eq!(found(on_days(&["Sat", "Sun"]), template("336h", "24h"), 6), NONE);
+    assert_eq!(names(merged(on_days(&["Sat"]), &json!({"minRotationChances": 1})), template("336h", "24h"), 6), ["KBelowTwo"]);
+}
+
+#[test]
+fn a_non_positive_counts_the_hour_of_a_clock_change_once() {
+    let fridays = json!({"maintenanceWindows": [{"timezone": "America/Los_Angeles", "days": ["Fri"], "start": "21:00", "end": "05:00"}]});
+    assert_eq!(names(fridays.clone(), template("338h19m", "1h"), 0), ["ANonPositive"]);
+    assert_eq!(names(fridays, template("338h20m", "1h"), 0), ["AVeryAggressive"]);
 }
 
 #[test]
@@ -152,11 +160,11 @@ fn override_g_below_one() {
 #[test]
 fn a_very_aggressive() {
     assert_eq!(
-        found(json!({}), template("289h18m", "1h"), 6),
-        ["AVeryAggressive: nodes are replaced after 3 days 23 hours, in nearly every window, because windows are up to 4 days apart: \
+        found(json!({}), template("241h18m", "1h"), 6),
+        ["AVeryAggressive: nodes are replaced after 2 days 23 hours, in nearly every window, because windows are at least 3 days apart: \
           open a window every night"]
     );
-    assert_eq!(found(json!({}), template("289h19m", "1h"), 6), NONE);
+    assert_eq!(found(json!({}), template("241h19m", "1h"), 6), NONE);
 }
 
 #[test]
@@ -201,6 +209,7 @@ fn follow(advice: &str, spec: &mut Value, pool: &mut Value, claims: &mut usize) 
         let window = &mut spec["maintenanceWindows"][0];
         match change.rsplit_once(' ').unwrap().0 {
             "open a window every" => window["days"] = json!(["Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun"]),
+            "open the window on Sun" => window["days"] = json!(["Sat", "Sun"]),
             "set minRotationChances to" => spec["minRotationChances"] = json!(number().parse::<i64>().unwrap()),
             "set ageThreshold to" => spec["ageThreshold"] = json!(number()),
             "set cooldownAfter to" => spec["surge"]["cooldownAfter"] = json!(number()),
@@ -241,6 +250,7 @@ fn whoever_follows_the_advice_has_no_finding_left() {
                     assert!(last < Some(rank), "one step back: {finding}");
                     last = Some(rank);
                     let advice = finding.rsplit_once(": ").unwrap().1.rsplit(". Otherwise, ").next().unwrap();
+                    let advice = advice.split(". Or set").next().unwrap();
                     if claims == 400 && advice.starts_with("a NodePool replaces its nodes one after the other") {
                         break;
                     }
@@ -258,14 +268,22 @@ fn whoever_follows_the_advice_has_no_finding_left() {
 #[test]
 fn throughput_below_arrival() {
     assert_eq!(
-        found(json!({}), json!({}), 15),
-        ["ThroughputBelowArrival: 15 nodes come due within 5 days 22 hours, but only 10 may start in 4 days: open a window every \
+        found(json!({}), json!({}), 20),
+        ["ThroughputBelowArrival: 20 nodes come due within 6 days 22 hours, but only 20 may start in 7 days: open a window every \
           night"]
     );
-    assert_eq!(found(json!({}), json!({}), 14), NONE);
-    // As many as come due is enough: A = P, N = C.
-    assert_eq!(found(json!({"ageThreshold": "96h"}), json!({}), 10), NONE);
-    assert_eq!(names(json!({"ageThreshold": "96h"}), json!({}), 11), ["ThroughputBelowArrival"]);
+    assert_eq!(found(json!({}), json!({}), 19), NONE);
+    // As many as come due is enough.
+    assert_eq!(found(json!({"ageThreshold": "84h"}), json!({}), 10), NONE);
+    assert_eq!(names(json!({"ageThreshold": "84h"}), json!({}), 11), ["ThroughputBelowArrival"]);
+}
+
+#[test]
+fn a_long_window_counts_with_its_own_length() {
+    let entry = |day: &str, end: &str| json!({"timezone": "UTC", "days": [day], "start": "02:00", "end": end});
+    let spec = json!({"ageThreshold": "168h", "maintenanceWindows": [entry("Wed", "03:00"), entry("Sat", "12:00")]});
+    assert_eq!(names(spec.clone(), template("Never", "1h"), 3 + 24), NONE);
+    assert_eq!(names(spec, template("Never", "1h"), 3 + 24 + 1), ["ThroughputBelowArrival"]);
 }
 
 #[test]

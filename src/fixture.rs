@@ -7,7 +7,7 @@ pub use crate::fleet::at;
 use crate::{
     api::keys,
     effect::Kind,
-    fleet::{Fleet, Object, mins, now},
+    fleet::{Fleet, Object, now},
     pass::Look,
     rotation::{
         context::{Config, LookAhead},
@@ -21,7 +21,7 @@ pub const NOW: &str = "2026-12-05T02:00:00Z";
 
 /// A pass a minute.
 pub fn config() -> Config {
-    crate::cli::setup::SetupArgs { namespace: "node-rotation-system".into(), cadence: mins(1), rollouts: false, drains: false }.config()
+    crate::cli::setup::SetupArgs { namespace: "node-rotation-system".into(), cadence: None, rollouts: false, drains: false }.config()
 }
 
 /// The View, and what a pass decides on it, with all held nodes.

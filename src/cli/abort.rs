@@ -48,13 +48,13 @@ pub struct AbortArgs {
 /// so that it also works while no passes run.
 pub async fn abort(args: &AbortArgs, reached: &Reached) -> Result<String, Ended> {
     let first = reached.session().await?;
-    let shown = decide(&first, first.load().await?, &reached.config, &args.pool).await?;
+    let shown = decide(&first, first.load().await?, &reached.setup.config(), &args.pool).await?;
     let request = (keys::ABORT, Some(shown.claim.as_str()));
     let mut session = args.consent.write(reached, &told(&args.pool, &shown), (Kind::NodePool, &shown.pool), request).await?;
     if let Some(held) = session.take_lease(PATIENCE).await? {
         return Ok(format!("The next pass ends the rotation on NodePool {}: {held}", args.pool));
     }
-    let ended = undo(&session, &reached.config, &args.pool, &shown).await;
+    let ended = undo(&session, &reached.setup.config(), &args.pool, &shown).await;
     session.close(None).await;
     ended
 }

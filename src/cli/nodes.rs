@@ -90,14 +90,15 @@ async fn nodes(args: &NodesArgs, reached: &Reached) -> Result<ExitCode, Ended> {
         freeze_all(&mut view, freeze);
     }
     let only = args.name.as_deref().map(|name| Only::find(&view, name)).transpose()?.unwrap_or_default();
+    let config = reached.config(&session).await;
     let schedules = schedules(&view, session.now());
-    let mut look = decided(&session, view, &reached.config, &schedules).await;
+    let mut look = decided(&session, view, &config, &schedules).await;
     look.decision.steps.retain(|pool, _| only.has_pool(Some(pool)));
     let depth = |_: &str| only.claim.as_deref().map_or(Depth::All, Depth::Only);
-    let forecasts = forecast::read(reached, &mut look, &reached.config, depth).await;
+    let forecasts = forecast::read(reached, &mut look, &config, depth).await;
     let mut nodes = Nodes::of(&look, forecasts, &only, args.max_age);
     let is_governed = look.decision.steps.values().any(|step| step.assessment.governed);
-    nodes.without_passes = without_passes(&lease, look.now, reached.config.cadence, nodes.calendar).filter(|_| is_governed);
+    nodes.without_passes = without_passes(&lease, look.now, config.cadence, nodes.calendar).filter(|_| is_governed);
     Ok(match print(&render(&nodes, args.output, Screen::stdout(!args.no_headers))) {
         ExitCode::Done if !nodes.errors.is_empty() => ExitCode::Failed,
         ExitCode::Done if args.max_age.is_some() && nodes.nodes.iter().any(|node| node.too_old) => ExitCode::Failed,

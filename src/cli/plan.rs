@@ -47,7 +47,7 @@ pub struct PlanArgs {
     #[arg(long, value_name = "NAME", default_value = SURGE_PRIORITY_CLASS, env = "NODEROTATION_PRIORITY_CLASS")]
     priority_class: String,
 
-    /// The --max-in-flight of passes [default: no limit]
+    /// The --max-in-flight of passes [default: as they have noted on the Lease]
     #[arg(long, value_name = "N", env = "NODEROTATION_MAX_IN_FLIGHT")]
     max_in_flight: Option<NonZeroUsize>,
 
@@ -67,21 +67,24 @@ Examples:
   noderotation plan -o json | jq '.pools[] | select(.due > 0) | .name'";
 
 pub fn run(args: PlanArgs) -> ExitCode {
-    let max_in_flight = args.max_in_flight.map(NonZeroUsize::get);
-    let look_ahead = args.only.pool.clone().map_or(LookAhead::Nowhere, LookAhead::In);
-    let mut config = Config { rehearse: args.rehearse, max_in_flight, look_ahead, ..args.reach.setup.config() };
-    config.placeholder.priority_class = args.priority_class;
-    args.reach.run(async |reached| plan(reached, &config, &args.only, args.output).await)
+    let adjust = |mut config: Config| {
+        config.rehearse = args.rehearse;
+        config.max_in_flight = args.max_in_flight.map(NonZeroUsize::get).or(config.max_in_flight);
+        config.look_ahead = args.only.pool.clone().map_or(LookAhead::Nowhere, LookAhead::In);
+        config.placeholder.priority_class.clone_from(&args.priority_class);
+        config
+    };
+    args.reach.run(async |reached| plan(reached, adjust, &args.only, args.output).await)
 }
 
 /// Prints the plan of a pass with these settings.
 pub fn dry_run(reach: &ReachArgs, config: &Config) -> ExitCode {
-    reach.run(async |reached| plan(reached, config, &OnlyArgs::default(), OutputArgs::default()).await)
+    reach.run(async |reached| plan(reached, |_| config.clone(), &OnlyArgs::default(), OutputArgs::default()).await)
 }
 
-async fn plan(reached: &Reached, config: &Config, only: &OnlyArgs, output: OutputArgs) -> Result<ExitCode, Ended> {
-    let (mut look, lease) = reached.look(config, only).await?;
-    let forecasts = read(reached, &mut look, config, |_| if only.pool.is_some() { Depth::All } else { Depth::First(CHECKED) }).await;
+async fn plan(reached: &Reached, adjust: impl FnOnce(Config) -> Config, only: &OnlyArgs, output: OutputArgs) -> Result<ExitCode, Ended> {
+    let (mut look, lease, config) = reached.look(only, adjust).await?;
+    let forecasts = read(reached, &mut look, &config, |_| if only.pool.is_some() { Depth::All } else { Depth::First(CHECKED) }).await;
     let mut plan = Plan::of(&look, forecasts);
     let is_governed = plan.pools.iter().any(|pool| pool.policy.is_some());
     plan.without_passes = without_passes(&lease, look.now, config.cadence, plan.calendar).filter(|_| is_governed);

@@ -18,7 +18,7 @@ use super::{
     typed,
 };
 use crate::{
-    cluster::Failure,
+    cluster::{Cluster, Failure},
     kube::{
         call::chain,
         clock::{Clock, TRUSTED},
@@ -27,9 +27,9 @@ use crate::{
         session::{Session, Terms},
         stop::{Signal, Stop},
     },
-    pass::{self, Look},
+    pass::{Look, decided},
     report::log::{self, LogFormat},
-    rotation::context::Config,
+    rotation::{context::Config, decide::schedules},
 };
 
 /// How long an operator's command may use the cluster.
@@ -76,7 +76,7 @@ pub struct Reached {
     /// The server's URL, for errors.
     server: Uri,
     pub terms: Terms,
-    pub config: Config,
+    pub setup: SetupArgs,
 }
 
 /// The clock of log lines: the local one, until the API server's time is known.
@@ -87,8 +87,12 @@ pub type Lease = Result<Option<Record>, Failure>;
 impl ReachArgs {
     /// Makes a client from the kubeconfig. It comes with the server's URL, for errors.
     pub async fn connect(&self) -> Result<(kube::Client, Uri), ConnectError> {
+        reach(&self.target()).await
+    }
+
+    pub fn target(&self) -> Target {
         let ConnectionArgs { kubeconfig, mut context, impersonate, .. } = self.connection.clone();
-        reach(&Target { kubeconfig, context: context.pop(), impersonate }).await
+        Target { kubeconfig, context: context.pop(), impersonate }
     }
 
     /// Runs an operator's command until it ends or a signal comes.
@@ -98,7 +102,7 @@ impl ReachArgs {
 
     pub async fn reach(&self, stop: &Stop) -> Result<Reached, Ended> {
         let (client, server) = self.connect().await.map_err(|error| fail(ExitCode::NotConnected, &chain(&error)))?;
-        Ok(Reached { client, server, terms: self.terms(BUDGET, stop), config: self.setup.config() })
+        Ok(Reached { client, server, terms: self.terms(BUDGET, stop), setup: self.setup.clone() })
     }
 
     /// How a session uses the cluster.
@@ -114,14 +118,24 @@ impl Reached {
         Session::open(self.client.clone(), self.terms.clone()).await.map_err(|error| self.not_ready(&error))
     }
 
-    /// Reads and decides as a pass does, and reads the Lease, which may fail. This takes one round of requests less
-    /// than a session that proves everything first.
-    pub async fn look(&self, config: &Config, only: &OnlyArgs) -> Result<(Look, Lease), Ended> {
+    /// The settings of the scheduled passes under the flags of this command. People who may not read the Lease get the
+    /// flags alone.
+    pub async fn config(&self, session: &Session) -> Config {
+        self.setup.config_over(session.lease().await.ok().flatten().and_then(|record| record.setup()))
+    }
+
+    /// Reads and decides as a pass does, with those settings as `adjust` changes them. It also reads the Lease, which may
+    /// fail. This takes one round of requests less than a session that proves everything first.
+    pub async fn look(&self, only: &OnlyArgs, adjust: impl FnOnce(Config) -> Config) -> Result<(Look, Lease, Config), Ended> {
         let session = self.unproven();
-        let (proven, look, lease) = futures::join!(session.preflight(), pass::look(&session, config), session.lease());
+        let (proven, view) = futures::join!(session.preflight(), session.load());
         // The preflight says better what is missing.
         proven.map_err(|error| self.not_ready(&error))?;
-        Ok((only.select(look?)?, lease))
+        let view = view?;
+        let config = adjust(self.config(&session).await);
+        let schedules = schedules(&view, session.now());
+        let look = decided(&session, view, &config, &schedules).await;
+        Ok((only.select(look)?, session.lease().await, config))
     }
 
     /// A session that has sent no request yet.
@@ -130,7 +144,7 @@ impl Reached {
     }
 
     pub fn not_ready(&self, error: &Failure) -> Ended {
-        fail(ExitCode::NotConnected, &format!("{}: {}", self.server, chain(error)))
+        fail(ExitCode::NotConnected, &format!("{}: {}", self.server, chain(error))).caused_by(error)
     }
 }
 

@@ -71,10 +71,11 @@ pub async fn rotate(args: &RotateArgs, reached: &Reached) -> Result<String, Ende
     view.claims
         .entry(name.clone())
         .and_modify(|claim| drop(claim.metadata.annotations.insert(keys::ROTATE_REQUESTED.into(), to_annotation(now))));
+    let config = reached.config(&session).await;
     let schedules = schedules(&view, now);
-    let mut look = decided(&session, view, &reached.config, &schedules).await;
+    let mut look = decided(&session, view, &config, &schedules).await;
     look.decision.steps.retain(|pool, _| shown.pool() == Some(pool));
-    let forecasts = forecast::read(reached, &mut look, &reached.config, |_| Depth::Only(name)).await;
+    let forecasts = forecast::read(reached, &mut look, &config, |_| Depth::Only(name)).await;
     let change = told(&look, &forecasts, &shown).map_err(unchanged)?;
     args.consent.write(reached, &change, (Kind::NodeClaim, &shown.metadata), (keys::ROTATE_REQUESTED, Some(&to_annotation(now)))).await?;
     Ok(format!("NodeClaim {name} is asked for; `noderotation rotate {name} --cancel` withdraws that."))

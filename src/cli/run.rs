@@ -12,7 +12,11 @@ use clap::{
 use super::{ExitCode, exit::fail, plan, reach::ReachArgs, setup::DEFAULT_PLACEHOLDER_IMAGE, typed};
 use crate::{
     api::keys::SURGE_PRIORITY_CLASS,
-    kube::query::{Credentials, Prometheus},
+    kube::{
+        connect::of_own_pod,
+        lease::Setup,
+        query::{Credentials, Prometheus},
+    },
     report::{grouping::Grouping, log::LogFormat, push::Gateway},
     rotation::context::Config,
 };
@@ -43,6 +47,10 @@ pub struct RunArgs {
 
     #[command(flatten)]
     reach: ReachArgs,
+
+    /// Note this pass's setup on the Lease, for commands that only read [default: under a Pod's own ServiceAccount]
+    #[arg(long, env = "NODEROTATION_SCHEDULED", value_parser = BoolishValueParser::new())]
+    scheduled: bool,
 
     /// How long the whole pass may take, up to 2m; nothing is written after it
     #[arg(long, value_name = "DURATION", default_value = "45s", value_parser = typed::timeout, env = "NODEROTATION_DEADLINE")]
@@ -172,6 +180,12 @@ fn with_variables(text: &str) -> String {
 }
 
 impl RunArgs {
+    /// The setup that this pass leaves on the Lease.
+    fn noted(&self, before: Option<Setup>) -> Option<Setup> {
+        let is_scheduled = self.scheduled || of_own_pod(&self.reach.target()).is_some();
+        if is_scheduled { Setup::of(&self.config()) } else { before }
+    }
+
     fn config(&self) -> Config {
         let mut config = self.reach.setup.config();
         config.placeholder.image.clone_from(&self.placeholder_image);

@@ -13,15 +13,20 @@ use crate::{
 pub const DEFAULT_PLACEHOLDER_IMAGE: &str =
     "registry.k8s.io/pause:3.10@sha256:ee6521f290b2168b6e0935a181d4cff9be1ac3f505666ef0e3c98fae8199917a";
 
+const DEFAULT_CADENCE: TimeDelta = TimeDelta::minutes(1);
+
 #[derive(Debug, Clone, Args)]
 pub struct SetupArgs {
     /// Where the program's Lease and its placeholder Pods live
     #[arg(short, long, value_name = "NAME", default_value = DEFAULT_NAMESPACE, value_parser = NonEmptyStringValueParser::new(), env = "NODEROTATION_NAMESPACE")]
     pub namespace: String,
 
-    /// How often passes are started; deadlines leave room for four of them
-    #[arg(long, value_name = "DURATION", default_value = "1m", value_parser = typed::span, env = "NODEROTATION_CADENCE")]
-    pub cadence: TimeDelta,
+    /// How often passes are started; deadlines leave room for four of them [default: 1m]
+    ///
+    /// Commands that only read take this flag, --rollouts, --drains and --max-in-flight from the scheduled passes, which
+    /// note them on the Lease.
+    #[arg(long, value_name = "DURATION", value_parser = typed::span, env = "NODEROTATION_CADENCE")]
+    pub cadence: Option<TimeDelta>,
 
     /// Deployments with one replica that have opted in move by a rollout, without a gap. It needs rights on Deployments
     #[arg(long, env = "NODEROTATION_ROLLOUTS")]
@@ -43,7 +48,7 @@ impl SetupArgs {
             pull_secrets: Vec::new(),
         };
         Config {
-            cadence: self.cadence,
+            cadence: self.cadence.unwrap_or(DEFAULT_CADENCE),
             placeholder,
             rehearse: false,
             max_in_flight: None,
@@ -51,6 +56,19 @@ impl SetupArgs {
             drains: self.drains,
             look_ahead: LookAhead::Nowhere,
             history: None,
+        }
+    }
+
+    /// The settings of the scheduled passes, as far as no flag overrides them.
+    #[cfg(feature = "cluster")]
+    pub fn config_over(&self, noted: Option<crate::kube::lease::Setup>) -> Config {
+        let Some(noted) = noted else { return self.config() };
+        Config {
+            cadence: self.cadence.unwrap_or(noted.cadence()),
+            rollouts: self.rollouts || noted.rollouts,
+            drains: self.drains || noted.drains,
+            max_in_flight: noted.max_in_flight.map(std::num::NonZeroUsize::get),
+            ..self.config()
         }
     }
 }

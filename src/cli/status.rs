@@ -76,8 +76,7 @@ pub fn run(args: StatusArgs) -> ExitCode {
 }
 
 async fn read(only: &OnlyArgs, reached: &Reached) -> Result<Status, Ended> {
-    let config = Config { look_ahead: LookAhead::Everywhere, ..reached.config.clone() };
-    let (mut look, lease) = reached.look(&config, only).await?;
+    let (mut look, lease, config) = reached.look(only, |config| Config { look_ahead: LookAhead::Everywhere, ..config }).await?;
     let rolling: Vec<String> = look.view.pools.keys().filter(|pool| past::has_rollout(&look.view, pool)).cloned().collect();
     let depth = |pool: &str| if rolling.iter().any(|name| name == pool) { Depth::First(CHECKED) } else { Depth::None };
     let forecasts = forecast::read(reached, &mut look, &config, depth).await;

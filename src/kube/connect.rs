@@ -125,11 +125,16 @@ fn prompt(config: Config) -> kube::Result<Client> {
     Ok(Client::new(service, config.default_namespace))
 }
 
-async fn configure(target: &Target) -> Result<Config, ConnectError> {
+/// The Pod's own ServiceAccount, if the program runs in one and no kubeconfig is chosen.
+pub fn of_own_pod(target: &Target) -> Option<Config> {
     let is_chosen = std::env::var_os("KUBECONFIG").is_some_and(|paths| !paths.is_empty());
-    let (mut config, proxy) = match Config::incluster() {
-        Ok(config) if !is_chosen && target.kubeconfig.is_none() && target.context.is_none() => (config, None),
-        _ => from_kubeconfig(target).await?,
+    Config::incluster().ok().filter(|_| !is_chosen && target.kubeconfig.is_none() && target.context.is_none())
+}
+
+async fn configure(target: &Target) -> Result<Config, ConnectError> {
+    let (mut config, proxy) = match of_own_pod(target) {
+        Some(config) => (config, None),
+        None => from_kubeconfig(target).await?,
     };
     // The client library would compare NO_PROXY with the proxy's host, not with the server's.
     let proxy = proxy.or_else(|| env_proxy(&config.cluster_url, |name| std::env::var(name).ok()));

@@ -26,8 +26,10 @@ use crate::{
 
 pub mod freezes;
 mod record;
+mod setup;
 
 pub use record::{Held, LONGEST_HOLD, LastPass, Record};
+pub use setup::Setup;
 
 /// The pause before a waiting pass looks again.
 const POLL: Duration = Duration::from_secs(1);

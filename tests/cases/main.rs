@@ -19,6 +19,7 @@ mod pushgateway;
 mod reading;
 mod screens;
 mod server;
+mod setup;
 mod surroundings;
 mod tenants;
 mod webhook;

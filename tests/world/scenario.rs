@@ -34,7 +34,7 @@ pub fn begin() -> Time {
 }
 
 pub fn config() -> Config {
-    SetupArgs { namespace: "rotation".into(), cadence: TimeDelta::minutes(1), rollouts: false, drains: false }.config()
+    SetupArgs { namespace: "rotation".into(), cadence: None, rollouts: false, drains: false }.config()
 }
 
 /// The beginning of a simulated cluster, and its troubles.

@@ -29,7 +29,8 @@ use crate::{
 const LISTED: usize = 7;
 
 pub async fn restart(args: &RotateArgs, reached: &Reached, name: &str) -> Result<String, Ended> {
-    let (session, config) = (reached.session().await?, &reached.config);
+    let session = reached.session().await?;
+    let config = &reached.config(&session).await;
     let mut view = session.load().await?;
     exists(&view, "NodePool", name, &view.pools).map_err(unchanged)?;
     let calendar = Calendar::of_pool(&view, name, session.now());

@@ -153,8 +153,9 @@ async fn work(args: &RunArgs, prometheus: Prometheus, stop: &Stop, clock: &LogCl
 async fn with_lease(args: &RunArgs, session: Session, stop: &Stop, server: &Uri) -> Ended {
     session.clock().warn_if_local();
     let Record { since, last: before, freezes_seen, .. } = session.lease().await.ok().flatten().unwrap_or_default();
-    let late = since.and_then(|since| lateness(session.now() - since, args.reach.setup.cadence)).inspect(|late| tracing::warn!("{late}"));
+    let late = since.and_then(|since| lateness(session.now() - since, args.config().cadence)).inspect(|late| tracing::warn!("{late}"));
     let last_look = before.as_ref().and_then(|before| before.looked_at);
+    let setup = args.noted(before.as_ref().and_then(|before| before.setup));
     let look = pass::look(&session, &Config { history: Some(Recording { last_look }), ..args.config() }).await;
     let this_look = look.as_ref().ok().map(|look| look.now.trunc_subsecs(0));
     if let Ok(look) = &look {
@@ -168,7 +169,7 @@ async fn with_lease(args: &RunArgs, session: Session, stop: &Stop, server: &Uri)
     let mut ended = ended.after(stop);
     let events_refused = session.events_refused(before.is_some_and(|before| before.events_refused.is_some())).await;
     let looked_at = this_look.filter(|_| !ended.report.is_history_behind).or(last_look);
-    let last = LastPass { events_refused, late, looked_at, ..ended.last(session.now()).with_queries(queries) };
+    let last = LastPass { events_refused, late, looked_at, setup, ..ended.last(session.now()).with_queries(queries) };
     if last.events_refused.is_some() {
         ended.report.errors.insert(Stage::Events, 1);
     }
@@ -206,7 +207,8 @@ async fn go_on_in_flight(args: &RunArgs, mut session: Session, why: &Failure) ->
         tracing::info!(nodepool = step.assessment.pool, action = step.action.to_string(), errors, "{}", step.detail);
     }
     let last = LastPass::new(session.now(), ExitCode::Failed as u8, std::iter::empty(), &why.to_string());
-    session.close(Some(last)).await;
+    let setup = args.noted(session.lease().await.ok().flatten().and_then(|record| record.setup()));
+    session.close(Some(LastPass { setup, ..last })).await;
     look.map(drop)
 }
 

@@ -69,7 +69,7 @@ keys! {
     MARKED = "noderotation.io/marked", "Node (label)", "`true`, `due`", "The Node has our annotations, or only our taint. A cordon goes without it if the API server refuses it.";
     DUE = "noderotation.io/due", "Node (label, taint)", "`true`", "`PreferNoSchedule`: Karpenter replaces this node in the open window.";
     WRITTEN_BY = "noderotation.io/written-by", "NodePool, NodeClaim", "pass id", "The last writer during a rotation.";
-    LAST_PASS = "noderotation.io/last-pass", "Lease", "JSON", "How the last pass ended, for `status`.";
+    LAST_PASS = "noderotation.io/last-pass", "Lease", "JSON", "How the last pass ended, and the flags of scheduled passes that other commands need.";
     FREEZES_SEEN = "noderotation.io/freezes-seen", "Lease", "JSON", "Lets the next pass notice a removed freeze.";
 }
 

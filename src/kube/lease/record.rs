@@ -6,7 +6,7 @@ use chrono::TimeDelta;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::freezes::Seen;
+use super::{freezes::Seen, setup::Setup};
 use crate::api::{
     keys::{FREEZE, FREEZES_SEEN, LAST_PASS},
     query::QueryResult,
@@ -71,6 +71,10 @@ impl Record {
         }
     }
 
+    pub fn setup(&self) -> Option<Setup> {
+        self.last.as_ref()?.setup
+    }
+
     /// The hold on it; `None` if it is free.
     pub fn held(&self, now: Time) -> Option<Held> {
         let until = self.until.filter(|until| now < *until && (*until - now).to_std().is_ok_and(|left| left <= LONGEST_HOLD))?;
@@ -107,6 +111,9 @@ pub struct LastPass {
     /// The results of the queries that it asked.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub pause_while: BTreeMap<String, QueryResult>,
+    /// The setup of the last scheduled pass. A pass by hand leaves it as it is.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub setup: Option<Setup>,
 }
 
 impl LastPass {

@@ -115,7 +115,7 @@ async fn prepare(client: &kube::Client, scenes: &[Scene], operator: &Operator, t
 async fn run(client: kube::Client) {
     let mut session = crate::session::open(client).await;
     assert!(session.take_lease(Duration::ZERO).await.unwrap().is_none(), "nobody else has the Lease");
-    let setup = SetupArgs { namespace: NAMESPACE.into(), cadence: TimeDelta::seconds(CADENCE), rollouts: false, drains: false };
+    let setup = SetupArgs { namespace: NAMESPACE.into(), cadence: Some(TimeDelta::seconds(CADENCE)), rollouts: false, drains: false };
     let config = Config { rehearse: true, ..setup.config() };
     let report = pass(&session, &config, 8).await;
     assert!(!report.failed(), "{report:?}");

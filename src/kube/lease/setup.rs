@@ -1,0 +1,33 @@
+//! The flags of the scheduled passes that commands need in order to decide as those do. Everybody who may read the Lease
+//! sees them, so no address or secret belongs here.
+
+use std::num::{NonZeroU32, NonZeroUsize};
+
+use chrono::TimeDelta;
+use serde::{Deserialize, Serialize};
+
+use crate::rotation::context::Config;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Setup {
+    cadence_seconds: NonZeroU32,
+    pub rollouts: bool,
+    pub drains: bool,
+    pub max_in_flight: Option<NonZeroUsize>,
+}
+
+impl Setup {
+    pub fn of(config: &Config) -> Option<Self> {
+        Some(Self {
+            cadence_seconds: NonZeroU32::new(config.cadence.num_seconds().try_into().ok()?)?,
+            rollouts: config.rollouts,
+            drains: config.drains,
+            max_in_flight: config.max_in_flight.and_then(NonZeroUsize::new),
+        })
+    }
+
+    pub fn cadence(self) -> TimeDelta {
+        TimeDelta::seconds(self.cadence_seconds.get().into())
+    }
+}

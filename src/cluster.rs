@@ -43,6 +43,9 @@ pub enum Failure {
     /// The API server does not serve what a pass needs, or doesn't let us read it.
     #[error("{0}")]
     Preflight(String),
+    /// The API server has Karpenter, but not our CRD.
+    #[error("noderotation is not installed: {0}")]
+    NotInstalled(String),
     /// The pass has no Lease, or its Lease ends soon: no further write.
     #[error("the Lease is lost: {0}")]
     LeaseLost(String),

@@ -38,6 +38,8 @@ impl From<ExitCode> for std::process::ExitCode {
 pub struct Ended {
     code: ExitCode,
     pub why: String,
+    #[cfg_attr(not(feature = "cluster"), expect(dead_code, reason = "only `status` asks"))]
+    pub is_not_installed: bool,
 }
 
 impl Ended {
@@ -59,7 +61,7 @@ impl From<Failure> for Ended {
 
 impl From<String> for Ended {
     fn from(why: String) -> Self {
-        Self { code: ExitCode::Failed, why }
+        fail(ExitCode::Failed, &why)
     }
 }
 
@@ -92,7 +94,7 @@ pub fn say(text: &str) {
 
 /// Ends a command with this code, for this reason.
 pub fn fail(code: ExitCode, why: &str) -> Ended {
-    Ended { code, why: why.into() }
+    Ended { code, why: why.into(), is_not_installed: false }
 }
 
 /// Ends the process with the help, the version, or the mistake in the command line.

@@ -144,7 +144,9 @@ impl Reached {
     }
 
     pub fn not_ready(&self, error: &Failure) -> Ended {
-        fail(ExitCode::NotConnected, &format!("{}: {}", self.server, chain(error))).caused_by(error)
+        let mut ended = fail(ExitCode::NotConnected, &format!("{}: {}", self.server, chain(error)));
+        ended.is_not_installed = matches!(error, Failure::NotInstalled(_));
+        ended
     }
 }
 

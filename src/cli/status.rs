@@ -45,7 +45,7 @@ Examples:
 /// whether passes run. -o wide has the tables of attempts and totals. Reads only.
 ///
 /// With several --context, or one with a *, it asks these clusters side by side, and has one line for each: the worst
-/// first. The exit code is then 3 if one of them doesn't answer.
+/// first. The exit code is then 3 if one of them doesn't answer, or has no installation.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES, mut_arg("context", |flag| flag.action(ArgAction::Append).help(CONTEXT)))]
 pub struct StatusArgs {

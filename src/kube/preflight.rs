@@ -33,7 +33,8 @@ pub async fn preflight(api: &Api) -> Result<(), Failure> {
 pub fn verdict(path: &str, error: &CallError) -> Option<Failure> {
     let (_, resource, hint) = NEEDED.into_iter().find(|(needed, ..)| *needed == path)?;
     let CallError::Status { code, words, .. } = error else { return None };
-    Some(Failure::Preflight(match code {
+    let kind = if path == POLICIES && *code == 404 { Failure::NotInstalled } else { Failure::Preflight };
+    Some(kind(match code {
         404 => format!("the API server does not serve {resource}: {hint} (it says: {words})"),
         403 => format!("the verb `list` on {resource} is not allowed (the API server says: {words})"),
         401 => format!("the API server does not accept the credentials (it says: {words})"),

@@ -2,8 +2,8 @@
 
 use crate::{
     program::{Ended, ended, noderotation},
-    reading::fleet,
-    server::{Reply, Server},
+    reading::{change, evening, fleet},
+    server::{LEASE, Reply, Server},
 };
 use noderotation::clock::wall;
 use serde_json::{Value, json};
@@ -76,4 +76,42 @@ fn json_names_each_context_and_a_flag_makes_trouble_an_exit_code() {
     all.status("--context green").exits(0).prints("in flight in green on");
     all.status("--context blue --exit-code").exits(0);
     all.status("--context blue --context 'red-*'").exits(3).logs("red-*");
+}
+
+/// Its only pool is well.
+fn calm() -> Server {
+    let server = evening();
+    server.cluster.store(|store| store.objects.retain(|path, _| ["jobs", "db", "web-1"].iter().all(|name| !path.contains(name))));
+    server
+}
+
+fn frozen_until(end: &str) -> Server {
+    let server = calm();
+    change(&server, LEASE, json!({"metadata": {"annotations": {"noderotation.io/freeze": end}}}));
+    server
+}
+
+#[test]
+fn a_freeze_a_missing_budget_and_a_missing_installation_are_told_by_name() {
+    let unguarded = calm();
+    change(&unguarded, "/apis/noderotation.io/v1alpha1/rotationpolicies/nights", json!({"spec": {"replaceDrifted": true}}));
+    let bare = Server::start(|head, _| head.contains("rotationpolicies").then(|| Reply::Text("404", "404 page not found".into())));
+    let all = Contexts::of(vec![
+        ("bare".into(), bare),
+        ("calm".into(), calm()),
+        ("for-a-day".into(), frozen_until("2026-12-26T22:00:00Z")),
+        ("for-good".into(), frozen_until("9999-12-31T23:59:59Z")),
+        ("unguarded".into(), unguarded),
+    ]);
+    let told: Value = serde_json::from_str(&all.status("--context '*' -o json").exits(3).stdout).unwrap();
+    let states = told["clusters"].as_array().unwrap().iter().map(|cluster| json!([cluster["context"], cluster["state"]]));
+    assert_eq!(
+        Value::from_iter(states),
+        json!([["bare", "not-installed"], ["for-good", "frozen"], ["unguarded", "needs-you"], ["for-a-day", "frozen"], ["calm", "fine"]])
+    );
+    all.status("--context '*'").prints("Of 5 clusters, 2 need you, and 0 don't answer. noderotation is not installed in 1.");
+    all.status("--context bare").exits(3).logs("noderotation is not installed");
+    all.status("--context for-a-day --exit-code").exits(0);
+    all.status("--context for-good --exit-code").exits(1).prints("Needs you: All NodePools are frozen without an end.");
+    all.status("--context unguarded --exit-code").exits(1).prints("Needs you: web: the budget for drift is missing");
 }

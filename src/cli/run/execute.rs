@@ -69,7 +69,7 @@ impl Ended {
     /// The pass could not begin.
     fn unready(failure: &Failure, server: &Uri) -> Self {
         match failure {
-            Failure::Preflight(words) => {
+            Failure::Preflight(words) | Failure::NotInstalled(words) => {
                 tracing::error!(%server, "preflight failed: {words}");
                 Self::early(ExitCode::NotConnected, Stage::Preflight)
             }
@@ -163,7 +163,7 @@ async fn with_lease(args: &RunArgs, session: Session, stop: &Stop, server: &Uri)
     }
     let queries = look.as_ref().map(|look| look.view.facts.queries.clone()).unwrap_or_default();
     let ended = match look {
-        Err(failure @ Failure::Preflight(_)) => Ended::unready(&failure, server),
+        Err(failure @ (Failure::Preflight(_) | Failure::NotInstalled(_))) => Ended::unready(&failure, server),
         look => Ended::of(pass::pass_over(&session, args.concurrency.get(), look).await),
     };
     let mut ended = ended.after(stop);

@@ -5,7 +5,7 @@ use std::{cmp::Reverse, time::Duration};
 use futures::future::join_all;
 use serde::Serialize;
 
-use super::{answer, model::Status};
+use super::{answer, model::Status, needs::FROZEN};
 use crate::{
     cli::{
         ExitCode,
@@ -28,9 +28,43 @@ pub struct Clusters {
 #[derive(Serialize)]
 pub struct Cluster {
     pub context: String,
+    pub state: State,
     /// The reason why there is no status.
     pub error: Option<String>,
     pub status: Option<Status>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum State {
+    Fine,
+    /// By `freeze --all`, and nothing else is wrong.
+    Frozen,
+    NeedsYou,
+    NotInstalled,
+    NoAnswer,
+}
+
+impl State {
+    fn of(status: &Status) -> Self {
+        let has_other_trouble = status.passes.need_somebody() || status.needs_you.iter().any(|need| need.reason != FROZEN);
+        match status.freeze_of_all() {
+            Some(_) if !has_other_trouble => Self::Frozen,
+            _ if status.needs_somebody() => Self::NeedsYou,
+            _ => Self::Fine,
+        }
+    }
+
+    fn cell(self) -> Styled {
+        let (words, tone) = match self {
+            Self::Fine => ("fine", Tone::Good),
+            Self::Frozen => ("frozen", Tone::Doubtful),
+            Self::NeedsYou => ("needs you", Tone::Bad),
+            Self::NotInstalled => ("not installed", Tone::Bad),
+            Self::NoAnswer => ("no answer", Tone::Bad),
+        };
+        Styled(words.into(), tone)
+    }
 }
 
 pub async fn ask(reach: &ReachArgs, stop: &Stop, read: impl AsyncFn(&Reached) -> Result<Status, Ended>) -> Result<Clusters, Ended> {
@@ -49,8 +83,11 @@ pub async fn ask(reach: &ReachArgs, stop: &Stop, read: impl AsyncFn(&Reached) ->
     };
     let answers = join_all(names.iter().map(status_of)).await;
     let cluster = |(context, answer): (String, Result<Status, Ended>)| match answer {
-        Ok(status) => Cluster { context, error: None, status: Some(status) },
-        Err(ended) => Cluster { context, error: Some(ended.why), status: None },
+        Ok(status) => Cluster { context, state: State::of(&status), error: None, status: Some(status) },
+        Err(ended) => {
+            let state = if ended.is_not_installed { State::NotInstalled } else { State::NoAnswer };
+            Cluster { context, state, error: Some(ended.why), status: None }
+        }
     };
     let mut clusters = Vec::from_iter(names.into_iter().zip(answers).map(cluster));
     clusters.sort_by_key(|cluster| Reverse(cluster.gravity()));
@@ -60,6 +97,7 @@ pub async fn ask(reach: &ReachArgs, stop: &Stop, read: impl AsyncFn(&Reached) ->
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum Gravity {
     Fine,
+    Frozen,
     NeedsYou(usize),
     Unknown,
     PodsAreDown,
@@ -71,6 +109,7 @@ impl Cluster {
             None => Gravity::Unknown,
             Some(status) if !status.not_back.is_empty() => Gravity::PodsAreDown,
             Some(status) if status.needs_somebody() => Gravity::NeedsYou(status.needs_you.len()),
+            Some(_) if self.state == State::Frozen => Gravity::Frozen,
             Some(_) => Gravity::Fine,
         }
     }
@@ -78,12 +117,13 @@ impl Cluster {
     fn row(&self, screen: Screen) -> Vec<Styled> {
         let name = Styled(self.context.clone(), Tone::Strong);
         let Some(status) = &self.status else {
-            return vec![name, Styled("no answer".into(), Tone::Bad), or_dash(None::<usize>), or_dash(self.error.as_ref())];
+            return vec![name, self.state.cell(), or_dash(None::<usize>), or_dash(self.error.as_ref())];
         };
         let needs = answer::needs(status, screen);
-        let state = if needs.is_empty() { Styled("fine".into(), Tone::Good) } else { Styled("needs you".into(), Tone::Bad) };
         let more = if needs.len() > 1 { format!(" (and {} more)", needs.len() - 1) } else { String::new() };
-        vec![name, state, Styled::plain(status.in_flight.len()), or_dash(needs.first().map(|first| format!("{first}{more}")))]
+        let frozen = || Some(format!("until {}", status.calendar.in_zone(status.freeze_of_all()?)));
+        let why = needs.first().map(|first| format!("{first}{more}")).or_else(frozen);
+        vec![name, self.state.cell(), Styled::plain(status.in_flight.len()), or_dash(why)]
     }
 }
 
@@ -92,13 +132,14 @@ pub fn render(all: &Clusters, format: Format, screen: Screen) -> String {
         return structured(all, format == Format::Yaml);
     }
     let table = screen.table(&["CONTEXT", "STATE", "IN FLIGHT", "WHY"], all.clusters.iter().map(|cluster| cluster.row(screen)).collect());
-    let silent = all.clusters.iter().filter(|cluster| cluster.status.is_none()).count();
+    let [silent, absent] = [State::NoAnswer, State::NotInstalled].map(|state| all.clusters.iter().filter(|one| one.state == state).count());
     let needy = all.clusters.iter().filter_map(|cluster| cluster.status.as_ref()).filter(|status| status.needs_somebody()).count();
     let total = counted(all.clusters.len(), "cluster", "clusters");
-    let headline = match (needy, silent) {
-        (0, 0) => Styled(format!("Nothing needs you in {total}."), Tone::Good),
+    let lacking = if absent > 0 { format!(" noderotation is not installed in {absent}.") } else { String::new() };
+    let headline = match (needy, silent, absent) {
+        (0, 0, 0) => Styled(format!("Nothing needs you in {total}."), Tone::Good),
         _ => Styled(
-            format!("Of {total}, {} you, and {} answer.", counted(needy, "needs", "need"), counted(silent, "doesn't", "don't")),
+            format!("Of {total}, {} you, and {} answer.{lacking}", counted(needy, "needs", "need"), counted(silent, "doesn't", "don't")),
             Tone::Bad,
         ),
     };

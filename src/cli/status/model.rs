@@ -234,6 +234,11 @@ impl Status {
         !self.needs_you.is_empty() || self.passes.need_somebody()
     }
 
+    /// The end of `freeze --all`, while it holds.
+    pub fn freeze_of_all(&self) -> Option<Time> {
+        self.freezes.iter().map(|frozen| frozen.freeze).find(|freeze| freeze.all && freeze.removed_at.is_none()).map(|freeze| freeze.until)
+    }
+
     /// A message of a pass, with the times of the screen and the names of Nodes.
     pub fn retell(&self, message: &str) -> String {
         let message = self.calendar.retell(message).replace("The node of NodeClaim ", "NodeClaim ");

@@ -6,7 +6,7 @@ use chrono::TimeDelta;
 use serde::Serialize;
 
 use crate::{
-    api::{events::Reason, line::first_of, time::later},
+    api::{events::Reason, keys, line::first_of, time::later},
     cli::{
         forecast::{self, Forecasts, words},
         screen::Styled,
@@ -19,6 +19,7 @@ use crate::{
         report::estimate::{Fate, Node},
         step::Step,
     },
+    schedule::findings::Code,
 };
 
 /// The worst is first.
@@ -42,6 +43,9 @@ const TROUBLE: [Reason; 14] = [
 const NAMED: usize = 5;
 /// `plan` tells later expiries.
 const SOON: TimeDelta = TimeDelta::days(1);
+/// A freeze for longer has no end that anybody will wait for, such as the runbook's year 2099.
+const FOR_GOOD: TimeDelta = TimeDelta::days(365);
+pub const FROZEN: &str = "Frozen";
 
 #[derive(Serialize)]
 pub struct Note {
@@ -62,6 +66,7 @@ pub fn of(look: &Look, forecasts: &Forecasts) -> Vec<Note> {
         |reason: &Reason| steps.values().flat_map(Step::events).filter(|notice| notice.is(*reason)).map(Note::of).collect::<Vec<_>>();
     let (outages, others) = TROUBLE.split_at(4);
     let mut needs: Vec<Note> = outages.iter().flat_map(events).collect();
+    needs.extend(frozen_for_good(look));
     let mut add = |pool: &String, reason, message| needs.push(Note { pool: pool.clone(), reason, message });
     for (pool, error) in &look.decision.errors {
         add(pool, "Unjudged", format!("it can't be judged: {error}"));
@@ -71,6 +76,8 @@ pub fn of(look: &Look, forecasts: &Forecasts) -> Vec<Note> {
         let is_listed_below = |gate: &Blocker| gate.event.as_ref().is_some_and(|event| others.iter().any(|reason| event.is(*reason)));
         let broken = step.assessment.gates.iter().filter(|gate| gate.needs_repair() && !is_listed_below(gate));
         broken.for_each(|gate| add(pool, "Gate", format!("nothing starts: {}", gate.detail)));
+        let unguarded = step.assessment.findings.iter().filter(|finding| finding.code == Code::DriftBudgetMissing);
+        unguarded.for_each(|finding| add(pool, finding.code.name(), format!("the budget for drift is missing: {}", finding.message)));
         let is_suspended = step.assessment.gates.iter().any(|gate| gate.code == BlockerCode::Suspended);
         let expires_soon = |node: &&Node| matches!(node.fate, Fate::Expires(at) if is_suspended || at < later(look.now, SOON));
         let expiring = forecasts.get(pool).into_iter().flat_map(|forecast| &forecast.nodes).filter(expires_soon);
@@ -79,6 +86,19 @@ pub fn of(look: &Look, forecasts: &Forecasts) -> Vec<Note> {
     needs.extend(others.iter().flat_map(events));
     needs.extend(without_policy(look).map(|message| Note { pool: String::new(), reason: "Ungoverned", message }));
     needs
+}
+
+fn frozen_for_good(Look { view, decision, now }: &Look) -> Vec<Note> {
+    let governed = decision.steps.values().map(|step| &step.assessment).filter(|seen| seen.governed);
+    let frozen = governed.filter(|seen| seen.freeze_until > Some(later(*now, FOR_GOOD))).map(|seen| &seen.pool);
+    let is_by_lease = |pool: &&String| view.pools.get(*pool).is_some_and(|pool| pool.metadata.annotation(keys::FROZEN_BY_LEASE).is_some());
+    let (by_lease, single): (Vec<&String>, Vec<&String>) = frozen.partition(is_by_lease);
+    let note = |pool: &str, subject: &str, argument: &str| {
+        let message = format!("{subject} frozen without an end. No node is replaced until `noderotation unfreeze {argument}`.");
+        Note { pool: pool.into(), reason: FROZEN, message }
+    };
+    let of_all = by_lease.first().map(|_| note("", "All NodePools are", "--all"));
+    of_all.into_iter().chain(single.into_iter().map(|pool| note(pool, "it is", pool))).collect()
 }
 
 /// A pool may have no policy on purpose. But not all pools, and not while a policy selects none.

@@ -16,6 +16,8 @@ mod exit;
 mod forecast;
 #[cfg(feature = "cluster")]
 mod freeze;
+#[cfg(feature = "cluster")]
+mod hanging;
 mod init;
 mod lifetime;
 #[cfg(feature = "cluster")]

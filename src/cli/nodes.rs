@@ -7,6 +7,7 @@ use super::{
     ExitCode,
     exit::{Ended, print},
     forecast::{self, Depth, words::without_passes},
+    hanging,
     reach::{ReachArgs, Reached},
     screen::{Screen, structured},
     typed,
@@ -95,7 +96,8 @@ async fn nodes(args: &NodesArgs, reached: &Reached) -> Result<ExitCode, Ended> {
     let mut look = decided(&session, view, &config, &schedules).await;
     look.decision.steps.retain(|pool, _| only.has_pool(Some(pool)));
     let depth = |_: &str| only.claim.as_deref().map_or(Depth::All, Depth::Only);
-    let forecasts = forecast::read(reached, &mut look, &config, depth).await;
+    let mut forecasts = forecast::read(reached, &mut look, &config, depth).await;
+    hanging::add(reached, &mut look, &config, &mut forecasts).await;
     let mut nodes = Nodes::of(&look, forecasts, &only, args.max_age);
     let is_governed = look.decision.steps.values().any(|step| step.assessment.governed);
     nodes.without_passes = without_passes(&lease, look.now, config.cadence, nodes.calendar).filter(|_| is_governed);

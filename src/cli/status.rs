@@ -8,6 +8,7 @@ use super::{
     ExitCode,
     exit::{Ended, fail, print},
     forecast::{self, Depth},
+    hanging,
     only::OnlyArgs,
     reach::{self, ReachArgs, Reached},
     screen::{CLEAR, Format, OutputArgs, Screen, structured},
@@ -79,7 +80,8 @@ async fn read(only: &OnlyArgs, reached: &Reached) -> Result<Status, Ended> {
     let (mut look, lease, config) = reached.look(only, |config| Config { look_ahead: LookAhead::Everywhere, ..config }).await?;
     let rolling: Vec<String> = look.view.pools.keys().filter(|pool| past::has_rollout(&look.view, pool)).cloned().collect();
     let depth = |pool: &str| if rolling.iter().any(|name| name == pool) { Depth::First(CHECKED) } else { Depth::None };
-    let forecasts = forecast::read(reached, &mut look, &config, depth).await;
+    let mut forecasts = forecast::read(reached, &mut look, &config, depth).await;
+    hanging::add(reached, &mut look, &config, &mut forecasts).await;
     Ok(Status::of(&look, &forecasts, lease.map_err(|failure| failure.to_string()), &config))
 }
 

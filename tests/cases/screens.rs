@@ -119,3 +119,25 @@ fn w20_the_night_of_the_clock_change_is_named() {
     pace("UTC").prints("about 10 nodes.");
     pace("Europe/Berlin").prints("about 10 nodes, and 8 when the");
 }
+
+#[test]
+fn a_node_that_anybody_deleted_and_whose_drain_hangs_is_named_with_its_pod() {
+    let server = without_jobs();
+    let deleted = |ago| json!({"metadata": {"deletionTimestamp": now(&server) - ago}, "spec": {"terminationGracePeriod": null}});
+    change(&server, &format!("{CLAIMS}/db-1"), deleted(TimeDelta::minutes(5)));
+    server.run("status").prints("Nothing needs you");
+
+    change(&server, &format!("{CLAIMS}/db-1"), deleted(TimeDelta::days(2)));
+    let since = now(&server) - TimeDelta::hours(1);
+    let rollouts = json!([{"kind": "restart", "since": since, "joinedAt": since, "nodes": 2, "left": 0}]);
+    let history = json!({"policy": "/0", "since": since, "rollouts": rollouts});
+    change(&server, &format!("{POOLS}/db"), json!({"metadata": {"annotations": {"noderotation.io/history": history.to_string()}}}));
+    server.cluster.store(|store| store.objects.retain(|path, _| !path.contains("db-2")));
+    server
+        .run("status --exit-code")
+        .exits(1)
+        .prints("Needs you: db: Node ip-db-1 was deleted on Wed 23 Dec 22:00, and its drain hangs: ")
+        .prints("shop/db-1")
+        .prints("1 without a day");
+    server.run("nodes db-1").prints("its drain hangs").prints("shop/db-1");
+}

@@ -106,7 +106,7 @@ impl Row {
     fn of(claim: &NodeClaim, node: Node, rotation: TimeDelta, max_age: Option<TimeDelta>, calendar: Calendar) -> Self {
         let age = calendar.now - node.created;
         let end = match node.fate {
-            Fate::Leaving | Fate::Drifts => Some(calendar.now),
+            Fate::Leaving | Fate::Drifts => node.hangs_on().is_none().then_some(calendar.now),
             Fate::Replaced(at) | Fate::LastChance(at) => Some(later(at, rotation)),
             Fate::Expires(_) | Fate::Waits | Fate::Stays => node.deadline,
         };

@@ -44,7 +44,7 @@ pub fn table(nodes: &Nodes, wide: bool, screen: Screen) -> String {
             or_dash(row.pool.as_ref()),
             Styled(short(nodes.now - row.created_at), if row.too_old { Tone::Bad } else { Tone::Plain }),
             or_dash(row.image.as_deref().map(|image| if wide { image.into() } else { end_of(image) })),
-            goes(&row.forecast, calendar),
+            if row.forecast.hangs_on().is_some() { Styled("its drain hangs".into(), Tone::Bad) } else { goes(&row.forecast, calendar) },
         ];
         if wide {
             cells.extend([Styled::plain(&row.claim), or_dash(row.deadline.map(|deadline| calendar.moment(deadline)))]);

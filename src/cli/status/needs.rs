@@ -6,7 +6,12 @@ use chrono::TimeDelta;
 use serde::Serialize;
 
 use crate::{
-    api::{events::Reason, keys, line::first_of, time::later},
+    api::{
+        events::Reason,
+        keys,
+        line::first_of,
+        time::{later, to_annotation},
+    },
     cli::{
         forecast::{self, Forecasts, words},
         screen::Styled,
@@ -17,7 +22,7 @@ use crate::{
         blockers::{blocker::Blocker, table::BlockerCode},
         notice::Notice,
         report::estimate::{Fate, Node},
-        step::Step,
+        step::{Assessment, Step},
     },
     schedule::findings::Code,
 };
@@ -66,6 +71,7 @@ pub fn of(look: &Look, forecasts: &Forecasts) -> Vec<Note> {
         |reason: &Reason| steps.values().flat_map(Step::events).filter(|notice| notice.is(*reason)).map(Note::of).collect::<Vec<_>>();
     let (outages, others) = TROUBLE.split_at(4);
     let mut needs: Vec<Note> = outages.iter().flat_map(events).collect();
+    needs.extend(steps.values().flat_map(|step| drains_of_others(look, &step.assessment, forecasts)));
     needs.extend(frozen_for_good(look));
     let mut add = |pool: &String, reason, message| needs.push(Note { pool: pool.clone(), reason, message });
     for (pool, error) in &look.decision.errors {
@@ -86,6 +92,23 @@ pub fn of(look: &Look, forecasts: &Forecasts) -> Vec<Note> {
     needs.extend(others.iter().flat_map(events));
     needs.extend(without_policy(look).map(|message| Note { pool: String::new(), reason: "Ungoverned", message }));
     needs
+}
+
+/// Passes report only their own drains.
+fn drains_of_others(look: &Look, seen: &Assessment, forecasts: &Forecasts) -> Vec<Note> {
+    let note = |node: &Node| {
+        let why = node.hangs_on().filter(|_| seen.flights().all(|flight| flight.claim != node.claim))?;
+        let claim = look.view.claims.get(&node.claim)?;
+        let deleted = claim.metadata.deletion_timestamp?;
+        let end = match claim.spec.grace().map(|grace| later(deleted, grace)) {
+            None => "Without terminationGracePeriod, nothing ends it".into(),
+            Some(end) if look.now < end => format!("Karpenter ends it by force at {}", to_annotation(end)),
+            Some(_) => "Its grace period is over: read Karpenter's log".into(),
+        };
+        let message = format!("NodeClaim {} was deleted on {}, and its drain hangs: {why}. {end}.", node.claim, to_annotation(deleted));
+        Some(Note { pool: seen.pool.clone(), reason: "DrainHangs", message })
+    };
+    forecasts.get(&seen.pool).into_iter().flat_map(|forecast| &forecast.nodes).filter_map(note).collect()
 }
 
 fn frozen_for_good(Look { view, decision, now }: &Look) -> Vec<Note> {

@@ -66,7 +66,7 @@ impl Progress {
         let belongs = |node: &&Node| goes_on && view.claims.get(&node.claim).is_some_and(|claim| is_left(rollout, claim));
         let left: Vec<&Node> = forecast.nodes.iter().filter(belongs).collect();
         let start = |node: &&Node| match node.fate {
-            Fate::Leaving => Some(now),
+            Fate::Leaving => node.hangs_on().is_none().then_some(now),
             Fate::Replaced(at) => Some(at),
             Fate::LastChance(_) | Fate::Drifts | Fate::Expires(_) | Fate::Waits | Fate::Stays => None,
         };

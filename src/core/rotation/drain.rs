@@ -37,7 +37,7 @@ pub fn watch(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command, Mi
         next.wait = wait_by(context, &derivation, claim, since);
         return Ok(next.waiting(format!("NodeClaim {name} drains since {}", to_annotation(since))));
     }
-    let found = remaining(context, claim).or_else(|missing| context.view.failure(missing).map(unjudged))?;
+    let found = left_on(context, claim)?;
     let blockers = &found.summary;
     // With other blockers it is another condition, which is told anew.
     let subject = format!("{name}: {blockers}");
@@ -127,6 +127,11 @@ pub fn unprotect(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Vec<Pla
 /// The first second after a span.
 fn past(since: Time, span: TimeDelta) -> Time {
     later(since, span + TimeDelta::seconds(1))
+}
+
+/// The Pods that are left on a node that drains, or the reason why they aren't known.
+pub fn left_on(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Remaining, Missing> {
+    remaining(context, claim).or_else(|missing| context.view.failure(missing).map(unjudged))
 }
 
 fn remaining(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Remaining, Missing> {

@@ -30,6 +30,8 @@ use crate::{
     view::{Missing, Need, View},
 };
 
+mod hanging;
+
 /// The holds of the nodes whose Pods were read, by NodeClaim.
 pub type Holds = BTreeMap<String, Option<Held>>;
 
@@ -126,6 +128,14 @@ impl Fate {
 }
 
 impl Node {
+    /// The reason why its drain doesn't end.
+    pub fn hangs_on(&self) -> Option<&str> {
+        match (self.fate, &self.obstacle) {
+            (Fate::Leaving, Some(Obstacle::Held(held))) => Some(&held.why),
+            _ => None,
+        }
+    }
+
     /// Smaller is sooner. Nodes without a day are last.
     pub fn order(&self) -> impl Ord + use<> {
         (self.fate != Fate::Leaving, self.fate.at().unwrap_or(Time::MAX_UTC), self.created)

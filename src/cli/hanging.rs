@@ -1,0 +1,26 @@
+//! Adds the drains that hang to a forecast, with the Pods that hold them.
+
+use std::collections::BTreeSet;
+
+use super::{forecast::Forecasts, reach::Reached};
+use crate::{
+    cluster::Cluster,
+    pass::Look,
+    rotation::{
+        context::Config,
+        decide::{ROUNDS, schedules},
+        report::estimate::Basis,
+    },
+};
+
+pub async fn add(reached: &Reached, Look { view, now, .. }: &mut Look, config: &Config, forecasts: &mut Forecasts) {
+    let (session, schedules) = (reached.unproven(), schedules(view, *now));
+    for _ in 0..ROUNDS {
+        let basis = Basis { view, now: *now, config, schedules: &schedules };
+        let needs: BTreeSet<_> = forecasts.iter_mut().flat_map(|(pool, forecast)| basis.add_hanging(pool, forecast)).collect();
+        if needs.is_empty() {
+            return;
+        }
+        session.read(view, &needs).await;
+    }
+}

@@ -11,6 +11,7 @@ pub mod json;
 pub mod karpenter;
 pub mod keys;
 pub mod labels;
+pub mod last_failure;
 pub mod line;
 pub mod marks;
 pub mod meta;

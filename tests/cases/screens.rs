@@ -141,3 +141,19 @@ fn a_node_that_anybody_deleted_and_whose_drain_hangs_is_named_with_its_pod() {
         .prints("1 without a day");
     server.run("nodes db-1").prints("its drain hangs").prints("shop/db-1");
 }
+
+#[test]
+fn the_cause_of_a_failed_attempt_outlasts_its_rollback() {
+    let server = crate::reading::governed(wall());
+    server.run("open web --for 1h --yes").exits(0);
+    server.run("run").exits(0);
+    let started = now(&server) - TimeDelta::minutes(16);
+    change(&server, &format!("{CLAIMS}/web-1"), json!({"metadata": {"annotations": {"noderotation.io/started-at": started}}}));
+    let [mut claim, _] = node("web-9", started + TimeDelta::minutes(1));
+    claim["status"] = json!({"conditions": [{"type": "Launched", "status": "True"}]});
+    claim["spec"]["requirements"] = json!([{"key": "noderotation.io/surge-for", "operator": "Exists"}]);
+    let server = server.with([claim]);
+    server.run("run").exits(0).logs("rolled back");
+    server.cluster.store(|store| store.objects.retain(|path, _| !path.contains("web-9") && !path.contains("/events/")));
+    server.run("status web").prints("The attempt on ip-web-1 failed on ").prints("web-9 was launched, and its Node has not registered");
+}

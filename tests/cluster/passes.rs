@@ -161,7 +161,7 @@ impl Passes {
                         key.starts_with(PREFIX)
                             && !matches!(
                                 &key[PREFIX.len()..],
-                                "totals" | "history" | "no-node-at" | "last-rotation-at" | "window-settled-at"
+                                "totals" | "history" | "last-failure" | "no-node-at" | "last-rotation-at" | "window-settled-at"
                             )
                     });
                     // Workloads that are back stay in this record for `settleTimeout`.

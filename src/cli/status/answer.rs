@@ -14,6 +14,7 @@ use crate::{
     api::{
         events::Reason,
         history::{Gap, RolloutKind},
+        last_failure::LastFailure,
         line::first_of,
         state::State,
         time::Time,
@@ -90,6 +91,7 @@ fn in_pools(status: &Status) -> Vec<(&str, Styled)> {
             Styled(format!("{} has {attempts}{again}", status.nodes.get(&failed.claim).unwrap_or(&failed.claim)), Tone::Doubtful),
         ));
     }
+    rows.extend(status.outcomes.iter().filter_map(|of| Some((of.pool.as_str(), cause(status, &of.pool, of.last_failure.as_ref()?)?))));
     let has_progress = |pool: &str| last_of_kind.get(&(pool, false)).is_some_and(|restart| restart.ended_at.is_none());
     for note in status.notes.iter().filter(|note| status.needs_you.iter().all(|need| need.message != note.message)) {
         if note.reason != Reason::RestartPending.about().name || !has_progress(&note.pool) {
@@ -98,6 +100,17 @@ fn in_pools(status: &Status) -> Vec<(&str, Styled)> {
     }
     rows.sort_by_key(|(pool, _)| *pool);
     rows
+}
+
+/// The cause of a failure is told as long as the screen counts that failure.
+fn cause(status: &Status, pool: &str, failure: &LastFailure) -> Option<Styled> {
+    let past = status.history.iter().find(|past| past.pool == pool);
+    let tallies = past.into_iter().flat_map(|past| past.windows.last().map(|window| &window.tally).into_iter().chain([&past.current]));
+    let is_counted = tallies.flat_map(|tally| &tally.failed.claims).any(|claim| *claim == failure.claim);
+    let is_waiting = status.failed.iter().any(|failed| failed.claim == failure.claim);
+    let node = status.nodes.get(&failure.claim).unwrap_or(&failure.claim);
+    let sentence = format!("The attempt on {node} failed on {}: {}", status.calendar.moment(failure.at), status.retell(&failure.why));
+    (is_counted || is_waiting).then_some(Styled(sentence, Tone::Doubtful))
 }
 
 fn rollout(rollout: &Progress, calendar: Calendar) -> Styled {

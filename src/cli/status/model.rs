@@ -14,6 +14,7 @@ use crate::{
         events::Reason,
         karpenter::{NodeClaim, NodePool},
         keys,
+        last_failure::LastFailure,
         state::{Due, State, retry_count},
         time::{Time, later},
         totals::Outcomes,
@@ -167,6 +168,7 @@ pub struct OfPool {
     pub nodes_expired: u64,
     pub last_rotation_at: Option<Time>,
     pub last_failure_at: Option<Time>,
+    pub last_failure: Option<LastFailure>,
     /// NodeClaims that are due, by their reason.
     pub due: BTreeMap<Due, usize>,
 }
@@ -347,6 +349,7 @@ impl OfPool {
             nodes_expired: totals.nodes_expired,
             last_rotation_at: stamp(keys::LAST_ROTATION_AT),
             last_failure_at: stamp(keys::LAST_FAILURE_AT),
+            last_failure: view.pools.get(pool).and_then(|pool| LastFailure::of(&pool.metadata)),
             due: due.clone(),
         }
     }

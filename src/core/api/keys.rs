@@ -32,6 +32,7 @@ keys! {
     ROTATION_MODE = "noderotation.io/rotation-mode", "NodePool", "`forceful-fallback`", "Marks a rotation without a surge.";
     SURGE_PATH = "noderotation.io/surge-path", "NodePool", "`provisioned`, `absorbed`", "Whether a new node came.";
     LAST_FAILURE_AT = "noderotation.io/last-failure-at", "NodePool", "RFC 3339", "Start of the pause after a failure.";
+    LAST_FAILURE = "noderotation.io/last-failure", "NodePool", "JSON", "Why the last attempt by placeholder failed, for `status`.";
     NO_NODE_AT = "noderotation.io/no-node-at", "NodePool", "RFC 3339", "When an attempt last failed without any new node. The next success removes it.";
     LAST_ROTATION_AT = "noderotation.io/last-rotation-at", "NodePool", "RFC 3339", "Start of the cooldown after a success.";
     TOTALS = "noderotation.io/totals", "NodePool", "JSON", "The counters for metrics.";

@@ -18,6 +18,7 @@ fn without_any_surge_the_node_is_restored_and_the_attempt_failed() {
     asks events about noderotation-surge-a
     web: rollback: readyTimeout 15m has passed without a Ready surge for NodeClaim a
       begin a from [Pending] now | refused: SurgeRefused | instead: give up
+      NodePool web: write noderotation.io/last-failure
       note on web that no node came
       [delete the placeholder]
       restore node-a from a | gone is fine

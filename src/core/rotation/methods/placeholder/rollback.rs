@@ -14,6 +14,7 @@ use crate::{
         events::Reason,
         karpenter::NodeClaim,
         keys,
+        last_failure::LastFailure,
         meta::Stamp,
         state::{State, next_retry_count},
         time::format_duration,
@@ -92,6 +93,7 @@ pub fn rollback(context: &PoolContext<'_>, claim: &NodeClaim, cause: Cause) -> R
     next.effects.push(begin(context, claim, &[State::Pending]));
     next.effects.extend(failure.map(|failure| failure.note));
     next.effects.extend(rolling_out::restore(context, claim)?);
+    next.effects.extend(note_cause(context, claim, &why));
     let has_node_come = context.claims.iter().any(|came| ready::came_after(came, started) && came.node().is_some());
     // A rollback that is repeated must get further than this write.
     let is_noted = context.pool.metadata.stamp(keys::NO_NODE_AT).time().is_some_and(|noted| started < noted && noted <= context.now);
@@ -113,6 +115,18 @@ pub fn rollback(context: &PoolContext<'_>, claim: &NodeClaim, cause: Cause) -> R
     next.effects.push(Planned::new(mark).on_landed(say).refused(refusal(context, claim), Vec::from(given_up(context, claim, REFUSED))));
     next.effects.extend(released(context, claim, End::Failed { failed_at: context.now }));
     Ok(next)
+}
+
+/// A rollback that is repeated has removed the evidence, so the first cause stays.
+fn note_cause(context: &PoolContext<'_>, claim: &NodeClaim, why: &str) -> Option<Planned> {
+    let (pool, name) = (&context.pool.metadata, &claim.metadata.name);
+    let attempt = started(context.now, &claim.metadata)..=context.now;
+    if LastFailure::of(pool).is_some_and(|noted| noted.claim == *name && attempt.contains(&noted.at)) {
+        return None;
+    }
+    let from = pool.annotation(keys::LAST_FAILURE).map(str::to_owned);
+    let to = serde_json::to_string(&LastFailure::new(context.now, name, why)).ok();
+    Some(context.dispensable(Effect::Pool(context.name().into(), PoolWrite::Note { key: keys::LAST_FAILURE, from, to })))
 }
 
 /// The wait for Pods elsewhere, if nothing else keeps the node from its drain. The attempt itself has not failed then.

@@ -1,0 +1,31 @@
+//! The cause of a pool's last failed attempt. Its Event is gone after an hour, and people ask in the morning. No rotation
+//! depends on it.
+
+use chrono::SubsecRound;
+use serde::{Deserialize, Serialize};
+
+use crate::api::{keys, line, meta::Meta, time::Time};
+
+/// Characters of a cause that are kept. The scheduler's words can fill pages.
+const WORDS: usize = 500;
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LastFailure {
+    pub at: Time,
+    #[serde(deserialize_with = "line::read")]
+    pub claim: String,
+    #[serde(deserialize_with = "line::read")]
+    pub why: String,
+}
+
+impl LastFailure {
+    pub fn new(at: Time, claim: &str, why: &str) -> Self {
+        Self { at: at.trunc_subsecs(0), claim: claim.into(), why: why.chars().take(WORDS).collect() }
+    }
+
+    /// `None` if there is none, or it can't be read.
+    pub fn of(pool: &Meta) -> Option<Self> {
+        let Self { at, claim, why } = serde_json::from_str(pool.annotation(keys::LAST_FAILURE)?).ok()?;
+        Some(Self::new(at, &claim, &why))
+    }
+}

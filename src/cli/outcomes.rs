@@ -29,6 +29,7 @@ pub fn words(pools: &[OfPool<'_>]) -> Option<String> {
         part(|pool| pool.tally.replaced.count, "node replaced", "nodes replaced"),
         part(|pool| pool.tally.failed.count, "attempt failed", "attempts failed"),
         part(|pool| pool.tally.aborted.count, "attempt aborted", "attempts aborted"),
+        part(|pool| pool.tally.forced.count, "drain ended by force", "drains ended by force"),
         part(|pool| pool.tally.expired.count, "node expired", "nodes expired"),
         part(|pool| pool.tally.unseen.count, "node probably expired while no pass ran", "nodes probably expired while no pass ran"),
         part(|pool| pool.held, "node held", "nodes held"),

@@ -196,7 +196,7 @@ impl Status {
         });
         let notes = notes.map(Note::of).collect();
         let is_outage = |notice: &&Notice| notice.is(Reason::WorkloadNotBack) || notice.is(Reason::NewNodesBad);
-        let not_back = steps.values().flat_map(Step::events).filter(is_outage).map(Note::of).collect();
+        let not_back = steps.values().flat_map(Step::events).filter(is_outage).map(Note::of).chain(needs::down_by_force(look)).collect();
         let mut failed = Vec::new();
         for (name, step) in steps {
             let policy = step.assessment.policy.as_ref().and_then(|policy| view.policies.get(policy));

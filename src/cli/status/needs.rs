@@ -70,7 +70,7 @@ pub fn of(look: &Look, forecasts: &Forecasts) -> Vec<Note> {
     let events =
         |reason: &Reason| steps.values().flat_map(Step::events).filter(|notice| notice.is(*reason)).map(Note::of).collect::<Vec<_>>();
     let (outages, others) = TROUBLE.split_at(4);
-    let mut needs: Vec<Note> = outages.iter().flat_map(events).collect();
+    let mut needs: Vec<Note> = down_by_force(look).chain(outages.iter().flat_map(events)).collect();
     needs.extend(steps.values().flat_map(|step| drains_of_others(look, &step.assessment, forecasts)));
     needs.extend(frozen_for_good(look));
     let mut add = |pool: &String, reason, message| needs.push(Note { pool: pool.clone(), reason, message });
@@ -92,6 +92,17 @@ pub fn of(look: &Look, forecasts: &Forecasts) -> Vec<Note> {
     needs.extend(others.iter().flat_map(events));
     needs.extend(without_policy(look).map(|message| Note { pool: String::new(), reason: "Ungoverned", message }));
     needs
+}
+
+/// These have no Event before `settleTimeout`, but their PodDisruptionBudget says that they must not be down at all.
+pub fn down_by_force(look: &Look) -> impl Iterator<Item = Note> {
+    look.decision.steps.iter().flat_map(|(pool, step)| {
+        step.assessment.down_by_force.iter().map(|message| Note {
+            pool: pool.clone(),
+            reason: Reason::DrainForced.about().name,
+            message: format!("Karpenter has ended a drain by force, and {message}"),
+        })
+    })
 }
 
 /// Passes report only their own drains.

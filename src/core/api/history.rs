@@ -68,6 +68,9 @@ pub struct Tally {
     pub expired: Nodes,
     /// They went while no pass ran, and their deadlines are over.
     pub unseen: Nodes,
+    /// Karpenter ended their drains by force.
+    #[serde(skip_serializing_if = "Nodes::is_empty")]
+    pub forced: Nodes,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -108,6 +111,10 @@ pub struct Gap {
 }
 
 impl Nodes {
+    fn is_empty(&self) -> bool {
+        self.count == 0
+    }
+
     pub fn add(&mut self, claim: &str, at: Time) {
         self.count = self.count.saturating_add(1);
         self.last = self.last.max(Some(at.trunc_subsecs(0)));
@@ -123,6 +130,12 @@ impl History {
         // Screens quote the names, and anybody who may annotate can write them. Real names need no escapes.
         let text = pool.annotation(keys::HISTORY).filter(|text| text.len() <= MOST_BYTES && !text.contains('\\'))?;
         serde_json::from_str(text).ok()
+    }
+
+    /// Whether Karpenter has ended the drain of this NodeClaim by force.
+    pub fn was_forced(&self, claim: &str) -> bool {
+        let tallies = self.windows.iter().map(|window| &window.tally).chain([&self.current]);
+        tallies.flat_map(|tally| &tally.forced.claims).chain(&self.forced).any(|name| name == claim)
     }
 
     /// The oldest windows are left out if it would be too long.

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use crate::{
-    api::keys,
+    api::{history::History, keys},
     candidates::{Bucket, Census},
     rotation::{
         blockers::blocker::Blocker,
         context::PoolContext,
-        state::PoolState,
+        state::{Absence, PoolState, Recovery},
         step::{Assessment, Command, Drift, InFlight},
     },
 };
@@ -49,6 +49,7 @@ pub fn of_pool(
         due: census.reasons,
         not_back: state.recovery.overdue().count(),
         are_nodes_bad: state.recovery.new_nodes.evidence().is_some(),
+        down_by_force: down_by_force(&context, &state.recovery),
         is_mark_ignored: state.marks.ignored_at.is_some(),
         drift,
         drift_stalled: 0,
@@ -57,6 +58,15 @@ pub fn of_pool(
         oldest_age: census.oldest.map(|created| context.now - created),
         totals: context.stored.totals.clone().unwrap_or_default(),
     }
+}
+
+fn down_by_force(context: &PoolContext<'_>, recovery: &Recovery) -> Vec<String> {
+    let is_down = |absence: &&Absence| absence.since.is_some() && absence.ready_nodes.is_empty() && !absence.is_overdue();
+    let was_forced = |absence: &&Absence| {
+        let history = History::of(&context.pool.metadata).unwrap_or_default();
+        context.baselines_of(&absence.workload).any(|baseline| history.was_forced(&baseline.claim))
+    };
+    recovery.absent.iter().filter(is_down).filter(was_forced).map(|absence| absence.message.clone()).collect()
 }
 
 /// Moves skipped candidates to their right bucket.

@@ -54,6 +54,7 @@ pub fn update(context: &PoolContext<'_>, state: &PoolState, skipped: &[Blocker])
     let expired = stored(events.len());
     let of_force = force::count(context, &mut history.forced)?;
     let forced = stored(of_force.len());
+    of_force.iter().for_each(|event| history.current.forced.add(&event.subject, now));
     events.extend(of_force);
     history.held = held(context, &history, skipped);
     rollouts::follow(context, &mut history);

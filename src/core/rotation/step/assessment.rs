@@ -56,6 +56,8 @@ pub struct Assessment {
     pub is_mark_ignored: bool,
     /// Workloads that aren't back after `settleTimeout`.
     pub not_back: usize,
+    /// The messages about workloads that still have time, but no Ready Pod since a drain was ended by force.
+    pub down_by_force: Vec<String>,
     pub are_nodes_bad: bool,
     pub drift: Drift,
     /// Drifted NodeClaims that have stayed through two windows, while no other has gone.

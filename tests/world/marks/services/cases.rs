@@ -186,6 +186,26 @@ fn a_drain_that_ends_by_force_is_foretold_told_and_counted_once() {
 }
 
 #[test]
+fn a_service_without_a_ready_pod_is_reported_at_once_if_its_drain_was_forced() {
+    let told = |max_unavailable| {
+        let night = Night::new(1, &by_placeholder(), |scenario| {
+            scenario.config.history = Some(Recording { last_look: None });
+            scenario.pools[0].nodes[0].grace = Some("3m".into());
+            scenario.pools[0].workloads = vec![WorkloadSpec { replicas: 2, ready_after: 480..=480, max_unavailable, ..small("slow") }];
+        });
+        let minutes = (0..25).map(|minute| {
+            night.until(&format!("02:{minute:02}"));
+            night.pass().down_by_force
+        });
+        let told = Vec::from_iter(minutes);
+        assert_eq!(told.last(), Some(&Vec::new()), "the Pods are back");
+        told.concat().into_iter().next()
+    };
+    assert!(told(Some(1)).unwrap().contains("0 of 2 Pods are Ready"));
+    assert_eq!(told(None), None, "Pods that start after an ordinary drain need nobody");
+}
+
+#[test]
 #[ignore = "make verify"]
 fn fifty_deployments_that_were_ill_before_make_no_node_expire() {
     for policy in [json!({}), json!({"surge": {"by": "Karpenter", "atOnce": 4, "cooldownAfter": null}})] {

@@ -153,7 +153,30 @@ fn the_cause_of_a_failed_attempt_outlasts_its_rollback() {
     claim["status"] = json!({"conditions": [{"type": "Launched", "status": "True"}]});
     claim["spec"]["requirements"] = json!([{"key": "noderotation.io/surge-for", "operator": "Exists"}]);
     let server = server.with([claim]);
+    change(
+        &server,
+        &format!("{CLAIMS}/web-9"),
+        json!({"status": {"nodeName": null, "conditions": [{"type": "Launched", "status": "True"}]}}),
+    );
     server.run("run").exits(0).logs("rolled back");
     server.cluster.store(|store| store.objects.retain(|path, _| !path.contains("web-9") && !path.contains("/events/")));
     server.run("status web").prints("The attempt on ip-web-1 failed on ").prints("web-9 was launched, and its Node has not registered");
+}
+
+#[test]
+fn a_pod_that_somebody_else_has_just_moved_needs_nobody() {
+    let server = without_jobs();
+    let in_the_window = now(&server) + TimeDelta::hours(4);
+    server.cluster.store(|store| store.now = Some(in_the_window));
+    change(&server, LEASE, json!({"spec": {"renewTime": in_the_window}}));
+    change(&server, NIGHTS, json!({"spec": {"ageThreshold": "48h"}}));
+    let used_up_since = |minutes| {
+        let since = in_the_window - TimeDelta::minutes(minutes);
+        let condition = json!({"type": "DisruptionAllowed", "status": "False", "lastTransitionTime": since, "reason": "", "message": ""});
+        let status = json!({"expectedPods": 3, "conditions": [condition]});
+        change(&server, "/apis/policy/v1/namespaces/shop/poddisruptionbudgets/db", json!({"status": status}));
+        server.run("status db")
+    };
+    used_up_since(1).prints("Nothing needs you");
+    used_up_since(6).prints("Needs you").prints("Repair the unready Pods");
 }

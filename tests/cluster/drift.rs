@@ -149,6 +149,8 @@ async fn a_placeholder_follows_new_requirements_and_a_held_node_is_told() {
     let earlier = to_annotation(now() - TimeDelta::days(3));
     let patch = json!([{"op": "replace", "path": format!("/status/conditions/{place}/lastTransitionTime"), "value": earlier}]);
     passes.kubectl(&format!("patch nodeclaim {} --subresource=status --type=json -p {patch}", name(&claim))).await;
+    let seen = json!({"drifted": 1, "movedAt": earlier});
+    passes.kubectl(&format!("annotate nodepool held --overwrite noderotation.io/drift-progress={seen}")).await;
     assert!(passes.says("run --metrics-file -").await.contains(r#"noderotation_drift_stalled{nodepool="held"} 1"#));
     let told = passes.told_once("DriftStalled", &name(&claim)).await;
     assert!(told.contains("Pod default/held-") && told.contains("do-not-disrupt"), "{told}");

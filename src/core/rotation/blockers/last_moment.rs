@@ -49,7 +49,7 @@ fn is_stuck(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, Missin
     let ((irreplaceable, hold), of_services) = Missing::both(of_pods, services::holds(context, claim))?;
     let stays = |hold: &Blocker| match hold.code.then() {
         None => true,
-        Some(Then::NeedsGrace) => claim.spec.grace().is_none() && !pods::is_by_our_drains(context, claim, hold),
+        Some(Then::NeedsGrace) => claim.spec.grace().is_none() && !pods::is_by_moved_pods(context, claim, hold),
         Some(Then::Lifted | Then::GoesLast | Then::AwaitsPods) => hold.code.yields_to() == [Urgency::Requested],
     };
     let mut lasting = irreplaceable.iter().chain(&hold).chain(&of_services).filter(|hold| hold.code.row().shown == Shown::Held);

@@ -103,9 +103,9 @@ pub fn drain_ends(claim: &NodeClaim, hold: &Blocker) -> bool {
     hold.code.then() != Some(Then::NeedsGrace) || claim.spec.grace().is_some()
 }
 
-/// Whether our own drains hold the node for a moment. Nobody needs a warning about that.
+/// Whether moved Pods hold the node for a moment. Nobody needs a warning about that.
 pub fn is_brief(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> bool {
-    hold.code.row().shown == Shown::Quiet || pods::is_by_our_drains(context, claim, hold)
+    hold.code.row().shown == Shown::Quiet || pods::is_by_moved_pods(context, claim, hold)
 }
 
 /// The hold as people see it.

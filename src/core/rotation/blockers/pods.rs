@@ -108,17 +108,21 @@ pub fn is_passing(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) 
         && other_holds().is_empty()
 }
 
-/// Whether our own drains, in any pool, have used up those budgets for a moment.
-pub fn is_by_our_drains(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> bool {
-    let recently = later(context.now, -context.settings().ready_timeout);
-    let is_used_up_for_long = |budget: &PodDisruptionBudget| {
+/// Whether moved Pods use up those budgets for a moment: anybody's that may still be starting, or those of our own drains,
+/// in any pool.
+pub fn is_by_moved_pods(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> bool {
+    let used_up_at = |budget: &PodDisruptionBudget| {
         let mut conditions = budget.status.iter().flat_map(|status| status.conditions.iter().flatten());
         let used_up = conditions.find(|condition| condition.type_ == "DisruptionAllowed" && condition.status == "False");
-        used_up.is_some_and(|condition| from_api(&condition.last_transition_time) < recently)
+        used_up.map(|condition| from_api(&condition.last_transition_time))
     };
-    is_passing(context, claim, hold)
-        && !budgets_of(context, claim).any(is_used_up_for_long)
-        && context.view.pools.values().any(|pool| has_moved_pods(context, pool))
+    if !is_passing(context, claim, hold) {
+        return false;
+    }
+    let longest = budgets_of(context, claim).filter_map(used_up_at).min().map(|since| context.now - since);
+    let is_ours = || context.view.pools.values().any(|pool| has_moved_pods(context, pool));
+    longest.is_none_or(|longest| longest <= context.settings().ready_timeout)
+        && (longest.is_some_and(|longest| longest < STARTING) || is_ours())
 }
 
 /// Whether a node of the pool drains for a rotation, or has just done so.

@@ -41,7 +41,7 @@ const NAMED: usize = 3;
 #[serde(rename_all = "camelCase")]
 struct Progress {
     drifted: usize,
-    /// When they last became fewer.
+    /// When they last became fewer, or a pass first saw any. No earlier window was ours to replace them in.
     moved_at: Option<Time>,
 }
 
@@ -99,7 +99,7 @@ impl Progress {
             Some(before) if drifted < before.drifted => Some(context.now.trunc_subsecs(0)),
             // A time from a wrong clock must not hide a stall.
             Some(before) => before.moved_at.filter(|at| *at <= context.horizon()),
-            None => None,
+            None => Some(context.now.trunc_subsecs(0)),
         };
         Self { drifted, moved_at }
     }

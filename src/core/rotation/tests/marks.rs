@@ -255,7 +255,7 @@ fn a_budget_that_our_drain_in_another_pool_uses_up_is_no_news() {
     };
     let drains = |fleet: Fleet| fleet.change(Kind::NodePool, "api", |pool| pool.note(keys::ACTIVE_ROTATION_STATE, "draining"));
     let warns = |fleet: Fleet| check(&fleet).contains("NodeHeld");
-    assert_eq!([drains(shared(mins(1))), shared(mins(1)), drains(shared(hours(1)))].map(warns), [false, true, true]);
+    assert_eq!([drains(shared(mins(6))), shared(mins(6)), drains(shared(hours(1)))].map(warns), [false, true, true]);
 }
 
 /// Cases P7 and N31.

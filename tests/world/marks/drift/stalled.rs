@@ -66,6 +66,20 @@ fn n06_a_node_that_stays_is_named_with_its_cause_and_counted_after_two_windows()
 }
 
 #[test]
+fn drift_from_before_the_policy_is_stalled_only_after_a_window_of_that_policy() {
+    let night = in_git(1, immortal);
+    protect_pod(&night);
+    night.until("04:01");
+    night.pool().advance(later(begin(), TimeDelta::days(3)));
+    // The first pass under the policy finds no record.
+    night.note(keys::DRIFT_PROGRESS, None);
+    night.notices.borrow_mut().clear();
+    assert_eq!((night.pass().drift_stalled, night.told("DriftStalled", "")), (0, 0));
+    window(&night, 3);
+    assert!(night.told("DriftStalled", "") > 0);
+}
+
+#[test]
 fn a_rollout_over_many_windows_is_not_stalled_until_only_a_held_node_is_left() {
     let night = in_git(6, |scenario| {
         immortal(scenario);

@@ -9,6 +9,7 @@ use super::{
     exit::Ended,
     only::exists,
     reach::Reached,
+    screen::counted,
     typed,
 };
 use crate::{
@@ -16,18 +17,18 @@ use crate::{
         karpenter::NodePool,
         keys,
         line::first_of,
-        meta::Stamp,
         time::{Time, later},
     },
     cluster::Cluster,
     effect::Kind,
     policy::resolve::governing,
-    schedule::{
-        once,
-        window::{Occurrence, Schedule},
-    },
+    schedule::{once, window::Occurrence},
     view::View,
 };
+
+mod outlook;
+
+use outlook::Outlook;
 
 /// Pools that a sentence names.
 const NAMED: usize = 10;
@@ -103,15 +104,18 @@ pub async fn open(args: &OpenArgs, reached: &Reached) -> Result<String, Ended> {
     };
     let end = later(now, args.span);
     let until = Calendar::of_pool(&view, &first.metadata.name, now).in_zone(end);
-    let mut lines = vec![format!("{}: rotations may start from now until {until}. Only nodes that are due go.", names(&pools))];
-    lines.extend(pools.iter().filter_map(|pool| obstacle(&view, pool, now)));
-    args.consent.ask(&lines.join("\n"))?;
-    for pool in &pools {
-        // A window that is open already gets longer or shorter, and stays one entry of the history.
-        let start = open_now(pool, now).map(|open| open.start).filter(|start| end - *start <= once::LONGEST).unwrap_or(now);
-        write(reached, pool, Occurrence { start, end }).await?;
+    // A window that is open already gets longer or shorter, and stays one entry of the history.
+    let start = |pool| open_now(pool, now).map(|open| open.start).filter(|start| end - *start <= once::LONGEST).unwrap_or(now);
+    let windows = Vec::from_iter(pools.iter().map(|pool| (*pool, Occurrence { start: start(pool), end })));
+    let Outlook { going, obstacles } = outlook::of(reached, &session, view.clone(), &windows).await;
+    let going = if going == 0 { "no node goes".into() } else { counted(going, "node goes", "nodes go") };
+    let change = format!("{}: a window opens from now until {until}, and {going} in it.", names(&pools));
+    args.consent.ask(&[vec![change], obstacles].concat().join("\n"))?;
+    for (pool, window) in windows {
+        write(reached, pool, window).await?;
     }
-    Ok(format!("{}: a window is open until {until}. `noderotation close {}` ends it early.", names(&pools), args.pools.typed()))
+    let (names, typed) = (names(&pools), args.pools.typed());
+    Ok(format!("{names}: a window is open until {until}, and {going} in it. `noderotation close {typed}` ends it early."))
 }
 
 pub async fn close(args: &CloseArgs, reached: &Reached) -> Result<String, Ended> {
@@ -141,17 +145,4 @@ async fn write(reached: &Reached, pool: &NodePool, window: Occurrence) -> Result
 fn names(pools: &[&NodePool]) -> String {
     let kind = if pools.len() == 1 { "NodePool" } else { "NodePools" };
     format!("{kind} {}", first_of(pools.iter().map(|pool| &pool.metadata.name), NAMED, [", "; 2]))
-}
-
-/// The reason why nothing would start in the window.
-fn obstacle(view: &View, pool: &NodePool, now: Time) -> Option<String> {
-    let settings = &governing(&view.policies, &pool.metadata.labels).first()?.settings;
-    let why = match pool.metadata.stamp(keys::FREEZE) {
-        Stamp::At(until) if now < until => "it is frozen",
-        Stamp::Unreadable => "it is frozen",
-        _ if settings.suspend => "its policy is suspended",
-        _ if Schedule::under(settings, now).blackouts.covering(now).is_some() => "a blackout holds",
-        _ => return None,
-    };
-    Some(format!("Nothing starts in {} while {why}.", pool.metadata.name))
 }

@@ -133,6 +133,8 @@ fn told(look: &Look, forecasts: &Forecasts, claim: &NodeClaim) -> Result<String,
     if node.fate.start().is_some() {
         lines.extend(pool::closed_gates(seen, calendar));
         request += ", and go before those that are due by age";
+    } else if node.obstacle == Some(Obstacle::NoWindow) {
+        lines.extend(pool::closed_gates(seen, calendar));
     }
     lines.push(request + ".");
     Ok(lines.join("\n"))

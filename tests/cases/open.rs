@@ -26,7 +26,7 @@ fn annotation(server: &Server, pool: &str, key: &str) -> Option<String> {
 fn a_due_node_goes_now_and_the_screens_say_so() {
     let server = by_day();
     server.run("open web --for 25h --yes").exits(2).logs("24h at most");
-    server.run("open web --for 3h").exits(2).logs("rotations may start from now until");
+    server.run("open web --for 3h").exits(2).logs("a window opens from now until").logs(", and 1 node goes in it.");
     server.run("open web --for 3h --yes").exits(0).prints("`noderotation close web` ends it early");
     server.run("plan").prints("OPEN for once in web until").prints("1 node goes from now on");
     server.run("status").prints("A window is open for once");
@@ -40,9 +40,23 @@ fn a_freeze_and_a_hold_stay_although_no_later_window_is_in_time() {
     server.run("freeze jobs --yes").exits(0);
     let created = wall() - TimeDelta::hours(716);
     change(&server, "/apis/karpenter.sh/v1/nodeclaims/db-1", json!({"metadata": {"creationTimestamp": created}}));
-    server.run("open --all --for 3h --yes").exits(0).logs("Nothing starts in jobs while it is frozen.");
+    server.run("open --all --for 3h --yes").exits(0).logs("Nothing starts in jobs yet: frozen by the operator");
     server.run("run").exits(0);
     assert_eq!(["db", "jobs", "web"].map(|pool| annotation(&server, pool, "active-rotation").is_some()), [false, false, true]);
+}
+
+#[test]
+fn a_window_in_which_no_node_would_go_says_so_and_why() {
+    let server = by_day();
+    server.run("open db --for 1h").logs("no node goes in it").logs("In db, no node is due. `noderotation rotate --pool db`");
+    server.run("rotate --pool db --yes").exits(0);
+    server.run("open db --for 1h").logs("no node goes in it").logs("In db, 2 due nodes stay: held by Pod shop/db-");
+
+    let failed = json!({"noderotation.io/last-failure-at": wall() - TimeDelta::minutes(1)});
+    change(&server, &format!("{POOLS}/web"), json!({"metadata": {"annotations": failed}}));
+    server.run("open web --for 5m").logs("no node goes in it").logs("Nothing starts in web yet: ");
+    server.run("open web --for 1h").logs("1 node goes in it").logs("Nothing starts in web yet: ");
+    server.run("rotate web-2").logs("`noderotation open web --for 2h` opens one now");
 }
 
 #[test]

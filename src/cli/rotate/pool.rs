@@ -83,8 +83,10 @@ fn told(look: &Look, forecasts: &Forecasts, name: &str) -> Result<String, String
     Ok(lines.join("\n"))
 }
 
-/// A sentence for each closed gate but the window.
+/// A sentence for each closed gate.
 pub fn closed_gates(seen: &Assessment, calendar: Calendar) -> impl Iterator<Item = String> {
-    let gates = seen.gates.iter().filter(|gate| gate.code != BlockerCode::WindowClosed);
-    gates.map(move |gate| format!("Nothing starts yet: {}.", calendar.retell(&gate.detail)))
+    seen.gates.iter().map(move |gate| match gate.code {
+        BlockerCode::WindowClosed => format!("No window is open. `noderotation open {} --for 2h` opens one now.", seen.pool),
+        _ => format!("Nothing starts yet: {}.", calendar.retell(&gate.detail)),
+    })
 }

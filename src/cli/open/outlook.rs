@@ -1,0 +1,77 @@
+//! The nodes that a window for once will replace, by the forecast of `plan`.
+
+use crate::{
+    api::{karpenter::NodePool, keys, time::Time},
+    cli::{
+        calendar::Calendar,
+        forecast::{self, Depth, words},
+        reach::Reached,
+        screen::counted,
+    },
+    kube::session::Session,
+    pass::decided,
+    rotation::{
+        blockers::table::{BlockerCode, Ends},
+        decide::schedules,
+        report::estimate::{Fate, Node},
+        step::Assessment,
+    },
+    schedule::{once, window::Occurrence},
+    view::View,
+};
+
+/// The Pods of so many nodes of each pool are read.
+const CHECKED: usize = 20;
+
+#[derive(Default)]
+pub struct Outlook {
+    pub going: usize,
+    /// A sentence for each pool in which due nodes stay, or none is due.
+    pub obstacles: Vec<String>,
+}
+
+pub async fn of(reached: &Reached, session: &Session, mut view: View, windows: &[(&NodePool, Occurrence)]) -> Outlook {
+    let window_of = |name: &str| windows.iter().find(|(pool, _)| pool.metadata.name == name).map(|(_, window)| *window);
+    // As if the windows were written already.
+    for (name, pool) in &mut view.pools {
+        pool.metadata.annotations.extend(window_of(name).map(|window| (keys::OPEN.into(), once::annotation(window))));
+    }
+    let config = reached.config(session).await;
+    let schedules = schedules(&view, session.clock().now());
+    let mut look = decided(session, view, &config, &schedules).await;
+    look.decision.steps.retain(|pool, _| window_of(pool).is_some());
+    let forecasts = forecast::read(reached, &mut look, &config, |_| Depth::First(CHECKED)).await;
+    let mut outlook = Outlook::default();
+    for (pool, window) in windows {
+        let name = &pool.metadata.name;
+        match look.decision.steps.get(name).zip(forecasts.get(name)) {
+            Some((step, of_pool)) => outlook.add(&step.assessment, &of_pool.nodes, window.end, forecast::calendar(&look)),
+            None => outlook.obstacles.push(format!("Nothing starts in {name}, because it can't be judged: `noderotation plan` says why.")),
+        }
+    }
+    outlook
+}
+
+impl Outlook {
+    fn add(&mut self, seen: &Assessment, nodes: &[Node], end: Time, calendar: Calendar) {
+        let pool = &seen.pool;
+        let is_due = |node: &&Node| node.fate != Fate::Leaving && node.due.is_some_and(|(_, since)| since < end);
+        let goes = |node: &&Node| node.fate.start().is_some_and(|start| start < end);
+        let (going, staying): (Vec<&Node>, Vec<&Node>) = nodes.iter().filter(is_due).partition(goes);
+        self.going += going.len();
+        let is_usual = |code: BlockerCode| matches!(code.row().ends, Ends::Routinely | Ends::Soon);
+        let gates = Vec::from_iter(seen.gates.iter().filter(|gate| !is_usual(gate.code)));
+        self.obstacles.extend(gates.iter().map(|gate| format!("Nothing starts in {pool} yet: {}.", calendar.retell(&gate.detail))));
+        match staying.first() {
+            _ if going.is_empty() && !gates.is_empty() => {}
+            Some(first) => {
+                let why = if first.obstacle.is_some() { words::why(first, calendar) } else { "the window is too short".into() };
+                self.obstacles.push(format!("In {pool}, {}: {why}.", counted(staying.len(), "due node stays", "due nodes stay")));
+            }
+            None if going.is_empty() => {
+                self.obstacles.push(format!("In {pool}, no node is due. `noderotation rotate --pool {pool}` makes all of them due."));
+            }
+            None => {}
+        }
+    }
+}

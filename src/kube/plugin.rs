@@ -1,19 +1,41 @@
 //! Credentials from the exec plugin of a kubeconfig's user (client-go's `ExecCredential` protocol). The client library
 //! would run it several times, and wait for it without end.
 
-use std::{io::IsTerminal, process::Stdio, time::Duration};
+use std::{
+    io::IsTerminal,
+    process::Stdio,
+    sync::atomic::{AtomicBool, Ordering},
+    time::Duration,
+};
 
 use base64::{Engine, prelude::BASE64_STANDARD};
 use kube::config::{AuthInfo, ExecConfig, ExecInteractiveMode};
 use secrecy::{ExposeSecret, SecretString};
 use serde::Deserialize;
 use serde_json::json;
-use tokio::process::Command;
+use tokio::{
+    process::Command,
+    sync::{Mutex, Semaphore},
+};
 
 /// The time limit of a plugin that can't ask anybody.
 const ALONE_LIMIT: Duration = Duration::from_secs(15);
 /// The time limit of a plugin at a terminal, where a person has to read and answer.
 const TERMINAL_LIMIT: Duration = Duration::from_secs(60);
+
+/// `status` may ask many clusters, and the plugin of AWS takes a second of CPU.
+static AT_A_TIME: Semaphore = Semaphore::const_new(4);
+/// One plugin at a time may ask the person.
+static TERMINAL: Mutex<()> = Mutex::const_new(());
+static HAS_ASKED: AtomicBool = AtomicBool::new(false);
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Terminal {
+    Absent,
+    Given,
+    /// Another plugin may need it.
+    Withheld,
+}
 
 /// The plugin gave no credentials. Its standard output is never quoted, since it may hold half of them.
 #[derive(Debug, thiserror::Error)]
@@ -44,7 +66,7 @@ pub async fn resolve(user: &mut AuthInfo) -> Result<(), PluginError> {
         return Ok(());
     }
     let plugin = exec.command.clone().unwrap_or_default();
-    let credentials = run(&exec, &plugin).await.map_err(|why| PluginError { plugin, why })?;
+    let credentials = in_turn(&exec, &plugin).await.map_err(|why| PluginError { plugin, why })?;
     user.token = credentials.token;
     // A kubeconfig holds both in base64, a plugin's answer doesn't.
     user.client_certificate_data = credentials.client_certificate_data.map(|certificate| BASE64_STANDARD.encode(certificate));
@@ -57,8 +79,25 @@ pub fn has_certificate(user: &AuthInfo) -> bool {
     has_key && [&user.client_certificate, &user.client_certificate_data].into_iter().flatten().any(|given| !given.is_empty())
 }
 
-async fn run(exec: &ExecConfig, plugin: &str) -> Result<Credentials, String> {
-    let interactive = exec.interactive_mode != Some(ExecInteractiveMode::Never) && std::io::stdin().is_terminal();
+/// The first plugin gets the terminal, and its login mostly serves the others. So these try without it, a few at a time.
+async fn in_turn(exec: &ExecConfig, plugin: &str) -> Result<Credentials, String> {
+    let _place = AT_A_TIME.acquire().await;
+    if exec.interactive_mode == Some(ExecInteractiveMode::Never) || !std::io::stdin().is_terminal() {
+        return run(exec, plugin, Terminal::Absent).await;
+    }
+    let is_first = !HAS_ASKED.swap(true, Ordering::Relaxed);
+    if !is_first && exec.interactive_mode != Some(ExecInteractiveMode::Always) {
+        drop(TERMINAL.lock().await);
+        if let Ok(credentials) = run(exec, plugin, Terminal::Withheld).await {
+            return Ok(credentials);
+        }
+    }
+    let _terminal = TERMINAL.lock().await;
+    run(exec, plugin, Terminal::Given).await
+}
+
+async fn run(exec: &ExecConfig, plugin: &str, terminal: Terminal) -> Result<Credentials, String> {
+    let interactive = terminal == Terminal::Given;
     let spec = json!({"interactive": interactive, "cluster": exec.cluster});
     let info = json!({"apiVersion": exec.api_version, "kind": "ExecCredential", "spec": spec});
     let variables = exec.env.iter().flatten().filter_map(|pair| Some((pair.get("name")?, pair.get("value")?)));
@@ -68,6 +107,10 @@ async fn run(exec: &ExecConfig, plugin: &str) -> Result<Credentials, String> {
     };
     let mut command = Command::new(plugin);
     command.args(exec.args.iter().flatten()).envs(variables).env("KUBERNETES_EXEC_INFO", info.to_string());
+    if terminal == Terminal::Withheld {
+        // Some plugins open /dev/tty themselves. In the background, they get no key of the person.
+        command.process_group(0);
+    }
     let child = command.stdin(stdin).stdout(Stdio::piped()).stderr(stderr).kill_on_drop(true).spawn();
     let child = child.map_err(|error| format!("{error}; {}", exec.install_hint.as_deref().unwrap_or("is it installed?").trim()))?;
     let ended = tokio::time::timeout(limit, child.wait_with_output()).await.map_err(|_| format!("it did not end within {limit:?}"))?;

@@ -1,5 +1,7 @@
 //! `status` over many contexts.
 
+use std::path::Path;
+
 use crate::{
     program::{Ended, ended, noderotation},
     reading::{change, evening, fleet},
@@ -23,6 +25,16 @@ impl Contexts {
         let kubeconfig = NamedTempFile::new().unwrap();
         std::fs::write(&kubeconfig, config.to_string()).unwrap();
         Self { servers, kubeconfig }
+    }
+
+    /// All contexts get their token from this script, which runs in an empty folder.
+    fn with_plugin(self, script: &str, folder: &Path) -> Self {
+        let script = format!("cd '{}'; {script}; echo '{}'", folder.display(), json!({"status": {"token": "t"}}));
+        let exec = json!({"apiVersion": "client.authentication.k8s.io/v1beta1", "command": "/bin/sh", "args": ["-c", script]});
+        let mut config: Value = serde_json::from_slice(&std::fs::read(&self.kubeconfig).unwrap()).unwrap();
+        config["users"][0]["user"] = json!({"exec": exec});
+        std::fs::write(&self.kubeconfig, config.to_string()).unwrap();
+        self
     }
 
     fn status(&self, words: &str) -> Ended {
@@ -114,4 +126,37 @@ fn a_freeze_a_missing_budget_and_a_missing_installation_are_told_by_name() {
     all.status("--context for-a-day --exit-code").exits(0);
     all.status("--context for-good --exit-code").exits(1).prints("Needs you: All NodePools are frozen without an end.");
     all.status("--context unguarded --exit-code").exits(1).prints("Needs you: web: the budget for drift is missing");
+}
+
+/// Notes how many plugins are at this line.
+const COUNT: &str = "touch at-$$; sleep 0.2; ls at-* | wc -l >>counts; rm at-$$";
+
+fn twelve() -> Contexts {
+    Contexts::of((0..12).map(|number| (format!("prod-{number}"), fine())).collect())
+}
+
+fn counts(folder: &Path) -> Vec<usize> {
+    std::fs::read_to_string(folder.join("counts")).unwrap().lines().map(|count| count.trim().parse().unwrap()).collect()
+}
+
+#[test]
+fn only_a_few_exec_plugins_run_at_a_time() {
+    let folder = tempfile::tempdir().unwrap();
+    twelve().with_plugin(COUNT, folder.path()).status("--context '*'").exits(0);
+    let counts = counts(folder.path());
+    assert!(counts.len() == 12 && counts.iter().all(|count| *count <= 4), "{counts:?}");
+}
+
+#[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "/dev/ptmx is a terminal on Linux")]
+fn one_exec_plugin_at_a_time_has_the_terminal() {
+    let asked = |script: &str| {
+        let terminal = std::fs::File::options().read(true).write(true).open("/dev/ptmx").unwrap();
+        let folder = tempfile::tempdir().unwrap();
+        let all = twelve().with_plugin(script, folder.path());
+        ended(noderotation("status --context '*'").env("KUBECONFIG", all.kubeconfig.path()).stdin(terminal)).exits(0);
+        counts(folder.path())
+    };
+    assert_eq!(asked(&format!("test -t 0 || exit 1; {COUNT}")), [1; 12]);
+    assert_eq!(asked(&format!("if test -t 0; then {COUNT}; touch login; fi; test -e login || exit 1")), [1], "one login serves all");
 }

@@ -75,7 +75,12 @@ pub async fn ask(reach: &ReachArgs, stop: &Stop, read: impl AsyncFn(&Reached) ->
     let status_of = async |context: &String| {
         let mut reach = reach.clone();
         reach.connection.context = vec![context.clone()];
-        let reached = reach.reach(stop).await?;
+        // Without this, each plugin that waits for its turn would need a Ctrl-C of its own.
+        let reached = tokio::select! {
+            biased;
+            () = stop.wait() => return Err("interrupted".to_owned().into()),
+            reached = reach.reach(stop) => reached?,
+        };
         // The other clients are built first, on this thread. Their time must not count against this cluster.
         tokio::task::yield_now().await;
         let answer = tokio::time::timeout(patience, read(&reached)).await;

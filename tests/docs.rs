@@ -16,7 +16,7 @@ use noderotation::{
         keys::ANNOTATIONS,
     },
     report::metrics::METRICS,
-    rotation::blockers::table::{Act, BlockerCode, Ends, Shown, Then, Urgency, Yields},
+    rotation::blockers::table::{BlockerCode, Ends, Shown, Urgency},
     schedule::findings::{FINDINGS, Level},
 };
 use serde_json::{Value, json};
@@ -136,47 +136,17 @@ fn settings_are_documented() {
 #[test]
 fn blockers_are_documented() {
     let mut rows: Vec<Vec<String>> = Vec::new();
-    for blocker in BlockerCode::ALL {
+    for blocker in BlockerCode::ALL.iter().filter(|blocker| blocker.row().remedy != "Nothing") {
         let row = blocker.row();
         let name = if row.shown == Shown::Gate { code(row.name) } else { row.name.into() };
-        let cells = [stops(row.stops), yields(row.yields), ends(row.ends).into(), row.remedy.into()];
+        let is_passed = blocker.yields_to().contains(&Urgency::Requested);
+        let cells = [ends(row.ends).into(), if is_passed { "yes" } else { "" }.into(), row.remedy.into()];
         match rows.iter_mut().find(|other| other[1..] == cells && row.shown == Shown::Gate) {
             Some(other) => other[0] += &format!(", {name}"),
             None => rows.push([name].into_iter().chain(cells).collect()),
         }
     }
-    check("runbook.md", &table(&["Blocker", "Stops", "Yields to", "Ends", "Do"], rows));
-}
-
-fn stops(acts: &[Act]) -> String {
-    let word = |act: &Act| match act {
-        Act::Start => "starts",
-        Act::Retry => "retries",
-        Act::KeepMark => "marks",
-        Act::GoByMarks => "taints",
-        Act::OpenDrift => "drift",
-        Act::Drain => "drains",
-        Act::Launch => "launches",
-    };
-    acts.iter().map(word).collect::<Vec<_>>().join(", ")
-}
-
-fn yields(yields: Yields) -> String {
-    let Yields::To(urgencies, then) = yields else { return String::new() };
-    let word = |urgency: &Urgency| match urgency {
-        Urgency::Requested => "a request",
-        Urgency::LastChance => "the last chance",
-        Urgency::Backlog => "the last moment",
-        Urgency::TwoWindows => "two windows, if there is no deadline",
-        Urgency::LastAttempt => "the last attempt",
-    };
-    let then = match then {
-        Then::Lifted => "",
-        Then::GoesLast => "; after free nodes",
-        Then::AwaitsPods => "; after free nodes, by placeholder",
-        Then::NeedsGrace => "; after free nodes, by placeholder, if the node has a grace period",
-    };
-    urgencies.iter().map(word).collect::<Vec<_>>().join(", ") + then
+    check("runbook.md", &table(&["Blocker", "Ends", "Yields to `rotate NODE`", "Do"], rows));
 }
 
 fn ends(ends: Ends) -> &'static str {

@@ -138,5 +138,5 @@ fn a_marked_node_that_went_while_no_pass_ran_is_no_expiry() {
         let view = written(gone.clone(), &decided(&gone, &config).steps["web"]).load();
         Totals::of(&view.pools["web"].metadata).unwrap().outcomes.expired
     };
-    assert_eq!([mins(1), mins(19)].map(expired), [1, 0]);
+    assert_eq!([mins(1), mins(2), mins(3), mins(19)].map(expired), [1, 1, 0, 0]);
 }

@@ -14,6 +14,8 @@ use crate::{
 
 /// The API server keeps Events for this long.
 const KEPT: TimeDelta = TimeDelta::hours(1);
+/// A pass may begin this much later than its schedule says.
+const POD_START: TimeDelta = TimeDelta::seconds(30);
 
 /// Karpenter's reason for the deletion: that of the record, or of an Event such as
 /// `Disrupting NodeClaim: Drifted/Replace`.
@@ -37,7 +39,10 @@ pub fn of(context: &PoolContext<'_>, mark: &Mark) -> Result<Option<Ended>, Missi
     };
     let last_look = context.config.history.and_then(|recording| recording.last_look);
     let is_after_gap = last_look.is_some_and(|last| context.now - last > context.config.longest_pause());
-    if is_after_gap && reason.is_none() && matches!(mark.phase, Phase::Marked | Phase::Launching(_)) {
+    // Events can be lost. So an expiry also needs a pass that saw the NodeClaim just before its deadline.
+    let unwatched = mark.deadline.filter(|deadline| *deadline <= context.now).zip(last_look).map(|(deadline, last)| deadline - last);
+    let may_have_gone_earlier = unwatched.is_some_and(|unwatched| unwatched > context.config.cadence + POD_START);
+    if (is_after_gap || may_have_gone_earlier) && reason.is_none() && matches!(mark.phase, Phase::Marked | Phase::Launching(_)) {
         return Ok(Some(Ended::Unseen));
     }
     let is_past_deadline = |at| mark.deadline.is_some_and(|deadline| deadline <= at);

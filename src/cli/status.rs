@@ -33,11 +33,11 @@ const PAUSE: Duration = Duration::from_secs(2);
 /// The Pods of so many nodes of a rollout are read. Held nodes are the oldest of those that are left.
 const CHECKED: usize = 20;
 
-const CONTEXT: &str = "A context of the kubeconfig, or a pattern such as 'prod-*'; may be repeated";
+const CONTEXT: &str = "A context of the kubeconfig, or a pattern such as '*prod-*'; may be repeated";
 const EXAMPLES: &str = "\
 Examples:
   noderotation status --watch
-  noderotation status --context 'prod-*' --context staging
+  noderotation status --context '*prod-*' --context staging
   noderotation status --context '*' --exit-code -o json";
 
 /// Show what needs you, what is going on, and what happened in the last window

@@ -20,6 +20,7 @@ pub mod lease;
 mod limits;
 mod list;
 mod load;
+mod namespaces;
 pub mod operator;
 mod plugin;
 pub mod preflight;

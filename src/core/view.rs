@@ -83,6 +83,8 @@ pub enum Need {
     Scale(Workload),
     /// By namespace and name.
     Deployment(String, String),
+    /// The namespaces whose label opts their Deployments in to rollouts. None is known without the right to list them.
+    RolloutNamespaces,
     /// The PodDisruptionBudgets of a namespace.
     BudgetsIn(String),
     /// The PersistentVolume of a PersistentVolumeClaim, by namespace and name.
@@ -109,6 +111,7 @@ impl fmt::Display for Need {
             Self::Scales(namespace, controller) => write!(formatter, "the {}s in namespace {namespace}", controller.kind()),
             Self::Scale(workload) => write!(formatter, "the wanted Pods of {workload}"),
             Self::Deployment(namespace, name) => write!(formatter, "Deployment {namespace}/{name}"),
+            Self::RolloutNamespaces => write!(formatter, "the Namespaces that have opted in to rollouts"),
             Self::BudgetsIn(namespace) => write!(formatter, "the PodDisruptionBudgets in namespace {namespace}"),
             Self::Volume(namespace, claim) => write!(formatter, "the volume of PersistentVolumeClaim {namespace}/{claim}"),
             Self::EventsAbout(pod) => write!(formatter, "the Events about Pod {pod}"),
@@ -209,6 +212,7 @@ pub struct Facts {
     pub scale: BTreeMap<Workload, Option<usize>>,
     /// By namespace and name; `None` for one that does not exist.
     pub deployments: BTreeMap<(String, String), Option<Shared<Deployment>>>,
+    pub rollout_namespaces: Option<BTreeSet<String>>,
     pub budgets: BTreeMap<String, Budgets>,
     /// By namespace and name of the claim.
     pub volumes: BTreeMap<(String, String), Volume>,
@@ -284,6 +288,10 @@ impl View {
     pub fn deployment(&self, namespace: &str, name: &str) -> Result<Option<&Deployment>, Missing> {
         let key = (namespace.to_owned(), name.to_owned());
         self.facts.deployments.get(&key).map(Option::as_deref).ok_or_else(|| Missing::one(Need::Deployment(key.0, key.1)))
+    }
+
+    pub fn rollout_namespaces(&self) -> Result<&BTreeSet<String>, Missing> {
+        self.facts.rollout_namespaces.as_ref().ok_or_else(|| Missing::one(Need::RolloutNamespaces))
     }
 
     pub fn budgets_in(&self, namespace: &str) -> Result<&Budgets, Missing> {

@@ -90,10 +90,7 @@ fn allows<'n>(api: &Api, need: &'n Need, volumes: &mut BTreeMap<&'n str, usize>)
 async fn answer(api: &Api, pass: &str, need: &Need, view: &View) -> Result<Store, Unread> {
     Ok(match need.clone() {
         Need::NodesOfPool(pool) => {
-            let selector = if pool == NO_POOL { format!("!{}", keys::NODEPOOL_LABEL) } else { format!("{}={pool}", keys::NODEPOOL_LABEL) };
-            let list = List::of("Node", NODES).labelled(selector).metadata();
-            let nodes = whole(api, &list, json::direct::<Shared<Node>>).await?;
-            let nodes: BTreeMap<_, _> = nodes.into_iter().map(|node| (node.metadata.name.clone(), node)).collect();
+            let nodes = nodes_of(api, &pool).await?;
             Box::new(|facts| drop(facts.nodes_of_pool.insert(pool, nodes.into())))
         }
         Need::UnreadyNodes(pool) => {
@@ -126,6 +123,10 @@ async fn answer(api: &Api, pass: &str, need: &Need, view: &View) -> Result<Store
             let deployment = found.and_then(|found| if let Fresh::Deployment(deployment) = found { Some(deployment) } else { None });
             Box::new(|facts| drop(facts.deployments.insert((namespace, name), deployment)))
         }
+        Need::RolloutNamespaces => {
+            let found = super::namespaces::opted_in(api).await?;
+            Box::new(|facts| facts.rollout_namespaces = Some(found))
+        }
         Need::BudgetsIn(namespace) => {
             let found = budgets_in(api, &namespace).await?;
             Box::new(|facts| drop(facts.budgets.insert(namespace, found.into_iter().collect())))
@@ -156,6 +157,14 @@ async fn answer(api: &Api, pass: &str, need: &Need, view: &View) -> Result<Store
             Box::new(|facts| drop(facts.events.insert(pod, newest)))
         }
     })
+}
+
+/// Their metadata, by name.
+async fn nodes_of(api: &Api, pool: &str) -> Result<BTreeMap<String, Shared<Node>>, Unread> {
+    let selector = if pool == NO_POOL { format!("!{}", keys::NODEPOOL_LABEL) } else { format!("{}={pool}", keys::NODEPOOL_LABEL) };
+    let list = List::of("Node", NODES).labelled(selector).metadata();
+    let nodes = whole(api, &list, json::direct::<Shared<Node>>).await?;
+    Ok(nodes.into_iter().map(|node| (node.metadata.name.clone(), node)).collect())
 }
 
 async fn pods_on(api: &Api, node: &str, view: &View) -> Result<Vec<Pod>, Unread> {

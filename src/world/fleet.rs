@@ -171,6 +171,8 @@ pub struct WorkloadSpec {
     pub apart: bool,
     /// A label that its Pods select. Only the Nodes on which they begin have it, and Karpenter doesn't know it.
     pub node_label: Option<String>,
+    /// Whether its Pods name a Deployment above their ReplicaSet.
+    pub is_deployment: bool,
     /// The value of `noderotation.io/move`. With `rollout` it is a Deployment, and with `drain` its Pods are protected.
     pub moves_by: Option<&'static str>,
 }
@@ -193,6 +195,7 @@ impl Default for WorkloadSpec {
             host_port: None,
             apart: false,
             node_label: None,
+            is_deployment: false,
             moves_by: None,
         }
     }

@@ -2,7 +2,7 @@
 
 use std::{
     cmp::Reverse,
-    collections::{BTreeMap, BinaryHeap},
+    collections::{BTreeMap, BTreeSet, BinaryHeap},
     sync::Arc,
 };
 
@@ -81,6 +81,8 @@ pub struct World {
     other_nodes: Arc<BTreeMap<String, Shared<Node>>>,
     /// Whether passes may read how many Pods a workload wants.
     pub shows_scales: bool,
+    /// The namespaces whose label opts their Deployments in to rollouts.
+    pub rollout_namespaces: BTreeSet<String>,
     drift: drift::Drift,
     /// Pods of placeholders, by their names.
     placeholders: BTreeMap<String, u32>,
@@ -134,6 +136,7 @@ impl World {
             volume_zones: BTreeMap::new(),
             other_nodes: Arc::default(),
             shows_scales: true,
+            rollout_namespaces: given.rollout_namespaces.clone(),
             drift: drift::Drift::default(),
             placeholders: BTreeMap::new(),
             provisioning: false,

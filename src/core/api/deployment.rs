@@ -58,11 +58,29 @@ pub struct Status {
     pub available_replicas: u32,
 }
 
+/// The place that opts a Deployment in to rollouts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum OptIn {
+    /// [`keys::MOVE`] on its Pods.
+    Annotation,
+    /// [`keys::MOVE`] on its Namespace. It counts only for Pods without that annotation.
+    Label,
+}
+
+/// The meaning of [`keys::MOVE`] in a template.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Wish {
+    #[default]
+    None,
+    Rollout,
+    Other,
+}
+
 /// A tenant's template may be large, so only these facts about it are kept.
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
 #[serde(from = "Value")]
 pub struct Template {
-    pub has_opted_in: bool,
+    pub wish: Wish,
     /// The value of [`keys::MOVED_AT`].
     pub moved_at: Option<String>,
     /// Of all but that annotation.
@@ -75,9 +93,17 @@ impl From<Value> for Template {
     fn from(mut template: Value) -> Self {
         let annotations = template.pointer_mut("/metadata/annotations").and_then(Value::as_object_mut);
         let moved_at = annotations.and_then(|annotations| annotations.remove(keys::MOVED_AT));
+        // Our annotation may be the only one. The digest must be the same before and after our write.
+        if let Some(metadata) = template.get_mut("metadata").and_then(Value::as_object_mut) {
+            metadata.retain(|key, value| key != "annotations" || value.as_object().is_some_and(|annotations| !annotations.is_empty()));
+        }
         template.sort_all_objects();
         Self {
-            has_opted_in: template["metadata"]["annotations"][keys::MOVE] == keys::BY_ROLLOUT,
+            wish: match &template["metadata"]["annotations"][keys::MOVE] {
+                Value::Null => Wish::None,
+                way if way == keys::BY_ROLLOUT => Wish::Rollout,
+                _ => Wish::Other,
+            },
             moved_at: moved_at.as_ref().and_then(Value::as_str).map(str::to_owned),
             digest: format!("{:.12x}", Sha256::digest(template.to_string())),
             exclusive: exclusive(&template["spec"]).map(str::to_owned),
@@ -115,19 +141,21 @@ fn exclusive(pod: &Value) -> Option<&'static str> {
 
 impl Deployment {
     /// The reason why a rollout could leave it without a Ready Pod, or may never end.
-    pub fn obstacle(&self) -> Option<String> {
-        let Spec { replicas, paused, strategy, template, .. } = &self.spec;
+    pub fn obstacle(&self, opt_in: OptIn) -> Option<String> {
+        let Spec { paused, strategy, template, .. } = &self.spec;
         let owner = self.metadata.owner_references.iter().find(|owner| owner.controller == Some(true));
-        Some(if !template.has_opted_in {
+        let has_opted_in = template.wish == Wish::Rollout || (template.wish == Wish::None && opt_in == OptIn::Label);
+        let (replicas, takes_all) = (self.replicas(), self.unavailable() >= self.replicas());
+        Some(if !has_opted_in {
             format!("its template no longer has {}: {}", keys::MOVE, keys::BY_ROLLOUT)
-        } else if let Some(replicas) = replicas.filter(|replicas| *replicas != 1) {
-            format!("spec.replicas is {replicas}, and must be 1")
+        } else if replicas == 0 {
+            "spec.replicas is 0".into()
         } else if strategy.kind.as_deref().is_some_and(|kind| kind != "RollingUpdate") {
             "spec.strategy.type must be RollingUpdate".into()
-        } else if percent(strategy.rolling_update.max_surge.as_ref()).is_none_or(|surge| surge == 0) {
-            "spec.strategy.rollingUpdate.maxSurge must be at least 1".into()
-        } else if percent(strategy.rolling_update.max_unavailable.as_ref()).is_none_or(|unavailable| unavailable >= 100) {
-            "spec.strategy.rollingUpdate.maxUnavailable must be 0".into()
+        } else if takes_all && self.surge() == 0 {
+            "spec.strategy.rollingUpdate.maxSurge must be at least 1, with a maxUnavailable of 0".into()
+        } else if takes_all {
+            format!("spec.strategy.rollingUpdate.maxUnavailable must be less than spec.replicas, which is {replicas}")
         } else if *paused {
             "it is paused".into()
         } else if owner.is_some() {
@@ -141,15 +169,37 @@ impl Deployment {
 
     pub fn is_rolling_out(&self) -> bool {
         let Status { observed_generation, replicas, updated_replicas, available_replicas } = self.status;
-        observed_generation < self.metadata.generation || [replicas, updated_replicas, available_replicas] != [1; 3]
+        observed_generation < self.metadata.generation || [replicas, updated_replicas, available_replicas] != [self.replicas(); 3]
     }
-}
 
-/// Of one replica. Kubernetes rounds `maxSurge` up, and `maxUnavailable` down.
-fn percent(value: Option<&IntOrString>) -> Option<i32> {
-    match value {
-        None => Some(25),
-        Some(IntOrString::Int(count)) => count.checked_mul(100),
-        Some(IntOrString::String(text)) => text.strip_suffix('%')?.parse().ok(),
+    pub fn replicas(&self) -> u32 {
+        self.spec.replicas.unwrap_or(1)
+    }
+
+    /// The Pods that a rollout ends before their successors are available. Kubernetes rounds a share down, and takes
+    /// one Pod if the rollout couldn't begin otherwise.
+    pub fn unavailable(&self) -> u32 {
+        let most = self.hundredths(self.spec.strategy.rolling_update.max_unavailable.as_ref());
+        let most = most.map_or(self.replicas(), |hundredths| hundredths / 100);
+        if self.surge() == 0 { most.max(1) } else { most }
+    }
+
+    /// The Pods that a rollout adds to the replicas. Kubernetes rounds a share up.
+    fn surge(&self) -> u32 {
+        self.hundredths(self.spec.strategy.rolling_update.max_surge.as_ref()).map_or(0, |hundredths| hundredths.div_ceil(100))
+    }
+
+    /// How often a rollout waits for new Pods, one lot after the other.
+    pub fn rounds(&self) -> u32 {
+        self.replicas().div_ceil(self.surge().saturating_add(self.unavailable()))
+    }
+
+    /// A field of the strategy, in hundredths of a Pod. `None` if it can't be read.
+    fn hundredths(&self, value: Option<&IntOrString>) -> Option<u32> {
+        match value {
+            None => self.replicas().checked_mul(25),
+            Some(IntOrString::Int(count)) => u32::try_from(*count).ok()?.checked_mul(100),
+            Some(IntOrString::String(text)) => self.replicas().checked_mul(text.strip_suffix('%')?.parse().ok()?),
+        }
     }
 }

@@ -5,6 +5,8 @@ pub const PREFIX: &str = "noderotation.io/";
 pub const BY_ROLLOUT: &str = "rollout";
 /// A value of [`MOVE`].
 pub const BY_DRAIN: &str = "drain";
+/// A value of [`MOVE`].
+pub const BY_EVICTION: &str = "evict";
 
 /// An annotation or label of ours: its key, the kinds that carry it, the form of its value, and its purpose.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -56,7 +58,7 @@ keys! {
     SURGE_CLAIM = "noderotation.io/surge-claim", "NodeClaim", "NodeClaim name", "The replacement.";
     ROLLOUTS = "noderotation.io/rollouts", "NodeClaim", "JSON", "The Deployments that leave by a rollout in this attempt, and since when.";
     ROLLOUTS_FAILED = "noderotation.io/rollouts-failed", "NodeClaim", "namespace/name, …", "Deployments whose new Pods weren't Ready in time. They hold the node until the next window.";
-    MOVE = "noderotation.io/move", "Pod template", "`rollout`, `drain`", "Set by the owner: the Deployment moves by a rollout, or a rotation may evict the Pod although it is protected.";
+    MOVE = "noderotation.io/move", "Pod template", "`rollout`, `drain`, `evict`", "Set by the owner: the Deployment moves by a rollout, a rotation may evict the Pod although it is protected, or the Pod is evicted as usual. As a label of a Namespace, `rollout` applies to all its Pods that have no value.";
     STANDBY = "noderotation.io/standby", "Pod template", "`true`", "Set by the owner: a running Pod counts as Ready.";
     MOVED_AT = "noderotation.io/moved-at", "Pod template", "RFC 3339, digest", "Starts that rollout. The digest shows whether the owner has deployed since.";
     SHORTAGE = "noderotation.io/shortage", "NodeClaim", "`true`", "An attempt failed for lack of capacity.";

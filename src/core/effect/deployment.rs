@@ -1,12 +1,16 @@
 //! Writes on a Deployment. Only one annotation of its template ever changes.
 
 use super::{Patch, Verdict};
-use crate::api::{deployment::Deployment, time::Time};
+use crate::api::{
+    deployment::{Deployment, OptIn},
+    time::Time,
+};
 
 #[derive(Debug, Clone, PartialEq)]
 pub enum DeploymentWrite {
     RollOut {
         at: Time,
+        opt_in: OptIn,
     },
     /// Takes the rollout back that began then. With the annotation of the old Pod, its ReplicaSet is the present one again.
     Restore {
@@ -18,7 +22,7 @@ pub enum DeploymentWrite {
 impl DeploymentWrite {
     pub(super) fn words(&self, namespace: &str, name: &str) -> (String, String) {
         let (words, condition) = match self {
-            Self::RollOut { .. } => ("start a rollout", "it has opted in, and a rollout keeps its one Pod Ready"),
+            Self::RollOut { .. } => ("start a rollout", "it has opted in, and a rollout keeps a Ready Pod"),
             Self::Restore { .. } => ("take our rollout back", "its owner has not deployed since"),
         };
         (format!("Deployment {namespace}/{name}: {words}"), condition.into())
@@ -28,9 +32,9 @@ impl DeploymentWrite {
         let template = &deployment.spec.template;
         let write = |value| Verdict::Patch(Patch::of(&deployment.metadata).template(value));
         match self {
-            Self::RollOut { at } if template.was_moved_at(*at) => Verdict::Already,
+            Self::RollOut { at, .. } if template.was_moved_at(*at) => Verdict::Already,
             Self::RollOut { .. } if deployment.is_rolling_out() => Verdict::NotMine("a rollout is under way".into()),
-            Self::RollOut { at } => deployment.obstacle().map_or_else(|| write(Some(template.stamp(*at))), Verdict::NotMine),
+            Self::RollOut { at, opt_in } => deployment.obstacle(*opt_in).map_or_else(|| write(Some(template.stamp(*at))), Verdict::NotMine),
             Self::Restore { at, to } if template.moved_at == Some(template.stamp(*at)) => write(to.clone()),
             // Any change of ours would roll out once more.
             Self::Restore { .. } => Verdict::Already,

@@ -1,15 +1,15 @@
 //! The Pods of a node that move by a rollout of their Deployment, in place of an eviction. The new Pod is Ready before the
-//! old one ends, so a Deployment with one replica has no gap. `placeholder/rolling_out.rs` has the steps.
+//! old one ends, so a Deployment whose Pods all stand on this node has no gap. `placeholder/rolling_out.rs` has the steps.
 
 use std::collections::BTreeSet;
 
 use chrono::TimeDelta;
-use k8s_openapi::api::core::v1::Taint;
+use k8s_openapi::api::{core::v1::Taint, policy::v1::PodDisruptionBudget};
 use serde::{Deserialize, Serialize};
 
 use crate::{
     api::{
-        deployment::Deployment,
+        deployment::{Deployment, OptIn},
         events::Reason,
         karpenter::NodeClaim,
         keys,
@@ -18,19 +18,18 @@ use crate::{
         state::State,
         time::{Time, later},
     },
-    effect::{DeploymentWrite, Effect},
     pods::{
         eviction::is_waited_for,
         fit::untolerated,
         workload::{Workload, is_serving},
     },
-    rotation::{
-        blockers::urgency,
-        context::PoolContext,
-        notice::{Notice, Regarding},
-    },
+    rotation::{blockers::urgency, context::PoolContext, notice::Notice},
     view::{Answer, Missing},
 };
+
+mod opted_in;
+
+pub use opted_in::OptedIn;
 
 /// Workloads that one Event names.
 const NAMED: usize = 5;
@@ -58,47 +57,13 @@ impl Record {
         serde_json::from_str(text).ok().filter(|record: &Self| record.since <= context.horizon() && one_line(&record.node) == record.node)
     }
 
-    /// Its Pods that haven't left yet.
+    /// Its Deployments whose Pods haven't all left yet.
     pub fn staying<'a>(&self, context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Vec<OptedIn<'a>>, Missing> {
-        Ok(opted_in(context, claim)?.filter(|pod| self.deployments.contains(&pod.name())).collect())
+        opted_in::named(context, claim, |name| self.deployments.contains(name))
     }
 }
 
-/// A Ready Pod that has the annotation of the opt-in, with any value but `drain`.
-pub struct OptedIn<'a> {
-    pub pod: &'a Pod,
-    pub workload: Workload,
-}
-
-impl OptedIn<'_> {
-    pub fn name(&self) -> String {
-        format!("{}/{}", self.workload.namespace(), self.workload.name())
-    }
-
-    pub fn deployment<'a>(&self, context: &PoolContext<'a>) -> Result<Option<&'a Deployment>, Missing> {
-        context.view.deployment(self.workload.namespace(), self.workload.name())
-    }
-
-    pub fn write(&self, write: DeploymentWrite) -> Effect {
-        Effect::Deployment { namespace: self.workload.namespace().into(), name: self.workload.name().into(), write }
-    }
-
-    /// An Event where the owner looks.
-    pub fn notice(&self, context: &PoolContext<'_>, reason: Reason, message: String) -> Notice {
-        let deployment = self.deployment(context).ok().flatten();
-        let regarding = deployment.map_or_else(|| Regarding::pool(&context.pool.metadata), |found| Regarding::deployment(&found.metadata));
-        Notice::new(reason, regarding, context.name(), message).on(self.name())
-    }
-}
-
-fn opted_in<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<impl Iterator<Item = OptedIn<'a>> + use<'a>, Missing> {
-    let pods = context.view.pods_of_claim(claim)?;
-    let annotated =
-        pods.iter().filter(|pod| pod.metadata.annotation(keys::MOVE).is_some_and(|value| value != keys::BY_DRAIN) && is_serving(pod));
-    Ok(annotated.filter_map(|pod| Some(OptedIn { pod, workload: Workload::of(pod)? })))
-}
-
-/// The Pods that move by a rollout, or would if the replacement were Ready now.
+/// The Deployments that move by a rollout, or would if the replacement were Ready now.
 pub fn moving<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Vec<OptedIn<'a>>, Missing> {
     // A pass without the right must not evict these Pods either.
     if let Some(record) = Record::of(context, claim) {
@@ -107,12 +72,15 @@ pub fn moving<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Vec<Op
     Ok(judged(context, claim)?.into_iter().filter_map(|(pod, obstacle)| obstacle.is_none().then_some(pod)).collect())
 }
 
-/// The same Pods, and those that only stop after their rollout.
+/// Their Pods, and those that only stop after their rollout.
 pub fn not_evicted<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Vec<&'a Pod>, Missing> {
-    let mut pods: Vec<&Pod> = moving(context, claim)?.into_iter().map(|moving| moving.pod).collect();
-    if Record::of(context, claim).is_some() {
-        let has_moved = |pod: &&Pod| pod.metadata.is_deleting() && pod.metadata.annotation(keys::MOVE) == Some(keys::BY_ROLLOUT);
-        pods.extend(context.view.pods_of_claim(claim)?.iter().filter(has_moved));
+    let mut pods: Vec<&Pod> = moving(context, claim)?.into_iter().flat_map(|moving| moving.pods).collect();
+    if let Some(record) = Record::of(context, claim) {
+        let is_recorded =
+            |workload: Workload| workload.kind() == "Deployment" && record.deployments.contains(&opted_in::name_of(&workload));
+        let has_moved =
+            |pod: &&Pod| pod.metadata.annotation(keys::MOVE) == Some(keys::BY_ROLLOUT) || Workload::of(pod).is_some_and(is_recorded);
+        pods.extend(context.view.pods_of_claim(claim)?.iter().filter(|pod| pod.metadata.is_deleting()).filter(has_moved));
     }
     Ok(pods)
 }
@@ -136,7 +104,7 @@ fn judged<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Vec<(Opted
     if !context.config.rollouts {
         return Ok(Vec::new());
     }
-    Missing::all(opted_in(context, claim)?.map(|pod| obstacle(context, claim, &pod).map(|obstacle| (pod, obstacle))))
+    Missing::all(opted_in::all(context, claim)?.into_iter().map(|pod| obstacle(context, claim, &pod).map(|obstacle| (pod, obstacle))))
 }
 
 fn obstacle(context: &PoolContext<'_>, claim: &NodeClaim, opted: &OptedIn<'_>) -> Result<Option<Obstacle>, Missing> {
@@ -146,11 +114,8 @@ fn obstacle(context: &PoolContext<'_>, claim: &NodeClaim, opted: &OptedIn<'_>) -
         return lasting("it is no Deployment");
     }
     let Some(deployment) = opted.deployment(context)? else { return lasting("it doesn't exist") };
-    if let Some(why) = obstacle_of_pod(opted.pod).or_else(|| deployment.obstacle()) {
+    if let Some(why) = lasting_obstacle(context, opted, deployment)? {
         return lasting(&why);
-    }
-    if TimeDelta::seconds(deployment.spec.min_ready_seconds.into()) >= context.settings().ready_timeout {
-        return lasting("spec.minReadySeconds must be less than readyTimeout");
     }
     if recently_failed(context, claim).contains(opted.name().as_str()) {
         return passing("its last rollout failed");
@@ -161,21 +126,61 @@ fn obstacle(context: &PoolContext<'_>, claim: &NodeClaim, opted: &OptedIn<'_>) -
     if deployment.is_rolling_out() {
         return passing("a rollout is under way");
     }
-    let write = opted.write(DeploymentWrite::RollOut { at: context.now });
-    match context.config.rehearse.then(|| context.view.rehearsal(write)).transpose()? {
+    match context.config.rehearse.then(|| context.view.rehearsal(opted.roll_out(context.now))).transpose()? {
         Some(Answer::Refused { status, words }) => passing(&format!("the API server refuses the write ({status}): {words}")),
         Some(Answer::Agreed { .. } | Answer::Unknown(_)) | None => Ok(None),
     }
 }
 
+/// The reason why this Deployment can't move by a rollout, or needs none, whatever the time.
+pub fn lasting_obstacle(context: &PoolContext<'_>, opted: &OptedIn<'_>, deployment: &Deployment) -> Result<Option<String>, Missing> {
+    if opted.opt_in() == OptIn::Label && !context.view.rollout_namespaces()?.contains(opted.workload.namespace()) {
+        return Ok(Some(format!("its Namespace no longer has {}: {}", keys::MOVE, keys::BY_ROLLOUT)));
+    }
+    if let Some(why) = obstacle_of_pod(opted.pod).or_else(|| deployment.obstacle(opted.opt_in())) {
+        return Ok(Some(why));
+    }
+    let (replicas, rounds) = (deployment.replicas(), deployment.rounds());
+    if opted.pods.len() < replicas as usize {
+        return Ok(Some(format!("spec.replicas is {replicas}, and not all of them are Ready on this node")));
+    }
+    if i64::from(deployment.spec.min_ready_seconds).saturating_mul(rounds.into()) >= context.settings().ready_timeout.num_seconds() {
+        let times = if rounds > 1 { format!(", {rounds} times in a row,") } else { String::new() };
+        return Ok(Some(format!("spec.minReadySeconds{times} must be less than readyTimeout")));
+    }
+    obstacle_of_budgets(context, opted.pod, deployment)
+}
+
+/// Kubernetes lets no PodDisruptionBudget stop a rollout. One that also covers other workloads has no share for each
+/// of them, so only evictions can keep it.
+fn obstacle_of_budgets(context: &PoolContext<'_>, pod: &Pod, deployment: &Deployment) -> Result<Option<String>, Missing> {
+    let (replicas, unavailable) = (deployment.replicas(), deployment.unavailable());
+    if unavailable == 0 {
+        return Ok(None);
+    }
+    let is_kept = |budget: &PodDisruptionBudget| {
+        let status = budget.status.as_ref().filter(|status| i64::from(status.expected_pods) == i64::from(replicas));
+        status.is_some_and(|status| i64::from(status.desired_healthy) <= i64::from(replicas - unavailable))
+    };
+    let broken = context.view.budgets_in(&pod.metadata.namespace)?.selecting(pod).filter(|budget| !is_kept(budget));
+    let name = broken.map(|budget| one_line(budget.metadata.name.as_deref().unwrap_or_default())).min();
+    Ok(name.map(|name| format!("its strategy ends {unavailable} of {replicas} Pods early, which may break PodDisruptionBudget {name}")))
+}
+
 fn obstacle_of_pod(pod: &Pod) -> Option<String> {
-    let value = pod.metadata.annotation(keys::MOVE).unwrap_or_default();
+    let value = pod.metadata.annotation(keys::MOVE).unwrap_or(keys::BY_ROLLOUT);
     let cordon = [Taint { key: "node.kubernetes.io/unschedulable".into(), effect: "NoSchedule".into(), ..Taint::default() }];
     let affinity = pod.spec.as_ref().and_then(|spec| spec.affinity.as_ref()?.pod_affinity.as_ref());
     let mut neighbours =
         affinity.into_iter().flat_map(|affinity| affinity.required_during_scheduling_ignored_during_execution.iter().flatten());
     Some(if value != keys::BY_ROLLOUT {
-        format!("the annotation {} is {value:.40?}, and must be {:?} or {:?}", keys::MOVE, keys::BY_ROLLOUT, keys::BY_DRAIN)
+        format!(
+            "the annotation {} is {value:.40?}, and must be {:?}, {:?} or {:?}",
+            keys::MOVE,
+            keys::BY_ROLLOUT,
+            keys::BY_DRAIN,
+            keys::BY_EVICTION
+        )
     } else if pod.metadata.annotation(keys::DO_NOT_DISRUPT).is_some_and(|value| value != "false") {
         format!("its Pod has {}", keys::DO_NOT_DISRUPT)
     } else if untolerated(&cordon, Some(pod)).is_none() {
@@ -214,7 +219,7 @@ fn recently_failed<'a>(context: &PoolContext<'_>, claim: &'a NodeClaim) -> BTree
 pub fn passing_obstacle(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<String>, Missing> {
     let failed = recently_failed(context, claim);
     if !failed.is_empty()
-        && let Some(workload) = opted_in(context, claim)?.filter(|pod| failed.contains(pod.name().as_str())).map(|pod| pod.workload).min()
+        && let Some(workload) = opted_in::named(context, claim, |name| failed.contains(name))?.first().map(|opted| &opted.workload)
     {
         return Ok(Some(format!("the rollout of {workload} brought no Ready Pod, and the old one is all that serves")));
     }
@@ -232,10 +237,15 @@ pub fn passing_obstacle(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<
 /// Tells the owners whose Pods are evicted although they have opted in. The facts were read for the node's hold.
 pub fn notices(context: &PoolContext<'_>, claim: &NodeClaim) -> Vec<Notice> {
     let judged = judged(context, claim).unwrap_or_default().into_iter();
-    judged.filter_map(|(pod, obstacle)| Some(skipped(context, claim, &pod, obstacle?.words()))).collect()
+    judged.filter_map(|(pod, obstacle)| skipped(context, claim, &pod, obstacle?.words())).collect()
 }
 
-pub fn skipped(context: &PoolContext<'_>, claim: &NodeClaim, pod: &OptedIn<'_>, why: &str) -> Notice {
+/// A label covers all Deployments of its namespace, so it says nothing about those that can't have a rollout.
+pub fn skipped(context: &PoolContext<'_>, claim: &NodeClaim, pod: &OptedIn<'_>, why: &str) -> Option<Notice> {
+    (pod.opt_in() == OptIn::Annotation).then(|| evicted(context, claim, pod, why))
+}
+
+pub fn evicted(context: &PoolContext<'_>, claim: &NodeClaim, pod: &OptedIn<'_>, why: &str) -> Notice {
     let (workload, node) = (&pod.workload, claim.node().unwrap_or_default());
     pod.notice(context, Reason::RolloutSkipped, format!("{workload} leaves Node {node} by an eviction, and not by a rollout: {why}."))
 }
@@ -259,5 +269,6 @@ pub fn gaps(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Notic
     }))
 }
 
-const SPREAD: &str = "Spread replicas over nodes by topologySpreadConstraints, or give them a PodDisruptionBudget";
+const SPREAD: &str =
+    "Spread replicas over nodes by topologySpreadConstraints, give them a PodDisruptionBudget, or let a Deployment move by a rollout";
 pub const REMEDY: &str = "Add a replica, or let a Deployment move by a rollout (docs/workloads.md)";

@@ -121,6 +121,7 @@ impl World {
             Need::Deployment(namespace, name) => {
                 facts.deployments.insert((namespace.clone(), name.clone()), self.deployment(namespace, name).map(Into::into));
             }
+            Need::RolloutNamespaces => facts.rollout_namespaces = Some(self.rollout_namespaces.clone()),
             Need::BudgetsIn(namespace) => {
                 let mut budgets = Budgets::default();
                 self.budgets(namespace).for_each(|budget| budgets.add(budget.clone()));

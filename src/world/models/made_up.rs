@@ -45,7 +45,7 @@ impl WorkloadSpec {
         if self.moves_by == Some(keys::BY_DRAIN) {
             pod.metadata.annotations.insert(keys::DO_NOT_DISRUPT.into(), "true".into());
         }
-        if self.moves_by == Some(keys::BY_ROLLOUT) {
+        if self.is_deployment || self.moves_by == Some(keys::BY_ROLLOUT) {
             pod.metadata.labels.insert("pod-template-hash".into(), "1".into());
             pod.metadata.owner_references.iter_mut().for_each(|replica_set| replica_set.name += "-1");
         }

@@ -277,7 +277,7 @@ impl World {
         }
         self.count_ready(id, if is_ready { 1 } else { -1 });
         if is_ready {
-            self.end_rollout(id);
+            self.continue_rollout(id);
         }
     }
 

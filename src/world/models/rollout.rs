@@ -1,13 +1,16 @@
-//! Deployments of one replica with a rolling update: a new template brings a second Pod, and the first Ready one stays.
+//! Deployments with a rolling update: a new template brings all new Pods at once, and each that is Ready ends an old one.
 
 use std::sync::Arc;
+
+use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
+use serde_json::json;
 
 use super::{
     World,
     pods::{Owner, Phase},
 };
 use crate::api::{
-    deployment::{Deployment, Spec, Status, Template},
+    deployment::{Deployment, RollingUpdate, Spec, Status, Strategy, Template},
     keys,
     meta::Meta,
 };
@@ -23,37 +26,55 @@ impl World {
         let index = self.deployment_named(namespace, name)?;
         let workload = &self.workloads[index];
         let replicas = u32::try_from(self.living(index).len()).unwrap_or(u32::MAX);
-        let has_opted_in = workload.template.object.metadata.annotation(keys::MOVE) == Some(keys::BY_ROLLOUT);
-        let template = Template { has_opted_in, moved_at: workload.moved_at.clone(), ..Template::default() };
+        let pod = &workload.template.object;
+        let template = json!({"metadata": {"annotations": {keys::MOVE: pod.metadata.annotation(keys::MOVE)}}, "spec": pod.spec});
+        let template = Template { moved_at: workload.moved_at.clone(), ..template.into() };
+        let rolling_update =
+            RollingUpdate { max_surge: Some(IntOrString::String("100%".into())), max_unavailable: Some(IntOrString::Int(0)) };
         Some(Deployment {
             metadata: Meta { namespace: namespace.into(), name: name.into(), ..Meta::default() },
-            spec: Spec { replicas: Some(workload.wanted), template, ..Spec::default() },
+            spec: Spec { replicas: Some(workload.wanted), strategy: Strategy { kind: None, rolling_update }, template, ..Spec::default() },
             status: Status { replicas, updated_replicas: workload.wanted, available_replicas: workload.ready, ..Status::default() },
         })
     }
 
     pub(super) fn change_deployment(&mut self, namespace: &str, name: &str, moved_at: Option<String>) {
         let Some(index) = self.deployment_named(namespace, name) else { return };
-        let living = self.living(index);
-        let present = living.iter().find(|id| self.pods[id].object.metadata.annotation(keys::MOVED_AT) == moved_at.as_deref());
         self.workloads[index].moved_at = moved_at;
-        match present {
-            Some(present) => self.end_rollout(*present),
-            None => {
-                let home = living.first().and_then(|id| self.pods[id].home.clone());
-                let id = self.create(index, &Arc::clone(&self.workloads[index].template));
-                self.pods.get_mut(&id).into_iter().for_each(|pod| pod.home.clone_from(&home));
-                self.ask_karpenter();
-            }
+        let (present, outdated) = self.by_template(index);
+        let home = outdated.first().and_then(|id| self.pods[id].home.clone());
+        for _ in present.len()..self.workloads[index].wanted as usize {
+            let id = self.create(index, &Arc::clone(&self.workloads[index].template));
+            self.pods.get_mut(&id).into_iter().for_each(|pod| pod.home.clone_from(&home));
+            self.ask_karpenter();
+        }
+        self.end_surplus(index);
+    }
+
+    /// Goes on with the rollout of this Pod, which has become Ready.
+    pub(super) fn continue_rollout(&mut self, ready: u32) {
+        if let Some(&Owner::Workload(index)) = self.pods.get(&ready).map(|pod| &pod.owner) {
+            self.end_surplus(index);
         }
     }
 
-    /// Ends the other Pods of a workload of one replica.
-    pub(super) fn end_rollout(&mut self, staying: u32) {
-        let Some(&Owner::Workload(index)) = self.pods.get(&staying).map(|pod| &pod.owner) else { return };
-        if self.workloads[index].wanted == 1 {
-            self.living(index).into_iter().filter(|id| *id != staying).for_each(|id| self.dismiss(id));
+    /// Outdated Pods stay only in place of present ones that aren't Ready.
+    fn end_surplus(&mut self, index: usize) {
+        let wanted = self.workloads[index].wanted as usize;
+        if (self.workloads[index].ready as usize) < wanted || self.workloads[index].pods.len() <= wanted {
+            return;
         }
+        let (present, outdated) = self.by_template(index);
+        let awaited = wanted.saturating_sub(present.iter().filter(|id| self.pods[id].phase == Phase::Ready).count());
+        present.into_iter().skip(wanted).chain(outdated.into_iter().skip(awaited)).for_each(|id| self.dismiss(id));
+    }
+
+    /// The living Pods of the present template, and the others. The Ready ones come first.
+    fn by_template(&self, index: usize) -> (Vec<u32>, Vec<u32>) {
+        let mut living = self.living(index);
+        living.sort_by_key(|id| self.pods[id].phase != Phase::Ready);
+        let moved_at = self.workloads[index].moved_at.as_deref();
+        living.into_iter().partition(|id| self.pods[id].object.metadata.annotation(keys::MOVED_AT) == moved_at)
     }
 
     fn living(&self, index: usize) -> Vec<u32> {

@@ -98,7 +98,7 @@ fn asks(need: &Need) -> String {
         Need::PodsOn(node) if node.is_empty() => "pods without a node".into(),
         Need::PodsOn(node) => format!("pods on {node}"),
         Need::PodsOf(workload) => format!("pods of {}", workload.name()),
-        Need::Scales(..) | Need::Scale(_) | Need::Deployment(..) => need.to_string(),
+        Need::Scales(..) | Need::Scale(_) | Need::Deployment(..) | Need::RolloutNamespaces => need.to_string(),
         Need::BudgetsIn(namespace) => format!("budgets in {namespace}"),
         Need::Volume(_, claim) => format!("volume of {claim}"),
         Need::ClaimEvents(_) | Need::Query(_) => need.to_string(),

@@ -177,6 +177,8 @@ pub struct Fleet {
     pub budgets: Vec<Value>,
     /// Whether passes have `--rollouts`.
     pub rollouts: bool,
+    /// The namespaces with the label that opts in to rollouts.
+    pub rollout_namespaces: Vec<String>,
     /// Whether they have `--drains`.
     pub drains: bool,
     pub scales: crate::api::scale::Scales,
@@ -392,6 +394,25 @@ impl Fleet {
         self.rollouts = true;
         let of_pod = json!({"metadata": {"annotations": annotations, "labels": labels, "ownerReferences": [owner]}});
         self.patch(Kind::Pod, &format!("app-{name}"), of_pod)
+    }
+
+    /// The same by the label of its namespace.
+    pub fn opting_in_by_label(self, name: &str) -> Self {
+        let fleet = Self { rollout_namespaces: vec!["shop".into()], ..self.opting_in(name) };
+        let template = json!({"spec": {"template": {"metadata": {"annotations": null}}}});
+        fleet.change(Kind::Pod, &format!("app-{name}"), |pod| pod.unnote(keys::MOVE)).patch(Kind::Deployment, name, template)
+    }
+
+    /// Gives the Deployment of this claim more replicas, all on its node.
+    pub fn replicated(mut self, name: &str, replicas: u32) -> Self {
+        for index in 1..replicas {
+            let twin = format!("app-{name}-{index}");
+            let pod =
+                merged(self.objects[&(Kind::Pod, format!("app-{name}"))].0.clone(), &json!({"metadata": {"name": twin, "uid": twin}}));
+            self.objects.insert((Kind::Pod, twin), Object(pod).requesting(json!({"cpu": "100m"})));
+        }
+        let status = json!({"replicas": replicas, "updatedReplicas": replicas, "availableReplicas": replicas});
+        self.patch(Kind::Deployment, name, json!({"spec": {"replicas": replicas}, "status": status}))
     }
 
     /// Protects the Pod of this claim. Its owner lets a rotation evict it all the same.

@@ -8,7 +8,7 @@ use crate::{
     api::deployment::Deployment,
     effect::{DeploymentWrite, Effect, Fresh, Verdict, apply},
     rotation::context::{Config, LookAhead},
-    view::Answer,
+    view::{Answer, Need},
 };
 
 impl Fleet {
@@ -19,14 +19,22 @@ impl Fleet {
 
 /// The replacement of `a` was Ready that long ago. The rollout is recorded, and has not begun.
 fn recorded(since: TimeDelta) -> Fleet {
+    recorded_after(Fleet::opting_in, since)
+}
+
+fn recorded_after(opting_in: fn(Fleet, &str) -> Fleet, since: TimeDelta) -> Fleet {
     let record = json!({"since": ago(since), "node": "node-b", "deployments": ["shop/a"]});
-    let fleet = fleet().awaiting(since + mins(5)).opting_in("a").budgeted().host("b", |claim| claim);
+    let fleet = opting_in(fleet().awaiting(since + mins(5)), "a").budgeted().host("b", |claim| claim);
     fleet.change(Kind::Node, "node-b", |node| node.frozen("a")).old_claim(|claim| claim.note(keys::ROLLOUTS, record.to_string()))
 }
 
 /// The same with a new Pod that isn't Ready.
 fn rolling(since: TimeDelta) -> Fleet {
-    let mut fleet = recorded(since);
+    rolling_after(Fleet::opting_in, since)
+}
+
+fn rolling_after(opting_in: fn(Fleet, &str) -> Fleet, since: TimeDelta) -> Fleet {
+    let mut fleet = recorded_after(opting_in, since);
     let stamp = typed::<Deployment>(&fleet.get(Kind::Deployment, "a")).spec.template.stamp(now() - since);
     let waiting = json!([{"state": {"waiting": {"reason": "ImagePullBackOff"}}}]);
     let new = Object(fleet.get(Kind::Pod, "app-a")).on("node-b").age(since).condition("Ready", "False");
@@ -97,7 +105,7 @@ fn each_obstacle_is_told_to_the_owner_and_the_budget_holds_again() {
     let with_spec = |field, value| opted().change(Kind::Pod, "app-a", |pod| pod.spec(field, value));
     let together = json!({"requiredDuringSchedulingIgnoredDuringExecution": [{"topologyKey": keys::HOSTNAME_LABEL}]});
     let others = [
-        (of_pod(keys::MOVE, "yes"), r#"is "yes", and must be "rollout""#),
+        (of_pod(keys::MOVE, "yes"), r#"is "yes", and must be "rollout", "drain" or "evict""#),
         (of_pod(keys::DO_NOT_DISRUPT, "1s"), "do-not-disrupt"),
         (with_spec("tolerations", json!([{"key": "node.kubernetes.io/unschedulable", "operator": "Exists"}])), "tolerates a cordon"),
         (with_spec("affinity", json!({"podAffinity": together})), "needs a neighbour"),
@@ -200,4 +208,120 @@ fn people_who_ask_learn_which_workloads_will_have_a_gap() {
     let (moving, asked) = (due().opting_in("a"), || LookAhead::In("web".into()));
     let evicted = Fleet { rollouts: false, ..moving.clone() };
     assert_eq!([gaps(&evicted, asked()), gaps(&moving, asked()), gaps(&evicted, LookAhead::Nowhere)], [1, 0, 0]);
+}
+
+const ROLLS_OUT: [&str; 2] = ["web: await-surge:", "Deployment shop/a: start a rollout"];
+
+fn labelled() -> Fleet {
+    surged(mins(5)).opting_in_by_label("a")
+}
+
+#[track_caller]
+fn assert_evicted_quietly(fleet: &Fleet) {
+    assert_tells(fleet, &["delete claim a"]);
+    assert_silent_about(fleet, &["start a rollout", "Warning"]);
+}
+
+#[test]
+fn the_label_of_a_namespace_opts_its_deployments_in() {
+    assert_tells(&labelled().budgeted(), &ROLLS_OUT);
+    assert_evicted_quietly(&Fleet { rollout_namespaces: vec!["other".into()], ..labelled() });
+    assert_silent_about(&Fleet { rollouts: false, ..labelled() }, &["Namespaces", "start a rollout"]);
+}
+
+#[test]
+fn the_annotation_of_a_pod_wins_over_the_label() {
+    for way in [keys::BY_EVICTION, keys::BY_DRAIN] {
+        assert_evicted_quietly(&labelled().change(Kind::Pod, "app-a", |pod| pod.note(keys::MOVE, way)));
+        let template = json!({"spec": {"template": {"metadata": {"annotations": {keys::MOVE: way}}}}});
+        assert_evicted_quietly(&labelled().deployment(template));
+    }
+    assert_silent_about(&surged(mins(5)).opting_in("a"), &["Namespaces"]);
+}
+
+#[test]
+fn the_label_alone_causes_no_warning_for_a_deployment_that_has_no_rollout() {
+    let recreated = json!({"spec": {"strategy": {"type": "Recreate"}}});
+    let starting = due().opting_in_by_label("a").deployment(recreated.clone());
+    assert_tells(&starting, &["web: start:"]);
+    assert_silent_about(&starting, &["RolloutSkipped"]);
+    assert_evicted_quietly(&labelled().deployment(recreated.clone()));
+    let recorded = || recorded_after(Fleet::opting_in_by_label, mins(1));
+    assert_tells(&recorded(), &["start a rollout"]);
+    for changed in [recorded().deployment(recreated), Fleet { rollout_namespaces: Vec::new(), ..recorded() }] {
+        assert_silent_about(&changed, &["start a rollout", "RolloutSkipped"]);
+    }
+}
+
+#[test]
+fn a_labelled_deployment_with_pods_on_other_nodes_is_not_even_read() {
+    let spread = labelled().replicated("a", 2).change(Kind::Pod, "app-a-1", |pod| pod.on("node-x"));
+    assert_evicted_quietly(&spread);
+    assert_silent_about(&spread, &["Deployment shop/a,", "Deployment shop/a\n"]);
+}
+
+#[test]
+fn no_pod_is_evicted_while_the_labels_can_not_be_read() {
+    let failing = [(Need::RolloutNamespaces, "HTTP 500".into())].into();
+    let unknown = Fleet { failing, ..labelled() };
+    assert_tells(&unknown, &["HTTP 500"]);
+    assert_silent_about(&unknown, &["delete claim", "start a rollout"]);
+}
+
+#[test]
+fn a_rollout_by_the_label_is_awaited_and_taken_back_like_any_other() {
+    let rolling = |since| rolling_after(Fleet::opting_in_by_label, since);
+    assert_tells(&Fleet { rollout_namespaces: Vec::new(), ..rolling(mins(1)) }, &["waits for the rollouts of Deployment shop/a"]);
+    let stopping = json!({"metadata": {"deletionTimestamp": ago(mins(-30)), "deletionGracePeriodSeconds": 1860}});
+    assert_tells(&rolling(mins(2)).patch(Kind::Pod, "app-a", stopping), &["delete claim a"]);
+    assert_tells(&rolling(mins(16)), &["take our rollout back", "RolloutFailed"]);
+
+    let write = DeploymentWrite::Restore { at: now() - mins(16), to: None };
+    let effect = Effect::Deployment { namespace: "shop".into(), name: "a".into(), write };
+    let only_annotated_by_us = Fresh::Deployment(typed(&rolling(mins(16)).get(Kind::Deployment, "a")));
+    assert!(matches!(apply(&effect, Some(&only_annotated_by_us), "pass"), Verdict::Patch(_)));
+}
+
+#[test]
+fn replicas_that_all_stand_on_the_node_have_one_rollout_and_the_drain_waits_for_the_last() {
+    for opting_in in [Fleet::opting_in, Fleet::opting_in_by_label] {
+        let ready = opting_in(surged(mins(5)), "a").budgeted().replicated("a", 3);
+        assert_tells(&ready, &ROLLS_OUT);
+        assert_eq!(check(&ready).lines().filter(|line| line.contains("start a rollout")).count(), 1);
+        let one_left = rolling_after(opting_in, mins(1)).replicated("a", 2).change(Kind::Pod, "app-a", |pod| pod.deleting(secs(-20)));
+        assert_tells(&one_left, &["waits for the rollouts"]);
+        assert_tells(&one_left.change(Kind::Pod, "app-a-1", |pod| pod.deleting(secs(-20))), &["delete claim a"]);
+    }
+}
+
+#[test]
+fn the_strategy_must_keep_a_ready_pod_and_as_many_as_the_budget_demands() {
+    let skipped = |replicas: u32, spec: Value, budget: Option<(u32, u32)>| {
+        let mut fleet = due().opting_in("a").replicated("a", replicas).deployment(json!({"spec": spec}));
+        if let Some((healthy, expected)) = budget {
+            fleet = fleet.budgeted();
+            let status = json!({"currentHealthy": expected, "desiredHealthy": healthy, "disruptionsAllowed": 1, "expectedPods": expected});
+            fleet.budgets[0]["status"] = status;
+        }
+        let step = only_step(&fleet);
+        assert!(step.start.is_some(), "{}", step.detail);
+        let warning = step.events().find(|event| event.reason == "RolloutSkipped");
+        warning.map_or(String::new(), |event| event.message.rsplit(": ").next().unwrap().into())
+    };
+    let update =
+        |surge: Value, unavailable: Value| json!({"strategy": {"rollingUpdate": {"maxSurge": surge, "maxUnavailable": unavailable}}});
+    let broken = "its strategy ends 2 of 4 Pods early, which may break PodDisruptionBudget app.";
+    let cases = [
+        (3, json!({}), Some((2, 3)), ""),
+        (4, json!({}), Some((3, 4)), ""),
+        (2, update(json!(0), json!("25%")), None, ""),
+        (4, update(json!(1), json!("50%")), Some((2, 4)), ""),
+        (4, update(json!(1), json!("50%")), Some((3, 4)), broken),
+        (4, update(json!(1), json!(2)), Some((2, 6)), broken),
+        (2, update(json!(1), json!(2)), None, "spec.strategy.rollingUpdate.maxUnavailable must be less than spec.replicas, which is 2."),
+        (3, json!({"minReadySeconds": 300}), None, "spec.minReadySeconds, 3 times in a row, must be less than readyTimeout."),
+    ];
+    for (replicas, spec, budget, why) in cases {
+        assert_eq!(skipped(replicas, spec.clone(), budget), why, "{replicas}, {spec}, {budget:?}");
+    }
 }

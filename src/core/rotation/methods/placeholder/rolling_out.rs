@@ -59,12 +59,16 @@ pub fn wait(
     let mut writes = Vec::new();
     for (pod, deployment) in found {
         let Some(deployment) = deployment.filter(|deployment| !deployment.spec.template.was_moved_at(record.since)) else { continue };
-        match deployment.obstacle() {
-            _ if deployment.is_rolling_out() => {}
-            None => writes.extend((record.tries < TRIES).then(|| roll_out(context, claim, pod, record.since))),
-            Some(why) => {
+        if deployment.is_rolling_out() {
+            continue;
+        }
+        // If a fact is missing, the next pass judges again.
+        match context.view.or_default(rollouts::lasting_obstacle(context, pod, deployment).map(Some))? {
+            None => {}
+            Some(None) => writes.extend((record.tries < TRIES).then(|| roll_out(context, claim, pod, record.since))),
+            Some(Some(why)) => {
                 rest.deployments.remove(&pod.name());
-                next.events.push(rollouts::skipped(context, claim, pod, &why));
+                next.events.extend(rollouts::skipped(context, claim, pod, &why));
             }
         }
     }
@@ -82,12 +86,12 @@ fn roll_out(context: &PoolContext<'_>, claim: &NodeClaim, pod: &OptedIn<'_>, at:
     let (workload, node) = (&pod.workload, claim.node().unwrap_or_default());
     let started =
         pod.notice(context, Reason::RolloutStarted, format!("A rollout moves {workload} away from Node {node}, which is replaced."));
-    write(context, pod, DeploymentWrite::RollOut { at }).on_landed(started)
+    write(context, pod, pod.roll_out(at)).on_landed(started)
 }
 
-fn write(context: &PoolContext<'_>, pod: &OptedIn<'_>, write: DeploymentWrite) -> Planned {
+fn write(context: &PoolContext<'_>, pod: &OptedIn<'_>, effect: Effect) -> Planned {
     let refused = context.notice(Reason::RolloutRefused, format!("The API server refuses the write on {}", pod.workload)).on(pod.name());
-    Planned::new(pod.write(write)).dispensable(refused).gone_is_fine()
+    Planned::new(effect).dispensable(refused).gone_is_fine()
 }
 
 /// The writes that take back the rollouts whose old Pods are still there. Without the right, as in an operator's `abort`,
@@ -99,7 +103,7 @@ pub fn restore(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Vec<Plann
     }
     let restore = |pod: &OptedIn<'_>| {
         let to = pod.pod.metadata.annotation(keys::MOVED_AT).map(str::to_owned);
-        write(context, pod, DeploymentWrite::Restore { at: record.since, to })
+        write(context, pod, pod.write(DeploymentWrite::Restore { at: record.since, to }))
     };
     Ok(context.view.or_default(record.staying(context, claim))?.iter().map(restore).collect())
 }
@@ -140,7 +144,7 @@ pub fn give_up(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record) ->
         return Ok(None);
     }
     let mut next = Command::new(Action::AwaitSurge, "");
-    let event = |pod| Ok(rollouts::skipped(context, claim, pod, &format!("no time is left, and {}", cause(context, pod, record)?)));
+    let event = |pod| Ok(rollouts::evicted(context, claim, pod, &format!("no time is left, and {}", cause(context, pod, record)?)));
     next.events = Missing::all(pods.iter().map(event))?;
     next.effects = restore(context, claim)?;
     let nothing_left = Record { since: context.now.trunc_subsecs(0), deployments: BTreeSet::new(), ..record.clone() };
@@ -160,7 +164,7 @@ fn cause(context: &PoolContext<'_>, pod: &OptedIn<'_>, record: &Record) -> Resul
         Some(replicas) if let Some(new) = replicas.unready_since(record.since).max() => {
             format!("its new Pod {} is not Ready: {}", new.pod, new.reason)
         }
-        Some(replicas) if replicas.ready_pods() > 1 => "its new Pod has not been Ready for spec.minReadySeconds".into(),
+        Some(replicas) if replicas.ready_pods() > pod.pods.len() => "its new Pod has not been Ready for spec.minReadySeconds".into(),
         Some(_) | None => "no new Pod was found, as under a full ResourceQuota".into(),
     })
 }

@@ -88,6 +88,7 @@ impl Fleet {
                     let found = self.objects.get(&(Kind::Deployment, name.clone())).map(|found| typed(&found.0));
                     facts.deployments.insert((namespace.clone(), name.clone()), found);
                 }
+                Need::RolloutNamespaces => facts.rollout_namespaces = Some(self.rollout_namespaces.iter().cloned().collect()),
                 Need::BudgetsIn(namespace) => {
                     let budgets = self.budgets.iter().filter(|budget| budget["metadata"]["namespace"] == *namespace).map(typed);
                     facts.budgets.insert(namespace.clone(), budgets.collect());

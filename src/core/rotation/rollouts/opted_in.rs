@@ -1,0 +1,101 @@
+//! The workloads of a node that have opted in to rollouts: by an annotation of their Pods, or by the label of their Namespace.
+
+use std::collections::BTreeMap;
+
+use crate::{
+    api::{
+        deployment::{Deployment, OptIn},
+        events::Reason,
+        karpenter::NodeClaim,
+        keys,
+        pod::Pod,
+        time::Time,
+    },
+    effect::{DeploymentWrite, Effect},
+    pods::workload::{Workload, is_serving},
+    rotation::{
+        context::PoolContext,
+        notice::{Notice, Regarding},
+    },
+    view::Missing,
+};
+
+pub struct OptedIn<'a> {
+    pub workload: Workload,
+    /// Its Ready Pods on the node, by name.
+    pub pods: Vec<&'a Pod>,
+    /// The first of them, which stands for all.
+    pub pod: &'a Pod,
+}
+
+impl OptedIn<'_> {
+    pub fn name(&self) -> String {
+        name_of(&self.workload)
+    }
+
+    pub fn opt_in(&self) -> OptIn {
+        if self.pod.metadata.annotation(keys::MOVE).is_some() { OptIn::Annotation } else { OptIn::Label }
+    }
+
+    pub fn deployment<'a>(&self, context: &PoolContext<'a>) -> Result<Option<&'a Deployment>, Missing> {
+        context.view.deployment(self.workload.namespace(), self.workload.name())
+    }
+
+    pub fn roll_out(&self, at: Time) -> Effect {
+        self.write(DeploymentWrite::RollOut { at, opt_in: self.opt_in() })
+    }
+
+    pub fn write(&self, write: DeploymentWrite) -> Effect {
+        Effect::Deployment { namespace: self.workload.namespace().into(), name: self.workload.name().into(), write }
+    }
+
+    /// An Event where the owner looks.
+    pub fn notice(&self, context: &PoolContext<'_>, reason: Reason, message: String) -> Notice {
+        let deployment = self.deployment(context).ok().flatten();
+        let regarding = deployment.map_or_else(|| Regarding::pool(&context.pool.metadata), |found| Regarding::deployment(&found.metadata));
+        Notice::new(reason, regarding, context.name(), message).on(self.name())
+    }
+}
+
+/// The form in which annotations name a Deployment.
+pub fn name_of(workload: &Workload) -> String {
+    format!("{}/{}", workload.namespace(), workload.name())
+}
+
+/// Those that the node's annotations name. They had opted in then, so the label isn't read again.
+pub fn named<'a>(context: &PoolContext<'a>, claim: &NodeClaim, is_named: impl Fn(&str) -> bool) -> Result<Vec<OptedIn<'a>>, Missing> {
+    let mut all = not_opted_out(context, claim)?;
+    all.retain(|opted| opted.workload.kind() == "Deployment" && is_named(&opted.name()));
+    Ok(all)
+}
+
+/// An annotation with a wrong value counts, so that its owner is told.
+pub fn all<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Vec<OptedIn<'a>>, Missing> {
+    let counted = not_opted_out(context, claim)?.into_iter().map(|opted| {
+        let counts = opted.opt_in() == OptIn::Annotation || is_meant_by_label(context, &opted.workload)?;
+        Ok(counts.then_some(opted))
+    });
+    Ok(Missing::all(counted)?.into_iter().flatten().collect())
+}
+
+/// A Deployment with Ready Pods on several nodes needs no rollout. Other rules read these Pods anyway, while each
+/// Deployment would cost a request.
+fn is_meant_by_label(context: &PoolContext<'_>, workload: &Workload) -> Result<bool, Missing> {
+    let view = context.view;
+    Ok(workload.kind() == "Deployment"
+        && view.rollout_namespaces()?.contains(workload.namespace())
+        && view.within_limits(view.pods_of(workload))?.is_none_or(|replicas| replicas.ready.len() <= 1))
+}
+
+fn not_opted_out<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Vec<OptedIn<'a>>, Missing> {
+    let has_opted_out = |pod: &Pod| matches!(pod.metadata.annotation(keys::MOVE), Some(keys::BY_DRAIN | keys::BY_EVICTION));
+    let mut workloads: BTreeMap<Workload, Vec<&Pod>> = BTreeMap::new();
+    for pod in context.view.pods_of_claim(claim)?.iter().filter(|pod| is_serving(pod) && !has_opted_out(pod)) {
+        Workload::of(pod).into_iter().for_each(|workload| workloads.entry(workload).or_default().push(pod));
+    }
+    let opted = workloads.into_iter().filter_map(|(workload, mut pods)| {
+        pods.sort_by_key(|pod| &pod.metadata.name);
+        Some(OptedIn { workload, pod: pods.first()?, pods })
+    });
+    Ok(opted.collect())
+}

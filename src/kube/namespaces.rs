@@ -1,0 +1,23 @@
+//! Reads which namespaces have opted in to rollouts. One request serves all nodes of a pass.
+
+use std::collections::BTreeSet;
+
+use serde::Deserialize;
+
+use super::{call::Api, list::List};
+use crate::{
+    api::{json, keys, meta::Meta},
+    cluster::Failure,
+};
+
+#[derive(Deserialize)]
+struct Namespace {
+    metadata: Meta,
+}
+
+/// Empty without the right to list them, so that annotations work with rights that know no label.
+pub async fn opted_in(api: &Api) -> Result<BTreeSet<String>, Failure> {
+    let list = List::of("Namespace", "/api/v1/namespaces").labelled(format!("{}={}", keys::MOVE, keys::BY_ROLLOUT)).metadata();
+    let names = list.read_if_allowed(api, |raw| json::direct(raw).map(|namespace: Namespace| namespace.metadata.name)).await?;
+    Ok(names.into_iter().collect())
+}

@@ -15,6 +15,7 @@ use crate::{
         budget,
         json::from_value,
         karpenter::{NodeClaim, NodePool},
+        keys,
         scale::{Controller, Scalable},
         time::format_duration,
     },
@@ -46,7 +47,7 @@ pub struct Input {
     /// Also invalid ones.
     pub policies: Vec<(Policy, Object)>,
     pub pools: Vec<(NodePool, Object)>,
-    /// NodeClaims, Nodes, Pods, budgets, volumes and scales. `None`: they are skipped, as all other kinds are.
+    /// NodeClaims, Nodes, Pods, budgets, volumes, scales and Namespaces. `None`: they are skipped, as all other kinds are.
     pub fleet: Option<Objects>,
     /// Mistakes that leave an object unusable.
     pub errors: Vec<Diagnostic>,
@@ -151,6 +152,9 @@ impl Input {
             }
             ("", "Node") => drop(fleet.nodes.insert(stored_name(object)?, self.slimmer.node(typed(&object.node.json())?).into())),
             ("", "Pod") => fleet.pods.push(self.slimmer.pod(typed(&in_namespace(object))?).into()),
+            ("", "Namespace") if object.node.text(&["metadata", "labels", keys::MOVE]) == Some(keys::BY_ROLLOUT) => {
+                fleet.rollout_namespaces.extend(object.name().map(str::to_owned));
+            }
             ("", "PersistentVolumeClaim") => {
                 let namespace = object.node.text(&["metadata", "namespace"]).unwrap_or("default");
                 let binding = object.name().zip(object.node.text(&["spec", "volumeName"]));

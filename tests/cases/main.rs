@@ -17,6 +17,7 @@ mod open;
 mod program;
 mod pushgateway;
 mod reading;
+mod rollouts;
 mod screens;
 mod server;
 mod setup;

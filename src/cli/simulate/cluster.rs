@@ -66,6 +66,9 @@ async fn load(reached: &Reached) -> Result<Found, Ended> {
         std::mem::take(&mut view.facts.pods_on).into_values().flat_map(|pods| pods.to_vec()).map(Shared::from).collect();
     let namespaces: BTreeSet<Need> = pods.iter().map(|pod| Need::BudgetsIn(pod.metadata.namespace.clone())).collect();
     reached.unproven().read(&mut view, &namespaces).await;
+    if reached.config(&session).await.rollouts {
+        reached.unproven().read(&mut view, &[Need::RolloutNamespaces].into()).await;
+    }
     // Beside a sample of the Pods, the true numbers would show missing ones.
     if sample == named && of_others == others {
         let scale = |workload: Workload| Some(Need::Scales(workload.namespace().into(), Controller::of(workload.kind())?));
@@ -90,8 +93,9 @@ async fn load(reached: &Reached) -> Result<Found, Ended> {
     let budgets = facts.budgets.into_values().flat_map(|budgets| budgets.into_vec()).collect();
     let mut scales: BTreeMap<String, Scales> = BTreeMap::new();
     facts.scales.into_iter().for_each(|((namespace, _), found)| scales.entry(namespace).or_default().extend(found));
+    let rollout_namespaces = facts.rollout_namespaces.unwrap_or_default();
     let objects =
-        Objects { pools, claims, nodes, pods, volumes: facts.volumes, scales, budgets: Some(budgets), sampled, ..Objects::default() };
+        Objects { pools, claims, nodes, pods, volumes: facts.volumes, scales, rollout_namespaces, budgets: Some(budgets), sampled };
     if objects.is_empty() {
         return Err(fail(ExitCode::Usage, "there is no NodePool in this cluster"));
     }

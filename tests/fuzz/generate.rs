@@ -32,7 +32,7 @@ pub fn cluster(random: &mut StdRng) -> Cluster {
         fleet = with_moved_pods(random, fleet);
     }
     if fleet.objects.contains_key(&(Kind::Pod, "app-a".into())) && random.random_bool(0.3) {
-        fleet = if random.random_bool(0.6) { fleet.opting_in("a") } else { fleet.opting_in_to_drains("a") };
+        fleet = if random.random_bool(0.7) { with_deployment(random, fleet) } else { fleet.opting_in_to_drains("a") };
     }
     if random.random_bool(0.1) {
         fleet = fleet.note(keys::OPEN, format!("{}/{}", ago(hours(2)), ago(hours(random.random_range(-2..2)))));
@@ -54,7 +54,22 @@ pub fn paths(fleet: &Fleet) -> Vec<(String, Value)> {
             Target { kind: *kind, namespace: object["metadata"]["namespace"].as_str().unwrap_or_default().into(), name: name.clone() };
         (format!("{}/{name}", resource::collection(&target)), object.clone())
     });
-    objects.chain(fleet.policies.iter().map(|(name, policy)| (format!("{POLICIES}/{name}"), policy.clone()))).collect()
+    let namespace = |name: &String| json!({"metadata": {"name": name, "labels": {keys::MOVE: keys::BY_ROLLOUT}}});
+    let namespaces = fleet.rollout_namespaces.iter().map(|name| (format!("/api/v1/namespaces/{name}"), namespace(name)));
+    let policies = fleet.policies.iter().map(|(name, policy)| (format!("{POLICIES}/{name}"), policy.clone()));
+    objects.chain(namespaces).chain(policies).collect()
+}
+
+/// The Pods on `a` belong to a Deployment. It has opted in by either way, has opted out, or has said nothing.
+fn with_deployment(random: &mut StdRng, fleet: Fleet) -> Fleet {
+    let opting_out = json!({"metadata": {"annotations": {keys::MOVE: keys::BY_EVICTION}}});
+    let fleet = match random.random_range(0..6) {
+        0 | 1 => fleet.opting_in("a"),
+        2 => fleet.opting_in_by_label("a").patch(Kind::Deployment, "a", json!({"spec": {"template": opting_out}})),
+        3 => Fleet { rollout_namespaces: vec!["other".into()], ..fleet.opting_in_by_label("a") },
+        _ => fleet.opting_in_by_label("a"),
+    };
+    fleet.replicated("a", [1, 1, 2, 4].choose(random).copied().unwrap_or(1))
 }
 
 /// A rotation of `a` in any state. Most are beside `c`, which the operator wants rotated half an hour from now.

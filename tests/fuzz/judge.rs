@@ -92,7 +92,9 @@ fn deployment(store: &Store, write: &Write<'_>) -> Ruling {
     only(template, &["metadata"])?;
     only(&template["metadata"], &["annotations"])?;
     only(&template["metadata"]["annotations"], &[keys::MOVED_AT])?;
-    must(note(&stored(store, write)?["spec"]["template"], keys::MOVE) == Some(keys::BY_ROLLOUT), "a rollout without an opt-in")
+    let namespace = write.path.split('/').nth(5).and_then(|name| store.objects.get(&format!("/api/v1/namespaces/{name}")));
+    let label = namespace.and_then(|namespace| namespace["metadata"]["labels"][keys::MOVE].as_str());
+    must(note(&stored(store, write)?["spec"]["template"], keys::MOVE).or(label) == Some(keys::BY_ROLLOUT), "a rollout without an opt-in")
 }
 
 fn unprotect(store: &Store, write: &Write<'_>) -> Ruling {

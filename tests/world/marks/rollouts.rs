@@ -1,9 +1,18 @@
-//! Nights with Deployments of one replica that move by a rollout.
+//! Nights with Deployments that move by a rollout.
 
+use std::collections::BTreeSet;
+
+use chrono::TimeDelta;
 use noderotation::{
-    api::keys,
-    world::{fleet::WorkloadSpec, history::Event, size::Size},
+    api::{keys, time::later},
+    world::{
+        fleet::{NAMESPACE, Placed, WorkloadSpec},
+        history::Event,
+        size::Size,
+    },
 };
+use rand::{Rng, SeedableRng, seq::IndexedRandom};
+use rand_pcg::Pcg64Mcg;
 use serde_json::{Value, json};
 
 use super::{by_karpenter, night::Night};
@@ -55,6 +64,94 @@ fn a_pod_that_never_becomes_ready_keeps_the_old_one_and_its_node() {
         assert_eq!(night.outcomes(), [1, 2, 0], "write {write}");
         if night.writes.get() < write {
             break;
+        }
+    }
+}
+
+/// Three nodes with these Deployments, in a namespace that has the label. All Pods of each stand on one node.
+fn labelled_night(policy: &Value, deployments: Vec<(usize, WorkloadSpec)>) -> Night {
+    let night = Night::new(3, policy, |scenario| {
+        // No new node is due in the second night.
+        scenario.policy["ageThreshold"] = json!("48h");
+        let pool = &mut scenario.pools[0];
+        pool.nodes.iter_mut().for_each(|node| node.created = later(node.created, TimeDelta::days(-2)));
+        let place = |(index, (node, workload)): (usize, (usize, WorkloadSpec))| Placed {
+            nodes: vec![pool.nodes[node].node.clone(); workload.replicas as usize],
+            workload: WorkloadSpec { name: format!("app-{index}"), is_deployment: true, ..workload },
+        };
+        pool.placed = deployments.into_iter().enumerate().map(place).collect();
+        pool.workloads.clear();
+        scenario.model.consolidate_after = None;
+        scenario.config.rollouts = true;
+    });
+    night.pool().rollout_namespaces.insert(NAMESPACE.into());
+    night
+}
+
+fn small() -> WorkloadSpec {
+    WorkloadSpec { request: Size::pod(100, 64), ..WorkloadSpec::default() }
+}
+
+/// The workloads that were without a Ready Pod at some second of the night.
+fn gaps(night: &Night, until: &str) -> BTreeSet<usize> {
+    let mut gaps = BTreeSet::new();
+    while night.pool().now.format("%R").to_string() != until {
+        for _ in 0..60 {
+            let next = later(night.pool().now, TimeDelta::seconds(1));
+            night.pool().advance(next);
+            gaps.extend(night.pool().workloads.iter().enumerate().filter(|(_, workload)| workload.ready == 0).map(|(index, _)| index));
+        }
+        night.pass();
+    }
+    gaps
+}
+
+#[test]
+fn in_a_labelled_namespace_only_deployments_that_opted_out_have_a_gap() {
+    let mut seen = [0; 2];
+    for seed in (0..200).step_by(control_plane::one_in(20)) {
+        let rng = &mut Pcg64Mcg::seed_from_u64(seed);
+        let policy = if rng.random() { json!({"surge": {"cooldownAfter": "0s"}}) } else { by_karpenter(3) };
+        let dies_after = rng.random_range(1..60);
+        let deployment = |_| {
+            let moves_by = *[None, None, Some(keys::BY_ROLLOUT), Some(keys::BY_EVICTION)].choose(rng).unwrap();
+            let replicas = rng.random_range(1..4);
+            // It allows nothing for one replica. A budget would keep those that opted out from their gap.
+            let max_unavailable = (rng.random() && moves_by != Some(keys::BY_EVICTION)).then_some(replicas - 1);
+            let workload = WorkloadSpec { replicas, moves_by, max_unavailable, ..small() };
+            (rng.random_range(0..3), workload)
+        };
+        let deployments = Vec::from_iter((0..6).map(deployment));
+        let with = |way| BTreeSet::from_iter((0..deployments.len()).filter(|index| deployments[*index].1.moves_by == way));
+        let (opted_out, by_label) = (with(Some(keys::BY_EVICTION)), with(None));
+        let night = Night { dies_after, ..labelled_night(&policy, deployments) };
+
+        assert_eq!(gaps(&night, "03:00"), opted_out, "seed {seed}");
+        assert_eq!((night.settled(), night.count(Event::Forced)), ([3, 0, 0], 0), "seed {seed}");
+        assert!(by_label.iter().all(|index| night.told("RolloutSkipped", &format!("/app-{index} ")) == 0), "seed {seed}");
+        assert!(night.pool().workloads.iter().all(|workload| workload.pods.len() == workload.wanted as usize), "seed {seed}");
+        seen[usize::from(opted_out.is_empty())] += 1;
+    }
+    assert!(!seen.contains(&0), "{seen:?}");
+}
+
+#[test]
+fn if_one_rollout_of_ten_fails_its_pod_stays_the_nine_move_once_and_the_other_nodes_go() {
+    for node in (0..3).step_by(control_plane::one_in(3)) {
+        let never_ready = WorkloadSpec { ready_after: 1_000_000..=1_000_000, ..small() };
+        let ten = [never_ready].into_iter().chain(vec![small(); 9]).map(|workload| (node, workload));
+        // A Pod that found room on another old node would move again with that one, as after an eviction.
+        let others = [1, 2].map(|offset| ((node + offset) % 3, WorkloadSpec { request: Size::pod(7800, 64), ..small() }));
+        let night = labelled_night(&json!({"surge": {"cooldownAfter": "0s"}}), ten.chain(others).collect());
+        let old_pod = night.pool().workloads[0].pods.clone();
+
+        // The second window tries the one again.
+        for (until, failures) in [("04:00", 1), ("02:00", 1), ("04:00", 2)] {
+            assert_eq!(gaps(&night, until), BTreeSet::new());
+            assert_eq!((night.outcomes()[1], night.old_claims().len()), (failures, 1), "node {node}");
+            assert_eq!(night.pool().workloads[0].pods, old_pod);
+            let rollouts = Vec::from_iter((1..10).map(|index| night.told("RolloutStarted", &format!("/app-{index} "))));
+            assert_eq!(rollouts, [1; 9], "node {node}");
         }
     }
 }

@@ -49,7 +49,7 @@ webhook:
   enabled: false
 
 rollouts:
-  # Gives passes a limited right on Deployments, so that those with one replica may move without a gap.
+  # Gives passes a limited right on Deployments, so that those whose Pods stand on one node may move without a gap.
   enabled: false
 
 drains:

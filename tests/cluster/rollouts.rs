@@ -1,4 +1,4 @@
-//! Deployments with one replica that move by a rollout, on real Karpenter. `make verify` runs it on the oldest version, too.
+//! Deployments that move by a rollout, on real Karpenter. `make verify` runs it on the oldest version, too.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -222,4 +222,73 @@ async fn the_token_can_change_only_our_annotation_on_deployments_that_opted_in_u
     }
     passes.kubectl("scale deployment out --replicas=0").await;
     passes.kubectl("set env deployment/out VERSION=2").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_label_gives_the_token_only_the_rolling_deployments_of_its_namespace_that_have_not_opted_out() {
+    let passes = start(Options { karpenter: false, ..Options::default() }).await;
+    let plain = |name| Workload::new(name, "none").without_budget();
+    let annotated = |way| plain(way).pod_annotation(keys::MOVE, way).objects();
+    let mut recreated = plain("recreated").objects();
+    recreated[0]["spec"]["strategy"] = json!({"type": "Recreate"});
+    passes.apply(&[plain("plain").objects(), annotated(keys::BY_EVICTION), annotated(keys::BY_DRAIN), recreated].concat()).await;
+    let tries = |name, patch: &Value| patch_as(&passes, "noderotation", name, patch, "--dry-run=server").log;
+    let is_refused = |name| tries(name, &stamp()).contains("must have opted in");
+    passes.kubectl("label namespace kube-system noderotation.io/move=rollout").await;
+    passes.wait_for("the label of another namespace doesn't count", async || is_refused("plain")).await;
+
+    let mut kubectl = passes.plane.kubectl();
+    kubectl.args(["label", "namespace", "default", "noderotation.io/move=rollout"]);
+    let labelled = Pass::of(kubectl.arg(format!("--as=system:serviceaccount:{NAMESPACE}:noderotation")).output().unwrap());
+    assert!(labelled.log.contains("forbidden"), "{}", labelled.log);
+
+    passes.kubectl("label namespace default noderotation.io/move=rollout").await;
+    passes.wait_for("the label counts", async || !is_refused("plain")).await;
+    patch_as(&passes, "noderotation", "plain", &stamp(), "--dry-run=server").succeeded();
+    assert!(is_refused(keys::BY_EVICTION) && is_refused(keys::BY_DRAIN));
+    assert!(tries("recreated", &stamp()).contains("must be RollingUpdate"));
+    let opting_in = json!({"spec": {"template": {"metadata": {"annotations": {keys::MOVE: keys::BY_ROLLOUT}}}}});
+    assert!(tries(keys::BY_EVICTION, &opting_in).contains("must have opted in"));
+    for patch in [opting_in, json!({"spec": {"replicas": 0}})] {
+        assert!(tries("plain", &patch).contains("must stay as it is"), "{patch}");
+    }
+}
+
+/// One node has ten Deployments, of which one has three replicas and one gets no Ready Pod any more. Another node is full
+/// with one that opted out.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn in_a_labelled_namespace_one_rollout_of_ten_fails_and_the_rest_goes_on() {
+    let passes = start(Options { pod_ready_delay: Duration::from_secs(2), ..Options::default() }).await;
+    let plain = |name: &str, cpu| Workload::new(name, "web").cpu(cpu).without_budget();
+    let mut workloads = vec![plain("broken", "5")];
+    passes.launch(&pool("web"), &workloads[0]).await;
+    workloads.extend((1..10).map(|index| plain(&format!("app-{index}"), "100m").replicas(if index == 1 { 3 } else { 1 })));
+    join_all(workloads[1..].iter().map(|workload| passes.deploy(workload))).await;
+    let first = name(&passes.claims("web").await[0]);
+    workloads.push(plain("evicted", "7850m").pod_annotation(keys::MOVE, keys::BY_EVICTION));
+    passes.deploy(&workloads[10]).await;
+    passes.kubectl("label namespace default noderotation.io/move=rollout").await;
+    crate::recovery::spoil_new_pods_if(&passes, "object.metadata.?labels.?app.orValue('') in ['broken', 'probe']").await;
+    let broken_pods =
+        async || Vec::from_iter(passes.items("/api/v1/namespaces/default/pods?labelSelector=app=broken").await.iter().map(name));
+    let old_pod = broken_pods().await;
+    let forecast = passes.told_as_json("simulate --from-cluster --rollouts --days 4 --expire-after 72h").await;
+    assert_eq!(forecast["pools"][0]["with"]["podsDownInside"], 1, "{forecast}");
+    let gaps = Gaps::watch(&passes, &workloads).await;
+
+    let policy = by_placeholder("web").with("surge.readyTimeout", "60s").with("surge.failurePause", "0s").with("surge.retryBackoff", "1s");
+    passes.restart(policy).await;
+    passes.until_totals(&[("web", json!({"success": 1, "failure": 1}))]).await;
+    passes.until("the node is held", async || !passes.told("NodeHeld", "brought no Ready Pod").await.is_empty()).await;
+
+    assert_eq!(gaps.end(), ["evicted"]);
+    assert_eq!((broken_pods().await, moved_at(&passes, "broken").await), (old_pod, None));
+    assert!(passes.claims("web").await.iter().any(|claim| name(claim) == first));
+    for workload in &workloads[1..10] {
+        let revision = &deployment(&passes, workload.name()).await["metadata"]["annotations"]["deployment.kubernetes.io/revision"];
+        assert_eq!(revision, "2", "{}", workload.name());
+    }
+    assert_eq!(passes.told("RolloutSkipped", "").await, [""; 0]);
+    passes.assert_rights_sufficed();
 }

@@ -1,4 +1,4 @@
-# Deployments with one replica may opt in to move by a rollout (../../../docs/workloads.md).
+# Deployments, or their namespaces, may opt in to move by a rollout (../../../docs/workloads.md).
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 resources:

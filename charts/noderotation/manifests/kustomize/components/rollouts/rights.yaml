@@ -8,6 +8,10 @@ rules:
   - apiGroups: [apps]
     resources: [deployments]
     verbs: [get, patch]
+  # Find those that have opted in by their label.
+  - apiGroups: [""]
+    resources: [namespaces]
+    verbs: [list]
   # There is no such resource. The admission policy below knows by it who has this role, under any name.
   - apiGroups: [noderotation.io]
     resources: [rollouts]
@@ -53,9 +57,17 @@ spec:
       expression: dyn(object)
     - name: old
       expression: dyn(oldObject)
+    - name: annotations
+      expression: variables.old.spec.template.metadata.?annotations.orValue({})
   validations:
-    - message: "the Deployment must have opted in, by noderotation.io/move: rollout in its template"
-      expression: variables.old.spec.template.metadata.?annotations[?'noderotation.io/move'].orValue('') == 'rollout'
+    - message: "the Deployment must have opted in, by noderotation.io/move: rollout in its template or on its Namespace"
+      expression: >-
+        'noderotation.io/move' in variables.annotations
+        ? variables.annotations['noderotation.io/move'] == 'rollout'
+        : dyn(namespaceObject).metadata.?labels[?'noderotation.io/move'].orValue('') == 'rollout'
+    - message: spec.strategy.type must be RollingUpdate, if only the Namespace has opted in
+      expression: >-
+        'noderotation.io/move' in variables.annotations || variables.old.spec.strategy.type == 'RollingUpdate'
     - message: metadata must stay as it is
       expression: >-
         ['annotations', 'labels', 'finalizers', 'ownerReferences'].all(field,

@@ -138,7 +138,7 @@ rust:
 .PHONY: scripts
 scripts:
 	@$(call install,shellcheck:shellcheck)
-	shellcheck .ci/* docs/clean-up.sh $$(grep --files-with-matches '^#!.*bash' tests/tools/*)
+	shellcheck .ci/* docs/*.sh $$(grep --files-with-matches '^#!.*bash' tests/tools/*)
 	tests/tools/go run $(ACTIONLINT)
 
 .PHONY: licences

@@ -18,6 +18,7 @@ mod page;
 mod removal;
 mod rights;
 mod tls_front;
+mod trial;
 mod webhook;
 
 use std::{

@@ -22,12 +22,17 @@ pub fn program(kubeconfig: &Path, words: &str) -> Command {
 
 /// Runs a script in a folder, as an administrator would. It finds `kubectl`, and all in the subfolder `programs`.
 pub fn bash(plane: &ControlPlane, folder: &Path, script: &str) -> Pass {
+    Pass::of(bash_command(plane, folder, script).output().unwrap())
+}
+
+pub fn bash_command(plane: &ControlPlane, folder: &Path, script: &str) -> std::process::Command {
     let kubectl = plane.kubectl();
     let tools = Path::new(kubectl.get_program()).parent().unwrap().display();
     let mut bash = std::process::Command::new("bash");
     bash.args(["-euo", "pipefail", "-c", script]).current_dir(folder);
     bash.envs(kubectl.get_envs().filter_map(|(name, value)| Some((name, value?))));
-    Pass::of(bash.env("PATH", format!("{}/programs:{tools}:/usr/bin:/bin", folder.display())).output().unwrap())
+    bash.env("PATH", format!("{}/programs:{tools}:/usr/bin:/bin", folder.display()));
+    bash
 }
 
 pub trait Finish {

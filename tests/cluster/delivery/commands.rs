@@ -41,6 +41,8 @@ pub enum RunBy {
     Dist,
     /// `removal.rs`, during rotations.
     Removal,
+    /// `trial.rs`, beside a user's pool.
+    Trial,
     /// `tests/tools/image`.
     Image,
     /// `tests/tools/test`, as one of its checks.
@@ -57,6 +59,9 @@ impl Command {
         let begins = |words: &[&str]| words.iter().any(|word| self.text.starts_with(word));
         if self.page == Path::new("docs/guides/migrate.md") {
             return Some(RunBy::Migration);
+        }
+        if begins(&["noderotation/docs/trial.sh "]) {
+            return Some(RunBy::Trial);
         }
         if begins(&["helm "]) {
             return Some(RunBy::Helm);

@@ -1,0 +1,281 @@
+#!/usr/bin/env bash
+# Replaces the two nodes of a copy of a NodePool, by passes from this machine, and removes all that it made.
+# guides/first-trial.md explains it. It keeps to bash 3.2 and POSIX tools, which macOS has.
+# shellcheck disable=SC2016 # programs of jq
+set -euo pipefail
+
+# The name of its NodePool, namespace, PriorityClass and policy. Each object that it creates has the label.
+trial=noderotation-trial
+label=app.kubernetes.io/part-of
+policies=rotationpolicies.noderotation.io
+image=${NODEROTATION_PLACEHOLDER_IMAGE:-registry.k8s.io/pause:3.10}
+crd=$(dirname "$0")/../crds/noderotation.io_rotationpolicies.yaml
+cadence=5
+# Each wait ends after so many seconds. Karpenter gives an instance 15 minutes to register.
+patience=1500
+
+usage() {
+  echo "usage: $0 [--context NAME] [--yes] POOL"
+  echo "       $0 [--context NAME] --clean-up"
+}
+
+refuse() {
+  echo "error: $*" >&2
+  exit 2
+}
+
+fail() {
+  note "  $*"
+  exit 1
+}
+
+k() { kubectl --context "$context" "$@"; }
+
+ours() { noderotation "$@" --context "$context" --namespace "$trial" --cadence "${cadence}s"; }
+
+# Prints a line, and keeps it for the report.
+note() {
+  local line
+  line=$(printf '%5ss  %s' $((SECONDS - begun)) "$1")
+  echo "$line"
+  steps+=$line$'\n'
+}
+
+# Reads one object as JSON, and gives it our name and label.
+create() {
+  jq --arg name "$trial" --arg key "$label" '.metadata.name //= $name | .metadata.labels[$key] = $name' | k create -f - >/dev/null
+}
+
+# Runs a command until it succeeds.
+await() {
+  local end=$((SECONDS + patience))
+  until "$@"; do
+    ((SECONDS < end)) || return 1
+    sleep "$cadence"
+  done
+}
+
+# The policies that a label selector finds. A cluster without the CRD has none.
+find_policies() {
+  local installed
+  installed=$(k get crd "$policies" --ignore-not-found -o name) || return 1
+  if [[ -n $installed ]]; then k get "$policies" --selector "$1" -o name; fi
+}
+
+leftovers() {
+  k get namespaces,nodepools.karpenter.sh,priorityclasses,crds --selector "$label=$trial" -o name &&
+    k get nodeclaims.karpenter.sh,nodes --selector "karpenter.sh/nodepool=$trial" -o name &&
+    find_policies "$label=$trial"
+}
+
+# A pass acts on every policy, and tidies up after every earlier installation.
+check_cluster() {
+  local found
+  found=$(leftovers)
+  [[ -z $found ]] || refuse "another trial runs, or has left ${found//$'\n'/, }. To remove that: $0 --context '$context' --clean-up"
+  found=$(find_policies "$label!=$trial" && k get cronjobs,clusterroles --all-namespaces --selector app.kubernetes.io/name=noderotation -o name)
+  [[ -z $found ]] || refuse "the cluster has ${found%%$'\n'*}, and a pass of the trial would act on all pools. Try one node with: noderotation rotate NODE"
+  found=$(k get nodepools.karpenter.sh,nodeclaims.karpenter.sh,nodes -o json |
+    jq -r 'first(.items[] | select(.metadata | .annotations + .labels // {} | keys | any(startswith("noderotation.io/"))) | "\(.kind) \(.metadata.name)")')
+  [[ -z $found ]] || refuse "$found has marks of an earlier installation. Remove them with $(dirname "$0")/clean-up.sh"
+  found=$(k get namespaces,nodepools.karpenter.sh,priorityclasses --field-selector "metadata.name=$trial" -o name)
+  [[ -z $found ]] || refuse "the trial needs the name of ${found%%$'\n'*}, which is somebody else's"
+}
+
+ask() {
+  local answer
+  cat <<TEXT
+Context:  $context
+Creates:  the tainted NodePool $trial, as a copy of $pool; a namespace with two Pods; a PriorityClass; a RotationPolicy and its CRD
+Costs:    2 nodes, and at most 4 at a time, of the cheapest types that $pool allows, for about half an hour
+Removes:  all of that at the end, also after a failure or Ctrl-C
+TEXT
+  [[ -z $agreed ]] || return 0
+  [[ -t 0 ]] || refuse "nothing was changed: there is no terminal to ask on; give --yes to do it without asking"
+  read -r -p "Go on? [y/N] " answer || true
+  [[ $answer == [yY] || $answer == yes ]] || { echo "Nothing was changed."; exit 1; }
+}
+
+install() {
+  note "Creating the namespace, the PriorityClass and the CRD"
+  create <<<'{"apiVersion": "v1", "kind": "Namespace", "metadata": {"labels": {"pod-security.kubernetes.io/enforce": "restricted"}}}'
+  create <<<'{"apiVersion": "scheduling.k8s.io/v1", "kind": "PriorityClass", "value": -10, "preemptionPolicy": "Never"}'
+  # Helm leaves the CRD behind. Such a one has no label of ours, and stays.
+  k get crd "$policies" >/dev/null 2>&1 || k create -f "$crd" --dry-run=client -o json | create
+  k wait --for=condition=Established "crd/$policies" >/dev/null
+}
+
+# No label of the original is copied, so no policy of the user's will ever select the copy by accident.
+start_pods() {
+  note "Starting two Pods in the NodePool $trial"
+  local copy
+  copy=$(jq --arg name "$trial" '{apiVersion, kind, spec: {
+    template: (.spec.template | .spec.taints += [{key: $name, effect: "NoSchedule"}]),
+    limits: {nodes: "4"},
+    disruption: {consolidationPolicy: "WhenEmpty", consolidateAfter: "Never"}}}' <<<"$original")
+  create <<<"$copy"
+  jq -n --arg name "$trial" '{apiVersion: "policy/v1", kind: "PodDisruptionBudget", metadata: {namespace: $name},
+    spec: {maxUnavailable: 1, selector: {matchLabels: {app: $name}}}}' | create
+  jq --arg name "$trial" --arg image "$image" '{matchLabels: {app: $name}} as $own
+    | {apiVersion: "apps/v1", kind: "Deployment", metadata: {namespace: $name}, spec: {replicas: 2, selector: $own, template: {
+      metadata: {labels: $own.matchLabels},
+      spec: {
+        nodeSelector: {"karpenter.sh/nodepool": $name},
+        tolerations: [.spec.template.spec.taints[] | {key, effect, operator: "Exists"}],
+        affinity: {podAntiAffinity: {requiredDuringSchedulingIgnoredDuringExecution: [{topologyKey: "kubernetes.io/hostname", labelSelector: $own}]}},
+        automountServiceAccountToken: false,
+        securityContext: {runAsNonRoot: true, runAsUser: 65535, seccompProfile: {type: "RuntimeDefault"}},
+        containers: [{name: "pause", image: $image, resources: {requests: {cpu: "100m", memory: "64Mi"}},
+          securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: ["ALL"]}}}]}}}}' <<<"$copy" | create
+  await are_pods_ready || fail "The two Pods did not become Ready. $(last_warning)"
+}
+
+are_pods_ready() {
+  [[ $(k get deployment "$trial" --namespace "$trial" -o 'jsonpath={.status.readyReplicas}') == 2 ]] &&
+    k get nodeclaims.karpenter.sh --selector "karpenter.sh/nodepool=$trial" -o json |
+    jq -e 'all(.items[]; any(.status.conditions[]?; .type == "Initialized" and .status == "True"))' >/dev/null
+}
+
+last_warning() { k get events --namespace "$trial" --field-selector type=Warning -o json | jq -r '.items[-1].message // empty'; }
+
+replace_nodes() {
+  note "Replacing both nodes, with a pass every $cadence seconds"
+  jq -n --arg name "$trial" --arg key "$label" '{apiVersion: "noderotation.io/v1alpha1", kind: "RotationPolicy", spec: {
+    nodePoolSelector: {matchLabels: {($key): $name}},
+    maintenanceWindows: [{timezone: "UTC", days: ["Mon-Sun"], start: "00:00", end: "24:00"}],
+    surge: {readyTimeout: "20m", cooldownAfter: "0s", matchNodeRequirements: {required: ["kubernetes.io/arch"], preferred: ["topology.kubernetes.io/zone"]}}}}' | create
+  local said count
+  said=$(ours rotate --pool "$trial" --yes 2>&1) || fail "$said"
+  for count in 1 2; do
+    await has_replaced "$count" || fail "Node $count of 2 was not replaced in time."
+  done
+  await are_pods_ready || fail "The two Pods did not come back. $(last_warning)"
+}
+
+# Runs one pass, and notes its step if that is a new one.
+has_replaced() {
+  local others log step totals
+  others=$(find_policies "$label!=$trial") || return 1
+  [[ -z $others ]] || fail "Somebody has created ${others%%$'\n'*}, and a pass of the trial would act on it."
+  # A pass that fails changes nothing for the next one.
+  log=$(ours run --priority-class "$trial" --log-format json 2>&1) || true
+  step=$(jq -rR --arg name "$trial" '(fromjson? | objects) // {level: "ERROR", message: .}
+    | if .nodepool == $name and .action then "\(.action): \(.message)" elif .level | ascii_upcase == "ERROR" then "error: \(.message)" else empty end' <<<"$log")
+  if [[ -n $step && $step != "$last_step" ]]; then note "  $step"; fi
+  last_step=$step
+  totals=$(k get nodepools.karpenter.sh "$trial" -o json | jq '.metadata.annotations["noderotation.io/totals"] // "{}" | fromjson') || return 1
+  jq -e '.failure + .expired | . == null or . == 0' <<<"$totals" >/dev/null || fail "A rotation failed, and was undone."
+  jq -e --argjson count "$1" '.success >= $count' <<<"$totals" >/dev/null
+}
+
+# The facts that go with the trial's objects.
+measure() {
+  local uid
+  uid=$(k get nodepools.karpenter.sh "$trial" --ignore-not-found -o 'jsonpath={.metadata.uid}')
+  [[ -n $uid ]] || return 1
+  k get nodeclaims.karpenter.sh --selector "karpenter.sh/nodepool=$trial" -o json | jq -r '.items[] | .metadata as $meta
+    | (first(.status.conditions[]? | select(.type == "Initialized" and .status == "True").lastTransitionTime) // null) as $ready
+    | "Boot: NodeClaim \($meta.name) (\($meta.labels["node.kubernetes.io/instance-type"] // "not launched")) "
+      + if $ready then "was Ready after \(($ready | fromdate) - ($meta.creationTimestamp | fromdate))s" else "is not Ready" end'
+  k get events --namespace default --field-selector reportingComponent=noderotation.io/noderotation -o json | jq -r --arg uid "$uid" --arg name "$trial" '
+    .items | sort_by(.eventTime)[] | select(.involvedObject | .uid == $uid or (.kind == "NodeClaim" and (.name | startswith($name))))
+    | select(.reason == "RotationCompleted" or .type == "Warning") | "\(.reason): \(.message)"'
+}
+
+versions() {
+  local karpenter
+  karpenter=$(k get deployments --all-namespaces --selector app.kubernetes.io/name=karpenter -o json |
+    jq -r '.items[0].metadata.labels["app.kubernetes.io/version"] // "of unknown version"') || karpenter="of unknown version"
+  echo "$(noderotation --version), Kubernetes $(k version -o json | jq -r .serverVersion.gitVersion)," \
+    "Karpenter $karpenter with $(jq -r .spec.template.spec.nodeClassRef.group <<<"$original")"
+}
+
+# Deletes without waiting. Karpenter then ends the instances, even if this script is killed.
+delete_all() {
+  local ours others
+  k delete namespaces,nodepools.karpenter.sh,priorityclasses --selector "$label=$trial" --wait=false
+  k delete nodeclaims.karpenter.sh --selector "karpenter.sh/nodepool=$trial" --wait=false
+  ours=$(find_policies "$label=$trial") && [[ -n $ours ]] && k delete "$policies" --selector "$label=$trial"
+  others=$(find_policies "$label!=$trial") || return 1
+  # The policies of others would go with their CRD.
+  if [[ -z $others ]]; then k delete crds --selector "$label=$trial" --wait=false; else k label crds --selector "$label=$trial" "$label-"; fi
+} >/dev/null
+
+# A request that Ctrl-C has cut off may still arrive, so each look deletes again.
+is_clean() {
+  local left
+  left=$(leftovers) || return 1
+  [[ -z $left ]] || { delete_all; return 1; }
+}
+
+clean_up() {
+  trap '' INT TERM HUP PIPE
+  note "Removing the trial"
+  delete_all
+  trap 'patience=0 end=0' INT TERM
+  await is_clean && return 0
+  note "  Not all is gone yet. Nodes cost money until it is. Run: $0 --context '$context' --clean-up"
+  return 1
+}
+
+# In a trap, a `return` without a number returns the status from before the trap. So none of these functions has one.
+finish() {
+  local status=$? result measured
+  trap '' INT TERM HUP PIPE
+  set +e
+  case $status in
+    0) result=passed ;;
+    129 | 130 | 143) result="was interrupted" ;;
+    *) result=failed ;;
+  esac
+  measured=$(measure)
+  if clean_up; then result+=", and only its Events remain"; else result+=", and is not removed yet" status=1; fi
+  printf '\nFor a bug report:\n\n%s\n%s%s\nThe trial %s.\n' "$about" "$steps" "${measured:+$measured$'\n'}" "$result"
+  exit "$status"
+}
+
+context='' pool='' agreed='' only_clean_up='' steps='' last_step='' begun=$SECONDS
+while (($#)); do
+  case $1 in
+    --context) [[ -n ${2:-} ]] || refuse "--context needs the name of a context"; context=$2; shift ;;
+    --context=?*) context=${1#*=} ;;
+    -y | --yes) agreed=yes ;;
+    --clean-up) only_clean_up=yes ;;
+    -h | --help) usage; exit ;;
+    -*) refuse "there is no flag $1"$'\n'"$(usage)" ;;
+    *) [[ -z $pool ]] || refuse "name one NodePool, and not both $pool and $1"; pool=$1 ;;
+  esac
+  shift
+done
+[[ -n $pool$only_clean_up ]] || refuse "name the NodePool to copy"$'\n'"$(usage)"
+for program in kubectl jq noderotation; do
+  command -v "$program" >/dev/null || refuse "$program is not on the PATH"
+done
+# Settings for an installation, such as its webhook, are not meant for these passes.
+for variable in ${!NODEROTATION_@}; do
+  [[ $variable == NODEROTATION_PLACEHOLDER_IMAGE ]] || unset "$variable"
+done
+# Another terminal may switch the current context meanwhile.
+[[ -n $context ]] || context=$(kubectl config current-context) || refuse "name a context with --context"
+pools=$(k get nodepools.karpenter.sh -o json) || refuse "the NodePools of the context $context can't be read"
+
+if [[ -n $only_clean_up ]]; then
+  set +e
+  clean_up
+  exit
+fi
+[[ -f $crd ]] || refuse "$crd is missing: run this script in a copy of the repository"
+original=$(jq -e --arg name "$pool" '.items[] | select(.metadata.name == $name)' <<<"$pools") ||
+  refuse "no NodePool $pool in the context $context; it has $(jq -r '[.items[].metadata.name] | if . == [] then "none" else join(", ") end' <<<"$pools")"
+check_cluster
+about=$(versions)
+ask
+
+begun=$SECONDS
+trap finish EXIT
+trap 'exit 129' HUP
+trap 'exit 130' INT
+trap 'exit 143' TERM
+install
+start_pods
+replace_nodes

@@ -1,0 +1,160 @@
+//! `docs/trial.sh` beside a user's pool, in a cluster without an installation.
+
+use std::{collections::BTreeSet, fs, process::Stdio, time::Duration};
+
+use control_plane::{ControlPlane, Options, Pool};
+use serde_json::{Value, json};
+use tokio::io::{AsyncBufReadExt, BufReader};
+
+use super::{
+    commands::{RunBy, of_page},
+    list, readers_folder, root,
+};
+use crate::{
+    passes::LIMIT,
+    policy::policy,
+    pools::{large, name},
+    shell::{Pass, bash, bash_command},
+};
+
+const POOL: &str = "web";
+
+struct User {
+    plane: ControlPlane,
+    folder: tempfile::TempDir,
+    /// The commands of the guide.
+    trial: String,
+    clean_up: String,
+    objects: BTreeSet<String>,
+    /// The length of the audit log before the first trial.
+    logged: usize,
+}
+
+impl User {
+    async fn new() -> Self {
+        let plane = ControlPlane::start(Options { pod_ready_delay: Duration::from_secs(1), ..Options::default() }).await.unwrap();
+        let taints = json!([{"key": "team", "value": "web", "effect": "NoSchedule"}]);
+        plane.install(&Pool::new(POOL).expire_after("2h").node_spec("taints", taints).spec("weight", json!(10))).await.unwrap();
+        plane.deploy(&large(POOL, 2).tolerates("team")).await.unwrap();
+        plane.wait_for_claims(POOL, 2, "Initialized").await.unwrap();
+        let [trial, clean_up] = of_page(&root(), "docs/guides/first-trial.md", RunBy::Trial).try_into().unwrap();
+        let logged = fs::read(plane.audit_log()).unwrap().len();
+        let mut user = Self { plane, folder: readers_folder(), trial: trial.replace("POOL", POOL), clean_up, objects: [].into(), logged };
+        user.objects = user.all_objects();
+        user
+    }
+
+    fn types(&self, command: &str) -> Pass {
+        bash(&self.plane, self.folder.path(), command)
+    }
+
+    /// All but Events, and the Leases of Nodes, which the garbage collector removes later.
+    fn all_objects(&self) -> BTreeSet<String> {
+        let kinds = "kubectl api-resources --verbs=list -o name | grep -vE '^(events|componentstatuses)' | paste -sd,";
+        let listed = self.types(&format!("kubectl get \"$({kinds})\" --all-namespaces -o name")).succeeded().stdout;
+        listed.lines().filter(|object| !object.starts_with("lease.")).map(str::to_owned).collect()
+    }
+
+    /// Sends the signal to all processes of the trial, as a terminal does, when it has printed these words.
+    async fn signals(&self, signal: &str, words: &str) -> (Option<i32>, String) {
+        // A shell can't trap a signal that it has inherited as ignored.
+        let script = format!("exec env --default-signal {} --yes", self.trial);
+        let mut command = tokio::process::Command::from(bash_command(&self.plane, self.folder.path(), &script));
+        let mut trial = command.process_group(0).stdin(Stdio::null()).stdout(Stdio::piped()).kill_on_drop(true).spawn().unwrap();
+        let (mut lines, mut said) = (BufReader::new(trial.stdout.take().unwrap()).lines(), String::new());
+        while let Some(line) = tokio::time::timeout(LIMIT, lines.next_line()).await.expect(&said).unwrap() {
+            if line.contains(words) && !said.contains(words) {
+                self.types(&format!("kill -{signal} -- -{}", trial.id().unwrap())).succeeded();
+            }
+            said += &(line + "\n");
+        }
+        (trial.wait().await.unwrap().code(), said)
+    }
+
+    /// Returns the number of writes by passes.
+    async fn assert_untouched(&self) -> usize {
+        assert_eq!(self.all_objects(), self.objects);
+        let claims = list(&self.plane, &["nodeclaims,nodes"]).await;
+        let own: BTreeSet<String> = claims.iter().map(name).chain([POOL.into()]).collect();
+        let log = fs::read(self.plane.audit_log()).unwrap();
+        let requests = String::from_utf8_lossy(&log[self.logged..]).into_owned();
+        let requests = requests.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
+        let is_by = |request: &Value, program: &str| request["userAgent"].as_str().is_some_and(|agent| agent.starts_with(program));
+        let writes = requests.filter(|request| !matches!(request["verb"].as_str(), Some("get" | "list" | "watch")));
+        let writes: Vec<Value> = writes.filter(|write| is_by(write, "kubectl") || is_by(write, "noderotation")).collect();
+        for target in writes.iter().map(|write| &write["objectRef"]).filter(|target| target["resource"] != "events") {
+            assert!(target["namespace"] != "default" && !own.iter().any(|name| target["name"] == *name), "{target}");
+        }
+        writes.iter().filter(|write| is_by(write, "noderotation")).count()
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn the_trial_replaces_its_own_two_nodes_and_leaves_only_events() {
+    let user = User::new().await;
+    let answering = |answer: &str| user.types(&format!("echo {answer} | script --quiet --return --command '{}' /dev/null", user.trial));
+    let declined = answering("n");
+    assert!(declined.code == Some(1) && declined.stdout.contains("Costs:") && declined.stdout.contains("Context:"), "{declined:?}");
+    assert_eq!(user.assert_untouched().await, 0);
+
+    let said = answering("y").succeeded().stdout;
+    println!("{said}");
+    let (_, report) = said.split_once("For a bug report:").unwrap();
+    let lines = |words: &str| report.lines().filter(|line| line.contains(words)).count();
+    assert_eq!(["Kubernetes v1.", "was Ready after", ", drain ", "The trial passed, and only its Events remain."].map(lines), [1, 2, 2, 1]);
+    assert!(user.assert_untouched().await > 10);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn only_events_remain_after_ctrl_c_in_each_step_after_a_failure_and_after_the_clean_up_of_a_kill() {
+    let user = User::new().await;
+    for step in ["Creating the namespace", "Starting two Pods", "Replacing both nodes", "  start: ", "  drain: "] {
+        let (code, said) = user.signals("INT", step).await;
+        assert!(
+            code == Some(130) && said.ends_with("The trial was interrupted, and only its Events remain.\n"),
+            "{step}: {code:?}\n{said}"
+        );
+        user.assert_untouched().await;
+    }
+    let broken = "noderotation() { [[ $1 == --version ]]; }; export -f noderotation";
+    let failed = user.types(&format!("{broken}; {} --yes", user.trial));
+    assert!(failed.code == Some(1) && failed.stdout.ends_with("The trial failed, and only its Events remain.\n"), "{failed:?}");
+    user.assert_untouched().await;
+
+    assert_eq!(user.signals("KILL", "  start: ").await.0, None);
+    let again = user.types(&format!("{} --yes", user.trial));
+    assert!(again.code == Some(2) && again.log.contains("--clean-up"), "{again:?}");
+    user.types(&user.clean_up).succeeded();
+    user.assert_untouched().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn the_trial_refuses_wrong_input_and_a_cluster_in_which_a_pass_would_touch_other_pools() {
+    let user = User::new().await;
+    let assert_refused = |command: &str, words: &str| {
+        let refused = user.types(command);
+        assert!(refused.code == Some(2) && refused.log.contains(words), "{words}: {refused:?}");
+    };
+    let agreed = format!("{} --yes", user.trial);
+    assert_refused(&format!("{} </dev/null", user.trial), "give --yes");
+    assert_refused(&agreed.replace(" web", " wbe"), "no NodePool wbe in the context");
+    assert_refused(&format!("{agreed} --context other"), "the NodePools of the context other can't be read");
+    user.assert_untouched().await;
+
+    user.types("kubectl create namespace noderotation-trial").succeeded();
+    assert_refused(&agreed, "which is somebody else's");
+    user.types(&format!("{} && kubectl get namespace noderotation-trial -o jsonpath={{.status.phase}} | grep Active", user.clean_up))
+        .succeeded();
+    user.types("kubectl annotate nodepool web noderotation.io/active-rotation=gone").succeeded();
+    assert_refused(&agreed, "NodePool web has marks of an earlier installation");
+    user.plane.apply_kustomization(&root().join("kustomize/without-cronjob")).await.unwrap();
+    assert_refused(&agreed, "clusterrole.rbac.authorization.k8s.io/noderotation, and a pass of the trial would act on all pools");
+    user.plane.apply_objects(&[policy(POOL)]).await.unwrap();
+    assert_refused(
+        &agreed,
+        "rotationpolicy.noderotation.io/web, and a pass of the trial would act on all pools. Try one node with: noderotation rotate NODE",
+    );
+}

@@ -24,6 +24,12 @@ endef
 VERSION := $(shell sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml | head -1)
 BUILT := $(or $(CARGO_TARGET_DIR),target)/debug
 
+# Soak, fuzz and kill begin at this seed, if it is set. Each day has a million of its own.
+ifeq ($(FIRST_SEED),today)
+override FIRST_SEED := $(shell date -u +%Y%m%d)000000
+endif
+TELL_SEED = $(if $(FIRST_SEED),echo "$@: to play the same again: make $@ FIRST_SEED=$(FIRST_SEED)")
+
 # All clones share these.
 TOOLS := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/noderotation/tools
 CARGO_DENY_VERSION := 0.20.2
@@ -41,9 +47,9 @@ test: ## Build what is missing; run lints, tests, and tests on a real control pl
 	@tests/tools/test
 
 .PHONY: verify
-verify: ## Before a release: `make test` with all cases of its long tests, then soak, fuzz, kill, other versions, images, dist, aws, e2e, and demo
+verify: ## Before a release: all long tests, versions and images; PART=soak runs one part, FIRST_SEED=today tries new seeds
 	@$(call install,$(IMAGE_PACKAGES))
-	@tests/tools/test all
+	@tests/tools/test $(or $(PART),all)
 
 .PHONY: demo
 demo: ## Watch real Karpenter replace simulated Nodes, for about three minutes
@@ -66,19 +72,22 @@ bench-cluster: ## Measure passes over 100, 1,000 and 5,000 NodeClaims with 50,00
 
 .PHONY: soak
 soak: ## Play SEEDS=2000 embedded worlds with faults and operators; SEED=N repeats one of them, with its log
-	@NODEROTATION_SEEDS=$(or $(SEEDS),2000) NODEROTATION_SEED=$(SEED) \
+	@$(TELL_SEED)
+	@NODEROTATION_SEEDS=$(or $(SEEDS),2000) NODEROTATION_SEED=$(SEED) NODEROTATION_FIRST_SEED=$(or $(FIRST_SEED),0) \
 	  cargo test --workspace $(if $(SEED),,--profile fuzz) --test world soak -- --nocapture
 
 .PHONY: fuzz
 fuzz: ## Put broken objects (COUNT=1000000 of them, from SEED=1 on) through whole passes; judge every write
-	@NODEROTATION_FUZZ_SEED=$(or $(SEED),1) NODEROTATION_FUZZ_COUNT=$(or $(COUNT),1000000) \
+	@$(TELL_SEED)
+	@NODEROTATION_FUZZ_SEED=$(or $(SEED),$(FIRST_SEED),1) NODEROTATION_FUZZ_COUNT=$(or $(COUNT),1000000) \
 	  NODEROTATION_FUZZ_THREADS=$(or $(THREADS),$(shell nproc)) RUST_LOG=off \
 	  cargo test --quiet --workspace --profile fuzz --lib fuzz:: -- --nocapture
 
 .PHONY: kill
 kill: ## Kill passes on a real control plane at KILLS=500 random moments; every invariant must hold
 	@tests/tools/build
-	@NODEROTATION_KILLS=$(or $(KILLS),500) NODEROTATION_KILL_SEED=$(or $(SEED),9) \
+	@$(TELL_SEED)
+	@NODEROTATION_KILLS=$(or $(KILLS),500) NODEROTATION_KILL_SEED=$(or $(SEED),$(FIRST_SEED),9) \
 	  cargo test --quiet --workspace --test cluster kill:: -- --ignored --nocapture
 
 .PHONY: matrix

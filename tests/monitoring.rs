@@ -205,7 +205,7 @@ fn actions_are_pinned_by_commit_and_images_by_digest() {
         let digits = name.split_once(by).map_or("", |(_, after)| after.split(' ').next().unwrap());
         assert!(digits.len() == length && digits.chars().all(|digit| digit.is_ascii_hexdigit()), "{name}");
     };
-    for entry in fs::read_dir(".github/workflows").unwrap() {
+    for entry in [".github/workflows", ".github/actions/make"].into_iter().flat_map(|folder| fs::read_dir(folder).unwrap()) {
         let text = fs::read_to_string(entry.unwrap().path()).unwrap();
         let actions = text.lines().filter_map(|line| line.split_once("uses: ")).map(|(_, action)| action);
         actions.filter(|action| !action.starts_with("./")).for_each(|action| pinned(action, "@", 40));

@@ -13,14 +13,8 @@ jobs:
     permissions: {contents: read}
     uses: ./.github/workflows/advisories.yaml
   test:
-    runs-on: ubuntu-24.04
     permissions: {contents: read}
-    steps:
-      - uses: actions/checkout@d23441a48e516b6c34aea4fa41551a30e30af803 # v6.1.0
-        with: {persist-credentials: false}
-      - uses: actions/setup-go@924ae3a1cded613372ab5595356fb5720e22ba16 # v6.5.0
-        with: {go-version: "1.27", cache: false}
-      - run: sudo --preserve-env=PATH,HOME make verify
+    uses: ./.github/workflows/verify.yaml
   macos:
     runs-on: macos-15
     permissions: {contents: read}

@@ -21,3 +21,10 @@ jobs:
     if: github.event_name == 'schedule'
     uses: ./.github/workflows/verify.yaml
     with: {first-seed: today}
+  macos:
+    if: github.event_name == 'schedule'
+    runs-on: macos-15
+    steps:
+      - uses: actions/checkout@d23441a48e516b6c34aea4fa41551a30e30af803 # v6.1.0
+        with: {persist-credentials: false}
+      - run: cargo test --locked --no-fail-fast

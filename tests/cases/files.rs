@@ -132,6 +132,7 @@ fn memory_for(nodes: usize, [head, tail]: [&str; 2], item: fn(Value) -> String) 
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "only Linux tells the memory of a process in /proc")]
 fn l21_a_large_cluster_is_read_from_a_pipe_in_little_memory() {
     let nodes = 5000 / one_in(40);
     let yaml = memory_for(nodes, ["items:\n", "kind: List\n"], |item| serde_yaml_ng::to_string(&[item]).unwrap());

@@ -50,8 +50,11 @@ fn t21_a_closed_pipe_a_full_disk_and_a_terminal_without_width_cause_no_panic() {
         let (_, closed) = std::io::pipe().unwrap();
         ended(noderotation(line).stdout(closed)).exits(0);
     }
-    let full = std::fs::OpenOptions::new().write(true).open("/dev/full").unwrap();
-    ended(noderotation("crd").stdout(full)).exits(1).logs("No space left on device");
+    // Other systems have no such device.
+    if cfg!(target_os = "linux") {
+        let full = std::fs::OpenOptions::new().write(true).open("/dev/full").unwrap();
+        ended(noderotation("crd").stdout(full)).exits(1).logs("No space left on device");
+    }
     for columns in ["0", "1", "99999999999999999999", "wide"] {
         ended(noderotation("--help").env("COLUMNS", columns).env("TERM", "dumb")).exits(0).prints("Usage");
     }

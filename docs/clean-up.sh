@@ -43,3 +43,4 @@ for object in $(kubectl get nodes,nodeclaims,nodepools -o name); do
   fi
 done
 kubectl delete events -n default --field-selector reportingComponent=noderotation.io/noderotation
+"$(dirname "$0")/held-drift.sh"

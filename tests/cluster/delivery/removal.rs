@@ -1,7 +1,7 @@
 //! The documented commands remove the program completely, even during rotations.
 
 use control_plane::{Pool, Workload};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::{blocks, kustomizations::over, list, root};
 use crate::{
@@ -16,15 +16,16 @@ struct Documented {
     policies: String,
     /// Commands that list marked Nodes, and rotations in flight.
     left: [String; 2],
+    held_drift: String,
     rest: String,
     clean_up: String,
 }
 
 fn documented() -> Documented {
-    let all: [String; 5] = blocks(&root().join("docs/uninstall.md"), "sh").try_into().expect("five blocks: a new one has to be run here");
-    let [policies, left, rest, _by_helm, clean_up] = all;
+    let all: [String; 6] = blocks(&root().join("docs/uninstall.md"), "sh").try_into().expect("six blocks: a new one has to be run here");
+    let [policies, left, held_drift, rest, _by_helm, clean_up] = all;
     let left: Vec<String> = left.lines().map(str::to_owned).collect();
-    Documented { policies, left: left.try_into().expect("two lines"), rest, clean_up }
+    Documented { policies, left: left.try_into().expect("two lines"), held_drift, rest, clean_up }
 }
 
 /// Runs a command as a person would, in the folder of their kustomization.
@@ -80,7 +81,7 @@ async fn the_program_can_be_removed_during_rotations_without_leftovers() {
         assert!(left.iter().any(|item| item.ends_with(key)), "{key}: {left:#?}");
     }
 
-    let Documented { policies, left: [marked, anchored], rest, clean_up } = documented();
+    let Documented { policies, left: [marked, anchored], rest, clean_up, .. } = documented();
     // Immediately, as on the page.
     shell(&passes, &rest);
     assert_eq!(installed(&passes).await, Vec::<String>::new());
@@ -118,6 +119,26 @@ async fn the_script_removes_marks_taints_and_budgets() {
     assert!(["PreferNoSchedule", "hash-was", "Drifted"].iter().all(|word| during.contains(word)), "{during}");
     shell(&passes, &documented().clean_up);
     assert_eq!(passes.kubectl(fields).await, before);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn pools_that_would_never_get_a_new_image_are_named_with_a_command_that_works() {
+    let passes = Passes::quick().await;
+    let closed = json!({"nodes": "0", "reasons": ["Drifted"]});
+    let by_day = json!({"nodes": "0", "reasons": ["Drifted"], "schedule": "0 8 * * 1-5", "duration": "10h"});
+    let pools = [("alone", json!([closed])), ("beside", json!([by_day, closed, {"nodes": "20%"}])), ("own", json!([by_day]))];
+    for (name, budgets) in &pools {
+        passes.install(&pool(name).spec("disruption", json!({"consolidateAfter": "Never", "budgets": budgets}))).await;
+    }
+    let Documented { held_drift, clean_up, .. } = documented();
+    let commands = shell(&passes, &held_drift);
+    assert_eq!(pools.each_ref().map(|(name, _)| commands.contains(&format!("NodePool {name}:"))), [true, true, false], "{commands}");
+    assert!(shell(&passes, &clean_up).ends_with(&commands));
+
+    shell(&passes, &commands);
+    let nodes = passes.kubectl("get nodepools -o jsonpath={.items[*].spec.disruption.budgets[*].nodes}").await;
+    assert_eq!((nodes.trim(), shell(&passes, &held_drift).as_str()), ("10% 0 20% 0", ""));
 }
 
 /// No keys, cordons and Events are left, and the operator's own annotations are back.

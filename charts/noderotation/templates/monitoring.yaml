@@ -8,6 +8,10 @@
 {{- range (first $rule.spec.groups).rules }}
   {{- $page := trimPrefix "docs" .annotations.runbook_url }}
   {{- $_ := set .annotations "runbook_url" (print (trimSuffix "/" $.Values.monitoring.runbookUrl) $page) }}
+  {{- /* In a Prometheus for many clusters, the metric of another one would keep this alert silent. */}}
+  {{- if and (eq .alert "NoderotationPassAbsent") $.Values.cluster (not (include "noderotation.hasExtraEnv" (list $ "NODEROTATION_GROUPING"))) }}
+    {{- $_ := set . "expr" (replace "_seconds " (printf "_seconds{cluster=%q} " $.Values.cluster) .expr) }}
+  {{- end }}
 {{- end }}
 {{- include "noderotation.print" (list . $rule) }}
 

@@ -17,9 +17,19 @@ patches:
                   - name: noderotation
                     env:
                       - {name: NODEROTATION_GROUPING, value: "cluster="}
+  # In a Prometheus for many clusters, the metric of another one would keep this alert silent.
+  - target: {kind: PrometheusRule, name: noderotation}
+    patch: |-
+      - {op: test, path: /spec/groups/0/rules/1/alert, value: NoderotationPassAbsent}
+      - op: replace
+        path: /spec/groups/0/rules/1/expr
+        value: absent(noderotation_pass_success_timestamp_seconds{cluster=""} < time() + 300)
 replacements:
   - source: {kind: ConfigMap, name: noderotation-settings, fieldPath: data.cluster}
     targets:
       - select: {kind: CronJob, name: noderotation}
         fieldPaths: ["spec.jobTemplate.spec.template.spec.containers.[name=noderotation].env.[name=NODEROTATION_GROUPING].value"]
         options: {delimiter: "=", index: 1}
+      - select: {kind: PrometheusRule, name: noderotation}
+        fieldPaths: ["spec.groups.0.rules.[alert=NoderotationPassAbsent].expr"]
+        options: {delimiter: '"', index: 1}

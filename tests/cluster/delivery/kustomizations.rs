@@ -32,7 +32,7 @@ pub const COMPONENTS: [&str; 13] = [
 
 /// A text that a component adds to the stored objects, and the number of its occurrences. Without the component, the
 /// text must be missing.
-const CHANGES: [(&str, usize, &str); 18] = [
+const CHANGES: [(&str, usize, &str); 19] = [
     ("image-mirror", 1, r#""image":"registry.example.com/mirror/noderotation:0.1.0""#),
     ("image-mirror", 1, r#""image":"registry.example.com/mirror/prom/pushgateway:"#),
     ("image-mirror", 1, r#"{"name":"NODEROTATION_PLACEHOLDER_IMAGE","value":"registry.example.com/mirror/pause:"#),
@@ -41,6 +41,7 @@ const CHANGES: [(&str, usize, &str); 18] = [
     ("cadence", 1, r#""schedule":"*/2 * * * *""#),
     ("cadence", 1, r#"{"name":"NODEROTATION_CADENCE","value":"2m"}"#),
     ("cluster-label", 1, r#"{"name":"NODEROTATION_GROUPING","value":"cluster=blue"}"#),
+    ("cluster-label", 1, r#"absent(noderotation_pass_success_timestamp_seconds{cluster=\"blue\"} "#),
     ("max-in-flight", 1, r#"{"name":"NODEROTATION_MAX_IN_FLIGHT","value":"2"}"#),
     ("prometheus", 1, r#"{"name":"NODEROTATION_PROMETHEUS","value":"http://prometheus.monitoring:9090"}"#),
     ("prometheus", 2, r#""name":"noderotation-prometheus","optional":true"#),

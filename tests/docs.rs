@@ -246,7 +246,7 @@ fn the_policy_to_copy_is_valid() {
     assert_eq!(policy.problems, []);
 }
 
-/// Case W20: README, the chart and the guide for Argo CD show the policy that `init` writes for a plain pool.
+/// Case W20: README and the chart show the policy that `init` writes for a plain pool.
 #[test]
 fn the_recommended_policy_is_that_of_init() {
     let pool = tempfile::NamedTempFile::new().unwrap();
@@ -264,7 +264,6 @@ fn the_recommended_policy_is_that_of_init() {
 
     let policies = json!({"by-placeholder": answer["policies"][0]["spec"]});
     assert_eq!(block("docs/install.md", "# values.yaml")["policies"], policies);
-    assert_eq!(block("docs/guides/argo-cd.md", "")["spec"]["template"]["spec"]["source"]["helm"]["valuesObject"]["policies"], policies);
     let values = fs::read_to_string("charts/noderotation/values.yaml").unwrap();
     let example = values.split_once("policies: {}\n").unwrap().1.split_once("\n\n").unwrap().0.replace('#', "");
     assert_eq!(serde_yaml_ng::from_str::<Value>(&example).unwrap(), policies);

@@ -70,7 +70,7 @@ fn as_all_components() -> Value {
 /// The shipped policies, and the values of the guide for Argo CD.
 fn documented_values() -> Value {
     let set: Value = serde_yaml_ng::from_str(&blocks(&root().join("docs/guides/argo-cd.md"), "yaml")[0]).unwrap();
-    let mut values = set.pointer("/spec/template/spec/source/helm/valuesObject").unwrap().clone();
+    let mut values = set.pointer("/spec/template/spec/sources/0/helm/valuesObject").unwrap().clone();
     for entry in fs::read_dir(root().join("kustomize/policies")).unwrap() {
         let path = entry.unwrap().path();
         let policy: Value = serde_yaml_ng::from_str(&fs::read_to_string(&path).unwrap()).unwrap();

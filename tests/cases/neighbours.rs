@@ -11,7 +11,7 @@ use crate::{
 };
 
 const IN_A_WINDOW: &str = "2026-12-26T02:00:00Z";
-const STARTS: &str = "create Pod";
+const STARTS: &str = "1 node goes from now on";
 /// So many objects with a ballast are more than a list may have.
 const TOO_MANY: usize = 350;
 
@@ -87,7 +87,7 @@ fn y03_a_workload_that_is_itself_too_large_is_judged_by_the_part_that_was_read()
 fn y02_a_forecast_goes_on_and_names_what_it_left_out() {
     let server = shop(Server::healthy(), 2).with(old_replica_sets());
     server.run("simulate --from-cluster --days 3").logs("the ReplicaSets in namespace shop are left out").prints("safe?");
-    server.run("init").logs("the ReplicaSets in namespace shop are left out").prints("kind: RotationPolicy");
+    server.run("init --window 'daily 01:00-05:00'").logs("the ReplicaSets in namespace shop are left out").prints("kind: RotationPolicy");
 }
 
 #[test]

@@ -393,8 +393,8 @@ impl<M: Models> Store<M> {
     }
 }
 
-/// True if an object matches all terms of a selector: `key=value`, `key!=value`, or `key` for any value. Or its one term
-/// `key in (a,b)`.
+/// True if an object matches all terms of a selector: `key=value`, `key!=value`, `key` for any value, or `!key` for
+/// none. Or its one term `key in (a,b)`.
 fn selects(selector: &str, value: impl Fn(&str) -> Option<Value>) -> bool {
     if let Some((key, set)) = selector.strip_suffix(')').and_then(|term| term.split_once(" in (")) {
         return value(key).is_some_and(|value| set.split(',').any(|wanted| value == wanted));
@@ -403,6 +403,7 @@ fn selects(selector: &str, value: impl Fn(&str) -> Option<Value>) -> bool {
     terms.all(|term| match term.split_once('=') {
         Some((key, wanted)) if key.ends_with('!') => value(key.trim_end_matches('!')).is_none_or(|value| value != wanted),
         Some((key, wanted)) => value(key).is_some_and(|value| value == wanted),
+        None if term.starts_with('!') => value(term.trim_start_matches('!')).is_none(),
         None => value(term).is_some(),
     })
 }
@@ -419,7 +420,8 @@ fn is_selectable(plural: &str, field: &str) -> bool {
 
 fn is_collection(path: &str) -> bool {
     let collections = ["nodepools", "nodeclaims", "rotationpolicies", "pods", "nodes", "events", "poddisruptionbudgets"];
-    path.rsplit('/').next().is_some_and(|plural| collections.contains(&plural))
+    let of_apps = ["deployments", "replicasets"];
+    path.rsplit('/').next().is_some_and(|plural| collections.contains(&plural) || of_apps.contains(&plural))
 }
 
 fn missing() -> (u16, Value) {

@@ -288,7 +288,8 @@ pub fn meddle_with(world: &mut World, pool: usize, ledger: &mut Ledger, now: Tim
     Some(())
 }
 
-/// `NODEROTATION_SEEDS`: how many (`make soak` plays more of them); `NODEROTATION_SEED`: only this one, with its log.
+/// `NODEROTATION_SEEDS`: how many (`make soak` plays more of them); `NODEROTATION_FIRST_SEED`: from which on;
+/// `NODEROTATION_SEED`: only this one, with its log.
 #[test]
 fn invariants_hold_in_every_world() {
     let number = |name: &str| std::env::var(name).ok().and_then(|text| text.parse::<u64>().ok());
@@ -305,10 +306,11 @@ fn invariants_hold_in_every_world() {
         return;
     }
     let seeds = number("NODEROTATION_SEEDS").unwrap_or(8);
+    let first = number("NODEROTATION_FIRST_SEED").unwrap_or(0);
     let started = Instant::now();
-    let (next, sums) = (AtomicU64::new(0), Mutex::new((0, 0, Vec::new())));
+    let (next, sums) = (AtomicU64::new(first), Mutex::new((0, 0, Vec::new())));
     let work = || {
-        for seed in repeat_with(|| next.fetch_add(1, Ordering::Relaxed)).take_while(|seed| *seed < seeds) {
+        for seed in repeat_with(|| next.fetch_add(1, Ordering::Relaxed)).take_while(|seed| *seed < first + seeds) {
             let told = story(seed, None);
             let (rotations, writes, failing) = &mut *sums.lock().unwrap();
             *rotations += told.rotations;

@@ -12,7 +12,7 @@ const PROGRAMS: [&str; 9] = ["helm ", "kubectl ", "noderotation ", "make ", "car
 /// Commands that no test runs. `docs/contributing.md` has the reasons.
 pub const BY_NOBODY: [&str; 6] = [
     "cargo install --locked --path noderotation",
-    "docker build --tag YOUR/REPOSITORY/noderotation:0.1.0 noderotation",
+    "docker build --platform linux/amd64,linux/arm64 --tag YOUR/REPOSITORY/noderotation:0.1.0 noderotation",
     "docker push YOUR/REPOSITORY/noderotation:0.1.0",
     "make bench",
     "make bench-cluster",

@@ -87,7 +87,7 @@ reasons! {
     PodStranded, "NodePool", Warning, Condition, "A Pod of the last drain has had no node for 5 minutes, and passes may not read its volume: no start.";
     PausedByQuery, "NodePool", Normal, Condition, "pauseWhile has a result. Nothing starts.";
     QueryFailed, "NodePool", Warning, Condition, "pauseWhile can't be evaluated. Nothing starts.";
-    PauseOverridden, "NodePool", Warning, Condition, "pauseWhile has a result or fails, but a node would expire. That node goes.";
+    PauseOverridden, "NodePool", Warning, Condition, "pauseWhile has a result or fails, but a node would expire. Only that node goes.";
     SafeguardYielded, "NodePool", Warning, Condition, "A node goes in spite of a safeguard: it is out of time, or was asked for. The message names both.";
     NoLaunches, "NodePool", Warning, Condition, "Attempts in several pools got no node. One pool tries for all.";
     StartupTaintUnlisted, "NodePool", Warning, Condition, "A new Node has a taint that the NodePool doesn't list.";

@@ -38,6 +38,12 @@ impl Fleet {
         }
     }
 
+    /// A Pod's node that the fleet doesn't have belongs to no pool, unless its name says that it is gone.
+    fn other_nodes(&self) -> BTreeMap<String, Shared<Node>> {
+        let nodes = self.all(Kind::Pod).filter_map(|(_, pod)| pod.0["spec"]["nodeName"].as_str()).filter(|node| *node != "gone");
+        nodes.map(|node| (node.into(), Shared::default())).collect()
+    }
+
     /// Answers what is asked.
     pub fn answer(&self, view: &mut View, needs: &BTreeSet<Need>) {
         let facts = &mut view.facts;
@@ -48,14 +54,7 @@ impl Fleet {
                 continue;
             }
             match need {
-                // A Pod's node that the fleet doesn't have belongs to no pool, unless its name says that it is gone.
-                Need::NodesOfPool(pool) if pool == NO_POOL => {
-                    let nodes =
-                        self.all(Kind::Pod).filter_map(|(_, pod)| pod.0["spec"]["nodeName"].as_str()).filter(|node| *node != "gone");
-                    facts
-                        .nodes_of_pool
-                        .insert(pool.clone(), BTreeMap::from_iter(nodes.map(|node| (node.into(), Shared::default()))).into());
-                }
+                Need::NodesOfPool(pool) if pool == NO_POOL => drop(facts.nodes_of_pool.insert(pool.clone(), self.other_nodes().into())),
                 Need::Scales(namespace, controller) => drop(facts.scales.insert((namespace.clone(), *controller), self.scales.clone())),
                 Need::Scale(workload) => drop(facts.scale.insert(workload.clone(), None)),
                 Need::NodesOfPool(pool) => {

@@ -193,10 +193,7 @@ pub fn over_limit(fleet: Fleet) -> Fleet {
 
 /// The node `a` never expires, and has been due for so long.
 pub fn without_deadline(fleet: Fleet, due: TimeDelta) -> Fleet {
-    fleet
-        .with_derived_age()
-        .note(keys::RESTART_REQUESTED, ago(due))
-        .old_claim(|claim| claim.age(days(30)).spec("expireAfter", json!("Never")))
+    fleet.note(keys::RESTART_REQUESTED, ago(due)).old_claim(|claim| claim.age(days(30)).spec("expireAfter", json!("Never")))
 }
 
 #[test]
@@ -207,7 +204,7 @@ fn a_workload_over_a_limit_holds_its_node_unless_many_pods_are_ready_elsewhere()
 
 #[test]
 fn without_a_deadline_it_holds_the_node_for_two_windows() {
-    let after = |due_for| over_limit(with_pods(without_deadline(due(), due_for), 0, 0));
+    let after = |due_for| over_limit(with_pods(without_deadline(due().with_derived_age(), due_for), 0, 0));
     assert_tells(&after(days(5)), &["web: idle:", "it goes when it has been due for two windows"]);
     assert_eq!(starts(&after(days(8))), "placeholder a");
 }

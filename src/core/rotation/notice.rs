@@ -65,7 +65,7 @@ impl Notice {
             regarding: Regarding::pool(pool),
             pool: pool.name.clone(),
             reason: finding.code.name(),
-            kind: Kind::Warning,
+            kind: if finding.code.is_only_a_pace() { Kind::Normal } else { Kind::Warning },
             lasting: Lasting::Condition,
             subject: String::new(),
             message: finding.message.clone(),

@@ -81,7 +81,7 @@ findings! {
     BudgetUnreadable, Warn, budget_unreadable, "Karpenter can't read a budget of the NodePool, so it disrupts no node.";
     DriftBudgetMissing, Warn, drift_budget_missing, "replaceDrifted is set, but no budget of the NodePool forbids drift at all times.";
     DriftInStaticPool, Warn, drift_in_static_pool, "replaceDrifted is set, but can't replace the nodes of a static pool.";
-    DriftSpansWindows, Warn, drift_spans_windows, "A new image or template takes more than one window. The message says how many.";
+    DriftSpansWindows, Warn, drift_spans_windows, "A new image or template takes more than one window. The message says how many. Its Event is Normal.";
     RotationSpansNextWindow, Warn, rotation_spans_next_window, "One rotation is expected to last into the next window.";
     ProvisioningEstimateAboveReadyTimeout, Warn, provisioning_estimate_clamped, "provisioningEstimate is above readyTimeout and is clamped to it.";
     DrainEstimateAboveTGP, Warn, drain_estimate_clamped, "drainEstimate is above terminationGracePeriod and is clamped to it.";
@@ -116,6 +116,11 @@ impl Code {
 
     pub fn level(self) -> Level {
         FINDINGS[self as usize].2
+    }
+
+    /// Nothing is wrong with such a pool: most have more nodes than one window takes.
+    pub fn is_only_a_pace(self) -> bool {
+        self == Self::DriftSpansWindows
     }
 }
 

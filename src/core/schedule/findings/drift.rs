@@ -49,7 +49,7 @@ impl On<'_> {
 
     pub(super) fn drift_spans_windows(&self) -> Option<String> {
         let is_held = if self.settings.replace_drifted { can_replace(self.pool, self.settings) } else { self.is_drift_by_karpenter() };
-        let window = self.schedule.shortest.filter(|_| is_held)?;
+        let window = self.schedule.usually_shortest.filter(|_| is_held)?;
         let nodes = usize::try_from(self.claims).ok()?;
         let settings = self.settings.for_drift(nodes);
         let derivation = Derivation::of_pool(&settings, self.schedule, self.pool, nodes, self.derivation.cadence);

@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::Serialize;
 
-use crate::{api::time::Time, schedule::window::Occurrence};
+use crate::{api::time::Time, pods::workload::Workload, schedule::window::Occurrence};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Entry {
@@ -48,6 +48,50 @@ pub struct Moved {
     pub outside: usize,
 }
 
+/// The beginning of a time in which a service has no Ready Pod.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Gap {
+    pub at: Time,
+    /// The NodeClaim that its last Ready Pod has left.
+    pub claim: String,
+    pub workload: Workload,
+    pub remedy: Remedy,
+}
+
+/// Gaps that began inside windows, and outside.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
+pub struct Gaps {
+    #[serde(rename = "gapsInside")]
+    pub inside: usize,
+    #[serde(rename = "gapsOutside")]
+    pub outside: usize,
+}
+
+impl Gaps {
+    pub fn of(gaps: &[Gap], windows: &[Occurrence]) -> Self {
+        let mut sum = Self::default();
+        gaps.iter().for_each(|gap| sum.add(gap, windows));
+        sum
+    }
+
+    pub fn all(self) -> usize {
+        self.inside + self.outside
+    }
+
+    pub fn add(&mut self, gap: &Gap, windows: &[Occurrence]) {
+        *if is_open(windows, gap.at) { &mut self.inside } else { &mut self.outside } += 1;
+    }
+}
+
+/// The change that ends the gaps of a workload.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Remedy {
+    Rollout,
+    Replica,
+    Spread,
+}
+
 /// Whether a moment lies in one of these occurrences, which are in order.
 pub fn is_open(windows: &[Occurrence], at: Time) -> bool {
     let after = windows.partition_point(|window| window.start <= at);
@@ -87,6 +131,13 @@ pub enum Event {
     Overtaken,
     /// A window closed with work left over.
     WindowMissed,
+}
+
+impl Event {
+    /// Whether the drain of its NodeClaim begins, unless it has begun already.
+    pub fn begins_drain(self) -> bool {
+        matches!(self, Self::Draining | Self::Drifted | Self::Expired | Self::Deleted)
+    }
 }
 
 impl fmt::Display for Event {

@@ -32,6 +32,7 @@ mod by_id;
 mod drain;
 mod drift;
 mod failures;
+mod gaps;
 mod host;
 mod karpenter;
 mod made_up;

@@ -322,6 +322,7 @@ impl World {
         }
         if was == Phase::Ready {
             self.count_ready(id, -1);
+            self.count_gap(id);
         }
         if !origin.keeps_name() {
             self.replace(id);

@@ -14,7 +14,7 @@ use crate::{
     schedule::window::Occurrence,
     world::{
         fleet::{Model, PoolSpec},
-        history::{Condition, MostDown, Moved, is_open},
+        history::{Condition, Gap, MostDown, Moved, is_open},
         size::Size,
     },
 };
@@ -31,6 +31,7 @@ pub struct Pool {
     pub held: BTreeMap<String, String>,
     pub most_down: MostDown,
     pub moved: Moved,
+    pub gaps: Vec<Gap>,
     pub(super) model: Arc<Model>,
     /// The annotations with the hash of the template. Empty if no rule could notice them.
     pub(super) hash: Labels,
@@ -62,6 +63,7 @@ impl Pool {
             held: BTreeMap::new(),
             most_down: MostDown::default(),
             moved: Moved::default(),
+            gaps: Vec::new(),
             model,
             hash: Labels::default(),
             shapes: Vec::new(),

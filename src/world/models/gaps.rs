@@ -1,0 +1,46 @@
+//! Counts the times in which a service has no Ready Pod. DaemonSets, and Pods that run to completion, are no services.
+
+use super::{
+    World,
+    pods::{Owner, Workload},
+};
+use crate::{
+    api::keys,
+    pods::has_volume,
+    world::history::{Gap, Remedy},
+};
+
+impl World {
+    /// This Pod was Ready, and has to leave its node.
+    pub(super) fn count_gap(&mut self, id: u32) {
+        let Some(pod) = self.pods.get(&id).filter(|pod| pod.is_replaced) else { return };
+        let (Owner::Workload(index), Some(host)) = (&pod.owner, pod.host.and_then(|host| self.hosts.get(host))) else { return };
+        let workload = &self.workloads[*index];
+        let is_served = || workload.ready > 0 || self.workloads.iter().any(|other| other.ready > 0 && are_one_service(workload, other));
+        if let Some(name) = workload.name.clone().filter(|_| !is_served()) {
+            let gap = Gap { at: self.now, claim: host.claim.clone(), workload: name, remedy: remedy(workload) };
+            self.pools[host.pool].gaps.push(gap);
+        }
+    }
+}
+
+/// Some programs have a StatefulSet for each zone, under one PodDisruptionBudget. A budget alone proves nothing: it may
+/// cover a whole namespace.
+fn are_one_service(one: &Workload, other: &Workload) -> bool {
+    let Some((name, other_name)) = one.name.as_ref().zip(other.name.as_ref()) else { return false };
+    let shares_budget = one.template.budgets.iter().any(|budget| other.template.budgets.contains(budget));
+    shares_budget && name.kind() == other_name.kind() && name.label().is_some() && name.label() == other_name.label()
+}
+
+fn remedy(workload: &Workload) -> Remedy {
+    let pod = &workload.template.object;
+    let is_deployment = workload.name.as_ref().is_some_and(|name| name.kind() == "Deployment");
+    let has_chosen_another_way = pod.metadata.annotation(keys::MOVE).is_some_and(|way| way != keys::BY_ROLLOUT);
+    if workload.wanted > 1 {
+        Remedy::Spread
+    } else if is_deployment && !has_volume(pod) && !has_chosen_another_way {
+        Remedy::Rollout
+    } else {
+        Remedy::Replica
+    }
+}

@@ -18,15 +18,19 @@ use super::{
     },
     typed,
 };
-use crate::api::time::Time;
+use crate::{
+    api::time::Time,
+    schedule::findings::{Code, findings},
+    world::scenario::Rule,
+};
 
 mod answer;
 mod changes;
 mod choice;
 mod policies;
-mod proof;
 mod search;
 mod text;
+mod windows;
 
 use answer::Answer;
 use policies::Wish;
@@ -81,7 +85,7 @@ Examples:
 Exit codes:
   0  the policies keep every node safe, except for what no policy can help
   1  only longer or more windows would do that
-  2  bad usage, or a file can't be read
+  2  bad usage, a file can't be read, or `check` refuses a NodePool in it
   3  no connection, or what is needed can't be read";
 
 pub fn run(args: &InitArgs) -> ExitCode {
@@ -97,7 +101,7 @@ pub fn run(args: &InitArgs) -> ExitCode {
     };
     let answer = answer(args, found, &progress);
     progress("");
-    answer.map_or_else(|why| Ended::tell(fail(ExitCode::Usage, &why)), |answer| tell(args.output, &answer))
+    answer.map_or_else(|why| Ended::tell(fail(ExitCode::Usage, &why)), |answer| tell(args, &answer))
 }
 
 #[cfg(feature = "cluster")]
@@ -117,6 +121,9 @@ fn answer(args: &InitArgs, found: Found, progress: search::Progress<'_>) -> Resu
     if found.objects.is_empty() {
         return Err("there is no NodePool in what was given: -f takes manifests, or the output of `kubectl get -o yaml`".into());
     }
+    if let Some(mistake) = &found.refused {
+        return Err(mistake.clone());
+    }
     let (existing, unknown_owners) = (found.policies.clone(), found.has_no_managers.clone());
     let policy = PolicyArgs { windows: args.windows.clone(), max_age: args.max_age, ..PolicyArgs::default() };
     let trial = TrialArgs { from: args.from, seed: args.seed, ..TrialArgs::default() };
@@ -124,21 +131,30 @@ fn answer(args: &InitArgs, found: Found, progress: search::Progress<'_>) -> Resu
     for spec in fleet.pools.iter_mut().filter(|spec| unknown_owners.contains(&spec.pool.metadata.name)) {
         changes::assume_owner(&mut spec.pool);
     }
+    if let Some(mistake) = fleet.rules().iter().filter(|_| !args.cluster.fleet.files.is_empty()).find_map(refused_by_eks) {
+        return Err(mistake);
+    }
     let wish = Wish { windows: args.windows.clone(), max_age: args.max_age };
     let best = search::best(&fleet, &wish, progress)?;
-    let better = if best.is_safe() { None } else { search::better_windows(&fleet, &wish, progress) };
+    let better = if best.forecast.is_safe() { None } else { windows::better(&fleet, &wish, progress) };
     Ok(Answer::of(best, better, &existing))
 }
 
-fn tell(format: Format, answer: &Answer) -> ExitCode {
-    let printed = match format {
+fn refused_by_eks(Rule { pool: spec, policy, schedule, derivation, .. }: &Rule<'_>) -> Option<String> {
+    let over =
+        findings((*policy)?, schedule, &spec.pool, 0, derivation).into_iter().find(|finding| finding.code == Code::HardCapExceeded)?;
+    Some(format!("NodePool {}: {}", spec.pool.metadata.name, over.message))
+}
+
+fn tell(args: &InitArgs, answer: &Answer) -> ExitCode {
+    let printed = match args.output {
         Format::Json => print(&structured(answer, false)),
         Format::Yaml => print(&text::manifest(answer)),
     };
-    if format == Format::Yaml {
+    if args.output == Format::Yaml {
         say(text::report(answer).trim_end());
     }
-    if printed == ExitCode::Done && !answer.is_safe { ExitCode::Failed } else { printed }
+    if printed == ExitCode::Done { answer.exit_code() } else { printed }
 }
 
 #[cfg(test)]

@@ -23,6 +23,7 @@ use crate::{
     world::scenario::{forecast::Forecast, invent::Numbers},
 };
 
+pub(super) mod advice;
 pub(super) mod answers;
 #[cfg(feature = "cluster")]
 pub(super) mod cluster;
@@ -206,7 +207,7 @@ Examples:
   noderotation simulate --nodes 200 --pools 5 --expire-after 480h --window \"Sat,Sun 01:00-05:00 Europe/Berlin\"
   noderotation simulate --nodes 500 --pools 1 --at-once 10% --provisioning 1m
   noderotation simulate --from-cluster --html forecast.html
-  kubectl get nodepools,nodeclaims,nodes,pods,pdb,pvc,pv,rs,sts -A -o yaml --show-managed-fields >all.yaml
+  kubectl get nodepools,nodeclaims,nodes,pods,pdb,pvc,pv,rs,sts,ns -A -o yaml --show-managed-fields >all.yaml
   noderotation simulate -f all.yaml
   noderotation simulate --fail-capacity 02:00-03:00 --drain 45m --outage 6h      what if?
 
@@ -234,6 +235,7 @@ pub fn run(args: SimulateArgs) -> ExitCode {
 
 fn forecast(args: &SimulateArgs, found: Found) -> Result<Forecast, String> {
     let found = files::or_else(&args.cluster.fleet.files, found)?;
+    let is_example = found.objects.is_empty();
     let scenario = question::scenario(&Question { cluster: &args.cluster, policy: &args.policy, trial: &args.trial }, found)?;
     let is_watched = std::io::stderr().is_terminal();
     let show = |variant: &str, day: usize| {
@@ -259,15 +261,15 @@ fn forecast(args: &SimulateArgs, found: Found) -> Result<Forecast, String> {
     if is_watched {
         eprint!("{CLEAR_LINE}");
     }
-    Ok(Forecast { with_daily_windows, drift, ..forecast })
+    Ok(Forecast { is_example, with_daily_windows, drift, ..forecast })
 }
 
 fn print(told: &ToldArgs, forecast: &Forecast) -> ExitCode {
     if let Some(path) = &told.html
-        && let Err(why) = std::fs::write(path, html::page(forecast))
-    {
-        return fail(ExitCode::Failed, &format!("writing {}: {why}", path.display())).tell();
-    }
+ && let Err(why) = std::fs::write(path, html::page(forecast))
+{
+return fail(ExitCode::Failed, &format!("writing {}: {why}", path.display())).tell();
+}
     let screen = Screen::stdout(true);
     super::exit::print(&match told.output {
         Format::Text => text::text(forecast, told.timeline, screen),

@@ -38,6 +38,8 @@ pub const GRACE_PERIOD: i64 = 30;
 #[derive(Debug, Clone, Default)]
 pub struct PoolSpec {
     pub pool: Shared<NodePool>,
+    /// The NodePool before the changes that its policy needs. The side without noderotation has this one.
+    pub unchanged: Option<Shared<NodePool>>,
     /// The instances that Karpenter may launch, smallest first.
     pub instances: Vec<Size>,
     /// The zones of made-up nodes. Karpenter takes any of them.
@@ -45,6 +47,8 @@ pub struct PoolSpec {
     /// The requests of DaemonSets on a node of which none is known.
     pub daemons: Size,
     pub given: Vec<GivenNode>,
+    /// NodeClaims that expired long ago, and whose drain hangs, each with its creation. They are not played.
+    pub hanging: Vec<(String, Time)>,
     pub nodes: Vec<NodeSpec>,
     /// Workloads whose Pods run wherever there is room.
     pub workloads: Vec<WorkloadSpec>,

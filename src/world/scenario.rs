@@ -11,7 +11,7 @@ use chrono::WeekdaySet;
 
 use super::{
     fleet::{Given, Model, PoolSpec, seconds},
-    history::{Condition, Entry, Event, MostDown, Moved},
+    history::{Condition, Entry, Event, Gap, MostDown, Moved},
     models::{World, pool::Pool},
     run::{Passes, run_reporting},
 };
@@ -30,10 +30,13 @@ use crate::{
     },
 };
 
+pub mod budgets;
 pub mod forecast;
+pub mod gaps;
 pub mod invent;
 pub mod objects;
 pub mod sum;
+pub mod verdict;
 
 use forecast::{Daily, Drifted, Fate, Forecast, PoolForecast};
 
@@ -67,6 +70,7 @@ pub struct Played {
     pub totals: Totals,
     pub most_down: MostDown,
     pub moved: Moved,
+    pub gaps: Vec<Gap>,
 }
 
 /// A pool with its policy, and when something may start there.
@@ -94,6 +98,7 @@ impl Played {
             held: pool.held,
             most_down: pool.most_down,
             moved: pool.moved,
+            gaps: pool.gaps,
         };
         world.pools.into_iter().map(played).collect()
     }
@@ -180,6 +185,9 @@ impl Scenario {
         let pool = |Rule { pool, open, derivation, .. }: &Rule<'_>| {
             let model = self.model.expecting(pool.start.unwrap_or(derivation.provisioning_estimate()), derivation.drain_estimate);
             let mut spec = (*pool).clone();
+            if let Some(unchanged) = spec.unchanged.take().filter(|_| !has_passes) {
+                spec.pool = unchanged;
+            }
             // Without noderotation the pool has none of its budgets.
             if !has_passes && budget::has_ours(&spec.pool) {
                 spec.pool.spec.disruption["budgets"] = budget::of_others(&spec.pool).into();

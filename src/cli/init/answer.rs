@@ -7,13 +7,19 @@ use serde_json::Value;
 
 use super::{
     changes::Change,
-    proof::Exception,
     search::{self, Tried},
 };
 use crate::{
-    cli::simulate::answers::answers,
+    api::time::Time,
+    cli::{
+        ExitCode,
+        simulate::{advice, answers, whatif},
+    },
     policy::{Policy, resolve::governing},
-    world::scenario::forecast::Forecast,
+    world::scenario::{
+        forecast::{Forecast, PoolForecast},
+        verdict,
+    },
 };
 
 #[derive(Serialize)]
@@ -31,13 +37,21 @@ pub struct Answer {
     /// Windows that would end the troubles; `None` if there are none.
     pub better_windows: Option<Vec<Value>>,
     /// The three of `simulate`.
-    pub answers: Vec<String>,
+    pub answers: [answers::Answer; 3],
     #[serde(skip)]
     pub manifests: Vec<String>,
     #[serde(skip)]
     pub forecast: Forecast,
     #[serde(skip)]
-    pub image_day: i64,
+    pub image_at: Option<Time>,
+}
+
+/// Trouble that no policy can help.
+#[derive(Serialize)]
+pub struct Exception {
+    pub pool: String,
+    pub kind: verdict::Exception,
+    pub message: String,
 }
 
 /// A policy that exists, and that is in the way.
@@ -58,21 +72,58 @@ pub enum Outcome {
 }
 
 impl Answer {
+    pub fn exit_code(&self) -> ExitCode {
+        if self.is_safe { ExitCode::Done } else { ExitCode::Failed }
+    }
+
     pub fn of(tried: Tried, better_windows: Option<Vec<Value>>, existing: &BTreeMap<String, Policy>) -> Self {
+        let rivals = rivals(&tried, existing);
+        let mut answers = answers::answers(&tried.forecast);
+        answers[2].text = advice(&tried, &rivals, better_windows.as_deref());
+        let pools = tried.forecast.pools.iter();
         Self {
-            is_safe: tried.is_safe(),
+            is_safe: tried.forecast.is_safe(),
             policies: tried.policies.iter().filter_map(|policy| search::object(policy).ok()).collect(),
-            rivals: rivals(&tried, existing),
-            answers: answers(&tried.forecast).map(|answer| answer.text).into(),
+            rivals,
+            answers,
+            exceptions: pools.clone().flat_map(exceptions).collect(),
+            troubles: pools.filter_map(|pool| Some((pool.name.clone(), pool.verdict.trouble?.to_string()))).collect(),
             changes: tried.changes,
-            exceptions: tried.exceptions,
-            troubles: tried.troubles,
             better_windows,
             manifests: tried.policies.into_iter().map(|policy| policy.yaml).collect(),
             forecast: tried.forecast,
-            image_day: tried.image_day,
+            image_at: tried.scenario.model.drift_at,
         }
     }
+}
+
+fn exceptions(pool: &PoolForecast) -> impl Iterator<Item = Exception> {
+    pool.verdict.exceptions.iter().map(|(kind, message)| Exception { pool: pool.name.clone(), kind: *kind, message: message.clone() })
+}
+
+/// The forecast knows neither the changes that it has assumed, nor other windows.
+fn advice(Tried { forecast, changes, .. }: &Tried, rivals: &[Rival], better_windows: Option<&[Value]>) -> String {
+    if let Some(windows) = better_windows {
+        return format!("Run init again with these windows, which are enough: {}", Vec::from_iter(windows.iter().map(flag)).join(" "));
+    }
+    if !forecast.is_safe() {
+        return "Raise expireAfter or maxAge, or replace the oldest nodes by `noderotation open` first: not even 12 hours on every day are enough."
+            .into();
+    }
+    let changed = advice::names(forecast, |pool| changes.iter().any(|change| change.pool == pool.name));
+    let steps = [
+        (!changed.is_empty()).then(|| format!("Change the NodePool {changed} as shown below.")),
+        rivals.iter().any(|rival| rival.outcome != Outcome::Replaced).then(|| "Delete the policies that are in the way.".into()),
+    ];
+    let steps = steps.into_iter().flatten().filter(|_| !forecast.needs_no_passes());
+    let all = Vec::from_iter(steps.chain(advice::actions(forecast)));
+    if all.is_empty() { "Nothing: apply the policies.".into() } else { all.join(" ") }
+}
+
+fn flag(window: &Value) -> String {
+    let [start, end, zone] = ["start", "end", "timezone"].map(|field| window[field].as_str().unwrap_or_default());
+    let days = Vec::from_iter(window["days"].as_array().into_iter().flatten().filter_map(Value::as_str)).join(",");
+    format!("--window \"{} {start}-{end} {zone}\"", days.replace(whatif::DAILY, "daily"))
 }
 
 fn rivals(Tried { scenario, policies, .. }: &Tried, existing: &BTreeMap<String, Policy>) -> Vec<Rival> {
@@ -86,9 +137,12 @@ fn rivals(Tried { scenario, policies, .. }: &Tried, existing: &BTreeMap<String, 
         let outcome = if ours.is_empty() { Outcome::Wins } else { Outcome::Ties };
         theirs.into_iter().for_each(|policy| found.entry((&policy.name, outcome)).or_default().push(pool.name.clone()));
     }
-    for policy in policies.iter().filter(|policy| existing.get(&policy.name).is_some_and(|old| old.settings != new[&policy.name].settings))
-    {
-        found.insert((&policy.name, Outcome::Replaced), policy.pools.clone());
+    for written in policies {
+        let differs = |(old, (_, new)): (&Policy, (String, Policy))| old.settings != new.settings || old.selector != new.selector;
+        if existing.get(&written.name).zip(search::as_read(written).ok()).is_some_and(differs) {
+            found.insert((&written.name, Outcome::Replaced), written.pools.clone());
+        }
     }
-    found.into_iter().map(|((policy, outcome), pools)| Rival { policy: policy.into(), outcome, pools }).collect()
+    let rival = |((policy, outcome), pools): ((&str, Outcome), Vec<String>)| Rival { policy: policy.into(), outcome, pools };
+    found.into_iter().map(rival).collect()
 }

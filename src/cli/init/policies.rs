@@ -20,6 +20,7 @@ const NAMED: usize = 10;
 
 /// The operator's part of each policy.
 #[derive(Clone)]
+#[derive(Clone)]
 pub struct Wish {
     pub windows: Vec<Value>,
     pub max_age: Option<TimeDelta>,

@@ -1,30 +1,28 @@
-//! The search for the mildest settings that keep every node safe, and for better windows if there are none.
+//! The search for the mildest settings that keep every node safe.
 
-use std::collections::BTreeMap;
-
-use chrono::TimeDelta;
-use serde_json::{Value, json};
+use chrono::{NaiveTime, TimeDelta};
+use serde_json::Value;
 
 use super::{
     changes::{self, Change},
     choice::Chosen,
     policies::{self, Wish, Written},
-    proof::{self, Exception},
 };
 use crate::{
-    api::time::later,
+    api::time::{Time, later},
     cli::simulate::whatif,
     policy::{Policy, read, resolve::governing},
     schedule::{findings::Level, window::Schedule},
-    world::scenario::{Rule, Scenario, forecast::Forecast},
+    world::{
+        history::is_open,
+        scenario::{Rule, Scenario, forecast::Forecast, verdict::Exception},
+    },
 };
 
 /// The days of a forecast, at least and at most. It lasts until the nodes of the new image have had their end, too.
 const DAYS: (i64, i64) = (30, 70);
 /// The day of the new image, at the earliest and at the latest.
 const IMAGE_DAYS: (i64, i64) = (3, 30);
-/// The lengths of longer windows that are tried.
-const HOURS: [i64; 3] = [6, 8, 12];
 
 pub type Progress<'a> = &'a (dyn Fn(&str) + Sync);
 
@@ -32,77 +30,66 @@ pub type Progress<'a> = &'a (dyn Fn(&str) + Sync);
 pub struct Tried {
     pub policies: Vec<Written>,
     pub changes: Vec<Change>,
-    /// The fleet after the changes, under these policies, with a new image.
+    /// The fleet after the changes, under these policies. It has a new image, unless the trouble comes only without one.
     pub scenario: Scenario,
+    /// That of `scenario`. Its verdicts hold with a new image and without.
     pub forecast: Forecast,
-    pub image_day: i64,
-    /// By pool.
-    pub troubles: BTreeMap<String, String>,
-    pub exceptions: Vec<Exception>,
 }
 
-impl Tried {
-    pub fn is_safe(&self) -> bool {
-        self.troubles.is_empty()
-    }
-}
-
-/// Each pool begins with the choice of the findings. One that a forecast shows in trouble gets a faster one.
+/// A pool that no choice makes safe gets its first one: a faster one would have a price, and no gain.
 pub fn best(fleet: &Scenario, wish: &Wish, progress: Progress<'_>) -> Result<Tried, String> {
+    let first = first_choices(fleet, wish)?;
+    let (fastest, tried) = speed_up(fleet, first.clone(), wish, progress)?;
+    let pools = tried.forecast.pools.iter().enumerate();
+    let mildest = Vec::from_iter(pools.map(|(index, pool)| if pool.verdict.trouble.is_some() { first[index] } else { fastest[index] }));
+    if mildest == fastest { Ok(tried) } else { try_out(fleet, &mildest, wish, progress) }
+}
+
+pub fn is_any_safe(fleet: &Scenario, wish: &Wish, progress: Progress<'_>) -> bool {
+    let tried = first_choices(fleet, wish).and_then(|first| speed_up(fleet, first, wish, progress));
+    tried.is_ok_and(|(_, tried)| tried.forecast.is_safe())
+}
+
+/// The choices of the findings.
+fn first_choices(fleet: &Scenario, wish: &Wish) -> Result<Vec<Chosen>, String> {
     let mut plain = whatif::under(wish.windows.clone())?;
     plain.settings.max_age = wish.max_age;
     let fleet = Scenario { policies: [(plain.name.clone(), plain)].into(), ..fleet.clone() };
     let pools = Vec::from_iter(fleet.pools.iter().map(|spec| &*spec.pool));
-    let mut chosen = Vec::from_iter(fleet.rules().iter().map(|rule| Chosen::first(rule, &pools)));
+    Ok(fleet.rules().iter().map(|rule| Chosen::first(rule, &pools)).collect())
+}
+
+/// A pool that a forecast shows in trouble gets a faster choice, as long as there is one.
+fn speed_up(fleet: &Scenario, mut chosen: Vec<Chosen>, wish: &Wish, progress: Progress<'_>) -> Result<(Vec<Chosen>, Tried), String> {
     loop {
-        let tried = try_out(&fleet, policies::write(&pools, &chosen, wish), progress)?;
+        let tried = try_out(fleet, &chosen, wish, progress)?;
         let mut is_faster = false;
         for ((chosen, spec), pool) in chosen.iter_mut().zip(&fleet.pools).zip(&tried.forecast.pools) {
             // No speed helps if the windows are too rare for the lifetime.
             let may_start = pool.findings.iter().all(|finding| finding.code.level() != Level::Fatal);
-            if let Some(faster) = chosen.faster(spec).filter(|_| may_start && tried.troubles.contains_key(&pool.name)) {
+            if let Some(faster) = chosen.faster(spec).filter(|_| may_start && pool.verdict.trouble.is_some()) {
                 *chosen = faster;
                 is_faster = true;
             }
         }
         if !is_faster {
-            return Ok(tried);
+            return Ok((chosen, tried));
         }
     }
 }
 
-/// The first windows that keep every node safe: the same hours on every day, then longer ones.
-pub fn better_windows(fleet: &Scenario, wish: &Wish, progress: Progress<'_>) -> Option<Vec<Value>> {
-    let read = whatif::under(wish.windows.clone()).ok()?.settings.windows;
-    let daily = |hours: Option<i64>| {
-        let changed = wish.windows.iter().zip(&read).map(|(given, window)| {
-            let end = window.end_minutes().max(i64::from(window.start) + hours.unwrap_or_default() * 60);
-            let end =
-                if end == window.end_minutes() { given["end"].clone() } else { json!(format!("{:02}:{:02}", end / 60 % 24, end % 60)) };
-            json!({"timezone": given["timezone"], "days": [whatif::DAILY], "start": given["start"], "end": end})
-        });
-        let mut windows = Vec::from_iter(changed);
-        windows.dedup();
-        windows
-    };
-    let mut tries = Vec::from_iter([wish.windows.clone(), daily(None)].into_iter().chain(HOURS.map(Some).map(daily)));
-    tries.dedup();
-    let is_enough = |windows: &Vec<Value>| {
-        let progress = |line: &str| progress(&format!("with more open time: {line}"));
-        best(fleet, &Wish { windows: windows.clone(), ..wish.clone() }, &progress).is_ok_and(|tried| tried.is_safe())
-    };
-    tries.into_iter().skip(1).find(is_enough)
-}
-
-fn try_out(fleet: &Scenario, policies: Vec<Written>, progress: Progress<'_>) -> Result<Tried, String> {
+fn try_out(fleet: &Scenario, chosen: &[Chosen], wish: &Wish, progress: Progress<'_>) -> Result<Tried, String> {
+    let policies = policies::write(&Vec::from_iter(fleet.pools.iter().map(|spec| &*spec.pool)), chosen, wish);
     let mut scenario = Scenario { policies: policies.iter().map(as_read).collect::<Result<_, _>>()?, ..fleet.clone() };
+    let resume = |policy: &mut Policy| std::mem::take(&mut policy.settings.suspend).then(|| policy.name.clone());
+    let suspended = Vec::from_iter(scenario.policies.values_mut().filter_map(resume));
     let changes = change_pools(&mut scenario, &policies);
     let image_day = image_day(&scenario);
     let days = days(&scenario, image_day);
     scenario.until = later(scenario.from, TimeDelta::days(days));
     // A new image makes all nodes young, and so hides how the pool fares without one.
     let calm = Scenario { seed: scenario.seed.wrapping_add(1), ..scenario.clone() };
-    scenario.model.drift_at = Some(later(scenario.from, TimeDelta::days(image_day) - TimeDelta::hours(12)));
+    scenario.model.drift_at = Some(by_day(&scenario, image_day));
     let names = Vec::from_iter(policies.iter().map(|policy| policy.name.as_str())).join(", ");
     let mut without_image = None;
     let mut forecast = std::thread::scope(|scope| {
@@ -111,24 +98,23 @@ fn try_out(fleet: &Scenario, policies: Vec<Written>, progress: Progress<'_>) -> 
     });
     // Other settings for drift are not compared.
     forecast.drift.clear();
-    let mut troubles = BTreeMap::new();
-    let mut exceptions: Vec<Exception> = Vec::new();
-    for one in [&forecast].into_iter().chain(&without_image) {
-        for (spec, pool) in scenario.pools.iter().zip(&one.pools) {
-            troubles.extend(proof::trouble(spec, pool, one).map(|trouble| (pool.name.clone(), trouble)));
-            let mut found = proof::exceptions(spec, pool);
-            found.retain(|new| exceptions.iter().all(|known| (&known.pool, known.kind) != (&new.pool, new.kind)));
-            exceptions.extend(found);
+    if let Some(mut other) = without_image {
+        if forecast.is_safe() && !other.is_safe() {
+            (scenario, forecast, other) = (calm, other, forecast);
         }
+        forecast.pools.iter_mut().zip(&other.pools).for_each(|(pool, other)| pool.verdict.add(&other.verdict));
     }
-    Ok(Tried { policies, changes, scenario, forecast, image_day, troubles, exceptions })
+    for pool in forecast.pools.iter_mut().filter(|pool| pool.policy.as_ref().is_some_and(|policy| suspended.contains(policy))) {
+        pool.verdict.exceptions.insert(Exception::Suspended, "Its policy stays suspended. The forecast is for the time after that.".into());
+    }
+    Ok(Tried { policies, changes, scenario, forecast })
 }
 
 pub fn object(policy: &Written) -> Result<Value, String> {
     serde_saphyr::from_str(&policy.yaml).map_err(|error| format!("the policy {} can't be written: {error}", policy.name))
 }
 
-fn as_read(written: &Written) -> Result<(String, Policy), String> {
+pub fn as_read(written: &Written) -> Result<(String, Policy), String> {
     Ok((written.name.clone(), Policy { uid: written.name.clone(), generation: 1, ..read::policy(&object(written)?) }))
 }
 
@@ -138,6 +124,7 @@ fn change_pools(scenario: &mut Scenario, policies: &[Written]) -> Vec<Change> {
         let policy = &scenario.policies[&written.name];
         let schedule = Schedule::under(&policy.settings, scenario.from);
         for spec in scenario.pools.iter_mut().filter(|spec| written.pools.contains(&spec.pool.metadata.name)) {
+            spec.unchanged = Some(spec.pool.clone());
             if governing(&scenario.policies, &spec.pool.metadata.labels) != [policy] {
                 all.push(changes::label(&mut spec.pool, &written.name));
             }
@@ -159,6 +146,16 @@ fn image_day(scenario: &Scenario) -> i64 {
     };
     let largest = scenario.rules().iter().filter_map(middle_is_due).max();
     largest.map_or(0, |(_, due)| (due - scenario.from).num_days()).clamp(IMAGE_DAYS.0, IMAGE_DAYS.1)
+}
+
+/// Noon of this day of the forecast, or the next hour at which no window is open.
+fn by_day(scenario: &Scenario, day: i64) -> Time {
+    let (zone, rules) = (scenario.zone(), scenario.rules());
+    let about = later(scenario.from, TimeDelta::days(day - 1));
+    let noon = zone.local(about).date_naive().and_time(NaiveTime::MIN) + TimeDelta::hours(12);
+    let noon = zone.instants(noon).map_or(about, |(noon, _)| noon);
+    let mut hours = (0..24).map(|hours| later(noon, TimeDelta::hours(hours)));
+    hours.find(|at| rules.iter().all(|rule| !is_open(&rule.open, *at))).unwrap_or(noon)
 }
 
 fn days(scenario: &Scenario, image_day: i64) -> i64 {

@@ -1,14 +1,12 @@
 use clap::Parser;
-use rand::{Rng, SeedableRng, seq::IndexedRandom};
-use rand_pcg::Pcg64Mcg;
 use serde_json::{Value, json};
 
-use super::{proof::Kind, *};
+use super::*;
 use crate::{
     api::time::{later, parse_annotation, to_annotation},
-    cli::Cli,
-    world::history::{Event, is_open},
+    world::scenario::verdict::Exception as Kind,
 };
+
 
 const NIGHTS: &str = "daily 01:00-05:00 Europe/Berlin";
 
@@ -25,9 +23,13 @@ fn file(objects: &[Value]) -> tempfile::NamedTempFile {
 }
 
 fn init(objects: &[Value], window: &str) -> Answer {
+    try_init(objects, &["--from", "2026-12-01", "--window", window]).unwrap()
+}
+
+fn try_init(objects: &[Value], flags: &[&str]) -> Result<Answer, String> {
     let file = file(objects);
-    let words = ["init", "--from", "2026-12-01", "--pods-per-node", "2", "--window", window, "-f", file.path().to_str().unwrap()];
-    answer(&Typed::parse_from(words).args, Found::default(), &|_| ()).unwrap()
+    let words = ["init", "--pods-per-node", "2", "-f", file.path().to_str().unwrap()];
+    answer(&Typed::parse_from([&words, flags].concat()).args, Found::default(), &|_| ())
 }
 
 /// A NodePool with this patch, and its NodeClaims. The oldest has lived so many of its 14 days.
@@ -72,10 +74,19 @@ fn each_pool_gets_its_way_and_the_changes_for_it() {
 }
 
 #[test]
-fn windows_that_are_too_rare_are_named_with_better_ones() {
+fn windows_that_are_too_rare_get_one_more_day_before_every_day() {
     let answer = init(&pool("web", 3, 9, &json!({})), "Sat 01:00-05:00");
-    assert!(!answer.is_safe);
-    assert!(text::report(&answer).contains(r#"These are enough: --window "daily 01:00-05:00 UTC""#), "{}", text::report(&answer));
+    let report = text::report(&answer);
+    assert!(report.starts_with("Is every node safe?    No: no rotation may start in web."), "{report}");
+    assert!(report.contains(r#"which are enough: --window "Wed,Sat 01:00-05:00 UTC""#), "{report}");
+}
+
+#[test]
+fn if_no_try_is_safe_the_mildest_is_printed_and_called_unsafe() {
+    // No speed keeps this age, and nothing is fatal, so every share is tried.
+    let answer =
+        try_init(&pool("web", 2, 1, &json!({})), &["--from", "2026-12-01", "--window", "Wed,Sat 01:00-05:00", "--max-age", "5d"]).unwrap();
+    assert!(text::manifest(&answer).starts_with("# NOT SAFE") && !text::manifest(&answer).contains("50%"), "{}", text::manifest(&answer));
 }
 
 #[test]
@@ -84,6 +95,7 @@ fn a_node_that_expires_before_the_first_window_is_named_and_changes_no_exit_code
     fleet[1]["metadata"]["creationTimestamp"] = "2026-11-17T01:00:00Z".into();
     let answer = init(&fleet, "daily 03:00-07:00");
     assert_eq!((answer.is_safe, Vec::from_iter(answer.exceptions.iter().map(|one| one.kind))), (true, vec![Kind::BeforeFirstWindow]));
+    assert!(answer.answers[0].text.starts_with("Yes, except for nodes that expire before the first window (web)."));
 }
 
 #[test]
@@ -95,84 +107,40 @@ fn a_built_in_pool_can_replace_all_nodes_of_one_image_in_time() {
 }
 
 #[test]
-fn the_new_image_comes_just_before_most_nodes_are_due() {
-    assert_eq!([2, 13].map(|oldest| init(&pool("web", 2, oldest, &json!({})), NIGHTS).image_day), [10, 5]);
-}
-
-fn seeded_fleet(seed: u64, rng: &mut Pcg64Mcg) -> Vec<Value> {
-    // The time of a forecast grows with the square of a pool, so few fleets are large.
-    let sizes: &[i32] = match seed {
-        _ if control_plane::one_in(100) > 1 => &[2, 5],
-        99 => &[500],
-        95.. => &[80, 150],
-        _ => &[2, 2, 5, 5, 12, 12, 30],
+fn the_new_image_comes_at_noon_just_before_most_nodes_are_due() {
+    let image = |(oldest, from)| {
+        let answer = try_init(&pool("web", 2, oldest, &json!({})), &["--from", from, "--window", NIGHTS]).unwrap();
+        to_annotation(answer.image_at.unwrap())
     };
-    let mut fleet = Vec::new();
-    let mut left = 500;
-    for index in 0..rng.random_range(1..4) {
-        let nodes = (*sizes.choose(rng).unwrap()).min(left);
-        left = (left - nodes).max(2);
-        let by_day = json!([{"nodes": "20%"}, {"nodes": "0", "schedule": "0 8 * * 1-5", "duration": "10h"}]);
-        let aks = json!({"expireAfter": "Never", "terminationGracePeriod": null});
-        let kinds = [
-            json!({}),
-            json!({"metadata": {"labels": {"team": format!("team-{index}")}}}),
-            json!({"spec": {"disruption": {"budgets": by_day}}}),
-            json!({"spec": {"disruption": {"budgets": [{"nodes": "0", "reasons": ["Drifted"]}]}}}),
-            json!({"spec": {"weight": 10 * (index + 1)}}),
-            json!({"spec": {"weight": 50, "limits": {"nodes": nodes}}}),
-            json!({"spec": {"limits": {"cpu": 8 * nodes}}}),
-            json!({"spec": {"replicas": nodes}}),
-            built_in(),
-            json!({"spec": {"template": {"spec": aks}, "disruption": {"budgets": [{"nodes": "30%"}]}}}),
-        ];
-        fleet.extend(pool(&format!("pool-{index}"), nodes, rng.random_range(1..14), kinds.choose(rng).unwrap()));
-    }
-    fleet
+    assert_eq!([(2, "2026-12-01"), (13, "2026-12-01T14:00:00Z")].map(image), ["2026-12-10T11:00:00Z", "2026-12-04T11:00:00Z"]);
 }
 
-/// The fleet after the operator has followed the answer. The list that passes keep is in no manifest.
-fn changed(mut fleet: Vec<Value>, answer: &Answer) -> Vec<Value> {
-    for change in &answer.changes {
-        let pool = fleet.iter_mut().find(|object| object["kind"] == "NodePool" && object["metadata"]["name"] == change.pool).unwrap();
-        json_patch::merge(pool, &change.patch);
-        if let Some(patch) = &change.patch_afterwards {
-            let closed = crate::api::budget::for_drift(crate::api::budget::Nodes::Count(0));
-            pool["spec"]["disruption"]["budgets"] = json!([{"nodes": "10%"}, closed]);
-            json_patch::patch(pool, &serde_json::from_value::<json_patch::Patch>(patch.clone()).unwrap()).unwrap();
-        }
-    }
-    fleet.into_iter().chain(answer.policies.clone()).collect()
+fn never_expiring(budgets: Value) -> Vec<Value> {
+    let patch =
+        json!({"spec": {"template": {"spec": {"expireAfter": "Never"}}, "disruption": {"budgets": budgets, "consolidateAfter": "Never"}}});
+    pool("web", 3, 9, &patch)
 }
 
 #[test]
-fn the_answer_for_seeded_fleets_holds_with_another_seed_and_another_day_of_the_image() {
-    let (mut safe, mut wrong) = (0, Vec::new());
-    for seed in (0..100).step_by(control_plane::one_in(25)) {
-        let mut rng = Pcg64Mcg::seed_from_u64(seed);
-        let fleet = seeded_fleet(seed, &mut rng);
-        let answer = init(&fleet, [NIGHTS, NIGHTS, "Tue,Thu,Sat 02:00-06:00"].choose(&mut rng).unwrap());
-        println!("seed {seed}: {} objects, safe: {}", fleet.len(), answer.is_safe);
-        if !answer.is_safe {
-            continue;
-        }
-        safe += 1;
-        let file = file(&changed(fleet, &answer));
-        let path = file.path().to_str().unwrap();
-        assert_eq!(Cli::parse_from(["noderotation", "check", path]).execute(), ExitCode::Done, "seed {seed}");
-        let flags = format!("--days 30 --seed 77 --pods-per-node 2 --drift-at 2026-12-09T11:00:00Z --filename {path}");
-        let forecast = crate::cli::simulate::tests::told(&flags).unwrap();
-        for pool in &forecast.pools {
-            let is_named = |kind| answer.exceptions.iter().any(|exception| exception.pool == pool.name && exception.kind == kind);
-            let expired = pool.with.expired - if is_named(Kind::BeforeFirstWindow) { pool.with.expired_before_first_window } else { 0 };
-            let drifted = forecast.timeline.iter().filter(|entry| entry.pool == pool.name && entry.event == Event::Drifted);
-            let is_stray = |at| !is_open(&pool.windows, at) && !is_open(&pool.windows, at - TimeDelta::minutes(15));
-            let strays = drifted.filter(|entry| is_stray(entry.at)).count();
-            if (expired > 0 && !is_named(Kind::StaticPool) && !is_named(Kind::HeldNodes)) || (strays > 0 && !is_named(Kind::BuiltInDrift)) {
-                wrong.push(format!("seed {seed}, {}: {expired} expire, {strays} drift outside", pool.name));
-            }
-        }
-    }
-    println!("{safe} fleets are safe");
-    assert!(safe > 0 && wrong.is_empty(), "{wrong:#?}");
+fn the_side_without_noderotation_is_the_cluster_as_it_is() {
+    let answer = init(&never_expiring(json!([{"nodes": "30%", "schedule": "0 1 * * mon", "duration": "4h"}])), NIGHTS);
+    let pool = &answer.forecast.pools[0];
+    assert_eq!([pool.without.elsewhere, pool.with.elsewhere, pool.with.in_window], [3, 0, 3]);
+}
+
+#[test]
+fn a_cluster_that_keeps_images_in_the_windows_by_itself_is_told_that_it_needs_nothing() {
+    let closed = json!({"nodes": "0", "reasons": ["Drifted"], "schedule": "0 5 * * *", "duration": "20h"});
+    let answer = init(&never_expiring(json!([closed, {"nodes": "10%"}])), "daily 01:00-05:00");
+    assert!(answer.answers[0].text.starts_with("Yes, also without noderotation"), "{}", answer.answers[0].text);
+    assert!(answer.answers[2].text.starts_with("Nothing: this cluster doesn't need noderotation. It would only add"));
+}
+
+#[test]
+fn a_pool_that_check_refuses_gets_no_policy() {
+    let why =
+        |spec: Value| try_init(&pool("web", 0, 0, &json!({"spec": {"template": {"spec": spec}}})), &["--window", NIGHTS]).err().unwrap();
+    assert!(why(json!({"expiresAfter": "1h"})).contains("write it as spec.template.spec.expireAfter"));
+    let class = json!({"group": "eks.amazonaws.com", "kind": "NodeClass", "name": "default"});
+    assert!(why(json!({"expireAfter": "720h", "nodeClassRef": class})).contains("that EKS Auto Mode allows: set expireAfter to"));
 }

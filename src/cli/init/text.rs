@@ -1,4 +1,4 @@
-//! The answer of `init` for people: the policies, then all that the operator must do and know.
+//! The answer of `init` for people: the policies, and a report that begins with the verdict.
 
 use std::collections::BTreeMap;
 
@@ -9,10 +9,12 @@ use super::{
     changes::Change,
 };
 use crate::{
-    api::line::{first_of, shell_word},
+    api::{
+        line::{first_of, shell_word},
+    },
     cli::{
         screen::Screen,
-        simulate::text::{headline, remarks, three_answers},
+        simulate::text::{calendar, headline, remarks, three_answers},
     },
 };
 
@@ -22,28 +24,50 @@ const NAMED: usize = 20;
 
 /// An administrator applies it, so it has no text from the cluster but valid names.
 pub fn manifest(answer: &Answer) -> String {
-    answer.manifests.join("---\n")
+    let warning =
+        if answer.is_safe { "" } else { "# NOT SAFE: no policy keeps every node safe with these windows. This is the mildest try.\n" };
+    warning.to_owned() + &answer.manifests.join("---\n")
 }
 
 pub fn report(answer: &Answer) -> String {
-    let mut parts = changes(&answer.changes);
+    // A wrapped flag can't be copied.
+    let mut parts = vec![three_answers(&answer.answers[..2], PAGE)];
+    parts[0] += &three_answers(&answer.answers[2..], Screen { width: PAGE.width.filter(|_| answer.better_windows.is_none()), ..PAGE });
+    parts.extend(list("Not safe:", answer.troubles.iter()));
+    parts.extend(list("No policy can help with this:", answer.exceptions.iter().map(|exception| (&exception.pool, &exception.message))));
+    parts.extend(changes(&answer.changes));
     parts.extend(answer.rivals.iter().map(rival).map(|sentence| paragraph(&sentence)));
-    if !answer.exceptions.is_empty() {
-        let lines = answer.exceptions.iter().map(|exception| paragraph(&format!("- {}: {}", exception.pool, exception.message)));
-        parts.push(format!("No policy can help with this:\n{}", String::from_iter(lines)));
-    }
-    parts.extend((!answer.is_safe).then(|| too_little_time(answer)));
-    let assumed = answer.forecast.assumed.iter().map(|line| paragraph(&format!("- {line}")));
-    let proof =
-        paragraph(&format!("The forecast, with these changes and a new image on day {}: {}", answer.image_day, headline(&answer.forecast)));
-    parts.push(proof + &String::from_iter(assumed));
+    parts.push(proof(answer));
     parts.extend(remarks(&answer.forecast).iter().map(|remark| paragraph(remark)));
-    parts.push(three_answers(&answer.forecast, PAGE).replace("remarks below", "remarks above"));
     parts.join("\n")
 }
 
 fn paragraph(text: &str) -> String {
     PAGE.wrap(text, 2) + "\n"
+}
+
+fn list<'a>(heading: &str, of_pools: impl Iterator<Item = (&'a String, &'a String)>) -> Option<String> {
+    let lines: String = of_pools.map(|(pool, words)| paragraph(&format!("- {pool}: {words}"))).collect();
+    (!lines.is_empty()).then(|| format!("{heading}\n{lines}"))
+}
+
+fn proof(Answer { forecast, image_at, .. }: &Answer) -> String {
+    let image = image_at.map_or("no new image".into(), |at| format!("a new image on {}", calendar(forecast).moment(at)));
+    let assumed = forecast.assumed.iter().map(|line| paragraph(&format!("- {line}")));
+    paragraph(&format!("The forecast, with the needed changes and {image}: {}", headline(forecast))) + &String::from_iter(assumed)
+}
+
+fn rival(Rival { policy, outcome, pools }: &Rival) -> String {
+    let pools = first_of(pools, NAMED, [", "; 2]);
+    match outcome {
+        Outcome::Wins => format!(
+            "The existing policy {policy} would win on {pools}, so the forecast doesn't hold there. Delete it, or keep it on purpose."
+        ),
+        Outcome::Ties => format!("The existing policy {policy} would tie on {pools}, and nothing would start there. Delete it."),
+        Outcome::Replaced => format!(
+            "The existing policy {policy} has other settings, which an apply replaces. Copy those that you need, such as blackouts."
+        ),
+    }
 }
 
 /// Pools with the same change share its lines.
@@ -64,32 +88,4 @@ fn changes(changes: &[Change]) -> Vec<String> {
         text
     };
     alike.into_iter().map(part).collect()
-}
-
-fn rival(Rival { policy, outcome, pools }: &Rival) -> String {
-    let pools = first_of(pools, NAMED, [", "; 2]);
-    match outcome {
-        Outcome::Wins => format!(
-            "The existing policy {policy} would win on {pools}, so the forecast doesn't hold there. Delete it, or keep it on purpose."
-        ),
-        Outcome::Ties => format!("The existing policy {policy} would tie on {pools}, and nothing would start there. Delete it."),
-        Outcome::Replaced => format!(
-            "The existing policy {policy} has other settings, which an apply replaces. Copy those that you need, such as blackouts."
-        ),
-    }
-}
-
-fn too_little_time(answer: &Answer) -> String {
-    let flag = |window: &Value| {
-        let [start, end, zone] = ["start", "end", "timezone"].map(|field| window[field].as_str().unwrap_or_default());
-        format!("--window \"daily {start}-{end} {zone}\"")
-    };
-    let remedy = match &answer.better_windows {
-        Some(windows) => format!("These are enough: {}", Vec::from_iter(windows.iter().map(flag)).join(" ")),
-        None => {
-            "Not even 12 hours on every day are enough. Raise expireAfter, or replace the oldest nodes by `noderotation open` first.".into()
-        }
-    };
-    let lines = answer.troubles.iter().map(|(pool, trouble)| paragraph(&format!("- {pool}: {trouble}")));
-    format!("The windows are too short or too rare:\n{}{}", String::from_iter(lines), paragraph(&remedy))
 }

@@ -1,48 +1,115 @@
 //! The three answers with which a forecast begins.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use chrono::Timelike;
+use serde::Serialize;
 
+use super::advice::{advice, names, tenths, times};
 use crate::{
-    api::{events::Reason, line::first_of, time::words},
+    api::time::words,
     cli::screen::{Tone, counted},
-    world::scenario::forecast::{Fate, Forecast, PoolForecast},
+    schedule::findings::Code,
+    world::{
+        history::Event,
+        scenario::{
+            forecast::{Fate, Forecast, PoolForecast},
+            verdict::{Exception, Trouble},
+        },
+    },
 };
 
-/// Pools or warnings that a sentence names.
-const NAMED: usize = 4;
+/// Stands before the answers about a fleet that is made up.
+pub const EXAMPLE: &str = "An example, not your cluster: --from-cluster reads that.";
 
+/// JSON has only its text.
+#[derive(Serialize)]
+#[serde(transparent)]
 pub struct Answer {
+    #[serde(skip)]
     pub question: &'static str,
     pub text: String,
+    #[serde(skip)]
     pub tone: Tone,
 }
 
 pub fn answers(forecast: &Forecast) -> [Answer; 3] {
-    let (safety, is_safe) = safety(forecast);
+    let (verdict, tone) = verdict(forecast);
     [
-        Answer { question: "Is every node safe?", text: safety, tone: if is_safe { Tone::Good } else { Tone::Bad } },
-        Answer { question: "What does it cost?", text: price(forecast), tone: Tone::Plain },
-        Answer { question: "What should I change?", text: advice(forecast, is_safe), tone: Tone::Plain },
+        Answer { question: "Is every node safe?", text: format!("{verdict} {}", fates(forecast)), tone },
+        Answer { question: "What does it cost?", text: drains(forecast) + &gaps(forecast), tone: Tone::Plain },
+        Answer { question: "What should I change?", text: advice(forecast), tone: Tone::Plain },
     ]
 }
 
-fn safety(forecast: &Forecast) -> (String, bool) {
-    let has_met = |reason: Reason| forecast.pools.iter().flat_map(|pool| &pool.conditions).any(|met| met.reason == reason.about().name);
-    let is_too_old = forecast.pools.iter().any(|pool| pool.oldest > pool.max_age);
-    let is_down = has_met(Reason::WorkloadNotBack);
-    let is_safe = forecast.sum(|pool| pool.with.expired + pool.with.forced) == 0 && !is_too_old && !is_down;
-    let mut text = format!("{} With noderotation, {}.", if is_safe { "Yes." } else { "No." }, fate_of(forecast, |pool| &pool.with));
+fn verdict(forecast: &Forecast) -> (String, Tone) {
+    let exceptions: BTreeSet<Exception> = forecast.pools.iter().flat_map(|pool| pool.verdict.exceptions.keys()).copied().collect();
+    if let Some(trouble) = forecast.pools.iter().find_map(|pool| pool.verdict.trouble) {
+        let pools = names(forecast, |pool| pool.verdict.trouble.map(cause) == Some(cause(trouble)));
+        (format!("No: {} in {pools}.", cause(trouble)), Tone::Bad)
+    } else if !exceptions.is_empty() {
+        let phrase =
+            |kind: Exception| format!("{} ({})", exception(kind), names(forecast, |pool| pool.verdict.exceptions.contains_key(&kind)));
+        (format!("Yes, except for {}.", Vec::from_iter(exceptions.into_iter().map(phrase)).join(", and for ")), Tone::Doubtful)
+    } else if forecast.needs_no_passes() {
+        ("Yes, also without noderotation: no node expires, and your budgets keep a new image in the windows.".into(), Tone::Good)
+    } else {
+        ("Yes.".into(), Tone::Good)
+    }
+}
+
+fn cause(trouble: Trouble) -> &'static str {
+    match trouble {
+        Trouble::DriftOutside(_) => "a new image comes at any hour",
+        Trouble::Expired(_) => "nodes expire",
+        Trouble::TooOld(_) => "nodes pass maxAge",
+        Trouble::Finding(Code::MaxAgeNotKept) => "the windows are too few for maxAge",
+        Trouble::Finding(Code::ThroughputBelowArrival | Code::ThroughputBurstShortfall) => "the windows are too short for all nodes",
+        Trouble::Finding(_) => "no rotation may start",
+    }
+}
+
+fn exception(kind: Exception) -> &'static str {
+    match kind {
+        Exception::WorkloadNotBack => "a workload that isn't back after a drain",
+        Exception::ForcedDrains => "drains that end by force",
+        Exception::HeldNodes => "held nodes",
+        Exception::BeforeFirstWindow => "nodes that expire before the first window",
+        Exception::OldAlready => "nodes that are too old for maxAge already",
+        Exception::StaticPool => "the nodes of a static pool",
+        Exception::BuiltInDrift => "new images, which EKS brings at any hour, up to once a week",
+        Exception::Suspended => "the time in which the policy stays suspended",
+    }
+}
+
+fn fates(forecast: &Forecast) -> String {
+    let mut text = format!("With noderotation, {}.", fate_of(forecast, |pool| &pool.with, late_moves(forecast)));
     if let Some(oldest) = forecast.pools.iter().filter_map(|pool| pool.oldest).max() {
+        let is_too_old = forecast.pools.iter().any(|pool| pool.oldest > pool.max_age);
         let limit = if is_too_old { "Some nodes pass maxAge" } else { "No node passes maxAge" };
         text += &format!(" {limit}: the oldest reaches {}.", words(oldest));
     }
-    text.extend(is_down.then_some(" A workload isn't back after a drain."));
-    (format!("{text} Without it, {}.", fate_of(forecast, |pool| &pool.without)), is_safe)
+    text += &format!(" Without it, {}.", fate_of(forecast, |pool| &pool.without, ""));
+    if forecast.pools.iter().any(|pool| pool.consolidates) {
+        text += &format!(" Either way, consolidation moves Pods outside the windows in {}.", names(forecast, |pool| pool.consolidates));
+    }
+    text
 }
 
-fn fate_of(forecast: &Forecast, fate: fn(&PoolForecast) -> &Fate) -> String {
+/// The reason for moves outside the windows, if neither the verdict nor an expiry tells it.
+fn late_moves(forecast: &Forecast) -> &'static str {
+    let moving = || forecast.pools.iter().filter(|pool| pool.with.moved.outside > 0);
+    let has_drifted = |pool: &PoolForecast| forecast.timeline.iter().any(|entry| entry.pool == pool.name && entry.event == Event::Drifted);
+    let has_built_in_drift = |pool: &PoolForecast| pool.verdict.exceptions.contains_key(&Exception::BuiltInDrift) && has_drifted(pool);
+    if moving().any(|pool| pool.with.expired > 0 || pool.verdict.trouble.is_some() || has_built_in_drift(pool)) {
+        ""
+    } else if moving().any(|pool| pool.has_leaving_nodes) {
+        ", by drains that are under way now or outlast their window"
+    } else {
+        ", by rotations that outlast their window"
+    }
+}
+
+fn fate_of(forecast: &Forecast, fate: fn(&PoolForecast) -> &Fate, reason_for_moves: &str) -> String {
     let sum = |of: fn(&Fate) -> usize| forecast.sum(|pool| of(fate(pool)));
     let (expired, early) = (sum(|fate| fate.expired), sum(|fate| fate.expired_before_first_window));
     let mut told = match expired {
@@ -55,8 +122,8 @@ fn fate_of(forecast: &Forecast, fate: fn(&PoolForecast) -> &Fate) -> String {
         some => told.push_str(&format!(" ({some} of them before the first window opens)")),
     }
     match sum(|fate| fate.moved.outside) {
-        0 => told.push_str(", and no Pod is moved outside the windows"),
-        moved => told.push_str(&format!(", and {} moved outside the windows", counted(moved, "Pod is", "Pods are"))),
+        0 => told.push_str(", and age and drift move no Pod outside the windows"),
+        moved => told.push_str(&format!(", and {} moved outside the windows{reason_for_moves}", counted(moved, "Pod is", "Pods are"))),
     }
     match sum(|fate| fate.forced) {
         0 => {}
@@ -65,17 +132,7 @@ fn fate_of(forecast: &Forecast, fate: fn(&PoolForecast) -> &Fate) -> String {
     told
 }
 
-/// The drains in tenths of those without noderotation; `None` if there is none without it.
-fn tenths(forecast: &Forecast, drained: usize) -> Option<usize> {
-    let without = forecast.sum(|pool| pool.without.ended);
-    (drained * 10 + without / 2).checked_div(without)
-}
-
-fn times(tenths: usize) -> String {
-    format!("{}.{} times the drains", tenths / 10, tenths % 10)
-}
-
-fn price(forecast: &Forecast) -> String {
+fn drains(forecast: &Forecast) -> String {
     let with = forecast.sum(|pool| pool.with.ended);
     let without = forecast.sum(|pool| pool.without.ended);
     match tenths(forecast, with) {
@@ -86,52 +143,14 @@ fn price(forecast: &Forecast) -> String {
     }
 }
 
-fn advice(forecast: &Forecast, is_safe: bool) -> String {
-    let alone: Vec<&str> = forecast.pools.iter().filter(|pool| pool.policy.is_none()).map(|pool| pool.name.as_str()).collect();
-    let findings = forecast.pools.iter().flat_map(|pool| &pool.findings).map(|finding| finding.code.name());
-    let conditions = forecast.pools.iter().flat_map(|pool| &pool.conditions).map(|condition| condition.reason);
-    let warnings: BTreeSet<&str> = findings.chain(conditions).collect();
-    let advice = [
-        (!alone.is_empty()).then(|| format!("Let exactly one policy select {}.", first_of(alone, NAMED, [", "; 2]))),
-        drift(forecast),
-        daily_windows(forecast),
-        (!warnings.is_empty()).then(|| format!("Read the remarks below: {}.", first_of(warnings, NAMED, [", "; 2]))),
-    ];
-    let advice: Vec<String> = advice.into_iter().flatten().collect();
-    let early = forecast.sum(|pool| pool.with.expired_before_first_window);
-    match advice[..] {
-        [] if is_safe => "Nothing.".into(),
-        [] if early > 0 && early == forecast.sum(|pool| pool.with.expired) => "Open one window sooner, for the oldest nodes.".into(),
-        [] => "No small change is known to help. The days below show when it goes wrong.".into(),
-        _ => advice.join(" "),
-    }
-}
-
-/// The setting that fits each pool in which the new image comes at any hour.
-fn drift(forecast: &Forecast) -> Option<String> {
-    let mut pools: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-    for pool in &forecast.pools {
-        pool.drift_remedy.iter().for_each(|remedy| pools.entry(remedy).or_default().push(&pool.name));
-    }
-    let sentence = |(remedy, pools): (&str, Vec<&str>)| {
-        format!("To keep a new image in the windows of {}, {remedy}.", first_of(pools, NAMED, [", "; 2]))
+/// Empty if neither side has a gap.
+fn gaps(forecast: &Forecast) -> String {
+    let side = |fate: fn(&PoolForecast) -> &Fate| match forecast.sum(|pool| fate(pool).gaps.all()) {
+        0 => "none".to_owned(),
+        all => format!("{all} ({} outside the windows)", forecast.sum(|pool| fate(pool).gaps.outside)),
     };
-    pools.into_iter().map(sentence).reduce(|earlier, next| format!("{earlier} {next}"))
-}
-
-/// A window every day, if it was tried and is better.
-fn daily_windows(forecast: &Forecast) -> Option<String> {
-    let expired = forecast.sum(|pool| pool.with.expired);
-    let daily = forecast.with_daily_windows.filter(|daily| daily.expired <= expired)?;
-    let price = tenths(forecast, daily.ended)?;
-    if daily.expired == expired && Some(price) >= tenths(forecast, forecast.sum(|pool| pool.with.ended)) {
-        return None;
+    if forecast.sum(|pool| pool.with.gaps.all() + pool.without.gaps.all()) == 0 {
+        return String::new();
     }
-    let mut windows = forecast.pools.iter().flat_map(|pool| &pool.windows);
-    let is_by_day = windows.any(|window| (6..18).contains(&forecast.zone.local(window.start).hour()));
-    let mut told = format!("Open a window every {}: {}", if is_by_day { "day" } else { "night" }, times(price));
-    if daily.expired < expired {
-        told += &format!(", and Karpenter expires {} instead of {expired}", counted(daily.expired, "node", "nodes"));
-    }
-    Some(told + ".")
+    format!(" Gaps, in which a service has no Ready Pod: {} instead of {}.", side(|pool| &pool.with), side(|pool| &pool.without))
 }

@@ -6,7 +6,7 @@ use crate::{
     api::time::Time,
     cli::objects::{
         Input,
-        diagnostic::{Diagnostic, Object},
+        diagnostic::{Diagnostic, Object, Severity},
         names,
     },
     policy::Policy,
@@ -21,6 +21,8 @@ pub struct Found {
     pub now: Option<Time>,
     /// Fields that the API server would refuse or drop.
     pub notes: Vec<String>,
+    /// The first mistake in a NodePool for which `check` fails.
+    pub refused: Option<String>,
     /// NodePools of a dump that lacks `managedFields`.
     pub has_no_managers: Vec<String>,
 }
@@ -66,6 +68,7 @@ pub fn read(paths: &[PathBuf]) -> Result<Found, String> {
         policies: policies.into_iter().map(|(policy, _)| (policy.name.clone(), policy)).collect(),
         now: None,
         notes: flaws.iter().map(line).collect(),
+        refused: flaws.iter().find(|flaw| flaw.severity == Severity::Error && flaw.object.starts_with("NodePool")).map(line),
         has_no_managers,
     })
 }

@@ -14,6 +14,7 @@ use super::{
 };
 use crate::{
     api::{
+        budget::NO_DRIFT,
         karpenter::NodePool,
         time::{Time, later, to_annotation},
     },
@@ -116,6 +117,10 @@ fn policies(
         assumed.push(format!("{lead}: every night 01:00-05:00 Europe/Berlin on every NodePool (--policy, --window)"));
         of_windows(vec![whatif::window("daily 01:00-05:00 Europe/Berlin")?])?
     };
+    let has_new_image = args.trial.drift_at.or(args.trial.bad_image_at).is_some();
+    if has_new_image && policies.contains_key(whatif::POLICY) && args.policy.policies.is_empty() {
+        assumed.push("this policy has no setting for drift: `init` writes the recommended one, and --policy plays it".into());
+    }
     for (name, policy) in &mut policies {
         policy.settings.provisioning_estimate = args.trial.provisioning.or(policy.settings.provisioning_estimate);
         policy.settings.max_age = args.policy.max_age.or(policy.settings.max_age);
@@ -157,6 +162,9 @@ fn fleet(
         ));
         let mut pools = numbers.fleet(from);
         assumed.extend(labelled(invent::put_under(policies, &mut pools)));
+        assumed.extend(
+            invent::forbid_drift(policies, &mut pools).then(|| format!("for replaceDrifted, these NodePools get the budget {NO_DRIFT}")),
+        );
         return Ok(Fleet { pools, given: Given::default(), assumed });
     }
     let instead = Instead { expire_after: args.cluster.fleet.expire_after.clone(), grace: args.cluster.fleet.tgp.clone() };

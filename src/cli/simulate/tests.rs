@@ -11,6 +11,7 @@ use crate::{
 };
 
 mod fleets;
+mod gaps;
 mod operators;
 
 #[derive(Debug, Parser)]
@@ -356,8 +357,23 @@ fn a_change_of_the_templates_is_shown_in_windows_and_at_any_hour() {
     let forecast = small("--days 2 --drift-at 2026-12-01T12:00:00Z");
     let ways: Vec<_> = forecast.drift.iter().map(|way| (way.drift_in_windows, way.in_window, way.elsewhere)).collect();
     assert_eq!(ways, [(false, 0, 6), (true, 6, 0)]);
-    assert!(html::page(&forecast).contains("true, Karpenter replaces 6 drifted nodes inside windows and 0 at other hours"));
+    assert!(
+        html::page(&forecast)
+            .contains("true, Karpenter replaces 6 drifted nodes inside windows and 0 at other hours")
+    );
     assert!(told("--drift-at 2001-01-01").unwrap_err().contains("must lie in the forecast"));
+}
+
+#[test]
+fn a_finding_that_the_forecast_has_disproved_is_left_out() {
+    let policy = r#"{apiVersion: noderotation.io/v1alpha1, kind: RotationPolicy, metadata: {name: nights}, spec: {nodePoolSelector: {},
+        replaceDrifted: true, maintenanceWindows: [{timezone: UTC, days: [Mon-Sun], start: "00:00", end: "01:00"}]}}"#;
+    let is_told = |days| {
+        let flags = format!("--nodes 8 --pools 1 --expire-after 168h --pods-per-node 1 --drift-at 2026-12-01T12:00:00Z --days {days}");
+        let forecast = of_yaml(policy, &flags).unwrap();
+        text::text(&forecast, false, SCREEN).contains("Throughput")
+    };
+    assert_eq!([2, 8].map(is_told), [true, false]);
 }
 
 #[test]

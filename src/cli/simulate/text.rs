@@ -4,14 +4,19 @@ use std::fmt::Write;
 
 use chrono::NaiveDate;
 
-use super::answers::{Answer, answers};
+use super::{
+    advice::remedy,
+    answers::{Answer, EXAMPLE, answers},
+};
 use crate::{
     cli::{
         calendar::Calendar,
         screen::{Screen, Styled, Tone, counted},
     },
+    schedule::findings::Finding,
     world::scenario::{
         forecast::{Fate, Forecast, PoolForecast},
+        gaps::WorkloadGaps,
         sum::Stretch,
     },
 };
@@ -19,9 +24,12 @@ use crate::{
 /// The column in which the answers begin.
 const ANSWERS: usize = 23;
 
-/// The whole text; with `every`, it has each event.
+pub const GAPS: [&str; 5] = ["WORKLOAD", "GAPS IN WINDOWS", "AT OTHER HOURS", "GAPS WITHOUT", "REMEDY"];
+
+/// The whole text; with `every`, it has each event, and each workload with a gap.
 pub fn text(forecast: &Forecast, every: bool, screen: Screen) -> String {
-    let mut text = three_answers(forecast, screen);
+    let mut text = screen.lines(&Vec::from_iter(forecast.is_example.then(|| Styled(EXAMPLE.into(), Tone::Doubtful))));
+    text += &three_answers(&answers(forecast), screen);
     let _ = write!(text, "\n{}\n{}", sums(forecast, screen), screen.lines(&[Styled(headline(forecast), Tone::Strong)]));
     for line in &forecast.assumed {
         let _ = writeln!(text, "{}", screen.wrap(&format!("- {line}"), 2));
@@ -29,17 +37,20 @@ pub fn text(forecast: &Forecast, every: bool, screen: Screen) -> String {
     for line in remarks(forecast) {
         let _ = writeln!(text, "\n{}", screen.wrap(&line, 2));
     }
+    if every && !forecast.gaps.is_empty() {
+        let _ = write!(text, "\n{}", screen.table(&GAPS, gaps(forecast).map(|row| row.map(Styled::plain).into()).collect()));
+    }
     let timeline = if every { events(forecast, screen) } else { days(forecast, screen) };
     let _ = write!(text, "\n{}\n{timeline}", pools(forecast, screen));
     text
 }
 
-pub fn three_answers(forecast: &Forecast, screen: Screen) -> String {
+pub fn three_answers(answers: &[Answer], screen: Screen) -> String {
     let mut text = String::new();
-    for Answer { question, text: answer, tone } in answers(forecast) {
+    for Answer { question, text: answer, tone } in answers {
         let question = screen.paint(&format!("{question:<ANSWERS$}"), Tone::Strong);
         // Writing into a String has no way to fail.
-        let _ = writeln!(text, "{question}{}", screen.paint(&screen.wrap(&answer, ANSWERS), tone));
+        let _ = writeln!(text, "{question}{}", screen.paint(&screen.wrap(answer, ANSWERS), *tone));
     }
     text
 }
@@ -64,6 +75,14 @@ pub fn headline(forecast: &Forecast) -> String {
 pub fn day(forecast: &Forecast, day: NaiveDate) -> String {
     let week = if forecast.step() == 7 { "week of " } else { "" };
     format!("{week}{}", day.format("%a %-d %b %Y"))
+}
+
+/// The rows below [`GAPS`].
+pub fn gaps(forecast: &Forecast) -> impl Iterator<Item = [String; 5]> {
+    forecast.gaps.iter().map(|WorkloadGaps { kind, namespace, name, with, without, remedy: way }| {
+        let [inside, outside, without] = [with.inside, with.outside, without.all()].map(|count| count.to_string());
+        [format!("{kind} {namespace}/{name}"), inside, outside, without, if with.all() > 0 { remedy(*way) } else { "-" }.into()]
+    })
 }
 
 fn days(forecast: &Forecast, screen: Screen) -> String {
@@ -158,7 +177,9 @@ pub fn remarks_on(forecast: &Forecast, pool: &PoolForecast) -> Vec<String> {
         });
     }
     let findings = pool.findings.iter();
-    remarks.extend(findings.map(|finding| format!("{} {}: {}", finding.code.level().name(), finding.code.name(), finding.message)));
+    remarks.extend(findings.map(|Finding { code, message }| {
+        format!("{} {}: {message}", if code.is_only_a_pace() { "note" } else { code.level().name() }, code.name())
+    }));
     let is_finding = |reason: &str| pool.findings.iter().any(|finding| finding.code.name() == reason) || reason == "PolicyConflict";
     let conditions = pool.conditions.iter().filter(|condition| !is_finding(condition.reason));
     remarks.extend(
@@ -179,6 +200,8 @@ pub fn comparison(forecast: &Forecast) -> Vec<(&'static str, [usize; 2])> {
         ("Drains ended by force", sum(|fate| fate.forced)),
         ("Pods moved inside windows", sum(|fate| fate.moved.inside)),
         ("Pods moved at other hours", sum(|fate| fate.moved.outside)),
+        ("Gaps of services inside windows", sum(|fate| fate.gaps.inside)),
+        ("Gaps of services at other hours", sum(|fate| fate.gaps.outside)),
         ("Most Pods of a pool down at once, inside windows", most(|fate| fate.most_down.inside)),
         ("  outside, once the first window has opened", most(|fate| fate.most_down.outside)),
     ]

@@ -14,6 +14,9 @@ use crate::{
     schedule::window::Schedule,
 };
 
+/// The name of the policy of `--window`.
+pub const POLICY: &str = "windows";
+
 pub const DAILY: &str = "Mon-Sun";
 
 /// The time of a what-if.
@@ -69,7 +72,7 @@ pub fn window(text: &str) -> Result<Value, String> {
 /// A policy for every pool with these windows. The error names each wrong field.
 pub fn under(windows: Vec<Value>) -> Result<Policy, String> {
     let object = json!({
-        "metadata": {"name": "windows", "uid": "windows", "generation": 1},
+        "metadata": {"name": POLICY, "uid": POLICY, "generation": 1},
         "spec": {"nodePoolSelector": {}, "maintenanceWindows": windows, "surge": {"readyTimeout": "20m"}},
     });
     let policy = read::policy(&object);

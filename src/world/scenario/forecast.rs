@@ -6,7 +6,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use chrono::TimeDelta;
 use serde::Serialize;
 
-use super::{Played, Rule, Scenario};
+use super::{
+    Played, Rule, Scenario, budgets,
+    gaps::{self, WorkloadGaps},
+    verdict::{self, Verdict},
+};
 use crate::{
     api::{
         quantity::Quantity,
@@ -20,7 +24,7 @@ use crate::{
         findings::Finding,
         window::{Closure, Occurrence},
     },
-    world::history::{Condition, Entry, Event, MostDown, Moved, is_open},
+    world::history::{Condition, Entry, Event, Gap, Gaps, MostDown, Moved, is_open},
 };
 
 #[derive(Debug, Clone, PartialEq, Serialize)]
@@ -31,6 +35,9 @@ pub struct Forecast {
     pub from: Time,
     pub to: Time,
     pub assumed: Vec<String>,
+    /// Whether the fleet is made up.
+    #[serde(rename = "example")]
+    pub is_example: bool,
     pub pools: Vec<PoolForecast>,
     /// The events with noderotation, in order.
     pub timeline: Vec<Entry>,
@@ -41,6 +48,8 @@ pub struct Forecast {
     pub with_daily_windows: Option<Daily>,
     /// A change of the templates, under each setting for drift. Empty unless that was asked.
     pub drift: Vec<Drifted>,
+    /// Each workload that has a gap, with noderotation or without.
+    pub gaps: Vec<WorkloadGaps>,
     /// The zone for people: that of the first window.
     #[serde(skip)]
     pub zone: Zone,
@@ -93,6 +102,8 @@ pub struct PoolForecast {
     pub conditions: Vec<Condition>,
     /// The limit on `nodes` in `spec.limits`.
     pub node_limit: Option<i64>,
+    /// Whether consolidation may move Pods outside the windows. No figure counts those moves.
+    pub consolidates: bool,
     /// These two only if its policy has `maxAge`.
     #[serde(serialize_with = "duration", skip_serializing_if = "Option::is_none")]
     pub max_age: Option<TimeDelta>,
@@ -105,6 +116,18 @@ pub struct PoolForecast {
     /// The NodeClaims that were held, each with the first Event about that.
     #[serde(skip)]
     pub held: BTreeMap<String, String>,
+    #[serde(skip)]
+    pub gaps: Vec<Gap>,
+    #[serde(skip)]
+    pub gaps_without: Vec<Gap>,
+    /// Whether no node of it ends for its age, and its own budgets keep a new image in the windows.
+    #[serde(skip)]
+    pub needs_no_passes: bool,
+    /// Whether it has nodes that are being deleted at the beginning.
+    #[serde(skip)]
+    pub has_leaving_nodes: bool,
+    #[serde(skip)]
+    pub verdict: Verdict,
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
@@ -118,6 +141,8 @@ pub struct Fate {
     pub elsewhere: usize,
     #[serde(flatten)]
     pub moved: Moved,
+    #[serde(flatten)]
+    pub gaps: Gaps,
     pub expired: usize,
     /// Of the expired, how many before the first window opened: nothing can be done for them.
     pub expired_before_first_window: usize,
@@ -146,6 +171,8 @@ impl Forecast {
             from: scenario.from,
             to: scenario.until,
             assumed: scenario.assumed.clone(),
+            is_example: false,
+            gaps: gaps::by_workload(forecasts.iter().map(|pool| (&pool.windows[..], [&pool.gaps[..], &pool.gaps_without]))),
             pools: forecasts,
             timeline,
             timeline_without,
@@ -153,6 +180,14 @@ impl Forecast {
             drift: Vec::new(),
             zone: scenario.zone(),
         }
+    }
+
+    pub fn is_safe(&self) -> bool {
+        self.pools.iter().all(|pool| pool.verdict.trouble.is_none())
+    }
+
+    pub fn needs_no_passes(&self) -> bool {
+        self.pools.iter().all(|pool| pool.needs_no_passes)
     }
 
     /// The sum of something over all pools.
@@ -181,7 +216,14 @@ impl PoolForecast {
             let pools = Vec::from_iter(scenario.pools.iter().map(|spec| &*spec.pool));
             rules.findings(policy, derivation, Population::Count(nodes), &pools)
         };
+        let mut findings = policy.map(findings).unwrap_or_default();
         let with_fate = fate(&with);
+        let verdict = verdict::of(scenario, rule, &with, &findings);
+        findings.retain(|finding| !verdict::disproves(scenario, rule, &verdict, finding.code.name()));
+        let mut conditions = Vec::from_iter(with.conditions.into_values());
+        conditions.retain(|condition| !verdict::disproves(scenario, rule, &verdict, condition.reason));
+        let span = || scenario.from..scenario.until;
+        let never_ends = derivation.expire_after.is_none() && max_age.is_none() && without_fate.expired == 0;
         let forecast = Self {
             name: pool.pool.metadata.name.clone(),
             policy: policy.map(|policy| policy.name.clone()),
@@ -194,34 +236,29 @@ impl PoolForecast {
             without: without_fate,
             windows: open.to_vec(),
             blackouts: schedule.blackouts.ahead(scenario.from).filter(|closure| closure.start < scenario.until).cloned().collect(),
-            findings: policy.map(findings).unwrap_or_default(),
+            findings,
+            consolidates: budgets::consolidates_outside(&pool.pool, open, span()),
             max_age,
             drift_remedy: policy.filter(|_| has_new_image).and_then(|policy| drift::remedy(&pool.pool, &policy.settings)),
             held: with.held,
-            oldest: max_age.and_then(|_| oldest(rule, &with.history, scenario.until)),
-            conditions: with.conditions.into_values().collect(),
+            oldest: max_age
+                .and_then(|_| verdict::lives(rule, &with.history, scenario.until).into_values().map(|life| life.end - life.start).max()),
+            conditions,
+            gaps: with.gaps,
+            gaps_without: without.gaps,
+            needs_no_passes: never_ends && budgets::keep_drift_in(pool.unchanged.as_ref().unwrap_or(&pool.pool), open, span()),
+            has_leaving_nodes: pool.given.iter().any(|given| given.claim.is_leaving()),
+            verdict,
             node_limit: limit.and_then(Quantity::parse_value).map(|limit| limit.value()),
         };
         (forecast, with.history, without.history)
     }
 }
 
-fn oldest(rule: &Rule<'_>, history: &[Entry], until: Time) -> Option<TimeDelta> {
-    let mut created: BTreeMap<&str, Time> = rule.pool.claims().collect();
-    let mut oldest = None;
-    for entry in history {
-        match entry.event {
-            Event::Launched => drop(created.insert(&entry.claim, entry.at)),
-            Event::Gone | Event::LaunchFailed => oldest = oldest.max(created.remove(entry.claim.as_str()).map(|at| entry.at - at)),
-            _ => {}
-        }
-    }
-    oldest.max(created.into_values().map(|at| until - at).max())
-}
-
 impl Fate {
     pub(super) fn of(played: &Played, open: &[Occurrence], from: Time, nodes: usize) -> Self {
-        let mut fate = Self { moved: played.moved, most_down: played.most_down, most_nodes: nodes, ..Self::default() };
+        let gaps = Gaps::of(&played.gaps, open);
+        let mut fate = Self { moved: played.moved, gaps, most_down: played.most_down, most_nodes: nodes, ..Self::default() };
         let first = open.first().map(|first| first.start).filter(|first| *first > from);
         let mut count = nodes;
         let mut known: BTreeSet<&str> = BTreeSet::new();
@@ -234,7 +271,7 @@ impl Fate {
                 Event::Gone | Event::LaunchFailed => count = count.saturating_sub(1),
                 Event::Consolidated => fate.removed_empty += 1,
                 Event::Forced => fate.forced += 1,
-                Event::Draining | Event::Drifted | Event::Expired | Event::Deleted if known.insert(&entry.claim) => {
+                event if event.begins_drain() && known.insert(&entry.claim) => {
                     fate.ended += 1;
                     *if is_open(open, entry.at) { &mut fate.in_window } else { &mut fate.elsewhere } += 1;
                     if entry.event == Event::Expired {

@@ -6,6 +6,7 @@ use chrono::TimeDelta;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, LabelSelectorRequirement};
 use serde_json::json;
 
+use super::budgets;
 use crate::{
     api::{
         karpenter::NodePool,
@@ -205,6 +206,17 @@ pub fn put_under<'a>(policies: &BTreeMap<String, Policy>, pools: impl IntoIterat
         pool.pool.metadata.labels = labels.clone().into();
     }
     selected.iter().any(|labels| !labels.is_empty())
+}
+
+/// Gives made-up pools the budget that `replaceDrifted` needs. Returns whether any needs it.
+pub fn forbid_drift(policies: &BTreeMap<String, Policy>, pools: &mut [PoolSpec]) -> bool {
+    for spec in &mut *pools {
+        if governing(policies, &spec.pool.metadata.labels).iter().any(|policy| policy.settings.replace_drifted) {
+            spec.unchanged = Some(spec.pool.clone());
+            spec.pool.spec.disruption["budgets"] = budgets::without_drift(&spec.pool).into();
+        }
+    }
+    pools.iter().any(|spec| spec.unchanged.is_some())
 }
 
 fn labels(selector: &LabelSelector) -> StringMap {

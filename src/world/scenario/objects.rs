@@ -93,7 +93,7 @@ impl Objects {
             }
         }
         let mut pools: Vec<PoolSpec> = self.pools.values().map(|pool| self.pool(pool, from)).collect();
-        let late = self.claims.values().filter(|claim| claim.pool().is_some() && is_late(claim, from)).count();
+        let late = self.claims.values().filter(|claim| claim.pool().is_some() && is_late(claim, from) && !hangs(claim, from)).count();
         if self.claims.is_empty() {
             assumed.extend(self.make_up_nodes(&mut pools, numbers, from));
         }
@@ -226,12 +226,18 @@ impl Objects {
             zones.extend(Rules::of(&pool, keys::ZONE_LABEL).choices().cloned());
             zones.extend(zones.is_empty().then(|| "zone-a".into()));
         }
-        PoolSpec { pool, instances, zones, given, start: usual_start(&all), ..PoolSpec::default() }
+        let hanging = all.iter().filter(|claim| hangs(claim, from)).map(|claim| &claim.metadata);
+        let hanging = hanging.map(|meta| (meta.name.clone(), meta.creation_timestamp.unwrap_or_default())).collect();
+        PoolSpec { pool, instances, zones, given, hanging, start: usual_start(&all), ..PoolSpec::default() }
     }
 }
 
 fn is_late(claim: &NodeClaim, from: Time) -> bool {
     claim.deadline().is_some_and(|deadline| deadline <= from)
+}
+
+fn hangs(claim: &NodeClaim, from: Time) -> bool {
+    is_late(claim, from) && claim.metadata.deletion_timestamp.is_some_and(|deleted| from - deleted > TimeDelta::hours(1))
 }
 
 /// The median time from a NodeClaim to its Ready node, in whole half minutes.

@@ -213,6 +213,18 @@ fn under_max_age_no_node_of_the_largest_proven_pool_is_older_in_a_year() {
 }
 
 #[test]
+fn a_node_that_expired_weeks_ago_and_still_drains_is_no_yes() {
+    let mut web = pool("web", &json!({"expireAfter": "336h"}), [900, 10]);
+    web[1]["metadata"]["deletionTimestamp"] = json!(ago(564));
+    let [safety, ..] = super::answers::answers(&forecast(&[web], "1 --max-age 21d"));
+    assert!(
+        safety.text.starts_with("Yes, except for held nodes (web).") && safety.text.contains("Some nodes pass maxAge"),
+        "{}",
+        safety.text
+    );
+}
+
+#[test]
 fn a_workload_with_one_pod_is_named_and_moves_without_a_gap_once_it_has_opted_in() {
     let fleet = |annotations: Value, flags| {
         let single = pods("api", "web", [0], |pod| {
@@ -223,9 +235,9 @@ fn a_workload_with_one_pod_is_named_and_moves_without_a_gap_once_it_has_opted_in
         forecast(&[pool("web", &life(), [300]), single, budget("maxUnavailable", 0)], flags)
     };
     let evicted = fleet(json!({}), "3 --rollouts");
-    assert!(assumes(&evicted, "move by a rollout (docs/workloads.md) (Deployment shop/api)"), "{:?}", evicted.assumed);
+    assert_eq!(evicted.gaps[0].name, "api");
     let moving = fleet(json!({"noderotation.io/move": "rollout"}), "3 --rollouts");
-    assert!(!assumes(&moving, "has a gap"));
+    assert_eq!(moving.gaps[0].with.all(), 0);
     let fate =
         |forecast: Forecast| (forecast.pools[0].with.most_down.inside, forecast.pools[0].with.forced, forecast.pools[0].outcomes.success);
     assert_eq!([evicted, moving].map(fate), [(1, 1, 1), (0, 0, 1)]);

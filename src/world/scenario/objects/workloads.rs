@@ -23,7 +23,6 @@ use crate::{
         volume_claims,
         workload::Workload,
     },
-    rotation::rollouts::REMEDY,
     view::Volume,
     world::{
         fleet::{GRACE_PERIOD, Given, GivenNode, GivenPod, Habits, Health, PoolSpec, STARTUP, budget_of, desired_healthy, is_judged},
@@ -47,7 +46,7 @@ impl Objects {
         self.pods.iter_mut().for_each(assume_ready);
         if let Some(sampled) = &self.sampled {
             let (known, all) = (sampled.len(), self.claims.len());
-            assumed.push(format!("the Pods of {known} of {all} nodes were read: the others are taken to be like them"));
+            assumed.push(format!("the Pods of {known} of {all} nodes were read: the others are taken to be like them, which hides gaps"));
             let copies: Vec<Shared<Pod>> = pools.iter().flat_map(|pool| copies(&self.pods, &pool.given, sampled)).collect();
             self.pods.extend(copies);
         }
@@ -72,7 +71,7 @@ impl Objects {
             ));
             assume_budgets(&mut pods, most, is_unfit)
         });
-        assumed.extend(self.on_single_pods(&pods, in_pools));
+        assumed.extend(self.on_rollouts(&pods, in_pools));
         assumed.extend(self.on_pods(&pods, in_pools, is_unfit));
         assumed.extend(on_budgets(&pods, &budgets, in_pools));
         Given {
@@ -84,21 +83,15 @@ impl Objects {
         }
     }
 
-    fn on_single_pods(&self, pods: &[GivenPod], in_pools: impl Fn(&Pod) -> bool) -> impl Iterator<Item = String> {
-        let mut workloads: BTreeMap<Workload, Vec<&Pod>> = BTreeMap::new();
-        for pod in pods.iter().map(|pod| &*pod.object).filter(|pod| !pod.metadata.is_deleting()) {
-            Workload::of(pod).into_iter().for_each(|workload| workloads.entry(workload).or_default().push(pod));
-        }
-        workloads.retain(|_, pods| in_pools(pods[0]) && pods.iter().all(|pod| node_of(pod) == node_of(pods[0])));
-        let together = workloads.extract_if(.., |_, pods| pods.len() > 1).map(|(workload, _)| workload.to_string()).collect();
-        let together =
-            naming("a workload whose Pods share one node has a gap when that goes, unless a PodDisruptionBudget covers it", together);
-        let (moving, evicted): (Vec<_>, Vec<_>) = workloads.iter().partition(|(workload, pods)| has_opted_in(workload, pods[0]));
-        let of_sample = if self.sampled.is_some() { " among those that were read" } else { "" };
-        let gap = format!("a workload with one Pod{of_sample} has a gap whenever its node goes. {REMEDY}");
-        let rollout = "with --rollouts, Deployments that have opted in move without a gap; their strategies are taken to allow that";
-        let [evicted, moving] = [evicted, moving].map(|workloads| workloads.iter().map(|(workload, _)| workload.to_string()).collect());
-        naming(&gap, evicted).into_iter().chain(together).chain(naming(rollout, moving))
+    fn on_rollouts(&self, pods: &[GivenPod], in_pools: impl Fn(&Pod) -> bool) -> Option<String> {
+        let has_opted_in = |pod: &Pod| match pod.metadata.annotation(keys::MOVE) {
+            Some(way) => way == keys::BY_ROLLOUT,
+            None => self.rollout_namespaces.contains(&pod.metadata.namespace),
+        };
+        let moving = pods.iter().map(|pod| &*pod.object).filter(|pod| in_pools(pod) && has_opted_in(pod) && !has_volume(pod));
+        let deployments = moving.filter_map(Workload::of).filter(|workload| workload.kind() == "Deployment");
+        let sentence = "with --rollouts, Deployments that have opted in move without a gap; their strategies are taken to allow that";
+        naming(sentence, deployments.map(|workload| workload.to_string()).collect())
     }
 
     fn on_pods(&self, pods: &[GivenPod], in_pools: impl Fn(&Pod) -> bool, is_unfit: impl Fn(&Pod) -> bool) -> Vec<String> {
@@ -219,10 +212,6 @@ fn assume_budgets(pods: &mut [GivenPod], max_unavailable: u32, is_unfit: impl Fn
         budget_of(workload.namespace(), &format!("(assumed for {workload})"), (ASSUMED_BUDGET, &number), max_unavailable)
     };
     workloads.into_iter().enumerate().map(budget).collect()
-}
-
-fn has_opted_in(workload: &Workload, pod: &Pod) -> bool {
-    workload.kind() == "Deployment" && pod.metadata.annotation(keys::MOVE) == Some(keys::BY_ROLLOUT) && !has_volume(pod)
 }
 
 /// The workload of a Pod, or else the Pod.

@@ -1,0 +1,66 @@
+//! The search for the mildest change of the windows that keeps every node safe.
+
+use chrono::{Weekday, WeekdaySet};
+use serde_json::{Value, json};
+
+use super::{
+    policies::Wish,
+    search::{Progress, is_any_safe},
+};
+use crate::{cli::simulate::whatif, policy::Window, world::scenario::Scenario};
+
+/// The lengths of longer windows that are tried, in hours.
+const HOURS: [i64; 3] = [6, 8, 12];
+
+pub fn better(fleet: &Scenario, wish: &Wish, progress: Progress<'_>) -> Option<Vec<Value>> {
+    let progress = |line: &str| progress(&format!("with more open time: {line}"));
+    let given = whatif::under(wish.windows.clone()).ok()?.settings.windows;
+    let mut tries = tries(&given).into_iter().map(|windows| Vec::from_iter(windows.iter().map(entry)));
+    tries.find(|windows| is_any_safe(fleet, &Wish { windows: windows.clone(), ..wish.clone() }, &progress))
+}
+
+/// One more day, longer windows, a window on every day, and longer ones on every day. The least open time comes first.
+fn tries(given: &[Window]) -> Vec<Vec<Window>> {
+    let daily = Vec::from_iter(given.iter().map(|window| Window { days: WeekdaySet::ALL, ..window.clone() }));
+    let longer = |windows: &[Window], hours: i64| Vec::from_iter(windows.iter().map(|window| at_least(window, hours)));
+    let mut tries = vec![with_one_more_day(given), longer(given, HOURS[0]), longer(given, HOURS[1]), daily.clone()];
+    tries.extend(HOURS.map(|hours| longer(&daily, hours)));
+    tries.iter_mut().for_each(Vec::dedup);
+    tries.sort_by_key(|windows| windows.iter().map(|window| i64::from(window.days.len()) * minutes(window)).sum::<i64>());
+    let mut distinct: Vec<Vec<Window>> = Vec::new();
+    for windows in tries {
+        if windows != given && !distinct.contains(&windows) {
+            distinct.push(windows);
+        }
+    }
+    distinct
+}
+
+/// The first window also opens on the day that is farthest from all others.
+fn with_one_more_day(given: &[Window]) -> Vec<Window> {
+    let open = given.iter().fold(WeekdaySet::EMPTY, |days, window| days.union(window.days));
+    let distance = |day: &Weekday| open.iter(Weekday::Mon).map(|other| day.days_since(other).min(other.days_since(*day))).min();
+    let mut windows = given.to_vec();
+    if let Some((first, day)) = windows.first_mut().zip(WeekdaySet::ALL.difference(open).iter(Weekday::Mon).max_by_key(distance)) {
+        first.days.insert(day);
+    }
+    windows
+}
+
+fn minutes(window: &Window) -> i64 {
+    window.end_minutes() - i64::from(window.start)
+}
+
+fn at_least(window: &Window, hours: i64) -> Window {
+    let end = u16::try_from((i64::from(window.start) + hours * 60) % (24 * 60)).ok().filter(|_| minutes(window) < hours * 60);
+    Window { end: end.unwrap_or(window.end), ..window.clone() }
+}
+
+fn entry(window: &Window) -> Value {
+    let [start, end] = [window.start, window.end].map(|minutes| format!("{:02}:{:02}", minutes / 60, minutes % 60));
+    let days = match window.days {
+        WeekdaySet::ALL => vec![whatif::DAILY.to_owned()],
+        days => days.iter(Weekday::Mon).map(|day| day.to_string()).collect(),
+    };
+    json!({"timezone": window.timezone.name(), "days": days, "start": start, "end": end})
+}

@@ -1,0 +1,49 @@
+//! Gaps: the times in which a service has no Ready Pod.
+
+use serde_json::{Value, json};
+
+use super::{
+    SCREEN, answers,
+    fleets::{budget, forecast, life, pods, pool},
+    text,
+};
+
+fn owned_by(kind: &'static str) -> impl Fn(&mut Value) {
+    move |pod| pod["metadata"]["ownerReferences"][0]["kind"] = json!(kind)
+}
+
+#[test]
+fn each_service_with_a_gap_is_listed_with_the_remedy_that_fits_it() {
+    let deployment = pods("cart-5d", "web", [0], |pod| pod["metadata"]["labels"]["pod-template-hash"] = json!("5d"));
+    let job = pods("import", "web", [0], |pod| pod["spec"]["restartPolicy"] = json!("Never"));
+    let small = |pod: &mut Value| pod["spec"]["containers"][0]["resources"] = json!({});
+    let mut others = [pods("pair", "web", [0, 0], |_| ()), pods("apart", "web", [0, 1], |_| ()), job, deployment].concat();
+    others.extend([pods("db", "web", [0], owned_by("StatefulSet")), pods("agent", "web", [0], owned_by("DaemonSet"))].concat());
+    others.iter_mut().for_each(small);
+    let forecast = forecast(&[pool("web", &life(), [300, 10]), others, budget("maxUnavailable", 1)], "3");
+
+    let listed = json!(forecast.gaps);
+    let remedies = listed.as_array().unwrap().iter().map(|gaps| json!([gaps["name"], gaps["remedy"]]));
+    assert_eq!(Value::from_iter(remedies), json!([["cart", "rollout"], ["pair", "spread"], ["db", "replica"]]));
+    let answers = answers::answers(&forecast);
+    assert!(
+        answers[1].text.ends_with("no Ready Pod: 3 (0 outside the windows) instead of 3 (3 outside the windows)."),
+        "{}",
+        answers[1].text
+    );
+    assert!(answers[2].text.contains("use rollouts for 1 workload; add a replica for 1 workload"), "{}", answers[2].text);
+    assert!([text::text(&forecast, true, SCREEN)].iter().all(|told| told.contains("StatefulSet shop/db")));
+}
+
+#[test]
+fn statefulsets_for_each_zone_under_one_budget_are_one_service() {
+    let zone = |name, node| {
+        pods(name, "web", [node], |pod| {
+            owned_by("StatefulSet")(pod);
+            pod["metadata"]["labels"]["app"] = json!("api");
+        })
+    };
+    let gaps = |budget: Vec<Value>| forecast(&[pool("web", &life(), [300, 10]), zone("a", 0), zone("b", 1), budget], "3").gaps.len();
+    let none = vec![json!({"apiVersion": "policy/v1", "kind": "PodDisruptionBudgetList", "items": []})];
+    assert_eq!([budget("maxUnavailable", 1), none].map(gaps), [0, 1]);
+}

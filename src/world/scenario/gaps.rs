@@ -1,0 +1,43 @@
+//! The gaps of a forecast, summed up for each workload.
+
+use std::collections::BTreeMap;
+
+use serde::Serialize;
+
+use crate::{
+    pods::workload::Workload,
+    schedule::window::Occurrence,
+    world::history::{Gap, Gaps, Remedy},
+};
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct WorkloadGaps {
+    pub kind: String,
+    pub namespace: String,
+    pub name: String,
+    pub with: Gaps,
+    pub without: Gaps,
+    pub remedy: Remedy,
+}
+
+/// Sorted by namespace. Each pool comes with its windows, and its gaps with noderotation and without.
+pub fn by_workload<'a>(pools: impl Iterator<Item = (&'a [Occurrence], [&'a [Gap]; 2])>) -> Vec<WorkloadGaps> {
+    let mut all: BTreeMap<&Workload, WorkloadGaps> = BTreeMap::new();
+    let none = |Gap { workload, remedy, .. }: &Gap| WorkloadGaps {
+        kind: workload.kind().into(),
+        namespace: workload.namespace().into(),
+        name: workload.name().into(),
+        with: Gaps::default(),
+        without: Gaps::default(),
+        remedy: *remedy,
+    };
+    for (windows, [with, without]) in pools {
+        for gap in with {
+            all.entry(&gap.workload).or_insert_with(|| none(gap)).with.add(gap, windows);
+        }
+        for gap in without {
+            all.entry(&gap.workload).or_insert_with(|| none(gap)).without.add(gap, windows);
+        }
+    }
+    all.into_values().collect()
+}

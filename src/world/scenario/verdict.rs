@@ -1,0 +1,215 @@
+//! Whether a pool is safe. This one verdict gives the first line of `simulate` and of `init`, and the exit code of `init`.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+    ops::Range,
+};
+
+use chrono::TimeDelta;
+use serde::Serialize;
+
+use super::{Played, Rule, Scenario};
+use crate::{
+    api::{
+        events::Reason,
+        karpenter::NodeClaim,
+        keys,
+        line::first_of,
+        time::{Time, later},
+    },
+    candidates::is_opted_out,
+    policy::drift::is_built_in,
+    schedule::findings::{Code, Finding, Level},
+    world::history::{Entry, Event},
+};
+
+/// Karpenter may begin to replace a drifted node in the last minute of a window, and drains it when the new one is Ready.
+const AFTER_WINDOW: TimeDelta = TimeDelta::minutes(30);
+/// NodeClaims that a sentence names.
+const NAMED: usize = 3;
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Verdict {
+    /// `None` if the pool is safe.
+    pub trouble: Option<Trouble>,
+    /// Each with its sentences.
+    pub exceptions: BTreeMap<Exception, String>,
+}
+
+/// Trouble that other settings or other windows could end.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Trouble {
+    DriftOutside(usize),
+    Finding(Code),
+    Expired(usize),
+    TooOld(usize),
+}
+
+/// Trouble that no policy can help.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Exception {
+    WorkloadNotBack,
+    ForcedDrains,
+    HeldNodes,
+    BeforeFirstWindow,
+    OldAlready,
+    StaticPool,
+    BuiltInDrift,
+    /// Only `init` has it: it keeps `suspend`, and proves the policy without.
+    Suspended,
+}
+
+impl fmt::Display for Trouble {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::DriftOutside(nodes) => write!(formatter, "{nodes} of its nodes drift outside the windows"),
+            Self::Finding(code) => write!(formatter, "it has the finding {}", code.name()),
+            Self::Expired(nodes) => write!(formatter, "Karpenter expires {nodes} of its nodes"),
+            Self::TooOld(nodes) => write!(formatter, "{nodes} of its nodes pass maxAge"),
+        }
+    }
+}
+
+impl Verdict {
+    /// Adds the verdict of another forecast for the same pool.
+    pub fn add(&mut self, other: &Self) {
+        self.trouble = self.trouble.or(other.trouble);
+        for (kind, words) in &other.exceptions {
+            self.exceptions.entry(*kind).or_insert_with(|| words.clone());
+        }
+    }
+}
+
+pub(super) fn of(scenario: &Scenario, rule: &Rule<'_>, played: &Played, findings: &[Finding]) -> Verdict {
+    let case = Case { scenario, rule, played, held: held(rule, played) };
+    let trouble = case.trouble(findings);
+    Verdict { trouble, exceptions: case.exceptions(trouble) }
+}
+
+/// Whether the forecast shows that this finding's fear doesn't come true. That takes a whole life of the nodes. Only a new
+/// image gives all of them one age.
+pub(super) fn disproves(scenario: &Scenario, rule: &Rule<'_>, verdict: &Verdict, finding: &str) -> bool {
+    let life = rule.derivation.expire_after.into_iter().chain(rule.derivation.max_age).min();
+    let lasts_a_life = |since: Time| life.is_some_and(|life| later(since, life) <= scenario.until);
+    let is_tried = (finding == Code::ThroughputBelowArrival.name() && lasts_a_life(scenario.from))
+        || (finding == Code::ThroughputBurstShortfall.name() && scenario.model.drift_at.is_some_and(lasts_a_life));
+    is_tried && verdict.trouble.is_none()
+}
+
+/// The life of each NodeClaim, up to the end of the forecast.
+pub(super) fn lives<'a>(rule: &Rule<'a>, history: &'a [Entry], until: Time) -> BTreeMap<&'a str, Range<Time>> {
+    let mut lives: BTreeMap<&str, Range<Time>> = rule.pool.claims().map(|(claim, created)| (claim, created..until)).collect();
+    lives.extend(rule.pool.hanging.iter().map(|(claim, created)| (claim.as_str(), *created..until)));
+    for entry in history {
+        match entry.event {
+            Event::Launched => drop(lives.insert(&entry.claim, entry.at..until)),
+            Event::Gone | Event::LaunchFailed => lives.get_mut(entry.claim.as_str()).into_iter().for_each(|life| life.end = entry.at),
+            _ => {}
+        }
+    }
+    lives
+}
+
+fn held<'a>(rule: &Rule<'a>, played: &'a Played) -> BTreeSet<&'a str> {
+    let is_unready = |claim: &NodeClaim| claim.is("Initialized") && !claim.is("Ready");
+    let left_alone = rule.pool.given.iter().filter(|given| is_opted_out(&given.node) || is_unready(&given.claim));
+    let hanging = rule.pool.hanging.iter().map(|(claim, _)| claim);
+    left_alone.map(|given| &given.claim.metadata.name).chain(hanging).chain(played.held.keys()).map(String::as_str).collect()
+}
+
+struct Case<'a> {
+    scenario: &'a Scenario,
+    rule: &'a Rule<'a>,
+    played: &'a Played,
+    held: BTreeSet<&'a str>,
+}
+
+impl Case<'_> {
+    fn trouble(&self, findings: &[Finding]) -> Option<Trouble> {
+        let pool = &self.rule.pool.pool;
+        let is_near_window = |at: Time| self.rule.open.iter().any(|window| (window.start..later(window.end, AFTER_WINDOW)).contains(&at));
+        let strays = self.events(Event::Drifted).filter(|entry| !is_near_window(entry.at) && !is_built_in(pool)).count();
+        let is_fatal = |code: &Code| match code {
+            Code::MaxAgeNotKept => true,
+            // Each new image gives all its nodes one age, so a forecast without an expiry was only lucky.
+            Code::ThroughputBelowArrival | Code::ThroughputBurstShortfall => is_built_in(pool),
+            _ => code.level() == Level::Fatal,
+        };
+        let is_avoidable = |entry: &&Entry| !self.held.contains(entry.claim.as_str()) && !self.is_before_first_window(entry);
+        let expired = self.events(Event::Expired).filter(is_avoidable).count();
+        let too_old = self.too_old().filter(|created| !self.is_due_at_first(*created)).count();
+        if strays > 0 {
+            Some(Trouble::DriftOutside(strays))
+        } else if pool.spec.replicas.is_some() {
+            None
+        } else if let Some(code) = findings.iter().map(|finding| finding.code).find(is_fatal) {
+            Some(Trouble::Finding(code))
+        } else if expired > 0 {
+            Some(Trouble::Expired(expired))
+        } else {
+            (too_old > 0).then_some(Trouble::TooOld(too_old))
+        }
+    }
+
+    fn exceptions(&self, trouble: Option<Trouble>) -> BTreeMap<Exception, String> {
+        let pool = &self.rule.pool.pool;
+        let mut found = BTreeMap::new();
+        let mut add = |kind, words: &str| drop(found.insert(kind, words.to_owned()));
+        if is_built_in(pool) {
+            add(
+                Exception::BuiltInDrift,
+                "A new image replaces its nodes at any hour, because EKS owns its budgets. Use a NodePool of your own.",
+            );
+        }
+        if let Some(met) = self.played.conditions.get(Reason::WorkloadNotBack.about().name) {
+            add(Exception::WorkloadNotBack, &met.message);
+        }
+        // Other trouble may be their cause.
+        if let (forced @ 1.., None) = (self.events(Event::Forced).count(), trouble) {
+            add(Exception::ForcedDrains, &format!("Karpenter ends {forced} of its drains by force, at the end of terminationGracePeriod."));
+        }
+        if pool.spec.replicas.is_some() {
+            let words = "It is static, so Karpenter launches no node ahead, and expires its nodes. Only a new image waits for the windows.";
+            add(Exception::StaticPool, words);
+            return found;
+        }
+        if !self.held.is_empty() {
+            let unmovable = || format!("A Node with {}, or one that is not Ready, is left alone.", keys::DO_NOT_DISRUPT);
+            let hanging =
+                self.rule.pool.hanging.first().map(|(claim, _)| format!("{claim} has expired, and its drain hangs: `status` says why."));
+            let example = hanging.or_else(|| self.played.held.values().next().cloned()).unwrap_or_else(unmovable);
+            let claims = first_of(&self.held, NAMED, [", "; 2]);
+            add(Exception::HeldNodes, &format!("These nodes are held, and may expire or go by force: {claims}. {example}"));
+        }
+        if let early @ 1.. = self.events(Event::Expired).filter(|entry| self.is_before_first_window(entry)).count() {
+            let words = format!("Karpenter expires {early} of its nodes before the first window. `noderotation open` opens one now.");
+            add(Exception::BeforeFirstWindow, &words);
+        }
+        if let old @ 1.. = self.too_old().filter(|created| self.is_due_at_first(*created)).count() {
+            add(Exception::OldAlready, &format!("{old} of its nodes are so old already that they pass maxAge before their turn."));
+        }
+        found
+    }
+
+    fn events(&self, event: Event) -> impl Iterator<Item = &Entry> {
+        self.played.history.iter().filter(move |entry| entry.event == event)
+    }
+
+    fn is_before_first_window(&self, entry: &Entry) -> bool {
+        self.rule.open.first().is_some_and(|first| entry.at < first.start)
+    }
+
+    /// The creation of each free node that passes `maxAge`.
+    fn too_old(&self) -> impl Iterator<Item = Time> {
+        let lives = self.rule.derivation.max_age.map(|most| (most, lives(self.rule, &self.played.history, self.scenario.until)));
+        let too_old = lives.into_iter().flat_map(|(most, lives)| lives.into_iter().filter(move |(_, life)| life.end - life.start > most));
+        too_old.filter(|(claim, _)| !self.held.contains(claim)).map(|(_, life)| life.start)
+    }
+
+    /// Such a node hasn't had the windows that the policy gives each node.
+    fn is_due_at_first(&self, created: Time) -> bool {
+        self.rule.derivation.age_threshold.is_some_and(|age| later(created, age) < self.scenario.from)
+    }
+}

@@ -134,8 +134,10 @@ fn answer(args: &InitArgs, found: Found, progress: search::Progress<'_>) -> Resu
     if let Some(mistake) = fleet.rules().iter().filter(|_| !args.cluster.fleet.files.is_empty()).find_map(refused_by_eks) {
         return Err(mistake);
     }
+    let of_copies = changes::unlabel_copies(&mut fleet.pools);
     let wish = Wish { windows: args.windows.clone(), max_age: args.max_age };
-    let best = search::best(&fleet, &wish, progress)?;
+    let mut best = search::best(&fleet, &wish, progress)?;
+    best.changes.splice(..0, of_copies);
     let better = if best.forecast.is_safe() { None } else { windows::better(&fleet, &wish, progress) };
     Ok(Answer::of(best, better, &existing))
 }

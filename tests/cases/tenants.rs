@@ -123,16 +123,15 @@ fn only_our_own_commands_reach_the_runner_of_github() {
 #[test]
 fn a_shell_reads_the_printed_patch_as_it_is_meant_and_the_manifest_has_only_valid_names() {
     let budgets = json!([{"nodes": "5", "schedule": "0 9 * * *'; echo FORGED; '", "duration": "1h"}]);
-    let mut web = pool("web $(echo FORGED)");
+    let mut web = pool("web;FORGED");
+    web["spec"]["replicas"] = json!(1);
     web["spec"]["disruption"] = json!({"budgets": budgets});
-    let ended = fed(&format!("{INIT} --nodes 1 -f -"), web.to_string());
+    let ended = Server::healthy().with([web]).run(INIT);
     assert!(ended.stdout.contains("kind: RotationPolicy") && !ended.stdout.contains("FORGED"), "{ended}");
 
     let command = ended.log.lines().find(|line| line.trim_start().starts_with("kubectl patch")).unwrap();
     let script = format!("kubectl() {{ printf '%s\\n' \"$@\"; }}; {command}");
     let words = String::from_utf8(Command::new("sh").args(["-c", &script]).output().unwrap().stdout).unwrap();
-    let ["patch", "nodepool", "web $(echo FORGED)", "--type=merge", "-p", patch] = Vec::from_iter(words.lines())[..] else {
-        panic!("{words}")
-    };
-    assert_eq!(patch.parse::<Value>().unwrap()["spec"]["disruption"]["budgets"][1], budgets[0]);
+    let ["patch", "nodepool", "web;FORGED", "--type=merge", "-p", patch] = Vec::from_iter(words.lines())[..] else { panic!("{words}") };
+    assert_eq!(patch.parse::<Value>().unwrap()["spec"]["disruption"]["budgets"][0]["schedule"], budgets[0]["schedule"]);
 }

@@ -1,4 +1,4 @@
-//! The changes that a NodePool needs for its policy, each with its price.
+//! The changes that a NodePool needs for its policy, each with its price. None drops or loosens a budget, unless it says so.
 
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -6,14 +6,23 @@ use serde_json::{Value, json};
 use super::policies::LABEL;
 use crate::{
     api::{
-        budget::{self, NO_DRIFT, Nodes},
+        budget::{self, Nodes, Obstacle},
         karpenter::{DRIFTED, NodePool},
         keys,
         line::one_line,
     },
-    policy::{Settings, Way, drift::is_forbidden},
+    policy::{
+        Settings, Way,
+        drift::{BUILT_IN_LABEL, is_built_in, is_forbidden},
+    },
     schedule::{allowance::allowance, window::Schedule},
+    world::{
+        fleet::PoolSpec,
+        scenario::budgets::{UNDERUTILIZED, is_about, without_drift},
+    },
 };
+
+const NO_BUDGETS: &str = "spec:\n  disruption:\n    # no budgets";
 
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -21,11 +30,29 @@ pub struct Change {
     pub pool: String,
     /// The lines for its manifest.
     pub manifest: String,
-    /// The same as a merge patch.
+    /// The whole change as a merge patch.
     pub patch: Value,
-    /// A JSON patch for the time after the first pass. Before it, its author would own the budgets.
+    /// The part that no manifest may have, as a JSON patch for the time after the first pass.
     pub patch_afterwards: Option<Value>,
     pub cost: String,
+    /// Whether Karpenter may then disrupt more nodes at some hour. That is the operator's choice.
+    pub loosens: bool,
+    /// A JSON patch that only adds. Unlike `patch`, it keeps entries that came after the NodePool was read.
+    #[serde(skip)]
+    pub addition: Option<Value>,
+}
+
+impl Change {
+    fn new(pool: &NodePool, manifest: String, patch: Value, cost: String) -> Self {
+        Self { pool: pool.metadata.name.clone(), manifest, patch, patch_afterwards: None, cost, loosens: false, addition: None }
+    }
+
+    /// The list has an entry in the form of ours, so passes keep it, whoever has written it.
+    fn for_passes(pool: &NodePool, others: Vec<Value>, cost: String) -> Self {
+        let budgets = Value::from_iter(others.into_iter().chain([budget::for_drift(Nodes::Count(0))]));
+        let afterwards = json!([{"op": "replace", "path": "/spec/disruption/budgets", "value": budgets}]);
+        Self { patch_afterwards: Some(afterwards), ..Self::new(pool, NO_BUDGETS.into(), merge_patch(&budgets), cost) }
+    }
 }
 
 /// A dump without `managedFields` doesn't tell the owner of the budgets. Any list but the default has one.
@@ -36,57 +63,90 @@ pub fn assume_owner(pool: &mut NodePool) {
 /// Gives the pool the label of its policy.
 pub fn label(pool: &mut NodePool, policy: &str) -> Change {
     pool.metadata.labels.insert(LABEL.into(), policy.into());
-    Change {
-        pool: pool.metadata.name.clone(),
-        manifest: format!("metadata:\n  labels:\n    {LABEL}: {policy}"),
-        patch: json!({"metadata": {"labels": {LABEL: policy}}}),
-        patch_afterwards: None,
-        cost: "Its policy selects it by this label. No node drifts.".into(),
-    }
+    let (manifest, patch) = (format!("metadata:\n  labels:\n    {LABEL}: {policy}"), json!({"metadata": {"labels": {LABEL: policy}}}));
+    Change::new(pool, manifest, patch, "Its policy selects it by this label. No node drifts.".into())
 }
 
-/// Gives the pool the budgets that these settings need; `None` if it has them.
+/// The built-in pools of EKS take no label, so their policy selects them by their own. Copies of them must not have it.
+pub fn unlabel_copies(pools: &mut [PoolSpec]) -> Vec<Change> {
+    let (key, value) = BUILT_IN_LABEL;
+    let has_built_in = pools.iter().any(|spec| is_built_in(&spec.pool));
+    let copies = pools.iter_mut().filter(|spec| has_built_in && spec.pool.metadata.label(key) == Some(value) && !is_built_in(&spec.pool));
+    let unlabel = |spec: &mut PoolSpec| {
+        spec.pool.metadata.labels.remove(key);
+        let cost = "It has the label of a built-in pool, so the policy of those would select it. No node drifts.";
+        Change::new(&spec.pool, format!("metadata:\n  labels:\n    # no {key}"), json!({"metadata": {"labels": {key: null}}}), cost.into())
+    };
+    copies.map(unlabel).collect()
+}
+
+/// Gives the pool the budgets that these settings need; `None` if it has them, or if its list is full.
 pub fn budgets(pool: &mut NodePool, nodes: usize, settings: &Settings, schedule: &Schedule) -> Option<Change> {
     if settings.replace_drifted {
         return (!is_forbidden(pool)).then(|| forbid_drift(pool));
     }
-    let needed = if settings.by == Way::Karpenter { settings.at_once.of(nodes) } else { 1 };
-    let is_enough = allowance(schedule, pool, nodes.max(1)).is_none_or(|allowed| allowed.nodes >= needed && allowed.shortened.is_none());
-    let is_fit = budget::obstacle(pool).is_none() && is_enough;
-    (settings.drift_in_windows && !is_fit).then(|| leave_to_passes(pool, settings.at_once))
+    let needed = if settings.by == Way::Karpenter { settings.at_once.of(nodes).max(1) } else { 1 };
+    let is_too_strict = |entry: &Value| {
+        let mut alone = NodePool::default();
+        alone.spec.disruption = json!({"budgets": [entry]});
+        allowance(schedule, &alone, nodes.max(1)).is_some_and(|allowed| allowed.nodes < needed)
+    };
+    let too_strict = Vec::from_iter(budget::of_others(pool).into_iter().filter(is_too_strict));
+    let has_owner = matches!(budget::obstacle(pool), Some(Obstacle::Owned(_) | Obstacle::PutBack(_)));
+    let has_room = budget::of_others(pool).len() + 3 <= budget::ENTRIES;
+    (settings.drift_in_windows && has_room && (has_owner || !too_strict.is_empty()))
+        .then(|| leave_to_passes(pool, &too_strict, settings.at_once))
 }
 
 fn forbid_drift(pool: &mut NodePool) -> Change {
-    let others = budget::of_others(pool);
-    let lines: String = others.iter().map(|entry| format!("\n      - {}", flow(entry))).collect();
-    let budgets = Value::from_iter([json!({"nodes": "0", "reasons": [DRIFTED]})].into_iter().chain(others));
-    pool.spec.disruption["budgets"] = budgets.clone();
-    Change {
-        pool: pool.metadata.name.clone(),
-        manifest: format!("spec:\n  disruption:\n    budgets:\n      - {NO_DRIFT}{lines}"),
-        patch: json!({"spec": {"disruption": {"budgets": budgets}}}),
-        patch_afterwards: None,
-        cost: "The first entry is new. No node drifts. If you ever remove the policy, remove the entry too, or no image reaches a running node."
-            .into(),
-    }
+    let budgets = without_drift(pool);
+    let cost = "The first entry is new, and yours stay. No node drifts. If you ever remove the policy, remove the entry too, or no image \
+                reaches a running node.";
+    let change = Change::new(pool, manifest(&budgets), merge_patch(&json!(budgets)), cost.into());
+    let addition = json!([{"op": "add", "path": "/spec/disruption/budgets/0", "value": budgets[0]}]);
+    pool.spec.disruption["budgets"] = budgets.into();
+    Change { addition: Some(addition), ..change }
 }
 
-fn leave_to_passes(pool: &mut NodePool, at_once: Nodes) -> Change {
-    let lost = Vec::from_iter(budget::of_others(pool).iter().map(flow)).join(", ");
-    let share = at_once.to_string();
-    pool.spec.disruption["budgets"] = json!([{"nodes": share}]);
-    pool.budget_managers = vec![(keys::PROGRAM.into(), false)];
-    Change {
-        pool: pool.metadata.name.clone(),
-        manifest: "spec:\n  disruption:\n    # no budgets".into(),
-        patch: json!({"spec": {"disruption": {"budgets": null}}}),
-        patch_afterwards: (at_once != Nodes::DEFAULT)
-            .then(|| json!([{"op": "replace", "path": "/spec/disruption/budgets/0/nodes", "value": share}])),
-        cost: format!(
-            "Passes can keep only a list that no tool owns. {{nodes: {share}}} then holds in place of {lost}, also for consolidation. No node \
-             drifts. You can add entries in the cluster after the first pass."
-        ),
+/// Entries that are too strict for `at_once` go on limiting all but drift.
+fn leave_to_passes(pool: &mut NodePool, too_strict: &[Value], at_once: Nodes) -> Change {
+    let kept = |entry: Value| if too_strict.contains(&entry) { but_for_drift(entry) } else { Some(entry) };
+    let mut others = Vec::from_iter(budget::of_others(pool).into_iter().filter_map(kept));
+    // Drift keeps a limit, also if the policy is ever removed.
+    if !too_strict.is_empty() && !others.iter().any(|entry| is_about(entry, DRIFTED) && entry["schedule"].is_null()) {
+        others.push(json!({"nodes": at_once.to_string()}));
     }
+    let mut cost = "Passes can keep only a list that no tool owns, so your entries move from the manifest into the cluster. The last one \
+                    is that of the passes. No node drifts."
+        .to_owned();
+    if !too_strict.is_empty() {
+        let entries = Vec::from_iter(too_strict.iter().map(flow)).join(", ");
+        cost += &format!(
+            " The price: in the windows, Karpenter then replaces up to {at_once} of the pool at once, and {entries} no longer limits drift. \
+             If you keep that limit, fewer nodes go in a window than the forecast needs."
+        );
+    }
+    let change = Change { loosens: !too_strict.is_empty(), ..Change::for_passes(pool, others, cost) };
+    pool.spec.disruption["budgets"] = change.patch["spec"]["disruption"]["budgets"].clone();
+    pool.budget_managers = vec![(keys::PROGRAM.into(), false)];
+    change
+}
+
+/// `None` if it is only about drift.
+fn but_for_drift(mut entry: Value) -> Option<Value> {
+    let mut reasons = entry["reasons"].as_array().cloned().unwrap_or_else(|| vec!["Empty".into(), UNDERUTILIZED.into()]);
+    reasons.retain(|reason| reason != DRIFTED);
+    entry.as_object_mut()?.insert("reasons".into(), json!(reasons));
+    (!reasons.is_empty()).then_some(entry)
+}
+
+fn manifest(budgets: &[Value]) -> String {
+    let lines: String = budgets.iter().map(|entry| format!("\n      - {}", flow(entry))).collect();
+    format!("spec:\n  disruption:\n    budgets:{lines}")
+}
+
+fn merge_patch(budgets: &Value) -> Value {
+    json!({"spec": {"disruption": {"budgets": budgets}}})
 }
 
 /// An entry as people write it.

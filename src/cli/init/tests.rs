@@ -32,6 +32,14 @@ fn try_init(objects: &[Value], flags: &[&str]) -> Result<Answer, String> {
     answer(&Typed::parse_from([&words, flags].concat()).args, Found::default(), &|_| ())
 }
 
+fn with_budgets(budgets: Value) -> Value {
+    json!({"spec": {"disruption": {"budgets": budgets}}})
+}
+
+fn office_hours() -> Value {
+    json!({"nodes": "0", "schedule": "0 8 * * 1-5", "duration": "10h"})
+}
+
 /// A NodePool with this patch, and its NodeClaims. The oldest has lived so many of its 14 days.
 fn pool(name: &str, nodes: i32, oldest: i64, patch: &Value) -> Vec<Value> {
     let life = json!({"expireAfter": "336h", "terminationGracePeriod": "1h"});
@@ -115,6 +123,31 @@ fn the_new_image_comes_at_noon_just_before_most_nodes_are_due() {
     assert_eq!([(2, "2026-12-01"), (13, "2026-12-01T14:00:00Z")].map(image), ["2026-12-10T11:00:00Z", "2026-12-04T11:00:00Z"]);
 }
 
+#[test]
+fn budgets_of_the_user_stay_and_one_that_must_yield_is_a_choice() {
+    let full = |budgets| json!({"spec": {"limits": {"nodes": 2}, "disruption": {"budgets": budgets}}});
+    let by_night = json!({"nodes": "0", "schedule": "0 22 * * *", "duration": "8h"});
+    let fleet = [
+        pool("plain", 2, 9, &with_budgets(json!([office_hours()]))),
+        pool("full", 2, 9, &full(json!([{"nodes": "20%"}, office_hours()]))),
+        pool("strict", 2, 9, &full(json!([by_night]))),
+    ];
+    let answer = init(&fleet.concat(), NIGHTS);
+    let budgets = |pool: &str| {
+        let change = answer.changes.iter().find(|change| change.pool == pool && change.patch["spec"].is_object()).unwrap();
+        (change.loosens, change.patch["spec"]["disruption"]["budgets"].clone())
+    };
+    let ours = crate::api::budget::for_drift(crate::api::budget::Nodes::Count(0));
+    assert_eq!(budgets("plain"), (false, json!([{"nodes": "0", "reasons": ["Drifted"]}, office_hours()])));
+    assert_eq!(budgets("full"), (false, json!([{"nodes": "20%"}, office_hours(), ours])));
+    let but_for_drift = json!({"nodes": "0", "schedule": "0 22 * * *", "duration": "8h", "reasons": ["Empty", "Underutilized"]});
+    assert_eq!(budgets("strict"), (true, json!([but_for_drift, {"nodes": "10%"}, ours])));
+    assert!(
+        answer.is_safe
+            && text::report(&answer).contains("Your choice, because it loosens a budget: change the manifest of NodePool strict")
+    );
+}
+
 fn never_expiring(budgets: Value) -> Vec<Value> {
     let patch =
         json!({"spec": {"template": {"spec": {"expireAfter": "Never"}}, "disruption": {"budgets": budgets, "consolidateAfter": "Never"}}});
@@ -134,6 +167,15 @@ fn a_cluster_that_keeps_images_in_the_windows_by_itself_is_told_that_it_needs_no
     let answer = init(&never_expiring(json!([closed, {"nodes": "10%"}])), "daily 01:00-05:00");
     assert!(answer.answers[0].text.starts_with("Yes, also without noderotation"), "{}", answer.answers[0].text);
     assert!(answer.answers[2].text.starts_with("Nothing: this cluster doesn't need noderotation. It would only add"));
+}
+
+#[test]
+fn a_copy_of_a_built_in_pool_is_a_pool_of_ones_own() {
+    let answer = init(&[pool("system", 2, 9, &built_in()), pool("copy", 2, 9, &built_in())].concat(), NIGHTS);
+    let policies = Vec::from_iter(answer.forecast.pools.iter().map(|pool| pool.policy.as_deref().unwrap()));
+    assert_eq!(policies, ["by-placeholder", "built-in-pools"]);
+    assert!(answer.changes.iter().all(|change| change.pool == "copy"));
+    assert!(answer.answers[2].text.contains("Move the Pods of system to a NodePool of your own"), "{}", answer.answers[2].text);
 }
 
 #[test]

@@ -35,7 +35,8 @@ pub fn report(answer: &Answer) -> String {
     parts[0] += &three_answers(&answer.answers[2..], Screen { width: PAGE.width.filter(|_| answer.better_windows.is_none()), ..PAGE });
     parts.extend(list("Not safe:", answer.troubles.iter()));
     parts.extend(list("No policy can help with this:", answer.exceptions.iter().map(|exception| (&exception.pool, &exception.message))));
-    parts.extend(changes(&answer.changes));
+    let lead = if answer.forecast.needs_no_passes() { "Only if you install it all the same: " } else { "" };
+    parts.extend(changes(&answer.changes, lead));
     parts.extend(answer.rivals.iter().map(rival).map(|sentence| paragraph(&sentence)));
     parts.push(proof(answer));
     parts.extend(remarks(&answer.forecast).iter().map(|remark| paragraph(remark)));
@@ -57,6 +58,28 @@ fn proof(Answer { forecast, image_at, .. }: &Answer) -> String {
     paragraph(&format!("The forecast, with the needed changes and {image}: {}", headline(forecast))) + &String::from_iter(assumed)
 }
 
+/// Pools with the same change share its lines.
+fn changes(changes: &[Change], lead: &str) -> Vec<String> {
+    let mut alike: BTreeMap<(&str, &str, String), Vec<&Change>> = BTreeMap::new();
+    changes.iter().for_each(|change| alike.entry((&change.manifest, &change.cost, change.patch.to_string())).or_default().push(change));
+    alike.values().map(|changes| change(changes[0], &Vec::from_iter(changes.iter().map(|change| change.pool.as_str())), lead)).collect()
+}
+
+fn change(change: &Change, pools: &[&str], lead: &str) -> String {
+    let choice = if change.loosens { "Your choice, because it loosens a budget: " } else { "" };
+    let verb = if lead.is_empty() && choice.is_empty() { "Change" } else { "change" };
+    let heading = paragraph(&format!("{lead}{choice}{verb} the manifest of NodePool {}:", pools.join(", ")));
+    let lines: String = change.manifest.lines().map(|line| format!("    {line}\n")).collect();
+    let when = if change.patch_afterwards.is_some() { "Then, also without a manifest:" } else { "Without a manifest:" };
+    let (kind, patch): (_, &Value) = change.addition.as_ref().map_or(("merge", &change.patch), |addition| ("json", addition));
+    let command = format!("kubectl patch nodepool {} --type={kind} -p {}", words(pools.iter().copied()), shell_word(&patch.to_string()));
+    format!("{heading}{lines}{}{when}\n    {command}\n", paragraph(&change.cost))
+}
+
+fn words<'a>(names: impl Iterator<Item = &'a str>) -> String {
+    Vec::from_iter(names.map(shell_word)).join(" ")
+}
+
 fn rival(Rival { policy, outcome, pools }: &Rival) -> String {
     let pools = first_of(pools, NAMED, [", "; 2]);
     match outcome {
@@ -68,24 +91,4 @@ fn rival(Rival { policy, outcome, pools }: &Rival) -> String {
             "The existing policy {policy} has other settings, which an apply replaces. Copy those that you need, such as blackouts."
         ),
     }
-}
-
-/// Pools with the same change share its lines.
-fn changes(changes: &[Change]) -> Vec<String> {
-    let mut alike: BTreeMap<(&str, &str), Vec<&Change>> = BTreeMap::new();
-    changes.iter().for_each(|change| alike.entry((&change.manifest, &change.cost)).or_default().push(change));
-    let part = |((manifest, cost), changes): ((&str, &str), Vec<&Change>)| {
-        let pools = Vec::from_iter(changes.iter().map(|change| change.pool.as_str()));
-        let lines: String = manifest.lines().map(|line| format!("    {line}\n")).collect();
-        let words = Vec::from_iter(pools.iter().map(|pool| shell_word(pool))).join(" ");
-        let command =
-            |kind, patch: &Value| format!("    kubectl patch nodepool {words} --type={kind} -p {}\n", shell_word(&patch.to_string()));
-        let mut text = paragraph(&format!("Change the manifest of NodePool {}:", pools.join(", ")));
-        text += &format!("{lines}{}Without a manifest:\n{}", paragraph(cost), command("merge", &changes[0].patch));
-        text.extend(
-            changes[0].patch_afterwards.iter().map(|patch| format!("In any case, after the first pass:\n{}", command("json", patch))),
-        );
-        text
-    };
-    alike.into_iter().map(part).collect()
 }

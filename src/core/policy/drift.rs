@@ -40,9 +40,12 @@ pub fn choice(pool: &NodePool, by: Way) -> Setting {
     }
 }
 
-/// Whether it is one of the two pools that come with EKS Auto Mode.
+/// The label of the two pools that come with EKS Auto Mode.
+pub const BUILT_IN_LABEL: (&str, &str) = ("app.kubernetes.io/managed-by", "eks");
+
+/// Whether it is one of those two. A copy may have their label, too.
 pub fn is_built_in(pool: &NodePool) -> bool {
-    pool.metadata.label("app.kubernetes.io/managed-by") == Some("eks")
+    pool.metadata.label(BUILT_IN_LABEL.0) == Some(BUILT_IN_LABEL.1) && ["general-purpose", "system"].contains(&pool.metadata.name.as_str())
 }
 
 /// The change after which drifted nodes go in the windows, and only then. `None` if they do already.

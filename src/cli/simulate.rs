@@ -30,6 +30,8 @@ pub(super) mod cluster;
 pub(super) mod files;
 mod html;
 pub(super) mod question;
+#[cfg(feature = "cluster")]
+mod target;
 pub(super) mod text;
 pub(super) mod whatif;
 
@@ -68,6 +70,11 @@ pub(super) struct ClusterArgs {
     #[command(flatten, next_help_heading = None)]
     setup: SetupArgs,
 
+    // Before `connection`, which takes its flags out of the matches.
+    #[cfg(feature = "cluster")]
+    #[command(flatten)]
+    target: target::Target,
+
     #[cfg(feature = "cluster")]
     #[command(flatten)]
     connection: super::reach::ConnectionArgs,
@@ -81,7 +88,7 @@ pub(super) struct FleetArgs {
     #[arg(short, long = "filename", value_name = "FILE")]
     pub files: Vec<PathBuf>,
 
-    /// Read them from the cluster of the kubeconfig; nothing is written
+    /// Read them from the cluster of the kubeconfig; nothing is written. Without -f, --context, --kubeconfig and --as say the same
     #[cfg(feature = "cluster")]
     #[arg(long, conflicts_with = "files")]
     pub from_cluster: bool,
@@ -221,7 +228,7 @@ pub(super) const CLEAR_LINE: &str = "\r\u{1b}[K";
 
 pub fn run(args: SimulateArgs) -> ExitCode {
     #[cfg(feature = "cluster")]
-    let found = match cluster::found(&args.cluster) {
+    let found = match cluster::found(&args.cluster.clone().or_named_cluster()) {
         Ok(found) => found,
         Err(code) => return code,
     };
@@ -277,6 +284,15 @@ return fail(ExitCode::Failed, &format!("writing {}: {why}", path.display())).tel
         Format::Json => structured(forecast, false),
         Format::Yaml => structured(forecast, true),
     })
+}
+
+#[cfg(feature = "cluster")]
+impl ClusterArgs {
+    /// Nobody who names a cluster wants to hear about an example.
+    fn or_named_cluster(mut self) -> Self {
+        self.fleet.from_cluster |= self.target.is_named && self.fleet.files.is_empty();
+        self
+    }
 }
 
 impl FleetArgs {

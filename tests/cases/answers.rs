@@ -1,9 +1,19 @@
 //! The first line of a forecast is about the cluster that was meant.
 
 use crate::{
-    program::fed,
-    reading::pool,
+    program::{ended, fed},
+    reading::{evening, pool},
 };
+
+#[test]
+fn a_context_on_the_command_line_means_the_cluster_and_an_example_says_so_first() {
+    let server = evening();
+    server.run("simulate --days 1 --context c").exits(0).prints("7 nodes in 3 NodePools").never_says("An example");
+    server.run("simulate --days 1 --context other").exits(3);
+    let by_variable = ended(server.command("simulate --days 1 --nodes 4").env("NODEROTATION_CONTEXT", "c"));
+    assert!(by_variable.stdout.starts_with("An example, not your cluster"), "{by_variable}");
+    fed("simulate --days 1 --nodes 1 --context other -f -", pool("web").to_string()).exits(0).prints("1 node in 1 NodePool");
+}
 
 #[test]
 fn a_built_in_pool_is_an_exception_also_in_a_month_without_a_new_image() {

@@ -1,0 +1,30 @@
+//! Whether the command line names a cluster. A variable doesn't count: it may be set for other commands.
+
+use clap::{ArgMatches, Args, Command, Error, FromArgMatches, parser::ValueSource};
+
+/// It adds no flag, and only looks at those of the connection.
+#[derive(Debug, Clone, Copy)]
+pub struct Target {
+    pub is_named: bool,
+}
+
+impl FromArgMatches for Target {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, Error> {
+        let is_typed = |flag| matches.value_source(flag) == Some(ValueSource::CommandLine);
+        Ok(Self { is_named: ["context", "kubeconfig", "impersonate"].into_iter().any(is_typed) })
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), Error> {
+        Self::from_arg_matches(matches).map(|target| *self = target)
+    }
+}
+
+impl Args for Target {
+    fn augment_args(command: Command) -> Command {
+        command
+    }
+
+    fn augment_args_for_update(command: Command) -> Command {
+        command
+    }
+}

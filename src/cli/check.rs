@@ -33,8 +33,12 @@ use judge::{Terms, judge};
 #[command(after_help = EXAMPLES)]
 pub struct CheckArgs {
     /// Files or folders to read; - is standard input
-    #[arg(required = true, value_name = "FILE")]
+    #[arg(required_unless_present = "filenames", value_name = "FILE")]
     files: Vec<PathBuf>,
+
+    /// The same, as kubectl takes it; may be repeated
+    #[arg(short = 'f', long = "filename", value_name = "FILE")]
+    filenames: Vec<PathBuf>,
 
     /// The expireAfter of nodes to judge every policy against: a duration or Never
     #[arg(long, value_name = "DURATION", value_parser = typed::expire_after)]
@@ -88,7 +92,7 @@ enum Format {
 }
 
 pub fn run(args: CheckArgs) -> ExitCode {
-    let input = match Input::default().read(&args.files) {
+    let input = match Input::default().read(&[args.files, args.filenames].concat()) {
         Ok(input) => input,
         Err(why) => return fail(ExitCode::Usage, &why).tell(),
     };

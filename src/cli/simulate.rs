@@ -146,7 +146,7 @@ pub(super) struct TrialArgs {
     pub from: Option<Time>,
 
     /// How many days it lasts
-    #[arg(long, value_name = "N", default_value_t = 30, value_parser = clap::value_parser!(i64).range(1..=366))]
+    #[arg(long, value_name = "N", default_value_t = 30, value_parser = days)]
     pub days: i64,
 
     /// No instances are available: 02:00-03:00 of each day (in the zone of the windows, unless one follows), or FROM/TO
@@ -225,6 +225,12 @@ Exit codes:
   3  --from-cluster: no connection, or what is needed can't be read";
 
 pub(super) const CLEAR_LINE: &str = "\r\u{1b}[K";
+
+fn days(text: &str) -> Result<i64, &'static str> {
+    let of_span = || typed::span(text).ok().filter(|span| *span == TimeDelta::days(span.num_days())).map(|span| span.num_days());
+    let days = text.parse().ok().or_else(of_span);
+    days.filter(|days| (1..=366).contains(days)).ok_or("write whole days from 1 to 366, such as 30 or 30d")
+}
 
 pub fn run(args: SimulateArgs) -> ExitCode {
     #[cfg(feature = "cluster")]

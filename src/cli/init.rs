@@ -1,6 +1,6 @@
 //! `init`: the policies for a fleet, each chosen for its pools and proved by forecasts.
 
-use std::io::IsTerminal;
+use std::{io::IsTerminal, path::PathBuf};
 
 use chrono::TimeDelta;
 use clap::{Args, ValueEnum};
@@ -13,6 +13,7 @@ use super::{
     simulate::{
         CLEAR_LINE, ClusterArgs, PolicyArgs, TrialArgs,
         files::{self, Found},
+        html,
         question::{self, Question},
         whatif,
     },
@@ -58,6 +59,10 @@ pub struct InitArgs {
     /// The seed for random times in the forecasts
     #[arg(long, value_name = "N", default_value_t = 1)]
     seed: u64,
+
+    /// Also write the forecast as a page for a browser: one file that needs no network
+    #[arg(long, value_name = "FILE")]
+    html: Option<PathBuf>,
 
     /// How to tell it
     #[arg(short, long, value_name = "FORMAT", value_enum, default_value_t)]
@@ -149,6 +154,11 @@ fn refused_by_eks(Rule { pool: spec, policy, schedule, derivation, .. }: &Rule<'
 }
 
 fn tell(args: &InitArgs, answer: &Answer) -> ExitCode {
+    if let Some(path) = &args.html
+        && let Err(why) = std::fs::write(path, html::page(&answer.forecast, &answer.answers))
+    {
+        return fail(ExitCode::Usage, &format!("writing {}: {why}", path.display())).tell();
+    }
     let printed = match args.output {
         Format::Json => print(&structured(answer, false)),
         Format::Yaml => print(&text::manifest(answer)),

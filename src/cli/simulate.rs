@@ -28,7 +28,8 @@ pub(super) mod answers;
 #[cfg(feature = "cluster")]
 pub(super) mod cluster;
 pub(super) mod files;
-mod html;
+pub(super) mod html;
+mod picture;
 pub(super) mod question;
 #[cfg(feature = "cluster")]
 mod target;
@@ -193,6 +194,10 @@ struct ToldArgs {
     /// Also write a page for a browser: one file that needs no network
     #[arg(long, value_name = "FILE")]
     html: Option<PathBuf>,
+
+    /// Also write the picture of that page, as SVG
+    #[arg(long, value_name = "FILE")]
+    picture: Option<PathBuf>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, ValueEnum)]
@@ -278,11 +283,12 @@ fn forecast(args: &SimulateArgs, found: Found) -> Result<Forecast, String> {
 }
 
 fn print(told: &ToldArgs, forecast: &Forecast) -> ExitCode {
-    if let Some(path) = &told.html
- && let Err(why) = std::fs::write(path, html::page(forecast))
-{
-return fail(ExitCode::Failed, &format!("writing {}: {why}", path.display())).tell();
-}
+    let page = told.html.iter().map(|path| (path, html::page(forecast, &answers::answers(forecast))));
+    for (path, text) in page.chain(told.picture.iter().map(|path| (path, picture::file(forecast)))) {
+        if let Err(why) = std::fs::write(path, text) {
+            return fail(ExitCode::Failed, &format!("writing {}: {why}", path.display())).tell();
+        }
+    }
     let screen = Screen::stdout(true);
     super::exit::print(&match told.output {
         Format::Text => text::text(forecast, told.timeline, screen),

@@ -1,14 +1,14 @@
-//! The forecast as a page: one file, no script, no network. `templates/page.html` escapes every value. Marks on the
-//! timeline are links to the day's row in the table, so that keyboards and screen readers reach them.
+//! The forecast as a page: one file, no script, no network. `templates/page.html` escapes every value.
 
 use askama::Template;
 
 use super::{
-    answers::{Answer, answers},
+    answers::{Answer, EXAMPLE},
+    picture::Picture,
     text,
 };
 use crate::{
-    cli::screen::counted,
+    schedule::window::Closure,
     world::{
         history::Entry,
         scenario::{
@@ -18,9 +18,9 @@ use crate::{
     },
 };
 
-mod timeline;
+mod headroom;
 
-use timeline::{Band, Chart, Headroom, Lane, Tick};
+use headroom::{Headroom, headroom};
 
 /// Events that are listed for each pool; `-o json` has all of them.
 const LISTED: usize = 2000;
@@ -30,14 +30,12 @@ const LISTED: usize = 2000;
 struct Page<'a> {
     forecast: &'a Forecast,
     version: &'static str,
-    answers: [Answer; 3],
+    answers: &'a [Answer],
     headline: String,
     /// `day` or `week`.
     stretch: &'static str,
-    ticks: Vec<Tick>,
-    charts: [Chart; 2],
-    /// The full height of the charts.
-    scale: String,
+    picture: Picture,
+    gaps: Vec<[String; 5]>,
     compared: Vec<(&'static str, [usize; 2])>,
     remarks: Vec<String>,
     pools: Vec<Pool<'a>>,
@@ -47,27 +45,23 @@ struct Pool<'a> {
     name: &'a str,
     about: String,
     size: String,
-    bands: Vec<Band>,
     blackouts: Vec<String>,
-    lanes: Vec<Lane>,
     headroom: Option<Headroom>,
     days: Vec<(String, Stretch)>,
     events: Vec<&'a Entry>,
     unlisted: usize,
 }
 
-pub fn page(forecast: &Forecast) -> String {
+pub fn page(forecast: &Forecast, answers: &[Answer]) -> String {
     let stretch = if forecast.step() == 7 { "week" } else { "day" };
-    let (charts, most) = timeline::charts(forecast);
     let page = Page {
         forecast,
         version: env!("CARGO_PKG_VERSION"),
-        answers: answers(forecast),
+        answers,
         headline: text::headline(forecast),
         stretch,
-        ticks: timeline::ticks(forecast),
-        charts,
-        scale: format!("{} in a {stretch}", counted(most, "node", "nodes")),
+        picture: Picture::of(forecast),
+        gaps: text::gaps(forecast).collect(),
         compared: text::comparison(forecast),
         remarks: text::remarks(forecast),
         pools: forecast.pools.iter().map(|pool| Pool::of(forecast, pool)).collect(),
@@ -77,20 +71,18 @@ pub fn page(forecast: &Forecast) -> String {
 
 impl<'a> Pool<'a> {
     fn of(forecast: &'a Forecast, pool: &'a PoolForecast) -> Self {
-        let of_pool = |timeline: &'a [Entry]| timeline.iter().filter(|entry| entry.pool == pool.name).collect::<Vec<_>>();
-        let mut events = of_pool(&forecast.timeline);
-        let lanes = timeline::lanes(forecast, &events, &of_pool(&forecast.timeline_without));
-        let headroom = timeline::headroom(forecast, pool, &events);
+        let mut events = Vec::from_iter(forecast.timeline.iter().filter(|entry| entry.pool == pool.name));
+        let headroom = headroom(forecast, pool, &events);
         let unlisted = events.split_off(events.len().min(LISTED)).len();
-        let bands = timeline::bands(forecast, pool);
+        let blackout = |Closure { start, end, reason, .. }: &Closure| {
+            format!("{}, {}", if reason.is_empty() { "blackout" } else { reason }, text::calendar(forecast).stretch(*start, *end))
+        };
         let limit = pool.node_limit.map(|limit| format!("; spec.limits allow {limit}")).unwrap_or_default();
         Self {
             name: &pool.name,
             about: about(pool),
             size: format!("Nodes: {} at first, {} at most{limit}.", pool.nodes, pool.with.most_nodes),
-            blackouts: bands[pool.windows.len()..].iter().map(|band| band.label.clone()).collect(),
-            bands,
-            lanes,
+            blackouts: pool.blackouts.iter().map(blackout).collect(),
             headroom,
             days: forecast.stretches(Some(&pool.name)).into_iter().map(|stretch| (text::day(forecast, stretch.day), stretch)).collect(),
             events,

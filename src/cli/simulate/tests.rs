@@ -82,12 +82,12 @@ fn the_page_is_one_file_without_network_and_escapes_what_it_tells() {
     let pool =
         "apiVersion: karpenter.sh/v1\nkind: NodePool\nmetadata: {name: '<script>alert(1)</script>&\"'}\nspec: {limits: {nodes: 60}}\n";
     let forecast = of_yaml(pool, "--nodes 3").unwrap();
-    let page = html::page(&forecast);
+    let page = html::page(&forecast, &answers::answers(&forecast));
     assert!(!page.contains("<script"), "{page}");
     assert!(!page.contains("http:") && !page.contains("https:"));
     assert!(page.contains("&#60;script&#62;alert(1)&#60;/script&#62;&#38;&#34;"));
     assert!(page.contains("spec.limits allow 60") && page.contains(concat!("noderotation ", env!("CARGO_PKG_VERSION"))));
-    assert!(page.contains("aria-label=\"With noderotation: 1 nodes replaced, 0 expired\""), "{page}");
+    assert!(page.contains("With noderotation, 1 drain: 1 in a window."), "{page}");
 }
 
 #[test]
@@ -358,10 +358,24 @@ fn a_change_of_the_templates_is_shown_in_windows_and_at_any_hour() {
     let ways: Vec<_> = forecast.drift.iter().map(|way| (way.drift_in_windows, way.in_window, way.elsewhere)).collect();
     assert_eq!(ways, [(false, 0, 6), (true, 6, 0)]);
     assert!(
-        html::page(&forecast)
+        html::page(&forecast, &answers::answers(&forecast))
             .contains("true, Karpenter replaces 6 drifted nodes inside windows and 0 at other hours")
     );
     assert!(told("--drift-at 2001-01-01").unwrap_err().contains("must lie in the forecast"));
+}
+
+#[test]
+fn the_picture_has_a_point_for_each_drain_in_the_shape_of_its_harm() {
+    let forecast = small("--days 4 --max-unavailable 0 --window daily 22:00-04:00 Europe/Berlin");
+    let picture = picture::file(&forecast);
+    let points = |shape: &str| picture.matches(&format!("<use href=\"#{shape}\"")).count() - 1;
+    let forced = forecast.sum(|pool| pool.with.forced + pool.without.forced);
+    assert!(forced > 0 && points("forced") == forced, "{picture}");
+    assert_eq!(
+        ["calm", "outside", "gap", "forced"].map(points).iter().sum::<usize>(),
+        forecast.sum(|pool| pool.with.ended + pool.without.ended)
+    );
+    assert!(picture.contains(r#"y="0" width="132" height="28""#) && picture.contains(r#"y="154" width="132" height="14""#), "{picture}");
 }
 
 #[test]

@@ -2,8 +2,6 @@
 
 mod browser;
 
-use std::collections::BTreeSet;
-
 use browser::Browser;
 use serde_json::{Value, json};
 
@@ -59,7 +57,8 @@ fn the_page_of_simulate_works_on_phones_and_desktops_and_with_the_keyboard() {
             browser.prefer(scheme);
             is_legible(&browser, scheme);
         }
-        every_mark_is_reached(&browser);
+        every_drain_is_in_the_picture(&browser);
+        the_days_of_a_pool_are_reached_by_keys(&browser);
         assert_eq!(browser.complaints(), Vec::<Value>::new());
     }
 }
@@ -78,27 +77,25 @@ fn is_legible(browser: &Browser, scheme: &str) {
     assert_eq!(told["page"] == "rgb(255, 255, 255)", scheme == "light", "{told}");
 }
 
-/// The Tab key reaches every mark, each mark has a text, and Enter leads to its row.
-fn every_mark_is_reached(browser: &Browser) {
-    let label = "return document.activeElement.classList.contains('mark') ? document.activeElement.getAttribute('aria-label') \
-        + document.activeElement.getAttribute('href') : ''";
-    let all = browser.run("return [...document.querySelectorAll('.mark')].map(e => e.getAttribute('aria-label') + e.getAttribute('href'))");
-    let all: BTreeSet<String> = all.as_array().unwrap().iter().map(|label| label.as_str().unwrap().to_owned()).collect();
-    assert!(all.iter().any(|label| label.contains(" replaced#pool-0-2026-12-02")), "{all:?}");
-    assert!(all.iter().any(|label| label.contains(" expired by Karpenter#")), "{all:?}");
-    let mut reached = BTreeSet::new();
-    for _ in 0..3 * all.len() + 20 {
-        browser.press('\u{e004}');
-        reached.extend(Some(browser.run(label).as_str().unwrap().to_owned()).filter(|label| !label.is_empty()));
-        if reached == all {
-            break;
-        }
-    }
-    assert_eq!(reached, all);
-    browser.run("document.querySelector('.mark').focus()");
-    browser.press('\u{e007}');
-    let row = browser.run(
-        "const row = document.querySelector(':target'); return [row.tagName, row.id === location.hash.slice(1) && row.checkVisibility()]",
+/// Each point has a size and a text, and lies inside the picture. The table below has their number.
+fn every_drain_is_in_the_picture(browser: &Browser) {
+    let told = browser.run(
+        "const frame = document.querySelector('.picture').getBoundingClientRect();
+        const isSeen = point => { const box = point.getBoundingClientRect();
+          return box.width > 3 && box.left >= frame.left && box.right <= frame.right && box.top >= frame.top && box.bottom <= frame.bottom; };
+        const row = [...document.querySelectorAll('tr')].find(row => row.textContent.startsWith('Nodes drained'));
+        const drained = [...row.querySelectorAll('td')].reduce((sum, cell) => sum + Number(cell.textContent), 0);
+        return [[...document.querySelectorAll('.picture use:has(title)')].filter(isSeen).length, drained];",
     );
-    assert_eq!(row, json!(["TR", true]));
+    assert!(told[0] == told[1] && told[0].as_u64() > Some(20), "{told}");
+}
+
+/// The picture is no way to the figures for everybody, so Tab and Enter lead to a table.
+fn the_days_of_a_pool_are_reached_by_keys(browser: &Browser) {
+    let is_reached = (0..20).any(|_| {
+        browser.press('\u{e004}');
+        browser.run("return document.activeElement.tagName") == "SUMMARY"
+    });
+    browser.press('\u{e007}');
+    assert!(is_reached && browser.run("return document.querySelector('details table').checkVisibility()") == true);
 }

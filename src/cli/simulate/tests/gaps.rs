@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::{
     SCREEN, answers,
     fleets::{budget, forecast, life, pods, pool},
-    text,
+    html, text,
 };
 
 fn owned_by(kind: &'static str) -> impl Fn(&mut Value) {
@@ -32,7 +32,7 @@ fn each_service_with_a_gap_is_listed_with_the_remedy_that_fits_it() {
         answers[1].text
     );
     assert!(answers[2].text.contains("use rollouts for 1 workload; add a replica for 1 workload"), "{}", answers[2].text);
-    assert!([text::text(&forecast, true, SCREEN)].iter().all(|told| told.contains("StatefulSet shop/db")));
+    assert!([text::text(&forecast, true, SCREEN), html::page(&forecast, &answers)].iter().all(|told| told.contains("StatefulSet shop/db")));
 }
 
 #[test]

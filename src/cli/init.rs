@@ -28,6 +28,7 @@ use crate::{
 mod answer;
 mod changes;
 mod choice;
+mod kept;
 mod policies;
 mod search;
 mod text;
@@ -140,11 +141,11 @@ fn answer(args: &InitArgs, found: Found, progress: search::Progress<'_>) -> Resu
         return Err(mistake);
     }
     let of_copies = changes::unlabel_copies(&mut fleet.pools);
-    let wish = Wish { windows: args.windows.clone(), max_age: args.max_age };
+    let wish = Wish { windows: args.windows.clone(), max_age: args.max_age, existing };
     let mut best = search::best(&fleet, &wish, progress)?;
     best.changes.splice(..0, of_copies);
     let better = if best.forecast.is_safe() { None } else { windows::better(&fleet, &wish, progress) };
-    Ok(Answer::of(best, better, &existing))
+    Ok(Answer::of(best, better, &wish.existing))
 }
 
 fn refused_by_eks(Rule { pool: spec, policy, schedule, derivation, .. }: &Rule<'_>) -> Option<String> {

@@ -60,6 +60,9 @@ pub struct Rival {
     pub policy: String,
     pub outcome: Outcome,
     pub pools: Vec<String>,
+    /// Whether a new policy has its other fields.
+    #[serde(rename = "kept")]
+    pub is_kept: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -143,6 +146,9 @@ fn rivals(Tried { scenario, policies, .. }: &Tried, existing: &BTreeMap<String, 
             found.insert((&written.name, Outcome::Replaced), written.pools.clone());
         }
     }
-    let rival = |((policy, outcome), pools): ((&str, Outcome), Vec<String>)| Rival { policy: policy.into(), outcome, pools };
+    let rival = |((policy, outcome), pools): ((&str, Outcome), Vec<String>)| {
+        let mut heirs = policies.iter().filter(|written| written.pools.iter().any(|pool| pools.contains(pool)));
+        Rival { is_kept: heirs.all(|written| written.follows.as_deref() == Some(policy)), policy: policy.into(), outcome, pools }
+    };
     found.into_iter().map(rival).collect()
 }

@@ -6,43 +6,50 @@ use std::collections::{BTreeMap, BTreeSet};
 use chrono::TimeDelta;
 use serde_json::{Value, json};
 
-use super::choice::{Choice, Chosen, Why};
+use super::{
+    choice::{Choice, Chosen, Why},
+    kept::{self, Kept, in_days},
+};
 use crate::{
-    api::{karpenter::NodePool, line::first_of, time::format_duration},
+    api::{karpenter::NodePool, keys, line::first_of},
     cli::objects::envelope::is_subdomain,
-    policy::{drift::Setting, read::is_label_key},
+    policy::{Policy, drift::Setting, read::is_label_key},
 };
 
 /// The label for pools that no label of their own tells apart.
 pub const LABEL: &str = "rotation-policy";
+const READY_TIMEOUT: TimeDelta = TimeDelta::minutes(20);
 /// Pools that a comment names.
 const NAMED: usize = 10;
 
 /// The operator's part of each policy.
 #[derive(Clone)]
-#[derive(Clone)]
 pub struct Wish {
     pub windows: Vec<Value>,
     pub max_age: Option<TimeDelta>,
+    /// The policies that exist, by name.
+    pub existing: BTreeMap<String, Policy>,
 }
 
 pub struct Written {
     pub name: String,
     pub pools: Vec<String>,
     pub yaml: String,
+    /// The existing policy whose other fields it keeps.
+    pub follows: Option<String>,
 }
 
 /// `chosen` has the order of `pools`. The policy of most pools selects all, so it also takes those that come later.
 pub fn write(pools: &[&NodePool], chosen: &[Chosen], wish: &Wish) -> Vec<Written> {
     // The built-in pools have the same labels, so they get the fastest choice among them.
     let built_in = chosen.iter().map(|chosen| chosen.choice).filter(|choice| choice.drift == Setting::None).max();
-    let mut groups: BTreeMap<Choice, Vec<(&NodePool, Option<Why>)>> = BTreeMap::new();
-    for (pool, Chosen { choice, why }) in pools.iter().zip(chosen) {
-        groups.entry(built_in.filter(|_| choice.drift == Setting::None).unwrap_or(*choice)).or_default().push((pool, *why));
+    let mut groups: BTreeMap<Choice, Vec<(&NodePool, &Chosen)>> = BTreeMap::new();
+    for (pool, chosen @ Chosen { choice, .. }) in pools.iter().zip(chosen) {
+        groups.entry(built_in.filter(|_| choice.drift == Setting::None).unwrap_or(*choice)).or_default().push((pool, chosen));
     }
     let own = groups.iter().filter(|(choice, _)| choice.drift != Setting::None);
     let widest = own.max_by_key(|(choice, group)| (choice.drift == Setting::ReplaceDrifted, group.len())).map(|(choice, _)| *choice);
-    let written = |(choice, group): (&Choice, &Vec<(&NodePool, Option<Why>)>)| {
+    let written = |(choice, group): (&Choice, &Vec<(&NodePool, &Chosen)>)| {
         let (name, members) = (choice.name(), Vec::from_iter(group.iter().map(|(pool, _)| *pool)));
         let names = Vec::from_iter(members.iter().map(|pool| pool.metadata.name.clone()));
         let selector = if widest == Some(*choice) {
@@ -50,9 +57,17 @@ pub fn write(pools: &[&NodePool], chosen: &[Chosen], wish: &Wish) -> Vec<Written
         } else {
             selector(&members, pools).unwrap_or_else(|| format!("{{matchLabels: {{{LABEL}: {name}}}}}"))
         };
-        let reasons = group.iter().filter_map(|(_, why)| *why).collect();
-        let yaml = [head(&name, &names, &selector, wish), drift(choice.drift).into(), surge(*choice, &reasons)].concat();
-        Written { name, pools: names, yaml }
+        let reasons = group.iter().filter_map(|(_, chosen)| chosen.why).collect();
+        let earlier = kept::earlier(&wish.existing, &name, &members);
+        let kept = earlier.map(|policy| Kept::of(&policy.settings, choice.way())).unwrap_or_default();
+        let yaml = [
+            head(&name, &names, &selector, wish, &kept),
+            kept_lines(&Vec::from_iter(kept.chances.map(|chances| format!("minRotationChances: {chances}"))), "  "),
+            drift(choice.drift).into(),
+            surge(*choice, &reasons, &kept),
+        ]
+        .concat();
+        Written { name, pools: names, yaml, follows: earlier.map(|policy| policy.name.clone()) }
     };
     groups.iter().map(written).collect()
 }
@@ -74,7 +89,7 @@ fn selector(members: &[&NodePool], all: &[&NodePool]) -> Option<String> {
     })
 }
 
-fn head(name: &str, pools: &[String], selector: &str, wish: &Wish) -> String {
+fn head(name: &str, pools: &[String], selector: &str, wish: &Wish, kept: &Kept) -> String {
     let pools = pools.iter().map(|pool| if is_subdomain(pool) { pool } else { "a NodePool without a valid name" });
     let pools = first_of(pools, NAMED, [", "; 2]);
     let mut text = format!(
@@ -86,12 +101,14 @@ fn head(name: &str, pools: &[String], selector: &str, wish: &Wish) -> String {
         let zone = window["timezone"].as_str().unwrap_or_default();
         text += &format!("    - {{timezone: {zone}, days: [{days}], start: {}, end: {}}}\n", window["start"], window["end"]);
     }
-    text.extend(wish.max_age.map(|age| format!("  # Nodes are due early enough to stay younger.\n  maxAge: {}\n", in_days(age))));
-    text
+    let max_age = wish.max_age.or(kept.max_age);
+    text.extend(max_age.map(|age| format!("  # Nodes are due early enough to stay younger.\n  maxAge: {}\n", in_days(age))));
+    text + &kept_lines(&kept.spec, "  ")
 }
 
-fn in_days(age: TimeDelta) -> String {
-    if age == TimeDelta::days(age.num_days()) { format!("{}d", age.num_days()) } else { format_duration(age) }
+fn kept_lines(lines: &[String], indent: &str) -> String {
+    let comment = lines.first().map(|_| "# Kept from your policy.");
+    comment.into_iter().chain(lines.iter().map(String::as_str)).map(|line| format!("{indent}{line}\n")).collect()
 }
 
 fn drift(setting: Setting) -> &'static str {
@@ -106,23 +123,34 @@ fn drift(setting: Setting) -> &'static str {
     }
 }
 
-fn surge(Choice { drift, at_once }: Choice, reasons: &BTreeSet<Why>) -> String {
+fn surge(Choice { drift, at_once }: Choice, reasons: &BTreeSet<Why>, kept: &Kept) -> String {
+    let others = kept_lines(&kept.surge, "    ");
     // Nothing starts in a static pool.
-    if (drift, at_once) == (Setting::DriftInWindows, None) {
+    if (drift, at_once) == (Setting::DriftInWindows, None) && others.is_empty() {
         return String::new();
     }
-    let timeout = "  surge:\n    # Karpenter gives an instance 15 minutes to register.\n    readyTimeout: 20m\n";
-    let Some(share) = at_once else {
-        return format!(
-            "{timeout}    # One node at a time, by a placeholder. Karpenter chooses between spot and on-demand.\n    matchNodeRequirements:\n      \
-             required: [kubernetes.io/arch]\n      preferred: [topology.kubernetes.io/zone]\n"
-        );
-    };
+    let timeout = in_days(kept.ready_timeout.unwrap_or(READY_TIMEOUT));
+    let way = at_once.map_or_else(|| by_placeholder(kept), |share| by_karpenter(share, reasons));
+    format!("  surge:\n    # Karpenter gives an instance 15 minutes to register.\n    readyTimeout: {timeout}\n{way}{others}")
+}
+
+fn by_placeholder(kept: &Kept) -> String {
+    let ours = (Some(vec!["kubernetes.io/arch".to_owned()]), vec![keys::ZONE_LABEL.to_owned()]);
+    let labels = kept.labels.as_ref().unwrap_or(&ours);
+    let comment = if *labels == ours { "Karpenter chooses between spot and on-demand." } else { "The labels are kept from your policy." };
+    // YAML may take a key without a prefix for a number.
+    let word = |key: &String| if key.contains('/') { key.clone() } else { json!(key).to_string() };
+    let list = |field: &str, keys: &[String]| format!("      {field}: [{}]\n", Vec::from_iter(keys.iter().map(word)).join(", "));
+    let required = labels.0.as_ref().map(|keys| list("required", keys)).unwrap_or_default();
+    format!("    # One node at a time, by a placeholder. {comment}\n    matchNodeRequirements:\n{required}{}", list("preferred", &labels.1))
+}
+
+fn by_karpenter(share: u8, reasons: &BTreeSet<Why>) -> String {
     let comment = |why: &Why| match why {
         Why::Large => "    # One node at a time would be too slow for the windows.\n",
         Why::Full => "    # A placeholder would find no room within spec.limits.\n",
         Why::Dear => "    # Karpenter tries the heavier, cheaper pool first. A placeholder would renew each node on demand.\n",
     };
     let reasons: String = reasons.iter().map(comment).collect();
-    format!("{timeout}{reasons}    by: Karpenter\n    # The smallest share of the pool that was enough.\n    atOnce: {share}%\n")
+    format!("{reasons}    by: Karpenter\n    # The share of the pool that goes at a time.\n    atOnce: {share}%\n")
 }

@@ -4,6 +4,7 @@ use serde_json::{Value, json};
 use super::*;
 use crate::{
     api::time::{later, parse_annotation, to_annotation},
+    policy::read,
     world::scenario::verdict::Exception as Kind,
 };
 
@@ -146,6 +147,26 @@ fn budgets_of_the_user_stay_and_one_that_must_yield_is_a_choice() {
         answer.is_safe
             && text::report(&answer).contains("Your choice, because it loosens a budget: change the manifest of NodePool strict")
     );
+}
+
+#[test]
+fn a_second_init_keeps_every_field_that_it_does_not_choose() {
+    let fleet = pool("web", 2, 3, &json!({}));
+    let mut policy = init(&fleet, NIGHTS).policies.remove(0);
+    let fields = json!({"spec": {
+        "maxAge": "12d", "ageThreshold": "7d", "minRotationChances": 3, "suspend": true, "pauseWhile": "ALERTS{severity=\"page\"} # x",
+        "blackouts": [{"timezone": "Asia/Tokyo", "from": "2027-06-19", "to": "2027-06-20", "reason": "sale: \"summer\""}],
+        "surge": {
+            "readyTimeout": "25m", "cooldownAfter": "0s", "settleTimeout": "5m", "failurePause": "1h", "retryBackoff": "45m", "atOnce": 2,
+            "provisioningEstimate": "3m", "drainEstimate": "4m", "drainTimeout": "2h", "wholeNodeReservation": true,
+            "matchNodeRequirements": {"required": ["1"], "preferred": []}, "forcefulFallback": {"enabled": true},
+        },
+    }});
+    json_patch::merge(&mut policy, &fields);
+    let again = init(&[fleet, vec![policy.clone()]].concat(), NIGHTS);
+    assert_eq!(read::policy(&again.policies[0]), read::policy(&policy));
+    assert!(read::policy(&policy).is_valid() && again.rivals.is_empty());
+    assert!(again.answers[0].text.starts_with("Yes, except for the time in which the policy stays suspended"), "{}", again.answers[0].text);
 }
 
 fn never_expiring(budgets: Value) -> Vec<Value> {

@@ -80,15 +80,17 @@ fn words<'a>(names: impl Iterator<Item = &'a str>) -> String {
     Vec::from_iter(names.map(shell_word)).join(" ")
 }
 
-fn rival(Rival { policy, outcome, pools }: &Rival) -> String {
+fn rival(Rival { policy, outcome, pools, is_kept }: &Rival) -> String {
     let pools = first_of(pools, NAMED, [", "; 2]);
+    let fields =
+        if *is_kept { "The new policies have its other fields." } else { "First copy the fields that you need, such as blackouts." };
     match outcome {
         Outcome::Wins => format!(
-            "The existing policy {policy} would win on {pools}, so the forecast doesn't hold there. Delete it, or keep it on purpose."
+            "The existing policy {policy} would win on {pools}, so the forecast doesn't hold there. Delete it, or keep it on purpose. {fields}"
         ),
-        Outcome::Ties => format!("The existing policy {policy} would tie on {pools}, and nothing would start there. Delete it."),
-        Outcome::Replaced => format!(
-            "The existing policy {policy} has other settings, which an apply replaces. Copy those that you need, such as blackouts."
-        ),
+        Outcome::Ties => format!("The existing policy {policy} would tie on {pools}, and nothing would start there. Delete it. {fields}"),
+        Outcome::Replaced => {
+            format!("An apply changes the windows, the selector, maxAge or the way of the existing policy {policy}. Its other fields stay.")
+        }
     }
 }

@@ -1,0 +1,86 @@
+//! The fields of an existing policy that `init` doesn't choose, as lines of YAML. An apply would remove them otherwise.
+
+use std::collections::BTreeMap;
+
+use chrono::TimeDelta;
+use serde_json::json;
+
+use crate::{
+    api::{karpenter::NodePool, time::format_duration},
+    policy::{AgeThreshold, Blackout, Policy, Settings, Way, resolve::governing},
+};
+
+#[derive(Default)]
+pub struct Kept {
+    pub max_age: Option<TimeDelta>,
+    pub chances: Option<i64>,
+    pub ready_timeout: Option<TimeDelta>,
+    /// The two lists of `matchNodeRequirements`; the first is `None` for its default.
+    pub labels: Option<(Option<Vec<String>>, Vec<String>)>,
+    pub spec: Vec<String>,
+    pub surge: Vec<String>,
+}
+
+/// The policy that a new one follows: that of its name, or else the one that governs all its pools now.
+pub fn earlier<'a>(existing: &'a BTreeMap<String, Policy>, name: &str, pools: &[&NodePool]) -> Option<&'a Policy> {
+    let mut governing = Vec::from_iter(pools.iter().flat_map(|pool| governing(existing, &pool.metadata.labels)));
+    governing.dedup_by_key(|policy| &policy.name);
+    existing.get(name).or(governing.first().copied().filter(|_| governing.len() == 1))
+}
+
+impl Kept {
+    /// `way` is that of the new policy.
+    pub fn of(settings: &Settings, way: Way) -> Self {
+        // A new field doesn't compile before it has its line here.
+        #[rustfmt::skip]
+        let Settings {
+            windows: _, drift_in_windows: _, replace_drifted: _,
+            age_threshold, max_age, min_rotation_chances, blackouts, suspend, pause_while, by, at_once, ready_timeout, cooldown_after,
+            settle_timeout, failure_pause, retry_backoff, provisioning_estimate, drain_estimate, drain_timeout, required, preferred,
+            requires_default, forceful_fallback, whole_node_reservation,
+        } = settings;
+        let default = Settings::default();
+        let span = |field: &str, value: TimeDelta| format!("{field}: {}", in_days(value));
+        let changed = |field, value: &TimeDelta, default: TimeDelta| (*value != default).then(|| span(field, *value));
+        let spec = [
+            if let AgeThreshold::Override(age) = age_threshold { Some(span("ageThreshold", *age)) } else { None },
+            suspend.then(|| "suspend: true".into()),
+            pause_while.as_ref().map(|query| format!("pauseWhile: {}", json!(query))),
+            (!blackouts.is_empty()).then(|| "blackouts:".into()),
+        ];
+        // Karpenter's way forbids the fields of the placeholder.
+        let stays_by_placeholder = *by == Way::Placeholder && way == Way::Placeholder;
+        let cooldown = if stays_by_placeholder { *cooldown_after } else { default.cooldown_after };
+        let surge = [
+            (stays_by_placeholder && *at_once != default.at_once).then(|| format!("atOnce: {at_once}")),
+            changed("cooldownAfter", &cooldown, default.cooldown_after),
+            changed("settleTimeout", settle_timeout, default.settle_timeout),
+            changed("failurePause", failure_pause, Settings::default_failure_pause(cooldown)),
+            changed("retryBackoff", retry_backoff, default.retry_backoff),
+            provisioning_estimate.map(|estimate| span("provisioningEstimate", estimate)),
+            drain_estimate.map(|estimate| span("drainEstimate", estimate)),
+            changed("drainTimeout", drain_timeout, default.drain_timeout),
+            (stays_by_placeholder && *whole_node_reservation).then(|| "wholeNodeReservation: true".into()),
+            forceful_fallback.then(|| "forcefulFallback: {enabled: true}".into()),
+        ];
+        let has_labels = stays_by_placeholder && !(*requires_default && preferred.is_empty());
+        Self {
+            max_age: *max_age,
+            chances: Some(*min_rotation_chances).filter(|chances| *chances != default.min_rotation_chances),
+            ready_timeout: Some(*ready_timeout).filter(|timeout| *timeout != default.ready_timeout),
+            labels: has_labels.then(|| ((!requires_default).then(|| required.clone()), preferred.clone())),
+            spec: spec.into_iter().flatten().chain(blackouts.iter().map(blackout)).collect(),
+            surge: surge.into_iter().flatten().collect(),
+        }
+    }
+}
+
+fn blackout(Blackout { timezone, from, to, reason }: &Blackout) -> String {
+    let reason = if reason.is_empty() { String::new() } else { format!(", reason: {}", json!(reason)) };
+    format!("  - {{timezone: {timezone}, from: \"{from}\", to: \"{to}\"{reason}}}")
+}
+
+pub fn in_days(span: TimeDelta) -> String {
+    let is_whole = !span.is_zero() && span == TimeDelta::days(span.num_days());
+    if is_whole { format!("{}d", span.num_days()) } else { format_duration(span) }
+}

@@ -26,6 +26,7 @@ use crate::{
 };
 
 mod answer;
+mod chances;
 mod changes;
 mod choice;
 mod kept;

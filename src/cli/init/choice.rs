@@ -1,5 +1,6 @@
 //! The way and the setting for drift of one pool. The findings of `check` and `simulate` advise the same.
 
+use super::chances::Chances;
 use crate::{
     api::{
         budget::Nodes,
@@ -32,10 +33,12 @@ pub enum Why {
     Dear,
 }
 
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Chosen {
     pub choice: Choice,
     pub why: Option<Why>,
+    /// Only for the placeholder.
+    pub chances: Option<Chances>,
 }
 
 impl Chosen {
@@ -55,7 +58,7 @@ impl Chosen {
         if !findings::of_weights(pool, &policy.settings, pools, nodes, &[]).is_empty() {
             return Self::of(pool, Some(SHARES[0]), Some(Why::Dear));
         }
-        by_placeholder
+        Self { chances: Some(Chances::of(rule)), ..by_placeholder }
     }
 
     /// The next choice to try; `None` if there is no faster one.
@@ -66,11 +69,15 @@ impl Chosen {
 
     fn of(pool: &NodePool, at_once: Option<u8>, why: Option<Why>) -> Self {
         let by = if at_once.is_some() { Way::Karpenter } else { Way::Placeholder };
-        Self { choice: Choice { drift: drift::choice(pool, by), at_once }, why }
+        Self { choice: Choice { drift: drift::choice(pool, by), at_once }, why, chances: None }
     }
 }
 
 impl Choice {
+    pub fn way(self) -> Way {
+        if self.at_once.is_some() { Way::Karpenter } else { Way::Placeholder }
+    }
+
     /// The name of its policy.
     pub fn name(self) -> String {
         match (self.drift, self.at_once) {

@@ -7,6 +7,7 @@ use chrono::TimeDelta;
 use serde_json::{Value, json};
 
 use super::{
+    chances::Chances,
     choice::{Choice, Chosen, Why},
     kept::{self, Kept, in_days},
 };
@@ -58,11 +59,12 @@ pub fn write(pools: &[&NodePool], chosen: &[Chosen], wish: &Wish) -> Vec<Written
             selector(&members, pools).unwrap_or_else(|| format!("{{matchLabels: {{{LABEL}: {name}}}}}"))
         };
         let reasons = group.iter().filter_map(|(_, chosen)| chosen.why).collect();
+        let chances = Chances::shared(&Vec::from_iter(group.iter().filter_map(|(_, chosen)| chosen.chances)));
         let earlier = kept::earlier(&wish.existing, &name, &members);
         let kept = earlier.map(|policy| Kept::of(&policy.settings, choice.way())).unwrap_or_default();
         let yaml = [
             head(&name, &names, &selector, wish, &kept),
-            kept_lines(&Vec::from_iter(kept.chances.map(|chances| format!("minRotationChances: {chances}"))), "  "),
+            more_chances(chances.filter(|_| choice.at_once.is_none()), &kept),
             drift(choice.drift).into(),
             surge(*choice, &reasons, &kept),
         ]
@@ -104,6 +106,16 @@ fn head(name: &str, pools: &[String], selector: &str, wish: &Wish, kept: &Kept) 
     let max_age = wish.max_age.or(kept.max_age);
     text.extend(max_age.map(|age| format!("  # Nodes are due early enough to stay younger.\n  maxAge: {}\n", in_days(age))));
     text + &kept_lines(&kept.spec, "  ")
+}
+
+fn more_chances(chosen: Option<i64>, kept: &Kept) -> String {
+    match (kept.chances, chosen) {
+        (Some(chances), _) => format!("  # Kept from your policy.\n  minRotationChances: {chances}\n"),
+        (None, Some(chances)) => {
+            format!("  # So many windows replace a whole pool, if all its nodes have one age.\n  minRotationChances: {chances}\n")
+        }
+        (None, None) => String::new(),
+    }
 }
 
 fn kept_lines(lines: &[String], indent: &str) -> String {

@@ -207,3 +207,13 @@ fn a_pool_that_check_refuses_gets_no_policy() {
     let class = json!({"group": "eks.amazonaws.com", "kind": "NodeClass", "name": "default"});
     assert!(why(json!({"expireAfter": "720h", "nodeClassRef": class})).contains("that EKS Auto Mode allows: set expireAfter to"));
 }
+
+#[test]
+fn on_the_first_nodepool_of_karpenters_guide_no_warning_is_about_the_policy() {
+    let life = json!({"spec": {"limits": {"cpu": 1000}, "template": {"spec": {"expireAfter": "720h", "terminationGracePeriod": null}}}});
+    let answer = init(&pool("default", 22, 25, &life), NIGHTS);
+    let (pool, report) = (&answer.forecast.pools[0], text::report(&answer));
+    assert_eq!(Vec::from_iter(pool.conditions.iter().map(|met| met.reason)), ["DriftSpansWindows", "TGPUnset"]);
+    assert!(report.contains("note DriftSpansWindows") && report.contains("a window of 4h"), "{report}");
+    assert_eq!(answer.policies[0]["spec"]["minRotationChances"], 3);
+}

@@ -6,7 +6,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::{
-    changes::Change,
+    changes::{self, Change},
     search::{self, Tried},
 };
 use crate::{
@@ -30,6 +30,8 @@ pub struct Answer {
     pub is_safe: bool,
     pub policies: Vec<Value>,
     pub changes: Vec<Change>,
+    /// Changes that keep consolidation in the windows. Nothing depends on them.
+    pub offers: Vec<Change>,
     pub rivals: Vec<Rival>,
     pub exceptions: Vec<Exception>,
     /// By pool.
@@ -87,6 +89,7 @@ impl Answer {
         Self {
             is_safe: tried.forecast.is_safe(),
             policies: tried.policies.iter().filter_map(|policy| search::object(policy).ok()).collect(),
+            offers: offers(&tried),
             rivals,
             answers,
             exceptions: pools.clone().flat_map(exceptions).collect(),
@@ -102,6 +105,14 @@ impl Answer {
 
 fn exceptions(pool: &PoolForecast) -> impl Iterator<Item = Exception> {
     pool.verdict.exceptions.iter().map(|(kind, message)| Exception { pool: pool.name.clone(), kind: *kind, message: message.clone() })
+}
+
+fn offers(Tried { scenario, forecast, .. }: &Tried) -> Vec<Change> {
+    let rules = scenario.rules();
+    let consolidating = rules.iter().zip(&forecast.pools).filter(|(_, pool)| pool.consolidates);
+    consolidating
+        .filter_map(|(rule, _)| changes::consolidation(&rule.pool.pool, &rule.policy?.settings, &rule.schedule, scenario.from))
+        .collect()
 }
 
 /// The forecast knows neither the changes that it has assumed, nor other windows.

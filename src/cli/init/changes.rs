@@ -10,12 +10,13 @@ use crate::{
         karpenter::{DRIFTED, NodePool},
         keys,
         line::one_line,
+        time::Time,
     },
     policy::{
         Settings, Way,
         drift::{BUILT_IN_LABEL, is_built_in, is_forbidden},
     },
-    schedule::{allowance::allowance, window::Schedule},
+    schedule::{allowance::allowance, findings::weekly, window::Schedule},
     world::{
         fleet::PoolSpec,
         scenario::budgets::{UNDERUTILIZED, is_about, without_drift},
@@ -138,6 +139,22 @@ fn but_for_drift(mut entry: Value) -> Option<Value> {
     reasons.retain(|reason| reason != DRIFTED);
     entry.as_object_mut()?.insert("reasons".into(), json!(reasons));
     (!reasons.is_empty()).then_some(entry)
+}
+
+/// The offer for a pool in which consolidation goes on at any hour. `pool` has the changes that its policy needs.
+pub fn consolidation(pool: &NodePool, settings: &Settings, schedule: &Schedule, now: Time) -> Option<Change> {
+    let new = weekly(schedule, now, UNDERUTILIZED);
+    let all = [budget::of_others(pool), new.clone()].concat();
+    if new.is_empty() || is_built_in(pool) || all.len() + 2 > budget::ENTRIES {
+        return None;
+    }
+    let cost = "The entry for Underutilized is new, and yours stay. The price: you pay for half-empty nodes until the next window. Empty ones \
+                still go. A schedule is in UTC, so it is an hour off after a change of the clock.";
+    if settings.drift_in_windows {
+        return Some(Change::for_passes(pool, all, cost.into()));
+    }
+    let addition = new.iter().map(|entry| json!({"op": "add", "path": "/spec/disruption/budgets/-", "value": entry})).collect();
+    Some(Change { addition: Some(addition), ..Change::new(pool, manifest(&all), merge_patch(&json!(all)), cost.into()) })
 }
 
 fn manifest(budgets: &[Value]) -> String {

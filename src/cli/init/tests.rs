@@ -191,6 +191,18 @@ fn a_cluster_that_keeps_images_in_the_windows_by_itself_is_told_that_it_needs_no
 }
 
 #[test]
+fn with_the_offered_budget_consolidation_is_no_longer_named() {
+    let mut fleet = pool("web", 2, 9, &with_budgets(json!([office_hours()])));
+    let answer = init(&fleet, "daily 01:00-05:00");
+    assert!(answer.answers[0].text.ends_with("consolidation moves Pods outside the windows in web."));
+    json_patch::patch(&mut fleet[2], &serde_json::from_value::<json_patch::Patch>(answer.offers[0].addition.clone().unwrap()).unwrap())
+        .unwrap();
+    assert_eq!(fleet[2]["spec"]["disruption"]["budgets"][0], office_hours());
+    let after = init(&fleet, "daily 01:00-05:00");
+    assert!(after.offers.is_empty() && !after.answers[0].text.contains("consolidation"));
+}
+
+#[test]
 fn a_copy_of_a_built_in_pool_is_a_pool_of_ones_own() {
     let answer = init(&[pool("system", 2, 9, &built_in()), pool("copy", 2, 9, &built_in())].concat(), NIGHTS);
     let policies = Vec::from_iter(answer.forecast.pools.iter().map(|pool| pool.policy.as_deref().unwrap()));

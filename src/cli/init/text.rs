@@ -38,6 +38,7 @@ pub fn report(answer: &Answer) -> String {
     let lead = if answer.forecast.needs_no_passes() { "Only if you install it all the same: " } else { "" };
     parts.extend(changes(&answer.changes, lead));
     parts.extend(answer.rivals.iter().map(rival).map(|sentence| paragraph(&sentence)));
+    parts.extend(changes(&answer.offers, "Optional, to keep consolidation in the windows: "));
     parts.push(proof(answer));
     parts.extend(remarks(&answer.forecast).iter().map(|remark| paragraph(remark)));
     parts.join("\n")

@@ -19,7 +19,7 @@ mod weight;
 
 use advice::RHYTHM;
 pub use claims::{all_opted_out, blackout_cuts_chances, blackout_cuts_lives, blackout_outlasts_nodes, dearer_capacity_kept};
-pub use drift::drift_not_held;
+pub use drift::{drift_not_held, weekly};
 pub use karpenter::add_slow_launches;
 pub use max_age::{max_age_kept_for, max_age_not_kept};
 pub use weight::of_weights;

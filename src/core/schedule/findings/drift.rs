@@ -77,15 +77,15 @@ pub fn drift_not_held(pool: &NodePool, settings: &Settings, schedule: &Schedule,
     if can_replace(pool, settings) || !matches!(obstacle, Obstacle::Owned(_)) {
         return format!("{told}: {remedy}");
     }
-    let entries = weekly(schedule, now);
+    let entries = weekly(schedule, now, DRIFTED);
     if entries.iter().all(|entry| budget::all(pool).contains(entry)) {
         return format!("{told}. It has the entries for the windows: set driftInWindows to false if they are enough, or {remedy}");
     }
     format!("{told}: {remedy}. Or add these entries, which know no blackout, freeze or change of the clock: {}", Value::from(entries))
 }
 
-/// Entries for a manifest that forbid drift between the windows of the next week.
-fn weekly(schedule: &Schedule, now: Time) -> Vec<Value> {
+/// Entries for a manifest that forbid disruptions for this reason between the windows of the next week.
+pub fn weekly(schedule: &Schedule, now: Time, reason: &str) -> Vec<Value> {
     let week = now..later(now, TimeDelta::weeks(1));
     let mut days: BTreeMap<_, BTreeSet<String>> = BTreeMap::new();
     for pair in schedule.occurrences.windows(2).filter(|pair| week.contains(&pair[0].end)) {
@@ -96,7 +96,7 @@ fn weekly(schedule: &Schedule, now: Time) -> Vec<Value> {
         let schedule = format!("{} * * {}", time.format("%-M %-H"), Vec::from_iter(days).join(","));
         // Go's own form, so that the entry stays equal if Karpenter writes the NodePool back.
         let duration = format!("{}h{}m0s", length.num_hours(), length.num_minutes() % 60);
-        json!({"nodes": "0", "reasons": [DRIFTED], "schedule": schedule, "duration": duration})
+        json!({"nodes": "0", "reasons": [reason], "schedule": schedule, "duration": duration})
     });
     entries.collect()
 }

@@ -31,6 +31,7 @@ mod changes;
 mod choice;
 mod kept;
 mod policies;
+mod rollouts;
 mod search;
 mod text;
 mod windows;
@@ -146,7 +147,8 @@ fn answer(args: &InitArgs, found: Found, progress: search::Progress<'_>) -> Resu
     let mut best = search::best(&fleet, &wish, progress)?;
     best.changes.splice(..0, of_copies);
     let better = if best.forecast.is_safe() { None } else { windows::better(&fleet, &wish, progress) };
-    Ok(Answer::of(best, better, &wish.existing))
+    let rollouts = rollouts::offer(&best, progress);
+    Ok(Answer::of(best, better, rollouts, &wish.existing))
 }
 
 fn refused_by_eks(Rule { pool: spec, policy, schedule, derivation, .. }: &Rule<'_>) -> Option<String> {

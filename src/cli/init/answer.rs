@@ -7,6 +7,7 @@ use serde_json::Value;
 
 use super::{
     changes::{self, Change},
+    rollouts::Rollouts,
     search::{self, Tried},
 };
 use crate::{
@@ -32,6 +33,7 @@ pub struct Answer {
     pub changes: Vec<Change>,
     /// Changes that keep consolidation in the windows. Nothing depends on them.
     pub offers: Vec<Change>,
+    pub rollouts: Option<Rollouts>,
     pub rivals: Vec<Rival>,
     pub exceptions: Vec<Exception>,
     /// By pool.
@@ -81,7 +83,7 @@ impl Answer {
         if self.is_safe { ExitCode::Done } else { ExitCode::Failed }
     }
 
-    pub fn of(tried: Tried, better_windows: Option<Vec<Value>>, existing: &BTreeMap<String, Policy>) -> Self {
+    pub fn of(tried: Tried, better_windows: Option<Vec<Value>>, rollouts: Option<Rollouts>, existing: &BTreeMap<String, Policy>) -> Self {
         let rivals = rivals(&tried, existing);
         let mut answers = answers::answers(&tried.forecast);
         answers[2].text = advice(&tried, &rivals, better_windows.as_deref());
@@ -90,6 +92,7 @@ impl Answer {
             is_safe: tried.forecast.is_safe(),
             policies: tried.policies.iter().filter_map(|policy| search::object(policy).ok()).collect(),
             offers: offers(&tried),
+            rollouts,
             rivals,
             answers,
             exceptions: pools.clone().flat_map(exceptions).collect(),

@@ -229,3 +229,13 @@ fn on_the_first_nodepool_of_karpenters_guide_no_warning_is_about_the_policy() {
     assert!(report.contains("note DriftSpansWindows") && report.contains("a window of 4h"), "{report}");
     assert_eq!(answer.policies[0]["spec"]["minRotationChances"], 3);
 }
+
+#[test]
+fn single_deployments_get_the_offer_of_rollouts_with_the_gaps_before_and_after() {
+    let owner = json!({"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "cart-5d", "uid": "1", "controller": true});
+    let metadata = json!({"name": "cart", "namespace": "shop", "labels": {"pod-template-hash": "5d"}, "ownerReferences": [owner]});
+    let pod = json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": {"nodeName": "web-0"}});
+    let report = text::report(&init(&[pool("web", 1, 9, &json!({})), vec![pod]].concat(), NIGHTS));
+    assert!(report.contains("Optional, for 0 gaps instead of 3: "), "{report}");
+    assert!(report.contains("kubectl label namespace shop noderotation.io/move=rollout\n"), "{report}");
+}

@@ -7,9 +7,11 @@ use serde_json::Value;
 use super::{
     answer::{Answer, Outcome, Rival},
     changes::Change,
+    rollouts::Rollouts,
 };
 use crate::{
     api::{
+        keys,
         line::{first_of, shell_word},
     },
     cli::{
@@ -38,6 +40,7 @@ pub fn report(answer: &Answer) -> String {
     let lead = if answer.forecast.needs_no_passes() { "Only if you install it all the same: " } else { "" };
     parts.extend(changes(&answer.changes, lead));
     parts.extend(answer.rivals.iter().map(rival).map(|sentence| paragraph(&sentence)));
+    parts.extend(answer.rollouts.iter().map(rollouts));
     parts.extend(changes(&answer.offers, "Optional, to keep consolidation in the windows: "));
     parts.push(proof(answer));
     parts.extend(remarks(&answer.forecast).iter().map(|remark| paragraph(remark)));
@@ -79,6 +82,15 @@ fn change(change: &Change, pools: &[&str], lead: &str) -> String {
 
 fn words<'a>(names: impl Iterator<Item = &'a str>) -> String {
     Vec::from_iter(names.map(shell_word)).join(" ")
+}
+
+fn rollouts(Rollouts { namespaces, gaps_before, gaps_after }: &Rollouts) -> String {
+    let offer = format!(
+        "Optional, for {gaps_after} gaps instead of {gaps_before}: let Deployments move by a rollout. Each must bear two Pods at once, as in \
+         its own deploys. Add the component `rollouts` to the installation (docs/workloads.md), and label the namespaces:"
+    );
+    let namespaces = words(namespaces.iter().map(String::as_str));
+    format!("{}    kubectl label namespace {namespaces} {}={}\n", paragraph(&offer), keys::MOVE, keys::BY_ROLLOUT)
 }
 
 fn rival(Rival { policy, outcome, pools, is_kept }: &Rival) -> String {

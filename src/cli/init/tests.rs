@@ -8,6 +8,7 @@ use crate::{
     world::scenario::verdict::Exception as Kind,
 };
 
+mod seeded;
 
 const NIGHTS: &str = "daily 01:00-05:00 Europe/Berlin";
 

@@ -1,0 +1,150 @@
+//! The answer of `init` for fleets that are drawn from seeds.
+
+use rand::{Rng, SeedableRng, seq::IndexedRandom};
+use rand_pcg::Pcg64Mcg;
+
+use super::*;
+use crate::{
+    api::budget,
+    cli::Cli,
+    schedule::findings::FINDINGS,
+    world::{
+        history::{Event, is_open},
+        scenario::budgets::is_about,
+    },
+};
+
+fn seeded_fleet(seed: u64, rng: &mut Pcg64Mcg) -> Vec<Value> {
+    // The time of a forecast grows with the square of a pool, so few fleets are large.
+    let sizes: &[i32] = match seed {
+        _ if control_plane::one_in(100) > 1 => &[2, 5],
+        98.. => &[80],
+        _ => &[2, 2, 5, 5, 12, 12, 30],
+    };
+    let mut fleet = Vec::new();
+    for index in 0..rng.random_range(1..4) {
+        let nodes = *sizes.choose(rng).unwrap();
+        let by_day = json!([{"nodes": "20%"}, office_hours()]);
+        let aks = json!({"expireAfter": "Never", "terminationGracePeriod": null});
+        let kinds = [
+            json!({}),
+            json!({"metadata": {"labels": {"team": format!("team-{index}")}}}),
+            json!({"spec": {"disruption": {"budgets": by_day}}}),
+            json!({"spec": {"disruption": {"budgets": [{"nodes": "0", "reasons": ["Drifted"]}]}}}),
+            json!({"spec": {"weight": 10 * (index + 1)}}),
+            json!({"spec": {"weight": 50, "limits": {"nodes": nodes}}}),
+            json!({"spec": {"limits": {"cpu": 8 * nodes}, "disruption": {"budgets": [{"nodes": "1"}, office_hours()]}}}),
+            json!({"spec": {"replicas": nodes}}),
+            built_in(),
+            json!({"spec": {"template": {"spec": aks}, "disruption": {"budgets": [{"nodes": "30%"}]}}}),
+        ];
+        // With the label of a built-in pool, the third is a copy.
+        fleet.extend(pool(["general-purpose", "system", "third"][index], nodes, rng.random_range(1..14), kinds.choose(rng).unwrap()));
+    }
+    fleet
+}
+
+/// The fleet after the operator has followed the answer.
+fn changed(mut fleet: Vec<Value>, answer: &Answer) -> Vec<Value> {
+    for change in &answer.changes {
+        json_patch::merge(nodepool(&mut fleet, &change.pool), &change.patch);
+    }
+    fleet.into_iter().chain(answer.policies.clone()).collect()
+}
+
+fn nodepool<'a>(fleet: &'a mut [Value], name: &str) -> &'a mut Value {
+    fleet.iter_mut().find(|object| object["kind"] == "NodePool" && object["metadata"]["name"] == name).unwrap()
+}
+
+/// The nodes of 100 that Karpenter may disrupt, for each reason and each hour of a week. Our entries only ever lower that.
+fn allowed(pool: &Value) -> Vec<usize> {
+    let entries = budget::of_others(&serde_json::from_value(pool.clone()).unwrap());
+    let monday = parse_annotation("2026-12-07T00:00:00Z").unwrap();
+    let of_reason = |reason| {
+        let mut entries = Vec::from_iter(entries.iter().filter(|entry| is_about(entry, reason)).cloned());
+        entries.iter_mut().for_each(|entry| entry["reasons"] = Value::Null);
+        (0..168).map(move |hour| budget::allowed(&entries, 100, monday + TimeDelta::hours(hour)))
+    };
+    ["Drifted", "Empty", "Underutilized"].into_iter().flat_map(of_reason).collect()
+}
+
+fn assert_one_verdict(answer: &Answer, seed: u64) {
+    let (json, report) = (json!(answer), text::report(answer));
+    let word = match (answer.exit_code(), json["exceptions"] == json!([])) {
+        (ExitCode::Done, true) => "Yes",
+        (ExitCode::Done, false) => "Yes, except",
+        _ => "No",
+    };
+    assert!(report.starts_with(&format!("Is every node safe?    {word}")), "seed {seed}: {report}");
+    assert!(json["answers"][0].as_str().unwrap().starts_with(word), "seed {seed}: {json}");
+    assert_eq!([json["safe"] == true, json["troubles"] == json!({})], [word != "No"; 2], "seed {seed}");
+    assert!(FINDINGS.iter().all(|(_, code, ..)| !answer.answers[2].text.contains(code)), "seed {seed}: {report}");
+}
+
+fn assert_nothing_is_loosened_unsaid(fleet: &[Value], answer: &Answer, seed: u64) {
+    let mut fleet = fleet.to_vec();
+    for change in answer.changes.iter().chain(&answer.offers) {
+        let pool = nodepool(&mut fleet, &change.pool);
+        let before = allowed(pool);
+        json_patch::merge(pool, &change.patch);
+        let is_looser = allowed(pool).iter().zip(before).any(|(after, before)| *after > before);
+        assert!(change.loosens || !is_looser, "seed {seed}: {change:?}");
+    }
+}
+
+/// The advice for static and built-in pools: their Pods move to an ordinary NodePool.
+fn assert_ordinary_pools_end_the_exceptions(fleet: &[Value], answer: &Answer, window: &str, seed: u64) {
+    let is_of_its_kind = |kind| [Kind::StaticPool, Kind::BuiltInDrift].contains(&kind);
+    let mut after = fleet.to_vec();
+    for exception in answer.exceptions.iter().filter(|exception| is_of_its_kind(exception.kind)) {
+        json_patch::merge(nodepool(&mut after, &exception.pool), &json!({"metadata": {"labels": null}, "spec": {"replicas": null}}));
+    }
+    assert!(after == fleet || !init(&after, window).exceptions.iter().any(|exception| is_of_its_kind(exception.kind)), "seed {seed}");
+}
+
+/// The window that the third answer advises.
+fn advised(answer: &Answer) -> Option<String> {
+    Some(answer.answers[2].text.split_once("--window \"")?.1.trim_end_matches('"').to_owned())
+}
+
+#[test]
+fn the_answer_for_seeded_fleets_has_one_verdict_loosens_nothing_and_holds_with_another_seed() {
+    let mut unsafe_at_first = 0;
+    for seed in (0..100).step_by(control_plane::one_in(34)) {
+        let mut rng = Pcg64Mcg::seed_from_u64(seed);
+        let fleet = seeded_fleet(seed, &mut rng);
+        let windows = ["Sat 01:00-05:00", NIGHTS, "Tue,Thu,Sat 02:00-06:00", NIGHTS, NIGHTS, NIGHTS];
+        let mut window = windows[usize::try_from(seed).unwrap() % windows.len()].to_owned();
+        let mut answer = init(&fleet, &window);
+        println!("seed {seed}: {} objects, safe: {}", fleet.len(), answer.is_safe);
+        assert_one_verdict(&answer, seed);
+        assert_nothing_is_loosened_unsaid(&fleet, &answer, seed);
+        if !answer.is_safe {
+            unsafe_at_first += 1;
+            window = advised(&answer).unwrap_or_else(|| panic!("seed {seed}: {}", text::report(&answer)));
+            answer = init(&fleet, &window);
+            assert!(answer.is_safe, "seed {seed}: {window} is not enough");
+        }
+        assert_ordinary_pools_end_the_exceptions(&fleet, &answer, &window, seed);
+        assert_it_holds(&changed(fleet, &answer), &answer, seed);
+    }
+    assert!(unsafe_at_first > 0, "no advice on windows was followed");
+}
+
+/// With another seed, and another day of the image.
+fn assert_it_holds(changed: &[Value], answer: &Answer, seed: u64) {
+    let file = file(changed);
+    let path = file.path().to_str().unwrap();
+    assert_eq!(Cli::parse_from(["noderotation", "check", path]).execute(), ExitCode::Done, "seed {seed}");
+    let flags = format!("--days 30 --seed 77 --pods-per-node 2 --drift-at 2026-12-09T11:00:00Z --filename {path}");
+    let forecast = crate::cli::simulate::tests::told(&flags).unwrap();
+    for pool in &forecast.pools {
+        let is_named = |kind| answer.exceptions.iter().any(|exception| exception.pool == pool.name && exception.kind == kind);
+        let expired = pool.with.expired - if is_named(Kind::BeforeFirstWindow) { pool.with.expired_before_first_window } else { 0 };
+        let drifted = forecast.timeline.iter().filter(|entry| entry.pool == pool.name && entry.event == Event::Drifted);
+        let is_stray = |at| !is_open(&pool.windows, at) && !is_open(&pool.windows, at - TimeDelta::minutes(15));
+        let strays = drifted.filter(|entry| is_stray(entry.at)).count();
+        assert!(expired == 0 || is_named(Kind::StaticPool) || is_named(Kind::HeldNodes), "seed {seed}, {}: {expired} expire", pool.name);
+        assert!(strays == 0 || is_named(Kind::BuiltInDrift), "seed {seed}, {}: {strays} drift outside", pool.name);
+    }
+}

@@ -246,6 +246,23 @@ fn the_policy_to_copy_is_valid() {
     assert_eq!(policy.problems, []);
 }
 
+/// The first block of YAML in a page that has this word.
+fn block(page: &str, word: &str) -> Value {
+    let text = fs::read_to_string(page).unwrap();
+    let mut blocks = text.split("```").filter_map(|block| block.strip_prefix("yaml\n"));
+    serde_yaml_ng::from_str(blocks.find(|block| block.contains(word)).unwrap()).unwrap()
+}
+
+#[test]
+fn the_pool_of_ones_own_needs_no_change_under_the_recommended_policy() {
+    let pool = tempfile::NamedTempFile::new().unwrap();
+    fs::write(&pool, json!([block("docs/guides/new-image.md", "kind: NodePool"), block("README.md", "# policies.yaml")]).to_string())
+        .unwrap();
+    let output = std::process::Command::new(env!("CARGO_BIN_EXE_noderotation")).env_clear().arg("check").arg(pool.path()).output().unwrap();
+    let told = String::from_utf8(output.stdout).unwrap();
+    assert!(told.starts_with("Fit to apply: ") && told.contains("apps: "), "{told}");
+}
+
 /// Case W20: README and the chart show the policy that `init` writes for a plain pool.
 #[test]
 fn the_recommended_policy_is_that_of_init() {
@@ -254,11 +271,6 @@ fn the_recommended_policy_is_that_of_init() {
     let mut init = std::process::Command::new(env!("CARGO_BIN_EXE_noderotation"));
     init.env_clear().args(["init", "--window", "daily 01:00-05:00 Europe/Berlin", "--nodes", "5", "-o", "json", "-f"]).arg(pool.path());
     let answer: Value = serde_json::from_slice(&init.output().unwrap().stdout).unwrap();
-    let block = |page: &str, word: &str| -> Value {
-        let text = fs::read_to_string(page).unwrap();
-        let mut blocks = text.split("```").filter_map(|block| block.strip_prefix("yaml\n"));
-        serde_yaml_ng::from_str(blocks.find(|block| block.contains(word)).unwrap()).unwrap()
-    };
     assert_eq!(json!([block("README.md", "# policies.yaml")]), answer["policies"]);
     assert_eq!(block("README.md", "# budgets.yaml"), answer["changes"][0]["patch"]);
 
@@ -270,12 +282,19 @@ fn the_recommended_policy_is_that_of_init() {
 }
 
 /// Its first line says how it is made; a forecast from a fixed day is always the same.
-const FORECAST: &str = "$ cargo run --no-default-features -- simulate --from 2026-12-01\n";
+const FORECAST: &str = "$ noderotation simulate --from 2026-12-01 --policy policies.yaml --picture forecast.svg\n";
 
 #[test]
-fn the_forecast_in_the_readme_is_true() {
+fn the_forecast_and_the_picture_in_the_readme_are_true() {
+    let folder = tempfile::tempdir().unwrap();
+    fs::write(folder.path().join("policies.yaml"), block("README.md", "# policies.yaml").to_string()).unwrap();
     let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_noderotation"));
-    let output = command.env_clear().args(["simulate", "--from", "2026-12-01"]).output().unwrap();
+    let output = command.env_clear().current_dir(&folder).args(FORECAST.split_whitespace().skip(2)).output().unwrap();
+    let picture = fs::read_to_string(folder.path().join("forecast.svg")).unwrap();
+    if std::env::var_os("UPDATE_DOCS").is_some() {
+        fs::write("docs/forecast.svg", &picture).unwrap();
+    }
+    assert!(fs::read_to_string("docs/forecast.svg").unwrap() == picture, "`UPDATE_DOCS=1 cargo test --test docs` writes docs/forecast.svg");
     let told = String::from_utf8(output.stdout).unwrap();
     let lines: Vec<&str> = told.lines().map(str::trim_end).collect();
     let place = |word: &str| lines.iter().position(|line| line.contains(word)).unwrap_or_else(|| panic!("no {word} in\n{told}"));

@@ -55,3 +55,10 @@ fn passes_are_overdue_by_their_own_cadence_unless_a_flag_says_otherwise() {
     server.run("plan").never_says("No pass has run");
     server.run("status --cadence 1m").prints("One should begin every 1m");
 }
+
+#[test]
+fn a_forecast_of_the_cluster_plays_the_setup_of_its_passes() {
+    let server = with_setup(&json!({"cadenceSeconds": 60, "rollouts": false, "drains": false, "maxInFlight": 2}));
+    server.run("simulate --from-cluster --days 1").prints("no more than 2 rotations are in flight");
+    server.run("simulate --from-cluster --days 1 --max-in-flight 3").never_says("rotations are in flight");
+}

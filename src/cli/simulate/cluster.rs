@@ -44,6 +44,7 @@ pub fn found(args: &ClusterArgs) -> Result<Found, ExitCode> {
 async fn load(reached: &Reached) -> Result<Found, Ended> {
     let session = reached.unproven();
     let mut view = fleet(&session).await.map_err(|error| reached.not_ready(&error))?;
+    let config = reached.config(&session).await;
     for unreadable in &view.unreadable {
         crate::cli::exit::say(&format!(
             "warning: {} {} can't be read and is left out: {}",
@@ -66,7 +67,7 @@ async fn load(reached: &Reached) -> Result<Found, Ended> {
         std::mem::take(&mut view.facts.pods_on).into_values().flat_map(|pods| pods.to_vec()).map(Shared::from).collect();
     let namespaces: BTreeSet<Need> = pods.iter().map(|pod| Need::BudgetsIn(pod.metadata.namespace.clone())).collect();
     reached.unproven().read(&mut view, &namespaces).await;
-    if reached.config(&session).await.rollouts {
+    if config.rollouts {
         reached.unproven().read(&mut view, &[Need::RolloutNamespaces].into()).await;
     }
     // Beside a sample of the Pods, the true numbers would show missing ones.
@@ -99,5 +100,5 @@ async fn load(reached: &Reached) -> Result<Found, Ended> {
     if objects.is_empty() {
         return Err(fail(ExitCode::Usage, "there is no NodePool in this cluster"));
     }
-    Ok(Found { objects, policies, now: Some(now), ..Found::default() })
+    Ok(Found { objects, policies, now: Some(now), config: Some(config), ..Found::default() })
 }

@@ -10,6 +10,7 @@ use crate::{
         names,
     },
     policy::Policy,
+    rotation::context::Config,
     world::scenario::objects::Objects,
 };
 
@@ -19,6 +20,8 @@ pub struct Found {
     pub policies: BTreeMap<String, Policy>,
     /// The server's time, if they come from a cluster.
     pub now: Option<Time>,
+    /// The setup of its scheduled passes, under the flags of this command.
+    pub config: Option<Config>,
     /// Fields that the API server would refuse or drop.
     pub notes: Vec<String>,
     /// The first mistake in a NodePool for which `check` fails.
@@ -67,6 +70,7 @@ pub fn read(paths: &[PathBuf]) -> Result<Found, String> {
         objects: Objects { pools, ..fleet.unwrap_or_default() },
         policies: policies.into_iter().map(|(policy, _)| (policy.name.clone(), policy)).collect(),
         now: None,
+        config: None,
         notes: flaws.iter().map(line).collect(),
         refused: flaws.iter().find(|flaw| flaw.severity == Severity::Error && flaw.object.starts_with("NodePool")).map(line),
         has_no_managers,

@@ -68,6 +68,7 @@ pub fn scenario(args: &Question<'_>, found: Found) -> Result<Scenario, String> {
             return Err(format!("{flag} {at} must lie in the forecast, from {from} to {until} (--from, --days)"));
         }
     }
+    let config = found.config.unwrap_or_else(|| args.cluster.setup.config());
     let mut scenario = Scenario {
         pools,
         given,
@@ -78,7 +79,7 @@ pub fn scenario(args: &Question<'_>, found: Found) -> Result<Scenario, String> {
             bad_image: args.trial.bad_image_at.map(|at| at..at + TimeDelta::days(1)),
             ..Model::default()
         },
-        config: Config { max_in_flight: args.trial.max_in_flight.map(NonZeroUsize::get), ..args.cluster.setup.config() },
+        config: Config { max_in_flight: args.trial.max_in_flight.map(NonZeroUsize::get).or(config.max_in_flight), ..config },
         from,
         until,
         seed: args.trial.seed,

@@ -21,7 +21,7 @@ use crate::{
         time::{Time, to_annotation},
     },
     headroom::overflow,
-    pods::template::Rules,
+    pods::{eviction::is_waited_for, node_of, pod_name, template::Rules},
     view::Volume,
     world::{
         fleet::{Given, GivenNode, PoolSpec, WorkloadSpec},
@@ -93,6 +93,7 @@ impl Objects {
             }
         }
         let mut pools: Vec<PoolSpec> = self.pools.values().map(|pool| self.pool(pool, from)).collect();
+        assumed.extend(self.on_hanging(from));
         let late = self.claims.values().filter(|claim| claim.pool().is_some() && is_late(claim, from) && !hangs(claim, from)).count();
         if self.claims.is_empty() {
             assumed.extend(self.make_up_nodes(&mut pools, numbers, from));
@@ -113,6 +114,18 @@ impl Objects {
             assumed.push(format!("{late} NodeClaims have passed their deadline by {at} and are left out: --from takes an earlier time"));
         }
         Fleet { pools, given, assumed }
+    }
+
+    fn on_hanging(&self, from: Time) -> Option<String> {
+        let words = |claim: &Shared<NodeClaim>| {
+            let on_node = self.pods.iter().filter(|pod| node_of(pod).is_some() && node_of(pod) == claim.node());
+            match on_node.filter(|pod| is_waited_for(pod, from)).map(|pod| pod_name(pod)).min() {
+                Some(pod) => format!("{} with Pod {pod}", claim.metadata.name),
+                None => claim.metadata.name.clone(),
+            }
+        };
+        let hanging = self.claims.values().filter(|claim| claim.pool().is_some() && hangs(claim, from));
+        naming("NodeClaims that have expired, and whose drain hangs, stay as they are", hanging.map(words).collect())
     }
 
     fn all_pools(&self) -> Vec<&NodePool> {

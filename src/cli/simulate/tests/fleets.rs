@@ -216,7 +216,9 @@ fn under_max_age_no_node_of_the_largest_proven_pool_is_older_in_a_year() {
 fn a_node_that_expired_weeks_ago_and_still_drains_is_no_yes() {
     let mut web = pool("web", &json!({"expireAfter": "336h"}), [900, 10]);
     web[1]["metadata"]["deletionTimestamp"] = json!(ago(564));
-    let [safety, ..] = super::answers::answers(&forecast(&[web], "1 --max-age 21d"));
+    let forecast = forecast(&[web, pods("api", "web", [0], |_| ())], "1 --max-age 21d");
+    assert!(assumes(&forecast, "whose drain hangs, stay as they are (web-0 with Pod shop/api-web-0)"), "{:?}", forecast.assumed);
+    let [safety, ..] = super::answers::answers(&forecast);
     assert!(
         safety.text.starts_with("Yes, except for held nodes (web).") && safety.text.contains("Some nodes pass maxAge"),
         "{}",

@@ -119,16 +119,16 @@ fn follow_the_remarks() -> String {
 fn for_gaps(forecast: &Forecast) -> impl Iterator<Item = String> {
     let mut counts: BTreeMap<Remedy, usize> = BTreeMap::new();
     forecast.gaps.iter().filter(|gaps| gaps.with.all() > 0).for_each(|gaps| *counts.entry(gaps.remedy).or_default() += 1);
-    let parts = counts.into_iter().map(|(kind, count)| format!("{} for {}", remedy(kind), counted(count, "workload", "workloads")));
-    let parts = Vec::from_iter(parts).join("; ");
+    let parts = Vec::from_iter(counts.into_iter().map(|(kind, count)| for_workloads(kind, count))).join("; ");
     (!parts.is_empty()).then(|| format!("Against gaps, {parts} (docs/workloads.md). `simulate -o wide` names them.")).into_iter()
 }
 
-pub fn remedy(remedy: Remedy) -> &'static str {
+fn for_workloads(remedy: Remedy, count: usize) -> String {
+    let workloads = counted(count, "workload", "workloads");
     match remedy {
-        Remedy::Rollout => "use rollouts",
-        Remedy::Replica => "add a replica",
-        Remedy::Spread => "spread the replicas, or add a PodDisruptionBudget",
+        Remedy::Rollout => format!("let {workloads} move by a rollout, with the component `rollouts` and a label on the namespace"),
+        Remedy::Replica => format!("add a replica to {workloads}"),
+        Remedy::Spread => format!("spread the replicas of {workloads}, or add a PodDisruptionBudget"),
     }
 }
 

@@ -4,21 +4,19 @@ use std::fmt::Write;
 
 use chrono::NaiveDate;
 
-use super::{
-    advice::remedy,
-    answers::{Answer, EXAMPLE, answers},
-};
+use super::answers::{Answer, EXAMPLE, answers};
 use crate::{
+    api::keys,
     cli::{
         calendar::Calendar,
         screen::{Screen, Styled, Tone, counted},
     },
     schedule::findings::Finding,
-    world::scenario::{
+    world::{history::Remedy, scenario::{
         forecast::{Fate, Forecast, PoolForecast},
         gaps::WorkloadGaps,
         sum::Stretch,
-    },
+    }},
 };
 
 /// The column in which the answers begin.
@@ -81,8 +79,16 @@ pub fn day(forecast: &Forecast, day: NaiveDate) -> String {
 pub fn gaps(forecast: &Forecast) -> impl Iterator<Item = [String; 5]> {
     forecast.gaps.iter().map(|WorkloadGaps { kind, namespace, name, with, without, remedy: way }| {
         let [inside, outside, without] = [with.inside, with.outside, without.all()].map(|count| count.to_string());
-        [format!("{kind} {namespace}/{name}"), inside, outside, without, if with.all() > 0 { remedy(*way) } else { "-" }.into()]
+        [format!("{kind} {namespace}/{name}"), inside, outside, without, if with.all() > 0 { remedy(*way) } else { "-".into() }]
     })
+}
+
+fn remedy(remedy: Remedy) -> String {
+    match remedy {
+        Remedy::Rollout => format!("label its namespace {}={}", keys::MOVE, keys::BY_ROLLOUT),
+        Remedy::Replica => "add a replica".into(),
+        Remedy::Spread => "spread the replicas, or add a PodDisruptionBudget".into(),
+    }
 }
 
 fn days(forecast: &Forecast, screen: Screen) -> String {

@@ -167,7 +167,8 @@ fn obstacle_of_budgets(context: &PoolContext<'_>, pod: &Pod, deployment: &Deploy
     Ok(name.map(|name| format!("its strategy ends {unavailable} of {replicas} Pods early, which may break PodDisruptionBudget {name}")))
 }
 
-fn obstacle_of_pod(pod: &Pod) -> Option<String> {
+/// The reason why no Deployment of such Pods can move by a rollout.
+pub fn obstacle_of_pod(pod: &Pod) -> Option<String> {
     let value = pod.metadata.annotation(keys::MOVE).unwrap_or(keys::BY_ROLLOUT);
     let cordon = [Taint { key: "node.kubernetes.io/unschedulable".into(), effect: "NoSchedule".into(), ..Taint::default() }];
     let affinity = pod.spec.as_ref().and_then(|spec| spec.affinity.as_ref()?.pod_affinity.as_ref());
@@ -271,4 +272,4 @@ pub fn gaps(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Notic
 
 const SPREAD: &str =
     "Spread replicas over nodes by topologySpreadConstraints, give them a PodDisruptionBudget, or let a Deployment move by a rollout";
-pub const REMEDY: &str = "Add a replica, or let a Deployment move by a rollout (docs/workloads.md)";
+const REMEDY: &str = "Add a replica, or let a Deployment move by a rollout (docs/workloads.md)";

@@ -5,8 +5,8 @@ use super::{
     pods::{Owner, Workload},
 };
 use crate::{
-    api::keys,
-    pods::has_volume,
+    api::deployment::OptIn,
+    rotation::rollouts::obstacle_of_pod,
     world::history::{Gap, Remedy},
 };
 
@@ -18,8 +18,21 @@ impl World {
         let workload = &self.workloads[*index];
         let is_served = || workload.ready > 0 || self.workloads.iter().any(|other| other.ready > 0 && are_one_service(workload, other));
         if let Some(name) = workload.name.clone().filter(|_| !is_served()) {
-            let gap = Gap { at: self.now, claim: host.claim.clone(), workload: name, remedy: remedy(workload) };
+            let gap = Gap { at: self.now, claim: host.claim.clone(), workload: name, remedy: self.remedy(workload) };
             self.pools[host.pool].gaps.push(gap);
+        }
+    }
+
+    fn remedy(&self, workload: &Workload) -> Remedy {
+        let name = workload.name.as_ref().filter(|name| name.kind() == "Deployment");
+        let deployment = name.and_then(|name| self.deployment(name.namespace(), name.name()));
+        let may_roll_out = deployment.is_some_and(|deployment| deployment.obstacle(OptIn::Label).is_none());
+        if workload.wanted > 1 {
+            Remedy::Spread
+        } else if may_roll_out && obstacle_of_pod(&workload.template.object).is_none() {
+            Remedy::Rollout
+        } else {
+            Remedy::Replica
         }
     }
 }
@@ -30,17 +43,4 @@ fn are_one_service(one: &Workload, other: &Workload) -> bool {
     let Some((name, other_name)) = one.name.as_ref().zip(other.name.as_ref()) else { return false };
     let shares_budget = one.template.budgets.iter().any(|budget| other.template.budgets.contains(budget));
     shares_budget && name.kind() == other_name.kind() && name.label().is_some() && name.label() == other_name.label()
-}
-
-fn remedy(workload: &Workload) -> Remedy {
-    let pod = &workload.template.object;
-    let is_deployment = workload.name.as_ref().is_some_and(|name| name.kind() == "Deployment");
-    let has_chosen_another_way = pod.metadata.annotation(keys::MOVE).is_some_and(|way| way != keys::BY_ROLLOUT);
-    if workload.wanted > 1 {
-        Remedy::Spread
-    } else if is_deployment && !has_volume(pod) && !has_chosen_another_way {
-        Remedy::Rollout
-    } else {
-        Remedy::Replica
-    }
 }

@@ -31,7 +31,7 @@ fn each_service_with_a_gap_is_listed_with_the_remedy_that_fits_it() {
         "{}",
         answers[1].text
     );
-    assert!(answers[2].text.contains("use rollouts for 1 workload; add a replica for 1 workload"), "{}", answers[2].text);
+    assert!(answers[2].text.contains("a label on the namespace; add a replica to 1 workload"), "{}", answers[2].text);
     assert!([text::text(&forecast, true, SCREEN), html::page(&forecast, &answers)].iter().all(|told| told.contains("StatefulSet shop/db")));
 }
 
@@ -46,4 +46,27 @@ fn statefulsets_for_each_zone_under_one_budget_are_one_service() {
     let gaps = |budget: Vec<Value>| forecast(&[pool("web", &life(), [300, 10]), zone("a", 0), zone("b", 1), budget], "3").gaps.len();
     let none = vec![json!({"apiVersion": "policy/v1", "kind": "PodDisruptionBudgetList", "items": []})];
     assert_eq!([budget("maxUnavailable", 1), none].map(gaps), [0, 1]);
+}
+
+#[test]
+fn a_rollout_is_advised_exactly_where_the_label_ends_the_gap() {
+    let spread = json!([{"maxSkew": 1, "topologyKey": "topology.kubernetes.io/zone", "whenUnsatisfiable": "DoNotSchedule"}]);
+    let kinds = [
+        ("plain", json!({})),
+        ("opted-out", json!({"metadata": {"annotations": {"noderotation.io/move": "evict"}}})),
+        ("spread", json!({"spec": {"topologySpreadConstraints": spread}})),
+    ];
+    let deployment = |(name, patch): &(&str, Value)| {
+        pods(&format!("{name}-5d"), "web", [0], |pod| {
+            pod["metadata"]["labels"]["pod-template-hash"] = json!("5d");
+            json_patch::merge(pod, patch);
+        })
+    };
+    let remedies = |labels: Value| {
+        let shop = json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "shop", "labels": labels}});
+        let forecast = forecast(&[pool("web", &life(), [250]), kinds.iter().flat_map(deployment).collect(), vec![shop]], "3 --rollouts");
+        Value::from_iter(forecast.gaps.iter().filter(|gaps| gaps.with.all() > 0).map(|gaps| json!([gaps.name, gaps.remedy])))
+    };
+    assert_eq!(remedies(json!({})), json!([["opted-out", "replica"], ["plain", "rollout"], ["spread", "replica"]]));
+    assert_eq!(remedies(json!({"noderotation.io/move": "rollout"})), json!([["opted-out", "replica"], ["spread", "replica"]]));
 }

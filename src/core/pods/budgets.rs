@@ -76,6 +76,11 @@ pub fn selects(budget: &PodDisruptionBudget, pod: &Pod) -> bool {
         && budget.metadata.namespace.as_deref().unwrap_or_default() == pod.metadata.namespace
 }
 
+/// Whether a budget selects only Pods with this label.
+pub fn demands(budget: &PodDisruptionBudget, (key, value): (&str, &str)) -> bool {
+    selector(budget).and_then(|selector| selector.match_labels.as_ref()?.get(key)).is_some_and(|demanded| demanded == value)
+}
+
 fn hash(key: &str, value: &str) -> u64 {
     FxBuildHasher.hash_one((key, value))
 }

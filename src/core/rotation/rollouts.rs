@@ -1,7 +1,7 @@
 //! The Pods of a node that move by a rollout of their Deployment, in place of an eviction. The new Pod is Ready before the
 //! old one ends, so a Deployment whose Pods all stand on this node has no gap. `placeholder/rolling_out.rs` has the steps.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use chrono::TimeDelta;
 use k8s_openapi::api::{core::v1::Taint, policy::v1::PodDisruptionBudget};
@@ -19,6 +19,7 @@ use crate::{
         time::{Time, later},
     },
     pods::{
+        budgets::demands,
         eviction::is_waited_for,
         fit::untolerated,
         workload::{Workload, is_serving},
@@ -255,11 +256,11 @@ pub fn evicted(context: &PoolContext<'_>, claim: &NodeClaim, pod: &OptedIn<'_>, 
 pub fn gaps(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Notice>, Missing> {
     let pods = context.view.pods_on(claim.node().unwrap_or_default())?;
     let moving = moving(context, claim)?;
-    let evicted = pods.iter().filter(|pod| is_serving(pod) && is_waited_for(pod, context.now)).filter_map(Workload::of);
-    let evicted: BTreeSet<Workload> = evicted.filter(|workload| moving.iter().all(|pod| pod.workload != *workload)).collect();
-    let counted = Missing::all(evicted.iter().map(|workload| Ok((workload, &context.view.pods_of(workload)?.ready))))?;
-    let (alone, together): (Vec<_>, Vec<_>) =
-        counted.into_iter().filter(|(_, nodes)| nodes.len() == 1).partition(|(_, nodes)| nodes.values().all(|ready| ready.pods == 1));
+    let evicted = pods.iter().filter(|pod| is_serving(pod) && is_waited_for(pod, context.now));
+    let mut evicted = BTreeMap::from_iter(evicted.filter_map(|pod| Some((Workload::of(pod)?, pod))));
+    evicted.retain(|workload, _| moving.iter().all(|pod| pod.workload != *workload));
+    let exposed = Missing::all(evicted.iter().map(|(workload, pod)| Ok(exposed_pods(context, workload, pod)?.map(|count| (workload, count)))))?;
+    let (alone, together): (Vec<_>, Vec<_>) = exposed.into_iter().flatten().partition(|(_, count)| *count == 1);
     let remedies = [(!alone.is_empty()).then_some(REMEDY), (!together.is_empty()).then_some(SPREAD)];
     let remedies = Vec::from_iter(remedies.into_iter().flatten()).join(". ");
     let alone: Vec<&Workload> = alone.into_iter().chain(together).map(|(workload, _)| workload).collect();
@@ -268,6 +269,20 @@ pub fn gaps(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Notic
         let message = format!("The drain of NodeClaim {name} leaves these without a Ready Pod for a while: {workloads}. {remedies}");
         context.notice(Reason::GapExpected, message).on(name)
     }))
+}
+
+/// The Ready Pods of a workload, if they share a node and may all go at once. A PodDisruptionBudget prevents that if it
+/// is about this workload alone, or about its app, which may have a StatefulSet for each zone.
+fn exposed_pods(context: &PoolContext<'_>, workload: &Workload, pod: &Pod) -> Result<Option<usize>, Missing> {
+    let (replicas, budgets) = Missing::both(context.view.pods_of(workload), context.view.budgets_in(workload.namespace()))?;
+    let count = replicas.ready_pods();
+    let keeps_a_pod = |budget: &PodDisruptionBudget| {
+        let Some(status) = &budget.status else { return false };
+        let is_alone = usize::try_from(status.expected_pods) == Ok(count);
+        let is_of_app = workload.label().is_some_and(|label| demands(budget, label));
+        (is_alone || is_of_app) && (1..status.current_healthy).contains(&status.desired_healthy)
+    };
+    Ok((replicas.ready.len() == 1 && !budgets.selecting(pod).any(keeps_a_pod)).then_some(count))
 }
 
 const SPREAD: &str =

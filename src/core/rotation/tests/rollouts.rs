@@ -210,6 +210,22 @@ fn people_who_ask_learn_which_workloads_will_have_a_gap() {
     assert_eq!([gaps(&evicted, asked()), gaps(&moving, asked()), gaps(&evicted, LookAhead::Nowhere)], [1, 0, 0]);
 }
 
+#[test]
+fn no_gap_is_expected_of_a_service_whose_budget_keeps_a_pod() {
+    let is_named = |replicas, labels: Value, expected: u32, desired: u32| {
+        let mut fleet = Fleet { rollouts: false, ..due().opting_in("a").replicated("a", replicas) };
+        let status = json!({"currentHealthy": expected, "desiredHealthy": desired, "disruptionsAllowed": 1, "expectedPods": expected});
+        let spec = json!({"selector": {"matchLabels": labels}});
+        fleet.budgets.push(json!({"metadata": {"name": "app", "namespace": "shop"}, "spec": spec, "status": status}));
+        let step = decided(&fleet, &Config { look_ahead: LookAhead::In("web".into()), ..config() }).steps.remove("web").unwrap();
+        step.events().any(|event| event.reason == "GapExpected")
+    };
+    assert!(!is_named(1, json!({"app": "a"}), 3, 2), "its app has Pods of other workloads");
+    assert!(!is_named(2, json!({}), 2, 1), "its two Pods leave one after the other");
+    assert!(is_named(1, json!({}), 3, 2), "the budget covers the whole namespace");
+    assert!(is_named(1, json!({"app": "a"}), 1, 0), "the budget lets the only Pod go");
+}
+
 const ROLLS_OUT: [&str; 2] = ["web: await-surge:", "Deployment shop/a: start a rollout"];
 
 fn labelled() -> Fleet {

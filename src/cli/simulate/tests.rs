@@ -12,6 +12,7 @@ use crate::{
 
 mod fleets;
 mod gaps;
+mod lead_time;
 mod operators;
 
 #[derive(Debug, Parser)]

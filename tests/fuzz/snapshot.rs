@@ -42,7 +42,8 @@ pub fn snapshot(store: &Store) -> Snapshot {
             ..Pool::default()
         }
     };
-    Snapshot { now: store.now.unwrap(), pools: readable(store, "nodepools").into_iter().map(pool).collect() }
+    let pools = readable(store, "nodepools").into_iter().map(pool).collect();
+    Snapshot { now: store.now.unwrap(), pools, services: Vec::new(), is_incident: false }
 }
 
 fn readable<T: DeserializeOwned>(store: &Store, plural: &str) -> Vec<Shared<T>> {

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use crate::{
     operator::Operator,
     scenario::{Meddling, Scenario, begin, pool},
-    soak::{play, story},
+    soak::play,
 };
 use chrono::TimeDelta;
 use noderotation::{
@@ -150,7 +150,8 @@ impl Defect {
 #[test]
 fn every_planted_defect_is_caught_by_the_seeds_that_run() {
     for (defect, invariant, first) in DEFECTS {
-        let catches = |seed| story(seed, Some(defect)).wrong.iter().any(|wrong| wrong.starts_with(invariant));
+        let catches =
+            |seed| play(&Scenario::without_hazards(seed), Some(defect), None).wrong.iter().any(|wrong| wrong.starts_with(invariant));
         let seed = (first..first + 200).find(|seed| catches(*seed));
         assert!(seed.is_some(), "{defect:?} was caught by none of 200 seeds");
         println!("{defect:?}: {seed:?}");

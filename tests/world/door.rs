@@ -18,6 +18,7 @@ use futures::FutureExt;
 use noderotation::{
     api::{
         pod::Pod,
+        query::QueryResult,
         time::{Time, later},
     },
     cluster::{Cluster, Failure},
@@ -75,6 +76,8 @@ pub struct Door {
     ready_pods: Cell<u32>,
     pub config: Config,
     admission: Admission,
+    /// Whether `pauseWhile` has a result.
+    pub is_incident: bool,
     /// Schedules take longer than all the rest of a pass, and change only with the day and the policies.
     schedules: RefCell<(NaiveDate, BTreeMap<String, Policy>, Schedules)>,
     pub defect: Option<Defect>,
@@ -112,6 +115,7 @@ impl Door {
             config: scenario.config.clone(),
             schedules: RefCell::default(),
             admission: Admission::default(),
+            is_incident: false,
             defect: None,
             refusal: scenario.refusal,
             told: RefCell::default(),
@@ -150,7 +154,7 @@ impl Door {
     }
 
     fn snapshot(&self) -> Snapshot {
-        let mut snapshot = Snapshot::of(&self.world.borrow());
+        let mut snapshot = Snapshot { is_incident: self.is_incident, ..Snapshot::of(&self.world.borrow()) };
         snapshot.pools.iter_mut().for_each(|pool| pool.is_hindered |= self.admission.is_full || self.admission.limits.is_some());
         snapshot
     }
@@ -181,6 +185,8 @@ impl Door {
             self.history.borrow_mut().lapse();
         }
         if let Some(pass) = self.recorded.take() {
+            let bad = report.pools.iter().filter(|(_, pool)| pool.assessment.are_nodes_bad);
+            self.history.borrow_mut().passes[pass].bad_pools = bad.map(|(name, _)| name.clone()).collect();
             self.history.borrow_mut().end_pass(pass);
         }
         self.advance(self.now());
@@ -313,6 +319,9 @@ impl Cluster for Door {
         for need in needs {
             match need {
                 Need::Rehearsal(rehearsal) => drop(view.facts.rehearsals.insert(rehearsal.clone(), self.rehearsed(&rehearsal.0))),
+                Need::Query(query) if self.is_incident => {
+                    view.facts.queries.insert(query.clone(), QueryResult::Found { series: 1, names: "Outage".into() });
+                }
                 _ => self.world.borrow().answer(need, &mut view.facts),
             }
         }

@@ -31,6 +31,10 @@ pub trait Operator {
     fn clear_pods_of(&mut self, key: &str);
     /// Deletes a workload's Pod on this Node, if there is one: its controller makes another.
     fn delete_pod_on(&mut self, node: &str);
+    /// Makes the youngest Ready Pod of a workload unready, and returns its number.
+    fn crash_pod_of(&mut self, workload: &str) -> Option<u32>;
+    /// Lets no further Pod of a workload be created, as a quota does.
+    fn refuse_pods_of(&mut self, workload: &str);
     fn delete_claim(&mut self, claim: &str);
     /// Replaces the NodePool with its manifest, as `kubectl replace` does. Karpenter writes its hash again.
     fn replace_pool(&mut self, index: usize);
@@ -110,6 +114,18 @@ impl Operator for World {
         }
     }
 
+    fn crash_pod_of(&mut self, workload: &str) -> Option<u32> {
+        let pods = &self.workloads[index_of(self, workload)].pods;
+        let youngest = pods.iter().copied().rfind(|id| self.pods[id].phase == Phase::Ready)?;
+        self.set_ready(youngest, false);
+        Some(youngest)
+    }
+
+    fn refuse_pods_of(&mut self, workload: &str) {
+        let index = index_of(self, workload);
+        self.workloads[index].is_refused = true;
+    }
+
     fn delete_claim(&mut self, claim: &str) {
         if let Some(id) = self.host_of.get(claim).copied() {
             self.tell(id, Event::Deleted, String::new());
@@ -128,6 +144,10 @@ impl Operator for World {
     fn workload_pods_on(&self, claim: &str) -> usize {
         pods_on(self, claim).len()
     }
+}
+
+fn index_of(world: &World, workload: &str) -> usize {
+    world.workloads.iter().position(|known| known.name.as_ref().is_some_and(|name| name.name() == workload)).unwrap()
 }
 
 /// The Pod of a StatefulSet with this ordinal, after its first one.

@@ -4,6 +4,7 @@ use std::{cell::RefCell, collections::BTreeMap, sync::Arc};
 
 use crate::{
     admission::{LIMITS, LimitRange},
+    hazards,
     refused::Refusal,
     ways,
 };
@@ -116,6 +117,15 @@ pub enum Meddling {
     /// No pass runs for so many minutes.
     StopPasses(i64),
     ForgetEvents,
+    /// `pauseWhile` has a result for so many minutes.
+    Incident(i64),
+    EndIncident,
+    /// The youngest Ready Pod of this workload is unready for so many minutes.
+    Crash(String, i64),
+    /// Ends the crash of the Pod with this number.
+    Heal(u32),
+    /// No further Pod of this workload is created.
+    RefusePods(String),
 }
 
 pub fn policy(spec: &Value, generation: i64) -> Value {
@@ -166,6 +176,11 @@ impl Scenario {
 
     /// The scenario of a seed.
     pub fn of(seed: u64) -> Self {
+        hazards::add(Self::without_hazards(seed))
+    }
+
+    /// Its fleet, policy, faults and operator alone.
+    pub fn without_hazards(seed: u64) -> Self {
         let mut rng = <Pcg64Mcg as rand::SeedableRng>::seed_from_u64(seed);
         let rng = &mut rng;
         let calm = seed.is_multiple_of(4);

@@ -1,23 +1,16 @@
-//! Many simulated clusters, each from its seed, with faults and an operator.
+//! Plays one simulated cluster with its faults and its operator, and lets all judges read its history.
 
-use std::{
-    collections::BTreeSet,
-    iter::repeat_with,
-    ops::Deref,
-    sync::{
-        Mutex,
-        atomic::{AtomicU64, Ordering},
-    },
-    thread,
-    time::Instant,
-};
+mod seeds;
+
+use std::ops::Deref;
 
 use crate::{
     defects::Defect,
     door::Door,
-    judges::{JUDGES, objections},
+    judges::objections,
     ledger::{Ledger, anchor, history},
     operator::Operator,
+    outcomes::{self, Exception},
     scenario::{Meddling, Scenario, begin, policies},
 };
 use chrono::TimeDelta;
@@ -30,7 +23,7 @@ use noderotation::{
     cluster::Cluster,
     effect::Kind,
     rotation::notice::Notice,
-    world::{models::World, run::tick},
+    world::{history::Event, models::World, run::tick},
 };
 use serde_json::json;
 
@@ -43,11 +36,17 @@ pub struct Told {
     pub rotations: u64,
     pub writes: u64,
     pub notices: Vec<Notice>,
+    /// One for each case that the judges of outcomes let pass.
+    pub exceptions: Vec<Exception>,
+    pub price: Price,
 }
 
-/// Plays the scenario of a seed.
-pub fn story(seed: u64, defect: Option<Defect>) -> Told {
-    play(&Scenario::of(seed), defect, None)
+/// The cost of a world, in nodes.
+#[derive(Debug, Default, Clone, Copy)]
+pub struct Price {
+    pub expired: usize,
+    pub launched: usize,
+    pub at_the_end: usize,
 }
 
 /// A scenario from its beginning to its end.
@@ -68,13 +67,19 @@ pub fn play(scenario: &Scenario, defect: Option<Defect>, fault_at: Option<(u64, 
     let (writes, notices) = (door.writes.get(), door.told.into_inner());
     let mut ledger = door.ledger.into_inner();
     ledger.wrong.extend(objections(&door.history.borrow()));
+    let cases = outcomes::cases(&door.history.borrow());
+    ledger.wrong.extend(cases.iter().filter(|case| case.exception.is_none()).map(|case| case.words.clone()));
+    let exceptions = cases.iter().filter_map(|case| case.exception).collect();
+    let count = |event| door.world.borrow().history.iter().filter(|entry| entry.event == event).count();
+    let price =
+        Price { expired: count(Event::Expired), launched: count(Event::Launched), at_the_end: door.world.borrow().view.claims.len() };
     if !ledger.wrong.is_empty() {
         ledger.log.extend(history(&door.world.borrow()));
     }
     if panicked.is_err() {
         ledger.wrong.push("(0) it panicked".into());
     }
-    Told { wrong: ledger.wrong, log: ledger.log, rotations: ledger.rotations, writes, notices }
+    Told { wrong: ledger.wrong, log: ledger.log, rotations: ledger.rotations, writes, notices, exceptions, price }
 }
 
 struct Player<'a> {
@@ -113,6 +118,7 @@ impl Player<'_> {
                 self.mend();
                 self.waiting.clear();
                 self.agenda.retain(|(_, what)| *what != Meddling::HangInFlight);
+                self.agenda.iter_mut().filter(|(_, what)| matches!(what, Meddling::Heal(_))).for_each(|(at, _)| *at = next);
             }
             self.meddle(next);
             self.follow(next);
@@ -183,6 +189,11 @@ impl Player<'_> {
         self.door.world.borrow_mut().note_change();
     }
 
+    fn set_incident(&mut self, is_incident: bool) {
+        self.door.is_incident = is_incident;
+        self.door.world.borrow_mut().note_change();
+    }
+
     fn do_it(&mut self, now: Time, what: &Meddling) {
         self.door.ledger.borrow_mut().log.push(format!("{} the operator: {what:?}", to_annotation(now)));
         match *what {
@@ -215,6 +226,17 @@ impl Player<'_> {
                 self.door.history.borrow_mut().lapse();
                 self.door.rule(|_| ());
             }
+            Meddling::Incident(minutes) => {
+                self.set_incident(true);
+                self.end_in(minutes, Meddling::EndIncident);
+            }
+            Meddling::EndIncident => self.set_incident(false),
+            Meddling::Crash(ref workload, minutes) => {
+                let crashed = self.door.world.borrow_mut().crash_pod_of(workload);
+                crashed.into_iter().for_each(|pod| self.end_in(minutes, Meddling::Heal(pod)));
+            }
+            Meddling::Heal(pod) => self.door.world.borrow_mut().set_ready(pod, true),
+            Meddling::RefusePods(ref workload) => self.door.world.borrow_mut().refuse_pods_of(workload),
             Meddling::ReplacePool => {
                 self.door.history.borrow_mut().wipe();
                 // An anchor may go with the other annotations.
@@ -286,54 +308,4 @@ pub fn meddle_with(world: &mut World, pool: usize, ledger: &mut Ledger, now: Tim
         _ => {}
     }
     Some(())
-}
-
-/// `NODEROTATION_SEEDS`: how many (`make soak` plays more of them); `NODEROTATION_FIRST_SEED`: from which on;
-/// `NODEROTATION_SEED`: only this one, with its log.
-#[test]
-fn invariants_hold_in_every_world() {
-    let number = |name: &str| std::env::var(name).ok().and_then(|text| text.parse::<u64>().ok());
-    if let Some(seed) = number("NODEROTATION_SEED") {
-        let told = story(seed, None);
-        let Scenario { policy, pools, .. } = Scenario::of(seed);
-        println!("policy {policy}");
-        pools
-            .iter()
-            .for_each(|spec| println!("pool {}", json!([spec.pool.metadata.name, spec.pool.spec.limits, spec.pool.spec.disruption])));
-        told.log.iter().for_each(|line| println!("{line}"));
-        BTreeSet::from_iter(told.notices.iter().map(|notice| &notice.message)).iter().for_each(|message| println!("told: {message}"));
-        assert!(told.wrong.is_empty(), "{:#?}", told.wrong);
-        return;
-    }
-    let seeds = number("NODEROTATION_SEEDS").unwrap_or(8);
-    let first = number("NODEROTATION_FIRST_SEED").unwrap_or(0);
-    let started = Instant::now();
-    let (next, sums) = (AtomicU64::new(first), Mutex::new((0, 0, Vec::new())));
-    let work = || {
-        for seed in repeat_with(|| next.fetch_add(1, Ordering::Relaxed)).take_while(|seed| *seed < first + seeds) {
-            let told = story(seed, None);
-            let (rotations, writes, failing) = &mut *sums.lock().unwrap();
-            *rotations += told.rotations;
-            *writes += told.writes;
-            // Later objections of the ledger may follow from its first.
-            let is_of_a_judge = |wrong: &String| JUDGES.iter().any(|(name, _)| wrong.starts_with(name));
-            let firsts = told.wrong.iter().enumerate().filter(|(index, wrong)| *index == 0 || is_of_a_judge(wrong));
-            failing.extend(firsts.map(|(_, wrong)| format!("make soak SEED={seed}    # {wrong}")));
-        }
-    };
-    thread::scope(|scope| (0..thread::available_parallelism().unwrap().get()).for_each(|_| drop(scope.spawn(work))));
-    let (rotations, writes, failing) = sums.into_inner().unwrap();
-    println!("{seeds} worlds, {rotations} rotations, {writes} writes, {:.0?}", started.elapsed());
-    assert!(rotations > seeds, "{rotations} rotations only");
-    let broken = JUDGES.map(|(name, _)| format!("{name} {}", failing.iter().filter(|line| line.contains(&format!("# {name}"))).count()));
-    assert!(failing.is_empty(), "{}\nSeeds of {seeds} that break each judge: {}", failing.join("\n"), broken.join(", "));
-}
-
-/// A hanging drain under `--max-in-flight`, a budget that selects Pods of an earlier pool, a full pool beside one by marks,
-/// and drift that overtakes a placeholder.
-#[test]
-fn invariants_hold_in_rare_worlds() {
-    for seed in [196, 940, 1205, 1607, 1630] {
-        assert_eq!(story(seed, None).wrong, [""; 0], "make soak SEED={seed}");
-    }
 }

@@ -159,8 +159,7 @@ impl World {
 
     /// The Pods of a host that never move.
     fn residents(&self, host: &Host) -> Vec<Pod> {
-        let created = self.view.claims.get(&host.claim).and_then(|claim| claim.metadata.creation_timestamp);
-        let is_bad = self.pools[host.pool].model.bad_image_for_daemons.as_ref().zip(created).is_some_and(|(bad, at)| bad.contains(&at));
+        let is_bad = self.has_failing_daemon_sets(&host.claim);
         let copy = |daemon: &Shared<Pod>| {
             let mut pod = Pod::clone(daemon);
             let owner = pod.metadata.owner_references.first().map_or("", |owner| &owner.name);

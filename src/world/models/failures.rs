@@ -29,11 +29,21 @@ impl World {
 
     /// Whether the Pods of a node may be evicted now, and a new node could take them.
     pub fn can_move_pods_of(&self, name: &str) -> bool {
-        let can_move = |id: &u32| {
-            let is_pinned = self.pods.get(id).is_some_and(|pod| pod.phase != Phase::Ending && self.fits_no_new_node(pod));
-            self.may_evict(*id) && self.protection(*id).is_none() && !is_pinned
-        };
-        self.host(name).is_some_and(|host| host.pods.iter().all(can_move))
+        let may_go = |id: &u32| self.may_evict(*id) && self.protection(*id).is_none();
+        self.host(name).is_some_and(|host| host.pods.iter().all(may_go)) && !self.has_pinned_pod(name)
+    }
+
+    /// Whether a node has a Pod that no new node could take.
+    pub fn has_pinned_pod(&self, name: &str) -> bool {
+        let mut pods = self.host(name).into_iter().flat_map(|host| &host.pods).filter_map(|id| self.pods.get(id));
+        pods.any(|pod| pod.phase != Phase::Ending && self.fits_no_new_node(pod))
+    }
+
+    /// Whether a NodeClaim was launched with the image that is bad for DaemonSets.
+    pub fn has_failing_daemon_sets(&self, claim: &str) -> bool {
+        let bad = self.host(claim).and_then(|host| self.pools[host.pool].model.bad_image_for_daemons.as_ref());
+        let created = || self.view.claims.get(claim)?.metadata.creation_timestamp;
+        bad.is_some_and(|bad| created().is_some_and(|created| bad.contains(&created)))
     }
 
     /// Whether the drain of a node is over, and its instance ends.

@@ -96,7 +96,7 @@ fn pool_counts_rightly(history: &History, name: &str) -> Ruling {
 /// The outcomes that each of our writes has added.
 fn increments<'a>(history: &'a History, name: &'a str) -> impl Iterator<Item = (usize, Outcomes)> {
     let outcomes = |pool: &Pool| Totals::of(&pool.object.metadata).unwrap_or_default().outcomes;
-    history.of_pool(name).filter(|(moment, _)| history.moments[*moment].is_our_write).filter_map(move |(moment, pool)| {
+    history.of_pool(name).filter(|(moment, _)| history.moments[*moment].writer.is_some()).filter_map(move |(moment, pool)| {
         let earlier = history.moments[moment - 1].cluster.pool(name)?;
         let before = Some(earlier).filter(|earlier| earlier.note(keys::TOTALS) != pool.note(keys::TOTALS)).map(outcomes)?;
         let after = outcomes(pool);
@@ -152,7 +152,7 @@ fn by_placeholder(history: &History, deleted: &Seen<'_>) -> Vec<Outcome> {
     let later = history.of_pool(deleted.pool.name()).skip(deleted.moment).map(|(_, pool)| pool);
     let anchored: Vec<&Pool> = later.filter(|pool| pool.anchor() == Some(claim)).collect();
     let was_to_drain = anchored.iter().any(|pool| pool.note(keys::ACTIVE_ROTATION_STATE).is_some());
-    let is_overtaken = !anchored.is_empty() && !history.moments[deleted.moment].is_our_write;
+    let is_overtaken = !anchored.is_empty() && history.moments[deleted.moment].writer.is_none();
     was_to_drain.then_some(Outcome::Success).into_iter().chain(is_overtaken.then_some(Outcome::Expired)).collect()
 }
 
@@ -197,7 +197,7 @@ fn is_ours_throughout(history: &History, life: &Life<'_>, deleted: &Seen<'_>) ->
     let was_read_by_a_whole_pass = || history.passes.iter().any(|pass| pass.is_whole && (start..gone).contains(&pass.read));
     let is_told = deleted.pool.explained.contains(&deleted.claim.metadata.uid) && has_proof(history, life, deleted);
     let is_ours = match deleted.pool.commands.get(name) {
-        None => history.moments[deleted.moment].is_our_write,
+        None => history.moments[deleted.moment].writer.is_some(),
         // A rival pass without the Lease may take the name out of the record before the mark is written.
         Some(Origin::Mark) => is_told && (recorded(deleted.pool).contains(name) || was_read_by_a_whole_pass()),
         Some(Origin::Drift) => is_told && was_read_by_a_whole_pass(),
@@ -212,7 +212,7 @@ fn failed_attempts(history: &History, life: &Life<'_>) -> usize {
     let starts = history.passes.iter().flat_map(|pass| &pass.starts).filter(|start| start.name == *name);
     let count = |kind| starts.clone().filter(|start| start.kind == kind).count();
     let deleted = life.iter().find(|seen| seen.claim.metadata.is_deleting());
-    let by_placeholder = deleted.is_some_and(|seen| history.moments[seen.moment].is_our_write);
+    let by_placeholder = deleted.is_some_and(|seen| history.moments[seen.moment].writer.is_some());
     let by_karpenter = deleted.is_some_and(|seen| seen.pool.explained.contains(&seen.claim.metadata.uid));
 
     let mut commands: Vec<_> = life.iter().filter_map(|seen| command_begun(seen.claim)).collect();

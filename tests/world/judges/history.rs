@@ -1,6 +1,6 @@
 //! A cluster's snapshots in their order, with the passes that read and wrote them.
 
-use std::{cell::RefCell, sync::Arc};
+use std::{cell::RefCell, collections::BTreeSet, ops::Range, sync::Arc};
 
 use chrono::{NaiveDate, TimeDelta};
 use noderotation::{api::time::Time, policy::Settings, rotation::context::Config, schedule::window::Schedule, world::size::Size};
@@ -24,7 +24,8 @@ pub struct History {
 
 pub struct Moment {
     pub cluster: Snapshot,
-    pub is_our_write: bool,
+    /// The number of the pass whose write has led to it.
+    pub writer: Option<usize>,
     /// The moment that the last pass read, if that pass was whole and passes go on.
     pub watcher: Option<usize>,
 }
@@ -34,6 +35,8 @@ pub struct Pass {
     pub read: usize,
     pub starts: Vec<Start>,
     pub has_written: bool,
+    /// The pools whose new nodes it has called bad.
+    pub bad_pools: BTreeSet<String>,
     /// Whether it has ended, and met no fault.
     pub is_whole: bool,
 }
@@ -92,13 +95,13 @@ impl History {
             let before = self.moments.last().and_then(|last| last.cluster.pool(pool.name()));
             pool.commands = commands(before, pool).collect();
         }
-        self.moments.push(Moment { cluster, is_our_write: false, watcher: self.watcher });
+        self.moments.push(Moment { cluster, writer: None, watcher: self.watcher });
     }
 
     /// Returns the number of the pass.
     pub fn begin_pass(&mut self, cluster: Snapshot) -> usize {
         self.watch(cluster);
-        self.passes.push(Pass { read: self.last(), starts: Vec::new(), has_written: false, is_whole: false });
+        self.passes.push(Pass { read: self.last(), starts: Vec::new(), has_written: false, bad_pools: BTreeSet::new(), is_whole: false });
         self.passes.len() - 1
     }
 
@@ -109,7 +112,7 @@ impl History {
         self.passes[pass].starts.extend(started.flatten());
         self.passes[pass].has_written = true;
         self.watch(cluster);
-        self.moments.last_mut().unwrap().is_our_write = true;
+        self.moments.last_mut().unwrap().writer = Some(pass);
     }
 
     pub fn end_pass(&mut self, pass: usize) {
@@ -130,6 +133,12 @@ impl History {
     pub fn wipe(&mut self) {
         self.wipes.push(self.last());
         self.lapse();
+    }
+
+    /// Whether passes lose their records among these moments: by a wipe, by a vandal, or with the policy.
+    pub fn forgets(&self, moments: Range<usize>) -> bool {
+        let is_ungoverned = |moment: &Moment| moment.cluster.pools.iter().any(|pool| pool.policies.is_empty());
+        self.is_forged || self.wipes.iter().any(|wipe| moments.contains(wipe)) || self.moments[moments].iter().any(is_ungoverned)
     }
 
     fn last(&self) -> usize {

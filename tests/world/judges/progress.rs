@@ -16,11 +16,13 @@ use super::{
     gates::closed_gate,
     history::{History, Moment},
     limits::{capacity, fit_limits},
-    snapshot::{Pool, Snapshot, command_begun, is_leaving},
+    snapshot::{Pool, Replica, Service, Snapshot, command_begun, is_leaving},
 };
 
 /// Open gates for this long are enough for a drain that runs into its bound, a cooldown, and a new node.
 const PATIENCE: TimeDelta = TimeDelta::hours(2);
+/// A healthy Pod is Ready at this age.
+const START: TimeDelta = TimeDelta::minutes(1);
 const STEP: TimeDelta = TimeDelta::minutes(5);
 
 /// The wait of one pool.
@@ -43,7 +45,7 @@ fn pool_goes_on(history: &History, name: &str) -> Ruling {
     for pair in history.moments.windows(2) {
         let [moment, next] = pair else { continue };
         let Some(pool) = moment.cluster.pool(name) else { continue };
-        if moment.watcher.is_none() || pool.is_hindered {
+        if moment.watcher.is_none() || pool.is_hindered || is_safeguarded(history, moment, pool) {
             wait = Wait { length: TimeDelta::zero(), excused_until: next.cluster.now };
             continue;
         }
@@ -60,6 +62,19 @@ fn pool_goes_on(history: &History, name: &str) -> Ruling {
     Ok(())
 }
 
+/// Whether a safeguard may hold the pool's nodes: in an incident, or for a service or a DaemonSet that doesn't come up.
+fn is_safeguarded(history: &History, moment: &Moment, pool: &Pool) -> bool {
+    let cluster = &moment.cluster;
+    let last_pass = history.passes.iter().rfind(|pass| Some(pass.read) == moment.watcher);
+    let is_stopped = !pool.failing_daemon_sets.is_empty() || last_pass.is_some_and(|pass| pass.bad_pools.contains(pool.name()));
+    let is_late =
+        |pod: &Replica| !pod.is_serving && pod.object.metadata.creation_timestamp.is_some_and(|created| cluster.now - created > START);
+    let is_ill = |service: &Service| {
+        service.pods.len() < service.wanted || service.pods.iter().any(|pod| pod.is_on_bad_image || (pod.is_starting && is_late(pod)))
+    };
+    cluster.is_incident || is_stopped || cluster.services.iter().any(is_ill)
+}
+
 impl Wait {
     fn go_on(&mut self, history: &History, cluster: &Snapshot, pool: &Pool, at: Time, step: TimeDelta) -> Ruling {
         let Some(settings) = pool.settings().filter(|_| closed_gate(history, pool, at).is_none()) else { return Ok(()) };
@@ -67,7 +82,7 @@ impl Wait {
             self.excused_until = at;
             return Ok(());
         }
-        if drains_take_all_places(pool, settings) || others_take_all_places(history, cluster, pool) {
+        if drains_take_all_places(pool, settings, at) || others_take_all_places(history, cluster, pool) {
             return Ok(());
         }
         let staying = || pool.claims().filter(|claim| !claim.metadata.is_deleting());
@@ -96,7 +111,7 @@ fn begins_a_drain(pool: &Pool, next: &Moment) -> bool {
     let claims = next.cluster.pool(pool.name()).into_iter().flat_map(Pool::claims);
     let was_staying = |claim: &NodeClaim| pool.claim(&claim.metadata.name).is_some_and(|claim| !claim.metadata.is_deleting());
     let is_replaced = |claim: &NodeClaim| {
-        let is_by_placeholder = next.is_our_write && pool.anchor() == Some(&claim.metadata.name);
+        let is_by_placeholder = next.writer.is_some() && pool.anchor() == Some(&claim.metadata.name);
         is_by_placeholder || command_begun(claim).is_some()
     };
     claims.filter(|claim| claim.metadata.is_deleting()).any(|claim| was_staying(claim) && is_replaced(claim))
@@ -137,11 +152,19 @@ fn lacks_headroom(pool: &Pool) -> bool {
 }
 
 /// The gate `still-draining`, and drains that take up each place of `atOnce`.
-fn drains_take_all_places(pool: &Pool, settings: &Settings) -> bool {
+fn drains_take_all_places(pool: &Pool, settings: &Settings, at: Time) -> bool {
     let is_draining = |name: &&str| pool.claim(name).is_some_and(|claim| claim.metadata.is_deleting());
     let draining = pool.flights_by_karpenter().into_iter().filter(is_draining).count();
     let is_full = settings.by == Way::Karpenter && draining >= settings.at_once.of(pool.size());
-    is_full || pool.anchor().filter(is_draining).is_some() || pool.claims().any(drains_by_placeholder)
+    let of_anchor = pool.anchor().and_then(|name| pool.claim(name));
+    let mut in_turn = pool.claims().filter(|claim| drains_by_placeholder(claim)).chain(of_anchor);
+    is_full || in_turn.any(|claim| drains_within_bound(claim, at))
+}
+
+/// Afterwards it steps aside.
+fn drains_within_bound(claim: &NodeClaim, at: Time) -> bool {
+    let bound = claim.spec.grace().unwrap_or(TimeDelta::hours(1)) + STEP;
+    claim.metadata.deletion_timestamp.is_some_and(|deleted| at - deleted <= bound)
 }
 
 fn drains_by_placeholder(claim: &NodeClaim) -> bool {

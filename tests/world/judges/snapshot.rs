@@ -13,15 +13,39 @@ use noderotation::{
         shared::Shared,
         time::Time,
     },
+    pods::{node_of, workload::Workload},
     policy::{Policy, Settings, resolve::governing},
     view::TERMINATING,
-    world::models::World,
+    world::models::{World, pods::Phase},
 };
 
 #[derive(Clone)]
 pub struct Snapshot {
     pub now: Time,
     pub pools: Vec<Pool>,
+    /// In the same order at each moment.
+    pub services: Vec<Service>,
+    /// Whether `pauseWhile` has a result.
+    pub is_incident: bool,
+}
+
+#[derive(Clone)]
+pub struct Service {
+    pub name: Workload,
+    pub wanted: usize,
+    pub pods: Vec<Replica>,
+}
+
+#[derive(Clone)]
+pub struct Replica {
+    pub id: u32,
+    pub object: Shared<Pod>,
+    /// Ready, on a node that exists.
+    pub is_serving: bool,
+    /// It has a node, and is not Ready.
+    pub is_starting: bool,
+    pub is_ending: bool,
+    pub is_on_bad_image: bool,
 }
 
 #[derive(Clone, Default)]
@@ -34,6 +58,10 @@ pub struct Pool {
     pub placeholders: Vec<Shared<Pod>>,
     /// NodeClaims whose Pods may be evicted, and fit a new node.
     pub movable: BTreeSet<String>,
+    /// NodeClaims with a Pod that fits no new node.
+    pub pinned: BTreeSet<String>,
+    /// NodeClaims on whose Nodes a DaemonSet never becomes Ready.
+    pub failing_daemon_sets: BTreeSet<String>,
     /// NodeClaims whose drain is over. Karpenter no longer counts them.
     pub terminating: BTreeSet<String>,
     /// The UIDs of NodeClaims whose replacement one of Karpenter's Events still tells.
@@ -54,7 +82,12 @@ pub enum Origin {
 
 impl Snapshot {
     pub fn of(world: &World) -> Self {
-        Self { now: world.now, pools: (0..world.pools.len()).map(|index| Pool::of(world, index)).collect() }
+        let pools = (0..world.pools.len()).map(|index| Pool::of(world, index)).collect();
+        let services = world.workloads.iter().filter_map(|workload| {
+            let pods = workload.pods.iter().map(|id| Replica::of(world, *id)).collect();
+            Some(Service { name: workload.name.clone()?, wanted: workload.wanted as usize, pods })
+        });
+        Self { now: world.now, pools, services: services.collect(), is_incident: false }
     }
 
     pub fn pool(&self, name: &str) -> Option<&Pool> {
@@ -63,6 +96,30 @@ impl Snapshot {
 
     pub fn flights(&self) -> BTreeSet<&str> {
         self.pools.iter().flat_map(Pool::flights).collect()
+    }
+}
+
+impl Service {
+    pub fn serving(&self) -> impl Iterator<Item = &Replica> {
+        self.pods.iter().filter(|pod| pod.is_serving)
+    }
+}
+
+impl Replica {
+    fn of(world: &World, id: u32) -> Self {
+        let pod = &world.pods[&id];
+        Self {
+            id,
+            object: pod.object.clone(),
+            is_serving: pod.phase == Phase::Ready && node_of(&pod.object).is_some_and(|node| world.host_of.contains_key(node)),
+            is_starting: pod.phase == Phase::Starting,
+            is_ending: pod.phase == Phase::Ending,
+            is_on_bad_image: pod.phase == Phase::Starting && world.is_on_bad_image(id),
+        }
+    }
+
+    pub fn node(&self) -> Option<&str> {
+        node_of(&self.object)
     }
 }
 
@@ -80,6 +137,8 @@ impl Pool {
             nodes: Arc::clone(&pool.nodes),
             placeholders: placeholders.cloned().collect(),
             movable: names().filter(|claim| world.can_move_pods_of(claim)).cloned().collect(),
+            pinned: names().filter(|claim| world.has_pinned_pod(claim)).cloned().collect(),
+            failing_daemon_sets: names().filter(|claim| world.has_failing_daemon_sets(claim)).cloned().collect(),
             terminating: names().filter(|claim| world.is_terminating(claim)).cloned().collect(),
             explained: world.claim_events(TERMINATING).into_iter().map(|(uid, _)| uid).collect(),
             is_hindered: world.may_launches_fail(index) || world.has_stranded_pod(index),

@@ -1,0 +1,51 @@
+//! The judges of what users see of a simulated cluster: Pods, nodes, deadlines and Events. Each finds every case of its
+//! harm, and names the exception that covers it. A case without one is an objection.
+
+mod drains;
+mod gathering;
+mod last_pods;
+mod warnings;
+
+use crate::judges::history::History;
+use drains::Drain;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Exception {
+    /// All Pods of the service stood on one node.
+    OneNode,
+    AskedFor,
+    /// The node had no Ready Pod of the service.
+    OnlyUnreadyPods,
+    /// The service lacked a Pod without our doing, and the node was out of time.
+    IllAndOutOfTime,
+    /// Karpenter has chosen the drifted node, and no pass could keep it from that.
+    KarpentersDrift,
+    MergedByScheduler,
+    /// It is tried last, so each of its cases would be an objection without it.
+    SettleTimeoutZero,
+}
+
+pub struct Case {
+    /// Begins with the name of its judge.
+    pub words: String,
+    pub exception: Option<Exception>,
+}
+
+type Judge = fn(&History, &[Drain<'_>]) -> Vec<Case>;
+
+pub const JUDGES: [(&str, Judge); 3] = [
+    ("(last Pods)", last_pods::no_eviction_leaves_a_service_without_a_ready_pod),
+    ("(warnings)", warnings::no_node_that_has_time_drains_in_an_incident_or_onto_a_bad_image),
+    ("(gathering)", gathering::no_host_of_our_choice_gathers_a_service),
+];
+
+pub fn cases(history: &History) -> Vec<Case> {
+    let drains = drains::of(history);
+    let named = |name: &str, case: Case| Case { words: format!("{name} {}", case.words), ..case };
+    JUDGES.iter().flat_map(|(name, judge)| judge(history, &drains).into_iter().map(|case| named(name, case))).collect()
+}
+
+/// The first exception that holds.
+fn first(exceptions: impl IntoIterator<Item = (Exception, bool)>) -> Option<Exception> {
+    exceptions.into_iter().find_map(|(exception, holds)| holds.then_some(exception))
+}

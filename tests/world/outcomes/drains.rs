@@ -1,0 +1,145 @@
+//! The drains of our making. Each is judged by the cluster as the last pass found it that could have stopped the drain.
+
+use chrono::TimeDelta;
+use noderotation::{
+    api::{
+        karpenter::NodeClaim,
+        keys,
+        time::{Time, later},
+    },
+    candidates::Rules,
+    policy::Settings,
+};
+
+use crate::judges::{
+    history::{History, StartKind},
+    snapshot::{Origin, Pool, Service, Snapshot, claim_of, command_begun},
+};
+
+/// The estimated launch and drain, and five late passes. The pause between two nodes is added.
+const TURN: TimeDelta = TimeDelta::minutes(20);
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum By {
+    Pass,
+    Mark,
+    Drift,
+    /// Drift while no whole pass ran, or drift that no pass has seen.
+    UnwatchedDrift,
+}
+
+pub struct Drain<'a> {
+    pub by: By,
+    /// The moment that the deciding pass read.
+    pub decided: usize,
+    /// The moment at which the NodeClaim was deleted.
+    pub begun: usize,
+    /// The cluster, the pool and the NodeClaim at `decided`.
+    pub cluster: &'a Snapshot,
+    pub pool: &'a Pool,
+    pub claim: &'a NodeClaim,
+}
+
+/// In the order of their decisions.
+pub fn of(history: &History) -> Vec<Drain<'_>> {
+    let mut drains = Vec::new();
+    for (begun, pair) in (1..).zip(history.moments.windows(2)) {
+        for pool in &pair[1].cluster.pools {
+            let before = pair[0].cluster.pool(pool.name());
+            let was_staying = |claim: &&NodeClaim| {
+                before.and_then(|before| before.claim(&claim.metadata.name)).is_some_and(|claim| !claim.metadata.is_deleting())
+            };
+            let deleted = pool.claims().filter(|claim| claim.metadata.is_deleting()).filter(was_staying);
+            drains.extend(deleted.filter_map(|claim| drain(history, begun, pool, claim)));
+        }
+    }
+    drains.sort_by_key(|drain| drain.decided);
+    drains
+}
+
+fn drain<'a>(history: &'a History, begun: usize, pool: &Pool, claim: &NodeClaim) -> Option<Drain<'a>> {
+    let name = &claim.metadata.name;
+    let moment = &history.moments[begun];
+    let (by, decided) = match moment.writer {
+        Some(pass) if pool.anchor() == Some(name) => (By::Pass, history.passes[pass].read),
+        _ if claim.deadline().is_some_and(|deadline| deadline <= moment.cluster.now) => return None,
+        _ => by_karpenter(history, begun, pool, claim)?,
+    };
+    let cluster = &history.moments[decided].cluster;
+    let pool = cluster.pool(pool.name()).filter(|pool| pool.settings().is_some())?;
+    Some(Drain { by, decided, begun, cluster, pool, claim: pool.claim(name)? })
+}
+
+/// A command of Karpenter's goes on once it has begun.
+fn by_karpenter(history: &History, deleted: usize, pool: &Pool, claim: &NodeClaim) -> Option<(By, usize)> {
+    let name = &claim.metadata.name;
+    let claim_at = |moment: usize| history.moments[moment].cluster.pool(pool.name())?.claim(name);
+    let commanded = (0..=deleted).rev().take_while(|moment| claim_at(*moment).and_then(command_begun) == command_begun(claim)).last()?;
+    let watcher = history.moments[commanded].watcher;
+    Some(match (pool.commands.get(name)?, watcher) {
+        (Origin::Mark, Some(read)) => (By::Mark, read),
+        (Origin::Mark, None) => {
+            let mut earlier = history.passes.iter().rev().filter(|pass| pass.read < commanded);
+            (By::Mark, earlier.find(|pass| pass.starts.iter().any(|start| start.kind == StartKind::Mark && start.name == *name))?.read)
+        }
+        (Origin::Drift, Some(read)) if claim_at(read).is_some_and(|claim| claim.drifted_at().is_some()) => (By::Drift, read),
+        (Origin::Drift, _) => (By::UnwatchedDrift, commanded.saturating_sub(1)),
+    })
+}
+
+impl Drain<'_> {
+    pub fn name(&self) -> &str {
+        &self.claim.metadata.name
+    }
+
+    pub fn node(&self) -> &str {
+        self.claim.node().unwrap_or_default()
+    }
+
+    pub fn now(&self) -> Time {
+        self.cluster.now
+    }
+
+    pub fn settings(&self) -> &Settings {
+        self.pool.settings().unwrap()
+    }
+
+    pub fn is_unguarded(&self) -> bool {
+        self.settings().settle_timeout.is_zero()
+    }
+
+    pub fn is_asked_for(&self) -> bool {
+        self.claim.metadata.stamp(keys::ROTATE_REQUESTED).time().is_some_and(|asked| asked <= self.now())
+    }
+
+    pub fn takes_ready_pod_of(&self, service: &Service) -> bool {
+        service.serving().any(|pod| pod.node() == Some(self.node()))
+    }
+
+    /// The Node of its placeholder.
+    pub fn host(&self) -> Option<&str> {
+        let placeholder = self.pool.placeholders.iter().find(|pod| claim_of(pod) == self.name()).filter(|_| self.by == By::Pass)?;
+        placeholder.spec.as_ref()?.node_name.as_deref()
+    }
+
+    /// Whether the open time before some deadline is just enough for this node, and for the due nodes that can go and end
+    /// no later than that. It is reckoned for one node at a time, so it is generous to marks.
+    pub fn is_out_of_time(&self, history: &History) -> bool {
+        let Some(own) = self.claim.deadline() else { return false };
+        let (settings, now) = (self.settings(), self.now());
+        let schedule = history.schedule(settings, now);
+        let staying = Vec::from_iter(self.pool.claims().filter(|claim| !claim.metadata.is_deleting()));
+        let upcoming = Rules::new(&self.pool.object, settings, &schedule, history.cadence, now).upcoming(&staying);
+        let competing = upcoming.iter().filter(|due| due.triggered_at <= now && !self.pool.pinned.contains(&due.claim));
+        let deadlines = Vec::from_iter(competing.filter_map(|due| due.deadline));
+        let turn = TURN + settings.cooldown_after.max(settings.settle_timeout);
+        deadlines.iter().chain([&own]).filter(|deadline| **deadline >= own).any(|deadline| {
+            let last_start = later(*deadline, -settings.ready_timeout - turn / 4);
+            let windows = schedule.open_from(now).take_while(|window| window.start < last_start);
+            let open: TimeDelta = windows.map(|window| window.end.min(last_start) - window.start).sum();
+            // One turn is spare, and one is for an attempt that fails.
+            let turns = deadlines.iter().filter(|other| *other <= deadline).count() + 2;
+            open <= turn * i32::try_from(turns).unwrap()
+        })
+    }
+}

@@ -1,0 +1,36 @@
+//! No host that we choose gathers a service that stood on several nodes.
+
+use std::collections::BTreeSet;
+
+use super::{Case, Exception, drains::Drain, first};
+use crate::judges::{history::History, snapshot::Service};
+
+pub fn no_host_of_our_choice_gathers_a_service(history: &History, drains: &[Drain<'_>]) -> Vec<Case> {
+    let mut cases = Vec::new();
+    for drain in drains {
+        for (index, before) in drain.cluster.services.iter().enumerate() {
+            let stood = nodes(before);
+            if stood.len() != 2 || !stood.contains(drain.node()) || before.serving().count() < before.wanted {
+                continue;
+            }
+            let mut afterwards = history.moments[drain.begun..].iter().map(|moment| &moment.cluster.services[index]);
+            let is_back = |service: &&Service| service.serving().count() >= service.wanted && !nodes(service).contains(drain.node());
+            let Some(after) = afterwards.find(is_back).filter(|after| after.wanted == before.wanted) else { continue };
+            let Some(node) = nodes(after).first().copied().filter(|node| nodes(after).len() == 1 && stood.contains(node)) else { continue };
+            if drain.host() == Some(node) && drain.is_out_of_time(history) {
+                continue;
+            }
+            let exception =
+                first([(Exception::MergedByScheduler, drain.host() != Some(node)), (Exception::SettleTimeoutZero, drain.is_unguarded())]);
+            cases.push(Case {
+                words: format!("{}: the drain of {} gathers {} on {node}", drain.now(), drain.name(), before.name),
+                exception,
+            });
+        }
+    }
+    cases
+}
+
+fn nodes(service: &Service) -> BTreeSet<&str> {
+    service.serving().filter_map(|pod| pod.node()).collect()
+}

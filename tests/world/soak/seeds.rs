@@ -1,0 +1,115 @@
+//! Many simulated clusters, each from its seed.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    iter::repeat_with,
+    sync::{
+        Mutex,
+        atomic::{AtomicU64, Ordering},
+    },
+    thread,
+    time::Instant,
+};
+
+use serde_json::json;
+
+use super::{Price, Told, play};
+use crate::{
+    judges,
+    outcomes::{self, Exception},
+    scenario::Scenario,
+};
+
+#[derive(Default)]
+struct Sums {
+    rotations: u64,
+    writes: u64,
+    /// The command that repeats each objection.
+    failing: Vec<String>,
+    exceptions: BTreeMap<Exception, usize>,
+    /// Of the worlds in which nothing goes wrong, by seed.
+    prices: BTreeMap<u64, Price>,
+}
+
+fn judge_names() -> impl Iterator<Item = &'static str> {
+    judges::JUDGES.iter().map(|(name, _)| *name).chain(outcomes::JUDGES.iter().map(|(name, _)| *name))
+}
+
+impl Sums {
+    fn add(&mut self, scenario: &Scenario, told: Told) {
+        self.rotations += told.rotations;
+        self.writes += told.writes;
+        told.exceptions.into_iter().for_each(|exception| *self.exceptions.entry(exception).or_default() += 1);
+        self.prices.extend(scenario.calm.then_some((scenario.seed, told.price)));
+        // Later objections of the ledger, or of the same judge, may follow from the first.
+        let of_judges = judge_names().filter_map(|name| told.wrong.iter().find(|wrong| wrong.starts_with(name)));
+        let firsts = BTreeSet::from_iter(told.wrong.first().into_iter().chain(of_judges));
+        self.failing.extend(firsts.into_iter().map(|wrong| format!("make soak SEED={}    # {wrong}", scenario.seed)));
+    }
+
+    fn print(&self) {
+        let sum = |part: fn(&Price) -> usize| self.prices.values().map(part).sum::<usize>();
+        let expiring = BTreeMap::from_iter(self.prices.iter().map(|(seed, price)| (seed, price.expired)).filter(|(_, nodes)| *nodes > 0));
+        println!("Expiries in worlds without trouble, by seed: {expiring:?}");
+        println!(
+            "{} worlds without trouble: {} expiries, {} launches, {} nodes at the end",
+            self.prices.len(),
+            sum(|price| price.expired),
+            sum(|price| price.launched),
+            sum(|price| price.at_the_end)
+        );
+        self.exceptions.iter().for_each(|(exception, count)| println!("Exception {exception:?}: {count}"));
+    }
+}
+
+fn play_with_its_log(seed: u64) {
+    let scenario = Scenario::of(seed);
+    let told = play(&scenario, None, None);
+    println!("policy {}", scenario.policy);
+    for spec in &scenario.pools {
+        println!("pool {}", json!([spec.pool.metadata.name, spec.pool.spec.limits, spec.pool.spec.disruption]));
+        spec.placed.iter().for_each(|placed| println!("{placed:?}"));
+    }
+    println!("{:?}", scenario.model);
+    told.log.iter().for_each(|line| println!("{line}"));
+    BTreeSet::from_iter(told.notices.iter().map(|notice| &notice.message)).iter().for_each(|message| println!("told: {message}"));
+    assert!(told.wrong.is_empty(), "{:#?}", told.wrong);
+}
+
+/// `NODEROTATION_SEEDS`: how many (`make soak` plays more of them), from `NODEROTATION_FIRST_SEED` on.
+/// `NODEROTATION_SEED`: only this one, with its log.
+#[test]
+fn invariants_hold_in_every_world() {
+    let number = |name: &str| std::env::var(name).ok().and_then(|text| text.parse::<u64>().ok());
+    if let Some(seed) = number("NODEROTATION_SEED") {
+        return play_with_its_log(seed);
+    }
+    let (first, seeds) = (number("NODEROTATION_FIRST_SEED").unwrap_or(0), number("NODEROTATION_SEEDS").unwrap_or(8));
+    let started = Instant::now();
+    let (next, sums) = (AtomicU64::new(first), Mutex::new(Sums::default()));
+    let work = || {
+        for seed in repeat_with(|| next.fetch_add(1, Ordering::Relaxed)).take_while(|seed| *seed < first + seeds) {
+            let scenario = Scenario::of(seed);
+            let told = play(&scenario, None, None);
+            sums.lock().unwrap().add(&scenario, told);
+        }
+    };
+    thread::scope(|scope| (0..thread::available_parallelism().unwrap().get()).for_each(|_| drop(scope.spawn(work))));
+    let sums = sums.into_inner().unwrap();
+    let Sums { rotations, writes, failing, .. } = &sums;
+    println!("{seeds} worlds from seed {first} on, {rotations} rotations, {writes} writes, {:.0?}", started.elapsed());
+    sums.print();
+    assert!(*rotations > seeds, "{rotations} rotations only");
+    let count = |name| format!("{name} {}", failing.iter().filter(|line| line.contains(&format!("# {name}"))).count());
+    let broken = Vec::from_iter(judge_names().map(count));
+    assert!(failing.is_empty(), "{}\nSeeds of {seeds} that break each judge: {}", failing.join("\n"), broken.join(", "));
+}
+
+/// A hanging drain under `--max-in-flight`, a budget that selects Pods of an earlier pool, a full pool beside one by marks,
+/// and drift that overtakes a placeholder.
+#[test]
+fn invariants_hold_in_rare_worlds() {
+    for seed in [196, 940, 1205, 1607, 1630] {
+        assert_eq!(play(&Scenario::without_hazards(seed), None, None).wrong, [""; 0], "seed {seed} without hazards");
+    }
+}

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use futures::{StreamExt, stream};
 
 use crate::{
-    api::{events::Reason, keys, meta::Meta, time::Time, totals::Totals},
+    api::{anchors::Anchor, events::Reason, keys, meta::Meta, time::Time, totals::Totals},
     candidates::soonest,
     cluster::{Cluster, Failure},
     policy::status,
@@ -24,7 +24,7 @@ use crate::{
 mod perform;
 
 use perform::Recorded;
-pub use perform::{Anchored, Performed, alone, take_step};
+pub use perform::{Performed, alone, take_step};
 
 #[derive(Debug, Default)]
 pub struct PassReport {
@@ -43,7 +43,7 @@ pub struct PassReport {
 
 #[derive(Debug)]
 pub struct PoolOutcome {
-    /// The findings on it, with the rotation in flight after the pass's writes.
+    /// The findings on it, with the rotations in flight after the pass's writes.
     pub assessment: Assessment,
     /// Its totals after the pass's writes.
     pub totals: Totals,
@@ -196,12 +196,9 @@ async fn take_steps(cluster: &impl Cluster, steps: BTreeMap<String, Step>, concu
         if performed.conditions.iter().any(|refusal| refusal.is(Reason::DriftNotHeld)) {
             assessment.drift = Drift::NotHeld;
         }
-        match &performed.anchored {
-            Anchored::NotWritten => {}
-            Anchored::Released => assessment.in_flight = None,
-            Anchored::On(claim) => {
-                assessment.in_flight = assessment.in_flight.filter(|seen| seen.claim == *claim).or_else(|| Some(flight::begun(claim)))
-            }
+        if let Some(anchors) = &performed.anchors {
+            let seen = |anchor: &Anchor| assessment.in_flight.iter().find(|seen| seen.claim == anchor.claim).cloned();
+            assessment.in_flight = anchors.iter().map(|anchor| seen(anchor).unwrap_or_else(|| flight::begun(&anchor.claim))).collect();
         }
         report.pools.insert(pool, PoolOutcome { assessment, totals, failed });
     }

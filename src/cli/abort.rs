@@ -17,7 +17,7 @@ use crate::{
     cluster::Cluster,
     effect::{ClaimWrite, Effect, Kind},
     kube::session::Session,
-    pass::{Anchored, decided, take_step},
+    pass::{decided, take_step},
     rotation::{context::Config, decide::schedules, step::Step},
     view::View,
 };
@@ -77,7 +77,7 @@ async fn undo(session: &Session, config: &Config, pool: &str, shown: &InFlight) 
     if let Some(failure) = performed.aborted {
         return Err(failure.into());
     }
-    if !performed.errors.is_empty() || (shown.is_anchored() && performed.anchored != Anchored::Released) {
+    if !performed.errors.is_empty() || (shown.is_anchored() && performed.anchors.is_none_or(|anchors| !anchors.is_empty())) {
         let why = if performed.errors.is_empty() { "something else changed meanwhile".into() } else { performed.errors.join("; ") };
         return Err(format!("the rollback did not get to its end, and the next pass goes on with it: {why}").into());
     }

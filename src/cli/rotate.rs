@@ -16,9 +16,9 @@ use super::{
 };
 use crate::{
     api::{
+        anchors::Anchor,
         karpenter::NodeClaim,
         keys,
-        state::anchor,
         time::{self, to_annotation},
     },
     cluster::Cluster,
@@ -87,7 +87,7 @@ async fn cancel(args: &RotateArgs, reached: &Reached, view: &View, claim: &NodeC
         return Ok(format!("NodeClaim {name} is not asked for."));
     }
     let pool = claim.pool().unwrap_or_default();
-    let is_anchored = view.pools.get(pool).is_some_and(|pool| anchor(&pool.metadata) == Some(name));
+    let is_anchored = view.pools.get(pool).is_some_and(|pool| Anchor::of(&pool.metadata, name).is_some());
     let rest = if claim.is_leaving() {
         " Its replacement has begun, and goes on.".into()
     } else if is_anchored || claim.is_marked() {

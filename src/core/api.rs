@@ -1,6 +1,7 @@
 //! Types of what the program reads and writes: the used parts of Karpenter's objects, our annotations and labels, time
 //! and quantities.
 
+pub mod anchors;
 pub mod budget;
 pub mod cron;
 pub mod deployment;

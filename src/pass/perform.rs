@@ -2,7 +2,7 @@
 //! to look again.
 
 use crate::{
-    api::{keys, state::anchor, totals::Totals},
+    api::{anchors::Anchor, keys, totals::Totals},
     cluster::{Cluster, Failure},
     effect::{Fresh, Outcome},
     rotation::{
@@ -10,15 +10,6 @@ use crate::{
         step::{OnLanded, OnRefused, Planned, Step},
     },
 };
-
-/// The pool's anchor after the last write on it.
-#[derive(Debug, Default, PartialEq, Eq)]
-pub enum Anchored {
-    #[default]
-    NotWritten,
-    Released,
-    On(String),
-}
 
 #[derive(Debug, Default)]
 pub struct Performed {
@@ -29,7 +20,10 @@ pub struct Performed {
     pub conditions: Vec<Notice>,
     /// The annotation with the pool's totals, if a write has changed them.
     counted: Option<String>,
-    pub anchored: Anchored,
+    /// The pool's anchors after the last write on it; `None` without such a write.
+    pub anchors: Option<Vec<Anchor>>,
+    /// Whether a write has kept later ones back.
+    is_cut_short: bool,
 }
 
 impl Performed {
@@ -63,10 +57,10 @@ pub async fn record_and_take(cluster: &impl Cluster, step: &Step) -> (Recorded, 
         return (Recorded::Failed, written);
     }
     cluster.tell(&written.conditions).await;
-    let recorded = match written.anchored {
+    let recorded = match written.anchors {
         _ if written.failed() => Recorded::Failed,
-        Anchored::NotWritten => Recorded::Nothing,
-        Anchored::Released | Anchored::On(_) => Recorded::Landed,
+        None => Recorded::Nothing,
+        Some(_) => Recorded::Landed,
     };
     (recorded, written.then(take_step(cluster, step).await))
 }
@@ -79,8 +73,16 @@ pub async fn take_step(cluster: &impl Cluster, step: &Step) -> Performed {
             performed = performed.then(alone(cluster, planned).await);
         }
     }
-    if performed.aborted.is_none() {
-        performed = performed.then(perform(cluster, step.effects()).await);
+    let mut may_start = true;
+    for writes in &step.running {
+        if performed.aborted.is_none() {
+            let of_rotation = perform(cluster, writes).await;
+            may_start &= !of_rotation.is_cut_short;
+            performed = performed.then(of_rotation);
+        }
+    }
+    if let Some(start) = step.start.as_ref().filter(|_| may_start && performed.aborted.is_none()) {
+        performed = performed.then(perform(cluster, &start.command.effects).await);
     }
     for planned in step.last_writes() {
         if !performed.failed() {
@@ -105,13 +107,12 @@ async fn perform<'a>(cluster: &impl Cluster, effects: impl IntoIterator<Item = &
     let mut instead: &[Planned] = &[];
     for planned in effects {
         match one(cluster, planned, &mut performed).await {
-            After::Next => {}
-            After::Stop => break,
-            After::Instead => {
-                instead = planned.instead();
-                break;
-            }
+            After::Next => continue,
+            After::Stop => {}
+            After::Instead => instead = planned.instead(),
         }
+        performed.is_cut_short = true;
+        break;
     }
     // One undo that is refused doesn't keep back the others: the anchor goes in any case.
     for planned in instead {
@@ -169,9 +170,7 @@ impl Performed {
         self.conditions.extend(later.conditions);
         self.aborted = self.aborted.or(later.aborted);
         self.counted = later.counted.or(self.counted);
-        if later.anchored != Anchored::NotWritten {
-            self.anchored = later.anchored;
-        }
+        self.anchors = later.anchors.or(self.anchors);
         self
     }
 
@@ -181,7 +180,7 @@ impl Performed {
             if before.as_ref().is_none_or(|before| before.metadata.annotation(keys::TOTALS) != counted) {
                 self.counted = counted.map(str::to_owned);
             }
-            self.anchored = anchor(&pool.metadata).map_or(Anchored::Released, |claim| Anchored::On(claim.into()));
+            self.anchors = Some(Anchor::all(&pool.metadata));
         }
     }
 

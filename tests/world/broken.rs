@@ -75,7 +75,7 @@ fn a_start_that_is_refused_anywhere_fails_the_pool_leaves_no_mark_and_says_so() 
     for write in anchor..anchor + 4 {
         let door = door(Trouble::None, Some((write, Fault::Refuse)));
         let report = door.pass();
-        assert!(report.failed() && report.pools["web"].failed && report.pools["web"].assessment.in_flight.is_none());
+        assert!(report.failed() && report.pools["web"].failed && report.pools["web"].assessment.in_flight.is_empty());
         assert!(door.world.borrow().view.marked.is_empty());
         let told: Vec<&str> = door.told.borrow().iter().map(|notice| notice.reason).collect();
         let expected: &[&str] =

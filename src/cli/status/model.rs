@@ -11,6 +11,7 @@ use super::{
 };
 use crate::{
     api::{
+        anchors::Anchor,
         events::Reason,
         karpenter::{NodeClaim, NodePool},
         keys,
@@ -24,7 +25,6 @@ use crate::{
         calendar::Calendar,
         forecast::{Forecasts, calendar, words::MISSED},
     },
-    effect::{End, Ended},
     kube::lease::{LastPass, Record, freezes::Freeze},
     pass::Look,
     policy::{Policy, Way},
@@ -200,8 +200,7 @@ impl Status {
         let mut failed = Vec::new();
         for (name, step) in steps {
             let policy = step.assessment.policy.as_ref().and_then(|policy| view.policies.get(policy));
-            let anchored = step.assessment.in_flight.as_ref().map(|flight| flight.claim.as_str());
-            let claims = view.claims_of(name).filter(|claim| anchored != Some(claim.metadata.name.as_str()));
+            let claims = view.claims_of(name).filter(|claim| step.assessment.in_flight.iter().all(|flight| flight.claim != claim.metadata.name));
             failed.extend(claims.filter_map(|claim| Failed::of(view.pools.get(name)?, claim, policy, now, config)));
         }
         let held = steps.values().flat_map(Step::events).filter(|notice| notice.is(Reason::NodeHeld));
@@ -295,7 +294,7 @@ impl Flight {
             State::Draining => claim.and_then(|claim| Some(later(claim.metadata.deletion_timestamp?, claim.spec.grace()?))),
             State::Failed | State::Expired => None,
         };
-        let is_anchored = seen.in_flight.as_ref().is_some_and(|anchored| anchored.claim == flight.claim);
+        let anchor = view.pools.get(&seen.pool).and_then(|pool| Anchor::of(&pool.metadata, &flight.claim));
         let next = || format!("the next pass: {}", step.detail);
         Self {
             pool: seen.pool.clone(),
@@ -304,7 +303,11 @@ impl Flight {
             state: flight.state,
             since: flight.since,
             attempt: claim.map_or(0, |claim| retry_count(&claim.metadata)).saturating_add(1),
-            next: if flight.by == Way::Placeholder && !is_anchored { Action::AwaitDrain } else { step.action },
+            next: match flight.by {
+                Way::Placeholder if anchor.is_some() => flight.next,
+                Way::Placeholder => Action::AwaitDrain,
+                Way::Karpenter => step.action,
+            },
             waiting_for: Some(flight.waiting_for).filter(|waits| !waits.is_empty()).unwrap_or_else(next),
             until,
             deadline: claim.and_then(|claim| claim.deadline()),
@@ -312,7 +315,7 @@ impl Flight {
             stuck: flight.drain == Drain::Stuck,
             by: flight.by,
             reason: flight.due,
-            replaced: claim.is_none() && view.pools.get(&seen.pool).is_some_and(|pool| End::Gone.counts(pool) == Ended::Success),
+            replaced: claim.is_none() && anchor.is_some_and(|anchor| anchor.is_draining()),
         }
     }
 }

@@ -6,6 +6,7 @@ use chrono::TimeDelta;
 
 use super::{Bucket, Candidate, Rules, due::Life, soonest, urgency};
 use crate::api::{
+    anchors::Anchor,
     karpenter::{Node, NodeClaim},
     keys,
     marks::Marks,
@@ -21,8 +22,14 @@ const WEEK: TimeDelta = TimeDelta::days(7);
 pub struct Around<'a> {
     /// The metadata of the pool's Nodes, if it was read. It is used only if a claim is triggered.
     pub nodes: Option<&'a BTreeMap<String, Shared<Node>>>,
-    pub in_flight: Option<&'a str>,
+    pub anchors: &'a [Anchor],
     pub marks: &'a Marks,
+}
+
+impl Around<'_> {
+    fn is_anchored(&self, claim: &str) -> bool {
+        self.anchors.iter().any(|anchor| anchor.claim == claim)
+    }
 }
 
 /// The claims of one pool, counted and sorted.
@@ -40,8 +47,8 @@ pub struct Census {
     pub due: usize,
     /// The triggered claims that are not being deleted, by their reason.
     pub reasons: BTreeMap<Due, usize>,
-    /// The reason of the anchored claim.
-    pub anchored: Option<Due>,
+    /// The reason of each anchored claim, by name.
+    pub anchored: BTreeMap<String, Due>,
     /// The triggered claims that are opted out, by name.
     pub opted_out: BTreeSet<String>,
     /// When the claims that are eligible or in backoff were triggered, in order. A window that closes leaves them
@@ -137,8 +144,8 @@ impl Rules<'_> {
             census.opted_out.extend((bucket == Bucket::OptedOut).then(|| name.clone()));
         }
         let due = life.trigger.filter(|_| is_triggered).map(|trigger| trigger.due);
-        if around.in_flight == Some(name) {
-            census.anchored = due;
+        if around.is_anchored(name) {
+            census.anchored.extend(due.map(|due| (name.clone(), due)));
         }
         if claim.metadata.is_deleting() {
             return;
@@ -166,7 +173,7 @@ impl Rules<'_> {
     fn bucket(&self, claim: &NodeClaim, is_triggered: bool, around: Around<'_>) -> Bucket {
         let meta = &claim.metadata;
         let state = State::of(meta);
-        if around.in_flight == Some(meta.name.as_str()) || around.marks.has_in_flight(&meta.name) {
+        if around.is_anchored(&meta.name) || around.marks.has_in_flight(&meta.name) {
             return Bucket::InFlight;
         }
         if meta.is_deleting() {

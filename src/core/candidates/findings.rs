@@ -3,8 +3,8 @@
 use super::{Census, Rules};
 use crate::{
     api::{
+        anchors::Anchor,
         karpenter::{NodeClaim, NodePool},
-        state::anchor,
     },
     policy::Policy,
     schedule::{
@@ -35,7 +35,7 @@ impl Rules<'_> {
                 // Many replacements at a time would bring findings that go with them.
                 let nodes = if settings.uses_drift() { size } else { census.claims };
                 // A replacement is Ready before the old node goes.
-                (nodes, size.saturating_sub(usize::from(anchor(&pool.metadata).is_some())))
+                (nodes, size.saturating_sub(Anchor::all(&pool.metadata).len()))
             }
         };
         let mut found = findings::findings(policy, schedule, pool, nodes, derivation);

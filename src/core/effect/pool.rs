@@ -8,6 +8,7 @@ use super::{
     guard::{self, Guard},
 };
 use crate::api::{
+    anchors::Anchor,
     encoded::Encoded,
     history::History,
     karpenter::NodePool,
@@ -100,7 +101,7 @@ impl Record {
             (Patch::of(meta).note(meta, keys::MARKS, self.to.text().map(str::to_owned)), Totals::of(meta).unwrap_or_default());
         if meta
             .annotation(keys::ABORT)
-            .is_some_and(|name| self.from.claims.contains_key(name) && !self.to.claims.contains_key(name) && anchor(meta) != Some(name))
+            .is_some_and(|name| self.from.claims.contains_key(name) && !self.to.claims.contains_key(name) && Anchor::of(meta, name).is_none())
         {
             patch = patch.clear(keys::ABORT);
         }
@@ -166,11 +167,11 @@ pub enum Ended {
 }
 
 impl End {
-    /// The outcome that the release of this pool's anchor counts.
-    pub fn counts(self, pool: &NodePool) -> Ended {
+    /// The outcome that the release of this anchor counts.
+    pub fn counts(self, anchor: &Anchor) -> Ended {
         match self {
             Self::Failed { .. } => Ended::Failure,
-            Self::Gone if is_draining(&pool.metadata) => Ended::Success,
+            Self::Gone if anchor.is_draining() => Ended::Success,
             Self::Gone | Self::Expired => Ended::Expired,
             Self::NoRetry | Self::WithoutOutcome => Ended::Nothing,
         }
@@ -219,9 +220,7 @@ impl PoolWrite {
     /// Whether a repeated request finds its own write, after which the guards need not hold.
     fn is_done(&self, meta: &Meta, pass: &str) -> bool {
         match self {
-            Self::Anchor { claim, is_fallback, .. } => {
-                anchor(meta) == Some(claim) && *is_fallback == (meta.annotation(keys::ROTATION_MODE) == Some(keys::MODE_FORCEFUL_FALLBACK))
-            }
+            Self::Anchor { claim, is_fallback, .. } => Anchor::of(meta, claim).is_some_and(|anchor| anchor.is_fallback() == *is_fallback),
             Self::Release { .. } => anchor(meta).is_none() && meta.is_signed(pass),
             Self::SettleWindows { to, .. } => meta.annotation(keys::WINDOW_SETTLED_AT) == Some(to),
             Self::NoteNoNode { at, .. } => meta.annotation(keys::NO_NODE_AT) == Some(&to_annotation(*at)),
@@ -247,11 +246,11 @@ impl PoolWrite {
         }
         Verdict::from(match self {
             Self::Anchor { claim, at, failed_at, is_fallback } => {
-                let patch = if *is_fallback { start_fallback(meta, claim, *at, pass) } else { start(meta, claim, pass) };
+                let patch = if *is_fallback { start_fallback(meta, claim, *at, pass) } else { start(meta, Anchor { claim: claim.clone(), ..Anchor::default() }, pass) };
                 keep_pause(meta, patch, *failed_at, *at)
             }
-            Self::MirrorDraining { at, surge, .. } => mirror(meta, *at, *surge, pass),
-            Self::Release { claim, end, at } => remember(meta, release(pool, *end, *at, pass), [(claim.as_str(), end.counts(pool))], *at),
+            Self::MirrorDraining { claim, at, surge } => mirror(meta, claim, *at, *surge, pass),
+            Self::Release { claim, end, at } => release(meta, claim, *end, *at, pass),
             Self::SettleWindows { to, missed, .. } => settle_windows(meta, to, *missed),
             Self::NoteNoNode { at, .. } => Patch::of(meta).set(keys::NO_NODE_AT, to_annotation(*at)),
             Self::DropOrphans => Patch::of(meta).clear_all(meta, &keys::ROTATION_SCOPED),
@@ -265,24 +264,26 @@ impl PoolWrite {
     }
 }
 
-/// Whether the mirror says that the anchored rotation's NodeClaim was draining.
-fn is_draining(pool: &Meta) -> bool {
-    pool.annotation(keys::ACTIVE_ROTATION_STATE) == Some(State::Draining.as_str())
+fn store(meta: &Meta, anchors: &[Anchor], pass: &str) -> Patch {
+    Anchor::annotations(anchors).fold(Patch::signed(meta, pass), |patch, (key, value)| patch.note(meta, key, value))
 }
 
 /// Leftovers of an earlier rotation would falsify the outcome of this one, so the same write removes them.
-fn start(meta: &Meta, claim: &str, pass: &str) -> Patch {
-    Patch::signed(meta, pass).clear_all(meta, &keys::ROTATION_SCOPED).set(keys::ACTIVE_ROTATION, claim)
+fn start(meta: &Meta, new: Anchor, pass: &str) -> Patch {
+    store(meta, &[new], pass).clear_all(meta, &[keys::ABORT])
 }
 
 fn start_fallback(meta: &Meta, claim: &str, at: Time, pass: &str) -> Patch {
     let mut totals = Totals::of(meta).unwrap_or_default();
     totals.outcomes.fallback = totals.outcomes.fallback.saturating_add(1);
-    start(meta, claim, pass)
-        .set(keys::ROTATION_MODE, keys::MODE_FORCEFUL_FALLBACK)
-        .set(keys::ACTIVE_ROTATION_STATE, State::Draining.as_str())
-        .set(keys::DRAINING_AT, to_annotation(at))
-        .set(keys::TOTALS, totals.to_annotation())
+    let new = Anchor {
+        claim: claim.into(),
+        state: Some(State::Draining.as_str().into()),
+        draining_at: Some(to_annotation(at)),
+        mode: Some(keys::MODE_FORCEFUL_FALLBACK.into()),
+        ..Anchor::default()
+    };
+    start(meta, new, pass).set(keys::TOTALS, totals.to_annotation())
 }
 
 fn keep_pause(meta: &Meta, patch: Patch, failed_at: Option<Time>, at: Time) -> Patch {
@@ -297,28 +298,35 @@ fn last_failure(meta: &Meta, failed_at: Time, at: Time) -> Time {
     meta.stamp(keys::LAST_FAILURE_AT).time().filter(|stored| *stored <= at).map_or(failed_at, |stored| stored.max(failed_at))
 }
 
-fn mirror(meta: &Meta, at: Time, surge: Option<(TimeDelta, SurgePath)>, pass: &str) -> Patch {
-    let is_dated = meta.stamp(keys::DRAINING_AT).time().is_some_and(|since| since <= at);
-    if is_draining(meta) && is_dated {
+fn mirror(meta: &Meta, claim: &str, at: Time, surge: Option<(TimeDelta, SurgePath)>, pass: &str) -> Patch {
+    let mut anchors = Anchor::all(meta);
+    let Some(anchor) = anchors.iter_mut().find(|anchor| anchor.claim == claim) else { return Patch::of(meta) };
+    let is_dated = anchor.drains_since().is_some_and(|since| since <= at);
+    if anchor.is_draining() && is_dated {
         return Patch::of(meta);
     }
-    let patch = Patch::signed(meta, pass).set(keys::ACTIVE_ROTATION_STATE, State::Draining.as_str());
-    let patch = if is_dated { patch } else { patch.set(keys::DRAINING_AT, to_annotation(at)) };
-    match (surge, meta.annotation(keys::SURGE_WAIT)) {
-        (Some((wait, path)), None) => patch.set(keys::SURGE_WAIT, format_duration(wait)).set(keys::SURGE_PATH, path.as_str()),
-        _ => patch,
+    anchor.state = Some(State::Draining.as_str().into());
+    if !is_dated {
+        anchor.draining_at = Some(to_annotation(at));
     }
+    if let (Some((wait, path)), None) = (surge, &anchor.surge_wait) {
+        anchor.surge_wait = Some(format_duration(wait));
+        anchor.surge_path = Some(path.as_str().into());
+    }
+    store(meta, &anchors, pass)
 }
 
 /// One write removes the anchor and counts the outcome, so each outcome counts once.
-fn release(pool: &NodePool, end: End, at: Time, pass: &str) -> Patch {
-    let meta = &pool.metadata;
-    let mut patch = Patch::signed(meta, pass).clear_all(meta, &keys::ROTATION_SCOPED);
+fn release(meta: &Meta, claim: &str, end: End, at: Time, pass: &str) -> Patch {
+    let Some(released) = Anchor::of(meta, claim) else { return Patch::of(meta) };
+    let mut patch = store(meta, &[], pass).clear_all(meta, &[keys::ABORT]);
     if let End::Failed { failed_at } = end {
         patch = patch.set(keys::LAST_FAILURE_AT, to_annotation(last_failure(meta, failed_at, at)));
     }
-    let times = (meta.annotation(keys::SURGE_WAIT).and_then(parse_duration), meta.stamp(keys::DRAINING_AT).time());
-    count(meta, patch, &mut Totals::of(meta).unwrap_or_default(), end.counts(pool), times, at)
+    let ended = end.counts(&released);
+    let times = (released.surge_wait.as_deref().and_then(parse_duration), released.drains_since());
+    let patch = count(meta, patch, &mut Totals::of(meta).unwrap_or_default(), ended, times, at);
+    remember(meta, patch, [(claim, ended)], at)
 }
 
 /// Adds an outcome, with the length of its surge and the beginning of its drain.

@@ -10,12 +10,12 @@ use chrono::TimeDelta;
 
 use crate::{
     api::{
+        anchors::Anchor,
         events::Reason,
         karpenter::{NodeClaim, NodePool},
         keys,
         marks::Marks,
         meta::Stamp,
-        state::anchor,
         time::{Time, later},
     },
     candidates::{Around, Backlog, Candidate, Census, Excess, Rules},
@@ -106,6 +106,8 @@ pub struct PoolContext<'a> {
     pub census: Option<Census>,
     /// Rotations in flight in the whole cluster. They are counted only under a limit.
     pub in_flight: usize,
+    /// The rotations by placeholder, the oldest first.
+    pub anchors: &'a [Anchor],
     /// Empty if the record can't be read.
     pub marks: &'a Marks,
     pub(super) stored: &'a OfPool,
@@ -135,11 +137,11 @@ impl<'a> PoolContext<'a> {
         static NEVER: LazyLock<Schedule> = LazyLock::new(Schedule::default);
         let schedule = policy.and_then(|policy| schedules.get(&policy.name)).map_or(&*NEVER, AsRef::as_ref);
         let stored = &records.pools[&pool.metadata.name];
-        let marks = &stored.marks;
+        let (anchors, marks) = (&stored.anchors, &stored.marks);
         let settings = settings_of(policy);
         let rules = Rules::new(pool, settings, schedule, config.cadence, now);
         let nodes = view.facts.nodes_of_pool.get(&pool.metadata.name).map(AsRef::as_ref);
-        let around = Around { nodes, in_flight: anchor(&pool.metadata), marks };
+        let around = Around { nodes, anchors, marks };
         let census = policy.map(|_| rules.census(claims, around));
         let size = claims.iter().filter(|claim| claim.is("Initialized") && !claim.metadata.is_deleting()).count();
         let derivation = Derivation::of_pool(settings, schedule, pool, size, config.cadence);
@@ -156,6 +158,7 @@ impl<'a> PoolContext<'a> {
             once: once::of(&pool.metadata),
             census,
             in_flight,
+            anchors,
             marks,
             stored,
             records,
@@ -225,14 +228,18 @@ impl<'a> PoolContext<'a> {
         Planned::new(effect).dispensable(self.notice(Reason::CleanupRefused, message).on(target.name))
     }
 
-    /// The name of the claim whose rotation is in flight.
-    pub fn anchor(&self) -> Option<&'a str> {
-        anchor(&self.pool.metadata)
+    pub fn is_anchored(&self, claim: &str) -> bool {
+        self.stored.is_anchored(claim)
+    }
+
+    /// The NodeClaims that the anchors name, as far as the pool has them.
+    pub fn anchored(&self) -> impl Iterator<Item = &'a NodeClaim> {
+        self.anchors.iter().filter_map(|anchor| self.claim(&anchor.claim))
     }
 
     /// By the stored state, for both ways.
     pub fn is_in_flight(&self, claim: &str) -> bool {
-        self.anchor() == Some(claim) || self.marks.has_in_flight(claim)
+        self.is_anchored(claim) || self.marks.has_in_flight(claim)
     }
 
     /// Whether an operator has asked for the end of this claim's rotation.

@@ -9,7 +9,7 @@ use std::{
 };
 
 use crate::{
-    api::{encoded::Encoded, keys, marks::Marks, meta::Meta, time::Time, totals::Totals},
+    api::{anchors::Anchor, encoded::Encoded, keys, marks::Marks, meta::Meta, time::Time, totals::Totals},
     pods::workload::Workload,
     rotation::records::{
         flights::Nodes,
@@ -31,6 +31,7 @@ pub struct Records {
 }
 
 pub struct OfPool {
+    pub anchors: Vec<Anchor>,
     pub marks: Encoded<Marks>,
     pub moved: Encoded<Moved>,
     /// `None` if they can't be read.
@@ -64,13 +65,25 @@ pub fn read(view: &View) -> Records {
     for entry in pools.values().flat_map(|stored| &stored.moved.earlier) {
         earlier.entry(entry.workload.clone()).or_default().push((entry.pods, entry.at));
     }
-    let nodes = flights::of(view, |pool| pools.get(pool).map(|stored| &*stored.marks));
+    let nodes = flights::of(view, |pool| pools.get(pool).map(|stored| (&stored.anchors[..], &*stored.marks)));
     Records { pools, baselines, in_doubt, earlier, nodes }
 }
 
+impl Records {
+    /// The NodeClaims that the anchors of all pools name.
+    pub fn anchored(&self) -> impl Iterator<Item = &str> {
+        self.pools.values().flat_map(|stored| &stored.anchors).map(|anchor| anchor.claim.as_str())
+    }
+}
+
 impl OfPool {
+    pub fn is_anchored(&self, claim: &str) -> bool {
+        self.anchors.iter().any(|anchor| anchor.claim == claim)
+    }
+
     fn read(pool: &Meta) -> Self {
         Self {
+            anchors: Anchor::all(pool),
             marks: Encoded::found(pool.annotation(keys::MARKS), Marks::of(pool)),
             moved: Encoded::found(pool.annotation(keys::MOVED), Moved::of(pool)),
             totals: Totals::of(pool).ok(),

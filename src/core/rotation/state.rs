@@ -33,8 +33,8 @@ pub struct PoolState {
     pub next_window: Option<Time>,
     /// The next moment at which a NodeClaim changes its bucket by time alone.
     pub next_change: Option<Time>,
-    /// The rotation by placeholder.
-    pub anchored: Option<InFlight>,
+    /// The rotations by placeholder, in the order of their anchors.
+    pub anchored: Vec<InFlight>,
     /// The rotations by Karpenter, each in its present phase.
     pub marks: Marks,
     /// The differences between `marks` and the stored record that count, or get an Event.

@@ -1,9 +1,5 @@
 //! A step: the writes of one pass on one pool, in their order, and the report about the pool.
 
-use std::fmt;
-
-use serde::Serialize;
-
 use crate::{
     api::{history::History, state::State},
     candidates::Candidate,
@@ -11,11 +7,13 @@ use crate::{
     schedule::window::Occurrence,
 };
 
+mod action;
 mod assessment;
 mod planned;
 mod shares;
 mod wait;
 
+pub use action::Action;
 pub use assessment::{Assessment, Drain, Drift, InFlight};
 pub use planned::{OnLanded, OnRefused, Planned};
 pub use shares::{Share, Shares};
@@ -28,8 +26,8 @@ pub struct Step {
     pub history: Option<Box<Entry>>,
     /// Bookkeeping, and all that stops Karpenter. Each write stands alone.
     pub before: Vec<Planned>,
-    /// The rotation by placeholder that is in flight. Each write needs the earlier ones.
-    pub running: Vec<Planned>,
+    /// One list for each of [`Assessment::in_flight`]. A write needs the earlier ones of its list, and the start needs all.
+    pub running: Vec<Vec<Planned>>,
     pub start: Option<Start>,
     /// Writes that launch nodes ahead. They and `opening` are left out if an earlier write has failed.
     pub after: Vec<Planned>,
@@ -100,44 +98,11 @@ pub struct Bookkeeping {
     pub wait: Wait,
 }
 
-/// Logs, `plan` and `status` show these names in kebab case.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Action {
-    #[default]
-    Idle,
-    Ungoverned,
-    Gated,
-    /// An object can't be judged.
-    #[serde(rename = "hold")]
-    Undecided,
-    Start,
-    ForcefulFallback,
-    AwaitKarpenter,
-    AwaitSurge,
-    Drain,
-    AwaitDrain,
-    Complete,
-    Rollback,
-    /// Counts a failure that a dead pass has left.
-    Account,
-    Retry,
-    Release,
-    Expire,
-    GovernanceLost,
-}
-
-impl fmt::Display for Action {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.serialize(formatter)
-    }
-}
-
 impl Step {
-    /// The writes of the rotations: those of the one in flight, then those of the start.
+    /// The writes of the rotations: those of the ones in flight, then those of the start.
     pub fn effects(&self) -> impl Iterator<Item = &Planned> {
         let start = self.start.iter().flat_map(|start| &start.command.effects);
-        self.running.iter().chain(start)
+        self.running.iter().flatten().chain(start)
     }
 
     /// The writes after those of the rotations.
@@ -158,16 +123,23 @@ impl Step {
     /// can only roll it back early. But a wrong time could end a freeze, begin a retry, open a budget, or allow a
     /// deletion without a replacement.
     pub fn without_clock(&self) -> Option<Self> {
-        let flight = self.assessment.in_flight.as_ref()?;
-        let has_begun = matches!(flight.state, State::Pending | State::Draining);
-        let is_safe = match self.action {
+        let has_begun = |flight: &InFlight| matches!(flight.state, State::Pending | State::Draining);
+        let is_safe = |flight: &InFlight| match flight.next {
             Action::Complete | Action::Rollback | Action::AwaitDrain => true,
-            Action::AwaitSurge | Action::Drain => has_begun && self.assessment.freeze_until.is_none(),
+            Action::AwaitSurge | Action::Drain => has_begun(flight) && self.assessment.freeze_until.is_none(),
             Action::Idle | Action::Ungoverned | Action::Gated | Action::Undecided | Action::AwaitKarpenter => false,
             Action::Start | Action::ForcefulFallback | Action::Retry => false,
             Action::Account | Action::Release | Action::Expire | Action::GovernanceLost => false,
         };
-        is_safe.then(|| Self { history: None, before: Vec::new(), start: None, after: Vec::new(), opening: None, ..self.clone() })
+        let safe = self.only(is_safe);
+        safe.assessment.in_flight.iter().any(is_safe).then_some(Self { before: Vec::new(), ..safe })
+    }
+
+    /// The bookkeeping, and the writes of these rotations by placeholder. Nothing starts.
+    pub fn only(&self, is_wanted: impl Fn(&InFlight) -> bool) -> Self {
+        let flights = self.assessment.in_flight.iter().zip(&self.running);
+        let running = flights.map(|(flight, writes)| if is_wanted(flight) { writes.clone() } else { Vec::new() }).collect();
+        Self { history: None, running, start: None, after: Vec::new(), opening: None, ..self.clone() }
     }
 }
 

@@ -63,12 +63,12 @@ fn busy() -> Assessment {
         next_deadline: Some(at("2030-01-09T00:00:00Z")),
         retry_count: 4,
         oldest_age: Some(TimeDelta::days(12)),
-        in_flight: Some(InFlight {
+        in_flight: vec![InFlight {
             state: State::Draining,
             since: Some(at("2030-01-02T02:04:00Z")),
             begun: Some(at("2030-01-02T02:01:00Z")),
             ..flight::begun("web-1")
-        }),
+        }],
         drain: Drain::Blocked,
         ..Assessment::default()
     }

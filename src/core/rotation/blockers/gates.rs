@@ -102,7 +102,7 @@ fn timed(context: &PoolContext<'_>, policy: &Policy) -> Vec<Blocker> {
 /// The gate for a drain that has lost its anchor: the pool lost its policy, or somebody removed it. A drain can't be
 /// taken back, and a pool has one at a time until it gives up its turn.
 fn orphaned_drain(context: &PoolContext<'_>) -> Option<Blocker> {
-    if context.anchor().is_some() {
+    if !context.anchors.is_empty() {
         return None;
     }
     let drains = |claim: &&&NodeClaim| claim.metadata.is_deleting() && State::of(&claim.metadata) == State::Draining;

@@ -4,8 +4,8 @@ use chrono::TimeDelta;
 
 use crate::{
     api::{
+        anchors::Anchor,
         keys,
-        state::anchor,
         time::{Time, later},
     },
     pods::node_of,
@@ -33,6 +33,6 @@ pub fn pools_without_launches(view: &View, now: Time) -> Option<usize> {
 
 pub fn pool_that_waits_for_a_node(view: &View) -> Option<&String> {
     let is_unbound = |claim: &str| placeholder_of(view, claim).is_some_and(|pod| node_of(pod).is_none());
-    let waiting = view.pools.iter().find(|(_, pool)| anchor(&pool.metadata).is_some_and(is_unbound));
+    let waiting = view.pools.iter().find(|(_, pool)| Anchor::all(&pool.metadata).iter().any(|anchor| is_unbound(&anchor.claim)));
     waiting.map(|(name, _)| name)
 }

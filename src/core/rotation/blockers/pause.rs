@@ -3,6 +3,7 @@
 use crate::{
     api::{
         events::Reason,
+        karpenter::NodeClaim,
         marks::{Marks, Phase},
         query::QueryResult,
         state::{Due, State},
@@ -40,16 +41,17 @@ fn could_start(context: &PoolContext<'_>, gates: &Blockers, marks: &Marks) -> bo
     }
     let is_ours = |due: Due| due != Due::Drift || settings.replace_drifted;
     let has_candidate = context.candidates().iter().any(|candidate| is_ours(candidate.due));
-    let anchored = context.anchor().and_then(|name| context.claim(name));
-    let may_attempt = anchored.is_some_and(|claim| matches!(State::of(&claim.metadata), State::None | State::Failed));
-    if may_attempt {
-        return gates.allow(Act::Retry);
-    }
-    if anchored.is_some_and(|claim| State::of(&claim.metadata) == State::Pending) {
-        return gates.allow(Act::Drain);
+    let next_act = |claim: &NodeClaim| match State::of(&claim.metadata) {
+        State::None | State::Failed => Some(Act::Retry),
+        State::Pending => Some(Act::Drain),
+        State::Draining | State::Expired => None,
+    };
+    if context.anchored().filter_map(next_act).any(|act| gates.allow(act)) {
+        return true;
     }
     match settings.by {
-        Way::Placeholder => has_candidate && context.anchor().is_none() && gates.allow(Act::Start),
+        Way::Placeholder => has_candidate && context.anchors.is_empty() && gates.allow(Act::Start),
+        Way::Karpenter if context.anchored().any(|claim| next_act(claim).is_some()) => false,
         Way::Karpenter => {
             // Karpenter would try again after a launch that fails.
             let has_mark = marks.marked().any(|mark| matches!(mark.phase, Phase::Marked | Phase::Launching(_)));

@@ -130,9 +130,10 @@ fn has_moved_pods(context: &PoolContext<'_>, pool: &NodePool) -> bool {
     let pool = &pool.metadata;
     let just_now = later(context.now, -STARTING)..=context.horizon();
     let is_going = |name: &String| context.view.has_drain_begun(name);
-    pool.annotation(keys::ACTIVE_ROTATION_STATE).is_some()
+    let stored = &context.records.pools[pool.name.as_str()];
+    stored.anchors.iter().any(|anchor| anchor.state.is_some())
         || pool.stamp(keys::LAST_ROTATION_AT).time().is_some_and(|at| just_now.contains(&at))
-        || context.records.pools[pool.name.as_str()].marks.claims.keys().any(is_going)
+        || stored.marks.claims.keys().any(is_going)
 }
 
 /// The budgets of the Pods on a judged node.

@@ -31,7 +31,7 @@
 //! No anchor refers to leftovers of passes that died: the sweep removes them before anything else.
 
 use crate::{
-    api::{keys, state::State},
+    api::{anchors::Anchor, state::State},
     effect::Effect,
     rotation::{
         blockers::{pool, table::Act},
@@ -65,10 +65,11 @@ mod ungoverned;
 
 pub(in crate::rotation) use start::start;
 
-/// The table above: the first row that fits the rotation of the NodeClaim with this name.
-pub(in crate::rotation) fn next(context: &PoolContext<'_>, state: &PoolState, name: &str) -> Result<Command, Missing> {
+/// The table above: the first row that fits this rotation.
+pub(in crate::rotation) fn next(context: &PoolContext<'_>, state: &PoolState, anchor: &Anchor) -> Result<Command, Missing> {
+    let name = anchor.claim.as_str();
     // A drain without a surge can't be taken back, so it needs no policy.
-    let is_fallback = context.pool.metadata.annotation(keys::ROTATION_MODE) == Some(keys::MODE_FORCEFUL_FALLBACK);
+    let is_fallback = anchor.is_fallback();
     let is_ungoverned = context.policy.is_none() && !is_fallback;
     let claim = match context.view.claims.get(name) {
         Some(claim) if claim.pool() != Some(context.name()) => return Ok(gone::foreign(context, claim)),
@@ -78,7 +79,7 @@ pub(in crate::rotation) fn next(context: &PoolContext<'_>, state: &PoolState, na
             undo.effects.splice(..0, claim.map_or(Ok(Vec::new()), |claim| rolling_out::restore(context, claim))?);
             return Ok(undo);
         }
-        None => return Ok(gone::complete(context, name)),
+        None => return Ok(gone::complete(context, anchor)),
         Some(claim) => claim,
     };
     let is_deleting = claim.metadata.is_deleting();
@@ -100,16 +101,16 @@ pub(in crate::rotation) fn next(context: &PoolContext<'_>, state: &PoolState, na
     })
 }
 
-/// Whether the anchored rotation only waits: for its drain, or for the end of a hold.
-pub fn needs_no_node(context: &PoolContext<'_>, next: &Command) -> bool {
-    let has_placeholder = context.anchor().is_some_and(|claim| placeholder_of(context.view, claim).is_some());
+/// Whether a rotation only waits: for its drain, or for the end of a hold.
+pub fn needs_no_node(context: &PoolContext<'_>, anchor: &Anchor, next: &Command) -> bool {
+    let has_placeholder = placeholder_of(context.view, &anchor.claim).is_some();
     let writes_placeholder = next.effects.iter().any(|planned| matches!(planned.effect, Effect::Placeholder(_)));
     // The replacement must keep its room for the old node's Pods.
-    let is_rolling_out = context.anchor().and_then(|name| Record::of(context, context.claim(name)?)).is_some();
+    let is_rolling_out = context.claim(&anchor.claim).and_then(|claim| Record::of(context, claim)).is_some();
     matches!(next.action, Action::AwaitDrain | Action::AwaitSurge) && !has_placeholder && !writes_placeholder && !is_rolling_out
 }
 
-/// Whether a rotation is anchored whose node doesn't drain yet.
-pub fn is_surging(context: &PoolContext<'_>) -> bool {
-    context.anchor().and_then(|name| context.claim(name)).is_some_and(|claim| !claim.metadata.is_deleting())
+/// The rotations whose nodes don't drain yet.
+pub fn surging(context: &PoolContext<'_>) -> usize {
+    context.anchored().filter(|claim| !claim.metadata.is_deleting()).count()
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::{
-    api::{karpenter::NodeClaim, keys, marks::Marks, state::anchor, time::Time},
+    api::{anchors::Anchor, karpenter::NodeClaim, keys, marks::Marks, time::Time},
     view::View,
 };
 
@@ -32,14 +32,14 @@ pub enum By {
     Others,
 }
 
-pub fn of<'a>(view: &View, marks: impl Fn(&str) -> Option<&'a Marks>) -> Nodes {
-    view.claims.values().filter_map(|claim| Some((claim.node()?.to_owned(), flight(view, claim, claim.pool().and_then(&marks))))).collect()
+pub fn of<'a>(view: &View, records: impl Fn(&str) -> Option<(&'a [Anchor], &'a Marks)>) -> Nodes {
+    view.claims.values().filter_map(|claim| Some((claim.node()?.to_owned(), flight(view, claim, claim.pool().and_then(&records))))).collect()
 }
 
-fn flight(view: &View, claim: &NodeClaim, marks: Option<&Marks>) -> Option<Flight> {
+fn flight(view: &View, claim: &NodeClaim, records: Option<(&[Anchor], &Marks)>) -> Option<Flight> {
     let meta = &claim.metadata;
-    let is_anchored = claim.pool().and_then(|pool| anchor(&view.pools.get(pool)?.metadata)) == Some(&meta.name);
-    let mark = marks.and_then(|marks| marks.claims.get(&meta.name));
+    let is_anchored = records.is_some_and(|(anchors, _)| anchors.iter().any(|anchor| anchor.claim == meta.name));
+    let mark = records.and_then(|(_, marks)| marks.claims.get(&meta.name));
     let stage = match meta.deletion_timestamp {
         Some(deleted) => Stage::Deleted(deleted),
         None if claim.is_leaving() => Stage::Disrupted,

@@ -130,17 +130,17 @@ fn begin(context: &PoolContext<'_>, moved: &mut Moved, old: &NodeClaim, since: T
 }
 
 /// A placeholder's node is proved before the drain. It goes with the attempt, so its failure is noted at the timeout.
-fn fail_with_attempt(context: &PoolContext<'_>, moved: &mut Moved) -> Result<(), Missing> {
+fn fail_with_attempt<'a>(context: &PoolContext<'a>, moved: &mut Moved) -> Result<(), Missing> {
     let timeout = context.settings().ready_timeout;
-    let attempt = || {
-        let old = context.claim(context.anchor()?).filter(|old| State::of(&old.metadata) == State::Pending)?;
+    let attempt = |old: &'a NodeClaim| {
         let started = old.metadata.stamp(keys::STARTED_AT).time().filter(|started| context.now - *started > timeout)?;
         let node = node_of(placeholder_of(context.view, &old.metadata.name)?)?;
         let new = context.claim_on(node).filter(|new| new.metadata.creation_timestamp >= Some(started))?;
         // A node that came late is no bad one.
         proof::is_ready_for(context, node, context.settings().settle_timeout.min(timeout / 3)).then_some((old, new, node))
     };
-    let Some((old, new, node)) = attempt() else { return Ok(()) };
+    let mut pending = context.anchored().filter(|old| State::of(&old.metadata) == State::Pending);
+    let Some((old, new, node)) = pending.find_map(attempt) else { return Ok(()) };
     let mut trial = Trial { has_workload: false, ..proof::trial(context, old, context.now)? };
     if let Some(daemon_set) = proof::unready(context, &trial, node)?.cloned() {
         proof::fail(&mut trial, &daemon_set, new);

@@ -51,7 +51,7 @@ pub fn observe(context: &PoolContext<'_>, marks: &Marks, transitions: &[Transiti
 /// The stored record without rotations that ended before their drain, and with those that Karpenter has just begun.
 fn counted(context: &PoolContext<'_>, marks: &Marks, transitions: &[Transition], is_canary: bool) -> Result<Moved, Missing> {
     let mut moved = Moved::clone(&context.stored.moved);
-    let is_in_flight = |name: &str| context.anchor() == Some(name) || marks.has_in_flight(name);
+    let is_in_flight = |name: &str| context.is_anchored(name) || marks.has_in_flight(name);
     moved.drains.retain(|name, _| context.view.has_drain_begun(name) || is_in_flight(name));
 
     // Pods come to a node while it waits, and become Ready there while its replacement is launched.

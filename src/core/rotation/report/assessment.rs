@@ -17,14 +17,19 @@ pub fn of_pool(
     mut context: PoolContext<'_>,
     state: PoolState,
     skipped: &[Blocker],
-    command: &Command,
+    running: &[Command],
     marked: Vec<InFlight>,
     drift: Drift,
 ) -> Assessment {
     let mut census = context.census.take().unwrap_or_default();
     leave_out(&mut census, skipped);
-    let describe = |flight| InFlight { waiting_for: command.waiting_for.clone(), drain: command.drain, ..flight };
-    let in_flight = state.anchored.map(describe);
+    let describe = |(flight, command): (InFlight, &Command)| InFlight {
+        waiting_for: command.waiting_for.clone(),
+        next: command.action,
+        drain: command.drain,
+        ..flight
+    };
+    let in_flight = Vec::from_iter(state.anchored.into_iter().zip(running).map(describe));
     Assessment {
         pool: context.name().into(),
         policy: context.policy.map(|policy| policy.name.clone()),

@@ -254,7 +254,7 @@ fn gate(context: &PoolContext<'_>, seen: &Assessment) -> Option<Blocker> {
         return closed;
     }
     // Passes find this one only while a window is open.
-    let is_full = || headroom::full(context.pool, context.claims.len()).filter(|_| seen.in_flight.is_none());
+    let is_full = || headroom::full(context.pool, context.claims.len()).filter(|_| seen.in_flight.is_empty());
     closed.or_else(|| Some(Blocker::new(BlockerCode::Headroom, format!("spec.limits has no room for a replacement ({})", is_full()?))))
 }
 
@@ -332,7 +332,7 @@ fn earliest_start(context: &PoolContext<'_>, claim: &NodeClaim, node: &Node) -> 
 
 /// When all gates have opened, and the rotation in flight is over.
 fn first_start(context: &PoolContext<'_>, seen: &Assessment, service: TimeDelta) -> Time {
-    let after_flight = seen.in_flight.as_ref().map(|flight| later(flight.begun.unwrap_or(context.now), service));
+    let after_flight = seen.in_flight.first().map(|flight| later(flight.begun.unwrap_or(context.now), service));
     seen.gates.iter().filter_map(|gate| gate.until).chain(after_flight).fold(context.now, Time::max)
 }
 

@@ -92,7 +92,7 @@ pub fn count_held(context: &PoolContext<'_>, history: &History) -> usize {
 /// Moves the outcomes to the windows that have closed, and returns the last of these. A window waits for the
 /// rotations that it has begun.
 fn close_windows(context: &PoolContext<'_>, state: &PoolState, history: &mut History) -> Option<Occurrence> {
-    let is_rotating = context.anchor().is_some() || context.marks.in_flight() > 0;
+    let is_rotating = !context.anchors.is_empty() || context.marks.in_flight() > 0;
     let mut last = None;
     for window in closed_since(context, history.since) {
         if is_rotating && state.window.is_none() && context.now < later(window.end, context.derivation.t_rot) {

@@ -16,7 +16,7 @@ const CLAIM_STAMPS: [&str; 2] = [keys::STARTED_AT, keys::FAILED_AT];
 
 /// One Warning per annotation of the pool or of its claims that can't be used.
 pub fn notices(context: &PoolContext<'_>) -> Vec<Notice> {
-    if context.policy.is_none() && context.anchor().is_none() {
+    if context.policy.is_none() && context.anchors.is_empty() {
         return Vec::new();
     }
     let pool = &context.pool.metadata;

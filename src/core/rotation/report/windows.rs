@@ -20,7 +20,7 @@ use crate::{
 /// they wait for its end.
 pub fn settlement(context: &PoolContext<'_>, state: &PoolState) -> Result<Option<Planned>, Missing> {
     let Some((policy, census)) = context.policy.zip(context.census.as_ref()) else { return Ok(None) };
-    if context.schedule.always_open || context.anchor().is_some() || context.marks.in_flight() > 0 {
+    if context.schedule.always_open || !context.anchors.is_empty() || context.marks.in_flight() > 0 {
         return Ok(None);
     }
     let meta = &context.pool.metadata;

@@ -1,15 +1,11 @@
 //! The slots of `--max-in-flight`.
 
 use crate::{
-    api::{
-        karpenter::NodePool,
-        marks::{Marks, Phase},
-        state::anchor,
-    },
+    api::marks::{Marks, Phase},
     policy::resolve::governing,
     rotation::{
         context::{Config, PoolContext},
-        records::Records,
+        records::{OfPool, Records},
     },
     view::View,
 };
@@ -47,15 +43,15 @@ pub fn in_flight(view: &View, records: &Records, config: &Config) -> usize {
     if config.max_in_flight.is_none() {
         return 0;
     }
-    let recorded: usize = view.pools.values().map(|pool| named(view, pool, &records.pools[pool.metadata.name.as_str()].marks)).sum();
+    let recorded: usize = records.pools.values().map(|stored| named(view, stored)).sum();
     recorded + unrecorded(view, records)
 }
 
 /// The rotations that a NodePool names. Karpenter may have begun with a drifted node since the record was written.
-fn named(view: &View, pool: &NodePool, marks: &Marks) -> usize {
+fn named(view: &View, OfPool { anchors, marks, .. }: &OfPool) -> usize {
     let has_begun = |name: &String| view.claims.get(name).is_some_and(|claim| claim.is_disrupted_for_drift());
     let by_karpenter = marks.claims.iter().filter(|(name, mark)| mark.is_in_flight() || has_begun(name)).count();
-    usize::from(anchor(&pool.metadata).is_some()) + by_karpenter
+    anchors.len() + by_karpenter
 }
 
 /// The rotations that only their NodeClaims show, such as after `kubectl replace` of the NodePool.
@@ -64,9 +60,9 @@ fn unrecorded(view: &View, records: &Records) -> usize {
     for claim in view.claims.values().filter(|claim| claim.is_marked() || claim.is_disrupted_for_drift()) {
         let Some(pool) = claim.pool().and_then(|name| view.pools.get(name)) else { continue };
         let holds_drift = || governing(&view.policies, &pool.metadata.labels).iter().any(|policy| policy.settings.drift_in_windows);
-        let record = &records.pools[pool.metadata.name.as_str()].marks;
+        let stored = &records.pools[pool.metadata.name.as_str()];
         let name = &claim.metadata.name;
-        let is_named = record.claims.contains_key(name) || anchor(&pool.metadata) == Some(name);
+        let is_named = stored.marks.claims.contains_key(name) || stored.is_anchored(name);
         count += usize::from(!is_named && (claim.is_marked() || holds_drift()));
     }
     count

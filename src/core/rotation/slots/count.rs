@@ -62,7 +62,7 @@ fn by_at_once(context: &PoolContext<'_>, state: &PoolState, method: Method) -> u
     let is_unrecorded = |claim: &&&NodeClaim| claim.is_disrupted_for_drift() && !state.marks.claims.contains_key(&claim.metadata.name);
     let taken = match method {
         Method::Placeholder => recorded,
-        Method::Mark => recorded + usize::from(context.anchor().is_some()) + context.claims.iter().filter(is_unrecorded).count(),
+        Method::Mark => recorded + context.anchors.len() + context.claims.iter().filter(is_unrecorded).count(),
         Method::Drift => 0,
     };
     context.at_once().saturating_sub(taken)

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
-    api::{karpenter::NodeClaim, marks::Marks, state::anchor},
+    api::{karpenter::NodeClaim, marks::Marks},
     pods::{budgets::beside, eviction, limits, workload::is_serving},
     rotation::{
         context::PoolContext,
@@ -62,8 +62,7 @@ pub fn for_drift(context: &PoolContext<'_>, at_once: usize) -> Result<usize, Mis
 fn in_flight(context: &PoolContext<'_>, marks: &Marks) -> Result<Shares, Missing> {
     let others = context.records.pools.iter().filter(|(pool, _)| **pool != context.name()).map(|(_, other)| &*other.marks);
     let by_karpenter = others.chain([marks]).flat_map(|marks| &marks.claims).filter(|(_, mark)| mark.is_in_flight());
-    let anchored = context.view.pools.values().filter_map(|pool| anchor(&pool.metadata));
-    let names: BTreeSet<&str> = by_karpenter.map(|(name, _)| name.as_str()).chain(anchored).collect();
+    let names: BTreeSet<&str> = by_karpenter.map(|(name, _)| name.as_str()).chain(context.records.anchored()).collect();
     let claims = names.into_iter().filter_map(|name| context.view.claims.get(name));
     let mut all = Shares::default();
     Missing::all(claims.map(|claim| shares(context, claim)))?.into_iter().for_each(|own| all.extend(own));

@@ -95,7 +95,7 @@ fn asks_for_a_node(step: &Step) -> bool {
 /// A rotation in flight keeps its writes and its action.
 fn drop_start(step: &mut Step, gate: Blocker) {
     step.start = None;
-    if step.assessment.in_flight.is_none() {
+    if step.assessment.in_flight.is_empty() {
         let Command { action, detail, .. } = Command::gated(&gate);
         step.action = action;
         step.detail = detail;

@@ -18,7 +18,7 @@ pub fn observe(context: &PoolContext<'_>) -> Result<PoolState, Missing> {
         // The census looks at the Nodes if they are known.
         context.view.nodes_of_pool(context.name())?;
     }
-    if context.anchor().is_some_and(|claim| context.nodes_for(claim).is_empty()) {
+    if context.anchors.iter().any(|anchor| context.nodes_for(&anchor.claim).is_empty()) {
         // The Nodes of the rotation may lack our label.
         context.view.or_default(context.view.nodes_of_pool(context.name()).map(drop))?;
     }

@@ -30,24 +30,21 @@ mod start;
 use start::Planning;
 
 pub fn plan(context: PoolContext<'_>, state: PoolState) -> Result<Step, Missing> {
-    let running = context.anchor().map(|claim| placeholder::next(&context, &state, claim));
-    let (mut running, followed) = Missing::both(running.transpose(), karpenter::follow(&context, &state))?;
+    let running = Missing::all(context.anchors.iter().map(|anchor| placeholder::next(&context, &state, anchor)));
+    let (mut running, followed) = Missing::both(running, karpenter::follow(&context, &state))?;
     let Followed { marks, flights, bookkeeping: of_marks, prelaunch } = followed;
-    let mut planning = match &running {
-        Some(running) if !leaves_room_for_marks(&context, running) => Planning::beside_placeholder(&context),
-        Some(_) | None => start::search(&context, &state, &marks)?,
-    };
+    let mut planning = if leave_room(&context, &running) { start::search(&context, &state, &marks)? } else { Planning::beside_placeholder(&context) };
     let (guard, for_drift) = Missing::both(drift::guard::guard(&context, &state), count::free(&context, &state, Method::Drift))?;
     let moved = Moved { protected: guard.protected, ..state.recovery.moved.clone() };
     let changed = context.stored.moved.changed_to(&moved);
     let of_recovery = recovery::bookkeeping::plan(&context, &state.recovery, changed.as_ref());
     let mut moved = changed.unwrap_or_else(|| context.stored.moved.clone());
-    before_drains(&context, &state, &mut moved, running.as_mut(), &mut planning)?;
+    before_drains(&context, &state, &mut moved, &mut running, &mut planning)?;
     let preview = preview::of_pool(&context)?;
     let settlement = windows::settlement(&context, &state)?;
     // Karpenter counts a node by placeholder only once it drains.
-    let by_placeholder = planning.wants_placeholder || placeholder::is_surging(&context);
-    let for_drift = if guard.closes_budget { 0 } else { for_drift.saturating_sub(usize::from(by_placeholder)) };
+    let by_placeholder = placeholder::surging(&context).max(usize::from(planning.wants_placeholder));
+    let for_drift = if guard.closes_budget { 0 } else { for_drift.saturating_sub(by_placeholder) };
     let started = planning.start.as_ref().map_or(0, |start| start.slots);
     let budget = drift::budget(&context, &state, cluster::drift_budget(&context, &state.marks, for_drift, started));
     let stalled = stalled::watch(&context, &state)?;
@@ -66,10 +63,7 @@ pub fn plan(context: PoolContext<'_>, state: PoolState) -> Result<Step, Missing>
 
     let error = planning.skipped.iter().find(|blocker| blocker.fails_pass()).map(|blocker| blocker.detail.clone());
     planning.add_preview(preview.skipped);
-    let command = match running {
-        Some(running) => Command { wait: running.wait.clone().and(planning.command.wait.clone()), ..running },
-        None => std::mem::take(&mut planning.command),
-    };
+    let command = summary(&running, &mut planning);
     let mut events = command.events.clone();
     planning.add_events(&mut events, preview.events);
     events.extend(events::of_pool(&context, &state));
@@ -77,14 +71,14 @@ pub fn plan(context: PoolContext<'_>, state: PoolState) -> Result<Step, Missing>
     events.extend(bookkeeping.events);
     let history = history::update(&context, &state, &planning.skipped)?;
     let held = history.as_ref().map_or(0, |entry| history::count_held(&context, &entry.history));
-    let mut assessment = assessment::of_pool(context, state, &planning.skipped, &command, flights, budget.state);
+    let mut assessment = assessment::of_pool(context, state, &planning.skipped, &running, flights, budget.state);
     assessment.gates.extend(planning.gate);
     assessment.findings.extend(planning.finding);
     Ok(Step {
         history,
         assessment: Assessment { drift_stalled: stalled.nodes, drifted: stalled.drifted, held, ..assessment }.into(),
         before: bookkeeping.writes,
-        running: command.effects,
+        running: running.into_iter().map(|command| command.effects).collect(),
         start: planning.start,
         after: prelaunch,
         opening: budget.opening,
@@ -101,12 +95,13 @@ fn before_drains(
     context: &PoolContext<'_>,
     state: &PoolState,
     moved: &mut Encoded<Moved>,
-    running: Option<&mut Command>,
+    running: &mut [Command],
     planning: &mut Planning,
 ) -> Result<(), Missing> {
     let deletes = |command: &Command| matches!(command.action, Action::Drain | Action::ForcefulFallback);
-    let (command, names) = match (running, &mut planning.start) {
-        (Some(running), _) if deletes(running) => (running, Vec::from_iter(context.anchor())),
+    let draining = running.iter_mut().zip(context.anchors).find(|(command, _)| deletes(command));
+    let (command, names) = match (draining, &mut planning.start) {
+        (Some((command, anchor)), _) => (command, vec![anchor.claim.as_str()]),
         (_, Some(start)) if deletes(&start.command) => (&mut start.command, vec![start.candidate.claim.as_str()]),
         (_, Some(start)) => (&mut start.command, planning.marked.iter().map(String::as_str).collect()),
         (_, None) => return Ok(()),
@@ -116,7 +111,20 @@ fn before_drains(
     recovery::bookkeeping::count_first(context, &state.recovery, moved, &claims, command)
 }
 
-/// The wait for a held node may take days, and must not stop a large pool.
-fn leaves_room_for_marks(context: &PoolContext<'_>, running: &Command) -> bool {
-    context.settings().by == Way::Karpenter && placeholder::needs_no_node(context, running)
+/// Whether something may start beside these rotations. The wait for a held node may take days, and must not stop a large
+/// pool.
+fn leave_room(context: &PoolContext<'_>, running: &[Command]) -> bool {
+    let mut rotations = context.anchors.iter().zip(running);
+    rotations.all(|(anchor, next)| context.settings().by == Way::Karpenter && placeholder::needs_no_node(context, anchor, next))
+}
+
+/// The action, the Events, the wait and the error of the whole pool.
+fn summary(running: &[Command], planning: &mut Planning) -> Command {
+    let Some(first) = running.first() else { return std::mem::take(&mut planning.command) };
+    Command {
+        events: running.iter().flat_map(|command| command.events.clone()).collect(),
+        wait: running.iter().fold(planning.command.wait.clone(), |wait, command| command.wait.clone().and(wait)),
+        error: running.iter().find_map(|command| command.error.clone()),
+        ..Command::new(first.action, &first.detail)
+    }
 }

@@ -24,7 +24,7 @@ use crate::{
 };
 
 pub fn sweep(view: &View, records: &Records, now: Time) -> Vec<Planned> {
-    let anchored = owned(view, records);
+    let anchored = owned(records);
     let pods = leftovers(view, &anchored).filter(|(pod, ..)| !is_of_unreadable_pool(view, &pod.metadata));
     let mut effects =
         pods.map(|(pod, effect, say)| swept_away(view, effect, pod.metadata.label(keys::NODEPOOL_LABEL)).on_landed(say)).collect();
@@ -35,9 +35,9 @@ pub fn sweep(view: &View, records: &Records, now: Time) -> Vec<Planned> {
 }
 
 /// The NodeClaims that may have a placeholder, and Nodes that are protected for them.
-fn owned(view: &View, records: &Records) -> BTreeSet<String> {
+fn owned(records: &Records) -> BTreeSet<String> {
     let mut owned = BTreeSet::new();
-    owned.extend(view.pools.values().filter_map(|pool| anchor(&pool.metadata)).map(str::to_owned));
+    owned.extend(records.anchored().map(str::to_owned));
     for OfPool { marks, moved, .. } in records.pools.values() {
         owned.extend(marks.prelaunched().cloned());
         owned.extend(moved.protected.iter().cloned());

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use chrono::TimeDelta;
 use serde::Serialize;
 
+use super::action::Action;
 use crate::{
     api::{
         state::{Due, State},
@@ -45,8 +46,8 @@ pub struct Assessment {
     pub retry_count: u32,
     /// The next moment at which a NodeClaim changes its bucket by time alone.
     pub next_change: Option<Time>,
-    /// The rotation by placeholder.
-    pub in_flight: Option<InFlight>,
+    /// The rotations by placeholder, the oldest first.
+    pub in_flight: Vec<InFlight>,
     /// The rotations by Karpenter.
     pub marked: Vec<InFlight>,
     /// The worst of them all.
@@ -86,6 +87,9 @@ pub struct InFlight {
     pub by: Way,
     #[serde(rename = "reason")]
     pub due: Option<Due>,
+    /// Its own action in this pass.
+    #[serde(skip)]
+    pub next: Action,
     #[serde(skip)]
     pub drain: Drain,
 }

@@ -84,7 +84,7 @@ fn the_next_deadline_is_that_of_a_claim_that_stays() {
 
 #[test]
 fn a_rotation_counts_from_its_start_also_while_it_drains() {
-    let begun = |fleet: Fleet| only_step(&fleet).assessment.in_flight.unwrap().begun;
+    let begun = |fleet: Fleet| only_step(&fleet).assessment.in_flight[0].begun;
     let pending = fleet().awaiting(mins(4));
     assert_eq!(begun(pending), Some(now() - mins(4)));
     let drains = |change: fn(Object) -> Object| {

@@ -38,7 +38,7 @@ pub struct Guard {
 
 pub fn guard(context: &PoolContext<'_>, state: &PoolState) -> Result<Guard, Missing> {
     let mut guard = Guard::default();
-    let is_waiting = |claim: &&NodeClaim| !claim.is_leaving() && context.anchor() != Some(&claim.metadata.name);
+    let is_waiting = |claim: &&NodeClaim| !claim.is_leaving() && !context.is_anchored(&claim.metadata.name);
     let waiting: Vec<&NodeClaim> = context.drifted().filter(is_waiting).collect();
     if !context.settings().drift_in_windows || waiting.is_empty() || state.blockers.gates().any(|gate| gate.stops(Act::OpenDrift)) {
         return Ok(guard);

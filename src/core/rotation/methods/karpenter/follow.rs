@@ -30,7 +30,7 @@ use crate::{
         drain,
         notice::{Notice, Regarding},
         state::{Change, Failure, PoolState, Transition},
-        step::{Bookkeeping, Drain, InFlight, OnLanded, Planned, Wait},
+        step::{Action, Bookkeeping, Drain, InFlight, OnLanded, Planned, Wait},
         surge::startup,
     },
     view::{BLOCKED, Missing},
@@ -55,7 +55,7 @@ pub fn follow(context: &PoolContext<'_>, state: &PoolState) -> Result<Followed, 
     bookkeeping.writes.extend(unrecorded.map(|claim| take_back(context, claim, None, "the NodePool has no record of it").0));
 
     let is_busy = is_karpenter_busy(context, &marks);
-    let in_flight = marks.claims.iter().filter(|(name, mark)| mark.is_in_flight() && context.anchor() != Some(name));
+    let in_flight = marks.claims.iter().filter(|(name, mark)| mark.is_in_flight() && !context.is_anchored(name));
     let in_flight = in_flight.filter_map(|(name, mark)| Some((context.claim(name)?, mark)));
     let watched = Missing::all(in_flight.map(|(claim, mark)| watch(context, state, claim, mark, is_busy)));
     let (unlisted_taint, watched) = Missing::both(unlisted_taint(context), watched)?;
@@ -126,6 +126,7 @@ fn watch(
         waiting_for: String::new(),
         by: if mark.is_by_placeholder() { Way::Placeholder } else { Way::Karpenter },
         due: Some(mark.due),
+        next: Action::AwaitKarpenter,
         drain: Drain::AsExpected,
     };
     flight.waiting_for = match &mark.phase {

@@ -140,7 +140,7 @@ fn next(context: &PoolContext<'_>, name: &str, mark: &Mark) -> Result<Next, Miss
 
 fn sight<'a>(context: &PoolContext<'a>, name: &str, mark: &Mark) -> Result<Sighting<'a>, Missing> {
     let gives_up_turn = mark.is_by_placeholder() && context.claim(name).is_some_and(|claim| claim.metadata.is_deleting());
-    if context.anchor() == Some(name) && !gives_up_turn {
+    if context.is_anchored(name) && !gives_up_turn {
         return Ok(Sighting::Anchored);
     }
     let Some(claim) = context.claim(name).filter(|claim| claim.metadata.uid == mark.uid) else {

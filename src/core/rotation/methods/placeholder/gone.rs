@@ -3,6 +3,7 @@
 use super::ending::{cleanup, release};
 use crate::{
     api::{
+        anchors::Anchor,
         events::Reason,
         karpenter::{NodeClaim, NodePool},
         keys,
@@ -18,19 +19,20 @@ use crate::{
 
 /// The claim is gone: the rotation is complete if it was draining, else the claim has expired. The release decides that
 /// from the very copy of the NodePool that it changes.
-pub fn complete(context: &PoolContext<'_>, name: &str) -> Command {
+pub fn complete(context: &PoolContext<'_>, anchor: &Anchor) -> Command {
+    let name = anchor.claim.as_str();
     if let Some(why) = context.view.why_unreadable("NodeClaim", name) {
         let error = Some(format!("NodeClaim {name}: {why}"));
         return Command { error, ..Command::new(Action::Undecided, format!("NodeClaim {name} can't be read")) };
     }
     let effects = cleanup(context, name).into_iter().chain(release(context, name, End::Gone, OnLanded::Found(outcome))).collect();
-    Command { effects, wait: cooldown(context), ..Command::new(Action::Complete, format!("NodeClaim {name} is gone")) }
+    Command { effects, wait: cooldown(context, anchor), ..Command::new(Action::Complete, format!("NodeClaim {name} is gone")) }
 }
 
 /// After a success in an open window, only the end of the cooldown or of the window brings a step.
-fn cooldown(context: &PoolContext<'_>) -> Wait {
+fn cooldown(context: &PoolContext<'_>, anchor: &Anchor) -> Wait {
     let length = context.settings().cooldown_after;
-    let pauses = End::Gone.counts(context.pool) == Ended::Success && !length.is_zero();
+    let pauses = End::Gone.counts(anchor) == Ended::Success && !length.is_zero();
     match context.window() {
         Some(window) if pauses => Wait { until: Some(later(context.now, length).min(window.end)), on: Awaited::Nothing },
         Some(_) | None => Wait::default(),
@@ -40,16 +42,16 @@ fn cooldown(context: &PoolContext<'_>) -> Wait {
 /// The Event about the outcome that a release has counted on this copy of the NodePool.
 fn outcome(pool: &NodePool, release: &Effect) -> Option<Notice> {
     let Effect::Pool(name, PoolWrite::Release { claim, end, at }) = release else { return None };
-    if end.counts(pool) == Ended::Expired {
+    let anchor = Anchor::of(&pool.metadata, claim)?;
+    if end.counts(&anchor) == Ended::Expired {
         let message = format!("NodeClaim {claim} was gone before its rotation could finish");
         return Some(Notice::new(Reason::RotationExpired, Regarding::gone(claim), name, message));
     }
-    let meta = &pool.metadata;
-    let wait = meta.annotation(keys::SURGE_WAIT).map_or("without a surge".into(), |wait| format!("surge {wait}"));
-    let drain = meta.stamp(keys::DRAINING_AT).time().filter(|since| since <= at);
+    let wait = anchor.surge_wait.as_ref().map_or("without a surge".into(), |wait| format!("surge {wait}"));
+    let drain = anchor.drains_since().filter(|since| since <= at);
     let drain = drain.map_or("drain of unknown length".into(), |since| format!("drain {}", format_duration(*at - since)));
     let message = format!("NodeClaim {claim} was rotated at {}: {wait}, {drain}", to_annotation(*at));
-    Some(Notice::new(Reason::RotationCompleted, Regarding::pool(meta), name, message).on(claim))
+    Some(Notice::new(Reason::RotationCompleted, Regarding::pool(&pool.metadata), name, message).on(claim))
 }
 
 /// The claim belongs to another pool: only the anchor goes.

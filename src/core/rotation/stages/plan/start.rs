@@ -283,7 +283,7 @@ impl<'a> Search<'a> {
 
     fn try_placeholder(&mut self, Selected { candidate, claim }: Selected<'a>) -> Result<(), Missing> {
         // A pool has one anchor.
-        if self.context.anchor().is_some() {
+        if !self.context.anchors.is_empty() {
             return Ok(());
         }
         let started = match placeholder::start(self.context, candidate, claim)? {

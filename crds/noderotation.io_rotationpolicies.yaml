@@ -252,14 +252,14 @@ spec:
                       rule: 'type(self) == int ? self > 0 && self < 100000 : self.matches(''^([1-9][0-9]*|[1-9][0-9]?%|100%)$'')'
                   by:
                     description: |-
-                      Placeholder replaces one node of a pool at a time. Karpenter replaces atOnce nodes, as if they had drifted.
+                      Placeholder replaces maxSurge nodes of a pool at a time. Karpenter replaces atOnce nodes, as if they had drifted.
                       Default: Placeholder.
                     enum:
                     - Placeholder
                     - Karpenter
                     type: string
                   cooldownAfter:
-                    description: 'How long nothing starts on a pool after a success; may be 0s. Default: 10m.'
+                    description: 'How long nothing starts after a success, in its slot of maxSurge; may be 0s. Default: 10m.'
                     maxLength: 32
                     pattern: ^([0-9]+(s|m|h|d))+$
                     type: string
@@ -336,12 +336,21 @@ spec:
                         - message: 'kubernetes.io/hostname names the very node that is to be replaced: leave it out'
                           rule: self.all(key, key != 'kubernetes.io/hostname')
                     type: object
+                  maxSurge:
+                    description: |-
+                      Nodes of a pool that placeholders replace at a time: a number, or a share of the pool. More than 100 count as 100.
+                      The first node of a window goes alone. Default: 1.
+                    maxLength: 5
+                    x-kubernetes-int-or-string: true
+                    x-kubernetes-validations:
+                    - message: must be a number of nodes from 1 to 99999, or a share from 1% to 100%
+                      rule: 'type(self) == int ? self > 0 && self < 100000 : self.matches(''^([1-9][0-9]*|[1-9][0-9]?%|100%)$'')'
                   maxUnavailable:
-                    description: 'How many nodes of a pool a placeholder replaces at a time; only 1. Default: 1.'
+                    description: 'Only 1. For more nodes at a time, set maxSurge. Default: 1.'
                     format: int64
                     type: integer
                     x-kubernetes-validations:
-                    - message: 'must be 1: for more nodes at a time, use surge.by and surge.atOnce'
+                    - message: 'must be 1: for more nodes at a time, use surge.maxSurge'
                       rule: self == 1
                   provisioningEstimate:
                     description: 'How long a replacement is expected to take, for forecasts only. Default: the shorter of 5m and readyTimeout.'
@@ -392,6 +401,8 @@ spec:
                   rule: '!(has(self.cooldownAfter) && has(self.by) && self.by == ''Karpenter'')'
                 - message: 'matchNodeRequirements doesn''t apply with by: Karpenter: remove it'
                   rule: '!(has(self.matchNodeRequirements) && has(self.by) && self.by == ''Karpenter'')'
+                - message: 'maxSurge doesn''t apply with by: Karpenter: remove it'
+                  rule: '!(has(self.maxSurge) && has(self.by) && self.by == ''Karpenter'')'
                 - message: 'wholeNodeReservation doesn''t apply with by: Karpenter: remove it'
                   rule: '!(has(self.wholeNodeReservation) && has(self.by) && self.by == ''Karpenter'')'
               suspend:

@@ -1,19 +1,13 @@
-//! `abort`: ends a rotation that has not begun to drain, as its timeout would.
+//! `abort`: ends the rotations of a pool that have not begun to drain, as their timeouts would.
 
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
 use clap::Args;
 use tracing::{instrument::WithSubscriber, subscriber::NoSubscriber};
 
 use super::{consent::ConsentArgs, exit::Ended, reach::Reached};
 use crate::{
-    api::{
-        karpenter::NodeClaim,
-        keys,
-        marks::Marks,
-        meta::Meta,
-        state::{State, anchor},
-    },
+    api::{anchors::Anchor, karpenter::NodeClaim, keys, marks::Marks, meta::Meta, state::State},
     cluster::Cluster,
     effect::{ClaimWrite, Effect, Kind},
     kube::session::Session,
@@ -30,6 +24,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 /// The rollback that a rotation's timeout would make: the node that came for it is removed where it is empty, the
 /// placeholder deleted, the old node uncordoned and unprotected, and the attempt counted as failed, with its pause and
 /// backoff. Once the old node drains it is refused: its deletion can't be taken back. Waits for a pass that is at work.
+/// With surge.maxSurge, every rotation is undone whose node doesn't drain yet.
 /// With surge.by: Karpenter, all marks are taken back; Karpenter finishes the replacements that it has begun.
 #[derive(Debug, Args)]
 #[command(
@@ -49,7 +44,8 @@ pub struct AbortArgs {
 pub async fn abort(args: &AbortArgs, reached: &Reached) -> Result<String, Ended> {
     let first = reached.session().await?;
     let shown = decide(&first, first.load().await?, &reached.setup.config(), &args.pool).await?;
-    let request = (keys::ABORT, Some(shown.claim.as_str()));
+    let claims = shown.claims.join(",");
+    let request = (keys::ABORT, Some(claims.as_str()));
     let mut session = args.consent.write(reached, &told(&args.pool, &shown), (Kind::NodePool, &shown.pool), request).await?;
     if let Some(held) = session.take_lease(PATIENCE).await? {
         return Ok(format!("The next pass ends the rotation on NodePool {}: {held}", args.pool));
@@ -62,11 +58,11 @@ pub async fn abort(args: &AbortArgs, reached: &Reached) -> Result<String, Ended>
 async fn undo(session: &Session, config: &Config, pool: &str, shown: &InFlight) -> Result<String, Ended> {
     let view = session.load().await?;
     // A pass may have had the Lease first, and has obeyed the request.
-    if is_undone(&view, pool, &shown.claim) {
+    if shown.claims.iter().all(|claim| is_undone(&view, pool, claim)) {
         return Ok(success(shown, &shown.step));
     }
     let now = decide(session, view, config, pool).await?;
-    if now.claim != shown.claim {
+    if now.claims.iter().any(|claim| !shown.claims.contains(claim)) {
         return Err(unchanged(&format!("another rotation is in flight on NodePool {pool} than was shown: look again")));
     }
     if told(pool, &now) != told(pool, shown) {
@@ -77,53 +73,65 @@ async fn undo(session: &Session, config: &Config, pool: &str, shown: &InFlight) 
     if let Some(failure) = performed.aborted {
         return Err(failure.into());
     }
-    if !performed.errors.is_empty() || (shown.is_anchored() && performed.anchors.is_none_or(|anchors| !anchors.is_empty())) {
+    let is_left = |anchors: Vec<Anchor>| anchors.iter().any(|anchor| now.claims.contains(&anchor.claim));
+    if !performed.errors.is_empty() || (shown.is_anchored() && performed.anchors.is_none_or(is_left)) {
         let why = if performed.errors.is_empty() { "something else changed meanwhile".into() } else { performed.errors.join("; ") };
         return Err(format!("the rollback did not get to its end, and the next pass goes on with it: {why}").into());
     }
-    Ok(success(shown, &now.step))
+    Ok(success(&now, &now.step))
 }
 
-/// Whether the NodeClaim stays, and its pool has neither an anchor nor a mark to take back.
+/// Whether the NodeClaim stays, has no anchor, and its pool has no mark to take back.
 fn is_undone(view: &View, pool: &str, claim: &str) -> bool {
     let staying = || view.claims_of(pool).filter(|claim| !claim.metadata.is_deleting());
-    let has_anchor = view.pools.get(pool).is_some_and(|pool| anchor(&pool.metadata).is_some());
+    let has_anchor = view.pools.get(pool).is_some_and(|pool| Anchor::of(&pool.metadata, claim).is_some());
     staying().any(|staying| staying.metadata.name == claim) && !has_anchor && !staying().any(NodeClaim::is_marked)
 }
 
 fn success(shown: &InFlight, step: &Step) -> String {
     let pool = &shown.pool.name;
     if shown.is_anchored() {
-        return format!("The rotation on NodePool {pool} is ended and undone.");
+        return match shown.claims.len() {
+            1 => format!("The rotation on NodePool {pool} is ended and undone.{}", shown.draining()),
+            count => format!("{count} rotations on NodePool {pool} are ended and undone.{}", shown.draining()),
+        };
     }
     let has_begun = step.assessment.marked.iter().any(|flight| flight.begun.is_some());
     let rest = if has_begun { " Karpenter finishes the replacements that it has begun." } else { "" };
     format!("The marks on NodePool {pool} are taken back.{rest}")
 }
 
-/// A rotation that can still be undone, and the step that undoes it.
+/// The rotations that can still be undone, and the step that undoes them.
 struct InFlight {
     pool: Meta,
-    claim: String,
+    claims: Vec<String>,
     step: Step,
 }
 
 impl InFlight {
     fn is_anchored(&self) -> bool {
-        anchor(&self.pool) == Some(&self.claim)
+        self.claims.iter().any(|claim| Anchor::of(&self.pool, claim).is_some())
+    }
+
+    /// A sentence about the other rotations, with a space before it.
+    fn draining(&self) -> String {
+        match Anchor::all(&self.pool).iter().filter(|anchor| anchor.is_draining()).count() {
+            0 => String::new(),
+            count => format!(" Drains can't be taken back, and go on: {count}."),
+        }
     }
 }
 
 async fn decide(session: &Session, mut view: View, config: &Config, name: &str) -> Result<InFlight, Ended> {
-    let claim = abortable(&view, name).map_err(|why| unchanged(&why))?.to_owned();
+    let claims = abortable(&view, name).map_err(|why| unchanged(&why))?;
     view.pools.retain(|pool, _| pool == name);
     let pool = view.pools[name].metadata.clone();
     // As if the request were written already.
-    view.pools.values_mut().for_each(|pool| drop(pool.metadata.annotations.insert(keys::ABORT.into(), claim.clone())));
+    view.pools.values_mut().for_each(|pool| drop(pool.metadata.annotations.insert(keys::ABORT.into(), claims.join(","))));
     let schedules = schedules(&view, session.now());
     let mut decision = decided(session, view, config, &schedules).await.decision;
     match decision.steps.remove(name) {
-        Some(step) => Ok(InFlight { pool, claim, step }),
+        Some(step) => Ok(InFlight { pool, claims, step }),
         None => Err(unchanged(&decision.errors.into_values().collect::<Vec<_>>().join("; "))),
     }
 }
@@ -132,8 +140,8 @@ fn unchanged(why: &str) -> Ended {
     format!("nothing was changed: {why}").into()
 }
 
-/// The claim whose rotation can still be undone; else the reason.
-fn abortable<'a>(view: &'a View, pool: &str) -> Result<&'a str, String> {
+/// The claims whose rotations can still be undone; else the reason.
+fn abortable(view: &View, pool: &str) -> Result<Vec<String>, String> {
     let meta = &view.pools.get(pool).ok_or_else(|| format!("there is no NodePool {pool}"))?.metadata;
     let marks = Marks::of(meta).unwrap_or_default();
     let marked =
@@ -141,20 +149,31 @@ fn abortable<'a>(view: &'a View, pool: &str) -> Result<&'a str, String> {
     if let Some((name, _)) =
         marked.min_by_key(|(name, claim)| claim.is("DisruptionReason") || marks.claims[*name].phase.attempt().is_some())
     {
-        return Ok(name);
+        return Ok(vec![name.clone()]);
     }
-    let hanging = view.claims.keys().map(String::as_str).find(|name| marks.claims.get(*name).is_some_and(|mark| mark.is_by_placeholder()));
-    let name = anchor(meta).or(hanging).ok_or_else(|| match marks.in_flight() {
+    let mut anchors = Anchor::all(meta);
+    let undoable = Vec::from_iter(anchors.iter().filter_map(|anchor| undoable_claim(view, anchor).ok()));
+    if !undoable.is_empty() {
+        return Ok(undoable);
+    }
+    let hanging = view.claims.keys().find(|name| marks.claims.get(*name).is_some_and(|mark| mark.is_by_placeholder()));
+    anchors.extend(hanging.map(|claim| Anchor { claim: claim.clone(), ..Anchor::default() }));
+    let oldest = anchors.first().ok_or_else(|| match marks.in_flight() {
         0 => format!("no rotation is in flight on NodePool {pool}"),
         count => format!("Karpenter is replacing {count} NodeClaims, and that can't be taken back. A freeze stops further ones"),
     })?;
-    if meta.annotation(keys::ROTATION_MODE).is_some() {
+    undoable_claim(view, oldest).map(|claim| vec![claim])
+}
+
+fn undoable_claim(view: &View, anchor: &Anchor) -> Result<String, String> {
+    let name = &anchor.claim;
+    if anchor.mode.is_some() {
         return Err(format!("NodeClaim {name} is deleted without a surge (forceful fallback): that can't be taken back"));
     }
     let Some(claim) = view.claims.get(name) else { return Err(format!("NodeClaim {name} is gone: the next pass ends its rotation")) };
     match State::of(&claim.metadata) {
         _ if claim.metadata.is_deleting() => Err(format!("NodeClaim {name} is being deleted: that can't be taken back")),
-        State::None | State::Pending => Ok(name),
+        State::None | State::Pending => Ok(name.clone()),
         State::Draining => Err(format!("NodeClaim {name} drains: its deletion can't be taken back")),
         State::Failed => Err(format!("the attempt on NodeClaim {name} has failed already: the next pass ends the rotation")),
         State::Expired => Err(format!("NodeClaim {name} was deleted by somebody else: the next pass ends the rotation")),
@@ -171,7 +190,13 @@ fn told(pool: &str, shown: &InFlight) -> String {
         Effect::Claim(name, ClaimWrite::Reap { .. }) => Some(format!(" The new NodeClaim {name} is empty, and is deleted.")),
         _ => None,
     });
-    let (claim, reaped) = (&shown.claim, String::from_iter(reaped));
+    let (claim, reaped) = (shown.claims.join(", "), String::from_iter(BTreeSet::from_iter(reaped)) + &shown.draining());
+    if shown.claims.len() > 1 {
+        return format!(
+            "NodePool {pool}: the rotations of the NodeClaims {claim} are undone. Their nodes keep their Pods, and take new ones again.{reaped} \
+             Each attempt counts as failed, so the pool pauses, and the alert NoderotationRotationFailed fires."
+        );
+    }
     format!(
         "NodePool {pool}: the rotation of NodeClaim {claim} is undone. Its node keeps its Pods, and takes new ones again.{reaped} The attempt \
          counts as failed, so the pool pauses, and the alert NoderotationRotationFailed fires."
@@ -185,7 +210,7 @@ mod tests {
 
     #[test]
     fn a_rotation_can_be_undone_until_its_node_drains() {
-        assert_eq!(abortable(&view(), "batch"), Ok("batch-1"));
+        assert_eq!(abortable(&view(), "batch"), Ok(vec!["batch-1".into()]));
         assert_eq!(abortable(&view(), "web").unwrap_err(), "no rotation is in flight on NodePool web");
         assert_eq!(abortable(&view(), "nowhere").unwrap_err(), "there is no NodePool nowhere");
         let refusal = |change: &dyn Fn(&mut View)| {
@@ -202,6 +227,21 @@ mod tests {
         assert!(refusal(&|view| state(view, "failed")).contains("has failed already"));
         assert!(refusal(&|view| state(view, "expired")).contains("by somebody else"));
         assert!(refusal(&|view| drop(view.claims.remove("batch-1"))).contains("is gone"));
+    }
+
+    #[test]
+    fn of_several_rotations_those_are_undone_that_do_not_drain_yet() {
+        let mut view = view();
+        for (name, state) in [("batch-8", "draining"), ("batch-9", "pending")] {
+            let mut claim = view.claims["batch-1"].clone();
+            claim.metadata.name = name.into();
+            claim.metadata.annotations.insert(keys::STATE.into(), state.into());
+            view.claims.insert(name.into(), claim);
+        }
+        let further = r#"[{"claim": "batch-8", "state": "draining"}, {"claim": "batch-9"}]"#;
+        view.pools.get_mut("batch").unwrap().metadata.annotations.insert(keys::FURTHER_ROTATIONS.into(), further.into());
+        assert_eq!(abortable(&view, "batch").unwrap(), ["batch-1", "batch-9"]);
+        assert!(!is_undone(&view, "batch", "batch-9"));
     }
 
     #[test]

@@ -15,11 +15,11 @@ use super::{
 };
 use crate::{
     api::{
+        anchors::Anchor,
         budget::{self, NO_DRIFT, Obstacle},
         karpenter::{NodeClaim, NodePool},
         keys,
         shared::Shared,
-        state::anchor,
         time::{Time, later, parse_annotation, to_annotation},
     },
     cluster::Cluster,
@@ -183,12 +183,12 @@ fn expiries<'a>(claims: impl Iterator<Item = &'a NodeClaim>, until: Time, calend
 fn told(pool: &NodePool, until: Time, calendar: Calendar) -> String {
     let name = &pool.metadata.name;
     let span = end(until, name, calendar) + &earlier(pool.metadata.annotation(keys::FREEZE), calendar);
-    let draining = pool.metadata.annotation(keys::ACTIVE_ROTATION_STATE) == Some("draining");
-    let flight = match anchor(&pool.metadata) {
-        None => String::new(),
-        Some(claim) if draining => format!("\nThe rotation of NodeClaim {claim} is draining, and goes on to its end."),
-        Some(claim) => format!("\nThe rotation of NodeClaim {claim} is held, and rolled back at its readyTimeout."),
+    let flight = |anchor: Anchor| {
+        let fate =
+            if anchor.is_draining() { "is draining, and goes on to its end" } else { "is held, and rolled back at its readyTimeout" };
+        format!("\nThe rotation of NodeClaim {} {fate}.", anchor.claim)
     };
+    let flight = String::from_iter(Anchor::all(&pool.metadata).into_iter().map(flight));
     format!("NodePool {name}: no rotation starts until {span}.{flight}")
 }
 

@@ -69,6 +69,8 @@ pub struct Settings {
     pub replace_drifted: bool,
     pub by: Way,
     pub at_once: Nodes,
+    /// The rotations by placeholder that a pool may have in flight.
+    pub max_surge: Nodes,
     pub ready_timeout: TimeDelta,
     pub cooldown_after: TimeDelta,
     /// Zero: moved Pods are not watched.
@@ -128,6 +130,11 @@ impl Settings {
         self.by == Way::Karpenter || self.holds_drift()
     }
 
+    /// Whether a pool that is large enough has several rotations by placeholder in flight.
+    pub fn allows_several(&self) -> bool {
+        self.by == Way::Placeholder && self.max_surge != Nodes::Count(1)
+    }
+
     /// Whether drifted nodes are to go in the windows.
     pub fn holds_drift(&self) -> bool {
         self.drift_in_windows || self.replace_drifted
@@ -172,6 +179,7 @@ impl Default for Settings {
             replace_drifted: false,
             by: Way::Placeholder,
             at_once: Nodes::DEFAULT,
+            max_surge: Nodes::Count(1),
             ready_timeout: TimeDelta::minutes(15),
             cooldown_after,
             settle_timeout: TimeDelta::minutes(10),

@@ -265,6 +265,8 @@ pub struct Model {
     pub consolidate_after: Option<i64>,
     /// When no instance is to be had: `[from, to)`.
     pub no_capacity: Vec<(Time, Time)>,
+    /// A zone in which no instance is ever to be had.
+    pub short_zone: Option<String>,
     /// One in so many launches fails, and the next may work at once; 0 for none.
     pub one_in_launches_fail: u32,
     /// One in so many Nodes never becomes Ready; 0 for none.
@@ -296,6 +298,7 @@ impl Default for Model {
             drain: 0,
             consolidate_after: Some(60),
             no_capacity: Vec::new(),
+            short_zone: None,
             one_in_launches_fail: 0,
             one_in_never_ready: 0,
             one_in_refused: 0,

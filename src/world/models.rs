@@ -263,6 +263,11 @@ impl World {
         self.hosts.change(id, |host| {
             host.cordoned = node.spec.unschedulable;
             host.avoided = node.spec.taints.iter().any(|taint| taint.key == keys::DUE);
+            match node.metadata.label(keys::MARKED) {
+                mark if mark == host.labels.get(keys::MARKED).map(String::as_str) => {}
+                Some(mark) => drop(host.labels.insert(keys::MARKED.into(), mark.into())),
+                None => drop(host.labels.remove(keys::MARKED)),
+            }
         });
         self.emptied(id);
         self.look_for_room();

@@ -171,9 +171,10 @@ impl Scenario {
         Some(sum)
     }
 
-    /// The limit on rotations in flight, if it limits anything: by placeholder, a pool has one at most.
+    /// The limit on rotations in flight, if it limits anything: by default, a pool has one at most.
     pub fn limit(&self) -> Option<usize> {
-        self.config.max_in_flight.filter(|max| *max < self.pools.len() || self.policies.values().any(|policy| policy.settings.uses_drift()))
+        let has_several = |policy: &Policy| policy.settings.uses_drift() || policy.settings.allows_several();
+        self.config.max_in_flight.filter(|max| *max < self.pools.len() || self.policies.values().any(has_several))
     }
 
     fn passes(&self) -> Passes {

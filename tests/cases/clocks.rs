@@ -27,9 +27,13 @@ fn left(effect: &Effect, annotations: Value) -> Value {
 #[test]
 fn t14_a_failure_time_in_the_future_does_not_end_all_pauses() {
     let (failed_at, at) = (parse_annotation("2026-12-04T17:50:00Z").unwrap(), parse_annotation(NOW).unwrap());
-    let anchor = |is_fallback| (PoolWrite::Anchor { claim: "web-1".into(), at, failed_at: Some(failed_at), is_fallback }, json!({}));
-    let release =
-        (PoolWrite::Release { claim: "web-1".into(), end: End::Failed { failed_at }, at }, json!({keys::ACTIVE_ROTATION: "web-1"}));
+    let anchor = |is_fallback| {
+        (PoolWrite::Anchor { claim: "web-1".into(), at, failed_at: Some(failed_at), is_fallback, beside: Vec::new() }, json!({}))
+    };
+    let release = (
+        PoolWrite::Release { claim: "web-1".into(), end: End::Failed { failed_at }, at, cooldown: Default::default() },
+        json!({keys::ACTIVE_ROTATION: "web-1"}),
+    );
     for (write, mut annotations) in [release, anchor(false), anchor(true)] {
         let effect = Effect::Pool("web".into(), write);
         for (stored, kept) in [("2099-01-01T00:00:00Z", "2026-12-04T17:50:00Z"), ("2026-12-04T17:55:00Z", "2026-12-04T17:55:00Z")] {

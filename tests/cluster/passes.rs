@@ -149,7 +149,7 @@ impl Passes {
     }
 
     /// Our keys that are left on any NodePool, NodeClaim, Node or Pod, as `Kind name: key`. The counters, the history,
-    /// `last-rotation-at`, `no-node-at` and `window-settled-at` stay, so they are left out.
+    /// `last-rotation-at`, `cooldowns`, `no-node-at` and `window-settled-at` stay, so they are left out.
     pub async fn leftovers(&self) -> Vec<String> {
         let mut left = Vec::new();
         for (group, kind) in [("apis/karpenter.sh", "nodepools"), ("apis/karpenter.sh", "nodeclaims"), ("api", "nodes"), ("api", "pods")] {
@@ -161,7 +161,7 @@ impl Passes {
                         key.starts_with(PREFIX)
                             && !matches!(
                                 &key[PREFIX.len()..],
-                                "totals" | "history" | "last-failure" | "no-node-at" | "last-rotation-at" | "window-settled-at"
+                                "totals" | "history" | "cooldowns" | "last-failure" | "no-node-at" | "last-rotation-at" | "window-settled-at"
                             )
                     });
                     // Workloads that are back stay in this record for `settleTimeout`.

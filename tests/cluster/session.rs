@@ -55,7 +55,10 @@ async fn leases(passes: &Passes, client: &Client) {
     let held = second.take_lease(Duration::ZERO).await.unwrap().unwrap();
     let stored = &lease(passes).await["spec"];
     assert_has(stored, json!({"holderIdentity": held.by, "leaseDurationSeconds": 60}));
-    let anchor = Effect::Pool("web".into(), PoolWrite::Anchor { claim: "x".into(), at: second.now(), failed_at: None, is_fallback: false });
+    let anchor = Effect::Pool(
+        "web".into(),
+        PoolWrite::Anchor { claim: "x".into(), at: second.now(), failed_at: None, is_fallback: false, beside: Vec::new() },
+    );
     assert!(matches!(second.apply(&anchor).await, Err(Failure::LeaseLost(_))));
     first.close(None).await;
     assert_eq!(second.take_lease(Duration::from_secs(3)).await, Ok(None));

@@ -27,6 +27,9 @@ pub fn cluster(random: &mut StdRng) -> Cluster {
     if uses_drift {
         fleet = with_drift(random, fleet);
     }
+    if !uses_drift && random.random_bool(0.4) {
+        fleet = with_slots(random, fleet);
+    }
     pods(random, &mut fleet);
     if random.random_bool(0.3) {
         fleet = with_moved_pods(random, fleet);
@@ -101,6 +104,28 @@ fn begin(random: &mut StdRng) -> Fleet {
         "node-c",
         noted,
     )
+}
+
+/// Sets `maxSurge`, or has lowered it. Beside a rotation of `a`, those of `h` and `i` are in any state.
+fn with_slots(random: &mut StdRng, mut fleet: Fleet) -> Fleet {
+    if let Some(policy) = fleet.policies.get_mut("weekly") {
+        policy["spec"]["surge"]["maxSurge"] = json!([json!(1), json!(4), json!(4), json!("100%")].choose(random));
+    }
+    fleet = fleet.note(keys::LAST_ROTATION_AT, ago(mins(random.random_range(0..40))));
+    if fleet.get(Kind::NodePool, "web")["metadata"]["annotations"][keys::ACTIVE_ROTATION].is_null() {
+        return fleet;
+    }
+    let mut further = Vec::new();
+    for name in ["h", "i"] {
+        let since = mins(random.random_range(0..25));
+        let (state, mirror) = [("", None), ("pending", None), ("failed", None), ("draining", Some("draining"))][random.random_range(0..4)];
+        fleet = fleet.claim(name, |claim| claim.state(state).note(keys::STARTED_AT, ago(since)));
+        if mirror.is_some() {
+            fleet = fleet.change(Kind::NodeClaim, name, |claim| claim.deleting(mins(1)));
+        }
+        further.push(json!({"claim": name, "state": mirror}));
+    }
+    fleet.note(keys::FURTHER_ROTATIONS, json!(further).to_string())
 }
 
 /// A replacement of `a` by Karpenter in any state. The NodePool may have lost its record.

@@ -5,7 +5,7 @@ use control_plane::memory::{Store, Write};
 use serde_json::{Map, Value};
 
 use crate::{
-    api::{keys, marks, time::parse_annotation},
+    api::{anchors::Anchor, keys, marks, meta::Meta, time::parse_annotation},
     rotation::surge::pod::surge_for_label,
 };
 
@@ -78,8 +78,12 @@ fn pool(store: &Store, write: &Write<'_>, name: &str) -> Ruling {
     only(&write.body["spec"]["disruption"], &["budgets"])?;
     annotations(write, "NodePool", &[keys::FREEZE])?;
     let pool = stored(store, write)?;
-    let Some(claim) = write.body["metadata"]["annotations"][keys::ACTIVE_ROTATION].as_str() else { return Ok(()) };
-    must(note(pool, keys::ACTIVE_ROTATION).is_none(), "a second anchor")?;
+    let mut after = pool.clone();
+    json_patch::merge(&mut after, write.body);
+    let (before, after) = (anchors_of(pool), anchors_of(&after));
+    let Some(Anchor { claim, .. }) = after.iter().find(|new| before.iter().all(|old| old.claim != new.claim)) else { return Ok(()) };
+    must(before.is_empty() || allows_several(store), "a second anchor")?;
+    must(after.len() == before.len() + 1, "a start that changes other anchors")?;
     let claim = object(store, "nodeclaims", claim).ok_or("a start of a claim that isn't there")?;
     must(claim["metadata"]["labels"][keys::NODEPOOL_LABEL] == *name, "a start of another pool's claim")?;
     must(claim["metadata"]["deletionTimestamp"].as_str().is_none(), "a start of a claim that is being deleted")
@@ -140,17 +144,26 @@ fn delete_claim(store: &Store, write: &Write<'_>, name: &str) -> Ruling {
     if let Some(pool) = anchor_of(store, name) {
         must(note(claim, keys::STATE) == Some("draining"), "a delete of a claim that does not drain")?;
         must(claim["metadata"]["labels"][keys::NODEPOOL_LABEL] == pool["metadata"]["name"], "a delete of another pool's claim")?;
-        return must(note(pool, keys::ACTIVE_ROTATION_STATE) == Some("draining"), "a delete before the mirror");
+        return must(anchors_of(pool).iter().any(|anchor| anchor.claim == name && anchor.is_draining()), "a delete before the mirror");
     }
     let pool = claim["metadata"]["labels"][keys::NODEPOOL_LABEL].as_str().unwrap_or_default();
     let pool = object(store, "nodepools", pool).ok_or("a delete of a claim of no pool")?;
-    let old = note(pool, keys::ACTIVE_ROTATION).and_then(|old| object(store, "nodeclaims", old));
-    let old = old.ok_or("a delete of a claim beside no rotation")?;
+    let anchors = anchors_of(pool);
+    let has_several = allows_several(store) || anchors.len() > 1;
+    let old = anchors.iter().filter_map(|anchor| object(store, "nodeclaims", &anchor.claim));
+    let rulings = old.map(|old| reap(store, claim, old, has_several));
+    rulings.reduce(Result::or).ok_or("a delete of a claim beside no rotation")?
+}
+
+/// Among several rotations, one may remove the node that came for the placeholder of an older one.
+fn reap(store: &Store, claim: &Value, old: &Value, has_several: bool) -> Ruling {
+    let is_for_placeholder = claim["spec"]["requirements"].to_string().contains(keys::SURGE_FOR);
     let started = note(old, keys::STARTED_AT).and_then(parse_annotation);
     let created = claim["metadata"]["creationTimestamp"].as_str().and_then(parse_annotation);
-    must(started.zip(created).is_some_and(|(started, created)| created >= started), "a delete of a claim older than the attempt")?;
+    let is_new = started.zip(created).is_some_and(|(started, created)| created >= started);
+    must(is_new || (has_several && is_for_placeholder), "a delete of a claim older than the attempt")?;
     let Some(node) = claim["status"]["nodeName"].as_str().filter(|node| !node.is_empty()) else {
-        return must(claim["spec"]["requirements"].to_string().contains(keys::SURGE_FOR), "a delete of a claim that others may wait for");
+        return must(is_for_placeholder, "a delete of a claim that others may wait for");
     };
     let others = of_kind(store, "pods").filter(|pod| pod["spec"]["nodeName"] == node && is_others(pod, old));
     must(others.count() == 0, "a delete of a Node that others use")
@@ -204,7 +217,7 @@ fn node(store: &Store, write: &Write<'_>, name: &str) -> Ruling {
     let marked = marks[..4].iter().any(|key| note(node, key).is_some()) || node["metadata"]["labels"][keys::MARKED].is_string();
     let anchored = |node: &Value| {
         anchors(store).any(|(pool, claim)| {
-            let own = object(store, "nodeclaims", claim).is_some_and(|claim| claim["status"]["nodeName"] == *name);
+            let own = object(store, "nodeclaims", &claim).is_some_and(|claim| claim["status"]["nodeName"] == *name);
             let is_of_pool = |object: &Value| object["metadata"]["labels"][keys::NODEPOOL_LABEL] == pool["metadata"]["name"];
             own || is_of_pool(node) || of_kind(store, "nodeclaims").any(|claim| claim["status"]["nodeName"] == *name && is_of_pool(claim))
         })
@@ -254,8 +267,20 @@ fn object<'a>(store: &'a Store, plural: &str, name: &str) -> Option<&'a Value> {
 }
 
 /// Pools, with the NodeClaims that they name as being replaced.
-fn anchors(store: &Store) -> impl Iterator<Item = (&Value, &str)> {
-    of_kind(store, "nodepools").filter_map(|pool| Some((pool, note(pool, keys::ACTIVE_ROTATION)?)))
+fn anchors(store: &Store) -> impl Iterator<Item = (&Value, String)> {
+    of_kind(store, "nodepools").flat_map(|pool| anchors_of(pool).into_iter().map(move |anchor| (pool, anchor.claim)))
+}
+
+fn anchors_of(pool: &Value) -> Vec<Anchor> {
+    let mut meta = Meta::default();
+    for key in keys::ROTATION_SCOPED {
+        meta.annotations.extend(note(pool, key).map(|value| (key.into(), value.to_owned())));
+    }
+    Anchor::all(&meta)
+}
+
+fn allows_several(store: &Store) -> bool {
+    of_kind(store, "rotationpolicies").any(|policy| !policy["spec"]["surge"]["maxSurge"].is_null())
 }
 
 /// Whether the record of a pool names this NodeClaim as one that Karpenter replaces.

@@ -12,7 +12,7 @@ use crate::{
 };
 
 /// Each kind by its name, with the Event that shows it.
-fn kinds() -> [(&'static str, &'static str, Scenario); 9] {
+fn kinds() -> [(&'static str, &'static str, Scenario); 11] {
     let due = |change: &dyn Fn(&mut Scenario)| {
         let mut scenario =
             Scenario { length: TimeDelta::hours(64), pools: vec![pool("web", 1, "168h", Some("1h"), 0)], ..Scenario::quiet() };
@@ -27,7 +27,21 @@ fn kinds() -> [(&'static str, &'static str, Scenario); 9] {
         scenario.policy["surge"]["forcefulFallback"] = json!({"enabled": true});
         scenario.pools[0].nodes[0].created = later(begin(), -TimeDelta::hours(165));
     });
+    // After the first node, the other three are in flight together.
+    let several = |no_capacity| {
+        let mut scenario = Scenario { pools: vec![pool("web", 4, "168h", None, 0)], ..due(&|_| ()) };
+        scenario.policy["surge"]["maxSurge"] = json!(4);
+        scenario.policy["surge"]["settleTimeout"] = json!("0s");
+        scenario.pools[0].workloads[0].max_unavailable = None;
+        scenario.pools[0].nodes.iter_mut().for_each(|node| node.created = later(begin(), -TimeDelta::hours(100)));
+        scenario.model.register = 200..=200;
+        scenario.model.no_capacity = no_capacity;
+        scenario
+    };
+    let shortage = (later(begin(), TimeDelta::minutes(122)), later(begin(), TimeDelta::hours(3)));
     [
+        ("several", "RotationCompleted", several(Vec::new())),
+        ("several fail", "RotationFailed", several(vec![shortage])),
         ("success", "RotationStarted", due(&|_| ())),
         ("rollback", "RotationFailed", due(&|scenario| scenario.model.no_capacity = vec![(begin(), later(begin(), TimeDelta::hours(3)))])),
         ("never-ready", "RotationStarted", due(&|scenario| scenario.model.one_in_never_ready = 2)),

@@ -20,7 +20,7 @@ use serde_json::{Value, json};
 
 use crate::{
     scenario::{Meddling, Scenario, begin, one_of},
-    ways::pin_the_oldest,
+    ways::{add_slots, pin_the_oldest},
 };
 
 /// Seconds that no world outlasts.
@@ -33,6 +33,7 @@ pub fn add(mut scenario: Scenario) -> Scenario {
     if rng.random_bool(0.25) {
         adopt_policy_of_init(&mut scenario);
     }
+    add_slots(&mut scenario);
     if rng.random_bool(0.25) {
         lengthen_grace(&mut scenario);
     }

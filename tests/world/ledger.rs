@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::operator::Operator;
 use noderotation::{
     api::{
+        anchors::Anchor,
         events::Reason,
         karpenter::{NodeClaim, NodePool},
         keys,
@@ -27,7 +28,6 @@ use noderotation::{
 /// A rotation in flight.
 #[derive(Debug, Default)]
 struct Rotation {
-    claim: String,
     /// Its surge was Ready, or it needs none.
     draining: bool,
     /// A failed attempt that no total has yet.
@@ -57,6 +57,7 @@ pub struct Ledger {
     nodes: BTreeMap<String, usize>,
     /// Whether the pass under way met a refusal.
     refusal: bool,
+    /// By claim.
     current: BTreeMap<String, Rotation>,
     /// Claims that were marked or drifted. Their Events may be about Karpenter's work.
     drifted: BTreeSet<String>,
@@ -77,6 +78,15 @@ pub struct Ledger {
 
 pub fn anchor<'a>(world: &'a World, pool: &str) -> Option<&'a str> {
     world.view.pools[pool].metadata.annotation(keys::ACTIVE_ROTATION)
+}
+
+fn anchored(world: &World, pool: &str) -> Vec<String> {
+    Anchor::all(&world.view.pools[pool].metadata).into_iter().map(|anchor| anchor.claim).collect()
+}
+
+/// The most rotations by placeholder that a policy allows a pool of so many nodes.
+fn max_surge(world: &World, nodes: usize) -> usize {
+    world.view.policies.values().map(|policy| policy.settings.max_surge.of(nodes)).fold(1, usize::max)
 }
 
 /// The claims in the record of Karpenter's way.
@@ -124,10 +134,12 @@ impl Ledger {
         for name in world.view.pools.keys() {
             let (claims, had) = (world.view.claims_of(name).count(), self.nodes[name]);
             // Karpenter may replace a claim that it expires, too.
-            let anchor = anchor(world, name);
-            let leaving = world.view.claims_of(name).filter(|claim| claim.metadata.is_deleting() && anchor != Some(&claim.metadata.name));
+            let anchored = anchored(world, name);
+            let leaving =
+                world.view.claims_of(name).filter(|claim| claim.metadata.is_deleting() && !anchored.contains(&claim.metadata.name));
             let leaving = leaving.count();
-            self.demand(!self.calm || claims <= had + 1 + leaving, || format!("(3) pool {name} has {claims} claims, and had {had}"));
+            let slots = max_surge(world, had).max(anchored.len());
+            self.demand(!self.calm || claims <= had + slots + leaving, || format!("(3) pool {name} has {claims} claims, and had {had}"));
         }
     }
 
@@ -139,11 +151,11 @@ impl Ledger {
             _ => world.pool_of(&effect.target().name).map_or("", |pool| &world.pools[pool].name),
         };
         match effect {
-            Effect::Pool(_, PoolWrite::Anchor { claim, is_fallback, .. }) => self.started(claim, *is_fallback, before, pool),
+            Effect::Pool(_, PoolWrite::Anchor { claim, is_fallback, .. }) => self.started(claim, *is_fallback, before, world),
             Effect::Pool(_, PoolWrite::MirrorDraining { claim, surge, .. }) => {
                 let ready = surge.is_none() || self.ready.contains(claim) || surge_runs(world, claim);
                 self.demand(ready || self.vandal, || format!("(5) {claim} is to drain without a Ready surge"));
-                if let Some(rotation) = self.current.get_mut(pool) {
+                if let Some(rotation) = self.current.get_mut(claim) {
                     rotation.draining = true;
                 }
             }
@@ -153,7 +165,7 @@ impl Ledger {
                 if matches!(write, ClaimWrite::SetFailed { .. }) {
                     self.note(Reason::RotationFailed, claim);
                 }
-                if let Some(rotation) = self.current.get_mut(pool).filter(|rotation| rotation.claim == *claim) {
+                if let Some(rotation) = self.current.get_mut(claim) {
                     rotation.failed = true;
                 }
             }
@@ -181,14 +193,14 @@ impl Ledger {
         *self.landed.entry((reason.about().name.to_owned(), claim.to_owned())).or_default() += 1;
     }
 
-    /// (1): nothing was in flight.
-    fn started(&mut self, claim: &str, fallback: bool, before: Option<&NodePool>, pool: &str) {
+    /// (1): a slot was free.
+    fn started(&mut self, claim: &str, fallback: bool, before: Option<&NodePool>, world: &World) {
         self.rotations += 1;
-        let there = before.and_then(|pool| pool.metadata.annotation(keys::ACTIVE_ROTATION));
-        self.demand(there.is_none(), || format!("(1) {claim} is anchored over {there:?}"));
+        let there = before.map(|pool| Anchor::all(&pool.metadata)).unwrap_or_default();
+        self.demand(there.len() < max_surge(world, world.view.claims.len()), || format!("(1) {claim} is anchored over {there:?}"));
         self.note(if fallback { Reason::ForcefulFallback } else { Reason::RotationStarted }, claim);
         self.unrehearsed.extend(self.is_refused.then(|| claim.to_owned()));
-        self.current.insert(pool.into(), Rotation { claim: claim.into(), draining: fallback, failed: false });
+        self.current.insert(claim.into(), Rotation { draining: fallback, failed: false });
     }
 
     /// (5): only with a Ready surge, or as an announced fallback, and once.
@@ -198,11 +210,10 @@ impl Ledger {
         if self.vandal {
             return;
         }
-        let object = &world.view.pools[pool];
-        let anchored = anchor(world, pool) == Some(claim);
-        self.demand(anchored, || format!("(5) {claim} is deleted without an anchor"));
-        let fallback = object.metadata.annotation(keys::ROTATION_MODE).is_some();
-        let noted = self.current.get(pool).is_some_and(|rotation| rotation.claim == claim && rotation.draining);
+        let anchor = Anchor::of(&world.view.pools[pool].metadata, claim);
+        self.demand(anchor.is_some(), || format!("(5) {claim} is deleted without an anchor"));
+        let fallback = anchor.is_some_and(|anchor| anchor.mode.is_some());
+        let noted = self.current.get(claim).is_some_and(|rotation| rotation.draining);
         self.demand(fallback || noted, || format!("(5) {claim} is deleted without a Ready surge"));
     }
 
@@ -222,7 +233,7 @@ impl Ledger {
                 self.demand(self.vandal || expected.nodes_expired <= truth, || format!("(6) {effect}, but only {truth} have expired"));
             }
             Effect::Pool(_, PoolWrite::Release { claim, end, .. }) => {
-                return self.released(claim, *end, &was_totals, &is_totals, world, pool);
+                return self.released(claim, *end, &was_totals, &is_totals, world);
             }
             Effect::Pool(_, PoolWrite::Record(_)) => return,
             _ => {}
@@ -230,9 +241,9 @@ impl Ledger {
         self.demand(self.vandal || expected == is_totals, || format!("(6) {effect} moved totals from {was_totals:?} to {is_totals:?}"));
     }
 
-    fn released(&mut self, claim: &str, end: End, was: &Totals, is: &Totals, world: &World, pool: &str) {
+    fn released(&mut self, claim: &str, end: End, was: &Totals, is: &Totals, world: &World) {
         let counted = [0, 1, 2].map(|index| outcomes(is)[index].saturating_sub(outcomes(was)[index]));
-        let rotation = self.current.remove(pool).unwrap_or_default();
+        let rotation = self.current.remove(claim).unwrap_or_default();
         match counted {
             SUCCESS => self.note(Reason::RotationCompleted, claim),
             // Told by the write that marked it, or here if there was none.
@@ -304,7 +315,8 @@ pub fn violations(world: &World, operator: &BTreeMap<String, (Option<String>, bo
         let in_flight = world.view.claims_of(pool).filter(|claim| matches!(State::of(&claim.metadata), State::Pending | State::Draining));
         let marks = Marks::of(&world.view.pools[pool].metadata).unwrap_or_default();
         let count = in_flight.filter(|claim| !has_given_up_turn(&marks, claim, world)).count();
-        (count > 1).then(|| format!("(1) {count} rotations are in flight in pool {pool}"))
+        (count > max_surge(world, world.view.claims.len()).max(anchored(world, pool).len()))
+            .then(|| format!("(1) {count} rotations are in flight in pool {pool}"))
     });
     let touched = world.pools.iter().flat_map(|pool| pool.nodes.iter()).filter(|(name, node)| {
         let is = (node.metadata.annotation(keys::DO_NOT_DISRUPT).map(str::to_owned), node.spec.unschedulable);
@@ -344,7 +356,7 @@ pub fn surge_runs(world: &World, claim: &str) -> bool {
 /// Placeholders and marks that belong to no rotation in flight.
 pub fn leftovers(world: &World) -> BTreeSet<String> {
     let mut in_flight = recorded(world);
-    in_flight.extend(world.view.pools.keys().filter_map(|pool| anchor(world, pool)).map(str::to_owned));
+    in_flight.extend(world.view.pools.keys().flat_map(|pool| anchored(world, pool)));
     let is_left = |of: Option<&str>| of.is_none_or(|claim| !in_flight.contains(claim));
     let placeholders = world.view.placeholders.iter().filter(|(_, pod)| is_left(claim_of(pod)));
     let marked = world.pools.iter().flat_map(|pool| pool.nodes.values()).filter(|node| node.metadata.label(keys::MARKED) == Some("true"));

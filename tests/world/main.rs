@@ -24,6 +24,7 @@ mod refused;
 mod scenario;
 mod served;
 mod soak;
+mod surge;
 mod together;
 mod trouble;
 mod ways;

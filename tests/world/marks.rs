@@ -3,7 +3,7 @@
 mod alone;
 mod cases;
 mod drift;
-mod night;
+pub mod night;
 mod protected;
 mod recovery;
 mod rollouts;

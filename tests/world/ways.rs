@@ -1,4 +1,4 @@
-//! The part of a seed's scenario that concerns the ways to replace a node: `by`, `atOnce` and drift, the
+//! The part of a seed's scenario that concerns the ways to replace a node: `by`, `atOnce`, `maxSurge` and drift, the
 //! limits and budgets that they meet, and the troubles of single nodes.
 
 use crate::scenario::{Meddling, Scenario, begin, one_of, pool};
@@ -10,7 +10,7 @@ use noderotation::{
         size::Size,
     },
 };
-use rand::Rng;
+use rand::{Rng, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 use serde_json::{Value, json};
 
@@ -72,6 +72,30 @@ fn replace_drifted(scenario: &mut Scenario, rng: &mut Pcg64Mcg) {
     }
     let at = later(begin(), TimeDelta::minutes(rng.random_range(0..scenario.trouble.num_minutes())));
     scenario.meddling.push((at, Meddling::ChangeTemplate));
+}
+
+/// Half of the policies by placeholder get `maxSurge`. Their first pool gets more nodes, each as old as one that it has.
+pub fn add_slots(scenario: &mut Scenario) {
+    let rng = &mut Pcg64Mcg::seed_from_u64(scenario.seed ^ 0x5107);
+    if !scenario.policy["surge"]["by"].is_null() || rng.random_bool(0.5) {
+        return;
+    }
+    let choices = [json!(2), json!(3), json!(6), json!("50%")];
+    scenario.policy["surge"]["maxSurge"] = choices[rng.random_range(0..choices.len())].clone();
+    let spec = &mut scenario.pools[0];
+    let (had, more) = (spec.nodes.len(), rng.random_range(3..7));
+    for index in had..had + more {
+        let (claim, node) = (format!("web-{index}"), format!("node-web-{index}"));
+        spec.nodes.push(NodeSpec { claim, node, zone: index % 2, ..spec.nodes[index % had.min(2)].clone() });
+    }
+    for workload in &mut spec.workloads {
+        workload.replicas = workload.replicas * u32::try_from(had + more).unwrap() / u32::try_from(had).unwrap();
+    }
+    spec.workloads[0].max_unavailable = one_of(rng, [Some(1), Some(12), None, None]);
+    for (resource, limit) in spec.pool.spec.limits.iter_mut().flatten() {
+        let each = if resource == "cpu" { 8 } else { 1 };
+        *limit = json!(limit.as_u64().unwrap() + each * more as u64);
+    }
 }
 
 /// Workloads of one Pod that have opted in, by either value.

@@ -35,9 +35,9 @@ impl Kept {
         #[rustfmt::skip]
         let Settings {
             windows: _, drift_in_windows: _, replace_drifted: _,
-            age_threshold, max_age, min_rotation_chances, blackouts, suspend, pause_while, by, at_once, ready_timeout, cooldown_after,
-            settle_timeout, failure_pause, retry_backoff, provisioning_estimate, drain_estimate, drain_timeout, required, preferred,
-            requires_default, forceful_fallback, whole_node_reservation,
+            age_threshold, max_age, min_rotation_chances, blackouts, suspend, pause_while, by, at_once, max_surge, ready_timeout,
+            cooldown_after, settle_timeout, failure_pause, retry_backoff, provisioning_estimate, drain_estimate, drain_timeout,
+            required, preferred, requires_default, forceful_fallback, whole_node_reservation,
         } = settings;
         let default = Settings::default();
         let span = |field: &str, value: TimeDelta| format!("{field}: {}", in_days(value));
@@ -53,6 +53,7 @@ impl Kept {
         let cooldown = if stays_by_placeholder { *cooldown_after } else { default.cooldown_after };
         let surge = [
             (stays_by_placeholder && *at_once != default.at_once).then(|| format!("atOnce: {at_once}")),
+            (stays_by_placeholder && *max_surge != default.max_surge).then(|| format!("maxSurge: {max_surge}")),
             changed("cooldownAfter", &cooldown, default.cooldown_after),
             changed("settleTimeout", settle_timeout, default.settle_timeout),
             changed("failurePause", failure_pause, Settings::default_failure_pause(cooldown)),

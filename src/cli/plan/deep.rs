@@ -60,7 +60,8 @@ fn one(pool: &Pool, screen: Screen, reader: Reader) -> String {
         Drift::Closed | Drift::Endless => field("Drift", "held back"),
         Drift::Off | Drift::NotHeld => {}
     }
-    for flight in pool.in_flight.iter().filter(|flight| flight.by == Way::Placeholder).chain(&pool.marked).take(LISTED) {
+    let first = pool.in_flight.iter().filter(|flight| flight.by == Way::Placeholder);
+    for flight in first.chain(&pool.further_in_flight).chain(&pool.marked).take(LISTED) {
         let node = flight.node.as_deref().unwrap_or("no Node");
         field("In flight", &format!("{} on {node}, {}: {}", flight.claim, flight.state.name(), flight.waiting_for));
     }

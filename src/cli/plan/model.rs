@@ -76,6 +76,9 @@ pub struct Pool {
     pub candidates: Vec<Due>,
     /// The first rotation in flight.
     pub in_flight: Option<InFlight>,
+    /// The other rotations by placeholder.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub further_in_flight: Vec<InFlight>,
     /// All that Karpenter is replacing.
     pub marked: Vec<InFlight>,
     pub by: Option<Way>,
@@ -213,6 +216,7 @@ impl Pool {
             due: [Bucket::Eligible, Bucket::InBackoff, Bucket::Held, Bucket::Unwritable].map(bucket).iter().sum(),
             candidates: seen.candidates.iter().map(|candidate| Due::of(candidate, now)).collect(),
             in_flight: seen.flights().next().cloned(),
+            further_in_flight: seen.in_flight.iter().skip(1).cloned().collect(),
             marked: seen.marked.clone(),
             by: policy.map(|policy| policy.settings.by),
             drift: seen.drift,

@@ -67,7 +67,9 @@ fn row(pool: &Pool, narrow: bool, reader: Reader) -> Vec<Styled> {
         or_dash(derived.map(|derived| derived.capacity)),
         or_dash(pool.in_flight.as_ref().map(|flight| {
             let state = flight.state.name();
-            if pool.marked.len() > 1 {
+            if !pool.further_in_flight.is_empty() {
+                format!("{} nodes", pool.further_in_flight.len() + 1)
+            } else if pool.marked.len() > 1 {
                 format!("{} by Karpenter", pool.marked.len())
             } else if narrow {
                 state.into()

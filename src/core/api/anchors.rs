@@ -1,22 +1,42 @@
 //! The notes on a NodePool about its rotations by placeholder. A NodeClaim may be gone before the next pass, so its
 //! anchor has all that the outcome needs.
+//!
+//! The oldest anchor has one annotation for each field, and the others stand in [`keys::FURTHER_ROTATIONS`]. When it is
+//! released, the next takes its place. So a pool has [`keys::ACTIVE_ROTATION`] for as long as any rotation is in flight.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
 
 use crate::api::{
     keys,
+    line::one_line,
     meta::Meta,
     state::{State, anchor},
     time::{Time, parse_annotation},
 };
 
+/// The most rotations by placeholder in a pool. All annotations of an object may have 256 KiB.
+pub const MOST: usize = 100;
+
 /// The values are those of the annotations, so one that can't be used spoils no other.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
 pub struct Anchor {
     pub claim: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub state: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub draining_at: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub surge_wait: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub surge_path: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub mode: Option<String>,
+    /// See [`keys::FAILURES_COUNTED_AT`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failures_counted_at: Option<String>,
 }
 
 impl Anchor {
@@ -31,8 +51,19 @@ impl Anchor {
             surge_wait: note(keys::SURGE_WAIT),
             surge_path: note(keys::SURGE_PATH),
             mode: note(keys::ROTATION_MODE),
+            failures_counted_at: note(keys::FAILURES_COUNTED_AT),
         };
-        vec![first]
+        let mut named = BTreeSet::new();
+        let all = std::iter::once(first).chain(Self::further(pool).unwrap_or_default());
+        all.filter(|anchor| named.insert(anchor.claim.clone())).collect()
+    }
+
+    /// `None` if their annotation can't be read.
+    pub fn further(pool: &Meta) -> Option<Vec<Self>> {
+        let Some(text) = pool.annotation(keys::FURTHER_ROTATIONS) else { return Some(Vec::new()) };
+        // Messages quote the names, and anybody who may annotate can write them.
+        let is_name = |anchor: &Self| !anchor.claim.trim().is_empty() && one_line(&anchor.claim) == anchor.claim;
+        serde_json::from_str(text).ok().filter(|further: &Vec<Self>| further.len() < MOST && further.iter().all(is_name))
     }
 
     pub fn of(pool: &Meta, claim: &str) -> Option<Self> {
@@ -42,6 +73,7 @@ impl Anchor {
     /// The annotations of a pool with these anchors.
     pub fn annotations(anchors: &[Self]) -> impl Iterator<Item = (&'static str, Option<String>)> + use<> {
         let first = anchors.first().cloned().unwrap_or_default();
+        let further = anchors.get(1..).filter(|further| !further.is_empty());
         [
             (keys::ACTIVE_ROTATION, anchors.first().map(|first| first.claim.clone())),
             (keys::ACTIVE_ROTATION_STATE, first.state),
@@ -49,6 +81,8 @@ impl Anchor {
             (keys::SURGE_WAIT, first.surge_wait),
             (keys::SURGE_PATH, first.surge_path),
             (keys::ROTATION_MODE, first.mode),
+            (keys::FAILURES_COUNTED_AT, first.failures_counted_at),
+            (keys::FURTHER_ROTATIONS, further.and_then(|further| serde_json::to_string(further).ok())),
         ]
         .into_iter()
     }
@@ -65,4 +99,14 @@ impl Anchor {
     pub fn drains_since(&self) -> Option<Time> {
         parse_annotation(self.draining_at.as_deref()?)
     }
+}
+
+/// The NodeClaims whose rotations an operator wants undone.
+pub fn aborted(pool: &Meta) -> impl Iterator<Item = &str> {
+    pool.annotation(keys::ABORT).into_iter().flat_map(|names| names.split(','))
+}
+
+/// The recent successes of a pool with several slots, by NodeClaim. An annotation that can't be read has none.
+pub fn cooldowns(pool: &Meta) -> BTreeMap<String, Time> {
+    pool.annotation(keys::COOLDOWNS).and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default()
 }

@@ -27,22 +27,25 @@ macro_rules! keys {
 }
 
 keys! {
-    ACTIVE_ROTATION = "noderotation.io/active-rotation", "NodePool", "NodeClaim name", "The rotation in flight. This anchor is written first and removed last.";
+    ACTIVE_ROTATION = "noderotation.io/active-rotation", "NodePool", "NodeClaim name", "The rotation in flight; of several, the oldest. This anchor is written first and removed last.";
     ACTIVE_ROTATION_STATE = "noderotation.io/active-rotation-state", "NodePool", "`draining`", "Tells our deletion from an expiry.";
     DRAINING_AT = "noderotation.io/draining-at", "NodePool", "RFC 3339", "When the drain began.";
     SURGE_WAIT = "noderotation.io/surge-wait", "NodePool", "Go duration", "How long the surge took.";
     ROTATION_MODE = "noderotation.io/rotation-mode", "NodePool", "`forceful-fallback`", "Marks a rotation without a surge.";
     SURGE_PATH = "noderotation.io/surge-path", "NodePool", "`provisioned`, `absorbed`", "Whether a new node came.";
+    FAILURES_COUNTED_AT = "noderotation.io/failures-counted-at", "NodePool", "RFC 3339", "`last-failure-at` before another rotation in flight failed. A later failure of this one is not counted yet.";
+    FURTHER_ROTATIONS = "noderotation.io/further-rotations", "NodePool", "JSON", "With `maxSurge`: the anchors of the other rotations in flight, each with the same notes.";
     LAST_FAILURE_AT = "noderotation.io/last-failure-at", "NodePool", "RFC 3339", "Start of the pause after a failure.";
     LAST_FAILURE = "noderotation.io/last-failure", "NodePool", "JSON", "Why the last attempt by placeholder failed, for `status`.";
     NO_NODE_AT = "noderotation.io/no-node-at", "NodePool", "RFC 3339", "When an attempt last failed without any new node. The next success removes it.";
     LAST_ROTATION_AT = "noderotation.io/last-rotation-at", "NodePool", "RFC 3339", "Start of the cooldown after a success.";
+    COOLDOWNS = "noderotation.io/cooldowns", "NodePool", "JSON", "With `maxSurge`: the same for each slot.";
     TOTALS = "noderotation.io/totals", "NodePool", "JSON", "The counters for metrics.";
     WINDOW_SETTLED_AT = "noderotation.io/window-settled-at", "NodePool", "RFC 3339, policy UID/generation", "Up to when closed windows have been judged, and under which policy.";
     HISTORY = "noderotation.io/history", "NodePool", "JSON", "The last windows, restarts, drifts and gaps, and the nearest deadlines. At most 32 KiB.";
     FREEZE = "noderotation.io/freeze", "NodePool, Lease", "RFC 3339", "Set by the operator: no start before this time. On the Lease it applies to all pools.";
     OPEN = "noderotation.io/open", "NodePool", "RFC 3339/RFC 3339", "Set by the operator: a window for once, of 24 hours at most. A pass removes it after its end.";
-    ABORT = "noderotation.io/abort", "NodePool", "NodeClaim name", "Set by the operator: the rotation of this NodeClaim is undone, unless its node drains already.";
+    ABORT = "noderotation.io/abort", "NodePool", "NodeClaim name, …", "Set by the operator: the rotation of each NodeClaim is undone, unless its node drains already.";
     RESTART_REQUESTED = "noderotation.io/restart-requested", "NodePool", "RFC 3339", "Set by the operator: every older NodeClaim is due. It goes with the last of them.";
     MARKS = "noderotation.io/marks", "NodePool", "JSON", "The NodeClaims that Karpenter is to replace, and its progress. Also drains that have given up the pool's turn.";
     MOVED = "noderotation.io/moved-workloads", "NodePool", "JSON", "The workloads that drains move, with their Ready Pods before, until they are back for good.";
@@ -70,7 +73,7 @@ keys! {
     DO_NOT_DISRUPT_WAS = "noderotation.io/do-not-disrupt-was", "Node", "any", "Your own value, which is put back.";
     CORDONED = "noderotation.io/cordoned", "Node", "`true`", "We cordoned this Node.";
     MARKED = "noderotation.io/marked", "Node (label)", "`true`, `due`", "The Node has our annotations, or only our taint. A cordon goes without it if the API server refuses it.";
-    DUE = "noderotation.io/due", "Node (label, taint)", "`true`", "`PreferNoSchedule`: Karpenter replaces this node in the open window.";
+    DUE = "noderotation.io/due", "Node (label, taint)", "`true`", "`PreferNoSchedule`: this node is replaced in the open window, by Karpenter or with `maxSurge`.";
     WRITTEN_BY = "noderotation.io/written-by", "NodePool, NodeClaim", "pass id", "The last writer during a rotation.";
     LAST_PASS = "noderotation.io/last-pass", "Lease", "JSON", "How the last pass ended, and the flags of scheduled passes that other commands need.";
     FREEZES_SEEN = "noderotation.io/freezes-seen", "Lease", "JSON", "Lets the next pass notice a removed freeze.";
@@ -113,5 +116,15 @@ pub const DEFAULT_NAMESPACE: &str = "node-rotation-system";
 pub const WHOLE_NODE: &str = "whole-node";
 /// The value of [`ROTATION_MODE`] for a rotation without a surge.
 pub const MODE_FORCEFUL_FALLBACK: &str = "forceful-fallback";
-/// The rotation-scoped keys of a NodePool, which go together when the anchor is released.
-pub const ROTATION_SCOPED: [&str; 7] = [ACTIVE_ROTATION, ACTIVE_ROTATION_STATE, DRAINING_AT, SURGE_WAIT, SURGE_PATH, ROTATION_MODE, ABORT];
+/// The rotation-scoped keys of a NodePool, which go together when the last anchor is released.
+pub const ROTATION_SCOPED: [&str; 9] = [
+    ACTIVE_ROTATION,
+    ACTIVE_ROTATION_STATE,
+    DRAINING_AT,
+    SURGE_WAIT,
+    SURGE_PATH,
+    ROTATION_MODE,
+    FAILURES_COUNTED_AT,
+    FURTHER_ROTATIONS,
+    ABORT,
+];

@@ -60,7 +60,7 @@ pub fn next_retry_count(claim: &Meta) -> u32 {
     (retry_count(claim) + 1).min(RETRY_COUNT_MAX)
 }
 
-/// The NodeClaim whose rotation by placeholder is in flight. Tools that can't remove an annotation leave it empty.
+/// The NodeClaim of the oldest rotation by placeholder in flight. Tools that can't remove an annotation leave it empty.
 pub fn anchor(pool: &Meta) -> Option<&str> {
     pool.annotation(keys::ACTIVE_ROTATION).filter(|claim| !claim.trim().is_empty())
 }

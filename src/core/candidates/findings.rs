@@ -33,7 +33,7 @@ impl Rules<'_> {
             Population::Count(nodes) => (nodes, nodes),
             Population::Claims { census, size, .. } => {
                 // Many replacements at a time would bring findings that go with them.
-                let nodes = if settings.uses_drift() { size } else { census.claims };
+                let nodes = if settings.uses_drift() || settings.allows_several() { size } else { census.claims };
                 // A replacement is Ready before the old node goes.
                 (nodes, size.saturating_sub(Anchor::all(&pool.metadata).len()))
             }

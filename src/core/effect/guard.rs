@@ -2,6 +2,7 @@
 
 use super::Verdict;
 use crate::api::{
+    anchors::Anchor,
     encoded::Encoded,
     keys,
     marks::Marks,
@@ -13,6 +14,8 @@ use crate::api::{
 #[derive(Clone, Copy)]
 pub enum Guard<'a> {
     Unanchored,
+    /// No anchor names another NodeClaim than these.
+    OnlyBeside(&'a [String]),
     AnchoredOn(&'a str),
     /// The pool may start a rotation at this time.
     Open(Time),
@@ -31,7 +34,8 @@ pub enum Guard<'a> {
 impl Guard<'_> {
     fn words(&self) -> String {
         match self {
-            Self::Unanchored => "no rotation is anchored".into(),
+            Self::Unanchored | Self::OnlyBeside([]) => "no rotation is anchored".into(),
+            Self::OnlyBeside(_) => "no further rotation is anchored".into(),
             Self::AnchoredOn(claim) => format!("the anchor names {claim}"),
             Self::Open(_) => "the pool is not being deleted or frozen".into(),
             Self::Settled(_) => "the note is the one that was judged".into(),
@@ -55,8 +59,12 @@ impl Guard<'_> {
         };
         match self {
             Self::Unanchored => anchor(meta).map(|anchor| format!("the rotation of {anchor} is anchored already")),
+            Self::OnlyBeside(known) => {
+                let new = Anchor::all(meta).into_iter().find(|anchor| !known.contains(&anchor.claim))?;
+                Some(format!("the rotation of {} is anchored already", new.claim))
+            }
             Self::AnchoredOn(claim) => match anchor(meta) {
-                Some(anchor) => (anchor != claim).then(|| format!("the anchor names {anchor}, not {claim}")),
+                Some(anchor) => Anchor::of(meta, claim).is_none().then(|| format!("the anchor names {anchor}, not {claim}")),
                 None => Some(format!("the anchor on {claim} is released already")),
             },
             Self::Open(_) if is_deleting => Some("the NodePool is being deleted".into()),

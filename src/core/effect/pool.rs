@@ -1,6 +1,6 @@
 //! Writes on a NodePool: the anchor of a rotation, its mirror, the record of marks, outcomes, and budgets.
 
-use chrono::TimeDelta;
+use chrono::{SubsecRound, TimeDelta};
 use serde_json::Value;
 
 use super::{
@@ -8,7 +8,7 @@ use super::{
     guard::{self, Guard},
 };
 use crate::api::{
-    anchors::Anchor,
+    anchors::{Anchor, aborted, cooldowns},
     encoded::Encoded,
     history::History,
     karpenter::NodePool,
@@ -16,7 +16,7 @@ use crate::api::{
     marks::{Mark, Marks, Phase},
     meta::Meta,
     shared::Shared,
-    state::{Due, State, anchor},
+    state::{Due, State},
     time::{Time, format_duration, parse_duration, to_annotation},
     totals::Totals,
 };
@@ -30,6 +30,8 @@ pub enum PoolWrite {
         at: Time,
         failed_at: Option<Time>,
         is_fallback: bool,
+        /// The rotations in flight that the decision has counted.
+        beside: Vec<String>,
     },
     /// Mirrors `draining`. `surge` says how long the surge took, and where it found room.
     MirrorDraining {
@@ -42,6 +44,8 @@ pub enum PoolWrite {
         claim: String,
         end: End,
         at: Time,
+        /// For so long a success keeps one of several slots. Zero in a pool that has only one.
+        cooldown: TimeDelta,
     },
     /// Notes in `to` up to when closed windows have been judged, and counts the missed ones. `from` is the note that
     /// was judged.
@@ -99,10 +103,9 @@ impl Record {
     fn patch(&self, meta: &Meta) -> Patch {
         let (mut patch, mut totals) =
             (Patch::of(meta).note(meta, keys::MARKS, self.to.text().map(str::to_owned)), Totals::of(meta).unwrap_or_default());
-        if meta
-            .annotation(keys::ABORT)
-            .is_some_and(|name| self.from.claims.contains_key(name) && !self.to.claims.contains_key(name) && Anchor::of(meta, name).is_none())
-        {
+        if meta.annotation(keys::ABORT).is_some_and(|name| {
+            self.from.claims.contains_key(name) && !self.to.claims.contains_key(name) && Anchor::of(meta, name).is_none()
+        }) {
             patch = patch.clear(keys::ABORT);
         }
         for (_, ended, mark) in &self.outcomes {
@@ -181,8 +184,12 @@ impl End {
 impl PoolWrite {
     pub(super) fn words(&self, pool: &str) -> (String, String) {
         let words = match self {
-            Self::Anchor { claim, is_fallback, .. } => {
-                format!("anchor the {} of {claim}, if nothing is anchored", if *is_fallback { "forceful fallback" } else { "rotation" })
+            Self::Anchor { claim, is_fallback, beside, .. } => {
+                let kind = if *is_fallback { "forceful fallback" } else { "rotation" };
+                match beside.len() {
+                    0 => format!("anchor the {kind} of {claim}, if nothing is anchored"),
+                    others => format!("anchor the {kind} of {claim}, beside {others} in flight"),
+                }
             }
             Self::MirrorDraining { claim, .. } => format!("note that {claim} drains"),
             Self::Release { claim, .. } => format!("release the anchor on {claim} and count the outcome"),
@@ -203,7 +210,7 @@ impl PoolWrite {
 
     fn guards(&self) -> Vec<Guard<'_>> {
         match self {
-            Self::Anchor { at, .. } => vec![Guard::Unanchored, Guard::Open(*at)],
+            Self::Anchor { at, beside, .. } => vec![Guard::OnlyBeside(beside), Guard::Open(*at)],
             Self::MirrorDraining { claim, .. } | Self::Release { claim, .. } | Self::NoteNoNode { claim, .. } => {
                 vec![Guard::AnchoredOn(claim)]
             }
@@ -221,7 +228,7 @@ impl PoolWrite {
     fn is_done(&self, meta: &Meta, pass: &str) -> bool {
         match self {
             Self::Anchor { claim, is_fallback, .. } => Anchor::of(meta, claim).is_some_and(|anchor| anchor.is_fallback() == *is_fallback),
-            Self::Release { .. } => anchor(meta).is_none() && meta.is_signed(pass),
+            Self::Release { claim, .. } => Anchor::of(meta, claim).is_none() && meta.is_signed(pass),
             Self::SettleWindows { to, .. } => meta.annotation(keys::WINDOW_SETTLED_AT) == Some(to),
             Self::NoteNoNode { at, .. } => meta.annotation(keys::NO_NODE_AT) == Some(&to_annotation(*at)),
             Self::ForgetWriter => meta.annotation(keys::WRITTEN_BY).is_none(),
@@ -245,12 +252,16 @@ impl PoolWrite {
             return verdict;
         }
         Verdict::from(match self {
-            Self::Anchor { claim, at, failed_at, is_fallback } => {
-                let patch = if *is_fallback { start_fallback(meta, claim, *at, pass) } else { start(meta, Anchor { claim: claim.clone(), ..Anchor::default() }, pass) };
+            Self::Anchor { claim, at, failed_at, is_fallback, .. } => {
+                let patch = if *is_fallback {
+                    start_fallback(meta, claim, *at, pass)
+                } else {
+                    start(meta, Anchor { claim: claim.clone(), ..Anchor::default() }, pass)
+                };
                 keep_pause(meta, patch, *failed_at, *at)
             }
             Self::MirrorDraining { claim, at, surge } => mirror(meta, claim, *at, *surge, pass),
-            Self::Release { claim, end, at } => release(meta, claim, *end, *at, pass),
+            Self::Release { claim, end, at, cooldown } => release(meta, claim, *end, (*at, *cooldown), pass),
             Self::SettleWindows { to, missed, .. } => settle_windows(meta, to, *missed),
             Self::NoteNoNode { at, .. } => Patch::of(meta).set(keys::NO_NODE_AT, to_annotation(*at)),
             Self::DropOrphans => Patch::of(meta).clear_all(meta, &keys::ROTATION_SCOPED),
@@ -270,7 +281,16 @@ fn store(meta: &Meta, anchors: &[Anchor], pass: &str) -> Patch {
 
 /// Leftovers of an earlier rotation would falsify the outcome of this one, so the same write removes them.
 fn start(meta: &Meta, new: Anchor, pass: &str) -> Patch {
-    store(meta, &[new], pass).clear_all(meta, &[keys::ABORT])
+    let mut anchors = Anchor::all(meta);
+    let still_aborted = aborted_among(meta, &anchors);
+    anchors.push(new);
+    store(meta, &anchors, pass).note(meta, keys::ABORT, still_aborted)
+}
+
+/// The operator's request, as far as it names these rotations.
+fn aborted_among(meta: &Meta, anchors: &[Anchor]) -> Option<String> {
+    let names = Vec::from_iter(aborted(meta).filter(|name| anchors.iter().any(|anchor| anchor.claim == *name)));
+    (!names.is_empty()).then(|| names.join(","))
 }
 
 fn start_fallback(meta: &Meta, claim: &str, at: Time, pass: &str) -> Patch {
@@ -317,16 +337,34 @@ fn mirror(meta: &Meta, claim: &str, at: Time, surge: Option<(TimeDelta, SurgePat
 }
 
 /// One write removes the anchor and counts the outcome, so each outcome counts once.
-fn release(meta: &Meta, claim: &str, end: End, at: Time, pass: &str) -> Patch {
-    let Some(released) = Anchor::of(meta, claim) else { return Patch::of(meta) };
-    let mut patch = store(meta, &[], pass).clear_all(meta, &[keys::ABORT]);
+fn release(meta: &Meta, claim: &str, end: End, (at, cooldown): (Time, TimeDelta), pass: &str) -> Patch {
+    let mut anchors = Anchor::all(meta);
+    let Some(released) = anchors.extract_if(.., |anchor| anchor.claim == claim).next() else { return Patch::of(meta) };
+    let ended = end.counts(&released);
+    if ended == Ended::Failure {
+        let before = to_annotation(meta.stamp(keys::LAST_FAILURE_AT).time().unwrap_or(Time::UNIX_EPOCH));
+        for other in &mut anchors {
+            other.failures_counted_at.get_or_insert_with(|| before.clone());
+        }
+    }
+    let mut patch = store(meta, &anchors, pass).note(meta, keys::ABORT, aborted_among(meta, &anchors));
     if let End::Failed { failed_at } = end {
         patch = patch.set(keys::LAST_FAILURE_AT, to_annotation(last_failure(meta, failed_at, at)));
     }
-    let ended = end.counts(&released);
+    if ended == Ended::Success {
+        patch = patch.note(meta, keys::COOLDOWNS, cooldowns_with(meta, claim, at, cooldown));
+    }
     let times = (released.surge_wait.as_deref().and_then(parse_duration), released.drains_since());
     let patch = count(meta, patch, &mut Totals::of(meta).unwrap_or_default(), ended, times, at);
     remember(meta, patch, [(claim, ended)], at)
+}
+
+/// The successes whose cooldowns still last, with this one.
+fn cooldowns_with(meta: &Meta, claim: &str, at: Time, cooldown: TimeDelta) -> Option<String> {
+    let mut successes = cooldowns(meta);
+    successes.insert(claim.into(), at.trunc_subsecs(0));
+    successes.retain(|_, success| (at - *success).abs() < cooldown);
+    serde_json::to_string(&successes).ok().filter(|_| !successes.is_empty())
 }
 
 /// Adds an outcome, with the length of its surge and the beginning of its drain.
@@ -364,7 +402,7 @@ fn remember<'a>(meta: &Meta, patch: Patch, outcomes: impl IntoIterator<Item = (&
                 history.current.replaced.add(claim, at);
                 history.deadlines.remove(claim);
             }
-            Ended::Failure if meta.annotation(keys::ABORT) == Some(claim) => history.current.aborted.add(claim, at),
+            Ended::Failure if aborted(meta).any(|name| name == claim) => history.current.aborted.add(claim, at),
             Ended::Failure => history.current.failed.add(claim, at),
             Ended::Unseen => drop(history.deadlines.remove(claim)),
             // Only its deadline tells whether Karpenter did it.

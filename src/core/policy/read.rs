@@ -173,7 +173,10 @@ fn blackout(blackout: &mut impl Fields) -> Option<Blackout> {
 }
 
 fn surge(surge: &mut impl Fields, settings: &mut Settings) {
-    surge.value("maxUnavailable", "How many nodes of a pool a placeholder replaces at a time; only 1. Default: 1.", &ONE);
+    surge.value("maxUnavailable", "Only 1. For more nodes at a time, set maxSurge. Default: 1.", &ONE);
+    let help = "Nodes of a pool that placeholders replace at a time: a number, or a share of the pool. More than 100 count as 100.\n\
+                The first node of a window goes alone. Default: 1.";
+    surge.set(&mut settings.max_surge, "maxSurge", help, &AT_ONCE);
     surge.set(
         &mut settings.ready_timeout,
         "readyTimeout",
@@ -183,7 +186,7 @@ fn surge(surge: &mut impl Fields, settings: &mut Settings) {
     surge.set(
         &mut settings.cooldown_after,
         "cooldownAfter",
-        "How long nothing starts on a pool after a success; may be 0s. Default: 10m.",
+        "How long nothing starts after a success, in its slot of maxSurge; may be 0s. Default: 10m.",
         &DURATION,
     );
     surge.set(
@@ -254,11 +257,11 @@ fn replacement(surge: &mut impl Fields, settings: &mut Settings) {
 }
 
 fn way(surge: &mut impl Fields, settings: &mut Settings) {
-    let help = "Placeholder replaces one node of a pool at a time. Karpenter replaces atOnce nodes, as if they had drifted.\nDefault: Placeholder.";
+    let help = "Placeholder replaces maxSurge nodes of a pool at a time. Karpenter replaces atOnce nodes, as if they had drifted.\nDefault: Placeholder.";
     surge.set(&mut settings.by, "by", help, &kinds::WAY);
     let help = "Nodes that Karpenter replaces at a time, also for driftInWindows: a number, or a share of the pool. Default: 10%.";
     surge.set(&mut settings.at_once, "atOnce", help, &AT_ONCE);
-    for name in ["cooldownAfter", "matchNodeRequirements", "wholeNodeReservation"] {
+    for name in ["cooldownAfter", "matchNodeRequirements", "maxSurge", "wholeNodeReservation"] {
         let cel = format!("!(has(self.{name}) && has(self.by) && self.by == 'Karpenter')");
         surge.rule(
             name,

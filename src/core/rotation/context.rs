@@ -10,7 +10,7 @@ use chrono::TimeDelta;
 
 use crate::{
     api::{
-        anchors::Anchor,
+        anchors::{Anchor, aborted},
         events::Reason,
         karpenter::{NodeClaim, NodePool},
         keys,
@@ -21,7 +21,7 @@ use crate::{
     candidates::{Around, Backlog, Candidate, Census, Excess, Rules},
     effect::Effect,
     pods::workload::Workload,
-    policy::{Policy, Settings, resolve::governing},
+    policy::{Policy, Settings, Way, resolve::governing},
     rotation::{
         notice::{Notice, Regarding},
         records::{Baseline, OfPool, Records},
@@ -144,7 +144,8 @@ impl<'a> PoolContext<'a> {
         let around = Around { nodes, anchors, marks };
         let census = policy.map(|_| rules.census(claims, around));
         let size = claims.iter().filter(|claim| claim.is("Initialized") && !claim.metadata.is_deleting()).count();
-        let derivation = Derivation::of_pool(settings, schedule, pool, size, config.cadence);
+        let staying = if settings.allows_several() { size - replacements(anchors, claims) } else { size };
+        let derivation = Derivation::of_pool(settings, schedule, pool, staying, config.cadence);
         let backlog = census.as_ref().map(|census| Backlog::of(&rules, &derivation, census, claims)).unwrap_or_default();
         Self {
             view,
@@ -199,6 +200,19 @@ impl<'a> PoolContext<'a> {
         self.settings().at_once.of(self.size.max(1))
     }
 
+    /// The slots for rotations by placeholder.
+    pub fn max_surge(&self) -> usize {
+        match self.settings().by {
+            Way::Placeholder => usize::try_from(self.derivation.at_once).unwrap_or(1),
+            Way::Karpenter => 1,
+        }
+    }
+
+    /// Whether a rotation by placeholder may have others of this pool beside it, also after `maxSurge` was lowered.
+    pub fn has_several(&self) -> bool {
+        self.settings().allows_several() || self.anchors.len() > 1
+    }
+
     /// The NodeClaims that are drifted without a mark.
     pub fn drifted(&self) -> impl Iterator<Item = &'a NodeClaim> + use<'a> {
         self.claims.iter().copied().filter(|claim| claim.drifted_at().is_some())
@@ -244,7 +258,7 @@ impl<'a> PoolContext<'a> {
 
     /// Whether an operator has asked for the end of this claim's rotation.
     pub fn is_aborted(&self, claim: &str) -> bool {
-        self.pool.metadata.annotation(keys::ABORT) == Some(claim)
+        aborted(&self.pool.metadata).any(|name| name == claim)
     }
 
     pub fn claim(&self, name: &str) -> Option<&'a NodeClaim> {
@@ -272,6 +286,12 @@ impl<'a> PoolContext<'a> {
         let of_pool = self.view.facts.nodes_of_pool.get(self.name()).into_iter().flat_map(|nodes| nodes.iter());
         let nodes = self.view.marked.iter().chain(of_pool);
         nodes.filter(|(_, node)| node.metadata.annotation(keys::SURGE_FOR) == Some(claim)).map(|(name, _)| name.as_str()).collect()
+    }
+
+    /// The NodeClaim for whose rotation this Node is protected.
+    pub fn owner_of(&self, node: &str) -> Option<&'a str> {
+        let of_pool = || self.view.facts.nodes_of_pool.get(self.name())?.get(node);
+        self.view.marked.get(node).or_else(of_pool)?.metadata.annotation(keys::SURGE_FOR)
     }
 
     /// The policy's settings; defaults if no policy governs the pool.
@@ -322,6 +342,15 @@ impl<'a> PoolContext<'a> {
         let until = later(since, length);
         (since <= self.horizon() && self.now < until).then_some(until)
     }
+}
+
+/// The new nodes that stand beside their old ones. A share would grow with them.
+fn replacements(anchors: &[Anchor], claims: &[&NodeClaim]) -> usize {
+    let staying = || claims.iter().filter(|claim| claim.is("Initialized") && !claim.metadata.is_deleting());
+    let old = staying().filter(|claim| anchors.iter().any(|anchor| anchor.claim == claim.metadata.name));
+    let starts = Vec::from_iter(old.filter_map(|claim| claim.metadata.stamp(keys::STARTED_AT).time()));
+    let Some(first) = starts.iter().min() else { return 0 };
+    staying().filter(|claim| claim.is_for_placeholder() && claim.metadata.creation_timestamp >= Some(*first)).count().min(starts.len())
 }
 
 fn settings_of(policy: Option<&Policy>) -> &Settings {

@@ -8,3 +8,4 @@ pub mod limits;
 pub mod nodepool_budget;
 mod pdb;
 pub mod starts;
+pub mod surge;

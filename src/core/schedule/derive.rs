@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use super::{allowance::allowance, window::Schedule};
 use crate::{
-    api::{karpenter::NodePool, marks, time::duration},
+    api::{anchors, karpenter::NodePool, marks, time::duration},
     policy::{AgeThreshold, Settings, Way},
 };
 
@@ -70,7 +70,7 @@ pub struct Derivation {
     /// The starts of other nights, if those of a change of the clock are fewer.
     #[serde(skip)]
     pub usual_capacity: Option<i64>,
-    /// Nodes at a time: `atOnce`, as far as the NodePool's budgets allow it.
+    /// Nodes at a time: `maxSurge`, or `atOnce` as far as the NodePool's budgets allow it.
     pub at_once: i64,
     /// The time of a window in which the NodePool's budgets let Karpenter begin, if that is not all of it.
     #[serde(skip)]
@@ -104,6 +104,10 @@ impl Derivation {
 
     /// The same with as many nodes at a time as this pool allows.
     pub fn in_pool(self, settings: &Settings, schedule: &Schedule, pool: &NodePool, nodes: usize) -> Self {
+        if settings.allows_several() {
+            let at_once = i64::try_from(settings.max_surge.of(nodes).clamp(1, anchors::MOST)).unwrap_or(1);
+            return Self { at_once, ..self }.under(settings, schedule, self.expire_after);
+        }
         if settings.by == Way::Placeholder {
             return self;
         }
@@ -137,8 +141,9 @@ impl Derivation {
             }
         });
         // If windows never close, each start counts as an occurrence.
-        let of_window = |window| self.throughput(settings, settings.by).capacity(window);
-        let capacity = if schedule.always_open { self.at_once } else { schedule.shortest.map_or(0, of_window) };
+        let throughput = self.throughput(settings, settings.by);
+        let of_window = |window| throughput.capacity(window);
+        let capacity = if schedule.always_open { throughput.busy_slots() } else { schedule.shortest.map_or(0, of_window) };
         let usual_capacity = schedule.usually_shortest.map(of_window).filter(|usual| *usual > capacity);
         Self {
             expire_after,

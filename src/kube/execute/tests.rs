@@ -29,7 +29,13 @@ fn fake() -> ApiServer {
 fn anchor() -> Effect {
     Effect::Pool(
         "web".into(),
-        PoolWrite::Anchor { claim: "web-a".into(), at: at("2026-11-30T07:00:00Z"), failed_at: None, is_fallback: false },
+        PoolWrite::Anchor {
+            claim: "web-a".into(),
+            at: at("2026-11-30T07:00:00Z"),
+            failed_at: None,
+            is_fallback: false,
+            beside: Vec::new(),
+        },
     )
 }
 

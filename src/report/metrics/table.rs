@@ -31,6 +31,7 @@ pub const METRICS: &[Metric] = &[
         flag(pool.are_nodes_bad)
     }),
     gauge("noderotation_in_progress", "1 while a rotation is in flight.", |pool| flag(pool.flights().next().is_some())),
+    gauge("noderotation_surging", "Rotations by placeholder that have a slot of maxSurge.", |pool| count(pool.in_flight.len())),
     gauge("noderotation_marked", "NodeClaims that Karpenter is replacing.", |pool| count(pool.marked.len())),
     gauge("noderotation_mark_ignored", "1 since Karpenter ignored a mark, until it replaces a marked node.", |pool| {
         flag(pool.is_mark_ignored)

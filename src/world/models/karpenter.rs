@@ -148,6 +148,12 @@ impl World {
             self.forget(id);
             return;
         }
+        if pool.model.short_zone.is_some() && self.hosts.get(id).and_then(|host| host.shape.zone()) == pool.model.short_zone.as_ref() {
+            self.after(UNAVAILABLE, Due::Provision);
+            self.tell(id, Event::LaunchFailed, "no instance was to be had in its zone".into());
+            self.forget(id);
+            return;
+        }
         if std::mem::take(&mut pool.fails_next_launch) || pool.fails(|model| model.one_in_launches_fail, self.now) {
             self.tell(id, Event::LaunchFailed, "this kind of instance was not to be had".into());
             self.forget(id);

@@ -114,7 +114,7 @@ fn increments<'a>(history: &'a History, name: &'a str) -> impl Iterator<Item = (
 fn inherited(history: &History, name: &str) -> Vec<String> {
     let Some(pool) = history.moments[0].cluster.pool(name) else { return Vec::new() };
     let mut claims = recorded(pool);
-    claims.extend(pool.flights().into_iter().chain(pool.anchor()).map(str::to_owned));
+    claims.extend(pool.flights().into_iter().map(str::to_owned).chain(pool.anchors().into_iter().map(|anchor| anchor.claim)));
     claims.sort();
     claims.dedup();
     claims
@@ -135,7 +135,7 @@ fn end<'a>(history: &History, life: &Life<'a>) -> Option<End<'a>> {
     let Some(deleted) = life.iter().find(|seen| seen.claim.metadata.is_deleting()) else {
         // Its whole drain may lie between two moments.
         let next = history.moments.get(gone).and_then(|moment| moment.cluster.pool(last.pool.name()));
-        let is_anchored = [Some(last.pool), next].into_iter().flatten().any(|pool| pool.anchor() == Some(claim));
+        let is_anchored = [Some(last.pool), next].into_iter().flatten().any(|pool| pool.is_anchored(claim));
         let was_at_stake = last.claim.is("Drifted") || is_anchored;
         let may_be = vec![Outcome::Success, Outcome::Expired];
         return was_at_stake.then_some(End { claim, since: gone, gone, may_be, must_be_counted: false });
@@ -150,8 +150,8 @@ fn end<'a>(history: &History, life: &Life<'a>) -> Option<End<'a>> {
 fn by_placeholder(history: &History, deleted: &Seen<'_>) -> Vec<Outcome> {
     let claim = deleted.claim.metadata.name.as_str();
     let later = history.of_pool(deleted.pool.name()).skip(deleted.moment).map(|(_, pool)| pool);
-    let anchored: Vec<&Pool> = later.filter(|pool| pool.anchor() == Some(claim)).collect();
-    let was_to_drain = anchored.iter().any(|pool| pool.note(keys::ACTIVE_ROTATION_STATE).is_some());
+    let anchored = Vec::from_iter(later.flat_map(Pool::anchors).filter(|anchor| anchor.claim == claim));
+    let was_to_drain = anchored.iter().any(|anchor| anchor.state.is_some());
     let is_overtaken = !anchored.is_empty() && history.moments[deleted.moment].writer.is_none();
     was_to_drain.then_some(Outcome::Success).into_iter().chain(is_overtaken.then_some(Outcome::Expired)).collect()
 }

@@ -92,6 +92,8 @@ fn failure_pause(pool: &Pool, at: Time) -> Option<&'static str> {
 }
 
 fn cooldown(pool: &Pool, at: Time) -> Option<&'static str> {
+    // Several slots have a cooldown each, which the judge of rotations in flight counts.
+    (pool.max_surge() == 1).then_some(())?;
     is_paused(pool, keys::LAST_ROTATION_AT, pool.settings()?.cooldown_after, at).then_some("cooldown")
 }
 

@@ -203,8 +203,8 @@ fn commands<'a>(before: Option<&'a Pool>, pool: &'a Pool) -> impl Iterator<Item 
 fn starts(before: &Pool, after: &Pool) -> Vec<Start> {
     let mut found = Vec::new();
     let mut note = |name: &str, kind| found.push(Start { pool: after.name().into(), name: name.into(), kind });
-    if let Some(claim) = after.anchor().filter(|claim| before.anchor() != Some(claim)) {
-        note(claim, StartKind::Anchor);
+    for anchor in after.anchors().iter().filter(|anchor| !before.is_anchored(&anchor.claim)) {
+        note(&anchor.claim, StartKind::Anchor);
     }
     for claim in after.claims().filter(|claim| claim.is_marked()) {
         if before.claim(&claim.metadata.name).is_some_and(|claim| !claim.is_marked()) {
@@ -218,7 +218,7 @@ fn starts(before: &Pool, after: &Pool) -> Vec<Start> {
     }
     for pod in after.placeholders.iter().filter(|pod| before.placeholders.iter().all(|old| old.metadata.name != pod.metadata.name)) {
         let is_marked = after.claim(claim_of(pod)).is_some_and(|claim| claim.is_marked());
-        let is_prelaunch = is_marked && after.anchor() != Some(claim_of(pod));
+        let is_prelaunch = is_marked && !after.is_anchored(claim_of(pod));
         let kind = if is_prelaunch { StartKind::Prelaunch } else { StartKind::Surge };
         note(claim_of(pod), kind(Size::requested_by(pod)));
     }

@@ -1,7 +1,7 @@
-//! No more is in flight than `atOnce` and `--max-in-flight` allow, drift included, as far as a pass a minute can hold
+//! No more is in flight than `atOnce`, `maxSurge` and `--max-in-flight` allow, drift included, as far as a pass a minute can hold
 //! it.
 
-use noderotation::api::{karpenter::NodeClaim, time::Time};
+use noderotation::api::{anchors::cooldowns, karpenter::NodeClaim, time::Time};
 
 use super::{
     Ruling,
@@ -15,6 +15,7 @@ pub fn no_more_is_in_flight_than_allowed(history: &History) -> Ruling {
     }
     for pass in &history.passes {
         marks_fit_at_once(history, pass)?;
+        anchors_fit_max_surge(history, pass)?;
         starts_fit_max_in_flight(history, pass)?;
     }
     drift_fits_both(history)
@@ -40,6 +41,26 @@ fn marks_fit_at_once(history: &History, pass: &Pass) -> Ruling {
         flights.extend(marks.map(|start| start.name.as_str()));
         if flights.len() > at_once(pool) {
             return Err(format!("{}: marks bring {flights:?} in flight, and atOnce is {}", read.now, at_once(pool)));
+        }
+    }
+    Ok(())
+}
+
+/// A pool has one start in a pass, and a success keeps its slot for the cooldown.
+fn anchors_fit_max_surge(history: &History, pass: &Pass) -> Ruling {
+    let read = history.read_by(pass);
+    for pool in &read.pools {
+        let starts = pass.starts.iter().filter(|start| start.kind == StartKind::Anchor && start.pool == pool.name()).count();
+        let Some(settings) = pool.settings().filter(|_| starts > 0) else { continue };
+        let is_cooling = |success: &&Time| read.now - **success < settings.cooldown_after;
+        let taken = pool.anchors().len() + cooldowns(&pool.object.metadata).values().filter(is_cooling).count();
+        if starts > 1 || taken >= pool.max_surge() {
+            return Err(format!(
+                "{}: {starts} starts in {} beside {taken} slots, and maxSurge is {}",
+                read.now,
+                pool.name(),
+                settings.max_surge
+            ));
         }
     }
     Ok(())

@@ -52,7 +52,8 @@ fn leftovers(pool: &Pool) -> Vec<String> {
         left.push(format!("our budgets in {}", pool.name()));
     }
     let awaits_an_end = pool.claims().any(is_leaving);
-    let notes = [keys::ACTIVE_ROTATION, keys::DRIFT_BUDGETS].into_iter().chain((!awaits_an_end).then_some(keys::MARKS));
+    let notes =
+        [keys::ACTIVE_ROTATION, keys::FURTHER_ROTATIONS, keys::DRIFT_BUDGETS].into_iter().chain((!awaits_an_end).then_some(keys::MARKS));
     left.extend(notes.filter(|key| pool.note(key).is_some()).map(|key| format!("on {}, {key}", pool.name())));
     left
 }

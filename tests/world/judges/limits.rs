@@ -47,7 +47,9 @@ fn new_nodes<'a>(pool: &Pool, starts: &[&'a Start]) -> BTreeMap<&'a str, Size> {
     let size = |start: &Start| match start.kind {
         StartKind::Mark => pool.claim(&start.name).map(capacity),
         StartKind::Prelaunch(request) => Some(request),
-        StartKind::Surge(request) => starts.iter().any(|start| start.kind == StartKind::Anchor).then_some(request),
+        StartKind::Surge(request) => {
+            starts.iter().any(|other| other.kind == StartKind::Anchor && other.name == start.name).then_some(request)
+        }
         StartKind::Anchor | StartKind::Taint => None,
     };
     starts.iter().filter_map(|start| Some((start.name.as_str(), size(start)?))).collect()
@@ -62,7 +64,7 @@ fn is_lone_mark(pool: &Pool, starts: &[&Start]) -> bool {
 /// Nodes that others remove have made room. Those of our own rotations stay until their drain is over.
 fn is_charged(pool: &Pool, claim: &NodeClaim) -> bool {
     let name = &claim.metadata.name;
-    let is_ours = pool.anchor() == Some(name) || pool.commands.get(name) == Some(&Origin::Mark);
+    let is_ours = pool.is_anchored(name) || pool.commands.get(name) == Some(&Origin::Mark);
     !is_leaving(claim) || (is_ours && !pool.terminating.contains(name))
 }
 

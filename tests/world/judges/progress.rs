@@ -111,7 +111,7 @@ fn begins_a_drain(pool: &Pool, next: &Moment) -> bool {
     let claims = next.cluster.pool(pool.name()).into_iter().flat_map(Pool::claims);
     let was_staying = |claim: &NodeClaim| pool.claim(&claim.metadata.name).is_some_and(|claim| !claim.metadata.is_deleting());
     let is_replaced = |claim: &NodeClaim| {
-        let is_by_placeholder = next.writer.is_some() && pool.anchor() == Some(&claim.metadata.name);
+        let is_by_placeholder = next.writer.is_some() && pool.is_anchored(&claim.metadata.name);
         is_by_placeholder || command_begun(claim).is_some()
     };
     claims.filter(|claim| claim.metadata.is_deleting()).any(|claim| was_staying(claim) && is_replaced(claim))
@@ -156,8 +156,7 @@ fn drains_take_all_places(pool: &Pool, settings: &Settings, at: Time) -> bool {
     let is_draining = |name: &&str| pool.claim(name).is_some_and(|claim| claim.metadata.is_deleting());
     let draining = pool.flights_by_karpenter().into_iter().filter(is_draining).count();
     let is_full = settings.by == Way::Karpenter && draining >= settings.at_once.of(pool.size());
-    let of_anchor = pool.anchor().and_then(|name| pool.claim(name));
-    let mut in_turn = pool.claims().filter(|claim| drains_by_placeholder(claim)).chain(of_anchor);
+    let mut in_turn = pool.claims().filter(|claim| drains_by_placeholder(claim)).chain(pool.anchored());
     is_full || in_turn.any(|claim| drains_within_bound(claim, at))
 }
 

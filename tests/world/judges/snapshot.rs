@@ -7,6 +7,7 @@ use std::{
 
 use noderotation::{
     api::{
+        anchors::Anchor,
         karpenter::{DRIFTED, Node, NodeClaim, NodePool},
         keys,
         pod::Pod,
@@ -170,8 +171,22 @@ impl Pool {
         self.claims.iter().map(|claim| &**claim)
     }
 
-    pub fn anchor(&self) -> Option<&str> {
-        self.note(keys::ACTIVE_ROTATION)
+    pub fn anchors(&self) -> Vec<Anchor> {
+        Anchor::all(&self.object.metadata)
+    }
+
+    pub fn is_anchored(&self, claim: &str) -> bool {
+        Anchor::of(&self.object.metadata, claim).is_some()
+    }
+
+    /// The anchored NodeClaims that exist.
+    pub fn anchored(&self) -> impl Iterator<Item = &NodeClaim> {
+        self.anchors().into_iter().filter_map(|anchor| self.claim(&anchor.claim))
+    }
+
+    /// The rotations by placeholder that the policy allows.
+    pub fn max_surge(&self) -> usize {
+        self.settings().map_or(1, |settings| settings.max_surge.of(self.size()).max(1))
     }
 
     /// The NodeClaims that are marked, or that Karpenter replaces for us.
@@ -184,7 +199,7 @@ impl Pool {
     /// The NodeClaims in flight, by either way.
     pub fn flights(&self) -> BTreeSet<&str> {
         let mut flights = self.flights_by_karpenter();
-        flights.extend(self.anchor().filter(|claim| self.claim(claim).is_some()));
+        flights.extend(self.anchored().map(|claim| claim.metadata.name.as_str()));
         flights
     }
 

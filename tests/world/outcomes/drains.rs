@@ -61,7 +61,7 @@ fn drain<'a>(history: &'a History, begun: usize, pool: &Pool, claim: &NodeClaim)
     let name = &claim.metadata.name;
     let moment = &history.moments[begun];
     let (by, decided) = match moment.writer {
-        Some(pass) if pool.anchor() == Some(name) => (By::Pass, history.passes[pass].read),
+        Some(pass) if pool.is_anchored(name) => (By::Pass, history.passes[pass].read),
         _ if claim.deadline().is_some_and(|deadline| deadline <= moment.cluster.now) => return None,
         _ => by_karpenter(history, begun, pool, claim)?,
     };

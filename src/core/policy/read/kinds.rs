@@ -19,11 +19,7 @@ pub const ONE: Kind<i64> = Kind {
     schema: r#"{"type": "integer", "format": "int64"}"#,
     message: "must be 1",
     read: Value::as_i64,
-    rule: Some(Rule {
-        cel: "self == 1",
-        message: "must be 1: for more nodes at a time, use surge.by and surge.atOnce",
-        holds: |count| *count == 1,
-    }),
+    rule: Some(Rule { cel: "self == 1", message: "must be 1: for more nodes at a time, use surge.maxSurge", holds: |count| *count == 1 }),
 };
 /// A number below 1 is left to the findings, which say what follows from it. More than a million chances count as a
 /// million, so that no formula overflows.

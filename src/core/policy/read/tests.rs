@@ -101,6 +101,7 @@ fn the_policy_of_the_seeds_is_read_whole() {
             max_age: None,
             by: crate::policy::Way::Placeholder,
             at_once: crate::api::budget::Nodes::Percent(10),
+            max_surge: crate::api::budget::Nodes::Count(1),
             drift_in_windows: false,
             replace_drifted: false,
             settle_timeout: span("10m"),
@@ -164,14 +165,14 @@ fn a_wrong_field_is_named_and_the_others_are_read() {
         "pause": true,
     }));
     let fields = "nodePoolSelector, ageThreshold, maxAge, minRotationChances, maintenanceWindows, blackouts, suspend, pauseWhile, driftInWindows, replaceDrifted, surge, prePull";
-    let surge = "maxUnavailable, readyTimeout, cooldownAfter, settleTimeout, failurePause, retryBackoff, provisioningEstimate, drainEstimate, drainTimeout, \
-                 matchNodeRequirements, wholeNodeReservation, forcefulFallback, by, atOnce";
+    let surge = "maxUnavailable, maxSurge, readyTimeout, cooldownAfter, settleTimeout, failurePause, retryBackoff, provisioningEstimate, \
+                 drainEstimate, drainTimeout, matchNodeRequirements, wholeNodeReservation, forcefulFallback, by, atOnce";
     let hostname = "kubernetes.io/hostname names the very node that is to be replaced: leave it out";
     let required = "spec.surge.matchNodeRequirements.required";
     let expected = [
         "spec.ageThreshold: \"2w\": must be auto, or whole days, hours, minutes and seconds, such as 10d or 240h: no fractions".into(),
         "spec.minRotationChances: 2.5: must be a whole number, at least 1".into(),
-        "spec.surge.maxUnavailable: 2: must be 1: for more nodes at a time, use surge.by and surge.atOnce".into(),
+        "spec.surge.maxUnavailable: 2: must be 1: for more nodes at a time, use surge.maxSurge".into(),
         "spec.surge.readyTimeout: \"0s\": must be longer than 0, such as 15m".into(),
         format!("spec.surge.cooldownAfter: 600: {DURATION}"),
         format!("spec.surge.retryBackoff: \"1.5h\": {DURATION}"),

@@ -16,12 +16,13 @@ use crate::{
         blockers::{blocker::Blocker, table::BlockerCode},
         context::PoolContext,
         drain,
-        state::{Change, Transition},
+        slots::surge,
+        state::{Change, PoolState, Recovery, Transition},
     },
-    schedule::findings::{Code, Finding, Level},
+    schedule::findings::{Code, Level},
 };
 
-pub fn closed(context: &PoolContext<'_>, policy: &Policy, findings: &[Finding], transitions: &[Transition]) -> Vec<Blocker> {
+pub fn closed(context: &PoolContext<'_>, policy: &Policy, state: &PoolState) -> Vec<Blocker> {
     let mut gates = Vec::new();
     if !context.tied.is_empty() {
         let names: Vec<&str> = context.tied.iter().map(|policy| policy.name.as_str()).collect();
@@ -31,7 +32,7 @@ pub fn closed(context: &PoolContext<'_>, policy: &Policy, findings: &[Finding], 
         let problems: Vec<String> = policy.problems.iter().map(ToString::to_string).collect();
         gates.push(Blocker::new(BlockerCode::InvalidPolicy, format!("RotationPolicy {}: {}", policy.name, problems.join("; "))));
     }
-    for finding in findings.iter().filter(|finding| finding.code.level() == Level::Fatal) {
+    for finding in state.findings.iter().filter(|finding| finding.code.level() == Level::Fatal) {
         gates.push(Blocker::new(BlockerCode::Finding, format!("{}: {}", finding.code.name(), finding.message)));
     }
     if policy.settings.suspend {
@@ -56,13 +57,13 @@ pub fn closed(context: &PoolContext<'_>, policy: &Policy, findings: &[Finding], 
     if let Some(max) = context.config.max_in_flight.filter(|max| context.in_flight >= *max) {
         gates.push(Blocker::new(BlockerCode::MaxInFlight, format!("{}, and {} are", at_most(max), context.in_flight)));
     }
-    gates.extend(timed(context, policy).into_iter().chain(staggered(context)));
-    gates.extend(fresh_failure(context, transitions));
+    gates.extend(timed(context, policy, &state.recovery).into_iter().chain(staggered(context)));
+    gates.extend(fresh_failure(context, &state.transitions));
     gates
 }
 
 /// The gates that open by themselves.
-fn timed(context: &PoolContext<'_>, policy: &Policy) -> Vec<Blocker> {
+fn timed(context: &PoolContext<'_>, policy: &Policy, recovery: &Recovery) -> Vec<Blocker> {
     let settings = &policy.settings;
     let mut gates = Vec::new();
     if context.window().is_none() {
@@ -88,7 +89,7 @@ fn timed(context: &PoolContext<'_>, policy: &Policy) -> Vec<Blocker> {
             gates.push(Blocker::new(BlockerCode::Frozen, detail));
         }
     }
-    if let Some(until) = context.pause(keys::LAST_ROTATION_AT, settings.cooldown_after) {
+    if let Some(until) = surge::cooldown(context, recovery) {
         let why = format!("cooldownAfter {} after the last rotation", format_duration(settings.cooldown_after));
         gates.push(Blocker::until(BlockerCode::Cooldown, &why, until));
     }
@@ -100,14 +101,14 @@ fn timed(context: &PoolContext<'_>, policy: &Policy) -> Vec<Blocker> {
 }
 
 /// The gate for a drain that has lost its anchor: the pool lost its policy, or somebody removed it. A drain can't be
-/// taken back, and a pool has one at a time until it gives up its turn.
+/// taken back, and nothing starts beside it until it gives up its turn.
 fn orphaned_drain(context: &PoolContext<'_>) -> Option<Blocker> {
-    if !context.anchors.is_empty() {
+    if !context.anchors.is_empty() && !context.has_several() {
         return None;
     }
     let drains = |claim: &&&NodeClaim| claim.metadata.is_deleting() && State::of(&claim.metadata) == State::Draining;
     let mut names = context.claims.iter().filter(drains).map(|claim| &claim.metadata.name);
-    let name = names.find(|name| !drain::has_given_up_turn(context, name))?;
+    let name = names.find(|name| !context.is_anchored(name) && !drain::has_given_up_turn(context, name))?;
     let detail = format!("NodeClaim {name} still drains, from an earlier rotation that nothing refers to any more");
     Some(Blocker::new(BlockerCode::StillDraining, detail))
 }

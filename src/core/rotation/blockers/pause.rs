@@ -50,7 +50,7 @@ fn could_start(context: &PoolContext<'_>, gates: &Blockers, marks: &Marks) -> bo
         return true;
     }
     match settings.by {
-        Way::Placeholder => has_candidate && context.anchors.is_empty() && gates.allow(Act::Start),
+        Way::Placeholder => has_candidate && context.anchors.len() < context.max_surge() && gates.allow(Act::Start),
         Way::Karpenter if context.anchored().any(|claim| next_act(claim).is_some()) => false,
         Way::Karpenter => {
             // Karpenter would try again after a launch that fails.

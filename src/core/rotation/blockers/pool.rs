@@ -9,7 +9,7 @@ use super::{
 use crate::{
     api::{budget, karpenter::NodeClaim},
     policy::Way,
-    rotation::{context::PoolContext, state::PoolState},
+    rotation::{context::PoolContext, slots::surge, state::PoolState},
     view::Missing,
 };
 
@@ -18,7 +18,7 @@ pub fn collect(context: &PoolContext<'_>, state: PoolState) -> Result<PoolState,
     let mut all = Blockers::default();
     let mut paused = None;
     if let Some(policy) = context.policy {
-        all.0 = gates::closed(context, policy, &state.findings, &state.transitions);
+        all.0 = gates::closed(context, policy, &state);
         paused = pause::observe(context, &all, &state.marks)?;
     }
     let pause_event = paused.as_ref().and_then(Blocker::event);
@@ -40,7 +40,7 @@ pub fn collect(context: &PoolContext<'_>, state: PoolState) -> Result<PoolState,
     }
     if all.allow(Act::GoByMarks) {
         all.0.extend(marks::window_closes(context));
-    } else {
+    } else if surge::do_rests_close_pool(context, &state.recovery) {
         // With marks, each drain keeps only its own slot.
         all.0.extend(workloads::settling(&state.recovery));
     }

@@ -37,7 +37,7 @@ fn of_absence(absence: &Absence) -> Blocker {
     Blocker::new(code, &absence.message)
 }
 
-/// The gate of a pool that replaces one node at a time.
+/// The gate of a pool by placeholder that has no other slot.
 pub fn settling(recovery: &Recovery) -> Option<Blocker> {
     let until = recovery.settles_at?;
     let absent = recovery.absent.iter().find(|absence| !absence.is_overdue())?;

@@ -1,4 +1,4 @@
-//! Replacement by placeholder: one node of a pool at a time. `start` begins a rotation; this is its state machine.
+//! Replacement by placeholder: `start` begins a rotation; this is its state machine. A pool runs it once for each anchor.
 //!
 //! ```text
 //!           start              surge Ready               claim gone
@@ -8,7 +8,7 @@
 //!                     └─ readyTimeout, abort ─► failed ─► tried again, or released
 //! ```
 //!
-//! The NodePool's anchor names the NodeClaim whose rotation is in flight. The claim carries its state
+//! An anchor on the NodePool names a NodeClaim whose rotation is in flight. The claim carries its state
 //! ([`crate::api::keys`]). [`next`] finds the function for this situation:
 //!
 //! | The rotation | The claim | Function |
@@ -34,11 +34,14 @@ use crate::{
     api::{anchors::Anchor, state::State},
     effect::Effect,
     rotation::{
-        blockers::{pool, table::Act},
+        blockers::{
+            pool,
+            table::{Act, BlockerCode},
+        },
         context::PoolContext,
         rollouts::Record,
         state::PoolState,
-        step::{Action, Command},
+        step::{Action, Command, Wait},
         surge::pod::placeholder_of,
     },
     view::Missing,
@@ -54,19 +57,32 @@ mod fallback;
 pub mod flight;
 mod gone;
 mod launches;
+mod neighbours;
 mod pending;
 pub mod ready;
 mod replacement;
 mod rollback;
 mod rolling_out;
 mod start;
+mod turns;
 mod unbound;
 mod ungoverned;
 
-pub(in crate::rotation) use start::start;
+pub(in crate::rotation) use start::{must_queue, start};
+
+/// The command for each anchor. One drain begins in a pass, that of the oldest rotation: so each is judged beside those
+/// that have begun.
+pub(in crate::rotation) fn of_pool(context: &PoolContext<'_>, state: &PoolState) -> Result<Vec<Command>, Missing> {
+    let mut commands = Missing::all(context.anchors.iter().map(|anchor| next(context, state, anchor)))?;
+    for later in commands.iter_mut().filter(|command| command.action.deletes()).skip(1) {
+        let waiting = Command { wait: Wait::until(context.horizon()), ..Command::new(Action::AwaitSurge, "") };
+        *later = waiting.waiting("the drain of an older rotation begins in this pass".into());
+    }
+    Ok(commands)
+}
 
 /// The table above: the first row that fits this rotation.
-pub(in crate::rotation) fn next(context: &PoolContext<'_>, state: &PoolState, anchor: &Anchor) -> Result<Command, Missing> {
+fn next(context: &PoolContext<'_>, state: &PoolState, anchor: &Anchor) -> Result<Command, Missing> {
     let name = anchor.claim.as_str();
     // A drain without a surge can't be taken back, so it needs no policy.
     let is_fallback = anchor.is_fallback();
@@ -83,17 +99,19 @@ pub(in crate::rotation) fn next(context: &PoolContext<'_>, state: &PoolState, an
         Some(claim) => claim,
     };
     let is_deleting = claim.metadata.is_deleting();
-    let stopping = |act| pool::against(context, state, claim, state.stopping(act));
-    let gate = stopping(Act::Retry)?;
+    let gate = pool::against(context, state, claim, state.stopping(Act::Retry))?;
+    // The drains of other slots may show that new nodes are bad after this rotation has begun.
+    let bad_nodes = state.stopping(Act::Start).filter(|blocker| blocker.code == BlockerCode::NewNodesBad && context.has_several());
+    let against_drain = || pool::against(context, state, claim, state.stopping(Act::Drain).chain(bad_nodes));
     Ok(match State::of(&claim.metadata) {
         // A claim that somebody deleted must not be surged for.
         State::None | State::Pending if is_deleting => expired::expire(context, claim),
         State::None | State::Pending if context.is_aborted(name) => rollback::abort(context, claim)?,
         // Anybody who may annotate the NodePool can write an anchor.
         State::None if let Some(gate) = gate => ending::leave(context, claim, &gate.detail),
-        State::None | State::Pending => pending::pending(context, &state.recovery.new_nodes, claim, stopping(Act::Drain)?)?,
+        State::None | State::Pending => pending::pending(context, &state.recovery.new_nodes, claim, against_drain()?)?,
         State::Draining => draining::draining(context, claim)?,
-        State::Failed if failed::uncounted(context, claim).is_some() => failed::count(context, claim),
+        State::Failed if let Some(failed_at) = failed::uncounted(context, anchor, claim) => failed::count(context, claim, failed_at),
         State::Failed if is_deleting => expired::expire(context, claim),
         State::Failed if gate.is_none() => failed::retry(context, claim)?,
         State::Failed => failed::release(context, claim),

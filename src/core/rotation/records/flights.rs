@@ -33,7 +33,10 @@ pub enum By {
 }
 
 pub fn of<'a>(view: &View, records: impl Fn(&str) -> Option<(&'a [Anchor], &'a Marks)>) -> Nodes {
-    view.claims.values().filter_map(|claim| Some((claim.node()?.to_owned(), flight(view, claim, claim.pool().and_then(&records))))).collect()
+    view.claims
+        .values()
+        .filter_map(|claim| Some((claim.node()?.to_owned(), flight(view, claim, claim.pool().and_then(&records)))))
+        .collect()
 }
 
 fn flight(view: &View, claim: &NodeClaim, records: Option<(&[Anchor], &Marks)>) -> Option<Flight> {

@@ -28,7 +28,7 @@ pub struct Moved {
     /// Workloads that have come back from a drain, the oldest first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub earlier: Vec<Earlier>,
-    /// It stands here while Karpenter replaces nodes in a window, and after a failure until a new node is proved.
+    /// It stands here while Karpenter or several placeholders replace nodes in a window, and after a failure until a new node is proved.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub trial: Option<Trial>,
 }

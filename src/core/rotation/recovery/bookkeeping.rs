@@ -64,18 +64,40 @@ pub fn count_first(
     let unwatched = baseline::add(context, &mut counted, claims.iter().copied(), is_first)?;
     // A placeholder's node is proved before the drain.
     if let Some(first) = claims.first().filter(|_| command.action == Action::Start) {
-        new_nodes::begin_for_mark(context, &recovery.new_nodes, &mut counted, first)?;
+        new_nodes::begin_for_start(context, &recovery.new_nodes, &mut counted, first)?;
     }
-    if counted != **moved {
-        let before = std::mem::replace(moved, counted.into());
-        command.effects.insert(0, write(context, &before, moved));
-    }
+    write_first(context, moved, counted, command);
     if !unwatched.is_empty() {
         let workloads = first_of(BTreeSet::from_iter(unwatched), TOLD, [", "; 2]);
         let message = format!("No pass waits for the Pods of these workloads, because they exceed a limit: {workloads}");
         command.events.push(context.notice(Reason::WorkloadUnwatched, message));
     }
     Ok(())
+}
+
+/// Lets a start in one of several slots begin the trial of new nodes. A first node whose Pods fit the old ones proves no
+/// machine image to the others.
+pub fn begin_trial(
+    context: &PoolContext<'_>,
+    recovery: &Recovery,
+    moved: &mut Encoded<Moved>,
+    claim: &str,
+    start: &mut Command,
+) -> Result<(), Missing> {
+    let Some(old) = context.claim(claim).filter(|_| !context.settings().settle_timeout.is_zero()) else { return Ok(()) };
+    if context.anchors.is_empty() {
+        let mut on_trial = Moved::clone(moved);
+        new_nodes::begin_for_start(context, &recovery.new_nodes, &mut on_trial, old)?;
+        write_first(context, moved, on_trial, start);
+    }
+    Ok(())
+}
+
+fn write_first(context: &PoolContext<'_>, moved: &mut Encoded<Moved>, changed: Moved, command: &mut Command) {
+    if changed != **moved {
+        let before = std::mem::replace(moved, changed.into());
+        command.effects.insert(0, write(context, &before, moved));
+    }
 }
 
 fn write(context: &PoolContext<'_>, from: &Encoded<Moved>, to: &Encoded<Moved>) -> Planned {

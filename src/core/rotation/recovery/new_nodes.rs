@@ -103,8 +103,8 @@ fn losses(recovery: &Recovery) -> Option<String> {
     }
 }
 
-/// Begins the trial with a mark.
-pub fn begin_for_mark(context: &PoolContext<'_>, state: &NewNodes, moved: &mut Moved, old: &NodeClaim) -> Result<(), Missing> {
+/// Begins the trial with a mark, or with a placeholder.
+pub fn begin_for_start(context: &PoolContext<'_>, state: &NewNodes, moved: &mut Moved, old: &NodeClaim) -> Result<(), Missing> {
     begin(context, moved, old, context.now.trunc_subsecs(0), *state == NewNodes::Good)
 }
 

@@ -330,9 +330,10 @@ fn earliest_start(context: &PoolContext<'_>, claim: &NodeClaim, node: &Node) -> 
     }
 }
 
-/// When all gates have opened, and the rotation in flight is over.
+/// When all gates have opened, and a slot is free.
 fn first_start(context: &PoolContext<'_>, seen: &Assessment, service: TimeDelta) -> Time {
-    let after_flight = seen.in_flight.first().map(|flight| later(flight.begun.unwrap_or(context.now), service));
+    let oldest = seen.in_flight.first().filter(|_| seen.in_flight.len() >= context.max_surge());
+    let after_flight = oldest.map(|flight| later(flight.begun.unwrap_or(context.now), service));
     seen.gates.iter().filter_map(|gate| gate.until).chain(after_flight).fold(context.now, Time::max)
 }
 

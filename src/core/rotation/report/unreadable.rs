@@ -2,6 +2,7 @@
 
 use crate::{
     api::{
+        anchors::Anchor,
         events::Reason,
         keys,
         meta::{Meta, Stamp},
@@ -24,6 +25,9 @@ pub fn notices(context: &PoolContext<'_>) -> Vec<Notice> {
     // Unreadable totals restart at zero.
     if context.stored.totals.is_none() {
         broken.push((pool, keys::TOTALS, "the totals restart at zero"));
+    }
+    if Anchor::further(pool).is_none() {
+        broken.push((pool, keys::FURTHER_ROTATIONS, "these rotations are undone, or drain without an outcome"));
     }
     if context.stored.marks.is_broken() {
         broken.push((pool, keys::MARKS, "all marks are taken back"));

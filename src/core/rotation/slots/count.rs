@@ -1,6 +1,6 @@
 //! The number of free slots of a pool, for each method: one line for each limit.
 
-use super::{cluster, first_node, nodepool_budget, pdb};
+use super::{cluster, first_node, nodepool_budget, pdb, surge};
 use crate::{
     api::{
         karpenter::NodeClaim,
@@ -28,6 +28,7 @@ pub fn free(context: &PoolContext<'_>, state: &PoolState, method: Method) -> Res
     }
     let limits = [
         by_at_once(context, state, method),
+        by_max_surge(context, state, method),
         by_first_node(context, state, method)?,
         by_nodepool_budget(context, state, method),
         by_other_launches(context, state, method),
@@ -57,10 +58,12 @@ fn is_blocked(context: &PoolContext<'_>, state: &PoolState, method: Method) -> b
 fn by_at_once(context: &PoolContext<'_>, state: &PoolState, method: Method) -> usize {
     let by_karpenter = state.marks.claims.iter().filter(|(_, mark)| mark.phase.deleted().is_some() && !mark.is_by_placeholder());
     let stuck = by_karpenter.filter(|(name, _)| context.claim(name).is_some_and(|claim| drain::is_stuck(context, claim))).count();
-    let recorded = state.marks.in_flight() - stuck + state.recovery.settling;
+    let in_flight = state.marks.in_flight() - stuck;
+    let recorded = in_flight + state.recovery.settling;
     // Such as the attempt for a mark that was taken back.
     let is_unrecorded = |claim: &&&NodeClaim| claim.is_disrupted_for_drift() && !state.marks.claims.contains_key(&claim.metadata.name);
     let taken = match method {
+        Method::Placeholder if context.max_surge() > 1 => in_flight,
         Method::Placeholder => recorded,
         Method::Mark => recorded + context.anchors.len() + context.claims.iter().filter(is_unrecorded).count(),
         Method::Drift => 0,
@@ -68,8 +71,16 @@ fn by_at_once(context: &PoolContext<'_>, state: &PoolState, method: Method) -> u
     context.at_once().saturating_sub(taken)
 }
 
+fn by_max_surge(context: &PoolContext<'_>, state: &PoolState, method: Method) -> usize {
+    match method {
+        Method::Placeholder => surge::free(context, &state.recovery),
+        Method::Mark | Method::Drift => ANY,
+    }
+}
+
 fn by_first_node(context: &PoolContext<'_>, state: &PoolState, method: Method) -> Result<usize, Missing> {
     match method {
+        // Its slots know the first node.
         Method::Placeholder => Ok(ANY),
         Method::Mark => Ok(first_node::for_marks(context, state)),
         Method::Drift => first_node::for_drift(context, state),

@@ -1,9 +1,14 @@
-//! The room in `spec.limits` beside the nodes that Karpenter is replacing.
+//! The room in `spec.limits` beside the nodes that are being replaced.
 
 use crate::{
-    api::marks::{Mark, Marks, Phase},
+    api::{
+        karpenter::NodeClaim,
+        keys,
+        marks::{Mark, Marks, Phase},
+    },
     headroom::Spare,
-    rotation::context::PoolContext,
+    pods::node_of,
+    rotation::{context::PoolContext, surge::pod::placeholder_of},
 };
 
 /// The part that is left once each waiting mark has its replacement.
@@ -14,5 +19,20 @@ pub fn spare(context: &PoolContext<'_>, marks: &Marks) -> Spare {
     let has_just_begun = |name: &String, mark: &Mark| matches!(mark.phase, Phase::Launching(_)) && was_waiting(name);
     let waiting = marks.claims.iter().filter(|(name, mark)| mark.phase == Phase::Marked || has_just_begun(name, mark));
     waiting.filter_map(|(name, _)| context.claim(name)).for_each(|claim| spare.take(claim));
+    spare
+}
+
+/// The same once each placeholder has its node, too. Karpenter counts the nodes of one batch only once.
+pub fn beside_placeholders(context: &PoolContext<'_>) -> Spare {
+    let has_host = |claim: &NodeClaim| {
+        let is_bound = placeholder_of(context.view, &claim.metadata.name).and_then(node_of).is_some();
+        is_bound || claim.metadata.is_deleting() || claim.metadata.annotation(keys::ROLLOUTS).is_some()
+    };
+    let waiting = Vec::from_iter(context.anchored().filter(|claim| !has_host(claim)));
+    let first = waiting.iter().filter_map(|claim| claim.metadata.stamp(keys::STARTED_AT).time()).min().unwrap_or(context.now);
+    let new = context.claims.iter().filter(|new| new.is_for_placeholder() && new.metadata.creation_timestamp >= Some(first));
+    let starting = new.filter(|new| !new.is("Initialized") && !new.metadata.is_deleting()).count();
+    let mut spare = spare(context, context.marks);
+    waiting.into_iter().skip(starting).for_each(|claim| spare.take(claim));
     spare
 }

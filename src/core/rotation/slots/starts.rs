@@ -7,14 +7,14 @@ use super::{
     pdb::PdbUse,
 };
 use crate::{
-    api::karpenter::NodeClaim,
+    api::{events::Reason, karpenter::NodeClaim},
     headroom::Spare,
     pods::workload::Workload,
     rotation::{
         blockers::{
             blocker::Blocker,
             services,
-            table::{Act, BlockerCode},
+            table::{Act, BlockerCode, Urgency},
             yielding,
         },
         context::PoolContext,
@@ -33,6 +33,8 @@ pub struct Slots<'a> {
     /// The marks of this pass.
     marked: usize,
     spare: Spare,
+    /// `None` without a rotation by placeholder in flight.
+    beside_placeholders: Option<Spare>,
     pdbs: PdbUse,
     /// The Pods that the starts of this pass take from each workload.
     services: Shares,
@@ -52,6 +54,7 @@ impl<'a> Slots<'a> {
             marks: count::free(context, state, Method::Mark)?,
             marked: 0,
             spare: limits::spare(context, &state.marks),
+            beside_placeholders: (!context.anchors.is_empty()).then(|| limits::beside_placeholders(context)),
             pdbs: PdbUse::default(),
             services: Shares::default(),
             room: state.recovery.moved.room(),
@@ -75,18 +78,25 @@ impl<'a> Slots<'a> {
         self.placeholders > 0 && (stored.in_flight() == 0 || limits::spare(self.context, stored).holds(claim))
     }
 
+    /// Whether the rotations by placeholder in flight leave a slot for this one, and room in the limits.
+    pub fn admit_beside_placeholders(&self, claim: &NodeClaim) -> bool {
+        let has_room = |spare: &Spare| spare.holds(claim) || self.context.may_fall_back(claim);
+        self.beside_placeholders.as_ref().is_none_or(|spare| self.placeholders > 0 && has_room(spare))
+    }
+
     /// Whether a new mark would wait behind other work of Karpenter's.
     pub fn is_karpenter_behind(&self) -> bool {
         self.used_up.is_some() || self.context.drifted().any(|claim| !claim.metadata.is_deleting())
     }
 
-    /// The wait of a node that could get a mark, for a PodDisruptionBudget that it shares with nodes in flight.
+    /// The wait of a node that could get a slot, for a PodDisruptionBudget that it shares with nodes in flight.
     pub fn behind_own_drains(&mut self, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
-        if self.state.marks.in_flight() == 0 || !self.admit_mark(claim) {
+        let is_beside_marks = self.state.marks.in_flight() > 0 && self.admit_mark(claim);
+        if !is_beside_marks && !self.is_beside_placeholders() {
             return Ok(None);
         }
         let fits = self.pdbs.fitting(self.context, &self.state.marks, claim)?.is_some();
-        let waits = !fits && yielding::to(self.context, claim, BlockerCode::OwnDrains)?.is_none();
+        let waits = !fits && self.can_wait(claim, BlockerCode::OwnDrains)?;
         Ok(waits.then(own_drains))
     }
 
@@ -106,16 +116,42 @@ impl<'a> Slots<'a> {
         Ok(Ok(()))
     }
 
-    /// The same for the placeholder. Its start replaces all marks of this pass.
-    pub fn take_placeholder(&mut self, claim: &NodeClaim) -> Result<Result<(), Blocker>, Missing> {
+    /// The same for the placeholder. Its start replaces all marks of this pass. The Event is about a drain that queues
+    /// behind those of other slots.
+    pub fn take_placeholder(&mut self, claim: &NodeClaim) -> Result<Result<Option<Notice>, Blocker>, Missing> {
+        let (context, marks) = (self.context, &self.state.marks);
         let mut pdbs = PdbUse::default();
-        let can_wait = yielding::to(self.context, claim, BlockerCode::SharedBudget)?.is_none();
-        if can_wait && !pdbs.take(self.context, &self.state.marks, claim)? {
+        let can_wait = self.can_wait(claim, BlockerCode::SharedBudget)?;
+        if (can_wait && !pdbs.take(context, marks, claim)?) || !self.fits_record_beside_placeholders(claim)? {
             return Ok(Err(own_drains()));
         }
-        self.services = services::shares(self.context, claim)?;
+        let queues = !can_wait && self.is_beside_placeholders() && pdbs.fitting(context, marks, claim)?.is_none();
+        self.services = services::shares(context, claim)?;
         self.pdbs = pdbs;
-        Ok(Ok(()))
+        Ok(Ok(queues.then(|| force_expected(context, claim))))
+    }
+
+    /// Many drains behind one budget would outlast their grace periods, so a further slot waits until the last moment.
+    fn can_wait(&self, claim: &NodeClaim, code: BlockerCode) -> Result<bool, Missing> {
+        if self.is_beside_placeholders() {
+            return Ok(!yielding::has(self.context, claim, Urgency::Backlog)?);
+        }
+        Ok(yielding::to(self.context, claim, code)?.is_none())
+    }
+
+    /// The workloads of a rotation enter the record with its drain.
+    fn fits_record_beside_placeholders(&self, claim: &NodeClaim) -> Result<bool, Missing> {
+        if !self.is_beside_placeholders() {
+            return Ok(true);
+        }
+        let view = self.context.view;
+        let coming = self.context.anchored().filter(|other| !other.metadata.is_deleting()).chain([claim]);
+        let pods = Missing::all(coming.map(|claim| view.or_default(view.pods_of_claim(claim))))?;
+        Ok(pods.iter().flat_map(|pods| pods.ready_workloads()).map(Workload::bytes).sum::<usize>() <= self.room)
+    }
+
+    fn is_beside_placeholders(&self) -> bool {
+        self.context.has_several() && !self.context.anchors.is_empty()
     }
 
     /// The shares of PodDisruptionBudgets and workloads that the starts have taken.
@@ -132,4 +168,13 @@ impl<'a> Slots<'a> {
 
 fn own_drains() -> Blocker {
     Blocker::new(BlockerCode::OwnDrains, "other nodes are in flight")
+}
+
+fn force_expected(context: &PoolContext<'_>, claim: &NodeClaim) -> Notice {
+    let name = &claim.metadata.name;
+    let message = format!(
+        "NodeClaim {name} shares a PodDisruptionBudget with nodes in flight, and has no time to wait for them. Their drains queue behind \
+         that budget, and Karpenter ends the Pods by force that are left after terminationGracePeriod. Loosen the budget, or add windows."
+    );
+    context.notice(Reason::ForceExpected, message).on(format!("{name}: shared budget"))
 }

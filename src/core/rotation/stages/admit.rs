@@ -94,12 +94,19 @@ fn asks_for_a_node(step: &Step) -> bool {
 
 /// A rotation in flight keeps its writes and its action.
 fn drop_start(step: &mut Step, gate: Blocker) {
-    step.start = None;
-    if step.assessment.in_flight.is_empty() {
-        let Command { action, detail, .. } = Command::gated(&gate);
-        step.action = action;
-        step.detail = detail;
-        step.wait = Wait::default();
+    let has_spoken = step.start.take().is_some_and(|start| start.command.detail == step.detail);
+    match step.assessment.in_flight.first() {
+        None => {
+            let Command { action, detail, .. } = Command::gated(&gate);
+            step.action = action;
+            step.detail = detail;
+            step.wait = Wait::default();
+        }
+        Some(oldest) if has_spoken => {
+            step.action = oldest.next;
+            step.detail = oldest.waiting_for.clone();
+        }
+        Some(_) => {}
     }
     step.wait.on = Awaited::Slot;
     step.assessment.gates.push(gate);

@@ -2,7 +2,7 @@
 //! the slots that are left.
 
 use crate::{
-    api::encoded::Encoded,
+    api::{encoded::Encoded, marks::Marks},
     policy::Way,
     rotation::{
         context::PoolContext,
@@ -18,6 +18,7 @@ use crate::{
         slots::{
             cluster,
             count::{self, Method},
+            surge,
         },
         state::PoolState,
         step::{Action, Assessment, Bookkeeping, Command, Step, Wait},
@@ -30,10 +31,10 @@ mod start;
 use start::Planning;
 
 pub fn plan(context: PoolContext<'_>, state: PoolState) -> Result<Step, Missing> {
-    let running = Missing::all(context.anchors.iter().map(|anchor| placeholder::next(&context, &state, anchor)));
+    let running = placeholder::of_pool(&context, &state);
     let (mut running, followed) = Missing::both(running, karpenter::follow(&context, &state))?;
     let Followed { marks, flights, bookkeeping: of_marks, prelaunch } = followed;
-    let mut planning = if leave_room(&context, &running) { start::search(&context, &state, &marks)? } else { Planning::beside_placeholder(&context) };
+    let mut planning = search_beside(&context, &state, &marks, &running)?;
     let (guard, for_drift) = Missing::both(drift::guard::guard(&context, &state), count::free(&context, &state, Method::Drift))?;
     let moved = Moved { protected: guard.protected, ..state.recovery.moved.clone() };
     let changed = context.stored.moved.changed_to(&moved);
@@ -60,10 +61,11 @@ pub fn plan(context: PoolContext<'_>, state: PoolState) -> Result<Step, Missing>
     bookkeeping.append(stalled.bookkeeping);
     bookkeeping.append(restart::progress(&context));
     bookkeeping.append(once::bookkeeping(&context));
+    bookkeeping.wait = bookkeeping.wait.and(next_slot(&context, &state, &planning));
 
     let error = planning.skipped.iter().find(|blocker| blocker.fails_pass()).map(|blocker| blocker.detail.clone());
     planning.add_preview(preview.skipped);
-    let command = summary(&running, &mut planning);
+    let command = summary(&context, &running, &mut planning);
     let mut events = command.events.clone();
     planning.add_events(&mut events, preview.events);
     events.extend(events::of_pool(&context, &state));
@@ -98,11 +100,13 @@ fn before_drains(
     running: &mut [Command],
     planning: &mut Planning,
 ) -> Result<(), Missing> {
-    let deletes = |command: &Command| matches!(command.action, Action::Drain | Action::ForcefulFallback);
-    let draining = running.iter_mut().zip(context.anchors).find(|(command, _)| deletes(command));
+    if let Some(start) = planning.start.as_mut().filter(|start| context.max_surge() > 1 && start.command.action == Action::Start) {
+        recovery::bookkeeping::begin_trial(context, &state.recovery, moved, &start.candidate.claim, &mut start.command)?;
+    }
+    let draining = running.iter_mut().zip(context.anchors).find(|(command, _)| command.action.deletes());
     let (command, names) = match (draining, &mut planning.start) {
         (Some((command, anchor)), _) => (command, vec![anchor.claim.as_str()]),
-        (_, Some(start)) if deletes(&start.command) => (&mut start.command, vec![start.candidate.claim.as_str()]),
+        (_, Some(start)) if start.command.action.deletes() => (&mut start.command, vec![start.candidate.claim.as_str()]),
         (_, Some(start)) => (&mut start.command, planning.marked.iter().map(String::as_str).collect()),
         (_, None) => return Ok(()),
     };
@@ -111,20 +115,49 @@ fn before_drains(
     recovery::bookkeeping::count_first(context, &state.recovery, moved, &claims, command)
 }
 
-/// Whether something may start beside these rotations. The wait for a held node may take days, and must not stop a large
-/// pool.
-fn leave_room(context: &PoolContext<'_>, running: &[Command]) -> bool {
-    let mut rotations = context.anchors.iter().zip(running);
-    rotations.all(|(anchor, next)| context.settings().by == Way::Karpenter && placeholder::needs_no_node(context, anchor, next))
+fn search_beside(context: &PoolContext<'_>, state: &PoolState, marks: &Encoded<Marks>, running: &[Command]) -> Result<Planning, Missing> {
+    if !running.is_empty() && !leave_room(context, state, running) {
+        return Ok(Planning::beside_placeholder(context));
+    }
+    let planning = start::search(context, state, marks)?;
+    // A start without a surge is a drain, and a pass begins only one.
+    let is_second_drain =
+        running.iter().any(|next| next.action.deletes()) && planning.start.iter().any(|start| start.command.action.deletes());
+    Ok(if is_second_drain { Planning::beside_placeholder(context) } else { planning })
 }
 
-/// The action, the Events, the wait and the error of the whole pool.
-fn summary(running: &[Command], planning: &mut Planning) -> Command {
+/// Whether something may start beside these rotations.
+fn leave_room(context: &PoolContext<'_>, state: &PoolState, running: &[Command]) -> bool {
+    // The gates know nothing yet of a failure in this pass, and a retry is a start itself.
+    let goes_well = |next: &Command| matches!(next.action, Action::AwaitSurge | Action::Drain | Action::AwaitDrain | Action::Complete);
+    match (context.settings().by, context.anchors, running) {
+        (Way::Placeholder, ..) => surge::free(context, &state.recovery) > 0 && running.iter().all(goes_well),
+        // The wait for a held node may take days, and must not stop a large pool.
+        (Way::Karpenter, [anchor], [next]) => placeholder::needs_no_node(context, anchor, next),
+        (Way::Karpenter, ..) => false,
+    }
+}
+
+/// The wait of a pool with several slots for its next start.
+fn next_slot(context: &PoolContext<'_>, state: &PoolState, planning: &Planning) -> Wait {
+    if context.max_surge() == 1 || (context.anchors.is_empty() && planning.start.is_none()) {
+        return Wait::NOTHING;
+    }
+    let has_work = !context.candidates().is_empty() && state.blockers.gates().next().is_none();
+    let is_free = has_work && surge::free(context, &state.recovery) > 0;
+    state.wait().and(Wait::until(if is_free { Some(context.horizon()) } else { surge::first_cooled(context) }))
+}
+
+/// The action, the Events, the wait and the error of the whole pool. A rotation that only waits speaks last.
+fn summary(context: &PoolContext<'_>, running: &[Command], planning: &mut Planning) -> Command {
     let Some(first) = running.first() else { return std::mem::take(&mut planning.command) };
+    let start = planning.start.iter().map(|start| &start.command).filter(|_| context.has_several());
+    let acts = |command: &&Command| !matches!(command.action, Action::AwaitSurge | Action::AwaitDrain);
+    let speaker = running.iter().chain(start).find(acts).unwrap_or(first);
     Command {
         events: running.iter().flat_map(|command| command.events.clone()).collect(),
         wait: running.iter().fold(planning.command.wait.clone(), |wait, command| command.wait.clone().and(wait)),
         error: running.iter().find_map(|command| command.error.clone()),
-        ..Command::new(first.action, &first.detail)
+        ..Command::new(speaker.action, &speaker.detail)
     }
 }

@@ -3,6 +3,7 @@
 //! | The candidate | Choice | Why |
 //! |---|---|---|
 //! | is in a pool that is paused, or whose new nodes are bad | Skip | Unless that yields for this node |
+//! | lacks a slot or room beside the placeholders in flight, or must wait for one of them | Queued | Its facts aren't even read |
 //! | shares a tight PodDisruptionBudget with nodes in flight | Skip | Most do while a large pool drains. Nothing else is read |
 //! | is drifted, and has only unready Pods of a workload that isn't back | Placeholder | A corrected image must arrive first |
 //! | is in a pool that goes by placeholder now | Placeholder | By the policy, or Karpenter would replace nothing |
@@ -38,10 +39,11 @@ use crate::{
             blocker::Blocker,
             node::{self, TOGETHER},
             pods, pool, replacement,
-            table::{Act, BlockerCode},
-            urgency,
+            table::{Act, BlockerCode, Urgency},
+            urgency, yielding,
         },
         context::PoolContext,
+        methods::placeholder,
         rollouts,
         slots::starts::Slots,
         state::PoolState,
@@ -129,6 +131,9 @@ pub fn choose(
     if let Some(stop) = pool::against(context, state, claim, state.stopping(Act::Start))? {
         return Ok(Choice::Skip(stop.clone()));
     }
+    if context.has_several() && (!slots.admit_beside_placeholders(claim) || placeholder::must_queue(context, claim)?) {
+        return Ok(Choice::Queued);
+    }
     // Both ways need the Node, so it is read in the same round.
     let object = || context.view.node(&candidate.node);
     if let Some(wait) = slots.behind_own_drains(claim).map_err(|missing| missing.and(object()))? {
@@ -173,7 +178,9 @@ pub fn choose(
 fn choose_held(context: &PoolContext<'_>, claim: &NodeClaim, hold: Blocker) -> Result<Choice, Missing> {
     // Marks are quicker than the placeholder, even if they must wait for our own drains.
     let is_marked_soon = || context.settings().by == Way::Karpenter && node::is_brief(context, claim, &hold);
-    if node::yields(context, claim, &hold)? && !is_marked_soon() {
+    let is_behind_other_slots = context.has_several() && !context.anchors.is_empty() && node::is_brief(context, claim, &hold);
+    let waits_for_slots = is_behind_other_slots && !yielding::has(context, claim, Urgency::Backlog)?;
+    if node::yields(context, claim, &hold)? && !is_marked_soon() && !waits_for_slots {
         return Ok(Choice::Held(hold));
     }
     Ok(Choice::Skip(node::reported(context, claim, hold)))

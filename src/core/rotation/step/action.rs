@@ -36,3 +36,10 @@ impl fmt::Display for Action {
         self.serialize(formatter)
     }
 }
+
+impl Action {
+    /// Whether a drain begins.
+    pub fn deletes(self) -> bool {
+        matches!(self, Self::Drain | Self::ForcefulFallback)
+    }
+}

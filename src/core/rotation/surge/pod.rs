@@ -2,9 +2,12 @@
 
 use std::{fmt, ops::Deref};
 
-use k8s_openapi::api::core::v1::{
-    Capabilities, LocalObjectReference, NodeAffinity, PodSecurityContext, ResourceRequirements, SeccompProfile, SecurityContext, Taint,
-    Toleration,
+use k8s_openapi::{
+    api::core::v1::{
+        Capabilities, LocalObjectReference, NodeAffinity, NodeSelectorRequirement, PodAffinityTerm, PodAntiAffinity, PodSecurityContext,
+        ResourceRequirements, SeccompProfile, SecurityContext, Taint, Toleration,
+    },
+    apimachinery::pkg::apis::meta::v1::{LabelSelector, LabelSelectorRequirement},
 };
 use sha2::{Digest, Sha256};
 
@@ -104,6 +107,25 @@ pub fn placeholder(settings: &PlaceholderSettings, pool: &NodePool, claim: &str,
         ..PodSpec::default()
     };
     Pod { metadata, spec: Some(spec), status: None }
+}
+
+/// Gives a placeholder a host of its own: one without another placeholder, that is neither promised to a rotation nor
+/// tainted as due. Karpenter would otherwise launch one large node for several.
+pub fn keep_apart(placeholder: &mut Pod) {
+    let Some(affinity) = placeholder.spec.as_mut().and_then(|spec| spec.affinity.as_mut()) else { return };
+    let is_placeholder = LabelSelectorRequirement { key: keys::SURGE_FOR.into(), operator: "Exists".into(), values: None };
+    let others = PodAffinityTerm {
+        label_selector: Some(LabelSelector { match_expressions: Some(vec![is_placeholder]), match_labels: None }),
+        topology_key: keys::HOSTNAME_LABEL.into(),
+        ..PodAffinityTerm::default()
+    };
+    affinity.pod_anti_affinity =
+        Some(PodAntiAffinity { required_during_scheduling_ignored_during_execution: Some(vec![others]), ..PodAntiAffinity::default() });
+    let required = affinity.node_affinity.iter_mut().flat_map(|of_node| &mut of_node.required_during_scheduling_ignored_during_execution);
+    for term in required.flat_map(|required| &mut required.node_selector_terms) {
+        let is_unmarked = NodeSelectorRequirement { key: keys::MARKED.into(), operator: "DoesNotExist".into(), values: None };
+        term.match_expressions.get_or_insert_default().push(is_unmarked);
+    }
 }
 
 fn container(settings: &PlaceholderSettings, request: &Resources) -> Container {

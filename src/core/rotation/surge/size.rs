@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use super::{
     affinity::{Dropped, affinity},
     labels::{self, Machine, Zone},
-    pod::placeholder,
+    pod::{keep_apart, placeholder},
     request::{self, BeyondBand, Limited, Reservation, SurgeRequest},
 };
 use crate::{
@@ -94,6 +94,9 @@ fn fit(
     let machine = if is_vague { Machine::SameType } else { Machine::Cheapest };
     let affinity = affinity(context.pool, claim, node, &labels::wanted(context.settings(), claim, machine, zone), pods);
     let mut pod = placeholder(&context.config.placeholder, context.pool, &claim.metadata.name, &clamp.request, affinity.node_affinity);
+    if context.has_several() {
+        keep_apart(&mut pod);
+    }
     if reservation == Reservation::WholeNode {
         pod.metadata.annotations.insert(keys::RESERVATION.into(), keys::WHOLE_NODE.into());
     }

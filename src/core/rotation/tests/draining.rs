@@ -147,7 +147,7 @@ fn a_claim_that_is_gone_without_the_mirror_ends_the_same_way() {
 
 #[test]
 fn the_event_of_a_release_is_about_the_pool_that_the_write_found() {
-    let release = only_step(&gone(drains(mins(3)))).running.remove(1);
+    let release = only_step(&gone(drains(mins(3)))).running[0].remove(1);
     let Some(OnLanded::Found(words)) = release.on_landed else { panic!("{release:?}") };
     let told = |found: Fleet| words(&typed(&found.get(Kind::NodePool, "web")), &release.effect).unwrap();
     let (completed, expired) = (told(drains(mins(3))), told(placed(|pod| pod)));

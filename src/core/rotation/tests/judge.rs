@@ -90,9 +90,9 @@ fn effects_on_a_pool() {
         ("on b, signed by us", pool(fleet().anchored("b").note(keys::WRITTEN_BY, PASS))),
     ];
     let (at, failed_at) = (now(), now() - mins(40));
-    let anchor = |failed_at, is_fallback| PoolWrite::Anchor { claim: "a".into(), at, failed_at, is_fallback };
+    let anchor = |failed_at, is_fallback| PoolWrite::Anchor { claim: "a".into(), at, failed_at, is_fallback, beside: Vec::new() };
     let mirror = |surge| PoolWrite::MirrorDraining { claim: "a".into(), at, surge };
-    let release = |end| PoolWrite::Release { claim: "a".into(), end, at };
+    let release = |end| PoolWrite::Release { claim: "a".into(), end, at, cooldown: secs(0) };
     let effects = [
         anchor(None, false),
         anchor(Some(failed_at), false),

@@ -253,7 +253,8 @@ fn a_budget_that_our_drain_in_another_pool_uses_up_is_no_news() {
         merge(&mut fleet.budgets[0]["status"], &json!({"expectedPods": 2, "conditions": [condition]}));
         fleet
     };
-    let drains = |fleet: Fleet| fleet.change(Kind::NodePool, "api", |pool| pool.note(keys::ACTIVE_ROTATION_STATE, "draining"));
+    let anchored = |pool: Object| pool.note(keys::ACTIVE_ROTATION, "api-0").note(keys::ACTIVE_ROTATION_STATE, "draining");
+    let drains = |fleet: Fleet| fleet.change(Kind::NodePool, "api", anchored);
     let warns = |fleet: Fleet| check(&fleet).contains("NodeHeld");
     assert_eq!([drains(shared(mins(6))), shared(mins(6)), drains(shared(hours(1)))].map(warns), [false, true, true]);
 }

@@ -65,7 +65,7 @@ pub fn words(effect: &Effect) -> String {
         Effect::Pool(pool, PoolWrite::Anchor { claim, failed_at, is_fallback: false, .. }) => {
             format!("anchor {pool} on {claim}{}", after(failed_at))
         }
-        Effect::Pool(pool, PoolWrite::Anchor { claim, at, failed_at, is_fallback: true }) => {
+        Effect::Pool(pool, PoolWrite::Anchor { claim, at, failed_at, is_fallback: true, .. }) => {
             format!("anchor {pool} on {claim} as fallback at {}{}", stamp(at), after(failed_at))
         }
         Effect::Pool(pool, PoolWrite::MirrorDraining { claim, at, surge }) => {
@@ -75,7 +75,7 @@ pub fn words(effect: &Effect) -> String {
         Effect::Pool(pool, PoolWrite::SettleWindows { from, to, missed }) => {
             format!("settle {pool} from {from:?} to {to}, {missed} missed")
         }
-        Effect::Pool(pool, PoolWrite::Release { claim, end, at }) => {
+        Effect::Pool(pool, PoolWrite::Release { claim, end, at, .. }) => {
             let end = match end {
                 End::Failed { failed_at } => format!("Failed at {}", stamp(failed_at)),
                 end => format!("{end:?}"),

@@ -44,8 +44,10 @@ impl Throughput<'_> {
         let Derivation { at_once, cadence, budget_time, .. } = *self.derivation;
         let round = self.round(case);
         match (self.way, case) {
-            (Way::Placeholder, Case::Expected) => floor_ratio(open - TimeDelta::milliseconds(1), round) + 1,
-            (Way::Placeholder, Case::Worst) => floor_ratio(open, round) + 1,
+            (Way::Placeholder, Case::Expected) => {
+                floor_ratio(open - TimeDelta::milliseconds(1), round) + 1 + self.further_starts(open, case)
+            }
+            (Way::Placeholder, Case::Worst) => floor_ratio(open, round) + 1 + self.further_starts(open, case),
             (Way::Karpenter, Case::Expected) => {
                 let open = budget_time.map_or(open, |allowed| allowed.min(open));
                 let launch = self.derivation.provisioning_estimate();
@@ -63,6 +65,30 @@ impl Throughput<'_> {
         }
     }
 
+    /// The starts in the other slots of `maxSurge`. They begin when the first node is through, and a pass has one start.
+    fn further_starts(self, open: TimeDelta, case: Case) -> i64 {
+        let Derivation { at_once, cadence, t_rot_est, .. } = *self.derivation;
+        if self.settings.by != Way::Placeholder || at_once == 1 {
+            return 0;
+        }
+        let (first, round) = match case {
+            Case::Expected => (t_rot_est + self.late_passes(), self.round(case) + self.late_passes()),
+            Case::Worst => (self.round(case), self.round(case)),
+        };
+        let of_slot = |slot: i64| (floor_ratio(open - first - TimeDelta::milliseconds(cadence.num_milliseconds() * slot), round) + 1).max(0);
+        let free_passes = floor_ratio(open - first, cadence) - floor_ratio(open, self.round(case));
+        (1..at_once).map(of_slot).sum::<i64>().min(free_passes).max(0)
+    }
+
+    /// The slots that are in use if the windows never close.
+    pub fn busy_slots(self) -> i64 {
+        let Derivation { at_once, cadence, .. } = *self.derivation;
+        match self.way {
+            Way::Placeholder => at_once.min(floor_ratio(self.round(Case::Expected), cadence).max(1)),
+            Way::Karpenter => at_once,
+        }
+    }
+
     /// The expected starts in a whole window. While the NodePool's budgets forbid drift, its nodes go by placeholder.
     pub fn capacity(self, window: TimeDelta) -> i64 {
         let forbidden = self.derivation.budget_time.map_or(TimeDelta::zero(), |allowed| (window - allowed).max(TimeDelta::zero()));
@@ -72,8 +98,10 @@ impl Throughput<'_> {
     /// The expected time from one start to the next in this much open time.
     pub fn interval(self, open: TimeDelta) -> TimeDelta {
         match self.way {
-            Way::Placeholder => self.round(Case::Expected),
-            Way::Karpenter => TimeDelta::milliseconds(open.num_milliseconds() / self.starts_in(open, Case::Expected).max(1)),
+            Way::Placeholder if self.derivation.at_once == 1 => self.round(Case::Expected),
+            Way::Placeholder | Way::Karpenter => {
+                TimeDelta::milliseconds(open.num_milliseconds() / self.starts_in(open, Case::Expected).max(1))
+            }
         }
     }
 

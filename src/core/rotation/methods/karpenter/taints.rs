@@ -1,4 +1,5 @@
-//! The taint on the nodes that the open window will replace. Without it, Pods move from one of them to the next.
+//! The taint on the nodes that the open window will replace. Without it, Pods move from one of them to the next. Several
+//! placeholders need it as marks do.
 
 use std::collections::BTreeSet;
 
@@ -8,7 +9,12 @@ use crate::{
     effect::{Effect, NodeWrite, is_tainted},
     headroom::{Spare, headroom},
     policy::Way,
-    rotation::{blockers::table::Act, context::PoolContext, state::PoolState, step::Planned},
+    rotation::{
+        blockers::table::{Act, BlockerCode},
+        context::PoolContext,
+        state::PoolState,
+        step::Planned,
+    },
     schedule::derive::Case,
     view::Missing,
 };
@@ -25,7 +31,7 @@ pub struct Taints {
 
 pub fn plan(context: &PoolContext<'_>, state: &PoolState) -> Result<Taints, Missing> {
     let has_due_nodes = context.census.as_ref().is_some_and(|census| !census.reasons.is_empty());
-    let may_need_some = has_due_nodes && context.settings().by == Way::Karpenter;
+    let may_need_some = has_due_nodes && (context.settings().by == Way::Karpenter || context.max_surge() > 1);
     if !may_need_some && !may_have_some(context) {
         return Ok(Taints::default());
     }
@@ -35,7 +41,7 @@ pub fn plan(context: &PoolContext<'_>, state: &PoolState) -> Result<Taints, Miss
     let staying = staying.filter_map(|claim| Some((claim.metadata.name.as_str(), claim.node()?)));
     let tainted: Vec<(&str, &str)> = staying.filter(|(_, node)| has_taint(node)).collect();
 
-    let are_wanted = state.blockers.allow(Act::GoByMarks) && !is_at_limits(context, state);
+    let are_wanted = are_wanted(context, state);
     let next = if are_wanted { next_in_window(context) } else { &[] };
     let write = |node: &str, is_due| context.dispensable(Effect::Node(node.into(), NodeWrite::Taint { is_due })).gone_is_fine();
     let may_add = next.first().is_some_and(|candidate| fits_beside_drains(context, candidate));
@@ -46,6 +52,15 @@ pub fn plan(context: &PoolContext<'_>, state: &PoolState) -> Result<Taints, Miss
     let removed = stale.map(|(_, node)| node).chain(&unclaimed).map(|node| write(node, false));
     let is_any_left = !next.is_empty() || !tainted.is_empty() || !unclaimed.is_empty();
     Ok(Taints { writes: added.chain(removed).take(TAINTS_IN_A_PASS).collect(), is_any_left })
+}
+
+fn are_wanted(context: &PoolContext<'_>, state: &PoolState) -> bool {
+    if context.max_surge() == 1 {
+        return state.blockers.allow(Act::GoByMarks) && !is_at_limits(context, state);
+    }
+    let is_open = state.blockers.stopping(Act::GoByMarks).all(|blocker| blocker.code == BlockerCode::NotByKarpenter);
+    // Rotations in flight fill the limits only for a while.
+    is_open && (!context.anchors.is_empty() || !is_at_limits(context, state))
 }
 
 /// Tainted Nodes without a NodeClaim. A Node stays if somebody removes the finalizer of its NodeClaim.
@@ -87,7 +102,7 @@ fn fits_beside_drains(context: &PoolContext<'_>, candidate: &Candidate) -> bool 
 /// The candidates for which the rest of the window has time.
 fn next_in_window<'a>(context: &'a PoolContext<'_>) -> &'a [Candidate] {
     let Some(open) = context.open_part() else { return &[] };
-    let starts = context.derivation.throughput(context.settings(), Way::Karpenter).starts_in(open.end - context.now, Case::Expected);
+    let starts = context.derivation.throughput(context.settings(), context.settings().by).starts_in(open.end - context.now, Case::Expected);
     let candidates = context.candidates();
     &candidates[..candidates.len().min(usize::try_from(starts).unwrap_or_default())]
 }

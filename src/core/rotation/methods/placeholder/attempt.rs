@@ -3,7 +3,10 @@
 
 use chrono::TimeDelta;
 
-use super::ending::{REFUSED, given_up, needed, refusal, step_aside};
+use super::{
+    ending::{REFUSED, given_up, needed, refusal, step_aside},
+    neighbours,
+};
 use crate::{
     api::{
         karpenter::NodeClaim,
@@ -25,8 +28,7 @@ use crate::{
 /// Begins or re-asserts the attempt. If this is refused, nothing but the anchor was written.
 pub fn begin(context: &PoolContext<'_>, claim: &NodeClaim, from: &'static [State]) -> Planned {
     let begin = ClaimWrite::BeginAttempt { from, at: context.now };
-    Planned::new(Effect::Claim(claim.metadata.name.clone(), begin))
-        .refused(refusal(context, claim), Vec::from(given_up(context, claim, REFUSED)))
+    Planned::new(Effect::Claim(claim.metadata.name.clone(), begin)).refused(refusal(context, claim), given_up(context, claim, REFUSED))
 }
 
 /// The same, and protects and cordons the claim's Node. Nodes that never became Ready are cordoned, too: Karpenter would
@@ -41,6 +43,7 @@ pub fn cordon(context: &PoolContext<'_>, claim: &NodeClaim, from: &'static [Stat
         is_late && came.is("Registered") && !came.is("Initialized") && !came.metadata.is_deleting()
     };
     let dead = context.claims.iter().filter(is_dead).filter_map(|came| came.node());
+    let dead = dead.filter(|node| neighbours::on(context, claim, node).is_none());
     let dead = dead.map(|node| context.dispensable(cordon(node)).gone_is_fine());
     std::iter::once(begin(context, claim, from)).chain(claim.node().map(own)).chain(dead).collect()
 }

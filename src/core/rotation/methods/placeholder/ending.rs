@@ -1,6 +1,8 @@
 //! The writes that end a rotation, whatever its state: marks and placeholder go, the anchor is released, the outcome is
 //! counted. And the consequences of a refusal.
 
+use chrono::TimeDelta;
+
 use crate::{
     api::{events::Reason, karpenter::NodeClaim, state::State},
     effect::{ClaimWrite, Effect, End, NodeWrite, Owner, PoolWrite},
@@ -40,14 +42,16 @@ pub fn cleanup(context: &PoolContext<'_>, claim: &str) -> Vec<Planned> {
     placeholders.chain(context.nodes_for(claim).into_iter().map(|node| restore(context, node, claim))).collect()
 }
 
-/// Releases the anchor, and removes the signature of the pass.
-pub fn release(context: &PoolContext<'_>, claim: &str, end: End, say: impl Into<OnLanded>) -> [Planned; 2] {
-    let release = PoolWrite::Release { claim: claim.into(), end, at: context.now };
-    [Planned::on_pool(context.pool, release).on_landed(say), Planned::on_pool(context.pool, PoolWrite::ForgetWriter).gone_is_fine()]
+/// Releases the anchor. The signature of the pass goes with the last one.
+pub fn release(context: &PoolContext<'_>, claim: &str, end: End, say: impl Into<OnLanded>) -> Vec<Planned> {
+    let cooldown = if context.max_surge() > 1 { context.settings().cooldown_after } else { TimeDelta::zero() };
+    let release = Planned::on_pool(context.pool, PoolWrite::Release { claim: claim.into(), end, at: context.now, cooldown }).on_landed(say);
+    let is_last = context.anchors.iter().all(|anchor| anchor.claim == claim);
+    std::iter::once(release).chain(is_last.then(|| Planned::on_pool(context.pool, PoolWrite::ForgetWriter).gone_is_fine())).collect()
 }
 
 /// Releases the anchor on a claim that is still there.
-pub fn released(context: &PoolContext<'_>, claim: &NodeClaim, end: End) -> [Planned; 2] {
+pub fn released(context: &PoolContext<'_>, claim: &NodeClaim, end: End) -> Vec<Planned> {
     let (name, how) = (&claim.metadata.name, if end == End::NoRetry { " without an outcome" } else { "" });
     release(context, name, end, OnLanded::Log(format!("released the anchor on NodeClaim {name}{how}")))
 }
@@ -96,7 +100,7 @@ fn undo(context: &PoolContext<'_>, claim: &NodeClaim, last: ClaimWrite, why: &st
 }
 
 /// Releases the anchor without an outcome, and says so, because the start was announced.
-pub fn given_up(context: &PoolContext<'_>, claim: &NodeClaim, why: &str) -> [Planned; 2] {
+pub fn given_up(context: &PoolContext<'_>, claim: &NodeClaim, why: &str) -> Vec<Planned> {
     let name = &claim.metadata.name;
     let message = format!("The rotation of NodeClaim {name} is given up: {why}.");
     let notice = context.notice(Reason::RotationReleased, message);

@@ -4,10 +4,11 @@
 use super::{attempt, ending::end};
 use crate::{
     api::{
+        anchors::Anchor,
         karpenter::NodeClaim,
         keys,
         state::{State, retry_count},
-        time::Time,
+        time::{Time, parse_annotation},
     },
     effect::End,
     rotation::{
@@ -18,18 +19,19 @@ use crate::{
     view::Missing,
 };
 
-pub fn count(context: &PoolContext<'_>, claim: &NodeClaim) -> Command {
-    let effects = end(context, claim, End::Failed { failed_at: uncounted(context, claim).unwrap_or(context.now) });
+pub fn count(context: &PoolContext<'_>, claim: &NodeClaim, failed_at: Time) -> Command {
+    let effects = end(context, claim, End::Failed { failed_at });
     Command { effects, ..Command::new(Action::Account, format!("counts the failed attempt on NodeClaim {}", claim.metadata.name)) }
 }
 
-/// The time of a failure that no release has counted: it is later than every counted one. A stamp in the future counts
-/// only against another stamp in the future.
-pub fn uncounted(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Time> {
+/// The time of a failure that no release has counted: it is later than every one that was counted before this rotation.
+/// A stamp in the future counts only against another stamp in the future.
+pub fn uncounted(context: &PoolContext<'_>, anchor: &Anchor, claim: &NodeClaim) -> Option<Time> {
     // A claim that only stepped aside has no retries.
     let failed_at = claim.metadata.stamp(keys::FAILED_AT).time().filter(|_| retry_count(&claim.metadata) > 0)?;
     let is_to_come = |time: Time| time > context.horizon();
-    let counted = context.pool.metadata.stamp(keys::LAST_FAILURE_AT).time();
+    let counted =
+        anchor.failures_counted_at.as_deref().or(context.pool.metadata.annotation(keys::LAST_FAILURE_AT)).and_then(parse_annotation);
     let counted = counted.filter(|counted| !is_to_come(*counted) || is_to_come(failed_at));
     counted.is_none_or(|counted| failed_at > counted).then_some(failed_at.min(context.now))
 }

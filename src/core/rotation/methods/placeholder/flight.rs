@@ -17,7 +17,18 @@ pub fn anchored(context: &PoolContext<'_>) -> Vec<InFlight> {
 pub fn begun(claim: &str) -> InFlight {
     let (state, by, drain) = (State::Pending, Way::Placeholder, Drain::AsExpected);
     let waiting_for = "its surge was asked for in this pass".into();
-    InFlight { claim: claim.into(), node: None, state, since: None, begun: None, waiting_for, by, due: None, next: Action::AwaitSurge, drain }
+    InFlight {
+        claim: claim.into(),
+        node: None,
+        state,
+        since: None,
+        begun: None,
+        waiting_for,
+        by,
+        due: None,
+        next: Action::AwaitSurge,
+        drain,
+    }
 }
 
 fn in_flight(context: &PoolContext<'_>, anchor: &Anchor) -> InFlight {

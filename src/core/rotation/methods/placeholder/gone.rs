@@ -41,7 +41,7 @@ fn cooldown(context: &PoolContext<'_>, anchor: &Anchor) -> Wait {
 
 /// The Event about the outcome that a release has counted on this copy of the NodePool.
 fn outcome(pool: &NodePool, release: &Effect) -> Option<Notice> {
-    let Effect::Pool(name, PoolWrite::Release { claim, end, at }) = release else { return None };
+    let Effect::Pool(name, PoolWrite::Release { claim, end, at, .. }) = release else { return None };
     let anchor = Anchor::of(&pool.metadata, claim)?;
     if end.counts(&anchor) == Ended::Expired {
         let message = format!("NodeClaim {claim} was gone before its rotation could finish");
@@ -60,6 +60,6 @@ pub fn foreign(context: &PoolContext<'_>, claim: &NodeClaim) -> Command {
     let of = claim.pool().unwrap_or("no pool");
     let detail = format!("the anchor names NodeClaim {name}, which belongs to {of}: released without outcome");
     let notice = context.notice(Reason::StateUnreadable, detail.clone()).on(keys::ACTIVE_ROTATION);
-    let effects = release(context, name, End::WithoutOutcome, notice).into();
+    let effects = release(context, name, End::WithoutOutcome, notice);
     Command { effects, ..Command::new(Action::Release, detail) }
 }

@@ -1,9 +1,17 @@
 //! The nodes that Karpenter launches for a placeholder. It goes on until one takes the Pod, and removes the others only
 //! if the pool consolidates.
 
-use super::{ready, replacement::started};
+use chrono::TimeDelta;
+
+use super::{neighbours, ready, replacement::started};
 use crate::{
-    api::{karpenter::NodeClaim, keys, pod::Pod, quantity::Resources, time::Time},
+    api::{
+        karpenter::NodeClaim,
+        keys,
+        pod::Pod,
+        quantity::Resources,
+        time::{Time, later},
+    },
     effect::{ClaimWrite, Effect},
     pods::{
         is_daemonset, is_placeholder,
@@ -13,6 +21,7 @@ use crate::{
     rotation::{
         context::PoolContext,
         step::{OnLanded, Planned},
+        surge::pod::placeholder_of,
     },
     view::{Missing, NO_NODE},
 };
@@ -27,16 +36,45 @@ pub enum InVain {
     TooMany(usize),
 }
 
-/// The NodeClaims that came for a placeholder after this time.
-pub fn after<'a>(context: &PoolContext<'a>, time: Time) -> impl Iterator<Item = &'a NodeClaim> + use<'a> {
+/// The NodeClaims that came for placeholders after this time, and that no other rotation has.
+fn untaken<'a>(context: &PoolContext<'a>, claim: &NodeClaim, time: Time) -> impl Iterator<Item = &'a NodeClaim> {
     let claims = context.claims.iter().copied();
-    claims.filter(move |came| came.is_for_placeholder() && ready::came_after(came, time) && !came.metadata.is_deleting())
+    let new = claims.filter(move |came| came.is_for_placeholder() && ready::came_after(came, time) && !came.metadata.is_deleting());
+    new.filter(|came| came.node().is_none_or(|node| neighbours::on(context, claim, node).is_none()))
+}
+
+/// Those of them that may have come for the placeholder of this rotation.
+pub fn after<'a>(context: &PoolContext<'a>, claim: &NodeClaim, time: Time) -> impl Iterator<Item = &'a NodeClaim> {
+    let placeholder = placeholder_of(context.view, &claim.metadata.name).filter(|_| context.has_several());
+    untaken(context, claim, time).filter(move |came| placeholder.is_none_or(|placeholder| neighbours::suits(came, placeholder)))
+}
+
+/// Nodes that came for placeholders after this time are new to the attempt. Among several, it may get the node of an
+/// older one, and removes those that others had to leave.
+fn since(context: &PoolContext<'_>, claim: &NodeClaim) -> Time {
+    let started = started(context.now, &claim.metadata);
+    if context.has_several() { later(started, -context.settings().ready_timeout) } else { started }
+}
+
+/// Whether a node is new to the attempt, and no other rotation has it.
+pub fn is_new(context: &PoolContext<'_>, claim: &NodeClaim, came: &NodeClaim) -> bool {
+    let since = if came.is_for_placeholder() { since(context, claim) } else { started(context.now, &claim.metadata) };
+    ready::came_after(came, since) && came.node().is_none_or(|node| neighbours::on(context, claim, node).is_none())
+}
+
+/// Whether a node is starting, or the scheduler may not have seen it yet.
+pub fn is_on_its_way(context: &PoolContext<'_>, came: &NodeClaim) -> bool {
+    match came.condition("Initialized") {
+        Some(initialized) => initialized.last_transition_time.is_some_and(|since| context.now - since < TimeDelta::seconds(30)),
+        None => came.is("Launched"),
+    }
 }
 
 /// The reason why further launches for this unbound placeholder are of no use.
 pub fn in_vain(context: &PoolContext<'_>, claim: &NodeClaim, placeholder: &Pod) -> Result<Option<InVain>, Missing> {
     let created = placeholder.metadata.creation_timestamp.unwrap_or(context.now);
-    let initialized = after(context, created).filter(|came| came.is("Initialized"));
+    let is_for_another = |came: &NodeClaim| is_on_its_way(context, came) && neighbours::may_await(context, claim, came);
+    let initialized = after(context, claim, created).filter(|came| came.is("Initialized") && !is_for_another(came));
     let empty = keep(initialized, |came| is_empty(context, claim, came))?;
     let too_small = keep(empty.iter().copied(), |came| is_too_small(context, came, placeholder))?;
     Ok(match too_small.first().and_then(|came| came.node()) {
@@ -47,11 +85,15 @@ pub fn in_vain(context: &PoolContext<'_>, claim: &NodeClaim, placeholder: &Pod) 
 
 /// The NodeClaims that came for this attempt, and serve nobody else. One that can't be judged stays.
 pub fn unused<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Vec<&'a NodeClaim>, Missing> {
-    // The Pods of a leaving node may be planned on them.
-    if context.marks.prelaunched().next().is_some() || context.claims.iter().any(|other| other.is_leaving()) {
+    // The Pods of a leaving node may be planned on them. Those of our own drains have a host, but may go to any Ready node.
+    let leaving = || context.claims.iter().filter(|other| other.is_leaving());
+    let has_host = |other: &NodeClaim| context.anchors.iter().any(|its| its.claim == other.metadata.name && its.surge_path.is_some());
+    if context.marks.prelaunched().next().is_some() || !leaving().all(|other| has_host(other)) {
         return Ok(Vec::new());
     }
-    keep(after(context, started(context.now, &claim.metadata)), |came| {
+    let is_draining = leaving().next().is_some();
+    let is_wanted = |came: &NodeClaim| (is_draining && came.is("Initialized")) || neighbours::may_await(context, claim, came);
+    keep(untaken(context, claim, since(context, claim)).filter(|came| !is_wanted(came)), |came| {
         let is_awaited = !came.is("Initialized") && may_be_awaited(context)?;
         Ok(!is_awaited && (came.node().is_none() || is_empty(context, claim, came)?))
     })
@@ -72,8 +114,13 @@ pub fn reap(context: &PoolContext<'_>, claim: &NodeClaim, came: &NodeClaim) -> P
 /// Whether the Node of a new NodeClaim has no other Pods than its own and the placeholder.
 pub fn is_empty(context: &PoolContext<'_>, claim: &NodeClaim, came: &NodeClaim) -> Result<bool, Missing> {
     let Some(node) = came.node() else { return Ok(false) };
-    let started = started(context.now, &claim.metadata);
-    Ok(ready::reapable(came, started, &claim.metadata.name, context.view.pods_on(node)?, &context.config.placeholder.namespace))
+    Ok(ready::reapable(
+        came,
+        since(context, claim),
+        &claim.metadata.name,
+        context.view.pods_on(node)?,
+        &context.config.placeholder.namespace,
+    ))
 }
 
 /// Whether another Pod may wait for a node of this pool. A disruption in any pool waits for all nodes of its plan.

@@ -10,7 +10,7 @@ use super::{
     ready,
     replacement::{self, Replacement, started},
     rollback::{Cause, rollback},
-    rolling_out, unbound,
+    rolling_out, turns, unbound,
 };
 use crate::{
     api::{
@@ -71,6 +71,7 @@ pub fn pending(context: &PoolContext<'_>, new_nodes: &NewNodes, claim: &NodeClai
         let until = match (gate.until, gate.code) {
             (Some(until), code) => format!("{} ({code})", to_annotation(until)),
             (None, BlockerCode::Frozen) => "the freeze is mended or removed".into(),
+            (None, BlockerCode::NewNodesBad) => "new nodes no longer seem bad".into(),
             (None, code) => format!("pauseWhile is evaluated without a result ({code})"),
         };
         return Ok(next.waiting(format!(
@@ -131,8 +132,13 @@ fn await_replacement(
     if is_disrupted(context, claim)? {
         return Ok(left_to_karpenter(context, claim));
     }
+    let (veto, turn) = Missing::both(node::veto(context, claim, Act::Drain), turns::wait(context, claim))
+        .map_err(|missing| missing.and(dry_run::drain(context, claim)))?;
+    if let (None, Some(why)) = (&veto, turn) {
+        return Ok(Command { wait: Wait::until(context.horizon()), ..next }.waiting(format!("Node {node} is Ready, and {why}")));
+    }
     let mut next = leave_for(context, claim, &node, context.now, next)?;
-    if node::veto(context, claim, Act::Drain)?.is_none() {
+    if veto.is_none() {
         next.events.extend(yielded.into_iter().chain(apart::given_up(context, claim, &node)?));
     }
     Ok(next)
@@ -207,6 +213,10 @@ fn misplaced(
     if claim.node() == Some(node) {
         // The scheduler saw the placeholder before the cordon.
         return Ok(Some((format!("the placeholder runs on the old node {node} itself"), size)));
+    }
+    // A cluster may forbid the label that keeps placeholders off such a node.
+    if let Some(other) = context.owner_of(node).filter(|owner| *owner != claim.metadata.name && context.is_anchored(owner)) {
+        return Ok(Some((format!("the placeholder's node {node} belongs to the rotation of {other}"), size)));
     }
     let Some(host) = host else { return Ok(None) };
     if host.metadata.is_deleting() {
@@ -308,6 +318,7 @@ fn take_over(context: &PoolContext<'_>, claim: &NodeClaim, host: &str, next: &mu
     // seconds, so a node of the same second is new.
     let of_node = || context.view.node(host).ok().flatten().and_then(|node| node.metadata.creation_timestamp);
     let came = its_claim.map_or_else(of_node, |claim| claim.metadata.creation_timestamp).is_some_and(|created| created >= started);
+    let came = came || its_claim.is_some_and(|new| launches::is_new(context, claim, new));
     let is_surplus = |other: &&NodeClaim| its_claim.is_some_and(|host| host.metadata.name != other.metadata.name);
     next.effects
         .extend(launches::unused(context, claim)?.into_iter().filter(is_surplus).map(|other| launches::reap(context, claim, other)));

@@ -112,7 +112,7 @@ pub fn rollback(context: &PoolContext<'_>, claim: &NodeClaim, cause: Cause) -> R
     let say = context.notice_on(claim, Reason::RotationFailed, message);
     // An unmarked failure isn't counted.
     let mark = Effect::Claim(name.clone(), ClaimWrite::SetFailed { at: context.now });
-    next.effects.push(Planned::new(mark).on_landed(say).refused(refusal(context, claim), Vec::from(given_up(context, claim, REFUSED))));
+    next.effects.push(Planned::new(mark).on_landed(say).refused(refusal(context, claim), given_up(context, claim, REFUSED)));
     next.effects.extend(released(context, claim, End::Failed { failed_at: context.now }));
     Ok(next)
 }
@@ -171,9 +171,8 @@ fn words(context: &PoolContext<'_>, claim: &NodeClaim, cause: &Cause) -> Result<
 /// They go after the placeholder, or Karpenter would launch another for it. Only one that nothing but the placeholder
 /// shows as ours goes before.
 fn clean_up_and_reap(context: &PoolContext<'_>, claim: &NodeClaim, state: &PlaceholderState, next: &mut Command) -> Result<(), Missing> {
-    let started = started(context.now, &claim.metadata);
     let unused = launches::unused(context, claim)?;
-    let new = context.claims.iter().filter(|came| ready::came_after(came, started) && !came.metadata.is_deleting());
+    let new = context.claims.iter().filter(|came| launches::is_new(context, claim, came) && !came.metadata.is_deleting());
     for came in new.filter(|came| !unused.contains(came)) {
         if context.view.or_default(is_own_and_empty(context, claim, came, state))? {
             next.effects.push(launches::reap(context, claim, came));

@@ -45,7 +45,7 @@ pub fn wait(context: &PoolContext<'_>, claim: &NodeClaim, placeholder: &Pod, nex
     if let Some(assigned) = said.get(SCHEDULER).filter(|said| said.reason == "Scheduled") {
         return Ok(next.waiting(assigned.message.clone()));
     }
-    if let Some(came) = launches::after(context, started).find(|came| is_on_its_way(context, came)) {
+    if let Some(came) = launches::after(context, claim, started).find(|came| launches::is_on_its_way(context, came)) {
         return Ok(next.waiting(format!("Karpenter brings a node for the placeholder {pod}: NodeClaim {}", came.metadata.name)));
     }
     // The scheduler's words are long, and say the least.
@@ -77,7 +77,7 @@ pub fn wait(context: &PoolContext<'_>, claim: &NodeClaim, placeholder: &Pod, nex
 pub fn unregistered(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<String> {
     let patience = context.settings().ready_timeout / 2;
     let is_late = |came: &&NodeClaim| came.metadata.creation_timestamp.is_some_and(|created| context.now - created > patience);
-    let mut launched = launches::after(context, started(context.now, &claim.metadata)).filter(|came| came.is("Launched"));
+    let mut launched = launches::after(context, claim, started(context.now, &claim.metadata)).filter(|came| came.is("Launched"));
     let name = &launched.find(|came| !came.is("Registered") && came.node().is_none() && is_late(came))?.metadata.name;
     Some(format!(
         "NodeClaim {name} was launched, and its Node has not registered. Look at the instance's boot log, its role and its network"
@@ -87,7 +87,7 @@ pub fn unregistered(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Stri
 /// Whether the cloud has no machine for this placeholder. In a shortage Karpenter's last word changes every few minutes:
 /// it nominates a NodeClaim, fails to launch it, deletes it, and then knows no offering for a while.
 pub fn lacks_capacity(context: &PoolContext<'_>, claim: &NodeClaim, placeholder: &Pod) -> Result<bool, Missing> {
-    if launches::after(context, started(context.now, &claim.metadata)).any(|came| came.is("Launched")) {
+    if launches::after(context, claim, started(context.now, &claim.metadata)).any(|came| came.is("Launched")) {
         return Ok(false);
     }
     let tells_it = |said: &PodEvent| match said.reason.as_str() {
@@ -113,14 +113,6 @@ pub fn names(said: &PodEvent, came: &NodeClaim) -> bool {
         _ => false,
     };
     said.message.split([' ', ',']).any(names_it)
-}
-
-/// Whether a node is starting, or the scheduler may not have seen it yet.
-fn is_on_its_way(context: &PoolContext<'_>, came: &NodeClaim) -> bool {
-    match came.condition("Initialized") {
-        Some(initialized) => initialized.last_transition_time.is_some_and(|since| context.now - since < TimeDelta::seconds(30)),
-        None => came.is("Launched"),
-    }
 }
 
 /// An Event's message. If Karpenter lists why each NodePool can't take the Pod, only the reason of this pool is left.

@@ -51,7 +51,7 @@ pub struct Planning {
 }
 
 impl Planning {
-    /// Nothing starts while a placeholder brings a node: Karpenter would count on the same one.
+    /// Nothing starts without a free slot, and no mark while a placeholder brings a node: Karpenter would count on the same one.
     pub fn beside_placeholder(context: &PoolContext<'_>) -> Self {
         let wait = match context.settings().by {
             Way::Placeholder => Wait::NOTHING,
@@ -282,17 +282,16 @@ impl<'a> Search<'a> {
     }
 
     fn try_placeholder(&mut self, Selected { candidate, claim }: Selected<'a>) -> Result<(), Missing> {
-        // A pool has one anchor.
-        if !self.context.anchors.is_empty() {
+        if !self.slots.admit_beside_placeholders(claim) {
             return Ok(());
         }
         let started = match placeholder::start(self.context, candidate, claim)? {
-            Ok(command) => self.slots.take_placeholder(claim)?.map(|()| command),
+            Ok(command) => self.slots.take_placeholder(claim)?.map(|warning| (command, warning)),
             Err(blocker) => Err(blocker),
         };
         match started {
-            Ok(mut command) => {
-                command.events.extend(losses::notices(self.context, claim));
+            Ok((mut command, warning)) => {
+                command.events.extend(losses::notices(self.context, claim).into_iter().chain(warning));
                 self.by_placeholder = Some(Start { candidate: candidate.clone(), slots: 1, shares: Shares::default(), command });
             }
             Err(blocker) => self.skipped.push(blocker),

@@ -1,0 +1,42 @@
+//! The other rotations of the pool. Karpenter launches nodes for all their placeholders together, and the scheduler gives
+//! a new node to any that fits.
+
+use crate::{
+    api::{karpenter::NodeClaim, pod::Pod, quantity::Resources},
+    pods::{fit::holds, node_of, requests::effective_requests, required_terms},
+    rotation::{context::PoolContext, surge::pod::placeholder_of},
+};
+
+/// The other rotation that has this Node: as its old node, or as its host.
+pub fn on<'a>(context: &PoolContext<'a>, claim: &NodeClaim, node: &str) -> Option<&'a str> {
+    let has_it = |name: &&str| context.owner_of(node) == Some(name) || placeholder_of(context.view, name).and_then(node_of) == Some(node);
+    context.anchors.iter().map(|anchor| anchor.claim.as_str()).filter(|name| *name != claim.metadata.name).find(has_it)
+}
+
+/// The other rotations whose placeholders have no node. Aborted ones end in the order of their anchors.
+pub fn unbound<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Vec<(&'a NodeClaim, &'a Pod)> {
+    let is_other = |other: &&NodeClaim| other.metadata.name != claim.metadata.name;
+    let earlier = context.anchored().take_while(is_other).filter(|other| !context.is_aborted(&other.metadata.name));
+    let later = context.anchored().skip_while(is_other).skip(1);
+    let placeholders = earlier.chain(later).filter_map(|other| Some((other, placeholder_of(context.view, &other.metadata.name)?)));
+    placeholders.filter(|(_, pod)| node_of(pod).is_none()).collect()
+}
+
+/// Whether the placeholder of another rotation may get this new node.
+pub fn may_await(context: &PoolContext<'_>, claim: &NodeClaim, came: &NodeClaim) -> bool {
+    unbound(context, claim).into_iter().any(|(_, placeholder)| suits(came, placeholder))
+}
+
+/// Whether a new node could be for this placeholder. Its labels and its room are known only once it is launched.
+pub fn suits(came: &NodeClaim, placeholder: &Pod) -> bool {
+    let room = Resources::from_raw(&came.status.allocatable).unwrap_or_default();
+    let request = effective_requests(placeholder).unwrap_or_default();
+    let has_room = room.0.iter().all(|(resource, room)| request.get(resource) <= *room);
+    !came.is("Launched") || (has_room && has_labels(came, placeholder))
+}
+
+/// Whether a node has the labels that this placeholder requires.
+pub fn has_labels(claim: &NodeClaim, placeholder: &Pod) -> bool {
+    let mut wishes = required_terms(placeholder).iter().flat_map(|term| term.match_expressions.iter().flatten());
+    wishes.all(|wish| holds(wish, &claim.metadata.labels))
+}

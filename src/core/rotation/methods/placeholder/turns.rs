@@ -1,0 +1,81 @@
+//! Drains take turns if their Pods differ in size. The scheduler spreads small Pods over all hosts that have room, so a
+//! Pod of over half a node would lose the room that came for it, and wait for another node.
+
+use super::replacement::started;
+use crate::{
+    api::{
+        karpenter::NodeClaim,
+        pod::Pod,
+        quantity::Resources,
+        time::{Time, from_api, later},
+    },
+    pods::{
+        comes_back,
+        eviction::is_waited_for,
+        is_placeholder, pod_name,
+        requests::{effective_requests, moves},
+        template,
+        workload::Workload,
+    },
+    rotation::{context::PoolContext, surge::pod::placeholder_of},
+    view::Missing,
+};
+
+/// The passes that an attempt keeps for its drain. An older rotation may take one of them.
+const LAST_PASSES: i32 = 3;
+
+/// The Pods of a node that have no successor yet.
+struct Unplaced<'a> {
+    claim: &'a NodeClaim,
+    large: Vec<&'a Pod>,
+    small: Vec<&'a Pod>,
+}
+
+/// The reason why this drain waits for another one, of any pool.
+pub fn wait(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<String>, Missing> {
+    if !context.has_several() || !has_time(context, claim) {
+        return Ok(None);
+    }
+    let others = context.records.anchored().filter_map(|name| context.view.claims.get(name));
+    let draining = others.filter(|other| other.metadata.deletion_timestamp.is_some_and(|deleted| is_recent(context, deleted)));
+    let (own, others) = Missing::both(unplaced(context, claim), Missing::all(draining.map(|other| unplaced(context, other))))?;
+    Ok(others.iter().find_map(|other| {
+        let large = pod_name(at_risk(context, other, &own).or_else(|| at_risk(context, &own, other))?);
+        Some(format!("its drain waits for that of NodeClaim {}, so that Pod {large} keeps its room", other.claim.metadata.name))
+    }))
+}
+
+/// The wait leads neither into a rollback nor into an expiry.
+fn has_time(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
+    let timeout = later(started(context.now, &claim.metadata), context.settings().ready_timeout);
+    let end = claim.deadline().into_iter().fold(timeout, Time::min);
+    let running = placeholder_of(context.view, &claim.metadata.name).and_then(|pod| pod.status.as_ref()?.start_time.as_ref());
+    later(context.now, context.config.cadence * LAST_PASSES) < end && running.is_none_or(|since| is_recent(context, from_api(since)))
+}
+
+fn is_recent(context: &PoolContext<'_>, since: Time) -> bool {
+    context.now - since < context.derivation.drain_estimate * 2
+}
+
+fn unplaced<'a>(context: &PoolContext<'a>, claim: &'a NodeClaim) -> Result<Unplaced<'a>, Missing> {
+    let pods = context.view.or_default(context.view.pods_of_claim(claim))?.iter();
+    let evicted = pods.filter(|pod| is_waited_for(pod, context.now) && !is_placeholder(pod, &context.config.placeholder.namespace));
+    // A StatefulSet creates the next Pod only when the old one is gone.
+    let lacks_successor = |pod: &Pod| !pod.metadata.is_deleting() || Workload::of(pod).is_some_and(|of| of.kind() == "StatefulSet");
+    let room = Resources::from_raw(&claim.status.allocatable).unwrap_or_default();
+    let is_large = |pod: &&Pod| {
+        let request = effective_requests(pod).unwrap_or_default();
+        let is_over_half =
+            |resource| room.0.get(resource).is_some_and(|room| request.get(resource) > room.saturating_sub(request.get(resource)));
+        ["cpu", "memory"].into_iter().any(is_over_half)
+    };
+    let (large, small) = evicted.filter(|pod| moves(pod) && comes_back(pod) && lacks_successor(pod)).partition(is_large);
+    Ok(Unplaced { claim, large, small })
+}
+
+/// A large Pod of one node whose host the small Pods of the other could go to.
+fn at_risk<'a>(context: &PoolContext<'_>, one: &Unplaced<'a>, other: &Unplaced<'_>) -> Option<&'a Pod> {
+    let large = one.large.iter().copied().min_by_key(|pod| pod_name(pod))?;
+    let pool = context.view.pools.get(one.claim.pool()?)?;
+    other.small.iter().any(|pod| template::refusal(pod, pool, None).is_none()).then_some(large)
+}

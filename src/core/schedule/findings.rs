@@ -15,6 +15,7 @@ mod claims;
 mod drift;
 mod karpenter;
 mod max_age;
+mod surge;
 mod weight;
 
 use advice::RHYTHM;
@@ -138,6 +139,9 @@ pub fn findings(policy: &Policy, schedule: &Schedule, pool: &NodePool, claims: u
     found.retain(|finding| finding.code == Code::HardCapExceeded || !RHYTHM.contains(&finding.code) || Some(finding.code) == worst);
     if let Some(finding) = found.iter_mut().find(|finding| Some(finding.code) == worst) {
         let advice = match on.enough_at_once(finding.code).map(|enough| on.at_once_in_words(enough)) {
+            _ if let Some(enough) = on.enough_surge(finding.code) => {
+                format!("set surge.maxSurge to {enough}. Otherwise, {}", on.advice(finding.code))
+            }
             Some(at_once) if policy.settings.by == Way::Karpenter => format!("set {at_once}"),
             Some(at_once) => {
                 let drift = if policy.settings.replace_drifted { ", with driftInWindows in place of replaceDrifted" } else { "" };
@@ -151,7 +155,7 @@ pub fn findings(policy: &Policy, schedule: &Schedule, pool: &NodePool, claims: u
     found
 }
 
-/// The nodes at a time that a pool needs, if it is too large for its way. The findings advise the same.
+/// The nodes that Karpenter must replace at a time, if a pool is too large for its way.
 pub fn needed_at_once(settings: &Settings, schedule: &Schedule, pool: &NodePool, claims: usize, derivation: &Derivation) -> Option<usize> {
     let on = On { settings, schedule, pool, claims: i64::try_from(claims).unwrap_or(i64::MAX), derivation };
     let code = [Code::ThroughputBelowArrival, Code::ThroughputBurstShortfall].into_iter().find(|code| on.check(*code).is_some())?;

@@ -28,8 +28,8 @@ pub fn max_age_not_kept(
     let why = match max_age_kept_for(pool, schedule, settings, now, derivation)? {
         Ok(most) if nodes <= most => return None,
         Ok(most) => format!(
-            "the windows can replace {most} nodes of one age in time, and the pool has {nodes}. Add windows, make them longer, or let \
-             Karpenter replace more at a time (surge.by, surge.atOnce)"
+            "the windows can replace {most} nodes of one age in time, and the pool has {nodes}. Add windows, make them longer, or replace \
+             more at a time (surge.maxSurge, or surge.atOnce with by: Karpenter)"
         ),
         Err(why) => why,
     };

@@ -266,6 +266,18 @@ fn whoever_follows_the_advice_has_no_finding_left() {
 }
 
 #[test]
+fn a_large_pool_is_advised_the_smallest_max_surge_that_is_enough() {
+    let nightly = json!([{"timezone": "UTC", "days": ["Mon-Sun"], "start": "01:00", "end": "05:00"}]);
+    let spec = |max_surge: u32| json!({"maintenanceWindows": nightly, "surge": {"maxSurge": max_surge}});
+    for nodes in [150, 300, 500] {
+        let finding = found(spec(1), json!({}), nodes).remove(0);
+        let advised: u32 = finding.split_once("set surge.maxSurge to ").unwrap().1.split_once('.').unwrap().0.parse().unwrap();
+        assert_eq!(found(spec(advised), json!({}), nodes), NONE);
+        assert_eq!(names(spec(advised - 1), json!({}), nodes), ["ThroughputBurstShortfall"]);
+    }
+}
+
+#[test]
 fn throughput_below_arrival() {
     assert_eq!(
         found(json!({}), json!({}), 20),

@@ -19,8 +19,12 @@ pub fn forbid(name: &str, rule: Value, allowed: &str) -> [Value; 2] {
 }
 
 pub fn forbid_to(user: &str, name: &str, rule: Value, allowed: &str) -> [Value; 2] {
+    forbid_if(&format!("request.userInfo.username == '{user}'"), name, rule, allowed)
+}
+
+pub fn forbid_if(condition: &str, name: &str, rule: Value, allowed: &str) -> [Value; 2] {
     let spec = json!({"validations": [{"expression": allowed, "message": "kept by its owner"}]});
-    let [policy, mut binding] = bound("Validating", name, rule, &format!("request.userInfo.username == '{user}'"), spec);
+    let [policy, mut binding] = bound("Validating", name, rule, condition, spec);
     binding["spec"]["validationActions"] = json!(["Deny"]);
     [policy, binding]
 }

@@ -53,6 +53,7 @@ mod services;
 mod session;
 mod shell;
 mod storm;
+mod surge;
 mod tenants;
 mod trouble;
 mod wire;

@@ -1,0 +1,131 @@
+//! Several rotations by placeholder at a time, on real Karpenter. `make verify` runs it on the oldest version, too.
+
+pub mod bed;
+
+use control_plane::Workload;
+use futures::future::join_all;
+use noderotation::api::keys::ZONE_LABEL;
+use serde_json::json;
+
+use self::bed::{Bed, Figures, NODES, ZONES, fill_evenly, fill_unevenly, slots, start, zoned};
+use crate::{passes::annotation, policy::With, recovery::spoil_new_pods_if};
+
+#[track_caller]
+fn assert_smooth(name: &str, figures: &Figures) {
+    println!("{name}: {figures}");
+    assert!(figures.drains == NODES as usize && figures.launches <= 21, "{name}: {figures}");
+    assert_eq!((figures.moves, figures.waited_for_a_boot()), (figures.pods, 0), "{name}: {figures}");
+}
+
+/// A pool with one slot, and one that Karpenter replaces for drift, go beside it for as long.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn eighteen_nodes_go_six_at_a_time_and_no_pod_moves_twice_or_waits_for_a_node() {
+    let passes = start().await;
+    let [several, one, drift] = [zoned("several"), zoned("one"), zoned("drift").budget("6")];
+    tokio::join!(fill_evenly(&passes, &several, NODES), fill_evenly(&passes, &one, 9), fill_evenly(&passes, &drift, NODES));
+    let bed = Bed::begin(passes).await;
+    let passes = &bed.passes;
+    let drift = drift.expire_after("700h");
+    tokio::join!(passes.restart(slots("several", 6)), passes.restart(slots("one", 1)), passes.install(&drift));
+    bed.until_restarted(&["several"]).await;
+
+    println!("maxSurge 1: {}\nKarpenter's drift: {}", bed.figures("one").await, bed.figures("drift").await);
+    assert_smooth("maxSurge 6", &bed.figures("several").await);
+    assert_eq!(passes.outcomes("several").await, json!({"success": NODES}));
+    assert!((4..=6).contains(&bed.history().await.most_claims("several", |claim| annotation(claim, "state").is_some())));
+    passes.assert_rights_sufficed();
+}
+
+async fn uneven(pools: &[&str], max_surge: u32) -> Figures {
+    let passes = start().await;
+    fill_unevenly(&passes, &Vec::from_iter(pools.iter().map(|name| zoned(name)))).await;
+    let bed = Bed::begin(passes).await;
+    join_all(pools.iter().map(|name| bed.passes.restart(slots(name, max_surge)))).await;
+    bed.until_restarted(pools).await;
+    bed.figures("").await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn small_pods_leave_a_large_one_its_room_in_one_pool() {
+    assert_smooth("uneven, one pool", &uneven(&["web"], 6).await);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn small_pods_leave_a_large_one_its_room_in_six_pools() {
+    assert_smooth("uneven, six pools", &uneven(&["a", "b", "c", "d", "e", "f"], 1).await);
+}
+
+/// No rule serves these two, so their price is only printed.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn pools_with_pods_of_middle_sizes_or_with_eager_consolidation_are_replaced() {
+    let passes = start().await;
+    let eager = zoned("eager").spec("disruption", json!({"consolidationPolicy": "WhenEmptyOrUnderutilized", "consolidateAfter": "0s"}));
+    fill_evenly(&passes, &eager, NODES).await;
+    let workloads = [("middle", "3500m", 18), ("small", "850m", 81)];
+    let workloads = workloads.map(|(name, cpu, pods)| Workload::new(name, "middle").cpu(cpu).replicas(pods).without_budget());
+    passes.apply(&Vec::from_iter(workloads.iter().flat_map(Workload::objects))).await;
+    passes.install(&zoned("middle")).await;
+    passes.kubectl("rollout status deployments").await;
+    let bed = Bed::begin(passes).await;
+    let pools = ["middle", "eager"];
+    join_all(pools.map(|name| bed.passes.restart(slots(name, 6)))).await;
+    bed.until_restarted(&pools).await;
+    for name in pools {
+        println!("{name}: {}", bed.figures(name).await);
+        assert_eq!(bed.passes.totals(name).await["failure"], 0, "{name}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn a_bad_image_drains_no_more_nodes_than_with_one_slot_or_at_most_six_more_if_it_comes_later() {
+    let passes = start().await;
+    let pools = [("one", 1, 4), ("first", 6, 8), ("later", 6, NODES)];
+    join_all(pools.map(async |(name, _, nodes)| fill_evenly(&passes, &zoned(name), nodes).await)).await;
+    let spoil = |apps: &str| format!("object.metadata.?labels.?app.orValue('') in ['probe', {apps}]");
+    spoil_new_pods_if(&passes, &spoil("'one', 'first'")).await;
+    let bed = Bed::begin(passes).await;
+    let passes = &bed.passes;
+    join_all(pools.map(|(name, max_surge, _)| passes.restart(slots(name, max_surge).with("surge.settleTimeout", "40s")))).await;
+    bed.until("three nodes are through", async || passes.totals("later").await["success"].as_u64() >= Some(3)).await;
+    spoil_new_pods_if(passes, &spoil("'one', 'first', 'later'")).await;
+    let good = bed.figures("later").await.drains;
+    bed.until("it is told", async || !passes.told("WorkloadNotBack", "default/later").await.is_empty()).await;
+    let mut more_passes = 0..8;
+    bed.until("further nodes would have gone", async || more_passes.next().is_none()).await;
+
+    let [one, first, later] =
+        [bed.figures("one").await.drains, bed.figures("first").await.drains, bed.figures("later").await.drains - good];
+    println!("drains onto a bad image: {one} with one slot, {first} with six, {later} with six if it comes later");
+    assert!(one == 1 && first == one && later <= one + 6, "{one}, {first}, {later}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn the_limit_on_nodes_holds_and_a_shortage_in_one_zone_lets_the_other_go_on() {
+    let passes = start().await;
+    let limited = zoned("limited");
+    fill_evenly(&passes, &limited, 8).await;
+    passes.install(&limited.limits(json!({"nodes": 10}))).await;
+    passes.install(&zoned("short")).await;
+    for zone in ZONES {
+        let selector = json!({"karpenter.sh/nodepool": "short", ZONE_LABEL: zone});
+        let workload = Workload::new(zone, "short").cpu("1350m").replicas(25).max_unavailable(25).pod_spec("nodeSelector", selector);
+        passes.deploy(&workload).await;
+        passes.plane.wait_for_pods(&workload).await.unwrap();
+    }
+    passes.apply(&bed::shortage("short", ZONES[1])).await;
+    let bed = Bed::begin(passes).await;
+    let passes = &bed.passes;
+    tokio::join!(passes.restart(slots("limited", 6)), passes.restart(slots("short", 6).with("surge.readyTimeout", "100s")));
+    bed.until_restarted(&["limited"]).await;
+    bed.until("the first zone is through", async || passes.totals("short").await["success"] == 5).await;
+
+    println!("limited: {}\nshort: {}, {}", bed.figures("limited").await, bed.figures("short").await, passes.outcomes("short").await);
+    assert_eq!((bed.history().await.claims_max("limited"), passes.outcomes("limited").await), (10, json!({"success": 8})));
+    assert_eq!(bed.figures("short").await.waited_for_a_boot(), 0);
+}

@@ -161,7 +161,13 @@ impl Passes {
                         key.starts_with(PREFIX)
                             && !matches!(
                                 &key[PREFIX.len()..],
-                                "totals" | "history" | "cooldowns" | "last-failure" | "no-node-at" | "last-rotation-at" | "window-settled-at"
+                                "totals"
+                                    | "history"
+                                    | "cooldowns"
+                                    | "last-failure"
+                                    | "no-node-at"
+                                    | "last-rotation-at"
+                                    | "window-settled-at"
                             )
                     });
                     // Workloads that are back stay in this record for `settleTimeout`.

@@ -80,7 +80,11 @@ fn change(change: &Change, pools: &[&str], lead: &str) -> String {
     let verb = if lead.is_empty() && choice.is_empty() { "Change" } else { "change" };
     let heading = paragraph(&format!("{lead}{choice}{verb} the manifest of NodePool {}:", pools.join(", ")));
     let lines: String = change.manifest.lines().map(|line| format!("    {line}\n")).collect();
-    let when = if change.patch_afterwards.is_some() { "Then at once, because the apply removes your entries. Also without a manifest:" } else { "Without a manifest:" };
+    let when = if change.patch_afterwards.is_some() {
+        "Then at once, because the apply removes your entries. Also without a manifest:"
+    } else {
+        "Without a manifest:"
+    };
     let (kind, patch): (_, &Value) = change.addition.as_ref().map_or(("merge", &change.patch), |addition| ("json", addition));
     let command = format!("kubectl patch nodepool {} --type={kind} -p {}", words(pools.iter().copied()), shell_word(&patch.to_string()));
     format!("{heading}{lines}{}{when}\n    {command}\n", paragraph(&change.cost))

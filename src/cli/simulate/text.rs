@@ -12,11 +12,14 @@ use crate::{
         screen::{Screen, Styled, Tone, counted},
     },
     schedule::findings::Finding,
-    world::{history::Remedy, scenario::{
-        forecast::{Fate, Forecast, PoolForecast},
-        gaps::WorkloadGaps,
-        sum::Stretch,
-    }},
+    world::{
+        history::Remedy,
+        scenario::{
+            forecast::{Fate, Forecast, PoolForecast},
+            gaps::WorkloadGaps,
+            sum::Stretch,
+        },
+    },
 };
 
 /// The column in which the answers begin.

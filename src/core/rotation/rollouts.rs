@@ -259,7 +259,8 @@ pub fn gaps(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Notic
     let evicted = pods.iter().filter(|pod| is_serving(pod) && is_waited_for(pod, context.now));
     let mut evicted = BTreeMap::from_iter(evicted.filter_map(|pod| Some((Workload::of(pod)?, pod))));
     evicted.retain(|workload, _| moving.iter().all(|pod| pod.workload != *workload));
-    let exposed = Missing::all(evicted.iter().map(|(workload, pod)| Ok(exposed_pods(context, workload, pod)?.map(|count| (workload, count)))))?;
+    let exposed =
+        Missing::all(evicted.iter().map(|(workload, pod)| Ok(exposed_pods(context, workload, pod)?.map(|count| (workload, count)))))?;
     let (alone, together): (Vec<_>, Vec<_>) = exposed.into_iter().flatten().partition(|(_, count)| *count == 1);
     let remedies = [(!alone.is_empty()).then_some(REMEDY), (!together.is_empty()).then_some(SPREAD)];
     let remedies = Vec::from_iter(remedies.into_iter().flatten()).join(". ");

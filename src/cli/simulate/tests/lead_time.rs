@@ -22,7 +22,8 @@ fn no_seeded_fleet_has_an_expiry_that_a_cautious_age_would_avoid() {
         let expired = |age: Value| {
             let windows = json!([{"timezone": "UTC", "days": days, "start": "01:00", "end": "05:00"}]);
             let spec = json!({"nodePoolSelector": {}, "maintenanceWindows": windows, "ageThreshold": age});
-            let policy = json!({"apiVersion": "noderotation.io/v1alpha1", "kind": "RotationPolicy", "metadata": {"name": "p"}, "spec": spec});
+            let policy =
+                json!({"apiVersion": "noderotation.io/v1alpha1", "kind": "RotationPolicy", "metadata": {"name": "p"}, "spec": spec});
             forecast(&[fleet.clone(), vec![policy]], "28").pools[0].with.expired
         };
         let cautious_age = life - 2 * 24 * longest_wait - grace - 1;

@@ -36,7 +36,7 @@ pub struct Change {
     /// The part that no manifest may have, as a JSON patch for the time after the first pass.
     pub patch_afterwards: Option<Value>,
     pub cost: String,
-    /// Whether Karpenter may then disrupt more nodes at some hour. That is the operator's choice.
+    /// Whether Karpenter may then disrupt more nodes at some hour. The operator must choose.
     pub loosens: bool,
     /// A JSON patch that only adds. Unlike `patch`, it keeps entries that came after the NodePool was read.
     #[serde(skip)]

@@ -34,8 +34,10 @@ pub struct Answer {
 
 pub fn answers(forecast: &Forecast) -> [Answer; 3] {
     let (verdict, tone) = verdict(forecast);
+    let says_all = forecast.needs_no_passes() && tone == Tone::Good;
+    let first = if says_all { verdict + &consolidation(forecast) } else { format!("{verdict} {}{}", fates(forecast), consolidation(forecast)) };
     [
-        Answer { question: "Is every node safe?", text: format!("{verdict} {}", fates(forecast)), tone },
+        Answer { question: "Is every node safe?", text: first, tone },
         Answer { question: "What does it cost?", text: drains(forecast) + &gaps(forecast), tone: Tone::Plain },
         Answer { question: "What should I change?", text: advice(forecast), tone: Tone::Plain },
     ]
@@ -88,11 +90,14 @@ fn fates(forecast: &Forecast) -> String {
         let limit = if is_too_old { "Some nodes pass maxAge" } else { "No node passes maxAge" };
         text += &format!(" {limit}: the oldest reaches {}.", words(oldest));
     }
-    text += &format!(" Without it, {}.", fate_of(forecast, |pool| &pool.without, ""));
-    if forecast.pools.iter().any(|pool| pool.consolidates) {
-        text += &format!(" Either way, consolidation moves Pods outside the windows in {}.", names(forecast, |pool| pool.consolidates));
+    text + &format!(" Without it, {}.", fate_of(forecast, |pool| &pool.without, ""))
+}
+
+fn consolidation(forecast: &Forecast) -> String {
+    match names(forecast, |pool| pool.consolidates) {
+        pools if pools.is_empty() => pools,
+        pools => format!(" Either way, consolidation moves Pods outside the windows in {pools}."),
     }
-    text
 }
 
 /// The reason for moves outside the windows, if neither the verdict nor an expiry tells it.

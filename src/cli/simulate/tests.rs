@@ -68,7 +68,7 @@ fn rare_windows_have_a_price_and_the_answer_ends_with_the_remedy() {
     insta::assert_snapshot!(answer("Wed,Sat 02:00-06:00 Europe/Berlin"), @"2.1 times the drains: 35 instead of 17. Open a window every night: 1.2 times the drains.");
     insta::assert_snapshot!(answer("daily 02:00-06:00 Europe/Berlin"), @"1.2 times the drains: 20 instead of 17. Nothing.");
     // One node expires before the first window opens at ten.
-    insta::assert_snapshot!(answer("Wed,Sat 10:00-12:00 Europe/Berlin"), @"2.1 times the drains: 35 instead of 17. Open a window every day: 1.2 times the drains, and Karpenter expires 0 nodes instead of 1.");
+    insta::assert_snapshot!(answer("Wed,Sat 10:00-12:00 Europe/Berlin"), @"2.1 times the drains: 35 instead of 17. Open a window every day: 1.2 times the drains, and Karpenter expires 0 nodes instead of 1. Open a window now for the oldest nodes of data, by `noderotation open`.");
 }
 
 #[test]

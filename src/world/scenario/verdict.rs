@@ -88,7 +88,7 @@ pub(super) fn of(scenario: &Scenario, rule: &Rule<'_>, played: &Played, findings
     Verdict { trouble, exceptions: case.exceptions(trouble) }
 }
 
-/// Whether the forecast shows that this finding's fear doesn't come true. That takes a whole life of the nodes. Only a new
+/// Whether the forecast shows that this finding's fear doesn't come true. The proof takes a whole life of the nodes. Only a new
 /// image gives all of them one age.
 pub(super) fn disproves(scenario: &Scenario, rule: &Rule<'_>, verdict: &Verdict, finding: &str) -> bool {
     let life = rule.derivation.expire_after.into_iter().chain(rule.derivation.max_age).min();

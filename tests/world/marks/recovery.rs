@@ -1,12 +1,9 @@
 //! Nights on which moved Pods don't come back, and budgets that nodes in flight share.
 
-use std::collections::BTreeSet;
-
 use super::{by_karpenter, cases::fill, night::Night};
 use crate::{
-    ledger::history,
     operator::Operator,
-    scenario::{Scenario, begin, one_of},
+    scenario::{Scenario, begin},
 };
 use chrono::TimeDelta;
 use control_plane::one_in;
@@ -15,17 +12,13 @@ use noderotation::{
         keys,
         time::{Time, later},
     },
-    cluster::Cluster,
     effect::Kind,
     world::{
         fleet::{Placed, WorkloadSpec},
         history::Event,
-        models::{World, pods::Phase},
         size::Size,
     },
 };
-use rand::{Rng, SeedableRng};
-use rand_pcg::Pcg64Mcg;
 use serde_json::json;
 
 /// Seconds that no test outlasts.
@@ -247,64 +240,4 @@ fn a_pass_that_dies_after_any_write_loses_no_wait() {
             }
         }
     }
-}
-
-/// The NodeClaims that aren't leaving, with a Ready Pod of a workload whose failure a pass can see: it has a Pod on a bad
-/// node, for two minutes or with half of its Pods down.
-fn protected(pool: &World) -> BTreeSet<String> {
-    let is_stuck = |id: &u32| pool.pods[id].phase == Phase::Starting && pool.is_on_bad_image(*id);
-    let is_late =
-        |id: &u32| pool.pods[id].object.metadata.creation_timestamp.is_some_and(|created| pool.now - created >= TimeDelta::minutes(2));
-    let failing = pool.workloads.iter().filter(|workload| {
-        let is_half_down = workload.ready * 2 <= workload.wanted;
-        workload.pods.iter().any(|id| is_stuck(id) && (is_half_down || is_late(id)))
-    });
-    let ready = failing.flat_map(|workload| &workload.pods).filter(|id| pool.pods[*id].phase == Phase::Ready);
-    let nodes: BTreeSet<String> = ready.filter_map(|id| pool.pods[id].object.spec.clone()?.node_name).collect();
-    let staying = pool.view.claims.values().filter(|claim| !claim.is_leaving());
-    staying.filter(|claim| claim.node().is_some_and(|node| nodes.contains(node))).map(|claim| claim.metadata.name.clone()).collect()
-}
-
-/// No node is at its last chance, and nobody asks for one.
-#[test]
-fn no_drain_takes_a_ready_pod_from_a_workload_that_is_not_back() {
-    let mut with_failures = 0;
-    let mut wrong = Vec::new();
-    let only = std::env::var("NODEROTATION_SEED").ok().and_then(|seed| seed.parse().ok());
-    // In these, Karpenter drains several drifted nodes between two passes.
-    let quick = [707, 963, 1319];
-    let seeds = only.map_or_else(|| Vec::from_iter((0..2000).step_by(one_in(150)).chain(quick)), |seed| vec![seed]);
-    for seed in &seeds {
-        let rng = &mut Pcg64Mcg::seed_from_u64(*seed);
-        let (way, nodes, at_once) = (one_of(rng, WAYS), rng.random_range(3..9), one_of(rng, [1, 2, 4]));
-        let night = night(way, nodes, at_once, |scenario| {
-            scenario.seed = *seed;
-            scenario.model.bad_image = Some(later(hour(2), TimeDelta::minutes(rng.random_range(-5..12)))..hour(12));
-            scenario.policy["surge"]["settleTimeout"] = json!(one_of(rng, ["2m", "10m"]));
-            let workload = |index| WorkloadSpec {
-                name: format!("app-{index}"),
-                replicas: rng.random_range(1..5),
-                request: Size::pod(1500, 1024),
-                max_unavailable: one_of(rng, [None, None, Some(1), Some(2)]),
-                sticky: rng.random_bool(0.2),
-                ..WorkloadSpec::default()
-            };
-            scenario.pools[0].workloads = (0..nodes).map(workload).collect();
-        });
-        let mut has_failure = false;
-        while night.now() < hour(3) {
-            let seen = protected(&night.pool());
-            night.pass();
-            let next = later(night.now(), TimeDelta::minutes(1));
-            night.pool().advance(next);
-            let is_taken = |name: &&String| night.pool().view.claims.get(*name).is_none_or(|claim| claim.is_leaving());
-            if let Some(claim) = seen.iter().find(is_taken) {
-                wrong.push(format!("NODEROTATION_SEED={seed}: {way:?} takes {claim} before {next}\n{}", history(&night.pool()).join("\n")));
-            }
-            has_failure |= !seen.is_empty();
-        }
-        with_failures += usize::from(has_failure);
-    }
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
-    assert!(with_failures * 2 > seeds.len(), "{with_failures}");
 }

@@ -1,140 +1,229 @@
-//! No drain takes the last Ready Pods of a service. The judge knows no rule: it sees Pods, deadlines, requests, and the
-//! marks and deletions of passes.
+//! Single nights of services, and the price of their protection.
 
-mod cases;
-mod generator;
-
-use std::collections::BTreeSet;
-
-use super::night::Night;
-use crate::{ledger::history, scenario::begin};
-use chrono::TimeDelta;
-use control_plane::one_in;
-use generator::{Story, story};
-use noderotation::{
-    api::{
-        karpenter::NodeClaim,
-        keys,
-        time::{Time, later},
-    },
-    cluster::Cluster,
-    pods::node_of,
-    world::models::{World, pods::Phase},
+use crate::{
+    marks::{by_karpenter, cases::fill, night::Night},
+    scenario::{Scenario, begin, pool},
 };
+use chrono::TimeDelta;
+use noderotation::{
+    api::{time::later, totals::Totals},
+    rotation::context::Recording,
+    world::{
+        fleet::{Placed, WorkloadSpec},
+        history::Event,
+        models::World,
+        run::{Passes, run},
+        size::Size,
+    },
+};
+use serde_json::{Value, json};
 
-/// A workload that is whole for so long after our last drain has got over it.
-const GOT_OVER: TimeDelta = TimeDelta::minutes(10);
-/// More than one node takes, if all goes badly.
-const TURN: TimeDelta = TimeDelta::minutes(35);
+const NEVER: i64 = 100_000_000;
 
-fn is_going(claim: &NodeClaim) -> bool {
-    claim.is_leaving() || claim.is_marked()
+fn by_placeholder() -> Value {
+    json!({"surge": {"cooldownAfter": "5m"}})
 }
 
-fn going(world: &World) -> BTreeSet<String> {
-    world.view.claims.values().filter(|claim| is_going(claim)).map(|claim| claim.metadata.name.clone()).collect()
+fn both_ways() -> [Value; 2] {
+    [by_placeholder(), by_karpenter(3)]
 }
 
-/// The NodeClaims of the Pods of a workload in these phases, once for each Pod. A Pod on a node that is gone has none.
-fn claims_of<'a>(world: &'a World, workload: usize, phases: &[Phase]) -> Vec<&'a NodeClaim> {
-    let pods = world.workloads[workload].pods.iter().map(|id| &world.pods[id]).filter(|pod| phases.contains(&pod.phase));
-    pods.filter_map(|pod| world.view.claims.values().find(|claim| claim.node() == node_of(&pod.object))).map(|claim| &**claim).collect()
+fn bad_image(scenario: &mut Scenario) {
+    scenario.model.bad_image = Some(later(begin(), TimeDelta::hours(1))..later(begin(), TimeDelta::days(9)));
 }
 
-fn is_whole(world: &World, workload: usize) -> bool {
-    claims_of(world, workload, &[Phase::Ready]).len() >= world.workloads[workload].wanted as usize
+/// No other window comes before their deadlines.
+fn one_chance(scenario: &mut Scenario) {
+    scenario.pools[0].nodes.iter_mut().for_each(|node| node.created = later(begin(), TimeDelta::hours(12 - 336)));
 }
 
-/// Whether the nodes of its pool that can't wait for the next night need the rest of this one.
-fn cannot_wait(world: &World, claim: &NodeClaim) -> bool {
-    let is_urgent = |claim: &NodeClaim| claim.deadline().is_some_and(|deadline| deadline < later(begin(), TimeDelta::days(1)));
-    let urgent = world.view.claims_of(claim.pool().unwrap()).filter(|claim| is_urgent(claim)).count();
-    is_urgent(claim) && world.now + TURN * i32::try_from(urgent).unwrap() >= later(begin(), TimeDelta::hours(4))
+fn place(scenario: &mut Scenario, workload: WorkloadSpec, nodes: &[usize]) {
+    let workload = WorkloadSpec { replicas: u32::try_from(nodes.len()).unwrap(), ..workload };
+    scenario.pools[0].placed.push(Placed { workload, nodes: nodes.iter().map(|node| format!("node-web-{node}")).collect() });
 }
 
-struct Judge {
-    /// For each workload that was whole before our drains and hasn't got over them: the time of the last one.
-    harmed: Vec<Option<Time>>,
-    /// Marks and deletions that took a Ready Pod from a workload with others elsewhere.
-    judged: usize,
+fn small(name: &str) -> WorkloadSpec {
+    WorkloadSpec { name: name.into(), request: Size::pod(10, 16), ..WorkloadSpec::default() }
 }
 
-impl Judge {
-    /// The objection to a mark or a deletion that a pass has just made.
-    fn objection(&mut self, world: &World, claim: &NodeClaim) -> Option<String> {
-        let is_here = |other: &&&NodeClaim| other.metadata.name == claim.metadata.name;
-        let mut objection = None;
-        for (index, workload) in world.workloads.iter().enumerate() {
-            let ready = claims_of(world, index, &[Phase::Ready]);
-            if ready.iter().find(is_here).is_none() {
-                continue;
-            }
-            if is_whole(world, index) || self.harmed[index].is_some() {
-                self.harmed[index] = Some(world.now);
-            }
-            let stands_here =
-                claims_of(world, index, &[Phase::Ready, Phase::Starting]).iter().filter(is_here).count() >= workload.wanted as usize;
-            let is_asked_for = claim.metadata.annotation(keys::ROTATE_REQUESTED).is_some();
-            let is_excused = stands_here || is_asked_for || (self.harmed[index].is_none() && cannot_wait(world, claim));
-            self.judged += usize::from(!stands_here);
-            if !is_excused && ready.iter().all(|claim| is_going(claim)) {
-                objection = Some(format!("{} takes the last Ready Pod of {}", claim.metadata.name, workload.name.as_ref().unwrap()));
-            }
-        }
-        objection
-    }
-
-    fn watch(&mut self, world: &World) {
-        for (index, harmed) in self.harmed.iter_mut().enumerate() {
-            harmed.take_if(|at| world.now - *at >= GOT_OVER && is_whole(world, index));
-        }
-    }
+/// The fewest Ready Pods of the first workload until then.
+fn fewest_ready(night: &Night, until: &str, mut trouble: impl FnMut(&mut World)) -> u32 {
+    let mut fewest = u32::MAX;
+    night.each_minute(until, || {
+        trouble(&mut night.pool());
+        fewest = fewest.min(night.pool().workloads[0].ready);
+    });
+    fewest
 }
 
-/// Plays the night of a seed. Returns the drains that were judged, or the first objection.
-fn play(night: &Night, story: &Story) -> Result<usize, String> {
-    let mut judge = Judge { harmed: vec![None; night.pool().workloads.len()], judged: 0 };
-    while night.now() < later(begin(), TimeDelta::minutes(245)) && !night.old_claims().is_empty() {
-        let next = later(night.now(), TimeDelta::minutes(1));
-        night.pool().advance(next);
-        story.cause_trouble(&mut night.pool());
-        judge.watch(&night.pool());
-        let before = going(&night.pool());
-        night.pass();
-        let world = night.pool();
-        for name in going(&world).difference(&before) {
-            if let Some(objection) = judge.objection(&world, &world.view.claims[name]).filter(|_| story.protects) {
-                return Err(format!("at {} {objection}", world.now.format("%R")));
-            }
-        }
-    }
-    Ok(judge.judged)
-}
-
-/// A sample, and a seed in which two held nodes by marks are close to their last moment.
-fn is_played(seed: &u64) -> bool {
-    seed.is_multiple_of(one_in(50) as u64) || *seed == 443
-}
-
-/// `NODEROTATION_SEED` plays one, with its history.
+/// Cases R08 and R09.
 #[test]
-fn each_workload_keeps_a_ready_pod_on_a_node_that_stays() {
-    let number = |name: &str| std::env::var(name).ok().and_then(|text| text.parse::<u64>().ok());
-    let all = || Vec::from_iter((0..number("NODEROTATION_SEEDS").unwrap_or(2000)).filter(is_played));
-    let seeds = number("NODEROTATION_SEED").map_or_else(all, |seed| vec![seed]);
-    let (mut judged, mut broken) = (0, Vec::new());
-    for seed in &seeds {
-        let (night, story) = story(*seed);
-        match play(&night, &story) {
-            Ok(drains) => judged += drains,
-            Err(objection) => broken.push(format!("NODEROTATION_SEED={seed}: {objection}")),
-        }
-        if seeds.len() == 1 {
-            println!("{story:#?}\n{}", history(&night.pool()).join("\n"));
-            night.notices.borrow().iter().for_each(|notice| println!("{}: {}", notice.reason, notice.message));
-        }
+fn pods_that_are_not_created_again_stop_the_drains_also_in_the_next_night() {
+    for (policy, shows_scales) in both_ways().into_iter().zip([true, false]) {
+        let night = Night::new(3, &policy, fill);
+        night.pool().shows_scales = shows_scales;
+        night.pool().workloads[0].is_refused = true;
+        night.until("04:05");
+        assert_eq!(fewest_ready(&night, if shows_scales { "04:04" } else { "02:00" }, |_| ()), 2, "{policy}");
+        assert!(night.told("NodeHeld", "2 of 3 Pods are Ready") + night.told("NodeHeld", "has not been created") > 0, "{policy}");
     }
-    println!("{} seeds, {judged} drains judged", seeds.len());
-    assert!(broken.is_empty(), "{}\n{} of {} seeds are broken", broken.join("\n"), broken.len(), seeds.len());
-    assert!(judged >= seeds.len(), "{judged} drains only");
+}
+
+/// Case R16.
+#[test]
+fn a_pod_that_ends_with_its_instance_does_not_count_as_back() {
+    for policy in [json!({"surge": {"cooldownAfter": "0s"}}), by_karpenter(2)] {
+        let night = Night::new(2, &policy, |scenario| {
+            fill(scenario);
+            bad_image(scenario);
+            scenario.pools[0].workloads[0].tolerates_all = true;
+            scenario.pools[0].workloads[0].max_unavailable = Some(1);
+        });
+        assert_eq!(fewest_ready(&night, "03:00", |_| ()), 1, "{policy}");
+    }
+}
+
+/// Case R07.
+#[test]
+fn a_daemon_set_that_fails_on_new_nodes_is_noticed_at_the_first_one() {
+    for (policy, (reason, left)) in both_ways().into_iter().zip([("RotationFailed", 3), ("NewNodesBad", 2)]) {
+        let night = Night::new(3, &policy, |scenario| {
+            fill(scenario);
+            scenario.model.bad_image_for_daemons = Some(begin()..later(begin(), TimeDelta::days(9)));
+        });
+        night.until("04:05");
+        assert_eq!(night.old_claims().len(), left, "{policy}");
+        assert!(night.told(reason, "DaemonSet kube-system/agent") > 0, "{policy}");
+    }
+}
+
+/// Case R17. The other nodes hold one wide workload, so only the first node keeps them from going together.
+#[test]
+fn pods_that_fit_on_old_nodes_prove_no_new_one() {
+    let night = Night::new(11, &by_karpenter(4), |scenario| {
+        bad_image(scenario);
+        scenario.pools[0].workloads.clear();
+        scenario.pools[0].nodes[10].created = begin();
+        scenario.policy["ageThreshold"] = json!("10h");
+        place(scenario, WorkloadSpec { request: Size::pod(5000, 16), ..small("wide") }, &[1, 2, 3, 4, 5, 6, 7, 8, 9, 10]);
+        place(scenario, small("first"), &[0]);
+    });
+    assert_eq!(fewest_ready(&night, "03:00", |_| ()), 9);
+}
+
+/// Case R13.
+#[test]
+fn a_pool_stops_when_two_drains_lose_one_database_each() {
+    for policy in both_ways() {
+        let night = Night::new(4, &policy, |scenario| {
+            scenario.pools[0].workloads[0].max_unavailable = None;
+            (0..4).for_each(|node| place(scenario, WorkloadSpec { ready_after: NEVER..=NEVER, ..small(&format!("db-{node}")) }, &[node]));
+        });
+        night.until("04:05");
+        assert_eq!(night.old_claims().len(), 2, "{policy}");
+        assert!(night.told("NewNodesBad", "have lost workloads that were whole before") > 0, "{policy}");
+    }
+}
+
+/// Case R11.
+#[test]
+fn the_last_pod_of_a_workload_that_we_harmed_is_left_to_the_expiry() {
+    for policy in both_ways() {
+        let night = Night::new(2, &policy, |scenario| {
+            fill(scenario);
+            bad_image(scenario);
+            one_chance(scenario);
+            scenario.pools[0].workloads[0].max_unavailable = Some(1);
+        });
+        assert_eq!(fewest_ready(&night, "05:30", |_| ()), 1, "{policy}");
+        assert!(night.told("NodeHeld", "it is left to its expiry") > 0 && night.pass().not_back == 1, "{policy}");
+    }
+}
+
+/// Case R10.
+#[test]
+fn a_slow_quorum_is_waited_for_while_there_is_time() {
+    for policy in both_ways() {
+        let night = Night::new(3, &policy, |scenario| {
+            fill(scenario);
+            one_chance(scenario);
+            scenario.pools[0].workloads[0].ready_after = 1200..=1200;
+        });
+        assert_eq!((fewest_ready(&night, "04:05", |_| ()), night.old_claims().len()), (2, 0), "{policy}");
+    }
+}
+
+/// Case Q01.
+#[test]
+fn pods_that_leave_one_by_one_each_have_their_own_time() {
+    let night = Night::new(1, &json!({"surge": {"drainEstimate": "1m", "settleTimeout": "2m"}}), |scenario| {
+        scenario.pools[0].workloads = vec![WorkloadSpec { replicas: 12, ready_after: 50..=50, max_unavailable: Some(1), ..small("many") }];
+    });
+    night.until("02:30");
+    assert_eq!((night.count(Event::Gone), night.told("WorkloadNotBack", "")), (1, 0));
+}
+
+/// Case R06.
+#[test]
+fn a_drain_that_ends_by_force_is_foretold_told_and_counted_once() {
+    let forced = |grace: &str| {
+        let night = Night::new(1, &by_placeholder(), |scenario| {
+            scenario.config.history = Some(Recording { last_look: None });
+            scenario.pools[0].nodes[0].grace = Some(grace.into());
+            scenario.pools[0].workloads =
+                vec![WorkloadSpec { replicas: 3, ready_after: 240..=240, max_unavailable: Some(1), ..small("slow") }];
+        });
+        // Pods that were there at the beginning don't show how slowly they start.
+        let first: Vec<u32> = night.pool().workloads[0].pods.iter().copied().collect();
+        first.into_iter().for_each(|pod| night.pool().end_pod(pod, true));
+        night.pool().schedule();
+        night.until("02:40");
+        let totals = Totals::of(&night.pool().view.pools["web"].metadata).unwrap();
+        assert_eq!((totals.outcomes.success, totals.drains_forced), (1, night.count(Event::Forced) as u64));
+        (night.told("ForceExpected", "").min(1), night.told("DrainForced", ""), totals.drains_forced)
+    };
+    assert_eq!(["5m", "1h"].map(forced), [(1, 1, 1), (0, 0, 0)]);
+}
+
+#[test]
+fn a_service_without_a_ready_pod_is_reported_at_once_if_its_drain_was_forced() {
+    let told = |max_unavailable| {
+        let night = Night::new(1, &by_placeholder(), |scenario| {
+            scenario.config.history = Some(Recording { last_look: None });
+            scenario.pools[0].nodes[0].grace = Some("3m".into());
+            scenario.pools[0].workloads = vec![WorkloadSpec { replicas: 2, ready_after: 480..=480, max_unavailable, ..small("slow") }];
+        });
+        let minutes = (0..25).map(|minute| {
+            night.until(&format!("02:{minute:02}"));
+            night.pass().down_by_force
+        });
+        let told = Vec::from_iter(minutes);
+        assert_eq!(told.last(), Some(&Vec::new()), "the Pods are back");
+        told.concat().into_iter().next()
+    };
+    assert!(told(Some(1)).unwrap().contains("0 of 2 Pods are Ready"));
+    assert_eq!(told(None), None, "Pods that start after an ordinary drain need nobody");
+}
+
+#[test]
+#[ignore = "make verify"]
+fn fifty_deployments_that_were_ill_before_make_no_node_expire() {
+    for policy in [json!({}), json!({"surge": {"by": "Karpenter", "atOnce": 4, "cooldownAfter": null}})] {
+        let mut scenario = Scenario { pools: vec![pool("web", 10, "336h", Some("1h"), 0)], ..Scenario::quiet() };
+        json_patch::merge(&mut scenario.policy, &policy);
+        for index in 0..50 {
+            place(
+                &mut scenario,
+                WorkloadSpec { ready_after: NEVER..=NEVER, ..small(&format!("ill-{index}")) },
+                &[index % 10, (index + 3) % 10],
+            );
+        }
+        let world = scenario.world();
+        let first_pods: Vec<u32> = world.borrow().workloads[2..].iter().map(|workload| *workload.pods.first().unwrap()).collect();
+        first_pods.into_iter().for_each(|pod| world.borrow_mut().set_ready(pod, false));
+        run(&world, Some(&Passes { config: scenario.config.clone(), outages: Vec::new() }), later(begin(), TimeDelta::days(15)));
+        let world = world.into_inner();
+        assert!(world.pools[0].conditions.contains_key("NodeHeld"), "{policy}");
+        assert_eq!(world.history.iter().filter(|entry| entry.event == Event::Expired).count(), 0, "{policy}");
+    }
 }

@@ -2,7 +2,7 @@
 
 use crate::{
     api::{
-        history::{Nodes, Tally},
+        history::{Nodes, Tally, Yield},
         line::first_of,
     },
     cli::screen::counted,
@@ -33,9 +33,17 @@ pub fn words(pools: &[OfPool<'_>]) -> Option<String> {
         part(|pool| pool.tally.expired.count, "node expired", "nodes expired"),
         part(|pool| pool.tally.unseen.count, "node probably expired while no pass ran", "nodes probably expired while no pass ran"),
         part(|pool| pool.held, "node held", "nodes held"),
+        yields(pools),
     ];
     let parts: Vec<String> = parts.into_iter().flatten().collect();
     (!parts.is_empty()).then(|| parts.join(", "))
+}
+
+/// The last one is first.
+fn yields(pools: &[OfPool<'_>]) -> Option<String> {
+    let all = pools.iter().flat_map(|pool| pool.tally.yielded.iter().rev());
+    let named = Vec::from_iter(all.map(|Yield { claim, safeguard }| format!("{claim} ({safeguard})")));
+    (!named.is_empty()).then(|| format!("a safeguard yielded for {}", first_of(named, NAMED, [", "; 2])))
 }
 
 /// The nodes that no rotation has saved.

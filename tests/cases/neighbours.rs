@@ -1,7 +1,7 @@
 //! A namespace whose lists are over a limit. The only Ready Pod of `cart` is on the node that is due.
 
 use chrono::TimeDelta;
-use noderotation::api::time::parse_annotation;
+use noderotation::{api::time::parse_annotation, clock::wall};
 use serde_json::{Value, json};
 
 use crate::{
@@ -61,6 +61,25 @@ fn y03_a_large_neighbour_neither_frees_nor_holds_a_node() {
     let beside = |ready| shop(Server::healthy(), 2).with(large_pods("batch", "True")).with([pod("cart", 1, "elsewhere", ready)]);
     beside("False").run("run --dry-run").exits(0).never_says(STARTS).prints("Deployment shop/cart would have 0 of 2 Pods left");
     beside("True").run("run --dry-run").exits(0).prints(STARTS);
+}
+
+#[test]
+fn status_names_the_node_and_the_safeguard_that_has_yielded_for_it() {
+    let mut by_marks: Value = serde_yaml_ng::from_str(POLICY).unwrap();
+    let always = json!([{"timezone": "UTC", "days": ["Mon-Sun"], "start": "00:00", "end": "24:00"}]);
+    json_patch::merge(&mut by_marks["spec"], &json!({"maintenanceWindows": always, "ageThreshold": "1h", "surge": {"by": "Karpenter"}}));
+    let hashed = |mut object: Value| {
+        object["metadata"]["annotations"] = json!({"karpenter.sh/nodepool-hash": "1", "karpenter.sh/nodepool-hash-version": "v3"});
+        object
+    };
+    let [claim, _] = node("web-1", wall() - TimeDelta::hours(2));
+    let server = shop(Server::healthy(), 2).with([by_marks, hashed(pool("web")), hashed(claim), pod("cart", 1, "elsewhere", "False")]);
+    server.cluster.store(|store| store.now = Some(wall()));
+    server.run("run").exits(0);
+    server.run("status").never_says("yielded");
+    server.run("rotate web-1 --yes").exits(0);
+    server.run("run").exits(0);
+    server.run("status").prints("a safeguard yielded for web-1 (");
 }
 
 #[test]

@@ -71,6 +71,16 @@ pub struct Tally {
     /// Karpenter ended their drains by force.
     #[serde(skip_serializing_if = "Nodes::is_empty")]
     pub forced: Nodes,
+    /// The last ones.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub yielded: Vec<Yield>,
+}
+
+/// A node that was let go in spite of a safeguard.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Yield {
+    pub claim: String,
+    pub safeguard: String,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -108,6 +118,15 @@ pub struct Rollout {
 pub struct Gap {
     pub from: Time,
     pub to: Time,
+}
+
+impl Tally {
+    pub fn add_yield(&mut self, new: Yield) {
+        if !self.yielded.contains(&new) {
+            self.yielded.push(new);
+            self.yielded.drain(..self.yielded.len().saturating_sub(NAMED));
+        }
+    }
 }
 
 impl Nodes {

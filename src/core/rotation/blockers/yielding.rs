@@ -7,7 +7,7 @@ use super::{
     urgency,
 };
 use crate::{
-    api::{events::Reason, karpenter::NodeClaim, keys},
+    api::{events::Reason, history::Yield, karpenter::NodeClaim, keys},
     rotation::{context::PoolContext, notice::Notice},
     view::Missing,
 };
@@ -64,4 +64,11 @@ pub fn event_because(context: &PoolContext<'_>, claim: &NodeClaim, safeguard: &B
     let name = &claim.metadata.name;
     let message = format!("NodeClaim {name} goes in spite of a safeguard ({code}), because {why}. But {detail}.");
     context.notice(reason, message).on(format!("{name}: {code}"))
+}
+
+/// The node and the safeguard of such an Event; `None` for any other.
+pub fn told_by(event: &Notice) -> Option<Yield> {
+    let is_of_a_yield = event.is(Reason::PauseOverridden) || event.is(Reason::SafeguardYielded);
+    let (claim, safeguard) = event.subject.split_once(": ").filter(|_| is_of_a_yield)?;
+    Some(Yield { claim: claim.into(), safeguard: safeguard.into() })
 }

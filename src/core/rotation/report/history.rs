@@ -15,7 +15,7 @@ use crate::{
     candidates::Bucket,
     effect::{Effect, PoolWrite},
     rotation::{
-        blockers::blocker::Blocker,
+        blockers::{blocker::Blocker, yielding},
         context::{PoolContext, Recording},
         notice::Notice,
         report::force,
@@ -33,8 +33,14 @@ pub mod rollouts;
 /// Bytes for the names of held nodes.
 const HELD_BYTES: usize = 6 * 1024;
 
-/// The history after this pass; `None` if none is kept. `skipped` are the candidates that the pass has left alone.
-pub fn update(context: &PoolContext<'_>, state: &PoolState, skipped: &[Blocker]) -> Result<Option<Box<Entry>>, Missing> {
+/// The history after this pass; `None` if none is kept. `skipped` are the candidates that the pass has left alone,
+/// and `told` the Events of its rotations.
+pub fn update<'a>(
+    context: &PoolContext<'_>,
+    state: &PoolState,
+    skipped: &[Blocker],
+    told: impl Iterator<Item = &'a Notice>,
+) -> Result<Option<Box<Entry>>, Missing> {
     let Some((Recording { last_look }, policy)) = context.config.history.zip(context.policy) else { return Ok(None) };
     let policy = policy.version();
     let now = context.now.trunc_subsecs(0);
@@ -56,6 +62,7 @@ pub fn update(context: &PoolContext<'_>, state: &PoolState, skipped: &[Blocker])
     let forced = stored(of_force.len());
     of_force.iter().for_each(|event| history.current.forced.add(&event.subject, now));
     events.extend(of_force);
+    told.filter_map(yielding::told_by).for_each(|new| history.current.add_yield(new));
     history.held = held(context, &history, skipped);
     rollouts::follow(context, &mut history);
     let closed = close_windows(context, state, &mut history);

@@ -71,7 +71,8 @@ pub fn plan(context: PoolContext<'_>, state: PoolState) -> Result<Step, Missing>
     events.extend(events::of_pool(&context, &state));
     events.extend(planning.finding.iter().map(|finding| Notice::of_finding(finding, &context.pool.metadata)));
     events.extend(bookkeeping.events);
-    let history = history::update(&context, &state, &planning.skipped)?;
+    let of_start = planning.start.iter().flat_map(|start| &start.command.events);
+    let history = history::update(&context, &state, &planning.skipped, events.iter().chain(of_start))?;
     let held = history.as_ref().map_or(0, |entry| history::count_held(&context, &entry.history));
     let mut assessment = assessment::of_pool(context, state, &planning.skipped, &running, flights, budget.state);
     assessment.gates.extend(planning.gate);

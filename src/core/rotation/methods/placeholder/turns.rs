@@ -33,7 +33,7 @@ struct Unplaced<'a> {
 
 /// The reason why this drain waits for another one, of any pool.
 pub fn wait(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<String>, Missing> {
-    if !context.has_several() || !has_time(context, claim) {
+    if context.settings().settle_timeout.is_zero() || !has_time(context, claim) {
         return Ok(None);
     }
     let others = context.records.anchored().filter_map(|name| context.view.claims.get(name));

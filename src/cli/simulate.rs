@@ -134,6 +134,10 @@ pub(super) struct PolicyArgs {
     #[arg(long, value_name = "DURATION", value_parser = typed::span)]
     pub max_age: Option<TimeDelta>,
 
+    /// Let placeholders replace so many nodes at a time (surge.maxSurge of all policies): a number or a share
+    #[arg(long, value_name = "NODES", value_parser = whatif::at_once, conflicts_with = "at_once")]
+    pub max_surge: Option<Nodes>,
+
     /// Let Karpenter replace so many nodes at a time (surge.by and surge.atOnce of all policies): a number or a share
     #[arg(long, value_name = "NODES", value_parser = whatif::at_once)]
     pub at_once: Option<Nodes>,

@@ -125,6 +125,7 @@ fn policies(
     for (name, policy) in &mut policies {
         policy.settings.provisioning_estimate = args.trial.provisioning.or(policy.settings.provisioning_estimate);
         policy.settings.max_age = args.policy.max_age.or(policy.settings.max_age);
+        policy.settings.max_surge = args.policy.max_surge.unwrap_or(policy.settings.max_surge);
         if let Some(at_once) = args.policy.at_once {
             if std::mem::take(&mut policy.settings.replace_drifted) {
                 policy.settings.drift_in_windows = true;

@@ -341,6 +341,13 @@ fn it_begins_at_the_next_midnight() {
 }
 
 #[test]
+fn nodes_that_would_expire_with_one_slot_do_not_with_five() {
+    let fleet = "--nodes 40 --pools 1 --expire-after 120h --days 3 --pods-per-node 2 --window daily 00:00-02:00";
+    let expired = ["1", "5"].map(|slots| small(&format!("--max-surge {slots} {fleet}")).pools[0].with.expired);
+    assert!(expired[0] > 0 && expired[1] == 0, "{expired:?}");
+}
+
+#[test]
 fn with_the_at_once_of_the_finding_no_node_expires() {
     let play = |at_once| {
         let fleet = "--nodes 60 --pools 1 --expire-after 120h --days 3 --pods-per-node 2";

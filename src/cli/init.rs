@@ -26,11 +26,11 @@ use crate::{
 };
 
 mod answer;
-mod chances;
 mod changes;
 mod choice;
 mod kept;
 mod policies;
+mod prices;
 mod rollouts;
 mod search;
 mod text;

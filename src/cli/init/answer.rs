@@ -7,6 +7,7 @@ use serde_json::Value;
 
 use super::{
     changes::{self, Change},
+    prices,
     rollouts::Rollouts,
     search::{self, Tried},
 };
@@ -38,6 +39,8 @@ pub struct Answer {
     pub exceptions: Vec<Exception>,
     /// By pool.
     pub troubles: BTreeMap<String, String>,
+    /// The safety that a pool gives up for its policy, by pool.
+    pub prices: BTreeMap<String, String>,
     /// Windows that would end the troubles; `None` if there are none.
     pub better_windows: Option<Vec<Value>>,
     /// The three of `simulate`.
@@ -88,6 +91,7 @@ impl Answer {
         let mut answers = answers::answers(&tried.forecast);
         answers[2].text = advice(&tried, &rivals, better_windows.as_deref());
         let pools = tried.forecast.pools.iter();
+        let prices = tried.scenario.rules().iter().filter_map(|rule| Some((rule.pool.pool.metadata.name.clone(), prices::of(rule)?))).collect();
         Self {
             is_safe: tried.forecast.is_safe(),
             policies: tried.policies.iter().filter_map(|policy| search::object(policy).ok()).collect(),
@@ -97,6 +101,7 @@ impl Answer {
             answers,
             exceptions: pools.clone().flat_map(exceptions).collect(),
             troubles: pools.filter_map(|pool| Some((pool.name.clone(), pool.verdict.trouble?.to_string()))).collect(),
+            prices,
             changes: tried.changes,
             better_windows,
             manifests: tried.policies.into_iter().map(|policy| policy.yaml).collect(),

@@ -1,18 +1,18 @@
-//! The way and the setting for drift of one pool. The findings of `check` and `simulate` advise the same.
+//! The way, the pace and the setting for drift of one pool. The findings of `check` and `simulate` advise the same.
 
-use super::chances::Chances;
 use crate::{
     api::{
-        budget::Nodes,
+        budget::{self, Nodes},
         karpenter::{NodePool, PATIENCE},
+        time::Time,
     },
     headroom,
     policy::{
-        Way,
+        Settings, Way,
         drift::{self, Setting},
     },
-    schedule::findings::{self, needed_at_once},
-    world::{fleet::PoolSpec, scenario::Rule},
+    schedule::findings::{self, Chances, MAX_SURGES, On},
+    world::scenario::Rule,
 };
 
 /// The values of `atOnce` that are tried, in percent. Few values let pools share a policy.
@@ -21,14 +21,19 @@ const SHARES: [u8; 3] = [10, 25, 50];
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Choice {
     pub drift: Setting,
-    /// The percent of nodes that Karpenter replaces at a time; `None` for the placeholder.
-    pub at_once: Option<u8>,
+    pub pace: Pace,
 }
 
-/// The reason why a pool doesn't go by placeholder.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Pace {
+    MaxSurge(u32),
+    /// The percent of nodes that Karpenter replaces at a time.
+    AtOnce(u8),
+}
+
+/// The reason why no placeholder can serve a pool.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Why {
-    Large,
     Full,
     Dear,
 }
@@ -41,62 +46,65 @@ pub struct Chosen {
     pub chances: Option<Chances>,
 }
 
-impl Chosen {
-    /// `rule` has the pool under a plain policy with the wished windows.
-    pub fn first(rule: &Rule<'_>, pools: &[&NodePool]) -> Self {
-        let Rule { pool: spec, policy, schedule, derivation, .. } = rule;
-        let (pool, nodes) = (&*spec.pool, spec.size());
-        let by_placeholder = Self::of(pool, None, None);
-        let Some(policy) = policy.filter(|_| !shares(spec).is_empty()) else { return by_placeholder };
-        if let Some(needed) = needed_at_once(&policy.settings, schedule, pool, nodes, derivation) {
-            let enough = shares(spec).iter().find(|share| Nodes::Percent(**share).of(nodes) >= needed);
-            return Self::of(pool, enough.or(shares(spec).last()).copied(), Some(Why::Large));
-        }
-        if headroom::full(pool, nodes).is_some() || headroom::overflow(pool, pools).is_some() {
-            return Self::of(pool, Some(SHARES[0]), Some(Why::Full));
-        }
-        if !findings::of_weights(pool, &policy.settings, pools, nodes, &[]).is_empty() {
-            return Self::of(pool, Some(SHARES[0]), Some(Why::Dear));
-        }
-        Self { chances: Some(Chances::of(rule)), ..by_placeholder }
+/// The choices for a pool, the mildest first. `rule` has the pool under a plain policy with the wished windows.
+pub fn tries(rule: &Rule<'_>, pools: &[&NodePool]) -> Vec<Chosen> {
+    let Rule { pool: spec, policy, schedule, derivation, .. } = rule;
+    let (pool, nodes) = (&*spec.pool, spec.size());
+    let drift = drift::choice(pool, Way::Placeholder);
+    let Some(policy) = policy.filter(|_| pool.spec.replicas.is_none()) else {
+        return vec![Chosen { choice: Choice { drift, pace: Pace::MaxSurge(1) }, why: None, chances: None }];
+    };
+    let settings = Settings { replace_drifted: drift == Setting::ReplaceDrifted, ..policy.settings.clone() };
+    let on = On::of(&settings, schedule, pool, nodes, derivation);
+    let is_too_slow_for_karpenter = spec.start.is_some_and(|start| start > PATIENCE);
+    if let Some(why) = why_no_placeholder(pool, nodes, &policy.settings, pools).filter(|_| !is_too_slow_for_karpenter) {
+        return by_karpenter(pool, nodes, on.needed_at_once().unwrap_or(0), why);
     }
+    let useful = || MAX_SURGES.into_iter().filter(|slots| *slots as usize <= nodes.max(1));
+    let within_budget = useful().rfind(|slots| *slots as usize <= general_budget(pool, nodes)).unwrap_or(1);
+    let first = on.needed_surge().unwrap_or(within_budget).min(within_budget);
+    let chosen = |slots| Chosen { choice: Choice { drift, pace: Pace::MaxSurge(slots) }, why: None, chances: Some(on.chances(slots)) };
+    useful().filter(|slots| *slots >= first).map(chosen).collect()
+}
 
-    /// The next choice to try; `None` if there is no faster one.
-    pub fn faster(self, spec: &PoolSpec) -> Option<Self> {
-        let next = shares(spec).iter().copied().find(|share| Some(*share) > self.choice.at_once)?;
-        Some(Self::of(&spec.pool, Some(next), self.why.or(Some(Why::Large))))
-    }
+/// The nodes that a pool's budgets allow at all hours and for all reasons, but at least one.
+pub fn general_budget(pool: &NodePool, nodes: usize) -> usize {
+    let mut entries = budget::of_others(pool);
+    entries.retain(|entry| entry["reasons"].is_null() && entry["schedule"].is_null());
+    budget::allowed(&entries, nodes, Time::UNIX_EPOCH).max(1)
+}
 
-    fn of(pool: &NodePool, at_once: Option<u8>, why: Option<Why>) -> Self {
-        let by = if at_once.is_some() { Way::Karpenter } else { Way::Placeholder };
-        Self { choice: Choice { drift: drift::choice(pool, by), at_once }, why, chances: None }
+fn why_no_placeholder(pool: &NodePool, nodes: usize, settings: &Settings, pools: &[&NodePool]) -> Option<Why> {
+    if headroom::full(pool, nodes).is_some() || headroom::overflow(pool, pools).is_some() {
+        return Some(Why::Full);
     }
+    (!findings::of_weights(pool, settings, pools, nodes, &[]).is_empty()).then_some(Why::Dear)
+}
+
+fn by_karpenter(pool: &NodePool, nodes: usize, needed: usize, why: Why) -> Vec<Chosen> {
+    // Nobody can raise the budgets of a built-in pool.
+    let shares = if drift::is_built_in(pool) { &SHARES[..1] } else { &SHARES };
+    let first = shares.iter().position(|share| Nodes::Percent(*share).of(nodes) >= needed).unwrap_or(shares.len() - 1);
+    let choice = |share: &u8| Choice { drift: drift::choice(pool, Way::Karpenter), pace: Pace::AtOnce(*share) };
+    shares[first..].iter().map(|share| Chosen { choice: choice(share), why: Some(why), chances: None }).collect()
 }
 
 impl Choice {
     pub fn way(self) -> Way {
-        if self.at_once.is_some() { Way::Karpenter } else { Way::Placeholder }
-    }
-
-    /// The name of its policy.
-    pub fn name(self) -> String {
-        match (self.drift, self.at_once) {
-            (Setting::None, _) => "built-in-pools".into(),
-            (Setting::ReplaceDrifted, _) => "by-placeholder".into(),
-            (Setting::DriftInWindows, None) => "static-pools".into(),
-            (Setting::DriftInWindows, Some(share)) => format!("by-karpenter-{share}"),
+        match self.pace {
+            Pace::MaxSurge(_) => Way::Placeholder,
+            Pace::AtOnce(_) => Way::Karpenter,
         }
     }
-}
 
-/// The shares that a pool can have. Nobody can raise the budgets of a built-in one.
-fn shares(spec: &PoolSpec) -> &'static [u8] {
-    let is_too_slow = spec.start.is_some_and(|start| start > PATIENCE);
-    if spec.pool.spec.replicas.is_some() || is_too_slow {
-        &[]
-    } else if drift::is_built_in(&spec.pool) {
-        &SHARES[..1]
-    } else {
-        &SHARES
+    /// The name of its policy. The one that selects all pools keeps its name when they grow.
+    pub fn name(self, selects_all: bool) -> String {
+        match (self.drift, self.pace) {
+            (Setting::None, _) => "built-in-pools".into(),
+            (Setting::ReplaceDrifted, Pace::MaxSurge(slots)) if !selects_all => format!("by-placeholder-{slots}"),
+            (Setting::ReplaceDrifted, _) => "by-placeholder".into(),
+            (Setting::DriftInWindows, Pace::MaxSurge(_)) => "static-pools".into(),
+            (Setting::DriftInWindows, Pace::AtOnce(share)) => format!("by-karpenter-{share}"),
+        }
     }
 }

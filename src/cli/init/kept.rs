@@ -6,7 +6,7 @@ use chrono::TimeDelta;
 use serde_json::json;
 
 use crate::{
-    api::{karpenter::NodePool, time::format_duration},
+    api::{budget::Nodes, karpenter::NodePool, time::format_duration},
     policy::{AgeThreshold, Blackout, Policy, Settings, Way, resolve::governing},
 };
 
@@ -14,6 +14,7 @@ use crate::{
 pub struct Kept {
     pub max_age: Option<TimeDelta>,
     pub chances: Option<i64>,
+    pub max_surge: Option<Nodes>,
     pub ready_timeout: Option<TimeDelta>,
     /// The two lists of `matchNodeRequirements`; the first is `None` for its default.
     pub labels: Option<(Option<Vec<String>>, Vec<String>)>,
@@ -53,7 +54,6 @@ impl Kept {
         let cooldown = if stays_by_placeholder { *cooldown_after } else { default.cooldown_after };
         let surge = [
             (stays_by_placeholder && *at_once != default.at_once).then(|| format!("atOnce: {at_once}")),
-            (stays_by_placeholder && *max_surge != default.max_surge).then(|| format!("maxSurge: {max_surge}")),
             changed("cooldownAfter", &cooldown, default.cooldown_after),
             changed("settleTimeout", settle_timeout, default.settle_timeout),
             changed("failurePause", failure_pause, Settings::default_failure_pause(cooldown)),
@@ -68,6 +68,7 @@ impl Kept {
         Self {
             max_age: *max_age,
             chances: Some(*min_rotation_chances).filter(|chances| *chances != default.min_rotation_chances),
+            max_surge: Some(*max_surge).filter(|slots| *slots != default.max_surge),
             ready_timeout: Some(*ready_timeout).filter(|timeout| *timeout != default.ready_timeout),
             labels: has_labels.then(|| ((!requires_default).then(|| required.clone()), preferred.clone())),
             spec: spec.into_iter().flatten().chain(blackouts.iter().map(blackout)).collect(),

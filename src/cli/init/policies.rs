@@ -7,14 +7,14 @@ use chrono::TimeDelta;
 use serde_json::{Value, json};
 
 use super::{
-    chances::Chances,
-    choice::{Choice, Chosen, Why},
+    choice::{Choice, Chosen, Pace, Why},
     kept::{self, Kept, in_days},
 };
 use crate::{
     api::{karpenter::NodePool, keys, line::first_of},
     cli::objects::envelope::is_subdomain,
-    policy::{Policy, drift::Setting, read::is_label_key},
+    policy::{Policy, Settings, Way, drift::Setting, read::is_label_key},
+    schedule::findings::Chances,
 };
 
 /// The label for pools that no label of their own tells apart.
@@ -40,7 +40,8 @@ pub struct Written {
     pub follows: Option<String>,
 }
 
-/// `chosen` has the order of `pools`. The policy of most pools selects all, so it also takes those that come later.
+/// `chosen` has the order of `pools`. The mildest policy by placeholder selects all, so it also takes the pools that come
+/// later. Without such a policy, that of most pools does.
 pub fn write(pools: &[&NodePool], chosen: &[Chosen], wish: &Wish) -> Vec<Written> {
     // The built-in pools have the same labels, so they get the fastest choice among them.
     let built_in = chosen.iter().map(|chosen| chosen.choice).filter(|choice| choice.drift == Setting::None).max();
@@ -49,9 +50,10 @@ pub fn write(pools: &[&NodePool], chosen: &[Chosen], wish: &Wish) -> Vec<Written
         groups.entry(built_in.filter(|_| choice.drift == Setting::None).unwrap_or(*choice)).or_default().push((pool, chosen));
     }
     let own = groups.iter().filter(|(choice, _)| choice.drift != Setting::None);
-    let widest = own.max_by_key(|(choice, group)| (choice.drift == Setting::ReplaceDrifted, group.len())).map(|(choice, _)| *choice);
+    let of_most_pools = own.max_by_key(|(_, group)| group.len()).map(|(choice, _)| choice);
+    let widest = groups.keys().find(|choice| choice.drift == Setting::ReplaceDrifted).or(of_most_pools).copied();
     let written = |(choice, group): (&Choice, &Vec<(&NodePool, &Chosen)>)| {
-        let (name, members) = (choice.name(), Vec::from_iter(group.iter().map(|(pool, _)| *pool)));
+        let (name, members) = (choice.name(widest == Some(*choice)), Vec::from_iter(group.iter().map(|(pool, _)| *pool)));
         let names = Vec::from_iter(members.iter().map(|pool| pool.metadata.name.clone()));
         let selector = if widest == Some(*choice) {
             format!("{{}}  # every NodePool{}", if groups.len() > 1 { " that no other policy selects" } else { "" })
@@ -59,12 +61,12 @@ pub fn write(pools: &[&NodePool], chosen: &[Chosen], wish: &Wish) -> Vec<Written
             selector(&members, pools).unwrap_or_else(|| format!("{{matchLabels: {{{LABEL}: {name}}}}}"))
         };
         let reasons = group.iter().filter_map(|(_, chosen)| chosen.why).collect();
-        let chances = Chances::shared(&Vec::from_iter(group.iter().filter_map(|(_, chosen)| chosen.chances)));
+        let chances = shared_chances(&Vec::from_iter(group.iter().filter_map(|(_, chosen)| chosen.chances)));
         let earlier = kept::earlier(&wish.existing, &name, &members);
         let kept = earlier.map(|policy| Kept::of(&policy.settings, choice.way())).unwrap_or_default();
         let yaml = [
             head(&name, &names, &selector, wish, &kept),
-            more_chances(chances.filter(|_| choice.at_once.is_none()), &kept),
+            more_chances(chances.filter(|_| choice.way() == Way::Placeholder), &kept),
             drift(choice.drift).into(),
             surge(*choice, &reasons, &kept),
         ]
@@ -108,6 +110,12 @@ fn head(name: &str, pools: &[String], selector: &str, wish: &Wish, kept: &Kept) 
     text + &kept_lines(&kept.spec, "  ")
 }
 
+/// The number for a policy of these pools; `None` for the default.
+fn shared_chances(pools: &[Chances]) -> Option<i64> {
+    let needed = pools.iter().filter_map(|pool| pool.needed).max()?;
+    (needed > Settings::default().min_rotation_chances && pools.iter().all(|pool| needed <= pool.bearable)).then_some(needed)
+}
+
 fn more_chances(chosen: Option<i64>, kept: &Kept) -> String {
     match (kept.chances, chosen) {
         (Some(chances), _) => format!("  # Kept from your policy.\n  minRotationChances: {chances}\n"),
@@ -135,15 +143,26 @@ fn drift(setting: Setting) -> &'static str {
     }
 }
 
-fn surge(Choice { drift, at_once }: Choice, reasons: &BTreeSet<Why>, kept: &Kept) -> String {
+fn surge(Choice { drift, pace }: Choice, reasons: &BTreeSet<Why>, kept: &Kept) -> String {
     let others = kept_lines(&kept.surge, "    ");
     // Nothing starts in a static pool.
-    if (drift, at_once) == (Setting::DriftInWindows, None) && others.is_empty() {
+    if (drift, pace) == (Setting::DriftInWindows, Pace::MaxSurge(1)) && others.is_empty() {
         return String::new();
     }
     let timeout = in_days(kept.ready_timeout.unwrap_or(READY_TIMEOUT));
-    let way = at_once.map_or_else(|| by_placeholder(kept), |share| by_karpenter(share, reasons));
+    let way = match pace {
+        Pace::MaxSurge(slots) => max_surge(slots, kept) + &by_placeholder(kept),
+        Pace::AtOnce(share) => by_karpenter(share, reasons),
+    };
     format!("  surge:\n    # Karpenter gives an instance 15 minutes to register.\n    readyTimeout: {timeout}\n{way}{others}")
+}
+
+fn max_surge(slots: u32, kept: &Kept) -> String {
+    match (slots, kept.max_surge) {
+        (1, None) => "    # One node goes at a time, by a placeholder.\n".into(),
+        (1, Some(slots)) => format!("    # Kept from your policy.\n    maxSurge: {slots}\n"),
+        _ => format!("    # So many nodes go at a time, each by a placeholder. One would be too slow for the windows.\n    maxSurge: {slots}\n"),
+    }
 }
 
 fn by_placeholder(kept: &Kept) -> String {
@@ -154,12 +173,11 @@ fn by_placeholder(kept: &Kept) -> String {
     let word = |key: &String| if key.contains('/') { key.clone() } else { json!(key).to_string() };
     let list = |field: &str, keys: &[String]| format!("      {field}: [{}]\n", Vec::from_iter(keys.iter().map(word)).join(", "));
     let required = labels.0.as_ref().map(|keys| list("required", keys)).unwrap_or_default();
-    format!("    # One node at a time, by a placeholder. {comment}\n    matchNodeRequirements:\n{required}{}", list("preferred", &labels.1))
+    format!("    # {comment}\n    matchNodeRequirements:\n{required}{}", list("preferred", &labels.1))
 }
 
 fn by_karpenter(share: u8, reasons: &BTreeSet<Why>) -> String {
     let comment = |why: &Why| match why {
-        Why::Large => "    # One node at a time would be too slow for the windows.\n",
         Why::Full => "    # A placeholder would find no room within spec.limits.\n",
         Why::Dear => "    # Karpenter tries the heavier, cheaper pool first. A placeholder would renew each node on demand.\n",
     };

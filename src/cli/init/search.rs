@@ -1,11 +1,13 @@
 //! The search for the mildest settings that keep every node safe.
 
+use std::{collections::BTreeSet, iter::Peekable, vec::IntoIter};
+
 use chrono::{NaiveTime, TimeDelta};
 use serde_json::Value;
 
 use super::{
     changes::{self, Change},
-    choice::Chosen,
+    choice::{self, Chosen, Pace},
     policies::{self, Wish, Written},
 };
 use crate::{
@@ -14,8 +16,8 @@ use crate::{
     policy::{Policy, read, resolve::governing},
     schedule::{findings::Level, window::Schedule},
     world::{
-        history::is_open,
-        scenario::{Rule, Scenario, forecast::Forecast, verdict::Exception},
+        history::{Event, is_open},
+        scenario::{Rule, Scenario, forecast::{Forecast, PoolForecast}, verdict::{AFTER_WINDOW, Exception}},
     },
 };
 
@@ -32,50 +34,99 @@ pub struct Tried {
     pub changes: Vec<Change>,
     /// The fleet after the changes, under these policies. It has a new image, unless the trouble comes only without one.
     pub scenario: Scenario,
-    /// That of `scenario`. Its verdicts hold with a new image and without.
+    /// The forecast of `scenario`. Its verdicts hold with a new image and without.
     pub forecast: Forecast,
+    /// The pools in which the new image takes more than a week, and more than two windows.
+    pub slow: BTreeSet<String>,
 }
 
-/// A pool that no choice makes safe gets its first one: a faster one would have a price, and no gain.
+/// The result of a choice for its pool, the worst first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Grade {
+    Unsafe,
+    Slow,
+    Good,
+}
+
+/// The search for one pool.
+struct Search {
+    now: Chosen,
+    faster: Peekable<IntoIter<Chosen>>,
+    /// Only an expiry is a reason for more nodes at a time.
+    budget: usize,
+    /// The mildest choice with the best grade so far. A faster one with the same grade has a price, and no gain.
+    best: (Grade, Chosen),
+}
+
 pub fn best(fleet: &Scenario, wish: &Wish, progress: Progress<'_>) -> Result<Tried, String> {
-    let first = first_choices(fleet, wish)?;
-    let (fastest, tried) = speed_up(fleet, first.clone(), wish, progress)?;
-    let pools = tried.forecast.pools.iter().enumerate();
-    let mildest = Vec::from_iter(pools.map(|(index, pool)| if pool.verdict.trouble.is_some() { first[index] } else { fastest[index] }));
-    if mildest == fastest { Ok(tried) } else { try_out(fleet, &mildest, wish, progress) }
+    let (searches, tried) = speed_up(fleet, wish, progress)?;
+    if searches.iter().all(|search| search.best.1 == search.now) {
+        return Ok(tried);
+    }
+    try_out(fleet, &Vec::from_iter(searches.iter().map(|search| search.best.1)), wish, progress)
 }
 
 pub fn is_any_safe(fleet: &Scenario, wish: &Wish, progress: Progress<'_>) -> bool {
-    let tried = first_choices(fleet, wish).and_then(|first| speed_up(fleet, first, wish, progress));
-    tried.is_ok_and(|(_, tried)| tried.forecast.is_safe())
+    speed_up(fleet, wish, progress).is_ok_and(|(_, tried)| tried.forecast.is_safe())
 }
 
-/// The choices of the findings.
-fn first_choices(fleet: &Scenario, wish: &Wish) -> Result<Vec<Chosen>, String> {
+/// Each begins with the choice of the findings.
+fn begin(fleet: &Scenario, wish: &Wish) -> Result<Vec<Search>, String> {
     let mut plain = whatif::under(wish.windows.clone())?;
     plain.settings.max_age = wish.max_age;
     let fleet = Scenario { policies: [(plain.name.clone(), plain)].into(), ..fleet.clone() };
     let pools = Vec::from_iter(fleet.pools.iter().map(|spec| &*spec.pool));
-    Ok(fleet.rules().iter().map(|rule| Chosen::first(rule, &pools)).collect())
+    let search = |rule: &Rule<'_>| {
+        let mut faster = choice::tries(rule, &pools).into_iter().peekable();
+        let now = faster.next()?;
+        Some(Search { now, faster, budget: choice::general_budget(&rule.pool.pool, rule.pool.size()), best: (Grade::Unsafe, now) })
+    };
+    Ok(fleet.rules().iter().filter_map(search).collect())
 }
 
-/// A pool that a forecast shows in trouble gets a faster choice, as long as there is one.
-fn speed_up(fleet: &Scenario, mut chosen: Vec<Chosen>, wish: &Wish, progress: Progress<'_>) -> Result<(Vec<Chosen>, Tried), String> {
+/// A pool that a forecast finds wanting gets a faster choice, as long as there is one.
+fn speed_up(fleet: &Scenario, wish: &Wish, progress: Progress<'_>) -> Result<(Vec<Search>, Tried), String> {
+    let mut searches = begin(fleet, wish)?;
     loop {
-        let tried = try_out(fleet, &chosen, wish, progress)?;
+        let tried = try_out(fleet, &Vec::from_iter(searches.iter().map(|search| search.now)), wish, progress)?;
         let mut is_faster = false;
-        for ((chosen, spec), pool) in chosen.iter_mut().zip(&fleet.pools).zip(&tried.forecast.pools) {
-            // No speed helps if the windows are too rare for the lifetime.
-            let may_start = pool.findings.iter().all(|finding| finding.code.level() != Level::Fatal);
-            if let Some(faster) = chosen.faster(spec).filter(|_| may_start && pool.verdict.trouble.is_some()) {
-                *chosen = faster;
-                is_faster = true;
-            }
+        for (search, pool) in searches.iter_mut().zip(&tried.forecast.pools) {
+            is_faster |= search.go_on(pool, &tried);
         }
         if !is_faster {
-            return Ok((chosen, tried));
+            return Ok((searches, tried));
         }
     }
+}
+
+impl Search {
+    /// Grades the present choice. Returns whether a faster one follows.
+    fn go_on(&mut self, pool: &PoolForecast, tried: &Tried) -> bool {
+        let grade = match pool.verdict.trouble {
+            Some(_) => Grade::Unsafe,
+            None if tried.slow.contains(&pool.name) => Grade::Slow,
+            None => Grade::Good,
+        };
+        if grade > self.best.0 {
+            self.best = (grade, self.now);
+        }
+        let is_wanted = |faster: &Chosen| match grade {
+            // No speed helps if the windows are too rare for the lifetime.
+            Grade::Unsafe => pool.findings.iter().all(|finding| finding.code.level() != Level::Fatal),
+            Grade::Slow => matches!(faster.choice.pace, Pace::MaxSurge(slots) if slots as usize <= self.budget),
+            Grade::Good => false,
+        };
+        self.faster.next_if(is_wanted).inspect(|faster| self.now = *faster).is_some()
+    }
+}
+
+/// Whether an old node still goes after a week, and after two windows. No speed helps a node that is held.
+fn is_slow(forecast: &Forecast, pool: &PoolForecast, image_at: Time) -> bool {
+    let second_window = pool.windows.iter().filter(|window| window.start > image_at).nth(1);
+    let in_time = later(image_at, TimeDelta::weeks(1)).max(second_window.map_or(image_at, |window| later(window.end, AFTER_WINDOW)));
+    let entries = |event| forecast.timeline.iter().filter(move |entry| entry.pool == pool.name && entry.event == event);
+    let new = BTreeSet::from_iter(entries(Event::Launched).filter(|entry| entry.at >= image_at).map(|entry| &entry.claim));
+    entries(Event::Draining).any(|entry| entry.at > in_time && !new.contains(&entry.claim) && !pool.held.contains_key(&entry.claim))
 }
 
 fn try_out(fleet: &Scenario, chosen: &[Chosen], wish: &Wish, progress: Progress<'_>) -> Result<Tried, String> {
@@ -89,7 +140,8 @@ fn try_out(fleet: &Scenario, chosen: &[Chosen], wish: &Wish, progress: Progress<
     scenario.until = later(scenario.from, TimeDelta::days(days));
     // A new image makes all nodes young, and so hides how the pool fares without one.
     let calm = Scenario { seed: scenario.seed.wrapping_add(1), ..scenario.clone() };
-    scenario.model.drift_at = Some(by_day(&scenario, image_day));
+    let image_at = by_day(&scenario, image_day);
+    scenario.model.drift_at = Some(image_at);
     let names = Vec::from_iter(policies.iter().map(|policy| policy.name.as_str())).join(", ");
     let mut without_image = None;
     let mut forecast = std::thread::scope(|scope| {
@@ -98,6 +150,9 @@ fn try_out(fleet: &Scenario, chosen: &[Chosen], wish: &Wish, progress: Progress<
     });
     // Other settings for drift are not compared.
     forecast.drift.clear();
+    let replaces = |pool: &PoolForecast| pool.policy.as_ref().is_some_and(|policy| scenario.policies[policy].settings.replace_drifted);
+    let slow = forecast.pools.iter().filter(|pool| replaces(pool) && is_slow(&forecast, pool, image_at));
+    let slow = slow.map(|pool| pool.name.clone()).collect();
     if let Some(mut other) = without_image {
         if forecast.is_safe() && !other.is_safe() {
             (scenario, forecast, other) = (calm, other, forecast);
@@ -107,7 +162,7 @@ fn try_out(fleet: &Scenario, chosen: &[Chosen], wish: &Wish, progress: Progress<
     for pool in forecast.pools.iter_mut().filter(|pool| pool.policy.as_ref().is_some_and(|policy| suspended.contains(policy))) {
         pool.verdict.exceptions.insert(Exception::Suspended, "Its policy stays suspended. The forecast is for the time after that.".into());
     }
-    Ok(Tried { policies, changes, scenario, forecast })
+    Ok(Tried { policies, changes, scenario, forecast, slow })
 }
 
 pub fn object(policy: &Written) -> Result<Value, String> {

@@ -92,11 +92,12 @@ fn windows_that_are_too_rare_get_one_more_day_before_every_day() {
 }
 
 #[test]
+#[ignore = "make verify"]
 fn if_no_try_is_safe_the_mildest_is_printed_and_called_unsafe() {
-    // No speed keeps this age, and nothing is fatal, so every share is tried.
+    // No speed keeps this age, and nothing is fatal, so every maxSurge is tried.
     let answer =
         try_init(&pool("web", 2, 1, &json!({})), &["--from", "2026-12-01", "--window", "Wed,Sat 01:00-05:00", "--max-age", "5d"]).unwrap();
-    assert!(text::manifest(&answer).starts_with("# NOT SAFE") && !text::manifest(&answer).contains("50%"), "{}", text::manifest(&answer));
+    assert!(text::manifest(&answer).starts_with("# NOT SAFE") && !text::manifest(&answer).contains("maxSurge"), "{}", text::manifest(&answer));
 }
 
 #[test]
@@ -110,10 +111,25 @@ fn a_node_that_expires_before_the_first_window_is_named_and_changes_no_exit_code
 
 #[test]
 fn a_built_in_pool_can_replace_all_nodes_of_one_image_in_time() {
-    for window in [NIGHTS, "Tue,Thu,Sat 02:00-06:00"] {
+    for window in [NIGHTS, "Tue,Thu,Sat 02:00-06:00"].into_iter().step_by(control_plane::one_in(2)) {
         let answer = init(&pool("system", 30, 9, &built_in()), window);
-        assert_eq!((answer.is_safe, &answer.policies[0]["spec"]["surge"]["by"]), (true, &json!("Karpenter")), "{window}");
+        let spec = &answer.policies[0]["spec"];
+        assert!(answer.is_safe && spec["minRotationChances"].as_i64() > Some(2), "{window}: {spec}");
+        assert_eq!([&spec["surge"]["by"], &spec["replaceDrifted"], &spec["driftInWindows"]], [&Value::Null; 3]);
     }
+}
+
+/// A window takes two nodes with one slot.
+#[test]
+fn max_surge_goes_above_the_budget_only_against_an_expiry_and_says_so() {
+    let answer = |nodes, budget: &str| {
+        let answer = init(&pool("web", nodes, 3, &with_budgets(json!([{"nodes": budget}]))), "daily 01:00-01:45");
+        assert!(answer.is_safe, "{}", text::report(&answer));
+        (answer.policies[0]["spec"]["surge"]["maxSurge"].as_u64().unwrap_or(1), answer.prices.contains_key("web"))
+    };
+    assert_eq!(answer(16, "50%"), (2, false), "one slot would bring a new image in 8 nights");
+    assert_eq!(answer(16, "1"), (1, false));
+    assert_eq!(answer(30, "1"), (2, true));
 }
 
 #[test]
@@ -158,7 +174,7 @@ fn a_second_init_keeps_every_field_that_it_does_not_choose() {
         "maxAge": "12d", "ageThreshold": "7d", "minRotationChances": 3, "suspend": true, "pauseWhile": "ALERTS{severity=\"page\"} # x",
         "blackouts": [{"timezone": "Asia/Tokyo", "from": "2027-06-19", "to": "2027-06-20", "reason": "sale: \"summer\""}],
         "surge": {
-            "readyTimeout": "25m", "cooldownAfter": "0s", "settleTimeout": "5m", "failurePause": "1h", "retryBackoff": "45m", "atOnce": 2,
+            "readyTimeout": "25m", "cooldownAfter": "0s", "settleTimeout": "5m", "failurePause": "1h", "retryBackoff": "45m", "atOnce": 2, "maxSurge": 2,
             "provisioningEstimate": "3m", "drainEstimate": "4m", "drainTimeout": "2h", "wholeNodeReservation": true,
             "matchNodeRequirements": {"required": ["1"], "preferred": []}, "forcefulFallback": {"enabled": true},
         },

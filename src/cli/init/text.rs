@@ -37,6 +37,7 @@ pub fn report(answer: &Answer) -> String {
     parts[0] += &three_answers(&answer.answers[2..], Screen { width: PAGE.width.filter(|_| answer.better_windows.is_none()), ..PAGE });
     parts.extend(list("Not safe:", answer.troubles.iter()));
     parts.extend(list("No policy can help with this:", answer.exceptions.iter().map(|exception| (&exception.pool, &exception.message))));
+    parts.extend(list("These policies have a price:", answer.prices.iter()));
     let lead = if answer.forecast.needs_no_passes() { "Only if you install it all the same: " } else { "" };
     parts.extend(changes(&answer.changes, lead));
     parts.extend(answer.rivals.iter().map(rival).map(|sentence| paragraph(&sentence)));
@@ -114,7 +115,7 @@ fn rival(Rival { policy, outcome, pools, is_kept }: &Rival) -> String {
         ),
         Outcome::Ties => format!("The existing policy {policy} would tie on {pools}, and nothing would start there. Delete it. {fields}"),
         Outcome::Replaced => {
-            format!("An apply changes the windows, the selector, maxAge or the way of the existing policy {policy}. Its other fields stay.")
+            format!("An apply changes the windows, the selector, maxAge, maxSurge or the way of the existing policy {policy}. Its other fields stay.")
         }
     }
 }

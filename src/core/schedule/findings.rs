@@ -18,11 +18,12 @@ mod max_age;
 mod surge;
 mod weight;
 
-use advice::RHYTHM;
+use advice::{RHYTHM, THROUGHPUT};
 pub use claims::{all_opted_out, blackout_cuts_chances, blackout_cuts_lives, blackout_outlasts_nodes, dearer_capacity_kept};
 pub use drift::{drift_not_held, weekly};
 pub use karpenter::add_slow_launches;
 pub use max_age::{max_age_kept_for, max_age_not_kept};
+pub use surge::{Chances, MAX_SURGES};
 pub use weight::of_weights;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -129,7 +130,7 @@ impl Code {
 /// [`blackout_cuts_chances`], and [`blackout_cuts_lives`] if no claims are known. `claims` is the number of NodeClaims
 /// (`N`); `derivation` is that of the pool's template.
 pub fn findings(policy: &Policy, schedule: &Schedule, pool: &NodePool, claims: usize, derivation: &Derivation) -> Vec<Finding> {
-    let on = On { settings: &policy.settings, schedule, pool, claims: i64::try_from(claims).unwrap_or(i64::MAX), derivation };
+    let on = On::of(&policy.settings, schedule, pool, claims, derivation);
     let mut found: Vec<Finding> =
         FINDINGS.iter().filter_map(|(code, ..)| on.check(*code).map(|message| Finding { code: *code, message })).collect();
     // Nothing starts in a static pool, whatever its windows are.
@@ -138,36 +139,30 @@ pub fn findings(policy: &Policy, schedule: &Schedule, pool: &NodePool, claims: u
     // EKS refuses such a NodePool, so no other finding may hide this one.
     found.retain(|finding| finding.code == Code::HardCapExceeded || !RHYTHM.contains(&finding.code) || Some(finding.code) == worst);
     if let Some(finding) = found.iter_mut().find(|finding| Some(finding.code) == worst) {
-        let advice = match on.enough_at_once(finding.code).map(|enough| on.at_once_in_words(enough)) {
-            _ if let Some(enough) = on.enough_surge(finding.code) => {
-                format!("set surge.maxSurge to {enough}. Otherwise, {}", on.advice(finding.code))
-            }
-            Some(at_once) if policy.settings.by == Way::Karpenter => format!("set {at_once}"),
-            Some(at_once) => {
-                let drift = if policy.settings.replace_drifted { ", with driftInWindows in place of replaceDrifted" } else { "" };
-                let labels = if policy.settings.requires_default { "" } else { ", without matchNodeRequirements" };
-                format!("set surge.by to Karpenter and {at_once}{labels}{drift}. Otherwise, {}", on.advice(finding.code))
-            }
-            None => on.advice(finding.code),
+        let faster = match policy.settings.by {
+            _ if !THROUGHPUT.contains(&finding.code) => None,
+            Way::Placeholder => on.more_surge().map(|more| format!("{more}. Otherwise, {}", on.advice(finding.code))),
+            Way::Karpenter => on.needed_at_once().map(|enough| format!("set {}", on.at_once_in_words(enough))),
         };
+        let advice = faster.unwrap_or_else(|| on.advice(finding.code));
         finding.message = format!("{}: {advice}{}", finding.message, on.one_chance(finding.code));
     }
     found
 }
 
-/// The nodes that Karpenter must replace at a time, if a pool is too large for its way.
-pub fn needed_at_once(settings: &Settings, schedule: &Schedule, pool: &NodePool, claims: usize, derivation: &Derivation) -> Option<usize> {
-    let on = On { settings, schedule, pool, claims: i64::try_from(claims).unwrap_or(i64::MAX), derivation };
-    let code = [Code::ThroughputBelowArrival, Code::ThroughputBurstShortfall].into_iter().find(|code| on.check(*code).is_some())?;
-    on.enough_at_once(code)
-}
-
-struct On<'a> {
+/// A pool under some settings.
+pub struct On<'a> {
     settings: &'a Settings,
     schedule: &'a Schedule,
     pool: &'a NodePool,
     claims: i64,
     derivation: &'a Derivation,
+}
+
+impl<'a> On<'a> {
+    pub fn of(settings: &'a Settings, schedule: &'a Schedule, pool: &'a NodePool, claims: usize, derivation: &'a Derivation) -> Self {
+        Self { settings, schedule, pool, claims: i64::try_from(claims).unwrap_or(i64::MAX), derivation }
+    }
 }
 
 #[cfg(test)]

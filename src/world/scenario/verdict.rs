@@ -25,7 +25,7 @@ use crate::{
 };
 
 /// Karpenter may begin to replace a drifted node in the last minute of a window, and drains it when the new one is Ready.
-const AFTER_WINDOW: TimeDelta = TimeDelta::minutes(30);
+pub const AFTER_WINDOW: TimeDelta = TimeDelta::minutes(30);
 /// NodeClaims that a sentence names.
 const NAMED: usize = 3;
 

@@ -14,13 +14,11 @@ use crate::{
     },
 };
 
-fn seeded_fleet(seed: u64, rng: &mut Pcg64Mcg) -> Vec<Value> {
-    // The time of a forecast grows with the square of a pool, so few fleets are large.
-    let sizes: &[i32] = match seed {
-        _ if control_plane::one_in(100) > 1 => &[2, 5],
-        98.. => &[80],
-        _ => &[2, 2, 5, 5, 12, 12, 30],
-    };
+/// Too rare for nodes that live 14 days.
+const SATURDAYS: &str = "Sat 01:00-05:00";
+
+fn seeded_fleet(rng: &mut Pcg64Mcg) -> Vec<Value> {
+    let sizes: &[i32] = if control_plane::one_in(100) > 1 { &[2, 5] } else { &[2, 2, 5, 5, 12, 12, 30] };
     let mut fleet = Vec::new();
     for index in 0..rng.random_range(1..4) {
         let nodes = *sizes.choose(rng).unwrap();
@@ -112,14 +110,15 @@ fn the_answer_for_seeded_fleets_has_one_verdict_loosens_nothing_and_holds_with_a
     let mut unsafe_at_first = 0;
     for seed in (0..100).step_by(control_plane::one_in(34)) {
         let mut rng = Pcg64Mcg::seed_from_u64(seed);
-        let fleet = seeded_fleet(seed, &mut rng);
-        let windows = ["Sat 01:00-05:00", NIGHTS, "Tue,Thu,Sat 02:00-06:00", NIGHTS, NIGHTS, NIGHTS];
+        let fleet = seeded_fleet(&mut rng);
+        let windows = [SATURDAYS, NIGHTS, "Tue,Thu,Sat 02:00-06:00", NIGHTS, NIGHTS, NIGHTS];
         let mut window = windows[usize::try_from(seed).unwrap() % windows.len()].to_owned();
         let mut answer = init(&fleet, &window);
         println!("seed {seed}: {} objects, safe: {}", fleet.len(), answer.is_safe);
         assert_one_verdict(&answer, seed);
         assert_nothing_is_loosened_unsaid(&fleet, &answer, seed);
         if !answer.is_safe {
+            assert_eq!(window, SATURDAYS, "seed {seed}: {}", text::report(&answer));
             unsafe_at_first += 1;
             window = advised(&answer).unwrap_or_else(|| panic!("seed {seed}: {}", text::report(&answer)));
             answer = init(&fleet, &window);
@@ -129,6 +128,19 @@ fn the_answer_for_seeded_fleets_has_one_verdict_loosens_nothing_and_holds_with_a
         assert_it_holds(&changed(fleet, &answer), &answer, seed);
     }
     assert!(unsafe_at_first > 0, "no advice on windows was followed");
+}
+
+#[test]
+#[ignore = "make verify"]
+fn the_answer_for_seeded_fleets_of_one_large_pool_is_the_placeholder() {
+    for (nodes, life, window) in [(150, "336h", NIGHTS), (300, "336h", NIGHTS), (500, "336h", NIGHTS), (150, "720h", SATURDAYS)] {
+        let fleet = pool("web", nodes, 13, &json!({"spec": {"template": {"spec": {"expireAfter": life}}}}));
+        let answer = init(&fleet, window);
+        let (spec, report) = (&answer.policies[0]["spec"], text::report(&answer));
+        println!("{nodes} nodes, {life}, {window}: maxSurge {}, {} chances", spec["surge"]["maxSurge"], spec["minRotationChances"]);
+        assert!(answer.is_safe && answer.exceptions.is_empty() && answer.prices.is_empty() && spec["replaceDrifted"] == true, "{report}");
+        assert_it_holds(&changed(fleet, &answer), &answer, 0);
+    }
 }
 
 /// With another seed, and another day of the image.
@@ -145,6 +157,7 @@ fn assert_it_holds(changed: &[Value], answer: &Answer, seed: u64) {
         let is_stray = |at| !is_open(&pool.windows, at) && !is_open(&pool.windows, at - TimeDelta::minutes(15));
         let strays = drifted.filter(|entry| is_stray(entry.at)).count();
         assert!(expired == 0 || is_named(Kind::StaticPool) || is_named(Kind::HeldNodes), "seed {seed}, {}: {expired} expire", pool.name);
+        assert!(pool.with.forced == 0 || expired > 0 || is_named(Kind::ForcedDrains), "seed {seed}, {}: drains are forced", pool.name);
         assert!(strays == 0 || is_named(Kind::BuiltInDrift), "seed {seed}, {}: {strays} drift outside", pool.name);
     }
 }

@@ -23,6 +23,8 @@ pub(super) const RHYTHM: [Code; 8] = [
     Code::AVeryAggressive,
 ];
 
+pub(super) const THROUGHPUT: [Code; 2] = [Code::ThroughputBelowArrival, Code::ThroughputBurstShortfall];
+
 /// The longest day in a time zone: its clock is put back.
 const DAY: TimeDelta = TimeDelta::hours(25);
 /// The longest windows that are advised, in hours.
@@ -30,7 +32,7 @@ const LONGEST: i64 = 12;
 /// The longest `expireAfter` that is advised, in days.
 const DAYS: i64 = 60;
 /// The most chances that are advised.
-const CHANCES: i64 = 10;
+pub(super) const CHANCES: i64 = 10;
 /// The default of `cooldownAfter`.
 const COOLDOWN: TimeDelta = TimeDelta::minutes(10);
 

@@ -194,7 +194,7 @@ impl On<'_> {
         None
     }
 
-    fn k(&self) -> i64 {
+    pub(super) fn k(&self) -> i64 {
         self.settings.min_rotation_chances
     }
 

@@ -2,7 +2,7 @@
 
 use chrono::TimeDelta;
 
-use super::{Code, Finding, On};
+use super::{Code, Finding, On, advice::THROUGHPUT};
 use crate::{
     api::{
         budget::{self, Nodes},
@@ -21,7 +21,6 @@ use crate::{
     },
 };
 
-const WORTHWHILE: usize = 5;
 /// A `readyTimeout` up to this only leaves a margin above the 15 minutes that Karpenter gives an instance to register.
 const USUAL_TIMEOUT: TimeDelta = TimeDelta::minutes(20);
 
@@ -102,18 +101,16 @@ impl On<'_> {
         }
     }
 
-    /// The smallest `atOnce` that ends a finding about throughput.
-    pub(super) fn enough_at_once(&self, code: Code) -> Option<usize> {
-        let codes = Some([Code::ThroughputBelowArrival, Code::ThroughputBurstShortfall]).filter(|codes| codes.contains(&code))?;
+    /// The smallest `atOnce` that ends the findings about throughput.
+    pub fn needed_at_once(&self) -> Option<usize> {
         let mut settings = self.settings.clone();
         settings.by_karpenter(Nodes::DEFAULT);
         let (enough, _) = (1..=marks::MOST.min(self.nodes())).zip(1..).find(|&(_, at_once)| {
             let derivation = Derivation { at_once, ..*self.derivation }.under(&settings, self.schedule, self.derivation.expire_after);
             let after = On { settings: &settings, derivation: &derivation, ..*self };
-            codes.iter().all(|code| after.check(*code).is_none())
+            THROUGHPUT.iter().all(|code| after.check(*code).is_none())
         })?;
-        // A small change of the windows is enough for such a pool.
-        (self.settings.by == Way::Karpenter || enough >= WORTHWHILE).then_some(enough)
+        Some(enough)
     }
 
     pub(super) fn at_once_in_words(&self, enough: usize) -> String {

@@ -1,29 +1,71 @@
-//! Advice for a pool that needs several placeholders at a time.
+//! The `maxSurge` that a pool needs. Findings advise it, and `init` begins its search with it.
 
-use super::{Code, On};
+use chrono::TimeDelta;
+
+use super::{
+    Code, On,
+    advice::{CHANCES, THROUGHPUT},
+};
 use crate::{
-    api::{anchors, budget::Nodes},
-    policy::{Settings, Way},
-    schedule::derive::Derivation,
+    api::budget::Nodes,
+    policy::{AgeThreshold, Settings, Way},
+    schedule::derive::{Case, Derivation},
 };
 
-const THROUGHPUT: [Code; 2] = [Code::ThroughputBelowArrival, Code::ThroughputBurstShortfall];
-/// For a pool that needs fewer, a small change of the windows is enough.
-const WORTHWHILE: u32 = 3;
+/// The values that are tried. Few values let pools share a policy, and with one start in a pass more slots gain little.
+pub const MAX_SURGES: [u32; 9] = [1, 2, 3, 5, 8, 12, 18, 25, 40];
+
+/// The values of `minRotationChances` for a pool.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Chances {
+    /// The fewest that end all findings about throughput; `None` if no bearable number does.
+    pub needed: Option<i64>,
+    /// Each chance makes nodes live shorter. With so many, they still have half their life.
+    pub bearable: i64,
+}
 
 impl On<'_> {
-    /// The smallest `maxSurge` that ends a finding about throughput.
-    pub(super) fn enough_surge(&self, code: Code) -> Option<u32> {
-        if self.settings.by != Way::Placeholder || !THROUGHPUT.contains(&code) {
-            return None;
-        }
-        let is_enough = |slots: &u32| {
-            let settings = Settings { max_surge: Nodes::Count(*slots), ..self.settings.clone() };
-            let derivation = Derivation { at_once: (*slots).into(), ..*self.derivation };
-            let derivation = derivation.under(&settings, self.schedule, self.derivation.expire_after);
-            let after = On { settings: &settings, derivation: &derivation, ..*self };
-            THROUGHPUT.iter().all(|code| after.check(*code).is_none())
+    /// The smallest value with which bearable chances are enough, and a new image arrives in time.
+    pub fn needed_surge(&self) -> Option<u32> {
+        let is_quick = |slots| !self.settings.replace_drifted || self.under(slots, self.k(), |after| after.brings_image_in_time());
+        MAX_SURGES.into_iter().find(|slots| is_quick(*slots) && self.chances(*slots).needed.is_some())
+    }
+
+    pub fn chances(&self, slots: u32) -> Chances {
+        let life = self.derivation.expire_after.or(self.derivation.max_age);
+        let keeps_half = |after: &On<'_>| life.is_none_or(|life| after.derivation.age_threshold.is_some_and(|age| age * 2 >= life));
+        let may_rise = self.settings.age_threshold == AgeThreshold::Auto && !self.schedule.always_open;
+        let more = (self.k() + 1..=CHANCES).take_while(|chances| may_rise && self.under(slots, *chances, keeps_half));
+        let bearable = more.last().unwrap_or(self.k());
+        let is_enough = |after: &On<'_>| THROUGHPUT.iter().all(|code| after.check(*code).is_none());
+        Chances { needed: (self.k()..=bearable).find(|chances| self.under(slots, *chances, is_enough)), bearable }
+    }
+
+    /// The advice for a finding about throughput, if the pool needs more slots than it has.
+    pub(super) fn more_surge(&self) -> Option<String> {
+        // If windows never close, a chance is one more minute, which is the milder change.
+        let is_burst = self.schedule.always_open && self.check(Code::ThroughputBelowArrival).is_none();
+        let slots = self.needed_surge().filter(|slots| i64::from(*slots) > self.derivation.at_once && !is_burst)?;
+        let chances = self.chances(slots).needed.filter(|chances| *chances > self.k());
+        let chances = chances.map(|chances| format!(", and set minRotationChances to {chances}")).unwrap_or_default();
+        Some(format!("set surge.maxSurge to {slots}{chances}"))
+    }
+
+    /// Within a week, or within two windows if they are rarer.
+    fn brings_image_in_time(&self) -> bool {
+        let throughput = self.derivation.throughput(self.settings, Way::Placeholder);
+        let in_a_week = if self.schedule.always_open {
+            throughput.starts_in(TimeDelta::weeks(1), Case::Expected)
+        } else {
+            self.schedule.rhythm.week.iter().map(|window| throughput.capacity(*window)).sum()
         };
-        (2..).take(anchors::MOST - 1).find(is_enough).filter(|enough| self.settings.allows_several() || *enough >= WORTHWHILE)
+        self.claims <= in_a_week.max(2 * self.derivation.capacity)
+    }
+
+    fn under(&self, slots: u32, chances: i64, holds: impl Fn(&On<'_>) -> bool) -> bool {
+        let settings = Settings { max_surge: Nodes::Count(slots), min_rotation_chances: chances, ..self.settings.clone() };
+        let derivation = Derivation { at_once: slots.into(), ..*self.derivation };
+        let derivation = derivation.under(&settings, self.schedule, self.derivation.expire_after);
+        holds(&On { settings: &settings, derivation: &derivation, ..*self })
     }
 }

@@ -22,6 +22,7 @@ fn found(spec: Value, pool: Value, claims: usize) -> Vec<String> {
     let template = &pool.spec.template.spec;
     let lifetime = Lifetime { expire_after: template.expire_after(), grace: template.grace() };
     let derivation = Derivation::of(&policy.settings, &schedule, lifetime, TimeDelta::minutes(1));
+    let derivation = derivation.in_pool(&policy.settings, &schedule, &pool, claims);
     let findings = findings(&policy, &schedule, &pool, claims, &derivation);
     let told = |Finding { code, message }| {
         let advice = message.strip_suffix(&format!(". {}", template_warning(&pool, &policy.settings)));
@@ -211,6 +212,7 @@ fn follow(advice: &str, spec: &mut Value, pool: &mut Value, claims: &mut usize) 
             "open a window every" => window["days"] = json!(["Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun"]),
             "open the window on Sun" => window["days"] = json!(["Sat", "Sun"]),
             "set minRotationChances to" => spec["minRotationChances"] = json!(number().parse::<i64>().unwrap()),
+            "set surge.maxSurge to" => spec["surge"]["maxSurge"] = json!(number().parse::<i64>().unwrap()),
             "set ageThreshold to" => spec["ageThreshold"] = json!(number()),
             "set cooldownAfter to" => spec["surge"]["cooldownAfter"] = json!(number()),
             "set expireAfter to" => pool["spec"]["template"]["spec"]["expireAfter"] = json!(number()),
@@ -266,14 +268,14 @@ fn whoever_follows_the_advice_has_no_finding_left() {
 }
 
 #[test]
-fn a_large_pool_is_advised_the_smallest_max_surge_that_is_enough() {
+fn a_large_pool_is_advised_a_max_surge_that_is_enough() {
     let nightly = json!([{"timezone": "UTC", "days": ["Mon-Sun"], "start": "01:00", "end": "05:00"}]);
-    let spec = |max_surge: u32| json!({"maintenanceWindows": nightly, "surge": {"maxSurge": max_surge}});
-    for nodes in [150, 300, 500] {
-        let finding = found(spec(1), json!({}), nodes).remove(0);
-        let advised: u32 = finding.split_once("set surge.maxSurge to ").unwrap().1.split_once('.').unwrap().0.parse().unwrap();
-        assert_eq!(found(spec(advised), json!({}), nodes), NONE);
-        assert_eq!(names(spec(advised - 1), json!({}), nodes), ["ThroughputBurstShortfall"]);
+    for (nodes, max_surge) in [(150, 3), (300, 8), (500, 12)] {
+        let mut spec = json!({"maintenanceWindows": nightly});
+        let finding = found(spec.clone(), json!({}), nodes).remove(0);
+        let (advice, _) = finding.rsplit_once(": ").unwrap().1.split_once(". Otherwise").unwrap();
+        follow(advice, &mut spec, &mut json!({}), &mut 0);
+        assert_eq!((&spec["surge"]["maxSurge"], found(spec.clone(), json!({}), nodes)), (&json!(max_surge), Vec::new()), "{finding}");
     }
 }
 
@@ -281,8 +283,8 @@ fn a_large_pool_is_advised_the_smallest_max_surge_that_is_enough() {
 fn throughput_below_arrival() {
     assert_eq!(
         found(json!({}), json!({}), 20),
-        ["ThroughputBelowArrival: 20 nodes come due within 6 days 22 hours, but only 20 may start in 7 days: open a window every \
-          night"]
+        ["ThroughputBelowArrival: 20 nodes come due within 6 days 22 hours, but only 20 may start in 7 days: set surge.maxSurge \
+          to 2. Otherwise, open a window every night"]
     );
     assert_eq!(found(json!({}), json!({}), 19), NONE);
     // As many as come due is enough.
@@ -302,7 +304,8 @@ fn a_long_window_counts_with_its_own_length() {
 fn throughput_burst_shortfall() {
     assert_eq!(
         found(json!({}), template("480h", "1h"), 21),
-        ["ThroughputBurstShortfall: if all 21 nodes have one age, their 2 windows replace only 20 of them: make each window 5h long"]
+        ["ThroughputBurstShortfall: if all 21 nodes have one age, their 2 windows replace only 20 of them: set surge.maxSurge to 2. \
+          Otherwise, make each window 5h long"]
     );
     assert_eq!(found(json!({}), template("480h", "1h"), 20), NONE);
 }

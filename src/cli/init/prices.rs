@@ -1,0 +1,23 @@
+//! The safety that a pool gives up for its policy.
+
+use super::choice::general_budget;
+use crate::{policy::Way, world::scenario::Rule};
+
+/// Whole sentences; `None` if the pool has all safeguards, and keeps its budgets.
+pub fn of(Rule { pool: spec, policy, .. }: &Rule<'_>) -> Option<String> {
+    let (settings, nodes) = (&(*policy)?.settings, spec.size());
+    let (at_a_time, budget) = (settings.max_surge.of(nodes).min(nodes), general_budget(&spec.pool, nodes));
+    let above_budget = format!(
+        "Up to {at_a_time} of its nodes go at a time, although its budget allows {budget}: our deletions ignore the budgets of a NodePool. \
+         With fewer, nodes would expire."
+    );
+    let by_karpenter = "No placeholder can serve it, so Karpenter chooses the new nodes. It may put all replicas of a service on one.";
+    let by_drift = "Karpenter itself drains its nodes for a new image. Only a PodDisruptionBudget keeps those drains apart, so a service \
+                    without one can lose its last Pod.";
+    let sentences = [
+        (at_a_time > budget).then_some(above_budget.as_str()),
+        (settings.by == Way::Karpenter).then_some(by_karpenter),
+        settings.drift_in_windows.then_some(by_drift),
+    ];
+    Some(Vec::from_iter(sentences.into_iter().flatten()).join(" ")).filter(|all| !all.is_empty())
+}

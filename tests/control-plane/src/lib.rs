@@ -72,6 +72,6 @@ pub use monitoring::{Alertmanager, Prometheus, Pushgateway};
 pub use options::{Kubelet, Options, Provider};
 pub use peak::peak_memory;
 pub use sample::one_in;
-pub use stages::{BUSY_LABEL, NEVER_READY_LABEL};
+pub use stages::{BUSY_LABEL, DELAY_ANNOTATION, NEVER_READY_LABEL, SLOW_START_ANNOTATION};
 pub use until_signal::until_signal;
 pub use watch::follow;

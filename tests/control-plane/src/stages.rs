@@ -16,6 +16,12 @@ pub const NEVER_READY_LABEL: &str = "control-plane.test/never-ready";
 /// A Pod with this label has work left: it neither completes nor ends its termination.
 pub const BUSY_LABEL: &str = "control-plane.test/busy";
 
+/// The seconds that a Pod with this annotation takes longer than others to become Ready.
+pub const SLOW_START_ANNOTATION: &str = "control-plane.test/slow-start";
+
+/// A duration, such as `45s`: for a Node until it is Ready, and for a Pod from its deletion until it is gone.
+pub const DELAY_ANNOTATION: &str = "control-plane.test/delay";
+
 const STAGE_FILES: [&str; 4] =
     ["stages/node/node-initialize.yaml", "stages/pod/pod-ready.yaml", "stages/pod/pod-complete.yaml", "stages/pod/pod-delete.yaml"];
 
@@ -77,9 +83,11 @@ fn read(path: &Path) -> Result<Value, Error> {
 fn adapt(stage: &mut Value, options: &Options, nodes_held: bool) {
     let bound =
         r#"(((.status.conditions // []) | map(select(.type == "PodScheduled")) | .[0].lastTransitionTime) // .metadata.creationTimestamp)"#;
-    match stage["metadata"]["name"].as_str() {
+    let name = stage["metadata"]["name"].clone();
+    match name.as_str() {
         Some("node-initialize") => {
             require(stage, json!({"key": format!(".metadata.labels[\"{NEVER_READY_LABEL}\"]"), "operator": "DoesNotExist"}));
+            delay_by_annotation(stage);
             if nodes_held {
                 // No Node meets this.
                 require(stage, json!({"key": ".metadata.name", "operator": "DoesNotExist"}));
@@ -89,7 +97,12 @@ fn adapt(stage: &mut Value, options: &Options, nodes_held: bool) {
             require(stage, json!({"key": format!(".metadata.labels[\"{NEVER_READY_LABEL}\"]"), "operator": "DoesNotExist"}));
             delay(stage, bound, options.pod_ready_delay);
         }
-        _ => require(stage, json!({"key": format!(".metadata.labels[\"{BUSY_LABEL}\"]"), "operator": "DoesNotExist"})),
+        name => {
+            if name == Some("pod-delete") {
+                delay_by_annotation(stage);
+            }
+            require(stage, json!({"key": format!(".metadata.labels[\"{BUSY_LABEL}\"]"), "operator": "DoesNotExist"}));
+        }
     }
 }
 
@@ -106,8 +119,14 @@ fn delay(stage: &mut Value, since: &str, delay: Duration) {
         return;
     }
     let whole_seconds = delay.as_secs() + 1; // timestamps are cut to seconds: never too early
+    let more = format!("(.metadata.annotations[\"{SLOW_START_ANNOTATION}\"] // \"0\" | tonumber)");
     stage["spec"]["delay"] = json!({
         "durationMilliseconds": delay.as_millis(),
-        "durationFrom": {"expressionFrom": format!("{since} | fromdate + {whole_seconds} | todate")},
+        "durationFrom": {"expressionFrom": format!("({since} | fromdate) + {whole_seconds} + {more} | todate")},
     });
+}
+
+fn delay_by_annotation(stage: &mut Value) {
+    let duration = format!(".metadata.annotations[\"{DELAY_ANNOTATION}\"]");
+    stage["spec"]["delay"] = json!({"durationMilliseconds": 0, "durationFrom": {"expressionFrom": duration}});
 }

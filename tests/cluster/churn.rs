@@ -10,28 +10,31 @@ use serde_json::Value;
 use crate::{
     passes::{Passes, annotation},
     policy::{With, policy},
-    pools::pool,
+    pools::{large, pool},
     shell::Pass,
 };
 
 /// The nodes of this pool come too late for its policy, so its attempts are rolled back.
 pub const SLOW: &str = "slow";
-pub const POOLS: [&str; 4] = ["red", "green", "blue", SLOW];
+/// This pool has so many nodes, and as many slots.
+pub const WIDE: (&str, u32) = ("wide", 3);
+pub const POOLS: [&str; 4] = ["red", "green", WIDE.0, SLOW];
 
-/// Creates one Node with one Pod in each pool.
+/// Each Node has one Pod.
 pub async fn start() -> Passes {
     let passes = Passes::quick().await;
-    for name in POOLS {
+    for name in POOLS.into_iter().filter(|name| *name != WIDE.0) {
         passes.launch(&pool(name).label("rotate", "quick"), &Workload::new(name, name).without_budget()).await;
     }
+    passes.launch(&pool(WIDE.0), &large(WIDE.0, WIDE.1).without_budget()).await;
     passes.install(&pool(SLOW).registration_delay("12s")).await;
     passes.apply(&policies(false)).await;
     passes
 }
 
-fn policies(suspended: bool) -> [Value; 2] {
+fn policies(suspended: bool) -> [Value; 3] {
     let slow = policy(SLOW).with("surge.readyTimeout", "5s").with("surge.retryBackoff", "2s");
-    [policy("quick"), slow].map(|policy| policy.with("suspend", suspended))
+    [policy("quick"), slow, policy(WIDE.0).with("surge.maxSurge", WIDE.1)].map(|policy| policy.with("suspend", suspended))
 }
 
 /// A pass in trouble may fail, but only with a documented exit code.

@@ -13,7 +13,7 @@ use tokio::time::timeout;
 
 use crate::{
     chronicle::{Chronicle, History},
-    churn::{self, POOLS, SLOW},
+    churn::{self, POOLS, SLOW, WIDE},
     passes::Passes,
     pools::is_deleting,
     shell::{Finish, Pass},
@@ -42,8 +42,9 @@ async fn passes_killed_at_random_moments_leave_correct_objects_and_counters() {
     let [successes, ..] = churn::check_outcomes(&passes, &stored).await;
     assert!(successes >= 1, "nothing was rotated");
     for pool in POOLS {
-        assert!(history.in_flight_max(pool) <= 1, "{pool}: two rotations at once");
-        assert!(pool == SLOW || history.claims_max(pool) <= 2, "{pool}: {} claims at once", history.claims_max(pool));
+        let slots = if pool == WIDE.0 { WIDE.1 as usize } else { 1 };
+        println!("{pool}: {} rotations and {} claims at once", history.in_flight_max(pool), history.claims_max(pool));
+        assert!(history.in_flight_max(pool) <= slots && (pool == SLOW || history.claims_max(pool) <= 2 * slots), "{pool}");
     }
     deletions_had_a_ready_replacement(&history, &stored);
     for Request { body, .. } in &stored {

@@ -72,6 +72,20 @@ async fn each_node_gets_one_replacement_of_the_right_kind() {
     assert!(mistakes.is_empty(), "{mistakes:#?}");
 }
 
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn six_nodes_go_three_at_a_time_and_no_pod_waits() {
+    let cloud = &Cloud::start().await;
+    let story = async {
+        let fleet = cloud.fleet("several", &["m6a.large"], ON_DEMAND).await;
+        let workload = fleet.pods(18, "500m", 512);
+        fleet.deploy(&workload).await;
+        fleet.rotate(by_placeholder("several").with("surge.maxSurge", 3), &workload, 1).await
+    };
+    let rotation = cloud.play(story).await;
+    assert!(rotation.is_smooth() && rotation.before.len() == 6, "{rotation}");
+}
+
 fn unless(is_right: bool, rotation: &Rotation) -> Mistakes {
     Vec::from_iter((!is_right).then(|| rotation.to_string()))
 }

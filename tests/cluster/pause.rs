@@ -1,13 +1,13 @@
 //! The gate `pauseWhile` with a real Prometheus.
 
-use control_plane::Prometheus;
+use control_plane::{Prometheus, Workload};
 use serde_json::json;
 
 use crate::{
     chronicle::Chronicle,
     passes::Passes,
     policy::{With, by_karpenter, by_placeholder},
-    pools::{large, pool},
+    pools::{is_deleting, large, name, pool},
     shell::Finish,
 };
 
@@ -74,4 +74,35 @@ async fn nothing_starts_until_prometheus_answers_without_a_result() {
     assert!(passes.says("plan drift").await.contains("pauseWhile has no result"));
     assert!(passes.says("status").await.contains("no result of pauseWhile"));
     passes.assert_rights_sufficed();
+}
+
+/// Case R50.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn a_node_that_cannot_go_lifts_the_pause_for_no_other() {
+    let prometheus = Prometheus::alone(RULES).await.unwrap();
+    let passes = Passes::quick().await.with(&["--prometheus", &prometheus.url()]);
+    let pool = |life| pool("web").expire_after(life).termination_grace_period("24h").budget("0");
+    passes.launch(&pool("720h"), &large("web", 2).without_budget()).await;
+    let with_time = passes.claims("web").await;
+    passes.install(&pool("10m")).await;
+    passes.deploy(&large("web", 3).without_budget()).await;
+    passes.plane.wait_for_claims("web", 3, "Initialized").await.unwrap();
+    let near_its_end = passes.claims("web").await.iter().map(name).find(|new| with_time.iter().all(|old| name(old) != *new)).unwrap();
+    passes.kubectl(&format!("label node {} only=here", passes.node(&near_its_end).await)).await;
+    let pinned = Workload::new("pinned", "web").without_budget().pod_spec("nodeSelector", json!({"only": "here"}));
+    passes.deploy(&pinned).await;
+    passes.plane.wait_for_pods(&pinned).await.unwrap();
+    passes.install(&pool("700h")).await;
+    passes.plane.wait_for_claims("web", 3, "Drifted").await.unwrap();
+    passes.wait_for("the alert fires", async || prometheus.query(FIRING).await.is_ok_and(|series| series.len() == 1)).await;
+
+    passes.apply(&[by_placeholder("web").with("replaceDrifted", true).with("pauseWhile", FIRING)]).await;
+    for _ in 0..2 {
+        passes.wait_for_karpenter().await;
+    }
+    for claim in with_time.iter().map(name) {
+        assert!(passes.claim(&claim).await.is_some_and(|claim| !is_deleting(&claim)), "{claim} went in the incident");
+    }
+    assert!(passes.count("PausedByQuery").await > 0);
 }

@@ -99,6 +99,49 @@ async fn the_same_holds_with_a_pass_a_minute_that_may_not_read_replica_sets() {
     assert!(passes.requests().iter().any(|request| request.resource == "replicasets" && request.code == 403));
 }
 
+/// Case U18.
+#[tokio::test(flavor = "multi_thread")]
+async fn two_replicas_that_stood_apart_keep_a_ready_pod_through_two_rounds() {
+    let passes = Passes::start(Options { pod_ready_delay: Duration::from_secs(2), ..Options::default() }).await;
+    // A replacement keeps its zone, so only in one zone could they meet.
+    let zone = json!({"key": "topology.kubernetes.io/zone", "operator": "In", "values": ["test-zone-a"]});
+    passes.launch(&pool("web").requirement(zone), &large("web", 2).without_budget()).await;
+    let term = json!({"topologyKey": "kubernetes.io/hostname", "labelSelector": {"matchLabels": {"app": "pair"}}});
+    let apart = json!({"podAntiAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [{"weight": 100, "podAffinityTerm": term}]}});
+    let pair = Workload::new("pair", "web").cpu("100m").replicas(2).without_budget().pod_spec("affinity", apart);
+    passes.deploy(&pair).await;
+    passes.plane.wait_for_pods(&pair).await.unwrap();
+    passes.kubectl("delete deployment web --cascade=foreground").await;
+    let chronicle = Chronicle::begin(&passes.plane);
+    for _ in 0..2 {
+        passes.restart(by_placeholder("web")).await;
+        passes.until_restarted("web").await;
+    }
+    passes.plane.wait_for_pods(&pair).await.unwrap();
+    let nodes = passes.plane.pods_by_node(&pair).await.unwrap().len();
+    assert_eq!((chronicle.history().await.ready_min("pair"), nodes), (1, 2));
+    passes.assert_rights_sufficed();
+}
+
+/// Case R51.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn a_daemon_set_that_fails_on_the_new_image_closes_the_budget_for_drift() {
+    let passes = Passes::quick().await;
+    passes.apply(&[agent("web")]).await;
+    passes.launch(&pool("web"), &large("web", 4).without_budget()).await;
+    passes.kubectl("wait --for=jsonpath={.status.numberReady}=4 daemonset/web").await;
+    passes.apply(&[by_placeholder("web").with("driftInWindows", true).with("surge.settleTimeout", "20s")]).await;
+    passes.idle(2).await;
+    spoil_new_pods_if(&passes, "object.metadata.?labels.?app.orValue('') in ['agent', 'probe']").await;
+    passes.install(&pool("web").expire_after("600h")).await;
+    for _ in 0..4 {
+        passes.wait_for_karpenter().await;
+    }
+    let agent = passes.read("/apis/apps/v1/namespaces/default/daemonsets/web").await;
+    assert_eq!((&agent["status"]["numberReady"], passes.told("NewNodesBad", "DaemonSet default/web").await.is_empty()), (&json!(3), false));
+}
+
 /// Cases R01 and R02.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]

@@ -36,6 +36,7 @@ mod metrics;
 #[allow(dead_code, reason = "shared with the embedded world's own tests")]
 #[path = "../world/operator.rs"]
 mod operator;
+mod ordinary;
 mod passes;
 mod pause;
 mod placeholder;

@@ -24,7 +24,7 @@ use crate::{
 
 const COMPONENT: &str = "components: [noderotation/kustomize/components/rollouts]";
 
-async fn start(options: Options) -> Passes {
+pub async fn start(options: Options) -> Passes {
     let passes = Passes::start(options).await.with(&["--rollouts"]);
     passes.plane.apply_kustomization(with_lines(over("without-cronjob"), COMPONENT).path()).await.unwrap();
     passes

@@ -20,6 +20,9 @@ use crate::objects;
 pub const POOLS: usize = 10;
 /// Each of so many workloads has a Ready Pod on each node of the pool that goes by marks. The other Pods have no owner.
 const WORKLOADS: usize = 30;
+pub const SLOTS: usize = 25;
+/// The Deployments and Pods of a crowded namespace.
+const CROWD: (usize, usize) = (2600, 21_000);
 /// The number of objects that are created at the same time.
 const AT_ONCE: usize = 16;
 
@@ -41,6 +44,10 @@ pub enum Mood {
     Rotating,
     /// The same, but one pool marks up to 50 NodeClaims.
     Marking,
+    /// The same, but one pool has [`SLOTS`] rotations by placeholder in flight.
+    Surging,
+    /// One pool starts a rotation, and its workloads share their namespace with many others.
+    Crowded,
 }
 
 impl Fleet {
@@ -78,6 +85,20 @@ impl Fleet {
         self.pods = self.pods.max(pods);
     }
 
+    /// Adds Deployments, each with a ReplicaSet, and Pods to the namespace of the workloads.
+    pub async fn crowd(&mut self) {
+        let (deployments, pods) = CROWD;
+        let replicas = self.claims / POOLS;
+        let create = async |number| self.plane.apply_objects(&objects::deployment(&format!("app-{number}"), replicas)).await.unwrap();
+        stream::iter(0..deployments).for_each_concurrent(AT_ONCE, &create).await;
+        self.fill(pods.saturating_sub(replicas * WORKLOADS)).await;
+    }
+
+    pub async fn placeholders(&self) -> usize {
+        let placeholders: Api<Pod> = Api::namespaced(self.plane.client(), "node-rotation-system");
+        placeholders.list_metadata(&ListParams::default()).await.unwrap().items.len()
+    }
+
     /// Deletes the Pods without an owner.
     pub async fn empty(&mut self) {
         let api: Api<Pod> = Api::default_namespaced(self.plane.client());
@@ -96,14 +117,20 @@ impl Fleet {
         let window = |days: &[&str], end: &str| json!([{"timezone": "Europe/Berlin", "days": days, "start": "00:00", "end": end}]);
         match mood {
             Mood::Outside => spec["maintenanceWindows"] = window(&[&later], "04:00"),
-            Mood::Gated | Mood::Rotating | Mood::Marking => {
+            Mood::Gated | Mood::Rotating | Mood::Marking | Mood::Surging | Mood::Crowded => {
                 spec["maintenanceWindows"] = window(&all, "24:00");
                 spec["ageThreshold"] = json!("1s");
                 spec["suspend"] = json!(mood == Mood::Gated);
             }
         }
-        if mood == Mood::Marking {
-            (spec["nodePoolSelector"], spec["surge"]["by"]) = (json!({"matchLabels": {"name": pool(0)}}), json!("Karpenter"));
+        match mood {
+            Mood::Marking => spec["surge"]["by"] = json!("Karpenter"),
+            Mood::Surging => spec["surge"] = json!({"readyTimeout": "1h", "maxSurge": SLOTS, "cooldownAfter": "0s"}),
+            Mood::Crowded => spec["surge"]["cooldownAfter"] = json!("0s"),
+            Mood::Outside | Mood::Gated | Mood::Rotating => {}
+        }
+        if matches!(mood, Mood::Marking | Mood::Surging | Mood::Crowded) {
+            spec["nodePoolSelector"] = json!({"matchLabels": {"name": pool(0)}});
             // As after the first node of a window.
             let notes = [format!("{HASH}={}", objects::HASH), format!("{LAST_ROTATION_AT}={started}")];
             self.plane.run_kubectl(&["annotate", "--overwrite", "nodepool", &pool(0), &notes[0], &notes[1]], "").await.unwrap();

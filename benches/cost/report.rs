@@ -3,7 +3,7 @@
 use std::{process::ExitCode, time::Duration};
 
 use crate::{
-    fleet::Mood,
+    fleet::{Mood, SLOTS},
     process::Cost,
     requests::{counted, kind, side_by_side},
     scenario::Seen,
@@ -103,6 +103,9 @@ pub fn verdict(seen: &[Seen], without_pods: &Seen) -> ExitCode {
         marking.pass.wall.as_secs_f64() / 45.0,
         0.5,
     );
+    for surging in seen.iter().filter(|seen| seen.mood == Mood::Surging) {
+        verdict.number(&format!("{SLOTS} in flight at {last} claims: wall / deadline"), surging.pass.wall.as_secs_f64() / 45.0, 0.5);
+    }
     let small = at(Mood::Outside, first);
     verdict.number(&format!("idle at {first} claims: CPU in ms"), small.pass.cpu.as_secs_f64() * 1e3, SMALL.0.as_secs_f64() * 1e3);
     verdict.number(&format!("idle at {first} claims: peak RSS in MB"), small.pass.memory as f64 / 1000.0, SMALL.1 as f64 / 1000.0);

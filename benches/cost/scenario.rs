@@ -7,7 +7,7 @@ use control_plane::Request;
 
 use crate::{
     Flags,
-    fleet::{Fleet, Mood},
+    fleet::{Fleet, Mood, SLOTS},
     process::{Cost, cost},
     report,
     requests::during,
@@ -64,9 +64,18 @@ pub async fn bench(flags: &Flags) -> ExitCode {
             report::print(&seen[seen.len() - 1]);
         }
     }
+    let largest = flags.sizes[flags.sizes.len() - 1];
+    // Only then one pool has enough nodes.
+    if largest >= 1000 {
+        seen.push(stage.measure(Mood::Surging, largest, largest * flags.pods).await);
+        report::print(&seen[seen.len() - 1]);
+        stage.fleet.reset().await;
+        stage.fleet.crowd().await;
+        report::print(&stage.measure(Mood::Crowded, largest, largest * flags.pods).await);
+    }
     stage.fleet.empty().await;
     println!("bench: {}", stage.fleet);
-    let without_pods = stage.measure(Mood::Outside, flags.sizes[flags.sizes.len() - 1], 0).await;
+    let without_pods = stage.measure(Mood::Outside, largest, 0).await;
     report::print(&without_pods);
     report::verdict(&seen, &without_pods)
 }
@@ -74,6 +83,10 @@ pub async fn bench(flags: &Flags) -> ExitCode {
 impl Stage {
     async fn measure(&self, mood: Mood, claims: usize, pods: usize) -> Seen {
         self.fleet.turn(mood).await;
+        if mood == Mood::Surging {
+            (0..SLOTS).for_each(|_| _ = self.pass(&self.kubeconfig));
+            assert_eq!(self.fleet.placeholders().await, SLOTS, "each pass starts one rotation");
+        }
         let (mut passes, mut lists) = (Vec::new(), Vec::new());
         // After a pass that starts rotations, its changes must be undone. Otherwise the next pass has other work.
         for _ in 0..=self.runs {
@@ -93,7 +106,7 @@ impl Stage {
     }
 
     async fn settle(&self, mood: Mood, is_repeated: bool) {
-        if matches!(mood, Mood::Rotating | Mood::Marking) {
+        if matches!(mood, Mood::Rotating | Mood::Marking | Mood::Crowded) {
             self.fleet.reset().await;
         }
         if mood == Mood::Marking && is_repeated {

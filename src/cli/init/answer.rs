@@ -91,7 +91,8 @@ impl Answer {
         let mut answers = answers::answers(&tried.forecast);
         answers[2].text = advice(&tried, &rivals, better_windows.as_deref());
         let pools = tried.forecast.pools.iter();
-        let prices = tried.scenario.rules().iter().filter_map(|rule| Some((rule.pool.pool.metadata.name.clone(), prices::of(rule)?))).collect();
+        let prices =
+            tried.scenario.rules().iter().filter_map(|rule| Some((rule.pool.pool.metadata.name.clone(), prices::of(rule)?))).collect();
         Self {
             is_safe: tried.forecast.is_safe(),
             policies: tried.policies.iter().filter_map(|policy| search::object(policy).ok()).collect(),

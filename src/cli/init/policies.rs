@@ -161,7 +161,9 @@ fn max_surge(slots: u32, kept: &Kept) -> String {
     match (slots, kept.max_surge) {
         (1, None) => "    # One node goes at a time, by a placeholder.\n".into(),
         (1, Some(slots)) => format!("    # Kept from your policy.\n    maxSurge: {slots}\n"),
-        _ => format!("    # So many nodes go at a time, each by a placeholder. One would be too slow for the windows.\n    maxSurge: {slots}\n"),
+        _ => format!(
+            "    # So many nodes go at a time, each by a placeholder. One would be too slow for the windows.\n    maxSurge: {slots}\n"
+        ),
     }
 }
 

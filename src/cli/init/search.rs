@@ -17,7 +17,11 @@ use crate::{
     schedule::{findings::Level, window::Schedule},
     world::{
         history::{Event, is_open},
-        scenario::{Rule, Scenario, forecast::{Forecast, PoolForecast}, verdict::{AFTER_WINDOW, Exception}},
+        scenario::{
+            Rule, Scenario,
+            forecast::{Forecast, PoolForecast},
+            verdict::{AFTER_WINDOW, Exception},
+        },
     },
 };
 

@@ -97,7 +97,11 @@ fn if_no_try_is_safe_the_mildest_is_printed_and_called_unsafe() {
     // No speed keeps this age, and nothing is fatal, so every maxSurge is tried.
     let answer =
         try_init(&pool("web", 2, 1, &json!({})), &["--from", "2026-12-01", "--window", "Wed,Sat 01:00-05:00", "--max-age", "5d"]).unwrap();
-    assert!(text::manifest(&answer).starts_with("# NOT SAFE") && !text::manifest(&answer).contains("maxSurge"), "{}", text::manifest(&answer));
+    assert!(
+        text::manifest(&answer).starts_with("# NOT SAFE") && !text::manifest(&answer).contains("maxSurge"),
+        "{}",
+        text::manifest(&answer)
+    );
 }
 
 #[test]

@@ -115,7 +115,9 @@ fn rival(Rival { policy, outcome, pools, is_kept }: &Rival) -> String {
         ),
         Outcome::Ties => format!("The existing policy {policy} would tie on {pools}, and nothing would start there. Delete it. {fields}"),
         Outcome::Replaced => {
-            format!("An apply changes the windows, the selector, maxAge, maxSurge or the way of the existing policy {policy}. Its other fields stay.")
+            format!(
+                "An apply changes the windows, the selector, maxAge, maxSurge or the way of the existing policy {policy}. Its other fields stay."
+            )
         }
     }
 }

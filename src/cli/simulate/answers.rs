@@ -35,7 +35,8 @@ pub struct Answer {
 pub fn answers(forecast: &Forecast) -> [Answer; 3] {
     let (verdict, tone) = verdict(forecast);
     let says_all = forecast.needs_no_passes() && tone == Tone::Good;
-    let first = if says_all { verdict + &consolidation(forecast) } else { format!("{verdict} {}{}", fates(forecast), consolidation(forecast)) };
+    let first =
+        if says_all { verdict + &consolidation(forecast) } else { format!("{verdict} {}{}", fates(forecast), consolidation(forecast)) };
     [
         Answer { question: "Is every node safe?", text: first, tone },
         Answer { question: "What does it cost?", text: drains(forecast) + &gaps(forecast), tone: Tone::Plain },

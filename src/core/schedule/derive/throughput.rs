@@ -75,7 +75,8 @@ impl Throughput<'_> {
             Case::Expected => (t_rot_est + self.late_passes(), self.round(case) + self.late_passes()),
             Case::Worst => (self.round(case), self.round(case)),
         };
-        let of_slot = |slot: i64| (floor_ratio(open - first - TimeDelta::milliseconds(cadence.num_milliseconds() * slot), round) + 1).max(0);
+        let of_slot =
+            |slot: i64| (floor_ratio(open - first - TimeDelta::milliseconds(cadence.num_milliseconds() * slot), round) + 1).max(0);
         let free_passes = floor_ratio(open - first, cadence) - floor_ratio(open, self.round(case));
         (1..at_once).map(of_slot).sum::<i64>().min(free_passes).max(0)
     }

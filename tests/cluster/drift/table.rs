@@ -1,4 +1,5 @@
-//! The table "Deploy tools" of `docs/install.md`: each tool with each way to hold drift back, on real Karpenter.
+//! The table "Deploy tools" of `docs/by-karpenter.md`: each tool with each way to hold drift back, on real
+//! Karpenter.
 
 use std::time::Duration;
 
@@ -157,5 +158,6 @@ async fn deploy_tools_fare_as_documented() {
         format!("| {} | {} |\n", cells[0].tool.title(), words.join(" | "))
     };
     let table: String = cells.chunks(COLUMNS.len()).map(row).collect();
-    assert!(std::fs::read_to_string(root().join("docs/install.md")).unwrap().contains(&table), "docs/install.md lacks:\n{table}");
+    let page = "docs/by-karpenter.md";
+    assert!(std::fs::read_to_string(root().join(page)).unwrap().contains(&table), "{page} lacks:\n{table}");
 }

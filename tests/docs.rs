@@ -16,7 +16,7 @@ use noderotation::{
         keys::ANNOTATIONS,
     },
     report::metrics::METRICS,
-    rotation::blockers::table::{BlockerCode, Ends, Shown, Urgency},
+    rotation::blockers::table::{BlockerCode, Ends, Shown},
     schedule::findings::{FINDINGS, Level},
 };
 use serde_json::{Value, json};
@@ -132,28 +132,28 @@ fn settings_are_documented() {
     check("commands.md", &table(&["Flag", "Default", "Meaning"], rows));
 }
 
-/// Blockers with equal rows share one.
+/// Gates with equal rows share one. A blocker of one node is left out if it needs no deed, or its Event names it.
 #[test]
 fn blockers_are_documented() {
     let mut rows: Vec<Vec<String>> = Vec::new();
     for blocker in BlockerCode::ALL.iter().filter(|blocker| blocker.row().remedy != "Nothing") {
         let row = blocker.row();
+        if row.shown != Shown::Gate && ["Wait", "Read the last", "See ["].iter().any(|words| row.remedy.starts_with(words)) {
+            continue;
+        }
         let name = if row.shown == Shown::Gate { code(row.name) } else { row.name.into() };
-        let is_passed = blocker.yields_to().contains(&Urgency::Requested);
-        let cells = [ends(row.ends).into(), if is_passed { "yes" } else { "" }.into(), row.remedy.into()];
+        let cells = [ends(row.ends).into(), row.remedy.into()];
         match rows.iter_mut().find(|other| other[1..] == cells && row.shown == Shown::Gate) {
             Some(other) => other[0] += &format!(", {name}"),
             None => rows.push([name].into_iter().chain(cells).collect()),
         }
     }
-    check("runbook.md", &table(&["Blocker", "Ends", "Yields to `rotate NODE`", "Do"], rows));
+    check("runbook.md", &table(&["Blocker", "Ends", "Do"], rows));
 }
 
 fn ends(ends: Ends) -> &'static str {
     match ends {
-        Ends::Routinely => "routinely",
-        Ends::AtItsTime => "at its time",
-        Ends::Soon => "soon",
+        Ends::Routinely | Ends::AtItsTime | Ends::Soon => "by itself",
         Ends::ByItself => "perhaps by itself",
         Ends::ByChoice => "by choice",
         Ends::ByRepair => "by repair",

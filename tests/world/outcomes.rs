@@ -18,6 +18,8 @@ pub enum Exception {
     OnlyUnreadyPods,
     /// The service lacked a Pod without our doing, and the node was out of time.
     IllAndOutOfTime,
+    /// The service had a Ready Pod on a node that stayed, and lost it when nobody could stop the drain any more.
+    IllAfterwards,
     /// Karpenter has chosen the drifted node, and no pass could keep it from that.
     KarpentersDrift,
     MergedByScheduler,

@@ -9,7 +9,7 @@ use super::{
 };
 use crate::judges::{
     history::History,
-    snapshot::{Replica, Service},
+    snapshot::{Pool, Replica, Service, is_leaving},
 };
 
 pub fn no_eviction_leaves_a_service_without_a_ready_pod(history: &History, drains: &[Drain<'_>]) -> Vec<Case> {
@@ -44,12 +44,15 @@ fn exception(history: &History, drains: &[Drain<'_>], drain: &Drain<'_>, index: 
     let is_ours = |pod: &Replica| drains.iter().any(|other| other.decided <= drain.decided && pod.node() == Some(other.node()));
     let elsewhere = || service.serving().filter(|pod| pod.node() != Some(drain.node()));
     let is_ill = || !elsewhere().any(is_ours) && !is_harmed(history, drains, drain, index);
+    let mut staying = drain.cluster.pools.iter().flat_map(Pool::claims).filter(|claim| !is_leaving(claim));
+    let had_another = staying.any(|claim| elsewhere().any(|pod| pod.node() == claim.node() && !is_ours(pod)));
     first([
         (Exception::OneNode, here >= service.wanted),
         (Exception::AskedFor, drain.is_asked_for()),
         (Exception::OnlyUnreadyPods, !drain.takes_ready_pod_of(service)),
         (Exception::KarpentersDrift, matches!(drain.by, By::Drift | By::UnwatchedDrift)),
         (Exception::IllAndOutOfTime, is_ill() && drain.is_out_of_time(history)),
+        (Exception::IllAfterwards, had_another),
         (Exception::SettleTimeoutZero, drain.is_unguarded()),
     ])
 }

@@ -105,6 +105,12 @@ fn invariants_hold_in_every_world() {
     assert!(failing.is_empty(), "{}\nSeeds of {seeds} that break each judge: {}", failing.join("\n"), broken.join(", "));
 }
 
+/// A drain ends while it gives up its turn, and two writes of that are lost.
+#[test]
+fn a_success_counts_once_whichever_writes_are_lost() {
+    assert_eq!(play(&Scenario::of(407), None, None).wrong, [""; 0]);
+}
+
 /// A hanging drain under `--max-in-flight`, a budget that selects Pods of an earlier pool, a full pool beside one by marks,
 /// and drift that overtakes a placeholder.
 #[test]

@@ -25,6 +25,11 @@ pub fn complete(context: &PoolContext<'_>, anchor: &Anchor) -> Command {
         let error = Some(format!("NodeClaim {name}: {why}"));
         return Command { error, ..Command::new(Action::Undecided, format!("NodeClaim {name} can't be read")) };
     }
+    // It was about to give up its turn. If that entry outlived the anchor, it would count the outcome again.
+    if context.marks.claims.contains_key(name) {
+        let waiting = Command { wait: Wait::until(context.horizon()), ..Command::new(Action::AwaitDrain, "") };
+        return waiting.waiting(format!("NodeClaim {name} is gone, and the next pass counts that"));
+    }
     let effects = cleanup(context, name).into_iter().chain(release(context, name, End::Gone, OnLanded::Found(outcome))).collect();
     Command { effects, wait: cooldown(context, anchor), ..Command::new(Action::Complete, format!("NodeClaim {name} is gone")) }
 }

@@ -12,7 +12,10 @@ use serde_json::Value;
 pub use crate::server::LEASE;
 use crate::{program::Ended, server::Server};
 
+/// They have the same pools.
 pub const VERSIONS: [&str; 2] = ["5f4a4c0", "98ee4ae"];
+/// It has the later formats: a mark, a moved workload, a rollout, histories, and a window for once.
+pub const LATER: &str = "f31cee6";
 
 pub fn file(name: &str) -> String {
     std::fs::read_to_string(format!("tests/promises/{name}")).unwrap()
@@ -82,12 +85,12 @@ impl Recorded {
     }
 }
 
-/// Moves each time at the beginning of a quoted text.
+/// Moves each time at the beginning of a quoted text, or after a slash.
 fn shifted(text: &str, by: TimeDelta) -> String {
     const SECONDS: usize = "2030-01-07T06:00:00".len();
     let shift = |part: &str| {
         let (time, rest) = part.split_at_checked(SECONDS)?;
         Some(to_annotation(parse_annotation(&format!("{time}Z"))? + by)[..SECONDS].to_owned() + rest)
     };
-    text.split('"').map(|part| shift(part).unwrap_or_else(|| part.into())).collect::<Vec<_>>().join("\"")
+    text.split_inclusive(['"', '/']).map(|part| shift(part).unwrap_or_else(|| part.into())).collect()
 }

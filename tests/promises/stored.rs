@@ -4,7 +4,7 @@ use chrono::TimeDelta;
 use noderotation::clock::wall;
 use serde_json::{Value, json};
 
-use crate::recorded::{LEASE, Recorded, VERSIONS, file, pool};
+use crate::recorded::{LATER, LEASE, Recorded, VERSIONS, file, pool};
 
 /// The object of this pool in a list.
 fn of<'a>(list: &'a Value, pool: &str) -> &'a Value {
@@ -57,9 +57,24 @@ fn rotations_go_on_to_their_end_and_leave_no_mark() {
 }
 
 #[test]
+fn marks_moved_workloads_rollouts_histories_and_a_window_for_once_are_taken_up() {
+    let cluster = Recorded::now(LATER);
+    let log = cluster.ok("run --rollouts").log;
+    assert!(!log.contains("can't be read") && !cluster.drains("rolling"), "{log}");
+    let status: Value = serde_json::from_str(&cluster.ok("status --rollouts -o json").stdout).unwrap();
+    let flights = ["marked", "rolling"].map(|pool| &of(&status["inFlight"], pool)["by"]);
+    assert_eq!(flights, ["Karpenter", "Placeholder"], "{status:#}");
+    assert!(of(&status["inFlight"], "rolling")["waitingFor"].as_str().unwrap().contains("default/rolling"), "{status:#}");
+    assert!(status["notes"].to_string().contains("A window is open for once"), "{status:#}");
+    assert_eq!(of(&status["rollouts"], "moved")["done"], 1, "{status:#}");
+    let plan: Value = serde_json::from_str(&cluster.ok("plan --rollouts -o json").stdout).unwrap();
+    assert_eq!(of(&plan["pools"], "moved")["gates"][0]["code"], "settling", "{plan:#}");
+}
+
+#[test]
 fn each_pushed_series_goes_on_and_counters_keep_their_values() {
-    for version in VERSIONS {
-        let now = Recorded::now(version).ok("run --metrics-file -").stdout;
+    for version in VERSIONS.into_iter().chain([LATER]) {
+        let now = Recorded::now(version).ok("run --rollouts --metrics-file -").stdout;
         for line in file(&format!("stored/{version}.prom")).lines().filter(|line| !line.contains("HELP") && !line.contains("version=")) {
             let is_durable = line.starts_with("# TYPE") || line.contains("_total{") || line.starts_with("noderotation_duration_");
             let kept = if is_durable { format!("{line}\n") } else { format!("{} ", line.rsplit_once(' ').unwrap().0) };

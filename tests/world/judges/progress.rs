@@ -69,9 +69,11 @@ fn is_safeguarded(history: &History, moment: &Moment, pool: &Pool) -> bool {
     let is_stopped = !pool.failing_daemon_sets.is_empty() || last_pass.is_some_and(|pass| pass.bad_pools.contains(pool.name()));
     let is_late =
         |pod: &Replica| !pod.is_serving && pod.object.metadata.creation_timestamp.is_some_and(|created| cluster.now - created > START);
-    let is_ill = |service: &Service| {
-        service.pods.len() < service.wanted || service.pods.iter().any(|pod| pod.is_on_bad_image || (pod.is_starting && is_late(pod)))
-    };
+    let deleted = || cluster.pools.iter().flat_map(Pool::claims).filter(|claim| claim.metadata.is_deleting());
+    let by_others = || deleted().filter(|claim| !drains_by_placeholder(claim) && command_begun(claim).is_none());
+    let is_doomed = |pod: &Replica| pod.is_serving && by_others().any(|claim| claim.node() == pod.node());
+    let is_missing = |pod: &Replica| pod.is_on_bad_image || (pod.is_starting && is_late(pod)) || is_doomed(pod);
+    let is_ill = |service: &Service| service.pods.len() < service.wanted || service.pods.iter().any(is_missing);
     cluster.is_incident || is_stopped || cluster.services.iter().any(is_ill)
 }
 

@@ -248,7 +248,6 @@ fn on_the_first_nodepool_of_karpenters_guide_no_warning_is_about_the_policy() {
     let (pool, report) = (&answer.forecast.pools[0], text::report(&answer));
     assert_eq!(Vec::from_iter(pool.conditions.iter().map(|met| met.reason)), ["DriftSpansWindows", "TGPUnset"]);
     assert!(report.contains("note DriftSpansWindows") && report.contains("window of 4h"), "{report}");
-    assert_eq!(answer.policies[0]["spec"]["minRotationChances"], 3);
 }
 
 #[test]

@@ -391,7 +391,7 @@ fn a_finding_that_the_forecast_has_disproved_is_left_out() {
     let policy = r#"{apiVersion: noderotation.io/v1alpha1, kind: RotationPolicy, metadata: {name: nights}, spec: {nodePoolSelector: {},
         replaceDrifted: true, maintenanceWindows: [{timezone: UTC, days: [Mon-Sun], start: "00:00", end: "01:00"}]}}"#;
     let is_told = |days| {
-        let flags = format!("--nodes 8 --pools 1 --expire-after 168h --pods-per-node 1 --drift-at 2026-12-01T12:00:00Z --days {days}");
+        let flags = format!("--nodes 13 --pools 1 --expire-after 168h --pods-per-node 1 --drift-at 2026-12-01T12:00:00Z --days {days}");
         let forecast = of_yaml(policy, &flags).unwrap();
         text::text(&forecast, false, SCREEN).contains("Throughput")
     };

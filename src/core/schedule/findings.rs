@@ -75,7 +75,7 @@ findings! {
     HardCapExceeded, Warn, hard_cap_exceeded, "expireAfter + terminationGracePeriod exceed the 21 days of EKS Auto Mode.";
     RetryBackoffShort, Warn, retry_backoff_short, "retryBackoff is shorter than readyTimeout.";
     ThroughputBelowArrival, Warn, throughput_below_arrival, "The windows admit fewer starts than nodes come due.";
-    ThroughputBurstShortfall, Warn, throughput_burst_shortfall, "More nodes than K windows admit starts.";
+    ThroughputBurstShortfall, Warn, throughput_burst_shortfall, "If all nodes had one age, their windows would admit too few starts.";
     AtOnceAboveBudget, Warn, at_once_above_budget, "The NodePool's budgets allow fewer nodes than atOnce.";
     BudgetForbidsDrift, Warn, budget_forbids_drift, "A budget of the NodePool allows no drift in a window, and the policy has no replaceDrifted.";
     LaunchesTooSlow, Warn, launches_too_slow, "New nodes may take longer than the 10 minutes that Karpenter waits for the replacement of a drifted or marked node.";

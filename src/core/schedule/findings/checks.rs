@@ -138,13 +138,17 @@ impl On<'_> {
     }
 
     pub(super) fn throughput_burst_shortfall(&self) -> Option<String> {
-        self.derivation.period?;
+        let period = self.derivation.period?;
         // Nodes that never expire can wait for their turn.
         self.derivation.expire_after?;
         let (claims, k, capacity) = (self.claims, self.k(), self.derivation.capacity);
-        let admitted = k * capacity;
+        // A pool that holds drift back lets the first of them go before their age threshold.
+        let age = self.derivation.age_threshold.filter(|_| self.settings.holds_drift() && !self.schedule.always_open);
+        let ahead = age.map_or(TimeDelta::zero(), |age| age - self.schedule.earliest_turn(age, self.settings.max_age));
+        let windows = k + (ahead.num_seconds() / period.num_seconds().max(1)).max(0);
+        let admitted = windows * capacity;
         (k > 0 && claims > admitted)
-            .then(|| format!("if all {claims} nodes have one age, their {k} windows replace only {admitted} of them"))
+            .then(|| format!("if all {claims} nodes have one age, their {windows} windows replace only {admitted} of them"))
     }
 
     pub(super) fn rotation_spans_next_window(&self) -> Option<String> {

@@ -311,6 +311,16 @@ fn throughput_burst_shortfall() {
 }
 
 #[test]
+fn nodes_that_take_turns_before_their_age_threshold_have_more_windows() {
+    let nightly = json!([{"timezone": "UTC", "days": ["Mon-Sun"], "start": "01:00", "end": "05:00"}]);
+    let is_short = |replace_drifted: bool, nodes| {
+        let spec = json!({"maintenanceWindows": nightly, "replaceDrifted": replace_drifted});
+        found(spec, json!({}), nodes).iter().any(|finding| finding.starts_with("ThroughputBurstShortfall"))
+    };
+    assert_eq!([is_short(false, 21), is_short(true, 70), is_short(true, 71)], [true, false, true]);
+}
+
+#[test]
 fn always_open_takes_one_rotation_after_the_other() {
     let every_day = ["Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun"];
     let always = json!({"maintenanceWindows": [{"timezone": "UTC", "days": every_day, "start": "00:00", "end": "24:00"}]});

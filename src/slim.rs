@@ -18,6 +18,7 @@ use crate::api::{
     meta::{Meta, StringMap},
     pod::{Pod, PodSpec, PodStatus},
     shared::Shared,
+    time::to_api,
 };
 
 /// The conditions of a Pod that rules read.
@@ -138,8 +139,10 @@ pub struct Budget {
 }
 
 impl From<Budget> for PodDisruptionBudget {
-    fn from(Budget { metadata: Meta { name, namespace, generation, .. }, spec, status }: Budget) -> Self {
-        Self { metadata: ObjectMeta { name: Some(name), namespace: Some(namespace), generation, ..ObjectMeta::default() }, spec, status }
+    fn from(Budget { metadata: Meta { name, namespace, generation, creation_timestamp, .. }, spec, status }: Budget) -> Self {
+        let creation_timestamp = creation_timestamp.map(to_api);
+        let metadata = ObjectMeta { name: Some(name), namespace: Some(namespace), generation, creation_timestamp, ..ObjectMeta::default() };
+        Self { metadata, spec, status }
     }
 }
 

@@ -9,7 +9,7 @@ use crate::{
         events::Reason,
         karpenter::{NodeClaim, NodePool},
         keys,
-        time::{from_api, later},
+        time::{Time, from_api, later},
     },
     pods::{budgets::beside, eviction, fit, is_placeholder, limits, pod_name, template},
     rotation::{context::PoolContext, rollouts},
@@ -99,8 +99,9 @@ fn unjudged(context: &PoolContext<'_>, claim: &NodeClaim, code: BlockerCode, why
 /// Whether only PodDisruptionBudgets hold a node, which allow a disruption as soon as their Pods are healthy again.
 pub fn is_passing(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> bool {
     let pods = context.view.pods_on(claim.node().unwrap_or_default()).unwrap_or_default();
-    let can_allow =
-        |budget: &PodDisruptionBudget| budget.status.as_ref().is_some_and(|status| status.expected_pods > status.desired_healthy);
+    let can_allow = |budget: &PodDisruptionBudget| {
+        budget.status.as_ref().is_some_and(|status| status.expected_pods > status.desired_healthy) || awaits_a_successor(context, budget)
+    };
     let volumes = pods.iter().map(|pod| (pod, volumes::local(context, pod).unwrap_or_default()));
     let other_holds = || eviction::holding(volumes, &Default::default(), context.now);
     matches!(hold.code, BlockerCode::Work | BlockerCode::Protection)
@@ -108,14 +109,23 @@ pub fn is_passing(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) 
         && other_holds().is_empty()
 }
 
+/// With `minAvailable`, Kubernetes expects only the Pods that exist, so one less between an evicted Pod and its successor.
+/// Such a budget has allowed a disruption until just now.
+fn awaits_a_successor(context: &PoolContext<'_>, budget: &PodDisruptionBudget) -> bool {
+    let Some((created, used_up)) = budget.metadata.creation_timestamp.as_ref().map(from_api).zip(used_up_at(budget)) else { return false };
+    let counts_pods = budget.spec.as_ref().is_some_and(|spec| spec.min_available.is_some());
+    counts_pods && used_up - created > STARTING && context.now - used_up < STARTING
+}
+
+fn used_up_at(budget: &PodDisruptionBudget) -> Option<Time> {
+    let mut conditions = budget.status.iter().flat_map(|status| status.conditions.iter().flatten());
+    let used_up = conditions.find(|condition| condition.type_ == "DisruptionAllowed" && condition.status == "False");
+    used_up.map(|condition| from_api(&condition.last_transition_time))
+}
+
 /// Whether moved Pods use up those budgets for a moment: anybody's that may still be starting, or those of our own drains,
 /// in any pool.
 pub fn is_by_moved_pods(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> bool {
-    let used_up_at = |budget: &PodDisruptionBudget| {
-        let mut conditions = budget.status.iter().flat_map(|status| status.conditions.iter().flatten());
-        let used_up = conditions.find(|condition| condition.type_ == "DisruptionAllowed" && condition.status == "False");
-        used_up.map(|condition| from_api(&condition.last_transition_time))
-    };
     if !is_passing(context, claim, hold) {
         return false;
     }

@@ -259,6 +259,20 @@ fn a_budget_that_our_drain_in_another_pool_uses_up_is_no_news() {
     assert_eq!([drains(shared(mins(6))), shared(mins(6)), drains(shared(hours(1)))].map(warns), [false, true, true]);
 }
 
+#[test]
+fn a_budget_that_lacks_a_pod_between_an_eviction_and_its_successor_is_no_news() {
+    let warns = |(created, used_up): (TimeDelta, TimeDelta)| {
+        let mut fleet = due().budgeted();
+        let condition =
+            json!({"type": "DisruptionAllowed", "status": "False", "lastTransitionTime": ago(used_up), "reason": "", "message": ""});
+        let status = json!({"expectedPods": 1, "desiredHealthy": 1, "conditions": [condition]});
+        let budget = json!({"metadata": {"creationTimestamp": ago(created)}, "spec": {"minAvailable": 1}, "status": status});
+        merge(&mut fleet.budgets[0], &budget);
+        check(&fleet).contains("NodeHeld")
+    };
+    assert_eq!([(days(9), secs(5)), (days(9), hours(1)), (secs(5), secs(5))].map(warns), [false, true, true]);
+}
+
 /// Cases P7 and N31.
 #[test]
 fn findings_name_slow_nodes_but_no_budget_that_allows_all() {

@@ -22,6 +22,9 @@ pub const SLOW_START_ANNOTATION: &str = "control-plane.test/slow-start";
 /// A duration, such as `45s`: for a Node until it is Ready, and for a Pod from its deletion until it is gone.
 pub const DELAY_ANNOTATION: &str = "control-plane.test/delay";
 
+/// kwok deletes a Pod by its name, after each change. Without a delay, it would also delete the successor in a StatefulSet.
+const POD_STOP: Duration = Duration::from_millis(300);
+
 const STAGE_FILES: [&str; 4] =
     ["stages/node/node-initialize.yaml", "stages/pod/pod-ready.yaml", "stages/pod/pod-complete.yaml", "stages/pod/pod-delete.yaml"];
 
@@ -87,7 +90,7 @@ fn adapt(stage: &mut Value, options: &Options, nodes_held: bool) {
     match name.as_str() {
         Some("node-initialize") => {
             require(stage, json!({"key": format!(".metadata.labels[\"{NEVER_READY_LABEL}\"]"), "operator": "DoesNotExist"}));
-            delay_by_annotation(stage);
+            delay_by_annotation(stage, Duration::ZERO);
             if nodes_held {
                 // No Node meets this.
                 require(stage, json!({"key": ".metadata.name", "operator": "DoesNotExist"}));
@@ -99,7 +102,7 @@ fn adapt(stage: &mut Value, options: &Options, nodes_held: bool) {
         }
         name => {
             if name == Some("pod-delete") {
-                delay_by_annotation(stage);
+                delay_by_annotation(stage, POD_STOP);
             }
             require(stage, json!({"key": format!(".metadata.labels[\"{BUSY_LABEL}\"]"), "operator": "DoesNotExist"}));
         }
@@ -126,7 +129,7 @@ fn delay(stage: &mut Value, since: &str, delay: Duration) {
     });
 }
 
-fn delay_by_annotation(stage: &mut Value) {
+fn delay_by_annotation(stage: &mut Value, default: Duration) {
     let duration = format!(".metadata.annotations[\"{DELAY_ANNOTATION}\"]");
-    stage["spec"]["delay"] = json!({"durationMilliseconds": 0, "durationFrom": {"expressionFrom": duration}});
+    stage["spec"]["delay"] = json!({"durationMilliseconds": default.as_millis(), "durationFrom": {"expressionFrom": duration}});
 }

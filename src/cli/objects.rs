@@ -13,6 +13,7 @@ use serde_json::Value;
 use crate::{
     api::{
         budget,
+        deployment::Deployment,
         json::from_value,
         karpenter::{NodeClaim, NodePool},
         keys,
@@ -169,6 +170,8 @@ impl Input {
                 let scales = fleet.scales.entry(set.metadata.namespace.clone()).or_default();
                 Controller::of(kind).into_iter().for_each(|controller| set.clone().add_to(scales, controller));
             }
+            // A folder of manifests may have templates. The forecast names a Deployment that it lacks.
+            ("apps", "Deployment") => fleet.deployments.extend(typed(&in_namespace(object)).map(Deployment::with_its_key)),
             ("policy", "PodDisruptionBudget") => fleet.budgets.get_or_insert_default().push(budget(&in_namespace(object))?),
             ("policy", "PodDisruptionBudgetList") => drop(fleet.budgets.get_or_insert_default()),
             _ => {}

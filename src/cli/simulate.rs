@@ -223,7 +223,7 @@ Examples:
   noderotation simulate --nodes 200 --pools 5 --expire-after 480h --window \"Sat,Sun 01:00-05:00 Europe/Berlin\"
   noderotation simulate --nodes 500 --pools 1 --at-once 10% --provisioning 1m
   noderotation simulate --from-cluster --html forecast.html
-  kubectl get nodepools,nodeclaims,nodes,pods,pdb,pvc,pv,rs,sts,ns -A -o yaml --show-managed-fields >all.yaml
+  kubectl get nodepools,nodeclaims,nodes,pods,pdb,pvc,pv,deploy,rs,sts,ns -A -o yaml --show-managed-fields >all.yaml
   noderotation simulate -f all.yaml
   noderotation simulate --fail-capacity 02:00-03:00 --drain 45m --outage 6h      what if?
 

@@ -34,7 +34,7 @@ use crate::{
 /// Facts that are read at once.
 const AT_ONCE: usize = 8;
 /// The first page of a list of tenants' objects.
-const SMALL_PAGE: u32 = 64;
+pub const SMALL_PAGE: u32 = 64;
 /// Volumes of one namespace in one pass. Each costs two requests.
 const VOLUMES: usize = 1000;
 

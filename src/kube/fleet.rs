@@ -2,8 +2,12 @@
 
 use kube::{api::ListParams, core::Request as Resource};
 
-use super::{load, resource::POLICIES, session::Session};
-use crate::{cluster::Failure, view::View};
+use super::{facts::SMALL_PAGE, load, resource::POLICIES, session::Session, workloads::apps};
+use crate::{
+    api::{deployment::Deployment, json},
+    cluster::Failure,
+    view::{Unread, View},
+};
 
 /// NodePools, NodeClaims, and policies if the cluster has their CRD.
 pub async fn fleet(session: &Session) -> Result<View, Failure> {
@@ -16,4 +20,10 @@ pub async fn fleet(session: &Session) -> Result<View, Failure> {
         Err(error) if error.code() == Some(404) => Ok(view),
         _ => Err(failure),
     }
+}
+
+/// There are none without the right to list them.
+pub async fn deployments(session: &Session, namespace: &str) -> Result<Vec<Deployment>, Unread> {
+    let list = apps("Deployment", namespace).limited(format!("namespace {namespace}"), SMALL_PAGE);
+    Ok(list.read_if_allowed(&session.api, json::direct).await?)
 }

@@ -113,7 +113,7 @@ fn own_share(workload: &Workload) -> String {
     format!("the workloads of namespace {}", workload.namespace())
 }
 
-fn apps(kind: &'static str, namespace: &str) -> List {
+pub fn apps(kind: &'static str, namespace: &str) -> List {
     List::of(kind, format!("/apis/apps/v1/namespaces/{namespace}/{}s", kind.to_lowercase()))
 }
 

@@ -18,6 +18,7 @@ use k8s_openapi::{
 use super::size::Size;
 use crate::{
     api::{
+        deployment::Deployments,
         karpenter::{Node, NodeClaim, NodePool},
         pod::Pod,
         scale::Scales,
@@ -80,6 +81,7 @@ pub struct Given {
     pub volumes: Arc<BTreeMap<(String, String), Volume>>,
     /// By namespace.
     pub scales: BTreeMap<String, Scales>,
+    pub deployments: Arc<Deployments>,
     /// The namespaces whose label opts their Deployments in to rollouts.
     pub rollout_namespaces: BTreeSet<String>,
 }

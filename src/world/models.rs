@@ -14,6 +14,7 @@ use super::{
 };
 use crate::{
     api::{
+        deployment::Deployments,
         karpenter::Node,
         keys,
         meta::Meta,
@@ -80,6 +81,8 @@ pub struct World {
     hosts: Hosts,
     /// The Nodes of no pool on which Pods were given.
     other_nodes: Arc<BTreeMap<String, Shared<Node>>>,
+    /// Those that were given.
+    deployments: Arc<Deployments>,
     /// Whether passes may read how many Pods a workload wants.
     pub shows_scales: bool,
     /// The namespaces whose label opts their Deployments in to rollouts.
@@ -136,6 +139,7 @@ impl World {
             volumes: Arc::clone(&given.volumes),
             volume_zones: BTreeMap::new(),
             other_nodes: Arc::default(),
+            deployments: Arc::clone(&given.deployments),
             shows_scales: true,
             rollout_namespaces: given.rollout_namespaces.clone(),
             drift: drift::Drift::default(),

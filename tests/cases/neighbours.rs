@@ -110,6 +110,21 @@ fn y02_a_forecast_goes_on_and_names_what_it_left_out() {
 }
 
 #[test]
+fn a_forecast_advises_no_rollout_for_a_recreated_deployment_unless_its_neighbours_hide_it() {
+    let deployment = |name: &str, annotations: Value| {
+        let metadata = json!({"name": name, "namespace": "shop", "annotations": annotations});
+        json!({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": metadata, "spec": {"strategy": {"type": "Recreate"}}})
+    };
+    let forecast = |neighbours: usize| {
+        let neighbours = (0..neighbours).map(|number| deployment(&format!("other-{number}"), ballast()));
+        let server = shop(Server::healthy(), 1).with([deployment("cart", json!({}))]).with(neighbours);
+        server.run("simulate --from-cluster --days 3 -o json").exits(0)
+    };
+    forecast(0).prints(r#""remedy": "replica""#);
+    forecast(TOO_MANY).prints(r#""remedy": "rollout""#).logs("the Deployments of namespace shop are left out");
+}
+
+#[test]
 fn u12_a_deploy_that_hangs_holds_no_node_in_a_pass_or_in_a_forecast() {
     let owner = json!({"apiVersion": "apps/v1", "kind": "Deployment", "name": "cart", "uid": "1", "controller": true});
     let metadata = json!({"name": "cart-5d", "namespace": "shop", "ownerReferences": [owner]});

@@ -98,8 +98,7 @@ fn words<'a>(names: impl Iterator<Item = &'a str>) -> String {
 fn rollouts(Rollouts { namespaces, gaps_before, gaps_after }: &Rollouts) -> String {
     let offer = format!(
         "Optional, for {gaps_after} gaps instead of {gaps_before}: let Deployments move by a rollout. Each must bear two Pods at once, as in \
-         its own deploys. The figure takes every strategy to keep a Ready Pod: Recreate doesn't. Install the component `rollouts` if you \
-         lack it (docs/workloads.md), and label the namespaces:"
+         its own deploys. Install the component `rollouts` if you lack it (docs/workloads.md), and label the namespaces:"
     );
     let namespaces = words(namespaces.iter().map(String::as_str));
     format!("{}    kubectl label namespace {namespaces} {}={}\n", paragraph(&offer), keys::MOVE, keys::BY_ROLLOUT)

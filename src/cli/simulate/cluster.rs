@@ -2,9 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use futures::{StreamExt, stream};
+
 use super::{ClusterArgs, files::Found};
 use crate::{
     api::{
+        deployment::{Deployment, Deployments},
         pod::Pod,
         scale::{Controller, Scales},
         shared::Shared,
@@ -15,7 +18,7 @@ use crate::{
         reach::{ReachArgs, Reached},
     },
     cluster::Cluster,
-    kube::fleet::fleet,
+    kube::fleet::{self, fleet},
     pods::{volume_claims, workload::Workload},
     view::{NO_NODE, NO_POOL, Need, Unread, View},
     world::scenario::objects::Objects,
@@ -26,6 +29,7 @@ const SAMPLE: usize = 200;
 /// A session has the limits of a pass, which reads far fewer Pods.
 const IN_A_SESSION: usize = 16;
 const VOLUMES_IN_A_SESSION: usize = 100;
+const NAMESPACES_AT_ONCE: usize = 4;
 
 /// The fleet of the cluster; nothing unless `--from-cluster` asks for it.
 pub fn found(args: &ClusterArgs) -> Result<Found, ExitCode> {
@@ -80,11 +84,9 @@ async fn load(reached: &Reached) -> Result<Found, Ended> {
         reached.unproven().read(&mut view, &volumes.iter().cloned().collect()).await;
     }
     for (need, why) in &view.facts.failed {
-        match why {
-            Unread::OverLimit(why) => crate::cli::exit::say(&format!("warning: {need} are left out: {why}")),
-            Unread::Failed(why) => return Err(fail(ExitCode::Failed, why)),
-        }
+        leave_out(&need.to_string(), why)?;
     }
+    let deployments = deployments(reached, &pods).await?;
     sample.retain(|node| !view.facts.failed.contains_key(&Need::PodsOn(node.clone())));
     let now = session.now();
     let sampled = (sample.len() < named.len()).then_some(sample);
@@ -95,10 +97,44 @@ async fn load(reached: &Reached) -> Result<Found, Ended> {
     let mut scales: BTreeMap<String, Scales> = BTreeMap::new();
     facts.scales.into_iter().for_each(|((namespace, _), found)| scales.entry(namespace).or_default().extend(found));
     let rollout_namespaces = facts.rollout_namespaces.unwrap_or_default();
-    let objects =
-        Objects { pools, claims, nodes, pods, volumes: facts.volumes, scales, rollout_namespaces, budgets: Some(budgets), sampled };
+    let objects = Objects {
+        pools,
+        claims,
+        nodes,
+        pods,
+        volumes: facts.volumes,
+        scales,
+        deployments,
+        rollout_namespaces,
+        budgets: Some(budgets),
+        sampled,
+    };
     if objects.is_empty() {
         return Err(fail(ExitCode::Usage, "there is no NodePool in this cluster"));
     }
     Ok(Found { objects, policies, now: Some(now), config: Some(config), ..Found::default() })
+}
+
+/// Their strategies decide whether a rollout can end a gap.
+async fn deployments(reached: &Reached, pods: &[Shared<Pod>]) -> Result<Deployments, Ended> {
+    let workloads = pods.iter().filter_map(|pod| Workload::of(pod)).filter(|workload| workload.kind() == "Deployment");
+    let namespaces = BTreeSet::from_iter(workloads.map(|workload| workload.namespace().to_owned()));
+    let read = async |namespace| (namespace, fleet::deployments(&reached.unproven(), namespace).await);
+    let lists: Vec<_> = stream::iter(namespaces.iter().map(String::as_str)).map(read).buffered(NAMESPACES_AT_ONCE).collect().await;
+    let mut deployments = Deployments::new();
+    for (namespace, list) in lists {
+        match list {
+            Ok(list) => deployments.extend(list.into_iter().map(Deployment::with_its_key)),
+            Err(why) => leave_out(&format!("the Deployments of namespace {namespace}"), &why)?,
+        }
+    }
+    Ok(deployments)
+}
+
+fn leave_out(objects: &str, why: &Unread) -> Result<(), Ended> {
+    match why {
+        Unread::OverLimit(why) => crate::cli::exit::say(&format!("warning: {objects} are left out: {why}")),
+        Unread::Failed(why) => return Err(fail(ExitCode::Failed, why)),
+    }
+    Ok(())
 }

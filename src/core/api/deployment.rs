@@ -1,5 +1,7 @@
 //! The used fields of a Deployment.
 
+use std::collections::BTreeMap;
+
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use serde::Deserialize;
 use serde_json::Value;
@@ -14,6 +16,9 @@ use super::{
 /// Types of volumes that two Pods on different nodes can have at once. A PersistentVolumeClaim may be of any type.
 const SHAREABLE: [&str; 10] =
     ["configMap", "csi", "downwardAPI", "emptyDir", "ephemeral", "hostPath", "image", "nfs", "projected", "secret"];
+
+/// By namespace and name.
+pub type Deployments = BTreeMap<(String, String), Deployment>;
 
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
 #[serde(default)]
@@ -140,6 +145,10 @@ fn exclusive(pod: &Value) -> Option<&'static str> {
 }
 
 impl Deployment {
+    pub fn with_its_key(self) -> ((String, String), Self) {
+        ((self.metadata.namespace.clone(), self.metadata.name.clone()), self)
+    }
+
     /// The reason why a rollout could leave it without a Ready Pod, or may never end.
     pub fn obstacle(&self, opt_in: OptIn) -> Option<String> {
         let Spec { paused, strategy, template, .. } = &self.spec;

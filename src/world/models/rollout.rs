@@ -29,13 +29,13 @@ impl World {
         let pod = &workload.template.object;
         let template = json!({"metadata": {"annotations": {keys::MOVE: pod.metadata.annotation(keys::MOVE)}}, "spec": pod.spec});
         let template = Template { moved_at: workload.moved_at.clone(), ..template.into() };
-        let rolling_update =
-            RollingUpdate { max_surge: Some(IntOrString::String("100%".into())), max_unavailable: Some(IntOrString::Int(0)) };
-        Some(Deployment {
-            metadata: Meta { namespace: namespace.into(), name: name.into(), ..Meta::default() },
-            spec: Spec { replicas: Some(workload.wanted), strategy: Strategy { kind: None, rolling_update }, template, ..Spec::default() },
-            status: Status { replicas, updated_replicas: workload.wanted, available_replicas: workload.ready, ..Status::default() },
-        })
+        let mut deployment = self.deployments.get(&(namespace.into(), name.into())).cloned().unwrap_or_else(|| made_up(namespace, name));
+        // The Pods of the model tell how far it is.
+        deployment.metadata.generation = None;
+        deployment.spec.replicas = Some(workload.wanted);
+        deployment.spec.template = template;
+        deployment.status = Status { replicas, updated_replicas: workload.wanted, available_replicas: workload.ready, ..Status::default() };
+        Some(deployment)
     }
 
     pub(super) fn change_deployment(&mut self, namespace: &str, name: &str, moved_at: Option<String>) {
@@ -79,5 +79,14 @@ impl World {
 
     fn living(&self, index: usize) -> Vec<u32> {
         self.workloads[index].pods.iter().copied().filter(|id| self.pods.get(id).is_some_and(|pod| pod.phase != Phase::Ending)).collect()
+    }
+}
+
+fn made_up(namespace: &str, name: &str) -> Deployment {
+    let rolling_update = RollingUpdate { max_surge: Some(IntOrString::String("100%".into())), max_unavailable: Some(IntOrString::Int(0)) };
+    Deployment {
+        metadata: Meta { namespace: namespace.into(), name: name.into(), ..Meta::default() },
+        spec: Spec { strategy: Strategy { kind: None, rolling_update }, ..Spec::default() },
+        status: Status::default(),
     }
 }

@@ -13,6 +13,7 @@ use super::invent::{DAEMONS, INSTANCE, Numbers, fitting};
 use crate::{
     api::{
         budget::{self, Nodes},
+        deployment::Deployments,
         karpenter::{Node, NodeClaim, NodePool},
         keys,
         pod::Pod,
@@ -45,6 +46,7 @@ pub struct Objects {
     pub volumes: BTreeMap<(String, String), Volume>,
     /// By namespace.
     pub scales: BTreeMap<String, Scales>,
+    pub deployments: Deployments,
     /// The namespaces whose label opts their Deployments in to rollouts.
     pub rollout_namespaces: BTreeSet<String>,
     /// PodDisruptionBudgets; `None` if they are unknown.

@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 use crate::placement::volume;
 
 pub const ZONES: [&str; 3] = ["test-zone-a", "test-zone-b", "test-zone-c"];
-/// Rows of one service have the same value.
-pub const SERVICE_LABEL: &str = "service";
+/// Rows of one service have the same value, as the StatefulSets for each zone have in their chart.
+pub const SERVICE_LABEL: &str = "app.kubernetes.io/name";
 
 pub struct Row(Value);
 

@@ -54,6 +54,7 @@ fn a_rollout_is_advised_exactly_where_the_label_ends_the_gap() {
     let kinds = [
         ("plain", json!({})),
         ("opted-out", json!({"metadata": {"annotations": {"noderotation.io/move": "evict"}}})),
+        ("recreated", json!({})),
         ("spread", json!({"spec": {"topologySpreadConstraints": spread}})),
     ];
     let deployment = |(name, patch): &(&str, Value)| {
@@ -62,11 +63,22 @@ fn a_rollout_is_advised_exactly_where_the_label_ends_the_gap() {
             json_patch::merge(pod, patch);
         })
     };
+    let metadata = json!({"namespace": "shop", "name": "recreated", "generation": 2});
+    let recreated =
+        json!({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": metadata, "spec": {"strategy": {"type": "Recreate"}}});
+    let templated = json!({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "plain"}, "spec": {"replicas": "${COUNT}"}});
     let remedies = |labels: Value| {
         let shop = json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "shop", "labels": labels}});
-        let forecast = forecast(&[pool("web", &life(), [250]), kinds.iter().flat_map(deployment).collect(), vec![shop]], "3 --rollouts");
+        let others = vec![shop, recreated.clone(), templated.clone()];
+        let forecast = forecast(&[pool("web", &life(), [250]), kinds.iter().flat_map(deployment).collect(), others], "3 --rollouts");
         Value::from_iter(forecast.gaps.iter().filter(|gaps| gaps.with.all() > 0).map(|gaps| json!([gaps.name, gaps.remedy])))
     };
-    assert_eq!(remedies(json!({})), json!([["opted-out", "replica"], ["plain", "rollout"], ["spread", "replica"]]));
-    assert_eq!(remedies(json!({"noderotation.io/move": "rollout"})), json!([["opted-out", "replica"], ["spread", "replica"]]));
+    assert_eq!(
+        remedies(json!({})),
+        json!([["opted-out", "replica"], ["plain", "rollout"], ["recreated", "replica"], ["spread", "replica"]])
+    );
+    assert_eq!(
+        remedies(json!({"noderotation.io/move": "rollout"})),
+        json!([["opted-out", "replica"], ["recreated", "replica"], ["spread", "replica"]])
+    );
 }

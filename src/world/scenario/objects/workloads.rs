@@ -79,6 +79,7 @@ impl Objects {
             budgets: budgets.into_iter().map(Shared::from).collect(),
             volumes: Arc::new(self.volumes),
             scales: self.scales,
+            deployments: Arc::new(self.deployments),
             rollout_namespaces: self.rollout_namespaces,
         }
     }
@@ -90,8 +91,9 @@ impl Objects {
         };
         let moving = pods.iter().map(|pod| &*pod.object).filter(|pod| in_pools(pod) && has_opted_in(pod) && !has_volume(pod));
         let deployments = moving.filter_map(Workload::of).filter(|workload| workload.kind() == "Deployment");
-        let sentence = "with --rollouts, Deployments that have opted in move without a gap; their strategies are taken to allow that";
-        naming(sentence, deployments.map(|workload| workload.to_string()).collect())
+        let unread = deployments.filter(|workload| !self.deployments.contains_key(&(workload.namespace().into(), workload.name().into())));
+        let sentence = "Deployments that were not read (deploy) are taken to have a strategy that allows a rollout";
+        naming(sentence, unread.map(|workload| workload.to_string()).collect())
     }
 
     fn on_pods(&self, pods: &[GivenPod], in_pools: impl Fn(&Pod) -> bool, is_unfit: impl Fn(&Pod) -> bool) -> Vec<String> {

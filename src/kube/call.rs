@@ -3,7 +3,11 @@
 //!
 //! Every write passes [`Api::write`], which refuses it if this pass may no longer write.
 
-use std::{error::Error as StdError, sync::Arc, time::Duration};
+use std::{
+    error::Error as StdError,
+    sync::{Arc, atomic::AtomicBool},
+    time::Duration,
+};
 
 use bytes::Bytes;
 use chrono::TimeDelta;
@@ -64,6 +68,8 @@ pub struct Api {
     pub writable_until: Option<Time>,
     pub(super) received: Ledger,
     pub(super) kept: Ledger,
+    /// Whether this pass has waited for a controller to create a Pod. It does so once.
+    pub(super) has_waited: AtomicBool,
     pub terms: Terms,
 }
 
@@ -143,6 +149,7 @@ impl Api {
             writable_until: None,
             received: Ledger::new(RECEIVED),
             kept: Ledger::new(KEPT),
+            has_waited: AtomicBool::new(false),
             terms,
         }
     }

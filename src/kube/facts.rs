@@ -1,7 +1,11 @@
 //! Reads the facts that steps ask for beyond the View, side by side. A fact is whole or missing: if one Pod of a node
 //! can't be read, or its list is over a limit, the whole fact has failed.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::atomic::Ordering,
+    time::Duration,
+};
 
 use futures::{StreamExt, stream};
 use k8s_openapi::api::{events::v1::Event, policy::v1::PodDisruptionBudget};
@@ -27,6 +31,7 @@ use crate::{
     },
     cluster::Failure,
     effect::{Fresh, Kind, Target},
+    pods::workload::Workload,
     slim::{Budget, Slimmer},
     view::{Facts, NO_POOL, Need, PodEvent, Unread, View},
 };
@@ -37,6 +42,8 @@ const AT_ONCE: usize = 8;
 pub const SMALL_PAGE: u32 = 64;
 /// Volumes of one namespace in one pass. Each costs two requests.
 const VOLUMES: usize = 1000;
+/// A controller creates the successor of a Pod within this time.
+const SUCCESSOR: Duration = Duration::from_secs(1);
 
 /// Puts an answer where steps look for it.
 type Store = Box<dyn FnOnce(&mut Facts)>;
@@ -57,13 +64,39 @@ pub async fn read(api: &Api, pass: &str, view: &mut View, needs: &BTreeSet<Need>
             Err(why) => drop(view.facts.failed.insert(need.clone(), why)),
         }
     }
-    read_workloads(api, &mut view.facts, needs).await;
+    let wanted = Vec::from_iter(needs.iter().filter_map(|need| if let Need::PodsOf(workload) = need { Some(workload) } else { None }));
+    read_workloads(api, &mut view.facts, &wanted).await;
+    read_again_if_lacking(api, view, wanted).await;
 }
 
-async fn read_workloads(api: &Api, facts: &mut Facts, needs: &BTreeSet<Need>) {
-    let wanted = needs.iter().filter_map(|need| if let Need::PodsOf(workload) = need { Some(workload) } else { None });
-    let answers = stream::iter(workloads::batches(wanted)).map(async |batch| workloads::read(api, &batch, SMALL_PAGE).await);
-    for (workload, found) in answers.buffer_unordered(AT_ONCE).concat().await {
+/// Between a Pod and its successor, a workload looks as if its controller couldn't create one, and would call for a person.
+async fn read_again_if_lacking(api: &Api, view: &mut View, mut read: Vec<&Workload>) {
+    read.retain(|workload| lacks_a_pod(view, workload));
+    if read.is_empty() || api.has_waited.swap(true, Ordering::Relaxed) {
+        return;
+    }
+    tokio::time::sleep(SUCCESSOR).await;
+    for (workload, found) in pods_of(api, &read).await {
+        if let Found::All(replicas) = found {
+            view.facts.pods_of.insert(workload, replicas);
+        }
+    }
+}
+
+/// A workload of more than a page is left out: its list is dear, and one Pod less holds no node.
+fn lacks_a_pod(view: &View, workload: &Workload) -> bool {
+    let (Ok(replicas), Ok(Some(wanted))) = (view.pods_of(workload), view.scale(workload)) else { return false };
+    let existing = replicas.ready_pods() + replicas.unready.len() + replicas.terminating.len();
+    existing < wanted && existing < SMALL_PAGE as usize
+}
+
+async fn pods_of(api: &Api, wanted: &[&Workload]) -> Vec<(Workload, Found)> {
+    let batches = workloads::batches(wanted.iter().copied());
+    stream::iter(batches).map(async |batch| workloads::read(api, &batch, SMALL_PAGE).await).buffer_unordered(AT_ONCE).concat().await
+}
+
+async fn read_workloads(api: &Api, facts: &mut Facts, wanted: &[&Workload]) {
+    for (workload, found) in pods_of(api, wanted).await {
         match found {
             Found::All(replicas) => drop(facts.pods_of.insert(workload, replicas)),
             Found::Some(replicas, why) => {

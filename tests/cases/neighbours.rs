@@ -1,5 +1,7 @@
 //! A namespace whose lists are over a limit. The only Ready Pod of `cart` is on the node that is due.
 
+use std::sync::atomic::{AtomicUsize, Ordering};
+
 use chrono::TimeDelta;
 use noderotation::{api::time::parse_annotation, clock::wall};
 use serde_json::{Value, json};
@@ -35,6 +37,12 @@ fn large_pods(deployment: &str, ready: &str) -> Vec<Value> {
     let mut pods = Vec::from_iter((2..2 + TOO_MANY).map(|number| pod(deployment, number, "elsewhere", ready)));
     pods.iter_mut().for_each(|pod| pod["metadata"]["annotations"] = ballast());
     pods
+}
+
+fn replica_set() -> Value {
+    let owner = json!({"apiVersion": "apps/v1", "kind": "Deployment", "name": "cart", "uid": "1", "controller": true});
+    let metadata = json!({"name": "cart-5d", "namespace": "shop", "ownerReferences": [owner]});
+    json!({"apiVersion": "apps/v1", "kind": "ReplicaSet", "metadata": metadata, "spec": {"replicas": 2}})
 }
 
 fn old_replica_sets() -> impl Iterator<Item = Value> {
@@ -88,6 +96,22 @@ fn y03_a_pod_that_was_not_created_is_missed_among_too_many_replica_sets() {
 }
 
 #[test]
+fn the_moment_between_a_pod_and_its_successor_needs_nobody() {
+    let status = |lists_without_it: usize| {
+        let lists = AtomicUsize::new(0);
+        let server = Server::start(move |head, body| {
+            let is_without = head.contains("/namespaces/shop/pods?") && lists.fetch_add(1, Ordering::Relaxed) < lists_without_it;
+            let mut list: Value = serde_json::from_str(body).ok().filter(|_| is_without)?;
+            list["items"].as_array_mut()?.pop();
+            Some(Reply::Text("200 OK", list.to_string()))
+        });
+        shop(server, 2).with([replica_set(), pod("cart", 1, "elsewhere", "True")]).run("status --exit-code")
+    };
+    status(1).never_says("has not been created");
+    status(2).exits(1).prints("has not been created");
+}
+
+#[test]
 fn y03_without_the_right_to_list_deployments_the_pods_stand_in() {
     let old_rights = Server::start(|head, _| head.contains("/deployments").then(|| Reply::Text("403", "{}".into())));
     shop(old_rights, 2).with(old_replica_sets()).run("run --dry-run").exits(0).prints(STARTS);
@@ -126,11 +150,8 @@ fn a_forecast_advises_no_rollout_for_a_recreated_deployment_unless_its_neighbour
 
 #[test]
 fn u12_a_deploy_that_hangs_holds_no_node_in_a_pass_or_in_a_forecast() {
-    let owner = json!({"apiVersion": "apps/v1", "kind": "Deployment", "name": "cart", "uid": "1", "controller": true});
-    let metadata = json!({"name": "cart-5d", "namespace": "shop", "ownerReferences": [owner]});
-    let set = json!({"apiVersion": "apps/v1", "kind": "ReplicaSet", "metadata": metadata, "spec": {"replicas": 2}});
     let pods = [pod("cart", 1, "elsewhere", "True"), pod("cart", 2, "elsewhere", "False")];
-    let server = shop(Server::healthy(), 2).with([set]).with(pods);
+    let server = shop(Server::healthy(), 2).with([replica_set()]).with(pods);
     server.run("run --dry-run").exits(0).prints(STARTS);
     server.run("simulate --from-cluster --days 3").never_says("would have 1 of 3 Pods left");
 }

@@ -59,7 +59,7 @@ async fn a_pod_that_cannot_be_read_fails_the_whole_sum() {
     assert!(matches!(view.facts.failed[&Need::PodsOn("n1".into())], Unread::OverLimit(_)));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn large_pods_are_read_in_smaller_pages_until_a_limit_fails_their_node_alone() {
     let mut fake = server();
     let large = "x".repeat(1 << 20);

@@ -328,7 +328,7 @@ fn without_record(fleet: Fleet) -> Fleet {
 fn a_mark_and_a_record_each_go_alone_after_a_change_to_the_placeholder() {
     let changed = |fleet: Fleet| fleet.surge("by", json!("Placeholder")).surge("atOnce", Value::Null);
     assert_tells(&changed(without_record(waiting(mins(1)))), &["NodeClaim a: take the mark back"]);
-    assert_tells(&changed(by_karpenter().recorded("gone", json!({}))), &["record 0 NodeClaims"]);
+    assert_tells(&changed(by_karpenter().recorded("gone", json!({"at": ago(hours(2))}))), &["record 0 NodeClaims"]);
 }
 
 #[test]

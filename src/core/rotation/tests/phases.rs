@@ -21,6 +21,10 @@ fn gone(fleet: Fleet) -> Fleet {
     fleet.without(Kind::NodeClaim, "a")
 }
 
+fn gone_since(age: TimeDelta) -> Fleet {
+    gone(waiting(mins(9)).recorded("a", json!({"begun": ago(mins(5)), "deleted": ago(age)})))
+}
+
 fn with_event(mut fleet: Fleet, reason: &str) -> Fleet {
     fleet.said_of_claims.insert("uid-a".into(), format!("Disrupting NodeClaim: {reason}/Replace"));
     fleet
@@ -47,7 +51,9 @@ rows! {
     gone_after_a_drain_past_its_deadline_has_expired:
         gone(waiting(mins(9)).recorded("a", json!({"begun": ago(mins(3)), "deleted": ago(mins(3)), "deadline": ago(mins(3))})));
     gone_between_two_passes_with_an_event_is_a_success: with_event(gone(waiting(mins(1))), "Drifted");
-    gone_between_two_passes_without_an_event_is_nothing: gone(launching(mins(1)));
+    gone_between_two_passes_without_an_event_waits_for_one: gone(launching(mins(1)));
+    gone_with_a_late_event_is_a_success: with_event(gone_since(mins(1)), "Drifted");
+    gone_for_two_minutes_without_an_event_is_nothing: gone_since(mins(2));
     gone_past_its_deadline_without_an_event_has_expired: gone(waiting(mins(1)).recorded("a", json!({"deadline": ago(secs(30))})));
     gone_while_no_pass_ran_and_no_event_is_kept_is_nothing:
         gone(waiting(mins(1)).recorded("a", json!({"at": ago(hours(2)), "deadline": ago(mins(5))})));

@@ -87,7 +87,8 @@ fn wait(context: &PoolContext<'_>, state: &PoolState, marks: &Marks) -> Wait {
     }
     let next_try = marks.ignored_at.map(|at| later(at, BY_PLACEHOLDER)).filter(|at| context.now <= *at);
     let last_mark = if state.blockers.allow(Act::KeepMark) { last_mark(context) } else { None };
-    state.wait().and(Wait::until(last_mark)).and(Wait::until(next_try))
+    let next_look_for_event = marks.claims.keys().any(|name| context.claim(name).is_none()).then(|| context.horizon());
+    state.wait().and(Wait::until(last_mark)).and(Wait::until(next_try)).and(Wait::until(next_look_for_event))
 }
 
 /// Karpenter often launches one replacement after the other. The other marks wait for their turn meanwhile.

@@ -1,11 +1,11 @@
 //! The outcome of a NodeClaim that is gone. An end that no pass can know is counted nowhere.
 
-use chrono::TimeDelta;
+use chrono::{SubsecRound, TimeDelta};
 
 use crate::{
     api::{
         karpenter::DRIFTED,
-        marks::{Mark, Phase},
+        marks::{Attempt, Mark, Phase},
     },
     effect::Ended,
     rotation::context::PoolContext,
@@ -14,6 +14,8 @@ use crate::{
 
 /// The API server keeps Events for this long.
 const KEPT: TimeDelta = TimeDelta::hours(1);
+/// A busy Karpenter writes an Event up to this much later.
+const EVENT_DELAY: TimeDelta = TimeDelta::minutes(2);
 /// A pass may begin this much later than its schedule says.
 const POD_START: TimeDelta = TimeDelta::seconds(30);
 
@@ -59,4 +61,15 @@ pub fn of(context: &PoolContext<'_>, mark: &Mark) -> Result<Option<Ended>, Missi
     } else {
         Ended::Nothing
     }))
+}
+
+/// The entry of a NodeClaim that is gone for no known reason, as long as an Event may still name one.
+pub fn awaiting_event(context: &PoolContext<'_>, mark: &Mark) -> Result<Option<Mark>, Missing> {
+    let deleted = mark.phase.deleted().unwrap_or(context.now.trunc_subsecs(0));
+    let is_recent = (context.now - deleted).abs() < EVENT_DELAY && (context.now - mark.since()).abs() < KEPT;
+    if !is_recent || reason(context, mark)?.is_some() {
+        return Ok(None);
+    }
+    let attempt = Attempt { begun: mark.phase.attempt().map_or(deleted, |attempt| attempt.begun), reason: None };
+    Ok(Some(Mark { phase: Phase::Draining { attempt, deleted }, ..mark.clone() }))
 }

@@ -12,7 +12,7 @@
 //! |---|---|---|
 //! | any | is anchored | leaves the record: the placeholder counts its own outcomes |
 //! | any | can't be read | stays |
-//! | any | is gone | [`outcome::of`] |
+//! | any | is gone | [`outcome::of`]; `Draining` for a while, if no Event has named the reason yet |
 //! | any | is being deleted | `Draining` |
 //! | `Marked`, `Drifted` | is being disrupted | `Launching` |
 //! | `Launching` | is being disrupted in the same attempt | stays |
@@ -113,6 +113,7 @@ fn next(context: &PoolContext<'_>, name: &str, mark: &Mark) -> Result<Next, Miss
         (_, Sighting::Deleting { .. }) if mark.is_by_placeholder() => stay(),
         (_, Sighting::Gone) => match outcome::of(context, mark)? {
             Some(Ended::Nothing) if !mark.is_in_flight() => Next(None, None),
+            Some(Ended::Nothing) if let Some(awaiting) = outcome::awaiting_event(context, mark)? => Next(Some(awaiting), None),
             Some(ended) => Next(None, Some(Change::Ended(ended))),
             None => stay(),
         },

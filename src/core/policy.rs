@@ -1,7 +1,7 @@
 //! RotationPolicies. A wrong field never hides the others: an Invalid policy starts nothing, but rotations in flight go
 //! on with every field that can be read.
 
-use chrono::{NaiveDate, TimeDelta, WeekdaySet};
+use chrono::{NaiveDate, TimeDelta, Weekday, WeekdaySet};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 
 use crate::api::{budget::Nodes, keys, marks, zone::Zone};
@@ -106,6 +106,12 @@ impl Window {
     pub fn end_minutes(&self) -> i64 {
         i64::from(self.end) + if self.end <= self.start { 24 * 60 } else { 0 }
     }
+}
+
+/// The best day for one more window: the one that is farthest from all open days.
+pub fn farthest_day(open: WeekdaySet) -> Option<Weekday> {
+    let distance = |day: &Weekday| open.iter(Weekday::Mon).map(|other| day.days_since(other).min(other.days_since(*day))).min();
+    WeekdaySet::ALL.difference(open).iter(Weekday::Mon).max_by_key(distance)
 }
 
 /// One entry of `spec.blackouts`: whole days on which nothing starts.

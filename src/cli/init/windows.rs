@@ -7,7 +7,11 @@ use super::{
     policies::Wish,
     search::{Progress, is_any_safe},
 };
-use crate::{cli::simulate::whatif, policy::Window, world::scenario::Scenario};
+use crate::{
+    cli::simulate::whatif,
+    policy::{Window, farthest_day},
+    world::scenario::Scenario,
+};
 
 /// The lengths of longer windows that are tried, in hours.
 const HOURS: [i64; 3] = [6, 8, 12];
@@ -36,12 +40,10 @@ fn tries(given: &[Window]) -> Vec<Vec<Window>> {
     distinct
 }
 
-/// The first window also opens on the day that is farthest from all others.
 fn with_one_more_day(given: &[Window]) -> Vec<Window> {
     let open = given.iter().fold(WeekdaySet::EMPTY, |days, window| days.union(window.days));
-    let distance = |day: &Weekday| open.iter(Weekday::Mon).map(|other| day.days_since(other).min(other.days_since(*day))).min();
     let mut windows = given.to_vec();
-    if let Some((first, day)) = windows.first_mut().zip(WeekdaySet::ALL.difference(open).iter(Weekday::Mon).max_by_key(distance)) {
+    if let Some((first, day)) = windows.first_mut().zip(farthest_day(open)) {
         first.days.insert(day);
     }
     windows

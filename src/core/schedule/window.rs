@@ -4,12 +4,14 @@
 //! occur on that day. If the clock is put back, a start means the first of its two moments and an end the last, so an
 //! occurrence is always one interval.
 
-use chrono::{Datelike, NaiveDate, NaiveTime, TimeDelta};
+use std::sync::OnceLock;
+
+use chrono::{Datelike, NaiveDate, NaiveTime, TimeDelta, WeekdaySet};
 use serde::Serialize;
 
 use crate::{
     api::time::{Time, later},
-    policy::{Blackout, Settings, Window},
+    policy::{Blackout, Settings, Window, farthest_day},
 };
 
 mod rhythm;
@@ -24,6 +26,8 @@ const AHEAD: TimeDelta = TimeDelta::days(400);
 /// Further days at each edge, so that occurrences across it are whole: for offsets of up to 14 hours, ends on the next
 /// day, and a clock that skips a day.
 const MARGIN: i64 = 4;
+/// In a time zone whose clock is put back.
+const LONGEST_DAY: TimeDelta = TimeDelta::hours(25);
 
 /// A time during which rotations may start: `[start, end)`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -134,6 +138,8 @@ pub struct Schedule {
     pub rhythm: Rhythm,
     /// The other fields are those of the windows alone.
     pub blackouts: Blackouts,
+    /// Each costs as much as this schedule, and a finding asks for them in every round of every pool.
+    pub(super) on_more_days: OnceLock<Vec<(WeekdaySet, Schedule)>>,
 }
 
 impl Schedule {
@@ -191,9 +197,18 @@ impl Schedule {
         }
     }
 
-    /// Other windows in about the same months.
-    pub fn instead(&self, windows: &[Window]) -> Option<Self> {
-        Some(Self::of(windows, later(self.occurrences.first()?.start, BEHIND)))
+    /// Its windows with a second day beside an only one, and on every day. Each has the added days.
+    pub(super) fn with_more_days(&self, windows: &[Window]) -> &[(WeekdaySet, Self)] {
+        self.on_more_days.get_or_init(|| {
+            let open = windows.iter().fold(WeekdaySet::EMPTY, |days, window| days.union(window.days));
+            let second = farthest_day(open).filter(|_| open.len() == 1).map(WeekdaySet::single);
+            let nightly = self.period.filter(|period| *period > LONGEST_DAY).map(|_| WeekdaySet::ALL);
+            let with = |more: WeekdaySet| {
+                let windows = Vec::from_iter(windows.iter().map(|window| Window { days: window.days.union(more), ..window.clone() }));
+                Some((more, Self::of(&windows, later(self.occurrences.first()?.start, BEHIND))))
+            };
+            second.into_iter().chain(nightly).filter_map(with).collect()
+        })
     }
 
     pub fn open_at(&self, now: Time) -> Option<Occurrence> {

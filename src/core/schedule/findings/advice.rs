@@ -1,7 +1,7 @@
 //! Advice for a policy that doesn't fit its pool. Each change is tried on the same policy and pool before it is
 //! advised.
 
-use chrono::{TimeDelta, Weekday, WeekdaySet};
+use chrono::{TimeDelta, WeekdaySet};
 
 use super::{Code, FINDINGS, Level, On};
 use crate::{
@@ -25,8 +25,6 @@ pub(super) const RHYTHM: [Code; 8] = [
 
 pub(super) const THROUGHPUT: [Code; 2] = [Code::ThroughputBelowArrival, Code::ThroughputBurstShortfall];
 
-/// The longest day in a time zone: its clock is put back.
-const DAY: TimeDelta = TimeDelta::hours(25);
 /// The longest windows that are advised, in hours.
 const LONGEST: i64 = 12;
 /// The longest `expireAfter` that is advised, in days.
@@ -51,10 +49,8 @@ enum Change {
     Pools(i64),
 }
 
-/// Windows on more days.
-struct MoreDays {
-    advice: String,
-    schedule: Schedule,
+fn open_also(days: WeekdaySet) -> String {
+    days.single_day().map_or("open a window every night".into(), |day| format!("open the window on {day} too"))
 }
 
 impl std::fmt::Display for Change {
@@ -77,16 +73,16 @@ impl On<'_> {
         let up_to_worst = RHYTHM.iter().take_while(|code| **code != worst).count() + 1;
         // Nobody likes to divide a NodePool.
         let rounds = [(RHYTHM.len(), false), (up_to_worst, false), (RHYTHM.len(), true), (up_to_worst, true)];
-        let (old, more_days) = (self.holding(), self.more_days());
+        let (old, more_days) = (self.holding(), self.schedule.with_more_days(&self.settings.windows));
         let works = rounds.into_iter().find_map(|(count, may_divide)| {
             let changes = self.tries().filter(|tried| may_divide || !matches!(tried.last(), Some(Change::Pools(_))));
             let days = std::iter::once(None).chain(more_days.iter().map(Some));
             let mut tries = changes.flat_map(|tried| days.clone().map(move |days| (days, tried.clone())));
-            tries.find(|(days, tried)| self.ends(days.map_or(self.schedule, |days| &days.schedule), tried, &RHYTHM[..count], &old))
+            tries.find(|(days, tried)| self.ends(days.map_or(self.schedule, |(_, schedule)| schedule), tried, &RHYTHM[..count], &old))
         });
         match works {
             Some((days, works)) => {
-                let parts = days.map(|days| days.advice.clone()).into_iter().chain(works.iter().map(ToString::to_string));
+                let parts = days.map(|(days, _)| open_also(*days)).into_iter().chain(works.iter().map(ToString::to_string));
                 let advice = Vec::from_iter(parts).join(", and ");
                 let changes_template = works.iter().any(|change| matches!(change, Change::Life(_)));
                 if changes_template { format!("{advice}. {}", template_warning(self.pool, self.settings)) } else { advice }
@@ -111,20 +107,6 @@ impl On<'_> {
 
     fn holding(&self) -> Vec<Code> {
         FINDINGS.iter().map(|(code, ..)| *code).filter(|code| self.check(*code).is_some()).collect()
-    }
-
-    /// A second day beside an only one, then every day.
-    fn more_days(&self) -> Vec<MoreDays> {
-        let windows = &self.settings.windows;
-        let only = windows.iter().fold(WeekdaySet::EMPTY, |days, window| days.union(window.days)).single_day();
-        let second = only.map(|only| if only == Weekday::Sun { Weekday::Sat } else { only.succ() });
-        let second = second.map(|day| (format!("open the window on {day} too"), WeekdaySet::single(day)));
-        let nightly = self.schedule.period.filter(|period| *period > DAY).map(|_| ("open a window every night".into(), WeekdaySet::ALL));
-        let with = |(advice, more): (String, WeekdaySet)| {
-            let windows = Vec::from_iter(windows.iter().map(|window| Window { days: window.days.union(more), ..window.clone() }));
-            Some(MoreDays { advice, schedule: self.schedule.instead(&windows)? })
-        };
-        second.into_iter().chain(nightly).filter_map(with).collect()
     }
 
     /// Changes to try, the most welcome first.

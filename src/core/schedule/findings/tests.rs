@@ -118,7 +118,7 @@ fn a_weekly_window_needs_a_second_day_or_does_with_one_chance() {
     assert_eq!(
         found(on_days(&["Sat"]), template("336h", "24h"), 6),
         ["ANonPositive: nodes live 14 days, but a wait of up to 14 days 1 hour for 2 windows, and a rotation of up to 1 day, need more \
-          than 15 days 1 hour: open the window on Sun too. Or set minRotationChances to 1, and a node that misses its one window \
+          than 15 days 1 hour: open the window on Wed too. Or set minRotationChances to 1, and a node that misses its one window \
           expires at any hour"]
     );
     assert_eq!(found(on_days(&["Sat", "Sun"]), template("336h", "24h"), 6), NONE);
@@ -210,7 +210,7 @@ fn follow(advice: &str, spec: &mut Value, pool: &mut Value, claims: &mut usize) 
         let window = &mut spec["maintenanceWindows"][0];
         match change.rsplit_once(' ').unwrap().0 {
             "open a window every" => window["days"] = json!(["Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun"]),
-            "open the window on Sun" => window["days"] = json!(["Sat", "Sun"]),
+            "open the window on Wed" => window["days"] = json!(["Sat", "Wed"]),
             "set minRotationChances to" => spec["minRotationChances"] = json!(number().parse::<i64>().unwrap()),
             "set surge.maxSurge to" => spec["surge"]["maxSurge"] = json!(number().parse::<i64>().unwrap()),
             "set ageThreshold to" => spec["ageThreshold"] = json!(number()),

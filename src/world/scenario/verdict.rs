@@ -65,7 +65,9 @@ impl fmt::Display for Trouble {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::DriftOutside(nodes) => write!(formatter, "{nodes} of its nodes drift outside the windows"),
-            Self::Finding(code) => write!(formatter, "it has the finding {}", code.name()),
+            Self::Finding(Code::MaxAgeNotKept) => formatter.write_str("its windows can't keep maxAge"),
+            Self::Finding(code) if code.level() == Level::Fatal => formatter.write_str("no rotation may start in it"),
+            Self::Finding(_) => formatter.write_str("its windows take too few nodes"),
             Self::Expired(nodes) => write!(formatter, "Karpenter expires {nodes} of its nodes"),
             Self::TooOld(nodes) => write!(formatter, "{nodes} of its nodes pass maxAge"),
         }

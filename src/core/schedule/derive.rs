@@ -122,7 +122,7 @@ impl Derivation {
     pub(super) fn under(&self, settings: &Settings, schedule: &Schedule, expire_after: Option<TimeDelta>) -> Self {
         let (t_rot, min_rotation_chances, max_age) = (self.t_rot, settings.min_rotation_chances, settings.max_age);
         let period = if schedule.always_open { Some(self.cadence) } else { schedule.period };
-        let cautious_lead = period.map(|period| times(period, min_rotation_chances.max(0)) + t_rot);
+        let cautious_lead = Self { period, min_rotation_chances, ..*self }.cautious_lead();
         let lead_time = schedule.rhythm.wait_for(min_rotation_chances).map(|wait| wait + t_rot).or(cautious_lead);
         let age_before = |lead_time: Option<TimeDelta>| {
             let by_expiry = match settings.age_threshold {
@@ -158,6 +158,11 @@ impl Derivation {
             usual_capacity,
             ..*self
         }
+    }
+
+    /// The lead time if each of the `K` windows came only after the longest wait.
+    pub(super) fn cautious_lead(&self) -> Option<TimeDelta> {
+        Some(times(self.period?, self.min_rotation_chances.max(0)) + self.t_rot)
     }
 
     /// The part of `t_rot_est` until the replacement is Ready.

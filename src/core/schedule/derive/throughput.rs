@@ -96,6 +96,11 @@ impl Throughput<'_> {
         self.starts_in(window, Case::Expected) + floor_ratio(forbidden, self.round(Case::Expected))
     }
 
+    /// The expected starts in all windows of a week; `None` if they never open, or never close.
+    pub fn in_a_week(self, schedule: &Schedule) -> Option<i64> {
+        schedule.rhythm.week.iter().map(|window| self.capacity(*window)).reduce(i64::saturating_add)
+    }
+
     /// The expected time from one start to the next in this much open time.
     pub fn interval(self, open: TimeDelta) -> TimeDelta {
         match self.way {

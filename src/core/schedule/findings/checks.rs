@@ -124,9 +124,7 @@ impl On<'_> {
             // One rotation follows the other.
             (self.service(), self.derivation.capacity)
         } else {
-            let throughput = self.derivation.throughput(self.settings, self.settings.by);
-            let starts = self.schedule.rhythm.week.iter().map(|window| throughput.capacity(*window));
-            (TimeDelta::weeks(1), starts.reduce(i64::saturating_add)?)
+            (TimeDelta::weeks(1), self.derivation.throughput(self.settings, self.settings.by).in_a_week(self.schedule)?)
         };
         let claims = self.claims;
         // The product may be too long for a `TimeDelta`.

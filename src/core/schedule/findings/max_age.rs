@@ -9,10 +9,7 @@ use crate::{
         time::{Time, words},
     },
     policy::Settings,
-    schedule::{
-        derive::{Derivation, times},
-        window::Schedule,
-    },
+    schedule::{derive::Derivation, window::Schedule},
 };
 
 /// `MaxAgeNotKept` for a pool with so many nodes.
@@ -69,8 +66,7 @@ pub fn max_age_kept_for(
         let first = gap.days.0.format("%-d %B");
         return Some(Err(format!("no window opens for {} in the blackout from {first} on. Shorten it", words(gap.to - gap.from))));
     }
-    let cautious_lead = times(derivation.period?, settings.min_rotation_chances.max(0)) + derivation.t_rot;
-    let turn_lead = if schedule.rhythm.is_uneven() { cautious_lead } else { lead };
+    let turn_lead = if schedule.rhythm.is_uneven() { derivation.cautious_lead()? } else { lead };
     // Before a blackout, a turn may come at any age.
     let earliest = schedule.earliest_turn(max_age - turn_lead, Some(max_age));
     let pace = derivation.throughput(settings, settings.by).turn(schedule);

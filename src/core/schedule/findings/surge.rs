@@ -57,7 +57,7 @@ impl On<'_> {
         let in_a_week = if self.schedule.always_open {
             throughput.starts_in(TimeDelta::weeks(1), Case::Expected)
         } else {
-            self.schedule.rhythm.week.iter().map(|window| throughput.capacity(*window)).sum()
+            throughput.in_a_week(self.schedule).unwrap_or_default()
         };
         self.claims <= in_a_week.max(2 * self.derivation.capacity)
     }

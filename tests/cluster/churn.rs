@@ -16,7 +16,7 @@ use crate::{
 
 /// The nodes of this pool come too late for its policy, so its attempts are rolled back.
 pub const SLOW: &str = "slow";
-/// This pool has so many nodes, and as many slots.
+/// This pool has so many nodes, and at most as many slots.
 pub const WIDE: (&str, u32) = ("wide", 3);
 pub const POOLS: [&str; 4] = ["red", "green", WIDE.0, SLOW];
 
@@ -34,7 +34,11 @@ pub async fn start() -> Passes {
 
 fn policies(suspended: bool) -> [Value; 3] {
     let slow = policy(SLOW).with("surge.readyTimeout", "5s").with("surge.retryBackoff", "2s");
-    [policy("quick"), slow, policy(WIDE.0).with("surge.maxSurge", WIDE.1)].map(|policy| policy.with("suspend", suspended))
+    [policy("quick"), slow, wide_policy(WIDE.1)].map(|policy| policy.with("suspend", suspended))
+}
+
+pub fn wide_policy(slots: u32) -> Value {
+    policy(WIDE.0).with("surge.maxSurge", slots)
 }
 
 /// A pass in trouble may fail, but only with a documented exit code.

@@ -23,6 +23,8 @@ use crate::{
 const KILLS: u64 = 8;
 /// After this many kills, one Lease is left to end by itself. The others are deleted, which saves up to 55 s each.
 const LEFT_TO_EXPIRE: u64 = 50;
+/// After this many kills, `maxSurge` is drawn anew, with rotations in flight.
+const UNDER_ONE_POLICY: u64 = 20;
 
 fn asked(variable: &str) -> Option<u64> {
     std::env::var(variable).ok().filter(|text| !text.is_empty()).map(|text| text.parse().expect(variable))
@@ -70,6 +72,9 @@ async fn kill(passes: &Passes, kills: u64, seed: u64) {
             continue;
         }
         killed += 1;
+        if killed.is_multiple_of(UNDER_ONE_POLICY) {
+            passes.apply(&[churn::wide_policy(random.random_range(1..=WIDE.1))]).await;
+        }
         if killed.is_multiple_of(LEFT_TO_EXPIRE) {
             churn::exit_code(&passes.command().arg("--wait-for-lease=60s").finish().await);
         } else {

@@ -97,7 +97,9 @@ async fn a_node_that_cannot_go_lifts_the_pause_for_no_other() {
     passes.plane.wait_for_claims("web", 3, "Drifted").await.unwrap();
     passes.wait_for("the alert fires", async || prometheus.query(FIRING).await.is_ok_and(|series| series.len() == 1)).await;
 
-    passes.apply(&[by_placeholder("web").with("replaceDrifted", true).with("pauseWhile", FIRING)]).await;
+    // The node near its end is tried first. The others have their turn when that attempt has failed.
+    let impatient = by_placeholder("web").with("surge.readyTimeout", "20s").with("surge.retryBackoff", "5m");
+    passes.apply(&[impatient.with("replaceDrifted", true).with("pauseWhile", FIRING)]).await;
     for _ in 0..2 {
         passes.wait_for_karpenter().await;
     }

@@ -95,7 +95,7 @@ matrix: ## Test each pair of Karpenter and Kubernetes versions; PAIR=1.0.8/1.31.
 	@tests/tools/matrix $(PAIR)
 
 .PHONY: aws
-aws: ## Test on Karpenter's AWS provider, without a network; ONLY=cases or ONLY=seeded runs a part
+aws: ## Test on Karpenter's AWS provider, without a network; ONLY=cases, seeded or trial runs a part
 	@$(call install,iproute2:ip unzip:unzip)
 	@tests/tools/aws $(ONLY)
 

@@ -7,6 +7,7 @@ mod cases;
 mod ec2;
 mod fleet;
 mod seeded;
+mod trial;
 
 use std::{
     cell::RefCell,

@@ -18,7 +18,7 @@ mod page;
 mod removal;
 mod rights;
 mod tls_front;
-mod trial;
+pub mod trial;
 mod webhook;
 
 use std::{

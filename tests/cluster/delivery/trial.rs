@@ -17,10 +17,12 @@ use crate::{
     shell::{Pass, bash, bash_command},
 };
 
-const POOL: &str = "web";
+pub const POOL: &str = "web";
+/// The garbage collector removes these a minute after their Node.
+const OF_NODES: [&str; 3] = ["lease.", "pod/aws-node-", "pod/kube-proxy-"];
 
-struct User {
-    plane: ControlPlane,
+pub struct User<'a> {
+    plane: &'a ControlPlane,
     folder: tempfile::TempDir,
     /// The commands of the guide.
     trial: String,
@@ -30,13 +32,18 @@ struct User {
     logged: usize,
 }
 
-impl User {
-    async fn new() -> Self {
-        let plane = ControlPlane::start(Options { pod_ready_delay: Duration::from_secs(1), ..Options::default() }).await.unwrap();
-        let taints = json!([{"key": "team", "value": "web", "effect": "NoSchedule"}]);
-        plane.install(&Pool::new(POOL).expire_after("2h").node_spec("taints", taints).spec("weight", json!(10))).await.unwrap();
-        plane.deploy(&large(POOL, 2).tolerates("team")).await.unwrap();
-        plane.wait_for_claims(POOL, 2, "Initialized").await.unwrap();
+async fn cluster() -> ControlPlane {
+    let plane = ControlPlane::start(Options { pod_ready_delay: Duration::from_secs(1), ..Options::default() }).await.unwrap();
+    let taints = json!([{"key": "team", "value": "web", "effect": "NoSchedule"}]);
+    plane.install(&Pool::new(POOL).expire_after("2h").node_spec("taints", taints).spec("weight", json!(10))).await.unwrap();
+    plane.deploy(&large(POOL, 2).tolerates("team")).await.unwrap();
+    plane.wait_for_claims(POOL, 2, "Initialized").await.unwrap();
+    plane
+}
+
+impl<'a> User<'a> {
+    /// The cluster has the pool [`POOL`].
+    pub fn of(plane: &'a ControlPlane) -> Self {
         let [trial, clean_up] = of_page(&root(), "docs/guides/first-trial.md", RunBy::Trial).try_into().unwrap();
         let logged = fs::read(plane.audit_log()).unwrap().len();
         let mut user = Self { plane, folder: readers_folder(), trial: trial.replace("POOL", POOL), clean_up, objects: [].into(), logged };
@@ -45,21 +52,21 @@ impl User {
     }
 
     fn types(&self, command: &str) -> Pass {
-        bash(&self.plane, self.folder.path(), command)
+        bash(self.plane, self.folder.path(), command)
     }
 
-    /// All but Events, and the Leases of Nodes, which the garbage collector removes later.
+    /// All but Events.
     fn all_objects(&self) -> BTreeSet<String> {
         let kinds = "kubectl api-resources --verbs=list -o name | grep -vE '^(events|componentstatuses)' | paste -sd,";
         let listed = self.types(&format!("kubectl get \"$({kinds})\" --all-namespaces -o name")).succeeded().stdout;
-        listed.lines().filter(|object| !object.starts_with("lease.")).map(str::to_owned).collect()
+        listed.lines().filter(|object| !OF_NODES.iter().any(|kind| object.starts_with(kind))).map(str::to_owned).collect()
     }
 
     /// Sends the signal to all processes of the trial, as a terminal does, when it has printed these words.
     async fn signals(&self, signal: &str, words: &str) -> (Option<i32>, String) {
         // A shell can't trap a signal that it has inherited as ignored.
         let script = format!("exec env --default-signal {} --yes", self.trial);
-        let mut command = tokio::process::Command::from(bash_command(&self.plane, self.folder.path(), &script));
+        let mut command = tokio::process::Command::from(bash_command(self.plane, self.folder.path(), &script));
         let mut trial = command.process_group(0).stdin(Stdio::null()).stdout(Stdio::piped()).kill_on_drop(true).spawn().unwrap();
         let (mut lines, mut said) = (BufReader::new(trial.stdout.take().unwrap()).lines(), String::new());
         while let Some(line) = tokio::time::timeout(LIMIT, lines.next_line()).await.expect(&said).unwrap() {
@@ -74,7 +81,7 @@ impl User {
     /// Returns the number of writes by passes.
     async fn assert_untouched(&self) -> usize {
         assert_eq!(self.all_objects(), self.objects);
-        let claims = list(&self.plane, &["nodeclaims,nodes"]).await;
+        let claims = list(self.plane, &["nodeclaims,nodes"]).await;
         let own: BTreeSet<String> = claims.iter().map(name).chain([POOL.into()]).collect();
         let log = fs::read(self.plane.audit_log()).unwrap();
         let requests = String::from_utf8_lossy(&log[self.logged..]).into_owned();
@@ -92,7 +99,10 @@ impl User {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
 async fn the_trial_replaces_its_own_two_nodes_and_leaves_only_events() {
-    let user = User::new().await;
+    assert_passes(&User::of(&cluster().await)).await;
+}
+
+pub async fn assert_passes(user: &User<'_>) {
     let answering = |answer: &str| user.types(&format!("echo {answer} | script --quiet --return --command '{}' /dev/null", user.trial));
     let declined = answering("n");
     assert!(declined.code == Some(1) && declined.stdout.contains("Costs:") && declined.stdout.contains("Context:"), "{declined:?}");
@@ -109,7 +119,10 @@ async fn the_trial_replaces_its_own_two_nodes_and_leaves_only_events() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
 async fn only_events_remain_after_ctrl_c_in_each_step_after_a_failure_and_after_the_clean_up_of_a_kill() {
-    let user = User::new().await;
+    assert_bears_interruptions(&User::of(&cluster().await)).await;
+}
+
+pub async fn assert_bears_interruptions(user: &User<'_>) {
     for step in ["Creating the namespace", "Starting two Pods", "Replacing both nodes", "  start: ", "  drain: "] {
         let (code, said) = user.signals("INT", step).await;
         assert!(
@@ -133,7 +146,8 @@ async fn only_events_remain_after_ctrl_c_in_each_step_after_a_failure_and_after_
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
 async fn the_trial_refuses_wrong_input_and_a_cluster_in_which_a_pass_would_touch_other_pools() {
-    let user = User::new().await;
+    let plane = cluster().await;
+    let user = User::of(&plane);
     let assert_refused = |command: &str, words: &str| {
         let refused = user.types(command);
         assert!(refused.code == Some(2) && refused.log.contains(words), "{words}: {refused:?}");

@@ -179,7 +179,9 @@ measure() {
       + if $ready then "was Ready after \(($ready | fromdate) - ($meta.creationTimestamp | fromdate))s" else "is not Ready" end'
   k get events --namespace default --field-selector reportingComponent=noderotation.io/noderotation -o json | jq -r --arg uid "$uid" --arg name "$trial" '
     .items | sort_by(.eventTime)[] | select(.involvedObject | .uid == $uid or (.kind == "NodeClaim" and (.name | startswith($name))))
-    | select(.reason == "RotationCompleted" or .type == "Warning") | "\(.reason): \(.message)"'
+    | select(.reason == "RotationCompleted" or .type == "Warning")
+    | select(.reason | startswith("Throughput") | not) # of the windows of the trial, which nobody keeps
+    | "\(.reason): \(.message)"'
 }
 
 versions() {

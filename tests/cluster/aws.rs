@@ -75,11 +75,7 @@ impl Cloud {
         let passes = async {
             loop {
                 let pass = self.passes.pass().await;
-                // On a busy machine the API server may be late. The next pass goes on, as in a CronJob.
-                let is_late = ["no complete answer within", "deadline has passed", "it ends in less than"]
-                    .iter()
-                    .any(|words| pass.log.contains(words));
-                assert!(pass.code == Some(0) || is_late, "{}", pass.log);
+                assert!(pass.code == Some(0) || pass.was_late(), "{}", pass.log);
                 sleep(Duration::from_secs(4)).await;
             }
         };

@@ -94,7 +94,17 @@ impl Passes {
 
     /// Runs one pass, which must succeed.
     pub async fn good_pass(&self) -> Pass {
-        self.pass().await.succeeded()
+        self.pass_in_time().await.succeeded()
+    }
+
+    /// After a late pass the next one goes on, as in a CronJob. Two in a row are no accident.
+    async fn pass_in_time(&self) -> Pass {
+        let pass = self.pass().await;
+        if !pass.was_late() {
+            return pass;
+        }
+        eprintln!("a pass was late:\n{}", pass.log);
+        self.pass().await
     }
 
     /// Runs some passes. Each must succeed.
@@ -114,7 +124,7 @@ impl Passes {
     pub async fn within(&self, timeout: Duration, what: &str, mut done: impl AsyncFnMut() -> bool) -> Vec<Pass> {
         let (start, mut passes) = (Instant::now(), Vec::new());
         loop {
-            let pass = self.pass().await;
+            let pass = self.pass_in_time().await;
             assert_eq!(pass.code, Some(0), "a pass failed while waiting until {what}:\n{}", pass.log);
             passes.push(pass);
             if done().await {

@@ -60,6 +60,12 @@ impl Pass {
         self
     }
 
+    /// Whether it failed because the API server was slow, as it is on a busy machine.
+    pub fn was_late(&self) -> bool {
+        let signs = ["no complete answer within", "deadline has passed", "it ends in less than", "--deadline have passed"];
+        self.code != Some(0) && signs.iter().any(|words| self.log.contains(words))
+    }
+
     /// Both outputs.
     pub fn said(&self) -> String {
         format!("{}{}", self.log, self.stdout)

@@ -120,7 +120,7 @@ fn inherited(history: &History, name: &str) -> Vec<String> {
     claims
 }
 
-fn recorded(pool: &Pool) -> Vec<String> {
+pub fn recorded(pool: &Pool) -> Vec<String> {
     Marks::of(&pool.object.metadata).unwrap_or_default().claims.into_inner().into_keys().collect()
 }
 

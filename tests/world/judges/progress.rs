@@ -13,6 +13,7 @@ use noderotation::{
 
 use super::{
     Ruling,
+    counts::recorded,
     gates::closed_gate,
     history::{History, Moment},
     limits::{capacity, fit_limits},
@@ -156,7 +157,10 @@ fn lacks_headroom(pool: &Pool) -> bool {
 /// The gate `still-draining`, and drains that take up each place of `atOnce`.
 fn drains_take_all_places(pool: &Pool, settings: &Settings, at: Time) -> bool {
     let is_draining = |name: &&str| pool.claim(name).is_some_and(|claim| claim.metadata.is_deleting());
-    let draining = pool.flights_by_karpenter().into_iter().filter(is_draining).count();
+    // A marked node that expires keeps its place, too.
+    let (mut flights, recorded) = (pool.flights_by_karpenter(), recorded(pool));
+    flights.extend(recorded.iter().map(String::as_str).filter(|name| !pool.claim(name).is_some_and(drains_by_placeholder)));
+    let draining = flights.into_iter().filter(is_draining).count();
     let is_full = settings.by == Way::Karpenter && draining >= settings.at_once.of(pool.size());
     let mut in_turn = pool.claims().filter(|claim| drains_by_placeholder(claim)).chain(pool.anchored());
     is_full || in_turn.any(|claim| drains_within_bound(claim, at))

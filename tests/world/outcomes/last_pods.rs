@@ -1,5 +1,6 @@
 //! No eviction of our making leaves a service without a Ready Pod.
 
+use chrono::TimeDelta;
 use noderotation::api::time::later;
 
 use super::{
@@ -11,6 +12,9 @@ use crate::judges::{
     history::History,
     snapshot::{Pool, Replica, Service, is_leaving},
 };
+
+/// Twice `drainEstimate`. A node that is out of time waits no longer for another drain.
+const HANGS: TimeDelta = TimeDelta::minutes(20);
 
 pub fn no_eviction_leaves_a_service_without_a_ready_pod(history: &History, drains: &[Drain<'_>]) -> Vec<Case> {
     let mut cases = Vec::new();
@@ -41,9 +45,12 @@ pub fn no_eviction_leaves_a_service_without_a_ready_pod(history: &History, drain
 fn exception(history: &History, drains: &[Drain<'_>], drain: &Drain<'_>, index: usize) -> Option<Exception> {
     let service = &drain.cluster.services[index];
     let here = service.pods.iter().filter(|pod| pod.node() == Some(drain.node()) && !pod.is_ending).count();
-    let is_ours = |pod: &Replica| drains.iter().any(|other| other.decided <= drain.decided && pod.node() == Some(other.node()));
+    let earlier = || drains.iter().filter(|other| other.decided <= drain.decided);
+    let is_ours = |pod: &Replica| earlier().any(|other| pod.node() == Some(other.node()));
     let elsewhere = || service.serving().filter(|pod| pod.node() != Some(drain.node()));
-    let is_ill = || !elsewhere().any(is_ours) && !is_harmed(history, drains, drain, index);
+    let is_worth_a_wait = |other: &&Drain<'_>| drain.now() - history.moments[other.begun].cluster.now <= HANGS;
+    let is_moving = |pod: &Replica| earlier().filter(is_worth_a_wait).any(|other| pod.node() == Some(other.node()));
+    let is_ill = || !elsewhere().any(is_moving) && !is_harmed(history, drains, drain, index);
     let mut staying = drain.cluster.pools.iter().flat_map(Pool::claims).filter(|claim| !is_leaving(claim));
     let had_another = staying.any(|claim| elsewhere().any(|pod| pod.node() == claim.node() && !is_ours(pod)));
     first([

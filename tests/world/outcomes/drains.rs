@@ -5,6 +5,7 @@ use noderotation::{
     api::{
         karpenter::NodeClaim,
         keys,
+        state::retry_count,
         time::{Time, later},
     },
     candidates::Rules,
@@ -125,6 +126,16 @@ impl Drain<'_> {
     /// Whether the open time before some deadline is just enough for this node, and for the due nodes that can go and end
     /// no later than that. It is reckoned for one node at a time, so it is generous to marks.
     pub fn is_out_of_time(&self, history: &History) -> bool {
+        self.would_be_out_of_time_after(history, TimeDelta::zero())
+    }
+
+    /// The same after the pause that one more failure would cost a node that has failed before.
+    pub fn has_no_time_to_fail_again(&self, history: &History) -> bool {
+        let failures = retry_count(&self.claim.metadata);
+        failures > 0 && self.would_be_out_of_time_after(history, self.settings().retry_backoff * (1 << failures.min(3)))
+    }
+
+    fn would_be_out_of_time_after(&self, history: &History, pause: TimeDelta) -> bool {
         let Some(own) = self.claim.deadline() else { return false };
         let (settings, now) = (self.settings(), self.now());
         let schedule = history.schedule(settings, now);
@@ -139,7 +150,7 @@ impl Drain<'_> {
             let open: TimeDelta = windows.map(|window| window.end.min(last_start) - window.start).sum();
             // One turn is spare, and one is for an attempt that fails.
             let turns = deadlines.iter().filter(|other| *other <= deadline).count() + 2;
-            open <= turn * i32::try_from(turns).unwrap()
+            open <= pause + turn * i32::try_from(turns).unwrap()
         })
     }
 }

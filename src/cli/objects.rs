@@ -170,7 +170,7 @@ impl Input {
                 let scales = fleet.scales.entry(set.metadata.namespace.clone()).or_default();
                 Controller::of(kind).into_iter().for_each(|controller| set.clone().add_to(scales, controller));
             }
-            // A folder of manifests may have templates. The forecast names a Deployment that it lacks.
+            // A folder of manifests may have templates. Wherever a rollout would count, an unread Deployment is named.
             ("apps", "Deployment") => fleet.deployments.extend(typed(&in_namespace(object)).map(Deployment::with_its_key)),
             ("policy", "PodDisruptionBudget") => fleet.budgets.get_or_insert_default().push(budget(&in_namespace(object))?),
             ("policy", "PodDisruptionBudgetList") => drop(fleet.budgets.get_or_insert_default()),

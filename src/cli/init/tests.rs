@@ -255,7 +255,13 @@ fn single_deployments_get_the_offer_of_rollouts_with_the_gaps_before_and_after()
     let owner = json!({"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "cart-5d", "uid": "1", "controller": true});
     let metadata = json!({"name": "cart", "namespace": "shop", "labels": {"pod-template-hash": "5d"}, "ownerReferences": [owner]});
     let pod = json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": {"nodeName": "web-0"}});
-    let report = text::report(&init(&[pool("web", 1, 9, &json!({})), vec![pod]].concat(), NIGHTS));
+    let mut fleet = [pool("web", 1, 9, &json!({})), vec![pod]].concat();
+    let report = text::report(&init(&fleet, NIGHTS));
     assert!(report.contains("Optional, for 0 gaps instead of 3: "), "{report}");
     assert!(report.contains("kubectl label namespace shop noderotation.io/move=rollout\n"), "{report}");
+    assert!(report.contains("Recreate:") && report.contains("shop/cart"), "{report}");
+
+    fleet.push(json!({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "cart", "namespace": "shop"}, "spec": {}}));
+    let report = text::report(&init(&fleet, NIGHTS));
+    assert!(report.contains("Optional, for 0 gaps") && !report.contains("Recreate"), "{report}");
 }

@@ -95,10 +95,15 @@ fn words<'a>(names: impl Iterator<Item = &'a str>) -> String {
     Vec::from_iter(names.map(shell_word)).join(" ")
 }
 
-fn rollouts(Rollouts { namespaces, gaps_before, gaps_after }: &Rollouts) -> String {
+fn rollouts(Rollouts { namespaces, gaps_before, gaps_after, unread }: &Rollouts) -> String {
+    let doubt = if unread.is_empty() {
+        String::new()
+    } else {
+        format!(" These were not read, and keep their gaps if their strategy is Recreate: {}.", first_of(unread, NAMED, [", "; 2]))
+    };
     let offer = format!(
         "Optional, for {gaps_after} gaps instead of {gaps_before}: let Deployments move by a rollout. Each must bear two Pods at once, as in \
-         its own deploys. Install the component `rollouts` if you lack it (docs/workloads.md), and label the namespaces:"
+         its own deploys.{doubt} Install the component `rollouts` if you lack it (docs/workloads.md), and label the namespaces:"
     );
     let namespaces = words(namespaces.iter().map(String::as_str));
     format!("{}    kubectl label namespace {namespaces} {}={}\n", paragraph(&offer), keys::MOVE, keys::BY_ROLLOUT)

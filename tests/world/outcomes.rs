@@ -23,6 +23,8 @@ pub enum Exception {
     /// Karpenter has chosen the drifted node, and no pass could keep it from that.
     KarpentersDrift,
     MergedByScheduler,
+    /// The node could not wait for a host of its own: it was at its last moment, or at its last attempt.
+    NoTimeForAnotherHost,
     /// It is tried last, so each of its cases would be an objection without it.
     SettleTimeoutZero,
 }

@@ -17,11 +17,11 @@ pub fn no_host_of_our_choice_gathers_a_service(history: &History, drains: &[Drai
             let is_back = |service: &&Service| service.serving().count() >= service.wanted && !nodes(service).contains(drain.node());
             let Some(after) = afterwards.find(is_back).filter(|after| after.wanted == before.wanted) else { continue };
             let Some(node) = nodes(after).first().copied().filter(|node| nodes(after).len() == 1 && stood.contains(node)) else { continue };
-            if drain.host() == Some(node) && (drain.is_out_of_time(history) || drain.has_no_time_to_fail_again(history)) {
-                continue;
-            }
-            let exception =
-                first([(Exception::MergedByScheduler, drain.host() != Some(node)), (Exception::SettleTimeoutZero, drain.is_unguarded())]);
+            let exception = first([
+                (Exception::MergedByScheduler, drain.host() != Some(node)),
+                (Exception::NoTimeForAnotherHost, drain.is_out_of_time(history) || drain.has_no_time_to_fail_again(history)),
+                (Exception::SettleTimeoutZero, drain.is_unguarded()),
+            ]);
             cases.push(Case {
                 words: format!("{}: the drain of {} gathers {} on {node}", drain.now(), drain.name(), before.name),
                 exception,

@@ -112,7 +112,7 @@ fn broken_objects_cause_no_panic_and_no_forbidden_write() {
 
 fn run(seed: u64) -> Seen {
     PANICKED.set(Some(Vec::new()));
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().start_paused(true).build().unwrap();
     let ended = panic::catch_unwind(AssertUnwindSafe(|| runtime.block_on(case(seed))));
     let panicked = PANICKED.take().unwrap_or_default();
     let mut seen = ended.unwrap_or_default();

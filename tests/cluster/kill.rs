@@ -24,7 +24,7 @@ const KILLS: u64 = 8;
 /// After this many kills, one Lease is left to end by itself. The others are deleted, which saves up to 55 s each.
 const LEFT_TO_EXPIRE: u64 = 50;
 /// After this many kills, `maxSurge` is drawn anew, with rotations in flight.
-const UNDER_ONE_POLICY: u64 = 20;
+const UNDER_ONE_POLICY: u64 = 5;
 
 fn asked(variable: &str) -> Option<u64> {
     std::env::var(variable).ok().filter(|text| !text.is_empty()).map(|text| text.parse().expect(variable))

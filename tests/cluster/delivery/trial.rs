@@ -59,7 +59,16 @@ impl<'a> User<'a> {
     fn all_objects(&self) -> BTreeSet<String> {
         let kinds = "kubectl api-resources --verbs=list -o name | grep -vE '^(events|componentstatuses)' | paste -sd,";
         let listed = self.types(&format!("kubectl get \"$({kinds})\" --all-namespaces -o name")).succeeded().stdout;
-        listed.lines().filter(|object| !OF_NODES.iter().any(|kind| object.starts_with(kind))).map(str::to_owned).collect()
+        listed.lines().map(str::to_owned).collect()
+    }
+
+    fn new_or_lost_objects(&self) -> Vec<String> {
+        self.all_objects().symmetric_difference(&self.objects).cloned().collect()
+    }
+
+    async fn wait_for_the_garbage_collector(&self) {
+        let is_done = async || Ok(!self.new_or_lost_objects().iter().any(|object| object.starts_with("pod/")));
+        self.plane.wait_for("the Pods of deleted Nodes are gone", LIMIT, is_done).await.unwrap();
     }
 
     /// Sends the signal to all processes of the trial, as a terminal does, when it has printed these words.
@@ -80,7 +89,8 @@ impl<'a> User<'a> {
 
     /// Returns the number of writes by passes.
     async fn assert_untouched(&self) -> usize {
-        assert_eq!(self.all_objects(), self.objects);
+        let changed = self.new_or_lost_objects();
+        assert!(changed.iter().all(|object| OF_NODES.iter().any(|kind| object.starts_with(kind))), "{changed:?}");
         let claims = list(self.plane, &["nodeclaims,nodes"]).await;
         let own: BTreeSet<String> = claims.iter().map(name).chain([POOL.into()]).collect();
         let log = fs::read(self.plane.audit_log()).unwrap();
@@ -114,6 +124,7 @@ pub async fn assert_passes(user: &User<'_>) {
     let lines = |words: &str| report.lines().filter(|line| line.contains(words)).count();
     assert_eq!(["Kubernetes v1.", "was Ready after", ", drain ", "The trial passed, and only its Events remain."].map(lines), [1, 2, 2, 1]);
     assert!(user.assert_untouched().await > 10);
+    user.wait_for_the_garbage_collector().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -141,6 +152,7 @@ pub async fn assert_bears_interruptions(user: &User<'_>) {
     assert!(again.code == Some(2) && again.log.contains("--clean-up"), "{again:?}");
     user.types(&user.clean_up).succeeded();
     user.assert_untouched().await;
+    user.wait_for_the_garbage_collector().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

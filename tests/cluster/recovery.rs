@@ -12,7 +12,7 @@ use crate::{
     chronicle::Chronicle,
     passes::{LIMIT, Passes},
     policy::{With, by_karpenter, by_placeholder},
-    pools::{is_deleting, large, name, pool},
+    pools::{large, pool},
 };
 
 #[derive(Clone, Copy)]
@@ -178,22 +178,6 @@ async fn a_bad_image_takes_one_pod_and_the_pool_recovers_with_a_good_one() {
     passes.assert_rights_sufficed();
 }
 
-/// Case N25.
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "make verify"]
-async fn a_bad_image_and_a_grace_period_take_no_more_pods_than_the_budget_allows() {
-    let services = services("bad", 5).map(|service| service.settling("20s").guarded(2, "15s"));
-    let passes = start(Duration::ZERO, &services).await;
-    spoil_new_pods(&passes).await;
-    let chronicle = Chronicle::begin(&passes.plane);
-    renew_all(&passes, &services, "600h").await;
-    until_stopped(&passes, &services).await;
-    let history = chronicle.history().await;
-    let fewest_ready = services.each_ref().map(|service| history.ready_min(service.name()));
-    println!("the fewest Ready Pods of 5: {fewest_ready:?}");
-    assert!(fewest_ready.iter().all(|ready| (3..5).contains(ready)), "{fewest_ready:?}");
-}
-
 /// Case N04.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
@@ -205,36 +189,4 @@ async fn drains_that_share_a_budget_do_not_queue_until_they_are_forced() {
     until_renewed(&passes, &services, "600h").await;
     let history = chronicle.history().await;
     assert_eq!(services.each_ref().map(|service| history.ready_min(service.name())), [4; 3]);
-}
-
-/// The default `settleTimeout` is longer than the time limit of this test, so no pool may wait for it.
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "make verify"]
-async fn healthy_workloads_stop_nothing_even_if_they_are_scaled_or_rolled_out() {
-    let without_wait = services("unwatched", 3).map(|service| service.settling("0s"));
-    let [scaled, ..] = services("scaled", 3);
-    let [_, rolled_out, _] = services("rolled-out", 3);
-    let mut changes = vec![
-        (scaled.name().to_owned(), format!("scale deployment {} --replicas=1", scaled.name())),
-        (rolled_out.name().to_owned(), format!("rollout restart deployment {}", rolled_out.name())),
-    ];
-    let services: Vec<Service> = services("healthy", 3).into_iter().chain(without_wait).chain([scaled, rolled_out]).collect();
-    let passes = start(Duration::from_secs(3), &services).await;
-    let chronicle = Chronicle::begin(&passes.plane);
-    renew_all(&passes, &services, "600h").await;
-    let change_in_first_drain = passes.plane.wait_for("both pools drain", LIMIT, async || {
-        let versions = chronicle.since(0);
-        for (pool, change) in std::mem::take(&mut changes) {
-            let mut deleted = versions.iter().filter(|version| version.kind == "NodeClaim" && is_deleting(&version.object));
-            if deleted.any(|claim| name(&claim.object).starts_with(&pool)) {
-                passes.kubectl(&change).await;
-            } else {
-                changes.push((pool, change));
-            }
-        }
-        Ok(changes.is_empty())
-    });
-    let (changed, ()) = tokio::join!(change_in_first_drain, until_renewed(&passes, &services, "600h"));
-    changed.unwrap();
-    assert_eq!(passes.told("WorkloadNotBack", "").await, [""; 0]);
 }

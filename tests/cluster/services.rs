@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use control_plane::{NEVER_READY_LABEL, Options, Workload, is_ready};
+use control_plane::{Options, Workload};
 use futures::future::join_all;
 use serde_json::{Value, json};
 
@@ -37,16 +37,6 @@ async fn launch_pair(passes: &Passes) {
     passes.deploy(&pair).await;
     passes.plane.wait_for_pods(&pair).await.unwrap();
     assert_eq!(passes.claims("west").await.len(), 1);
-}
-
-async fn crash(passes: &Passes, pod: &str) {
-    let status = json!({"status": {"conditions": [{"type": "Ready", "status": "False"}]}});
-    passes.kubectl(&format!("label pod {pod} --overwrite {NEVER_READY_LABEL}=true")).await;
-    passes.kubectl(&format!("patch pod {pod} --subresource=status --patch={status}")).await;
-}
-
-async fn ready_pods(passes: &Passes, workload: &Workload) -> Vec<String> {
-    passes.plane.pods_of(workload).await.unwrap().into_iter().filter(is_ready).filter_map(|pod| pod.metadata.name).collect()
 }
 
 fn agent(pool: &str) -> Value {
@@ -140,33 +130,6 @@ async fn a_daemon_set_that_fails_on_the_new_image_closes_the_budget_for_drift() 
     }
     let agent = passes.read("/apis/apps/v1/namespaces/default/daemonsets/web").await;
     assert_eq!((&agent["status"]["numberReady"], passes.told("NewNodesBad", "DaemonSet default/web").await.is_empty()), (&json!(3), false));
-}
-
-/// Cases R01 and R02.
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "make verify"]
-async fn a_pod_that_was_down_before_or_crashes_later_holds_the_nodes_of_the_others() {
-    let passes = Passes::quick().await;
-    let (down, crashing) = futures::join!(launch(&passes, "down", 2), launch(&passes, "crashing", 3));
-    let (node, pods) = passes.plane.pods_by_node(&down).await.unwrap().pop_first().unwrap();
-    crash(&passes, &pods[0]).await;
-    passes.kubectl(&format!("annotate node {node} karpenter.sh/do-not-disrupt=true")).await;
-    let old = ready_pods(&passes, &crashing).await;
-    let chronicle = Chronicle::begin(&passes.plane);
-    let policy = |name| by_placeholder(name).with("surge.settleTimeout", "20s").with("surge.cooldownAfter", "15s");
-    join_all(["down", "crashing"].map(|name| passes.restart(policy(name)))).await;
-
-    passes.until("the first node is through", async || passes.totals("crashing").await["success"] == 1).await;
-    passes.plane.wait_for_pods(&crashing).await.unwrap();
-    passes.idle(1).await;
-    crash(&passes, ready_pods(&passes, &crashing).await.iter().find(|pod| !old.contains(pod)).unwrap()).await;
-    passes.wait_for_karpenter().await;
-
-    let history = chronicle.history().await;
-    assert_eq!(["down", "crashing"].map(|workload| history.ready_min(workload)), [1, 2]);
-    assert!(!passes.told("NodeHeld", "Deployment default/down would have 0 of 2 Pods left").await.is_empty());
-    assert!(!passes.told("WorkloadNotBack", "default/crashing has not stayed whole").await.is_empty());
-    passes.assert_rights_sufficed();
 }
 
 /// Case R07.

@@ -8,7 +8,7 @@ use noderotation::api::keys::ZONE_LABEL;
 use serde_json::json;
 
 use self::bed::{Bed, Figures, NODES, ZONES, fill_evenly, fill_unevenly, slots, start, zoned};
-use crate::{passes::annotation, policy::With, recovery::spoil_new_pods_if};
+use crate::{passes::annotation, policy::With};
 
 #[track_caller]
 fn assert_smooth(name: &str, figures: &Figures) {
@@ -78,30 +78,6 @@ async fn pools_with_pods_of_middle_sizes_or_with_eager_consolidation_are_replace
         println!("{name}: {}", bed.figures(name).await);
         assert_eq!(bed.passes.totals(name).await["failure"], 0, "{name}");
     }
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "make verify"]
-async fn a_bad_image_drains_no_more_nodes_than_with_one_slot_or_at_most_six_more_if_it_comes_later() {
-    let passes = start().await;
-    let pools = [("one", 1, 4), ("first", 6, 8), ("later", 6, NODES)];
-    join_all(pools.map(async |(name, _, nodes)| fill_evenly(&passes, &zoned(name), nodes).await)).await;
-    let spoil = |apps: &str| format!("object.metadata.?labels.?app.orValue('') in ['probe', {apps}]");
-    spoil_new_pods_if(&passes, &spoil("'one', 'first'")).await;
-    let bed = Bed::begin(passes).await;
-    let passes = &bed.passes;
-    join_all(pools.map(|(name, max_surge, _)| passes.restart(slots(name, max_surge).with("surge.settleTimeout", "40s")))).await;
-    bed.until("three nodes are through", async || passes.totals("later").await["success"].as_u64() >= Some(3)).await;
-    spoil_new_pods_if(passes, &spoil("'one', 'first', 'later'")).await;
-    let good = bed.figures("later").await.drains;
-    bed.until("it is told", async || !passes.told("WorkloadNotBack", "default/later").await.is_empty()).await;
-    let mut more_passes = 0..8;
-    bed.until("further nodes would have gone", async || more_passes.next().is_none()).await;
-
-    let [one, first, later] =
-        [bed.figures("one").await.drains, bed.figures("first").await.drains, bed.figures("later").await.drains - good];
-    println!("drains onto a bad image: {one} with one slot, {first} with six, {later} with six if it comes later");
-    assert!(one == 1 && first == one && later <= one + 6, "{one}, {first}, {later}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

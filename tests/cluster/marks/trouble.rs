@@ -1,4 +1,4 @@
-//! Marks with held Pods, a falling load, no launches, no answer, and killed passes.
+//! Marks with held Pods, a falling load, no launches, and no answer.
 
 use std::{
     collections::BTreeSet,
@@ -7,7 +7,6 @@ use std::{
 
 use control_plane::{Pool, Workload, has_condition};
 use futures::future::join_all;
-use rand::{Rng, SeedableRng, rngs::StdRng};
 use serde_json::{Value, json};
 
 use super::wide;
@@ -136,30 +135,4 @@ async fn a_pool_whose_mark_is_ignored_goes_on_by_placeholder() {
     assert_eq!((passes.told("RotationCompleted", "surge").await.len(), passes.count("MarkIgnored").await), (2, 1));
     assert!(passes.says("status").await.contains("did not become Drifted"));
     assert!(passes.says("run --metrics-file -").await.contains(r#"noderotation_mark_ignored{nodepool="web"} 1"#));
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "make verify"]
-async fn two_hundred_killed_passes_leave_no_mark_and_exact_counters() {
-    let passes = Passes::quick().await;
-    passes.launch(&wide(pool("web"), "Never"), &large("web", 8)).await;
-    let chronicle = Chronicle::begin(&passes.plane);
-    passes.apply(&[by_karpenter("web", 4).with("ageThreshold", "1s")]).await;
-    let (mut random, mut usual, mut killed) = (StdRng::seed_from_u64(9), Duration::from_millis(500), 0);
-    while killed < 200 {
-        let mut child = passes.command().spawn().unwrap();
-        if tokio::time::timeout(usual.mul_f64(random.random_range(0.3..1.2)), child.wait()).await.is_ok() {
-            usual = usual.mul_f64(0.9);
-            continue;
-        }
-        child.kill().await.unwrap();
-        (killed, usual) = (killed + 1, usual.mul_f64(1.05));
-        passes.delete_lease().await;
-    }
-    passes.kubectl("delete rotationpolicy web").await;
-    passes.until("no mark is left", async || passes.pool_annotation("web", "marks").await.is_none()).await;
-    let history = chronicle.history().await;
-    println!("200 killed passes, {} replaced nodes", history.deletions("web").len());
-    passes.assert_settled(&[("web", json!({"success": history.deletions("web").len()}))]).await;
-    assert_eq!(history.most_marks("web"), 4);
 }

@@ -18,6 +18,7 @@ mod files;
 mod nodepools;
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
 async fn plan_says_what_the_next_pass_does_through_a_whole_rotation() {
     let passes = Passes::quick().await.with(&["--log-format", "json"]);
     let pool = Pool::new("web").label("rotate", "web").expire_after("336h").termination_grace_period("1h");

@@ -18,6 +18,7 @@ fn exports(pass: &Pass, metric: &str, pool: &str, value: i64) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
 async fn a_drain_that_hangs_is_reported_cannot_be_aborted_and_gives_up_its_turn_at_its_bound() {
     let passes = Passes::start(Options::default()).await.with(&["--metrics-file", "-"]);
     let plane = &passes.plane;

@@ -23,6 +23,7 @@ use crate::{
 const POOLS: [&str; 8] = ["closed", "frozen", "unreadable", "doubted", "full", "held", "outlast", "absorb"];
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
 async fn every_gate_holds_with_its_reason_and_starts_when_it_opens() {
     let passes = Passes::start(Options::default()).await.with(&["--log-format", "json", "--metrics-file", "-"]);
     fill(&passes).await;

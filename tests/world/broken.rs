@@ -56,7 +56,7 @@ fn no_broken_value_blocks_a_pool_for_good() {
     // A freeze that can't be read stops the pool on purpose.
     let ours = keys::ANNOTATIONS.iter().map(|key| key.key).filter(|key| *key != keys::FREEZE);
     let broken = ours.flat_map(|key| objects.map(|object| values.map(|value| (key, object, value)))).flatten();
-    let step = one_in(47);
+    let step = one_in(149);
     for (index, (trouble, words)) in STATES.into_iter().enumerate() {
         let write = until(&door(trouble, None), words).expect(words);
         for (key, (kind, name), value) in broken.clone().skip(index % step).step_by(step) {

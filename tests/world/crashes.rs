@@ -57,14 +57,14 @@ fn kinds() -> [(&'static str, &'static str, Scenario); 11] {
 
 #[test]
 fn every_kind_of_rotation_survives_faults_at_its_writes() {
-    for (name, outcome, scenario) in kinds() {
+    for (index, (name, outcome, scenario)) in kinds().into_iter().enumerate() {
         let plain = play(&scenario, None, None);
         assert!(plain.wrong.is_empty(), "{name}: {:#?}\n{}", plain.wrong, plain.log.join("\n"));
         assert!(plain.rotations > 0, "{name} rotates nothing:\n{}", plain.log.join("\n"));
         assert!(plain.notices.iter().any(|notice| notice.reason == outcome), "{name}: {:#?}", plain.log);
         let every = (1..=plain.writes).flat_map(|write| FAULTS.map(|fault| (write, fault)));
-        // 23 is prime to the number of faults: each comes at every 23rd write.
-        for (write, fault) in every.step_by(one_in(23)) {
+        // 101 is prime to the number of faults, and each kind begins elsewhere.
+        for (write, fault) in every.skip(7 * index % one_in(101)).step_by(one_in(101)) {
             let told = play(&scenario, None, Some((write, fault)));
             assert!(told.wrong.is_empty(), "{name}, {fault:?} at write {write}: {:#?}\n{}", told.wrong, told.log.join("\n"));
         }

@@ -34,6 +34,7 @@ fn fleet(name: &str, grace: Option<&str>) -> PoolSpec {
 }
 
 #[test]
+#[ignore = "make verify"]
 fn nodes_that_cannot_be_drained_cost_the_others_nothing() {
     let scenario = Scenario { pools: vec![fleet("timed", Some("1h")), fleet("endless", None)], ..Scenario::quiet() };
     let world = scenario.simulated(DAYS);

@@ -185,7 +185,7 @@ async fn interleave(point: &TurningPoint, first: usize, second: Option<usize>) {
 #[tokio::test(start_paused = true)]
 async fn a_whole_pass_at_every_request_of_another_does_no_harm() {
     for point in &turning_points(BY_PLACEHOLDER).await {
-        for first in (0..=point.seen.len()).step_by(one_in(3)) {
+        for first in (0..=point.seen.len()).step_by(one_in(7)) {
             interleave(point, first, None).await;
         }
     }
@@ -198,7 +198,7 @@ async fn two_passes_do_no_harm_to_replacements_by_karpenter() {
         let points = turning_points(setup).await;
         let before_writes = points.iter().flat_map(|point| writes(&point.seen).into_iter().map(move |write| (point, write)));
         let orders = before_writes.flat_map(|(point, write)| [(point, write, None), (point, write, Some(write))]);
-        for (point, first, second) in orders.skip(index % one_in(11)).step_by(one_in(11)) {
+        for (point, first, second) in orders.skip(index % one_in(29)).step_by(one_in(29)) {
             interleave(point, first, second).await;
         }
     }
@@ -206,7 +206,7 @@ async fn two_passes_do_no_harm_to_replacements_by_karpenter() {
 
 #[test]
 fn two_passes_interleaved_at_pairs_of_requests_do_no_harm() {
-    let step = one_in(71);
+    let step = one_in(211);
     // Side by side, since there are thousands: each with a clock, and so with a server, of its own.
     let alone = || tokio::runtime::Builder::new_current_thread().enable_all().start_paused(true).build().unwrap();
     let count = alone().block_on(turning_points(BY_PLACEHOLDER)).len();

@@ -59,7 +59,7 @@ async fn a_write_that_goes_wrong_in_any_way_does_no_harm() {
         for number in writes(&point.seen) {
             let method = ["POST", "PATCH", "DELETE"].into_iter().find(|method| point.seen[number].starts_with(method)).unwrap();
             let earlier = point.seen[..number].iter().filter(|line| line.starts_with(method)).count();
-            for (words, trouble) in TROUBLES.into_iter().skip(number % one_in(3)).step_by(one_in(3)) {
+            for (words, trouble) in TROUBLES.into_iter().skip(number % one_in(7)).step_by(one_in(7)) {
                 let mut invariants = Invariants::of(&point.server);
                 invariants.most_claims = usize::MAX;
                 // Those before it are left alone.

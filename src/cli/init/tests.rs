@@ -125,6 +125,7 @@ fn a_built_in_pool_can_replace_all_nodes_of_one_image_in_time() {
 
 /// A window takes two nodes with one slot.
 #[test]
+#[ignore = "make verify"]
 fn max_surge_goes_above_the_budget_only_against_an_expiry_and_says_so() {
     let answer = |nodes, budget: &str| {
         let answer = init(&pool("web", nodes, 3, &with_budgets(json!([{"nodes": budget}]))), "daily 01:00-01:45");

@@ -348,6 +348,7 @@ fn nodes_that_would_expire_with_one_slot_do_not_with_five() {
 }
 
 #[test]
+#[ignore = "make verify"]
 fn with_the_at_once_of_the_finding_no_node_expires() {
     let play = |at_once| {
         let fleet = "--nodes 60 --pools 1 --expire-after 120h --days 3 --pods-per-node 2";

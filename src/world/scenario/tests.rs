@@ -189,6 +189,7 @@ fn in_flight(forecast: &Forecast) -> usize {
 }
 
 #[test]
+#[ignore = "make verify"]
 fn a_limit_on_rotations_in_flight_holds_across_pools_and_costs_windows() {
     let missed = |forecast: &Forecast| forecast.pools.iter().map(|pool| pool.window_missed).sum::<u64>();
     let [one, two, free] = [Some(1), Some(2), None].map(|max| play(&busy(max)));
@@ -374,7 +375,8 @@ fn passes_that_are_left_out_would_have_changed_nothing() {
         |scenario| scenario.policies.get_mut("weekly").unwrap().settings.min_rotation_chances = 9,
     ];
     let by_karpenter = [0, 2, 4].map(|index| (troubles[index], true));
-    for (index, (trouble, is_marked)) in troubles.map(|trouble| (trouble, false)).into_iter().chain(by_karpenter).enumerate() {
+    let cases = troubles.map(|trouble| (trouble, false)).into_iter().chain(by_karpenter);
+    for (index, (trouble, is_marked)) in cases.enumerate().step_by(control_plane::one_in(12)) {
         let mut scenario = Scenario { pools: Numbers { nodes: 30, pools: 1, pods_per_node: 2, ..numbers() }.fleet(day(0)), ..scenario() };
         trouble(&mut scenario);
         if is_marked {

@@ -84,7 +84,7 @@ fn invariants_hold_in_every_world() {
     if let Some(seed) = number("NODEROTATION_SEED") {
         return play_with_its_log(seed);
     }
-    let (first, seeds) = (number("NODEROTATION_FIRST_SEED").unwrap_or(0), number("NODEROTATION_SEEDS").unwrap_or(8));
+    let (first, seeds) = (number("NODEROTATION_FIRST_SEED").unwrap_or(0), number("NODEROTATION_SEEDS").unwrap_or(2));
     let started = Instant::now();
     let (next, sums) = (AtomicU64::new(first), Mutex::new(Sums::default()));
     let work = || {
@@ -114,6 +114,7 @@ fn a_success_counts_once_whichever_writes_are_lost() {
 /// A hanging drain under `--max-in-flight`, a budget that selects Pods of an earlier pool, a full pool beside one by marks,
 /// and drift that overtakes a placeholder.
 #[test]
+#[ignore = "make verify"]
 fn invariants_hold_in_rare_worlds() {
     for seed in [196, 940, 1205, 1607, 1630] {
         assert_eq!(play(&Scenario::without_hazards(seed), None, None).wrong, [""; 0], "seed {seed} without hazards");

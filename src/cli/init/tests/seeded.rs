@@ -18,7 +18,7 @@ use crate::{
 const SATURDAYS: &str = "Sat 01:00-05:00";
 
 fn seeded_fleet(rng: &mut Pcg64Mcg) -> Vec<Value> {
-    let sizes: &[i32] = if control_plane::one_in(100) > 1 { &[2, 5] } else { &[2, 2, 5, 5, 12, 12, 30] };
+    let sizes = [2, 2, 5, 5, 12, 12, 30];
     let mut fleet = Vec::new();
     for index in 0..rng.random_range(1..4) {
         let nodes = *sizes.choose(rng).unwrap();
@@ -106,9 +106,10 @@ fn advised(answer: &Answer) -> Option<String> {
 }
 
 #[test]
+#[ignore = "make verify"]
 fn the_answer_for_seeded_fleets_has_one_verdict_loosens_nothing_and_holds_with_another_seed() {
     let mut unsafe_at_first = 0;
-    for seed in (0..100).step_by(control_plane::one_in(34)) {
+    for seed in 0..100 {
         let mut rng = Pcg64Mcg::seed_from_u64(seed);
         let fleet = seeded_fleet(&mut rng);
         let windows = [SATURDAYS, NIGHTS, "Tue,Thu,Sat 02:00-06:00", NIGHTS, NIGHTS, NIGHTS];

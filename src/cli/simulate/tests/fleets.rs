@@ -84,6 +84,7 @@ fn pods_that_may_take_longer_to_stop_than_their_node_go_at_once_in_spite_of_thei
 }
 
 #[test]
+#[ignore = "make verify"]
 fn no_node_expires_in_short_blackouts_if_the_windows_before_them_have_room() {
     let fate = |months: u32| {
         let month_end = |month| {

@@ -88,7 +88,7 @@ kill: ## Kill passes on a real control plane at KILLS=500 random moments; every 
 	@tests/tools/build
 	@$(TELL_SEED)
 	@NODEROTATION_KILLS=$(or $(KILLS),500) NODEROTATION_KILL_SEED=$(or $(SEED),$(FIRST_SEED),9) \
-	  cargo test --quiet --workspace --test cluster kill:: -- --ignored --nocapture
+	  cargo test --quiet --workspace --profile fuzz --test cluster kill:: -- --ignored --nocapture
 
 .PHONY: matrix
 matrix: ## Test each pair of Karpenter and Kubernetes versions; PAIR=1.0.8/1.31.0 tests one

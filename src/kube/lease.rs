@@ -3,7 +3,7 @@
 //! of the next minute begins.
 //!
 //! Times are the server's. A pass stops writing 10 s before the end, since a write may take that long. Each write is
-//! conditional on its object's version, too.
+//! conditional on its object's version, too. The known crates use the local clock, and renew for ever.
 
 use std::time::Duration;
 

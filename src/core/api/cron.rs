@@ -1,5 +1,5 @@
 //! The schedules of Karpenter's disruption budgets: five fields of cron, in UTC. They are read as its library reads
-//! them, with its oddities. A test compares the two.
+//! them, with its oddities. A test compares the two. The known crate would bring the system's clock into the core.
 
 use std::ops::RangeInclusive;
 

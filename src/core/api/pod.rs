@@ -1,5 +1,6 @@
 //! The used parts of a Pod, named as in Kubernetes' own type, which is a hundred types deep. Pods are read by the
-//! hundred, created and deleted, and never patched, so nobody loses the other parts.
+//! hundred, created and deleted, and never patched, so nobody loses the other parts. By `size_of`, the Pod of
+//! `k8s-openapi` is 3 times as large, and its container 11 times.
 
 use std::collections::BTreeMap;
 

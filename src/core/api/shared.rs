@@ -1,4 +1,5 @@
-//! Copies that share their value. Most objects of a fleet have equal parts, and few copies are changed.
+//! Copies that share their value. Most objects of a fleet have equal parts, and few copies are changed. A plain `Arc`
+//! can't be written through.
 
 use std::{
     fmt,

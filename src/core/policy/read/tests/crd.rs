@@ -1,4 +1,5 @@
-//! Writes the schema of a policy's spec from its fields, and compares it with the CRD and the docs.
+//! Writes the schema of a policy's spec from its fields, and compares it with the CRD and the docs. `schemars` would
+//! need derived types, which can't read a policy that has a wrong field.
 
 use std::ops::RangeInclusive;
 

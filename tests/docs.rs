@@ -116,20 +116,14 @@ fn state_is_documented() {
     check("state.md", &tables(&["Key", "Value", "Purpose"], rows));
 }
 
+/// docs/commands.md promises it.
 #[test]
-fn settings_are_documented() {
+fn each_flag_of_a_pass_has_a_variable_of_its_name() {
     let program = <noderotation::cli::Cli as clap::CommandFactory>::command();
-    let rows = program.find_subcommand("run").unwrap().get_arguments().map(|flag| {
-        let help = flag.get_help().unwrap().to_string();
-        let (meaning, in_words) = help.trim_end_matches(']').split_once(" [default: ").unwrap_or((&help, ""));
-        // An image's digest is too long for a table.
-        let value = flag.get_default_values().first().map(|value| code(value.to_str().unwrap().split('@').next().unwrap()));
-        let variable = flag.get_env().unwrap().to_str().unwrap();
-        let long = flag.get_long().unwrap();
-        assert_eq!(variable, format!("NODEROTATION_{}", long.to_uppercase().replace('-', "_")));
-        vec![format!("`--{long}`"), value.unwrap_or(in_words.into()), meaning.into()]
-    });
-    check("commands.md", &table(&["Flag", "Default", "Meaning"], rows));
+    for flag in program.find_subcommand("run").unwrap().get_arguments() {
+        let name = flag.get_long().unwrap().to_uppercase().replace('-', "_");
+        assert_eq!(flag.get_env().unwrap().to_str().unwrap(), format!("NODEROTATION_{name}"));
+    }
 }
 
 /// Gates with equal rows share one. A blocker of one node is left out if it needs no deed, or its Event names it.

@@ -1,7 +1,7 @@
 //! The table "Deploy tools" of `docs/by-karpenter.md`: each tool with each way to hold drift back, on real
 //! Karpenter.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use chrono::TimeDelta;
 use control_plane::Pool;
@@ -153,11 +153,13 @@ async fn deploy_tools_fare_as_documented() {
     uninstall(&passes, &mut cells).await;
     passes.assert_settled(&[]).await;
 
-    let row = |cells: &[Cell]| {
+    // Tools that fare alike share a row.
+    let mut rows: BTreeMap<String, Vec<&str>> = BTreeMap::new();
+    for cells in cells.chunks(COLUMNS.len()) {
         let words: Vec<String> = cells.iter().map(|cell| cell.words.join("; ")).collect();
-        format!("| {} | {} |\n", cells[0].tool.title(), words.join(" | "))
-    };
-    let table: String = cells.chunks(COLUMNS.len()).map(row).collect();
+        rows.entry(words.join(" | ")).or_default().push(cells[0].tool.title());
+    }
+    let table: String = rows.iter().rev().map(|(words, tools)| format!("| {} | {words} |\n", tools.join("; "))).collect();
     let page = "docs/by-karpenter.md";
     assert!(std::fs::read_to_string(root().join(page)).unwrap().contains(&table), "{page} lacks:\n{table}");
 }

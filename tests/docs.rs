@@ -291,7 +291,7 @@ fn the_forecast_and_the_picture_in_the_readme_are_true() {
     assert!(fs::read_to_string("docs/forecast.svg").unwrap() == picture, "`UPDATE_DOCS=1 cargo test --test docs` writes docs/forecast.svg");
     let told = String::from_utf8(output.stdout).unwrap();
     let lines: Vec<&str> = told.lines().map(str::trim_end).collect();
-    let place = |word: &str| lines.iter().position(|line| line.contains(word)).unwrap_or_else(|| panic!("no {word} in\n{told}"));
-    let sample = [&lines[..=place("A simulation: nothing is touched")], &["[...]"]].concat().join("\n");
+    let answers = lines.split(|line| line.is_empty()).next().unwrap();
+    let sample = [answers, &["[...]"]].concat().join("\n");
     check_between("README.md", [FORECAST, "\n```"], &sample);
 }

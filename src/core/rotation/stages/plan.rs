@@ -3,6 +3,7 @@
 
 use crate::{
     api::{encoded::Encoded, marks::Marks},
+    effect::{ClaimWrite, Effect},
     policy::Way,
     rotation::{
         context::PoolContext,
@@ -21,7 +22,7 @@ use crate::{
             surge,
         },
         state::PoolState,
-        step::{Action, Assessment, Bookkeeping, Command, Step, Wait},
+        step::{Action, Assessment, Bookkeeping, Command, Planned, Step, Wait},
     },
     view::Missing,
 };
@@ -131,6 +132,11 @@ fn search_beside(context: &PoolContext<'_>, state: &PoolState, marks: &Encoded<M
 fn leave_room(context: &PoolContext<'_>, state: &PoolState, running: &[Command]) -> bool {
     // The gates know nothing yet of a failure in this pass, and a retry is a start itself.
     let goes_well = |next: &Command| matches!(next.action, Action::AwaitSurge | Action::Drain | Action::AwaitDrain | Action::Complete);
+    // The search would take a node that this step removes for one that stays.
+    let is_reap = |planned: &Planned| matches!(planned.effect, Effect::Claim(_, ClaimWrite::Reap { .. }));
+    if running.iter().flat_map(|next| &next.effects).any(is_reap) {
+        return false;
+    }
     match (context.settings().by, context.anchors, running) {
         (Way::Placeholder, ..) => surge::free(context, &state.recovery) > 0 && running.iter().all(goes_well),
         // The wait for a held node may take days, and must not stop a large pool.

@@ -92,6 +92,21 @@ fn surplus_nodes_go_before_the_drain_unless_others_may_need_them() {
     assert_eq!(reaped(&surplus.host("e", |claim| claim.age(days(1)).deleting(mins(1)))), [""; 0]);
 }
 
+/// Its rotation would count as expired.
+#[test]
+fn a_surplus_node_that_is_due_is_either_removed_or_rotated() {
+    let several = surged(mins(5)).surge("maxSurge", json!(3)).surge("settleTimeout", json!("0s")).setting("ageThreshold", json!("1s"));
+    let several = several.note(keys::LAST_ROTATION_AT, ago(mins(15)));
+    let surplus = launched(launched(several, "b", |claim| claim), "c", |claim| claim);
+    let started = |fleet: &Fleet| only_step(fleet).start.map(|start| start.candidate.claim);
+    assert_eq!(started(&surplus.clone().pod("work", "node-c", |pod| pod)).as_deref(), Some("c"));
+    assert_eq!(reaped(&surplus), ["c"]);
+    assert_eq!(started(&surplus), None);
+
+    let further = json!([{"claim": "c"}]).to_string();
+    assert_eq!(reaped(&surplus.note(keys::FURTHER_ROTATIONS, further)), [""; 0], "its pass died right after the anchor");
+}
+
 /// Case A17.
 #[test]
 fn only_the_reason_of_this_pool_is_quoted_and_none_while_a_node_starts() {

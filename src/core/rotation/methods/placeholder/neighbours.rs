@@ -9,7 +9,10 @@ use crate::{
 
 /// The other rotation that has this Node: as its old node, or as its host.
 pub fn on<'a>(context: &PoolContext<'a>, claim: &NodeClaim, node: &str) -> Option<&'a str> {
-    let has_it = |name: &&str| context.owner_of(node) == Some(name) || placeholder_of(context.view, name).and_then(node_of) == Some(node);
+    // An old node is protected only some writes after its anchor.
+    let is_old_node = |name: &str| context.claim(name).and_then(NodeClaim::node) == Some(node);
+    let is_host = |name: &str| placeholder_of(context.view, name).and_then(node_of) == Some(node);
+    let has_it = |name: &&str| context.owner_of(node) == Some(name) || is_old_node(name) || is_host(name);
     context.anchors.iter().map(|anchor| anchor.claim.as_str()).filter(|name| *name != claim.metadata.name).find(has_it)
 }
 

@@ -22,7 +22,7 @@ async fn nodes_and_the_forecast_name_the_same_held_nodes() {
         large("tight", 1).max_unavailable(0),
         protected(large("protected", 1)),
         protected(large("tolerant", 1)).pod_spec("tolerations", json!([{"operator": "Exists"}])),
-        large("crashing", 1),
+        large("starting", 1),
         large("primary", 1).without_budget(),
         large("runner", 1).without_budget(),
     ];
@@ -39,15 +39,16 @@ async fn nodes_and_the_forecast_name_the_same_held_nodes() {
         "spec": {"minAvailable": 1, "selector": {"matchLabels": {"role": "primary"}}},
     });
     let others = [
-        pod("crashing", json!({"app": "crashing", NEVER_READY_LABEL: "true"}), json!({})),
+        pod("starting", json!({"app": "starting", NEVER_READY_LABEL: "true"}), json!({})),
         pod("primary", json!({"role": "primary"}), json!({})),
         pod("runner", json!({}), json!({"karpenter.sh/do-not-disrupt": "true"})),
         by_role,
     ];
     passes.apply(&others).await;
-    passes.kubectl(r#"patch pdb crashing --type=merge --patch={"spec":{"maxUnavailable":null,"minAvailable":1}}"#).await;
+    passes.kubectl(r#"patch pdb starting --type=merge --patch={"spec":{"maxUnavailable":null,"minAvailable":1}}"#).await;
     passes.kubectl("wait --for=condition=Ready pod/primary pod/runner").await;
     passes.kubectl("wait --for=jsonpath={.status.currentHealthy}=1 pdb/by-role").await;
+    passes.kubectl("wait --for=jsonpath={.status.observedGeneration}=2 pdb/starting").await;
     passes.apply(&names.each_ref().map(|name| policy(name).with("surge.cooldownAfter", "100h"))).await;
 
     let nodes = passes.told_as_json("nodes").await;
@@ -61,6 +62,7 @@ async fn nodes_and_the_forecast_name_the_same_held_nodes() {
         let claim = name(&passes.claims(pool).await[0]);
         foretold.extend(messages.iter().any(|message| message.contains(&claim)).then_some(claim));
     }
-    assert_eq!(held.len(), 5, "{nodes:#}");
+    let pools = Vec::from_iter(held.iter().map(|claim| claim.rsplit_once('-').unwrap().0));
+    assert_eq!(pools, ["primary", "protected", "runner", "tight"], "{nodes:#}");
     assert_eq!(BTreeSet::from_iter(foretold.iter().map(String::as_str)), held, "{messages:#?}");
 }

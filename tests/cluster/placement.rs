@@ -157,7 +157,11 @@ async fn no_moved_pod_waits_for_a_node_and_no_node_too_many_comes() {
     let passes = Passes::start(Options { pod_ready_delay: Duration::ZERO, ..options(folder.path()) }).await;
     let plane = &passes.plane;
     let place = |row: &'static Row, without: usize| {
-        let policy = if ["volume", "model"].contains(&row.name) { row.name } else { "places" };
+        let policy = match row.name {
+            "volume" | "model" => row.name,
+            "apart" | "spread" => "replicas",
+            _ => "places",
+        };
         (row, without, (row.place)(Place::new(&format!("{}{}", row.name, ["", "-plain"][without]), policy), without == 0))
     };
     let plain = ROWS.iter().skip(1).step_by(one_in(6)).map(|row| place(row, 1));
@@ -178,7 +182,9 @@ async fn no_moved_pod_waits_for_a_node_and_no_node_too_many_comes() {
     let chronicle = Chronicle::begin(plane);
     let asked = |policy: &str| once(policy).with("ageThreshold", "100h");
     let requiring = |policy: &str, keys: &[&str]| asked(policy).with("surge.matchNodeRequirements", json!({"required": keys}));
-    let policies = [asked("places"), requiring("volume", &[]), requiring("model", &[MODEL, FAMILY]), once("unready")];
+    // By default all replicas stay apart, also those that don't ask for it.
+    let gathering = asked("replicas").with("surge.settleTimeout", "0s");
+    let policies = [asked("places"), gathering, requiring("volume", &[]), requiring("model", &[MODEL, FAMILY]), once("unready")];
     passes.apply(&policies).await;
     passes.request(&due.join(" ")).await;
     let expected: Vec<_> = places.iter().map(|(.., place)| (place.pool.name(), json!({"success": 1}))).collect();

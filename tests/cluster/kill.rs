@@ -103,7 +103,19 @@ fn deletions_had_a_ready_replacement(history: &History, stored: &[Request]) {
         if stored.iter().any(|write| write.name == *claim && churn::sets_state(write, "draining")) {
             history.surge_node(pool, claim);
         } else {
-            assert_eq!(pool, SLOW, "{claim} was reaped, and no attempt of its pool ever failed");
+            // Among several slots, a placeholder may find another empty node, and leave its own over.
+            assert!([SLOW, WIDE.0].contains(&pool), "{claim} was reaped, and no attempt of its pool ever failed");
+            assert_eq!(pods_at_deletion(history, claim), [""; 0], "{claim} was reaped");
         }
     }
+}
+
+/// The Pods of workloads on the Node of a NodeClaim.
+fn pods_at_deletion<'a>(history: &'a History, claim: &'a str) -> Vec<&'a str> {
+    // A very new NodeClaim has no finalizer yet, and is gone at once.
+    let deleted_at = history.named("NodeClaim", claim).find(|version| version.gone || is_deleting(&version.object)).unwrap().revision;
+    let node = &history.before("NodeClaim", claim, deleted_at).unwrap().object["status"]["nodeName"];
+    let is_on_it = |pod: &Value| node.is_string() && pod["spec"]["nodeName"] == *node && pod["metadata"]["namespace"] == "default";
+    let ever = BTreeSet::from_iter(history.of("Pod").filter(|pod| is_on_it(&pod.object)).map(|pod| pod.name()));
+    ever.into_iter().filter(|pod| history.before("Pod", pod, deleted_at).is_some_and(|pod| is_on_it(&pod.object))).collect()
 }

@@ -115,10 +115,12 @@ fn a_node_that_expires_before_the_first_window_is_named_and_changes_no_exit_code
 
 #[test]
 fn a_built_in_pool_can_replace_all_nodes_of_one_image_in_time() {
-    for window in [NIGHTS, "Tue,Thu,Sat 02:00-06:00"].into_iter().step_by(control_plane::one_in(2)) {
+    // Under rare windows, a third chance would cost nodes more than half their life.
+    let raised = [(NIGHTS, "/minRotationChances", 2), ("Tue,Thu,Sat 02:00-06:00", "/surge/maxSurge", 1)];
+    for (window, field, default) in raised.into_iter().step_by(control_plane::one_in(2)) {
         let answer = init(&pool("system", 30, 9, &built_in()), window);
         let spec = &answer.policies[0]["spec"];
-        assert!(answer.is_safe && spec["minRotationChances"].as_i64() > Some(2), "{window}: {spec}");
+        assert!(answer.is_safe && spec.pointer(field).and_then(Value::as_i64) > Some(default), "{window}: {spec}");
         assert_eq!([&spec["surge"]["by"], &spec["replaceDrifted"], &spec["driftInWindows"]], [&Value::Null; 3]);
     }
 }

@@ -17,10 +17,10 @@ use noderotation::{
 /// Until two windows are over.
 const DAYS: i64 = 3;
 
-/// Five pools, all of it due early, whose drains are long: a window of two hours is too short for what waits.
+/// Five pools with a node due in each window, whose drains are long: a window of two hours is too short for what waits.
 fn scenario(max_in_flight: Option<usize>) -> Scenario {
     let mut scenario = Scenario { calm: false, ..Scenario::quiet() };
-    scenario.pools = ["api", "batch", "data", "jobs", "web"].map(|name| pool(name, 2, "168h", Some("1h"), 25)).to_vec();
+    scenario.pools = ["api", "batch", "data", "jobs", "web"].map(|name| pool(name, 2, "168h", Some("1h"), 50)).to_vec();
     scenario.model.drain = 45 * 60;
     scenario.config.max_in_flight = max_in_flight;
     scenario

@@ -37,7 +37,8 @@ async fn nodes_are_replaced_rolled_back_expired_and_blocked_on_this_pair_of_vers
 
     replace(&passes, &replaced, 3).await;
     passes.until_totals(&[("failed", json!({"failure": 1})), ("expired", json!({"expired": 1}))]).await;
-    assert!(passes.totals("expired").await["nodesExpired"].as_u64() >= Some(1));
+    // If no pass saw the node drain, it is counted one pass after its rotation.
+    passes.until("the expired node is counted", async || passes.totals("expired").await["nodesExpired"].as_u64() >= Some(1)).await;
     assert_eq!(passes.marks(&old).await, before, "the Node is as it was");
     assert!(!is_deleting(&passes.claim(&old).await.unwrap()));
     passes.until("the blocked drain is told", async || !passes.told("DrainBlocked", "PodDisruptionBudget blocked").await.is_empty()).await;

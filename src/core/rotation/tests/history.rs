@@ -66,6 +66,15 @@ fn our_own_deletion_just_before_a_deadline_is_no_expiry() {
 }
 
 #[test]
+fn a_node_that_expires_between_two_passes_of_its_rotation_is_counted_once() {
+    let near = after(fleet().claim("a", |claim| claim.age(days(14) - secs(30))).setting("suspend", json!(true)));
+    let gone = near.anchored("a").without(Kind::NodeClaim, "a");
+    let next = later(&later(&gone, mins(1)), mins(2));
+    assert_eq!(history(&next).current.expired.claims, ["a"]);
+    assert_eq!(history(&later(&next, mins(3))).current.expired.count, 1);
+}
+
+#[test]
 fn a_held_node_counts_after_its_window_until_it_goes() {
     let closed = later(&after(due().budgeted()), hours(4));
     assert_eq!((history(&closed).windows[0].held, step(&closed).assessment.held), (1, 1));

@@ -159,9 +159,9 @@ impl History {
         self.named("Deployment", deployment).map(ready).min().unwrap()
     }
 
-    /// The first revision in which a NodeClaim has a deletion timestamp.
+    /// The first revision in which a NodeClaim has a deletion timestamp. A very new one has no finalizer yet, and is gone at once.
     pub fn deleted_at(&self, claim: &str) -> u64 {
-        let deleted = |version: &&Version| version.object["metadata"]["deletionTimestamp"].is_string();
+        let deleted = |version: &&Version| version.gone || version.object["metadata"]["deletionTimestamp"].is_string();
         self.named("NodeClaim", claim).find(deleted).unwrap_or_else(|| panic!("{claim} was never deleted")).revision
     }
 

@@ -112,8 +112,7 @@ fn deletions_had_a_ready_replacement(history: &History, stored: &[Request]) {
 
 /// The Pods of workloads on the Node of a NodeClaim.
 fn pods_at_deletion<'a>(history: &'a History, claim: &'a str) -> Vec<&'a str> {
-    // A very new NodeClaim has no finalizer yet, and is gone at once.
-    let deleted_at = history.named("NodeClaim", claim).find(|version| version.gone || is_deleting(&version.object)).unwrap().revision;
+    let deleted_at = history.deleted_at(claim);
     let node = &history.before("NodeClaim", claim, deleted_at).unwrap().object["status"]["nodeName"];
     let is_on_it = |pod: &Value| node.is_string() && pod["spec"]["nodeName"] == *node && pod["metadata"]["namespace"] == "default";
     let ever = BTreeSet::from_iter(history.of("Pod").filter(|pod| is_on_it(&pod.object)).map(|pod| pod.name()));

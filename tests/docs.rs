@@ -257,6 +257,25 @@ fn the_pool_of_ones_own_needs_no_change_under_the_recommended_policy() {
     assert!(told.starts_with("Fit to apply: ") && told.contains("apps: "), "{told}");
 }
 
+/// The guide's NodePool has a higher weight than the built-in one, so it gets the new Pods of all workloads. The limits of
+/// `general-purpose` are in <https://docs.aws.amazon.com/eks/latest/userguide/set-builtin-node-pools.html>.
+#[test]
+fn the_auto_mode_nodepool_of_the_guide_allows_only_what_the_built_in_one_allows() {
+    let pool = serde_json::from_value(block("docs/guides/new-image.md", "kind: NodePool")).unwrap();
+    let labels = [
+        ("kubernetes.io/arch", "amd64", "arm64"),
+        ("kubernetes.io/os", "linux", "windows"),
+        ("karpenter.sh/capacity-type", "on-demand", "spot"),
+        ("eks.amazonaws.com/instance-category", "m", "t"),
+        ("eks.amazonaws.com/instance-generation", "5", "4"),
+    ];
+    for (key, allowed, forbidden) in labels {
+        let rules = noderotation::pods::template::Rules::of(&pool, key);
+        assert!(rules.allow(&allowed.into()), "{key} must allow {allowed}");
+        assert!(!rules.allow(&forbidden.into()), "{key} must not allow {forbidden}");
+    }
+}
+
 /// Case W20: README and the chart show the policy that `init` writes for a plain pool.
 #[test]
 fn the_recommended_policy_is_that_of_init() {

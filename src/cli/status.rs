@@ -15,8 +15,10 @@ use super::{
     when::Reader,
 };
 use crate::{
+    cluster::Cluster,
     kube::stop::Stop,
     rotation::context::{Config, LookAhead},
+    view::Need,
 };
 
 mod answer;
@@ -82,6 +84,10 @@ async fn read(only: &OnlyArgs, reached: &Reached) -> Result<Status, Ended> {
     let depth = |pool: &str| if rolling.iter().any(|name| name == pool) { Depth::First(CHECKED) } else { Depth::None };
     let mut forecasts = forecast::read(reached, &mut look, &config, depth).await;
     hanging::add(reached, &mut look, &config, &mut forecasts).await;
+    if !config.rollouts {
+        // No decision has asked for them, but a label that has no effect is reported.
+        reached.unproven().read(&mut look.view, &[Need::RolloutNamespaces].into()).await;
+    }
     Ok(Status::of(&look, &forecasts, lease.map_err(|failure| failure.to_string()), &config))
 }
 

@@ -1,8 +1,12 @@
-//! Forecasts for namespaces that have opted in to rollouts.
+//! Namespaces that have opted in to rollouts, in forecasts and in `status`.
 
+use noderotation::clock::wall;
 use serde_json::{Value, json};
 
-use crate::program::{POLICY, fed};
+use crate::{
+    program::{POLICY, fed},
+    reading::governed,
+};
 
 /// The most Pods that are down at once when the only node goes. It has both Pods of a Deployment.
 fn pods_down(labels: Value, pod_spec: Value, flags: &str) -> Value {
@@ -36,4 +40,17 @@ fn the_label_of_a_namespace_in_a_file_keeps_the_pods_of_its_deployments_up() {
     assert_eq!(pods_down(json!({"noderotation.io/move": "evict"}), json!({}), "--rollouts"), 2);
     let disk = json!({"volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]});
     assert_eq!(pods_down(label(), disk, "--rollouts"), 2);
+}
+
+#[test]
+fn status_reports_a_label_that_has_no_effect_because_passes_lack_the_component() {
+    let metadata = json!({"name": "shop", "labels": {"noderotation.io/move": "rollout"}});
+    let server = governed(wall());
+    server.run("run --scheduled").exits(0);
+    server.run("status").never_says("has no effect");
+
+    let server = server.with([json!({"apiVersion": "v1", "kind": "Namespace", "metadata": metadata})]);
+    server.run("status").prints("noderotation.io/move=rollout has no effect in shop").prints("component `rollouts`");
+    server.run("run --scheduled --rollouts").exits(0);
+    server.run("status").never_says("has no effect");
 }

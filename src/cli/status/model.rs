@@ -31,6 +31,7 @@ use crate::{
     rotation::{
         context::Config,
         notice::Notice,
+        rollouts,
         step::{Action, Assessment, Drain, InFlight, Step},
     },
     schedule::window::Schedule,
@@ -64,7 +65,7 @@ pub struct Status {
     pub failed: Vec<Failed>,
     /// NodeClaims that are due, and whose nodes can't be drained now.
     pub held: Vec<Held>,
-    /// Restarts, pauses, and trouble with marks or drift.
+    /// Restarts, pauses, trouble with marks or drift, and a Namespace label that has no effect.
     pub notes: Vec<Note>,
     /// Freezes that hold, and those that were removed before their time.
     pub freezes: Vec<Frozen>,
@@ -194,7 +195,8 @@ impl Status {
         let notes = steps.values().flat_map(Step::events).filter(|notice| {
             NOTED.iter().any(|reason| notice.is(*reason)) && in_flight.iter().all(|flight| flight.waiting_for != notice.message)
         });
-        let notes = notes.map(Note::of).collect();
+        // Without the Lease, the flags of the passes are unknown.
+        let notes = notes.map(Note::of).chain(label_without_effect(view, config).filter(|_| lease.is_ok())).collect();
         let is_outage = |notice: &&Notice| notice.is(Reason::WorkloadNotBack) || notice.is(Reason::NewNodesBad);
         let not_back = steps.values().flat_map(Step::events).filter(is_outage).map(Note::of).chain(needs::down_by_force(look)).collect();
         let mut failed = Vec::new();
@@ -253,6 +255,11 @@ impl Status {
         }
         told
     }
+}
+
+fn label_without_effect(view: &View, config: &Config) -> Option<Note> {
+    let message = rollouts::label_without_effect(config, view.rollout_namespaces().ok()?)?;
+    Some(Note { pool: String::new(), reason: "LabelWithoutEffect", message })
 }
 
 impl Passes {

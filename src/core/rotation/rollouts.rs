@@ -30,7 +30,7 @@ use crate::{
 
 mod opted_in;
 
-pub use opted_in::OptedIn;
+pub use opted_in::{OptedIn, label_without_effect};
 
 /// Workloads that one Event names.
 const NAMED: usize = 5;

@@ -1,20 +1,22 @@
 //! The workloads of a node that have opted in to rollouts: by an annotation of their Pods, or by the label of their Namespace.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use super::NAMED;
 use crate::{
     api::{
         deployment::{Deployment, OptIn},
         events::Reason,
         karpenter::NodeClaim,
         keys,
+        line::first_of,
         pod::Pod,
         time::Time,
     },
     effect::{DeploymentWrite, Effect},
     pods::workload::{Workload, is_serving},
     rotation::{
-        context::PoolContext,
+        context::{Config, PoolContext},
         notice::{Notice, Regarding},
     },
     view::Missing,
@@ -55,6 +57,20 @@ impl OptedIn<'_> {
         let regarding = deployment.map_or_else(|| Regarding::pool(&context.pool.metadata), |found| Regarding::deployment(&found.metadata));
         Notice::new(reason, regarding, context.name(), message).on(self.name())
     }
+}
+
+/// Returns a message if Namespaces have the label that opts in to rollouts, but passes run without `--rollouts`.
+pub fn label_without_effect(config: &Config, labeled: &BTreeSet<String>) -> Option<String> {
+    if config.rollouts || labeled.is_empty() {
+        return None;
+    }
+    Some(format!(
+        "The Namespace label {}={} has no effect in {}, because passes run without --rollouts. Add the kustomize component \
+         `rollouts`, or set rollouts.enabled=true in the Helm chart.",
+        keys::MOVE,
+        keys::BY_ROLLOUT,
+        first_of(labeled, NAMED, [", "; 2])
+    ))
 }
 
 /// The form in which annotations name a Deployment.

@@ -314,3 +314,14 @@ fn the_forecast_and_the_picture_in_the_readme_are_true() {
     let sample = [answers, &["[...]"]].concat().join("\n");
     check_between("README.md", [FORECAST, "\n```"], &sample);
 }
+
+#[test]
+fn the_documented_installations_enable_rollouts() {
+    assert_eq!(block("docs/install.md", "# values.yaml")["rollouts"]["enabled"], true);
+    let application = &block("docs/guides/argo-cd.md", "kind: ApplicationSet")["spec"]["template"]["spec"];
+    assert_eq!(application["sources"][0]["helm"]["valuesObject"]["rollouts"]["enabled"], true);
+    for page in ["docs/install.md"] {
+        let components = block(page, "kind: Kustomization")["components"].to_string();
+        assert!(components.contains("noderotation/kustomize/components/rollouts"), "{page}: {components}");
+    }
+}

@@ -71,6 +71,17 @@ fn default() -> &'static [Value] {
     &*DEFAULT
 }
 
+/// Returns whether the list is the default of the CRD. A version of the CRD may also fill in all `reasons`, which means the same.
+fn is_default(entries: &[Value]) -> bool {
+    let [Value::Object(entry)] = entries else { return false };
+    let mut entry = entry.clone();
+    let has_all_reasons = entry.remove("reasons").is_none_or(|reasons| {
+        let listed = reasons.as_array().map(Vec::as_slice).unwrap_or_default();
+        ["Underutilized", "Empty", DRIFTED].iter().all(|reason| listed.contains(&json!(reason)))
+    });
+    has_all_reasons && [Value::Object(entry)] == default()
+}
+
 /// An entry that Karpenter can read.
 struct Budget {
     nodes: Nodes,

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::{
-    ENTRIES, all, default,
+    ENTRIES, all, is_default,
     ours::{has_ours, of_others, ours},
 };
 use crate::api::{karpenter::NodePool, keys, line::one_line};
@@ -55,7 +55,7 @@ fn owner(pool: &NodePool) -> Option<&str> {
     };
     let mut others = pool.budget_managers.iter().filter(|(name, _)| name != keys::PROGRAM);
     // The API server credits its default to the creator of the NodePool.
-    let owner = others.find(|(_, applies)| *applies || all(pool) != default() || is_in_manifest());
+    let owner = others.find(|(_, applies)| *applies || !is_default(all(pool)) || is_in_manifest());
     owner.map(|(name, _)| name.as_str())
 }
 

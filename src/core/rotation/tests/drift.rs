@@ -27,3 +27,18 @@ fn budgets_that_somebody_has_edited_get_advice_with_the_name_of_their_owner() {
     let told = check(&fleet.patch(Kind::NodePool, "web", json!({"metadata": {"managedFields": edited}})));
     assert!(told.contains("take the list from kubectl-edit by `kubectl patch nodepool web") && !told.contains("BudgetKept"), "{told}");
 }
+
+#[test]
+fn the_default_disruption_budget_has_no_owner_even_if_the_crd_fills_in_its_reasons() {
+    let created =
+        json!([{"manager": "kubectl-create", "operation": "Update", "fieldsV1": {"f:spec": {"f:disruption": {"f:budgets": {}}}}}]);
+    let is_held = |budget: Value| {
+        let fleet = drifted(fleet(), json!([budget])).patch(Kind::NodePool, "web", json!({"metadata": {"managedFields": created}}));
+        !check(&fleet).contains("Warning DriftNotHeld")
+    };
+    assert!(is_held(json!({"nodes": "10%"})));
+    assert!(is_held(json!({"nodes": "10%", "reasons": ["Underutilized", "Empty", "Drifted"]})));
+    assert!(is_held(json!({"nodes": "10%", "reasons": ["Drifted", "Empty", "Underutilized"]})));
+    assert!(!is_held(json!({"nodes": "10%", "reasons": ["Empty", "Drifted"]})));
+    assert!(!is_held(json!({"nodes": "20%", "reasons": ["Underutilized", "Empty", "Drifted"]})));
+}

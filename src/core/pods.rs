@@ -10,6 +10,7 @@ pub mod eviction;
 pub mod fit;
 pub mod limits;
 pub mod on_node;
+pub mod preferences;
 pub mod requests;
 pub mod template;
 pub mod workload;

@@ -135,15 +135,20 @@ pub fn depends_on_zone(pod: &Pod) -> bool {
 
 /// Whether a Pod asks to be in another zone than its kind, also softly.
 pub fn spreads_over_zones(pod: &Pod) -> bool {
-    let Some(spec) = &pod.spec else { return false };
-    let spread = spec.topology_spread_constraints.iter().flatten().map(|constraint| &constraint.topology_key);
-    let apart = spec.affinity.as_ref().and_then(|affinity| affinity.pod_anti_affinity.as_ref());
-    let preferred = apart.into_iter().flat_map(|apart| apart.preferred_during_scheduling_ignored_during_execution.iter().flatten());
-    let terms = preferred.map(|weighted| &weighted.pod_affinity_term).chain(anti_affinity(pod));
-    spread.chain(terms.map(|term| &term.topology_key)).any(|key| is_zone(key))
+    spread_keys(pod).any(is_zone)
 }
 
-fn is_zone(key: &str) -> bool {
+/// Returns the topology keys of a Pod's spread constraints and anti-affinity, required or preferred.
+pub(super) fn spread_keys(pod: &Pod) -> impl Iterator<Item = &str> {
+    let constraints = pod.spec.iter().flat_map(|spec| spec.topology_spread_constraints.iter().flatten());
+    let spread = constraints.map(|constraint| constraint.topology_key.as_str());
+    let apart = pod.spec.as_ref().and_then(|spec| spec.affinity.as_ref()?.pod_anti_affinity.as_ref());
+    let preferred = apart.into_iter().flat_map(|apart| apart.preferred_during_scheduling_ignored_during_execution.iter().flatten());
+    let terms = preferred.map(|weighted| &weighted.pod_affinity_term).chain(anti_affinity(pod));
+    spread.chain(terms.map(|term| term.topology_key.as_str()))
+}
+
+pub(super) fn is_zone(key: &str) -> bool {
     key.ends_with("/zone") || key.ends_with("/zone-id")
 }
 

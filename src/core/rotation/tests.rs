@@ -35,6 +35,7 @@ mod new_nodes;
 mod pause;
 mod pending;
 mod phases;
+mod preferences;
 mod recovery;
 mod rehearsal;
 mod rollback;

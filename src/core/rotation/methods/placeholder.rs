@@ -59,6 +59,7 @@ mod gone;
 mod launches;
 mod neighbours;
 mod pending;
+mod preferences;
 pub mod ready;
 mod replacement;
 mod rollback;

@@ -18,6 +18,7 @@ use crate::{
     pods::{
         fit::{depends_on_zone, holds},
         has_volume,
+        preferences::labels_to_keep,
         requests::moves,
         required_terms,
         template::{Rules, known_as},
@@ -26,6 +27,8 @@ use crate::{
 
 /// The placeholder asks for so many different terms of the Pods. Its node is checked against all of them.
 const WISHES: usize = 100;
+/// Each combination of the ranked preferences needs a weight of its own, and Kubernetes allows weights up to 100.
+const RANKED: usize = 5;
 
 /// The placeholder's affinity, and the labels that it can't have.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -69,7 +72,9 @@ pub fn affinity(pool: &NodePool, claim: &NodeClaim, node: &Node, wanted: &Wanted
     old.select(&moving, &mut terms, &mut dropped);
     // No Node has this label. The term shows in each NodeClaim that is launched for the placeholder.
     terms.push(NodeSelectorRequirement { key: keys::SURGE_FOR.into(), operator: "DoesNotExist".into(), values: None });
-    let ranked = wanted.ranked.iter().filter_map(|key| old.first_choice(key)).filter(|term| !terms.contains(term)).collect();
+    let of_pods = old.preferences_of(&moving);
+    let ours = wanted.ranked.iter().filter(|key| of_pods.iter().all(|term| term.key != **key)).filter_map(|key| old.first_choice(key));
+    let ranked = of_pods.iter().cloned().chain(ours).filter(|term| !terms.contains(term)).take(RANKED).collect();
     let preferred = old.replicate(wanted.preferred.iter().copied().filter(|key| seen.insert(key)), &mut dropped);
     let node_affinity = NodeAffinity {
         required_during_scheduling_ignored_during_execution: Some(NodeSelector { node_selector_terms: vec![selector_term(terms)] }),
@@ -84,6 +89,14 @@ pub fn affinity(pool: &NodePool, claim: &NodeClaim, node: &Node, wanted: &Wanted
         )
     });
     Affinity { node_affinity, dropped, obstacle }
+}
+
+/// Returns a label of the old node that the moving Pods prefer or spread over, that a new node could have, and that
+/// `host` lacks.
+pub fn unmet_preference(pool: &NodePool, claim: &NodeClaim, node: &Node, moving: &[&Pod], host: &Node) -> Option<String> {
+    let preferences = Old { pool, claim, node }.preferences_of(moving);
+    let unmet = preferences.into_iter().find(|term| !holds(term, &host.metadata.labels))?;
+    Some(format!("{}={}", unmet.key, node.metadata.label(&unmet.key)?))
 }
 
 fn select_alike(one: &Pod, other: &Pod) -> bool {
@@ -173,6 +186,23 @@ impl Old<'_> {
             Some(original) if Rules::of(self.pool, key).allow(&original) => self.term(key, vec![original]),
             Some(_) | None => self.replicate_key(key).ok()?,
         }
+    }
+
+    /// Returns the terms that keep the old node's value of the labels that the Pods prefer or spread over. They are
+    /// preferences, which Karpenter drops if it can't launch such a node (`Relax` in its `scheduling/preferences.go`).
+    fn preferences_of(&self, pods: &[&Pod]) -> Vec<NodeSelectorRequirement> {
+        let term = |key: &str| {
+            let mut values = self.values(key);
+            // The old node keeps its place in the reservation until it is gone.
+            if key == keys::CAPACITY_TYPE_LABEL && values == [keys::RESERVED] {
+                add(&mut values, keys::ON_DEMAND);
+            }
+            let rules = Rules::of(self.pool, known_as(key));
+            values.retain(|value| rules.allow(value));
+            let can_be_chosen = self.unknown(key).is_none() && !values.is_empty() && values.len() >= self.pool.choice(known_as(key));
+            can_be_chosen.then(|| expression(key, "In", values))
+        };
+        labels_to_keep(pods, self.node).into_iter().filter_map(term).take(RANKED).collect()
     }
 
     fn term(&self, key: &str, mut values: Vec<String>) -> Option<NodeSelectorRequirement> {

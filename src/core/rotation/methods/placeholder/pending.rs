@@ -7,7 +7,7 @@ use super::{
     apart, attempt,
     ending::{delete_claim, leave, needed},
     launches::{self, InVain},
-    ready,
+    preferences, ready,
     replacement::{self, Replacement, started},
     rollback::{Cause, rollback},
     rolling_out, turns, unbound,
@@ -131,6 +131,11 @@ fn await_replacement(
     };
     if is_disrupted(context, claim)? {
         return Ok(left_to_karpenter(context, claim));
+    }
+    if let Some(why) = preferences::objection(context, claim, &node)?
+        && whole_node_fits(context, claim, size)?
+    {
+        return create(context, claim, Some((why, Reservation::WholeNode)), next);
     }
     let (veto, turn) = Missing::both(node::veto(context, claim, Act::Drain), turns::wait(context, claim))
         .map_err(|missing| missing.and(dry_run::drain(context, claim)))?;

@@ -1,0 +1,32 @@
+//! Keeps the placeholder off an existing node that ignores the placement preferences of the moving Pods.
+//!
+//! The scheduler binds the placeholder to any node with room before Karpenter sees it. A placeholder as large as a whole
+//! node finds no such room, so Karpenter launches a node for it.
+
+use super::launches;
+use crate::{
+    api::{karpenter::NodeClaim, keys},
+    headroom::Spare,
+    pods::fit,
+    rotation::{
+        blockers::{table::Urgency, yielding},
+        context::PoolContext,
+        surge::affinity,
+    },
+    view::Missing,
+};
+
+/// Returns the reason to ask for another node than this host. A node that Karpenter has launched for the placeholder is
+/// accepted: it has dropped the preference for lack of capacity.
+pub fn objection(context: &PoolContext<'_>, claim: &NodeClaim, host_name: &str) -> Result<Option<String>, Missing> {
+    let can_get_other_node = claim.metadata.annotation(keys::SHORTAGE).is_none() && Spare::of(context.pool, context.claims).holds(claim);
+    if !can_get_other_node || context.claim_on(host_name).is_none_or(|host| launches::is_new(context, claim, host)) {
+        return Ok(None);
+    }
+    let Some(old_name) = claim.node() else { return Ok(None) };
+    let nodes = Missing::both(context.view.node(old_name), context.view.node(host_name));
+    let ((Some(old), Some(host)), pods) = Missing::both(nodes, context.view.pods_on(old_name))? else { return Ok(None) };
+    let Some(label) = affinity::unmet_preference(context.pool, claim, old, &fit::moving(pods, claim, old), host) else { return Ok(None) };
+    let is_out_of_time = yielding::has(context, claim, Urgency::Backlog)? || yielding::has(context, claim, Urgency::LastAttempt)?;
+    Ok((!is_out_of_time).then(|| format!("Node {host_name} lacks the label {label}, which a moving Pod prefers or spreads over")))
+}

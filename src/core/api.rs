@@ -19,6 +19,7 @@ pub mod meta;
 pub mod pod;
 pub mod quantity;
 pub mod query;
+pub mod quota;
 pub mod scale;
 pub mod shared;
 pub mod state;

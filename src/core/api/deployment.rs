@@ -8,8 +8,8 @@ use serde_json::Value;
 use sha2::{Digest, Sha256};
 
 use super::{
-    keys,
-    meta::Meta,
+    keys, line,
+    meta::{Meta, null_is_empty},
     time::{Time, to_annotation},
 };
 
@@ -61,6 +61,18 @@ pub struct Status {
     pub replicas: u32,
     pub updated_replicas: u32,
     pub available_replicas: u32,
+    #[serde(deserialize_with = "null_is_empty")]
+    pub conditions: Vec<Condition>,
+}
+
+/// The Deployment controller sets these in `pkg/controller/deployment/progress.go` of Kubernetes.
+#[derive(Debug, Clone, Default, PartialEq, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Condition {
+    pub reason: String,
+    #[serde(deserialize_with = "line::read")]
+    pub message: String,
+    pub last_transition_time: Option<Time>,
 }
 
 /// The place that opts a Deployment in to rollouts.
@@ -122,6 +134,11 @@ impl Template {
         format!("{} {}", to_annotation(at), self.digest)
     }
 
+    /// Returns whether our annotation is the last change to the template.
+    pub fn is_unchanged_since_move(&self) -> bool {
+        self.moved_at.as_ref().is_some_and(|value| value.ends_with(&self.digest))
+    }
+
     pub fn was_moved_at(&self, at: Time) -> bool {
         self.moved_at.as_ref().is_some_and(|value| value.starts_with(&to_annotation(at)))
     }
@@ -151,7 +168,7 @@ impl Deployment {
 
     /// The reason why a rollout could leave it without a Ready Pod, or may never end.
     pub fn obstacle(&self, opt_in: OptIn) -> Option<String> {
-        let Spec { paused, strategy, template, .. } = &self.spec;
+        let Spec { paused, template, .. } = &self.spec;
         let owner = self.metadata.owner_references.iter().find(|owner| owner.controller == Some(true));
         let has_opted_in = template.wish == Wish::Rollout || (template.wish == Wish::None && opt_in == OptIn::Label);
         let (replicas, takes_all) = (self.replicas(), self.unavailable() >= self.replicas());
@@ -159,7 +176,7 @@ impl Deployment {
             format!("its template no longer has {}: {}", keys::MOVE, keys::BY_ROLLOUT)
         } else if replicas == 0 {
             "spec.replicas is 0".into()
-        } else if strategy.kind.as_deref().is_some_and(|kind| kind != "RollingUpdate") {
+        } else if !self.has_rolling_update() {
             "spec.strategy.type must be RollingUpdate".into()
         } else if takes_all && self.surge() == 0 {
             "spec.strategy.rollingUpdate.maxSurge must be at least 1, with a maxUnavailable of 0".into()
@@ -169,6 +186,8 @@ impl Deployment {
             "it is paused".into()
         } else if owner.is_some() {
             "a controller owns it, and would undo the change".into()
+        } else if opt_in == OptIn::Label && self.has_owner() {
+            "it has an owner, which may undo the change".into()
         } else if let Some(exclusive) = &template.exclusive {
             format!("its template has {exclusive}, which may forbid two Pods at once")
         } else {
@@ -176,9 +195,35 @@ impl Deployment {
         })
     }
 
+    pub fn has_rolling_update(&self) -> bool {
+        self.spec.strategy.kind.as_deref().is_none_or(|kind| kind == "RollingUpdate")
+    }
+
+    pub fn has_owner(&self) -> bool {
+        !self.metadata.owner_references.is_empty()
+    }
+
     pub fn is_rolling_out(&self) -> bool {
-        let Status { observed_generation, replicas, updated_replicas, available_replicas } = self.status;
-        observed_generation < self.metadata.generation || [replicas, updated_replicas, available_replicas] != [self.replicas(); 3]
+        let Status { replicas, updated_replicas, available_replicas, .. } = self.status;
+        self.is_status_stale() || [replicas, updated_replicas, available_replicas] != [self.replicas(); 3]
+    }
+
+    /// Returns when the rollout of the present template exceeded `progressDeadlineSeconds`.
+    pub fn deadline_exceeded_at(&self) -> Option<Time> {
+        self.condition_with("ProgressDeadlineExceeded")?.last_transition_time
+    }
+
+    /// Returns the condition with the API server's error if a Pod or the new ReplicaSet can't be created.
+    pub fn creation_failure(&self) -> Option<&Condition> {
+        self.condition_with("FailedCreate").or_else(|| self.condition_with("ReplicaSetCreateError"))
+    }
+
+    fn condition_with(&self, reason: &str) -> Option<&Condition> {
+        self.status.conditions.iter().find(|condition| condition.reason == reason).filter(|_| !self.is_status_stale())
+    }
+
+    fn is_status_stale(&self) -> bool {
+        self.status.observed_generation < self.metadata.generation
     }
 
     pub fn replicas(&self) -> u32 {

@@ -81,6 +81,7 @@ reasons! {
     ProtectionRemoved, "NodePool", Normal, Transition, "A Pod on a draining node has opted in, so its do-not-disrupt was removed.";
     RolloutStarted, "Deployment", Normal, Transition, "A rollout moves its Pod away from a node that is replaced.";
     RolloutSkipped, "Deployment", Warning, Condition, "It has opted in, but its Pod is evicted. The message says why.";
+    RolloutAbandoned, "Deployment", Normal, Condition, "The label of its Namespace opts it in, but the rollout can't happen, so its Pod is evicted. The message says why.";
     RolloutFailed, "Deployment", Warning, Transition, "Its new Pod wasn't Ready in time. The old one stays, and holds its node until the next try.";
     RolloutRefused, "NodePool", Warning, Condition, "The API server refuses the write on a Deployment.";
     PodGraceTooLong, "NodePool", Warning, Condition, "A Pod may take as long to stop as its node, so Karpenter will delete it past its PodDisruptionBudget.";

@@ -61,6 +61,7 @@ keys! {
     SURGE_CLAIM = "noderotation.io/surge-claim", "NodeClaim", "NodeClaim name", "The replacement.";
     ROLLOUTS = "noderotation.io/rollouts", "NodeClaim", "JSON", "The Deployments that leave by a rollout in this attempt, and since when.";
     ROLLOUTS_FAILED = "noderotation.io/rollouts-failed", "NodeClaim", "namespace/name, …", "Deployments whose new Pods weren't Ready in time. They hold the node until the next window.";
+    ROLLOUTS_ABANDONED = "noderotation.io/rollouts-abandoned", "NodeClaim", "JSON", "Deployments whose rollout by Namespace label could not happen. Until the next window, their Pods count as Pods to evict.";
     MOVE = "noderotation.io/move", "Pod template", "`rollout`, `drain`, `evict`", "Set by the owner: the Deployment moves by a rollout, a rotation may evict the Pod although it is protected, or the Pod is evicted as usual. As a label of a Namespace, `rollout` applies to all its Pods that have no value.";
     STANDBY = "noderotation.io/standby", "Pod template", "`true`", "Set by the owner: a running Pod counts as Ready.";
     MOVED_AT = "noderotation.io/moved-at", "Pod template", "RFC 3339, digest", "Starts that rollout. The digest shows whether the owner has deployed since.";

@@ -35,6 +35,11 @@ pub enum ClaimWrite {
     NoteFailedRollouts {
         deployments: String,
     },
+    /// Sets an annotation that outlasts the attempt.
+    Note {
+        key: &'static str,
+        value: String,
+    },
     SetDraining {
         from: &'static [State],
     },
@@ -81,6 +86,7 @@ impl ClaimWrite {
             Self::NoteOriginal { capacity_type } => &format!("note that its successor should be {capacity_type}"),
             Self::NoteRollouts { .. } => "note the Deployments that move by a rollout",
             Self::NoteFailedRollouts { deployments } => &format!("note that the rollouts of {deployments} failed"),
+            Self::Note { key, .. } => &format!("write {key}"),
             Self::SetDraining { .. } => "draining",
             Self::SetFailed { .. } => "failed, one retry more",
             Self::SetExpired { .. } => "expired, if it is being deleted",
@@ -97,7 +103,9 @@ impl ClaimWrite {
     fn guards(&self) -> Vec<Guard<'_>> {
         match self {
             Self::BeginAttempt { from, .. } | Self::BackOff { from, .. } => vec![Guard::In(from), Guard::Staying],
-            Self::NoteSurgeClaim { .. } | Self::NoteShortage | Self::SetFailed { .. } => vec![Guard::In(&[State::Pending])],
+            Self::NoteSurgeClaim { .. } | Self::NoteShortage | Self::Note { .. } | Self::SetFailed { .. } => {
+                vec![Guard::In(&[State::Pending])]
+            }
             Self::NoteRollouts { .. } | Self::NoteFailedRollouts { .. } => vec![Guard::In(&[State::Pending]), Guard::Staying],
             Self::SetDraining { from } => vec![Guard::In(from)],
             Self::SetExpired { from } => vec![Guard::In(from), Guard::Deleting],
@@ -117,6 +125,7 @@ impl ClaimWrite {
             Self::SetFailed { .. } | Self::BackOff { .. } => State::of(claim) == State::Failed && claim.is_signed(pass),
             Self::NoteRollouts { record } => claim.annotation(keys::ROLLOUTS) == Some(record),
             Self::NoteFailedRollouts { deployments } => claim.annotation(keys::ROLLOUTS_FAILED) == Some(deployments),
+            Self::Note { key, value } => claim.annotation(key) == Some(value),
             Self::SetExpired { .. } => State::of(claim) == State::Expired,
             Self::Delete { uid } | Self::Reap { uid } => claim.uid == *uid && claim.is_deleting(),
             Self::BeginAttempt { .. } | Self::NoteSurgeClaim { .. } | Self::Clear | Self::Unmark { .. } => false,
@@ -142,6 +151,7 @@ impl ClaimWrite {
             Self::NoteOriginal { capacity_type } => Patch::of(claim).set(keys::ORIGINAL_CAPACITY_TYPE, capacity_type),
             Self::NoteRollouts { record } => patch.set(keys::ROLLOUTS, record),
             Self::NoteFailedRollouts { deployments } => patch.set(keys::ROLLOUTS_FAILED, deployments),
+            Self::Note { key, value } => patch.set(*key, value),
             Self::SetDraining { .. } => patch.set(keys::STATE, State::Draining.as_str()),
             Self::SetFailed { at } => end_attempt(claim, failed(patch, *at)).set(keys::RETRY_COUNT, next_retry_count(claim).to_string()),
             Self::BackOff { at, .. } => end_attempt(claim, failed(patch, *at)),

@@ -24,12 +24,18 @@ use crate::{
         fit::untolerated,
         workload::{Workload, is_serving},
     },
-    rotation::{blockers::urgency, context::PoolContext, notice::Notice},
+    rotation::{
+        blockers::{blocker::Blocker, table::BlockerCode, urgency},
+        context::PoolContext,
+        notice::Notice,
+    },
     view::{Answer, Missing},
 };
 
+pub(super) mod best_effort;
 mod opted_in;
 
+use best_effort::{Abandoned, Abandonment, Deploy};
 pub use opted_in::{OptedIn, label_without_effect};
 
 /// Workloads that one Event names.
@@ -73,7 +79,7 @@ pub fn moving<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Vec<Op
     Ok(judged(context, claim)?.into_iter().filter_map(|(pod, obstacle)| obstacle.is_none().then_some(pod)).collect())
 }
 
-/// Their Pods, and those that only stop after their rollout.
+/// Their Pods, those that only stop after their rollout, and those that a deploy of their owner is replacing.
 pub fn not_evicted<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Vec<&'a Pod>, Missing> {
     let mut pods: Vec<&Pod> = moving(context, claim)?.into_iter().flat_map(|moving| moving.pods).collect();
     if let Some(record) = Record::of(context, claim) {
@@ -82,23 +88,24 @@ pub fn not_evicted<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<V
         let has_moved =
             |pod: &&Pod| pod.metadata.annotation(keys::MOVE) == Some(keys::BY_ROLLOUT) || Workload::of(pod).is_some_and(is_recorded);
         pods.extend(context.view.pods_of_claim(claim)?.iter().filter(|pod| pod.metadata.is_deleting()).filter(has_moved));
+    } else {
+        let deployed = judged(context, claim)?.into_iter().filter(|(_, obstacle)| *obstacle == Some(Obstacle::OwnerDeploys));
+        pods.extend(deployed.flat_map(|(opted, _)| opted.pods));
     }
     Ok(pods)
 }
 
 /// The reason why a Pod that has opted in can't move by a rollout.
+#[derive(PartialEq)]
 enum Obstacle {
     /// The Pod is evicted.
     Lasting(String),
+    /// The same for a Deployment that is opted in by label. Its manifest doesn't show the reason, so an Event does.
+    Abandoned(String),
     /// Its node waits, for as long as there is time.
     Passing(String),
-}
-
-impl Obstacle {
-    fn words(&self) -> &str {
-        let (Self::Lasting(words) | Self::Passing(words)) = self;
-        words
-    }
+    /// The same without a warning.
+    OwnerDeploys,
 }
 
 fn judged<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Vec<(OptedIn<'a>, Option<Obstacle>)>, Missing> {
@@ -111,12 +118,16 @@ fn judged<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Vec<(Opted
 fn obstacle(context: &PoolContext<'_>, claim: &NodeClaim, opted: &OptedIn<'_>) -> Result<Option<Obstacle>, Missing> {
     let lasting = |why: &str| Ok(Some(Obstacle::Lasting(why.into())));
     let passing = |why: &str| Ok(Some(Obstacle::Passing(why.into())));
+    let abandoned = |why: &str| Ok(Some(Obstacle::Abandoned(why.into())));
     if opted.workload.kind() != "Deployment" {
         return lasting("it is no Deployment");
     }
     let Some(deployment) = opted.deployment(context)? else { return lasting("it doesn't exist") };
-    if let Some(why) = lasting_obstacle(context, opted, deployment)? {
-        return lasting(&why);
+    let is_best_effort = opted.opt_in() == OptIn::Label;
+    match lasting_obstacle(context, opted, deployment)? {
+        Some(why) if is_best_effort && deployment.has_owner() => return abandoned(&why),
+        Some(why) => return lasting(&why),
+        None => {}
     }
     if recently_failed(context, claim).contains(opted.name().as_str()) {
         return passing("its last rollout failed");
@@ -125,10 +136,21 @@ fn obstacle(context: &PoolContext<'_>, claim: &NodeClaim, opted: &OptedIn<'_>) -
         return lasting("the node's deadline is too near");
     }
     if deployment.is_rolling_out() {
-        return passing("a rollout is under way");
+        let deploy = is_best_effort.then(|| best_effort::judge_deploy(context, opted, deployment, attempt_start(context, claim)));
+        return match deploy.transpose()? {
+            Some(Deploy::Progressing) => Ok(Some(Obstacle::OwnerDeploys)),
+            Some(Deploy::Forgotten) => abandoned("its last deploy has exceeded its progress deadline"),
+            Some(Deploy::Unfinished) | None => passing("a rollout is under way"),
+        };
+    }
+    if let Some(abandonment) = recently_abandoned(context, claim, opted).filter(|_| is_best_effort) {
+        return abandoned(&abandonment.describe());
     }
     match context.config.rehearse.then(|| context.view.rehearsal(opted.roll_out(context.now))).transpose()? {
-        Some(Answer::Refused { status, words }) => passing(&format!("the API server refuses the write ({status}): {words}")),
+        Some(Answer::Refused { status, words }) => {
+            let why = format!("the API server refuses the write ({status}): {words}");
+            if is_best_effort { abandoned(&why) } else { passing(&why) }
+        }
         Some(Answer::Agreed { .. } | Answer::Unknown(_)) | None => Ok(None),
     }
 }
@@ -196,9 +218,13 @@ pub fn obstacle_of_pod(pod: &Pod) -> Option<String> {
 
 /// Rollouts may take as long again as the replacement, and deadlines leave no room for that.
 fn has_time(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
-    let is_pending = State::of(&claim.metadata) == State::Pending;
-    let started = claim.metadata.stamp(keys::STARTED_AT).time().filter(|_| is_pending).unwrap_or(context.now);
+    let started = attempt_start(context, claim);
     context.rules().latest_start(claim).is_none_or(|latest| later(started, context.settings().ready_timeout) <= latest)
+}
+
+fn attempt_start(context: &PoolContext<'_>, claim: &NodeClaim) -> Time {
+    let is_pending = State::of(&claim.metadata) == State::Pending;
+    claim.metadata.stamp(keys::STARTED_AT).time().filter(|_| is_pending).unwrap_or(context.now)
 }
 
 /// The Deployments whose new Pods weren't Ready in an earlier attempt, by `namespace/name`.
@@ -212,34 +238,75 @@ fn recently_failed<'a>(context: &PoolContext<'_>, claim: &'a NodeClaim) -> BTree
     if failed.is_empty() || !context.config.rollouts {
         return failed;
     }
-    let turn = context.window().map(|window| window.start.max(later(context.now, -TRIED_AGAIN)));
-    let is_old = claim.metadata.stamp(keys::FAILED_AT).time().zip(turn).is_some_and(|(failed_at, turn)| failed_at < turn);
+    let is_old = claim.metadata.stamp(keys::FAILED_AT).time().is_some_and(|failed_at| is_due_for_retry(context, failed_at));
     if is_old || urgency::is_last_chance(context, claim) { BTreeSet::new() } else { failed }
 }
 
-/// The reason why the node keeps the only Ready Pod of a Deployment for now.
-pub fn passing_obstacle(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<String>, Missing> {
-    let failed = recently_failed(context, claim);
-    if !failed.is_empty()
-        && let Some(workload) = opted_in::named(context, claim, |name| failed.contains(name))?.first().map(|opted| &opted.workload)
-    {
-        return Ok(Some(format!("the rollout of {workload} brought no Ready Pod, and the old one is all that serves")));
+/// Returns why an earlier attempt abandoned this rollout, unless it is time to try again.
+fn recently_abandoned(context: &PoolContext<'_>, claim: &NodeClaim, opted: &OptedIn<'_>) -> Option<Abandonment> {
+    let abandoned = Abandoned::read(context, claim).filter(|abandoned| !is_due_for_retry(context, abandoned.at))?;
+    abandoned.deployments.get(&opted.name()).copied().filter(|abandonment| *abandonment != Abandonment::OptedOut)
+}
+
+fn is_due_for_retry(context: &PoolContext<'_>, tried_at: Time) -> bool {
+    context.window().is_some_and(|window| tried_at < window.start.max(later(context.now, -TRIED_AGAIN)))
+}
+
+/// Returns the hold of a node that keeps the only Ready Pods of a Deployment for now.
+pub fn hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
+    let no_rollout = |opted: &OptedIn<'_>, why: String| Blocker {
+        remedy: best_effort::ways_to_opt_out(opted),
+        ..Blocker::new(BlockerCode::NoRollout, why)
+    };
+    if let Some(opted) = first_failed(context, claim)? {
+        let why = format!("the rollout of {} brought no Ready Pod, and the old one is all that serves", opted.workload);
+        return Ok(Some(no_rollout(&opted, why)));
     }
     // The rollouts that are under way are ours then.
     if Record::of(context, claim).is_some() {
         return Ok(None);
     }
-    let words = |(pod, obstacle): (OptedIn<'_>, Option<Obstacle>)| match obstacle? {
-        Obstacle::Passing(why) => Some(format!("{} can't move by a rollout now, since {why}", pod.workload)),
-        Obstacle::Lasting(_) => None,
-    };
-    Ok(judged(context, claim)?.into_iter().filter_map(words).min())
+    let holds = judged(context, claim)?.into_iter().filter_map(|(opted, obstacle)| match obstacle? {
+        Obstacle::Passing(why) => Some(no_rollout(&opted, format!("{} can't move by a rollout now, since {why}", opted.workload))),
+        Obstacle::OwnerDeploys => Some(Blocker::new(BlockerCode::OwnerDeploys, format!("{} is being deployed", opted.workload))),
+        Obstacle::Lasting(_) | Obstacle::Abandoned(_) => None,
+    });
+    Ok(holds.min_by_key(|hold| (hold.code, hold.detail.clone())))
+}
+
+/// Returns the detail of [`hold`].
+pub fn passing_obstacle(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<String>, Missing> {
+    Ok(hold(context, claim)?.map(|hold| hold.detail))
+}
+
+/// Returns the first Deployment on the node whose rollout has failed recently, and that has not opted out since.
+fn first_failed<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Option<OptedIn<'a>>, Missing> {
+    let failed = recently_failed(context, claim);
+    if failed.is_empty() {
+        return Ok(None);
+    }
+    let on_node = opted_in::named(context, claim, |name| failed.contains(name))?;
+    let opted_out = Missing::all(on_node.iter().map(|opted| context.view.or_default(best_effort::has_opted_out(context, opted))))?;
+    Ok(on_node.into_iter().zip(opted_out).find_map(|(opted, has_opted_out)| (!has_opted_out).then_some(opted)))
+}
+
+/// Returns why the rollout that would move this Pod past its PodDisruptionBudget was abandoned.
+pub fn why_abandoned(context: &PoolContext<'_>, claim: &NodeClaim, pod: &Pod) -> Option<String> {
+    let mut judged = judged(context, claim).unwrap_or_default().into_iter();
+    match judged.find(|(opted, _)| Workload::of(pod).as_ref() == Some(&opted.workload))? {
+        (opted, Some(Obstacle::Abandoned(why))) => Some(format!("{} can't move by a rollout, because {why}", opted.workload)),
+        _ => None,
+    }
 }
 
 /// Tells the owners whose Pods are evicted although they have opted in. The facts were read for the node's hold.
 pub fn notices(context: &PoolContext<'_>, claim: &NodeClaim) -> Vec<Notice> {
-    let judged = judged(context, claim).unwrap_or_default().into_iter();
-    judged.filter_map(|(pod, obstacle)| skipped(context, claim, &pod, obstacle?.words())).collect()
+    let notice = |(opted, obstacle): (OptedIn<'_>, Option<Obstacle>)| match obstacle? {
+        Obstacle::Lasting(why) | Obstacle::Passing(why) => skipped(context, claim, &opted, &why),
+        Obstacle::Abandoned(why) => Some(best_effort::abandoned_event(context, claim, &opted, &why)),
+        Obstacle::OwnerDeploys => None,
+    };
+    judged(context, claim).unwrap_or_default().into_iter().filter_map(notice).collect()
 }
 
 /// A label covers all Deployments of its namespace, so it says nothing about those that can't have a rollout.

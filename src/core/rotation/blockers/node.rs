@@ -83,10 +83,7 @@ pub fn all(context: &PoolContext<'_>, claim: &NodeClaim, act: Act) -> Result<Vec
 fn run(context: &PoolContext<'_>, claim: &NodeClaim, check: Check, act: Act) -> Result<Vec<Blocker>, Missing> {
     let hold = match check {
         Check::Services => return services::holds(context, claim),
-        Check::Rollouts => {
-            let obstacle = context.view.or_default(rollouts::passing_obstacle(context, claim))?;
-            Ok(obstacle.map(|why| Blocker::new(BlockerCode::NoRollout, why)))
-        }
+        Check::Rollouts => context.view.or_default(rollouts::hold(context, claim)),
         Check::Pods if matches!(act, Act::KeepMark | Act::OpenDrift) => pods::hold(context, claim, Drainer::Karpenter),
         Check::Pods => pods::hold(context, claim, Drainer::Pass),
         Check::Workloads => workloads::hold(context, claim),
@@ -141,6 +138,7 @@ fn node_held(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> No
 pub fn advice(hold: &Blocker) -> String {
     let remedy = match (&hold.remedy, hold.code.row().check) {
         (Some(remedy), _) => remedy,
+        (None, _) if hold.code == BlockerCode::OwnerDeploys => return String::new(),
         (None, Some(Check::Rollouts)) => "Repair the Deployment",
         (None, Some(Check::Workloads | Check::Services)) => "Repair the missing Pod",
         (None, Some(Check::Pods) | None) => return String::new(),

@@ -86,7 +86,7 @@ fn judge(context: &PoolContext<'_>, claim: &NodeClaim, drainer: Drainer) -> Resu
         return Ok(None);
     }
     let code = if held.iter().all(eviction::HeldPod::ends_by_itself) { BlockerCode::Work } else { BlockerCode::Protection };
-    Ok(Some(Blocker { remedy: obstacle.or_else(|| remedy::of(context.config, &held)), ..Blocker::new(code, eviction::describe(&held)) }))
+    Ok(Some(Blocker { remedy: obstacle.or_else(|| remedy::of(context, claim, &held)), ..Blocker::new(code, eviction::describe(&held)) }))
 }
 
 fn unjudged(context: &PoolContext<'_>, claim: &NodeClaim, code: BlockerCode, why: &str) -> Blocker {

@@ -1,17 +1,18 @@
 //! The advice of `NodeHeld` for a Pod that holds its node.
 
 use crate::{
-    api::{keys, pod::Pod},
+    api::{karpenter::NodeClaim, keys, pod::Pod},
     pods::{
         eviction::{Cause, HeldPod},
         has_volume, runs_to_completion,
         workload::Workload,
     },
-    rotation::context::Config,
+    rotation::{context::PoolContext, rollouts},
 };
 
 /// For the first Pod that doesn't end by itself, or else for the first one.
-pub fn of(config: &Config, held: &[HeldPod<'_>]) -> Option<String> {
+pub fn of(context: &PoolContext<'_>, claim: &NodeClaim, held: &[HeldPod<'_>]) -> Option<String> {
+    let config = context.config;
     let HeldPod { pod, holds } = held.iter().find(|held| !held.ends_by_itself()).or(held.first())?;
     let needs = |is_there: bool, component: &str| if is_there { String::new() } else { format!(", and add the component `{component}`") };
     let drain = format!("annotate it with {}: {}", keys::MOVE, keys::BY_DRAIN);
@@ -24,6 +25,9 @@ pub fn of(config: &Config, held: &[HeldPod<'_>]) -> Option<String> {
         Cause::SeveralBudgets => "Let only one budget select the Pod".into(),
         Cause::BudgetUnjudged => "Correct the budget, or look at kube-controller-manager".into(),
         Cause::BudgetUsedUp => "Repair the unready Pods of the budget, or let it allow more".into(),
+        Cause::BudgetAllowsNothing if let Some(why) = rollouts::why_abandoned(context, claim, pod) => {
+            format!("Let the PodDisruptionBudget allow a disruption, for example with another replica. {why}")
+        }
         Cause::BudgetAllowsNothing if may_roll_out(pod) => format!(
             "Let the budget allow a disruption, as by another replica. A single replica can move by {}: {}{}",
             keys::MOVE,

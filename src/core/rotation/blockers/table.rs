@@ -203,6 +203,8 @@ blockers! {
     // Not to a request: the eviction would end a Pod whose successor is known to fail.
     NoRollout, "A rollout has failed in this window, is under way, or would be refused", Held, [Start, Retry, Drain],
         To(&[Backlog, LastAttempt], Lifted), ByRepair, Some(Rollouts), "[Repair the Deployment](workloads.md#move-by-a-rollout)";
+    OwnerDeploys, "A Deployment that would move by a rollout is being deployed", Quiet, [Start, Retry, Drain],
+        To(&[Backlog, LastAttempt], Lifted), Soon, Some(Rollouts), NOTHING;
     OverLimit, "The node's Pods or PodDisruptionBudgets are too large to be judged", Held, [Start, Retry, Drain],
         Never, ByRepair, Some(Pods), READ_EVENT;
     Unreadable, "The node's Pods or PodDisruptionBudgets can't be read", Unread, [Start, Retry, Drain],

@@ -47,6 +47,7 @@ use crate::{
     view::Missing,
 };
 
+mod abandon;
 mod apart;
 mod attempt;
 mod draining;

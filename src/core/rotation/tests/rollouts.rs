@@ -11,6 +11,8 @@ use crate::{
     view::{Answer, Need},
 };
 
+mod best_effort;
+
 impl Fleet {
     fn deployment(self, patch: Value) -> Self {
         self.patch(Kind::Deployment, "a", patch)
@@ -287,7 +289,7 @@ fn no_pod_is_evicted_while_the_labels_can_not_be_read() {
 #[test]
 fn a_rollout_by_the_label_is_awaited_and_taken_back_like_any_other() {
     let rolling = |since| rolling_after(Fleet::opting_in_by_label, since);
-    assert_tells(&Fleet { rollout_namespaces: Vec::new(), ..rolling(mins(1)) }, &["waits for the rollouts of Deployment shop/a"]);
+    assert_tells(&rolling(mins(1)), &["waits for the rollouts of Deployment shop/a"]);
     let stopping = json!({"metadata": {"deletionTimestamp": ago(mins(-30)), "deletionGracePeriodSeconds": 1860}});
     assert_tells(&rolling(mins(2)).patch(Kind::Pod, "app-a", stopping), &["delete claim a"]);
     assert_tells(&rolling(mins(16)), &["take our rollout back", "RolloutFailed"]);

@@ -4,7 +4,7 @@
 use chrono::TimeDelta;
 
 use super::{
-    apart, attempt,
+    abandon, apart, attempt,
     ending::{delete_claim, leave, needed},
     launches::{self, InVain},
     preferences, ready,
@@ -53,7 +53,7 @@ pub fn pending(context: &PoolContext<'_>, new_nodes: &NewNodes, claim: &NodeClai
     let started = record.as_ref().map_or_else(|| started(context.now, &claim.metadata), |record| record.since);
     let timeout = context.settings().ready_timeout;
     if context.now - started > timeout {
-        let eviction = record.filter(|_| gate.is_none()).map_or(Ok(None), |record| rolling_out::give_up(context, claim, &record))?;
+        let eviction = record.filter(|_| gate.is_none()).map_or(Ok(None), |record| end_rollouts(context, claim, &record))?;
         return eviction.map_or_else(|| rollback(context, claim, Cause::Timeout(timeout)), Ok);
     }
     let name = &claim.metadata.name;
@@ -176,14 +176,26 @@ fn await_rollouts(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record,
         Err(missing) => return Ok(next.waiting(context.view.failure(missing)?)),
     };
     let is_marked = replacement::marked(context, claim).any(|node| node == record.node);
-    if !staying.is_empty() {
+    if let Some(abandon) = abandon::impossible_rollouts(context, claim, record, &staying)? {
+        Ok(abandon)
+    } else if !staying.is_empty() {
         rolling_out::wait(context, claim, record, &staying, next)
+    } else if let Some(release) = abandon::release_if_held(context, claim)? {
+        Ok(release)
     } else if is_disrupted(context, claim)? {
         Ok(left_to_karpenter(context, claim))
     } else if is_marked && replacement::is_proven(context, claim)? {
         leave_for(context, claim, &record.node, record.since, next)
     } else {
         Ok(next.waiting(format!("Node {} can no longer take the Pods of the old one", record.node)))
+    }
+}
+
+/// Returns the step at the timeout of the rollouts; `None` if the attempt has failed.
+fn end_rollouts(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record) -> Result<Option<Command>, Missing> {
+    match rolling_out::give_up(context, claim, record)? {
+        None => abandon::at_timeout(context, claim, record),
+        eviction => Ok(eviction),
     }
 }
 

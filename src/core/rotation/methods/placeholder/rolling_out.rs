@@ -5,9 +5,10 @@ use std::collections::BTreeSet;
 
 use chrono::SubsecRound;
 
-use super::ending::needed;
+use super::{ending::needed, replacement::started};
 use crate::{
     api::{
+        deployment::{Deployment, OptIn},
         events::Reason,
         karpenter::NodeClaim,
         keys,
@@ -18,7 +19,10 @@ use crate::{
     rotation::{
         blockers::{table::BlockerCode, yielding},
         context::PoolContext,
-        rollouts::{self, OptedIn, Record},
+        rollouts::{
+            self, OptedIn, Record,
+            best_effort::{self, Abandonment, Deploy},
+        },
         step::{Action, Command, OnLanded, Planned, Wait},
         surge::{self, pod::placeholders_of},
     },
@@ -37,7 +41,7 @@ pub fn begin(context: &PoolContext<'_>, claim: &NodeClaim, node: &str, pods: &[O
     wait(context, claim, &record, pods, next)
 }
 
-fn store(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record) -> Planned {
+pub fn store(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record) -> Planned {
     let record = serde_json::to_string(record).unwrap_or_default();
     let write = Effect::Claim(claim.metadata.name.clone(), ClaimWrite::NoteRollouts { record });
     needed(context, claim, write)
@@ -101,11 +105,57 @@ pub fn restore(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Vec<Plann
     if !context.config.rollouts {
         return Ok(vec![hold(context, claim, &record.deployments)]);
     }
-    let restore = |pod: &OptedIn<'_>| {
-        let to = pod.pod.metadata.annotation(keys::MOVED_AT).map(str::to_owned);
-        write(context, pod, pod.write(DeploymentWrite::Restore { at: record.since, to }))
-    };
-    Ok(context.view.or_default(record.staying(context, claim))?.iter().map(restore).collect())
+    Ok(context.view.or_default(record.staying(context, claim))?.iter().map(|pod| restore_template(context, &record, pod)).collect())
+}
+
+pub fn restore_template(context: &PoolContext<'_>, record: &Record, pod: &OptedIn<'_>) -> Planned {
+    let to = pod.pod.metadata.annotation(keys::MOVED_AT).map(str::to_owned);
+    write(context, pod, pod.write(DeploymentWrite::Restore { at: record.since, to }))
+}
+
+/// The state of a recorded rollout whose old Pods are still on the node.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub enum Progress {
+    /// It fails at the timeout. A Deployment with its own annotation has no other state.
+    #[default]
+    Awaited,
+    /// A healthy deploy of the owner has taken its place.
+    OwnerDeploys,
+    /// With the reason for the Event.
+    Impossible(Abandonment, String),
+}
+
+/// Returns the state of each of these rollouts. One whose facts can't be read is awaited.
+pub fn progress_of_all(
+    context: &PoolContext<'_>,
+    claim: &NodeClaim,
+    record: &Record,
+    pods: &[OptedIn<'_>],
+) -> Result<Vec<Progress>, Missing> {
+    Missing::all(pods.iter().map(|pod| context.view.or_default(progress(context, claim, record, pod))))
+}
+
+fn progress(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record, pod: &OptedIn<'_>) -> Result<Progress, Missing> {
+    if pod.opt_in() == OptIn::Annotation || !context.config.rollouts {
+        return Ok(Progress::Awaited);
+    }
+    let impossible = |abandonment: Abandonment| Progress::Impossible(abandonment, abandonment.describe());
+    if best_effort::has_opted_out(context, pod)? {
+        return Ok(impossible(Abandonment::OptedOut));
+    }
+    let Some(deployment) = pod.deployment(context)? else { return Ok(Progress::Awaited) };
+    if is_reverted(deployment, record) && record.tries >= TRIES {
+        return Ok(impossible(Abandonment::Reverted));
+    }
+    if let Some(error) = best_effort::quota_error(context, pod, deployment, record.since)? {
+        return Ok(Progress::Impossible(Abandonment::QuotaFull, format!("{} ({error})", Abandonment::QuotaFull.describe())));
+    }
+    let deploy = best_effort::judge_deploy(context, pod, deployment, started(context.now, &claim.metadata))?;
+    Ok(if deployment.is_rolling_out() && deploy == Deploy::Progressing { Progress::OwnerDeploys } else { Progress::Awaited })
+}
+
+fn is_reverted(deployment: &Deployment, record: &Record) -> bool {
+    !deployment.spec.template.was_moved_at(record.since) && !deployment.is_rolling_out()
 }
 
 /// Makes these Deployments hold the node.
@@ -121,15 +171,21 @@ pub struct Failure {
     pub why: String,
 }
 
-/// `None` if all their Pods have left.
+/// `None` if all their Pods have left, or stay through no failure of their rollout.
 pub fn failure(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record) -> Result<Option<Failure>, Missing> {
     let pods = match record.staying(context, claim) {
         Ok(pods) if pods.is_empty() => return Ok(None),
         Ok(pods) => pods,
         Err(missing) => return Ok(Some(Failure { note: hold(context, claim, &record.deployments), why: context.view.failure(missing)? })),
     };
+    let progress = progress_of_all(context, claim, record, &pods)?;
+    let pods = Vec::from_iter(pods.into_iter().zip(progress).filter_map(|(pod, progress)| (progress == Progress::Awaited).then_some(pod)));
+    if pods.is_empty() {
+        return Ok(None);
+    }
     let event = |pod: &OptedIn<'_>| {
-        let message = format!("{} keeps its Pod and its node, because {}", pod.workload, cause(context, pod, record)?);
+        let remedy = best_effort::ways_to_opt_out(pod).map(|remedy| format!(". {remedy}")).unwrap_or_default();
+        let message = format!("{} keeps its Pod and its node, because {}{remedy}", pod.workload, cause(context, pod, record)?);
         Ok(pod.notice(context, Reason::RolloutFailed, message))
     };
     let events = Missing::all(pods.iter().map(event))?;
@@ -157,8 +213,11 @@ pub fn give_up(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record) ->
 fn cause(context: &PoolContext<'_>, pod: &OptedIn<'_>, record: &Record) -> Result<String, Missing> {
     let deployment = if context.config.rollouts { context.view.or_default(pod.deployment(context)) } else { Ok(None) };
     let (replicas, deployment) = Missing::both(context.view.or_default(context.view.pods_of(&pod.workload).map(Some)), deployment)?;
-    if deployment.is_some_and(|found| !found.spec.template.was_moved_at(record.since) && !found.is_rolling_out()) {
-        return Ok(format!("its template doesn't keep {}: a tool reverts it, or the API server refuses it", keys::MOVED_AT));
+    if deployment.is_some_and(|found| is_reverted(found, record)) {
+        return Ok(Abandonment::Reverted.describe());
+    }
+    if let Some(failure) = deployment.and_then(Deployment::creation_failure) {
+        return Ok(format!("its new Pod can't be created: {}", failure.message));
     }
     Ok(match replicas {
         Some(replicas) if let Some(new) = replicas.unready_since(record.since).max() => {

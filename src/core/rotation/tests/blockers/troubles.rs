@@ -94,6 +94,7 @@ pub fn add(fleet: Fleet, code: BlockerCode) -> Fleet {
         }
         BlockerCode::Gathering => fleet.serving("node-a").serving("node-b"),
         BlockerCode::NoRollout => fleet.opting_in("a").patch(Kind::Deployment, "a", json!({"status": {"replicas": 2}})),
+        BlockerCode::OwnerDeploys => fleet.opting_in_by_label("a").patch(Kind::Deployment, "a", json!({"status": {"replicas": 2}})),
         BlockerCode::OverLimit => pod(fleet, json!({"spec": {"tolerations": vec![json!({"key": "k"}); 10_001]}})),
         BlockerCode::Unreadable => Fleet { failing: [(Need::BudgetsIn("shop".into()), "timeout".into())].into(), ..fleet },
         BlockerCode::FitsNoNewNode => {

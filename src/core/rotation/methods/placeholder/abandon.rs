@@ -1,0 +1,108 @@
+//! Ends rollouts by Namespace label that can't happen, without a failed attempt. `rollouts/best_effort.rs` has the rules.
+
+use chrono::SubsecRound;
+
+use super::{
+    ending::{back_off, leave},
+    launches,
+    replacement::started,
+    rolling_out::{self, Progress},
+};
+use crate::{
+    api::{karpenter::NodeClaim, keys},
+    effect::{ClaimWrite, Effect},
+    rotation::{
+        blockers::{
+            blocker::Blocker,
+            node,
+            table::{Act, Check},
+        },
+        context::PoolContext,
+        rollouts::{
+            OptedIn, Record,
+            best_effort::{Abandoned, Abandonment, abandoned_event},
+        },
+        step::{Action, Command, Planned, Wait},
+    },
+    view::Missing,
+};
+
+/// Returns the step that restores the templates of such rollouts and leaves their Pods to the drain; `None` if there is none.
+pub fn impossible_rollouts(
+    context: &PoolContext<'_>,
+    claim: &NodeClaim,
+    record: &Record,
+    staying: &[OptedIn<'_>],
+) -> Result<Option<Command>, Missing> {
+    let mut next = Command { wait: Wait::until(context.horizon()), ..Command::new(Action::AwaitSurge, "") };
+    let mut rest = record.clone();
+    let mut abandoned = abandoned_in_this_attempt(context, claim).map(|earlier| earlier.deployments).unwrap_or_default();
+    for (opted, progress) in staying.iter().zip(rolling_out::progress_of_all(context, claim, record, staying)?) {
+        let Progress::Impossible(abandonment, why) = progress else { continue };
+        // A reverted template needs no write, and the admission policy rejects one after an opt-out.
+        if abandonment == Abandonment::QuotaFull {
+            next.effects.push(rolling_out::restore_template(context, record, opted));
+        }
+        rest.deployments.remove(&opted.name());
+        abandoned.insert(opted.name(), abandonment);
+        next.events.push(abandoned_event(context, claim, opted, &why));
+    }
+    if rest == *record {
+        return Ok(None);
+    }
+    let now = context.now.trunc_subsecs(0);
+    if staying.iter().all(|opted| !rest.deployments.contains(&opted.name())) {
+        // The drain begins in the next pass, which must not find the attempt timed out.
+        rest.since = now;
+    }
+    next.effects.push(note(context, claim, &Abandoned { at: now, deployments: abandoned }));
+    next.effects.push(rolling_out::store(context, claim, &rest));
+    Ok(Some(next.waiting(format!("rollouts of NodeClaim {} can't happen, so their Pods are left to the drain", claim.metadata.name))))
+}
+
+/// Returns the step of an attempt that has timed out through no failed rollout; `None` if the attempt has failed.
+pub fn at_timeout(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record) -> Result<Option<Command>, Missing> {
+    let staying = context.view.or_default(record.staying(context, claim))?;
+    if staying.is_empty() {
+        return release_if(context, claim, |_| true);
+    }
+    let progress = rolling_out::progress_of_all(context, claim, record, &staying)?;
+    if progress.contains(&Progress::Awaited) {
+        return Ok(None);
+    }
+    if !progress.contains(&Progress::OwnerDeploys) {
+        return impossible_rollouts(context, claim, record, &staying);
+    }
+    let mut next = leave(context, claim, "its replacement is Ready, but a Deployment on the old node is being deployed");
+    next.effects.splice(..0, rolling_out::restore(context, claim)?);
+    Ok(Some(next))
+}
+
+/// Returns the step that ends the attempt if Pods hold the node now that they must be evicted. Without the label, the
+/// attempt would not have begun.
+pub fn release_if_held(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Command>, Missing> {
+    release_if(context, claim, |hold| {
+        hold.code.row().check == Some(Check::Pods) && !hold.fails_pass() && !node::is_brief(context, claim, hold)
+    })
+}
+
+fn release_if(context: &PoolContext<'_>, claim: &NodeClaim, ends_attempt: impl Fn(&Blocker) -> bool) -> Result<Option<Command>, Missing> {
+    if abandoned_in_this_attempt(context, claim).is_none() {
+        return Ok(None);
+    }
+    let Some(hold) = node::veto(context, claim, Act::Drain)?.filter(ends_attempt) else { return Ok(None) };
+    let why = format!("a rollout can't happen, and the node is held: {}", hold.detail);
+    let mut next = Command::new(Action::Release, format!("leaves NodeClaim {} alone: {why}", claim.metadata.name));
+    next.effects.extend(launches::unused(context, claim)?.into_iter().map(|unused| launches::reap(context, claim, unused)));
+    next.effects.extend(back_off(context, claim, &why));
+    Ok(Some(next))
+}
+
+fn abandoned_in_this_attempt(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Abandoned> {
+    Abandoned::read(context, claim).filter(|abandoned| abandoned.at >= started(context.now, &claim.metadata))
+}
+
+fn note(context: &PoolContext<'_>, claim: &NodeClaim, abandoned: &Abandoned) -> Planned {
+    let write = ClaimWrite::Note { key: keys::ROLLOUTS_ABANDONED, value: serde_json::to_string(abandoned).unwrap_or_default() };
+    context.dispensable(Effect::Claim(claim.metadata.name.clone(), write))
+}

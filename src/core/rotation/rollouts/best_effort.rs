@@ -1,0 +1,139 @@
+//! The rules for Deployments that are opted in only by the label of their Namespace. Their owners have not asked for a
+//! rollout, so one that can't happen is abandoned, and the Pods are evicted. `placeholder/abandon.rs` has the writes.
+
+use std::collections::BTreeMap;
+
+use chrono::TimeDelta;
+use serde::{Deserialize, Serialize};
+
+use super::opted_in::OptedIn;
+use crate::{
+    api::{
+        deployment::{Deployment, OptIn, Wish},
+        events::Reason,
+        karpenter::NodeClaim,
+        keys, quota,
+        time::Time,
+    },
+    rotation::{context::PoolContext, notice::Notice},
+    view::Missing,
+};
+
+/// How long a full ResourceQuota may block the new Pod. Other Pods of the Namespace may be about to end.
+const QUOTA_WAIT: TimeDelta = TimeDelta::minutes(3);
+/// A deploy whose Pod is still not Ready at this age is stuck, whatever its `progressDeadlineSeconds`.
+const STUCK_AFTER: TimeDelta = TimeDelta::hours(1);
+
+/// The reason why a rollout that had begun was abandoned.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Abandonment {
+    Reverted,
+    QuotaFull,
+    OptedOut,
+}
+
+impl Abandonment {
+    pub fn describe(self) -> String {
+        match self {
+            Self::Reverted => format!("its template doesn't keep {}: a tool reverts it, or the API server refuses it", keys::MOVED_AT),
+            Self::QuotaFull => "a full ResourceQuota blocks its new Pod".into(),
+            Self::OptedOut => "it has opted out of rollouts".into(),
+        }
+    }
+}
+
+/// The rollouts that an attempt has abandoned, as stored on its NodeClaim.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Abandoned {
+    pub at: Time,
+    /// By `namespace/name`.
+    pub deployments: BTreeMap<String, Abandonment>,
+}
+
+impl Abandoned {
+    pub fn read(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Self> {
+        let stored: Self = serde_json::from_str(claim.metadata.annotation(keys::ROLLOUTS_ABANDONED)?).ok()?;
+        (stored.at <= context.horizon()).then_some(stored)
+    }
+}
+
+/// Returns the error of a full ResourceQuota that has blocked our rollout, which began at `since`, for long enough.
+///
+/// It is `None` while another new Pod is not Ready: the successor of an evicted Pod might not become Ready either.
+pub fn quota_error<'a>(
+    context: &PoolContext<'_>,
+    opted: &OptedIn<'_>,
+    deployment: &'a Deployment,
+    since: Time,
+) -> Result<Option<&'a str>, Missing> {
+    let Some(failure) = deployment.creation_failure().filter(|failure| quota::is_full(&failure.message)) else { return Ok(None) };
+    let blocked_since = failure.last_transition_time.unwrap_or(since).max(since);
+    let has_waited = context.now - blocked_since >= QUOTA_WAIT.min(context.settings().ready_timeout / 2);
+    let has_unready_pod = context.view.pods_of(&opted.workload)?.unready_since(since).next().is_some();
+    Ok((has_waited && !has_unready_pod).then_some(&failure.message))
+}
+
+/// Returns whether somebody has followed [`ways_to_opt_out`]. The old Pod doesn't show a change of its template.
+pub fn has_opted_out(context: &PoolContext<'_>, opted: &OptedIn<'_>) -> Result<bool, Missing> {
+    if opted.opt_in() == OptIn::Annotation || !context.config.rollouts {
+        return Ok(false);
+    }
+    let (labeled, deployment) = Missing::both(context.view.rollout_namespaces(), opted.deployment(context))?;
+    let by_owner = deployment.is_some_and(|deployment| deployment.spec.template.wish == Wish::Other || !deployment.has_rolling_update());
+    Ok(by_owner || !labeled.contains(opted.workload.namespace()))
+}
+
+/// Returns the remedy for a node that this Deployment holds; `None` if it has opted in by its own annotation.
+pub fn ways_to_opt_out(opted: &OptedIn<'_>) -> Option<String> {
+    (opted.opt_in() == OptIn::Label).then(|| {
+        format!(
+            "Repair the Deployment. Or let its Pod be evicted: add {key}: {} to the annotations of its Pod template, set its strategy \
+             to Recreate, or run `kubectl label namespace {} {key}-`",
+            keys::BY_EVICTION,
+            opted.workload.namespace(),
+            key = keys::MOVE
+        )
+    })
+}
+
+/// The state of a Deployment that is rolling out.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Deploy {
+    /// The owner's deploy is healthy so far.
+    Progressing,
+    /// The owner's deploy had exceeded its progress deadline before our attempt, so we are not the cause.
+    Forgotten,
+    /// Our own rollout, or a deploy whose trouble we may have caused.
+    Unfinished,
+}
+
+pub fn judge_deploy(
+    context: &PoolContext<'_>,
+    opted: &OptedIn<'_>,
+    deployment: &Deployment,
+    attempt_start: Time,
+) -> Result<Deploy, Missing> {
+    let template = &deployment.spec.template;
+    let includes_our_rollout =
+        template.moved_at.as_deref().is_some_and(|stamp| opted.pod.metadata.annotation(keys::MOVED_AT) != Some(stamp));
+    if includes_our_rollout && template.is_unchanged_since_move() {
+        return Ok(Deploy::Unfinished);
+    }
+    let replicas = context.view.within_limits(context.view.pods_of(&opted.workload))?;
+    let is_stuck = replicas.is_some_and(|replicas| replicas.unready.iter().any(|pod| context.now - pod.created > STUCK_AFTER));
+    Ok(match deployment.deadline_exceeded_at() {
+        Some(at) if at <= attempt_start && !includes_our_rollout => Deploy::Forgotten,
+        Some(_) => Deploy::Unfinished,
+        None if is_stuck => Deploy::Unfinished,
+        None => Deploy::Progressing,
+    })
+}
+
+/// Returns the Event that tells the owner why the Pods are evicted.
+pub fn abandoned_event(context: &PoolContext<'_>, claim: &NodeClaim, opted: &OptedIn<'_>, why: &str) -> Notice {
+    let (workload, node) = (&opted.workload, claim.node().unwrap_or_default());
+    let message =
+        format!("{workload} is evicted from Node {node} as it would be without the label {} on its Namespace: {why}.", keys::MOVE);
+    opted.notice(context, Reason::RolloutAbandoned, message)
+}

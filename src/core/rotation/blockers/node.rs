@@ -8,7 +8,7 @@ use super::{
     urgency, workloads, yielding,
 };
 use crate::{
-    api::{events::Reason, karpenter::NodeClaim, time::to_annotation},
+    api::{events::Reason, karpenter::NodeClaim, keys, time::to_annotation},
     rotation::{context::PoolContext, notice::Notice, rollouts, state::Recovery},
     view::Missing,
 };
@@ -139,6 +139,11 @@ pub fn advice(hold: &Blocker) -> String {
     let remedy = match (&hold.remedy, hold.code.row().check) {
         (Some(remedy), _) => remedy,
         (None, _) if hold.code == BlockerCode::OwnerDeploys => return String::new(),
+        (None, _) if hold.code == BlockerCode::WorkloadDown => &format!(
+            "Repair the missing Pod. If it is unready by design, such as a standby that waits to become the leader, annotate it and \
+             its Pod template with {}: \"true\"",
+            keys::STANDBY
+        ),
         (None, Some(Check::Rollouts)) => "Repair the Deployment",
         (None, Some(Check::Workloads | Check::Services)) => "Repair the missing Pod",
         (None, Some(Check::Pods) | None) => return String::new(),

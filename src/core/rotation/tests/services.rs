@@ -30,6 +30,11 @@ fn the_hold_names_the_workload_and_its_missing_pod() {
 }
 
 #[test]
+fn the_hold_for_an_unready_replica_mentions_the_standby_annotation() {
+    assert_tells(&with_pods(due(), 0, 1), &["NodeHeld", "unready by design", "noderotation.io/standby"]);
+}
+
+#[test]
 fn the_same_holds_for_marks_and_for_the_drain() {
     assert_eq!(starts(&with_pods(by_karpenter().hashed("a", |claim| claim), 0, 1)), "");
     assert_tells(&with_pods(waiting(mins(1)), 0, 1), &["MarkRemoved"]);

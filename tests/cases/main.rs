@@ -24,5 +24,6 @@ mod server;
 mod setup;
 mod surroundings;
 mod tenants;
+mod unreplaceable;
 mod webhook;
 mod weekends;

@@ -71,6 +71,7 @@ fn cause(obstacle: &Obstacle, calendar: Calendar) -> String {
             format!("the fatal finding {} stops all starts", gate.detail.split(':').next().unwrap_or_default())
         }
         Obstacle::Gate(gate) => calendar.retell(gate.detail.trim_end_matches('.')),
+        Obstacle::NeedsRepair(why) => calendar.retell(why.trim_end_matches('.')),
         Obstacle::NotReady => "not Ready".into(),
         Obstacle::NoWindow => "no window opens in time".into(),
         Obstacle::NoPlace => "the windows are too short for all nodes".into(),

@@ -137,6 +137,7 @@ impl Row {
                 Obstacle::Protected => "protected",
                 Obstacle::Held(_) => "held",
                 Obstacle::Gate(_) => "gate",
+                Obstacle::NeedsRepair(_) => "needs-repair",
                 Obstacle::NotReady => "not-ready",
                 Obstacle::NoWindow => "no-window",
                 Obstacle::NoPlace => "no-place",

@@ -28,12 +28,13 @@ use crate::{
 };
 
 /// The worst is first.
-const TROUBLE: [Reason; 14] = [
+const TROUBLE: [Reason; 15] = [
     Reason::WorkloadNotBack,
     Reason::NewNodesBad,
     Reason::DrainStuck,
     Reason::DrainBlocked,
     Reason::NodeTooOld,
+    Reason::NodeNeedsRepair,
     Reason::NodeHeld,
     Reason::NodeUnjudged,
     Reason::PodFitsNoNewNode,
@@ -80,7 +81,9 @@ pub fn of(look: &Look, forecasts: &Forecasts) -> Vec<Note> {
     for (pool, step) in steps.iter().filter(|(_, step)| step.assessment.governed) {
         step.error.iter().for_each(|error| add(pool, "Unjudged", format!("passes fail: {error}")));
         let is_listed_below = |gate: &Blocker| gate.event.as_ref().is_some_and(|event| others.iter().any(|reason| event.is(*reason)));
-        let broken = step.assessment.gates.iter().filter(|gate| gate.needs_repair() && !is_listed_below(gate));
+        let repairs = || step.events().filter(|event| event.is(Reason::NodeNeedsRepair));
+        let is_listed_by_node = |gate: &Blocker| repairs().any(|event| event.message.contains(gate.detail.trim_end_matches('.')));
+        let broken = step.assessment.gates.iter().filter(|gate| gate.needs_repair() && !is_listed_below(gate) && !is_listed_by_node(gate));
         broken.for_each(|gate| add(pool, "Gate", format!("nothing starts: {}", gate.detail)));
         let unguarded = step.assessment.findings.iter().filter(|finding| finding.code == Code::DriftBudgetMissing);
         unguarded.for_each(|finding| add(pool, finding.code.name(), format!("the budget for drift is missing: {}", finding.message)));

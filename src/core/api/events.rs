@@ -68,6 +68,7 @@ reasons! {
     SurgeMutated, "NodePool", Warning, Condition, "An admission controller changes the placeholder's size or placement.";
     RequirementDropped, "NodePool", Warning, Condition, "A label of the old Node can't be asked of its replacement.";
     NodeHeld, "NodePool", Warning, Condition, "A due node can't be drained now.";
+    NodeNeedsRepair, "NodePool", Warning, Condition, "A due node can't be replaced until somebody acts, or two attempts in a row have failed. Only `status` and `plan POOL` report it.";
     NodeTooOld, "NodePool", Warning, Condition, "A node is older than maxAge.";
     WorkloadNotBack, "NodePool", Warning, Condition, "A workload has fewer Ready Pods than before a drain, after settleTimeout. Its other nodes are held.";
     NewNodesBad, "NodePool", Warning, Condition, "Two drains in a row have lost workloads, or a DaemonSet fails on a new node. The pool stops.";

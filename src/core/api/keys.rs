@@ -37,6 +37,7 @@ keys! {
     FURTHER_ROTATIONS = "noderotation.io/further-rotations", "NodePool", "JSON", "With `maxSurge`: the anchors of the other rotations in flight, each with the same notes.";
     LAST_FAILURE_AT = "noderotation.io/last-failure-at", "NodePool", "RFC 3339", "Start of the pause after a failure.";
     LAST_FAILURE = "noderotation.io/last-failure", "NodePool", "JSON", "Why the last attempt by placeholder failed, for `status`.";
+    REJECTIONS = "noderotation.io/rejections", "NodePool", "JSON", "Due NodeClaims for which the API server rejects a dry run, with the first errors, for `status`, `plan` and `nodes`. At most 16 KiB.";
     NO_NODE_AT = "noderotation.io/no-node-at", "NodePool", "RFC 3339", "When an attempt last failed without any new node. The next success removes it.";
     LAST_ROTATION_AT = "noderotation.io/last-rotation-at", "NodePool", "RFC 3339", "Start of the cooldown after a success.";
     COOLDOWNS = "noderotation.io/cooldowns", "NodePool", "JSON", "With `maxSurge`: the same for each slot.";
@@ -58,6 +59,7 @@ keys! {
     STARTED_AT = "noderotation.io/started-at", "NodeClaim", "RFC 3339", "`readyTimeout` counts from here.";
     FAILED_AT = "noderotation.io/failed-at", "NodeClaim", "RFC 3339", "`retryBackoff` counts from here.";
     RETRY_COUNT = "noderotation.io/retry-count", "NodeClaim", "integer", "Failed attempts.";
+    FAILED_ATTEMPT = "noderotation.io/failed-attempt", "NodeClaim", "JSON", "From the second failed attempt on: why the last one failed.";
     SURGE_CLAIM = "noderotation.io/surge-claim", "NodeClaim", "NodeClaim name", "The replacement.";
     ROLLOUTS = "noderotation.io/rollouts", "NodeClaim", "JSON", "The Deployments that leave by a rollout in this attempt, and since when.";
     ROLLOUTS_FAILED = "noderotation.io/rollouts-failed", "NodeClaim", "namespace/name, …", "Deployments whose new Pods weren't Ready in time. They hold the node until the next window.";

@@ -12,6 +12,7 @@ pub(super) mod pause;
 pub(super) mod pods;
 pub(super) mod policy;
 pub(super) mod pool;
+pub(super) mod rejected;
 mod remedy;
 pub(super) mod replacement;
 pub mod services;

@@ -8,6 +8,7 @@ pub mod history;
 pub(super) mod losses;
 pub(super) mod once;
 pub(super) mod preview;
+mod repairs;
 pub(super) mod restart;
 pub(super) mod stalled;
 mod unreadable;

@@ -254,10 +254,8 @@ fn is_due_for_retry(context: &PoolContext<'_>, tried_at: Time) -> bool {
 
 /// Returns the hold of a node that keeps the only Ready Pods of a Deployment for now.
 pub fn hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
-    let no_rollout = |opted: &OptedIn<'_>, why: String| Blocker {
-        remedy: best_effort::ways_to_opt_out(opted),
-        ..Blocker::new(BlockerCode::NoRollout, why)
-    };
+    let no_rollout =
+        |opted: &OptedIn<'_>, why: String| Blocker { remedy: remedy(context, opted), ..Blocker::new(BlockerCode::NoRollout, why) };
     if let Some(opted) = first_failed(context, claim)? {
         let why = format!("the rollout of {} brought no Ready Pod, and the old one is all that serves", opted.workload);
         return Ok(Some(no_rollout(&opted, why)));
@@ -272,6 +270,20 @@ pub fn hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Block
         Obstacle::Lasting(_) | Obstacle::Abandoned(_) => None,
     });
     Ok(holds.min_by_key(|hold| (hold.code, hold.detail.clone())))
+}
+
+fn remedy(context: &PoolContext<'_>, opted: &OptedIn<'_>) -> Option<String> {
+    let allow_write = || format!("Allow that write, or let the Pod be evicted by {}: {} in its template", keys::MOVE, keys::BY_EVICTION);
+    best_effort::ways_to_opt_out(opted).or_else(|| is_rejected(context, opted).then(allow_write))
+}
+
+/// Returns whether this pass has seen the API server reject the dry run of a rollout on this node.
+pub fn is_any_rejected(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
+    opted_in::named(context, claim, |_| true).unwrap_or_default().iter().any(|opted| is_rejected(context, opted))
+}
+
+fn is_rejected(context: &PoolContext<'_>, opted: &OptedIn<'_>) -> bool {
+    matches!(context.view.rehearsal(opted.roll_out(context.now)), Ok(Answer::Refused { .. }))
 }
 
 /// Returns the detail of [`hold`].

@@ -38,6 +38,7 @@ mod phases;
 mod preferences;
 mod recovery;
 mod rehearsal;
+mod repairs;
 mod rollback;
 mod rollouts;
 mod services;

@@ -54,6 +54,7 @@ mod draining;
 mod ending;
 mod expired;
 mod failed;
+mod failed_attempt;
 mod fallback;
 pub mod flight;
 mod gone;

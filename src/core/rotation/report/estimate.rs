@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use chrono::TimeDelta;
 
+use super::repairs;
 use crate::{
     api::{
         karpenter::NodeClaim,
@@ -75,6 +76,8 @@ pub enum Obstacle {
     Protected,
     Held(Held),
     Gate(Blocker),
+    /// The API server rejects its rotation, or its attempts keep failing.
+    NeedsRepair(String),
     NotReady,
     /// No window opens between its due time and its deadline.
     NoWindow,
@@ -183,7 +186,10 @@ fn hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Check, Missing> 
     }
     let (hold, irreplaceable) = Missing::both(node::hold(context, claim), pods::irreplaceable(context, claim))?;
     let hold = hold.filter(|hold| !node::is_brief(context, claim, hold));
-    let Some(hold) = irreplaceable.or(hold) else { return Ok(Check::Free) };
+    // A full NodePool is a gate for all its nodes.
+    let is_full = headroom::full(context.pool, context.claims.len()).is_some();
+    let no_placeholder = repairs::placeholder_obstacle(context, claim)?.filter(|_| !is_full);
+    let Some(hold) = irreplaceable.or(no_placeholder).or(hold) else { return Ok(Check::Free) };
     if hold.fails_pass() {
         return Ok(Check::Unread);
     }
@@ -277,13 +283,15 @@ fn unreplaced(
     let is_protected = claim.node().and_then(|node| of_pool?.get(node)).is_some_and(|node| is_opted_out(node));
     let held = holds.get(name).cloned().flatten();
     let flight = seen.flights().find(|flight| flight.claim == *name);
-    let is_leaving = flight.is_some() || claim.is_leaving();
+    let repair = repairs::from_stored_state(context, claim);
+    let is_leaving = (flight.is_some() && repair.is_none()) || claim.is_leaving();
     let is_drift_free = !context.settings().drift_in_windows || seen.drift == Drift::NotHeld;
     let drifts = claim.drifted_at().is_some() && is_drift_free && !is_forbidden(context.pool) && !is_protected && held.is_none();
     let obstacle = match held {
         _ if is_leaving || drifts => None,
         _ if context.policy.is_none() => Some(Obstacle::NoPolicy),
         _ if is_protected => Some(Obstacle::Protected),
+        _ if let Some(repair) = repair => Some(Obstacle::NeedsRepair(repair.why)),
         Some(held) => Some(Obstacle::Held(held)),
         None if gate.is_some() => gate.cloned().map(Obstacle::Gate),
         None if context.is_due(name) && !claim.is("Ready") => Some(Obstacle::NotReady),

@@ -1,6 +1,6 @@
 //! The holds of the next candidates while nothing starts.
 
-use super::losses;
+use super::{losses, repairs};
 use crate::{
     api::karpenter::NodeClaim,
     candidates::Census,
@@ -58,6 +58,7 @@ pub fn of_pool(context: &PoolContext<'_>) -> Result<Preview, Missing> {
             None => preview.events.extend(losses::notices(context, claim)),
         }
     }
+    preview.events.extend(repairs::events(context)?);
     if context.config.look_ahead != LookAhead::Everywhere {
         let gaps = Missing::all(holds(context)?.into_iter().map(|(claim, _)| context.view.or_default(rollouts::gaps(context, claim))))?;
         preview.events.extend(gaps.into_iter().flatten());

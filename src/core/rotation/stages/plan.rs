@@ -27,6 +27,7 @@ use crate::{
     view::Missing,
 };
 
+mod rejections;
 mod start;
 
 use start::Planning;
@@ -60,6 +61,7 @@ pub fn plan(context: PoolContext<'_>, state: PoolState) -> Result<Step, Missing>
     bookkeeping.append(of_marks);
     bookkeeping.append(state.drift_watch.bookkeeping.clone());
     bookkeeping.append(stalled.bookkeeping);
+    bookkeeping.writes.extend(rejections::update(&context, &planning)?);
     bookkeeping.append(restart::progress(&context));
     bookkeeping.append(once::bookkeeping(&context));
     bookkeeping.wait = bookkeeping.wait.and(next_slot(&context, &state, &planning));

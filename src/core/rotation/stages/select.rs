@@ -26,6 +26,7 @@ use chrono::TimeDelta;
 
 use crate::{
     api::{
+        failed_attempt::{FailedAttempt, FailureKind},
         karpenter::{DRIFTED, NodeClaim},
         keys,
         state::{Due, State, retry_count},
@@ -201,7 +202,10 @@ fn is_as_in_pool(context: &PoolContext<'_>, claim: &NodeClaim, key: &str) -> boo
 }
 
 fn is_too_urgent_for_a_mark(context: &PoolContext<'_>, slots: &Slots<'_>, claim: &NodeClaim) -> bool {
-    urgency::is_last_chance(context, claim) && (has_failed(claim) || slots.is_karpenter_behind())
+    // Karpenter can spread the Pods over several nodes if none is large enough for the placeholder.
+    let placeholder_got_no_node = FailedAttempt::last(&claim.metadata).is_some_and(|failed| failed.kind == FailureKind::NoNode);
+    let mark_may_fail = has_failed(claim) && !placeholder_got_no_node;
+    urgency::is_last_chance(context, claim) && (mark_may_fail || slots.is_karpenter_behind())
 }
 
 fn has_failed(claim: &NodeClaim) -> bool {

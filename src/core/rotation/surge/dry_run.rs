@@ -5,7 +5,7 @@ use crate::{
     api::{events::Reason, karpenter::NodeClaim},
     effect::{ClaimWrite, Effect, Fresh, PlaceholderWrite},
     rotation::{
-        blockers::{blocker::Blocker, table::BlockerCode},
+        blockers::{blocker::Blocker, rejected, table::BlockerCode},
         context::PoolContext,
         notice::Notice,
     },
@@ -20,7 +20,7 @@ pub fn rotation<'a>(
 ) -> Result<Result<Vec<Notice>, Blocker>, Missing> {
     let mut events = Vec::new();
     if !context.config.rehearse {
-        return Ok(Ok(events));
+        return Ok(rejected::stored_refusal(context, claim).map_or(Ok(events), Err));
     }
     let name = &claim.metadata.name;
     let writes = writes.into_iter().cloned().chain([delete(claim)]);

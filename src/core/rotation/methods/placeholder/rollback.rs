@@ -5,7 +5,7 @@ use chrono::TimeDelta;
 use super::{
     attempt::begin,
     ending::{REFUSED, back_off, cleanup, give_up, given_up, leave, refusal, released},
-    launches, ready,
+    failed_attempt, launches, ready,
     replacement::{self, Replacement, started},
     rolling_out, unbound,
 };
@@ -94,6 +94,7 @@ pub fn rollback(context: &PoolContext<'_>, claim: &NodeClaim, cause: Cause) -> R
     next.effects.extend(failure.map(|failure| failure.note));
     next.effects.extend(rolling_out::restore(context, claim)?);
     next.effects.extend(note_cause(context, claim, &why));
+    next.effects.extend(failed_attempt::note(context, claim, &why)?);
     let has_node_come = context.claims.iter().any(|came| ready::came_after(came, started) && came.node().is_some());
     // A rollback that is repeated must get further than this write.
     let is_noted = context.pool.metadata.stamp(keys::NO_NODE_AT).time().is_some_and(|noted| started < noted && noted <= context.now);

@@ -101,8 +101,14 @@ pub fn lacks_capacity(context: &PoolContext<'_>, claim: &NodeClaim, placeholder:
 
 /// Whether Karpenter's last word is that it can plan no node for this placeholder.
 pub fn is_declined(context: &PoolContext<'_>, placeholder: &Pod) -> Result<bool, Missing> {
+    Ok(karpenters_error(context, placeholder)?.is_some())
+}
+
+/// Returns the reason that Karpenter gives for that.
+pub fn karpenters_error(context: &PoolContext<'_>, placeholder: &Pod) -> Result<Option<String>, Missing> {
     let mut said = context.view.events_about(&placeholder.metadata.name)?.iter();
-    Ok(said.any(|(reporter, said)| reporter != SCHEDULER && said.reason == FAILED_SCHEDULING))
+    let error = said.find(|(reporter, said)| *reporter != SCHEDULER && said.reason == FAILED_SCHEDULING);
+    Ok(error.map(|(_, said)| about(context.name(), said)))
 }
 
 /// Whether a nomination is for this NodeClaim.

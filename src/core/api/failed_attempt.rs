@@ -1,0 +1,46 @@
+//! The cause of the last attempt on a NodeClaim that keeps failing. The NodePool only stores the cause of its last failure.
+
+use serde::{Deserialize, Serialize};
+
+use crate::api::{keys, line, meta::Meta, state::retry_count};
+
+/// From this many failed attempts on, nobody should count on the next one.
+pub const REPEATED: u32 = 2;
+/// Characters that are kept of the cause.
+const CAUSE_LENGTH: usize = 500;
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FailedAttempt {
+    /// Its number, from 1.
+    pub attempt: u32,
+    pub kind: FailureKind,
+    #[serde(deserialize_with = "line::read")]
+    pub why: String,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum FailureKind {
+    /// Karpenter launched no node for the placeholder.
+    NoNode,
+    /// The replacement was Ready, and the rollout of a Deployment failed.
+    Rollout,
+    Other,
+}
+
+impl FailedAttempt {
+    pub fn new(attempt: u32, kind: FailureKind, why: &str) -> Self {
+        Self { attempt, kind, why: why.chars().take(CAUSE_LENGTH).collect() }
+    }
+
+    /// Returns the stored attempt, whatever its number.
+    pub fn read(claim: &Meta) -> Option<Self> {
+        let Self { attempt, kind, why } = serde_json::from_str(claim.annotation(keys::FAILED_ATTEMPT)?).ok()?;
+        Some(Self::new(attempt, kind, &why))
+    }
+
+    /// Returns the stored attempt if no other has failed since. A failed mark stores none.
+    pub fn last(claim: &Meta) -> Option<Self> {
+        Self::read(claim).filter(|stored| stored.attempt == retry_count(claim))
+    }
+}

@@ -1,0 +1,50 @@
+//! Converts between a blocker that a dry run has found and its stored form, so that commands see what a pass saw.
+
+use super::{blocker::Blocker, table::BlockerCode};
+use crate::{
+    api::{
+        events::Reason,
+        karpenter::NodeClaim,
+        rejections::{Rejection, RejectionKind, Rejections},
+    },
+    rotation::{context::PoolContext, rollouts},
+};
+
+/// Stands in for the message of a node that is stored without one.
+const SAME_CAUSE: &str = "the API server rejects a dry run for it, as it does for other nodes";
+
+/// Returns the stored form of a blocker of this node; `None` if it doesn't come from a rejected dry run.
+pub fn to_stored(context: &PoolContext<'_>, claim: &NodeClaim, blocker: &Blocker) -> Option<Rejection> {
+    let kind = match blocker.code {
+        BlockerCode::Refused => RejectionKind::Rotation,
+        BlockerCode::NoRollout if rollouts::is_any_rejected(context, claim) => RejectionKind::Rollout,
+        BlockerCode::Protection if rollouts::is_any_rejected(context, claim) => RejectionKind::Eviction,
+        _ => return None,
+    };
+    Some(Rejection { kind, why: Some(blocker.detail.clone()), remedy: blocker.remedy.clone() })
+}
+
+/// Returns the stored hold of a node, unless this decision does its own dry runs.
+pub fn stored_hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Blocker> {
+    stored(context, claim).filter(|blocker| blocker.code != BlockerCode::Refused)
+}
+
+/// Returns the stored rejection of a node's rotation, unless this decision does its own dry runs.
+pub fn stored_refusal(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Blocker> {
+    let refusal = stored(context, claim).filter(|blocker| blocker.code == BlockerCode::Refused)?;
+    let event = context.notice(Reason::SurgeRefused, refusal.detail.clone()).on(&claim.metadata.name);
+    Some(refusal.with_event(event))
+}
+
+fn stored(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Blocker> {
+    if context.config.rehearse || context.is_in_flight(&claim.metadata.name) {
+        return None;
+    }
+    let Rejection { kind, why, remedy } = Rejections::read(&context.pool.metadata).0.remove(&claim.metadata.name)?;
+    let code = match kind {
+        RejectionKind::Rotation => BlockerCode::Refused,
+        RejectionKind::Rollout => BlockerCode::NoRollout,
+        RejectionKind::Eviction => BlockerCode::Protection,
+    };
+    Some(Blocker { remedy, ..Blocker::new(code, why.unwrap_or(SAME_CAUSE.into())) })
+}

@@ -1,0 +1,50 @@
+//! Stores on a NodeClaim why its attempts keep failing, for `status`.
+
+use super::{launches, replacement::started, unbound};
+use crate::{
+    api::{
+        failed_attempt::{FailedAttempt, FailureKind, REPEATED},
+        karpenter::NodeClaim,
+        keys,
+        state::next_retry_count,
+    },
+    effect::{ClaimWrite, Effect},
+    rotation::{
+        context::PoolContext,
+        rollouts::Record,
+        step::Planned,
+        surge::pod::{PlaceholderState, placeholder_of},
+    },
+    view::Missing,
+};
+
+/// Returns the write for the rollback of an attempt that is not the first to fail.
+pub fn note(context: &PoolContext<'_>, claim: &NodeClaim, why: &str) -> Result<Option<Planned>, Missing> {
+    let attempt = next_retry_count(&claim.metadata);
+    // A rollback that is repeated has removed the evidence, so the first cause stays.
+    let is_noted = FailedAttempt::read(&claim.metadata).is_some_and(|stored| stored.attempt == attempt);
+    if attempt < REPEATED || is_noted {
+        return Ok(None);
+    }
+    let placeholder = placeholder_of(context.view, &claim.metadata.name);
+    let is_launched = launches::after(context, claim, started(context.now, &claim.metadata)).any(|new| new.is("Launched"));
+    let failed = match placeholder {
+        Some(pod) if PlaceholderState::of(placeholder) == PlaceholderState::Unbound && !is_launched => {
+            let error = context.view.or_default(unbound::karpenters_error(context, pod))?;
+            FailedAttempt::new(
+                attempt,
+                FailureKind::NoNode,
+                &error.map_or(why.into(), |error| format!("Karpenter launched no node: {error}")),
+            )
+        }
+        _ if has_unfinished_rollout(context, claim)? => FailedAttempt::new(attempt, FailureKind::Rollout, why),
+        _ => FailedAttempt::new(attempt, FailureKind::Other, why),
+    };
+    let write = ClaimWrite::Note { key: keys::FAILED_ATTEMPT, value: serde_json::to_string(&failed).unwrap_or_default() };
+    Ok(Some(context.dispensable(Effect::Claim(claim.metadata.name.clone(), write))))
+}
+
+fn has_unfinished_rollout(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, Missing> {
+    let Some(record) = Record::of(context, claim) else { return Ok(false) };
+    Ok(!context.view.or_default(record.staying(context, claim))?.is_empty())
+}

@@ -1,0 +1,124 @@
+//! Finds due nodes that passes can't replace until somebody acts, although no hold says so. `status` lists them, and
+//! `plan` and `nodes` promise no replacement. No rule reads this.
+
+use std::collections::BTreeMap;
+
+use crate::{
+    api::{
+        events::Reason,
+        failed_attempt::{FailedAttempt, FailureKind, REPEATED},
+        karpenter::NodeClaim,
+        last_failure::LastFailure,
+        line::first_of,
+        state::{State, retry_count},
+    },
+    headroom,
+    policy::Way,
+    rotation::{
+        blockers::{
+            blocker::Blocker,
+            node::{self, TOGETHER},
+            rejected, replacement,
+            table::BlockerCode,
+        },
+        context::PoolContext,
+        notice::Notice,
+        rollouts,
+    },
+    view::Missing,
+};
+
+/// Further nodes with the same remedy that one message lists.
+const NAMED: usize = 5;
+
+const ALLOW_WRITE: &str = "Let the admission policy, webhook, quota or RBAC role allow that write (docs/runbook.md#refused-writes)";
+const ALLOW_MORE_TYPES: &str = "Allow more or larger instance types in the NodePool. If no allowed type fits all Pods of the node, you can also \
+    set surge.by: Karpenter, which launches several nodes (docs/by-karpenter.md)";
+const FIX_CAUSE: &str = "Fix that cause (docs/runbook.md#noderotationrotationfailed). Passes keep trying";
+
+pub struct Repair {
+    pub why: String,
+    remedy: String,
+}
+
+/// Returns the cause that earlier passes have stored: a rejected dry run, or repeated failures.
+pub fn from_stored_state(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Repair> {
+    if claim.is_leaving() || !context.is_due(&claim.metadata.name) {
+        return None;
+    }
+    let refusal = rejected::stored_refusal(context, claim).map(|refusal| Repair { why: refusal.detail, remedy: ALLOW_WRITE.into() });
+    refusal.or_else(|| repeated_failures(context, claim))
+}
+
+fn repeated_failures(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Repair> {
+    let failures = Some(retry_count(&claim.metadata)).filter(|failures| *failures >= REPEATED)?;
+    let of_pool = || LastFailure::of(&context.pool.metadata).filter(|failure| failure.claim == claim.metadata.name);
+    let (cause, remedy) = match FailedAttempt::last(&claim.metadata) {
+        // Its hold is reported, and ends at the last moment.
+        Some(FailedAttempt { kind: FailureKind::Rollout, .. }) => return None,
+        Some(FailedAttempt { kind: FailureKind::NoNode, why, .. }) => (Some(why), ALLOW_MORE_TYPES),
+        Some(FailedAttempt { kind: FailureKind::Other, why, .. }) => (Some(why), FIX_CAUSE),
+        None => (of_pool().map(|failure| failure.why), FIX_CAUSE),
+    };
+    let cause = cause.unwrap_or_else(|| format!("see `kubectl describe nodeclaim {}`", claim.metadata.name));
+    Some(Repair { why: format!("{failures} attempts in a row have failed: {cause}"), remedy: remedy.into() })
+}
+
+/// Returns why no placeholder can be created for a due node. Passes only find this while a window is open.
+pub fn placeholder_obstacle(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
+    // The room that other rotations take comes back by itself.
+    let is_pool_busy = !context.anchors.is_empty() || context.claims.iter().any(|claim| claim.is_leaving());
+    if context.settings().by == Way::Karpenter || is_pool_busy || !context.is_due(&claim.metadata.name) {
+        return Ok(None);
+    }
+    let blocker = context.view.or_default(replacement::surge(context, claim).map(Result::err))?;
+    Ok(blocker.filter(|blocker| matches!(blocker.code, BlockerCode::Headroom | BlockerCode::Unsatisfiable)))
+}
+
+/// Returns the Events about all such nodes of the NodePool. Nodes with the same remedy share one.
+pub fn events(context: &PoolContext<'_>) -> Result<Vec<Notice>, Missing> {
+    let next = context.candidates().iter().take(TOGETHER).filter_map(|candidate| context.claim(&candidate.claim));
+    let obstacles = Missing::all(next.map(|claim| Ok(placeholder_obstacle(context, claim)?.map(|blocker| (claim, blocker)))))?;
+    let obstacles = obstacles.into_iter().flatten().map(|(claim, blocker)| (claim, repair_of(context, blocker)));
+    let stored = context.claims.iter().filter_map(|claim| Some((*claim, from_stored_state(context, claim)?)));
+    let mut by_remedy: BTreeMap<String, Vec<(&str, String)>> = BTreeMap::new();
+    for (claim, Repair { why, remedy }) in obstacles.chain(stored) {
+        by_remedy.entry(remedy).or_default().push((&claim.metadata.name, why));
+    }
+    let events = by_remedy.iter().filter_map(|(remedy, nodes)| event(context, nodes, remedy));
+    Ok(events.chain(failed_rollouts_in_backoff(context)?).collect())
+}
+
+fn repair_of(context: &PoolContext<'_>, blocker: Blocker) -> Repair {
+    let remedy = match blocker.code {
+        BlockerCode::Headroom => headroom::remedy(context.pool, &context.view.all_pools()),
+        // Its detail ends with the remedy.
+        _ => String::new(),
+    };
+    Repair { why: blocker.detail, remedy }
+}
+
+fn event(context: &PoolContext<'_>, nodes: &[(&str, String)], remedy: &str) -> Option<Notice> {
+    let ((name, why), others) = nodes.split_first()?;
+    let mut sentences = vec![format!("NodeClaim {name} can't be replaced: {}.", why.trim_end_matches('.'))];
+    if !remedy.is_empty() {
+        sentences.push(format!("{remedy}."));
+    }
+    if !others.is_empty() {
+        let names = first_of(others.iter().map(|(name, _)| format!("NodeClaim {name}")), NAMED, [", "; 2]);
+        sentences.push(format!("The same applies to {names}."));
+    }
+    Some(context.notice(Reason::NodeNeedsRepair, sentences.join(" ")).on(*name))
+}
+
+/// Returns the holds by failed rollouts of nodes that wait for their retry. The preview only looks at candidates.
+fn failed_rollouts_in_backoff(context: &PoolContext<'_>) -> Result<Vec<Notice>, Missing> {
+    let has_failed_rollout = |claim: &&&NodeClaim| State::of(&claim.metadata) == State::Failed && !rollouts::failed(claim).is_empty();
+    let is_in_backoff =
+        |claim: &&&NodeClaim| context.is_due(&claim.metadata.name) && !claim.is_leaving() && context.rules().backoff_until(claim).is_some();
+    let holds = context.claims.iter().filter(has_failed_rollout).filter(is_in_backoff).take(TOGETHER).map(|claim| {
+        let hold = context.view.or_default(rollouts::hold(context, claim))?.filter(|hold| hold.code == BlockerCode::NoRollout);
+        Ok(hold.and_then(|hold| node::reported(context, claim, hold).event()))
+    });
+    Ok(Missing::all(holds)?.into_iter().flatten().collect())
+}

@@ -1,0 +1,66 @@
+//! Keeps the NodePool's record of rejected dry runs up to date. A pass repeats some of them outside the window too, so
+//! that `status` shows a repair within minutes.
+
+use super::start::Planning;
+use crate::{
+    api::{
+        karpenter::NodeClaim,
+        keys,
+        rejections::{Rejection, Rejections},
+    },
+    effect::{Effect, PoolWrite},
+    rotation::{
+        blockers::{node, rejected},
+        context::PoolContext,
+        methods::placeholder,
+        step::Planned,
+    },
+    view::Missing,
+};
+
+/// The stored nodes whose dry runs one pass repeats.
+const RECHECKED: usize = 3;
+
+/// Returns the write of the record, if it changes.
+pub fn update(context: &PoolContext<'_>, planning: &Planning) -> Result<Option<Planned>, Missing> {
+    let mut rejections = Rejections::read(&context.pool.metadata);
+    let is_starting = |name: &str| planning.start.as_ref().is_some_and(|start| start.candidate.claim == name);
+    let is_waiting = |name: &str| context.is_due(name) && !context.view.has_drain_begun(name) && !context.is_in_flight(name);
+    rejections.0.retain(|name, _| is_waiting(name) && !is_starting(name));
+    if context.config.rehearse {
+        let skipped = planning.skipped.iter().filter_map(|blocker| Some((context.claim(blocker.bucket()?.0)?, blocker)));
+        let found =
+            skipped.filter_map(|(claim, blocker)| Some((claim.metadata.name.clone(), rejected::to_stored(context, claim, blocker)?)));
+        let found = Rejections(found.collect());
+        // The rounds of requests go to the rotations first.
+        if context.anchors.is_empty() && planning.start.is_none() {
+            recheck(context, &mut rejections, &found)?;
+        }
+        rejections.0.extend(found.0);
+    }
+    let from = context.pool.metadata.annotation(keys::REJECTIONS).map(str::to_owned);
+    let to = rejections.into_annotation();
+    let write = (from != to).then_some(PoolWrite::Note { key: keys::REJECTIONS, from, to });
+    Ok(write.map(|write| context.dispensable(Effect::Pool(context.name().into(), write)).gone_is_fine()))
+}
+
+fn recheck(context: &PoolContext<'_>, stored: &mut Rejections, found: &Rejections) -> Result<(), Missing> {
+    let unchecked = stored.0.keys().filter(|name| !found.0.contains_key(*name)).filter_map(|name| context.claim(name));
+    let results = unchecked.take(RECHECKED).map(|claim| Ok((claim, context.view.or_default(rejection(context, claim))?)));
+    for (claim, rejection) in Missing::all(results)? {
+        match rejection {
+            Some(rejection) => stored.0.insert(claim.metadata.name.clone(), rejection),
+            None => stored.0.remove(&claim.metadata.name),
+        };
+    }
+    Ok(())
+}
+
+/// Returns the rejection that would stop this node if a window were open.
+fn rejection(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Rejection>, Missing> {
+    let Some(candidate) = context.candidates().iter().find(|candidate| candidate.claim == claim.metadata.name) else { return Ok(None) };
+    if let Some(rejection) = node::hold(context, claim)?.and_then(|hold| rejected::to_stored(context, claim, &hold)) {
+        return Ok(Some(rejection));
+    }
+    Ok(placeholder::start(context, candidate, claim)?.err().and_then(|blocker| rejected::to_stored(context, claim, &blocker)))
+}

@@ -146,7 +146,8 @@ fn answer(args: &InitArgs, found: Found, progress: search::Progress<'_>) -> Resu
     let wish = Wish { windows: args.windows.clone(), max_age: args.max_age, existing };
     let mut best = search::best(&fleet, &wish, progress)?;
     best.changes.splice(..0, of_copies);
-    let better = if best.forecast.is_safe() { None } else { windows::better(&fleet, &wish, progress) };
+    let has_trouble = best.forecast.pools.iter().any(|pool| pool.verdict.trouble.is_some());
+    let better = if has_trouble { windows::better(&fleet, &wish, progress) } else { None };
     let rollouts = rollouts::offer(&best, progress);
     Ok(Answer::of(best, better, rollouts, &wish.existing))
 }

@@ -77,6 +77,8 @@ pub struct Reached {
     server: Uri,
     pub terms: Terms,
     pub setup: SetupArgs,
+    /// The clock of all sessions of [`Self::unproven`].
+    clock: Arc<Clock>,
 }
 
 /// The clock of log lines: the local one, until the API server's time is known.
@@ -102,7 +104,7 @@ impl ReachArgs {
 
     pub async fn reach(&self, stop: &Stop) -> Result<Reached, Ended> {
         let (client, server) = self.connect().await.map_err(|error| fail(ExitCode::NotConnected, &chain(&error)))?;
-        Ok(Reached { client, server, terms: self.terms(BUDGET, stop), setup: self.setup.clone() })
+        Ok(Reached { client, server, terms: self.terms(BUDGET, stop), setup: self.setup.clone(), clock: Arc::new(Clock::local()) })
     }
 
     /// How a session uses the cluster.
@@ -140,7 +142,7 @@ impl Reached {
 
     /// A session that has sent no request yet.
     pub fn unproven(&self) -> Session {
-        Session::begin(self.client.clone(), self.terms.clone())
+        Session::begin(self.client.clone(), self.terms.clone()).with_clock(Arc::clone(&self.clock))
     }
 
     pub fn not_ready(&self, error: &Failure) -> Ended {

@@ -82,6 +82,12 @@ impl Session {
         Self { prometheus: Some(prometheus), ..self }
     }
 
+    /// The same session with a clock that other sessions share, so that a wrong local clock is reported once.
+    pub fn with_clock(mut self, clock: Arc<Clock>) -> Self {
+        self.api.clock = clock;
+        self
+    }
+
     async fn query(&self, query: &str) -> QueryResult {
         let Some(prometheus) = &self.prometheus else {
             let last = self.lease().await.ok().flatten().and_then(|record| record.last);

@@ -2,6 +2,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    fmt,
     ops::{Range, RangeInclusive},
     sync::Arc,
 };
@@ -14,6 +15,7 @@ use k8s_openapi::{
         util::intstr::IntOrString,
     },
 };
+use serde::{Serialize, Serializer};
 
 use super::size::Size;
 use crate::{
@@ -84,13 +86,43 @@ pub struct Given {
     pub deployments: Arc<Deployments>,
     /// The namespaces whose label opts their Deployments in to rollouts.
     pub rollout_namespaces: BTreeSet<String>,
+    pub left_out: Vec<LeftOut>,
+}
+
+/// Objects of the cluster that a forecast doesn't include.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum LeftOut {
+    /// NodeClaims that have expired before the forecast begins, as in an old dump.
+    Expired {
+        claims: usize,
+        /// The creation of the newest NodeClaim, which is the earliest time at which the dump can have been taken.
+        newest: Time,
+    },
+    /// An object or a list that can't be read, with the reason.
+    Unread(String),
+}
+
+impl fmt::Display for LeftOut {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Expired { claims: 1, .. } => formatter.write_str("1 NodeClaim that expired before the forecast begins"),
+            Self::Expired { claims, .. } => write!(formatter, "{claims} NodeClaims that expired before the forecast begins"),
+            Self::Unread(words) => formatter.write_str(words),
+        }
+    }
+}
+
+impl Serialize for LeftOut {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(self)
+    }
 }
 
 #[derive(Debug, Clone)]
 pub struct GivenNode {
     pub claim: Shared<NodeClaim>,
     pub node: Shared<Node>,
-    /// Its Pods that never move: those of DaemonSets, static ones, and those that have ended.
+    /// Its Pods that never move: those of DaemonSets, static ones, and those that are stuck in termination.
     pub residents: Vec<Shared<Pod>>,
     pub capacity: Size,
     pub usable: Size,

@@ -9,6 +9,7 @@ mod bodies;
 mod clocks;
 mod clusters;
 mod drift;
+mod dumps;
 mod files;
 mod hangs;
 mod idle;

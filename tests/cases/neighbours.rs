@@ -129,8 +129,8 @@ fn y03_a_workload_that_is_itself_too_large_is_judged_by_the_part_that_was_read()
 #[test]
 fn y02_a_forecast_goes_on_and_names_what_it_left_out() {
     let server = shop(Server::healthy(), 2).with(old_replica_sets());
-    server.run("simulate --from-cluster --days 3").logs("the ReplicaSets in namespace shop are left out").prints("safe?");
-    server.run("init --window 'daily 01:00-05:00'").logs("the ReplicaSets in namespace shop are left out").prints("kind: RotationPolicy");
+    server.run("simulate --from-cluster --days 3").prints("Left out: the ReplicaSets in namespace shop").prints("Yes, except for");
+    server.run("init --window 'daily 01:00-05:00'").logs("Left out: the ReplicaSets in namespace shop").prints("kind: RotationPolicy");
 }
 
 #[test]
@@ -145,7 +145,7 @@ fn a_forecast_advises_no_rollout_for_a_recreated_deployment_unless_its_neighbour
         server.run("simulate --from-cluster --days 3 -o json").exits(0)
     };
     forecast(0).prints(r#""remedy": "replica""#);
-    forecast(TOO_MANY).prints(r#""remedy": "rollout""#).logs("the Deployments of namespace shop are left out");
+    forecast(TOO_MANY).prints(r#""remedy": "rollout""#).prints("the Deployments in namespace shop: ");
 }
 
 #[test]

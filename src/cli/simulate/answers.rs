@@ -46,13 +46,16 @@ pub fn answers(forecast: &Forecast) -> [Answer; 3] {
 
 fn verdict(forecast: &Forecast) -> (String, Tone) {
     let exceptions: BTreeSet<Exception> = forecast.pools.iter().flat_map(|pool| pool.verdict.exceptions.keys()).copied().collect();
-    if let Some(trouble) = forecast.pools.iter().find_map(|pool| pool.verdict.trouble) {
+    let phrase = |kind: Exception| format!("{} ({})", exception(kind), names(forecast, |pool| pool.verdict.exceptions.contains_key(&kind)));
+    let left_out = (!forecast.left_out.is_empty()).then(|| "objects that were left out".to_owned());
+    let exceptions = Vec::from_iter(exceptions.into_iter().map(phrase).chain(left_out));
+    if forecast.has_left_out_all_nodes() {
+        ("Unknown: all nodes were left out.".into(), Tone::Bad)
+    } else if let Some(trouble) = forecast.pools.iter().find_map(|pool| pool.verdict.trouble) {
         let pools = names(forecast, |pool| pool.verdict.trouble.map(cause) == Some(cause(trouble)));
         (format!("No: {} in {pools}.", cause(trouble)), Tone::Bad)
     } else if !exceptions.is_empty() {
-        let phrase =
-            |kind: Exception| format!("{} ({})", exception(kind), names(forecast, |pool| pool.verdict.exceptions.contains_key(&kind)));
-        (format!("Yes, except for {}.", Vec::from_iter(exceptions.into_iter().map(phrase)).join(", and for ")), Tone::Doubtful)
+        (format!("Yes, except for {}.", exceptions.join(", and for ")), Tone::Doubtful)
     } else if forecast.needs_no_passes() {
         ("Yes, also without noderotation: no node expires, and your budgets keep a new image in the windows.".into(), Tone::Good)
     } else {

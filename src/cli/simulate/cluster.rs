@@ -1,4 +1,6 @@
-//! Reads the fleet of a cluster: NodePools, NodeClaims, their Nodes, and the Pods on some of the Nodes with their budgets and volumes.
+//! Reads the fleet of a cluster: NodePools, NodeClaims, Nodes, and all Pods with their workloads, budgets and volumes.
+//!
+//! Each list is read in a session of its own, so the size limits of a pass apply to that list and not to the cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,12 +8,7 @@ use futures::{StreamExt, stream};
 
 use super::{ClusterArgs, files::Found};
 use crate::{
-    api::{
-        deployment::{Deployment, Deployments},
-        pod::Pod,
-        scale::{Controller, Scales},
-        shared::Shared,
-    },
+    api::{deployment::Deployment, pod::Pod, scale::Controller, shared::Shared},
     cli::{
         ExitCode,
         exit::{Ended, fail},
@@ -20,16 +17,12 @@ use crate::{
     cluster::Cluster,
     kube::fleet::{self, fleet},
     pods::{volume_claims, workload::Workload},
-    view::{NO_NODE, NO_POOL, Need, Unread, View},
+    view::{Facts, NO_NODE, NO_POOL, Need, Unread, Unreadable, View},
     world::scenario::objects::Objects,
 };
 
-/// Nodes whose Pods are read, by one request each. They are evenly spread over all names.
-const SAMPLE: usize = 200;
-/// A session has the limits of a pass, which reads far fewer Pods.
-const IN_A_SESSION: usize = 16;
-const VOLUMES_IN_A_SESSION: usize = 100;
-const NAMESPACES_AT_ONCE: usize = 4;
+/// Lists that are read concurrently.
+const AT_ONCE: usize = 8;
 
 /// The fleet of the cluster; nothing unless `--from-cluster` asks for it.
 pub fn found(args: &ClusterArgs) -> Result<Found, ExitCode> {
@@ -47,94 +40,111 @@ pub fn found(args: &ClusterArgs) -> Result<Found, ExitCode> {
 
 async fn load(reached: &Reached) -> Result<Found, Ended> {
     let session = reached.unproven();
-    let mut view = fleet(&session).await.map_err(|error| reached.not_ready(&error))?;
+    let View { policies, pools, claims, unreadable, .. } = fleet(&session).await.map_err(|error| reached.not_ready(&error))?;
     let config = reached.config(&session).await;
-    for unreadable in &view.unreadable {
-        crate::cli::exit::say(&format!(
-            "warning: {} {} can't be read and is left out: {}",
-            unreadable.kind, unreadable.name, unreadable.why
-        ));
-    }
-    let needs: BTreeSet<Need> = view.pools.keys().cloned().chain([NO_POOL.into()]).map(Need::NodesOfPool).collect();
-    session.read(&mut view, &needs).await;
-    let named: BTreeSet<String> = view.claims.values().filter_map(|claim| claim.node().map(str::to_owned)).collect();
-    let others: BTreeSet<String> = view.nodes_of_pool(NO_POOL).into_iter().flat_map(BTreeMap::keys).cloned().collect();
-    let [mut sample, of_others] =
-        [&named, &others].map(|all| BTreeSet::from_iter(all.iter().step_by(all.len().div_ceil(SAMPLE).max(1)).cloned()));
-    for nodes in Vec::from_iter(sample.iter().chain(&of_others)).chunks(IN_A_SESSION) {
-        let needs = nodes.iter().flat_map(|node| [Need::Node((*node).clone()), Need::PodsOn((*node).clone())]);
-        reached.unproven().read(&mut view, &needs.collect()).await;
-    }
-    // Pending Pods count in their workloads.
-    reached.unproven().read(&mut view, &[Need::PodsOn(NO_NODE.into())].into()).await;
-    let pods: Vec<Shared<Pod>> =
-        std::mem::take(&mut view.facts.pods_on).into_values().flat_map(|pods| pods.to_vec()).map(Shared::from).collect();
-    let namespaces: BTreeSet<Need> = pods.iter().map(|pod| Need::BudgetsIn(pod.metadata.namespace.clone())).collect();
-    reached.unproven().read(&mut view, &namespaces).await;
-    if config.rollouts {
-        reached.unproven().read(&mut view, &[Need::RolloutNamespaces].into()).await;
-    }
-    // Beside a sample of the Pods, the true numbers would show missing ones.
-    if sample == named && of_others == others {
-        let scale = |workload: Workload| Some(Need::Scales(workload.namespace().into(), Controller::of(workload.kind())?));
-        reached.unproven().read(&mut view, &pods.iter().filter_map(|pod| scale(Workload::of(pod)?)).collect()).await;
-    }
-    let claims = pods.iter().flat_map(|pod| volume_claims(pod).map(|claim| Need::Volume(pod.metadata.namespace.clone(), claim.into())));
-    for volumes in Vec::from_iter(claims).chunks(VOLUMES_IN_A_SESSION) {
-        reached.unproven().read(&mut view, &volumes.iter().cloned().collect()).await;
-    }
-    for (need, why) in &view.facts.failed {
-        leave_out(&need.to_string(), why)?;
-    }
-    let deployments = deployments(reached, &pods).await?;
-    sample.retain(|node| !view.facts.failed.contains_key(&Need::PodsOn(node.clone())));
-    let now = session.now();
-    let sampled = (sample.len() < named.len()).then_some(sample);
-    let View { policies, pools, claims, facts, .. } = view;
-    let mut nodes: BTreeMap<_, _> = facts.nodes_of_pool.into_values().flat_map(|nodes| nodes.as_ref().clone()).collect();
-    nodes.extend(facts.nodes.into_iter().filter_map(|(name, whole)| Some((name, whole?))));
-    let budgets = facts.budgets.into_values().flat_map(|budgets| budgets.into_vec()).collect();
-    let mut scales: BTreeMap<String, Scales> = BTreeMap::new();
-    facts.scales.into_iter().for_each(|((namespace, _), found)| scales.entry(namespace).or_default().extend(found));
-    let rollout_namespaces = facts.rollout_namespaces.unwrap_or_default();
-    let objects = Objects {
-        pools,
-        claims,
-        nodes,
-        pods,
-        volumes: facts.volumes,
-        scales,
-        deployments,
-        rollout_namespaces,
-        budgets: Some(budgets),
-        sampled,
-    };
-    if objects.is_empty() {
+    let left_out = unreadable.iter().map(|Unreadable { kind, name, why, .. }| format!("{kind} {name} can't be read: {why}")).collect();
+    let mut reader = Reader { reached, objects: Objects { pools, claims, left_out, ..Objects::default() } };
+    reader.read_nodes_and_pods().await?;
+    reader.read_workloads().await?;
+    reader.read_deployments().await?;
+    if reader.objects.is_empty() {
         return Err(fail(ExitCode::Usage, "there is no NodePool in this cluster"));
     }
-    Ok(Found { objects, policies, now: Some(now), config: Some(config), ..Found::default() })
+    Ok(Found { objects: reader.objects, policies, now: Some(session.now()), config: Some(config), ..Found::default() })
 }
 
-/// Their strategies decide whether a rollout can end a gap.
-async fn deployments(reached: &Reached, pods: &[Shared<Pod>]) -> Result<Deployments, Ended> {
-    let workloads = pods.iter().filter_map(|pod| Workload::of(pod)).filter(|workload| workload.kind() == "Deployment");
-    let namespaces = BTreeSet::from_iter(workloads.map(|workload| workload.namespace().to_owned()));
-    let read = async |namespace| (namespace, fleet::deployments(&reached.unproven(), namespace).await);
-    let lists: Vec<_> = stream::iter(namespaces.iter().map(String::as_str)).map(read).buffered(NAMESPACES_AT_ONCE).collect().await;
-    let mut deployments = Deployments::new();
-    for (namespace, list) in lists {
-        match list {
-            Ok(list) => deployments.extend(list.into_iter().map(Deployment::with_its_key)),
-            Err(why) => leave_out(&format!("the Deployments of namespace {namespace}"), &why)?,
+struct Reader<'a> {
+    reached: &'a Reached,
+    objects: Objects,
+}
+
+impl Reader<'_> {
+    async fn read_nodes_and_pods(&mut self) -> Result<(), Ended> {
+        let pools = self.objects.pools.keys().cloned().chain([NO_POOL.into()]);
+        self.read_each(pools.map(Need::NodesOfPool).collect()).await?;
+        let of_claims = self.objects.claims.values().filter_map(|claim| claim.node().map(str::to_owned));
+        let nodes = BTreeSet::from_iter(of_claims.chain(self.objects.nodes.keys().cloned()));
+        self.read_each(nodes.iter().cloned().map(Need::Node).collect()).await?;
+        // Pending Pods count in their workloads.
+        self.read_each(nodes.into_iter().chain([NO_NODE.into()]).map(Need::PodsOn).collect()).await
+    }
+
+    /// Reads the PodDisruptionBudgets, replica counts, volumes and namespace labels that apply to the Pods.
+    async fn read_workloads(&mut self) -> Result<(), Ended> {
+        let mut needs = BTreeSet::from([Need::RolloutNamespaces]);
+        for pod in &self.objects.pods {
+            let namespace = &pod.metadata.namespace;
+            let controller = Workload::of(pod).and_then(|workload| Controller::of(workload.kind()));
+            needs.insert(Need::BudgetsIn(namespace.clone()));
+            needs.extend(controller.map(|controller| Need::Scales(namespace.clone(), controller)));
+            needs.extend(volume_claims(pod).map(|claim| Need::Volume(namespace.clone(), claim.into())));
         }
+        self.read_each(needs).await
     }
-    Ok(deployments)
+
+    /// Reads the Deployments of the Pods. Their strategies decide whether a rollout can prevent an outage.
+    async fn read_deployments(&mut self) -> Result<(), Ended> {
+        let reached = self.reached;
+        let namespaces = namespaces_with_deployments(&self.objects.pods);
+        let read = async |namespace| (namespace, fleet::deployments(&reached.unproven(), namespace).await);
+        let mut lists = stream::iter(namespaces.iter().map(String::as_str)).map(read).buffered(AT_ONCE);
+        while let Some((namespace, list)) = lists.next().await {
+            match list {
+                Ok(list) => self.objects.deployments.extend(list.into_iter().map(Deployment::with_its_key)),
+                Err(why) => self.leave_out(&format!("the Deployments in namespace {namespace}"), &why)?,
+            }
+        }
+        Ok(())
+    }
+
+    async fn read_each(&mut self, needs: BTreeSet<Need>) -> Result<(), Ended> {
+        let reached = self.reached;
+        let claims = Vec::from_iter(self.objects.claims.values().cloned());
+        let claim_on = BTreeMap::from_iter(claims.iter().filter_map(|claim| Some((claim.node()?, claim))));
+        let read = async |need: Need| {
+            // An error about the Pods of a node names the NodePool of its NodeClaim.
+            let claim = if let Need::PodsOn(node) = &need { claim_on.get(node.as_str()).copied() } else { None };
+            let mut view = View::default();
+            view.claims.extend(claim.map(|claim| (claim.metadata.name.clone(), claim.clone())));
+            reached.unproven().read(&mut view, &[need].into()).await;
+            view.facts
+        };
+        let mut answers = stream::iter(needs).map(read).buffered(AT_ONCE);
+        while let Some(facts) = answers.next().await {
+            self.store(facts)?;
+        }
+        Ok(())
+    }
+
+    fn store(&mut self, facts: Facts) -> Result<(), Ended> {
+        facts.failed.iter().try_for_each(|(need, why)| self.leave_out(&need.to_string(), why))?;
+        let objects = &mut self.objects;
+        objects.nodes.extend(facts.nodes_of_pool.values().flat_map(|nodes| nodes.as_ref().clone()));
+        objects.nodes.extend(facts.nodes.into_iter().filter_map(|(name, whole)| Some((name, whole?))));
+        for (node, pods) in facts.pods_on {
+            objects.sampled.get_or_insert_default().insert(node);
+            objects.pods.extend(pods.iter().cloned().map(Shared::from));
+        }
+        objects.budgets.get_or_insert_default().extend(facts.budgets.into_values().flat_map(|budgets| budgets.into_vec()));
+        for ((namespace, _), scales) in facts.scales {
+            objects.scales.entry(namespace).or_default().extend(scales);
+        }
+        objects.volumes.extend(facts.volumes);
+        objects.rollout_namespaces.extend(facts.rollout_namespaces.into_iter().flatten());
+        Ok(())
+    }
+
+    /// Records a list that is over a size limit. Any other failure ends the command.
+    fn leave_out(&mut self, list: &str, why: &Unread) -> Result<(), Ended> {
+        match why {
+            Unread::OverLimit(why) => self.objects.left_out.push(format!("{list}: {why}")),
+            Unread::Failed(why) => return Err(fail(ExitCode::Failed, why)),
+        }
+        Ok(())
+    }
 }
 
-fn leave_out(objects: &str, why: &Unread) -> Result<(), Ended> {
-    match why {
-        Unread::OverLimit(why) => crate::cli::exit::say(&format!("warning: {objects} are left out: {why}")),
-        Unread::Failed(why) => return Err(fail(ExitCode::Failed, why)),
-    }
-    Ok(())
+fn namespaces_with_deployments(pods: &[Shared<Pod>]) -> BTreeSet<String> {
+    let deployments = pods.iter().filter_map(|pod| Workload::of(pod)).filter(|workload| workload.kind() == "Deployment");
+    deployments.map(|workload| workload.namespace().to_owned()).collect()
 }

@@ -172,7 +172,8 @@ pub fn remarks(forecast: &Forecast) -> Vec<String> {
         };
         format!("With {way} {nodes} inside windows and {} at other hours{last}.", drift.elsewhere)
     });
-    told.into_iter().map(|(remark, pools)| format!("{}: {remark}", pools.join(", "))).chain(drift).collect()
+    let left_out = forecast.left_out.iter().map(|objects| format!("Left out: {objects}"));
+    left_out.chain(told.into_iter().map(|(remark, pools)| format!("{}: {remark}", pools.join(", ")))).chain(drift).collect()
 }
 
 pub fn remarks_on(forecast: &Forecast, pool: &PoolForecast) -> Vec<String> {

@@ -24,7 +24,10 @@ use crate::{
         findings::Finding,
         window::{Closure, Occurrence},
     },
-    world::history::{Condition, Entry, Event, Gap, Gaps, MostDown, Moved, is_open},
+    world::{
+        fleet::LeftOut,
+        history::{Condition, Entry, Event, Gap, Gaps, MostDown, Moved, is_open},
+    },
 };
 
 #[derive(Debug, Clone, PartialEq, Serialize)]
@@ -35,6 +38,7 @@ pub struct Forecast {
     pub from: Time,
     pub to: Time,
     pub assumed: Vec<String>,
+    pub left_out: Vec<LeftOut>,
     /// Whether the fleet is made up.
     #[serde(rename = "example")]
     pub is_example: bool,
@@ -171,6 +175,7 @@ impl Forecast {
             from: scenario.from,
             to: scenario.until,
             assumed: scenario.assumed.clone(),
+            left_out: scenario.given.left_out.clone(),
             is_example: false,
             gaps: gaps::by_workload(forecasts.iter().map(|pool| (&pool.windows[..], [&pool.gaps[..], &pool.gaps_without]))),
             pools: forecasts,
@@ -183,7 +188,12 @@ impl Forecast {
     }
 
     pub fn is_safe(&self) -> bool {
-        self.pools.iter().all(|pool| pool.verdict.trouble.is_none())
+        !self.has_left_out_all_nodes() && self.pools.iter().all(|pool| pool.verdict.trouble.is_none())
+    }
+
+    /// Whether the forecast proves nothing, because no node of the cluster is in it.
+    pub fn has_left_out_all_nodes(&self) -> bool {
+        !self.left_out.is_empty() && self.sum(|pool| pool.nodes) == 0
     }
 
     pub fn needs_no_passes(&self) -> bool {

@@ -19,13 +19,13 @@ use crate::{
         pod::Pod,
         scale::Scales,
         shared::Shared,
-        time::{Time, to_annotation},
+        time::Time,
     },
     headroom::overflow,
-    pods::{eviction::is_waited_for, node_of, pod_name, template::Rules},
+    pods::{eviction::is_waited_for, is_completed, node_of, pod_name, template::Rules},
     view::Volume,
     world::{
-        fleet::{Given, GivenNode, PoolSpec, WorkloadSpec},
+        fleet::{Given, GivenNode, LeftOut, PoolSpec, WorkloadSpec},
         size::Size,
     },
 };
@@ -51,8 +51,10 @@ pub struct Objects {
     pub rollout_namespaces: BTreeSet<String>,
     /// PodDisruptionBudgets; `None` if they are unknown.
     pub budgets: Option<Vec<PodDisruptionBudget>>,
-    /// The Nodes whose Pods are known; `None` for all.
+    /// The Nodes whose Pods are known; `None` for all. A node is missing here if its Pods are over a size limit.
     pub sampled: Option<BTreeSet<String>>,
+    /// The objects and lists that can't be read, each with the reason.
+    pub left_out: Vec<String>,
 }
 
 /// The beginning of a forecast.
@@ -82,6 +84,7 @@ impl Objects {
 
     pub fn fleet(mut self, numbers: &Numbers, instead: &Instead, from: Time) -> Fleet {
         let mut assumed = Vec::new();
+        self.normalize();
         self.complete(&mut assumed);
         // The ages show nothing about a lifetime that is only tried.
         if instead.expire_after.is_none() {
@@ -96,7 +99,7 @@ impl Objects {
         }
         let mut pools: Vec<PoolSpec> = self.pools.values().map(|pool| self.pool(pool, from)).collect();
         assumed.extend(self.on_hanging(from));
-        let late = self.claims.values().filter(|claim| claim.pool().is_some() && is_late(claim, from) && !hangs(claim, from)).count();
+        let left_out = self.left_out.iter().cloned().map(LeftOut::Unread).chain(self.expired_claims(from)).collect();
         if self.claims.is_empty() {
             assumed.extend(self.make_up_nodes(&mut pools, numbers, from));
         }
@@ -111,11 +114,22 @@ impl Objects {
         let starting = pools.iter().flat_map(|pool| &pool.given).filter(|given| given.is_starting(from));
         assumed
             .extend(naming("NodeClaims that are starting become Ready", starting.map(|given| given.claim.metadata.name.clone()).collect()));
-        if late > 0 {
-            let at = to_annotation(from);
-            assumed.push(format!("{late} NodeClaims have passed their deadline by {at} and are left out: --from takes an earlier time"));
+        Fleet { pools, given: Given { left_out, ..given }, assumed }
+    }
+
+    /// Removes the differences between a cluster and a dump of it: the order of the objects, and completed Pods.
+    fn normalize(&mut self) {
+        self.pods.retain(|pod| !is_completed(pod));
+        self.pods.sort_by_cached_key(|pod| (pod.metadata.namespace.clone(), pod.metadata.name.clone()));
+        if let Some(budgets) = &mut self.budgets {
+            budgets.sort_by_cached_key(|budget| (budget.metadata.namespace.clone(), budget.metadata.name.clone()));
         }
-        Fleet { pools, given, assumed }
+    }
+
+    fn expired_claims(&self, from: Time) -> Option<LeftOut> {
+        let claims = self.claims.values().filter(|claim| claim.pool().is_some() && is_late(claim, from) && !hangs(claim, from)).count();
+        let newest = self.claims.values().filter_map(|claim| claim.metadata.creation_timestamp).max()?;
+        (claims > 0).then_some(LeftOut::Expired { claims, newest })
     }
 
     fn on_hanging(&self, from: Time) -> Option<String> {

@@ -27,7 +27,7 @@ use crate::{
         step::{Step, Wait},
     },
     world::{
-        fleet::{Given, Model},
+        fleet::{Given, LeftOut, Model},
         history::{Condition, Entry, Event},
         models::{World, pool::Pool},
         run::wait_after,
@@ -282,7 +282,7 @@ fn objects_become_a_fleet_and_what_is_left_out_is_told() {
     let Fleet { pools, given, assumed } = fleet_of(objects());
     let [pool] = pools.as_slice() else { panic!("{pools:?}") };
     assert_eq!(Vec::from_iter(pool.claims().map(|(name, _)| name)), ["a", "b"]);
-    assert_eq!(assumed, ["1 NodeClaims have passed their deadline by 2026-12-01T00:00:00Z and are left out: --from takes an earlier time"]);
+    assert_eq!((assumed, &given.left_out[..]), (vec![], &[LeftOut::Expired { claims: 1, newest: day(-3) }][..]));
     let annotations: Vec<_> = pool.pool.metadata.annotations.keys().collect();
     assert_eq!(annotations, ["noderotation.io/freeze"]);
     assert_eq!(nodes(&given), ["node-a", "node-b", "node-b"]);
@@ -310,20 +310,12 @@ fn missing_kinds_are_filled_in_and_told() {
     let claims_only = Objects { pools: BTreeMap::new(), nodes: BTreeMap::new(), budgets: None, ..objects() };
     let Fleet { pools, assumed, .. } = fleet_of(claims_only);
     assert_eq!(pools[0].pool.spec.template.spec.expire_after.as_deref(), Some("336h"));
-    assert_eq!(assumed.len(), 3, "{assumed:?}");
+    assert_eq!(assumed.len(), 2, "{assumed:?}");
     let nodes_only = Objects { claims: BTreeMap::new(), ..objects() };
     let instead = Instead { expire_after: Some("480h".into()), grace: None };
     let Fleet { pools, assumed, .. } = nodes_only.fleet(&numbers(), &instead, day(0));
     assert_eq!(pools[0].given[0].claim.spec.expire_after.as_deref(), Some("480h"));
     assert_eq!(assumed.len(), 1, "{assumed:?}");
-}
-
-#[test]
-fn nodes_whose_pods_are_not_known_are_like_the_others() {
-    let sampled = Some(std::collections::BTreeSet::from(["node-a".to_owned()]));
-    let mut some = Objects { sampled, ..objects() };
-    some.pods.retain(|pod| pod.spec.as_ref().is_some_and(|spec| spec.node_name.as_deref() == Some("node-a")));
-    assert_eq!(nodes(&fleet_of(some).given), ["node-a", "node-b"]);
 }
 
 /// The claims whose drains were ended by force, where these of the three Pods carry such a do-not-disrupt. One of them

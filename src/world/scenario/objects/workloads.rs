@@ -19,8 +19,7 @@ use crate::{
     pods::{
         budgets::Budgets,
         eviction::{self, has_failed_to_sync, is_stuck},
-        has_volume, is_completed, is_daemonset, is_mirror, is_placeholder, is_ready, node_of, phase, pod_name, runs_to_completion,
-        volume_claims,
+        has_volume, is_daemonset, is_mirror, is_placeholder, is_ready, node_of, phase, pod_name, runs_to_completion, volume_claims,
         workload::Workload,
     },
     view::Volume,
@@ -44,17 +43,13 @@ impl Objects {
         // A manifest of a Pod has neither a node nor a status.
         self.pods.retain(|pod| !is_placeholder(pod, keys::DEFAULT_NAMESPACE) && (node_of(pod).is_some() || !phase(pod).is_empty()));
         self.pods.iter_mut().for_each(assume_ready);
-        if let Some(sampled) = &self.sampled {
-            let (known, all) = (sampled.len(), self.claims.len());
-            assumed.push(format!("the Pods of {known} of {all} nodes were read: the others are taken to be like them, which hides gaps"));
-            let copies: Vec<Shared<Pod>> = pools.iter().flat_map(|pool| copies(&self.pods, &pool.given, sampled)).collect();
-            self.pods.extend(copies);
-        }
         let mut nodes: BTreeMap<String, &mut GivenNode> =
             pools.iter_mut().flat_map(|pool| &mut pool.given).map(|given| (given.node.metadata.name.clone(), given)).collect();
+        let unread = nodes.keys().filter(|node| self.sampled.as_ref().is_some_and(|known| !known.contains(*node)));
+        assumed.extend(naming("nodes whose Pods were left out are simulated as empty", unread.cloned().collect()));
         let mut pods = Vec::new();
         for pod in std::mem::take(&mut self.pods) {
-            let stays = is_daemonset(&pod) || is_mirror(&pod) || is_completed(&pod) || is_stuck(&pod, from);
+            let stays = is_daemonset(&pod) || is_mirror(&pod) || is_stuck(&pod, from);
             match node_of(&pod).and_then(|node| nodes.get_mut(node)) {
                 Some(given) if stays => given.residents.push(pod),
                 None if stays => {}
@@ -81,6 +76,7 @@ impl Objects {
             scales: self.scales,
             deployments: Arc::new(self.deployments),
             rollout_namespaces: self.rollout_namespaces,
+            ..Given::default()
         }
     }
 
@@ -161,25 +157,6 @@ fn assume_ready(pod: &mut Shared<Pod>) {
         status.phase = Some("Running".into());
         status.conditions = Some(vec![ready].into());
     }
-}
-
-/// Pods for the nodes of a pool that were not read: copies of those on the others, in turn.
-fn copies(pods: &[Shared<Pod>], nodes: &[GivenNode], sampled: &BTreeSet<String>) -> Vec<Shared<Pod>> {
-    let (read, unread): (Vec<&str>, Vec<&str>) =
-        nodes.iter().map(|given| given.node.metadata.name.as_str()).partition(|node| sampled.contains(*node));
-    let on = |node: &str| Vec::from_iter(pods.iter().filter(|pod| node_of(pod) == Some(node)));
-    let read: Vec<Vec<&Shared<Pod>>> = read.into_iter().map(on).collect();
-    let copy = |pod: &Shared<Pod>, node: &str| {
-        let mut pod = pod.clone();
-        pod.metadata.name = format!("{}-on-{node}", pod.metadata.name);
-        pod.metadata.uid = format!("{}-on-{node}", pod.metadata.uid);
-        let spec = pod.spec.get_or_insert_default();
-        spec.node_name = Some(node.into());
-        // The volume is in the zone of the original.
-        spec.volumes = None;
-        pod
-    };
-    unread.into_iter().zip(read.iter().cycle()).flat_map(|(node, pods)| pods.iter().map(move |pod| copy(pod, node))).collect()
 }
 
 fn given_pod(object: Shared<Pod>, from: Time) -> GivenPod {

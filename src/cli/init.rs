@@ -34,6 +34,7 @@ mod prices;
 mod rollouts;
 mod search;
 mod text;
+mod trial;
 mod windows;
 
 use answer::Answer;
@@ -124,7 +125,7 @@ fn in_cluster(_: &InitArgs) -> Result<Found, ExitCode> {
     Ok(Found::default())
 }
 
-fn answer(args: &InitArgs, found: Found, progress: search::Progress<'_>) -> Result<Answer, String> {
+fn answer(args: &InitArgs, found: Found, progress: trial::Progress<'_>) -> Result<Answer, String> {
     let found = files::or_else(&args.cluster.fleet.files, found)?;
     if found.objects.is_empty() {
         return Err("there is no NodePool in what was given: -f takes manifests, or the output of `kubectl get -o yaml`".into());
@@ -146,10 +147,10 @@ fn answer(args: &InitArgs, found: Found, progress: search::Progress<'_>) -> Resu
     let wish = Wish { windows: args.windows.clone(), max_age: args.max_age, existing };
     let mut best = search::best(&fleet, &wish, progress)?;
     best.changes.splice(..0, of_copies);
-    let has_trouble = best.forecast.pools.iter().any(|pool| pool.verdict.trouble.is_some());
-    let better = if has_trouble { windows::better(&fleet, &wish, progress) } else { None };
-    let rollouts = rollouts::offer(&best, progress);
-    Ok(Answer::of(best, better, rollouts, &wish.existing))
+    let better = if best.is_safe() { None } else { windows::better(&fleet, &wish, progress) };
+    progress("without noderotation");
+    let (rollouts, forecast) = trial::side_by_side(|| rollouts::offer(&best, progress), || best.complete_forecast());
+    Ok(Answer::of(best, forecast, better, rollouts, &wish.existing))
 }
 
 fn refused_by_eks(Rule { pool: spec, policy, schedule, derivation, .. }: &Rule<'_>) -> Option<String> {

@@ -63,6 +63,7 @@ pub struct Scenario {
 }
 
 /// The future of one pool, under passes or without them.
+#[derive(Clone, Default)]
 pub struct Played {
     pub history: Vec<Entry>,
     pub conditions: BTreeMap<&'static str, Condition>,
@@ -107,9 +108,27 @@ impl Played {
 impl Scenario {
     /// Plays the pools with passes and without. The result depends only on the scenario.
     pub fn play(&self, on_day: OnDay<'_>) -> Forecast {
+        self.forecast(self.play_with_passes(on_day), self.play_without_passes())
+    }
+
+    /// Plays the side with noderotation, and returns one history for each pool.
+    pub fn play_with_passes(&self, on_day: OnDay<'_>) -> Vec<Played> {
+        self.play_pools(&self.rules(), Some(&self.passes()), on_day)
+    }
+
+    /// Plays the cluster as it is today, and returns one history for each pool.
+    pub fn play_without_passes(&self) -> Vec<Played> {
+        self.play_pools(&self.rules(), None, &|_| ())
+    }
+
+    /// Sums up the side with noderotation alone, which decides the verdicts. All figures of the other side are zero.
+    pub fn one_sided_forecast(&self, with: Vec<Played>) -> Forecast {
+        self.forecast(with, vec![Played::default(); self.pools.len()])
+    }
+
+    /// Sums up the histories of both sides.
+    pub fn forecast(&self, with: Vec<Played>, without: Vec<Played>) -> Forecast {
         let rules = self.rules();
-        let without = self.play_pools(&rules, None, on_day);
-        let with = self.play_pools(&rules, Some(&self.passes()), on_day);
         let drift = Vec::from_iter(self.count_drifted(&rules, &with));
         let played = rules.iter().zip(with.into_iter().zip(without));
         let forecasts = played.map(|(rule, (with, without))| PoolForecast::of(self, rule, with, without));
@@ -124,8 +143,7 @@ impl Scenario {
         if daily.policies == self.policies {
             return None;
         }
-        let rules = daily.rules();
-        let played = daily.play_pools(&rules, Some(&daily.passes()), on_day);
+        let (rules, played) = (daily.rules(), daily.play_with_passes(on_day));
         let fates = played.iter().zip(&rules).map(|(played, rule)| Fate::of(played, &rule.open, self.from, 0));
         Some(fates.fold(Daily::default(), |sum, fate| Daily { ended: sum.ended + fate.ended, expired: sum.expired + fate.expired }))
     }
@@ -140,10 +158,7 @@ impl Scenario {
                 policy.settings.drift_in_windows = drift_in_windows;
                 policy.settings.replace_drifted = false;
             }
-            let play = || {
-                let rules = other.rules();
-                other.count_drifted(&rules, &other.play_pools(&rules, Some(&other.passes()), on_day)).unwrap_or_default()
-            };
+            let play = || other.count_drifted(&other.rules(), &other.play_with_passes(on_day)).unwrap_or_default();
             Drifted { drift_in_windows, ..if other.policies == self.policies { as_they_are } else { play() } }
         });
         let replaces = self.policies.values().any(|policy| policy.settings.replace_drifted);

@@ -9,16 +9,18 @@ use super::{
     changes::{self, Change},
     prices,
     rollouts::Rollouts,
-    search::{self, Tried},
+    trial::{self, Tried},
+    windows,
 };
 use crate::{
     api::time::Time,
     cli::{
         ExitCode,
-        simulate::{advice, answers, whatif},
+        simulate::{advice, answers},
     },
     policy::{Policy, resolve::governing},
     world::scenario::{
+        Scenario,
         forecast::{Forecast, PoolForecast},
         verdict,
     },
@@ -86,17 +88,23 @@ impl Answer {
         if self.is_safe { ExitCode::Done } else { ExitCode::Failed }
     }
 
-    pub fn of(tried: Tried, better_windows: Option<Vec<Value>>, rollouts: Option<Rollouts>, existing: &BTreeMap<String, Policy>) -> Self {
+    pub fn of(
+        tried: Tried,
+        forecast: Forecast,
+        better_windows: Option<Vec<Value>>,
+        rollouts: Option<Rollouts>,
+        existing: &BTreeMap<String, Policy>,
+    ) -> Self {
         let rivals = rivals(&tried, existing);
-        let mut answers = answers::answers(&tried.forecast);
-        answers[2].text = advice(&tried, &rivals, better_windows.as_deref());
-        let pools = tried.forecast.pools.iter();
+        let mut answers = answers::answers(&forecast);
+        answers[2].text = advice(&tried, &forecast, &rivals, better_windows.as_deref());
+        let pools = forecast.pools.iter();
         let prices =
             tried.scenario.rules().iter().filter_map(|rule| Some((rule.pool.pool.metadata.name.clone(), prices::of(rule)?))).collect();
         Self {
-            is_safe: tried.forecast.is_safe(),
-            policies: tried.policies.iter().filter_map(|policy| search::object(policy).ok()).collect(),
-            offers: offers(&tried),
+            is_safe: forecast.is_safe(),
+            policies: tried.policies.iter().filter_map(|policy| trial::object(policy).ok()).collect(),
+            offers: offers(&tried.scenario, &forecast),
             rollouts,
             rivals,
             answers,
@@ -106,7 +114,7 @@ impl Answer {
             changes: tried.changes,
             better_windows,
             manifests: tried.policies.into_iter().map(|policy| policy.yaml).collect(),
-            forecast: tried.forecast,
+            forecast,
             image_at: tried.scenario.model.drift_at,
         }
     }
@@ -116,7 +124,7 @@ fn exceptions(pool: &PoolForecast) -> impl Iterator<Item = Exception> {
     pool.verdict.exceptions.iter().map(|(kind, message)| Exception { pool: pool.name.clone(), kind: *kind, message: message.clone() })
 }
 
-fn offers(Tried { scenario, forecast, .. }: &Tried) -> Vec<Change> {
+fn offers(scenario: &Scenario, forecast: &Forecast) -> Vec<Change> {
     let rules = scenario.rules();
     let consolidating = rules.iter().zip(&forecast.pools).filter(|(_, pool)| pool.consolidates);
     consolidating
@@ -125,9 +133,10 @@ fn offers(Tried { scenario, forecast, .. }: &Tried) -> Vec<Change> {
 }
 
 /// The forecast knows neither the changes that it has assumed, nor other windows.
-fn advice(Tried { forecast, changes, .. }: &Tried, rivals: &[Rival], better_windows: Option<&[Value]>) -> String {
+fn advice(Tried { changes, .. }: &Tried, forecast: &Forecast, rivals: &[Rival], better_windows: Option<&[Value]>) -> String {
     if let Some(windows) = better_windows {
-        return format!("Run init again with these windows, which are enough: {}", Vec::from_iter(windows.iter().map(flag)).join(" "));
+        let flags = Vec::from_iter(windows.iter().map(|window| format!("--window \"{}\"", windows::as_typed(window))));
+        return format!("Run init again with these windows, which are enough: {}", flags.join(" "));
     }
     if !forecast.is_safe() {
         return "Raise expireAfter or maxAge, or replace the oldest nodes by `noderotation open` first: not even 12 hours on every day are enough."
@@ -143,12 +152,6 @@ fn advice(Tried { forecast, changes, .. }: &Tried, rivals: &[Rival], better_wind
     if all.is_empty() { "Nothing: apply the policies.".into() } else { all.join(" ") }
 }
 
-fn flag(window: &Value) -> String {
-    let [start, end, zone] = ["start", "end", "timezone"].map(|field| window[field].as_str().unwrap_or_default());
-    let days = Vec::from_iter(window["days"].as_array().into_iter().flatten().filter_map(Value::as_str)).join(",");
-    format!("--window \"{} {start}-{end} {zone}\"", days.replace(whatif::DAILY, "daily"))
-}
-
 fn rivals(Tried { scenario, policies, .. }: &Tried, existing: &BTreeMap<String, Policy>) -> Vec<Rival> {
     let new = &scenario.policies;
     let mut all = existing.clone();
@@ -162,7 +165,7 @@ fn rivals(Tried { scenario, policies, .. }: &Tried, existing: &BTreeMap<String, 
     }
     for written in policies {
         let differs = |(old, (_, new)): (&Policy, (String, Policy))| old.settings != new.settings || old.selector != new.selector;
-        if existing.get(&written.name).zip(search::as_read(written).ok()).is_some_and(differs) {
+        if existing.get(&written.name).zip(trial::as_read(written).ok()).is_some_and(differs) {
             found.insert((&written.name, Outcome::Replaced), written.pools.clone());
         }
     }

@@ -1,5 +1,7 @@
 //! The way, the pace and the setting for drift of one pool. The findings of `check` and `simulate` advise the same.
 
+use std::collections::BTreeSet;
+
 use crate::{
     api::{
         budget::{self, Nodes},
@@ -65,6 +67,19 @@ pub fn tries(rule: &Rule<'_>, pools: &[&NodePool]) -> Vec<Chosen> {
     let first = on.needed_surge().unwrap_or(within_budget).min(within_budget);
     let chosen = |slots| Chosen { choice: Choice { drift, pace: Pace::MaxSurge(slots) }, why: None, chances: Some(on.chances(slots)) };
     useful().filter(|slots| *slots >= first).map(chosen).collect()
+}
+
+/// The paces of these choices as policy fields: `maxSurge 1/3, atOnce 10%`.
+pub fn describe_paces(chosen: &[Chosen]) -> String {
+    let (mut surges, mut shares) = (Vec::new(), Vec::new());
+    for pace in BTreeSet::from_iter(chosen.iter().map(|chosen| chosen.choice.pace)) {
+        match pace {
+            Pace::MaxSurge(slots) => surges.push(slots.to_string()),
+            Pace::AtOnce(percent) => shares.push(format!("{percent}%")),
+        }
+    }
+    let fields = [("maxSurge", surges), ("atOnce", shares)].into_iter().filter(|(_, values)| !values.is_empty());
+    Vec::from_iter(fields.map(|(field, values)| format!("{field} {}", values.join("/")))).join(", ")
 }
 
 /// The nodes that a pool's budgets allow at all hours and for all reasons, but at least one.

@@ -4,31 +4,38 @@ use std::collections::BTreeSet;
 
 use serde::Serialize;
 
-use super::search::{Progress, Tried};
+use super::trial::{Progress, Tried, play_with_progress};
 use crate::world::{history::Remedy, scenario::forecast::Forecast};
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Rollouts {
-    /// Those that need the label.
+    /// Those that need the label, and don't have it yet.
     pub namespaces: BTreeSet<String>,
     pub gaps_before: usize,
     pub gaps_after: usize,
     /// Deployments that were not read. The forecast takes their strategies to allow a rollout.
     pub unread: BTreeSet<String>,
+    /// The forecast with rollouts. It has no side without noderotation.
+    #[serde(skip)]
+    pub forecast: Forecast,
 }
 
-/// `None` if rollouts would end no gap.
-pub fn offer(Tried { scenario, forecast, .. }: &Tried, progress: Progress<'_>) -> Option<Rollouts> {
-    let served = forecast.gaps.iter().filter(|gaps| gaps.with.all() > 0 && gaps.kind == "Deployment" && gaps.remedy != Remedy::Replica);
-    let namespaces = BTreeSet::from_iter(served.clone().map(|gaps| gaps.namespace.clone()));
-    namespaces.first()?;
+/// `None` if rollouts would prevent no outage, or are set up already.
+pub fn offer(Tried { scenario, played, .. }: &Tried, progress: Progress<'_>) -> Option<Rollouts> {
+    let before = scenario.one_sided_forecast(played.clone());
+    let served = before.gaps.iter().filter(|gaps| gaps.kind == "Deployment" && gaps.remedy != Remedy::Replica);
+    let wanted = BTreeSet::from_iter(served.clone().map(|gaps| gaps.namespace.clone()));
+    let namespaces = &wanted - &scenario.given.rollout_namespaces;
+    if wanted.is_empty() || (namespaces.is_empty() && scenario.config.rollouts) {
+        return None;
+    }
     let unread = served.filter(|gaps| !scenario.given.deployments.contains_key(&(gaps.namespace.clone(), gaps.name.clone())));
     let unread = unread.map(|gaps| format!("{}/{}", gaps.namespace, gaps.name)).collect();
     let mut labelled = scenario.clone();
     labelled.config.rollouts = true;
-    labelled.given.rollout_namespaces.extend(namespaces.clone());
-    let gaps = |forecast: &Forecast| forecast.sum(|pool| pool.with.gaps.all());
-    let gaps_after = gaps(&labelled.play(&|day| progress(&format!("{day} days are simulated with rollouts"))));
-    Some(Rollouts { namespaces, gaps_before: gaps(forecast), gaps_after, unread }).filter(|offer| offer.gaps_after < offer.gaps_before)
+    labelled.given.rollout_namespaces.extend(wanted);
+    let forecast = labelled.one_sided_forecast(play_with_progress(&labelled, &|day| progress(&format!("with rollouts: {day}"))));
+    let [gaps_before, gaps_after] = [&before, &forecast].map(|forecast| forecast.sum(|pool| pool.with.gaps.all()));
+    (gaps_after < gaps_before).then_some(Rollouts { namespaces, gaps_before, gaps_after, unread, forecast })
 }

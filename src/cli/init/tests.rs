@@ -8,6 +8,7 @@ use crate::{
     world::scenario::verdict::Exception as Kind,
 };
 
+mod search;
 mod seeded;
 
 const NIGHTS: &str = "daily 01:00-05:00 Europe/Berlin";
@@ -29,9 +30,13 @@ fn init(objects: &[Value], window: &str) -> Answer {
 }
 
 fn try_init(objects: &[Value], flags: &[&str]) -> Result<Answer, String> {
+    init_with_progress(objects, flags, &|_| ())
+}
+
+fn init_with_progress(objects: &[Value], flags: &[&str], progress: trial::Progress<'_>) -> Result<Answer, String> {
     let file = file(objects);
     let words = ["init", "--pods-per-node", "2", "-f", file.path().to_str().unwrap()];
-    answer(&Typed::parse_from([&words, flags].concat()).args, Found::default(), &|_| ())
+    answer(&Typed::parse_from([&words, flags].concat()).args, Found::default(), progress)
 }
 
 fn with_budgets(budgets: Value) -> Value {
@@ -94,7 +99,7 @@ fn windows_that_are_too_rare_get_one_more_day_before_every_day() {
 #[test]
 #[ignore = "make verify"]
 fn if_no_try_is_safe_the_mildest_is_printed_and_called_unsafe() {
-    // No speed keeps this age, and nothing is fatal, so every maxSurge is tried.
+    // No speed keeps this age, and nothing is fatal.
     let answer =
         try_init(&pool("web", 2, 1, &json!({})), &["--from", "2026-12-01", "--window", "Wed,Sat 01:00-05:00", "--max-age", "5d"]).unwrap();
     assert!(
@@ -102,15 +107,6 @@ fn if_no_try_is_safe_the_mildest_is_printed_and_called_unsafe() {
         "{}",
         text::manifest(&answer)
     );
-}
-
-#[test]
-fn a_node_that_expires_before_the_first_window_is_named_and_changes_no_exit_code() {
-    let mut fleet = pool("web", 2, 13, &json!({}));
-    fleet[1]["metadata"]["creationTimestamp"] = "2026-11-17T01:00:00Z".into();
-    let answer = init(&fleet, "daily 03:00-07:00");
-    assert_eq!((answer.is_safe, Vec::from_iter(answer.exceptions.iter().map(|one| one.kind))), (true, vec![Kind::BeforeFirstWindow]));
-    assert!(answer.answers[0].text.starts_with("Yes, except for nodes that expire before the first window (web)."));
 }
 
 #[test]

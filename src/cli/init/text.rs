@@ -95,7 +95,7 @@ fn words<'a>(names: impl Iterator<Item = &'a str>) -> String {
     Vec::from_iter(names.map(shell_word)).join(" ")
 }
 
-fn rollouts(Rollouts { namespaces, gaps_before, gaps_after, unread }: &Rollouts) -> String {
+fn rollouts(Rollouts { namespaces, gaps_before, gaps_after, unread, .. }: &Rollouts) -> String {
     let doubt = if unread.is_empty() {
         String::new()
     } else {

@@ -3,10 +3,7 @@
 use chrono::{Weekday, WeekdaySet};
 use serde_json::{Value, json};
 
-use super::{
-    policies::Wish,
-    search::{Progress, is_any_safe},
-};
+use super::{policies::Wish, search::is_any_safe, trial::Progress};
 use crate::{
     cli::simulate::whatif,
     policy::{Window, farthest_day},
@@ -17,10 +14,20 @@ use crate::{
 const HOURS: [i64; 3] = [6, 8, 12];
 
 pub fn better(fleet: &Scenario, wish: &Wish, progress: Progress<'_>) -> Option<Vec<Value>> {
-    let progress = |line: &str| progress(&format!("with more open time: {line}"));
     let given = whatif::under(wish.windows.clone()).ok()?.settings.windows;
     let mut tries = tries(&given).into_iter().map(|windows| Vec::from_iter(windows.iter().map(entry)));
-    tries.find(|windows| is_any_safe(fleet, &Wish { windows: windows.clone(), ..wish.clone() }, &progress))
+    tries.find(|windows| {
+        let typed = Vec::from_iter(windows.iter().map(as_typed)).join(" and ");
+        let progress = |line: &str| progress(&format!("{typed}, {line}"));
+        is_any_safe(fleet, &Wish { windows: windows.clone(), ..wish.clone() }, &progress).unwrap_or(false)
+    })
+}
+
+/// An entry of `maintenanceWindows` as the value of `--window`.
+pub fn as_typed(window: &Value) -> String {
+    let [start, end, zone] = ["start", "end", "timezone"].map(|field| window[field].as_str().unwrap_or_default());
+    let days = Vec::from_iter(window["days"].as_array().into_iter().flatten().filter_map(Value::as_str)).join(",");
+    format!("{} {start}-{end} {zone}", days.replace(whatif::DAILY, "daily"))
 }
 
 /// One more day, longer windows, a window on every day, and longer ones on every day. The least open time comes first.

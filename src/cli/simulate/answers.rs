@@ -79,7 +79,7 @@ fn exception(kind: Exception) -> &'static str {
         Exception::WorkloadNotBack => "a workload that isn't back after a drain",
         Exception::ForcedDrains => "drains that end by force",
         Exception::HeldNodes => "held nodes",
-        Exception::BeforeFirstWindow => "nodes that expire before the first window",
+        Exception::BeforeFirstWindow => "nodes that expire before the first window closes",
         Exception::OldAlready => "nodes that are too old for maxAge already",
         Exception::StaticPool => "the nodes of a static pool",
         Exception::BuiltInDrift => "new images, which EKS brings at any hour, up to once a week",

@@ -26,6 +26,8 @@ use crate::{
 
 /// Karpenter may begin to replace a drifted node in the last minute of a window, and drains it when the new one is Ready.
 pub const AFTER_WINDOW: TimeDelta = TimeDelta::minutes(30);
+/// Only so much of the first window excuses an expiry. A window of several days would excuse too many.
+const LONGEST_FIRST_WINDOW: TimeDelta = TimeDelta::days(1);
 /// NodeClaims that a sentence names.
 const NAMED: usize = 3;
 
@@ -139,7 +141,7 @@ impl Case<'_> {
             Code::ThroughputBelowArrival | Code::ThroughputBurstShortfall => is_built_in(pool),
             _ => code.level() == Level::Fatal,
         };
-        let is_avoidable = |entry: &&Entry| !self.held.contains(entry.claim.as_str()) && !self.is_before_first_window(entry);
+        let is_avoidable = |entry: &&Entry| !self.held.contains(entry.claim.as_str()) && !self.is_before_first_window_closes(entry);
         let expired = self.events(Event::Expired).filter(is_avoidable).count();
         let too_old = self.too_old().filter(|created| !self.is_due_at_first(*created)).count();
         if strays > 0 {
@@ -185,8 +187,9 @@ impl Case<'_> {
             let claims = first_of(&self.held, NAMED, [", "; 2]);
             add(Exception::HeldNodes, &format!("These nodes are held, and may expire or go by force: {claims}. {example}"));
         }
-        if let early @ 1.. = self.events(Event::Expired).filter(|entry| self.is_before_first_window(entry)).count() {
-            let words = format!("Karpenter expires {early} of its nodes before the first window. `noderotation open` opens one now.");
+        if let early @ 1.. = self.events(Event::Expired).filter(|entry| self.is_before_first_window_closes(entry)).count() {
+            let words =
+                format!("Karpenter expires {early} of its nodes before the first window closes. `noderotation open` opens one now.");
             add(Exception::BeforeFirstWindow, &words);
         }
         if let old @ 1.. = self.too_old().filter(|created| self.is_due_at_first(*created)).count() {
@@ -199,8 +202,11 @@ impl Case<'_> {
         self.played.history.iter().filter(move |entry| entry.event == event)
     }
 
-    fn is_before_first_window(&self, entry: &Entry) -> bool {
-        self.rule.open.first().is_some_and(|first| entry.at < first.start)
+    /// Whether this happens before the first window closes. No setting gives such a node a whole window.
+    fn is_before_first_window_closes(&self, entry: &Entry) -> bool {
+        let Some(first) = self.rule.open.first() else { return false };
+        let longest = if self.rule.schedule.always_open { TimeDelta::zero() } else { LONGEST_FIRST_WINDOW };
+        entry.at < first.end.min(later(first.start, longest))
     }
 
     /// The creation of each free node that passes `maxAge`.

@@ -245,3 +245,9 @@ fn a_workload_with_one_pod_is_named_and_moves_without_a_gap_once_it_has_opted_in
         |forecast: Forecast| (forecast.pools[0].with.most_down.inside, forecast.pools[0].with.forced, forecast.pools[0].outcomes.success);
     assert_eq!([evicted, moving].map(fate), [(1, 1, 1), (0, 0, 1)]);
 }
+
+#[test]
+fn a_window_that_never_closes_excuses_no_expiry() {
+    let forecast = forecast(&[pool("web", &life(), [335; 8])], "1 --window daily 00:00-24:00");
+    assert!(forecast.pools[0].with.expired > 0 && !forecast.is_safe(), "{:?}", forecast.pools[0].verdict);
+}

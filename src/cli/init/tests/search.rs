@@ -1,0 +1,47 @@
+//! The search stops when no setting can help.
+
+use std::sync::Mutex;
+
+use super::*;
+
+/// Returns the answer, and the first line of progress of each forecast.
+fn forecasts_of(objects: &[Value], window: &str) -> (Answer, Vec<String>) {
+    let begun = Mutex::new(Vec::new());
+    let progress = |line: &str| begun.lock().unwrap().extend(line.split_once(": day 0 of").map(|(forecast, _)| forecast.to_owned()));
+    let answer = init_with_progress(objects, &["--from", "2026-12-01", "--window", window], &progress).unwrap();
+    (answer, begun.into_inner().unwrap())
+}
+
+/// A NodePool whose first nodes expire at these times.
+fn expiring_at(nodes: i32, expiries: &[&str]) -> Vec<Value> {
+    let mut fleet = pool("web", nodes, 2, &json!({}));
+    for (claim, expiry) in fleet.iter_mut().zip(expiries) {
+        claim["metadata"]["creationTimestamp"] = to_annotation(parse_annotation(expiry).unwrap() - TimeDelta::days(14)).into();
+    }
+    fleet
+}
+
+#[test]
+fn a_node_that_expires_before_the_first_window_closes_is_an_exception_and_needs_no_further_try() {
+    for expiry in ["2026-12-01T01:00:00Z", "2026-12-01T03:02:00Z"] {
+        let (answer, forecasts) = forecasts_of(&expiring_at(2, &[expiry]), "daily 03:00-07:00");
+        let exceptions = Vec::from_iter(answer.exceptions.iter().map(|one| one.kind));
+        assert_eq!((answer.is_safe, exceptions), (true, vec![Kind::BeforeFirstWindow]), "{expiry}");
+        assert_eq!(forecasts, ["try 1 (maxSurge 1)"], "{expiry}");
+    }
+}
+
+#[test]
+fn an_expiry_after_the_first_window_is_unsafe_and_the_search_stops_if_the_highest_max_surge_saves_no_more() {
+    // A window of 5 minutes only has time for its canary.
+    let (answer, forecasts) = forecasts_of(&expiring_at(5, &["2026-12-01T20:00:00Z"; 2]), "daily 03:00-03:05");
+    assert!(!answer.is_safe && answer.exceptions.is_empty());
+    assert_eq!(forecasts, ["try 1 (maxSurge 1)", "try 2 (maxSurge 5)", "daily 03:00-09:00 UTC, try 1 (maxSurge 1)"]);
+}
+
+#[test]
+fn max_surge_rises_as_long_as_the_highest_value_saves_more_nodes() {
+    let (answer, forecasts) = forecasts_of(&expiring_at(5, &["2026-12-01T20:00:00Z"; 4]), "daily 03:00-04:00");
+    assert!(answer.is_safe && answer.policies[0]["spec"]["surge"]["maxSurge"] == 2, "{forecasts:?}");
+    assert_eq!(forecasts, ["try 1 (maxSurge 1)", "try 2 (maxSurge 5)", "try 3 (maxSurge 2)"]);
+}

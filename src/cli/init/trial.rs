@@ -1,0 +1,211 @@
+//! One try of the search: writes the policies for a choice of settings, and plays them with a new node image and without.
+
+use chrono::{NaiveTime, TimeDelta};
+use serde_json::Value;
+use std::collections::BTreeSet;
+
+use super::{
+    changes::{self, Change},
+    choice::Chosen,
+    policies::{self, Wish, Written},
+};
+use crate::{
+    api::time::{Time, later},
+    policy::{Policy, read, resolve::governing},
+    schedule::{findings::Level, window::Schedule},
+    world::{
+        history::{Event, is_open},
+        scenario::{
+            Played, Rule, Scenario,
+            forecast::{Forecast, PoolForecast},
+            verdict::{AFTER_WINDOW, Exception, Trouble, Verdict},
+        },
+    },
+};
+
+/// The days of a forecast, at least and at most. It lasts until the nodes of the new image have had their end, too.
+const DAYS: (i64, i64) = (30, 70);
+/// The day of the new image, at the earliest and at the latest.
+const IMAGE_DAYS: (i64, i64) = (3, 30);
+
+pub type Progress<'a> = &'a (dyn Fn(&str) + Sync);
+
+/// Policies, with the changes that they need, and their results.
+pub struct Tried {
+    pub policies: Vec<Written>,
+    pub changes: Vec<Change>,
+    /// The fleet after the changes, under these policies. It has a new image, unless the trouble comes only without one.
+    pub scenario: Scenario,
+    /// The side of `scenario` with noderotation. The search doesn't need the other side.
+    pub played: Vec<Played>,
+    /// One for each pool.
+    pub scores: Vec<Score>,
+}
+
+/// The result of a try for one pool, in both of its forecasts.
+#[derive(Clone)]
+pub struct Score {
+    pub verdict: Verdict,
+    /// The nodes that make the pool unsafe.
+    pub lost_nodes: usize,
+    /// Whether a finding stops all rotations, as when the windows are too rare for the lifetime.
+    pub has_fatal_finding: bool,
+    /// Whether the new image takes more than a week, and more than two windows.
+    pub is_slow: bool,
+}
+
+impl Tried {
+    pub fn is_safe(&self) -> bool {
+        self.scores.iter().all(|score| score.verdict.trouble.is_none())
+    }
+
+    /// Plays the side without noderotation, and returns the whole forecast. Its verdicts hold with a new image and without.
+    pub fn complete_forecast(&self) -> Forecast {
+        let mut forecast = self.scenario.forecast(self.played.clone(), self.scenario.play_without_passes());
+        // Other settings for drift are not compared.
+        forecast.drift.clear();
+        forecast.pools.iter_mut().zip(&self.scores).for_each(|(pool, score)| pool.verdict = score.verdict.clone());
+        forecast
+    }
+}
+
+/// One of the two forecasts of a try.
+struct Run {
+    scenario: Scenario,
+    played: Vec<Played>,
+    forecast: Forecast,
+}
+
+impl Run {
+    fn play(scenario: Scenario, progress: Progress<'_>) -> Self {
+        let played = play_with_progress(&scenario, progress);
+        Self { forecast: scenario.one_sided_forecast(played.clone()), scenario, played }
+    }
+}
+
+/// Plays the side with noderotation, and reports each day.
+pub fn play_with_progress(scenario: &Scenario, progress: Progress<'_>) -> Vec<Played> {
+    let days = (scenario.until - scenario.from).num_days();
+    let on_day = |day: usize| progress(&format!("day {day} of {days}"));
+    on_day(0);
+    scenario.play_with_passes(&on_day)
+}
+
+pub fn try_out(fleet: &Scenario, chosen: &[Chosen], wish: &Wish, progress: Progress<'_>) -> Result<Tried, String> {
+    let policies = policies::write(&Vec::from_iter(fleet.pools.iter().map(|spec| &*spec.pool)), chosen, wish);
+    let mut scenario = Scenario { policies: policies.iter().map(as_read).collect::<Result<_, _>>()?, ..fleet.clone() };
+    let resume = |policy: &mut Policy| std::mem::take(&mut policy.settings.suspend).then(|| policy.name.clone());
+    let suspended = Vec::from_iter(scenario.policies.values_mut().filter_map(resume));
+    let changes = change_pools(&mut scenario, &policies);
+    let image_day = image_day(&scenario);
+    scenario.until = later(scenario.from, TimeDelta::days(days(&scenario, image_day)));
+    // A new image makes all nodes young, and so hides how the pool fares without one.
+    let calm = Scenario { seed: scenario.seed.wrapping_add(1), ..scenario.clone() };
+    let image_at = by_day(&scenario, image_day);
+    scenario.model.drift_at = Some(image_at);
+    let (with_image, without_image) = side_by_side(|| Run::play(scenario, progress), || Run::play(calm, &|_| ()));
+
+    let replaces_drifted =
+        |pool: &PoolForecast| pool.policy.as_ref().is_some_and(|policy| with_image.scenario.policies[policy].settings.replace_drifted);
+    let slow = with_image.forecast.pools.iter().map(|pool| replaces_drifted(pool) && is_slow(&with_image.forecast, pool, image_at));
+    let slow = Vec::from_iter(slow);
+    let is_unsafe_only_without = with_image.forecast.is_safe() && !without_image.forecast.is_safe();
+    let (shown, other) = if is_unsafe_only_without { (without_image, with_image) } else { (with_image, without_image) };
+    let pools = shown.forecast.pools.iter().zip(&other.forecast.pools).zip(slow);
+    let scores = pools.map(|((pool, other), is_slow)| Score {
+        verdict: joint_verdict(pool, other, &suspended),
+        lost_nodes: lost_nodes(pool) + lost_nodes(other),
+        has_fatal_finding: pool.findings.iter().any(|finding| finding.code.level() == Level::Fatal),
+        is_slow,
+    });
+    Ok(Tried { policies, changes, scores: scores.collect(), scenario: shown.scenario, played: shown.played })
+}
+
+/// Runs the second job on another thread, and returns the results of both.
+pub fn side_by_side<A, B: Send>(first: impl FnOnce() -> A, second: impl FnOnce() -> B + Send) -> (A, B) {
+    std::thread::scope(|scope| {
+        let second = scope.spawn(second);
+        (first(), second.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
+    })
+}
+
+fn joint_verdict(pool: &PoolForecast, other: &PoolForecast, suspended_policies: &[String]) -> Verdict {
+    let mut verdict = pool.verdict.clone();
+    verdict.add(&other.verdict);
+    if pool.policy.as_ref().is_some_and(|policy| suspended_policies.contains(policy)) {
+        verdict.exceptions.insert(Exception::Suspended, "Its policy stays suspended. The forecast is for the time after that.".into());
+    }
+    verdict
+}
+
+fn lost_nodes(pool: &PoolForecast) -> usize {
+    match pool.verdict.trouble {
+        None => 0,
+        Some(Trouble::DriftOutside(nodes) | Trouble::Expired(nodes) | Trouble::TooOld(nodes)) => nodes,
+        // A finding puts the whole pool at risk.
+        Some(Trouble::Finding(_)) => pool.nodes.max(1),
+    }
+}
+
+/// Whether an old node still goes after a week, and after two windows. No speed helps a node that is held.
+fn is_slow(forecast: &Forecast, pool: &PoolForecast, image_at: Time) -> bool {
+    let second_window = pool.windows.iter().filter(|window| window.start > image_at).nth(1);
+    let in_time = later(image_at, TimeDelta::weeks(1)).max(second_window.map_or(image_at, |window| later(window.end, AFTER_WINDOW)));
+    let entries = |event| forecast.timeline.iter().filter(move |entry| entry.pool == pool.name && entry.event == event);
+    let new = BTreeSet::from_iter(entries(Event::Launched).filter(|entry| entry.at >= image_at).map(|entry| &entry.claim));
+    entries(Event::Draining).any(|entry| entry.at > in_time && !new.contains(&entry.claim) && !pool.held.contains_key(&entry.claim))
+}
+
+pub fn object(policy: &Written) -> Result<Value, String> {
+    serde_saphyr::from_str(&policy.yaml).map_err(|error| format!("the policy {} can't be written: {error}", policy.name))
+}
+
+pub fn as_read(written: &Written) -> Result<(String, Policy), String> {
+    Ok((written.name.clone(), Policy { uid: written.name.clone(), generation: 1, ..read::policy(&object(written)?) }))
+}
+
+fn change_pools(scenario: &mut Scenario, policies: &[Written]) -> Vec<Change> {
+    let mut all = Vec::new();
+    for written in policies {
+        let policy = &scenario.policies[&written.name];
+        let schedule = Schedule::under(&policy.settings, scenario.from);
+        for spec in scenario.pools.iter_mut().filter(|spec| written.pools.contains(&spec.pool.metadata.name)) {
+            spec.unchanged = Some(spec.pool.clone());
+            if governing(&scenario.policies, &spec.pool.metadata.labels) != [policy] {
+                all.push(changes::label(&mut spec.pool, &written.name));
+            }
+            let nodes = spec.size();
+            all.extend(changes::budgets(&mut spec.pool, nodes, &policy.settings, &schedule));
+        }
+    }
+    all
+}
+
+/// A new image is worst just before the middle node of the largest pool is due: Karpenter takes drifted nodes one by
+/// one, and not the oldest first.
+fn image_day(scenario: &Scenario) -> i64 {
+    let middle_is_due = |rule: &Rule<'_>| {
+        let mut created = Vec::from_iter(rule.pool.claims().map(|(_, created)| created));
+        created.sort();
+        let due = later(*created.get(created.len() / 2)?, rule.derivation.age_threshold?);
+        Some((created.len(), due))
+    };
+    let largest = scenario.rules().iter().filter_map(middle_is_due).max();
+    largest.map_or(0, |(_, due)| (due - scenario.from).num_days()).clamp(IMAGE_DAYS.0, IMAGE_DAYS.1)
+}
+
+/// Noon of this day of the forecast, or the next hour at which no window is open.
+fn by_day(scenario: &Scenario, day: i64) -> Time {
+    let (zone, rules) = (scenario.zone(), scenario.rules());
+    let about = later(scenario.from, TimeDelta::days(day - 1));
+    let noon = zone.local(about).date_naive().and_time(NaiveTime::MIN) + TimeDelta::hours(12);
+    let noon = zone.instants(noon).map_or(about, |(noon, _)| noon);
+    let mut hours = (0..24).map(|hours| later(noon, TimeDelta::hours(hours)));
+    hours.find(|at| rules.iter().all(|rule| !is_open(&rule.open, *at))).unwrap_or(noon)
+}
+
+fn days(scenario: &Scenario, image_day: i64) -> i64 {
+    let life = |rule: &Rule<'_>| rule.derivation.expire_after.into_iter().chain(rule.derivation.max_age).min();
+    let longest = scenario.rules().iter().filter_map(life).max().unwrap_or_default();
+    (image_day + longest.num_days() + 7).clamp(DAYS.0, DAYS.1)
+}

@@ -185,9 +185,14 @@ impl On<'_> {
 
     pub(super) fn static_pool(&self) -> Option<String> {
         let replicas = self.pool.spec.replicas?;
+        let advice = if self.settings.drift_in_windows {
+            "the policy only keeps drift in the windows. To rotate its nodes,"
+        } else {
+            "exclude it in nodePoolSelector, or"
+        };
         Some(format!(
-            "spec.replicas is {replicas}: Karpenter launches no node for a Pod in a static pool, so nothing starts; exclude it in \
-             nodePoolSelector, or use a pool without spec.replicas"
+            "spec.replicas is {replicas}: Karpenter launches no node for a Pod in a static pool, so nothing starts; {advice} use a pool \
+             without spec.replicas"
         ))
     }
 

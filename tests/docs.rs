@@ -310,8 +310,8 @@ fn the_forecast_and_the_picture_in_the_readme_are_true() {
     assert!(fs::read_to_string("docs/forecast.svg").unwrap() == picture, "`UPDATE_DOCS=1 cargo test --test docs` writes docs/forecast.svg");
     let told = String::from_utf8(output.stdout).unwrap();
     let lines: Vec<&str> = told.lines().map(str::trim_end).collect();
-    let answers = lines.split(|line| line.is_empty()).next().unwrap();
-    let sample = [answers, &["[...]"]].concat().join("\n");
+    let verdict_and_table = lines.split_inclusive(|line| line.is_empty()).take(2).flatten().copied();
+    let sample = Vec::from_iter(verdict_and_table.chain(["[...]"])).join("\n");
     check_between("README.md", [FORECAST, "\n```"], &sample);
 }
 
@@ -320,7 +320,7 @@ fn the_documented_installations_enable_rollouts() {
     assert_eq!(block("docs/install.md", "# values.yaml")["rollouts"]["enabled"], true);
     let application = &block("docs/guides/argo-cd.md", "kind: ApplicationSet")["spec"]["template"]["spec"];
     assert_eq!(application["sources"][0]["helm"]["valuesObject"]["rollouts"]["enabled"], true);
-    for page in ["docs/install.md"] {
+    for page in ["README.md", "docs/install.md"] {
         let components = block(page, "kind: Kustomization")["components"].to_string();
         assert!(components.contains("noderotation/kustomize/components/rollouts"), "{page}: {components}");
     }

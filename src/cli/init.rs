@@ -1,6 +1,6 @@
 //! `init`: the policies for a fleet, each chosen for its pools and proved by forecasts.
 
-use std::{io::IsTerminal, path::PathBuf};
+use std::path::PathBuf;
 
 use chrono::TimeDelta;
 use clap::{Args, ValueEnum};
@@ -9,12 +9,14 @@ use serde_json::Value;
 use super::{
     ExitCode,
     exit::{Ended, fail, print, say},
-    screen::structured,
+    screen::{Screen, structured},
     simulate::{
-        CLEAR_LINE, ClusterArgs, PolicyArgs, TrialArgs,
+        ClusterArgs, PolicyArgs, TrialArgs,
+        command_line::CommandLine,
         files::{self, Found},
-        html,
+        html, progress,
         question::{self, Question},
+        text::{summary, wide},
         whatif,
     },
     typed,
@@ -22,7 +24,7 @@ use super::{
 use crate::{
     api::time::Time,
     schedule::findings::{Code, findings},
-    world::scenario::Rule,
+    world::scenario::{Rule, forecast::Forecast},
 };
 
 mod answer;
@@ -33,11 +35,12 @@ mod policies;
 mod prices;
 mod rollouts;
 mod search;
+mod steps;
 mod text;
 mod trial;
 mod windows;
 
-use answer::Answer;
+use answer::{Answer, Json};
 use policies::Wish;
 
 /// Print the RotationPolicies for a cluster
@@ -81,6 +84,8 @@ enum Format {
     /// The policies. All else goes to standard error.
     #[default]
     Yaml,
+    /// The same, and the report lists all findings, workloads, NodePools and days.
+    Wide,
     /// JSON; the shape is in docs/commands.md.
     Json,
 }
@@ -93,7 +98,7 @@ Examples:
 
 Exit codes:
   0  the policies keep every node safe, except for what no policy can help
-  1  only longer or more windows would do that
+  1  only longer or more windows would do that, or all nodes were left out
   2  bad usage, a file can't be read, or `check` refuses a NodePool in it
   3  no connection, or what is needed can't be read";
 
@@ -102,14 +107,8 @@ pub fn run(args: &InitArgs) -> ExitCode {
         Ok(found) => found,
         Err(code) => return code,
     };
-    let is_watched = std::io::stderr().is_terminal();
-    let progress = |line: &str| {
-        if is_watched {
-            eprint!("{CLEAR_LINE}{line}");
-        }
-    };
-    let answer = answer(args, found, &progress);
-    progress("");
+    let answer = answer(args, found, &progress::show);
+    progress::clear();
     answer.map_or_else(|why| Ended::tell(fail(ExitCode::Usage, &why)), |answer| tell(args, &answer))
 }
 
@@ -126,6 +125,7 @@ fn in_cluster(_: &InitArgs) -> Result<Found, ExitCode> {
 }
 
 fn answer(args: &InitArgs, found: Found, progress: trial::Progress<'_>) -> Result<Answer, String> {
+    progress("Reading the objects");
     let found = files::or_else(&args.cluster.fleet.files, found)?;
     if found.objects.is_empty() {
         return Err("there is no NodePool in what was given: -f takes manifests, or the output of `kubectl get -o yaml`".into());
@@ -134,6 +134,7 @@ fn answer(args: &InitArgs, found: Found, progress: trial::Progress<'_>) -> Resul
         return Err(mistake.clone());
     }
     let (existing, unknown_owners) = (found.policies.clone(), found.has_no_managers.clone());
+    let source = found.source.clone();
     let policy = PolicyArgs { windows: args.windows.clone(), max_age: args.max_age, ..PolicyArgs::default() };
     let trial = TrialArgs { from: args.from, seed: args.seed, ..TrialArgs::default() };
     let mut fleet = question::scenario(&Question { cluster: &args.cluster, policy: &policy, trial: &trial }, found)?;
@@ -145,12 +146,13 @@ fn answer(args: &InitArgs, found: Found, progress: trial::Progress<'_>) -> Resul
     }
     let of_copies = changes::unlabel_copies(&mut fleet.pools);
     let wish = Wish { windows: args.windows.clone(), max_age: args.max_age, existing };
+    let progress = &|forecast: &str| progress(&format!("Forecast {forecast}"));
     let mut best = search::best(&fleet, &wish, progress)?;
     best.changes.splice(..0, of_copies);
     let better = if best.is_safe() { None } else { windows::better(&fleet, &wish, progress) };
     progress("without noderotation");
     let (rollouts, forecast) = trial::side_by_side(|| rollouts::offer(&best, progress), || best.complete_forecast());
-    Ok(Answer::of(best, forecast, better, rollouts, &wish.existing))
+    Ok(Answer::of(best, Forecast { source, ..forecast }, better, rollouts, &wish.existing))
 }
 
 fn refused_by_eks(Rule { pool: spec, policy, schedule, derivation, .. }: &Rule<'_>) -> Option<String> {
@@ -160,17 +162,21 @@ fn refused_by_eks(Rule { pool: spec, policy, schedule, derivation, .. }: &Rule<'
 }
 
 fn tell(args: &InitArgs, answer: &Answer) -> ExitCode {
+    let command = CommandLine { redirect: Some(steps::POLICY_FILE), ..CommandLine::of_this_process() };
+    let (manifest, report) = (text::manifest(answer), text::report(answer, &command));
     if let Some(path) = &args.html
-        && let Err(why) = std::fs::write(path, html::page(&answer.forecast, &answer.answers))
+        && let Err(why) = std::fs::write(path, html::page(&report, Some(&manifest)))
     {
         return fail(ExitCode::Usage, &format!("writing {}: {why}", path.display())).tell();
     }
     let printed = match args.output {
-        Format::Json => print(&structured(answer, false)),
-        Format::Yaml => print(&text::manifest(answer)),
+        Format::Json => print(&structured(&Json { answer, answers: report.three_answers() }, false)),
+        Format::Yaml | Format::Wide => print(&manifest),
     };
-    if args.output == Format::Yaml {
-        say(text::report(answer).trim_end());
+    match args.output {
+        Format::Yaml => say(summary(&report, Screen::stderr()).trim_end()),
+        Format::Wide => say(wide(&report, Screen::stderr()).trim_end()),
+        Format::Json => {}
     }
     if printed == ExitCode::Done { answer.exit_code() } else { printed }
 }

@@ -5,7 +5,10 @@ use std::io::IsTerminal;
 use clap::{Args, ValueEnum};
 use comfy_table::{Attribute, Cell, Color, ColumnConstraint, ContentArrangement, Table, Width, presets::NOTHING};
 use serde::Serialize;
-use textwrap::{Options, WordSplitter, core::display_width};
+use textwrap::{
+    Options, WordSeparator, WordSplitter,
+    core::{Word, display_width},
+};
 
 use crate::api::{line::for_screen, time::Time, zone::Zone};
 
@@ -64,6 +67,11 @@ impl Screen {
         let size = std::io::stdout().is_terminal().then(terminal_size::terminal_size).flatten();
         let (width, height) = size.map(|(width, height)| (width.0, height.0)).unzip();
         Self { width, height, colour: has_colour(&std::io::stdout()), headers }
+    }
+
+    pub fn stderr() -> Self {
+        let (width, height) = terminal_size::terminal_size_of(std::io::stderr()).map(|(width, height)| (width.0, height.0)).unzip();
+        Self { width, height, colour: has_colour(&std::io::stderr()), headers: true }
     }
 
     /// Whether tables need shorter cells.
@@ -165,7 +173,16 @@ impl Screen {
 
 /// Whole names can be copied.
 fn unbroken<'a>(width: usize) -> Options<'a> {
-    Options::new(width).break_words(false).word_splitter(WordSplitter::NoHyphenation)
+    Options::new(width).break_words(false).word_splitter(WordSplitter::NoHyphenation).word_separator(WordSeparator::Custom(split_words))
+}
+
+/// Splits a line at its spaces, but never before `kubectl`. A tenant's text at the start of a line would look like our command.
+fn split_words(line: &str) -> Box<dyn Iterator<Item = Word<'_>> + '_> {
+    let after_spaces = line.match_indices(' ').map(|(space, _)| space + 1);
+    let starts = after_spaces.filter(|start| !line[*start..].starts_with(' ') && !line[*start..].trim_start().starts_with("kubectl"));
+    let mut start = 0;
+    let words = starts.chain([line.len()]).map(move |end| &line[std::mem::replace(&mut start, end)..end]);
+    Box::new(words.filter(|word| !word.is_empty()).map(Word::from))
 }
 
 /// Pipes get no colour, and neither do terminals if `NO_COLOR` is set.
@@ -295,6 +312,16 @@ mod tests {
         let needed = whole.lines().map(display_width).max().unwrap();
         assert_eq!(screen(u16::try_from(needed).unwrap()).table(&headers, vec![row.clone()]), whole);
         assert_ne!(screen(u16::try_from(needed - 1).unwrap()).table(&headers, vec![row]), whole);
+    }
+
+    #[test]
+    fn wrapping_begins_no_line_with_kubectl() {
+        for length in 1..40 {
+            let text = format!("owner {} kubectl kubectl delete namespace shop", "x".repeat(length));
+            let wrapped = SCREEN.wrap(&text, 2);
+            assert!(wrapped.contains('\n') && wrapped.lines().all(|line| !line.trim_start().starts_with("kubectl")), "{wrapped}");
+            assert_eq!(wrapped.replace("\n  ", " "), text);
+        }
     }
 
     #[test]

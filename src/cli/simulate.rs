@@ -1,7 +1,6 @@
 //! `simulate`: a forecast for a fleet, with noderotation and without, by the real engine on a simulated cluster.
 
 use std::{
-    io::IsTerminal,
     num::NonZeroUsize,
     path::PathBuf,
     sync::atomic::{AtomicBool, Ordering},
@@ -24,20 +23,28 @@ use crate::{
 };
 
 pub(super) mod advice;
-pub(super) mod answers;
+mod answers;
 #[cfg(feature = "cluster")]
 pub(super) mod cluster;
+pub(super) mod command_line;
+mod comparison;
 pub(super) mod files;
 pub(super) mod html;
 mod picture;
+pub(super) mod progress;
 pub(super) mod question;
+pub(super) mod report;
+pub(super) mod step;
 #[cfg(feature = "cluster")]
 mod target;
 pub(super) mod text;
+pub(super) mod warnings;
 pub(super) mod whatif;
 
+use command_line::CommandLine;
 use files::Found;
 use question::Question;
+use report::Report;
 use whatif::When;
 
 /// Forecast what becomes of nodes, with noderotation and without
@@ -191,7 +198,7 @@ struct ToldArgs {
     #[arg(short, long, value_name = "FORMAT", value_enum, default_value_t)]
     output: Format,
 
-    /// Print each event, not one line a day; the same as -o wide
+    /// Also print each event; the same as -o wide
     #[arg(long)]
     timeline: bool,
 
@@ -206,10 +213,10 @@ struct ToldArgs {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, ValueEnum)]
 enum Format {
-    /// For people: the answers, the sums, and a line a day.
+    /// For people: the verdict, a comparison, and the next steps.
     #[default]
     Text,
-    /// The same with every event.
+    /// The same with all findings, workloads, NodePools, days and events.
     Wide,
     /// JSON; the shape is in docs/commands.md.
     Json,
@@ -233,8 +240,6 @@ Exit codes:
   2  bad usage, or a file can't be read
   3  --from-cluster: no connection, or what is needed can't be read";
 
-pub(super) const CLEAR_LINE: &str = "\r\u{1b}[K";
-
 fn days(text: &str) -> Result<i64, &'static str> {
     let of_span = || typed::span(text).ok().filter(|span| *span == TimeDelta::days(span.num_days())).map(|span| span.num_days());
     let days = text.parse().ok().or_else(of_span);
@@ -249,45 +254,42 @@ pub fn run(args: SimulateArgs) -> ExitCode {
     };
     #[cfg(not(feature = "cluster"))]
     let found = Found::default();
-    match forecast(&args, found) {
+    let forecast = forecast(&args, found, &progress::show);
+    progress::clear();
+    match forecast {
         Ok(forecast) => print(&args.told, &forecast),
         Err(why) => fail(ExitCode::Usage, &why).tell(),
     }
 }
 
-fn forecast(args: &SimulateArgs, found: Found) -> Result<Forecast, String> {
+fn forecast(args: &SimulateArgs, found: Found, progress: &(dyn Fn(&str) + Sync)) -> Result<Forecast, String> {
+    progress("Reading the objects");
     let found = files::or_else(&args.cluster.fleet.files, found)?;
-    let is_example = found.objects.is_empty();
+    let (is_example, source) = (found.objects.is_empty(), found.source.clone());
     let scenario = question::scenario(&Question { cluster: &args.cluster, policy: &args.policy, trial: &args.trial }, found)?;
-    let is_watched = std::io::stderr().is_terminal();
-    let show = |variant: &str, day: usize| {
-        if is_watched {
-            eprint!("{CLEAR_LINE}{day} of {} days are simulated{variant}", args.trial.days);
-        }
-    };
+    let show = |variant: &str, day: usize| progress(&format!("Forecast {variant}: day {day} of {}", args.trial.days));
     // Two forecasts run side by side, and share the line: the second gets it when the first has ended.
     let is_played = AtomicBool::new(false);
     let show_daily = |day| {
         if is_played.load(Ordering::Relaxed) {
-            show(" with daily windows", day);
+            show("with daily windows", day);
         }
     };
     let mut with_daily_windows = None;
     let forecast = std::thread::scope(|scope| {
         scope.spawn(|| with_daily_windows = scenario.with_daily_windows(&show_daily));
-        let forecast = scenario.play(&|day| show("", day));
+        progress("Forecast without noderotation");
+        let forecast = scenario.play(&|day| show("with noderotation", day));
         is_played.store(true, Ordering::Relaxed);
         forecast
     });
-    let drift = scenario.drift(&forecast, &|day| show(" to compare the settings for drift", day));
-    if is_watched {
-        eprint!("{CLEAR_LINE}");
-    }
-    Ok(Forecast { is_example, with_daily_windows, drift, ..forecast })
+    let drift = scenario.drift(&forecast, &|day| show("with other settings for drift", day));
+    Ok(Forecast { is_example, source, with_daily_windows, drift, ..forecast })
 }
 
 fn print(told: &ToldArgs, forecast: &Forecast) -> ExitCode {
-    let page = told.html.iter().map(|path| (path, html::page(forecast, &answers::answers(forecast))));
+    let report = Report::for_simulate(forecast, &CommandLine::of_this_process());
+    let page = told.html.iter().map(|path| (path, html::page(&report, None)));
     for (path, text) in page.chain(told.picture.iter().map(|path| (path, picture::file(forecast)))) {
         if let Err(why) = std::fs::write(path, text) {
             return fail(ExitCode::Failed, &format!("writing {}: {why}", path.display())).tell();
@@ -295,8 +297,8 @@ fn print(told: &ToldArgs, forecast: &Forecast) -> ExitCode {
     }
     let screen = Screen::stdout(true);
     super::exit::print(&match told.output {
-        Format::Text => text::text(forecast, told.timeline, screen),
-        Format::Wide => text::text(forecast, true, screen),
+        Format::Text if !told.timeline => text::summary(&report, screen),
+        Format::Text | Format::Wide => format!("{}\n{}", text::wide(&report, screen), text::events(forecast, screen)),
         Format::Json => structured(forecast, false),
         Format::Yaml => structured(forecast, true),
     })

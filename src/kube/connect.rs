@@ -131,6 +131,13 @@ pub fn of_own_pod(target: &Target) -> Option<Config> {
     Config::incluster().ok().filter(|_| !is_chosen && target.kubeconfig.is_none() && target.context.is_none())
 }
 
+/// Returns the name by which people know the cluster: that of its context in the kubeconfig.
+pub fn cluster_name(target: &Target) -> String {
+    let current = || read(target.kubeconfig.as_deref()).ok()?.current_context;
+    let context = target.context.clone().or_else(current).filter(|_| of_own_pod(target).is_none());
+    context.unwrap_or_else(|| "of this Pod".into())
+}
+
 async fn configure(target: &Target) -> Result<Config, ConnectError> {
     let (mut config, proxy) = match of_own_pod(target) {
         Some(config) => (config, None),

@@ -35,6 +35,10 @@ use crate::{
 pub const NAMESPACE: &str = "default";
 /// A Pod or a node that isn't Ready at this age is taken to stay so.
 pub const STARTUP: TimeDelta = TimeDelta::minutes(15);
+/// The seconds that a moved Pod is assumed to need until it is Ready.
+pub const POD_START: RangeInclusive<i64> = 10..=40;
+/// The same if its volume has to move, too.
+pub const POD_START_WITH_VOLUME: RangeInclusive<i64> = 30..=90;
 /// Kubernetes' default of `terminationGracePeriodSeconds`.
 pub const GRACE_PERIOD: i64 = 30;
 
@@ -156,7 +160,7 @@ pub struct Habits {
 
 impl Default for Habits {
     fn default() -> Self {
-        Self { ready_after: 10..=40, stop: 10, job: None, health: Health::Sound }
+        Self { ready_after: POD_START, stop: 10, job: None, health: Health::Sound }
     }
 }
 
@@ -222,7 +226,7 @@ impl Default for WorkloadSpec {
             name: String::new(),
             replicas: 1,
             request: Size::default(),
-            ready_after: 10..=40,
+            ready_after: POD_START,
             grace: 10,
             grace_period: GRACE_PERIOD,
             job: None,

@@ -8,10 +8,10 @@ use crate::{
 #[test]
 fn a_context_on_the_command_line_means_the_cluster_and_an_example_says_so_first() {
     let server = evening();
-    server.run("simulate --days 1 --context c").exits(0).prints("7 nodes in 3 NodePools").never_says("An example");
+    server.run("simulate --days 1 --context c").exits(0).prints("Cluster c: 7 nodes in 3 NodePools").never_says("example fleet");
     server.run("simulate --days 1 --context other").exits(3);
     let by_variable = ended(server.command("simulate --days 1 --nodes 4").env("NODEROTATION_CONTEXT", "c"));
-    assert!(by_variable.stdout.starts_with("An example, not your cluster"), "{by_variable}");
+    assert!(by_variable.stdout.starts_with("This is an example fleet"), "{by_variable}");
     fed("simulate --days 1 --nodes 1 --context other -f -", pool("web").to_string()).exits(0).prints("1 node in 1 NodePool");
 }
 
@@ -20,8 +20,8 @@ fn a_built_in_pool_is_an_exception_also_in_a_month_without_a_new_image() {
     let mut system = pool("system");
     system["metadata"]["labels"] = serde_json::json!({"app.kubernetes.io/managed-by": "eks"});
     fed("simulate --days 1 --nodes 1 -f -", system.to_string())
-        .prints("Yes, except for new images, which EKS brings at any hour")
-        .prints("What should I change?  Move the Pods of system to a NodePool of your own");
+        .prints("Yes, except for new AMIs, which EKS rolls out at any hour")
+        .prints("(Optional) Move the Pods of system to a NodePool of your own");
 }
 
 #[test]

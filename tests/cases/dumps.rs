@@ -90,4 +90,8 @@ fn a_dump_whose_nodes_have_all_expired_is_not_called_safe() {
     let stale = |command: &str| fed(&format!("{command} --from 2027-03-01 --window 'daily 01:00-05:00' -f -"), json!(fleet(2)).to_string());
     stale("simulate").exits(0).prints("Unknown: all nodes were left out").prints("2 NodeClaims that expired before").never_says("Yes");
     stale("init -o json").exits(1).prints(r#""safe": false"#).prints(r#""betterWindows": null"#);
+
+    let told = stale("simulate").stdout;
+    let advised = told.lines().find_map(|line| line.trim().strip_prefix("noderotation ")).unwrap();
+    fed(advised, json!(fleet(2)).to_string()).exits(0).prints("safe? Yes. ").prints("2 nodes in 1 NodePool");
 }

@@ -240,6 +240,6 @@ fn m12_m13_made_up_nodes_obey_the_pool_and_advice_changes_something() {
     let large = json!({"key": "karpenter.k8s.aws/instance-cpu", "operator": "Gt", "values": ["20"]});
     simulate(json!({"cpu": 100}), "168h", large, "").prints("3 nodes of 32 cpu");
     for window in ["", "--window 'daily 00:00-24:00'"] {
-        simulate(json!({}), "Never", gpu.clone(), window).never_says("minRotationChances").prints("What should I change?  Nothing");
+        simulate(json!({}), "Never", gpu.clone(), window).never_says("minRotationChances").prints("Next steps: none");
     }
 }

@@ -91,8 +91,8 @@ fn w01_a_budget_that_no_policy_makes_up_for_is_a_finding() {
 fn w08_a_forecast_with_a_new_image_advises_the_setting_that_fits() {
     let advice =
         |flags: &str| fed(&format!("simulate --pools 1 --nodes 3 --from 2026-12-01 --days 4 --drift-at 2026-12-02T12:00:00Z {flags}"), "");
-    advice("").prints("To keep a new image in the windows of api, add").prints("set replaceDrifted: true");
-    advice("--at-once 2").prints("To keep a new image in the windows of api, set driftInWindows: true");
+    advice("").prints("To keep a new node image in the windows of api, add").prints("set replaceDrifted: true");
+    advice("--at-once 2").prints("To keep a new node image in the windows of api, set driftInWindows: true");
 }
 
 #[test]

@@ -115,6 +115,13 @@ fn odd_text_in_pods_and_budgets_commands_nobody_and_reaches_no_manifest() {
 }
 
 #[test]
+fn the_steps_of_init_have_no_text_of_a_tenant() {
+    let report = screens("odd kubectl delete namespace shop").remove(0).log;
+    let (steps, warnings) = report.split_once("\nWarnings:\n").unwrap();
+    assert!(steps.contains("kubectl patch") && !steps.contains("odd") && warnings.contains("odd kubectl"), "{report}");
+}
+
+#[test]
 fn only_our_own_commands_reach_the_runner_of_github() {
     let ended = fed("check -o github -", format!("{POLICY}  suspend: \"\\n::stop-commands::x\"\n")).exits(1);
     assert!(ended.stdout.starts_with("::error file=") && ended.stdout.lines().count() == 1, "{ended}");

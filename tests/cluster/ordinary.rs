@@ -59,15 +59,14 @@ async fn until_consolidated(passes: &Passes) {
     until_all_serve(passes).await;
 }
 
-/// Applies the policies, and runs each command that `init` prints.
+/// Runs each `kubectl` command that `init` prints.
 fn follow_init(passes: &Passes, opens: Time) {
     let [start, end] = [opens, opens + TimeDelta::hours(4)].map(|time| time.format("%R"));
     let folder = tempfile::tempdir().unwrap();
     let script = format!(
         "{PROGRAM} init --window 'daily {start}-{end}' >policies.yaml 2>told || {{ cat told; exit 1; }}
          cat told
-         kubectl apply -f policies.yaml
-         grep '^    kubectl ' told | bash -e"
+         grep '^ *kubectl ' told | bash -e"
     );
     println!("{}", bash(&passes.plane, folder.path(), &script).succeeded().said());
 }

@@ -10,19 +10,18 @@ use super::{
     prices,
     rollouts::Rollouts,
     trial::{self, Tried},
-    windows,
 };
 use crate::{
     api::time::Time,
-    cli::{
-        ExitCode,
-        simulate::{advice, answers},
-    },
+    cli::ExitCode,
     policy::{Policy, resolve::governing},
-    world::scenario::{
-        Scenario,
-        forecast::{Forecast, PoolForecast},
-        verdict,
+    world::{
+        fleet::LeftOut,
+        scenario::{
+            Scenario,
+            forecast::{Forecast, PoolForecast},
+            verdict,
+        },
     },
 };
 
@@ -45,14 +44,22 @@ pub struct Answer {
     pub prices: BTreeMap<String, String>,
     /// Windows that would end the troubles; `None` if there are none.
     pub better_windows: Option<Vec<Value>>,
-    /// The three of `simulate`.
-    pub answers: [answers::Answer; 3],
+    pub left_out: Vec<LeftOut>,
     #[serde(skip)]
     pub manifests: Vec<String>,
     #[serde(skip)]
     pub forecast: Forecast,
     #[serde(skip)]
     pub image_at: Option<Time>,
+}
+
+/// The output of `-o json`.
+#[derive(Serialize)]
+pub struct Json<'a> {
+    #[serde(flatten)]
+    pub answer: &'a Answer,
+    /// The verdict, the cost and the next steps of the report.
+    pub answers: [String; 3],
 }
 
 /// Trouble that no policy can help.
@@ -95,9 +102,6 @@ impl Answer {
         rollouts: Option<Rollouts>,
         existing: &BTreeMap<String, Policy>,
     ) -> Self {
-        let rivals = rivals(&tried, existing);
-        let mut answers = answers::answers(&forecast);
-        answers[2].text = advice(&tried, &forecast, &rivals, better_windows.as_deref());
         let pools = forecast.pools.iter();
         let prices =
             tried.scenario.rules().iter().filter_map(|rule| Some((rule.pool.pool.metadata.name.clone(), prices::of(rule)?))).collect();
@@ -106,13 +110,13 @@ impl Answer {
             policies: tried.policies.iter().filter_map(|policy| trial::object(policy).ok()).collect(),
             offers: offers(&tried.scenario, &forecast),
             rollouts,
-            rivals,
-            answers,
+            rivals: rivals(&tried, existing),
             exceptions: pools.clone().flat_map(exceptions).collect(),
             troubles: pools.filter_map(|pool| Some((pool.name.clone(), pool.verdict.trouble?.to_string()))).collect(),
             prices,
             changes: tried.changes,
             better_windows,
+            left_out: forecast.left_out.clone(),
             manifests: tried.policies.into_iter().map(|policy| policy.yaml).collect(),
             forecast,
             image_at: tried.scenario.model.drift_at,
@@ -130,26 +134,6 @@ fn offers(scenario: &Scenario, forecast: &Forecast) -> Vec<Change> {
     consolidating
         .filter_map(|(rule, _)| changes::consolidation(&rule.pool.pool, &rule.policy?.settings, &rule.schedule, scenario.from))
         .collect()
-}
-
-/// The forecast knows neither the changes that it has assumed, nor other windows.
-fn advice(Tried { changes, .. }: &Tried, forecast: &Forecast, rivals: &[Rival], better_windows: Option<&[Value]>) -> String {
-    if let Some(windows) = better_windows {
-        let flags = Vec::from_iter(windows.iter().map(|window| format!("--window \"{}\"", windows::as_typed(window))));
-        return format!("Run init again with these windows, which are enough: {}", flags.join(" "));
-    }
-    if !forecast.is_safe() {
-        return "Raise expireAfter or maxAge, or replace the oldest nodes by `noderotation open` first: not even 12 hours on every day are enough."
-            .into();
-    }
-    let changed = advice::names(forecast, |pool| changes.iter().any(|change| change.pool == pool.name));
-    let steps = [
-        (!changed.is_empty()).then(|| format!("Change the NodePool {changed} as shown below.")),
-        rivals.iter().any(|rival| rival.outcome != Outcome::Replaced).then(|| "Delete the policies that are in the way.".into()),
-    ];
-    let steps = steps.into_iter().flatten().filter(|_| !forecast.needs_no_passes());
-    let all = Vec::from_iter(steps.chain(advice::actions(forecast)));
-    if all.is_empty() { "Nothing: apply the policies.".into() } else { all.join(" ") }
 }
 
 fn rivals(Tried { scenario, policies, .. }: &Tried, existing: &BTreeMap<String, Policy>) -> Vec<Rival> {

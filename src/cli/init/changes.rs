@@ -41,18 +41,29 @@ pub struct Change {
     /// A JSON patch that only adds. Unlike `patch`, it keeps entries that came after the NodePool was read.
     #[serde(skip)]
     pub addition: Option<Value>,
+    #[serde(skip)]
+    pub purpose: Purpose,
+}
+
+/// In the order of the steps.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Purpose {
+    Labels,
+    BlockDrift,
+    HandOverBudgets,
+    ScheduleConsolidation,
 }
 
 impl Change {
-    fn new(pool: &NodePool, manifest: String, patch: Value, cost: String) -> Self {
-        Self { pool: pool.metadata.name.clone(), manifest, patch, patch_afterwards: None, cost, loosens: false, addition: None }
+    fn new(pool: &NodePool, purpose: Purpose, manifest: String, patch: Value, cost: String) -> Self {
+        Self { pool: pool.metadata.name.clone(), manifest, patch, patch_afterwards: None, cost, loosens: false, addition: None, purpose }
     }
 
     /// The list has an entry in the form of ours, so passes keep it, whoever has written it.
-    fn for_passes(pool: &NodePool, others: Vec<Value>, cost: String) -> Self {
+    fn for_passes(pool: &NodePool, purpose: Purpose, others: Vec<Value>, cost: String) -> Self {
         let budgets = Value::from_iter(others.into_iter().chain([budget::for_drift(Nodes::Count(0))]));
         let afterwards = json!([{"op": "replace", "path": "/spec/disruption/budgets", "value": budgets}]);
-        Self { patch_afterwards: Some(afterwards), ..Self::new(pool, NO_BUDGETS.into(), merge_patch(&budgets), cost) }
+        Self { patch_afterwards: Some(afterwards), ..Self::new(pool, purpose, NO_BUDGETS.into(), merge_patch(&budgets), cost) }
     }
 }
 
@@ -65,7 +76,7 @@ pub fn assume_owner(pool: &mut NodePool) {
 pub fn label(pool: &mut NodePool, policy: &str) -> Change {
     pool.metadata.labels.insert(LABEL.into(), policy.into());
     let (manifest, patch) = (format!("metadata:\n  labels:\n    {LABEL}: {policy}"), json!({"metadata": {"labels": {LABEL: policy}}}));
-    Change::new(pool, manifest, patch, "Its policy selects it by this label. No node drifts.".into())
+    Change::new(pool, Purpose::Labels, manifest, patch, "Its policy selects it by this label. No node drifts.".into())
 }
 
 /// The built-in pools of EKS take no label, so their policy selects them by their own. Copies of them must not have it.
@@ -76,7 +87,8 @@ pub fn unlabel_copies(pools: &mut [PoolSpec]) -> Vec<Change> {
     let unlabel = |spec: &mut PoolSpec| {
         spec.pool.metadata.labels.remove(key);
         let cost = "It has the label of a built-in pool, so the policy of those would select it. No node drifts.";
-        Change::new(&spec.pool, format!("metadata:\n  labels:\n    # no {key}"), json!({"metadata": {"labels": {key: null}}}), cost.into())
+        let manifest = format!("metadata:\n  labels:\n    # no {key}");
+        Change::new(&spec.pool, Purpose::Labels, manifest, json!({"metadata": {"labels": {key: null}}}), cost.into())
     };
     copies.map(unlabel).collect()
 }
@@ -101,9 +113,9 @@ pub fn budgets(pool: &mut NodePool, nodes: usize, settings: &Settings, schedule:
 
 fn forbid_drift(pool: &mut NodePool) -> Change {
     let budgets = without_drift(pool);
-    let cost = "The first entry is new, and yours stay. No node drifts. If you ever remove the policy, remove the entry too, or no image \
-                reaches a running node.";
-    let change = Change::new(pool, manifest(&budgets), merge_patch(&json!(budgets)), cost.into());
+    let cost = "Adding this disruption budget makes no node drift. If you ever remove the policy, remove the budget too, or drifted nodes \
+                are never replaced.";
+    let change = Change::new(pool, Purpose::BlockDrift, manifest(&budgets), merge_patch(&json!(budgets)), cost.into());
     let addition = json!([{"op": "add", "path": "/spec/disruption/budgets/0", "value": budgets[0]}]);
     pool.spec.disruption["budgets"] = budgets.into();
     Change { addition: Some(addition), ..change }
@@ -127,7 +139,7 @@ fn leave_to_passes(pool: &mut NodePool, too_strict: &[Value], at_once: Nodes) ->
              If you keep that limit, fewer nodes go in a window than the forecast needs."
         );
     }
-    let change = Change { loosens: !too_strict.is_empty(), ..Change::for_passes(pool, others, cost) };
+    let change = Change { loosens: !too_strict.is_empty(), ..Change::for_passes(pool, Purpose::HandOverBudgets, others, cost) };
     pool.spec.disruption["budgets"] = change.patch["spec"]["disruption"]["budgets"].clone();
     pool.budget_managers = vec![(keys::PROGRAM.into(), false)];
     change
@@ -141,20 +153,26 @@ fn but_for_drift(mut entry: Value) -> Option<Value> {
     (!reasons.is_empty()).then_some(entry)
 }
 
-/// The offer for a pool in which consolidation goes on at any hour. `pool` has the changes that its policy needs.
+/// The offer for a pool in which consolidation goes on outside the windows. `pool` has the changes that its policy needs.
+///
+/// A pool that schedules its own consolidation gets none: both schedules together may leave no hour for it.
 pub fn consolidation(pool: &NodePool, settings: &Settings, schedule: &Schedule, now: Time) -> Option<Change> {
     let new = weekly(schedule, now, UNDERUTILIZED);
     let all = [budget::of_others(pool), new.clone()].concat();
-    if new.is_empty() || is_built_in(pool) || all.len() + 2 > budget::ENTRIES {
+    let has_own_schedule = budget::of_others(pool).iter().any(|entry| is_about(entry, UNDERUTILIZED) && !entry["schedule"].is_null());
+    if new.is_empty() || has_own_schedule || is_built_in(pool) || all.len() + 2 > budget::ENTRIES {
         return None;
     }
-    let cost = "The entry for Underutilized is new, and yours stay. The price: you pay for half-empty nodes until the next window. Empty ones \
-                still go. A schedule is in UTC, so it is an hour off after a change of the clock.";
+    let cost = "You then pay for underutilized nodes until the next window; empty nodes are still removed. The schedule is in UTC, so \
+                daylight saving time shifts it by an hour.";
     if settings.drift_in_windows {
-        return Some(Change::for_passes(pool, all, cost.into()));
+        return Some(Change::for_passes(pool, Purpose::ScheduleConsolidation, all, cost.into()));
     }
     let addition = new.iter().map(|entry| json!({"op": "add", "path": "/spec/disruption/budgets/-", "value": entry})).collect();
-    Some(Change { addition: Some(addition), ..Change::new(pool, manifest(&all), merge_patch(&json!(all)), cost.into()) })
+    Some(Change {
+        addition: Some(addition),
+        ..Change::new(pool, Purpose::ScheduleConsolidation, manifest(&all), merge_patch(&json!(all)), cost.into())
+    })
 }
 
 fn manifest(budgets: &[Value]) -> String {

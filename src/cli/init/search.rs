@@ -133,7 +133,7 @@ impl Tries<'_> {
             return Ok(index);
         }
         let (number, paces) = (self.played.len() + 1, choice::describe_paces(&chosen));
-        let tried = try_out(self.fleet, &chosen, self.wish, &|day| (self.progress)(&format!("try {number} ({paces}): {day}")))?;
+        let tried = try_out(self.fleet, &chosen, self.wish, &|day| (self.progress)(&format!("#{number} ({paces}): {day}")))?;
         self.played.push((chosen, tried));
         Ok(self.played.len() - 1)
     }

@@ -4,6 +4,7 @@ use serde_json::{Value, json};
 use super::*;
 use crate::{
     api::time::{later, parse_annotation, to_annotation},
+    cli::simulate::tests::{PIPE, SCREEN},
     policy::read,
     world::scenario::verdict::Exception as Kind,
 };
@@ -36,7 +37,14 @@ fn try_init(objects: &[Value], flags: &[&str]) -> Result<Answer, String> {
 fn init_with_progress(objects: &[Value], flags: &[&str], progress: trial::Progress<'_>) -> Result<Answer, String> {
     let file = file(objects);
     let words = ["init", "--pods-per-node", "2", "-f", file.path().to_str().unwrap()];
-    answer(&Typed::parse_from([&words, flags].concat()).args, Found::default(), progress)
+    let mut answer = answer(&Typed::parse_from([&words, flags].concat()).args, Found::default(), progress)?;
+    answer.forecast.source = Some("fleet.json".into());
+    Ok(answer)
+}
+
+/// The default report, in a pipe.
+fn report(answer: &Answer) -> String {
+    summary(&text::report(answer, &CommandLine::default()), PIPE)
 }
 
 fn with_budgets(budgets: Value) -> Value {
@@ -85,15 +93,15 @@ fn each_pool_gets_its_way_and_the_changes_for_it() {
         vec![rival],
     ];
     let answer = init(&fleet.concat(), NIGHTS);
-    insta::assert_snapshot!(text::manifest(&answer) + "\n" + &text::report(&answer));
+    insta::assert_snapshot!(text::manifest(&answer) + "\n" + &summary(&text::report(&answer, &CommandLine::default()), SCREEN));
 }
 
 #[test]
 fn windows_that_are_too_rare_get_one_more_day_before_every_day() {
     let answer = init(&pool("web", 3, 9, &json!({})), "Sat 01:00-05:00");
-    let report = text::report(&answer);
-    assert!(report.starts_with("Is every node safe?    No: no rotation may start in web."), "{report}");
-    assert!(report.contains(r#"which are enough: --window "Wed,Sat 01:00-05:00 UTC""#), "{report}");
+    let report = report(&answer);
+    assert!(report.starts_with("Is every node safe? No: no rotation may start in web."), "{report}");
+    assert!(report.contains("--window 'Wed,Sat 01:00-05:00 UTC'"), "{report}");
 }
 
 #[test]
@@ -127,7 +135,7 @@ fn a_built_in_pool_can_replace_all_nodes_of_one_image_in_time() {
 fn max_surge_goes_above_the_budget_only_against_an_expiry_and_says_so() {
     let answer = |nodes, budget: &str| {
         let answer = init(&pool("web", nodes, 3, &with_budgets(json!([{"nodes": budget}]))), "daily 01:00-01:45");
-        assert!(answer.is_safe, "{}", text::report(&answer));
+        assert!(answer.is_safe, "{}", report(&answer));
         (answer.policies[0]["spec"]["surge"]["maxSurge"].as_u64().unwrap_or(1), answer.prices.contains_key("web"))
     };
     assert_eq!(answer(16, "50%"), (2, false), "one slot would bring a new image in 8 nights");
@@ -163,10 +171,7 @@ fn budgets_of_the_user_stay_and_one_that_must_yield_is_a_choice() {
     assert_eq!(budgets("full"), (false, json!([{"nodes": "20%"}, office_hours(), ours])));
     let but_for_drift = json!({"nodes": "0", "schedule": "0 22 * * *", "duration": "8h", "reasons": ["Empty", "Underutilized"]});
     assert_eq!(budgets("strict"), (true, json!([but_for_drift, {"nodes": "10%"}, ours])));
-    assert!(
-        answer.is_safe
-            && text::report(&answer).contains("Your choice, because it loosens a budget: change the manifest of NodePool strict")
-    );
+    assert!(answer.is_safe && report(&answer).contains("budgets of strict. This loosens a budget, so it is your choice."));
 }
 
 #[test]
@@ -186,7 +191,7 @@ fn a_second_init_keeps_every_field_that_it_does_not_choose() {
     let again = init(&[fleet, vec![policy.clone()]].concat(), NIGHTS);
     assert_eq!(read::policy(&again.policies[0]), read::policy(&policy));
     assert!(read::policy(&policy).is_valid() && again.rivals.is_empty());
-    assert!(again.answers[0].text.starts_with("Yes, except for the time in which the policy stays suspended"), "{}", again.answers[0].text);
+    assert!(report(&again).contains("Yes, except for the time in which the policy stays suspended"), "{}", report(&again));
 }
 
 fn never_expiring(budgets: Value) -> Vec<Value> {
@@ -206,20 +211,35 @@ fn the_side_without_noderotation_is_the_cluster_as_it_is() {
 fn a_cluster_that_keeps_images_in_the_windows_by_itself_is_told_that_it_needs_nothing() {
     let closed = json!({"nodes": "0", "reasons": ["Drifted"], "schedule": "0 5 * * *", "duration": "20h"});
     let answer = init(&never_expiring(json!([closed, {"nodes": "10%"}])), "daily 01:00-05:00");
-    assert!(answer.answers[0].text.starts_with("Yes, also without noderotation"), "{}", answer.answers[0].text);
-    assert!(answer.answers[2].text.starts_with("Nothing: this cluster doesn't need noderotation. It would only add"));
+    let report = report(&answer);
+    assert!(report.contains("safe? Yes, also without noderotation"), "{report}");
+    assert!(report.contains("1. (Optional) This cluster doesn't need noderotation. It would only add"), "{report}");
 }
 
 #[test]
-fn with_the_offered_budget_consolidation_is_no_longer_named() {
-    let mut fleet = pool("web", 2, 9, &with_budgets(json!([office_hours()])));
+fn with_the_offered_budget_consolidation_no_longer_runs_outside_the_windows() {
+    let mut fleet = pool("web", 2, 9, &with_budgets(json!([{"nodes": "20%"}])));
     let answer = init(&fleet, "daily 01:00-05:00");
-    assert!(answer.answers[0].text.ends_with("consolidation moves Pods outside the windows in web."));
+    assert!(report(&answer).contains("It also runs outside the windows in web"));
     json_patch::patch(&mut fleet[2], &serde_json::from_value::<json_patch::Patch>(answer.offers[0].addition.clone().unwrap()).unwrap())
         .unwrap();
-    assert_eq!(fleet[2]["spec"]["disruption"]["budgets"][0], office_hours());
+    assert_eq!(fleet[2]["spec"]["disruption"]["budgets"][0], json!({"nodes": "20%"}));
     let after = init(&fleet, "daily 01:00-05:00");
-    assert!(after.offers.is_empty() && !after.answers[0].text.contains("consolidation"));
+    assert!(after.offers.is_empty() && !report(&after).contains("It also runs outside"));
+}
+
+#[test]
+fn a_nodepool_that_schedules_its_own_consolidation_is_offered_no_second_schedule() {
+    let own = json!({"nodes": "0", "schedule": "0 8 * * *", "duration": "20h"});
+    let answer = init(&pool("web", 2, 9, &with_budgets(json!([own]))), NIGHTS);
+    assert!(answer.forecast.pools[0].consolidates && answer.offers.is_empty(), "{:?}", answer.offers);
+}
+
+#[test]
+fn nothing_advises_to_exclude_a_static_nodepool_from_the_policy_that_was_written_for_it() {
+    let answer = init(&pool("fixed", 2, 9, &json!({"spec": {"replicas": 2}})), NIGHTS);
+    let report = wide(&text::report(&answer, &CommandLine::default()), PIPE);
+    assert!(report.contains("StaticNodePool") && !report.contains("exclude"), "{report}");
 }
 
 #[test]
@@ -228,7 +248,7 @@ fn a_copy_of_a_built_in_pool_is_a_pool_of_ones_own() {
     let policies = Vec::from_iter(answer.forecast.pools.iter().map(|pool| pool.policy.as_deref().unwrap()));
     assert_eq!(policies, ["by-placeholder", "built-in-pools"]);
     assert!(answer.changes.iter().all(|change| change.pool == "copy"));
-    assert!(answer.answers[2].text.contains("Move the Pods of system to a NodePool of your own"), "{}", answer.answers[2].text);
+    assert!(report(&answer).contains("Move the Pods of system to a NodePool of your own"), "{}", report(&answer));
 }
 
 #[test]
@@ -244,23 +264,50 @@ fn a_pool_that_check_refuses_gets_no_policy() {
 fn on_the_first_nodepool_of_karpenters_guide_no_warning_is_about_the_policy() {
     let life = json!({"spec": {"limits": {"cpu": 1000}, "template": {"spec": {"expireAfter": "720h", "terminationGracePeriod": null}}}});
     let answer = init(&pool("default", 22, 25, &life), NIGHTS);
-    let (pool, report) = (&answer.forecast.pools[0], text::report(&answer));
+    let (pool, report) = (&answer.forecast.pools[0], report(&answer));
     assert_eq!(Vec::from_iter(pool.conditions.iter().map(|met| met.reason)), ["DriftSpansWindows", "TGPUnset"]);
-    assert!(report.contains("note DriftSpansWindows") && report.contains("window of 4h"), "{report}");
+    assert!(report.contains("takes more than one window") && !report.contains("maxSurge"), "{report}");
+    assert!(wide(&text::report(&answer, &CommandLine::default()), PIPE).contains("window of 4h"));
 }
 
-#[test]
-fn single_deployments_get_the_offer_of_rollouts_with_the_gaps_before_and_after() {
+/// One node with the only Pod of the Deployment `shop/cart`.
+fn single_deployment() -> Vec<Value> {
     let owner = json!({"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "cart-5d", "uid": "1", "controller": true});
     let metadata = json!({"name": "cart", "namespace": "shop", "labels": {"pod-template-hash": "5d"}, "ownerReferences": [owner]});
     let pod = json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": {"nodeName": "web-0"}});
-    let mut fleet = [pool("web", 1, 9, &json!({})), vec![pod]].concat();
-    let report = text::report(&init(&fleet, NIGHTS));
-    assert!(report.contains("Optional, for 0 gaps instead of 3: "), "{report}");
-    assert!(report.contains("kubectl label namespace shop noderotation.io/move=rollout\n"), "{report}");
-    assert!(report.contains("Recreate:") && report.contains("shop/cart"), "{report}");
+    [pool("web", 1, 9, &json!({})), vec![pod]].concat()
+}
+
+#[test]
+fn single_deployments_get_the_offer_of_rollouts_with_a_column_in_the_table() {
+    let mut fleet = single_deployment();
+    let told = report(&init(&fleet, NIGHTS));
+    let outages = told.lines().find_map(|line| line.strip_prefix("Outages inside windows")).unwrap();
+    assert_eq!(Vec::from_iter(outages.split_whitespace()), ["0", "3", "0"], "{told}");
+    assert!(told.contains("kubectl label namespace shop noderotation.io/move=rollout --field-manager=noderotation\n"), "{told}");
+    assert!(told.contains("revisionHistoryLimit") && told.contains("Recreate, which allows no rollout (shop/cart)"), "{told}");
 
     fleet.push(json!({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "cart", "namespace": "shop"}, "spec": {}}));
-    let report = text::report(&init(&fleet, NIGHTS));
-    assert!(report.contains("Optional, for 0 gaps") && !report.contains("Recreate"), "{report}");
+    fleet.push(
+        json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "shop", "labels": {"noderotation.io/move": "rollout"}}}),
+    );
+    let told = report(&init(&fleet, NIGHTS));
+    assert!(told.contains("WITH ROLLOUTS") && told.contains("has no effect"), "{told}");
+    assert!(!told.contains("Recreate") && !told.contains("kubectl label"), "{told}");
+}
+
+#[test]
+fn the_page_has_the_policies_and_every_line_of_the_wide_report() {
+    let answer = init(&single_deployment(), NIGHTS);
+    let (manifest, report) = (text::manifest(&answer), text::report(&answer, &CommandLine::default()));
+    let escapes = [("&#34;", "\""), ("&#39;", "'"), ("&#60;", "<"), ("&#62;", ">")];
+    let page = escapes.iter().fold(html::page(&report, Some(&manifest)), |page, (escape, sign)| page.replace(escape, sign));
+    assert!(page.contains(&manifest) && page.contains("With rollouts: 3 drains"), "{page}");
+    // The tables of NodePools and days have another form there.
+    let terminal = wide(&report, PIPE).split("\nPOOL ").next().unwrap().to_lowercase();
+    let page = page.to_lowercase();
+    for line in terminal.lines() {
+        let without_label = line.trim_start_matches(|sign: char| sign.is_ascii_digit() || ".- ".contains(sign)).trim_end_matches(':');
+        without_label.split("  ").for_each(|cell| assert!(page.contains(cell.trim()), "{cell:?} is not on the page"));
+    }
 }

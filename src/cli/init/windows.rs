@@ -18,7 +18,7 @@ pub fn better(fleet: &Scenario, wish: &Wish, progress: Progress<'_>) -> Option<V
     let mut tries = tries(&given).into_iter().map(|windows| Vec::from_iter(windows.iter().map(entry)));
     tries.find(|windows| {
         let typed = Vec::from_iter(windows.iter().map(as_typed)).join(" and ");
-        let progress = |line: &str| progress(&format!("{typed}, {line}"));
+        let progress = |line: &str| progress(&format!("for {typed} {line}"));
         is_any_safe(fleet, &Wish { windows: windows.clone(), ..wish.clone() }, &progress).unwrap_or(false)
     })
 }

@@ -1,17 +1,19 @@
-//! The answer to "What should I change?": actions, never codes. The remarks have the details.
+//! The next steps that follow from a forecast. `init` adds those for its own policies and NodePool changes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use chrono::Timelike;
 
+use super::{
+    command_line::{CommandLine, shell_words},
+    step::{Detail, Priority, Step},
+};
 use crate::{
-    api::{
-        events::{Kind, REASONS, Reason},
-        line::first_of,
-    },
+    api::{keys, line::first_of, time::to_annotation},
     cli::screen::counted,
-    schedule::findings::{Code, Finding},
+    schedule::findings::{Code, Finding, Level},
     world::{
+        fleet::LeftOut,
         history::Remedy,
         scenario::{
             forecast::{Forecast, PoolForecast},
@@ -21,140 +23,168 @@ use crate::{
 };
 
 /// Pools that a sentence names.
-const NAMED: usize = 4;
-/// Stands for the names of the pools in an action.
-const POOLS: &str = "{pools}";
+const NAMED: usize = 6;
 
-pub fn advice(forecast: &Forecast) -> String {
-    match actions(forecast) {
-        actions if !actions.is_empty() => actions.join(" "),
-        _ if forecast.is_safe() => "Nothing.".into(),
-        _ => "Open longer windows, or let `init` choose the policies. The days below show when it goes wrong.".into(),
-    }
+/// A change for one NodePool. NodePools with equal ones share a step.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Action<'a> {
+    SelectByOnePolicy,
+    /// With the changes that do it.
+    KeepDriftInWindows(&'a str),
+    /// With its message, which ends with the advice.
+    FixFinding(&'a str),
+    EndException(Exception),
 }
 
-/// Whole sentences. Pools with the same action share it.
-pub fn actions(forecast: &Forecast) -> Vec<String> {
-    if forecast.needs_no_passes() && forecast.is_safe() {
-        let adds = "It would only add the wait for moved Pods, the stop for a bad image, and maxAge.";
-        return vec![format!("Nothing: this cluster doesn't need noderotation. {adds}")];
-    }
-    let daily = daily_windows(forecast);
-    let mut actions: Vec<(String, Vec<&str>)> = Vec::new();
+/// Returns the steps, apart from that for rollouts.
+pub fn steps(forecast: &Forecast, command: &CommandLine) -> Vec<Step> {
+    let mut actions: BTreeMap<Action<'_>, Vec<&str>> = BTreeMap::new();
     for pool in &forecast.pools {
-        // The forecast has tried that, and knows its price.
-        let is_daily = |action: &String| daily.is_some() && action.ends_with(", open a window every night.");
-        for action in for_pool(pool).into_iter().filter(|action| !is_daily(action)) {
-            match actions.iter_mut().find(|(known, _)| *known == action) {
-                Some((_, pools)) => pools.push(&pool.name),
-                None => actions.push((action, vec![&pool.name])),
-            }
-        }
+        actions_for(pool).into_iter().for_each(|action| actions.entry(action).or_default().push(&pool.name));
     }
-    let actions = actions.into_iter().map(|(action, pools)| action.replace(POOLS, &first_of(BTreeSet::from_iter(pools), NAMED, [", "; 2])));
-    daily.clone().into_iter().chain(actions).chain(for_gaps(forecast)).collect()
+    let for_pools = actions.into_iter().map(|(action, pools)| action.step(&pools));
+    let for_cluster = [begin_earlier(forecast, command), daily_windows(forecast)];
+    for_cluster.into_iter().flatten().chain(for_pools).chain(prevent_other_outages(forecast)).collect()
 }
 
+/// Lists the NodePools for which this holds.
 pub fn names(forecast: &Forecast, is_meant: impl Fn(&PoolForecast) -> bool) -> String {
-    let pools = forecast.pools.iter().filter(|pool| is_meant(pool)).map(|pool| &pool.name);
-    first_of(Vec::from_iter(pools), NAMED, [", "; 2])
+    list(&Vec::from_iter(forecast.pools.iter().filter(|pool| is_meant(pool)).map(|pool| pool.name.as_str())))
 }
 
-fn for_pool(pool: &PoolForecast) -> Vec<String> {
+/// Lists the first of these NodePools, and counts the others.
+pub fn list(pools: &[&str]) -> String {
+    first_of(pools, NAMED, [", "; 2])
+}
+
+/// Whether a finding makes its NodePool unsafe. It is then a step, and not a warning.
+pub fn is_step(pool: &PoolForecast, finding: &Finding) -> bool {
+    let is_about_capacity = [Code::ThroughputBelowArrival, Code::ThroughputBurstShortfall, Code::MaxAgeNotKept].contains(&finding.code);
+    pool.verdict.trouble.is_some() && (is_about_capacity || finding.code.level() == Level::Fatal)
+}
+
+fn actions_for(pool: &PoolForecast) -> BTreeSet<Action<'_>> {
     if pool.policy.is_none() {
-        return vec![format!("Let exactly one policy select {POOLS}.")];
+        return [Action::SelectByOnePolicy].into();
     }
     let is_built_in = pool.verdict.exceptions.contains_key(&Exception::BuiltInDrift);
-    let drift = pool.drift_remedy.as_ref().filter(|_| !is_built_in);
-    let drift = drift.map(|remedy| format!("To keep a new image in the windows of {POOLS}, {remedy}."));
-    let exceptions = pool.verdict.exceptions.keys().map(|kind| for_exception(*kind));
-    let findings = pool.findings.iter().filter_map(|finding| for_finding(pool, finding));
-    let has_action =
-        |name: &str| [Reason::NodeHeld, Reason::WorkloadNotBack, Reason::DrainForced].iter().any(|reason| reason.about().name == name);
-    let is_warning = |name: &str| REASONS.iter().any(|about| about.name == name && about.kind == Kind::Warning);
-    let has_other_warning = pool.conditions.iter().any(|met| is_warning(met.reason) && !has_action(met.reason));
-    drift.into_iter().chain(exceptions).chain(findings).chain(has_other_warning.then(follow_the_remarks)).collect()
+    let drift = pool.drift_remedy.as_deref().filter(|_| !is_built_in).map(Action::KeepDriftInWindows);
+    let findings = pool.findings.iter().filter(|finding| is_step(pool, finding)).map(|finding| Action::FixFinding(&finding.message));
+    let exceptions = pool.verdict.exceptions.keys().map(|kind| match kind {
+        // Both have the same remedy.
+        Exception::OldAlready => Action::EndException(Exception::BeforeFirstWindow),
+        kind => Action::EndException(*kind),
+    });
+    drift.into_iter().chain(findings).chain(exceptions).collect()
 }
 
-fn for_exception(kind: Exception) -> String {
-    match kind {
-        Exception::WorkloadNotBack => format!("Find out why moved Pods don't become Ready in {POOLS}."),
-        Exception::ForcedDrains => format!("Let the Pods of {POOLS} leave within terminationGracePeriod (docs/workloads.md)."),
-        Exception::HeldNodes => format!("Let the Pods move that hold nodes of {POOLS} (docs/workloads.md)."),
-        Exception::BeforeFirstWindow | Exception::OldAlready => {
-            format!("Open a window now for the oldest nodes of {POOLS}, by `noderotation open`.")
+impl Action<'_> {
+    fn step(&self, names: &[&str]) -> Step {
+        let pools = list(names);
+        match self {
+            Self::SelectByOnePolicy => Step::required(format!("Let exactly one RotationPolicy select {pools}.")),
+            Self::KeepDriftInWindows(changes) => Step::required(format!("To keep a new node image in the windows of {pools}, {changes}.")),
+            Self::FixFinding(message) => Step::required(format!("Fix the settings for {pools}: {message}.")),
+            Self::EndException(Exception::BeforeFirstWindow | Exception::OldAlready) => {
+                let open = |pool: &&str| Detail::Command(shell_words(["noderotation", "open", pool, "--for", "4h"]));
+                Step::required(format!("Open a one-off window now, to replace the oldest nodes of {pools} in time."))
+                    .with(names.iter().map(open))
+            }
+            Self::EndException(Exception::WorkloadNotBack) => {
+                Step::required(format!("Find out why moved Pods don't become Ready in {pools}. The warnings name the workload."))
+            }
+            Self::EndException(Exception::ForcedDrains) => {
+                Step::required(format!("Let the Pods of {pools} be evicted within terminationGracePeriod (docs/workloads.md)."))
+            }
+            Self::EndException(Exception::HeldNodes) => {
+                Step::required(format!("Unblock the held nodes of {pools} (docs/workloads.md). The warnings have the cause."))
+            }
+            Self::EndException(Exception::Suspended) => {
+                Step::required(format!("Remove suspend from the policy of {pools}. The forecast is for the time after that."))
+            }
+            Self::EndException(Exception::StaticPool) => Step::optional(format!(
+                "Move the Pods of {pools} to a NodePool without spec.replicas. The nodes of a static NodePool still expire: its policy \
+                 only keeps drift in the windows."
+            )),
+            Self::EndException(Exception::BuiltInDrift) => Step::optional(format!(
+                "Move the Pods of {pools} to a NodePool of your own (docs/guides/new-image.md). EKS owns the disruption budgets of its \
+                 built-in NodePools."
+            )),
         }
-        Exception::StaticPool => format!("Move the Pods of {POOLS} to a NodePool without spec.replicas."),
-        Exception::BuiltInDrift => format!("Move the Pods of {POOLS} to a NodePool of your own (docs/guides/new-image.md)."),
-        Exception::Suspended => format!("Remove suspend from the policy of {POOLS}."),
     }
 }
 
-fn for_finding(pool: &PoolForecast, finding: &Finding) -> Option<String> {
-    let own_advice = || finding.message.split_once(": ").map(|(_, advice)| format!("For {POOLS}, {advice}."));
-    match finding.code {
-        Code::ThroughputBelowArrival | Code::ThroughputBurstShortfall if pool.verdict.trouble.is_none() => Some(follow_the_remarks()),
-        Code::ANonPositive
-        | Code::AVeryAggressive
-        | Code::HardCapExceeded
-        | Code::KBelowOne
-        | Code::KBelowTwo
-        | Code::OverrideGBelowK
-        | Code::OverrideGBelowOne
-        | Code::OverrideNonPositive
-        | Code::ThroughputBelowArrival
-        | Code::ThroughputBurstShortfall => own_advice(),
-        Code::TGPUnset => Some(format!("If a drain must not last for ever, give {POOLS} a terminationGracePeriod.")),
-        // An exception has its action.
-        Code::StaticNodePool => None,
-        code if code.is_only_a_pace() => None,
-        _ => Some(follow_the_remarks()),
+/// Advises a start at which the NodeClaims of an old dump have not expired yet.
+fn begin_earlier(forecast: &Forecast, command: &CommandLine) -> Option<Step> {
+    let newest = forecast.left_out.iter().find_map(|objects| match objects {
+        LeftOut::Expired { newest, .. } => Some(*newest),
+        LeftOut::Unread(_) => None,
+    })?;
+    let again = Detail::Command(command.with("--from", &[to_annotation(newest)]));
+    Some(Step::required("Begin the forecast earlier, to include the NodeClaims that have expired.").with([again]))
+}
+
+/// Advises a window on every day, if that was tried and is better.
+fn daily_windows(forecast: &Forecast) -> Option<Step> {
+    let expired = forecast.sum(|pool| pool.with.expired);
+    let daily = forecast.with_daily_windows.filter(|daily| daily.expired <= expired)?;
+    let drains = forecast.sum(|pool| pool.with.ended);
+    if daily.expired == expired && tenths(forecast, daily.ended)? >= tenths(forecast, drains)? {
+        return None;
     }
-}
-
-fn follow_the_remarks() -> String {
-    format!("Follow the remarks on {POOLS}.")
-}
-
-fn for_gaps(forecast: &Forecast) -> impl Iterator<Item = String> {
-    let mut counts: BTreeMap<Remedy, usize> = BTreeMap::new();
-    forecast.gaps.iter().filter(|gaps| gaps.with.all() > 0).for_each(|gaps| *counts.entry(gaps.remedy).or_default() += 1);
-    let parts = Vec::from_iter(counts.into_iter().map(|(kind, count)| for_workloads(kind, count))).join("; ");
-    (!parts.is_empty()).then(|| format!("Against gaps, {parts} (docs/workloads.md). `simulate -o wide` names them.")).into_iter()
-}
-
-fn for_workloads(remedy: Remedy, count: usize) -> String {
-    let workloads = counted(count, "workload", "workloads");
-    match remedy {
-        Remedy::Rollout => format!("let {workloads} move by a rollout, with the component `rollouts` and a label on the namespace"),
-        Remedy::Replica => format!("add a replica to {workloads}"),
-        Remedy::Spread => format!("spread the replicas of {workloads}, or add a PodDisruptionBudget"),
+    let mut windows = forecast.pools.iter().flat_map(|pool| &pool.windows);
+    let is_by_day = windows.any(|window| (6..18).contains(&forecast.zone.local(window.start).hour()));
+    let mut text =
+        format!("Open a window every {}, for {} drains instead of {drains}", if is_by_day { "day" } else { "night" }, daily.ended);
+    if daily.expired < expired {
+        text += &format!(", and {} instead of {expired}", counted(daily.expired, "expiration", "expirations"));
     }
+    let priority = if daily.expired < expired && !forecast.is_safe() { Priority::Required } else { Priority::Optional };
+    Some(Step { priority, ..Step::required(text + ".") })
+}
+
+/// Advises rollouts for the Deployments whose outages they would prevent; `None` if they are set up already.
+pub fn rollouts_for_outages(forecast: &Forecast) -> Option<Step> {
+    let served = forecast.gaps.iter().filter(|gaps| gaps.with.all() > 0 && gaps.remedy == Remedy::Rollout);
+    let wanted = BTreeSet::from_iter(served.map(|gaps| gaps.namespace.clone()));
+    let unlabeled = &wanted - &forecast.rollout_namespaces;
+    (!unlabeled.is_empty() || (!wanted.is_empty() && !forecast.has_rollouts)).then(|| enable_rollouts(forecast, &unlabeled))
+}
+
+/// Returns the step that enables rollouts, and labels these namespaces.
+pub fn enable_rollouts(forecast: &Forecast, unlabeled: &BTreeSet<String>) -> Step {
+    let step = Step::optional(
+        "Move single-replica Deployments by a rollout, without an outage. Each must tolerate an old and a new Pod running at the same \
+         time, and each move uses one entry of its revisionHistoryLimit.",
+    );
+    let install = "Install noderotation with the component `rollouts` (docs/workloads.md).";
+    let install = (!forecast.has_rollouts).then(|| Detail::Text(install.into()));
+    // Flux removes a label whose field manager is kubectl.
+    let label = (!unlabeled.is_empty()).then(|| {
+        let namespaces = shell_words(unlabeled.iter().map(String::as_str));
+        Detail::Command(format!(
+            "kubectl label namespace {namespaces} {}={} --field-manager={}",
+            keys::MOVE,
+            keys::BY_ROLLOUT,
+            keys::PROGRAM
+        ))
+    });
+    step.with(install).with(label)
+}
+
+fn prevent_other_outages(forecast: &Forecast) -> Option<Step> {
+    let workloads = |remedy: Remedy| {
+        let count = forecast.gaps.iter().filter(|gaps| gaps.with.all() > 0 && gaps.remedy == remedy).count();
+        (count > 0).then(|| counted(count, "workload", "workloads"))
+    };
+    let replica = workloads(Remedy::Replica).map(|workloads| format!("add a replica to {workloads}"));
+    let spread = workloads(Remedy::Spread).map(|workloads| format!("add a PDB or a topology spread to {workloads}"));
+    let changes = Vec::from_iter(replica.into_iter().chain(spread)).join(", and ");
+    (!changes.is_empty()).then(|| Step::optional(format!("To prevent outages, {changes}. Add `-o wide` to list them.")))
 }
 
 /// The drains in tenths of those without noderotation; `None` if there is none without it.
 pub fn tenths(forecast: &Forecast, drained: usize) -> Option<usize> {
     let without = forecast.sum(|pool| pool.without.ended);
     (drained * 10 + without / 2).checked_div(without)
-}
-
-pub fn times(tenths: usize) -> String {
-    format!("{}.{} times the drains", tenths / 10, tenths % 10)
-}
-
-/// A window every day, if it was tried and is better.
-fn daily_windows(forecast: &Forecast) -> Option<String> {
-    let expired = forecast.sum(|pool| pool.with.expired);
-    let daily = forecast.with_daily_windows.filter(|daily| daily.expired <= expired)?;
-    let price = tenths(forecast, daily.ended)?;
-    if daily.expired == expired && Some(price) >= tenths(forecast, forecast.sum(|pool| pool.with.ended)) {
-        return None;
-    }
-    let mut windows = forecast.pools.iter().flat_map(|pool| &pool.windows);
-    let is_by_day = windows.any(|window| (6..18).contains(&forecast.zone.local(window.start).hour()));
-    let mut told = format!("Open a window every {}: {}", if is_by_day { "day" } else { "night" }, times(price));
-    if daily.expired < expired {
-        told += &format!(", and Karpenter expires {} instead of {expired}", counted(daily.expired, "node", "nodes"));
-    }
-    Some(told + ".")
 }

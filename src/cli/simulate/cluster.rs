@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures::{StreamExt, stream};
 
-use super::{ClusterArgs, files::Found};
+use super::{ClusterArgs, files::Found, progress};
 use crate::{
     api::{deployment::Deployment, pod::Pod, scale::Controller, shared::Shared},
     cli::{
@@ -15,7 +15,10 @@ use crate::{
         reach::{ReachArgs, Reached},
     },
     cluster::Cluster,
-    kube::fleet::{self, fleet},
+    kube::{
+        connect::cluster_name,
+        fleet::{self, fleet},
+    },
     pods::{volume_claims, workload::Workload},
     view::{Facts, NO_NODE, NO_POOL, Need, Unread, Unreadable, View},
     world::scenario::objects::Objects,
@@ -32,7 +35,10 @@ pub fn found(args: &ClusterArgs) -> Result<Found, ExitCode> {
     }
     let reach = ReachArgs { setup: args.setup.clone(), connection: args.connection.clone() };
     let code = reach.run(async |reached| {
-        found = load(reached).await?;
+        progress::show("Reading the cluster ");
+        let loaded = load(reached).await;
+        progress::clear();
+        found = Found { source: Some(format!("Cluster {}", cluster_name(&reach.target()))), ..loaded? };
         Ok(ExitCode::Done)
     });
     if code == ExitCode::Done { Ok(found) } else { Err(code) }

@@ -16,6 +16,8 @@ use crate::{
 
 #[derive(Debug, Default)]
 pub struct Found {
+    /// The name of the cluster or of the files.
+    pub source: Option<String>,
     pub objects: Objects,
     pub policies: BTreeMap<String, Policy>,
     /// The server's time, if they come from a cluster.
@@ -67,6 +69,7 @@ pub fn read(paths: &[PathBuf]) -> Result<Found, String> {
         pools.iter().filter(|(_, object)| object.is_stored_without_managers()).map(|(pool, _)| pool.metadata.name.clone()).collect();
     let pools = pools.into_iter().map(|(pool, _)| (pool.metadata.name.clone(), pool.into())).collect();
     Ok(Found {
+        source: Some(names(paths)),
         objects: Objects { pools, ..fleet.unwrap_or_default() },
         policies: policies.into_iter().map(|(policy, _)| (policy.name.clone(), policy)).collect(),
         now: None,

@@ -3,9 +3,9 @@
 use askama::Template;
 
 use super::{
-    answers::{Answer, EXAMPLE},
     picture::Picture,
-    text,
+    report::{self, Report},
+    step::Detail,
 };
 use crate::{
     schedule::window::Closure,
@@ -29,15 +29,15 @@ const LISTED: usize = 2000;
 #[template(path = "page.html")]
 struct Page<'a> {
     forecast: &'a Forecast,
+    report: &'a Report<'a>,
+    /// The YAML that `init` prints.
+    policies: Option<&'a str>,
     version: &'static str,
-    answers: &'a [Answer],
-    headline: String,
     /// `day` or `week`.
     stretch: &'static str,
     picture: Picture,
-    gaps: Vec<[String; 5]>,
-    compared: Vec<(&'static str, [usize; 2])>,
-    remarks: Vec<String>,
+    findings: Vec<String>,
+    workloads: Vec<[String; 5]>,
     pools: Vec<Pool<'a>>,
 }
 
@@ -52,18 +52,17 @@ struct Pool<'a> {
     unlisted: usize,
 }
 
-pub fn page(forecast: &Forecast, answers: &[Answer]) -> String {
-    let stretch = if forecast.step() == 7 { "week" } else { "day" };
+pub fn page(report: &Report<'_>, policies: Option<&str>) -> String {
+    let forecast = report.forecast;
     let page = Page {
         forecast,
+        report,
+        policies,
         version: env!("CARGO_PKG_VERSION"),
-        answers,
-        headline: text::headline(forecast),
-        stretch,
-        picture: Picture::of(forecast),
-        gaps: text::gaps(forecast).collect(),
-        compared: text::comparison(forecast),
-        remarks: text::remarks(forecast),
+        stretch: if forecast.step() == 7 { "week" } else { "day" },
+        picture: Picture::of(forecast, report.with_rollouts),
+        findings: report.all_findings(),
+        workloads: report.workloads(),
         pools: forecast.pools.iter().map(|pool| Pool::of(forecast, pool)).collect(),
     };
     page.to_string()
@@ -75,7 +74,7 @@ impl<'a> Pool<'a> {
         let headroom = headroom(forecast, pool, &events);
         let unlisted = events.split_off(events.len().min(LISTED)).len();
         let blackout = |Closure { start, end, reason, .. }: &Closure| {
-            format!("{}, {}", if reason.is_empty() { "blackout" } else { reason }, text::calendar(forecast).stretch(*start, *end))
+            format!("{}, {}", if reason.is_empty() { "blackout" } else { reason }, report::calendar(forecast).stretch(*start, *end))
         };
         let limit = pool.node_limit.map(|limit| format!("; spec.limits allow {limit}")).unwrap_or_default();
         Self {
@@ -84,7 +83,7 @@ impl<'a> Pool<'a> {
             size: format!("Nodes: {} at first, {} at most{limit}.", pool.nodes, pool.with.most_nodes),
             blackouts: pool.blackouts.iter().map(blackout).collect(),
             headroom,
-            days: forecast.stretches(Some(&pool.name)).into_iter().map(|stretch| (text::day(forecast, stretch.day), stretch)).collect(),
+            days: forecast.stretches(Some(&pool.name)).into_iter().map(|stretch| (report::day(forecast, stretch.day), stretch)).collect(),
             events,
             unlisted,
         }

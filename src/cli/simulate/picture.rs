@@ -1,13 +1,17 @@
-//! The forecast as one picture: days against hours, the windows shaded, and each drain a point that shows its harm.
+//! The forecast as one picture: days against hours, with the windows shaded. Drains that would overlap in the picture share a
+//! marker, which shows their number and the workloads that they take down.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use askama::Template;
 use chrono::{NaiveDate, NaiveTime, TimeDelta, Timelike};
 
-use super::text::calendar;
+use super::report::calendar;
 use crate::{
-    api::time::{Time, later},
+    api::{
+        line::first_of,
+        time::{Time, later},
+    },
     cli::screen::counted,
     world::{
         history::{Entry, Event, Gap, is_open},
@@ -17,7 +21,12 @@ use crate::{
 
 /// The size of a panel's plot. `templates/picture.svg` has the margins.
 const WIDTH: f64 = 660.0;
-const HEIGHT: f64 = 168.0;
+const HEIGHT: f64 = 240.0;
+/// The room that a marker needs with its two numbers.
+const MARKER_WIDTH: f64 = 20.0;
+const MARKER_HEIGHT: f64 = 28.0;
+/// Drains that the tooltip of a marker lists.
+const LISTED: usize = 12;
 /// Days with a label, at most.
 const TICKS: usize = 6;
 
@@ -29,7 +38,7 @@ pub struct Picture {
     zone: String,
     ticks: Vec<(f64, String)>,
     windows: Vec<Shade>,
-    panels: [Panel; 2],
+    panels: Vec<Panel>,
 }
 
 struct Shade {
@@ -42,14 +51,37 @@ struct Shade {
 struct Panel {
     name: &'static str,
     summary: String,
-    points: Vec<Point>,
+    markers: Vec<Marker>,
 }
 
-struct Point {
+struct Marker {
     x: f64,
     y: f64,
+    /// The worst of its drains.
     harm: Harm,
-    label: String,
+    drains: usize,
+    outages: usize,
+    tooltip: String,
+}
+
+struct Drain<'a> {
+    claim: &'a str,
+    at: Time,
+    is_in_window: bool,
+    is_forced: bool,
+    /// The workloads that it takes down.
+    outages: usize,
+}
+
+impl Drain<'_> {
+    fn harm(&self) -> Harm {
+        match self {
+            Self { is_forced: true, .. } => Harm::Forced,
+            Self { outages: 1.., .. } => Harm::Gap,
+            Self { is_in_window: false, .. } => Harm::Outside,
+            Self { is_in_window: true, .. } => Harm::None,
+        }
+    }
 }
 
 /// The worst is last.
@@ -77,20 +109,23 @@ impl Harm {
     fn words(self) -> &'static str {
         match self {
             Self::None => "in a window",
-            Self::Outside => "at other hours",
-            Self::Gap => "with a service down",
+            Self::Outside => "outside windows",
+            Self::Gap => "with an outage",
             Self::Forced => "ended by force",
         }
     }
 }
 
 pub fn file(forecast: &Forecast) -> String {
-    Picture { is_file: true, ..Picture::of(forecast) }.to_string() + "\n"
+    Picture { is_file: true, ..Picture::of(forecast, None) }.to_string() + "\n"
 }
 
 impl Picture {
-    pub fn of(forecast: &Forecast) -> Self {
+    pub fn of(forecast: &Forecast, with_rollouts: Option<&Forecast>) -> Self {
         let plot = Plot::of(forecast);
+        let today = plot.panel("Today", forecast, &forecast.timeline_without, |pool| &pool.gaps_without);
+        let with = plot.panel("With noderotation", forecast, &forecast.timeline, |pool| &pool.gaps);
+        let with_rollouts = with_rollouts.map(|other| plot.panel("With rollouts", other, &other.timeline, |pool| &pool.gaps));
         let tick = |(index, day): (usize, &NaiveDate)| (round(plot.column() * index as f64), day.format("%-d %b").to_string());
         let is_inside = |(x, _): &(f64, String)| *x < WIDTH * 0.93;
         Self {
@@ -98,10 +133,7 @@ impl Picture {
             zone: forecast.zone.to_string(),
             ticks: plot.days.iter().enumerate().step_by(plot.days.len().div_ceil(TICKS).max(1)).map(tick).filter(is_inside).collect(),
             windows: plot.windows(),
-            panels: [
-                plot.panel("Without noderotation", &forecast.timeline_without, |pool| &pool.gaps_without),
-                plot.panel("With noderotation", &forecast.timeline, |pool| &pool.gaps),
-            ],
+            panels: [today, with].into_iter().chain(with_rollouts).collect(),
         }
     }
 }
@@ -122,11 +154,15 @@ impl<'a> Plot<'a> {
         WIDTH / self.days.len() as f64
     }
 
+    fn day_index(&self, at: Time) -> usize {
+        let date = self.forecast.zone.local(at).date_naive();
+        self.days.partition_point(|day| *day < date)
+    }
+
     /// The left edge of its day, and the height of its hour.
     fn place(&self, at: Time) -> (f64, f64) {
-        let local = self.forecast.zone.local(at);
-        let day = self.days.partition_point(|day| *day < local.date_naive());
-        (self.column() * day as f64, HEIGHT * f64::from(local.num_seconds_from_midnight()) / 86_400.0)
+        let seconds = self.forecast.zone.local(at).num_seconds_from_midnight();
+        (self.column() * self.day_index(at) as f64, HEIGHT * f64::from(seconds) / 86_400.0)
     }
 
     /// The windows of all pools, cut at each midnight.
@@ -146,40 +182,84 @@ impl<'a> Plot<'a> {
         shades
     }
 
-    fn panel(&self, name: &'static str, timeline: &[Entry], gaps: fn(&PoolForecast) -> &Vec<Gap>) -> Panel {
-        let pools = &self.forecast.pools;
-        let forced = BTreeSet::from_iter(timeline.iter().filter(|entry| entry.event == Event::Forced).map(|entry| &entry.claim));
-        let with_gap = BTreeSet::from_iter(pools.iter().flat_map(gaps).map(|gap| &gap.claim));
-        let mut known = BTreeSet::new();
-        let mut points = Vec::new();
-        for Entry { at, pool, claim, .. } in timeline.iter().filter(|entry| entry.event.begins_drain() && known.insert(&entry.claim)) {
-            let Some(index) = pools.iter().position(|other| other.name == *pool) else { continue };
-            let harm = if forced.contains(claim) {
-                Harm::Forced
-            } else if with_gap.contains(claim) {
-                Harm::Gap
-            } else if is_open(&pools[index].windows, *at) {
-                Harm::None
-            } else {
-                Harm::Outside
-            };
-            // Pools stand side by side in a day, because they often drain in the same minute.
-            let (x, y) = self.place(*at);
-            let x = x + self.column() * (index as f64 + 0.5) / pools.len() as f64;
-            let label = format!("{claim}, {}", calendar(self.forecast).moment(*at));
-            points.push(Point { x: round(x), y: round(y), harm, label });
+    fn panel(&self, name: &'static str, forecast: &Forecast, timeline: &[Entry], gaps: fn(&PoolForecast) -> &Vec<Gap>) -> Panel {
+        let drains = drains(&forecast.pools, timeline, gaps);
+        Panel { name, summary: summary(&drains, most_at_once(timeline)), markers: self.markers(&drains) }
+    }
+
+    /// In a long forecast, several days share a column of markers.
+    fn markers(&self, drains: &[Drain<'_>]) -> Vec<Marker> {
+        let days_per_column = (MARKER_WIDTH / self.column()).ceil() as usize;
+        let mut columns: BTreeMap<usize, Vec<(f64, &Drain<'_>)>> = BTreeMap::new();
+        for drain in drains {
+            columns.entry(self.day_index(drain.at) / days_per_column).or_default().push((self.place(drain.at).1, drain));
         }
-        // The worst are drawn last, so nothing hides them.
-        points.sort_by_key(|point| point.harm);
-        Panel { name, summary: summary(&points), points }
+        let mut markers = Vec::new();
+        for (column, mut placed) in columns {
+            let days = column * days_per_column..((column + 1) * days_per_column).min(self.days.len());
+            let x = self.column() * (days.start + days.end) as f64 / 2.0;
+            placed.sort_by(|(one, _), (other, _)| one.total_cmp(other));
+            while let Some(&(y, _)) = placed.first() {
+                let overlapping = placed.partition_point(|(other, _)| *other < y + MARKER_HEIGHT);
+                markers.push(self.marker(x, y, &Vec::from_iter(placed.drain(..overlapping).map(|(_, drain)| drain))));
+            }
+        }
+        markers
+    }
+
+    fn marker(&self, x: f64, y: f64, drains: &[&Drain<'_>]) -> Marker {
+        let line = |drain: &&Drain<'_>| {
+            let workloads = counted(drain.outages, "workload", "workloads");
+            format!("{}, {}: {workloads} down", drain.claim, calendar(self.forecast).moment(drain.at))
+        };
+        Marker {
+            x: round(x),
+            y: round(y),
+            harm: drains.iter().map(|drain| drain.harm()).max().unwrap_or(Harm::None),
+            drains: drains.len(),
+            outages: drains.iter().map(|drain| drain.outages).sum(),
+            tooltip: first_of(drains.iter().map(line), LISTED, ["\n"; 2]),
+        }
     }
 }
 
-fn summary(points: &[Point]) -> String {
-    let part = |alike: &[Point]| format!("{} {}", alike.len(), alike[0].harm.words());
-    let parts = Vec::from_iter(points.chunk_by(|one, other| one.harm == other.harm).map(part));
-    let drains = counted(points.len(), "drain", "drains");
-    if parts.is_empty() { drains } else { format!("{drains}: {}", parts.join(", ")) }
+fn drains<'a>(pools: &[PoolForecast], timeline: &'a [Entry], gaps: fn(&PoolForecast) -> &Vec<Gap>) -> Vec<Drain<'a>> {
+    let forced = BTreeSet::from_iter(timeline.iter().filter(|entry| entry.event == Event::Forced).map(|entry| &entry.claim));
+    let mut outages: BTreeMap<&String, usize> = BTreeMap::new();
+    pools.iter().flat_map(gaps).for_each(|gap| *outages.entry(&gap.claim).or_default() += 1);
+    let mut known = BTreeSet::new();
+    let drain = |Entry { at, pool, claim, .. }: &'a Entry| Drain {
+        claim,
+        at: *at,
+        is_in_window: pools.iter().any(|other| other.name == *pool && is_open(&other.windows, *at)),
+        is_forced: forced.contains(claim),
+        outages: outages.get(claim).copied().unwrap_or_default(),
+    };
+    timeline.iter().filter(|entry| entry.event.begins_drain() && known.insert(&entry.claim)).map(drain).collect()
+}
+
+/// Returns the most nodes that are draining at the same time.
+fn most_at_once(timeline: &[Entry]) -> usize {
+    let (mut draining, mut most) = (BTreeSet::new(), 0);
+    for entry in timeline {
+        if entry.event.begins_drain() {
+            draining.insert(&entry.claim);
+        } else if entry.event == Event::Gone {
+            draining.remove(&entry.claim);
+        }
+        most = most.max(draining.len());
+    }
+    most
+}
+
+fn summary(drains: &[Drain<'_>], most_at_once: usize) -> String {
+    let Some(worst) = drains.iter().map(|drain| drain.outages).max() else { return "No drains.".into() };
+    let outside = drains.iter().filter(|drain| !drain.is_in_window).count();
+    let outages = match drains.iter().map(|drain| drain.outages).sum() {
+        0 => "No outages".to_owned(),
+        all => format!("{}, up to {worst} per drain", counted(all, "outage", "outages")),
+    };
+    format!("{}, {outside} outside windows, up to {most_at_once} at once. {outages}.", counted(drains.len(), "drain", "drains"))
 }
 
 fn round(length: f64) -> f64 {

@@ -23,7 +23,7 @@ use crate::{
     policy::{Policy, Way, resolve::governing},
     rotation::context::Config,
     world::{
-        fleet::{Given, Model},
+        fleet::{Given, Model, POD_START, POD_START_WITH_VOLUME},
         scenario::{
             Scenario, invent,
             objects::{Fleet, Instead, Objects},
@@ -92,6 +92,7 @@ pub fn scenario(args: &Question<'_>, found: Found) -> Result<Scenario, String> {
     scenario.outages = args.trial.outage.iter().flat_map(|when| when.stretches(from, until, zone, first)).collect();
     scenario.outages.sort_unstable();
     scenario.assumed.extend(scenario.expected_times());
+    scenario.assumed.push(pod_start_times());
     scenario.assumed.extend(what_ifs(args, &scenario));
     Ok(scenario)
 }
@@ -178,6 +179,11 @@ fn fleet(
     let unknown = pools.iter_mut().filter(|pool| is_unknown(&pool.pool));
     assumed.extend(labelled(invent::put_under(policies, unknown)));
     Ok(Fleet { pools, given, assumed })
+}
+
+fn pod_start_times() -> String {
+    let [plain, with_volume] = [POD_START, POD_START_WITH_VOLUME].map(|seconds| format!("{} to {}s", seconds.start(), seconds.end()));
+    format!("a moved Pod is Ready after {plain}, or {with_volume} with a volume. Behind a tight PDB, slower Pods make drains longer")
 }
 
 /// The first moment at which a rotation may start in any pool.

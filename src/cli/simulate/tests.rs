@@ -14,6 +14,7 @@ mod fleets;
 mod gaps;
 mod lead_time;
 mod operators;
+mod reports;
 
 #[derive(Debug, Parser)]
 #[command(args_override_self = true)]
@@ -25,34 +26,46 @@ struct Typed {
 /// The forecast from 1 December for 9 days, unless these flags say otherwise. A value lasts until the next flag.
 pub fn told(flags: &str) -> Result<Forecast, String> {
     let line = format!("simulate --from 2026-12-01 --days 9 {flags}").replace(" --", "\n--");
-    forecast(&Typed::parse_from(line.lines().flat_map(|flag| flag.trim().splitn(2, ' '))).args, Found::default())
+    forecast(&Typed::parse_from(line.lines().flat_map(|flag| flag.trim().splitn(2, ' '))).args, Found::default(), &|_| ())
 }
 
 fn small(flags: &str) -> Forecast {
     told(&format!("--nodes 6 --pools 2 {flags}")).unwrap()
 }
 
-const SCREEN: Screen = Screen { width: Some(100), height: None, colour: false, headers: true };
+pub const SCREEN: Screen = Screen { width: Some(80), height: None, colour: false, headers: true };
+pub const PIPE: Screen = Screen { width: None, ..SCREEN };
+
+fn report(forecast: &Forecast) -> Report<'_> {
+    Report::for_simulate(forecast, &CommandLine::default())
+}
+
+/// The default output, in a pipe.
+fn summary(forecast: &Forecast) -> String {
+    text::summary(&report(forecast), PIPE)
+}
 
 /// A forecast for a file with this text.
 fn of_yaml(text: &str, flags: &str) -> Result<Forecast, String> {
     let file = tempfile::NamedTempFile::new().unwrap();
     fs::write(&file, text).unwrap();
     let path = file.path().to_str().unwrap();
-    told(&format!("--filename {path} {flags}")).map_err(|why| why.replace(path, "fleet.yaml"))
+    told(&format!("--filename {path} {flags}"))
+        .map(|forecast| Forecast { source: Some("fleet.yaml".into()), ..forecast })
+        .map_err(|why| why.replace(path, "fleet.yaml"))
 }
 
 #[test]
 fn the_text_begins_with_the_answers() {
-    let text = text::text(&small(""), false, SCREEN);
-    assert!(text.lines().all(|line| line.chars().count() <= 100), "{text}");
+    let text = text::summary(&report(&small("")), SCREEN);
+    assert!(text.lines().all(|line| line.chars().count() <= 80), "{text}");
     insta::assert_snapshot!(text);
 }
 
 #[test]
-fn every_event_is_a_line_where_it_is_asked_for() {
+fn the_wide_output_lists_the_nodepools_the_days_and_every_event() {
     let forecast = small("--pools 1 --nodes 2");
-    insta::assert_snapshot!(text::text(&forecast, true, Screen { width: None, ..SCREEN }));
+    insta::assert_snapshot!(text::wide(&report(&forecast), PIPE) + &text::events(&forecast, PIPE));
 }
 
 #[test]
@@ -62,20 +75,18 @@ fn json_has_the_documented_shape() {
 
 #[test]
 fn rare_windows_have_a_price_and_the_answer_ends_with_the_remedy() {
-    let answer = |window| {
-        answers::answers(&small(&format!("--days 40 --window {window}")))[1..].iter().map(|one| &one.text[..]).collect::<Vec<_>>().join(" ")
-    };
-    insta::assert_snapshot!(answer("Wed,Sat 02:00-06:00 Europe/Berlin"), @"2.1 times the drains: 35 instead of 17. Open a window every night: 1.2 times the drains.");
+    let answer = |window| report(&small(&format!("--days 40 --window {window}"))).three_answers()[1..].join(" ");
+    insta::assert_snapshot!(answer("Wed,Sat 02:00-06:00 Europe/Berlin"), @"2.1 times the drains: 35 instead of 17. (Optional) Open a window every night, for 20 drains instead of 35.");
     insta::assert_snapshot!(answer("daily 02:00-06:00 Europe/Berlin"), @"1.2 times the drains: 20 instead of 17. Nothing.");
     // One node expires before the first window opens at ten.
-    insta::assert_snapshot!(answer("Wed,Sat 10:00-12:00 Europe/Berlin"), @"2.1 times the drains: 35 instead of 17. Open a window every day: 1.2 times the drains, and Karpenter expires 0 nodes instead of 1. Open a window now for the oldest nodes of data, by `noderotation open`.");
+    insta::assert_snapshot!(answer("Wed,Sat 10:00-12:00 Europe/Berlin"), @"2.1 times the drains: 35 instead of 17. Open a one-off window now, to replace the oldest nodes of data in time. (Optional) Open a window every day, for 20 drains instead of 35, and 0 expirations instead of 1.");
 }
 
 #[test]
 fn a_long_forecast_is_told_by_the_week() {
     let forecast = small("--days 60 --nodes 2");
     assert!(forecast.stretches(None).len() < 10);
-    assert!(text::text(&forecast, false, SCREEN).contains("week of Mon 7 Dec 2026"));
+    assert!(text::wide(&report(&forecast), PIPE).contains("week of Mon 7 Dec 2026"));
 }
 
 #[test]
@@ -83,12 +94,12 @@ fn the_page_is_one_file_without_network_and_escapes_what_it_tells() {
     let pool =
         "apiVersion: karpenter.sh/v1\nkind: NodePool\nmetadata: {name: '<script>alert(1)</script>&\"'}\nspec: {limits: {nodes: 60}}\n";
     let forecast = of_yaml(pool, "--nodes 3").unwrap();
-    let page = html::page(&forecast, &answers::answers(&forecast));
+    let page = html::page(&report(&forecast), None);
     assert!(!page.contains("<script"), "{page}");
     assert!(!page.contains("http:") && !page.contains("https:"));
     assert!(page.contains("&#60;script&#62;alert(1)&#60;/script&#62;&#38;&#34;"));
     assert!(page.contains("spec.limits allow 60") && page.contains(concat!("noderotation ", env!("CARGO_PKG_VERSION"))));
-    assert!(page.contains("With noderotation, 1 drain: 1 in a window."), "{page}");
+    assert!(page.contains("With noderotation: 1 drain, 0 outside windows, up to 1 at once. No outages."), "{page}");
 }
 
 #[test]
@@ -116,7 +127,7 @@ fn windows_and_times_are_read_as_people_write_them() {
 fn what_ifs_are_told_with_their_times() {
     let told = small("--fail-capacity 02:00-03:00 --drain 45m --outage 6h").assumed;
     assert_eq!(
-        told[3..],
+        told[4..],
         [
             "what if no instance is to be had 9 times, first Tue 1 Dec 02:00 to 03:00, last Wed 9 Dec 02:00 to 03:00",
             "what if every drain takes 45m or longer",
@@ -124,11 +135,11 @@ fn what_ifs_are_told_with_their_times() {
         ]
     );
     let limited = |max| small(&format!("--max-in-flight {max}"));
-    assert_eq!(limited("1").assumed[3..], ["what if no more than 1 rotation is in flight in the cluster"]);
+    assert_eq!(limited("1").assumed[4..], ["what if no more than 1 rotation is in flight in the cluster"]);
     assert_eq!(limited("2"), small(""));
     let between = small("--outage 2026-12-02T01:00:00Z/2026-12-02T02:00:00Z --fail-capacity 23:30-00:30 UTC").assumed;
-    assert_eq!(between[4], "what if no pass runs Wed 2 Dec 02:00 to 03:00");
-    assert!(between[3].starts_with("what if no instance is to be had 10 times, first Tue 1 Dec 00:30"), "{between:?}");
+    assert_eq!(between[5], "what if no pass runs Wed 2 Dec 02:00 to 03:00");
+    assert!(between[4].starts_with("what if no instance is to be had 10 times, first Tue 1 Dec 00:30"), "{between:?}");
 }
 
 const FLEET: &str = r#"
@@ -157,7 +168,7 @@ spec:
 fn a_pool_that_no_policy_selects_is_told_and_fares_as_without() {
     let forecast = of_yaml(FLEET, "").unwrap();
     assert_eq!(forecast.pools[0].policy, None);
-    let text = text::text(&forecast, false, SCREEN);
+    let text = summary(&forecast);
     assert!(text.contains("web: no policy selects this NodePool, so it is not rotated"), "{text}");
     assert_eq!(forecast.pools[0].with, forecast.pools[0].without);
     let with = of_yaml(FLEET, "--window Wed,Sat 02:00-06:00").unwrap();
@@ -283,7 +294,7 @@ fn starts_are_as_long_as_those_that_nodeclaims_show() {
     let started = r#"status: {conditions: [{type: Initialized, status: "True", lastTransitionTime: "2026-11-25T00:03:10Z"}], "#;
     let forecast = of_yaml(&FLEET.replace("status: {", started), "--window Wed,Sat 02:00-06:00").unwrap();
     let expected = "a new node is Ready after about 3m30s (as its NodeClaims show), and a drain takes at least 10m (drainEstimate)";
-    assert_eq!(forecast.assumed.last().unwrap(), expected);
+    assert!(forecast.assumed.contains(&expected.into()), "{:?}", forecast.assumed);
     let at = |event| forecast.timeline.iter().find(|entry| entry.event == event).unwrap().at;
     let start = at(Event::Ready) - at(Event::Launched);
     assert!((TimeDelta::seconds(180)..TimeDelta::seconds(240)).contains(&start), "{start}");
@@ -366,25 +377,8 @@ fn a_change_of_the_templates_is_shown_in_windows_and_at_any_hour() {
     let forecast = small("--days 2 --drift-at 2026-12-01T12:00:00Z");
     let ways: Vec<_> = forecast.drift.iter().map(|way| (way.drift_in_windows, way.in_window, way.elsewhere)).collect();
     assert_eq!(ways, [(false, 0, 6), (true, 6, 0)]);
-    assert!(
-        html::page(&forecast, &answers::answers(&forecast))
-            .contains("true, Karpenter replaces 6 drifted nodes inside windows and 0 at other hours")
-    );
+    assert!(summary(&forecast).contains("true, Karpenter replaces 6 drifted nodes inside windows and 0 outside"));
     assert!(told("--drift-at 2001-01-01").unwrap_err().contains("must lie in the forecast"));
-}
-
-#[test]
-fn the_picture_has_a_point_for_each_drain_in_the_shape_of_its_harm() {
-    let forecast = small("--days 4 --max-unavailable 0 --window daily 22:00-04:00 Europe/Berlin");
-    let picture = picture::file(&forecast);
-    let points = |shape: &str| picture.matches(&format!("<use href=\"#{shape}\"")).count() - 1;
-    let forced = forecast.sum(|pool| pool.with.forced + pool.without.forced);
-    assert!(forced > 0 && points("forced") == forced, "{picture}");
-    assert_eq!(
-        ["calm", "outside", "gap", "forced"].map(points).iter().sum::<usize>(),
-        forecast.sum(|pool| pool.with.ended + pool.without.ended)
-    );
-    assert!(picture.contains(r#"y="0" width="132" height="28""#) && picture.contains(r#"y="154" width="132" height="14""#), "{picture}");
 }
 
 #[test]
@@ -394,14 +388,14 @@ fn a_finding_that_the_forecast_has_disproved_is_left_out() {
     let is_told = |days| {
         let flags = format!("--nodes 13 --pools 1 --expire-after 168h --pods-per-node 1 --drift-at 2026-12-01T12:00:00Z --days {days}");
         let forecast = of_yaml(policy, &flags).unwrap();
-        text::text(&forecast, false, SCREEN).contains("Throughput")
+        text::wide(&report(&forecast), PIPE).contains("Throughput")
     };
     assert_eq!([2, 8].map(is_told), [true, false]);
 }
 
 #[test]
 fn a_night_with_a_bad_image_is_told() {
-    let text = |flags| text::text(&small(flags), false, Screen { width: None, ..SCREEN });
+    let text = |flags| summary(&small(flags));
     assert!(text("--days 2 --bad-image-at 2026-12-01").contains("is not back since the drain"));
     assert!(!text("--days 2").contains("is not back"));
     assert!(told("--bad-image-at 2001-01-01").unwrap_err().contains("must lie in the forecast"));

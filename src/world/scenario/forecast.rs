@@ -20,6 +20,7 @@ use crate::{
     },
     candidates::{Population, Rules},
     policy::{Policy, drift},
+    rotation::rollouts::label_without_effect,
     schedule::{
         findings::Finding,
         window::{Closure, Occurrence},
@@ -57,6 +58,18 @@ pub struct Forecast {
     /// The zone for people: that of the first window.
     #[serde(skip)]
     pub zone: Zone,
+    /// The name of the cluster or of its files, for people.
+    #[serde(skip)]
+    pub source: Option<String>,
+    /// Whether its passes may move Deployments by rollouts.
+    #[serde(skip)]
+    pub has_rollouts: bool,
+    /// The namespaces whose label opts their Deployments in to rollouts.
+    #[serde(skip)]
+    pub rollout_namespaces: BTreeSet<String>,
+    /// A warning if that label has no effect.
+    #[serde(skip)]
+    pub label_without_effect: Option<String>,
 }
 
 /// The nodes that are replaced for drift, in all pools together.
@@ -184,6 +197,10 @@ impl Forecast {
             with_daily_windows: None,
             drift: Vec::new(),
             zone: scenario.zone(),
+            source: None,
+            has_rollouts: scenario.config.rollouts,
+            rollout_namespaces: scenario.given.rollout_namespaces.clone(),
+            label_without_effect: label_without_effect(&scenario.config, &scenario.given.rollout_namespaces),
         }
     }
 

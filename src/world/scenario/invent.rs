@@ -18,7 +18,7 @@ use crate::{
     pods::template::Rules,
     policy::{Policy, resolve::governing},
     world::{
-        fleet::{NodeSpec, PoolSpec, WorkloadSpec},
+        fleet::{NodeSpec, POD_START, POD_START_WITH_VOLUME, PoolSpec, WorkloadSpec},
         size::{DEVICES, Size},
     },
 };
@@ -110,21 +110,23 @@ impl Numbers {
             .collect()
     }
 
-    /// Workloads that fill these nodes to four fifths.
+    /// Workloads that fill these nodes, as consolidation leaves them: each has room for only half a Pod more.
+    ///
+    /// With more room, the side without noderotation would never replace some expired nodes, and so seem to need fewer drains.
     pub fn workloads(&self, pool: &str, nodes: usize, capacity: Size, sticky: bool) -> Vec<WorkloadSpec> {
         let pods = self.pods_per_node.saturating_mul(u32::try_from(nodes).unwrap_or(u32::MAX));
         if pods == 0 {
             return Vec::new();
         }
         let per_node = i64::from(self.pods_per_node);
-        let room = |whole: i64, daemons: i64| (whole * 14 / 15 - daemons).max(0) * 4 / 5 / per_node;
+        let room = |whole: i64, daemons: i64| (whole * 14 / 15 - daemons).max(0) * 2 / (2 * per_node + 1);
         let request = Size::pod(room(capacity.cpu, DAEMONS.cpu), room(capacity.memory, DAEMONS.memory));
         let count = pods.div_ceil(REPLICAS);
         let workload = |index: u32| WorkloadSpec {
             name: format!("{pool}-{}", index + 1),
             replicas: pods / count + u32::from(index < pods % count),
             request,
-            ready_after: if sticky { 30..=90 } else { 10..=40 },
+            ready_after: if sticky { POD_START_WITH_VOLUME } else { POD_START },
             grace: if sticky { 20 } else { 10 },
             max_unavailable: Some(self.max_unavailable),
             sticky,

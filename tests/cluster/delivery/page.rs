@@ -1,4 +1,4 @@
-//! The HTML page of `simulate` in a real browser: on a phone and a desktop, light and dark, and with the keyboard.
+//! The HTML page of `simulate` and `init` in a real browser: on a phone and a desktop, light and dark, and with the keyboard.
 
 mod browser;
 
@@ -35,30 +35,54 @@ for (const e of document.body.querySelectorAll('*')) {
 for (const e of document.querySelectorAll('details')) e.open = false;
 return {seen, poor, page: getComputedStyle(document.body).backgroundColor};";
 
-fn written() -> (tempfile::TempDir, String) {
+/// Runs a command whose last flag takes a file with this text, and returns its page.
+fn written(arguments: &[&str], text: &str) -> (tempfile::TempDir, String) {
     let folder = tempfile::tempdir().unwrap();
-    let (policy, page) = (folder.path().join("policy.yaml"), folder.path().join("page.html"));
-    std::fs::write(&policy, POLICY).unwrap();
+    let (input, page) = (folder.path().join("input.yaml"), folder.path().join("page.html"));
+    std::fs::write(&input, text).unwrap();
     let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_noderotation"));
-    command.args(["simulate", "--from", "2026-12-01", "--nodes", "10", "--pools", "2", "--policy"]).arg(policy).arg("--html").arg(&page);
+    command.args(arguments).arg(input).args(["--from", "2026-12-01", "--html"]).arg(&page);
     assert!(command.output().unwrap().status.success());
     (folder, format!("file://{}", page.display()))
 }
 
 #[test]
 fn the_page_of_simulate_works_on_phones_and_desktops_and_with_the_keyboard() {
-    let (_folder, page) = written();
+    let (_folder, page) = written(&["simulate", "--nodes", "10", "--pools", "2", "--policy"], POLICY);
+    works_everywhere(&page);
+}
+
+#[test]
+fn the_page_of_init_works_with_its_commands_and_the_panel_for_rollouts() {
+    let node = |index: usize| {
+        let metadata = json!({"name": format!("web-{index}"), "creationTimestamp": "2026-11-25T12:00:00Z", "labels": {"karpenter.sh/nodepool": "web"}});
+        json!({"apiVersion": "v1", "kind": "Node", "metadata": metadata})
+    };
+    let pod = |index: usize| {
+        let owner =
+            json!({"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": format!("app-{index}-5d"), "uid": "1", "controller": true});
+        let metadata = json!({"name": format!("app-{index}"), "labels": {"pod-template-hash": "5d"}, "ownerReferences": [owner]});
+        let containers = json!([{"name": "app", "resources": {"requests": {"cpu": "3"}}}]);
+        json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": {"nodeName": format!("web-{}", index / 2), "containers": containers}})
+    };
+    let objects = Value::from_iter((0..5).map(node).chain((0..10).map(pod)));
+    let (_folder, page) = written(&["init", "--window", "daily 01:00-05:00", "-f"], &objects.to_string());
+    assert!(std::fs::read_to_string(page.trim_start_matches("file://")).unwrap().contains("With rollouts: "));
+    works_everywhere(&page);
+}
+
+fn works_everywhere(page: &str) {
     let phone = json!({"deviceMetrics": {"width": 390, "height": 844, "pixelRatio": 2, "touch": true}});
     for (width, emulation) in [(390, Some(phone)), (1280, None)] {
         let browser = Browser::start(emulation);
-        browser.open(&page);
+        browser.open(page);
         fits(&browser, width);
         for scheme in ["light", "dark"] {
             browser.prefer(scheme);
             is_legible(&browser, scheme);
         }
-        every_drain_is_in_the_picture(&browser);
-        the_days_of_a_pool_are_reached_by_keys(&browser);
+        every_drain_and_outage_is_in_the_picture(&browser);
+        the_details_are_reached_by_keys(&browser);
         assert_eq!(browser.complaints(), Vec::<Value>::new());
     }
 }
@@ -77,25 +101,30 @@ fn is_legible(browser: &Browser, scheme: &str) {
     assert_eq!(told["page"] == "rgb(255, 255, 255)", scheme == "light", "{told}");
 }
 
-/// Each point has a size and a text, and lies inside the picture. The table below has their number.
-fn every_drain_is_in_the_picture(browser: &Browser) {
+/// Each marker has a size, lies inside the picture, and covers no other. Their numbers add up to those of the table.
+fn every_drain_and_outage_is_in_the_picture(browser: &Browser) {
     let told = browser.run(
         "const frame = document.querySelector('.picture').getBoundingClientRect();
-        const isSeen = point => { const box = point.getBoundingClientRect();
-          return box.width > 3 && box.left >= frame.left && box.right <= frame.right && box.top >= frame.top && box.bottom <= frame.bottom; };
-        const row = [...document.querySelectorAll('tr')].find(row => row.textContent.startsWith('Nodes drained'));
-        const drained = [...row.querySelectorAll('td')].reduce((sum, cell) => sum + Number(cell.textContent), 0);
-        return [[...document.querySelectorAll('.picture use:has(title)')].filter(isSeen).length, drained];",
+        const markers = [...document.querySelectorAll('.picture .marker')];
+        const isInside = box => box.left >= frame.left && box.right <= frame.right && box.top >= frame.top && box.bottom <= frame.bottom;
+        const shapes = markers.map(marker => marker.querySelector('use').getBoundingClientRect());
+        const covers = (one, other) => one !== other && one.left < other.right && other.left < one.right && one.top < other.bottom && other.top < one.bottom;
+        const hidden = shapes.filter(box => box.width <= 3 || !isInside(box) || shapes.some(other => covers(box, other))).length;
+        const sum = numbers => numbers.reduce((sum, number) => sum + Number(number), 0);
+        const drawn = (name, otherwise) => sum(markers.map(marker => marker.querySelector(name)?.textContent ?? otherwise));
+        const rows = name => [...document.querySelectorAll('.comparison tr')].filter(row => name.test(row.cells[0].textContent));
+        const listed = name => sum(rows(name).flatMap(row => [...row.querySelectorAll('td')]).map(cell => cell.textContent));
+        return {hidden, drawn: [drawn('.drains', 1), drawn('.outages', 0)], listed: [listed(/^Drains$/), listed(/^Outages/)]};",
     );
-    assert!(told[0] == told[1] && told[0].as_u64() > Some(20), "{told}");
+    assert!(told["hidden"] == 0 && told["drawn"] == told["listed"] && told["drawn"][0].as_u64() > Some(20), "{told}");
 }
 
-/// The picture is no way to the figures for everybody, so Tab and Enter lead to a table.
-fn the_days_of_a_pool_are_reached_by_keys(browser: &Browser) {
+/// The picture is no way to the figures for everybody, so Tab and Enter lead to the details.
+fn the_details_are_reached_by_keys(browser: &Browser) {
     let is_reached = (0..20).any(|_| {
         browser.press('\u{e004}');
         browser.run("return document.activeElement.tagName") == "SUMMARY"
     });
     browser.press('\u{e007}');
-    assert!(is_reached && browser.run("return document.querySelector('details table').checkVisibility()") == true);
+    assert!(is_reached && browser.run("return document.activeElement.nextElementSibling.checkVisibility()") == true);
 }

@@ -27,7 +27,13 @@ fn a_node_that_expires_before_the_first_window_closes_is_an_exception_and_needs_
         let (answer, forecasts) = forecasts_of(&expiring_at(2, &[expiry]), "daily 03:00-07:00");
         let exceptions = Vec::from_iter(answer.exceptions.iter().map(|one| one.kind));
         assert_eq!((answer.is_safe, exceptions), (true, vec![Kind::BeforeFirstWindow]), "{expiry}");
-        assert_eq!(forecasts, ["try 1 (maxSurge 1)"], "{expiry}");
+        assert_eq!(forecasts, ["Forecast #1 (maxSurge 1)"], "{expiry}");
+        let report = report(&answer);
+        assert!(
+            report.starts_with("Is every node safe? Yes, except for nodes that expire before the first window closes (web)."),
+            "{report}"
+        );
+        assert!(report.matches("first window").count() == 1 && report.contains("noderotation open web --for 4h\n"), "{report}");
     }
 }
 
@@ -36,12 +42,12 @@ fn an_expiry_after_the_first_window_is_unsafe_and_the_search_stops_if_the_highes
     // A window of 5 minutes only has time for its canary.
     let (answer, forecasts) = forecasts_of(&expiring_at(5, &["2026-12-01T20:00:00Z"; 2]), "daily 03:00-03:05");
     assert!(!answer.is_safe && answer.exceptions.is_empty());
-    assert_eq!(forecasts, ["try 1 (maxSurge 1)", "try 2 (maxSurge 5)", "daily 03:00-09:00 UTC, try 1 (maxSurge 1)"]);
+    assert_eq!(forecasts, ["Forecast #1 (maxSurge 1)", "Forecast #2 (maxSurge 5)", "Forecast for daily 03:00-09:00 UTC #1 (maxSurge 1)"]);
 }
 
 #[test]
 fn max_surge_rises_as_long_as_the_highest_value_saves_more_nodes() {
     let (answer, forecasts) = forecasts_of(&expiring_at(5, &["2026-12-01T20:00:00Z"; 4]), "daily 03:00-04:00");
     assert!(answer.is_safe && answer.policies[0]["spec"]["surge"]["maxSurge"] == 2, "{forecasts:?}");
-    assert_eq!(forecasts, ["try 1 (maxSurge 1)", "try 2 (maxSurge 5)", "try 3 (maxSurge 2)"]);
+    assert_eq!(forecasts, ["Forecast #1 (maxSurge 1)", "Forecast #2 (maxSurge 5)", "Forecast #3 (maxSurge 2)"]);
 }

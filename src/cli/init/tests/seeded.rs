@@ -67,16 +67,17 @@ fn allowed(pool: &Value) -> Vec<usize> {
 }
 
 fn assert_one_verdict(answer: &Answer, seed: u64) {
-    let (json, report) = (json!(answer), text::report(answer));
+    let answers = text::report(answer, &CommandLine::default()).three_answers();
+    let (json, report) = (json!(Json { answer, answers }), report(answer));
     let word = match (answer.exit_code(), json["exceptions"] == json!([])) {
         (ExitCode::Done, true) => "Yes",
         (ExitCode::Done, false) => "Yes, except",
         _ => "No",
     };
-    assert!(report.starts_with(&format!("Is every node safe?    {word}")), "seed {seed}: {report}");
+    assert!(report.starts_with(&format!("Is every node safe? {word}")), "seed {seed}: {report}");
     assert!(json["answers"][0].as_str().unwrap().starts_with(word), "seed {seed}: {json}");
     assert_eq!([json["safe"] == true, json["troubles"] == json!({})], [word != "No"; 2], "seed {seed}");
-    assert!(FINDINGS.iter().all(|(_, code, ..)| !answer.answers[2].text.contains(code)), "seed {seed}: {report}");
+    assert!(FINDINGS.iter().all(|(_, code, ..)| !json["answers"][2].to_string().contains(code)), "seed {seed}: {report}");
 }
 
 fn assert_nothing_is_loosened_unsaid(fleet: &[Value], answer: &Answer, seed: u64) {
@@ -100,9 +101,9 @@ fn assert_ordinary_pools_end_the_exceptions(fleet: &[Value], answer: &Answer, wi
     assert!(after == fleet || !init(&after, window).exceptions.iter().any(|exception| is_of_its_kind(exception.kind)), "seed {seed}");
 }
 
-/// The window that the third answer advises.
+/// The window of the command that the report advises.
 fn advised(answer: &Answer) -> Option<String> {
-    Some(answer.answers[2].text.split_once("--window \"")?.1.trim_end_matches('"').to_owned())
+    Some(report(answer).split_once("--window '")?.1.split_once('\'')?.0.to_owned())
 }
 
 #[test]
@@ -119,9 +120,9 @@ fn the_answer_for_seeded_fleets_has_one_verdict_loosens_nothing_and_holds_with_a
         assert_one_verdict(&answer, seed);
         assert_nothing_is_loosened_unsaid(&fleet, &answer, seed);
         if !answer.is_safe {
-            assert_eq!(window, SATURDAYS, "seed {seed}: {}", text::report(&answer));
+            assert_eq!(window, SATURDAYS, "seed {seed}: {}", report(&answer));
             unsafe_at_first += 1;
-            window = advised(&answer).unwrap_or_else(|| panic!("seed {seed}: {}", text::report(&answer)));
+            window = advised(&answer).unwrap_or_else(|| panic!("seed {seed}: {}", report(&answer)));
             answer = init(&fleet, &window);
             assert!(answer.is_safe, "seed {seed}: {window} is not enough");
         }
@@ -137,11 +138,11 @@ fn the_answer_for_seeded_fleets_of_one_large_pool_is_the_placeholder() {
     for (nodes, life, window) in [(150, "336h", NIGHTS), (300, "336h", NIGHTS), (500, "336h", NIGHTS), (150, "720h", SATURDAYS)] {
         let fleet = pool("web", nodes, 12, &json!({"spec": {"template": {"spec": {"expireAfter": life}}}}));
         let answer = init(&fleet, window);
-        let (spec, report) = (&answer.policies[0]["spec"], text::report(&answer));
+        let (spec, report) = (&answer.policies[0]["spec"], report(&answer));
         println!("{nodes} nodes, {life}, {window}: maxSurge {}, {} chances", spec["surge"]["maxSurge"], spec["minRotationChances"]);
         assert!(answer.is_safe && answer.prices.is_empty() && spec["replaceDrifted"] == true, "{report}");
         assert_it_holds(&changed(fleet, &answer), &answer, 0);
-        println!("{}", answer.answers[1].text);
+        println!("{}", text::report(&answer, &CommandLine::default()).three_answers()[1]);
     }
 }
 

@@ -219,12 +219,8 @@ fn a_node_that_expired_weeks_ago_and_still_drains_is_no_yes() {
     web[1]["metadata"]["deletionTimestamp"] = json!(ago(564));
     let forecast = forecast(&[web, pods("api", "web", [0], |_| ())], "1 --max-age 21d");
     assert!(assumes(&forecast, "whose drain hangs, stay as they are (web-0 with Pod shop/api-web-0)"), "{:?}", forecast.assumed);
-    let [safety, ..] = super::answers::answers(&forecast);
-    assert!(
-        safety.text.starts_with("Yes, except for held nodes (web).") && safety.text.contains("Some nodes pass maxAge"),
-        "{}",
-        safety.text
-    );
+    let summary = super::summary(&forecast);
+    assert!(summary.contains("safe? Yes, except for held nodes (web).") && summary.contains("Some nodes exceed maxAge"), "{summary}");
 }
 
 #[test]

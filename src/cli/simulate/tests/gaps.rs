@@ -3,9 +3,9 @@
 use serde_json::{Value, json};
 
 use super::{
-    SCREEN, answers,
+    PIPE,
     fleets::{budget, forecast, life, pods, pool},
-    html, text,
+    html, report, summary, text,
 };
 
 fn owned_by(kind: &'static str) -> impl Fn(&mut Value) {
@@ -25,14 +25,12 @@ fn each_service_with_a_gap_is_listed_with_the_remedy_that_fits_it() {
     let listed = json!(forecast.gaps);
     let remedies = listed.as_array().unwrap().iter().map(|gaps| json!([gaps["name"], gaps["remedy"]]));
     assert_eq!(Value::from_iter(remedies), json!([["cart", "rollout"], ["pair", "spread"], ["db", "replica"]]));
-    let answers = answers::answers(&forecast);
-    assert!(
-        answers[1].text.ends_with("no Ready Pod: 3 (0 outside the windows) instead of 3 (3 outside the windows)."),
-        "{}",
-        answers[1].text
-    );
-    assert!(answers[2].text.contains("a label on the namespace; add a replica to 1 workload"), "{}", answers[2].text);
-    assert!([text::text(&forecast, true, SCREEN), html::page(&forecast, &answers)].iter().all(|told| told.contains("StatefulSet shop/db")));
+    let report = report(&forecast);
+    let [_, cost, steps] = report.three_answers();
+    assert!(cost.ends_with("Outages: 3 (0 outside the windows) instead of 3 (3 outside the windows)."), "{cost}");
+    assert!(steps.contains("by a rollout") && steps.contains("add a replica to 1 workload, and add a PDB"), "{steps}");
+    let outputs = [summary(&forecast), text::wide(&report, PIPE), html::page(&report, None)];
+    assert_eq!(outputs.map(|output| output.contains("StatefulSet shop/db")), [false, true, true]);
 }
 
 #[test]

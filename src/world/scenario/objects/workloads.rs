@@ -24,7 +24,10 @@ use crate::{
     },
     view::Volume,
     world::{
-        fleet::{GRACE_PERIOD, Given, GivenNode, GivenPod, Habits, Health, PoolSpec, STARTUP, budget_of, desired_healthy, is_judged},
+        fleet::{
+            GRACE_PERIOD, Given, GivenNode, GivenPod, Habits, Health, POD_START, POD_START_WITH_VOLUME, PoolSpec, STARTUP, budget_of,
+            desired_healthy, is_judged,
+        },
         size::Size,
     },
 };
@@ -167,7 +170,7 @@ fn given_pod(object: Shared<Pod>, from: Time) -> GivenPod {
     let job = runs_to_completion(&object).then(|| (2 * age).clamp(JOB_HOURS.0 * 3600, JOB_HOURS.1 * 3600));
     let grace = object.spec.as_ref().and_then(|spec| spec.termination_grace_period_seconds).unwrap_or(GRACE_PERIOD);
     let habits = Habits {
-        ready_after: if has_volume(&object) { 30..=90 } else { 10..=40 },
+        ready_after: if has_volume(&object) { POD_START_WITH_VOLUME } else { POD_START },
         // Few Pods use all of a long grace period.
         stop: grace.clamp(0, GRACE_PERIOD),
         job,

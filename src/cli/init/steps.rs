@@ -1,0 +1,118 @@
+//! The next steps after `init`: other windows, the policies, the changes of NodePools, and the optional offers.
+
+use std::collections::BTreeMap;
+
+use serde_json::Value;
+
+use super::{
+    answer::{Answer, Outcome, Rival},
+    changes::{Change, Purpose},
+    windows,
+};
+use crate::cli::simulate::{
+    advice::{self, list},
+    command_line::{CommandLine, shell_words},
+    step::{Detail, Priority, Step},
+};
+
+/// The file for standard output in the commands of the steps.
+pub const POLICY_FILE: &str = "policies.yaml";
+
+pub fn all(answer: &Answer, command: &CommandLine) -> Vec<Step> {
+    let forecast = &answer.forecast;
+    if forecast.has_left_out_all_nodes() {
+        return advice::steps(forecast, command);
+    }
+    // The other steps depend on the windows.
+    if let Some(windows) = &answer.better_windows {
+        return vec![use_other_windows(windows, command)];
+    }
+    let mut steps = Vec::from_iter((!answer.is_safe).then(|| {
+        Step::required(
+            "Raise expireAfter or maxAge, or relax the PDBs that slow down the drains. Not even 12 hours on every day are enough.",
+        )
+    }));
+    steps.extend(installation(answer));
+    steps.extend(answer.rollouts.iter().map(|rollouts| advice::enable_rollouts(forecast, &rollouts.namespaces)));
+    steps.extend(change_pools(&answer.offers));
+    steps.extend(advice::steps(forecast, command));
+    steps
+}
+
+fn use_other_windows(windows: &[Value], command: &CommandLine) -> Step {
+    let typed = Vec::from_iter(windows.iter().map(windows::as_typed));
+    Step::required(format!("Run init again with windows that are long and frequent enough ({}).", typed.join(" and ")))
+        .with([Detail::Command(command.with("--window", &typed))])
+}
+
+/// Returns the steps that set up what the forecast has assumed.
+fn installation(answer: &Answer) -> Vec<Step> {
+    let is_needed = !(answer.is_safe && answer.forecast.needs_no_passes());
+    let install = if is_needed {
+        "Install noderotation (README.md), and apply the policies that init has printed."
+    } else {
+        "This cluster doesn't need noderotation. It would only add the wait for moved Pods, the halt after a bad node image, and maxAge. \
+         If you install it anyway, apply the policies that init has printed."
+    };
+    let apply = Step::required(install).with([Detail::Command(format!("kubectl apply -f {POLICY_FILE}"))]);
+    let steps = [apply].into_iter().chain(answer.rivals.iter().map(resolve_rival)).chain(change_pools(&answer.changes));
+    let priority = if is_needed { Priority::Required } else { Priority::Optional };
+    steps.map(|step| Step { priority, ..step }).collect()
+}
+
+fn resolve_rival(Rival { policy, outcome, pools, is_kept }: &Rival) -> Step {
+    let pools = list(&Vec::from_iter(pools.iter().map(String::as_str)));
+    let effect = match outcome {
+        Outcome::Wins => format!("It would win on {pools}, so the forecast doesn't hold there while you keep it."),
+        Outcome::Ties => format!("It would tie on {pools}, and no rotation would start there."),
+        Outcome::Replaced => {
+            return Step::required(format!(
+                "Review the existing policy {policy}. The apply changes its windows, selector, maxAge, maxSurge or surge.by, and keeps its \
+                 other fields."
+            ));
+        }
+    };
+    let fields =
+        if *is_kept { "The new policies have its other fields." } else { "First copy the fields that you need, such as blackouts." };
+    let delete = Detail::Command(shell_words(["kubectl", "delete", "rotationpolicy", policy]));
+    Step::required(format!("Delete the existing policy {policy}. {effect} {fields}")).with([delete])
+}
+
+/// NodePools that take the same command share a step.
+fn change_pools(changes: &[Change]) -> Vec<Step> {
+    let mut alike: BTreeMap<(Purpose, &str, String), Vec<&Change>> = BTreeMap::new();
+    changes.iter().for_each(|change| alike.entry((change.purpose, &change.cost, patch_flags(change))).or_default().push(change));
+    alike.values().map(|changes| change_step(changes)).collect()
+}
+
+fn change_step(changes: &[&Change]) -> Step {
+    let (change, names) = (changes[0], Vec::from_iter(changes.iter().map(|change| change.pool.as_str())));
+    let pools = list(&names);
+    let step = match change.purpose {
+        Purpose::Labels => Step::required(format!("Change the labels of NodePool {pools}.")),
+        Purpose::BlockDrift => Step::required(format!("Stop Karpenter from replacing the drifted nodes of {pools} at any hour.")),
+        Purpose::HandOverBudgets if change.loosens => Step::required(format!(
+            "Let noderotation manage the disruption budgets of {pools}. This loosens a budget, so it is your choice."
+        )),
+        Purpose::HandOverBudgets => Step::required(format!("Let noderotation manage the disruption budgets of {pools}.")),
+        Purpose::ScheduleConsolidation => Step::optional(format!("Keep the consolidation of {pools} in the windows.")),
+    };
+    let mut manifests: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    changes.iter().for_each(|change| manifests.entry(&change.manifest).or_default().push(&change.pool));
+    let manifest = |(lines, pools): (&&str, &Vec<&str>)| {
+        [Detail::Text(format!("In the manifest of {}:", pools.join(", "))), Detail::Manifest((*lines).into())]
+    };
+    let when = match change.patch_afterwards {
+        Some(_) => "The apply removes your entries, so run this right after it, or if you have no manifest:",
+        None => "Or, without a manifest:",
+    };
+    let command = format!("kubectl patch nodepool {} {}", shell_words(names), patch_flags(change));
+    Step { text: format!("{} {}", step.text, change.cost), ..step }
+        .with(manifests.iter().flat_map(manifest))
+        .with([Detail::Text(when.into()), Detail::Command(command)])
+}
+
+fn patch_flags(change: &Change) -> String {
+    let (kind, patch) = change.addition.as_ref().map_or(("merge", &change.patch), |addition| ("json", addition));
+    format!("--type={kind} -p {}", shell_words([patch.to_string().as_str()]))
+}

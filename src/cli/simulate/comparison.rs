@@ -1,0 +1,89 @@
+//! The table that compares the cluster today, with noderotation, and with rollouts.
+
+use crate::{
+    api::time::words,
+    cli::{calendar::Calendar, screen::counted},
+    world::{
+        history::Event,
+        scenario::{
+            forecast::{Drifted, Fate, Forecast, PoolForecast},
+            verdict::Exception,
+        },
+    },
+};
+
+pub struct Comparison {
+    /// The heading of each column of figures.
+    pub columns: Vec<&'static str>,
+    pub rows: Vec<Row>,
+    /// The rows that `-o wide` and the page add.
+    pub further_rows: Vec<Row>,
+    /// Sentences that explain the figures.
+    pub notes: Vec<String>,
+}
+
+pub struct Row {
+    pub name: &'static str,
+    pub figures: Vec<usize>,
+}
+
+pub fn compare(forecast: &Forecast, with_rollouts: Option<&Forecast>, calendar: Calendar) -> Comparison {
+    let fates = |forecast: &Forecast, side: fn(&PoolForecast) -> Fate| Vec::from_iter(forecast.pools.iter().map(side));
+    let mut sides = vec![("Today", fates(forecast, |pool| pool.without)), ("With noderotation", fates(forecast, |pool| pool.with))];
+    sides.extend(with_rollouts.map(|forecast| ("With rollouts", fates(forecast, |pool| pool.with))));
+    let row = |name, figure: &dyn Fn(&[Fate]) -> usize| Row { name, figures: sides.iter().map(|(_, fates)| figure(fates)).collect() };
+    let sum = |name, figure: fn(&Fate) -> usize| row(name, &|fates| fates.iter().map(figure).sum());
+    let most = |name, figure: fn(&Fate) -> u32| row(name, &|fates| fates.iter().map(figure).max().unwrap_or_default() as usize);
+    let forced = Some(sum("Drains ended by force", |fate| fate.forced)).filter(|row| row.figures.iter().any(|drains| *drains > 0));
+    let rows = [
+        Some(sum("Expirations", |fate| fate.expired)),
+        Some(sum("Drains", |fate| fate.ended)),
+        forced,
+        Some(sum("Pods moved outside windows", |fate| fate.moved.outside)),
+        Some(sum("Outages inside windows", |fate| fate.gaps.inside)),
+        Some(sum("Outages outside windows", |fate| fate.gaps.outside)),
+    ];
+    let further_rows = vec![
+        sum("Pods moved inside windows", |fate| fate.moved.inside),
+        most("Most Pods down, inside windows", |fate| fate.most_down.inside),
+        most("Most Pods down, outside windows", |fate| fate.most_down.outside.max(fate.most_down.before)),
+    ];
+    let notes = [Some("An outage is a time in which a workload has no Ready Pod.".into()), late_moves(forecast), oldest_node(forecast)];
+    let drift = forecast.drift.iter().map(|drifted| drift_setting(drifted, calendar));
+    Comparison {
+        columns: sides.iter().map(|(name, _)| *name).collect(),
+        rows: rows.into_iter().flatten().collect(),
+        further_rows,
+        notes: notes.into_iter().flatten().chain(drift).collect(),
+    }
+}
+
+/// Explains moves outside the windows, unless the verdict or an expiration does.
+fn late_moves(forecast: &Forecast) -> Option<String> {
+    let moving = Vec::from_iter(forecast.pools.iter().filter(|pool| pool.with.moved.outside > 0));
+    let has_drifted = |pool: &PoolForecast| forecast.timeline.iter().any(|entry| entry.pool == pool.name && entry.event == Event::Drifted);
+    let has_built_in_drift = |pool: &PoolForecast| pool.verdict.exceptions.contains_key(&Exception::BuiltInDrift) && has_drifted(pool);
+    if moving.is_empty() || moving.iter().any(|pool| pool.with.expired > 0 || pool.verdict.trouble.is_some() || has_built_in_drift(pool)) {
+        return None;
+    }
+    let under_way = if moving.iter().any(|pool| pool.has_leaving_nodes) { "are in progress now or " } else { "" };
+    Some(format!("With noderotation, Pods move outside the windows in drains that {under_way}outlast their window."))
+}
+
+fn oldest_node(forecast: &Forecast) -> Option<String> {
+    let oldest = forecast.pools.iter().filter_map(|pool| pool.oldest).max()?;
+    let is_too_old = forecast.pools.iter().any(|pool| pool.oldest > pool.max_age);
+    let limit = if is_too_old { "Some nodes exceed maxAge" } else { "No node exceeds maxAge" };
+    Some(format!("{limit}: the oldest reaches {}.", words(oldest)))
+}
+
+fn drift_setting(drifted: &Drifted, calendar: Calendar) -> String {
+    let last = drifted.last.map(|last| format!(", the last on {}", calendar.moment(last))).unwrap_or_default();
+    let nodes = counted(drifted.in_window, "drifted node", "drifted nodes");
+    let setting = if drifted.replace_drifted {
+        "replaceDrifted: true, noderotation replaces".into()
+    } else {
+        format!("driftInWindows: {}, Karpenter replaces", drifted.drift_in_windows)
+    };
+    format!("With {setting} {nodes} inside windows and {} outside{last}.", drifted.elsewhere)
+}

@@ -1,0 +1,133 @@
+//! The report of `simulate` and `init`, without its layout. The terminal and the page show the same one.
+
+use chrono::NaiveDate;
+
+use super::{
+    advice, answers,
+    command_line::CommandLine,
+    comparison::{Comparison, compare},
+    step::{Priority, Step},
+    warnings::{self, Warning},
+};
+use crate::{
+    api::keys,
+    cli::{
+        calendar::Calendar,
+        screen::{Styled, counted},
+    },
+    world::{
+        history::Remedy,
+        scenario::{forecast::Forecast, gaps::WorkloadGaps},
+    },
+};
+
+pub const QUESTION: &str = "Is every node safe?";
+/// Stands before the verdict on a fleet that is made up.
+pub const EXAMPLE: &str = "This is an example fleet. Use --from-cluster to forecast your own cluster.";
+/// The headings of [`Report::workloads`].
+pub const WORKLOAD_COLUMNS: [&str; 5] = ["Workload", "Outages today", "Inside windows", "Outside windows", "Remedy"];
+
+pub struct Report<'a> {
+    pub forecast: &'a Forecast,
+    pub with_rollouts: Option<&'a Forecast>,
+    /// The answer to [`QUESTION`].
+    pub verdict: Styled,
+    pub comparison: Comparison,
+    /// The required ones come first.
+    pub steps: Vec<Step>,
+    pub warnings: Vec<String>,
+    pub assumptions: Vec<String>,
+}
+
+/// The parts of a report that differ between the commands.
+#[derive(Default)]
+pub struct Parts<'a> {
+    pub with_rollouts: Option<&'a Forecast>,
+    pub steps: Vec<Step>,
+    pub warnings: Vec<Warning<'a>>,
+    pub assumptions: Vec<String>,
+}
+
+impl<'a> Report<'a> {
+    pub fn new(forecast: &'a Forecast, Parts { with_rollouts, mut steps, warnings, assumptions }: Parts<'a>) -> Self {
+        let calendar = calendar(forecast);
+        steps.sort_by_key(|step| step.priority);
+        Self {
+            forecast,
+            with_rollouts,
+            verdict: answers::verdict(forecast),
+            comparison: compare(forecast, with_rollouts, calendar),
+            steps,
+            warnings: warnings::summary(forecast, calendar, warnings),
+            assumptions: forecast.assumed.iter().cloned().chain(assumptions).chain([consolidation(forecast)]).collect(),
+        }
+    }
+
+    pub fn for_simulate(forecast: &'a Forecast, command: &CommandLine) -> Self {
+        let mut steps = Vec::from_iter(advice::rollouts_for_outages(forecast).into_iter().chain(advice::steps(forecast, command)));
+        if !forecast.is_safe() && steps.iter().all(|step| step.priority == Priority::Optional) {
+            steps.push(Step::required("Open longer windows, or let `noderotation init` choose the settings."));
+        }
+        Self::new(forecast, Parts { steps, ..Parts::default() })
+    }
+
+    /// Describes the cluster and the period in one line.
+    pub fn scope(&self) -> String {
+        let forecast = self.forecast;
+        format!(
+            "{}{} in {}, {} from {}",
+            forecast.source.as_ref().map(|source| format!("{source}: ")).unwrap_or_default(),
+            counted(forecast.sum(|pool| pool.nodes), "node", "nodes"),
+            counted(forecast.pools.len(), "NodePool", "NodePools"),
+            counted(usize::try_from((forecast.to - forecast.from).num_days()).unwrap_or_default(), "day", "days"),
+            calendar(forecast).in_zone(forecast.from),
+        )
+    }
+
+    /// Returns the verdict, the cost and the next steps as the field `answers` of JSON has them.
+    pub fn three_answers(&self) -> [String; 3] {
+        let steps = Vec::from_iter(self.steps.iter().map(Step::heading)).join(" ");
+        [self.verdict.0.clone(), answers::cost(self.forecast), if steps.is_empty() { "Nothing.".into() } else { steps }]
+    }
+
+    pub fn all_findings(&self) -> Vec<String> {
+        warnings::all_findings(self.forecast, calendar(self.forecast))
+    }
+
+    /// Returns a row for each workload that has an outage, today or with noderotation.
+    pub fn workloads(&self) -> Vec<[String; 5]> {
+        let row = |gaps @ WorkloadGaps { kind, namespace, name, with, without, .. }: &WorkloadGaps| {
+            let [today, inside, outside] = [without.all(), with.inside, with.outside].map(|count| count.to_string());
+            [format!("{kind} {namespace}/{name}"), today, inside, outside, self.remedy(gaps)]
+        };
+        self.forecast.gaps.iter().map(row).collect()
+    }
+
+    fn remedy(&self, gaps: &WorkloadGaps) -> String {
+        match gaps.remedy {
+            _ if gaps.with.all() == 0 => "-".into(),
+            Remedy::Rollout if !self.forecast.rollout_namespaces.contains(&gaps.namespace) => {
+                format!("label its namespace {}={}", keys::MOVE, keys::BY_ROLLOUT)
+            }
+            Remedy::Rollout if !self.forecast.has_rollouts => "install the component `rollouts`".into(),
+            Remedy::Rollout | Remedy::Replica => "add a replica".into(),
+            Remedy::Spread => "add a PDB or a topology spread".into(),
+        }
+    }
+}
+
+fn consolidation(forecast: &Forecast) -> String {
+    let pools = advice::names(forecast, |pool| pool.consolidates);
+    let outside = if pools.is_empty() { pools } else { format!(". It also runs outside the windows in {pools}") };
+    format!("consolidation isn't simulated. It ignores rollouts, so its drains add outages to every column{outside}")
+}
+
+pub fn calendar(forecast: &Forecast) -> Calendar {
+    Calendar { now: forecast.from, zone: forecast.zone }
+}
+
+/// Formats a day, or the first day of a week.
+pub fn day(forecast: &Forecast, day: NaiveDate) -> String {
+    let week = if forecast.step() == 7 { "week of " } else { "" };
+    format!("{week}{}", day.format("%a %-d %b %Y"))
+}

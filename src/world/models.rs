@@ -36,6 +36,7 @@ mod failures;
 mod gaps;
 mod host;
 mod karpenter;
+pub(super) mod kept_facts;
 mod made_up;
 mod merge;
 pub mod origin;

@@ -5,11 +5,14 @@ use std::{cell::RefCell, collections::BTreeMap};
 use chrono::{NaiveDate, TimeDelta};
 use futures::FutureExt;
 
-use super::{client::FakeClient, models::World};
+use super::{
+    client::FakeClient,
+    models::{World, kept_facts::KeptFacts},
+};
 use crate::{
     api::time::{Time, later},
     cluster::Cluster,
-    pass::{alone, decided, take_step},
+    pass::{Look, alone, decided, take_step},
     rotation::{
         context::Config,
         decide::{Schedules, schedules},
@@ -24,21 +27,33 @@ pub struct Passes {
     pub outages: Vec<(Time, Time)>,
 }
 
+/// Lets time pass. Each pass reads its facts on demand, as a real one does.
 pub fn run(world: &RefCell<World>, passes: Option<&Passes>, until: Time) {
-    run_reporting(world, passes, until, |_| {});
+    if let Some(passes) = passes {
+        passes.run(world, until, wait_after, None, |_| {});
+    }
+    world.borrow_mut().advance(until);
 }
 
-/// The same. With passes, `reached` gets the time of each one, and the end.
+/// The same for a forecast, which keeps the facts between passes. `reached` gets the time of each pass, and the end.
 pub fn run_reporting(world: &RefCell<World>, passes: Option<&Passes>, until: Time, reached: impl FnMut(Time)) {
     if let Some(passes) = passes {
-        passes.run(world, until, wait_after, reached);
+        let kept = KeptFacts::new(&world.borrow());
+        passes.run(world, until, wait_after, Some(kept), reached);
     }
     world.borrow_mut().advance(until);
 }
 
 impl Passes {
     /// `wait_after` says how long passes are left out after a step.
-    pub(super) fn run(&self, world: &RefCell<World>, until: Time, wait_after: fn(Step) -> Wait, mut reached: impl FnMut(Time)) {
+    pub(super) fn run(
+        &self,
+        world: &RefCell<World>,
+        until: Time,
+        wait_after: fn(Step) -> Wait,
+        mut kept: Option<KeptFacts>,
+        mut reached: impl FnMut(Time),
+    ) {
         let client = FakeClient(world);
         let mut waits = BTreeMap::new();
         let mut calendar = None;
@@ -47,7 +62,7 @@ impl Passes {
             world.borrow_mut().advance(now);
             if !world.borrow_mut().is_waiting(&waits) {
                 // Simulated clusters answer at once.
-                let steps = self.pass(&client, &mut calendar).now_or_never().flatten().unwrap_or_default();
+                let steps = self.pass(&client, &mut calendar, kept.as_mut()).now_or_never().flatten().unwrap_or_default();
                 waits = steps.into_iter().map(|(pool, step)| (pool, wait_after(step))).collect();
                 reached(now);
             }
@@ -68,11 +83,24 @@ impl Passes {
     }
 
     /// `calendar` keeps the schedules, which are the same for a whole day in UTC.
-    async fn pass(&self, client: &FakeClient<'_>, calendar: &mut Option<(NaiveDate, Schedules)>) -> Option<BTreeMap<String, Step>> {
-        let (view, now) = (client.load().await.ok()?, client.now());
+    async fn pass(
+        &self,
+        client: &FakeClient<'_>,
+        calendar: &mut Option<(NaiveDate, Schedules)>,
+        mut kept: Option<&mut KeptFacts>,
+    ) -> Option<BTreeMap<String, Step>> {
+        let (mut view, now) = (client.load().await.ok()?, client.now());
+        if let Some(kept) = &mut kept {
+            view.facts = kept.take(&mut client.0.borrow_mut());
+        }
         calendar.take_if(|(day, _)| *day != now.date_naive());
         let (_, schedules) = calendar.get_or_insert_with(|| (now.date_naive(), schedules(&view, now)));
-        let decision = decided(client, view, &self.config, schedules).await.decision;
+        let Look { view, decision, .. } = decided(client, view, &self.config, schedules).await;
+        match kept {
+            Some(kept) => kept.keep(view, &decision),
+            // The world would have to copy each object that it changes while the View shares it.
+            None => drop(view),
+        }
         for planned in &decision.sweep {
             alone(client, planned).await;
         }

@@ -1,38 +1,50 @@
 //! Hosts and Pods by their numbers. A hash table would scatter the entries of one age, which are used together.
 
-use std::ops::Index;
+use std::{collections::BTreeSet, ops::Index};
 
 /// Numbers rise, and none is given twice.
 #[derive(Debug, Clone)]
-pub struct ById<T>(Vec<Option<Box<T>>>);
+pub struct ById<T> {
+    objects: Vec<Option<Box<T>>>,
+    /// See [`Self::take_changed`].
+    changed: Vec<u32>,
+}
 
 impl<T> ById<T> {
     /// The number that [`Self::push`] gives next.
     pub fn next_id(&self) -> u32 {
-        u32::try_from(self.0.len()).unwrap_or(u32::MAX)
+        u32::try_from(self.objects.len()).unwrap_or(u32::MAX)
     }
 
     pub fn push(&mut self, object: T) -> u32 {
         let id = self.next_id();
-        self.0.push(Some(Box::new(object)));
+        self.objects.push(Some(Box::new(object)));
+        self.changed.push(id);
         id
     }
 
     pub fn get(&self, id: &u32) -> Option<&T> {
-        self.0.get(*id as usize)?.as_deref()
+        self.objects.get(*id as usize)?.as_deref()
     }
 
     pub fn get_mut(&mut self, id: &u32) -> Option<&mut T> {
-        self.0.get_mut(*id as usize)?.as_deref_mut()
+        self.changed.push(*id);
+        self.objects.get_mut(*id as usize)?.as_deref_mut()
     }
 
     pub fn remove(&mut self, id: &u32) -> Option<Box<T>> {
-        self.0.get_mut(*id as usize)?.take()
+        self.changed.push(*id);
+        self.objects.get_mut(*id as usize)?.take()
+    }
+
+    /// Returns the numbers of the objects that were added, removed or borrowed mutably since the last call.
+    pub fn take_changed(&mut self) -> BTreeSet<u32> {
+        self.changed.drain(..).collect()
     }
 
     /// The oldest first. It passes over all that were removed, too.
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = (u32, &T)> {
-        (0..self.next_id()).zip(&self.0).filter_map(|(id, object)| Some((id, object.as_deref()?)))
+        (0..self.next_id()).zip(&self.objects).filter_map(|(id, object)| Some((id, object.as_deref()?)))
     }
 }
 
@@ -47,6 +59,6 @@ impl<T> Index<&u32> for ById<T> {
 
 impl<T> Default for ById<T> {
     fn default() -> Self {
-        Self(Vec::new())
+        Self { objects: Vec::new(), changed: Vec::new() }
     }
 }

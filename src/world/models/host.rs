@@ -206,6 +206,10 @@ impl Hosts {
         Some(host)
     }
 
+    pub fn take_changed(&mut self) -> BTreeSet<u32> {
+        self.by_id.take_changed()
+    }
+
     /// Changes a host; `None` if there is none.
     pub fn change<T>(&mut self, id: u32, change: impl FnOnce(&mut Host) -> T) -> Option<T> {
         let host = self.by_id.get_mut(&id)?;

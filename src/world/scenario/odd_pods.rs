@@ -27,7 +27,13 @@ use crate::{
         report::estimate::{Basis, Holds},
     },
     view::{Need, View, Volume},
-    world::{client::FakeClient, fleet::desired_healthy, models::World},
+    world::{
+        client::FakeClient,
+        fleet::desired_healthy,
+        history::Event,
+        models::World,
+        run::{run, run_reporting},
+    },
 };
 
 const SEEDS: u64 = 60;
@@ -238,4 +244,38 @@ fn a_successor_is_a_copy_of_the_pod_that_it_replaces() {
         assert_eq!(owned(&world), before, "seed {seed}");
         assert_eq!(world.pods.iter().count(), before.len(), "a Pod without an owner has no successor");
     }
+}
+
+/// Most ReplicaSets get a Deployment that moves by a rollout.
+fn with_rollouts(mut objects: Objects) -> Objects {
+    for pod in objects.pods.iter_mut().filter(|pod| pod.metadata.label("team") != Some("z")) {
+        pod.metadata.labels.insert("pod-template-hash".into(), "5d".into());
+        pod.metadata.owner_references.iter_mut().for_each(|owner| owner.name += "-5d");
+    }
+    Objects { rollout_namespaces: ["shop".into()].into(), ..objects }
+}
+
+#[test]
+fn a_forecast_that_keeps_its_facts_has_the_history_of_one_that_reads_them_on_demand() {
+    let mut events = BTreeSet::new();
+    for seed in (0..SEEDS).step_by(control_plane::one_in(5)) {
+        let Fleet { pools, given, .. } = with_rollouts(cluster(seed)).fleet(&Numbers::default(), &Instead::default(), now());
+        let mut scenario = Scenario { pools, given, from: now(), until: now() + TimeDelta::days(5), ..scenario() };
+        scenario.config.rollouts = true;
+        let settings = &mut scenario.policies.get_mut("weekly").unwrap().settings;
+        match seed % 3 {
+            0 => settings.max_surge = "3".parse().unwrap(),
+            1 => settings.by_karpenter("2".parse().unwrap()),
+            _ => scenario.model.bad_image = Some(now()..now() + TimeDelta::days(1)),
+        }
+        let [on_demand, kept] = [(); 2].map(|()| RefCell::new(scenario.world(&scenario.rules(), true)));
+        run(&on_demand, Some(&scenario.passes()), scenario.until);
+        run_reporting(&kept, Some(&scenario.passes()), scenario.until, |_| ());
+        let [on_demand, kept] = [on_demand, kept].map(RefCell::into_inner);
+        assert_eq!(kept.history, on_demand.history, "seed {seed}");
+        assert_eq!(kept.pools[0].conditions, on_demand.pools[0].conditions, "seed {seed}");
+        assert_eq!(kept.view.pools, on_demand.view.pools, "seed {seed}");
+        events.extend(kept.history.iter().map(|entry| entry.event));
+    }
+    assert!(events.is_superset(&[Event::Started, Event::Completed, Event::Expired].into()), "{events:?}");
 }

@@ -386,7 +386,7 @@ fn history(scenario: &Scenario, wait: fn(Step) -> Wait) -> (Vec<Entry>, BTreeMap
     let model = Arc::new(Model { drain: 600, ..scenario.model.clone() });
     let pool = Pool::new(scenario.pools[0].clone(), model, 1).under(scenario.rules().remove(0).open);
     let world = World::new(vec![pool], &scenario.given, &scenario.policies, scenario.from).into();
-    scenario.passes().run(&world, scenario.until, wait, |_| {});
+    scenario.passes().run(&world, scenario.until, wait, None, |_| {});
     let mut world = world.into_inner();
     (world.history, world.pools.remove(0).conditions)
 }

@@ -1,0 +1,113 @@
+//! Keeps the facts of a forecast's passes up to date, so that a pass mostly decides only once.
+//!
+//! A real pass begins without facts, and decides all NodePools again whenever one lacks some. That is cheap next to its
+//! requests, but it is most of the time of a simulated pass. A kind of fact that is not kept here is still read on demand.
+
+use std::collections::BTreeSet;
+
+use rustc_hash::FxHashMap;
+
+use super::{
+    World,
+    pods::{Owner, Pod},
+};
+use crate::{
+    effect::Kind,
+    rotation::{decide::Decision, step::Step},
+    view::{Facts, NO_NODE, NO_POOL, Need, View},
+};
+
+pub struct KeptFacts {
+    facts: Facts,
+    /// Where each Pod was at the last pass.
+    places: FxHashMap<u32, Place>,
+    /// The name of the Node of each host.
+    nodes: FxHashMap<u32, String>,
+    /// The Deployments that the last pass has patched. Their Pods may not have changed.
+    patched: BTreeSet<Need>,
+}
+
+#[derive(Clone, Copy)]
+struct Place {
+    workload: Option<usize>,
+    host: Option<u32>,
+}
+
+impl Place {
+    fn of(pod: &Pod) -> Self {
+        match pod.owner {
+            Owner::Workload(index) => Self { workload: Some(index), host: pod.host },
+            Owner::Placeholder(_) => Self { workload: None, host: pod.host },
+        }
+    }
+}
+
+impl KeptFacts {
+    pub fn new(world: &World) -> Self {
+        let places = world.pods.iter().map(|(id, pod)| (id, Place::of(pod))).collect();
+        let nodes = world.hosts.iter().map(|(id, host)| (id, host.node.clone())).collect();
+        Self { facts: Facts::default(), places, nodes, patched: BTreeSet::new() }
+    }
+
+    /// Returns the facts as they are now. Give them back by [`Self::keep`] after the pass has decided.
+    pub fn take(&mut self, world: &mut World) -> Facts {
+        let (mut hosts, mut workloads) = (world.hosts.take_changed(), BTreeSet::new());
+        for id in world.pods.take_changed() {
+            for place in self.follow_pod(world, id) {
+                hosts.extend(place.host);
+                workloads.extend(place.workload);
+            }
+        }
+        let mut outdated = std::mem::take(&mut self.patched);
+        outdated.extend([Need::PodsOn(NO_NODE.into()), Need::NodesOfPool(NO_POOL.into())]);
+        outdated.extend(world.pools.iter().map(|pool| Need::NodesOfPool(pool.name.clone())));
+        outdated.extend(world.placeholders.keys().cloned().map(Need::EventsAbout));
+        hosts.into_iter().for_each(|id| self.follow_host(world, id, &mut outdated));
+        workloads.into_iter().for_each(|index| self.follow_workload(world, index, &mut outdated));
+        outdated.iter().for_each(|need| world.answer(need, &mut self.facts));
+        std::mem::take(&mut self.facts)
+    }
+
+    /// Keeps the facts whose changes [`Self::take`] follows, and those that never change in a forecast.
+    pub fn keep(&mut self, view: View, decision: &Decision) {
+        let targets = decision.steps.values().flat_map(Step::writes).map(|planned| planned.effect.target());
+        let deployments = targets.filter(|target| target.kind == Kind::Deployment);
+        self.patched = deployments.map(|target| Need::Deployment(target.namespace, target.name)).collect();
+        let Facts { nodes, pods_on, pods_of, budgets, deployments, scales, volumes, rollout_namespaces, .. } = view.facts;
+        self.facts = Facts { nodes, pods_on, pods_of, budgets, deployments, scales, volumes, rollout_namespaces, ..Facts::default() };
+    }
+
+    /// Returns the places of a Pod before its change and after it.
+    fn follow_pod(&mut self, world: &World, id: u32) -> impl Iterator<Item = Place> + use<> {
+        let now = world.pods.get(&id).map(Place::of);
+        let before = match now {
+            Some(place) => self.places.insert(id, place),
+            None => self.places.remove(&id),
+        };
+        before.into_iter().chain(now)
+    }
+
+    fn follow_host(&mut self, world: &World, id: u32, outdated: &mut BTreeSet<Need>) {
+        if let Some(host) = world.hosts.get(id) {
+            self.nodes.entry(id).or_insert_with(|| host.node.clone());
+            outdated.extend([Need::Node(host.node.clone()), Need::PodsOn(host.node.clone())]);
+        } else if let Some(node) = self.nodes.remove(&id) {
+            self.facts.nodes.remove(&node);
+            self.facts.pods_on.remove(&node);
+        }
+    }
+
+    fn follow_workload(&mut self, world: &World, index: usize, outdated: &mut BTreeSet<Need>) {
+        let workload = &world.workloads[index];
+        // Also the Pods of no workload count in PodDisruptionBudgets.
+        let namespace = &workload.template.object.metadata.namespace;
+        outdated.insert(Need::BudgetsIn(namespace.clone()));
+        let Some(name) = &workload.name else { return };
+        // An answer adds to the Pods that are known.
+        self.facts.pods_of.remove(name);
+        outdated.insert(Need::PodsOf(name.clone()));
+        if self.facts.deployments.contains_key(&(namespace.clone(), name.name().into())) {
+            outdated.insert(Need::Deployment(namespace.clone(), name.name().into()));
+        }
+    }
+}

@@ -144,7 +144,8 @@ fn progress(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record, pod: 
         return Ok(impossible(Abandonment::OptedOut));
     }
     let Some(deployment) = pod.deployment(context)? else { return Ok(Progress::Awaited) };
-    if is_reverted(deployment, record) && record.tries >= TRIES {
+    let is_timed_out = context.now - record.since > context.settings().ready_timeout;
+    if is_reverted(deployment, record) && (record.tries >= TRIES || is_timed_out) {
         return Ok(impossible(Abandonment::Reverted));
     }
     if let Some(error) = best_effort::quota_error(context, pod, deployment, record.since)? {

@@ -103,6 +103,12 @@ fn a_reverted_write_is_followed_by_the_drain_in_the_same_attempt() {
 }
 
 #[test]
+fn a_reverted_write_is_no_failure_if_the_next_pass_comes_after_the_timeout() {
+    let late = without_pdb(recorded_after(Fleet::opting_in_by_label, mins(16)));
+    assert_evicted_quietly(&after_pass(late));
+}
+
+#[test]
 fn a_pdb_ends_the_attempt_after_an_abandoned_rollout_without_a_failure_and_holds_the_node_for_this_window() {
     let abandoned = after_pass(reverted(Fleet::opting_in_by_label));
     assert_tells(&abandoned, &["web: release:", "PodDisruptionBudget app allows no disruption"]);

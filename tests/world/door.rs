@@ -11,6 +11,7 @@ use crate::{
     judges::{history::History, snapshot::Snapshot},
     ledger::Ledger,
     refused::{Refusal, WORDS},
+    rollout_troubles,
     scenario::Scenario,
 };
 use chrono::{NaiveDate, TimeDelta};
@@ -237,7 +238,7 @@ impl Door {
         }
         let admitted = self.admitted(effect, &self.world.borrow());
         let outcome = match admitted {
-            Ok(effect) => self.world.borrow_mut().perform(&effect, &id),
+            Ok(effect) => rollout_troubles::perform(&mut self.world.borrow_mut(), &effect, &id),
             Err((status, words)) => Outcome::Refused { status, words },
         };
         if let Some(defect) = self.defect {
@@ -261,6 +262,9 @@ impl Door {
         let verdict = rehearse(effect, world.fresh(&effect.target()).as_ref(), "nobody");
         if let Some(refusal) = self.refusal.as_ref().filter(|refusal| writes(&verdict) && (refusal.meets)(effect)) {
             return Err((refusal.status, WORDS.into()));
+        }
+        if writes(&verdict) && rollout_troubles::is_rejected(effect) {
+            return Err((422, WORDS.into()));
         }
         let mut effect = effect.clone();
         if let (Effect::Placeholder(PlaceholderWrite::Create { pod, .. }), Verdict::Create(_)) = (&mut effect, verdict) {
@@ -325,6 +329,7 @@ impl Cluster for Door {
                 _ => self.world.borrow().answer(need, &mut view.facts),
             }
         }
+        rollout_troubles::add_conditions(&mut view.facts);
         if let Some(defect) = self.defect {
             defect.misreads(view);
         }

@@ -19,6 +19,7 @@ use rand_pcg::Pcg64Mcg;
 use serde_json::{Value, json};
 
 use crate::{
+    rollout_troubles,
     scenario::{Meddling, Scenario, begin, one_of},
     ways::{add_slots, pin_the_oldest},
 };
@@ -45,6 +46,7 @@ pub fn add(mut scenario: Scenario) -> Scenario {
         (0..rng.random_range(0..4)).for_each(|_| add_illness(&mut scenario, rng.random_range(0..services), rng));
         scenario.meddling.sort_by_key(|(at, _)| *at);
     }
+    rollout_troubles::add_to_some(&mut scenario);
     scenario
 }
 

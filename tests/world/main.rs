@@ -21,6 +21,7 @@ mod marks;
 mod operator;
 mod outcomes;
 mod refused;
+mod rollout_troubles;
 mod scenario;
 mod served;
 mod soak;

@@ -6,7 +6,7 @@ use crate::{
     admission::{LIMITS, LimitRange},
     hazards,
     refused::Refusal,
-    ways,
+    rollout_troubles, ways,
 };
 use chrono::TimeDelta;
 use noderotation::{
@@ -140,7 +140,8 @@ impl Scenario {
     pub fn world(&self) -> RefCell<World> {
         let model = Arc::new(self.model.clone());
         let pools = self.pools.iter().map(|spec| Pool::new(spec.clone(), Arc::clone(&model), self.seed));
-        World::new(pools.collect(), &Given::default(), &policies(&self.policy, 1), begin()).into()
+        let given = Given { rollout_namespaces: rollout_troubles::labeled_namespaces(self), ..Given::default() };
+        World::new(pools.collect(), &given, &policies(&self.policy, 1), begin()).into()
     }
 
     /// The world after so many days of `simulate`.

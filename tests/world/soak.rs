@@ -11,6 +11,7 @@ use crate::{
     ledger::{Ledger, anchor, history},
     operator::Operator,
     outcomes::{self, Exception},
+    rollout_troubles,
     scenario::{Meddling, Scenario, begin, policies},
 };
 use chrono::TimeDelta;
@@ -67,6 +68,7 @@ pub fn play(scenario: &Scenario, defect: Option<Defect>, fault_at: Option<(u64, 
     let (writes, notices) = (door.writes.get(), door.told.into_inner());
     let mut ledger = door.ledger.into_inner();
     ledger.wrong.extend(objections(&door.history.borrow()));
+    ledger.wrong.extend(rollout_troubles::objections(&notices));
     let cases = outcomes::cases(&door.history.borrow());
     ledger.wrong.extend(cases.iter().filter(|case| case.exception.is_none()).map(|case| case.words.clone()));
     let exceptions = cases.iter().filter_map(|case| case.exception).collect();

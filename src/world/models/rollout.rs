@@ -34,7 +34,8 @@ impl World {
         deployment.metadata.generation = None;
         deployment.spec.replicas = Some(workload.wanted);
         deployment.spec.template = template;
-        deployment.status = Status { replicas, updated_replicas: workload.wanted, available_replicas: workload.ready, ..Status::default() };
+        let updated_replicas = u32::try_from(self.by_template(index).0.len()).unwrap_or(u32::MAX);
+        deployment.status = Status { replicas, updated_replicas, available_replicas: workload.ready, ..Status::default() };
         Some(deployment)
     }
 
@@ -43,7 +44,8 @@ impl World {
         self.workloads[index].moved_at = moved_at;
         let (present, outdated) = self.by_template(index);
         let home = outdated.first().and_then(|id| self.pods[id].home.clone());
-        for _ in present.len()..self.workloads[index].wanted as usize {
+        let wanted = if self.workloads[index].is_refused { 0 } else { self.workloads[index].wanted as usize };
+        for _ in present.len()..wanted {
             let id = self.create(index, &Arc::clone(&self.workloads[index].template));
             self.pods.get_mut(&id).into_iter().for_each(|pod| pod.home.clone_from(&home));
             self.ask_karpenter();

@@ -4,7 +4,7 @@
 mod admission;
 mod alerting;
 mod chart;
-mod commands;
+pub mod commands;
 mod container;
 mod cronjob;
 mod dist;

@@ -22,6 +22,8 @@ use crate::{
     shell::Pass,
 };
 
+mod best_effort;
+
 const COMPONENT: &str = "components: [noderotation/kustomize/components/rollouts]";
 
 pub async fn start(options: Options) -> Passes {

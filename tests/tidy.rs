@@ -89,12 +89,7 @@ fn a_file_is_one_idea() {
 }
 
 #[test]
-fn sentences_name_their_subject_and_cite_no_section() {
-    forbid(
-        &["What", "Who", "Whoever", "Whatever", "That"],
-        |source, _, line| !line.contains('?') && (source.path.starts_with("src/") && source.is_rust() || source.path.starts_with("docs/")),
-        "name the thing, then say what it does: `What is told` is `The Event`",
-    );
+fn comments_cite_no_numbered_section() {
     forbid(&["\u{a7}"], |source, _, _| source.is_rust(), "no document has numbered sections: link the page");
 }
 

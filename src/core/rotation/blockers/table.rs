@@ -149,7 +149,7 @@ blockers! {
     Conflict, "conflict", Gate, [Start, Retry, KeepMark, GoByMarks, OpenDrift], Never, ByRepair, None, CORRECT_POLICY;
     InvalidPolicy, "invalid-policy", Gate, [Start, Retry, KeepMark, GoByMarks, OpenDrift], Never, ByRepair, None, CORRECT_POLICY;
     Finding, "finding", Gate, [Start, Retry, KeepMark, GoByMarks, OpenDrift], Never, ByRepair, None, CORRECT_POLICY;
-    Suspended, "suspended", Gate, [Start, Retry, KeepMark, GoByMarks, OpenDrift], Never, ByChoice, None,
+    Suspended, "suspended", Gate, [Start, Retry, KeepMark, GoByMarks, OpenDrift, Drain], Never, ByChoice, None,
         "Set `spec.suspend: false` in the policy";
     Deleting, "deleting", Gate, [Start, Retry, KeepMark, GoByMarks, OpenDrift, Launch], Never, ByChoice, None, SEE_POOL;
     PoolNotReady, "pool-not-ready", Gate, [Start, Retry, KeepMark, GoByMarks, OpenDrift, Launch], Never, ByRepair, None, SEE_POOL;

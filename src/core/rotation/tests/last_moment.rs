@@ -58,7 +58,7 @@ fn the_mark_of_a_node_that_has_time_is_taken_back_while_another_one_has_none() {
 #[test]
 fn the_drain_of_a_node_that_has_time_waits_while_another_one_has_none() {
     let fleet = troubles::add(surged(mins(5)).claim("late", |claim| claim.age(LAST_MOMENT)), Paused);
-    assert_tells(&fleet, &["is held until pauseWhile"]);
+    assert_tells(&fleet, &["is held (paused)"]);
     assert_tells(&out_of_time(fleet), &["delete claim a", "PauseOverridden"]);
 }
 

@@ -84,5 +84,5 @@ fn the_gate_yields_only_when_the_time_that_is_left_is_just_enough() {
 
 #[test]
 fn the_gate_holds_a_drain_whose_replacement_is_ready() {
-    assert_tells(&firing(surged(mins(5))), &["is held until pauseWhile is evaluated without a result (paused)"]);
+    assert_tells(&firing(surged(mins(5))), &["is held (paused): pauseWhile finds 2 series"]);
 }

@@ -32,17 +32,32 @@ fn a_freeze_holds_what_escalates_and_nothing_else() {
     let until = "2026-12-02T04:00:00Z";
     assert_snapshot!(check(&fleet().awaiting(mins(5)).note(keys::FREEZE, until)), @r"
     asks nodes of web
-    web: await-surge: the surge for a is held until 2026-12-02T04:00:00Z (frozen); the attempt times out at 2026-12-02T03:10:00Z
+    web: await-surge: the drain of a is held (frozen): frozen by the operator, until 2026-12-02T04:00:00Z; the attempt times out at 2026-12-02T03:10:00Z
       [begin a]
       [hold node-a] | instead: step aside
       wakes 2026-12-02T03:10:01Z
     ");
-    assert_snapshot!(action(&surged(mins(5)).note(keys::FREEZE, "some day")), @r"await-surge: the surge for a is held until the freeze is mended or removed; the attempt times out at 2026-12-02T03:10:00Z");
+    assert_snapshot!(action(&surged(mins(5)).note(keys::FREEZE, "some day")), @r#"await-surge: the drain of a is held (frozen): noderotation.io/freeze: "some day" is not an RFC 3339 time, and counts as frozen; the attempt times out at 2026-12-02T03:10:00Z"#);
     assert_eq!(action(&surged(mins(5)).note(keys::FREEZE, ago(secs(0)))), drains("provisioned"));
 }
 
 #[test]
-fn gates_hold_no_rotation_that_is_in_flight() {
+fn a_suspended_policy_holds_a_drain_that_has_not_begun() {
+    let suspended = surged(mins(5)).setting("suspend", json!(true));
+    assert_snapshot!(action(&suspended), @"await-surge: the drain of a is held (suspended): suspended: spec.suspend of RotationPolicy weekly is true; the attempt times out at 2026-12-02T03:10:00Z");
+}
+
+#[test]
+fn a_timeout_behind_a_gate_names_the_gate_unless_the_replacement_is_missing_too() {
+    let frozen = |fleet: Fleet| fleet.note(keys::FREEZE, "2026-12-02T04:00:00Z");
+    let held = "rolled back: its drain was still held (frozen) after readyTimeout 15m: frozen by the operator";
+    assert_tells(&frozen(surged(mins(16))), &[held]);
+    assert_tells(&frozen(fleet().awaiting(mins(16))), &[held]);
+    assert_tells(&frozen(fleet().awaiting(mins(16)).placeholder("a", |pod| pod)), &["rolled back: no Ready surge within readyTimeout"]);
+}
+
+#[test]
+fn other_gates_hold_no_rotation_that_is_in_flight() {
     let fleet = surged(mins(5))
         .note(keys::LAST_FAILURE_AT, ago(mins(1)))
         .note(keys::LAST_ROTATION_AT, ago(mins(1)))

@@ -29,11 +29,6 @@ fn without_any_surge_the_node_is_restored_and_the_attempt_failed() {
 }
 
 #[test]
-fn a_freeze_that_outlasts_the_timeout_ends_in_the_ordinary_rollback() {
-    assert_eq!(action(&timed_out().note(keys::FREEZE, "2027-01-01T00:00:00Z")), action(&timed_out()));
-}
-
-#[test]
 fn the_induced_claim_is_reaped_where_its_node_is_empty() {
     let reap = "reap claim b (uid-b) | gone is fine | says log: reaped NodeClaim b, which the attempt on a brought up in vain";
     assert_like(

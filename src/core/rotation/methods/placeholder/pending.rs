@@ -23,12 +23,7 @@ use crate::{
     },
     effect::{ClaimWrite, Effect, NodeWrite, PoolWrite, SurgePath},
     rotation::{
-        blockers::{
-            blocker::Blocker,
-            daemon_sets, node,
-            table::{Act, BlockerCode},
-            yielding,
-        },
+        blockers::{blocker::Blocker, daemon_sets, node, table::Act, yielding},
         context::PoolContext,
         drain,
         rollouts::{self, Record},
@@ -44,7 +39,7 @@ use crate::{
     view::Missing,
 };
 
-/// `gate` stops the drain.
+/// Returns the next step of a rotation that is waiting for its replacement node. A closed `gate` holds its drain.
 pub fn pending(context: &PoolContext<'_>, new_nodes: &NewNodes, claim: &NodeClaim, gate: Option<&Blocker>) -> Result<Command, Missing> {
     if claim.is("DisruptionReason") {
         return Ok(left_to_karpenter(context, claim));
@@ -54,7 +49,7 @@ pub fn pending(context: &PoolContext<'_>, new_nodes: &NewNodes, claim: &NodeClai
     let timeout = context.settings().ready_timeout;
     if context.now - started > timeout {
         let eviction = record.filter(|_| gate.is_none()).map_or(Ok(None), |record| end_rollouts(context, claim, &record))?;
-        return eviction.map_or_else(|| rollback(context, claim, Cause::Timeout(timeout)), Ok);
+        return eviction.map_or_else(|| rollback(context, claim, Cause::Timeout { after: timeout, gate }), Ok);
     }
     let name = &claim.metadata.name;
     let (pod_name, pod) = (placeholder_name(name), placeholder_of(context.view, name));
@@ -68,16 +63,10 @@ pub fn pending(context: &PoolContext<'_>, new_nodes: &NewNodes, claim: &NodeClai
     };
     next.effects.extend(host.filter(|host| host.metadata.name != *name).map(note));
     if let Some(gate) = gate {
-        let until = match (gate.until, gate.code) {
-            (Some(until), code) => format!("{} ({code})", to_annotation(until)),
-            (None, BlockerCode::Frozen) => "the freeze is mended or removed".into(),
-            (None, BlockerCode::NewNodesBad) => "new nodes no longer seem bad".into(),
-            (None, code) => format!("pauseWhile is evaluated without a result ({code})"),
-        };
-        return Ok(next.waiting(format!(
-            "the surge for {name} is held until {until}; the attempt times out at {}",
-            to_annotation(later(started, timeout))
-        )));
+        let times_out = to_annotation(later(started, timeout));
+        return Ok(
+            next.waiting(format!("the drain of {name} is held ({}): {}; the attempt times out at {times_out}", gate.code, gate.detail))
+        );
     }
     if let Some(record) = record {
         return await_rollouts(context, claim, &record, next);

@@ -15,7 +15,6 @@ use crate::{
         karpenter::NodeClaim,
         keys,
         last_failure::LastFailure,
-        meta::Stamp,
         state::{State, next_retry_count},
         time::format_duration,
     },
@@ -49,9 +48,9 @@ pub fn abort(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command, Mi
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Cause {
-    /// The surge took longer than this.
-    Timeout(TimeDelta),
+pub enum Cause<'a> {
+    /// The attempt took longer than `after`. A closed `gate` was holding its drain.
+    Timeout { after: TimeDelta, gate: Option<&'a Blocker> },
     /// Karpenter would go on launching nodes that are of no use, for this reason.
     InVain(String),
     /// An operator asked for it.
@@ -60,7 +59,7 @@ pub enum Cause {
 
 /// Removes the placeholder, the marks and the nodes that the attempt brought; then marks the claim `failed`, and counts
 /// that.
-pub fn rollback(context: &PoolContext<'_>, claim: &NodeClaim, cause: Cause) -> Result<Command, Missing> {
+pub fn rollback(context: &PoolContext<'_>, claim: &NodeClaim, cause: Cause<'_>) -> Result<Command, Missing> {
     let (name, started) = (&claim.metadata.name, started(context.now, &claim.metadata));
     let pod = placeholder_of(context.view, name);
     let state = PlaceholderState::of(pod);
@@ -74,15 +73,15 @@ pub fn rollback(context: &PoolContext<'_>, claim: &NodeClaim, cause: Cause) -> R
             ..Command::new(Action::Release, format!("leaves NodeClaim {name} alone: {why}"))
         });
     }
-    if matches!(cause, Cause::Timeout(_))
+    if matches!(cause, Cause::Timeout { .. })
         && record.is_none()
         && let Some(hold) = wait_for_workload(context, claim)?
     {
         // The new node stays for the next attempt, which begins as soon as the wait is over.
         return Ok(leave(context, claim, &format!("its replacement is Ready, but {}", hold.detail)));
     }
-    // A freeze keeps rollouts from beginning, so nobody is blamed under it.
-    let has_had_its_time = matches!(cause, Cause::Timeout(_)) && context.freeze() == Stamp::Absent;
+    // A gate keeps rollouts from beginning, so no Deployment is blamed while it is closed.
+    let has_had_its_time = matches!(cause, Cause::Timeout { gate: None, .. });
     let failure = record.filter(|_| has_had_its_time).map_or(Ok(None), |record| rolling_out::failure(context, claim, &record))?;
     let (detail, why) = match &failure {
         Some(failure) => (format!("readyTimeout has passed for the rollouts of NodeClaim {name}"), failure.why.clone()),
@@ -102,7 +101,7 @@ pub fn rollback(context: &PoolContext<'_>, claim: &NodeClaim, cause: Cause) -> R
         next.effects
             .push(context.dispensable(Effect::Pool(context.name().into(), PoolWrite::NoteNoNode { claim: name.clone(), at: context.now })));
     }
-    if matches!(cause, Cause::Timeout(_))
+    if matches!(cause, Cause::Timeout { .. })
         && let Some(pod) = pod.filter(|_| state == PlaceholderState::Unbound)
         && context.view.or_default(unbound::lacks_capacity(context, claim, pod))?
     {
@@ -140,15 +139,18 @@ fn wait_for_workload(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Opt
 }
 
 /// The action, and the reason of the failure.
-fn words(context: &PoolContext<'_>, claim: &NodeClaim, cause: &Cause) -> Result<(String, String), Missing> {
+fn words(context: &PoolContext<'_>, claim: &NodeClaim, cause: &Cause<'_>) -> Result<(String, String), Missing> {
     let name = &claim.metadata.name;
     let pod = placeholder_of(context.view, name);
     let state = PlaceholderState::of(pod);
     let is_full = state == PlaceholderState::Unbound && pod.is_some_and(affinity::is_reserved);
     let hint =
         if is_full { ". A full capacity reservation has no room for a replacement: let the NodePool also use on-demand" } else { "" };
-    let missing = match replacement::of(context, claim)? {
-        _ if Record::of(context, claim).is_some() => "its drain had not begun after the start of its rollouts".into(),
+    let replacement = replacement::of(context, claim)?;
+    let is_rolling_out = Record::of(context, claim).is_some();
+    let waits_only_for_gate = is_rolling_out || pod.is_none() || matches!(replacement, Replacement::Ready(_));
+    let missing = match replacement {
+        _ if is_rolling_out => "its drain had not begun after the start of its rollouts".into(),
         _ if let Some(words) = unbound::unregistered(context, claim) => words,
         Replacement::Misfit(why) | Replacement::Awaited(why) => why,
         Replacement::Unproven(_, hold) => hold.detail,
@@ -156,8 +158,15 @@ fn words(context: &PoolContext<'_>, claim: &NodeClaim, cause: &Cause) -> Result<
             .map_or_else(|| state.to_string(), |hold| format!("the old node is held: {}", hold.detail)),
     };
     Ok(match cause {
-        Cause::Timeout(timeout) => {
-            let timeout = format_duration(*timeout);
+        Cause::Timeout { after, gate: Some(gate) } if waits_only_for_gate => {
+            let timeout = format_duration(*after);
+            (
+                format!("readyTimeout {timeout} has passed while the drain of NodeClaim {name} was held"),
+                format!("its drain was still held ({}) after readyTimeout {timeout}: {}", gate.code, gate.detail),
+            )
+        }
+        Cause::Timeout { after, .. } => {
+            let timeout = format_duration(*after);
             (
                 format!("readyTimeout {timeout} has passed without a Ready surge for NodeClaim {name}"),
                 format!("no Ready surge within readyTimeout {timeout}: {missing}{hint}"),

@@ -43,7 +43,7 @@ reasons! {
     RotationStarted, "NodePool", Normal, Transition, "A rotation has begun.";
     RotationCompleted, "NodePool", Normal, Transition, "The old NodeClaim is gone.";
     ForcefulFallback, "NodePool", Warning, Transition, "A node near its deadline was drained without a replacement.";
-    GovernanceLost, "NodePool", Warning, Transition, "The pool lost its policy, so its rotation was rolled back. A drain goes on.";
+    GovernanceLost, "NodePool", Warning, Transition, "The NodePool has no policy, an invalid one or several that tie, so its rotation was rolled back. A drain continues.";
     RotationReleased, "NodePool", Warning, Transition, "A rotation ended uncounted: a write was refused, the node stayed held, or only annotations asked for the deletion.";
     RotationFailed, "NodeClaim", Warning, Transition, "An attempt was rolled back, or Karpenter gave it up.";
     RotationExpired, "NodeClaim", Warning, Transition, "Somebody else deleted the NodeClaim first.";

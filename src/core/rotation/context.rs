@@ -96,7 +96,7 @@ pub struct PoolContext<'a> {
     /// The pool's NodeClaims, by name.
     pub claims: &'a [&'a NodeClaim],
     pub tied: Vec<&'a Policy>,
-    /// The governing policy. In a conflict it is the first by name, so that a rotation in flight goes on.
+    /// The governing policy. In a conflict it is the first by name, so that a drain is still followed.
     pub policy: Option<&'a Policy>,
     /// The schedule of this policy.
     pub schedule: &'a Schedule,

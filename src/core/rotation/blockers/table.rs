@@ -16,6 +16,8 @@ pub enum Act {
     Drain,
     /// Karpenter launches a node for any reason.
     Launch,
+    /// A rotation by placeholder that isn't draining stays in flight. If this is stopped, it is rolled back at once.
+    KeepRotation,
 }
 
 /// A reason why a node can't wait.
@@ -146,8 +148,10 @@ const NOTHING: &str = "Nothing";
 
 // Code, name, shown as, stops, yields, ends, check, remedy.
 blockers! {
-    Conflict, "conflict", Gate, [Start, Retry, KeepMark, GoByMarks, OpenDrift], Never, ByRepair, None, CORRECT_POLICY;
-    InvalidPolicy, "invalid-policy", Gate, [Start, Retry, KeepMark, GoByMarks, OpenDrift], Never, ByRepair, None, CORRECT_POLICY;
+    Conflict, "conflict", Gate, [Start, Retry, KeepMark, GoByMarks, OpenDrift, Drain, KeepRotation], Never, ByRepair, None,
+        CORRECT_POLICY;
+    InvalidPolicy, "invalid-policy", Gate, [Start, Retry, KeepMark, GoByMarks, OpenDrift, Drain, KeepRotation], Never, ByRepair, None,
+        CORRECT_POLICY;
     Finding, "finding", Gate, [Start, Retry, KeepMark, GoByMarks, OpenDrift], Never, ByRepair, None, CORRECT_POLICY;
     Suspended, "suspended", Gate, [Start, Retry, KeepMark, GoByMarks, OpenDrift, Drain], Never, ByChoice, None,
         "Set `spec.suspend: false` in the policy";

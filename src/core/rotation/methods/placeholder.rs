@@ -14,6 +14,7 @@
 //! | The rotation | The claim | Function |
 //! |---|---|---|
 //! | | belongs to another pool | [`gone::foreign`]: the anchor goes, that pool is not touched |
+//! | the policies tie, or the policy is invalid | isn't being deleted, and hasn't failed | [`ungoverned::undo`] |
 //! | without a surge | exists | [`fallback::resume`]: deleted, if that is still allowed |
 //! | no policy governs the pool | | [`ungoverned::undo`] |
 //! | | is gone | [`gone::complete`]: a success if it was draining, else expired |
@@ -31,7 +32,7 @@
 //! No anchor refers to leftovers of passes that died: the sweep removes them before anything else.
 
 use crate::{
-    api::{anchors::Anchor, state::State},
+    api::{anchors::Anchor, karpenter::NodeClaim, state::State},
     effect::Effect,
     rotation::{
         blockers::{
@@ -92,12 +93,11 @@ fn next(context: &PoolContext<'_>, state: &PoolState, anchor: &Anchor) -> Result
     let is_ungoverned = context.policy.is_none() && !is_fallback;
     let claim = match context.view.claims.get(name) {
         Some(claim) if claim.pool() != Some(context.name()) => return Ok(gone::foreign(context, claim)),
-        Some(claim) if is_fallback => return fallback::resume(context, claim),
-        claim if is_ungoverned => {
-            let mut undo = ungoverned::undo(context, name);
-            undo.effects.splice(..0, claim.map_or(Ok(Vec::new()), |claim| rolling_out::restore(context, claim))?);
-            return Ok(undo);
+        Some(claim) if let Some(gate) = state.stopping(Act::KeepRotation).next().filter(|_| is_reversible(claim)) => {
+            return ungoverned::undo(context, name, &gate.detail);
         }
+        Some(claim) if is_fallback => return fallback::resume(context, claim),
+        _ if is_ungoverned => return ungoverned::undo(context, name, "no RotationPolicy matches this pool any more"),
         None => return Ok(gone::complete(context, anchor)),
         Some(claim) => claim,
     };
@@ -120,6 +120,11 @@ fn next(context: &PoolContext<'_>, state: &PoolState, anchor: &Anchor) -> Result
         State::Failed => failed::release(context, claim),
         State::Expired => expired::clean_up(context, claim),
     })
+}
+
+/// Whether a rotation has neither begun to drain nor ended with an outcome that must be counted.
+fn is_reversible(claim: &NodeClaim) -> bool {
+    !claim.metadata.is_deleting() && matches!(State::of(&claim.metadata), State::None | State::Pending | State::Draining)
 }
 
 /// Whether a rotation only waits: for its drain, or for the end of a hold.

@@ -20,7 +20,7 @@ use crate::{
 
 pub mod troubles;
 
-const ACTS: [Act; 7] = [Act::Start, Act::Retry, Act::KeepMark, Act::GoByMarks, Act::OpenDrift, Act::Drain, Act::Launch];
+const ACTS: [Act; 8] = [Act::Start, Act::Retry, Act::KeepMark, Act::GoByMarks, Act::OpenDrift, Act::Drain, Act::Launch, Act::KeepRotation];
 
 const URGENCIES: [Urgency; 5] = [Urgency::Requested, Urgency::LastChance, Urgency::Backlog, Urgency::LastAttempt, Urgency::TwoWindows];
 
@@ -62,6 +62,7 @@ fn happens(code: Option<BlockerCode>, act: Act) -> bool {
             code == Some(BlockerCode::MaxInFlight) || budgets(&step).last().is_some_and(|nodes| nodes != "0")
         }
         Act::Drain => step(code, hashed(surged(mins(5)))).action == Action::Drain,
+        Act::KeepRotation => step(code, hashed(surged(mins(5)))).action != Action::GovernanceLost,
         Act::Launch => {
             let step = step(code, hashed(due()).old_claim(drifted));
             let blames = |detail: &str| step.events().any(|event| event.reason == "DriftStalled" && event.message.contains(detail));

@@ -66,11 +66,29 @@ fn an_anchor_on_another_pools_claim_is_released_and_nothing_of_that_pool_touched
     }
 }
 
+fn tied(fleet: Fleet) -> Fleet {
+    fleet.policy("also", json!({"workload": "web"}), |_| ())
+}
+
+fn invalid(fleet: Fleet) -> Fleet {
+    fleet.surge("readyTimeout", json!("soon"))
+}
+
 #[test]
-fn a_tie_or_an_invalid_policy_lets_a_rotation_go_on() {
-    let tied = fleet().awaiting(mins(5)).policy("also", json!({"workload": "web"}), |_| ());
-    assert_snapshot!(action(&tied), @r"await-surge: its placeholder is created");
-    assert_snapshot!(action(&fleet().awaiting(mins(5)).surge("readyTimeout", json!("soon"))), @r"await-surge: its placeholder is created");
+fn a_tie_or_an_invalid_policy_rolls_back_a_rotation_that_is_not_draining() {
+    assert_snapshot!(action(&tied(surged(mins(5)))), @"governance-lost: the policies also, weekly match with equal specificity: the rotation of NodeClaim a is rolled back");
+    for fleet in [tied, invalid].map(|change| change(surged(mins(5)))) {
+        assert_tells(&fleet, &["[delete the placeholder]", "restore node-a from a", "WithoutOutcome | says GovernanceLost"]);
+    }
+}
+
+#[test]
+fn a_drain_that_has_begun_is_still_followed_and_counted_then() {
+    let draining = fleet().mirrored("a", mins(1)).claim("a", |claim| claim.state("draining").deleting(mins(1)));
+    for change in [tied, invalid] {
+        assert_tells(&change(draining.clone()), &["web: await-drain:"]);
+        assert_tells(&change(draining.clone().without(Kind::NodeClaim, "a")), &["web: complete:", "says the outcome"]);
+    }
 }
 
 #[test]

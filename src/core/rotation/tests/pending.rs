@@ -58,12 +58,11 @@ fn a_timeout_behind_a_gate_names_the_gate_unless_the_replacement_is_missing_too(
 
 #[test]
 fn other_gates_hold_no_rotation_that_is_in_flight() {
-    let fleet = surged(mins(5))
-        .note(keys::LAST_FAILURE_AT, ago(mins(1)))
-        .note(keys::LAST_ROTATION_AT, ago(mins(1)))
-        .policy("also", json!({"workload": "web"}), |_| ())
-        .surge("drainEstimate", json!("soon"))
-        .change(Kind::NodePool, "web", |pool| pool.spec("replicas", json!(3)).deleting(mins(1)));
+    let fleet = surged(mins(5)).note(keys::LAST_FAILURE_AT, ago(mins(1))).note(keys::LAST_ROTATION_AT, ago(mins(1))).change(
+        Kind::NodePool,
+        "web",
+        |pool| pool.spec("replicas", json!(3)).deleting(mins(1)),
+    );
     assert_snapshot!(action(&fleet.when(at("2026-12-02T03:09:00Z"))), @r"drain: Node node-b (provisioned) is Ready after 14m: NodeClaim a is deleted and drains");
 }
 

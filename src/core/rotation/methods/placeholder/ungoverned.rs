@@ -1,7 +1,10 @@
-//! No policy governs the pool any more while a rotation is in flight: it is undone, the anchor last, because only the
+//! Undoes a rotation whose NodePool no longer has exactly one valid policy. The anchor is released last, because only the
 //! anchor leads a later pass here again.
 
-use super::ending::{cleanup, release, restore};
+use super::{
+    ending::{cleanup, release, restore},
+    rolling_out,
+};
 use crate::{
     api::{events::Reason, karpenter::NodeClaim, keys, state::State},
     effect::{ClaimWrite, Effect, End},
@@ -9,20 +12,22 @@ use crate::{
         context::PoolContext,
         step::{Action, Command},
     },
+    view::Missing,
 };
 
 /// Undoes the rotation of this claim, which may be gone.
-pub fn undo(context: &PoolContext<'_>, name: &str) -> Command {
+pub fn undo(context: &PoolContext<'_>, name: &str, why: &str) -> Result<Command, Missing> {
     let end = match context.claim(name) {
         Some(claim) if !claim.metadata.is_deleting() => format!("the rotation of NodeClaim {name} is rolled back"),
         Some(_) => format!("the drain of NodeClaim {name} goes on to its end, and is not counted"),
         None => format!("NodeClaim {name} is gone, and its rotation is not counted"),
     };
-    let detail = format!("no RotationPolicy matches this pool any more: {end}");
+    let detail = format!("{why}: {end}");
     let mut next = Command::new(Action::GovernanceLost, detail.clone());
-    next.effects = cleanup(context, name);
-    let unlabelled = |node: &&str| context.view.marked.get(*node).is_some_and(|node| node.metadata.annotation(keys::SURGE_FOR).is_none());
     let claim = context.claim(name);
+    next.effects = claim.map_or(Ok(Vec::new()), |claim| rolling_out::restore(context, claim))?;
+    next.effects.extend(cleanup(context, name));
+    let unlabelled = |node: &&str| context.view.marked.get(*node).is_some_and(|node| node.metadata.annotation(keys::SURGE_FOR).is_none());
     next.effects.extend(claim.and_then(NodeClaim::node).filter(unlabelled).map(|node| restore(context, node, name)));
     // A drain can't be taken back.
     let is_leaving = |claim: &NodeClaim| match State::of(&claim.metadata) {
@@ -35,5 +40,5 @@ pub fn undo(context: &PoolContext<'_>, name: &str) -> Command {
     }
     let notice = context.notice(Reason::GovernanceLost, detail);
     next.effects.extend(release(context, name, End::WithoutOutcome, notice));
-    next
+    Ok(next)
 }

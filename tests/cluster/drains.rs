@@ -19,7 +19,7 @@ fn exports(pass: &Pass, metric: &str, pool: &str, value: i64) -> bool {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
-async fn a_drain_that_hangs_is_reported_cannot_be_aborted_and_gives_up_its_turn_at_its_bound() {
+async fn a_drain_that_hangs_is_reported_cannot_be_aborted_and_keeps_its_slot() {
     let passes = Passes::start(Options::default()).await.with(&["--metrics-file", "-"]);
     let plane = &passes.plane;
     let held = Pool::new("held").label("rotate", "held").expire_after("720h"); // no terminationGracePeriod
@@ -59,7 +59,7 @@ async fn a_drain_that_hangs_is_reported_cannot_be_aborted_and_gives_up_its_turn_
         assert!(told.contains("PodDisruptionBudget held allows no disruption"), "{told:?}");
     }
     assert_eq!(pods, placed[&node], "nothing is forced");
-    assert_eq!(passes.anchor("held").await, None, "the next node may start");
+    assert_eq!(passes.anchor("held").await.as_ref(), Some(&claim), "it keeps its slot");
     assert_eq!(passes.told("RotationStarted", "").await.len(), 1, "no second rotation");
     status_tells_of_the_stuck_drain(&passes, &claim, &node, &pods).await;
     only_a_pending_rotation_can_be_aborted(&passes).await;

@@ -97,7 +97,7 @@ reasons! {
     CleanupRefused, "NodePool", Warning, Condition, "The API server refuses a write. The pool goes on without it.";
     WindowMissed, "NodePool", Warning, Transition, "Windows closed with a NodeClaim due and none rotated.";
     DrainBlocked, "NodePool", Warning, Condition, "The drain takes longer than drainEstimate.";
-    DrainStuck, "NodePool", Warning, Condition, "The drain is past its time limit. It gives up the pool's turn.";
+    DrainStuck, "NodePool", Warning, Condition, "The drain is past its time limit. By placeholder, it keeps its slot unless other nodes would expire.";
     StateUnreadable, "NodePool", Warning, Condition, "An annotation of ours can't be read; a safe value is used.";
     FreezeUnreadable, "NodePool", Warning, Condition, "The freeze annotation can't be read; the pool counts as frozen.";
     FreezeRemoved, "NodePool", Warning, Transition, "A freeze was removed early, and not by `unfreeze`.";

@@ -9,6 +9,7 @@ use crate::{
         keys,
         meta::Stamp,
         pod::Pod,
+        state::State,
         time::{Time, format_duration, later, to_annotation},
     },
     effect::Effect,
@@ -50,14 +51,11 @@ pub fn watch(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command, Mi
     next.events.push(context.notice(Reason::DrainBlocked, drains.clone()).on(&subject));
     next.drain = Drain::Blocked;
     if elapsed > bound {
-        let others = match context.config.max_in_flight {
-            Some(_) => "It gives up the pool's turn, but keeps its place of --max-in-flight",
-            None => "Other nodes no longer wait for it",
-        };
         let stuck = format!(
-            "NodeClaim {name} drains for {}, past its bound {}: {blockers}. {others}; nothing is forced.",
+            "NodeClaim {name} drains for {}, past its bound {}: {blockers}. {}; nothing is forced.",
             format_duration(elapsed),
-            format_duration(bound)
+            format_duration(bound),
+            effect_on_other_nodes(context, name)
         );
         next.events.push(context.notice(Reason::DrainStuck, stuck).on(&subject));
         next.drain = Drain::Stuck;
@@ -65,6 +63,14 @@ pub fn watch(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command, Mi
         next.wait = Wait::until(past(since, bound));
     }
     Ok(next.waiting(drains.replace(blockers, &found.all())))
+}
+
+fn effect_on_other_nodes(context: &PoolContext<'_>, stuck: &str) -> &'static str {
+    match context.config.max_in_flight {
+        _ if context.is_anchored(stuck) => "It keeps its slot, unless other nodes would expire",
+        Some(_) => "It gives up the pool's turn, but keeps its place of --max-in-flight",
+        None => "Other nodes no longer wait for it",
+    }
 }
 
 /// The wait for a drain that began then, and goes as expected.
@@ -91,13 +97,24 @@ pub fn is_stuck(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
     claim.metadata.deletion_timestamp.is_some_and(|deleted| context.now - deleted > context.rules().derivation(claim).drain_bound)
 }
 
-/// Whether the next node starts beside this drain by placeholder. Before its bound, only a backlog is a reason.
-pub fn gives_up_turn(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
-    let is_in_the_way = context.backlog.nodes > 0 && context.schedule.open_part(context.now).is_some();
-    is_stuck(context, claim) || (is_in_the_way && is_hanging(context, claim.metadata.deletion_timestamp))
+/// Whether a drain is hanging or stuck. A node with a short grace period of its own is stuck before it hangs.
+pub fn is_overlong(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
+    is_hanging(context, claim.metadata.deletion_timestamp) || is_stuck(context, claim)
 }
 
-/// Whether it has done so. The stored record of marks follows it then.
+/// Whether a drain by placeholder releases its slot now, because other nodes would otherwise expire.
+pub fn gives_up_turn(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
+    let is_in_the_way = context.backlog.nodes > 0 && context.schedule.open_part(context.now).is_some();
+    is_in_the_way && is_overlong(context, claim)
+}
+
+/// Returns the drains by placeholder that have a slot, including those that have lost their anchor.
+pub fn in_slots<'a>(context: &PoolContext<'a>) -> impl Iterator<Item = &'a NodeClaim> {
+    let is_draining = |claim: &&NodeClaim| claim.metadata.is_deleting() && State::of(&claim.metadata) == State::Draining;
+    context.claims.iter().copied().filter(is_draining).filter(|claim| !has_given_up_turn(context, &claim.metadata.name))
+}
+
+/// Whether a drain has released its slot. The stored record of marks follows it then.
 pub fn has_given_up_turn(context: &PoolContext<'_>, claim: &str) -> bool {
     context.policy.is_some() && context.marks.claims.get(claim).is_some_and(|mark| mark.is_by_placeholder())
 }

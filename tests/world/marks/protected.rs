@@ -60,10 +60,14 @@ fn an_abort_leaves_them_protected() {
 
 /// Case Q02.
 #[test]
-fn a_drain_past_its_bound_gives_up_the_turn_and_counts_once_when_it_ends() {
+fn a_stuck_drain_releases_its_slot_before_other_nodes_expire_and_counts_once_when_it_ends() {
     for write in (1..).step_by(control_plane::one_in(5)) {
         let policy = json!({"surge": {"cooldownAfter": "0s", "drainTimeout": "20m"}});
-        let night = Night::new(3, &policy, |scenario| scenario.pools[0] = crate::scenario::pool("web", 3, "336h", None, 0));
+        let night = Night::new(3, &policy, |scenario| {
+            // The nodes expire at 04:00.
+            scenario.pools[0] = crate::scenario::pool("web", 3, "336h", None, 0);
+            scenario.pools[0].nodes.iter_mut().for_each(|node| node.created -= chrono::TimeDelta::hours(322));
+        });
         let night = Night { dies_after: write, ..night };
         night.until("02:00");
         let claim = night.pool().view.pools["web"].metadata.annotation(keys::ACTIVE_ROTATION).map(str::to_owned);

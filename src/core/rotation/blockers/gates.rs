@@ -6,12 +6,11 @@ use crate::{
     api::{
         karpenter::NodeClaim,
         keys,
-        line::with_colons,
+        line::{first_of, with_colons},
         meta::Stamp,
-        state::State,
         time::{format_duration, later, to_annotation},
     },
-    policy::Policy,
+    policy::{Policy, Way},
     rotation::{
         blockers::{blocker::Blocker, table::BlockerCode},
         context::PoolContext,
@@ -21,6 +20,9 @@ use crate::{
     },
     schedule::findings::{Code, Level},
 };
+
+/// The most NodeClaims that a gate lists.
+const NAMED: usize = 5;
 
 pub fn closed(context: &PoolContext<'_>, policy: &Policy, state: &PoolState) -> Vec<Blocker> {
     let mut gates = Vec::new();
@@ -54,6 +56,7 @@ pub fn closed(context: &PoolContext<'_>, policy: &Policy, state: &PoolState) -> 
         gates.push(Blocker::new(BlockerCode::StaticPool, detail));
     }
     gates.extend(orphaned_drain(context));
+    gates.extend(stuck_drains(context));
     if let Some(max) = context.config.max_in_flight.filter(|max| context.in_flight >= *max) {
         gates.push(Blocker::new(BlockerCode::MaxInFlight, format!("{}, and {} are", at_most(max), context.in_flight)));
     }
@@ -101,16 +104,27 @@ fn timed(context: &PoolContext<'_>, policy: &Policy, recovery: &Recovery) -> Vec
 }
 
 /// The gate for a drain that has lost its anchor: the pool lost its policy, or somebody removed it. A drain can't be
-/// taken back, and nothing starts beside it until it gives up its turn.
+/// taken back, and nothing starts beside it. Once it is stuck, it takes only one slot.
 fn orphaned_drain(context: &PoolContext<'_>) -> Option<Blocker> {
     if !context.anchors.is_empty() && !context.has_several() {
         return None;
     }
-    let drains = |claim: &&&NodeClaim| claim.metadata.is_deleting() && State::of(&claim.metadata) == State::Draining;
-    let mut names = context.claims.iter().filter(drains).map(|claim| &claim.metadata.name);
-    let name = names.find(|name| !context.is_anchored(name) && !drain::has_given_up_turn(context, name))?;
+    let is_orphaned = |claim: &&NodeClaim| !context.is_anchored(&claim.metadata.name) && !drain::is_stuck(context, claim);
+    let name = &drain::in_slots(context).find(is_orphaned)?.metadata.name;
     let detail = format!("NodeClaim {name} still drains, from an earlier rotation that nothing refers to any more");
     Some(Blocker::new(BlockerCode::StillDraining, detail))
+}
+
+/// Returns the gate of a NodePool in which every slot has a drain that is taking too long.
+fn stuck_drains(context: &PoolContext<'_>) -> Option<Blocker> {
+    let stuck = drain::in_slots(context).filter(|claim| drain::is_overlong(context, claim));
+    let names = Vec::from_iter(stuck.map(|claim| &claim.metadata.name));
+    if context.settings().by != Way::Placeholder || names.len() < context.max_surge() {
+        return None;
+    }
+    let drains = first_of(names, NAMED, [", "; 2]);
+    let detail = format!("every slot has a stuck drain ({drains}); a slot is released only when other nodes would otherwise expire");
+    Some(Blocker::new(BlockerCode::StuckDrains, detail))
 }
 
 /// The gate after a failure that the NodePool doesn't show yet.

@@ -140,6 +140,7 @@ const ADD_WINDOW: &str = "Wait, or add a window";
 const READ_EVENT: &str = "Read the last [Event](events.md)";
 const OTHER_POOLS: &str = "Wait: [other pools](rules.md#the-order-of-nodes) go first";
 const SEE_HELD: &str = "See [NodesHeld](#noderotationnodesheld)";
+const SEE_STUCK: &str = "See [DrainStuck](#noderotationdrainstuck)";
 const NOT_BACK: &str = "Wait: the Pods of the last drain aren't [back](rules.md#moved-pods-must-come-back) yet";
 const SEE_NOT_BACK: &str = "See [WorkloadNotBack](#noderotationworkloadnotback)";
 const READ_LOG: &str = "Repair the object that the log names";
@@ -158,7 +159,8 @@ blockers! {
     Deleting, "deleting", Gate, [Start, Retry, KeepMark, GoByMarks, OpenDrift, Launch], Never, ByChoice, None, SEE_POOL;
     PoolNotReady, "pool-not-ready", Gate, [Start, Retry, KeepMark, GoByMarks, OpenDrift, Launch], Never, ByRepair, None, SEE_POOL;
     StaticPool, "static-pool", Gate, [Start, Retry, KeepMark, GoByMarks], Never, ByChoice, None, SEE_POOL;
-    StillDraining, "still-draining", Gate, [Start], Never, Soon, None, "See [DrainStuck](#noderotationdrainstuck)";
+    StillDraining, "still-draining", Gate, [Start], Never, Soon, None, SEE_STUCK;
+    StuckDrains, "stuck-drains", Gate, [Start], Never, ByItself, None, SEE_STUCK;
     MaxInFlight, "max-in-flight", Gate, [Start], Never, Soon, None, OTHER_POOLS;
     WindowClosed, "window-closed", Gate, [Start, Retry, KeepMark, GoByMarks, OpenDrift], Never, Routinely, None, ADD_WINDOW;
     Blackout, "blackout", Gate, [Start, Retry, KeepMark, GoByMarks, OpenDrift], Never, AtItsTime, None, ADD_WINDOW;

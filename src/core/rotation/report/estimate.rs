@@ -222,16 +222,21 @@ fn forecast(context: &PoolContext<'_>, seen: &Assessment, holds: &Holds) -> Fore
     let mut upcoming: BTreeMap<String, Candidate> = upcoming.into_iter().map(|candidate| (candidate.claim.clone(), candidate)).collect();
     let has_drift = upcoming.values().any(|candidate| candidate.due == Due::Drift);
     let gate = gate(context, seen);
+    let is_stuck = seen.gates.iter().any(|gate| gate.code == BlockerCode::StuckDrains);
+    let slot_is_free = if is_stuck { hanging::first_release(context) } else { Some(context.now) };
 
     let mut queue = Vec::new();
     let mut nodes = Vec::new();
     for (index, claim) in context.claims.iter().enumerate() {
         let candidate = upcoming.remove(&claim.metadata.name);
         let is_left_to_karpenter = settings.drift_in_windows && claim.drifted_at().is_some();
-        let gate = gate.as_ref().filter(|gate| !is_left_to_karpenter || gate.code != BlockerCode::StaticPool);
+        let stops_only_placeholders = |gate: &Blocker| matches!(gate.code, BlockerCode::StaticPool | BlockerCode::StuckDrains);
+        let gate = gate.as_ref().filter(|gate| !(is_left_to_karpenter && stops_only_placeholders(gate)));
         let node = unreplaced(context, seen, claim, candidate.as_ref(), holds, gate);
         queue.extend(candidate.filter(|_| gate.is_none_or(yields_in_the_end)).and_then(|candidate| {
-            Some(Queued { index, from: earliest_start(context, claim, &node)?, is_held: node.obstacle.is_some(), candidate })
+            let slot_is_free = if is_left_to_karpenter { context.now } else { slot_is_free? };
+            let from = earliest_start(context, claim, &node)?.max(slot_is_free);
+            Some(Queued { index, from, is_held: node.obstacle.is_some(), candidate })
         }));
         nodes.push(node);
     }
@@ -266,7 +271,7 @@ fn gate(context: &PoolContext<'_>, seen: &Assessment) -> Option<Blocker> {
 
 /// Whether a gate that nothing else opens gives way before the nodes expire.
 fn yields_in_the_end(gate: &Blocker) -> bool {
-    gate.is_lasting() && gate.code.yields_to().contains(&Urgency::Backlog)
+    gate.code == BlockerCode::StuckDrains || (gate.is_lasting() && gate.code.yields_to().contains(&Urgency::Backlog))
 }
 
 /// A node as it ends without a rotation.
@@ -325,6 +330,7 @@ fn earliest_start(context: &PoolContext<'_>, claim: &NodeClaim, node: &Node) -> 
     let last_resort = match &node.obstacle {
         None => return Some(from),
         Some(Obstacle::Held(held)) => held.last_resort,
+        Some(Obstacle::Gate(gate)) if gate.code == BlockerCode::StuckDrains => return Some(from),
         Some(Obstacle::Gate(gate)) if yields_in_the_end(gate) => return Some(from.max(last_chance(context, claim)?)),
         Some(_) => return None,
     };

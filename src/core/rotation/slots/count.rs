@@ -65,7 +65,7 @@ fn by_at_once(context: &PoolContext<'_>, state: &PoolState, method: Method) -> u
     let taken = match method {
         Method::Placeholder if context.max_surge() > 1 => in_flight,
         Method::Placeholder => recorded,
-        Method::Mark => recorded + context.anchors.len() + context.claims.iter().filter(is_unrecorded).count(),
+        Method::Mark => recorded + surge::advancing(context) + context.claims.iter().filter(is_unrecorded).count(),
         Method::Drift => 0,
     };
     context.at_once().saturating_sub(taken)

@@ -5,6 +5,7 @@ use super::{
     count::{self, Method},
     limits, nodepool_budget,
     pdb::PdbUse,
+    surge,
 };
 use crate::{
     api::{events::Reason, karpenter::NodeClaim},
@@ -46,7 +47,7 @@ pub struct Slots<'a> {
 
 impl<'a> Slots<'a> {
     pub fn of(context: &'a PoolContext<'a>, state: &'a PoolState) -> Result<Self, Missing> {
-        let would_mark = state.marks.in_flight() == 0 && context.anchors.is_empty() && state.blockers.allow(Act::GoByMarks);
+        let would_mark = state.marks.in_flight() == 0 && surge::advancing(context) == 0 && state.blockers.allow(Act::GoByMarks);
         Ok(Self {
             context,
             state,
@@ -68,7 +69,7 @@ impl<'a> Slots<'a> {
 
     /// A pool at its limits gets one mark at a time. Its Pods may fit the other nodes, and only Karpenter knows that.
     pub fn admit_mark(&self, claim: &NodeClaim) -> bool {
-        let is_idle = self.is_first_mark() && self.context.anchors.is_empty();
+        let is_idle = self.is_first_mark() && surge::advancing(self.context) == 0;
         self.free_marks() > 0 && (is_idle || self.spare.holds(claim))
     }
 

@@ -8,7 +8,7 @@ use crate::{
         keys,
         time::{Time, later},
     },
-    rotation::{context::PoolContext, state::Recovery},
+    rotation::{context::PoolContext, drain, state::Recovery},
 };
 
 /// A window begins with one node, and so does the time after a failure. If new nodes are bad, their blocker says which
@@ -17,11 +17,19 @@ fn width(context: &PoolContext<'_>, recovery: &Recovery) -> usize {
     if recovery.new_nodes.are_tried() { context.max_surge() } else { 1 }
 }
 
-/// The rest of a single slot is left to the gates.
+/// Returns how many more rotations the NodePool can start. With one slot, a gate enforces the cooldown instead.
 pub fn free(context: &PoolContext<'_>, recovery: &Recovery) -> usize {
     let width = width(context, recovery);
     let resting = if width == 1 { 0 } else { resting(context, recovery) };
-    width.saturating_sub(context.anchors.len() + resting)
+    let orphaned = drain::in_slots(context).filter(|claim| !context.is_anchored(&claim.metadata.name)).count();
+    let free = context.max_surge().saturating_sub(context.anchors.len() + orphaned + resting);
+    // A stuck drain never takes the canary's turn.
+    free.min(width.saturating_sub(advancing(context)))
+}
+
+/// Returns the number of rotations by placeholder, without stuck drains.
+pub fn advancing(context: &PoolContext<'_>) -> usize {
+    context.anchors.len() - context.anchored().filter(|claim| drain::is_stuck(context, claim)).count()
 }
 
 /// Whether cooldowns, and Pods that aren't back, close the whole pool.

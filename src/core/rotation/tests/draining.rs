@@ -1,6 +1,10 @@
 //! `draining`: the delete re-issued, the drain watched, the completion.
 
-use super::*;
+use super::{
+    marks::{by_karpenter, starts},
+    recovery::LAST_MOMENT,
+    *,
+};
 use crate::rotation::{context::Config, step::OnLanded};
 
 fn drains(since: TimeDelta) -> Fleet {
@@ -86,24 +90,63 @@ fn a_drain_over_its_estimate_names_what_blocks() {
 }
 
 #[test]
-fn a_drain_over_its_bound_is_stuck_and_enters_the_record() {
+fn a_drain_over_its_bound_is_stuck() {
     assert_snapshot!(action(&drains(mins(64))), @"await-drain: NodeClaim a drains for 1h4m (estimate 10m): Pod shop/app-a: waits for its eviction. Karpenter ends it by force at 2026-12-02T02:56:00Z.");
     assert_snapshot!(check(&drains(mins(64) + secs(1))), @"
     asks nodes of web
     asks pods on node-a
     asks budgets in shop
     web: await-drain: NodeClaim a drains for 1h4m1s (estimate 10m): Pod shop/app-a: waits for its eviction. Karpenter ends it by force at 2026-12-02T02:55:59Z.
-      aside: NodePool web: record 1 NodeClaims for Karpenter, and count 0 outcomes | says 
       mirror draining of a on web now
       ! Warning DrainBlocked on NodePool web (a: Pod shop/app-a: waits for its eviction): [the words of the action]
-      ! Warning DrainStuck on NodePool web (a: Pod shop/app-a: waits for its eviction): NodeClaim a drains for 1h4m1s, past its bound 1h4m: Pod shop/app-a: waits for its eviction. Other nodes no longer wait for it; nothing is forced.
+      ! Warning DrainStuck on NodePool web (a: Pod shop/app-a: waits for its eviction): NodeClaim a drains for 1h4m1s, past its bound 1h4m: Pod shop/app-a: waits for its eviction. It keeps its slot, unless other nodes would expire; nothing is forced.
       wakes 2026-12-02T03:01:00Z
     ");
 }
 
+const RELEASES: &str = "record 1 NodeClaims for Karpenter";
+
+/// The drain of `a` is stuck, and `c` is due.
+fn stuck_beside(change: impl FnOnce(Object) -> Object) -> Fleet {
+    drains(hours(2)).claim("c", change)
+}
+
 #[test]
-fn a_stuck_drain_promises_no_start_under_a_limit_of_the_cluster() {
-    let decision = decided(&drains(mins(64) + secs(1)), &Config { max_in_flight: Some(1), ..config() });
+fn a_stuck_drain_releases_its_slot_only_when_another_node_would_expire() {
+    let never_expires = |claim: Object| claim.spec("expireAfter", json!("Never"));
+    for (case, fleet) in [
+        ("due", stuck_beside(|claim| claim)),
+        ("requested", stuck_beside(|claim| claim.note(keys::ROTATE_REQUESTED, ago(mins(1))))),
+        ("drifted", stuck_beside(Object::drifted).setting("replaceDrifted", json!(true))),
+        ("over maxAge", stuck_beside(|claim| never_expires(claim).age(days(30))).setting("maxAge", json!("10d"))),
+    ] {
+        let step = only_step(&fleet);
+        assert!(!check(&fleet).contains(RELEASES) && step.start.is_none(), "{case}");
+        assert!(step.assessment.gates.iter().any(|gate| gate.detail.starts_with("every slot has a stuck drain (a)")), "{case}");
+    }
+    assert_tells(&stuck_beside(|claim| claim.age(LAST_MOMENT)), &[RELEASES]);
+}
+
+#[test]
+fn a_stuck_drain_takes_one_slot_but_not_the_turn_of_the_canary() {
+    let never_expires = |claim: Object| claim.spec("expireAfter", json!("Never")).age(days(30));
+    let next_window = drains(days(4)).claim("c", never_expires).setting("maxAge", json!("10d")).surge("maxSurge", json!(2));
+    let without_anchor = next_window.clone().change(Kind::NodePool, "web", |pool| pool.unnote(keys::ACTIVE_ROTATION));
+    for fleet in [next_window, without_anchor] {
+        assert_eq!(starts(&fleet), "placeholder c");
+        assert_eq!(starts(&fleet.surge("maxSurge", json!(1))), "");
+    }
+}
+
+#[test]
+fn a_stuck_drain_by_placeholder_takes_no_slot_of_a_mark() {
+    let stuck = by_karpenter().budget("9").mirrored("a", hours(2)).claim("a", |claim| claim.state("draining").deleting(hours(2)));
+    assert_eq!(starts(&stuck.surge("atOnce", json!(1)).hashed("c", |claim| claim)), "c");
+}
+
+#[test]
+fn a_stuck_drain_without_a_slot_promises_no_start_under_a_limit_of_the_cluster() {
+    let decision = decided(&marks::draining(hours(2)), &Config { max_in_flight: Some(1), ..config() });
     assert!(decision.steps["web"].events().any(|event| event.message.contains("keeps its place of --max-in-flight")));
 }
 

@@ -1,5 +1,5 @@
-//! `draining`: the old claim is being deleted, which can't be taken back. The rotation keeps its slot, until
-//! the drain gives up its turn.
+//! `draining`: the old claim is being deleted, which can't be taken back. The rotation keeps its slot, unless
+//! other nodes would expire meanwhile.
 
 use super::{
     ending::{delete_claim, end, give_up},

@@ -2,9 +2,13 @@
 
 use std::collections::BTreeSet;
 
+use chrono::TimeDelta;
+
 use super::{Basis, Forecast, Held, LastResort, Obstacle};
 use crate::{
-    rotation::drain,
+    api::time::{Time, later},
+    candidates::{Rules, beyond_time_left},
+    rotation::{context::PoolContext, drain},
     view::{Missing, Need},
 };
 
@@ -33,4 +37,32 @@ impl Basis<'_> {
         });
         needs
     }
+}
+
+/// Returns when the first of the stuck drains in the slots is released, or ended by force. `None` if neither will happen.
+pub fn first_release(context: &PoolContext<'_>) -> Option<Time> {
+    let forced = drain::in_slots(context).filter_map(|claim| Some(later(claim.metadata.deletion_timestamp?, claim.spec.grace()?)));
+    forced.filter(|end| *end > context.now).chain(first_backlog(context)).min()
+}
+
+/// Returns the minute from which other nodes would expire if they waited any longer.
+fn first_backlog(context: &PoolContext<'_>) -> Option<Time> {
+    let staying = context.claims.iter().filter(|claim| !claim.metadata.is_deleting());
+    let mut latest_starts = Vec::from_iter(staying.filter_map(|claim| context.rules().latest_start(claim)));
+    latest_starts.sort();
+    let has_backlog = |at: Time| {
+        let rules = Rules::new(context.pool, context.settings(), context.schedule, context.config.cadence, at);
+        beyond_time_left(&rules, &context.derivation, &latest_starts).nodes > 0
+    };
+    let mut early = context.now;
+    let mut late = if has_backlog(early) { early } else { *latest_starts.first()? };
+    while late - early > TimeDelta::minutes(1) {
+        let middle = later(early, (late - early) / 2);
+        if has_backlog(middle) {
+            late = middle;
+        } else {
+            early = middle;
+        }
+    }
+    Some(late)
 }

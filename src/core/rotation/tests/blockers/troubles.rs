@@ -33,6 +33,7 @@ pub fn add(fleet: Fleet, code: BlockerCode) -> Fleet {
         BlockerCode::PoolNotReady => pool(fleet, json!({"status": {"conditions": [{"type": "Ready", "status": "False"}]}})),
         BlockerCode::StaticPool => pool(fleet, json!({"spec": {"replicas": 3}})),
         BlockerCode::StillDraining => fleet.host("x", |claim| claim.state("draining").deleting(mins(1))),
+        BlockerCode::StuckDrains => fleet.budget("9").host("x", |claim| claim.state("draining").deleting(hours(2))),
         BlockerCode::MaxInFlight => fleet.pool("busy", |pool| pool.note(keys::ACTIVE_ROTATION, "x")),
         BlockerCode::WindowClosed => window(fleet, "04:00", "06:00"),
         BlockerCode::Blackout => fleet.setting("blackouts", json!([{"timezone": "UTC", "from": "2026-12-02", "to": "2026-12-02"}])),

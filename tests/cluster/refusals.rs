@@ -42,7 +42,7 @@ fn bad_fields() -> Vec<(&'static str, Value, &'static str)> {
         ("minRotationChances", json!(0), "spec.minRotationChances in body should be greater than or equal to 1"),
         ("surge.maxUnavailable", json!(2), "must be 1"),
         ("surge.readyTimeout", json!("0s"), "must be longer than 0"),
-        ("surge.readyTimeout", json!("1.5h"), "must be whole days, hours, minutes and seconds"),
+        ("surge.readyTimeout", json!("1,5h"), "must be days, hours, minutes and seconds"),
         ("surge.retryBackoff", json!("0h0m"), "must be longer than 0"),
         ("surge.cooldownAfter", json!("1w"), "must be whole days, hours, minutes and seconds"),
         ("surge.failurePause", json!("-1m"), "must be whole days, hours, minutes and seconds"),

@@ -47,11 +47,11 @@ spec:
                   The age past which a node is replaced: `auto` derives it from the node's own lifetime and the windows; a duration
                   (such as 10d or 240h) overrides that. Default: auto.
                 maxLength: 32
-                pattern: ^(auto|([0-9]+(s|m|h|d))+)$
+                pattern: ^(auto|(([0-9]+[.]?[0-9]*|[.][0-9]+)(s|m|h|d))+)$
                 type: string
                 x-kubernetes-validations:
-                - message: 'must be auto, or whole days, hours, minutes and seconds, such as 10d or 240h: no fractions'
-                  rule: self.matches('^(auto|([0-9]+(s|m|h|d))+)$')
+                - message: must be auto, or days, hours, minutes and seconds, such as 10d or 240h
+                  rule: self.matches('^(auto|(([0-9]+[.]?[0-9]*|[.][0-9]+)(s|m|h|d))+)$')
               blackouts:
                 description: 'Days on which nothing starts, whatever the windows say. Default: none.'
                 items:
@@ -159,11 +159,11 @@ spec:
               maxAge:
                 description: 'The age that no node should pass, such as 21d. Nodes are due early enough for it, but nothing is forced. Default: none.'
                 maxLength: 32
-                pattern: ^([0-9]+(s|m|h|d))+$
+                pattern: ^(([0-9]+[.]?[0-9]*|[.][0-9]+)(s|m|h|d))+$
                 type: string
                 x-kubernetes-validations:
-                - message: 'must be whole days, hours, minutes and seconds, such as 21d or 1h30m: no fractions'
-                  rule: self.matches('^([0-9]+(s|m|h|d))+$')
+                - message: must be days, hours, minutes and seconds, such as 21d, 1h30m or 0.5h
+                  rule: self.matches('^(([0-9]+[.]?[0-9]*|[.][0-9]+)(s|m|h|d))+$')
                 - message: must be longer than 0, such as 21d
                   rule: self.matches('[1-9]')
               minRotationChances:
@@ -261,37 +261,37 @@ spec:
                   cooldownAfter:
                     description: 'How long nothing starts after a success, in its slot of maxSurge; may be 0s. Default: 10m.'
                     maxLength: 32
-                    pattern: ^([0-9]+(s|m|h|d))+$
+                    pattern: ^(([0-9]+[.]?[0-9]*|[.][0-9]+)(s|m|h|d))+$
                     type: string
                     x-kubernetes-validations:
-                    - message: 'must be whole days, hours, minutes and seconds, such as 21d or 1h30m: no fractions'
-                      rule: self.matches('^([0-9]+(s|m|h|d))+$')
+                    - message: must be days, hours, minutes and seconds, such as 21d, 1h30m or 0.5h
+                      rule: self.matches('^(([0-9]+[.]?[0-9]*|[.][0-9]+)(s|m|h|d))+$')
                   drainEstimate:
                     description: |-
                       How long a drain is expected to take, for forecasts only. Default: the shorter of 10m and the pool's
                       terminationGracePeriod.
                     maxLength: 32
-                    pattern: ^([0-9]+(s|m|h|d))+$
+                    pattern: ^(([0-9]+[.]?[0-9]*|[.][0-9]+)(s|m|h|d))+$
                     type: string
                     x-kubernetes-validations:
-                    - message: 'must be whole days, hours, minutes and seconds, such as 21d or 1h30m: no fractions'
-                      rule: self.matches('^([0-9]+(s|m|h|d))+$')
+                    - message: must be days, hours, minutes and seconds, such as 21d, 1h30m or 0.5h
+                      rule: self.matches('^(([0-9]+[.]?[0-9]*|[.][0-9]+)(s|m|h|d))+$')
                   drainTimeout:
                     description: 'Stands for the terminationGracePeriod of a pool that sets none. Default: 1h.'
                     maxLength: 32
-                    pattern: ^([0-9]+(s|m|h|d))+$
+                    pattern: ^(([0-9]+[.]?[0-9]*|[.][0-9]+)(s|m|h|d))+$
                     type: string
                     x-kubernetes-validations:
-                    - message: 'must be whole days, hours, minutes and seconds, such as 21d or 1h30m: no fractions'
-                      rule: self.matches('^([0-9]+(s|m|h|d))+$')
+                    - message: must be days, hours, minutes and seconds, such as 21d, 1h30m or 0.5h
+                      rule: self.matches('^(([0-9]+[.]?[0-9]*|[.][0-9]+)(s|m|h|d))+$')
                   failurePause:
                     description: 'How long nothing starts on a pool after a failure. Default: the longer of 10m and cooldownAfter.'
                     maxLength: 32
-                    pattern: ^([0-9]+(s|m|h|d))+$
+                    pattern: ^(([0-9]+[.]?[0-9]*|[.][0-9]+)(s|m|h|d))+$
                     type: string
                     x-kubernetes-validations:
-                    - message: 'must be whole days, hours, minutes and seconds, such as 21d or 1h30m: no fractions'
-                      rule: self.matches('^([0-9]+(s|m|h|d))+$')
+                    - message: must be days, hours, minutes and seconds, such as 21d, 1h30m or 0.5h
+                      rule: self.matches('^(([0-9]+[.]?[0-9]*|[.][0-9]+)(s|m|h|d))+$')
                   forcefulFallback:
                     description: For a node whose deadline is too near for a surge.
                     properties:
@@ -355,19 +355,19 @@ spec:
                   provisioningEstimate:
                     description: 'How long a replacement is expected to take, for forecasts only. Default: the shorter of 5m and readyTimeout.'
                     maxLength: 32
-                    pattern: ^([0-9]+(s|m|h|d))+$
+                    pattern: ^(([0-9]+[.]?[0-9]*|[.][0-9]+)(s|m|h|d))+$
                     type: string
                     x-kubernetes-validations:
-                    - message: 'must be whole days, hours, minutes and seconds, such as 21d or 1h30m: no fractions'
-                      rule: self.matches('^([0-9]+(s|m|h|d))+$')
+                    - message: must be days, hours, minutes and seconds, such as 21d, 1h30m or 0.5h
+                      rule: self.matches('^(([0-9]+[.]?[0-9]*|[.][0-9]+)(s|m|h|d))+$')
                   readyTimeout:
                     description: 'How long a replacement may take to become Ready before the attempt is rolled back; longer than 0. Default: 15m.'
                     maxLength: 32
-                    pattern: ^([0-9]+(s|m|h|d))+$
+                    pattern: ^(([0-9]+[.]?[0-9]*|[.][0-9]+)(s|m|h|d))+$
                     type: string
                     x-kubernetes-validations:
-                    - message: 'must be whole days, hours, minutes and seconds, such as 21d or 1h30m: no fractions'
-                      rule: self.matches('^([0-9]+(s|m|h|d))+$')
+                    - message: must be days, hours, minutes and seconds, such as 21d, 1h30m or 0.5h
+                      rule: self.matches('^(([0-9]+[.]?[0-9]*|[.][0-9]+)(s|m|h|d))+$')
                     - message: must be longer than 0, such as 15m
                       rule: self.matches('[1-9]')
                   retryBackoff:
@@ -375,11 +375,11 @@ spec:
                       How long a node is left alone after its first failed attempt; doubled with each further one, up to eight times; longer
                       than 0. Default: 30m.
                     maxLength: 32
-                    pattern: ^([0-9]+(s|m|h|d))+$
+                    pattern: ^(([0-9]+[.]?[0-9]*|[.][0-9]+)(s|m|h|d))+$
                     type: string
                     x-kubernetes-validations:
-                    - message: 'must be whole days, hours, minutes and seconds, such as 21d or 1h30m: no fractions'
-                      rule: self.matches('^([0-9]+(s|m|h|d))+$')
+                    - message: must be days, hours, minutes and seconds, such as 21d, 1h30m or 0.5h
+                      rule: self.matches('^(([0-9]+[.]?[0-9]*|[.][0-9]+)(s|m|h|d))+$')
                     - message: must be longer than 0, such as 30m
                       rule: self.matches('[1-9]')
                   settleTimeout:
@@ -387,11 +387,11 @@ spec:
                       How long the next node waits for the Pods of a drain to be Ready again. 0s: no wait, no protection of workloads
                       that aren't back, and no stop for bad nodes. Default: 10m.
                     maxLength: 32
-                    pattern: ^([0-9]+(s|m|h|d))+$
+                    pattern: ^(([0-9]+[.]?[0-9]*|[.][0-9]+)(s|m|h|d))+$
                     type: string
                     x-kubernetes-validations:
-                    - message: 'must be whole days, hours, minutes and seconds, such as 21d or 1h30m: no fractions'
-                      rule: self.matches('^([0-9]+(s|m|h|d))+$')
+                    - message: must be days, hours, minutes and seconds, such as 21d, 1h30m or 0.5h
+                      rule: self.matches('^(([0-9]+[.]?[0-9]*|[.][0-9]+)(s|m|h|d))+$')
                   wholeNodeReservation:
                     description: 'Whether the replacement is a whole empty node, so that a part-filled one can''t stand in for it. Default: false.'
                     type: boolean

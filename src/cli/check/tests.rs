@@ -58,7 +58,7 @@ fn each_problem_has_its_place_and_what_would_be_right() {
         .replace("Europe/Berlin", "CET+1")
         .replace("02:00", "2:00")
         .replace("[Wed, Sat]", "[Wed, Saturday]")
-        .replace("spec:", "spec:\n  minRotationChance: 2\n  surge:\n    readyTimeout: 1.5h");
+        .replace("spec:", "spec:\n  minRotationChance: 2\n  surge:\n    readyTimeout: 1,5h");
     insta::assert_snapshot!(told(&[("policy.yaml", &text), ("broken.yaml", "a: [\n")]));
 }
 

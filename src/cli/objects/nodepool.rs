@@ -151,7 +151,7 @@ pub fn budget_managers(pool: &Value) -> Vec<(String, bool)> {
 
 /// Karpenter knows no days.
 fn duration(text: &str) -> Option<TimeDelta> {
-    read::duration(text).filter(|_| !text.contains('d'))
+    read::duration(text).filter(|_| !text.contains(['d', '.']))
 }
 
 /// Wrong durations in the spec of a NodeClaim or a template. No answer is true without them.

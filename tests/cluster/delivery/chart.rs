@@ -88,7 +88,7 @@ fn wrong_values() -> [(Value, &'static str); 8] {
         (json!({"serviceAccount": {"name": "default"}}), "/serviceAccount/name"),
         (json!({"monitoring": {"enabled": true}}), "pushgateway.enabled"),
         (json!({"pushgateway": {"enabled": true, "url": "http://gateway"}}), "pushgateway.url"),
-        (policy("surge.readyTimeout", "1.5h"), "/policies/web/surge/readyTimeout"),
+        (policy("surge.readyTimeout", "1,5h"), "/policies/web/surge/readyTimeout"),
         (policy("maxage", "21d"), "'maxage'"),
         (policy("pauseWhile", "up == 0"), "policies.web.pauseWhile needs prometheus.url"),
     ]

@@ -56,8 +56,8 @@ pub const AT_ONCE: Kind<Nodes> = Kind {
 };
 
 pub const DURATION: Kind<TimeDelta> = Kind {
-    schema: r#"{"type": "string", "maxLength": 32, "pattern": "^([0-9]+(s|m|h|d))+$"}"#,
-    message: "must be whole days, hours, minutes and seconds, such as 21d or 1h30m: no fractions",
+    schema: r#"{"type": "string", "maxLength": 32, "pattern": "^(([0-9]+[.]?[0-9]*|[.][0-9]+)(s|m|h|d))+$"}"#,
+    message: "must be days, hours, minutes and seconds, such as 21d, 1h30m or 0.5h",
     read: |value| duration(value.as_str()?),
     rule: None,
 };
@@ -65,8 +65,8 @@ pub const READY_TIMEOUT: Kind<TimeDelta> = longer_than_0("must be longer than 0,
 pub const RETRY_BACKOFF: Kind<TimeDelta> = longer_than_0("must be longer than 0, such as 30m");
 pub const MAX_AGE: Kind<TimeDelta> = longer_than_0("must be longer than 0, such as 21d");
 pub const AGE: Kind<AgeThreshold> = Kind {
-    schema: r#"{"type": "string", "maxLength": 32, "pattern": "^(auto|([0-9]+(s|m|h|d))+)$"}"#,
-    message: "must be auto, or whole days, hours, minutes and seconds, such as 10d or 240h: no fractions",
+    schema: r#"{"type": "string", "maxLength": 32, "pattern": "^(auto|(([0-9]+[.]?[0-9]*|[.][0-9]+)(s|m|h|d))+)$"}"#,
+    message: "must be auto, or days, hours, minutes and seconds, such as 10d or 240h",
     read: |value| match value.as_str()? {
         "auto" => Some(AgeThreshold::Auto),
         text => duration(text).map(AgeThreshold::Override),
@@ -170,16 +170,19 @@ const fn longer_than_0(message: &'static str) -> Kind<TimeDelta> {
     Kind { rule: Some(Rule { cel: "self.matches('[1-9]')", message, holds: |span| *span > TimeDelta::zero() }), ..DURATION }
 }
 
-/// Reads whole days, hours, minutes and seconds. A day has 24 hours. Go's syntax has no days, but signs, fractions and
-/// milliseconds.
+/// Reads days, hours, minutes and seconds, and rounds fractions up to whole seconds. A day has 24 hours. Unlike Go's
+/// syntax, this one has days, but no signs and no units below a second.
 pub fn duration(text: &str) -> Option<TimeDelta> {
-    let in_go_syntax = |part: &str| {
-        let (number, unit) = part.split_at_checked(part.len() - 1)?;
-        let number: u64 = number.parse().ok().filter(|_| !number.starts_with('+'))?;
-        Some(if unit == "d" { format!("{}h", number.checked_mul(24)?) } else { part.to_owned() })
+    if text.is_empty() || text.len() > 32 || text.contains(['+', '-']) {
+        return None;
+    }
+    let part = |part: &str| match part.strip_suffix('d') {
+        Some(days) => parse_duration(&format!("{days}h"))?.checked_mul(24),
+        None => parse_duration(part).filter(|_| part.trim_start_matches(|c: char| c.is_ascii_digit() || c == '.').len() == 1),
     };
-    let parts: Option<String> = text.split_inclusive(['d', 'h', 'm', 's']).map(in_go_syntax).collect();
-    parse_duration(&parts?).filter(|_| text.len() <= 32)
+    let sum = text.split_inclusive(['d', 'h', 'm', 's']).try_fold(TimeDelta::zero(), |sum, text| sum.checked_add(&part(text)?))?;
+    let nanoseconds = sum.num_nanoseconds()?.checked_add(999_999_999)?;
+    Some(TimeDelta::seconds(nanoseconds / 1_000_000_000))
 }
 
 /// `Mon`, or a range such as `Mon-Fri` or `Fri-Mon`.

@@ -17,7 +17,7 @@ use crate::{
 mod crd;
 
 const KEY: &str = "must be a label key, such as workload or example.com/team";
-const DURATION: &str = "must be whole days, hours, minutes and seconds, such as 21d or 1h30m: no fractions";
+const DURATION: &str = "must be days, hours, minutes and seconds, such as 21d, 1h30m or 0.5h";
 
 fn spec(fields: Value) -> Policy {
     policy(&json!({"metadata": {"name": "api"}, "spec": fields}))
@@ -157,7 +157,7 @@ fn a_wrong_field_is_named_and_the_others_are_read() {
         "minRotationChances": 2.5,
         "ageThreshold": "2w",
         "surge": {
-            "maxUnavailable": 2, "readyTimeout": "0s", "cooldownAfter": 600, "retryBackoff": "1.5h", "drainTimeout": "2h",
+            "maxUnavailable": 2, "readyTimeout": "0s", "cooldownAfter": 600, "retryBackoff": "1,5h", "drainTimeout": "2h",
             "matchNodeRequirements": {"required": ["kubernetes.io/hostname", 3, "a b"], "preferred": "zone"},
             "forcefulFallback": {"enabled": "yes"}, "readytimeout": "5m",
         },
@@ -170,12 +170,12 @@ fn a_wrong_field_is_named_and_the_others_are_read() {
     let hostname = "kubernetes.io/hostname names the very node that is to be replaced: leave it out";
     let required = "spec.surge.matchNodeRequirements.required";
     let expected = [
-        "spec.ageThreshold: \"2w\": must be auto, or whole days, hours, minutes and seconds, such as 10d or 240h: no fractions".into(),
+        "spec.ageThreshold: \"2w\": must be auto, or days, hours, minutes and seconds, such as 10d or 240h".into(),
         "spec.minRotationChances: 2.5: must be a whole number, at least 1".into(),
         "spec.surge.maxUnavailable: 2: must be 1: for more nodes at a time, use surge.maxSurge".into(),
         "spec.surge.readyTimeout: \"0s\": must be longer than 0, such as 15m".into(),
         format!("spec.surge.cooldownAfter: 600: {DURATION}"),
-        format!("spec.surge.retryBackoff: \"1.5h\": {DURATION}"),
+        format!("spec.surge.retryBackoff: \"1,5h\": {DURATION}"),
         format!("{required}[0]: \"kubernetes.io/hostname\": {hostname}"),
         format!("{required}[1]: 3: {KEY}"),
         format!("{required}[2]: \"a b\": {KEY}"),
@@ -291,7 +291,15 @@ fn objects_of_any_shape_are_read_without_a_panic() {
 }
 
 #[test]
-fn durations_are_whole_units_of_go_and_never_overflow() {
+fn fractions_are_rounded_up_to_whole_seconds() {
+    for (text, seconds) in [("0.5h", 1800), (".5m", 30), ("1.s", 1), ("1.5d", 129_600), ("0.001s", 1), ("0.6s0.6s", 2)] {
+        assert_eq!(duration(text), Some(TimeDelta::seconds(seconds)), "{text}");
+    }
+    assert_eq!(with(json!({"surge": {"readyTimeout": "0.5h"}})).settings.ready_timeout, TimeDelta::minutes(30));
+}
+
+#[test]
+fn durations_have_the_units_of_go_and_never_overflow() {
     for (text, seconds) in [("0s", 0), ("1h30m", 5400), ("90s", 90), ("1s1s", 2), ("007m", 420), ("2562047h", 9_223_369_200)] {
         assert_eq!(duration(text).map(|span| span.num_seconds()), Some(seconds), "{text}");
     }
@@ -303,7 +311,10 @@ fn durations_are_whole_units_of_go_and_never_overflow() {
         "5",
         "1h5",
         "2w",
-        "1.5h",
+        ".h",
+        "1.2.3h",
+        "1ns",
+        "1usd",
         "-1h",
         "+1h",
         "1 h",

@@ -71,8 +71,8 @@ fn a_conflict_of_policies() {
 
 #[test]
 fn an_invalid_policy() {
-    let why = "RotationPolicy weekly: spec.surge.readyTimeout: \"soon\": must be whole days, hours, minutes and seconds, such as 21d \
-               or 1h30m: no fractions";
+    let why = "RotationPolicy weekly: spec.surge.readyTimeout: \"soon\": must be days, hours, minutes and seconds, such as 21d, \
+               1h30m or 0.5h";
     let warning = format!("PolicyInvalid on NodePool web: No rotation starts: {why}");
     assert_eq!(check(&due().surge("readyTimeout", json!("soon"))), gated("invalid-policy", why, &[&warning]));
 }

@@ -1,4 +1,4 @@
-//! An abort beside a pass.
+//! An abort beside a pass, and the rollback of several rotations at once.
 
 use std::{
     process::Command,
@@ -6,7 +6,10 @@ use std::{
 };
 
 use chrono::TimeDelta;
-use noderotation::{api::time::to_annotation, clock::wall};
+use noderotation::{
+    api::time::{Time, to_annotation},
+    clock::wall,
+};
 use serde_json::json;
 
 use crate::{
@@ -36,4 +39,40 @@ fn it_succeeds_if_a_pass_obeys_its_request_first() {
     server.run("abort web --yes").exits(0).prints("The rotation on NodePool web is ended and undone.");
     assert!(pass.lock().unwrap().is_none());
     server.run("abort web --yes").exits(1).logs("no rotation is in flight");
+}
+
+/// A NodePool with four rotations that have been waiting for their replacements since then.
+fn four_in_flight(since: Time) -> Server {
+    let names = ["web-1", "web-2", "web-3", "web-4"];
+    let nodes = names.into_iter().flat_map(|name| node(name, wall() - TimeDelta::days(29)));
+    let server = Server::healthy().with([pool("web"), serde_yaml_ng::from_str(POLICY).unwrap()]).with(nodes);
+    let further = json!(Vec::from_iter(names[1..].iter().map(|name| json!({"claim": name}))));
+    let anchors = json!({"noderotation.io/active-rotation": names[0], "noderotation.io/further-rotations": further.to_string()});
+    change(&server, &format!("{POOLS}/web"), json!({"metadata": {"annotations": anchors}}));
+    let attempt = json!({"noderotation.io/state": "pending", "noderotation.io/started-at": to_annotation(since)});
+    for name in names {
+        change(&server, &CLAIM.replace("web-1", name), json!({"metadata": {"annotations": attempt}}));
+    }
+    server
+}
+
+#[track_caller]
+fn assert_four_failures_and_no_anchor(server: &Server) {
+    let annotations = &server.cluster.get(&format!("{POOLS}/web")).unwrap()["metadata"]["annotations"];
+    assert!(annotations["noderotation.io/active-rotation"].is_null(), "{annotations:#}");
+    assert!(annotations["noderotation.io/totals"].as_str().unwrap().contains(r#""failure":4"#), "{annotations:#}");
+}
+
+#[test]
+fn one_call_undoes_all_rotations_while_no_passes_run() {
+    let server = four_in_flight(wall());
+    server.run("abort web --yes").exits(0).prints("4 rotations on NodePool web are ended and undone.");
+    assert_four_failures_and_no_anchor(&server);
+}
+
+#[test]
+fn one_pass_rolls_back_all_rotations_that_have_timed_out() {
+    let server = four_in_flight(wall() - TimeDelta::hours(1));
+    server.run("run").exits(0);
+    assert_four_failures_and_no_anchor(&server);
 }

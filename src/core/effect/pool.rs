@@ -59,6 +59,11 @@ pub enum PoolWrite {
         claim: String,
         at: Time,
     },
+    /// Records why the attempt on `claim` failed. It replaces any earlier cause, so several rollbacks can share a pass.
+    NoteFailure {
+        claim: String,
+        record: String,
+    },
     /// Removes keys of a rotation that have no anchor.
     DropOrphans,
     /// Removes `written-by`.
@@ -195,6 +200,7 @@ impl PoolWrite {
             Self::Release { claim, .. } => format!("release the anchor on {claim} and count the outcome"),
             Self::SettleWindows { missed, .. } => format!("note that closed windows are judged, {missed} missed"),
             Self::NoteNoNode { .. } => "note that no node came".into(),
+            Self::NoteFailure { .. } => format!("write {}", keys::LAST_FAILURE),
             Self::DropOrphans => "remove leftovers of a rotation".into(),
             Self::ForgetWriter => "remove the signature of the last pass".into(),
             Self::Record(record) => {
@@ -211,7 +217,10 @@ impl PoolWrite {
     fn guards(&self) -> Vec<Guard<'_>> {
         match self {
             Self::Anchor { at, beside, .. } => vec![Guard::OnlyBeside(beside), Guard::Open(*at)],
-            Self::MirrorDraining { claim, .. } | Self::Release { claim, .. } | Self::NoteNoNode { claim, .. } => {
+            Self::MirrorDraining { claim, .. }
+            | Self::Release { claim, .. }
+            | Self::NoteNoNode { claim, .. }
+            | Self::NoteFailure { claim, .. } => {
                 vec![Guard::AnchoredOn(claim)]
             }
             Self::SettleWindows { from, .. } => vec![Guard::Unanchored, Guard::Settled(from.as_deref())],
@@ -231,6 +240,7 @@ impl PoolWrite {
             Self::Release { claim, .. } => Anchor::of(meta, claim).is_none() && meta.is_signed(pass),
             Self::SettleWindows { to, .. } => meta.annotation(keys::WINDOW_SETTLED_AT) == Some(to),
             Self::NoteNoNode { at, .. } => meta.annotation(keys::NO_NODE_AT) == Some(&to_annotation(*at)),
+            Self::NoteFailure { record, .. } => meta.annotation(keys::LAST_FAILURE) == Some(record),
             Self::ForgetWriter => meta.annotation(keys::WRITTEN_BY).is_none(),
             Self::Record(record) => meta.annotation(keys::MARKS) == record.to.text(),
             Self::History { to, .. } => meta.annotation(keys::HISTORY) == Some(to),
@@ -264,6 +274,7 @@ impl PoolWrite {
             Self::Release { claim, end, at, cooldown } => release(meta, claim, *end, (*at, *cooldown), pass),
             Self::SettleWindows { to, missed, .. } => settle_windows(meta, to, *missed),
             Self::NoteNoNode { at, .. } => Patch::of(meta).set(keys::NO_NODE_AT, to_annotation(*at)),
+            Self::NoteFailure { record, .. } => Patch::of(meta).set(keys::LAST_FAILURE, record),
             Self::DropOrphans => Patch::of(meta).clear_all(meta, &keys::ROTATION_SCOPED),
             Self::ForgetWriter => Patch::of(meta).clear(keys::WRITTEN_BY),
             Self::Record(record) => record.patch(meta),

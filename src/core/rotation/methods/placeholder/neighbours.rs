@@ -1,6 +1,7 @@
 //! The other rotations of the pool. Karpenter launches nodes for all their placeholders together, and the scheduler gives
 //! a new node to any that fits.
 
+use super::replacement::started;
 use crate::{
     api::{karpenter::NodeClaim, pod::Pod, quantity::Resources},
     pods::{fit::holds, node_of, requests::effective_requests, required_terms},
@@ -16,10 +17,13 @@ pub fn on<'a>(context: &PoolContext<'a>, claim: &NodeClaim, node: &str) -> Optio
     context.anchors.iter().map(|anchor| anchor.claim.as_str()).filter(|name| *name != claim.metadata.name).find(has_it)
 }
 
-/// The other rotations whose placeholders have no node. Aborted ones end in the order of their anchors.
+/// The other rotations whose placeholders have no node. Rollbacks run in the order of their anchors, so earlier rotations
+/// that are aborted or have timed out don't count.
 pub fn unbound<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Vec<(&'a NodeClaim, &'a Pod)> {
     let is_other = |other: &&NodeClaim| other.metadata.name != claim.metadata.name;
-    let earlier = context.anchored().take_while(is_other).filter(|other| !context.is_aborted(&other.metadata.name));
+    let has_timed_out = |other: &NodeClaim| context.now - started(context.now, &other.metadata) > context.settings().ready_timeout;
+    let continues = |other: &&NodeClaim| !context.is_aborted(&other.metadata.name) && !has_timed_out(other);
+    let earlier = context.anchored().take_while(is_other).filter(continues);
     let later = context.anchored().skip_while(is_other).skip(1);
     let placeholders = earlier.chain(later).filter_map(|other| Some((other, placeholder_of(context.view, &other.metadata.name)?)));
     placeholders.filter(|(_, pod)| node_of(pod).is_none()).collect()

@@ -124,9 +124,8 @@ fn note_cause(context: &PoolContext<'_>, claim: &NodeClaim, why: &str) -> Option
     if LastFailure::of(pool).is_some_and(|noted| noted.claim == *name && attempt.contains(&noted.at)) {
         return None;
     }
-    let from = pool.annotation(keys::LAST_FAILURE).map(str::to_owned);
-    let to = serde_json::to_string(&LastFailure::new(context.now, name, why)).ok();
-    Some(context.dispensable(Effect::Pool(context.name().into(), PoolWrite::Note { key: keys::LAST_FAILURE, from, to })))
+    let record = serde_json::to_string(&LastFailure::new(context.now, name, why)).ok()?;
+    Some(context.dispensable(Effect::Pool(context.name().into(), PoolWrite::NoteFailure { claim: name.clone(), record })))
 }
 
 /// The wait for Pods elsewhere, if nothing else keeps the node from its drain. The attempt itself has not failed then.

@@ -25,6 +25,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 /// placeholder deleted, the old node uncordoned and unprotected, and the attempt counted as failed, with its pause and
 /// backoff. Once the old node drains it is refused: its deletion can't be taken back. Waits for a pass that is at work.
 /// With surge.maxSurge, every rotation is undone whose node doesn't drain yet.
+/// Rollouts that a rotation has started are undone if you may patch Deployments. Otherwise they continue.
 /// With surge.by: Karpenter, all marks are taken back; Karpenter finishes the replacements that it has begun.
 #[derive(Debug, Args)]
 #[command(
@@ -43,14 +44,15 @@ pub struct AbortArgs {
 /// so that it also works while no passes run.
 pub async fn abort(args: &AbortArgs, reached: &Reached) -> Result<String, Ended> {
     let first = reached.session().await?;
-    let shown = decide(&first, first.load().await?, &reached.setup.config(), &args.pool).await?;
+    let config = Config { rollouts: reached.config(&first).await.rollouts, rehearse: true, ..reached.setup.config() };
+    let shown = decide(&first, first.load().await?, &config, &args.pool).await?;
     let claims = shown.claims.join(",");
     let request = (keys::ABORT, Some(claims.as_str()));
     let mut session = args.consent.write(reached, &told(&args.pool, &shown), (Kind::NodePool, &shown.pool), request).await?;
     if let Some(held) = session.take_lease(PATIENCE).await? {
         return Ok(format!("The next pass ends the rotation on NodePool {}: {held}", args.pool));
     }
-    let ended = undo(&session, &reached.setup.config(), &args.pool, &shown).await;
+    let ended = undo(&session, &config, &args.pool, &shown).await;
     session.close(None).await;
     ended
 }
@@ -92,8 +94,8 @@ fn success(shown: &InFlight, step: &Step) -> String {
     let pool = &shown.pool.name;
     if shown.is_anchored() {
         return match shown.claims.len() {
-            1 => format!("The rotation on NodePool {pool} is ended and undone.{}", shown.draining()),
-            count => format!("{count} rotations on NodePool {pool} are ended and undone.{}", shown.draining()),
+            1 => format!("The rotation on NodePool {pool} is ended and undone.{}", shown.remainder()),
+            count => format!("{count} rotations on NodePool {pool} are ended and undone.{}", shown.remainder()),
         };
     }
     let has_begun = step.assessment.marked.iter().any(|flight| flight.begun.is_some());
@@ -113,12 +115,20 @@ impl InFlight {
         self.claims.iter().any(|claim| Anchor::of(&self.pool, claim).is_some())
     }
 
-    /// A sentence about the other rotations, with a space before it.
-    fn draining(&self) -> String {
-        match Anchor::all(&self.pool).iter().filter(|anchor| anchor.is_draining()).count() {
+    /// Describes the drains and rollouts that continue, with a space before each sentence.
+    fn remainder(&self) -> String {
+        let drains = match Anchor::all(&self.pool).iter().filter(|anchor| anchor.is_draining()).count() {
             0 => String::new(),
             count => format!(" Drains can't be taken back, and go on: {count}."),
-        }
+        };
+        let rollouts = self.step.writes().filter_map(|planned| match &planned.effect {
+            Effect::Claim(claim, ClaimWrite::NoteFailedRollouts { deployments }) => Some(format!(
+                " The rollout of {deployments} continues, and holds the node of NodeClaim {claim}: undoing it needs --rollouts and \
+                 permission to patch Deployments."
+            )),
+            _ => None,
+        });
+        drains + &String::from_iter(rollouts)
     }
 }
 
@@ -190,7 +200,7 @@ fn told(pool: &str, shown: &InFlight) -> String {
         Effect::Claim(name, ClaimWrite::Reap { .. }) => Some(format!(" The new NodeClaim {name} is empty, and is deleted.")),
         _ => None,
     });
-    let (claim, reaped) = (shown.claims.join(", "), String::from_iter(BTreeSet::from_iter(reaped)) + &shown.draining());
+    let (claim, reaped) = (shown.claims.join(", "), String::from_iter(BTreeSet::from_iter(reaped)) + &shown.remainder());
     if shown.claims.len() > 1 {
         return format!(
             "NodePool {pool}: the rotations of the NodeClaims {claim} are undone. Their nodes keep their Pods, and take new ones again.{reaped} \

@@ -26,7 +26,7 @@ use crate::{
         step::{Action, Command, OnLanded, Planned, Wait},
         surge::{self, pod::placeholders_of},
     },
-    view::Missing,
+    view::{Answer, Missing},
 };
 
 /// Workloads that one message names.
@@ -98,14 +98,26 @@ fn write(context: &PoolContext<'_>, pod: &OptedIn<'_>, effect: Effect) -> Planne
     Planned::new(effect).dispensable(refused).gone_is_fine()
 }
 
-/// The writes that take back the rollouts whose old Pods are still there. Without the right, as in an operator's `abort`,
-/// the rollouts go on, and must hold the node: a retry would evict the Pod of one that is stuck.
+/// Returns the writes that take back the rollouts whose old Pods are still there. Without the permission for that, the
+/// rollouts continue, and must hold the node: a retry would evict the Pod of one that is stuck.
 pub fn restore(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Vec<Planned>, Missing> {
     let Some(record) = Record::of(context, claim) else { return Ok(Vec::new()) };
+    let continuing = || Ok(vec![hold(context, claim, &record.deployments)]);
     if !context.config.rollouts {
-        return Ok(vec![hold(context, claim, &record.deployments)]);
+        return continuing();
     }
-    Ok(context.view.or_default(record.staying(context, claim))?.iter().map(|pod| restore_template(context, &record, pod)).collect())
+    let staying = context.view.or_default(record.staying(context, claim))?;
+    let writes = Vec::from_iter(staying.iter().map(|pod| restore_template(context, &record, pod)));
+    if is_refused_to_operator(context, claim, &writes)? { continuing() } else { Ok(writes) }
+}
+
+/// Whether the dry run of an aborted rotation's writes fails. `abort` sends them with its caller's permissions.
+fn is_refused_to_operator(context: &PoolContext<'_>, claim: &NodeClaim, writes: &[Planned]) -> Result<bool, Missing> {
+    if !context.config.rehearse || !context.is_aborted(&claim.metadata.name) {
+        return Ok(false);
+    }
+    let answers = Missing::all(writes.iter().map(|planned| context.view.rehearsal(planned.effect.clone())))?;
+    Ok(answers.iter().any(|answer| matches!(answer, Answer::Refused { .. })))
 }
 
 pub fn restore_template(context: &PoolContext<'_>, record: &Record, pod: &OptedIn<'_>) -> Planned {

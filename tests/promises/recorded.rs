@@ -17,6 +17,9 @@ pub const VERSIONS: [&str; 2] = ["5f4a4c0", "98ee4ae"];
 /// It has the later formats: a mark, a moved workload, a rollout, histories, and a window for once.
 pub const LATER: &str = "f31cee6";
 
+/// It has a halted NodePool, and one with three rotations whose replacements are Ready.
+pub const PARALLEL: &str = "179ff48";
+
 pub fn file(name: &str) -> String {
     std::fs::read_to_string(format!("tests/promises/{name}")).unwrap()
 }

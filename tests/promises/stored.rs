@@ -4,7 +4,7 @@ use chrono::TimeDelta;
 use noderotation::clock::wall;
 use serde_json::{Value, json};
 
-use crate::recorded::{LATER, LEASE, Recorded, VERSIONS, file, pool};
+use crate::recorded::{LATER, LEASE, PARALLEL, Recorded, VERSIONS, file, pool};
 
 /// The object of this pool in a list.
 fn of<'a>(list: &'a Value, pool: &str) -> &'a Value {
@@ -72,8 +72,24 @@ fn marks_moved_workloads_rollouts_histories_and_a_window_for_once_are_taken_up()
 }
 
 #[test]
+fn a_halted_pool_stays_halted_and_several_rotations_continue() {
+    let cluster = Recorded::now(PARALLEL);
+    // The second pass reads what the first one has converted.
+    for _ in 0..2 {
+        let pass = cluster.ok("run --metrics-file -");
+        assert!(
+            pass.stdout.contains("noderotation_new_nodes_bad{nodepool=\"halted\"} 1") && !pass.log.contains("can't be read"),
+            "{pass:?}"
+        );
+        assert_eq!((cluster.in_flight("halted"), cluster.drains("several")), (None, true), "{}", pass.log);
+    }
+    let status: Value = serde_json::from_str(&cluster.ok("status -o json").stdout).unwrap();
+    assert_eq!(status["inFlight"].as_array().unwrap().len(), 3, "{status:#}");
+}
+
+#[test]
 fn each_pushed_series_goes_on_and_counters_keep_their_values() {
-    for version in VERSIONS.into_iter().chain([LATER]) {
+    for version in VERSIONS.into_iter().chain([LATER, PARALLEL]) {
         let now = Recorded::now(version).ok("run --rollouts --metrics-file -").stdout;
         for line in file(&format!("stored/{version}.prom")).lines().filter(|line| !line.contains("HELP") && !line.contains("version=")) {
             let is_durable = line.starts_with("# TYPE") || line.contains("_total{") || line.starts_with("noderotation_duration_");

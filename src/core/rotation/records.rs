@@ -1,5 +1,6 @@
 //! The long annotations of each NodePool. Rules look at those of all pools, so a pass reads them once.
 
+pub mod canary;
 pub mod flights;
 pub mod moved;
 

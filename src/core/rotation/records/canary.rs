@@ -1,0 +1,171 @@
+//! The canary of a NodePool: one node is replaced alone, to show that the node image (AMI) works. This module has the
+//! stored state and all its transitions. `recovery::canary` finds the events in the cluster.
+//!
+//! ```text
+//!              a canary passes              a DaemonSet fails, or
+//!  Untested ───────────────────► Passed     two drains lose workloads           the next window,
+//!   ▲   ▲                         │  ▲      ───────────────────────► Halted ──► or another AMI ──► Retrying
+//!   │   └─── the next window, ────┘  │            from any state      │  ▲                          │  │
+//!   │        a failure or a loss      └── a later canary passes ──────┤  └─── the canary fails ─────┘  │
+//!   └──────────────────────────────────── the workloads recover ──────┴────────────────────────────────┘
+//! ```
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+
+use crate::api::{line, time::Time};
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Canary {
+    pub verdict: Verdict,
+    /// The canary that is running now.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub run: Option<Run>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Verdict {
+    /// One node at a time is replaced, as the canary.
+    #[default]
+    Untested,
+    /// All slots are open for the nodes that the pass covers.
+    Passed(Pass),
+    /// Only nodes that can't wait are replaced.
+    Halted(Halt),
+    /// The evidence for the halt still holds, but one canary can try again.
+    Retrying(Halt),
+}
+
+/// What a node needs from its replacement, and so what it can show as a canary.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Scope {
+    DaemonSets,
+    /// The DaemonSets, and a long-running workload.
+    Workloads,
+}
+
+/// The nodes that are checked, and the DaemonSets that must be Ready on them.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct NewNodes {
+    /// The earliest creation time of a new node.
+    pub since: Time,
+    /// The DaemonSets that were Ready on the old node, by `namespace/name`.
+    pub daemon_sets: BTreeSet<String>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Run {
+    /// The NodeClaim that is being replaced.
+    #[serde(deserialize_with = "line::read")]
+    pub claim: String,
+    pub scope: Scope,
+    pub nodes: NewNodes,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Pass {
+    pub at: Time,
+    pub scope: Scope,
+    pub nodes: NewNodes,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Halt {
+    pub at: Time,
+    #[serde(deserialize_with = "line::read")]
+    pub why: String,
+    pub cause: Cause,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Cause {
+    /// Moved workloads have not recovered. The record of drains lists them.
+    Workloads,
+    /// A DaemonSet has failed on the first of these nodes.
+    DaemonSet(NewNodes),
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Event {
+    /// The replacement of a node begins.
+    Started(Run),
+    /// The canary's workloads have recovered, and this much is healthy on a new node.
+    Passed { at: Time, scope: Scope },
+    /// The canary was drained, and has not shown that new nodes work.
+    Inconclusive { at: Time },
+    /// The canary's rotation ended before its drain.
+    Abandoned,
+    /// New nodes break a DaemonSet or workloads.
+    Failed(Halt),
+    /// The workloads or the DaemonSet that caused the halt are healthy or gone.
+    Recovered,
+    /// The pass is too old, or an attempt or a workload has failed since.
+    Doubted,
+    /// The window of the halt is over, or the AMI has changed.
+    RetryDue,
+}
+
+impl Canary {
+    /// Returns the state after this event.
+    pub fn after(self, event: Event) -> Self {
+        use Verdict::{Halted, Passed, Retrying, Untested};
+        let (verdict, run) = match (event, self.verdict, self.run) {
+            (Event::Started(run), verdict, None) if verdict.is_tested_by(&run) => (verdict, Some(run)),
+            (Event::Passed { at, scope }, verdict, Some(run)) if verdict.is_settled_by(scope) => {
+                (Passed(Pass { at, scope, nodes: run.nodes }), None)
+            }
+            // Each further canary would move Pods onto a node whose DaemonSet may fail.
+            (Event::Inconclusive { at }, Retrying(halt), Some(_)) if halt.cause != Cause::Workloads => (Halted(Halt { at, ..halt }), None),
+            (Event::Passed { .. } | Event::Inconclusive { .. } | Event::Abandoned, verdict, _) => (verdict, None),
+            (Event::Failed(halt), ..) => (Halted(halt), None),
+            (Event::Recovered, Halted(_) | Retrying(_), run) => (Untested, run),
+            (Event::Doubted, Passed(_), run) => (Untested, run),
+            (Event::RetryDue, Halted(halt), run) => (Retrying(halt), run),
+            (Event::Started(_) | Event::Recovered | Event::Doubted | Event::RetryDue, verdict, run) => (verdict, run),
+        };
+        Self { verdict, run }
+    }
+
+    pub fn is_untested(&self) -> bool {
+        *self == Self::default()
+    }
+}
+
+impl Verdict {
+    /// Whether nodes of this scope can be replaced without a further canary.
+    pub fn covers(&self, scope: Scope) -> bool {
+        matches!(self, Self::Passed(pass) if scope <= pass.scope)
+    }
+
+    /// Whether only one node at a time can be replaced, whatever runs on it.
+    pub fn needs_canary(&self) -> bool {
+        matches!(self, Self::Untested | Self::Retrying(_))
+    }
+
+    /// Returns the evidence that new nodes are bad.
+    pub fn halt(&self) -> Option<&Halt> {
+        match self {
+            Self::Halted(halt) | Self::Retrying(halt) => Some(halt),
+            Self::Untested | Self::Passed(_) => None,
+        }
+    }
+
+    /// Whether this run can change the verdict. One that began before a halt may have got a node with an older AMI.
+    fn is_tested_by(&self, run: &Run) -> bool {
+        !self.covers(run.scope) && self.halt().is_none_or(|halt| halt.at <= run.nodes.since)
+    }
+
+    /// Whether a canary that shows this much has passed. Healthy DaemonSets say nothing about lost workloads.
+    fn is_settled_by(&self, scope: Scope) -> bool {
+        scope == Scope::Workloads || self.halt().is_none_or(|halt| halt.cause != Cause::Workloads)
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -11,7 +11,7 @@ use kube::{
     api::{DeleteParams, ListParams, Patch, PatchParams, PostParams},
     core::Request,
 };
-use noderotation::api::keys::{DO_NOT_DISRUPT, HASH, HASH_WAS, LAST_ROTATION_AT, PREFIX, WINDOW_SETTLED_AT};
+use noderotation::api::keys::{DO_NOT_DISRUPT, HASH, HASH_WAS, LAST_ROTATION_AT, MOVED, PREFIX, WINDOW_SETTLED_AT};
 use serde_json::{Value, json};
 
 use crate::objects;
@@ -131,9 +131,10 @@ impl Fleet {
         }
         if matches!(mood, Mood::Marking | Mood::Surging | Mood::Crowded) {
             spec["nodePoolSelector"] = json!({"matchLabels": {"name": pool(0)}});
-            // As after the first node of a window.
-            let notes = [format!("{HASH}={}", objects::HASH), format!("{LAST_ROTATION_AT}={started}")];
-            self.plane.run_kubectl(&["annotate", "--overwrite", "nodepool", &pool(0), &notes[0], &notes[1]], "").await.unwrap();
+            let pass = json!({"at": started, "scope": "workloads", "nodes": {"since": started, "daemonSets": []}});
+            let moved = json!({"drains": {}, "canary": {"verdict": {"passed": pass}}});
+            let notes = [format!("{HASH}={}", objects::HASH), format!("{LAST_ROTATION_AT}={started}"), format!("{MOVED}={moved}")];
+            self.plane.run_kubectl(&["annotate", "--overwrite", "nodepool", &pool(0), &notes[0], &notes[1], &notes[2]], "").await.unwrap();
         }
         let policy = json!({"apiVersion": "noderotation.io/v1alpha1", "kind": "RotationPolicy", "metadata": {"name": "all"}, "spec": spec});
         self.plane.run_kubectl(&["delete", "rotationpolicy", "--all"], "").await.unwrap();

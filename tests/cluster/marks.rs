@@ -39,9 +39,11 @@ impl Passes {
         self.says(&command).await
     }
 
-    /// Lets a pool have all its marks at once, as after the first node of a window.
+    /// Lets a pool have all its marks at once, as after its canary has passed.
     pub async fn skip_the_first_node(&self, pool: &str) {
-        self.kubectl(&format!("annotate nodepool {pool} noderotation.io/last-rotation-at={}", now().to_rfc3339())).await;
+        let pass = json!({"at": now(), "scope": "workloads", "nodes": {"since": now(), "daemonSets": []}});
+        let record = json!({"drains": {}, "canary": {"verdict": {"passed": pass}}});
+        self.kubectl(&format!("annotate --overwrite nodepool {pool} noderotation.io/moved-workloads={record}")).await;
     }
 
     pub async fn is_restarted(&self, pool: &str) -> bool {

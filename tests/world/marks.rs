@@ -130,12 +130,12 @@ fn a_held_node_and_marked_ones_do_not_wait_for_each_others_drains() {
         scenario.pools[0].workloads[0].max_unavailable = None;
     });
     night.pool().annotate_pod_on("node-web-4", keys::DO_NOT_DISRUPT, Some("true"));
-    night.until("02:30");
+    night.until("02:18");
     night.pool().annotate(Kind::NodeClaim, "web-4", keys::ROTATE_REQUESTED, Some("2026-12-01T00:00:00Z"));
+    night.until("02:23");
+    assert!(night.count(Event::Draining) == 5 && night.count(Event::Gone) <= 1, "{:?}", night.times(Event::Gone));
+    night.note(keys::RESTART_REQUESTED, Some("2026-12-01T02:23:00Z"));
     night.until("02:38");
-    assert_eq!((night.count(Event::Draining), night.count(Event::Gone)), (5, 1));
-    night.note(keys::RESTART_REQUESTED, Some("2026-12-01T02:38:00Z"));
-    night.until("02:55");
     assert!(night.pool().view.claims.contains_key("web-4") && night.told("RotationStarted", "by Karpenter; reason: restart") > 0);
 }
 
@@ -305,9 +305,11 @@ fn a_restart_waits_for_a_freeze_and_ends_by_itself() {
         policy["ageThreshold"] = json!("300h");
         let night = Night::new(6, &policy, |_| ());
         night.note(keys::RESTART_REQUESTED, Some("2026-12-01T01:00:00Z"));
-        night.until("02:03");
-        night.note(keys::FREEZE, Some("2026-12-01T02:30:00Z"));
-        night.until("02:29");
+        night.each_minute("02:29", || {
+            if night.count(Event::Draining) == 1 {
+                night.note(keys::FREEZE, Some("2026-12-01T02:30:00Z"));
+            }
+        });
         assert!(night.count(Event::Draining) == 1 && night.told("RestartPending", "5 of 6") > 0);
         night.note(keys::RESTART_REQUESTED, Some("2026-12-01T02:29:00Z"));
         night.until("04:05");

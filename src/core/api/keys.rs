@@ -49,7 +49,7 @@ keys! {
     ABORT = "noderotation.io/abort", "NodePool", "NodeClaim name, …", "Set by the operator: the rotation of each NodeClaim is undone, unless its node drains already.";
     RESTART_REQUESTED = "noderotation.io/restart-requested", "NodePool", "RFC 3339", "Set by the operator: every older NodeClaim is due. It goes with the last of them.";
     MARKS = "noderotation.io/marks", "NodePool", "JSON", "The NodeClaims that Karpenter is to replace, and its progress. Also drains that have given up the pool's turn.";
-    MOVED = "noderotation.io/moved-workloads", "NodePool", "JSON", "The workloads that drains move, with their Ready Pods before, until they are back for good.";
+    MOVED = "noderotation.io/moved-workloads", "NodePool", "JSON", "The workloads that drains move, with their Ready Pods before, until they have recovered. It also has the state of the canary.";
     DRIFT_BUDGETS = "noderotation.io/drift-budgets", "NodePool", "JSON", "A copy of our entries in `spec.disruption.budgets`.";
     BUDGETS_PUT_BACK = "noderotation.io/budgets-put-back", "NodePool", "JSON", "How often a tool has put the same entries of ours back.";
     DRIFT_PROGRESS = "noderotation.io/drift-progress", "NodePool", "JSON", "How many nodes are drifted, and when they last became fewer.";

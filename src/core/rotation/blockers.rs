@@ -2,6 +2,7 @@
 //! yields. The other files each find one kind.
 
 pub mod blocker;
+pub(super) mod canary;
 pub mod daemon_sets;
 pub(super) mod gates;
 pub(super) mod last_moment;

@@ -11,18 +11,20 @@
 //! |---|---|
 //! | [`baseline`] | Counts the workloads of a node before its drain |
 //! | [`verdict`] | Follows each drain, until its workloads are back or overdue |
-//! | [`new_nodes`] | Says whether the new nodes of the pool are good |
+//! | [`losses`] | Counts the drains in a row that have lost workloads |
+//! | [`canary`] | Finds the events that let a canary pass, or halt the NodePool |
 //! | [`service`] | The Pods that a workload wants, and those that serve |
 //! | [`earlier`] | Looks once more at workloads that are back: their Pods may crash later |
-//! | [`proof`] | Looks for the Pods of workloads and DaemonSets that run on a new node |
+//! | [`new_nodes`] | Looks for the Pods of workloads and DaemonSets that run on a new node |
 //! | [`protection`] | Holds the nodes with the Ready Pods of a workload that isn't back |
 //! | [`bookkeeping`] | Writes the record, and the Events |
 
 pub mod baseline;
 pub mod bookkeeping;
+pub mod canary;
 pub mod earlier;
+pub mod losses;
 pub mod new_nodes;
-pub mod proof;
 pub mod protection;
 pub mod service;
 pub mod verdict;

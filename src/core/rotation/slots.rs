@@ -1,9 +1,9 @@
 //! How many nodes may go? A slot is room for one more rotation. [`count`] has the limits on their number, and
 //! [`starts`] those that depend on the node.
 
+mod canary;
 pub mod cluster;
 pub mod count;
-mod first_node;
 pub mod limits;
 pub mod nodepool_budget;
 mod pdb;

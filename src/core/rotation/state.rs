@@ -15,7 +15,7 @@ use crate::{
             table::Act,
         },
         notice::Notice,
-        records::moved::Moved,
+        records::{canary::Canary, moved::Moved},
         step::{Awaited, Bookkeeping, InFlight, Wait},
     },
     schedule::{findings::Finding, window::Occurrence},
@@ -56,47 +56,9 @@ pub struct Recovery {
     pub settles_at: Option<Time>,
     /// Drains that go on, with Pods that are late.
     pub late: usize,
-    pub new_nodes: NewNodes,
+    pub canary: Canary,
     /// When a workload that is back is looked at once more, or forgotten.
     pub next_look: Option<Time>,
-}
-
-/// Whether the new nodes of a pool are good. A `doubt` is the evidence of an earlier window against them.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum NewNodes {
-    /// One node goes alone.
-    Untried {
-        doubt: Option<String>,
-    },
-    /// Its Pods, or those of its replacement's DaemonSets, still have time.
-    OnTrial {
-        doubt: Option<String>,
-    },
-    Good,
-    /// Only nodes go that can't wait.
-    Bad(String),
-}
-
-impl Default for NewNodes {
-    fn default() -> Self {
-        Self::Untried { doubt: None }
-    }
-}
-
-impl NewNodes {
-    /// Whether this window has shown how they are.
-    pub fn are_tried(&self) -> bool {
-        matches!(self, Self::Good | Self::Bad(_))
-    }
-
-    /// The evidence that they are bad.
-    pub fn evidence(&self) -> Option<&String> {
-        match self {
-            Self::Untried { doubt } | Self::OnTrial { doubt } => doubt.as_ref(),
-            Self::Good => None,
-            Self::Bad(why) => Some(why),
-        }
-    }
 }
 
 /// A workload that isn't back.

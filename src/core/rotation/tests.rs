@@ -13,6 +13,7 @@ pub mod fleet;
 
 mod blockers;
 mod broken;
+mod canary;
 mod capacity;
 mod cases;
 mod census;

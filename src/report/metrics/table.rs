@@ -27,7 +27,7 @@ pub const METRICS: &[Metric] = &[
     gauge("noderotation_workloads_not_back", "Workloads with fewer Ready Pods than before a drain, after settleTimeout.", |pool| {
         count(pool.not_back)
     }),
-    gauge("noderotation_new_nodes_bad", "1 while most moved workloads aren't back after two drains in a row.", |pool| {
+    gauge("noderotation_new_nodes_bad", "1 while the NodePool is halted, because new nodes break workloads or a DaemonSet.", |pool| {
         flag(pool.are_nodes_bad)
     }),
     gauge("noderotation_in_progress", "1 while a rotation is in flight.", |pool| flag(pool.flights().next().is_some())),

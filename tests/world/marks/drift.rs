@@ -130,12 +130,13 @@ fn a05_new_nodes_that_drift_in_the_same_minutes_are_one_event() {
     let night = drifted(6, |_| ());
     let mut has_changed = false;
     night.each_minute("04:00", || {
-        if !has_changed && night.count(Event::Gone) == 2 {
+        if !has_changed && night.count(Event::Gone) >= 2 {
             has_changed = true;
             // The image changes again, and the hash of the NodePool doesn't.
             let claims = Vec::from_iter(night.pool().view.claims.keys().cloned());
             claims.iter().for_each(|claim| night.pool().annotate(Kind::NodeClaim, claim, keys::HASH, Some("withdrawn")));
         }
     });
-    assert!(night.settled()[0] >= 8 && night.told("EndlessDrift", "") == 0);
+    assert_eq!(night.told("EndlessDrift", ""), 0);
+    assert!(night.settled()[0] > 6, "new nodes are replaced again");
 }

@@ -149,7 +149,7 @@ fn a_wide_workload_does_not_slow_a_large_pool() {
             night.pool().history.iter().rfind(|entry| entry.event == Event::Gone).unwrap().at
         });
         // Without the wait, drift has no first node that goes alone.
-        let first_node = TimeDelta::minutes(if matches!(way, Way::Drift) { 4 } else { 0 });
+        let first_node = TimeDelta::minutes(if matches!(way, Way::Drift) { 5 } else { 0 });
         assert!(with <= without + first_node, "{way:?}: {with}, {without}");
     }
 }

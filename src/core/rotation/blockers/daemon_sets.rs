@@ -10,7 +10,7 @@ use crate::{
         karpenter::NodeClaim,
         time::{Time, later},
     },
-    rotation::{context::PoolContext, recovery::proof, state::NewNodes},
+    rotation::{context::PoolContext, records::canary::Verdict, recovery::new_nodes},
     view::Missing,
 };
 
@@ -21,16 +21,16 @@ pub fn hold(context: &PoolContext<'_>, claim: &NodeClaim, new: &str) -> Result<O
     if context.settings().settle_timeout.is_zero() {
         return Ok(None);
     }
-    let trial = proof::trial(context, claim, context.now).map_err(|missing| missing.and(context.view.pods_on(new)))?;
+    let nodes = new_nodes::replacing(context, claim, context.now).map_err(|missing| missing.and(context.view.pods_on(new)))?;
     let words = |daemon_set| format!("DaemonSet {daemon_set} is Ready on the old node, and not on the new Node {new}");
-    Ok(proof::unready(context, &trial, new)?.map(|daemon_set| Blocker::new(BlockerCode::DaemonSetNotReady, words(daemon_set))))
+    Ok(new_nodes::unready(context, &nodes, new)?.map(|daemon_set| Blocker::new(BlockerCode::DaemonSetNotReady, words(daemon_set))))
 }
 
 /// The urgency to which that hold yields, in an attempt that began at `started`. A slow DaemonSet gets the time that
 /// the attempt can spare.
 pub fn yields_to(
     context: &PoolContext<'_>,
-    new_nodes: &NewNodes,
+    verdict: &Verdict,
     claim: &NodeClaim,
     (new, started): (&str, Time),
 ) -> Result<Option<Urgency>, Missing> {
@@ -39,10 +39,10 @@ pub fn yields_to(
     let is_ending = later(context.now, context.config.cadence * LAST_PASSES) >= end;
     for &urgency in BlockerCode::DaemonSetNotReady.yields_to() {
         let has_waited = match urgency {
-            Urgency::Requested | Urgency::TwoWindows => true,
-            // The window's first node proves the image for all others.
-            Urgency::Backlog => new_nodes.are_tried() && context.now - started >= context.derivation.provisioning_estimate(),
-            Urgency::LastChance | Urgency::LastAttempt => is_ending || proof::is_ready_for(context, new, settings.settle_timeout),
+            Urgency::Requested | Urgency::TwoWindows | Urgency::OnlyUnreadyPods => true,
+            // The canary tests the AMI for all other nodes.
+            Urgency::Backlog => !verdict.needs_canary() && context.now - started >= context.derivation.provisioning_estimate(),
+            Urgency::LastChance | Urgency::LastAttempt => is_ending || new_nodes::is_ready_for(context, new, settings.settle_timeout),
         };
         if has_waited && yielding::has(context, claim, urgency)? {
             return Ok(Some(urgency));

@@ -2,8 +2,8 @@
 
 use super::{
     blocker::{Blocker, Blockers},
-    gates, marks, node, pause,
-    table::{Act, BlockerCode},
+    canary, gates, marks, node, pause,
+    table::{Act, BlockerCode, Urgency},
     workloads, yielding,
 };
 use crate::{
@@ -22,7 +22,7 @@ pub fn collect(context: &PoolContext<'_>, state: PoolState) -> Result<PoolState,
         paused = pause::observe(context, &all, &state.marks)?;
     }
     let pause_event = paused.as_ref().and_then(Blocker::event);
-    let mut bad_nodes = workloads::bad_nodes(&state.recovery);
+    let mut bad_nodes = canary::halt(&state.recovery);
     let mut of_each_node = Blockers::default();
     if (paused.is_some() || bad_nodes.is_some()) && yielding::is_any_out_of_time(context)? {
         of_each_node.0.extend(paused.take().into_iter().chain(bad_nodes.take()));
@@ -55,7 +55,8 @@ pub fn against<'a>(
     blockers: impl IntoIterator<Item = &'a Blocker>,
 ) -> Result<Option<&'a Blocker>, Missing> {
     for blocker in blockers {
-        let may_heal = blocker.code == BlockerCode::NewNodesBad && claim.node().is_some_and(|node| state.recovery.is_broken(node));
+        let has_only_unready_pods = || claim.node().is_some_and(|node| state.recovery.is_broken(node));
+        let may_heal = blocker.code.yields_to().contains(&Urgency::OnlyUnreadyPods) && has_only_unready_pods();
         if !may_heal && !node::yields(context, claim, blocker)? {
             return Ok(Some(blocker));
         }

@@ -33,6 +33,8 @@ pub enum Urgency {
     LastAttempt,
     /// It has no deadline, and has been due for two windows.
     TwoWindows,
+    /// It has only unready Pods of the workloads that have not recovered. Its replacement can't harm them, and may heal them.
+    OnlyUnreadyPods,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -174,8 +176,8 @@ blockers! {
         "Wait until [`pauseWhile`](policies.md#pause-during-an-incident) has no result";
     QueryFailed, "query-failed", Gate, [Start, Retry, KeepMark, GoByMarks, OpenDrift, Drain], To(&[Backlog], Lifted), ByRepair, None,
         "Correct `pauseWhile` or `--prometheus`, or repair Prometheus. `status` quotes the error";
-    NewNodesBad, "new-nodes-bad", Gate, [Start, KeepMark, GoByMarks, OpenDrift], To(&[Requested, Backlog], Lifted), ByItself, None,
-        "[Correct the machine image](#noderotationworkloadnotback)";
+    NewNodesBad, "new-nodes-bad", Gate, [Start, KeepMark, GoByMarks, OpenDrift, Drain], To(&[Requested, Backlog, OnlyUnreadyPods], Lifted),
+        ByItself, None, "[Correct the machine image](#noderotationworkloadnotback)";
     Headroom, "headroom", Gate, [Start, Retry, GoByMarks], Never, ByRepair, None, "Raise `spec.limits` of the NodePool by one node";
     Refused, "refused", Gate, [Start, Drain], Never, ByRepair, None, "See [refused writes](#refused-writes)";
     Unsatisfiable, "refused", Gate, [Start, Retry], Never, ByRepair, None, "With the Event `RequirementDropped`: lower `minValues` to 1";
@@ -202,6 +204,8 @@ blockers! {
     // An expiry is only what happens without us.
     LastPods, "The last Ready Pods of a workload that was whole before our drain", Held, [Start, Retry, KeepMark, Drain],
         To(&[Requested], GoesLast), ByItself, Some(Services), SEE_NOT_BACK;
+    CanaryPending, "Another node is the canary, and has not passed yet", Quiet, [Start, OpenDrift, Drain],
+        To(&[Requested, Backlog], Lifted), Soon, None, NOTHING;
     DaemonSetNotReady, "A DaemonSet isn't Ready on the new node", Quiet, [Drain],
         To(&[Requested, Backlog, LastAttempt], Lifted), ByItself, None, READ_EVENT;
     Gathering, "The placeholder's node would have all Ready Pods of a workload", Quiet, [Drain],

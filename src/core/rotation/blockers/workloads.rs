@@ -6,7 +6,7 @@ use crate::{
     rotation::{
         context::PoolContext,
         recovery::protection,
-        state::{Absence, NewNodes, Recovery, Stage},
+        state::{Absence, Recovery, Stage},
     },
     view::Missing,
 };
@@ -43,9 +43,4 @@ pub fn settling(recovery: &Recovery) -> Option<Blocker> {
     let absent = recovery.absent.iter().find(|absence| !absence.is_overdue())?;
     let detail = format!("{}; the next node waits until {} at most (settleTimeout)", absent.message, to_annotation(until));
     Some(Blocker { until: Some(until), ..Blocker::new(BlockerCode::Settling, detail) })
-}
-
-pub fn bad_nodes(recovery: &Recovery) -> Option<Blocker> {
-    let NewNodes::Bad(why) = &recovery.new_nodes else { return None };
-    Some(Blocker::new(BlockerCode::NewNodesBad, why))
 }

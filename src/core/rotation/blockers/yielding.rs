@@ -25,6 +25,8 @@ pub fn to(context: &PoolContext<'_>, claim: &NodeClaim, code: BlockerCode) -> Re
 pub fn has(context: &PoolContext<'_>, claim: &NodeClaim, urgency: Urgency) -> Result<bool, Missing> {
     Ok(match urgency {
         Urgency::Requested => context.rules().is_asked_for(claim),
+        // It depends on the state of the pool, so `pool::against` checks it.
+        Urgency::OnlyUnreadyPods => false,
         _ if is_in_window_for_once(context) && !has_begun_before(context, claim) => false,
         Urgency::LastChance => urgency::is_last_chance(context, claim),
         Urgency::Backlog => last_moment::has_come(context, claim)?,
@@ -52,6 +54,7 @@ pub fn event(context: &PoolContext<'_>, claim: &NodeClaim, safeguard: &Blocker, 
         Urgency::Requested => "it was asked for",
         Urgency::LastChance | Urgency::Backlog => "the windows that are left are just enough",
         Urgency::TwoWindows => "it has no deadline, and has waited for two windows",
+        Urgency::OnlyUnreadyPods => "it has only unready Pods of the affected workloads",
         Urgency::LastAttempt => "no later attempt is in time",
     };
     event_because(context, claim, safeguard, why)

@@ -35,10 +35,7 @@ use crate::{
     api::{anchors::Anchor, karpenter::NodeClaim, state::State},
     effect::Effect,
     rotation::{
-        blockers::{
-            pool,
-            table::{Act, BlockerCode},
-        },
+        blockers::{canary, pool, table::Act},
         context::PoolContext,
         rollouts::Record,
         state::PoolState,
@@ -103,16 +100,17 @@ fn next(context: &PoolContext<'_>, state: &PoolState, anchor: &Anchor) -> Result
     };
     let is_deleting = claim.metadata.is_deleting();
     let gate = pool::against(context, state, claim, state.stopping(Act::Retry))?;
-    // The drains of other slots may show that new nodes are bad after this rotation has begun.
-    let bad_nodes = state.stopping(Act::Start).filter(|blocker| blocker.code == BlockerCode::NewNodesBad && context.has_several());
-    let against_drain = || pool::against(context, state, claim, state.stopping(Act::Drain).chain(bad_nodes));
     Ok(match State::of(&claim.metadata) {
         // A claim that somebody deleted must not be surged for.
         State::None | State::Pending if is_deleting => expired::expire(context, claim),
         State::None | State::Pending if context.is_aborted(name) => rollback::abort(context, claim)?,
         // Anybody who may annotate the NodePool can write an anchor.
         State::None if let Some(gate) = gate => ending::leave(context, claim, &gate.detail),
-        State::None | State::Pending => pending::pending(context, &state.recovery.new_nodes, claim, against_drain()?)?,
+        State::None | State::Pending => {
+            let of_canary = canary::against_drain(context, &state.recovery, claim)?;
+            let against_drain = pool::against(context, state, claim, state.stopping(Act::Drain).chain(&of_canary))?;
+            pending::pending(context, &state.recovery.canary.verdict, claim, against_drain)?
+        }
         State::Draining => draining::draining(context, claim)?,
         State::Failed if let Some(failed_at) = failed::uncounted(context, anchor, claim) => failed::count(context, claim, failed_at),
         State::Failed if is_deleting => expired::expire(context, claim),

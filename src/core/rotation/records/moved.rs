@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     api::{encoded::Encoded, keys, line::one_line, meta::Meta, time::Time},
     pods::workload::Workload,
+    rotation::records::canary::Canary,
 };
 
 /// The most bytes of workloads in a record. All annotations of an object may have 256 KiB, and marks take up to half.
@@ -28,7 +29,9 @@ pub struct Moved {
     /// Workloads that have come back from a drain, the oldest first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub earlier: Vec<Earlier>,
-    /// It stands here while Karpenter or several placeholders replace nodes in a window, and after a failure until a new node is proved.
+    #[serde(skip_serializing_if = "Canary::is_untested")]
+    pub canary: Canary,
+    /// The canary as earlier versions stored it. The next pass converts it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub trial: Option<Trial>,
 }
@@ -46,7 +49,7 @@ pub struct Earlier {
     pub in_doubt: bool,
 }
 
-/// The Pods that must run on a new node before more than one node goes.
+/// The earlier format of [`Canary`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Trial {
@@ -72,7 +75,7 @@ pub struct Drained {
     /// Those of them that lacked a Ready Pod before any drain of ours.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub ill: BTreeSet<Workload>,
-    /// Whether the node was the first of its window.
+    /// Whether no canary with a workload has passed yet.
     #[serde(rename = "first", default, skip_serializing_if = "std::ops::Not::not")]
     pub is_canary: bool,
     /// When a pass first found the NodeClaim gone.
@@ -132,6 +135,13 @@ impl Moved {
     pub fn in_doubt(&self) -> impl Iterator<Item = &Workload> {
         let earlier = self.earlier.iter().filter(|earlier| earlier.in_doubt).map(|earlier| &earlier.workload);
         self.drains.values().flat_map(Drained::whole_before).chain(earlier)
+    }
+}
+
+impl Overdue {
+    /// Whether this drain counts toward a halt.
+    pub fn is_evidence(&self) -> bool {
+        self.in_a_row || self.is_losing
     }
 }
 

@@ -2,16 +2,19 @@
 
 use std::collections::BTreeSet;
 
-use super::{baseline, new_nodes};
+use super::{baseline, canary};
 use crate::{
     api::{encoded::Encoded, events::Reason, karpenter::NodeClaim, keys, line::first_of},
     effect::PoolWrite,
     rotation::{
         context::PoolContext,
         notice::Notice,
-        records::moved::Moved,
-        state::{NewNodes, Recovery},
-        step::{Action, Bookkeeping, Command, Planned, Wait},
+        records::{
+            canary::{Scope, Verdict},
+            moved::Moved,
+        },
+        state::Recovery,
+        step::{Bookkeeping, Command, Planned, Wait},
     },
     view::Missing,
 };
@@ -25,7 +28,7 @@ pub fn plan(context: &PoolContext<'_>, recovery: &Recovery, changed: Option<&Enc
     bookkeeping.writes.extend(changed.map(|moved| write(context, &context.stored.moved, moved)));
     // No object of the pool changes when a Pod becomes Ready.
     let holds_nodes = recovery.overdue().next().is_some() && context.window().is_some();
-    if recovery.settling > 0 || matches!(recovery.new_nodes, NewNodes::OnTrial { .. }) || holds_nodes {
+    if recovery.settling > 0 || recovery.canary.run.is_some() || holds_nodes {
         bookkeeping.wait = Wait::until(context.horizon());
     } else if let Some(next) = recovery.next_look.filter(|next| context.now < *next || recovery.overdue().next().is_none()) {
         bookkeeping.wait = Wait::until(next.max(context.horizon()));
@@ -34,12 +37,12 @@ pub fn plan(context: &PoolContext<'_>, recovery: &Recovery, changed: Option<&Enc
         let message = format!("{}. Nodes with its Ready Pods are held for as long as there is time.", absence.message);
         bookkeeping.events.push(context.notice(Reason::WorkloadNotBack, message).on(absence.workload.to_string()));
     }
-    bookkeeping.events.extend(recovery.new_nodes.evidence().map(|why| bad_nodes(context, recovery, why)));
+    bookkeeping.events.extend(recovery.canary.verdict.halt().map(|halt| bad_nodes(context, recovery, &halt.why)));
     bookkeeping
 }
 
 fn bad_nodes(context: &PoolContext<'_>, recovery: &Recovery, why: &str) -> Notice {
-    let consequence = if recovery.new_nodes.are_tried() {
+    let consequence = if matches!(recovery.canary.verdict, Verdict::Halted(_)) {
         "Nothing more starts that has time, until that ends, or until the next window, which tries one node"
     } else {
         "Each window tries one node. Other nodes go only when they are out of time"
@@ -48,7 +51,7 @@ fn bad_nodes(context: &PoolContext<'_>, recovery: &Recovery, why: &str) -> Notic
     context.notice(Reason::NewNodesBad, message)
 }
 
-/// Lets a command count the workloads of its nodes before its first write. `moved` is the record that this pass leaves.
+/// Lets a command count the workloads of its nodes, and start the canary, before its first write. `moved` is the record that this pass leaves.
 pub fn count_first(
     context: &PoolContext<'_>,
     recovery: &Recovery,
@@ -60,35 +63,19 @@ pub fn count_first(
         return Ok(());
     }
     let mut counted = Moved::clone(moved);
-    let is_first = recovery.new_nodes != NewNodes::Good;
-    let unwatched = baseline::add(context, &mut counted, claims.iter().copied(), is_first)?;
-    // A placeholder's node is proved before the drain.
-    if let Some(first) = claims.first().filter(|_| command.action == Action::Start) {
-        new_nodes::begin_for_start(context, &recovery.new_nodes, &mut counted, first)?;
+    let is_canary = !recovery.canary.verdict.covers(Scope::Workloads);
+    let unwatched = baseline::add(context, &mut counted, claims.iter().copied(), is_canary)?;
+    if is_canary {
+        canary::start(context, &mut counted, claims)?;
+    }
+    if counted.canary.run.is_some() {
+        command.wait = std::mem::take(&mut command.wait).and(Wait::until(context.horizon()));
     }
     write_first(context, moved, counted, command);
     if !unwatched.is_empty() {
         let workloads = first_of(BTreeSet::from_iter(unwatched), TOLD, [", "; 2]);
         let message = format!("No pass waits for the Pods of these workloads, because they exceed a limit: {workloads}");
         command.events.push(context.notice(Reason::WorkloadUnwatched, message));
-    }
-    Ok(())
-}
-
-/// Lets a start in one of several slots begin the trial of new nodes. A first node whose Pods fit the old ones proves no
-/// machine image to the others.
-pub fn begin_trial(
-    context: &PoolContext<'_>,
-    recovery: &Recovery,
-    moved: &mut Encoded<Moved>,
-    claim: &str,
-    start: &mut Command,
-) -> Result<(), Missing> {
-    let Some(old) = context.claim(claim).filter(|_| !context.settings().settle_timeout.is_zero()) else { return Ok(()) };
-    if context.anchors.is_empty() {
-        let mut on_trial = Moved::clone(moved);
-        new_nodes::begin_for_start(context, &recovery.new_nodes, &mut on_trial, old)?;
-        write_first(context, moved, on_trial, start);
     }
     Ok(())
 }

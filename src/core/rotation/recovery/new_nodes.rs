@@ -1,164 +1,128 @@
-//! Whether the new nodes of a pool are good, for every method.
-//!
-//! ```text
-//!             the window's first node goes           its Pods and DaemonSets run
-//!  Untried ─────────────────────────────► OnTrial ─────────────────────────────► Good
-//!     ▲                                      │ a DaemonSet fails, or two drains    │
-//!     └──────── the next window ─── Bad ◄────┴───── in a row lose workloads ───────┘
-//! ```
+//! Checks new nodes by the Pods that run on them: one of a long-running workload, and those of the DaemonSets that were
+//! Ready on the old node. Pods that fit on old nodes say nothing about an AMI.
 
-use std::collections::BTreeSet;
+use std::{cmp::Reverse, collections::BTreeSet};
 
 use chrono::{SubsecRound, TimeDelta};
 
-use super::{
-    baseline,
-    proof::{self, Proof},
-};
 use crate::{
-    api::{
-        karpenter::NodeClaim,
-        keys,
-        line::first_of,
-        state::{Due, State},
-        time::{Time, later},
-    },
-    effect::Ended,
-    pods::{node_of, workload::Workload},
+    api::{karpenter::NodeClaim, line::one_line, time::Time},
+    pods::{daemons, workload::is_serving},
     rotation::{
-        blockers::yielding,
         context::PoolContext,
-        records::moved::{Drained, Moved, Trial},
-        state::{Change, NewNodes, Recovery, Transition},
-        surge::pod::placeholder_of,
+        records::canary::{Cause, Halt, NewNodes, Scope},
     },
     view::Missing,
 };
 
-/// In a long window, an older drain says nothing about the present machine image.
-const PROVEN: TimeDelta = TimeDelta::hours(6);
-/// After so many bad drains in a row, the pool stops.
-const IN_A_ROW: usize = 2;
+/// The newest nodes that are checked. Nodes without workloads may be replaced beside the canary.
+const NODES: usize = 10;
+/// The most DaemonSets that are checked.
+const DAEMON_SETS: usize = 30;
+/// A DaemonSet without a Pod on a node of this age isn't meant for that node. Its Pod on the old node can't tell: Kubernetes
+/// replaces the node affinity there.
+const CONTROLLER: TimeDelta = TimeDelta::minutes(1);
 
-/// `recovery` has followed all drains.
-pub fn judge(context: &PoolContext<'_>, recovery: &mut Recovery, transitions: &[Transition]) -> Result<NewNodes, Missing> {
-    context.view.or_default(begin_for_drift(context, &mut recovery.moved, transitions))?;
-    context.view.or_default(fail_with_attempt(context, &mut recovery.moved))?;
-    let proof = follow_trial(context, &mut recovery.moved.trial)?;
-    let drains = || recovery.moved.drains.values();
-    let row = || drains().filter_map(|drained| drained.overdue).filter(|overdue| overdue.in_a_row || overdue.is_losing);
-    let has_lost_in_this_window = row().any(|overdue| overdue.at >= recent(context));
-    let has_succeeded = has_succeeded(context, transitions);
-    let has_time = recovery.settling > 0 || proof == Proof::Starting;
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Health {
+    NoNewNode,
+    /// The Pods of DaemonSets still have time.
+    Starting,
+    /// This much runs on a new node.
+    Healthy(Scope),
+    Failed(Halt),
+}
 
-    let trial = recovery.moved.trial.as_ref();
-    let failure = trial.and_then(|trial| trial.failure.clone());
-    let is_tried = trial.is_some_and(|trial| is_recent(context, trial)) || (has_succeeded && !has_time);
-    let losses = losses(recovery);
-    if let Some(why) = failure.clone().filter(|_| is_tried).or(losses.clone().filter(|_| has_lost_in_this_window)) {
-        return Ok(NewNodes::Bad(why));
+/// Returns the check for the replacement of this node, among the nodes that are created from `since` on.
+pub fn replacing(context: &PoolContext<'_>, old: &NodeClaim, since: Time) -> Result<NewNodes, Missing> {
+    // Anybody can make Pods look like those of DaemonSets, so namespaces take turns.
+    let ready = Vec::from_iter(daemons::ready(context.view.pods_of_claim(old)?));
+    let namespaces = ready.chunk_by(|(_, one), (_, other)| one.metadata.namespace == other.metadata.namespace);
+    let in_turns: BTreeSet<(usize, &String)> = namespaces.flat_map(|alike| alike.iter().map(|(name, _)| name).enumerate()).collect();
+    Ok(NewNodes { since, daemon_sets: in_turns.into_iter().take(DAEMON_SETS).map(|(_, name)| name.clone()).collect() })
+}
+
+/// Returns whether this node runs a long-running workload, or only DaemonSets and Pods that don't come back.
+pub fn scope_of(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Scope, Missing> {
+    let pods = context.view.or_default(context.view.pods_of_claim(claim))?;
+    Ok(if pods.ready_workloads().is_empty() { Scope::DaemonSets } else { Scope::Workloads })
+}
+
+/// Returns the first of the DaemonSets that is not Ready on this Node.
+pub fn unready<'a>(context: &PoolContext<'_>, nodes: &'a NewNodes, node: &str) -> Result<Option<&'a String>, Missing> {
+    let there = daemons::by_name(context.view.pods_on(node)?);
+    let may_still_come = !is_ready_for(context, node, CONTROLLER);
+    Ok(nodes.daemon_sets.iter().find(|name| there.get(*name).map_or(may_still_come, |pod| !is_serving(pod))))
+}
+
+/// Whether Karpenter initialized this Node at least so long ago.
+pub fn is_ready_for(context: &PoolContext<'_>, node: &str, span: TimeDelta) -> bool {
+    let mut claims = context.claim_on(node).into_iter().chain(context.view.claims.values().map(|claim| &**claim));
+    claims.find(|claim| claim.node() == Some(node)).is_some_and(|claim| has_been_ready_for(context, claim, span))
+}
+
+fn has_been_ready_for(context: &PoolContext<'_>, claim: &NodeClaim, span: TimeDelta) -> bool {
+    let since = claim.condition("Initialized").and_then(|condition| condition.last_transition_time.or(claim.metadata.creation_timestamp));
+    since.is_some_and(|since| context.now - since >= span)
+}
+
+fn has_had_its_time(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
+    has_been_ready_for(context, claim, context.settings().settle_timeout)
+}
+
+/// Returns the halt for a DaemonSet that has had its time on this node. Older nodes are no evidence from then on.
+pub fn halt(context: &PoolContext<'_>, nodes: &NewNodes, daemon_set: &str, new: &NodeClaim) -> Halt {
+    let node = new.node().unwrap_or_default();
+    let since = new.metadata.creation_timestamp.unwrap_or(nodes.since);
+    Halt {
+        at: context.now.trunc_subsecs(0),
+        why: one_line(&format!("DaemonSet {daemon_set} was Ready on the old node, and is not on the new Node {node}")).into(),
+        cause: Cause::DaemonSet(NewNodes { since, ..nodes.clone() }),
     }
-    // A second trial would cost these nodes their last window.
-    if has_lost_in_this_window && yielding::is_any_out_of_time(context)? {
-        return Ok(NewNodes::Bad("moved workloads aren't back after the last drain".into()));
+}
+
+/// Checks the new nodes, the newest first, until one shows all that is `wanted` or has failed.
+pub fn health(context: &PoolContext<'_>, nodes: &NewNodes, wanted: Scope) -> Result<Health, Missing> {
+    let new = created_since(context, nodes.since);
+    let settled = new.iter().copied().find(|claim| has_had_its_time(context, claim));
+    let read = new.iter().copied().take(NODES).chain(settled).map(|claim| {
+        let unready = context.view.or_default(unready(context, nodes, claim.node().unwrap_or_default()))?;
+        Ok((claim, unready, scope_of(context, claim)?))
+    });
+    let mut health = Health::NoNewNode;
+    for (claim, unready, shown) in Missing::all(read)? {
+        match unready {
+            None if wanted <= shown => return Ok(Health::Healthy(wanted)),
+            None if health == Health::Starting => {}
+            None => health = Health::Healthy(shown),
+            Some(_) if !has_had_its_time(context, claim) => health = Health::Starting,
+            Some(daemon_set) => return Ok(Health::Failed(halt(context, nodes, daemon_set, claim))),
+        }
     }
-    let is_first_settling = drains().any(|drained| drained.is_canary && drained.ended.is_some() && drained.overdue.is_none());
-    Ok(if has_succeeded && proof == Proof::Given && row().next().is_none() && !is_first_settling {
-        NewNodes::Good
-    } else if has_time {
-        NewNodes::OnTrial { doubt: failure.or(losses) }
-    } else {
-        NewNodes::Untried { doubt: failure.or(losses) }
+    Ok(health)
+}
+
+/// Returns the halt if the AMI has turned bad since the canary passed. While all is well, this reads only one node.
+pub fn later_failure(context: &PoolContext<'_>, nodes: &NewNodes) -> Result<Option<Halt>, Missing> {
+    let settled = created_since(context, nodes.since).into_iter().find(|claim| has_had_its_time(context, claim));
+    let Some(node) = settled.and_then(NodeClaim::node) else { return Ok(None) };
+    if context.view.or_default(unready(context, nodes, node))?.is_none() {
+        return Ok(None);
+    }
+    Ok(match health(context, nodes, Scope::DaemonSets)? {
+        Health::Failed(halt) => Some(halt),
+        Health::NoNewNode | Health::Starting | Health::Healthy(_) => None,
     })
 }
 
-/// The beginning of the time in which a drain says something about the present nodes.
-pub fn recent(context: &PoolContext<'_>) -> Time {
-    let window = context.window();
-    window.map_or(context.now, |window| window.start.max(later(context.now, -PROVEN)))
-}
-
-fn is_recent(context: &PoolContext<'_>, trial: &Trial) -> bool {
-    (recent(context)..=context.horizon()).contains(&trial.since)
-}
-
-/// Whether a rotation has succeeded in this window, and none has failed since.
-pub fn has_succeeded(context: &PoolContext<'_>, transitions: &[Transition]) -> bool {
-    let stamp = |key| context.pool.metadata.stamp(key).time().filter(|at| *at <= context.horizon());
-    let has_just_succeeded = transitions.iter().any(|transition| transition.change == Change::Ended(Ended::Success));
-    has_just_succeeded || stamp(keys::LAST_ROTATION_AT) > stamp(keys::LAST_FAILURE_AT).max(Some(recent(context)))
-}
-
-fn losses(recovery: &Recovery) -> Option<String> {
-    let drains = || recovery.moved.drains.values();
-    let is_lost = |workload: &&Workload| recovery.absent.iter().any(|absence| absence.is_overdue() && absence.workload == **workload);
-    let losing = || drains().filter(|drained| drained.overdue.is_some_and(|overdue| overdue.is_losing));
-    let lost: BTreeSet<&Workload> = losing().flat_map(Drained::whole_before).filter(is_lost).collect();
-    if drains().filter(|drained| drained.overdue.is_some_and(|overdue| overdue.in_a_row)).count() >= IN_A_ROW {
-        Some("most moved workloads aren't back after two drains in a row".to_owned())
-    } else if losing().count() >= IN_A_ROW && lost.len() >= IN_A_ROW {
-        Some(format!("two drains in a row have lost workloads that were whole before: {}", first_of(lost, IN_A_ROW, [", "; 2])))
-    } else {
-        None
-    }
-}
-
-/// Begins the trial with a mark, or with a placeholder.
-pub fn begin_for_start(context: &PoolContext<'_>, state: &NewNodes, moved: &mut Moved, old: &NodeClaim) -> Result<(), Missing> {
-    begin(context, moved, old, context.now.trunc_subsecs(0), *state == NewNodes::Good)
-}
-
-/// Karpenter may have launched the replacement some passes ago, and the old node may be gone.
-fn begin_for_drift(context: &PoolContext<'_>, moved: &mut Moved, transitions: &[Transition]) -> Result<(), Missing> {
-    let Some(started) = transitions.iter().find(|transition| transition.change == Change::Started && transition.mark.due == Due::Drift)
-    else {
-        return Ok(());
-    };
-    let Some(old) = context.claim(&started.claim).into_iter().chain(context.drifted()).find(|claim| !claim.metadata.is_deleting()) else {
-        return Ok(());
-    };
-    let is_good = has_succeeded(context, &[]) && moved.trial.as_ref().is_none_or(|trial| trial.is_passed);
-    begin(context, moved, old, baseline::earliest_unseen(context).max(recent(context)), is_good)
-}
-
-/// Each first node has a trial of its own. A failure stays until a new node passes.
-fn begin(context: &PoolContext<'_>, moved: &mut Moved, old: &NodeClaim, since: Time, is_good: bool) -> Result<(), Missing> {
-    if moved.trial.as_ref().is_none_or(|trial| !is_good && trial.failure.is_none()) {
-        moved.trial = Some(Trial { is_passed: is_good, ..proof::trial(context, old, since)? });
-    }
-    Ok(())
-}
-
-/// A placeholder's node is proved before the drain. It goes with the attempt, so its failure is noted at the timeout.
-fn fail_with_attempt<'a>(context: &PoolContext<'a>, moved: &mut Moved) -> Result<(), Missing> {
-    let timeout = context.settings().ready_timeout;
-    let attempt = |old: &'a NodeClaim| {
-        let started = old.metadata.stamp(keys::STARTED_AT).time().filter(|started| context.now - *started > timeout)?;
-        let node = node_of(placeholder_of(context.view, &old.metadata.name)?)?;
-        let new = context.claim_on(node).filter(|new| new.metadata.creation_timestamp >= Some(started))?;
-        // A node that came late is no bad one.
-        proof::is_ready_for(context, node, context.settings().settle_timeout.min(timeout / 3)).then_some((old, new, node))
-    };
-    let mut pending = context.anchored().filter(|old| State::of(&old.metadata) == State::Pending);
-    let Some((old, new, node)) = pending.find_map(attempt) else { return Ok(()) };
-    let mut trial = Trial { has_workload: false, ..proof::trial(context, old, context.now)? };
-    if let Some(daemon_set) = proof::unready(context, &trial, node)?.cloned() {
-        proof::fail(&mut trial, &daemon_set, new);
-        moved.trial = Some(trial);
-    }
-    Ok(())
-}
-
-fn follow_trial(context: &PoolContext<'_>, stored: &mut Option<Trial>) -> Result<Proof, Missing> {
-    let has_work = context.census.as_ref().is_some_and(|census| census.due > 0);
-    let is_over = |trial: &mut Trial| trial.is_passed && !(has_work && is_recent(context, trial));
-    stored.take_if(is_over);
-    let Some(trial) = stored else { return Ok(Proof::Given) };
-    // The image may be corrected.
-    if context.drifted().any(|claim| claim.drifted_at() > Some(trial.since)) {
-        trial.failure = None;
-    }
-    let proof = proof::look(context, trial)?;
-    let has_lapsed = proof == Proof::Lacking && trial.failure.is_none() && !is_recent(context, trial);
-    Ok(if stored.take_if(|trial| has_lapsed || is_over(trial)).is_some() { Proof::Given } else { proof })
+/// Returns the new nodes, the newest first. A drifted node has another AMI than the next one, so it is left out.
+fn created_since<'a>(context: &PoolContext<'a>, since: Time) -> Vec<&'a NodeClaim> {
+    // Karpenter may launch the replacement in a NodePool with a higher weight.
+    let takes_pods =
+        |pool: &str| pool == context.name() || context.view.pools.get(pool).is_some_and(|pool| context.pool.takes_overflow_of(pool));
+    let is_new = |claim: &&NodeClaim| claim.metadata.creation_timestamp >= Some(since) && claim.pool().is_some_and(takes_pods);
+    let stays = |claim: &&NodeClaim| claim.is("Initialized") && !claim.is_leaving() && claim.drifted_at().is_none();
+    let mut new = Vec::from_iter(context.view.claims.values().map(|claim| &**claim).filter(is_new).filter(stays));
+    new.sort_by_key(|claim| Reverse(claim.metadata.creation_timestamp));
+    new
 }

@@ -53,7 +53,15 @@ pub fn absence(context: &PoolContext<'_>, baseline: &Baseline) -> Result<Option<
     }))
 }
 
-/// Until the window's first node is through, nothing shows that Pods start on new nodes.
+/// Whether a drain has moved the Ready Pods of this workload, and their successors are Ready.
+pub fn has_moved(context: &PoolContext<'_>, baseline: &Baseline) -> Result<bool, Missing> {
+    let Some(service) = Service::of(context, &baseline.workload)? else { return Ok(true) };
+    let old_node = context.view.claims.get(&*baseline.claim).and_then(|claim| claim.node());
+    let has_left = service.serving.iter().all(|(node, _)| Some(*node) != old_node);
+    Ok(has_left && service.ready() >= baseline.ready.min(service.wanted))
+}
+
+/// Until the canary has passed, nothing shows that Pods start on new nodes.
 fn is_starting(context: &PoolContext<'_>, baseline: &Baseline, ready: usize, missing_since: Time) -> bool {
     let is_young = context.now - missing_since < PATIENCE;
     let are_most_ready = ready * 2 > baseline.ready;

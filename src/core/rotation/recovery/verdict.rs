@@ -4,7 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use chrono::SubsecRound;
 
-use super::{baseline, earlier, new_nodes, protection};
+use super::{
+    baseline, canary, earlier,
+    losses::{self, Finished},
+    protection,
+};
 use crate::{
     api::{
         marks::{Marks, Phase},
@@ -15,36 +19,38 @@ use crate::{
         context::PoolContext,
         records::{
             Baseline,
+            canary::Scope,
             moved::{self, Drained, Moved, Overdue},
         },
-        state::{Absence, Change, NewNodes, Recovery, Stage, Transition},
+        state::{Absence, Change, Recovery, Stage, Transition},
     },
     view::Missing,
 };
 
 pub fn observe(context: &PoolContext<'_>, marks: &Marks, transitions: &[Transition]) -> Result<Recovery, Missing> {
-    let has_succeeded = new_nodes::has_succeeded(context, transitions);
-    let mut recovery = Recovery::default();
     if context.settings().settle_timeout.is_zero() {
-        return Ok(if has_succeeded { Recovery { new_nodes: NewNodes::Good, ..recovery } } else { recovery });
+        return Ok(Recovery { canary: canary::unchecked(context, transitions), ..Recovery::default() });
     }
-    recovery.moved = counted(context, marks, transitions, !has_succeeded)?;
+    let mut recovery = Recovery { canary: canary::stored(context), ..Recovery::default() };
+    recovery.moved = counted(context, marks, transitions, !recovery.canary.verdict.covers(Scope::Workloads))?;
     let drains = std::mem::take(&mut recovery.moved.drains);
     let judged = drains.into_iter().map(|(claim, drained)| Ok((absences(context, &claim, &drained)?, claim, drained)));
-    // Drains whose time is over in this pass.
-    let mut through = Vec::new();
+    let mut finished = Vec::new();
     for (absent, claim, before) in Missing::all(judged)? {
         let after = follow(context, &claim, before.clone(), absent, &mut recovery);
         earlier::add(context, &mut recovery.moved, &before, after.as_ref());
         if before.overdue.is_none() && after.as_ref().is_none_or(|after| after.overdue.is_some()) {
-            through.push((claim.clone(), after.as_ref().and_then(|after| after.overdue)));
+            finished.push(Finished { claim: claim.clone(), since: before.since, overdue: after.as_ref().and_then(|after| after.overdue) });
         }
         recovery.moved.drains.extend(after.map(|after| (claim, after)));
     }
-    end_rows(&mut recovery.moved, &through);
+    // Only a canary that passes clears the evidence for a halt.
+    if recovery.canary.verdict.halt().is_none() {
+        losses::end_row(&mut recovery.moved, &finished);
+    }
     keep_small(&mut recovery.moved);
     earlier::review(context, &mut recovery)?;
-    recovery.new_nodes = new_nodes::judge(context, &mut recovery, transitions)?;
+    canary::advance(context, marks, transitions, &mut recovery)?;
     Ok(recovery)
 }
 
@@ -117,17 +123,6 @@ fn follow(context: &PoolContext<'_>, claim: &str, mut drained: Drained, absent: 
     Some(drained)
 }
 
-/// A good drain ends a row of bad ones. Drains that are through in the same pass begin a new row.
-fn end_rows(moved: &mut Moved, through: &[(String, Option<Overdue>)]) {
-    let has_good_drain = through.iter().any(|(_, overdue)| overdue.is_none_or(|overdue| !overdue.in_a_row));
-    let has_drain_without_loss = through.iter().any(|(_, overdue)| overdue.is_none_or(|overdue| !overdue.is_losing));
-    let earlier = moved.drains.iter_mut().filter(|(claim, _)| through.iter().all(|(other, _)| other != *claim));
-    for overdue in earlier.filter_map(|(_, drained)| drained.overdue.as_mut()) {
-        overdue.in_a_row &= !has_good_drain;
-        overdue.is_losing &= !has_drain_without_loss;
-    }
-}
-
 /// A workload may never come back. Such workloads get half of the record, and the namespace with most of them pays.
 fn keep_small(moved: &mut Moved) {
     let is_left_behind = |drained: &Drained| drained.overdue.is_some() && drained.ended.is_some();
@@ -135,7 +130,7 @@ fn keep_small(moved: &mut Moved) {
     let mut left: Vec<&mut Drained> = moved.drains.values_mut().filter(|drained| is_left_behind(drained)).collect();
     left.sort_by_key(|drained| drained.since);
     for drained in &mut left {
-        let is_needed = drained.overdue.is_some_and(|overdue| overdue.in_a_row || overdue.is_losing);
+        let is_needed = drained.overdue.is_some_and(|overdue| overdue.is_evidence());
         drained.retain(|workload| known.insert(workload.clone()) || is_needed);
     }
     let mut bytes: BTreeMap<String, usize> = BTreeMap::new();

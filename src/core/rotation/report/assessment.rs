@@ -53,7 +53,7 @@ pub fn of_pool(
         marked,
         due: census.reasons,
         not_back: state.recovery.overdue().count(),
-        are_nodes_bad: state.recovery.new_nodes.evidence().is_some(),
+        are_nodes_bad: state.recovery.canary.verdict.halt().is_some(),
         down_by_force: down_by_force(&context, &state.recovery),
         is_mark_ignored: state.marks.ignored_at.is_some(),
         drift,

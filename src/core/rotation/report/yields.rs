@@ -3,7 +3,7 @@
 use crate::{
     api::karpenter::NodeClaim,
     rotation::{
-        blockers::{blocker::Blocker, node, table::Act, yielding},
+        blockers::{blocker::Blocker, canary, node, table::Act, yielding},
         context::PoolContext,
         notice::Notice,
         state::PoolState,
@@ -13,7 +13,8 @@ use crate::{
 
 /// For a node that is deleted or marked now.
 pub fn of_node(context: &PoolContext<'_>, state: &PoolState, claim: &NodeClaim) -> Result<Vec<Notice>, Missing> {
-    let holds = node::all(context, claim, Act::Drain)?;
+    let mut holds = node::all(context, claim, Act::Drain)?;
+    holds.extend(canary::against_drain(context, &state.recovery, claim)?);
     events(context, claim, state.stopping(Act::Start).chain(&holds))
 }
 

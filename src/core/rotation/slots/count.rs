@@ -1,6 +1,6 @@
 //! The number of free slots of a pool, for each method: one line for each limit.
 
-use super::{cluster, first_node, nodepool_budget, pdb, surge};
+use super::{canary, cluster, nodepool_budget, pdb, surge};
 use crate::{
     api::{
         karpenter::NodeClaim,
@@ -29,7 +29,7 @@ pub fn free(context: &PoolContext<'_>, state: &PoolState, method: Method) -> Res
     let limits = [
         by_at_once(context, state, method),
         by_max_surge(context, state, method),
-        by_first_node(context, state, method)?,
+        by_canary(context, state, method)?,
         by_nodepool_budget(context, state, method),
         by_other_launches(context, state, method),
         by_record(state, method),
@@ -73,17 +73,17 @@ fn by_at_once(context: &PoolContext<'_>, state: &PoolState, method: Method) -> u
 
 fn by_max_surge(context: &PoolContext<'_>, state: &PoolState, method: Method) -> usize {
     match method {
-        Method::Placeholder => surge::free(context, &state.recovery),
+        Method::Placeholder => surge::free(context, state),
         Method::Mark | Method::Drift => ANY,
     }
 }
 
-fn by_first_node(context: &PoolContext<'_>, state: &PoolState, method: Method) -> Result<usize, Missing> {
+fn by_canary(context: &PoolContext<'_>, state: &PoolState, method: Method) -> Result<usize, Missing> {
     match method {
-        // Its slots know the first node.
+        // Its slots know the canary.
         Method::Placeholder => Ok(ANY),
-        Method::Mark => Ok(first_node::for_marks(context, state)),
-        Method::Drift => first_node::for_drift(context, state),
+        Method::Mark => Ok(canary::for_marks(context, state)),
+        Method::Drift => canary::for_drift(context, state),
     }
 }
 

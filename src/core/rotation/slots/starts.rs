@@ -2,6 +2,7 @@
 //! record of moved workloads.
 
 use super::{
+    canary,
     count::{self, Method},
     limits, nodepool_budget,
     pdb::PdbUse,
@@ -13,6 +14,7 @@ use crate::{
     pods::workload::Workload,
     rotation::{
         blockers::{
+            self,
             blocker::Blocker,
             services,
             table::{Act, BlockerCode, Urgency},
@@ -33,6 +35,8 @@ pub struct Slots<'a> {
     marks: usize,
     /// The marks of this pass.
     marked: usize,
+    /// Whether nodes with a workload wait for one of their kind that is the canary.
+    is_canary_taken: bool,
     spare: Spare,
     /// `None` without a rotation by placeholder in flight.
     beside_placeholders: Option<Spare>,
@@ -54,6 +58,7 @@ impl<'a> Slots<'a> {
             placeholders: count::free(context, state, Method::Placeholder)?,
             marks: count::free(context, state, Method::Mark)?,
             marked: 0,
+            is_canary_taken: canary::is_taken_for_workloads(context, state)?,
             spare: limits::spare(context, &state.marks),
             beside_placeholders: (!context.anchors.is_empty()).then(|| limits::beside_placeholders(context)),
             pdbs: PdbUse::default(),
@@ -101,6 +106,14 @@ impl<'a> Slots<'a> {
         Ok(waits.then(own_drains))
     }
 
+    /// Returns the wait of a node with a workload, after a canary without one has opened the slots.
+    pub fn behind_canary(&self, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
+        if !self.is_canary_taken || yielding::to(self.context, claim, BlockerCode::CanaryPending)?.is_some() {
+            return Ok(None);
+        }
+        blockers::canary::wait(self.context, &self.state.recovery, claim)
+    }
+
     /// Gives the node a slot for a mark, or says why it waits.
     pub fn take_mark(&mut self, claim: &NodeClaim) -> Result<Result<(), Blocker>, Missing> {
         let pods = self.context.view.pods_of_claim(claim)?;
@@ -114,6 +127,8 @@ impl<'a> Slots<'a> {
         self.room = self.room.saturating_sub(bytes);
         self.spare.take(claim);
         self.marked += 1;
+        self.is_canary_taken |=
+            !pods.ready_workloads().is_empty() && canary::has_passed_without_workload(&self.state.recovery.canary.verdict);
         Ok(Ok(()))
     }
 

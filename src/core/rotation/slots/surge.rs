@@ -2,29 +2,31 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::canary;
 use crate::{
     api::{
         anchors::cooldowns,
         keys,
         time::{Time, later},
     },
-    rotation::{context::PoolContext, drain, state::Recovery},
+    rotation::{
+        context::PoolContext,
+        drain,
+        state::{PoolState, Recovery},
+    },
 };
 
-/// A window begins with one node, and so does the time after a failure. If new nodes are bad, their blocker says which
-/// nodes go.
+/// Returns the slots that are open: one while the NodePool needs a canary.
 fn width(context: &PoolContext<'_>, recovery: &Recovery) -> usize {
-    if recovery.new_nodes.are_tried() { context.max_surge() } else { 1 }
+    if recovery.canary.verdict.needs_canary() { 1 } else { context.max_surge() }
 }
 
-/// Returns how many more rotations the NodePool can start. With one slot, a gate enforces the cooldown instead.
-pub fn free(context: &PoolContext<'_>, recovery: &Recovery) -> usize {
-    let width = width(context, recovery);
-    let resting = if width == 1 { 0 } else { resting(context, recovery) };
+/// Returns how many more rotations the NodePool can start. With one open slot, a gate enforces the cooldown instead.
+pub fn free(context: &PoolContext<'_>, state: &PoolState) -> usize {
+    let resting = if width(context, &state.recovery) == 1 { 0 } else { resting(context, &state.recovery) };
     let orphaned = drain::in_slots(context).filter(|claim| !context.is_anchored(&claim.metadata.name)).count();
     let free = context.max_surge().saturating_sub(context.anchors.len() + orphaned + resting);
-    // A stuck drain never takes the canary's turn.
-    free.min(width.saturating_sub(advancing(context)))
+    free.min(canary::for_placeholders(context, state))
 }
 
 /// Returns the number of rotations by placeholder, without stuck drains.

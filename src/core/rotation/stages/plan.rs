@@ -104,9 +104,6 @@ fn before_drains(
     running: &mut [Command],
     planning: &mut Planning,
 ) -> Result<(), Missing> {
-    if let Some(start) = planning.start.as_mut().filter(|start| context.max_surge() > 1 && start.command.action == Action::Start) {
-        recovery::bookkeeping::begin_trial(context, &state.recovery, moved, &start.candidate.claim, &mut start.command)?;
-    }
     let draining = running.iter_mut().zip(context.anchors).find(|(command, _)| command.action.deletes());
     let (command, names) = match (draining, &mut planning.start) {
         (Some((command, anchor)), _) => (command, vec![anchor.claim.as_str()]),
@@ -140,7 +137,7 @@ fn leave_room(context: &PoolContext<'_>, state: &PoolState, running: &[Command])
         return false;
     }
     match (context.settings().by, context.anchors, running) {
-        (Way::Placeholder, ..) => surge::free(context, &state.recovery) > 0 && running.iter().all(goes_well),
+        (Way::Placeholder, ..) => surge::free(context, state) > 0 && running.iter().all(goes_well),
         // The wait for a held node may take days, and must not stop a large pool.
         (Way::Karpenter, [anchor], [next]) => placeholder::needs_no_node(context, anchor, next),
         (Way::Karpenter, ..) => false,
@@ -153,7 +150,7 @@ fn next_slot(context: &PoolContext<'_>, state: &PoolState, planning: &Planning) 
         return Wait::NOTHING;
     }
     let has_work = !context.candidates().is_empty() && state.blockers.gates().next().is_none();
-    let is_free = has_work && surge::free(context, &state.recovery) > 0;
+    let is_free = has_work && surge::free(context, state) > 0;
     state.wait().and(Wait::until(if is_free { Some(context.horizon()) } else { surge::first_cooled(context) }))
 }
 

@@ -12,6 +12,7 @@
 //! | is too late for any surge, with `forcefulFallback` | Placeholder | The fallback deletes it at once |
 //! | is in a pool that has only reserved capacity | Placeholder | Karpenter may drain it first, to free its slot |
 //! | has no slot for a mark | Queued | Its facts aren't even read |
+//! | has a workload, and another node with one is the canary | Skip | A canary without a workload has opened the slots |
 //! | is held | Skip, or Held | Held if its hold yields: it gets another turn after all free nodes |
 //! | has a Pod that has waived its hold | Placeholder | Karpenter would leave the node alone |
 //! | has a Pod that moves by a rollout, and the placeholder lacks the time | Crowded | It gets another turn after all free nodes |
@@ -148,6 +149,9 @@ pub fn choose(
         || is_bound_to_reservation(context, claim);
     if !needs_placeholder && !slots.admit_mark(claim) {
         return Ok(Choice::Queued);
+    }
+    if let Some(wait) = slots.behind_canary(claim).map_err(|missing| missing.and(object()))? {
+        return Ok(Choice::Skip(wait));
     }
     let hold = node::hold(context, claim).map_err(|missing| missing.and(object()))?;
     if let (Some(hold), Turn::Free) = (hold, turn) {

@@ -31,9 +31,11 @@ fn a_delete_that_was_lost_is_issued_again() {
     asks node-b
     asks node-a, pods on node-b
     web: drain: deletes NodeClaim a, whose surge was Ready
+      NodePool web: write noderotation.io/moved-workloads
       mirror draining of a on web now
       [delete the placeholder]
       delete claim a (uid-a) | gone is fine | refused: DeleteRefused | instead: delete the placeholder rotation/noderotation-surge-a of a, restore node-b from a, step aside
+      wakes 2026-12-02T03:01:00Z
     ");
 }
 

@@ -18,6 +18,7 @@ fn less_than_t_rot_before_the_deadline_it_starts() {
     asks node-a, pods on node-a
     asks budgets in shop
     web: forceful-fallback: deletes NodeClaim a on Node node-a, age 334h41m1s, deadline 2026-12-02T04:18:59Z: less than t_rot 1h19m is left, and forcefulFallback is enabled
+      NodePool web: write noderotation.io/moved-workloads
       anchor web on a as fallback now | says ForcefulFallback
       mark a draining from [None, Pending, Failed, Expired] | refused: SurgeRefused | instead: step aside
       delete claim a (uid-a) | gone is fine | refused: DeleteRefused | instead: step aside
@@ -41,9 +42,11 @@ fn once_begun_it_is_resumed_whatever_the_state() {
     asks pods on node-a
     asks budgets in shop
     web: forceful-fallback: deletes NodeClaim a without a surge
+      NodePool web: write noderotation.io/moved-workloads
       mirror draining of a on web now
       mark a draining from [None, Pending, Failed, Expired] | refused: SurgeRefused | instead: step aside
       delete claim a (uid-a) | gone is fine | refused: DeleteRefused | instead: step aside
+      wakes 2026-12-02T03:01:00Z
     ");
     for state in ["pending", "draining", "failed", "expired", "garbage"] {
         assert_eq!(action(&begun(|claim| claim.state(state))), "forceful-fallback: deletes NodeClaim a without a surge", "{state}");

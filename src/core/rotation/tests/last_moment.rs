@@ -17,7 +17,8 @@ fn out_of_time(fleet: Fleet) -> Fleet {
 /// Case R50.
 #[test]
 fn a_node_that_cannot_go_lifts_no_safeguard_for_the_others() {
-    let stuck = troubles::add(out_of_time(due()), FitsNoNewNode).setting("replaceDrifted", json!(true)).host("b", Object::drifted);
+    let drifted = |claim: Object| claim.age(days(1)).drifted_since(hours(1));
+    let stuck = troubles::add(out_of_time(due()), FitsNoNewNode).setting("replaceDrifted", json!(true)).host("b", drifted);
     assert_eq!(starts(&stuck), "placeholder b");
     for safeguard in OF_A_POOL {
         assert_eq!(starts(&troubles::add(stuck.clone(), safeguard)), "", "{safeguard}");

@@ -1,6 +1,6 @@
 //! The choice of the way, and the limits on marks, taints and the budget for drift.
 
-use super::*;
+use super::{canary::passed, *};
 use crate::{
     effect::{ClaimWrite, Effect, NodeWrite, PoolWrite},
     rotation::{blockers::table::BlockerCode, context::Config, records, slots::cluster, step::Step},
@@ -52,9 +52,9 @@ impl Fleet {
         names.split(' ').fold(self, |fleet, name| fleet.hashed(name, |claim| claim))
     }
 
-    /// The window's first node is through.
+    /// The canary of this window has passed.
     pub fn proven(self) -> Self {
-        self.note(keys::LAST_ROTATION_AT, ago(mins(20)))
+        self.canary(passed("workloads")).note(keys::LAST_ROTATION_AT, ago(mins(20)))
     }
 
     pub fn limits(self, limits: Value, used: Value) -> Self {

@@ -13,9 +13,17 @@ fn failing(since: TimeDelta) -> Fleet {
     surged(since).change(Kind::NodeClaim, "b", |claim| claim.age(since - mins(2))).agent("node-a", "True").agent("node-b", "False")
 }
 
-fn trial(fleet: Fleet, trial: Value) -> Fleet {
-    let begun = json!({"since": ago(mins(40)), "daemonSets": ["shop/agent"], "hasWorkload": false});
-    fleet.note(keys::MOVED, json!({"trial": merged(begun, &trial)}).to_string())
+fn agents_since(since: TimeDelta) -> Value {
+    json!({"since": ago(since), "daemonSets": ["shop/agent"]})
+}
+
+/// The canary is gone, and had no workload.
+fn running(fleet: Fleet) -> Fleet {
+    fleet.canary(json!({"run": {"claim": "old", "scope": "daemonSets", "nodes": agents_since(mins(40))}}))
+}
+
+fn halted(fleet: Fleet, since: TimeDelta) -> Fleet {
+    fleet.canary(json!({"verdict": {"halted": {"at": ago(since), "why": "it fails", "cause": {"daemonSet": agents_since(since)}}}}))
 }
 
 /// Three due nodes, and a first one that has gone.
@@ -28,7 +36,7 @@ fn the_drain_waits_for_the_daemon_sets_of_the_new_node_and_the_failure_stops_the
     let drains = |(old, new)| check(&surged(mins(5)).agent("node-a", old).agent("node-b", new)).contains(DRAINS);
     assert_eq!([("True", "True"), ("False", "False"), ("True", "False")].map(drains), [true, true, false]);
     assert_tells(&failing(mins(16)), &["RotationFailed", "NewNodesBad", "DaemonSet shop/agent was Ready on the old node", keys::MOVED]);
-    assert_eq!(starts(&trial(due(), json!({"failure": "it fails"}))), "");
+    assert_eq!(starts(&halted(due(), mins(40))), "");
 }
 
 #[test]
@@ -48,7 +56,7 @@ fn a_daemon_set_without_a_pod_on_the_new_node_holds_the_drain_only_while_its_con
 #[test]
 fn it_holds_marks_and_drift_no_longer() {
     let drifting = by_karpenter().proven().setting("driftInWindows", json!(true)).host("x", |claim| claim.age(days(1)).drifted());
-    let with_new_node = |fleet: &Fleet, age| trial(fleet.clone(), json!({})).host("new", |claim| claim.age(age));
+    let with_new_node = |fleet: &Fleet, age| running(fleet.clone()).host("new", |claim| claim.age(age));
     assert_eq!([secs(59), secs(60)].map(|age| starts(&with_new_node(&marking(), age))), ["", "a b c"]);
     assert_eq!([secs(59), secs(60)].map(|age| budgets(&only_step(&with_new_node(&drifting, age))).concat()), ["0", "3"]);
 }
@@ -71,7 +79,7 @@ fn the_first_node_of_a_window_proves_the_image_although_it_is_out_of_time() {
     let pressed = |since| crowd(failing(since).old_claim(|claim| claim.age(days(13))));
     assert_eq!([mins(6), mins(14)].map(|since| check(&pressed(since)).contains(DRAINS)), [false, false]);
     assert_tells(&pressed(mins(6)).proven(), &[DRAINS, "SafeguardYielded", "DaemonSet shop/agent"]);
-    assert_tells(&trial(pressed(mins(6)), json!({"failure": "it fails", "since": ago(mins(30))})), &[DRAINS]);
+    assert_tells(&halted(pressed(mins(6)), mins(30)), &[DRAINS]);
 }
 
 #[test]
@@ -83,15 +91,35 @@ fn at_the_last_attempt_a_daemon_set_gets_all_time_that_is_left() {
 
 #[test]
 fn an_image_that_goes_bad_after_the_proof_stops_the_marks() {
-    let passed = trial(marking(), json!({"passed": true})).host("good", |claim| claim.age(mins(30))).agent("node-good", "True");
+    let pass = json!({"at": ago(mins(30)), "scope": "workloads", "nodes": agents_since(mins(40))});
+    let passed =
+        marking().canary(json!({"verdict": {"passed": pass}})).host("good", |claim| claim.age(mins(30))).agent("node-good", "True");
     let with_bad_node = |age| passed.clone().host("bad", |claim| claim.age(age)).agent("node-bad", "False");
     assert_eq!([mins(9), mins(10)].map(|age| starts(&with_bad_node(age))), ["a b c", ""]);
 }
 
 #[test]
 fn the_next_window_tries_one_node_and_so_does_a_corrected_image() {
-    let failed = |since| trial(marking().note(keys::LAST_ROTATION_AT, ago(days(4))), json!({"failure": "it fails", "since": ago(since)}));
+    let failed = |since| halted(marking(), since);
     assert_eq!([mins(30), days(4)].map(|since| starts(&failed(since))), ["", "a"]);
-    assert_eq!(starts(&failed(days(4)).proven()), "");
     assert_eq!(starts(&failed(mins(30)).host("bad", |claim| claim.age(mins(30)).drifted_since(mins(1)))), "a");
+}
+
+#[test]
+fn a_retry_that_brings_no_new_node_is_the_only_one_of_its_window() {
+    let halt = json!({"at": ago(days(4)), "why": "it fails", "cause": {"daemonSet": agents_since(days(4))}});
+    let run = json!({"claim": "old", "scope": "daemonSets", "nodes": agents_since(mins(10))});
+    assert_eq!(starts(&marking().canary(json!({"verdict": {"retrying": halt}, "run": run}))), "");
+}
+
+#[test]
+fn a_halt_ends_when_the_daemon_set_recovers() {
+    let with_agent = |ready| halted(marking(), mins(30)).host("new", |claim| claim.age(mins(30))).agent("node-new", ready);
+    assert_eq!(["False", "True"].map(|ready| starts(&with_agent(ready))), ["", "a"]);
+}
+
+#[test]
+fn a_failure_that_an_earlier_version_stored_still_halts_the_pool() {
+    let trial = json!({"since": ago(mins(40)), "daemonSets": ["shop/agent"], "hasWorkload": false, "failure": "it fails"});
+    assert_tells(&due().moved("web", "trial", trial), &["no start (new-nodes-bad): it fails"]);
 }

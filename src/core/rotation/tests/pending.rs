@@ -191,6 +191,7 @@ fn a_ready_surge_drains_the_old_node() {
     asks node-a, pods on node-b
     asks budgets in shop
     web: drain: Node node-b (provisioned) is Ready after 5m: NodeClaim a is deleted and drains
+      NodePool web: write noderotation.io/moved-workloads
       [begin a]
       [hold node-a] | instead: clean up
       note that b came for a
@@ -199,7 +200,7 @@ fn a_ready_surge_drains_the_old_node() {
       mark a draining from [Pending] | refused: SurgeRefused | instead: clean up | says log: the surge for NodeClaim a is Ready on Node node-b after 5m: draining
       [delete the placeholder]
       delete claim a (uid-a) | gone is fine | refused: DeleteRefused | instead: clean up
-      wakes 2026-12-02T03:10:01Z
+      wakes 2026-12-02T03:01:00Z
     ");
 }
 

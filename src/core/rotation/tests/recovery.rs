@@ -26,7 +26,14 @@ impl Fleet {
     /// The record of a pool with the drain of `old`, before which `db` had so many Ready Pods.
     pub fn drained(self, pool: &str, ready: usize, entry: Value) -> Self {
         let drained = json!({"since": ago(mins(30)), "workloads": [[["shop", "StatefulSet", "db", [1, ""]], ready]]});
-        let record = json!({"drains": {"old": merged(drained, &entry)}});
+        self.moved(pool, "drains", json!({"old": merged(drained, &entry)}))
+    }
+
+    /// Replaces one field in the record of moved workloads.
+    pub fn moved(self, pool: &str, field: &str, value: Value) -> Self {
+        let stored = self.get(Kind::NodePool, pool)["metadata"]["annotations"][keys::MOVED].clone();
+        let mut record: Value = serde_json::from_str(stored.as_str().unwrap_or("{}")).unwrap();
+        record[field] = value;
         self.change(Kind::NodePool, pool, |pool| pool.note(keys::MOVED, record.to_string()))
     }
 
@@ -43,7 +50,7 @@ impl Fleet {
     /// The record of a pool in which `db` came back so long ago from a drain, before which it had two Pods.
     pub fn in_doubt(self, pool: &str, since: TimeDelta) -> Self {
         let earlier = json!({"workload": ["shop", "StatefulSet", "db", [1, ""]], "pods": 2, "at": ago(since), "inDoubt": true});
-        self.change(Kind::NodePool, pool, |pool| pool.note(keys::MOVED, json!({"earlier": [earlier]}).to_string()))
+        self.moved(pool, "drains", json!({})).moved(pool, "earlier", json!([earlier]))
     }
 
     /// Adds the Pod of the DaemonSet `agent` on a node.

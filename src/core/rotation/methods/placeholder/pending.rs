@@ -26,8 +26,8 @@ use crate::{
         blockers::{blocker::Blocker, daemon_sets, node, table::Act, yielding},
         context::PoolContext,
         drain,
+        records::canary::Verdict,
         rollouts::{self, Record},
-        state::NewNodes,
         step::{Action, Command, OnLanded, Planned, Wait},
         surge::{
             self, dry_run, labels,
@@ -40,7 +40,7 @@ use crate::{
 };
 
 /// Returns the next step of a rotation that is waiting for its replacement node. A closed `gate` holds its drain.
-pub fn pending(context: &PoolContext<'_>, new_nodes: &NewNodes, claim: &NodeClaim, gate: Option<&Blocker>) -> Result<Command, Missing> {
+pub fn pending(context: &PoolContext<'_>, verdict: &Verdict, claim: &NodeClaim, gate: Option<&Blocker>) -> Result<Command, Missing> {
     if claim.is("DisruptionReason") {
         return Ok(left_to_karpenter(context, claim));
     }
@@ -92,14 +92,14 @@ pub fn pending(context: &PoolContext<'_>, new_nodes: &NewNodes, claim: &NodeClai
             let why = waiting.unwrap_or_else(|| "its container is starting".into());
             Ok(next.waiting(format!("the placeholder is bound to Node {node} and not Running: {why}")))
         }
-        PlaceholderState::Running { .. } => await_replacement(context, new_nodes, claim, size, next),
+        PlaceholderState::Running { .. } => await_replacement(context, verdict, claim, size, next),
     }
 }
 
 /// The placeholder runs.
 fn await_replacement(
     context: &PoolContext<'_>,
-    new_nodes: &NewNodes,
+    verdict: &Verdict,
     claim: &NodeClaim,
     size: Reservation,
     next: Command,
@@ -108,7 +108,7 @@ fn await_replacement(
         Replacement::Ready(node) => (node, None),
         Replacement::Unproven(node, hold) => {
             let attempt = (node.as_str(), started(context.now, &claim.metadata));
-            match daemon_sets::yields_to(context, new_nodes, claim, attempt)? {
+            match daemon_sets::yields_to(context, verdict, claim, attempt)? {
                 Some(urgency) => (node, Some(yielding::event(context, claim, &hold, urgency))),
                 None => return Ok(Command { wait: Wait::until(context.horizon()), ..next }.waiting(hold.detail)),
             }

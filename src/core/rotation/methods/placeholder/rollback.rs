@@ -73,9 +73,9 @@ pub fn rollback(context: &PoolContext<'_>, claim: &NodeClaim, cause: Cause<'_>) 
             ..Command::new(Action::Release, format!("leaves NodeClaim {name} alone: {why}"))
         });
     }
-    if matches!(cause, Cause::Timeout { .. })
+    if let Cause::Timeout { gate, .. } = cause
         && record.is_none()
-        && let Some(hold) = wait_for_workload(context, claim)?
+        && let Some(hold) = wait_for_workload(context, claim, gate)?
     {
         // The new node stays for the next attempt, which begins as soon as the wait is over.
         return Ok(leave(context, claim, &format!("its replacement is Ready, but {}", hold.detail)));
@@ -129,9 +129,12 @@ fn note_cause(context: &PoolContext<'_>, claim: &NodeClaim, why: &str) -> Option
 }
 
 /// The wait for Pods elsewhere, if nothing else keeps the node from its drain. The attempt itself has not failed then.
-fn wait_for_workload(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
+fn wait_for_workload(context: &PoolContext<'_>, claim: &NodeClaim, gate: Option<&Blocker>) -> Result<Option<Blocker>, Missing> {
     if !matches!(replacement::of(context, claim)?, Replacement::Ready(_)) {
         return Ok(None);
+    }
+    if let Some(brief) = gate.filter(|gate| node::is_brief(context, claim, gate)) {
+        return Ok(Some(brief.clone()));
     }
     let is_for_workload = |hold: &Blocker| matches!(hold.code.row().check, Some(Check::Workloads | Check::Services));
     Ok(node::veto(context, claim, Act::Drain)?.filter(|hold| is_for_workload(hold) || node::is_brief(context, claim, hold)))

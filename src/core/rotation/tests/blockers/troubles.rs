@@ -1,6 +1,7 @@
 //! For each blocker, the change of a cluster that brings it upon the node `a` of the pool `web`.
 
 use super::super::{
+    canary::{passed, run},
     recovery::{just_gone, overdue},
     services::over_limit,
     *,
@@ -10,6 +11,11 @@ use crate::{
     rotation::blockers::table::BlockerCode,
     view::{Answer, Need, Volume},
 };
+
+/// A second slot, unless the NodePool is replaced by marks.
+fn with_slots(fleet: Fleet) -> Fleet {
+    if fleet.policies["weekly"]["spec"]["surge"]["by"].is_null() { fleet.surge("maxSurge", json!(2)) } else { fleet }
+}
 
 #[allow(clippy::too_many_lines, reason = "one arm for each blocker")]
 pub fn add(fleet: Fleet, code: BlockerCode) -> Fleet {
@@ -89,6 +95,11 @@ pub fn add(fleet: Fleet, code: BlockerCode) -> Fleet {
         BlockerCode::WorkloadUnknown => over_limit(fleet.serving("node-a")),
         BlockerCode::LastPods => {
             fleet.other_pool("other", mins(20)).serving("node-a").unready("node-x", hours(1)).in_doubt("other", mins(1))
+        }
+        BlockerCode::CanaryPending => {
+            let canary = merged(passed("daemonSets"), &json!({"run": run("x", "workloads")}));
+            let starting = fleet.host("new", |claim| claim.age(mins(2))).agent("node-new", "False");
+            with_slots(starting).serving("node-a").canary(canary)
         }
         BlockerCode::DaemonSetNotReady => {
             fleet.proven().surge("settleTimeout", json!("1m")).agent("node-a", "True").agent("node-b", "False")

@@ -1,0 +1,48 @@
+//! The blockers that follow from the state of the canary.
+
+use super::{blocker::Blocker, table::BlockerCode};
+use crate::{
+    api::{karpenter::NodeClaim, keys},
+    rotation::{
+        context::PoolContext,
+        records::canary::{Scope, Verdict},
+        recovery::new_nodes,
+        state::Recovery,
+    },
+    view::Missing,
+};
+
+/// Returns the gate of a halted NodePool.
+pub fn halt(recovery: &Recovery) -> Option<Blocker> {
+    let Verdict::Halted(halt) = &recovery.canary.verdict else { return None };
+    Some(Blocker::new(BlockerCode::NewNodesBad, &halt.why))
+}
+
+/// Returns the reason why this rotation in flight can't drain yet, although the NodePool has no gate against it.
+pub fn against_drain(context: &PoolContext<'_>, recovery: &Recovery, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
+    let started = claim.metadata.stamp(keys::STARTED_AT).time();
+    let is_own_run = recovery.canary.run.as_ref().is_some_and(|run| run.claim == claim.metadata.name);
+    match &recovery.canary.verdict {
+        // The retry is for a node that is launched after the halt.
+        Verdict::Retrying(halt) if started.is_some_and(|started| started < halt.at) => {
+            Ok(Some(Blocker::new(BlockerCode::NewNodesBad, &halt.why)))
+        }
+        _ if context.has_several() && is_running(recovery) && !is_own_run => wait(context, recovery, claim),
+        _ => Ok(None),
+    }
+}
+
+/// Whether the result of a canary is still to come. Drains whose workloads are recovering count, too.
+pub fn is_running(recovery: &Recovery) -> bool {
+    recovery.canary.run.is_some() || recovery.settling > 0
+}
+
+/// Returns the wait of this node for another one that is the canary. `None` if it needs no canary, or a halt decides.
+pub fn wait(context: &PoolContext<'_>, recovery: &Recovery, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
+    let must_wait = match &recovery.canary.verdict {
+        Verdict::Untested | Verdict::Retrying(_) => true,
+        Verdict::Passed(pass) => pass.scope == Scope::DaemonSets && new_nodes::scope_of(context, claim)? == Scope::Workloads,
+        Verdict::Halted(_) => false,
+    };
+    Ok(must_wait.then(|| Blocker::new(BlockerCode::CanaryPending, "another node is the canary, and has not passed yet")))
+}

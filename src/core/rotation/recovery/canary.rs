@@ -1,0 +1,253 @@
+//! Finds the events of the canary's state machine, for placeholders, marks and drift alike. `records::canary` has the
+//! transitions, and `slots::canary` and `blockers::canary` the consequences.
+
+use chrono::{SubsecRound, TimeDelta};
+
+use super::{
+    baseline, losses,
+    new_nodes::{self, Health},
+    protection,
+};
+use crate::{
+    api::{
+        karpenter::NodeClaim,
+        keys,
+        marks::Marks,
+        state::{Due, State},
+        time::{Time, later},
+    },
+    effect::Ended,
+    pods::node_of,
+    policy::Way,
+    rotation::{
+        blockers::yielding,
+        context::PoolContext,
+        drain,
+        records::{
+            Baseline,
+            canary::{Canary, Cause, Event, Halt, NewNodes, Pass, Run, Scope, Verdict},
+            moved::Moved,
+        },
+        state::{Change, Recovery, Transition},
+        surge::pod::placeholder_of,
+    },
+    view::Missing,
+};
+
+/// In a long window, an older drain says nothing about the present AMI.
+const VALID_FOR: TimeDelta = TimeDelta::hours(6);
+
+type Found = Result<Option<Event>, Missing>;
+
+/// The NodePool as this pass finds it, with the canary after the events so far.
+struct Seen<'a> {
+    context: &'a PoolContext<'a>,
+    marks: &'a Marks,
+    transitions: &'a [Transition],
+    recovery: &'a Recovery,
+}
+
+/// Returns the stored state. Earlier versions stored only a failed DaemonSet, and their lost workloads halt the NodePool again.
+pub fn stored(context: &PoolContext<'_>) -> Canary {
+    let moved = &context.stored.moved;
+    let mut canary = moved.canary.clone();
+    if let Some(trial) = &moved.trial
+        && let Some(why) = trial.failure.clone()
+    {
+        let at = stamp(context, keys::LAST_ROTATION_AT).into_iter().fold(trial.since, Time::max);
+        let cause = Cause::DaemonSet(NewNodes { since: trial.since, daemon_sets: trial.daemon_sets.clone() });
+        canary = canary.after(Event::Failed(Halt { at, why, cause }));
+    }
+    // A time from a wrong clock would prevent every retry.
+    if let Verdict::Halted(halt) | Verdict::Retrying(halt) = &mut canary.verdict
+        && halt.at > context.horizon()
+    {
+        halt.at = context.now.trunc_subsecs(0);
+    }
+    canary
+}
+
+/// Returns the state under `settleTimeout: 0s`. Nothing is checked or stored, so any success in this window is a pass.
+pub fn unchecked(context: &PoolContext<'_>, transitions: &[Transition]) -> Canary {
+    let has_just_succeeded = transitions.iter().any(|transition| transition.change == Change::Ended(Ended::Success));
+    let has_succeeded = stamp(context, keys::LAST_ROTATION_AT) > stamp(context, keys::LAST_FAILURE_AT).max(Some(recent(context)));
+    let nodes = NewNodes { since: context.now, daemon_sets: [].into() };
+    let passed = Verdict::Passed(Pass { at: context.now, scope: Scope::Workloads, nodes });
+    Canary { verdict: if has_just_succeeded || has_succeeded { passed } else { Verdict::Untested }, run: None }
+}
+
+/// Applies the events of this pass to the canary of `recovery`, which has followed all drains.
+pub fn advance(context: &PoolContext<'_>, marks: &Marks, transitions: &[Transition], recovery: &mut Recovery) -> Result<(), Missing> {
+    let in_order = [drift_started, run_ended, recovered, attempt_failed, later_node_failed, workloads_lost, doubted, retry_due];
+    for find in in_order {
+        let Some(event) = context.view.or_default(find(&Seen { context, marks, transitions, recovery }))? else { continue };
+        if let (Event::Passed { scope: Scope::Workloads, .. }, Some(run)) = (&event, &recovery.canary.run) {
+            acquit_drains(&mut recovery.moved, run);
+        }
+        recovery.canary = std::mem::take(&mut recovery.canary).after(event);
+    }
+    recovery.moved.canary = recovery.canary.clone();
+    recovery.moved.trial = None;
+    Ok(())
+}
+
+/// Makes one of these nodes the canary if one is needed. They are about to be marked or drained.
+pub fn start(context: &PoolContext<'_>, moved: &mut Moved, claims: &[&NodeClaim]) -> Result<(), Missing> {
+    for old in claims {
+        let attempt = old.metadata.stamp(keys::STARTED_AT).time().filter(|_| context.is_anchored(&old.metadata.name));
+        let nodes = new_nodes::replacing(context, old, attempt.unwrap_or(context.now.trunc_subsecs(0)))?;
+        let run = Run { claim: old.metadata.name.clone(), scope: new_nodes::scope_of(context, old)?, nodes };
+        moved.canary = std::mem::take(&mut moved.canary).after(Event::Started(run));
+    }
+    Ok(())
+}
+
+/// Returns the beginning of the time in which a drain says something about the present AMI.
+pub fn recent(context: &PoolContext<'_>) -> Time {
+    context.window().map_or(context.now, |window| window.start.max(later(context.now, -VALID_FOR)))
+}
+
+fn stamp(context: &PoolContext<'_>, key: &str) -> Option<Time> {
+    context.pool.metadata.stamp(key).time().filter(|at| *at <= context.horizon())
+}
+
+/// After a pass, earlier losses are no longer blamed on the AMI, and moved Pods get their usual time to start.
+fn acquit_drains(moved: &mut Moved, run: &Run) {
+    for drained in moved.drains.values_mut() {
+        drained.is_canary = false;
+        if let Some(overdue) = drained.overdue.as_mut().filter(|_| drained.since <= run.nodes.since) {
+            overdue.in_a_row = false;
+            overdue.is_losing = false;
+        }
+    }
+}
+
+/// Karpenter may have launched the replacement some passes ago. If the old node is gone, another drifted one stands in for it.
+fn drift_started(&Seen { context, transitions, recovery, .. }: &Seen<'_>) -> Found {
+    let is_start = |transition: &&Transition| transition.change == Change::Started && transition.mark.due == Due::Drift;
+    let is_needed = recovery.canary.run.is_none() && !recovery.canary.verdict.covers(Scope::Workloads);
+    let Some(Transition { claim, .. }) = transitions.iter().find(is_start).filter(|_| is_needed) else { return Ok(None) };
+    let Some(old) = context.claim(claim).into_iter().chain(context.drifted()).find(|old| !old.metadata.is_deleting()) else {
+        return Ok(None);
+    };
+    let scope = if recovery.moved.drains.contains_key(claim) { Scope::Workloads } else { Scope::DaemonSets };
+    let nodes = new_nodes::replacing(context, old, baseline::earliest_unseen(context).max(recent(context)))?;
+    Ok(Some(Event::Started(Run { claim: claim.clone(), scope, nodes })))
+}
+
+/// How far the workloads of the canary have come.
+enum Progress {
+    Recovering,
+    Recovered,
+    /// They are lost, or the drain hangs before it has moved them.
+    Unknown,
+}
+
+fn run_ended(seen: &Seen<'_>) -> Found {
+    let Seen { context, marks, recovery, .. } = seen;
+    let Some(run) = &recovery.canary.run else { return Ok(None) };
+    let at = context.now.trunc_subsecs(0);
+    let health = new_nodes::health(context, &run.nodes, run.scope)?;
+    if let Health::Failed(halt) = health {
+        return Ok(Some(Event::Failed(halt)));
+    }
+    if !context.view.has_drain_begun(&run.claim) {
+        let is_in_flight = context.is_anchored(&run.claim) || marks.has_in_flight(&run.claim);
+        return Ok((!is_in_flight).then_some(Event::Abandoned));
+    }
+    Ok(match (progress(seen, &run.claim)?, health) {
+        (Progress::Recovering, _) | (_, Health::Starting) => None,
+        (Progress::Recovered, Health::Healthy(scope)) => Some(Event::Passed { at, scope }),
+        (Progress::Recovered | Progress::Unknown, _) => Some(Event::Inconclusive { at }),
+    })
+}
+
+/// The old node need not be gone: its Pods may take an hour to terminate.
+fn progress(&Seen { context, recovery, .. }: &Seen<'_>, claim: &str) -> Result<Progress, Missing> {
+    let Some(drained) = recovery.moved.drains.get(claim) else { return Ok(Progress::Recovered) };
+    if let Some(overdue) = drained.overdue {
+        return Ok(if overdue.is_evidence() { Progress::Unknown } else { Progress::Recovered });
+    }
+    let is_absent =
+        |baseline: &Baseline| recovery.absent.iter().any(|absence| absence.workload == baseline.workload && !absence.is_overdue());
+    let baselines = Vec::from_iter(Baseline::all_of(claim, drained));
+    if baselines.iter().any(is_absent) {
+        return Ok(Progress::Recovering);
+    }
+    let moved = Missing::all(baselines.iter().map(|baseline| context.view.or_default(protection::has_moved(context, baseline))))?;
+    Ok(match context.claim(claim) {
+        _ if !moved.contains(&false) => Progress::Recovered,
+        Some(old) if !drain::is_overlong(context, old) => Progress::Recovering,
+        Some(_) | None => Progress::Unknown,
+    })
+}
+
+fn recovered(&Seen { context, recovery, .. }: &Seen<'_>) -> Found {
+    let has_recovered = match recovery.canary.verdict.halt().map(|halt| &halt.cause) {
+        None => false,
+        Some(Cause::Workloads) => losses::in_a_row(&recovery.moved).next().is_none(),
+        Some(Cause::DaemonSet(nodes)) => matches!(new_nodes::health(context, nodes, Scope::DaemonSets)?, Health::Healthy(_)),
+    };
+    Ok(has_recovered.then_some(Event::Recovered))
+}
+
+/// A placeholder's node is checked before the drain. The rollback deletes it, so its failure is noted at the timeout.
+fn attempt_failed(&Seen { context, .. }: &Seen<'_>) -> Found {
+    let timeout = context.settings().ready_timeout;
+    let timed_out = context.anchored().filter(|old| State::of(&old.metadata) == State::Pending).find_map(|old| {
+        let started = old.metadata.stamp(keys::STARTED_AT).time().filter(|started| context.now - *started > timeout)?;
+        let node = node_of(placeholder_of(context.view, &old.metadata.name)?)?;
+        let new = context.claim_on(node).filter(|new| new.metadata.creation_timestamp >= Some(started))?;
+        // A node that came late is no bad one.
+        new_nodes::is_ready_for(context, node, context.settings().settle_timeout.min(timeout / 3)).then_some((old, new, node))
+    });
+    let Some((old, new, node)) = timed_out else { return Ok(None) };
+    let nodes = new_nodes::replacing(context, old, context.now)?;
+    Ok(new_nodes::unready(context, &nodes, node)?.map(|daemon_set| Event::Failed(new_nodes::halt(context, &nodes, daemon_set, new))))
+}
+
+/// The AMI may change in the middle of a window. A single placeholder needs no such watch: it checks its own node.
+fn later_node_failed(&Seen { context, recovery, .. }: &Seen<'_>) -> Found {
+    let Verdict::Passed(pass) = &recovery.canary.verdict else { return Ok(None) };
+    let settings = context.settings();
+    let replaces_several = context.max_surge() > 1 || settings.by == Way::Karpenter || settings.drift_in_windows;
+    let has_work = context.census.as_ref().is_some_and(|census| census.due > 0);
+    if !replaces_several || !has_work || is_outdated(context, pass) {
+        return Ok(None);
+    }
+    Ok(new_nodes::later_failure(context, &pass.nodes)?.map(Event::Failed))
+}
+
+fn workloads_lost(&Seen { context, recovery, .. }: &Seen<'_>) -> Found {
+    let row = || losses::in_a_row(&recovery.moved);
+    let Some(at) = row().map(|(_, overdue)| overdue.at).max() else { return Ok(None) };
+    let why = losses::reason_to_halt(recovery);
+    let halts = match recovery.canary.verdict.halt() {
+        Some(halt) => row().any(|(drained, overdue)| halt.at <= drained.since && halt.at < overdue.at),
+        // A second canary would cost the nodes that are out of time their last window.
+        None => why.is_some() || (at >= recent(context) && yielding::is_any_out_of_time(context)?),
+    };
+    let why = why.unwrap_or_else(|| "moved workloads have not recovered after the last drain".into());
+    Ok(halts.then_some(Event::Failed(Halt { at, why, cause: Cause::Workloads })))
+}
+
+fn doubted(&Seen { context, transitions, recovery, .. }: &Seen<'_>) -> Found {
+    let Verdict::Passed(pass) = &recovery.canary.verdict else { return Ok(None) };
+    let has_just_failed = transitions.iter().any(|transition| matches!(transition.change, Change::Failed(_)));
+    let has_failed = has_just_failed || stamp(context, keys::LAST_FAILURE_AT) >= Some(pass.at);
+    let has_lost_workloads = losses::in_a_row(&recovery.moved).next().is_some();
+    Ok((has_failed || has_lost_workloads || is_outdated(context, pass)).then_some(Event::Doubted))
+}
+
+/// Whether a pass is too old. It lasts for the rotations that are in flight when its window closes.
+fn is_outdated(context: &PoolContext<'_>, pass: &Pass) -> bool {
+    let last_confirmed = stamp(context, keys::LAST_ROTATION_AT).into_iter().fold(pass.nodes.since, Time::max);
+    let is_finishing = context.window().is_none() && context.anchored().any(|claim| !claim.metadata.is_deleting());
+    pass.at > context.horizon() || (last_confirmed < recent(context) && !is_finishing)
+}
+
+fn retry_due(&Seen { context, recovery, .. }: &Seen<'_>) -> Found {
+    let Verdict::Halted(halt) = &recovery.canary.verdict else { return Ok(None) };
+    let has_ami_changed = context.drifted().any(|claim| claim.drifted_at() > Some(halt.at));
+    Ok((halt.at < recent(context) || has_ami_changed).then_some(Event::RetryDue))
+}

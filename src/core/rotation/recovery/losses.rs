@@ -1,0 +1,54 @@
+//! The drains in a row that have lost workloads. They are the evidence for a halt, until a later drain succeeds.
+
+use std::collections::BTreeSet;
+
+use crate::{
+    api::{line::first_of, time::Time},
+    pods::workload::Workload,
+    rotation::{
+        records::moved::{Drained, Moved, Overdue},
+        state::Recovery,
+    },
+};
+
+/// After so many bad drains in a row, the NodePool halts.
+const IN_A_ROW: usize = 2;
+
+/// Returns the drains that count as evidence against new nodes.
+pub fn in_a_row(moved: &Moved) -> impl Iterator<Item = (&Drained, Overdue)> {
+    moved.drains.values().filter_map(|drained| Some((drained, drained.overdue.filter(Overdue::is_evidence)?)))
+}
+
+/// Returns the reason for a halt, if there are enough such drains.
+pub fn reason_to_halt(recovery: &Recovery) -> Option<String> {
+    let is_lost = |workload: &&Workload| recovery.overdue().any(|absence| absence.workload == **workload);
+    let losing = || in_a_row(&recovery.moved).filter(|(_, overdue)| overdue.is_losing);
+    let lost: BTreeSet<&Workload> = losing().flat_map(|(drained, _)| drained.whole_before()).filter(is_lost).collect();
+    if in_a_row(&recovery.moved).filter(|(_, overdue)| overdue.in_a_row).count() >= IN_A_ROW {
+        Some("most moved workloads aren't back after two drains in a row".to_owned())
+    } else if losing().count() >= IN_A_ROW && lost.len() >= IN_A_ROW {
+        Some(format!("two drains in a row have lost workloads that were whole before: {}", first_of(lost, IN_A_ROW, [", "; 2])))
+    } else {
+        None
+    }
+}
+
+/// A drain whose workloads have recovered in this pass, or whose time for that is over.
+pub struct Finished {
+    pub claim: String,
+    pub since: Time,
+    pub overdue: Option<Overdue>,
+}
+
+/// Lets good drains end the row of the bad ones that began before them. An older drain may have had an older AMI.
+pub fn end_row(moved: &mut Moved, finished: &[Finished]) {
+    // Drains that finish in the same pass begin a new row.
+    let earlier = moved.drains.iter_mut().filter(|(claim, _)| finished.iter().all(|other| other.claim != **claim));
+    for (_, Drained { since, overdue, .. }) in earlier {
+        let Some(overdue) = overdue else { continue };
+        for later in finished.iter().filter(|later| *since <= later.since) {
+            overdue.in_a_row &= later.overdue.is_some_and(|later| later.in_a_row);
+            overdue.is_losing &= later.overdue.is_some_and(|later| later.is_losing);
+        }
+    }
+}

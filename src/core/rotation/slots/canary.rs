@@ -1,0 +1,94 @@
+//! Limits a NodePool to one node at a time until its canary has passed. A drain that hangs never takes the canary's turn.
+//! In a halted NodePool, the gate decides instead.
+
+use crate::{
+    api::{
+        karpenter::NodeClaim,
+        marks::{Mark, Phase},
+        time::Time,
+    },
+    rotation::{
+        blockers::canary::is_running,
+        context::PoolContext,
+        drain,
+        records::canary::{Scope, Verdict},
+        recovery::{canary, new_nodes},
+        slots::nodepool_budget,
+        state::PoolState,
+    },
+    view::Missing,
+};
+
+const ANY: usize = usize::MAX;
+/// The drifted nodes whose Pods are read, to see whether Karpenter's next choice can have a workload.
+const DRIFTED: usize = 100;
+
+pub fn for_placeholders(context: &PoolContext<'_>, state: &PoolState) -> usize {
+    if !state.recovery.canary.verdict.needs_canary() || context.max_surge() == 1 {
+        return ANY;
+    }
+    let is_hanging = |name: &str| context.claim(name).is_some_and(|claim| drain::is_overlong(context, claim));
+    let is_taken = is_running(&state.recovery) || context.anchors.iter().any(|anchor| !is_hanging(&anchor.claim));
+    usize::from(!is_taken)
+}
+
+pub fn for_marks(context: &PoolContext<'_>, state: &PoolState) -> usize {
+    if !state.recovery.canary.verdict.needs_canary() {
+        return ANY;
+    }
+    let is_taken = is_running(&state.recovery) || state.marks.marked().any(|mark| takes_turn(context, mark, mark.at));
+    usize::from(!is_taken)
+}
+
+/// Our NodePool disruption budget closes behind the canary. Otherwise Karpenter would take the next node when it is gone.
+pub fn for_drift(context: &PoolContext<'_>, state: &PoolState) -> Result<usize, Missing> {
+    if context.settings().settle_timeout.is_zero() || !does_drift_need_canary(context, &state.recovery.canary.verdict)? {
+        return Ok(ANY);
+    }
+    let has_begun = |mark: &Mark| mark.phase.attempt().is_some_and(|attempt| takes_turn(context, mark, attempt.begun));
+    let is_waiting = |claim: &str| state.marks.claims.get(claim).is_some_and(|mark| mark.phase == Phase::Marked);
+    // A canary that is only marked needs the budget itself.
+    let needs_budget = state.recovery.canary.run.as_ref().is_some_and(|run| is_waiting(&run.claim));
+    if (is_running(&state.recovery) && !needs_budget) || state.marks.claims.values().any(|mark| has_begun(mark)) {
+        return Ok(0);
+    }
+    let has_waiting_mark = state.marks.marked().any(|mark| mark.phase == Phase::Marked);
+    if !has_waiting_mark && context.drifted().next().is_none() {
+        return Ok(1);
+    }
+    // Other nodes use the budget, too. Drift can wait for the end of their drains, but a mark would time out.
+    let deleted = context.claims.iter().filter_map(|claim| claim.metadata.deletion_timestamp);
+    let draining = if has_waiting_mark { deleted.filter(|at| !drain::is_hanging(context, Some(*at))).count() } else { 0 };
+    Ok(1 + draining + nodepool_budget::lasting_users(context)?.len())
+}
+
+/// Whether a node with a workload is the canary or about to become it, while nodes without one can use all slots.
+pub fn is_taken_for_workloads(context: &PoolContext<'_>, state: &PoolState) -> Result<bool, Missing> {
+    if !has_passed_without_workload(&state.recovery.canary.verdict) {
+        return Ok(false);
+    }
+    let surging = context.anchored().filter(|claim| !claim.metadata.is_deleting());
+    Ok(is_running(&state.recovery) || has_workload(context, surging)?)
+}
+
+pub fn has_passed_without_workload(verdict: &Verdict) -> bool {
+    verdict.covers(Scope::DaemonSets) && !verdict.covers(Scope::Workloads)
+}
+
+/// Karpenter chooses among the drifted nodes, so one with a workload limits them all.
+fn does_drift_need_canary(context: &PoolContext<'_>, verdict: &Verdict) -> Result<bool, Missing> {
+    if !has_passed_without_workload(verdict) {
+        return Ok(verdict.needs_canary());
+    }
+    let mut next = Vec::from_iter(context.drifted().filter(|claim| !claim.metadata.is_deleting()));
+    next.sort_by_key(|claim| claim.drifted_at());
+    has_workload(context, next.into_iter().take(DRIFTED))
+}
+
+fn has_workload<'a>(context: &PoolContext<'_>, claims: impl Iterator<Item = &'a NodeClaim>) -> Result<bool, Missing> {
+    Ok(Missing::all(claims.map(|claim| new_nodes::scope_of(context, claim)))?.contains(&Scope::Workloads))
+}
+
+fn takes_turn(context: &PoolContext<'_>, mark: &Mark, begun: Time) -> bool {
+    begun >= canary::recent(context) && !drain::is_hanging(context, mark.phase.deleted())
+}

@@ -1,0 +1,228 @@
+//! The canary and the halt, as the starts and drains of a NodePool show them.
+
+use super::{
+    marks::{budgets, by_karpenter, starts},
+    recovery::LAST_MOMENT,
+    *,
+};
+use crate::{
+    effect::{Effect, PoolWrite},
+    rotation::records::{
+        canary::{Canary, Scope, Verdict},
+        moved::Moved,
+    },
+};
+
+impl Fleet {
+    pub fn canary(self, canary: Value) -> Self {
+        self.moved("web", "canary", canary)
+    }
+
+    /// Adds a Pod of a StatefulSet of this name.
+    pub fn running(self, workload: &str, node: &str, change: impl FnOnce(Object) -> Object) -> Self {
+        let owner = json!({"apiVersion": "apps/v1", "kind": "StatefulSet", "name": workload, "uid": workload, "controller": true});
+        let name = format!("{workload}-{}", self.objects.len());
+        let labelled = self.pod(&name, node, |pod| change(pod.label("app", workload)));
+        labelled.patch(Kind::Pod, &name, json!({"metadata": {"ownerReferences": [owner]}}))
+    }
+
+    /// Adds a due node with a workload of the same name.
+    fn with_workload(self, name: &str) -> Self {
+        self.hashed(name, |claim| claim).running(name, &format!("node-{name}"), |pod| pod)
+    }
+}
+
+pub fn passed(scope: &str) -> Value {
+    let nodes = json!({"since": ago(mins(25)), "daemonSets": []});
+    json!({"verdict": {"passed": {"at": ago(mins(20)), "scope": scope, "nodes": nodes}}})
+}
+
+pub fn run(claim: &str, scope: &str) -> Value {
+    json!({"claim": claim, "scope": scope, "nodes": {"since": ago(mins(8)), "daemonSets": ["shop/agent"]}})
+}
+
+/// The canary that the pass stores.
+fn stored(fleet: &Fleet) -> Canary {
+    let written = only_step(fleet).writes().fold(None, |last, planned| match &planned.effect {
+        Effect::Pool(_, PoolWrite::Note { key: keys::MOVED, to, .. }) => Some(to.clone().unwrap_or("{}".into())),
+        _ => last,
+    });
+    let before = || fleet.get(Kind::NodePool, "web")["metadata"]["annotations"][keys::MOVED].as_str().unwrap_or("{}").to_owned();
+    serde_json::from_str::<Moved>(&written.unwrap_or_else(before)).unwrap().canary
+}
+
+fn slots() -> Fleet {
+    fleet().surge("maxSurge", json!(3))
+}
+
+/// The entry of a drain that began that long ago, and moves the only Pod of this workload.
+fn drain_of(workload: &str, since: TimeDelta) -> Value {
+    json!({"since": ago(since), "workloads": [[["shop", "StatefulSet", workload, [1, ""]], 1]]})
+}
+
+/// The canary `old` has been draining for five minutes, with the new node `new`. `c` is due.
+fn canary_draining() -> Fleet {
+    let draining = slots().mirrored("old", mins(5)).claim("old", |claim| claim.state("draining").deleting(mins(5)));
+    let recorded = draining.canary(json!({"run": run("old", "workloads")})).moved("web", "drains", json!({"old": drain_of("db", mins(5))}));
+    recorded.host("new", |claim| claim.age(mins(7))).with_workload("c")
+}
+
+#[test]
+fn a_mark_a_drain_and_a_drift_each_begin_the_canary() {
+    let drifting =
+        fleet().setting("driftInWindows", json!(true)).claim("a", |claim| claim.age(days(1)).drifted().disrupted("Drifted", mins(1)));
+    for fleet in [by_karpenter().hashed("a", |claim| claim), surged(mins(5)), drifting] {
+        let scope = |fleet: &Fleet| stored(fleet).run.filter(|run| run.claim == "a").map(|run| run.scope);
+        assert_eq!(scope(&fleet), Some(Scope::DaemonSets));
+        assert_eq!(scope(&fleet.serving("node-a")), Some(Scope::Workloads));
+    }
+}
+
+#[test]
+fn the_canary_is_replaced_alone() {
+    let beside = slots().awaiting(mins(1)).placeholder("a", |pod| pod.on("node-b")).with_workload("c");
+    assert_eq!([beside.clone(), beside.proven()].map(|fleet| starts(&fleet)), ["", "placeholder c"]);
+}
+
+#[test]
+fn it_passes_when_its_workloads_have_recovered_on_a_new_node_although_the_old_node_is_still_there() {
+    let terminating = canary_draining().running("db", "node-old", |pod| pod.deleting(-hours(1)));
+    assert_eq!(starts(&terminating.clone().running("db", "node-new", |pod| pod.age(mins(4)))), "placeholder c");
+    for (case, fleet) in [
+        ("not evicted", canary_draining().running("db", "node-old", |pod| pod).running("other", "node-new", |pod| pod)),
+        ("no successor", terminating.clone().running("other", "node-new", |pod| pod)),
+        ("not Ready", terminating.clone().unready("node-new", mins(4)).running("other", "node-new", |pod| pod)),
+        ("on an old node", terminating.clone().running("db", "node-c", |pod| pod.age(mins(4)))),
+        ("DaemonSet starts", terminating.running("db", "node-new", |pod| pod.age(mins(4))).agent("node-new", "False")),
+    ] {
+        assert!(!stored(&fleet).verdict.covers(Scope::Workloads), "{case}");
+    }
+}
+
+#[test]
+fn a_canary_that_hangs_or_is_not_drained_after_all_frees_the_turn() {
+    let unmoved = canary_draining().running("db", "node-old", |pod| pod);
+    let hanging = unmoved.clone().change(Kind::NodeClaim, "old", |claim| claim.deleting(mins(30)));
+    let abandoned = slots().host("old", |claim| claim.age(days(1))).canary(json!({"run": run("old", "workloads")})).with_workload("c");
+    assert_eq!([unmoved, hanging, abandoned].map(|fleet| starts(&fleet)), ["", "placeholder c", "placeholder c"]);
+}
+
+#[test]
+fn a_canary_without_a_workload_opens_the_slots_only_for_nodes_without_one() {
+    let gone = |fleet: Fleet| fleet.canary(json!({"run": run("old", "daemonSets")})).host("new", |claim| claim.age(mins(7)));
+    let marking = gone(by_karpenter().surge("atOnce", json!(5)).budget("5")).with_workload("a").with_workload("b");
+    assert_eq!(starts(&marking.hashed("c", |claim| claim).hashed("d", |claim| claim)), "a c d");
+
+    let surging = gone(slots().awaiting(mins(1)).placeholder("a", |pod| pod.on("node-b"))).serving("node-a").with_workload("c");
+    assert_eq!(starts(&surging), "");
+    assert_eq!(starts(&surging.hashed("d", |claim| claim)), "placeholder d");
+
+    let drifting = gone(by_karpenter().setting("driftInWindows", json!(true))).host("x", |claim| claim.age(days(1)).drifted());
+    assert_eq!([drifting.clone(), drifting.serving("node-x")].map(|fleet| budgets(&only_step(&fleet)).concat()), ["3", "1"]);
+}
+
+#[test]
+fn a_rotation_in_flight_waits_for_the_canary_and_does_not_fail_for_that() {
+    let beside = |since| {
+        let ready = surged(since).surge("maxSurge", json!(3)).serving("node-a");
+        ready
+            .moved("web", "drains", json!({"old": merged(drain_of("cart", mins(5)), &json!({"ended": ago(mins(1))}))}))
+            .running("cart", "node-x", |pod| pod.age(mins(3)).condition("Ready", "False"))
+            .canary(json!({"run": run("old", "workloads")}))
+    };
+    assert_tells(&beside(mins(5)), &["the drain of a is held", "another node is the canary"]);
+    assert_tells(&beside(mins(16)), &["web: release: leaves NodeClaim a alone: its replacement is Ready, but another node is the canary"]);
+}
+
+#[test]
+fn a_pass_ends_with_its_window_a_failure_or_a_lost_workload() {
+    let has_passed = |fleet: Fleet| stored(&fleet).verdict.covers(Scope::Workloads);
+    let passed = slots().proven();
+    assert!(has_passed(passed.clone().note(keys::LAST_FAILURE_AT, ago(mins(21)))));
+    assert!(!has_passed(passed.clone().note(keys::LAST_FAILURE_AT, ago(mins(19)))));
+    assert!(!has_passed(passed.when(now() + days(3))));
+    assert!(!has_passed(losing(passed, &["one"])));
+}
+
+#[test]
+fn a_pass_lasts_for_the_rotations_in_flight_when_its_window_closes() {
+    let closed = |fleet: Fleet| {
+        fleet.proven().setting("maintenanceWindows", json!([{"timezone": "UTC", "days": ["Wed", "Sat"], "start": "00:00", "end": "02:59"}]))
+    };
+    assert_eq!([slots(), slots().awaiting(mins(5))].map(|fleet| stored(&closed(fleet)).verdict.covers(Scope::Workloads)), [false, true]);
+}
+
+/// Drains that began half an hour ago have each lost one of these workloads.
+fn losing(fleet: Fleet, workloads: &[&str]) -> Fleet {
+    let overdue = json!({"ended": ago(mins(25)), "overdue": {"at": ago(mins(15)), "moved": 1, "inARow": true, "isLosing": true}});
+    let drains = workloads.iter().map(|name| ((*name).to_owned(), merged(drain_of(name, mins(30)), &overdue)));
+    let crash = |fleet: Fleet, name: &&str| fleet.running(name, "node-bad", |pod| pod.age(mins(29)).condition("Ready", "False"));
+    workloads.iter().fold(fleet.moved("web", "drains", Value::Object(drains.collect())), crash)
+}
+
+/// Two lost workloads halted the NodePool a quarter of an hour ago.
+fn halted(fleet: Fleet) -> Fleet {
+    let fleet = losing(fleet, &["one", "two"]);
+    let canary = serde_json::to_value(stored(&fleet)).unwrap();
+    fleet.canary(canary)
+}
+
+/// Adds a drain that began that long ago, has just ended, and whose workload is Ready on the new node `new`.
+fn with_good_drain(fleet: Fleet, since: TimeDelta) -> Fleet {
+    let record: Value =
+        serde_json::from_str(fleet.get(Kind::NodePool, "web")["metadata"]["annotations"][keys::MOVED].as_str().unwrap()).unwrap();
+    let drains = merged(record["drains"].clone(), &json!({"old": drain_of("db", since)}));
+    fleet.moved("web", "drains", drains).host("new", |claim| claim.age(since)).running("db", "node-new", |pod| pod.age(mins(1)))
+}
+
+fn is_halted(fleet: &Fleet) -> bool {
+    matches!(stored(fleet).verdict, Verdict::Halted(_))
+}
+
+#[test]
+fn two_lost_workloads_halt_the_pool_and_one_does_so_only_if_a_node_is_out_of_time() {
+    let late = || due().old_claim(|claim| claim.age(LAST_MOMENT));
+    let fleets = [losing(due(), &["one", "two"]), losing(due(), &["one"]), losing(late(), &["one"])];
+    assert_eq!(fleets.map(|fleet| is_halted(&fleet)), [true, false, true]);
+}
+
+#[test]
+fn a_halt_holds_rotations_in_flight_whatever_max_surge_says_and_also_after_the_window() {
+    let closed = json!([{"timezone": "UTC", "days": ["Wed", "Sat"], "start": "00:00", "end": "02:59"}]);
+    let in_flight = halted(surged(mins(20)).surge("readyTimeout", json!("30m")));
+    for fleet in [in_flight.clone().surge("maxSurge", json!(3)), in_flight.clone(), in_flight.setting("maintenanceWindows", closed)] {
+        assert_tells(&fleet, &["the drain of a is held (new-nodes-bad)"]);
+    }
+}
+
+#[test]
+fn a_drain_that_began_before_the_losses_neither_prevents_nor_lifts_a_halt() {
+    assert!(is_halted(&with_good_drain(losing(due(), &["one", "two"]), mins(50))));
+    assert!(is_halted(&with_good_drain(halted(due()), mins(50))));
+    assert!(is_halted(&with_good_drain(halted(due()), mins(20))));
+    assert!(!is_halted(&with_good_drain(losing(due(), &["one", "two"]), mins(20))));
+}
+
+#[test]
+fn a_halt_ends_when_all_affected_workloads_are_gone_or_a_later_canary_passes() {
+    let without = |fleet: Fleet, workload: &str| {
+        let pod = fleet.objects.keys().find(|(kind, name)| *kind == Kind::Pod && name.starts_with(workload)).unwrap().1.clone();
+        fleet.without(Kind::Pod, &pod)
+    };
+    assert!(is_halted(&without(halted(due()), "one")));
+    assert_eq!(starts(&without(without(halted(due()), "one"), "two")), "placeholder a");
+
+    let halt = serde_json::to_value(stored(&halted(due()))).unwrap();
+    let after = |scope| with_good_drain(halted(due()), mins(7)).canary(merged(halt.clone(), &json!({"run": run("old", scope)})));
+    assert!(stored(&after("workloads")).verdict.covers(Scope::Workloads));
+    assert!(is_halted(&after("daemonSets")));
+}
+
+#[test]
+fn the_next_window_retries_one_node_and_halts_again_if_that_loses_a_workload() {
+    let next_window = halted(due()).when(now() + days(3));
+    assert_tells(&next_window, &["web: start:", "Warning NewNodesBad"]);
+
+    let retrying = json!({"verdict": {"retrying": {"at": ago(days(4)), "why": "lost", "cause": "workloads"}}});
+    assert!(is_halted(&losing(due(), &["one"]).canary(retrying)));
+}

@@ -9,6 +9,7 @@ use super::{
 };
 use crate::{
     api::{events::Reason, karpenter::NodeClaim, keys, time::to_annotation},
+    policy::Way,
     rotation::{context::PoolContext, notice::Notice, rollouts, state::Recovery},
     view::Missing,
 };
@@ -103,6 +104,16 @@ pub fn drain_ends(claim: &NodeClaim, hold: &Blocker) -> bool {
 /// Whether moved Pods hold the node for a moment. Nobody needs a warning about that.
 pub fn is_brief(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> bool {
     hold.code.row().shown == Shown::Quiet || pods::is_by_moved_pods(context, claim, hold)
+}
+
+/// Returns the row that decides how long a start waits for this hold. A brief one has stricter rows than its own.
+pub fn row_of_wait(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> BlockerCode {
+    match context.settings().by {
+        _ if !is_brief(context, claim, hold) => hold.code,
+        Way::Karpenter => BlockerCode::MovedByMarks,
+        Way::Placeholder if context.has_several() && !context.anchors.is_empty() => BlockerCode::OtherSlots,
+        Way::Placeholder => hold.code,
+    }
 }
 
 /// The hold as people see it.

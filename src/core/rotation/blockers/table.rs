@@ -224,6 +224,10 @@ blockers! {
     AlreadyDrifted, "The node is drifted, and needs no mark", Karpenter, [Start], To(&[LastChance], Lifted), Soon, None, NOTHING;
     Disrupting, "Karpenter is replacing the node", Quiet, [Start, Drain], Never, Soon, None, NOTHING;
     OwnDrains, "Nodes in flight use up a PodDisruptionBudget", Quiet, [Start], To(&[Requested, LastChance], Lifted), Soon, None, NOTHING;
+    // Many drains behind one PodDisruptionBudget would outlast their grace periods.
+    OtherSlots, "Rotations in other slots use up a PodDisruptionBudget", Quiet, [Start], To(&[Backlog], Lifted), Soon, None, NOTHING;
+    // A mark is quicker than a placeholder, even after this wait.
+    MovedByMarks, "With `by: Karpenter`, moved Pods use up a PodDisruptionBudget", Quiet, [Start], Never, Soon, None, NOTHING;
 
     NotByKarpenter, "The policy lacks `by: Karpenter`", Quiet, [KeepMark, GoByMarks], Never, ByChoice, None, NOTHING;
     MarksIgnored, "Karpenter ignores marks", Quiet, [KeepMark, GoByMarks], Never, ByItself, None, "See [MarkIgnored](#noderotationmarkignored)";

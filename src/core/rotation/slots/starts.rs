@@ -17,7 +17,7 @@ use crate::{
             self,
             blocker::Blocker,
             services,
-            table::{Act, BlockerCode, Urgency},
+            table::{Act, BlockerCode},
             yielding,
         },
         context::PoolContext,
@@ -147,11 +147,9 @@ impl<'a> Slots<'a> {
         Ok(Ok(queues.then(|| force_expected(context, claim))))
     }
 
-    /// Many drains behind one budget would outlast their grace periods, so a further slot waits until the last moment.
+    /// Whether the node waits for a PodDisruptionBudget that it shares. `code` is its row unless other slots are in use.
     fn can_wait(&self, claim: &NodeClaim, code: BlockerCode) -> Result<bool, Missing> {
-        if self.is_beside_placeholders() {
-            return Ok(!yielding::has(self.context, claim, Urgency::Backlog)?);
-        }
+        let code = if self.is_beside_placeholders() { BlockerCode::OtherSlots } else { code };
         Ok(yielding::to(self.context, claim, code)?.is_none())
     }
 

@@ -41,7 +41,7 @@ use crate::{
             blocker::Blocker,
             node::{self, TOGETHER},
             pods, pool, replacement,
-            table::{Act, BlockerCode, Urgency},
+            table::{Act, BlockerCode},
             urgency, yielding,
         },
         context::PoolContext,
@@ -181,11 +181,8 @@ pub fn choose(
 }
 
 fn choose_held(context: &PoolContext<'_>, claim: &NodeClaim, hold: Blocker) -> Result<Choice, Missing> {
-    // Marks are quicker than the placeholder, even if they must wait for our own drains.
-    let is_marked_soon = || context.settings().by == Way::Karpenter && node::is_brief(context, claim, &hold);
-    let is_behind_other_slots = context.has_several() && !context.anchors.is_empty() && node::is_brief(context, claim, &hold);
-    let waits_for_slots = is_behind_other_slots && !yielding::has(context, claim, Urgency::Backlog)?;
-    if node::yields(context, claim, &hold)? && !is_marked_soon() && !waits_for_slots {
+    let wait = node::row_of_wait(context, claim, &hold);
+    if node::yields(context, claim, &hold)? && yielding::to(context, claim, wait)?.is_some() {
         return Ok(Choice::Held(hold));
     }
     Ok(Choice::Skip(node::reported(context, claim, hold)))

@@ -17,6 +17,28 @@ fn with_slots(fleet: Fleet) -> Fleet {
     if fleet.policies["weekly"]["spec"]["surge"]["by"].is_null() { fleet.surge("maxSurge", json!(2)) } else { fleet }
 }
 
+/// Adds a rotation of `x` beside any of `a`, unless the NodePool is replaced by marks.
+fn in_another_slot(fleet: Fleet, change: impl FnOnce(Object) -> Object) -> Fleet {
+    if !fleet.policies["weekly"]["spec"]["surge"]["by"].is_null() {
+        return fleet;
+    }
+    let has_anchor = fleet.get(Kind::NodePool, "web")["metadata"]["annotations"][keys::ACTIVE_ROTATION].is_string();
+    let fleet = with_slots(fleet).claim("x", change);
+    if has_anchor { fleet.note(keys::FURTHER_ROTATIONS, r#"[{"claim": "x"}]"#) } else { fleet.anchored("x") }
+}
+
+/// The budget of `db` is used up by a Pod that a drain has just moved, unless `a` is in flight already.
+fn moved_by_a_mark(fleet: Fleet) -> Fleet {
+    let annotations = fleet.get(Kind::NodePool, "web")["metadata"]["annotations"].clone();
+    if annotations[keys::ACTIVE_ROTATION].is_string() || annotations[keys::MARKS].is_string() {
+        return fleet;
+    }
+    let moved = fleet.serving("node-a").mostly_elsewhere().unready("node-x", secs(10)).drained("web", 5, just_gone());
+    let mut moved = moved.note(keys::LAST_ROTATION_AT, ago(secs(30))).allowing(0);
+    merge(moved.budgets.last_mut().unwrap(), &json!({"status": {"currentHealthy": 4, "desiredHealthy": 4, "expectedPods": 5}}));
+    moved
+}
+
 #[allow(clippy::too_many_lines, reason = "one arm for each blocker")]
 pub fn add(fleet: Fleet, code: BlockerCode) -> Fleet {
     let pool = |fleet: Fleet, patch: Value| fleet.patch(Kind::NodePool, "web", patch);
@@ -130,6 +152,11 @@ pub fn add(fleet: Fleet, code: BlockerCode) -> Fleet {
                 .allowing(1)
                 .old_claim(|claim| claim.note(keys::HASH_VERSION, "v2"))
         }
+        BlockerCode::OtherSlots => {
+            let sharing = fleet.proven().serving("node-x").serving("node-a").mostly_elsewhere().allowing(1);
+            in_another_slot(sharing, |claim| claim.state("draining").deleting(mins(1)))
+        }
+        BlockerCode::MovedByMarks => moved_by_a_mark(by_karpenter(fleet).proven()),
         BlockerCode::NotByKarpenter => fleet.setting("surge", json!({})),
         BlockerCode::MarksIgnored => {
             let stored = fleet.get(Kind::NodePool, "web")["metadata"]["annotations"][keys::MARKS].clone();

@@ -160,6 +160,21 @@ fn a_shortage_in_one_zone_lets_the_other_go_on() {
 }
 
 #[test]
+fn a_shortage_all_night_leaves_only_the_nodes_of_its_zone() {
+    let night = night(&json!({"surge": {"maxSurge": 3}}), |scenario| {
+        scenario.model.register = 30..=30;
+        scenario.model.short_zone = Some("b".into());
+        // Its volumes keep each replacement in the zone of its node, and the nodes of that zone are the oldest.
+        scenario.pools[0].placed[0].workload.sticky = true;
+        scenario.pools[0].nodes.iter_mut().filter(|node| node.zone == 1).for_each(|node| node.created -= TimeDelta::hours(1));
+    });
+    night.until("03:10");
+    assert_eq!(night.outcomes(), [9, 2, 0], "one node of the zone at a time retries, after its backoff");
+    assert!(night.told("CapacityShortage", "topology.kubernetes.io/zone=b") > 0);
+    assert_eq!(night.pool().view.pools["web"].metadata.annotation(keys::LAST_FAILURE_AT), None);
+}
+
+#[test]
 fn small_pods_leave_a_large_one_its_room() {
     let night = night(&surge(6), |scenario| {
         scenario.pools[0].placed.clear();

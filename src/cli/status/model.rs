@@ -359,7 +359,7 @@ impl OfPool {
             window_missed: totals.window_missed,
             nodes_expired: totals.nodes_expired,
             last_rotation_at: stamp(keys::LAST_ROTATION_AT),
-            last_failure_at: stamp(keys::LAST_FAILURE_AT),
+            last_failure_at: stamp(keys::LAST_FAILURE_AT).max(stamp(keys::LAST_SHORTAGE_AT)),
             last_failure: view.pools.get(pool).and_then(|pool| LastFailure::of(&pool.metadata)),
             due: due.clone(),
         }

@@ -28,7 +28,7 @@ use crate::{
 };
 
 /// The worst is first.
-const TROUBLE: [Reason; 15] = [
+const TROUBLE: [Reason; 16] = [
     Reason::WorkloadNotBack,
     Reason::NewNodesBad,
     Reason::DrainStuck,
@@ -39,6 +39,7 @@ const TROUBLE: [Reason; 15] = [
     Reason::NodeUnjudged,
     Reason::PodFitsNoNewNode,
     Reason::NoLaunches,
+    Reason::CapacityShortage,
     Reason::QueryFailed,
     Reason::MarkIgnored,
     Reason::DriftNotHeld,

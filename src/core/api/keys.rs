@@ -36,6 +36,7 @@ keys! {
     FAILURES_COUNTED_AT = "noderotation.io/failures-counted-at", "NodePool", "RFC 3339", "`last-failure-at` before another rotation in flight failed. A later failure of this one is not counted yet.";
     FURTHER_ROTATIONS = "noderotation.io/further-rotations", "NodePool", "JSON", "With `maxSurge`: the anchors of the other rotations in flight, each with the same notes.";
     LAST_FAILURE_AT = "noderotation.io/last-failure-at", "NodePool", "RFC 3339", "Start of the pause after a failure.";
+    LAST_SHORTAGE_AT = "noderotation.io/last-shortage-at", "NodePool", "RFC 3339", "With `maxSurge`: when an attempt last failed for lack of capacity. That starts no pause.";
     LAST_FAILURE = "noderotation.io/last-failure", "NodePool", "JSON", "Why the last attempt by placeholder failed, for `status`.";
     REJECTIONS = "noderotation.io/rejections", "NodePool", "JSON", "Due NodeClaims for which the API server rejects a dry run, with the first errors, for `status`, `plan` and `nodes`. At most 16 KiB.";
     NO_NODE_AT = "noderotation.io/no-node-at", "NodePool", "RFC 3339", "When an attempt last failed without any new node. The next success removes it.";
@@ -68,6 +69,7 @@ keys! {
     STANDBY = "noderotation.io/standby", "Pod template", "`true`", "Set by the owner: a running Pod counts as Ready.";
     MOVED_AT = "noderotation.io/moved-at", "Pod template", "RFC 3339, digest", "Starts that rollout. The digest shows whether the owner has deployed since.";
     SHORTAGE = "noderotation.io/shortage", "NodeClaim", "`true`", "An attempt failed for lack of capacity.";
+    SHORTAGE_OF = "noderotation.io/shortage-of", "NodeClaim", "JSON", "With `maxSurge`: when that was, and the node labels that had no capacity.";
     ORIGINAL_CAPACITY_TYPE = "noderotation.io/original-capacity-type", "NodeClaim", "`spot`, `on-demand`", "It replaced a node of this type, which its own rotation tries first.";
     ROTATE_REQUESTED = "noderotation.io/rotate-requested", "NodeClaim", "RFC 3339", "Set by the operator: due from this time on, whatever its age.";
     SURGE_FOR = "noderotation.io/surge-for", "Pod, Node", "NodeClaim name", "The rotation that it belongs to.";

@@ -1,5 +1,5 @@
 //! The cause of a pool's last failed attempt. Its Event is gone after an hour, and people ask in the morning. No rotation
-//! depends on it.
+//! depends on the cause.
 
 use chrono::SubsecRound;
 use serde::{Deserialize, Serialize};
@@ -28,4 +28,9 @@ impl LastFailure {
         let Self { at, claim, why } = serde_json::from_str(pool.annotation(keys::LAST_FAILURE)?).ok()?;
         Some(Self::new(at, &claim, &why))
     }
+}
+
+/// Returns when the NodePool last counted a failed attempt, including those for lack of capacity.
+pub fn last_counted_at(pool: &Meta) -> Option<Time> {
+    [keys::LAST_FAILURE_AT, keys::LAST_SHORTAGE_AT].into_iter().filter_map(|key| pool.stamp(key).time()).max()
 }

@@ -13,6 +13,7 @@ use crate::api::{
     history::History,
     karpenter::NodePool,
     keys,
+    last_failure::last_counted_at,
     marks::{Mark, Marks, Phase},
     meta::Meta,
     shared::Shared,
@@ -156,6 +157,8 @@ pub enum End {
         /// Its `failed-at`.
         failed_at: Time,
     },
+    /// The same for lack of capacity, in a NodePool with several slots. It starts no pause.
+    Shortage { failed_at: Time },
     /// The NodeClaim is `failed`, that is counted, and no retry is due.
     NoRetry,
     /// Nothing is counted: a refusal after the anchor, governance lost, or an anchor that names nothing of this pool.
@@ -178,7 +181,7 @@ impl End {
     /// The outcome that the release of this anchor counts.
     pub fn counts(self, anchor: &Anchor) -> Ended {
         match self {
-            Self::Failed { .. } => Ended::Failure,
+            Self::Failed { .. } | Self::Shortage { .. } => Ended::Failure,
             Self::Gone if anchor.is_draining() => Ended::Success,
             Self::Gone | Self::Expired => Ended::Expired,
             Self::NoRetry | Self::WithoutOutcome => Ended::Nothing,
@@ -353,7 +356,7 @@ fn release(meta: &Meta, claim: &str, end: End, (at, cooldown): (Time, TimeDelta)
     let Some(released) = anchors.extract_if(.., |anchor| anchor.claim == claim).next() else { return Patch::of(meta) };
     let ended = end.counts(&released);
     if ended == Ended::Failure {
-        let before = to_annotation(meta.stamp(keys::LAST_FAILURE_AT).time().unwrap_or(Time::UNIX_EPOCH));
+        let before = to_annotation(last_counted_at(meta).unwrap_or(Time::UNIX_EPOCH));
         for other in &mut anchors {
             other.failures_counted_at.get_or_insert_with(|| before.clone());
         }
@@ -361,6 +364,9 @@ fn release(meta: &Meta, claim: &str, end: End, (at, cooldown): (Time, TimeDelta)
     let mut patch = store(meta, &anchors, pass).note(meta, keys::ABORT, aborted_among(meta, &anchors));
     if let End::Failed { failed_at } = end {
         patch = patch.set(keys::LAST_FAILURE_AT, to_annotation(last_failure(meta, failed_at, at)));
+    }
+    if let End::Shortage { failed_at } = end {
+        patch = patch.set(keys::LAST_SHORTAGE_AT, to_annotation(failed_at));
     }
     if ended == Ended::Success {
         patch = patch.note(meta, keys::COOLDOWNS, cooldowns_with(meta, claim, at, cooldown));

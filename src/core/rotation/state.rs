@@ -1,9 +1,10 @@
 //! The state of a pool, with the rotations of both ways. `observe` builds it once, and the later stages only read it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
     api::{
+        karpenter::NodeClaim,
         marks::{Mark, Marks},
         time::Time,
     },
@@ -41,6 +42,25 @@ pub struct PoolState {
     pub transitions: Vec<Transition>,
     pub drift_watch: DriftWatch,
     pub recovery: Recovery,
+    /// Empty unless the pool has several slots.
+    pub shortages: Vec<Shortage>,
+}
+
+/// A kind of node that the cloud has no capacity for.
+pub struct Shortage {
+    /// The NodeClaim whose replacement found none.
+    pub claim: String,
+    /// The allowed values of each node label that the replacement needed.
+    pub labels: BTreeMap<String, Vec<String>>,
+    /// The end of that attempt, or of its backoff. `None` if a retry is due.
+    pub until: Option<Time>,
+}
+
+impl Shortage {
+    /// Whether this node is of that kind.
+    pub fn affects(&self, claim: &NodeClaim) -> bool {
+        self.labels.iter().all(|(key, values)| claim.metadata.label(key).is_some_and(|own| values.iter().any(|value| value == own)))
+    }
 }
 
 /// The workloads that the drains of this pool have moved.

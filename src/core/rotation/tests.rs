@@ -43,6 +43,7 @@ mod repairs;
 mod rollback;
 mod rollouts;
 mod services;
+mod shortage;
 mod start;
 mod sweep;
 mod waivers;

@@ -183,6 +183,7 @@ blockers! {
     Unsatisfiable, "refused", Gate, [Start, Retry], Never, ByRepair, None, "With the Event `RequirementDropped`: lower `minValues` to 1";
     PodStranded, "pod-stranded", Gate, [Start], Never, ByRepair, None, READ_EVENT;
     NoLaunches, "no-launches", Gate, [Start], Never, ByItself, None, READ_EVENT;
+    NoCapacity, "no-capacity", Gate, [Start], To(&[Requested, LastChance], Lifted), AtItsTime, None, READ_EVENT;
     SharedBudget, "shared-budget", Gate, [Start], To(&[Requested, LastChance], Lifted), Soon, None, OTHER_POOLS;
 
     Work, "Protected Pods that end by themselves", Held, [Start, Retry, KeepMark, Drain],
@@ -224,6 +225,7 @@ blockers! {
     AlreadyDrifted, "The node is drifted, and needs no mark", Karpenter, [Start], To(&[LastChance], Lifted), Soon, None, NOTHING;
     Disrupting, "Karpenter is replacing the node", Quiet, [Start, Drain], Never, Soon, None, NOTHING;
     OwnDrains, "Nodes in flight use up a PodDisruptionBudget", Quiet, [Start], To(&[Requested, LastChance], Lifted), Soon, None, NOTHING;
+    ShortageRetry, "Another node is trying to get the same scarce capacity", Quiet, [Start], Never, Soon, None, NOTHING;
     // Many drains behind one PodDisruptionBudget would outlast their grace periods.
     OtherSlots, "Rotations in other slots use up a PodDisruptionBudget", Quiet, [Start], To(&[Backlog], Lifted), Soon, None, NOTHING;
     // A mark is quicker than a placeholder, even after this wait.

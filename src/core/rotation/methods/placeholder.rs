@@ -64,6 +64,7 @@ pub mod ready;
 mod replacement;
 mod rollback;
 mod rolling_out;
+pub(in crate::rotation) mod shortage;
 mod start;
 mod turns;
 mod unbound;

@@ -1,5 +1,5 @@
-//! Limits a NodePool to one node at a time until its canary has passed. A drain that hangs never takes the canary's turn.
-//! In a halted NodePool, the gate decides instead.
+//! Limits a NodePool to one node at a time until its canary has passed. A drain that hangs, and a rotation that
+//! finds no capacity, never take the canary's turn. In a halted NodePool, the gate decides instead.
 
 use crate::{
     api::{
@@ -7,6 +7,7 @@ use crate::{
         marks::{Mark, Phase},
         time::Time,
     },
+    pods::node_of,
     rotation::{
         blockers::canary::is_running,
         context::PoolContext,
@@ -15,6 +16,7 @@ use crate::{
         recovery::{canary, new_nodes},
         slots::nodepool_budget,
         state::PoolState,
+        surge::pod::placeholder_of,
     },
     view::Missing,
 };
@@ -28,7 +30,8 @@ pub fn for_placeholders(context: &PoolContext<'_>, state: &PoolState) -> usize {
         return ANY;
     }
     let is_hanging = |name: &str| context.claim(name).is_some_and(|claim| drain::is_overlong(context, claim));
-    let is_taken = is_running(&state.recovery) || context.anchors.iter().any(|anchor| !is_hanging(&anchor.claim));
+    let is_taken = is_running(&state.recovery)
+        || context.anchors.iter().any(|anchor| !is_hanging(&anchor.claim) && !lacks_capacity(context, state, &anchor.claim));
     usize::from(!is_taken)
 }
 
@@ -67,7 +70,7 @@ pub fn is_taken_for_workloads(context: &PoolContext<'_>, state: &PoolState) -> R
     if !has_passed_without_workload(&state.recovery.canary.verdict) {
         return Ok(false);
     }
-    let surging = context.anchored().filter(|claim| !claim.metadata.is_deleting());
+    let surging = context.anchored().filter(|claim| !claim.metadata.is_deleting() && !lacks_capacity(context, state, &claim.metadata.name));
     Ok(is_running(&state.recovery) || has_workload(context, surging)?)
 }
 
@@ -87,6 +90,11 @@ fn does_drift_need_canary(context: &PoolContext<'_>, verdict: &Verdict) -> Resul
 
 fn has_workload<'a>(context: &PoolContext<'_>, claims: impl Iterator<Item = &'a NodeClaim>) -> Result<bool, Missing> {
     Ok(Missing::all(claims.map(|claim| new_nodes::scope_of(context, claim)))?.contains(&Scope::Workloads))
+}
+
+fn lacks_capacity(context: &PoolContext<'_>, state: &PoolState, claim: &str) -> bool {
+    let is_unbound = placeholder_of(context.view, claim).is_some_and(|placeholder| node_of(placeholder).is_none());
+    is_unbound && state.shortages.iter().any(|shortage| shortage.claim == claim)
 }
 
 fn takes_turn(context: &PoolContext<'_>, mark: &Mark, begun: Time) -> bool {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::{
-    api::{events::Reason, keys, time::Time},
+    api::{events::Reason, last_failure::last_counted_at, time::Time},
     candidates::urgency,
     effect::Effect,
     rotation::{
@@ -72,7 +72,7 @@ fn by_urgency(steps: &mut Steps) -> Vec<&mut Step> {
 /// may have the only free room.
 fn circuit_breaker(steps: &mut Steps, view: &View, now: Time) {
     let Some(failed) = launches::pools_without_launches(view, now) else { return };
-    let last_failure = |name: &str| view.pools.get(name)?.metadata.stamp(keys::LAST_FAILURE_AT).time();
+    let last_failure = |name: &str| last_counted_at(&view.pools.get(name)?.metadata);
     let mut starts: Vec<_> = steps.iter_mut().filter(|(_, step)| asks_for_a_node(step)).collect();
     // Pools take turns, so that one with a fault of its own doesn't speak for all.
     starts.sort_by_key(|(name, _)| last_failure(name));

@@ -5,7 +5,11 @@ use crate::{
     rotation::{
         blockers::pool,
         context::PoolContext,
-        methods::{drift, karpenter::phase, placeholder::flight},
+        methods::{
+            drift,
+            karpenter::phase,
+            placeholder::{flight, shortage},
+        },
         recovery::verdict,
         state::PoolState,
     },
@@ -29,6 +33,7 @@ pub fn observe(context: &PoolContext<'_>) -> Result<PoolState, Missing> {
         let population = Population::Claims { claims: context.claims, census, size: context.size };
         state.findings = context.rules().findings(policy, &context.derivation, population, &context.view.all_pools());
         state.recovery = verdict::observe(context, &state.marks, &state.transitions)?;
+        state.shortages = shortage::find(context)?;
         state.window = context.window();
         state.next_window = context.schedule.next_start(context.now);
         state.next_change = census.next_change;

@@ -72,6 +72,7 @@ pub fn plan(context: PoolContext<'_>, state: PoolState) -> Result<Step, Missing>
     let mut events = command.events.clone();
     planning.add_events(&mut events, preview.events);
     events.extend(events::of_pool(&context, &state));
+    events.extend(placeholder::shortage::events(&context, &state.shortages));
     events.extend(planning.finding.iter().map(|finding| Notice::of_finding(finding, &context.pool.metadata)));
     events.extend(bookkeeping.events);
     let of_start = planning.start.iter().flat_map(|start| &start.command.events);

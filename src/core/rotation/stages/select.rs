@@ -3,6 +3,7 @@
 //! | The candidate | Choice | Why |
 //! |---|---|---|
 //! | is in a pool that is paused, or whose new nodes are bad | Skip | Unless that yields for this node |
+//! | needs capacity that the cloud lacks | Skip | One such node at a time retries, with a backoff |
 //! | lacks a slot or room beside the placeholders in flight, or must wait for one of them | Queued | Its facts aren't even read |
 //! | shares a tight PodDisruptionBudget with nodes in flight | Skip | Most do while a large pool drains. Nothing else is read |
 //! | is drifted, and has only unready Pods of a workload that isn't back | Placeholder | A corrected image must arrive first |
@@ -133,7 +134,10 @@ pub fn choose(
     if let Some(stop) = pool::against(context, state, claim, state.stopping(Act::Start))? {
         return Ok(Choice::Skip(stop.clone()));
     }
-    if context.has_several() && (!slots.admit_beside_placeholders(claim) || placeholder::must_queue(context, claim)?) {
+    if let Some(wait) = placeholder::shortage::wait(context, &state.shortages, claim)? {
+        return Ok(Choice::Skip(wait));
+    }
+    if context.has_several() && (!slots.admit_beside_placeholders(claim) || placeholder::must_queue(context, claim)) {
         return Ok(Choice::Queued);
     }
     // Both ways need the Node, so it is read in the same round.

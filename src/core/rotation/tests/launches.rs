@@ -5,7 +5,7 @@ use super::{capacity::asked, *};
 const TYPE: &str = keys::INSTANCE_TYPE_LABEL;
 
 /// Adds a NodeClaim that Karpenter has just launched for the placeholder.
-fn launched(fleet: Fleet, name: &str, change: impl FnOnce(Object) -> Object) -> Fleet {
+pub fn launched(fleet: Fleet, name: &str, change: impl FnOnce(Object) -> Object) -> Fleet {
     let requirements = json!([{"key": keys::SURGE_FOR, "operator": "DoesNotExist"}]);
     fleet.host(name, |claim| change(claim.spec("requirements", requirements)).age(secs(50)))
 }

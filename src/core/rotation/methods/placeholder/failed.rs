@@ -1,12 +1,13 @@
 //! `failed` with an anchor. Only a pass that died leaves that: after the failure and before its count, or after the
 //! anchor of a retry and before its attempt.
 
-use super::{attempt, ending::end};
+use super::{attempt, ending::end, shortage};
 use crate::{
     api::{
         anchors::Anchor,
         karpenter::NodeClaim,
         keys,
+        last_failure::last_counted_at,
         state::{State, retry_count},
         time::{Time, parse_annotation},
     },
@@ -20,7 +21,8 @@ use crate::{
 };
 
 pub fn count(context: &PoolContext<'_>, claim: &NodeClaim, failed_at: Time) -> Command {
-    let effects = end(context, claim, End::Failed { failed_at });
+    let is_shortage = shortage::caused_last_failure(context, claim).is_some();
+    let effects = end(context, claim, if is_shortage { End::Shortage { failed_at } } else { End::Failed { failed_at } });
     Command { effects, ..Command::new(Action::Account, format!("counts the failed attempt on NodeClaim {}", claim.metadata.name)) }
 }
 
@@ -30,8 +32,7 @@ pub fn uncounted(context: &PoolContext<'_>, anchor: &Anchor, claim: &NodeClaim) 
     // A claim that only stepped aside has no retries.
     let failed_at = claim.metadata.stamp(keys::FAILED_AT).time().filter(|_| retry_count(&claim.metadata) > 0)?;
     let is_to_come = |time: Time| time > context.horizon();
-    let counted =
-        anchor.failures_counted_at.as_deref().or(context.pool.metadata.annotation(keys::LAST_FAILURE_AT)).and_then(parse_annotation);
+    let counted = anchor.failures_counted_at.as_deref().map_or_else(|| last_counted_at(&context.pool.metadata), parse_annotation);
     let counted = counted.filter(|counted| !is_to_come(*counted) || is_to_come(failed_at));
     counted.is_none_or(|counted| failed_at > counted).then_some(failed_at.min(context.now))
 }

@@ -7,7 +7,7 @@ use super::{
     ending::{REFUSED, back_off, cleanup, give_up, given_up, leave, refusal, released},
     failed_attempt, launches, ready,
     replacement::{self, Replacement, started},
-    rolling_out, unbound,
+    rolling_out, shortage, unbound,
 };
 use crate::{
     api::{
@@ -101,19 +101,21 @@ pub fn rollback(context: &PoolContext<'_>, claim: &NodeClaim, cause: Cause<'_>) 
         next.effects
             .push(context.dispensable(Effect::Pool(context.name().into(), PoolWrite::NoteNoNode { claim: name.clone(), at: context.now })));
     }
-    if matches!(cause, Cause::Timeout { .. })
-        && let Some(pod) = pod.filter(|_| state == PlaceholderState::Unbound)
-        && context.view.or_default(unbound::lacks_capacity(context, claim, pod))?
-    {
-        next.effects.push(context.dispensable(Effect::Claim(name.clone(), ClaimWrite::NoteShortage)));
-    }
+    let starved = match pod.filter(|_| matches!(cause, Cause::Timeout { .. }) && state == PlaceholderState::Unbound) {
+        Some(pod) => context.view.or_default(unbound::lacks_capacity(context, claim, pod))?.then_some(pod),
+        None => None,
+    };
+    next.effects.extend(starved.map(|_| context.dispensable(Effect::Claim(name.clone(), ClaimWrite::NoteShortage))));
+    let shortage = shortage::note(context, claim, starved);
+    let end = if shortage.is_some() { End::Shortage { failed_at: context.now } } else { End::Failed { failed_at: context.now } };
+    next.effects.extend(shortage);
     clean_up_and_reap(context, claim, &state, &mut next)?;
     let message = format!("Attempt {} on NodeClaim {name} failed and was rolled back: {why}", next_retry_count(&claim.metadata));
     let say = context.notice_on(claim, Reason::RotationFailed, message);
     // An unmarked failure isn't counted.
     let mark = Effect::Claim(name.clone(), ClaimWrite::SetFailed { at: context.now });
     next.effects.push(Planned::new(mark).on_landed(say).refused(refusal(context, claim), given_up(context, claim, REFUSED)));
-    next.effects.extend(released(context, claim, End::Failed { failed_at: context.now }));
+    next.effects.extend(released(context, claim, end));
     Ok(next)
 }
 

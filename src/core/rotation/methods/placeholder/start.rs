@@ -1,8 +1,6 @@
 //! The start of one candidate's rotation: headroom, dry run, anchor, and at once the first attempt.
 
-use chrono::TimeDelta;
-
-use super::{attempt, fallback, neighbours, replacement::started, unbound};
+use super::{attempt, fallback, neighbours, replacement::started, shortage};
 use crate::{
     api::{
         events::Reason,
@@ -22,22 +20,14 @@ use crate::{
     view::Missing,
 };
 
-const LAUNCH: TimeDelta = TimeDelta::seconds(30);
-
-/// Whether this node waits for another rotation of the pool. It may be that one's host. Or that one waits in vain for a
-/// node with the same labels: a further placeholder would meet the same shortage, or take the node that comes at last.
-pub fn must_queue(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, Missing> {
+/// Whether this node waits for another rotation of the pool. It may be that one's host. Or that one has been waiting long
+/// for a node with the same labels, and a further placeholder would take the node that comes at last.
+pub fn must_queue(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
     if claim.node().is_some_and(|node| neighbours::on(context, claim, node).is_some()) {
-        return Ok(true);
+        return true;
     }
-    let alike = neighbours::unbound(context, claim).into_iter().filter(|(_, placeholder)| neighbours::has_labels(claim, placeholder));
-    let is_in_vain = alike.map(|(other, placeholder)| {
-        let waited = context.now - started(context.now, &other.metadata);
-        // A launch takes some seconds.
-        let is_short = waited >= LAUNCH && context.view.or_default(unbound::lacks_capacity(context, other, placeholder))?;
-        Ok(is_short || waited > context.settings().ready_timeout / 2)
-    });
-    Ok(Missing::all(is_in_vain)?.contains(&true))
+    let is_late = |other: &NodeClaim| context.now - started(context.now, &other.metadata) > context.settings().ready_timeout / 2;
+    neighbours::unbound(context, claim).into_iter().any(|(other, placeholder)| neighbours::has_labels(claim, placeholder) && is_late(other))
 }
 
 pub fn start(context: &PoolContext<'_>, candidate: &Candidate, claim: &NodeClaim) -> Result<Result<Command, Blocker>, Missing> {
@@ -85,11 +75,12 @@ fn start_fallback(context: &PoolContext<'_>, claim: &NodeClaim, why: &str) -> Co
     next
 }
 
-/// The first write. It keeps the pause after an earlier failure. If it is refused, as by a policy that keeps NodePools
+/// The first write. It keeps the pause after an earlier failure, if that had one. If it is refused, as by a policy that keeps NodePools
 /// to one tool, nothing else is touched.
 fn anchored(context: &PoolContext<'_>, claim: &NodeClaim, is_fallback: bool, message: String) -> Planned {
     let (name, has_failed) = (&claim.metadata.name, State::of(&claim.metadata) == State::Failed && retry_count(&claim.metadata) > 0);
-    let failed_at = claim.metadata.stamp(keys::FAILED_AT).time().filter(|_| has_failed);
+    let failed_at =
+        claim.metadata.stamp(keys::FAILED_AT).time().filter(|_| has_failed && shortage::caused_last_failure(context, claim).is_none());
     let beside = context.anchors.iter().map(|anchor| anchor.claim.clone()).collect();
     let anchor = PoolWrite::Anchor { claim: name.clone(), at: context.now, failed_at, is_fallback, beside };
     let reason = if is_fallback { Reason::ForcefulFallback } else { Reason::RotationStarted };

@@ -4,6 +4,7 @@ use super::super::{
     canary::{passed, run},
     recovery::{just_gone, overdue},
     services::over_limit,
+    shortage::starved,
     *,
 };
 use crate::{
@@ -151,6 +152,11 @@ pub fn add(fleet: Fleet, code: BlockerCode) -> Fleet {
                 .mostly_elsewhere()
                 .allowing(1)
                 .old_claim(|claim| claim.note(keys::HASH_VERSION, "v2"))
+        }
+        BlockerCode::NoCapacity => with_slots(fleet).host("x", |claim| starved(claim.age(days(1)), mins(5))),
+        BlockerCode::ShortageRetry => {
+            let pending = in_another_slot(fleet, |claim| claim.state("pending").note(keys::STARTED_AT, ago(mins(1))));
+            pending.placeholder("x", |pod| pod).event("karpenter", "InsufficientCapacityError", "none")
         }
         BlockerCode::OtherSlots => {
             let sharing = fleet.proven().serving("node-x").serving("node-a").mostly_elsewhere().allowing(1);

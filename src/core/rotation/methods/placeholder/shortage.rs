@@ -1,0 +1,138 @@
+//! Capacity shortages in a NodePool with several slots. A shortage blocks only the nodes that need the same capacity, and
+//! one of them at a time retries. With one slot, the failure pause applies instead.
+
+use std::collections::BTreeMap;
+
+use chrono::{SubsecRound, TimeDelta};
+use serde::{Deserialize, Serialize};
+
+use super::{neighbours, replacement::started, unbound};
+use crate::{
+    api::{
+        events::Reason,
+        karpenter::NodeClaim,
+        keys,
+        line::one_line,
+        pod::Pod,
+        time::{Time, later},
+    },
+    effect::{ClaimWrite, Effect},
+    pods::{node_of, required_terms},
+    rotation::{
+        blockers::{blocker::Blocker, table::BlockerCode, yielding},
+        context::PoolContext,
+        notice::Notice,
+        state::Shortage,
+        step::Planned,
+        surge::pod::placeholder_of,
+    },
+    view::Missing,
+};
+
+/// A launch takes some seconds.
+const LAUNCH: TimeDelta = TimeDelta::seconds(30);
+/// A label with more allowed values is not recorded. It hardly narrows the choice of instances.
+const VALUES: usize = 20;
+
+/// The allowed values of each node label that a placeholder requires.
+type Labels = BTreeMap<String, Vec<String>>;
+
+/// The value of [`keys::SHORTAGE_OF`].
+#[derive(Serialize, Deserialize)]
+pub struct Record {
+    at: Time,
+    labels: Labels,
+}
+
+impl Record {
+    fn read(claim: &NodeClaim) -> Option<Self> {
+        serde_json::from_str(claim.metadata.annotation(keys::SHORTAGE_OF)?).ok()
+    }
+}
+
+/// Returns the shortages that rotations are meeting now, and those after which no such node has been launched.
+pub fn find(context: &PoolContext<'_>) -> Result<Vec<Shortage>, Missing> {
+    if context.max_surge() == 1 {
+        return Ok(Vec::new());
+    }
+    let present = context.anchored().map(|claim| {
+        let Some(placeholder) = unbound_placeholder(context, claim) else { return Ok(None) };
+        let times_out = later(started(context.now, &claim.metadata), context.settings().ready_timeout);
+        let shortage = || Shortage { claim: claim.metadata.name.clone(), labels: required_labels(placeholder), until: Some(times_out) };
+        Ok(is_met_by(context, claim, placeholder)?.then(shortage))
+    });
+    let earlier = context.claims.iter().filter(|claim| !claim.metadata.is_deleting()).filter_map(|claim| {
+        let Record { at, labels } = caused_last_failure(context, claim)?;
+        let shortage = Shortage { claim: claim.metadata.name.clone(), labels, until: context.rules().backoff_until(claim) };
+        let ends_it = |new: &&NodeClaim| new.is("Launched") && new.metadata.creation_timestamp > Some(at) && shortage.affects(new);
+        (!context.claims.iter().any(ends_it)).then_some(shortage)
+    });
+    Ok(Missing::all(present)?.into_iter().flatten().chain(earlier).collect())
+}
+
+/// Whether the cloud has had the time to launch a node for this placeholder, and has no capacity.
+fn is_met_by(context: &PoolContext<'_>, claim: &NodeClaim, placeholder: &Pod) -> Result<bool, Missing> {
+    let has_waited = context.now - started(context.now, &claim.metadata) >= LAUNCH;
+    Ok(has_waited && context.view.or_default(unbound::lacks_capacity(context, claim, placeholder))?)
+}
+
+/// Returns the wait of a node that needs scarce capacity, while another one retries or backs off.
+pub fn wait(context: &PoolContext<'_>, shortages: &[Shortage], claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
+    let mut own = shortages.iter().filter(|shortage| shortage.affects(claim)).peekable();
+    let Some(first) = own.peek().copied() else { return Ok(None) };
+    let mut retrying =
+        neighbours::unbound(context, claim).into_iter().filter(|(_, placeholder)| neighbours::has_labels(claim, placeholder));
+    if let Some((other, _)) = retrying.next() {
+        let detail = format!("{}: NodeClaim {} is trying to get it", describe(first), other.metadata.name);
+        return Ok(Some(Blocker::new(BlockerCode::ShortageRetry, detail)));
+    }
+    let Some(until) = own.filter_map(|shortage| shortage.until).max() else { return Ok(None) };
+    let waits = yielding::to(context, claim, BlockerCode::NoCapacity)?.is_none();
+    Ok(waits.then(|| Blocker::until(BlockerCode::NoCapacity, &describe(first), until)))
+}
+
+/// Returns the Event about each shortage, while a window is open.
+pub fn events(context: &PoolContext<'_>, shortages: &[Shortage]) -> Vec<Notice> {
+    let by_labels =
+        BTreeMap::from_iter(shortages.iter().filter(|_| context.window().is_some()).map(|shortage| (describe(shortage), shortage)));
+    let event = |(what, shortage): (String, &Shortage)| {
+        let message = format!(
+            "NodeClaim {} gets no replacement: {what}. Nodes that need this capacity retry one at a time, and the others continue. \
+             Allow more instance types in the NodePool, or wait for capacity.",
+            shortage.claim
+        );
+        context.notice(Reason::CapacityShortage, message).on(what)
+    };
+    by_labels.into_iter().map(event).collect()
+}
+
+/// Returns the write that records the shortage of an attempt that is being rolled back; `None` if it has met none.
+/// `starved` is its placeholder if that found no capacity.
+pub fn note(context: &PoolContext<'_>, claim: &NodeClaim, starved: Option<&Pod>) -> Option<Planned> {
+    // An earlier pass may have died after it deleted the placeholder.
+    let of_this_attempt = || Record::read(claim).filter(|record| record.at >= started(context.now, &claim.metadata));
+    let labels = starved.map(required_labels).or_else(|| Some(of_this_attempt()?.labels)).filter(|_| context.max_surge() > 1)?;
+    let value = serde_json::to_string(&Record { at: context.now.trunc_subsecs(0), labels }).ok()?;
+    Some(context.dispensable(Effect::Claim(claim.metadata.name.clone(), ClaimWrite::Note { key: keys::SHORTAGE_OF, value })))
+}
+
+/// Returns the record of the shortage if the last failure of this NodeClaim was one, and its NodePool has several slots.
+pub fn caused_last_failure(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Record> {
+    Record::read(claim).filter(|record| claim.metadata.stamp(keys::FAILED_AT).time() == Some(record.at) && context.max_surge() > 1)
+}
+
+fn unbound_placeholder<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Option<&'a Pod> {
+    placeholder_of(context.view, &claim.metadata.name).filter(|placeholder| node_of(placeholder).is_none())
+}
+
+fn required_labels(placeholder: &Pod) -> Labels {
+    let required = required_terms(placeholder).iter().flat_map(|term| term.match_expressions.iter().flatten());
+    let narrowing = required.filter(|one| one.operator == "In" && one.key != keys::NODEPOOL_LABEL);
+    narrowing.filter_map(|one| Some((one.key.clone(), one.values.clone().filter(|values| values.len() <= VALUES)?))).collect()
+}
+
+fn describe(shortage: &Shortage) -> String {
+    let labels = Vec::from_iter(shortage.labels.iter().map(|(key, values)| format!("{key}={}", values.join("|"))));
+    let nodes = if labels.is_empty() { "this NodePool".into() } else { format!("nodes with {}", labels.join(", ")) };
+    format!("the cloud has no capacity for {}", one_line(&nodes))
+}

@@ -1,0 +1,59 @@
+//! A capacity shortage in zone `a` of a NodePool with several slots.
+
+use super::{launches::launched, marks::starts, *};
+
+/// The last attempt of this NodeClaim found no capacity in zone `a`, that long ago.
+pub fn starved(claim: Object, since: TimeDelta) -> Object {
+    claim.failed(since).note(keys::SHORTAGE_OF, json!({"at": ago(since), "labels": {keys::ZONE_LABEL: ["a"]}}).to_string())
+}
+
+fn slots(fleet: Fleet) -> Fleet {
+    fleet.surge("maxSurge", json!(3))
+}
+
+/// Adds the due node `same` in zone `a`, and the younger `other` in zone `b`.
+fn in_both_zones(fleet: Fleet) -> Fleet {
+    fleet.claim("same", |claim| claim.age(days(7))).claim("other", |claim| claim.label(keys::ZONE_LABEL, "b"))
+}
+
+/// The placeholder of `a` has found no capacity since then.
+fn starving(since: TimeDelta) -> Fleet {
+    let placeholder = |pod: Object| pod.spec("affinity", requiring(&[term(keys::ZONE_LABEL, "In", &["a"])]));
+    fleet().awaiting(since).placeholder("a", placeholder).event("karpenter", "InsufficientCapacityError", "none")
+}
+
+#[test]
+fn a_rotation_that_finds_no_capacity_leaves_the_turn_of_the_canary_to_another_zone() {
+    let fleet = |since| in_both_zones(slots(starving(since)));
+    assert_eq!([secs(29), secs(30)].map(|since| starts(&fleet(since))), ["", "placeholder other"]);
+    assert_tells(&fleet(mins(1)), &["Warning CapacityShortage", "no capacity for nodes with topology.kubernetes.io/zone=a"]);
+}
+
+#[test]
+fn its_failure_pauses_only_a_pool_with_one_slot() {
+    assert_tells(&slots(starving(mins(16))), &["RotationFailed", keys::SHORTAGE_OF, "release web from a now: Shortage"]);
+    assert_tells(&starving(mins(16)), &["release web from a now: Failed"]);
+    let never_ready = launched(slots(starving(mins(16))), "new", |claim| claim.condition("Initialized", "False"));
+    assert_tells(&never_ready, &["release web from a now: Failed"]);
+}
+
+#[test]
+fn nodes_of_that_zone_retry_after_the_backoff_or_as_soon_as_such_a_node_is_launched() {
+    let after = |since| in_both_zones(slots(due()).old_claim(|claim| starved(claim, since)));
+    assert_eq!([mins(29), mins(31)].map(|since| starts(&after(since))), ["placeholder other", "placeholder same"]);
+    assert_eq!(starts(&after(mins(29)).host("new", |claim| claim)), "placeholder same");
+    assert_eq!(starts(&after(mins(29)).host("new", |claim| claim.label(keys::ZONE_LABEL, "b"))), "placeholder other");
+}
+
+#[test]
+fn only_one_of_them_retries_also_at_their_last_chance() {
+    let retrying = slots(starving(secs(5))).proven().old_claim(|claim| starved(claim, hours(1)).state("pending"));
+    assert_eq!(starts(&retrying.claim("same", |claim| claim.age(days(13)))), "");
+}
+
+#[test]
+fn a_failure_that_a_dead_pass_has_left_is_counted_once_and_without_a_pause() {
+    let left = slots(due()).anchored("a").old_claim(|claim| starved(claim, mins(1)));
+    assert_tells(&left, &["web: account:", "release web from a now: Shortage"]);
+    assert_tells(&left.note(keys::LAST_SHORTAGE_AT, ago(mins(1))), &["release web from a now: NoRetry"]);
+}

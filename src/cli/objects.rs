@@ -167,6 +167,7 @@ impl Input {
             }
             ("apps", kind @ ("ReplicaSet" | "StatefulSet")) => {
                 let set: Scalable = typed(&in_namespace(object))?;
+                fleet.min_ready.add(kind, &set);
                 let scales = fleet.scales.entry(set.metadata.namespace.clone()).or_default();
                 Controller::of(kind).into_iter().for_each(|controller| set.clone().add_to(scales, controller));
             }

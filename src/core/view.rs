@@ -16,7 +16,7 @@ use crate::{
         karpenter::{Node, NodeClaim, NodePool},
         pod::Pod,
         query::QueryResult,
-        scale::{Controller, Scales},
+        scale::{Controller, MinReady, Scales},
         shared::Shared,
     },
     effect::{ClaimWrite, Effect, Fresh, Kind, Target},
@@ -210,6 +210,8 @@ pub struct Facts {
     /// By namespace.
     pub scales: BTreeMap<(String, Controller), Scales>,
     pub scale: BTreeMap<Workload, Option<usize>>,
+    /// It is read with `scales` and `scale`.
+    pub min_ready: MinReady,
     /// By namespace and name; `None` for one that does not exist.
     pub deployments: BTreeMap<(String, String), Option<Shared<Deployment>>>,
     pub rollout_namespaces: Option<BTreeSet<String>>,
@@ -283,6 +285,12 @@ impl View {
             Some(scales) => Ok(scales.get(&(workload.kind().into(), workload.name().into())).copied()),
             None => self.facts.scale.get(workload).copied().ok_or_else(|| Missing::one(Need::Scale(workload.clone()))),
         }
+    }
+
+    /// Returns the `minReadySeconds` of a workload; 0 if its controller can't be read.
+    pub fn min_ready(&self, workload: &Workload) -> Result<u32, Missing> {
+        self.or_default(self.scale(workload))?;
+        Ok(self.facts.min_ready.get(workload.namespace(), workload.kind(), workload.name()))
     }
 
     pub fn deployment(&self, namespace: &str, name: &str) -> Result<Option<&Deployment>, Missing> {

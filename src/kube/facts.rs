@@ -143,12 +143,18 @@ async fn answer(api: &Api, pass: &str, need: &Need, view: &View) -> Result<Store
             Box::new(|facts| drop(facts.pods_on.insert(node, pods.into_iter().collect())))
         }
         Need::Scale(workload) => {
-            let wanted = workloads::controller(api, &workload).await?.map(|controller| controller.replicas());
-            Box::new(move |facts| _ = facts.scale.insert(workload, wanted))
+            let controller = workloads::controller(api, &workload).await?;
+            Box::new(move |facts| {
+                controller.iter().for_each(|controller| facts.min_ready.add(workload.kind(), controller));
+                facts.scale.insert(workload, controller.map(|controller| controller.replicas()));
+            })
         }
         Need::Scales(namespace, controller) => {
-            let found = workloads::scales(api, &namespace, controller, SMALL_PAGE).await?;
-            Box::new(move |facts| drop(facts.scales.insert((namespace, controller), found)))
+            let (scales, min_ready) = workloads::scales(api, &namespace, controller, SMALL_PAGE).await?;
+            Box::new(move |facts| {
+                facts.scales.insert((namespace, controller), scales);
+                facts.min_ready.0.extend(min_ready.0);
+            })
         }
         Need::Deployment(namespace, name) => {
             let target = Target { kind: Kind::Deployment, namespace: namespace.clone(), name: name.clone() };

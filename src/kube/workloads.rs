@@ -13,7 +13,7 @@ use crate::{
     api::{
         json,
         pod::Pod,
-        scale::{Controller, Scalable, Scales},
+        scale::{Controller, MinReady, Scalable, Scales},
     },
     pods::workload::{Replicas, Workload},
     view::Unread,
@@ -118,10 +118,13 @@ pub fn apps(kind: &'static str, namespace: &str) -> List {
 }
 
 /// The objects are counted as they are read, and none is kept.
-pub async fn scales(api: &Api, namespace: &str, controller: Controller, page: u32) -> Result<Scales, Unread> {
+pub async fn scales(api: &Api, namespace: &str, controller: Controller, page: u32) -> Result<(Scales, MinReady), Unread> {
     let list = apps(controller.kind(), namespace);
-    let scales = RefCell::new(Scales::new());
-    let add = |object: Scalable| object.add_to(&mut scales.borrow_mut(), controller);
+    let (scales, min_ready) = (RefCell::new(Scales::new()), RefCell::new(MinReady::default()));
+    let add = |object: Scalable| {
+        min_ready.borrow_mut().add(controller.kind(), &object);
+        object.add_to(&mut scales.borrow_mut(), controller);
+    };
     list.limited(format!("namespace {namespace}"), page).read_if_allowed(api, |raw| json::direct(raw).map(add)).await?;
-    Ok(scales.into_inner())
+    Ok((scales.into_inner(), min_ready.into_inner()))
 }

@@ -23,7 +23,7 @@ use crate::{
         deployment::Deployments,
         karpenter::{Node, NodeClaim, NodePool},
         pod::Pod,
-        scale::Scales,
+        scale::{MinReady, Scales},
         shared::Shared,
         time::Time,
     },
@@ -87,6 +87,7 @@ pub struct Given {
     pub volumes: Arc<BTreeMap<(String, String), Volume>>,
     /// By namespace.
     pub scales: BTreeMap<String, Scales>,
+    pub min_ready: MinReady,
     pub deployments: Arc<Deployments>,
     /// The namespaces whose label opts their Deployments in to rollouts.
     pub rollout_namespaces: BTreeSet<String>,
@@ -192,6 +193,8 @@ pub struct WorkloadSpec {
     pub request: Size,
     /// Seconds until a Pod is Ready.
     pub ready_after: RangeInclusive<i64>,
+    /// Its `minReadySeconds`.
+    pub min_ready: u32,
     /// Seconds until an evicted Pod has ended.
     pub grace: i64,
     /// `terminationGracePeriodSeconds`: the seconds that it may take to end.
@@ -227,6 +230,7 @@ impl Default for WorkloadSpec {
             replicas: 1,
             request: Size::default(),
             ready_after: POD_START,
+            min_ready: 0,
             grace: 10,
             grace_period: GRACE_PERIOD,
             job: None,

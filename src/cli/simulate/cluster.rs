@@ -132,6 +132,7 @@ impl Reader<'_> {
             objects.pods.extend(pods.iter().cloned().map(Shared::from));
         }
         objects.budgets.get_or_insert_default().extend(facts.budgets.into_values().flat_map(|budgets| budgets.into_vec()));
+        objects.min_ready.0.extend(facts.min_ready.0);
         for ((namespace, _), scales) in facts.scales {
             objects.scales.entry(namespace).or_default().extend(scales);
         }

@@ -1,8 +1,8 @@
-//! The number of Pods that ReplicaSets and StatefulSets want.
+//! The number of Pods that ReplicaSets and StatefulSets want, and how long each must be Ready to be available.
 
 use std::collections::BTreeMap;
 
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, OwnerReference};
 use serde::Deserialize;
 
 use super::meta::Meta;
@@ -37,6 +37,29 @@ impl Controller {
 /// The wanted Pods of the workloads of one namespace, by kind and name.
 pub type Scales = BTreeMap<(String, String), usize>;
 
+/// The `minReadySeconds` of the workloads that set it, by namespace, kind and name.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct MinReady(pub BTreeMap<(String, String, String), u32>);
+
+impl MinReady {
+    pub fn get(&self, namespace: &str, kind: &str, name: &str) -> u32 {
+        if self.0.is_empty() {
+            return 0;
+        }
+        self.0.get(&(namespace.into(), kind.into(), name.into())).copied().unwrap_or_default()
+    }
+
+    /// Adds an object of this kind, and the Deployment or Rollout that owns it. One without Pods may have an outdated value.
+    pub fn add(&mut self, kind: &str, object: &Scalable) {
+        let Some(seconds) = object.spec.min_ready_seconds.filter(|seconds| *seconds > 0 && object.replicas() > 0) else { return };
+        let owner = object.owner().map(|owner| (owner.kind.as_str(), &owner.name));
+        for (kind, name) in owner.into_iter().chain([(kind, &object.metadata.name)]) {
+            let known = self.0.entry((object.metadata.namespace.clone(), kind.into(), name.clone())).or_default();
+            *known = seconds.max(*known);
+        }
+    }
+}
+
 /// The used fields of a Deployment, a ReplicaSet or a StatefulSet.
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default)]
@@ -46,9 +69,10 @@ pub struct Scalable {
 }
 
 #[derive(Debug, Clone, Default, Deserialize)]
-#[serde(default)]
+#[serde(default, rename_all = "camelCase")]
 struct Spec {
     replicas: Option<usize>,
+    min_ready_seconds: Option<u32>,
     selector: Option<LabelSelector>,
 }
 
@@ -61,12 +85,14 @@ impl Scalable {
         self.spec.selector.as_ref()
     }
 
+    fn owner(&self) -> Option<&OwnerReference> {
+        let mut controllers = self.metadata.owner_references.iter().filter(|owner| owner.controller == Some(true));
+        controllers.find(|owner| ["Deployment", "Rollout"].contains(&owner.kind.as_str()))
+    }
+
     pub fn add_to(self, scales: &mut Scales, controller: Controller) {
         let replicas = self.replicas();
-        let owners = self.metadata.owner_references.iter();
-        let above =
-            owners.filter(|owner| owner.controller == Some(true)).find(|owner| ["Deployment", "Rollout"].contains(&owner.kind.as_str()));
-        let above = above.filter(|_| controller == Controller::ReplicaSet);
+        let above = self.owner().filter(|_| controller == Controller::ReplicaSet);
         if above.is_none_or(|above| above.kind != "Deployment") {
             scales.insert((controller.kind().into(), self.metadata.name.clone()), replicas);
         }
@@ -94,5 +120,17 @@ mod tests {
             set.add_to(&mut scales, Controller::ReplicaSet);
         }
         assert_eq!(scales, Scales::from([(("Deployment".into(), "cart".into()), 3)]));
+    }
+
+    #[test]
+    fn a_deployment_has_the_min_ready_seconds_of_its_replicasets_that_have_pods() {
+        let owner = json!([{"apiVersion": "apps/v1", "kind": "Deployment", "name": "cart", "uid": "1", "controller": true}]);
+        let mut min_ready = MinReady::default();
+        for (replicas, seconds) in [(0, 600), (2, 240)] {
+            let metadata = json!({"name": "cart-x", "namespace": "shop", "ownerReferences": owner});
+            let set = json!({"metadata": metadata, "spec": {"replicas": replicas, "minReadySeconds": seconds}});
+            min_ready.add("ReplicaSet", &serde_json::from_value(set).unwrap());
+        }
+        assert_eq!(["cart", "other"].map(|name| min_ready.get("shop", "Deployment", name)), [240, 0]);
     }
 }

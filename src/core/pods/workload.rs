@@ -152,6 +152,8 @@ pub struct Ready {
     pub pods: usize,
     /// The name of one of them.
     pub pod: String,
+    /// When the last of them became Ready.
+    pub since: Option<Time>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -171,7 +173,10 @@ impl Replicas {
             _ if is_completed(pod) => {}
             Some(end) => self.terminating.push(unready(end, "terminating".into())),
             None if is_serving(pod) => {
-                self.ready.entry(node.unwrap_or_default().into()).or_insert_with(|| Ready { pods: 0, pod: meta.name.clone() }).pods += 1;
+                let first = || Ready { pods: 0, pod: meta.name.clone(), since: None };
+                let ready = self.ready.entry(node.unwrap_or_default().into()).or_insert_with(first);
+                ready.pods += 1;
+                ready.since = ready.since.max(ready_since(pod));
             }
             None => {
                 let reason = one_line(&reason(pod)).chars().take(REASON).collect();
@@ -201,6 +206,12 @@ pub fn is_serving(pod: &Pod) -> bool {
     let mut containers = pod.status.iter().flat_map(|status| status.container_statuses.iter().flatten());
     let mut runs = || phase(pod) == "Running" && !containers.any(|one| one.state.as_ref().is_some_and(|state| state.waiting.is_some()));
     !pod.metadata.is_deleting() && (is_ready(pod) || (pod.metadata.annotation(keys::STANDBY) == Some("true") && runs()))
+}
+
+fn ready_since(pod: &Pod) -> Option<Time> {
+    let ready =
+        pod.status.as_ref()?.conditions.iter().flatten().find(|condition| condition.type_ == "Ready" && condition.status == "True")?;
+    ready.last_transition_time.as_ref().map(crate::api::time::from_api)
 }
 
 /// The reason of a container that waits, else that of the scheduler or of the condition `Ready`.

@@ -1,6 +1,7 @@
 //! May this node go? Each reason against it is a [`blocker::Blocker`], and [`table`] says what it stops and when it
 //! yields. The other files each find one kind.
 
+pub(super) mod availability;
 pub mod blocker;
 pub(super) mod canary;
 pub mod daemon_sets;

@@ -113,6 +113,12 @@ impl World {
             }
             Need::Scales(namespace, controller) => {
                 let shown = self.workload_named.iter().filter(|(name, _)| self.shows_scales && name.namespace() == namespace);
+                let min_ready =
+                    shown.clone().map(|(name, index)| (name, self.workloads[*index].min_ready)).filter(|(_, seconds)| *seconds > 0);
+                facts
+                    .min_ready
+                    .0
+                    .extend(min_ready.map(|(name, seconds)| ((namespace.clone(), name.kind().into(), name.name().into()), seconds)));
                 let scales = shown.map(|(name, index)| ((name.kind().into(), name.name().into()), self.workloads[*index].wanted as usize));
                 facts.scales.insert((namespace.clone(), *controller), scales.collect());
             }

@@ -33,6 +33,7 @@ impl World {
             let scale = |name: &Workload| given.scales.get(name.namespace())?.get(&(name.kind().into(), name.name().into())).copied();
             // Pods that their controller has not created stay missing, and the surge of a deploy that hangs is not wanted.
             workload.wanted = workload.name.as_ref().and_then(scale).and_then(|pods| pods.try_into().ok()).unwrap_or(workload.wanted);
+            workload.min_ready = workload.name.as_ref().map_or(0, |name| given.min_ready.get(name.namespace(), name.kind(), name.name()));
         }
         given.budgets.iter().filter(|budget| is_judged(budget)).for_each(|budget| self.budgets.restore(budget));
         for pool in 0..self.pools.len() {
@@ -207,6 +208,7 @@ impl World {
         let object = self.pools[pool].spec.pool.clone();
         let mut origin = self.origin(spec.pod(&object, 0).into(), spec.habits());
         let workload = self.workload_of(&origin);
+        self.workloads[workload].min_ready = spec.min_ready;
         // Onto one host after another, as the scheduler's spreading would in the long run.
         let mut turn = hosts.iter().copied().cycle().skip(usize::try_from(self.next()).unwrap_or_default() % hosts.len().max(1));
         for ordinal in 0..spec.replicas {

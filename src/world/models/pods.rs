@@ -24,6 +24,8 @@ use crate::{
 pub struct Workload {
     pub name: Option<workload::Workload>,
     pub wanted: u32,
+    /// Its `minReadySeconds`.
+    pub min_ready: u32,
     /// How many of its Pods are Ready.
     pub ready: u32,
     pub pods: BTreeSet<u32>,
@@ -134,6 +136,7 @@ impl World {
             self.workloads.push(Workload {
                 name,
                 wanted: 0,
+                min_ready: 0,
                 ready: 0,
                 pods: BTreeSet::new(),
                 template: Arc::clone(origin),

@@ -17,7 +17,7 @@ use crate::{
         karpenter::{Node, NodeClaim, NodePool},
         keys,
         pod::Pod,
-        scale::Scales,
+        scale::{MinReady, Scales},
         shared::Shared,
         time::Time,
     },
@@ -46,6 +46,7 @@ pub struct Objects {
     pub volumes: BTreeMap<(String, String), Volume>,
     /// By namespace.
     pub scales: BTreeMap<String, Scales>,
+    pub min_ready: MinReady,
     pub deployments: Deployments,
     /// The namespaces whose label opts their Deployments in to rollouts.
     pub rollout_namespaces: BTreeSet<String>,

@@ -84,10 +84,10 @@ pub fn all(context: &PoolContext<'_>, claim: &NodeClaim, act: Act) -> Result<Vec
 fn run(context: &PoolContext<'_>, claim: &NodeClaim, check: Check, act: Act) -> Result<Vec<Blocker>, Missing> {
     let hold = match check {
         Check::Services => return services::holds(context, claim),
+        Check::Workloads => return workloads::holds(context, claim),
         Check::Rollouts => Ok(context.view.or_default(rollouts::hold(context, claim))?.or_else(|| rejected::stored_hold(context, claim))),
         Check::Pods if matches!(act, Act::KeepMark | Act::OpenDrift) => pods::hold(context, claim, Drainer::Karpenter),
         Check::Pods => pods::hold(context, claim, Drainer::Pass),
-        Check::Workloads => workloads::hold(context, claim),
     };
     hold.map(Vec::from_iter)
 }

@@ -76,10 +76,10 @@ pub fn shares(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Shares, Mi
     let mut shares = Shares::default();
     for (workload, service) in context.view.or_default(services(context, claim))? {
         let Sight { here, left, .. } = sight(context, claim, workload, &service);
-        shares.add(
-            workload.to_string(),
-            Share { pods: here, allowed: (here + left).saturating_sub(service.wanted / 2 + 1), is_strict: true },
-        );
+        // With `minReadySeconds`, its nodes are drained one after the other.
+        let is_available_at_once = context.view.min_ready(workload)? == 0;
+        let allowed = if is_available_at_once { (here + left).saturating_sub(service.wanted / 2 + 1) } else { 0 };
+        shares.add(workload.to_string(), Share { pods: here, allowed, is_strict: true });
     }
     Ok(shares)
 }
@@ -164,6 +164,11 @@ fn sight<'a>(context: &PoolContext<'_>, claim: &NodeClaim, workload: &Workload, 
     let pods = service.uncreated();
     sight.gaps.extend((pods > 0).then(|| Gap { cause: or_own(Cause::Lasting), pods, example: Example::Uncreated }));
     sight
+}
+
+/// Whether one of our rotations moves the Pods of this node, before those of the node `own`.
+pub fn is_being_rotated(context: &PoolContext<'_>, node: &str, own: &str) -> bool {
+    going(context, node, own) == Some(Cause::OwnDrain)
 }
 
 /// Why the Pods of a node are missing, as the node `own` sees it. Of two that are only planned, the earlier one goes.

@@ -194,6 +194,8 @@ blockers! {
         To(&[Requested], Lifted), Soon, Some(Workloads), NOT_BACK;
     WorkloadNotBack, "A moved workload isn't back after `settleTimeout`", Held, [Start, Retry, KeepMark, OpenDrift, Drain],
         To(&[Requested, Backlog], GoesLast), ByItself, Some(Workloads), SEE_NOT_BACK;
+    NotAvailable, "A moved Pod has not been Ready for `minReadySeconds` yet", Quiet, [Start, Retry, KeepMark, OpenDrift, Drain],
+        To(&[Requested, Backlog], Lifted), Soon, Some(Workloads), NOTHING;
     WorkloadMoving, "Our own drains move other Pods of a small workload", Quiet, [Start, Retry, KeepMark, Drain],
         To(&[Requested], Lifted), Soon, Some(Services), NOTHING;
     WorkloadStarting, "Other Pods of a small workload are starting", Quiet, [Start, Retry, KeepMark, Drain],

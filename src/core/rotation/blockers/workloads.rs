@@ -1,6 +1,8 @@
 //! Blockers by moved workloads that aren't back. `recovery` follows them.
 
-use super::{blocker::Blocker, table::BlockerCode};
+use std::collections::BTreeMap;
+
+use super::{availability, blocker::Blocker, table::BlockerCode};
 use crate::{
     api::{karpenter::NodeClaim, time::to_annotation},
     rotation::{
@@ -11,11 +13,13 @@ use crate::{
     view::Missing,
 };
 
-/// The hold of a node with a Ready Pod of such a workload.
-pub fn hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
-    let Some(node) = claim.node().filter(|_| !context.settings().settle_timeout.is_zero()) else { return Ok(None) };
+/// Returns the holds of a node with a Ready Pod of a workload that has not recovered, or isn't available yet.
+pub fn holds(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Vec<Blocker>, Missing> {
+    let Some(node) = claim.node().filter(|_| !context.settings().settle_timeout.is_zero()) else { return Ok(Vec::new()) };
     let pods = context.view.or_default(context.view.pods_on(node))?;
-    Ok(protection::among(context, pods)?.as_ref().map(of_absence))
+    let unavailable = Missing::all(pods.ready_workloads().iter().map(|workload| availability::hold(context, workload, node)));
+    let (absence, unavailable) = Missing::both(protection::among(context, pods), unavailable)?;
+    Ok(absence.as_ref().map(of_absence).into_iter().chain(unavailable.into_iter().flatten().take(1)).collect())
 }
 
 /// The same for each of many nodes, without a list of Pods for each.
@@ -23,11 +27,12 @@ pub fn holds_of_all(context: &PoolContext<'_>, recovery: &Recovery, claims: &[&N
     if context.settings().settle_timeout.is_zero() {
         return Ok(vec![None; claims.len()]);
     }
-    let elsewhere = protection::everywhere(context)?;
+    let (elsewhere, unavailable) = Missing::both(protection::everywhere(context), availability::holds_by_node(context))?;
+    let unavailable = BTreeMap::from_iter(unavailable);
     let absent: Vec<&Absence> = recovery.absent.iter().chain(&elsewhere).filter(|absence| absence.stage != Stage::Starting).collect();
     let hold = |claim: &&NodeClaim| {
         let served = absent.iter().copied().filter(|absence| absence.ready_nodes.contains(claim.node().unwrap_or_default()));
-        served.max_by_key(|absence| absence.stage).map(of_absence)
+        served.max_by_key(|absence| absence.stage).map(of_absence).or_else(|| unavailable.get(claim.node()?).cloned())
     };
     Ok(claims.iter().map(hold).collect())
 }

@@ -25,7 +25,8 @@ pub fn add(context: &PoolContext<'_>, moved: &mut Moved, before: &Drained, after
         let last = moved.earlier.iter().position(|earlier| earlier.workload == *workload).map(|index| moved.earlier.remove(index));
         let in_doubt = !before.ill.contains(workload) || last.as_ref().is_some_and(|last| last.in_doubt);
         let pods = last.filter(|last| context.now - last.at < REMEMBERED).map_or(*pods, |last| last.pods.max(*pods));
-        if in_doubt || !is_scale_known(context, workload) {
+        let has_min_ready = context.view.min_ready(workload).is_ok_and(|seconds| seconds > 0);
+        if in_doubt || has_min_ready || !is_scale_known(context, workload) {
             moved.earlier.push(Earlier { workload: workload.clone(), pods, at: context.now.trunc_subsecs(0), in_doubt });
         }
     }

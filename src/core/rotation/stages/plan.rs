@@ -58,6 +58,10 @@ pub fn plan(context: PoolContext<'_>, state: PoolState) -> Result<Step, Missing>
     bookkeeping.append(of_recovery);
     bookkeeping.writes.extend(guard.writes);
     bookkeeping.events.extend(guard.events);
+    if guard.closes_budget {
+        // No object of the pool changes when a Pod becomes available.
+        bookkeeping.wait = bookkeeping.wait.and(Wait::until(context.horizon()));
+    }
     bookkeeping.append(of_marks);
     bookkeeping.append(state.drift_watch.bookkeeping.clone());
     bookkeeping.append(stalled.bookkeeping);

@@ -182,6 +182,7 @@ pub struct Fleet {
     /// Whether they have `--drains`.
     pub drains: bool,
     pub scales: crate::api::scale::Scales,
+    pub min_ready: crate::api::scale::MinReady,
     /// Behind every PersistentVolumeClaim.
     pub volume: Option<Volume>,
     /// Events about every placeholder, by their reporter.

@@ -77,6 +77,7 @@ impl Objects {
             budgets: budgets.into_iter().map(Shared::from).collect(),
             volumes: Arc::new(self.volumes),
             scales: self.scales,
+            min_ready: self.min_ready,
             deployments: Arc::new(self.deployments),
             rollout_namespaces: self.rollout_namespaces,
             ..Given::default()

@@ -1,6 +1,7 @@
 //! For each blocker, the change of a cluster that brings it upon the node `a` of the pool `web`.
 
 use super::super::{
+    availability::just_moved,
     canary::{passed, run},
     recovery::{just_gone, overdue},
     services::over_limit,
@@ -108,6 +109,7 @@ pub fn add(fleet: Fleet, code: BlockerCode) -> Fleet {
             fleet.mostly_elsewhere().drained("other", 5, just_gone())
         }
         BlockerCode::WorkloadNotBack => fleet.half_down().mostly_elsewhere().drained("other", 5, overdue()),
+        BlockerCode::NotAvailable => just_moved(fleet.other_pool("other", mins(20)), "other", mins(1)),
         BlockerCode::WorkloadMoving => {
             let fleet = fleet.other_pool("other", mins(20)).serving("node-a").serving("node-other");
             let anchored = fleet.change(Kind::NodePool, "other", |pool| pool.note(keys::ACTIVE_ROTATION, "other"));

@@ -47,6 +47,7 @@ impl Fleet {
     /// Answers what is asked.
     pub fn answer(&self, view: &mut View, needs: &BTreeSet<Need>) {
         let facts = &mut view.facts;
+        facts.min_ready = self.min_ready.clone();
 
         for need in needs {
             if let Some(why) = self.failing.get(need) {

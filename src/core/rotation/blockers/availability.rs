@@ -1,0 +1,63 @@
+//! The next drain of a workload waits until its moved Pod is available: Ready for the `minReadySeconds` of its owner. A
+//! load balancer may need that long to send it traffic. Nothing here is a verdict on the workload, or on the AMI.
+
+use chrono::TimeDelta;
+
+use super::{blocker::Blocker, services, table::BlockerCode};
+use crate::{
+    api::time::{later, to_annotation},
+    pods::workload::Workload,
+    rotation::{context::PoolContext, drain, records::Baseline, recovery::service::Service},
+    view::Missing,
+};
+
+/// Returns how long a moved Pod of this workload must be Ready before the next drain.
+fn delay(context: &PoolContext<'_>, workload: &Workload) -> Result<TimeDelta, Missing> {
+    Ok(TimeDelta::seconds(context.view.min_ready(workload)?.into()).min(context.settings().settle_timeout))
+}
+
+/// Returns the hold of a node that has a Ready Pod of this workload.
+pub fn hold(context: &PoolContext<'_>, workload: &Workload, own: &str) -> Result<Option<Blocker>, Missing> {
+    let delay = delay(context, workload)?;
+    if delay.is_zero() {
+        return Ok(None);
+    }
+    let Some(service) = context.view.or_default(Service::of(context, workload))? else { return Ok(None) };
+    let held = |why: String| Ok(Some(Blocker::new(BlockerCode::NotAvailable, format!("{workload} has minReadySeconds, and {why}"))));
+    let elsewhere = || service.serving.iter().filter(|(node, _)| *node != own);
+    if let Some((node, _)) = elsewhere().find(|(node, _)| services::is_being_rotated(context, node, own)) {
+        return held(format!("its Pod on Node {node} moves first"));
+    }
+    let drains = || context.baselines_of(workload).filter(|baseline| is_on_time(context, baseline));
+    if let Some(drain) = drains().find(|drain| service.ready() < drain.ready.min(service.wanted)) {
+        return held(format!("its Pod from NodeClaim {} is not Ready yet", drain.claim));
+    }
+    let was_moved = drains().next().is_some() || has_just_recovered(context, workload, delay);
+    let newest = elsewhere().filter_map(|(node, ready)| Some((later(ready.since?, delay), node))).max();
+    match newest.filter(|(available, _)| was_moved && context.now < *available) {
+        Some((available, node)) => held(format!("its moved Pod on Node {node} is available at {}", to_annotation(available))),
+        None => Ok(None),
+    }
+}
+
+/// Returns the holds of the nodes with Ready Pods of any moved workload, by Node. It reads no list of Pods by node.
+pub fn holds_by_node<'a>(context: &PoolContext<'a>) -> Result<Vec<(&'a str, Blocker)>, Missing> {
+    let is_recent = |workload: &&Workload| has_just_recovered(context, workload, context.settings().settle_timeout);
+    let moved = context.moved_workloads().chain(context.records.earlier.keys().filter(is_recent));
+    let holds = moved.map(|workload| {
+        let Some(hold) = hold(context, workload, "")? else { return Ok(Vec::new()) };
+        let serving = Service::of(context, workload)?.into_iter().flat_map(|service| service.serving);
+        Ok(serving.map(|(node, _)| (node, hold.clone())).collect())
+    });
+    Ok(Missing::all(holds)?.into_iter().flatten().collect())
+}
+
+/// Other rules decide about a drain that hangs, and about Pods that are overdue.
+fn is_on_time(context: &PoolContext<'_>, baseline: &Baseline) -> bool {
+    let deleted = context.view.claims.get(&*baseline.claim).and_then(|claim| claim.metadata.deletion_timestamp);
+    !baseline.is_overdue && !drain::is_hanging(context, deleted)
+}
+
+fn has_just_recovered(context: &PoolContext<'_>, workload: &Workload, within: TimeDelta) -> bool {
+    context.records.earlier.get(workload).into_iter().flatten().any(|(_, recovered)| context.now - *recovered < within)
+}

@@ -70,7 +70,7 @@ pub fn run(args: PlanArgs) -> ExitCode {
     let adjust = |mut config: Config| {
         config.rehearse = args.rehearse;
         config.max_in_flight = args.max_in_flight.map(NonZeroUsize::get).or(config.max_in_flight);
-        config.look_ahead = args.only.pool.clone().map_or(LookAhead::Nowhere, LookAhead::In);
+        config.look_ahead = args.only.pool.clone().map_or(LookAhead::OnlyPace, LookAhead::In);
         config.placeholder.priority_class.clone_from(&args.priority_class);
         config
     };

@@ -29,7 +29,10 @@ use crate::{
     },
     pass::{Look, decided},
     report::log::{self, LogFormat},
-    rotation::{context::Config, decide::schedules},
+    rotation::{
+        context::{Config, LookAhead},
+        decide::schedules,
+    },
 };
 
 /// How long an operator's command may use the cluster.
@@ -134,7 +137,7 @@ impl Reached {
         // The preflight says better what is missing.
         proven.map_err(|error| self.not_ready(&error))?;
         let view = view?;
-        let config = adjust(self.config(&session).await);
+        let config = adjust(Config { look_ahead: LookAhead::OnlyPace, ..self.config(&session).await });
         let schedules = schedules(&view, session.now());
         let look = decided(&session, view, &config, &schedules).await;
         Ok((only.select(look)?, session.lease().await, config))

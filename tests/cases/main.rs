@@ -23,6 +23,7 @@ mod rollouts;
 mod screens;
 mod server;
 mod setup;
+mod slots;
 mod surroundings;
 mod tenants;
 mod unreplaceable;

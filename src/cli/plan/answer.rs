@@ -19,7 +19,7 @@ use crate::{
         blockers::table::BlockerCode,
         report::estimate::{Fate, Node},
     },
-    schedule::findings::Level,
+    schedule::findings::{Code, Level},
 };
 
 /// Nodes of a single pool that are listed.
@@ -120,6 +120,9 @@ fn next(pool: &Pool, calendar: Calendar) -> Vec<Styled> {
 
 /// A fatal finding is a gate, and is told with the nodes behind it.
 fn findings(pool: &Pool) -> Option<Styled> {
+    if let Some(limit) = pool.findings.iter().find(|finding| finding.code == Code::PaceLimited) {
+        return Some(Styled(format!("{} (`plan {}` has all findings)", limit.message, pool.name), Tone::Doubtful));
+    }
     let names: Vec<&str> = pool.findings.iter().map(|finding| finding.code.name()).collect();
     (!names.is_empty()).then(|| Styled(format!("`plan {}` explains {}", pool.name, names.join(", ")), Tone::Doubtful))
 }

@@ -34,6 +34,7 @@ use crate::{
         rollouts,
         step::{Action, Assessment, Drain, InFlight, Step},
     },
+    schedule::findings::Code,
     schedule::window::Schedule,
     view::View,
 };
@@ -193,7 +194,8 @@ impl Status {
         let in_flight: Vec<_> =
             steps.values().flat_map(|step| step.assessment.flights().map(|flight| Flight::of(view, step, flight.clone(), now))).collect();
         let notes = steps.values().flat_map(Step::events).filter(|notice| {
-            NOTED.iter().any(|reason| notice.is(*reason)) && in_flight.iter().all(|flight| flight.waiting_for != notice.message)
+            let is_noted = NOTED.iter().any(|reason| notice.is(*reason)) || notice.reason == Code::PaceLimited.name();
+            is_noted && in_flight.iter().all(|flight| flight.waiting_for != notice.message)
         });
         // Without the Lease, the flags of the passes are unknown.
         let notes = notes.map(Note::of).chain(label_without_effect(view, config).filter(|_| lease.is_ok())).collect();

@@ -84,6 +84,8 @@ pub struct PlaceholderSettings {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum LookAhead {
     Nowhere,
+    /// The same, but the limit on the pace of each pool is looked for. The other two include that.
+    OnlyPace,
     In(String),
     Everywhere,
 }

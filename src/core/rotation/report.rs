@@ -7,6 +7,7 @@ pub mod force;
 pub mod history;
 pub(super) mod losses;
 pub(super) mod once;
+pub(super) mod pace;
 pub(super) mod preview;
 mod repairs;
 pub(super) mod restart;

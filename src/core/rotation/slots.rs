@@ -6,6 +6,7 @@ pub mod cluster;
 pub mod count;
 pub mod limits;
 pub mod nodepool_budget;
+pub mod pace;
 mod pdb;
 pub mod starts;
 pub mod surge;

@@ -25,6 +25,8 @@ use crate::{
 #[derive(Default)]
 pub struct PoolState {
     pub findings: Vec<Finding>,
+    /// The nodes at a time, if something other than the slots limits them. Only commands look for that.
+    pub pace_limit: Option<usize>,
     pub blockers: Blockers,
     /// The safeguards of the pool while some node is out of time. They close no gate then, but hold each other node.
     pub of_each_node: Blockers,

@@ -72,6 +72,9 @@ pub struct Derivation {
     pub usual_capacity: Option<i64>,
     /// Nodes at a time: `maxSurge`, or `atOnce` as far as the NodePool's budgets allow it.
     pub at_once: i64,
+    /// Whether something else keeps `at_once` from rising, such as a PodDisruptionBudget over many nodes.
+    #[serde(skip)]
+    pub is_pace_limited: bool,
     /// The time of a window in which the NodePool's budgets let Karpenter begin, if that is not all of it.
     #[serde(skip)]
     pub budget_time: Option<TimeDelta>,
@@ -116,6 +119,13 @@ impl Derivation {
         let at_once = i64::try_from(settings.at_once.of(nodes).min(allowed).clamp(1, marks::MOST)).unwrap_or(1);
         let budget_time = allowance.and_then(|allowance| allowance.shortened).map(|window| window.left);
         Self { at_once, budget_time, ..self }.under(settings, schedule, self.expire_after)
+    }
+
+    /// Returns the same ages with at most so many nodes at a time, whatever the slots allow.
+    pub fn limited_to(self, nodes: usize, settings: &Settings, schedule: &Schedule) -> Self {
+        let limited = Self { at_once: self.at_once.min(nodes.try_into().unwrap_or(i64::MAX)), is_pace_limited: true, ..self };
+        let Self { capacity, usual_capacity, .. } = limited.under(settings, schedule, self.expire_after);
+        Self { capacity, usual_capacity, ..limited }
     }
 
     /// The same rotations under other windows, or for nodes with another `expireAfter`.

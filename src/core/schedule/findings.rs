@@ -95,6 +95,7 @@ findings! {
     FullPoolOverflows, Warn, of_claims, "The NodePool is at its limits while Pods overflow to a lighter one, so no placeholder gets a node.";
     BlackoutCutsChances, Warn, of_claims, "A blackout leaves nodes fewer than K chances before their deadline.";
     MaxAgeNotKept, Warn, of_claims, "The windows are too few to keep every node younger than maxAge.";
+    PaceLimited, Warn, of_claims, "A PodDisruptionBudget, a workload, spec.limits or --max-in-flight limits the pace, so more slots wouldn't help. Only commands report it.";
     RolloutsDoNotFit, Warn, of_claims, "With by: Karpenter, the last window is too short to replace all nodes by placeholder whose Pods move by a rollout.";
 }
 
@@ -122,7 +123,7 @@ impl Code {
 
     /// Nothing is wrong with such a pool: most have more nodes than one window takes.
     pub fn is_only_a_pace(self) -> bool {
-        self == Self::DriftSpansWindows
+        matches!(self, Self::DriftSpansWindows | Self::PaceLimited)
     }
 }
 
@@ -140,7 +141,7 @@ pub fn findings(policy: &Policy, schedule: &Schedule, pool: &NodePool, claims: u
     found.retain(|finding| finding.code == Code::HardCapExceeded || !RHYTHM.contains(&finding.code) || Some(finding.code) == worst);
     if let Some(finding) = found.iter_mut().find(|finding| Some(finding.code) == worst) {
         let faster = match policy.settings.by {
-            _ if !THROUGHPUT.contains(&finding.code) => None,
+            _ if !THROUGHPUT.contains(&finding.code) || derivation.is_pace_limited => None,
             Way::Placeholder => on.more_surge().map(|more| format!("{more}. Otherwise, {}", on.advice(finding.code))),
             Way::Karpenter => on.needed_at_once().map(|enough| format!("set {}", on.at_once_in_words(enough))),
         };

@@ -28,6 +28,7 @@ fn of_idle(derivation: Option<Derivation>) -> String {
 
 fn derivation() -> Derivation {
     Derivation {
+        is_pace_limited: false,
         max_age: Some(TimeDelta::days(21)),
         budget_time: None,
         at_once: 1,

@@ -30,6 +30,7 @@ pub fn of_pool(
         ..flight
     };
     let in_flight = Vec::from_iter(state.anchored.into_iter().zip(running).map(describe));
+    let limited = |nodes| context.derivation.limited_to(nodes, context.settings(), context.schedule);
     Assessment {
         pool: context.name().into(),
         policy: context.policy.map(|policy| policy.name.clone()),
@@ -38,7 +39,7 @@ pub fn of_pool(
         unjudged: false,
         census: census.buckets,
         candidates: census.candidates,
-        derivation: context.policy.map(|_| context.derivation),
+        derivation: context.policy.map(|_| state.pace_limit.map_or(context.derivation, limited)),
         findings: state.findings,
         gates: state.blockers.gates().cloned().collect(),
         window: state.window,

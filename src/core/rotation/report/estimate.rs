@@ -242,6 +242,8 @@ fn forecast(context: &PoolContext<'_>, seen: &Assessment, holds: &Holds) -> Fore
     }
     let settings = if has_drift { settings.for_drift(context.size) } else { settings };
     let derivation = Derivation::of_pool(&settings, context.schedule, context.pool, context.size, context.config.cadence);
+    let limit = seen.derivation.filter(|seen| seen.is_pace_limited).and_then(|seen| usize::try_from(seen.at_once).ok());
+    let derivation = limit.map_or(derivation, |nodes| derivation.limited_to(nodes, &settings, context.schedule));
     let from = first_start(context, seen, derivation.t_rot_est + settings.cooldown_after);
     let starts = starts(context, &settings, &derivation, from, &queue);
     for queued in &queue {

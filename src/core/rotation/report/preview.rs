@@ -41,7 +41,7 @@ pub struct Preview {
 pub fn of_pool(context: &PoolContext<'_>) -> Result<Preview, Missing> {
     let mut preview = Preview::default();
     let is_asked = match &context.config.look_ahead {
-        LookAhead::Nowhere => false,
+        LookAhead::Nowhere | LookAhead::OnlyPace => false,
         LookAhead::In(pool) => pool == context.name(),
         LookAhead::Everywhere => true,
     };

@@ -36,6 +36,7 @@ fn derive(days: &str, fields: &str, lifetime: Lifetime) -> Derivation {
 #[test]
 fn the_worked_example_comes_out_as_the_docs_say() {
     let example = Derivation {
+        is_pace_limited: false,
         max_age: None,
         at_once: 1,
         budget_time: None,

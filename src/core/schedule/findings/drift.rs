@@ -55,8 +55,11 @@ impl On<'_> {
         let derivation = Derivation::of_pool(&settings, self.schedule, self.pool, nodes, self.derivation.cadence);
         let starts = derivation.throughput(&settings, settings.by).starts_in(window, Case::Expected);
         let windows = nodes.div_ceil(usize::try_from(starts).ok().filter(|starts| *starts > 0)?);
-        let faster =
-            if self.settings.replace_drifted { "raise surge.maxSurge" } else { "let the NodePool's budgets and atOnce allow more" };
+        let faster = match self.settings.replace_drifted {
+            _ if self.derivation.is_pace_limited => "loosen the limit that PaceLimited reports",
+            true => "raise surge.maxSurge",
+            false => "let the NodePool's budgets and atOnce allow more",
+        };
         (windows > 1).then(|| {
             format!(
                 "a new image or template takes {windows} windows, because about {starts} of the {nodes} nodes go in a window of {}: if \

@@ -24,10 +24,15 @@ pub fn max_age_not_kept(
     let max_age = settings.max_age?;
     let why = match max_age_kept_for(pool, schedule, settings, now, derivation)? {
         Ok(most) if nodes <= most => return None,
-        Ok(most) => format!(
-            "the windows can replace {most} nodes of one age in time, and the pool has {nodes}. Add windows, make them longer, or replace \
-             more at a time (surge.maxSurge, or surge.atOnce with by: Karpenter)"
-        ),
+        Ok(most) => {
+            let faster = match derivation.is_pace_limited {
+                true => "loosen the limit that PaceLimited reports",
+                false => "replace more at a time (surge.maxSurge, or surge.atOnce with by: Karpenter)",
+            };
+            format!(
+                "the windows can replace {most} nodes of one age in time, and the pool has {nodes}. Add windows, make them longer, or {faster}"
+            )
+        }
         Err(why) => why,
     };
     Some(Finding { code: Code::MaxAgeNotKept, message: format!("nodes may get older than maxAge {}: {why}", words(max_age)) })

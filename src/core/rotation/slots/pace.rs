@@ -1,0 +1,97 @@
+//! Finds what limits the pace of a NodePool besides its slots, for `plan` and `status`. Passes apply these limits node by
+//! node, and don't read the Pods that this needs.
+
+use std::collections::BTreeMap;
+
+use crate::{
+    api::karpenter::NodeClaim,
+    headroom::Spare,
+    pods::{
+        budgets::beside,
+        workload::{Workload, is_serving},
+    },
+    rotation::{
+        context::PoolContext,
+        step::{Share, Shares},
+    },
+    view::Missing,
+};
+
+/// The fewest and the most nodes whose Pods are read.
+const SAMPLE: (usize, usize) = (20, 80);
+/// A sample that needs fewer rounds may only have met a small workload twice.
+const ROUNDS: usize = 4;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Limit {
+    /// The nodes that can be replaced at a time.
+    pub nodes: usize,
+    pub cause: String,
+}
+
+/// Returns the strictest limit, if more than these slots wouldn't make the NodePool faster.
+pub fn limit(context: &PoolContext<'_>, slots: usize) -> Result<Option<Limit>, Missing> {
+    let by_cluster = context.config.max_in_flight.map(|nodes| Limit { nodes, cause: "--max-in-flight".into() });
+    let limits = [by_workloads(context, slots)?, by_nodepool_limits(context, slots), by_cluster];
+    Ok(limits.into_iter().flatten().filter(|limit| limit.nodes <= slots).min_by_key(|limit| limit.nodes))
+}
+
+/// A NodePool without any room has a gate instead. The room of rotations in flight comes back.
+fn by_nodepool_limits(context: &PoolContext<'_>, slots: usize) -> Option<Limit> {
+    let model = context.claims.iter().find(|claim| claim.is("Initialized"))?;
+    let mut spare = Spare::of(context.pool, context.claims);
+    let fitting = (0..=slots).take_while(|_| {
+        let fits = spare.holds(model);
+        spare.take(model);
+        fits
+    });
+    let nodes = fitting.count() + context.anchors.len() + context.marks.in_flight();
+    (nodes > 0).then(|| Limit { nodes, cause: "the room in spec.limits of the NodePool".into() })
+}
+
+/// Divides a sample of the nodes into rounds whose nodes can be drained together.
+fn by_workloads(context: &PoolContext<'_>, slots: usize) -> Result<Option<Limit>, Missing> {
+    let mut staying = Vec::from_iter(context.claims.iter().filter(|claim| claim.is("Initialized") && !claim.metadata.is_deleting()));
+    staying.sort_by_key(|claim| claim.metadata.creation_timestamp);
+    // Nodes of one age have the same workloads, so the sample is spread over all ages.
+    let step = staying.len().div_ceil((slots * ROUNDS).clamp(SAMPLE.0, SAMPLE.1)).max(1);
+    let sample = Missing::all(staying.iter().step_by(step).map(|claim| context.view.or_default(needs_of(context, claim))))?;
+    let mut rounds: Vec<Shares> = Vec::new();
+    let mut conflicts: BTreeMap<&str, usize> = BTreeMap::new();
+    for needs in &sample {
+        rounds.iter().filter_map(|round| round.conflict(needs)).for_each(|cause| *conflicts.entry(cause).or_default() += 1);
+        match rounds.iter_mut().find(|round| round.admit(needs)) {
+            Some(round) => round.extend(needs.clone()),
+            None => rounds.push(needs.clone()),
+        }
+    }
+    let cause = conflicts.into_iter().max_by_key(|(_, count)| *count).filter(|_| step == 1 || rounds.len() >= ROUNDS);
+    Ok(cause.map(|(cause, _)| Limit { nodes: sample.len().div_ceil(rounds.len()), cause: cause.into() }))
+}
+
+/// Returns what the drain of this node takes from PDBs and workloads, and what these allow while all their Pods are Ready.
+fn needs_of(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Shares, Missing> {
+    let view = context.view;
+    let pods = view.pods_of_claim(claim)?;
+    Missing::both(
+        view.budgets_of(pods),
+        Missing::all(pods.ready_workloads().iter().map(|workload| view.or_default(view.scale(workload)))),
+    )?;
+    let mut needs = Shares::default();
+    for pod in pods.iter().filter(|pod| is_serving(pod)) {
+        for budget in beside(pod, &view.facts.budgets).selecting(pod) {
+            let allowed = budget.status.as_ref().map_or(0, |status| status.expected_pods.saturating_sub(status.desired_healthy));
+            let name = format!("PodDisruptionBudget {}/{}", pod.metadata.namespace, budget.metadata.name.as_deref().unwrap_or_default());
+            // Without a grace period, drains can queue behind it.
+            needs.add(name, Share { pods: 1, allowed: allowed.try_into().unwrap_or_default(), is_strict: claim.spec.grace().is_some() });
+        }
+        let Some(workload) = Workload::of(pod).filter(|_| !context.settings().settle_timeout.is_zero()) else { continue };
+        if view.min_ready(&workload)? > 0 {
+            needs.add(format!("minReadySeconds of {workload}"), Share { pods: 1, allowed: 0, is_strict: true });
+        } else if let Some(wanted) = view.or_default(view.scale(&workload))? {
+            let share = Share { pods: 1, allowed: wanted.saturating_sub(wanted / 2 + 1), is_strict: true };
+            needs.add(format!("{workload}, which keeps over half of its {wanted} Pods"), share);
+        }
+    }
+    Ok(needs)
+}

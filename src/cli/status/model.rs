@@ -30,7 +30,6 @@ use crate::{
     policy::{Policy, Way},
     rotation::{
         context::Config,
-        notice::Notice,
         rollouts,
         step::{Action, Assessment, Drain, InFlight, Step},
     },
@@ -199,8 +198,9 @@ impl Status {
         });
         // Without the Lease, the flags of the passes are unknown.
         let notes = notes.map(Note::of).chain(label_without_effect(view, config).filter(|_| lease.is_ok())).collect();
-        let is_outage = |notice: &&Notice| notice.is(Reason::WorkloadNotBack) || notice.is(Reason::NewNodesBad);
-        let not_back = steps.values().flat_map(Step::events).filter(is_outage).map(Note::of).chain(needs::down_by_force(look)).collect();
+        let outages = [Reason::NewNodesBad, Reason::WorkloadNotBack].into_iter();
+        let outages = outages.flat_map(|reason| steps.values().flat_map(Step::events).filter(move |notice| notice.is(reason)));
+        let not_back = outages.map(Note::of).chain(needs::down_by_force(look)).collect();
         let mut failed = Vec::new();
         for (name, step) in steps {
             let policy = step.assessment.policy.as_ref().and_then(|policy| view.policies.get(policy));

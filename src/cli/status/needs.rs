@@ -29,8 +29,8 @@ use crate::{
 
 /// The worst is first.
 const TROUBLE: [Reason; 16] = [
-    Reason::WorkloadNotBack,
     Reason::NewNodesBad,
+    Reason::WorkloadNotBack,
     Reason::DrainStuck,
     Reason::DrainBlocked,
     Reason::NodeTooOld,
@@ -71,8 +71,10 @@ pub fn of(look: &Look, forecasts: &Forecasts) -> Vec<Note> {
     let steps = &look.decision.steps;
     let events =
         |reason: &Reason| steps.values().flat_map(Step::events).filter(|notice| notice.is(*reason)).map(Note::of).collect::<Vec<_>>();
-    let (outages, others) = TROUBLE.split_at(4);
-    let mut needs: Vec<Note> = down_by_force(look).chain(outages.iter().flat_map(events)).collect();
+    let (root_causes, rest) = TROUBLE.split_at(1);
+    let (outages, others) = rest.split_at(3);
+    let mut needs: Vec<Note> = root_causes.iter().flat_map(events).chain(down_by_force(look)).collect();
+    needs.extend(outages.iter().flat_map(events));
     needs.extend(steps.values().flat_map(|step| drains_of_others(look, &step.assessment, forecasts)));
     needs.extend(frozen_for_good(look));
     let mut add = |pool: &String, reason, message| needs.push(Note { pool: pool.clone(), reason, message });

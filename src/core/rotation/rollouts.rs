@@ -28,6 +28,7 @@ use crate::{
         blockers::{blocker::Blocker, table::BlockerCode, urgency},
         context::PoolContext,
         notice::Notice,
+        recovery::service::Service,
     },
     view::{Answer, Missing},
 };
@@ -356,6 +357,10 @@ pub fn gaps(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Notic
 fn exposed_pods(context: &PoolContext<'_>, workload: &Workload, pod: &Pod) -> Result<Option<usize>, Missing> {
     let (replicas, budgets) = Missing::both(context.view.pods_of(workload), context.view.budgets_in(workload.namespace()))?;
     let count = replicas.ready_pods();
+    // The node waits until the missing replica is Ready.
+    if Service::of(context, workload)?.is_some_and(|service| count < service.wanted) {
+        return Ok(None);
+    }
     let keeps_a_pod = |budget: &PodDisruptionBudget| {
         let Some(status) = &budget.status else { return false };
         let is_alone = usize::try_from(status.expected_pods) == Ok(count);

@@ -213,6 +213,16 @@ fn people_who_ask_learn_which_workloads_will_have_a_gap() {
 }
 
 #[test]
+fn no_downtime_is_expected_while_another_replica_is_moving() {
+    let is_expected = |fleet: &Fleet| {
+        let step = decided(fleet, &Config { look_ahead: LookAhead::In("web".into()), ..config() }).steps.remove("web").unwrap();
+        step.events().any(|event| event.reason == "GapExpected")
+    };
+    let alone = due().serving("node-a");
+    assert_eq!([is_expected(&alone), is_expected(&alone.unready("node-x", secs(10)))], [true, false]);
+}
+
+#[test]
 fn no_gap_is_expected_of_a_service_whose_budget_keeps_a_pod() {
     let is_named = |replicas, labels: Value, expected: u32, desired: u32| {
         let mut fleet = Fleet { rollouts: false, ..due().opting_in("a").replicated("a", replicas) };

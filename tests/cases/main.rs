@@ -16,6 +16,7 @@ mod idle;
 mod laptop;
 mod neighbours;
 mod open;
+mod policy_status;
 mod program;
 mod pushgateway;
 mod reading;

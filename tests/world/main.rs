@@ -5,6 +5,7 @@
 
 mod admission;
 mod broken;
+mod canary;
 mod crashes;
 mod defects;
 mod door;

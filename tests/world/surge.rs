@@ -17,6 +17,7 @@ use noderotation::{
 use serde_json::{Value, json};
 
 use crate::{
+    canary::with_single_workloads,
     marks::night::Night,
     scenario::{Scenario, begin},
 };
@@ -92,6 +93,19 @@ fn eighteen_nodes_go_six_at_a_time_and_each_pod_moves_once() {
     for event in [Event::Started, Event::Draining] {
         assert_eq!(BTreeSet::from_iter(night.times(event)).len(), night.count(event), "one in a pass");
     }
+}
+
+#[test]
+fn a_slot_waits_for_the_pods_of_its_drain() {
+    let drained = |ready_after: i64| {
+        let night = Night::new(8, &json!({"surge": {"maxSurge": 2, "cooldownAfter": "0s", "settleTimeout": "1h"}}), |scenario| {
+            with_single_workloads(scenario);
+            scenario.pools[0].placed[1..].iter_mut().for_each(|placed| placed.workload.ready_after = ready_after..=ready_after);
+        });
+        night.until("02:40");
+        night.count(Event::Draining)
+    };
+    assert_eq!([10, 3000].map(drained), [8, 3]);
 }
 
 #[test]

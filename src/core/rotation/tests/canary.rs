@@ -226,3 +226,12 @@ fn the_next_window_retries_one_node_and_halts_again_if_that_loses_a_workload() {
     let retrying = json!({"verdict": {"retrying": {"at": ago(days(4)), "why": "lost", "cause": "workloads"}}});
     assert!(is_halted(&losing(due(), &["one"]).canary(retrying)));
 }
+
+#[test]
+fn of_two_rotations_that_are_ready_only_the_older_one_drains_in_a_pass() {
+    let second = surged(mins(5)).surge("maxSurge", json!(2)).proven().note(keys::FURTHER_ROTATIONS, r#"[{"claim": "c"}]"#);
+    let second = second.claim("c", |claim| claim.state("pending").note(keys::STARTED_AT, ago(mins(4))));
+    let both = second.placeholder("c", |pod| pod.on("node-d").phase("Running")).host("d", |claim| claim);
+    let next = Vec::from_iter(only_step(&both).assessment.in_flight.iter().map(|flight| flight.next));
+    assert_eq!(next, [Action::Drain, Action::AwaitSurge]);
+}

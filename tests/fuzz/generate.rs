@@ -112,6 +112,13 @@ fn with_slots(random: &mut StdRng, mut fleet: Fleet) -> Fleet {
         policy["spec"]["surge"]["maxSurge"] = json!([json!(1), json!(4), json!(4), json!("100%")].choose(random));
     }
     fleet = fleet.note(keys::LAST_ROTATION_AT, ago(mins(random.random_range(0..40))));
+    fleet = fleet.note(keys::MOVED, json!({"canary": canary(random)}).to_string());
+    if random.random_bool(0.2) {
+        let since = mins(random.random_range(0..60));
+        let shortage = json!({"at": ago(since), "labels": {keys::ZONE_LABEL: [(["a", "b"].choose(random))]}}).to_string();
+        fleet =
+            fleet.claim("short", |claim| claim.failed(since).note(keys::SHORTAGE_OF, shortage)).note(keys::LAST_SHORTAGE_AT, ago(since));
+    }
     if fleet.get(Kind::NodePool, "web")["metadata"]["annotations"][keys::ACTIVE_ROTATION].is_null() {
         return fleet;
     }
@@ -295,9 +302,24 @@ fn with_moved_pods(random: &mut StdRng, fleet: Fleet) -> Fleet {
     let owner = json!({"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "db", "uid": "db", "controller": true});
     let of_db = |pod: Object| Object(merged(pod.0, &json!({"metadata": {"labels": {"app": "db"}, "ownerReferences": [owner]}})));
     let since = mins(random.random_range(0..30));
-    let fleet = fleet.pod("db-0", "node-a", of_db).pod("db-1", "node-b", |pod| of_db(pod).age(since).condition("Ready", "False"));
+    let mut fleet = fleet.pod("db-0", "node-a", of_db).pod("db-1", "node-b", |pod| of_db(pod).age(since).condition("Ready", "False"));
     let drained = json!({"since": ago(since), "ended": ago(since), "workloads": [[["shop", "StatefulSet", "db", [1, ""]], 2]]});
-    if random.random_bool(0.8) { fleet.note(keys::MOVED, json!({"drains": {"x": drained, "y": drained}}).to_string()) } else { fleet }
+    let seconds = [0, 0, 240, u32::MAX][random.random_range(0..4)];
+    fleet.min_ready.0.insert(("shop".into(), "StatefulSet".into(), "db".into()), seconds);
+    let record = json!({"drains": {"x": drained, "y": drained}, "canary": canary(random)});
+    if random.random_bool(0.8) { fleet.note(keys::MOVED, record.to_string()) } else { fleet }
+}
+
+/// A canary in any state.
+fn canary(random: &mut StdRng) -> Value {
+    let at = ago(mins(random.random_range(-10..90)));
+    let nodes = json!({"since": at, "daemonSets": ["shop/agent"]});
+    let scope = ["daemonSets", "workloads"].choose(random);
+    let halt = json!({"at": at, "why": "it fails", "cause": ([json!("workloads"), json!({"daemonSet": nodes})].choose(random))});
+    let passed = json!({"passed": {"at": at, "scope": scope, "nodes": nodes}});
+    let verdicts = [json!("untested"), passed.clone(), passed, json!({"halted": halt}), json!({"retrying": halt})];
+    let run = json!({"claim": (["a", "x"].choose(random)), "scope": scope, "nodes": nodes});
+    json!({"verdict": verdicts.choose(random), "run": random.random_bool(0.3).then_some(run)})
 }
 
 fn budgets(random: &mut StdRng) -> Vec<(String, Value)> {

@@ -53,7 +53,7 @@ impl Invariants {
         look(&self.server, |world| {
             let mut surged = self.surged.lock().unwrap();
             surged.extend(world.view.claims.keys().filter(|claim| surge_runs(world, claim)).cloned());
-            let (mut wrong, claims) = (violations(world, &BTreeMap::new()), world.view.claims.len());
+            let (mut wrong, claims) = (violations(world, &BTreeMap::new(), &Default::default()), world.view.claims.len());
             wrong.extend((claims > self.most_claims).then(|| format!("(3) the pool has {claims} claims")));
             let mut may_go = surged.clone();
             wrong.extend(

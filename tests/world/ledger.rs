@@ -5,16 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::operator::Operator;
 use noderotation::{
-    api::{
-        anchors::Anchor,
-        events::Reason,
-        karpenter::{NodeClaim, NodePool},
-        keys,
-        marks::Marks,
-        state::State,
-        time::to_annotation,
-        totals::Totals,
-    },
+    api::{anchors::Anchor, events::Reason, karpenter::NodePool, keys, marks::Marks, state::State, time::to_annotation, totals::Totals},
     effect::{ClaimWrite, Effect, End, Fresh, PlaceholderWrite, PoolWrite},
     pass::PassReport,
     pods::node_of,
@@ -55,6 +46,8 @@ pub struct Ledger {
     /// The operator's do-not-disrupt and cordon on each Node.
     pub operator: BTreeMap<String, (Option<String>, bool)>,
     nodes: BTreeMap<String, usize>,
+    /// The drains that have ever released their slots. The record may lose them.
+    released: BTreeSet<String>,
     /// Whether the pass under way met a refusal.
     refusal: bool,
     /// By claim.
@@ -184,7 +177,8 @@ impl Ledger {
         }
         self.drifted.extend(recorded(world));
         self.totals(effect, before, after, world, pool);
-        for wrong in violations(world, &self.operator) {
+        self.released.extend(released(world));
+        for wrong in violations(world, &self.operator, &self.released) {
             self.demand(self.vandal, || wrong);
         }
     }
@@ -309,12 +303,11 @@ impl Ledger {
     }
 }
 
-/// Violations of (1) and (3), which hold after every write. `operator` is as in [`Ledger`].
-pub fn violations(world: &World, operator: &BTreeMap<String, (Option<String>, bool)>) -> Vec<String> {
+/// Violations of (1) and (3), which hold after every write. `operator` and `released` are as in [`Ledger`].
+pub fn violations(world: &World, operator: &BTreeMap<String, (Option<String>, bool)>, released: &BTreeSet<String>) -> Vec<String> {
     let crowded = world.view.pools.keys().filter_map(|pool| {
         let in_flight = world.view.claims_of(pool).filter(|claim| matches!(State::of(&claim.metadata), State::Pending | State::Draining));
-        let marks = Marks::of(&world.view.pools[pool].metadata).unwrap_or_default();
-        let count = in_flight.filter(|claim| !has_given_up_turn(&marks, claim, world)).count();
+        let count = in_flight.filter(|claim| !released.contains(&claim.metadata.name)).count();
         (count > max_surge(world, world.view.claims.len()).max(anchored(world, pool).len()))
             .then(|| format!("(1) {count} rotations are in flight in pool {pool}"))
     });
@@ -326,10 +319,10 @@ pub fn violations(world: &World, operator: &BTreeMap<String, (Option<String>, bo
     touched.chain(crowded).collect()
 }
 
-/// A drain has had its turn after 20 minutes, also if the record has lost it.
-fn has_given_up_turn(marks: &Marks, claim: &NodeClaim, world: &World) -> bool {
-    let is_late = claim.metadata.deletion_timestamp.is_some_and(|deleted| (world.now - deleted).num_minutes() >= 20);
-    is_late || marks.claims.get(&claim.metadata.name).is_some_and(|mark| mark.is_by_placeholder())
+/// Returns the drains by placeholder that the records list as having released their slots.
+fn released(world: &World) -> Vec<String> {
+    let records = world.view.pools.values().filter_map(|pool| Marks::of(&pool.metadata));
+    records.flat_map(|marks| marks.claims.into_inner()).filter(|(_, mark)| mark.is_by_placeholder()).map(|(name, _)| name).collect()
 }
 
 /// The events of the models, as lines of a log.

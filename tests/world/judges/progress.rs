@@ -1,6 +1,8 @@
 //! Unless a documented gate is closed, a due node that can be replaced is replaced, whatever is wrong with the others.
 //! It may wait for its turn: the judge objects if the pool drains no node for too long.
 
+use std::collections::BTreeSet;
+
 use chrono::TimeDelta;
 use noderotation::{
     api::{
@@ -22,6 +24,8 @@ use super::{
 
 /// Open gates for this long are enough for a drain that runs into its bound, a cooldown, and a new node.
 const PATIENCE: TimeDelta = TimeDelta::hours(2);
+/// A free slot is used within this time, also if the canary hangs or the replacement is slow.
+const BESIDE_A_DRAIN: TimeDelta = TimeDelta::minutes(45);
 /// A healthy Pod is Ready at this age.
 const START: TimeDelta = TimeDelta::minutes(1);
 const STEP: TimeDelta = TimeDelta::minutes(5);
@@ -43,10 +47,11 @@ pub fn a_due_node_that_can_be_replaced_is_replaced(history: &History) -> Ruling 
 
 fn pool_goes_on(history: &History, name: &str) -> Ruling {
     let mut wait = Wait { length: TimeDelta::zero(), excused_until: history.moments[0].cluster.now };
+    let mut known = Known::default();
     for pair in history.moments.windows(2) {
         let [moment, next] = pair else { continue };
         let Some(pool) = moment.cluster.pool(name) else { continue };
-        if moment.watcher.is_none() || pool.is_hindered || is_safeguarded(history, moment, pool) {
+        if known.is_safeguarded(history, moment, pool) || moment.watcher.is_none() || pool.is_hindered {
             wait = Wait { length: TimeDelta::zero(), excused_until: next.cluster.now };
             continue;
         }
@@ -63,19 +68,38 @@ fn pool_goes_on(history: &History, name: &str) -> Ruling {
     Ok(())
 }
 
-/// Whether a safeguard may hold the pool's nodes: in an incident, or for a service or a DaemonSet that doesn't come up.
-fn is_safeguarded(history: &History, moment: &Moment, pool: &Pool) -> bool {
-    let cluster = &moment.cluster;
-    let last_pass = history.passes.iter().rfind(|pass| Some(pass.read) == moment.watcher);
-    let is_stopped = !pool.failing_daemon_sets.is_empty() || last_pass.is_some_and(|pass| pass.bad_pools.contains(pool.name()));
+/// What the world has shown about one pool so far.
+#[derive(Default)]
+struct Known {
+    /// The workloads that have had a Pod on its nodes, by their index.
+    workloads: BTreeSet<usize>,
+    /// Whether one of them, or a DaemonSet, has been unhealthy. A halt outlasts its evidence, but needs some.
+    has_had_trouble: bool,
+}
+
+impl Known {
+    /// Whether a safeguard may hold the pool's nodes: in an incident, or for its own workloads or DaemonSets.
+    fn is_safeguarded(&mut self, history: &History, moment: &Moment, pool: &Pool) -> bool {
+        let cluster = &moment.cluster;
+        let runs_here = |service: &Service| service.pods.iter().any(|pod| pod.node().is_some_and(|node| pool.nodes.contains_key(node)));
+        self.workloads.extend((0..cluster.services.len()).filter(|index| runs_here(&cluster.services[*index])));
+        let has_trouble =
+            !pool.failing_daemon_sets.is_empty() || self.workloads.iter().any(|index| is_ill(cluster, &cluster.services[*index]));
+        self.has_had_trouble |= has_trouble;
+        let last_pass = history.passes.iter().rfind(|pass| Some(pass.read) == moment.watcher);
+        let is_halted = self.has_had_trouble && last_pass.is_some_and(|pass| pass.bad_pools.contains(pool.name()));
+        cluster.is_incident || has_trouble || is_halted
+    }
+}
+
+fn is_ill(cluster: &Snapshot, service: &Service) -> bool {
     let is_late =
         |pod: &Replica| !pod.is_serving && pod.object.metadata.creation_timestamp.is_some_and(|created| cluster.now - created > START);
     let deleted = || cluster.pools.iter().flat_map(Pool::claims).filter(|claim| claim.metadata.is_deleting());
     let by_others = || deleted().filter(|claim| !drains_by_placeholder(claim) && command_begun(claim).is_none());
     let is_doomed = |pod: &Replica| pod.is_serving && by_others().any(|claim| claim.node() == pod.node());
     let is_missing = |pod: &Replica| pod.is_on_bad_image || (pod.is_starting && is_late(pod)) || is_doomed(pod);
-    let is_ill = |service: &Service| service.pods.len() < service.wanted || service.pods.iter().any(is_missing);
-    cluster.is_incident || is_stopped || cluster.services.iter().any(is_ill)
+    service.pods.len() < service.wanted || service.pods.iter().any(is_missing)
 }
 
 impl Wait {
@@ -85,7 +109,7 @@ impl Wait {
             self.excused_until = at;
             return Ok(());
         }
-        if drains_take_all_places(pool, settings, at) || others_take_all_places(history, cluster, pool) {
+        if drains_take_all_places(cluster, pool, settings, at) || others_take_all_places(history, cluster, pool) {
             return Ok(());
         }
         let staying = || pool.claims().filter(|claim| !claim.metadata.is_deleting());
@@ -97,7 +121,8 @@ impl Wait {
         self.length += step;
         let unsound = i32::try_from(staying().filter(|claim| !is_sound(pool, claim)).count()).unwrap();
         let one_attempt = settings.ready_timeout + settings.failure_pause;
-        if self.length > PATIENCE + one_attempt * unsound {
+        let is_beside_a_drain = settings.by == Way::Placeholder && pool.anchored().any(drains_by_placeholder);
+        if self.length > if is_beside_a_drain { BESIDE_A_DRAIN } else { PATIENCE } + one_attempt * unsound {
             let minutes = self.length.num_minutes();
             return Err(format!("{at}: {} is due, and no node was drained in {minutes} minutes of open gates", waiting.metadata.name));
         }
@@ -154,19 +179,31 @@ fn lacks_headroom(pool: &Pool) -> bool {
     !fit_limits(pool, &nodes)
 }
 
-/// The gate `still-draining`, and drains that take up each place of `atOnce`.
-fn drains_take_all_places(pool: &Pool, settings: &Settings, at: Time) -> bool {
+/// Whether drains take each place of `atOnce` or each slot, or hold other nodes by Pods that they have not moved yet.
+fn drains_take_all_places(cluster: &Snapshot, pool: &Pool, settings: &Settings, at: Time) -> bool {
     let is_draining = |name: &&str| pool.claim(name).is_some_and(|claim| claim.metadata.is_deleting());
     // A marked node that expires keeps its place, too.
     let (mut flights, recorded) = (pool.flights_by_karpenter(), recorded(pool));
     flights.extend(recorded.iter().map(String::as_str).filter(|name| !pool.claim(name).is_some_and(drains_by_placeholder)));
     let draining = flights.into_iter().filter(is_draining).count();
     let is_full = settings.by == Way::Karpenter && draining >= settings.at_once.of(pool.size());
-    let mut in_turn = pool.claims().filter(|claim| drains_by_placeholder(claim)).chain(pool.anchored());
-    is_full || in_turn.any(|claim| drains_within_bound(claim, at))
+    let in_slots = Vec::from_iter(pool.claims().filter(|claim| claim.metadata.is_deleting() && has_slot(pool, claim)));
+    let is_orphaned = |claim: &NodeClaim| !pool.is_anchored(&claim.metadata.name);
+    let has_unmoved_pods = |claim: &NodeClaim| {
+        let is_unmoved =
+            |service: &Service| service.serving().count() < service.wanted || service.serving().any(|pod| pod.node() == claim.node());
+        cluster.services.iter().any(|service| service.pods.iter().any(|pod| pod.node() == claim.node()) && is_unmoved(service))
+    };
+    let holds_others = |claim: &&NodeClaim| settings.by == Way::Karpenter || is_orphaned(claim) || has_unmoved_pods(claim);
+    let has_no_free_slot = settings.by == Way::Placeholder && in_slots.len() >= pool.max_surge();
+    is_full || has_no_free_slot || in_slots.into_iter().filter(holds_others).any(|claim| drains_within_bound(claim, at))
 }
 
-/// Afterwards it steps aside.
+/// Whether a drain by placeholder still has its slot.
+fn has_slot(pool: &Pool, claim: &NodeClaim) -> bool {
+    pool.is_anchored(&claim.metadata.name) || (drains_by_placeholder(claim) && !recorded(pool).contains(&claim.metadata.name))
+}
+
 fn drains_within_bound(claim: &NodeClaim, at: Time) -> bool {
     let bound = claim.spec.grace().unwrap_or(TimeDelta::hours(1)) + STEP;
     claim.metadata.deletion_timestamp.is_some_and(|deleted| at - deleted <= bound)

@@ -1,6 +1,7 @@
 //! The judges of what users see of a simulated cluster: Pods, nodes, deadlines and Events. Each finds every case of its
 //! harm, and names the exception that covers it. A case without one is an objection.
 
+mod canary;
 mod drains;
 mod gathering;
 mod last_pods;
@@ -25,6 +26,8 @@ pub enum Exception {
     MergedByScheduler,
     /// The node could not wait for a host of its own: it was at its last moment, or at its last attempt.
     NoTimeForAnotherHost,
+    /// The node was at its last moment, so the canary, a halt or an incident could not hold it.
+    OutOfTime,
     /// It is tried last, so each of its cases would be an objection without it.
     SettleTimeoutZero,
 }
@@ -37,7 +40,8 @@ pub struct Case {
 
 type Judge = fn(&History, &[Drain<'_>]) -> Vec<Case>;
 
-pub const JUDGES: [(&str, Judge); 3] = [
+pub const JUDGES: [(&str, Judge); 4] = [
+    ("(canary)", canary::a_bad_ami_meets_one_workload_at_a_time_until_it_has_taken_two),
     ("(last Pods)", last_pods::no_eviction_leaves_a_service_without_a_ready_pod),
     ("(warnings)", warnings::no_node_that_has_time_drains_in_an_incident_or_onto_a_bad_image),
     ("(gathering)", gathering::no_host_of_our_choice_gathers_a_service),

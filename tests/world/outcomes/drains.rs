@@ -124,7 +124,7 @@ impl Drain<'_> {
     }
 
     /// Whether the open time before some deadline is just enough for this node, and for the due nodes that can go and end
-    /// no later than that. It is reckoned for one node at a time, so it is generous to marks.
+    /// no later than that. It counts the slots of `maxSurge`, and is generous to marks.
     pub fn is_out_of_time(&self, history: &History) -> bool {
         self.would_be_out_of_time_after(history, TimeDelta::zero())
     }
@@ -149,7 +149,9 @@ impl Drain<'_> {
             let windows = schedule.open_from(now).take_while(|window| window.start < last_start);
             let open: TimeDelta = windows.map(|window| window.end.min(last_start) - window.start).sum();
             // One turn is spare, and one is for an attempt that fails.
-            let turns = deadlines.iter().filter(|other| *other <= deadline).count() + 2;
+            let nodes = deadlines.iter().filter(|other| *other <= deadline).count();
+            // The canary has a turn of its own.
+            let turns = nodes.min(1 + nodes.div_ceil(self.pool.max_surge())) + 2;
             open <= pause + turn * i32::try_from(turns).unwrap()
         })
     }

@@ -18,40 +18,49 @@ const TRIAL: TimeDelta = TimeDelta::hours(6);
 pub fn no_node_that_has_time_drains_in_an_incident_or_onto_a_bad_image(history: &History, drains: &[Drain<'_>]) -> Vec<Case> {
     let case = |drain: &Drain<'_>| {
         let (warning, exception) = match bad_image(history, drains, drain) {
-            _ if drain.cluster.is_incident && drain.settings().pause_while.is_some() => ("there is an incident".into(), None),
-            Some(warning) => (warning, exception(drain)),
+            _ if drain.cluster.is_incident && drain.settings().pause_while.is_some() => {
+                ("there is an incident".into(), excuse(history, drain))
+            }
+            Some(warning) => (warning, exception(history, drain)),
             None => return None,
         };
         let words = format!("{}: {} has time, and drains ({:?}) although {warning}", drain.now(), drain.name(), drain.by);
-        let by_karpenter = (drain.by == By::UnwatchedDrift).then_some(Exception::KarpentersDrift);
-        (!drain.is_out_of_time(history)).then_some(Case { words, exception: by_karpenter.or(exception) })
+        Some(Case { words, exception })
     };
     drains.iter().filter_map(case).collect()
 }
 
-fn exception(drain: &Drain<'_>) -> Option<Exception> {
+/// Returns the exception that lets a node pass every warning.
+fn excuse(history: &History, drain: &Drain<'_>) -> Option<Exception> {
+    first([(Exception::OutOfTime, drain.is_out_of_time(history)), (Exception::KarpentersDrift, drain.by == By::UnwatchedDrift)])
+}
+
+/// Returns the exception that lets a node drain onto a bad AMI.
+pub fn exception(history: &History, drain: &Drain<'_>) -> Option<Exception> {
     let services = || drain.cluster.services.iter();
     let is_stuck_here = |service: &Service| service.pods.iter().any(|pod| pod.is_starting && pod.node() == Some(drain.node()));
     let has_only_unready_pods = services().any(is_stuck_here) || !services().any(|service| drain.takes_ready_pod_of(service));
-    first([
+    excuse(history, drain).or(first([
         (Exception::AskedFor, drain.is_asked_for()),
         (Exception::OnlyUnreadyPods, has_only_unready_pods),
         (Exception::SettleTimeoutZero, drain.is_unguarded()),
-    ])
+    ]))
+}
+
+/// Whether passes that decide this drain still know of the earlier one, in the same NodePool and window.
+pub fn is_in_same_window(history: &History, earlier: &Drain<'_>, drain: &Drain<'_>) -> bool {
+    let window = history.schedule(drain.settings(), drain.now()).open_at(drain.now()).map_or(drain.now(), |window| window.start);
+    let is_recent = earlier.now() >= window.max(later(drain.now(), -TRIAL)) && earlier.decided <= drain.decided;
+    earlier.pool.name() == drain.pool.name()
+        && is_recent
+        && earlier.by != By::UnwatchedDrift
+        && !history.forgets(earlier.decided..drain.decided)
 }
 
 /// The sign of a bad image that anybody could see before this drain.
 fn bad_image(history: &History, drains: &[Drain<'_>], drain: &Drain<'_>) -> Option<String> {
-    let window = history.schedule(drain.settings(), drain.now()).open_at(drain.now()).map_or(drain.now(), |window| window.start);
-    let is_earlier = |other: &&Drain<'_>| other.pool.name() == drain.pool.name() && other.begun <= drain.decided;
-    let tried = drains.iter().filter(is_earlier).filter(|other| other.now() >= window.max(later(drain.now(), -TRIAL)));
-    let trial = tried
-        .filter(|other| other.by != By::UnwatchedDrift && !history.forgets(other.decided..drain.decided))
-        .min_by_key(|other| other.decided);
-    let is_told = || history.passes.iter().any(|pass| pass.read == drain.decided && pass.bad_pools.contains(drain.pool.name()));
-    let of_pool =
-        trial.and_then(|trial| failed_daemon_set(history, trial, drain).or_else(|| is_told().then(|| "NewNodesBad is told".into())));
-    of_pool.or_else(|| late_pod(history, drains, drain))
+    let trial = drains.iter().find(|other| other.begun <= drain.decided && is_in_same_window(history, other, drain));
+    trial.and_then(|trial| failed_daemon_set(history, trial, drain)).or_else(|| late_pod(history, drains, drain))
 }
 
 /// A node has come since the trial began, and its DaemonSet has had its time.

@@ -1,0 +1,79 @@
+//! Judges the drains onto a bad AMI by what the simulated world knows afterwards, and not by the program's verdict.
+
+use chrono::TimeDelta;
+use noderotation::api::time::{Time, later};
+
+use super::{
+    Case,
+    drains::{By, Drain},
+    warnings::{exception, is_in_same_window},
+};
+use crate::judges::{history::History, snapshot::Service};
+
+/// A lost workload is known this long after `settleTimeout`: its drain must end, and a pass must look.
+const SLACK: TimeDelta = TimeDelta::minutes(15);
+
+/// A drain whose moved Pod never becomes Ready because of the AMI.
+struct Loss<'a> {
+    drain: &'a Drain<'a>,
+    service: usize,
+    /// When the Pod came to its bad node.
+    at: Time,
+}
+
+pub fn a_bad_ami_meets_one_workload_at_a_time_until_it_has_taken_two(history: &History, drains: &[Drain<'_>]) -> Vec<Case> {
+    let losses = Vec::from_iter(drains.iter().filter(|drain| drain.by != By::UnwatchedDrift).filter_map(|drain| loss(history, drain)));
+    let case = |(index, Loss { drain, .. }): (usize, &Loss<'_>)| {
+        let earlier = Vec::from_iter(losses[..index].iter().filter(|earlier| is_in_same_window(history, earlier.drain, drain)));
+        let why = overlaps_canary(history, drains, &earlier, drain).or_else(|| follows_halt(history, drains, &earlier, drain))?;
+        let words = format!("{}: {} drains ({:?}) onto a bad AMI, although {why}", drain.now(), drain.name(), drain.by);
+        Some(Case { words, exception: exception(history, drain) })
+    };
+    losses.iter().enumerate().filter_map(case).collect()
+}
+
+fn loss<'a>(history: &History, drain: &'a Drain<'a>) -> Option<Loss<'a>> {
+    let is_moved = |(_, service): &(usize, &Service)| drain.takes_ready_pod_of(service) && service.serving().count() >= service.wanted;
+    let begun = history.moments[drain.begun].cluster.now;
+    drain.cluster.services.iter().enumerate().filter(is_moved).find_map(|(service, before)| {
+        let mut soon = history.moments[drain.begun..].iter().map(|moment| &moment.cluster).take_while(|later| later.now - begun < SLACK);
+        let is_new = |id: u32| before.pods.iter().all(|pod| pod.id != id);
+        let found = soon.find(|later| later.services[service].pods.iter().any(|pod| pod.is_on_bad_image && is_new(pod.id)))?;
+        Some(Loss { drain, service, at: found.now })
+    })
+}
+
+/// No workload has run on a new node in this window, and an earlier drain's Pod still has time to start.
+fn overlaps_canary(history: &History, drains: &[Drain<'_>], earlier: &[&Loss<'_>], drain: &Drain<'_>) -> Option<String> {
+    let first = drains.iter().find(|other| is_in_same_window(history, other, drain))?;
+    let since = later(first.now(), -first.settings().ready_timeout);
+    let has_run_on_new_node = history.moments[first.decided..=drain.decided].iter().any(|moment| {
+        let new =
+            || moment.cluster.pools.iter().flat_map(|pool| pool.claims()).filter(|claim| claim.metadata.creation_timestamp >= Some(since));
+        moment.cluster.services.iter().flat_map(Service::serving).any(|pod| new().any(|claim| claim.node() == pod.node()))
+    });
+    let is_starting =
+        |loss: &&&Loss<'_>| drain.now() < later(history.moments[loss.drain.begun].cluster.now, drain.settings().settle_timeout);
+    let canary = earlier.iter().filter(is_starting).find(|loss| drain.now() < loss.at || is_still_lost(loss, drain));
+    canary.filter(|_| !has_run_on_new_node).map(|canary| format!("the canary {} has not passed", canary.drain.name()))
+}
+
+/// Two drains in a row have lost different workloads long enough ago, and the AMI has not changed since.
+fn follows_halt(history: &History, drains: &[Drain<'_>], earlier: &[&Loss<'_>], drain: &Drain<'_>) -> Option<String> {
+    let known_at = |loss: &Loss<'_>| later(loss.at, drain.settings().settle_timeout * 2 + SLACK);
+    let is_known = |loss: &&&Loss<'_>| known_at(loss) < drain.now() && is_still_lost(loss, drain);
+    let [one, .., other] = Vec::from_iter(earlier.iter().filter(is_known))[..] else { return None };
+    let is_lost = |between: &Drain<'_>| earlier.iter().any(|loss| loss.drain.name() == between.name());
+    let mut since = drains
+        .iter()
+        .filter(|later| is_in_same_window(history, later, drain) && (one.drain.decided..drain.decided).contains(&later.decided));
+    let has_ami_changed = drain.pool.claims().any(|claim| claim.drifted_at() > Some(one.at));
+    let is_halted = one.service != other.service && since.all(is_lost) && !has_ami_changed;
+    is_halted.then(|| format!("{} and {} have lost workloads", one.drain.name(), other.drain.name()))
+}
+
+fn is_still_lost(loss: &Loss<'_>, drain: &Drain<'_>) -> bool {
+    let service = &drain.cluster.services[loss.service];
+    service.pods.iter().any(|pod| pod.is_on_bad_image)
+        && service.serving().count() < loss.drain.cluster.services[loss.service].serving().count()
+}

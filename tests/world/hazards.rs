@@ -19,6 +19,7 @@ use rand_pcg::Pcg64Mcg;
 use serde_json::{Value, json};
 
 use crate::{
+    canary::{oldest, terminate_in, with_single_workloads},
     rollout_troubles,
     scenario::{Meddling, Scenario, begin, one_of},
     ways::{add_slots, pin_the_oldest},
@@ -45,9 +46,31 @@ pub fn add(mut scenario: Scenario) -> Scenario {
         add_incident(&mut scenario, rng);
         (0..rng.random_range(0..4)).for_each(|_| add_illness(&mut scenario, rng.random_range(0..services), rng));
         scenario.meddling.sort_by_key(|(at, _)| *at);
+        add_canary_troubles(&mut scenario);
     }
     rollout_troubles::add_to_some(&mut scenario);
     scenario
+}
+
+/// Adds Pods that take an hour to terminate, `minReadySeconds`, and a NodePool whose oldest node has no workload.
+fn add_canary_troubles(scenario: &mut Scenario) {
+    let rng = &mut Pcg64Mcg::seed_from_u64(scenario.seed ^ 0xCA9A);
+    if rng.random_bool(0.2) {
+        scenario.pools[0].workloads[1].min_ready = one_of(rng, [30, 240, 3600]);
+    }
+    if !scenario.seed.is_multiple_of(5) {
+        return;
+    }
+    let spec = &mut scenario.pools[0];
+    let created = spec.nodes[0].created;
+    spec.nodes.iter_mut().for_each(|node| node.created = created);
+    with_single_workloads(scenario);
+    if rng.random_bool(0.5) {
+        scenario.pools[0].placed.iter_mut().for_each(|placed| terminate_in(&mut placed.workload, 3400));
+    } else {
+        oldest(scenario).job = Some(NEVER);
+        scenario.model.bad_image = Some(begin()..later(begin(), TimeDelta::hours(rng.random_range(50..150))));
+    }
 }
 
 fn moment(scenario: &Scenario, rng: &mut Pcg64Mcg) -> Time {

@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use crate::{
+    canary::with_single_workloads,
     operator::Operator,
     scenario::{Meddling, Scenario, begin, pool},
     soak::play,
@@ -14,7 +15,11 @@ use noderotation::{
     effect::{ClaimWrite, Effect, Kind, NodeWrite, Outcome, PlaceholderWrite, PoolWrite},
     rotation::surge::pod::claim_of,
     view::{TERMINATING, View},
-    world::models::World,
+    world::{
+        fleet::{Placed, WorkloadSpec},
+        models::World,
+        size::Size,
+    },
 };
 use serde_json::{Value, json};
 
@@ -48,6 +53,10 @@ pub enum Defect {
     /// It takes each NodeClaim that is gone for replaced by Karpenter.
     InventEvents,
     KeepTaints,
+    /// It takes every query for one without a result.
+    BlindToIncidents,
+    /// It sees no workload, so neither their last Pods nor their hosts.
+    BlindToWorkloads,
 }
 
 /// Each with the name of its objection, and the seed at which the search begins. Some need rare troubles.
@@ -117,6 +126,8 @@ impl Defect {
                 }
             }
             Self::IgnoreAtOnce => view.policies.values_mut().for_each(|policy| policy.settings.at_once = Nodes::Percent(100)),
+            Self::BlindToIncidents => view.policies.values_mut().for_each(|policy| policy.settings.pause_while = None),
+            Self::BlindToWorkloads => view.policies.values_mut().for_each(|policy| policy.settings.settle_timeout = TimeDelta::zero()),
             Self::IgnoreLimits => view.pools.values_mut().for_each(|pool| pool.spec.limits = None),
             Self::BelieveTheSurge => {
                 let hosts: Vec<(String, String)> =
@@ -200,6 +211,55 @@ fn every_planted_defect_of_marks_is_caught_on_its_night() {
         let [sound, planted] = [None, Some(defect)].map(|planted| play(&night_for(defect), planted, None).wrong);
         let is_caught = sound.is_empty() && planted.iter().any(|wrong| wrong.starts_with(judge));
         (!is_caught).then(|| format!("{defect:?}: {sound:?} without it, {planted:?} with it"))
+    });
+    assert_eq!(Vec::from_iter(misjudged), [""; 0]);
+}
+
+/// Six due nodes that each run one Pod. With `pairs`, the workloads have two replicas, on neighbouring nodes.
+fn night_of_workloads(surge: Value, pairs: bool) -> Scenario {
+    let mut scenario = Scenario { calm: false, trouble: TimeDelta::hours(10), length: TimeDelta::hours(18), ..Scenario::quiet() };
+    scenario.policy["surge"] = surge;
+    scenario.policy["ageThreshold"] = json!("10h");
+    scenario.pools = vec![pool("web", 6, "336h", Some("1h"), 0)];
+    scenario.pools[0].pool.spec.disruption = json!({"budgets": [{"nodes": "100%"}]});
+    with_single_workloads(&mut scenario);
+    if pairs {
+        let placed = std::mem::take(&mut scenario.pools[0].placed);
+        let pair = |two: &[Placed]| Placed {
+            workload: WorkloadSpec { replicas: 2, request: Size::pod(100, 64), ..two[0].workload.clone() },
+            nodes: two.iter().flat_map(|one| one.nodes.clone()).collect(),
+        };
+        scenario.pools[0].placed = placed.chunks(2).map(pair).collect();
+    }
+    scenario
+}
+
+#[test]
+fn each_judge_of_outages_catches_a_planted_defect() {
+    let slots = || json!({"maxSurge": 5, "cooldownAfter": "0s"});
+    let mut bad_ami = night_of_workloads(slots(), false);
+    bad_ami.model.bad_image = Some(begin()..later(begin(), TimeDelta::hours(10)));
+    let mut incident = night_of_workloads(slots(), false);
+    incident.policy["pauseWhile"] = json!("ALERTS");
+    incident.meddling = vec![(begin(), Meddling::Incident(500))];
+    let mut crash = night_of_workloads(slots(), true);
+    crash.meddling = vec![(begin(), Meddling::Crash("on-node-web-4".into(), 500)), (begin(), Meddling::Crash("on-node-web-2".into(), 500))];
+    crash.pools[0].placed.iter_mut().for_each(|placed| placed.workload.ready_after = 300..=300);
+    let mut one_due_node = night_of_workloads(slots(), true);
+    one_due_node.pools[0].nodes.truncate(2);
+    one_due_node.pools[0].placed.truncate(1);
+    one_due_node.pools[0].nodes[1].created = begin();
+    one_due_node.pools[0].nodes[1].zone = 0;
+    let nights = [
+        ("(canary)", Defect::BlindToWorkloads, bad_ami),
+        ("(warnings)", Defect::BlindToIncidents, incident),
+        ("(last Pods)", Defect::BlindToWorkloads, crash),
+        ("(gathering)", Defect::BlindToWorkloads, one_due_node),
+    ];
+    let misjudged = nights.into_iter().filter_map(|(judge, defect, night)| {
+        let [sound, planted] = [None, Some(defect)].map(|planted| play(&night, planted, None).wrong);
+        let is_caught = sound.is_empty() && planted.iter().any(|wrong| wrong.starts_with(judge));
+        (!is_caught).then(|| format!("{judge}: {sound:?} without the defect, {planted:?} with it"))
     });
     assert_eq!(Vec::from_iter(misjudged), [""; 0]);
 }

@@ -71,7 +71,7 @@ reasons! {
     NodeNeedsRepair, "NodePool", Warning, Condition, "A due node can't be replaced until somebody acts, or two attempts in a row have failed. Only `status` and `plan POOL` report it.";
     NodeTooOld, "NodePool", Warning, Condition, "A node is older than maxAge.";
     WorkloadNotBack, "NodePool", Warning, Condition, "A workload has fewer Ready Pods than before a drain, after settleTimeout. Its other nodes are held.";
-    NewNodesBad, "NodePool", Warning, Condition, "Two drains in a row have lost workloads, or a DaemonSet fails on a new node. The pool stops.";
+    NewNodesBad, "NodePool", Warning, Condition, "Two drains in a row have lost workloads, or a DaemonSet fails on a new node. The NodePool halts.";
     WorkloadUnwatched, "NodePool", Warning, Condition, "The Pods of a workload exceed a limit, so no pass waits until they are back.";
     NodeUnjudged, "NodePool", Warning, Condition, "A node's Pods or PodDisruptionBudgets can't be read, or exceed a limit.";
     PodFitsNoNewNode, "NodePool", Warning, Condition, "A taint or label keeps a Pod off every new node. Its node is left alone.";

@@ -103,7 +103,7 @@ reasons! {
     FreezeRemoved, "NodePool", Warning, Transition, "A freeze was removed early, and not by `unfreeze`.";
     SurgeNodeNotReady, "NodePool", Warning, Condition, "A new node never became Ready.";
     ShortLead, "NodeClaim", Warning, Condition, "The NodeClaim lives no longer than the lead time, so it is due at once.";
-    CapacityShortage, "NodePool", Warning, Condition, "With `maxSurge`: the cloud has no capacity for some nodes. One of them at a time retries, and the others continue.";
+    CapacityShortage, "NodePool", Warning, Condition, "With `maxSurge`: no replacement is launched for some nodes, usually for lack of capacity. One of them at a time retries, and the others continue.";
     SurgeUnschedulable, "NodeClaim", Warning, Condition, "Karpenter can't launch a node for the placeholder, or that node doesn't register.";
     RequirementRelaxed, "NodeClaim", Warning, Condition, "After a lack of capacity, the replacement may have another zone or capacity type.";
     SurgeIgnored, "NodeClaim", Warning, Condition, "Karpenter has said nothing about the placeholder for 2 minutes.";

@@ -48,7 +48,7 @@ pub struct PoolState {
     pub shortages: Vec<Shortage>,
 }
 
-/// A kind of node that the cloud has no capacity for.
+/// A kind of node that isn't being launched, usually for lack of capacity.
 pub struct Shortage {
     /// The NodeClaim whose replacement found none.
     pub claim: String,

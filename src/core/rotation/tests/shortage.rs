@@ -26,7 +26,9 @@ fn starving(since: TimeDelta) -> Fleet {
 fn a_rotation_that_finds_no_capacity_leaves_the_turn_of_the_canary_to_another_zone() {
     let fleet = |since| in_both_zones(slots(starving(since)));
     assert_eq!([secs(29), secs(30)].map(|since| starts(&fleet(since))), ["", "placeholder other"]);
-    assert_tells(&fleet(mins(1)), &["Warning CapacityShortage", "no capacity for nodes with topology.kubernetes.io/zone=a"]);
+    assert_tells(&fleet(mins(1)), &["Warning CapacityShortage", "no node with topology.kubernetes.io/zone=a is being launched"]);
+    let silent = |since| Fleet { said: Default::default(), ..fleet(since) };
+    assert_eq!([secs(119), mins(2)].map(|since| starts(&silent(since))), ["", "placeholder other"]);
 }
 
 #[test]

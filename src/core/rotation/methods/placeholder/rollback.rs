@@ -101,12 +101,13 @@ pub fn rollback(context: &PoolContext<'_>, claim: &NodeClaim, cause: Cause<'_>) 
         next.effects
             .push(context.dispensable(Effect::Pool(context.name().into(), PoolWrite::NoteNoNode { claim: name.clone(), at: context.now })));
     }
-    let starved = match pod.filter(|_| matches!(cause, Cause::Timeout { .. }) && state == PlaceholderState::Unbound) {
-        Some(pod) => context.view.or_default(unbound::lacks_capacity(context, claim, pod))?.then_some(pod),
-        None => None,
-    };
-    next.effects.extend(starved.map(|_| context.dispensable(Effect::Claim(name.clone(), ClaimWrite::NoteShortage))));
-    let shortage = shortage::note(context, claim, starved);
+    let has_timed_out = matches!(cause, Cause::Timeout { .. });
+    if let Some(pod) = pod.filter(|_| has_timed_out && state == PlaceholderState::Unbound)
+        && context.view.or_default(unbound::lacks_capacity(context, claim, pod))?
+    {
+        next.effects.push(context.dispensable(Effect::Claim(name.clone(), ClaimWrite::NoteShortage)));
+    }
+    let shortage = if has_timed_out { shortage::note(context, claim)? } else { None };
     let end = if shortage.is_some() { End::Shortage { failed_at: context.now } } else { End::Failed { failed_at: context.now } };
     next.effects.extend(shortage);
     clean_up_and_reap(context, claim, &state, &mut next)?;

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use chrono::{SubsecRound, TimeDelta};
 use serde::{Deserialize, Serialize};
 
-use super::{neighbours, replacement::started, unbound};
+use super::{launches, neighbours, replacement::started, unbound};
 use crate::{
     api::{
         events::Reason,
@@ -70,10 +70,17 @@ pub fn find(context: &PoolContext<'_>) -> Result<Vec<Shortage>, Missing> {
     Ok(Missing::all(present)?.into_iter().flatten().chain(earlier).collect())
 }
 
-/// Whether the cloud has had the time to launch a node for this placeholder, and has no capacity.
+/// Whether no node is being launched for this placeholder. Karpenter reports nothing if its NodeClaims are rejected, or a
+/// capacity reservation is full, so its silence counts after a while.
 fn is_met_by(context: &PoolContext<'_>, claim: &NodeClaim, placeholder: &Pod) -> Result<bool, Missing> {
-    let has_waited = context.now - started(context.now, &claim.metadata) >= LAUNCH;
-    Ok(has_waited && context.view.or_default(unbound::lacks_capacity(context, claim, placeholder))?)
+    let started = started(context.now, &claim.metadata);
+    match context.now - started {
+        waited if waited >= unbound::SILENCE.min(context.settings().ready_timeout / 2) => {
+            Ok(!launches::after(context, claim, started).any(|new| new.is("Launched")))
+        }
+        waited if waited >= LAUNCH => context.view.or_default(unbound::lacks_capacity(context, claim, placeholder)),
+        _ => Ok(false),
+    }
 }
 
 /// Returns the wait of a node that needs scarce capacity, while another one retries or backs off.
@@ -83,7 +90,7 @@ pub fn wait(context: &PoolContext<'_>, shortages: &[Shortage], claim: &NodeClaim
     let mut retrying =
         neighbours::unbound(context, claim).into_iter().filter(|(_, placeholder)| neighbours::has_labels(claim, placeholder));
     if let Some((other, _)) = retrying.next() {
-        let detail = format!("{}: NodeClaim {} is trying to get it", describe(first), other.metadata.name);
+        let detail = format!("{}, and NodeClaim {} is waiting for one", describe(first), other.metadata.name);
         return Ok(Some(Blocker::new(BlockerCode::ShortageRetry, detail)));
     }
     let Some(until) = own.filter_map(|shortage| shortage.until).max() else { return Ok(None) };
@@ -97,8 +104,8 @@ pub fn events(context: &PoolContext<'_>, shortages: &[Shortage]) -> Vec<Notice> 
         BTreeMap::from_iter(shortages.iter().filter(|_| context.window().is_some()).map(|shortage| (describe(shortage), shortage)));
     let event = |(what, shortage): (String, &Shortage)| {
         let message = format!(
-            "NodeClaim {} gets no replacement: {what}. Nodes that need this capacity retry one at a time, and the others continue. \
-             Allow more instance types in the NodePool, or wait for capacity.",
+            "NodeClaim {} gets no replacement: {what}, usually for lack of capacity. Such nodes retry one at a time, and the others \
+             continue. Read Karpenter's log, and allow more instance types in the NodePool.",
             shortage.claim
         );
         context.notice(Reason::CapacityShortage, message).on(what)
@@ -106,14 +113,17 @@ pub fn events(context: &PoolContext<'_>, shortages: &[Shortage]) -> Vec<Notice> 
     by_labels.into_iter().map(event).collect()
 }
 
-/// Returns the write that records the shortage of an attempt that is being rolled back; `None` if it has met none.
-/// `starved` is its placeholder if that found no capacity.
-pub fn note(context: &PoolContext<'_>, claim: &NodeClaim, starved: Option<&Pod>) -> Option<Planned> {
-    // An earlier pass may have died after it deleted the placeholder.
-    let of_this_attempt = || Record::read(claim).filter(|record| record.at >= started(context.now, &claim.metadata));
-    let labels = starved.map(required_labels).or_else(|| Some(of_this_attempt()?.labels)).filter(|_| context.max_surge() > 1)?;
-    let value = serde_json::to_string(&Record { at: context.now.trunc_subsecs(0), labels }).ok()?;
-    Some(context.dispensable(Effect::Claim(claim.metadata.name.clone(), ClaimWrite::Note { key: keys::SHORTAGE_OF, value })))
+/// Returns the write that records the shortage of an attempt that has timed out; `None` if it has met none.
+pub fn note(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Planned>, Missing> {
+    let labels = match unbound_placeholder(context, claim) {
+        _ if context.max_surge() == 1 => None,
+        Some(placeholder) => is_met_by(context, claim, placeholder)?.then(|| required_labels(placeholder)),
+        // An earlier pass may have died after it deleted the placeholder.
+        None => Record::read(claim).filter(|record| record.at >= started(context.now, &claim.metadata)).map(|record| record.labels),
+    };
+    let value = labels.and_then(|labels| serde_json::to_string(&Record { at: context.now.trunc_subsecs(0), labels }).ok());
+    let write = |value| Effect::Claim(claim.metadata.name.clone(), ClaimWrite::Note { key: keys::SHORTAGE_OF, value });
+    Ok(value.map(|value| context.dispensable(write(value))))
 }
 
 /// Returns the record of the shortage if the last failure of this NodeClaim was one, and its NodePool has several slots.
@@ -133,6 +143,6 @@ fn required_labels(placeholder: &Pod) -> Labels {
 
 fn describe(shortage: &Shortage) -> String {
     let labels = Vec::from_iter(shortage.labels.iter().map(|(key, values)| format!("{key}={}", values.join("|"))));
-    let nodes = if labels.is_empty() { "this NodePool".into() } else { format!("nodes with {}", labels.join(", ")) };
-    format!("the cloud has no capacity for {}", one_line(&nodes))
+    let kind = if labels.is_empty() { "in this NodePool".into() } else { format!("with {}", labels.join(", ")) };
+    format!("no node {} is being launched", one_line(&kind))
 }

@@ -14,7 +14,7 @@ use crate::{
 };
 
 /// Karpenter answers a Pod by an Event within seconds, whether it plans a node for it or can't.
-const SILENCE: TimeDelta = TimeDelta::minutes(2);
+pub const SILENCE: TimeDelta = TimeDelta::minutes(2);
 const SCHEDULER: &str = "default-scheduler";
 /// The reason of Karpenter's Event about a launch that the cloud refused.
 const NO_CAPACITY: &str = "InsufficientCapacityError";

@@ -6,7 +6,7 @@ mod alerting;
 mod chart;
 pub mod commands;
 mod container;
-mod cronjob;
+pub mod cronjob;
 mod dist;
 mod documented;
 mod gitops;

@@ -14,12 +14,15 @@ use serde_json::{Value, json};
 use crate::{
     admission::mutate,
     chronicle::Chronicle,
-    delivery::kustomizations::{over, with_lines},
+    delivery::{
+        cronjob::impersonating,
+        kustomizations::{over, with_lines},
+    },
     drift::tools::Tool,
     passes::{NAMESPACE, Passes},
     policy::{With, by_karpenter, by_placeholder},
     pools::{name, pool},
-    shell::Pass,
+    shell::{Finish, Pass, program},
 };
 
 mod best_effort;
@@ -111,7 +114,7 @@ async fn no_service_that_opted_in_is_ever_without_a_ready_address() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
 async fn whatever_happens_during_a_rollout_the_old_pod_serves_until_a_new_one_does() {
-    let passes = start(Options { pod_ready_delay: Duration::ZERO, ..Options::default() }).await;
+    let passes = start(Options { pod_ready_delay: Duration::ZERO, ..Options::default() }).await.with(&["--scheduled"]);
     let cases = ["never", "deployed", "broken", "scaled", "frozen", "aborted"];
     let workloads = cases.map(|name| single(name, name).cpu("5"));
     join_all(cases.iter().zip(&workloads).map(async |(name, workload)| passes.launch(&pool(name), workload).await)).await;
@@ -154,13 +157,30 @@ async fn whatever_happens_during_a_rollout_the_old_pod_serves_until_a_new_one_do
     passes.told_once("RotationFailed", "Deployment default/never keeps its Pod and its node, because its new Pod never-").await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn an_operator_who_may_not_patch_deployments_aborts_and_learns_that_the_rollout_continues() {
+    let passes = start(Options { pod_ready_delay: Duration::ZERO, ..Options::default() }).await.with(&["--scheduled"]);
+    passes.plane.apply_kustomization(over("overlays/people").path()).await.unwrap();
+    passes.launch(&pool("web"), &single("web", "web").cpu("5")).await;
+    crate::recovery::spoil_new_pods_if(&passes, "request.namespace == 'default'").await;
+    passes.restart(by_placeholder("web").with("surge.retryBackoff", "1s")).await;
+    passes.until("the rollout has begun", async || moved_at(&passes, "web").await.is_some()).await;
+
+    let operator = impersonating(&passes.plane, "noderotation:operators");
+    let said = program(&operator, "abort web --yes").finish().await.succeeded().said();
+    assert!(said.contains("The rollout of default/web continues, and holds the node"), "{said}");
+    assert_eq!((passes.anchor("web").await, moved_at(&passes, "web").await.is_some()), (None, true));
+    passes.until("the node is held", async || passes.count("NodeHeld").await > 0).await;
+}
+
 async fn happen(passes: &Passes, case: &str) {
     match case {
         "deployed" | "broken" => drop(passes.kubectl(&format!("set env deployment/{case} VERSION=2")).await),
         "scaled" => drop(passes.kubectl("scale deployment scaled --replicas=2").await),
         "frozen" => drop(passes.operator("freeze frozen --for 1h --yes").await.succeeded()),
         "aborted" => {
-            passes.operator("abort aborted --rollouts --yes").await.succeeded();
+            passes.operator("abort aborted --yes").await.succeeded();
             passes.operator("freeze aborted --for 1h --yes").await.succeeded();
         }
         _ => {}

@@ -210,7 +210,7 @@ async fn viewers_may_read_and_operators_may_run_passes() {
 }
 
 /// A kubeconfig of a user who is only in this group.
-fn impersonating(plane: &ControlPlane, group: &str) -> PathBuf {
+pub fn impersonating(plane: &ControlPlane, group: &str) -> PathBuf {
     let mut config: Value = serde_json::from_str(&std::fs::read_to_string(plane.kubeconfig()).unwrap()).unwrap();
     config["users"][0]["user"]["as"] = "somebody@example.com".into();
     config["users"][0]["user"]["as-groups"] = json!([group]);

@@ -54,6 +54,7 @@ mod served;
 mod services;
 mod session;
 mod shell;
+mod stops;
 mod storm;
 mod surge;
 mod tenants;

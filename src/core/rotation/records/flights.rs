@@ -1,14 +1,42 @@
 //! Karpenter's nodes in all pools, and which of them are going.
 
-use std::collections::BTreeMap;
+use std::hash::BuildHasher;
+
+use rustc_hash::FxBuildHasher;
 
 use crate::{
     api::{anchors::Anchor, karpenter::NodeClaim, keys, marks::Marks, time::Time},
     view::View,
 };
 
-/// By the name of the Node; `None` for one that stays.
-pub type Nodes = BTreeMap<String, Option<Flight>>;
+/// The flight of each Node by its name; `None` for one that stays.
+///
+/// Rules look up the node of each Pod of each moved workload. The entries are sorted by the hash of the name, because
+/// comparing names took a sixth of a large forecast.
+#[derive(Debug, Clone, Default)]
+pub struct Nodes(Vec<(u64, String, Option<Flight>)>);
+
+impl Nodes {
+    /// If several NodeClaims name one Node, the last of them counts.
+    pub fn get(&self, node: &str) -> Option<&Option<Flight>> {
+        let hash = FxBuildHasher.hash_one(node);
+        let after = self.0.partition_point(|(other, ..)| *other <= hash);
+        let mut alike = self.0[..after].iter().rev().take_while(|(other, ..)| *other == hash);
+        alike.find(|(_, name, _)| name == node).map(|(.., flight)| flight)
+    }
+
+    pub fn contains_key(&self, node: &str) -> bool {
+        self.get(node).is_some()
+    }
+}
+
+impl FromIterator<(String, Option<Flight>)> for Nodes {
+    fn from_iter<I: IntoIterator<Item = (String, Option<Flight>)>>(flights: I) -> Self {
+        let mut entries = Vec::from_iter(flights.into_iter().map(|(node, flight)| (FxBuildHasher.hash_one(node.as_str()), node, flight)));
+        entries.sort_by_key(|(hash, ..)| *hash);
+        Self(entries)
+    }
+}
 
 #[derive(Debug, Clone, Copy)]
 pub struct Flight {

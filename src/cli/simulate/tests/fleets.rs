@@ -247,3 +247,13 @@ fn a_window_that_never_closes_excuses_no_expiry() {
     let forecast = forecast(&[pool("web", &life(), [335; 8])], "1 --window daily 00:00-24:00");
     assert!(forecast.pools[0].with.expired > 0 && !forecast.is_safe(), "{:?}", forecast.pools[0].verdict);
 }
+
+#[test]
+fn a_node_whose_rotation_the_api_server_rejects_is_not_replaced_in_the_forecast() {
+    let mut web = pool("web", &life(), [300]);
+    let rejections = json!({"web-0": {"kind": "rotation", "why": "a webhook denies it"}});
+    web[0]["metadata"]["annotations"] = json!({crate::api::keys::REJECTIONS: rejections.to_string()});
+    let forecast = forecast(&[web], "3");
+    let summary = super::summary(&forecast);
+    assert!(forecast.pools[0].with.expired == 1 && summary.contains("a webhook denies it"), "{summary}");
+}

@@ -75,6 +75,7 @@ fn sizes(claim: &NodeClaim, node: &Node) -> (Size, Size) {
     (capacity, usable.unwrap_or(capacity.allocatable()))
 }
 
+/// Whether a forecast begins without this key. An operator's requests stay, and so do rejected dry runs: no forecast can repeat those.
 pub(super) fn is_ours(key: &str) -> bool {
-    key.starts_with(keys::PREFIX) && ![keys::FREEZE, keys::ROTATE_REQUESTED, keys::RESTART_REQUESTED].contains(&key)
+    key.starts_with(keys::PREFIX) && ![keys::FREEZE, keys::ROTATE_REQUESTED, keys::RESTART_REQUESTED, keys::REJECTIONS].contains(&key)
 }

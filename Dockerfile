@@ -19,8 +19,8 @@ RUN set -eu; \
     target="$cpu-unknown-linux-musl"; \
     rustup target add "$target"; \
     env "CC_${cpu}_unknown_linux_musl=$cpu-linux-gnu-gcc" "CFLAGS_${cpu}_unknown_linux_musl=-U_FORTIFY_SOURCE" \
-      cargo build --release --locked --target "$target" --config "target.$target.linker='rust-lld'" --bin noderotation; \
-    cp "target/$target/release/noderotation" /noderotation
+      cargo build --profile shipped --locked --target "$target" --config "target.$target.linker='rust-lld'" --bin noderotation; \
+    cp "target/$target/shipped/noderotation" /noderotation
 
 FROM scratch
 COPY --from=build /noderotation /noderotation

@@ -60,15 +60,16 @@ demo: ## Watch real Karpenter replace simulated Nodes, for about three minutes
 	@$(BUILT)/demo $(BUILT)/noderotation
 
 .PHONY: bench
-bench: ## Measure passes over 100 NodeClaims beside a client that only lists, and simulate
+bench: ## Measure passes over 100 NodeClaims beside a client that only lists, and init and simulate on generated fleets
 	@tests/tools/build
-	@cargo bench --workspace --bench cost -- --sizes 100
+	@cargo bench --workspace --profile shipped --bench cost -- --sizes 100
+	@cargo bench --workspace --bench init
 	@cargo bench --workspace --bench simulate
 
 .PHONY: bench-cluster
 bench-cluster: ## Measure passes over 100, 1,000 and 5,000 NodeClaims with 50,000 Pods
 	@tests/tools/build
-	@cargo bench --workspace --bench cost
+	@cargo bench --workspace --profile shipped --bench cost
 
 .PHONY: soak
 soak: ## Play SEEDS=2000 embedded worlds with faults and operators; SEED=N repeats one of them, with its log

@@ -35,6 +35,11 @@ pub fn middle<T: Ord + Copy>(values: impl Iterator<Item = T>) -> T {
     values[values.len() / 2]
 }
 
+/// Returns the path of the program to measure: this build, unless `PROGRAM_UNDER_TEST` names another.
+pub fn program() -> String {
+    std::env::var("PROGRAM_UNDER_TEST").unwrap_or_else(|_| env!("CARGO_BIN_EXE_noderotation").into())
+}
+
 /// Runs a command from a small process, which returns the cost.
 pub fn cost(command: &[&str]) -> Cost {
     let this = std::env::current_exe().unwrap();

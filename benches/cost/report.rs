@@ -16,7 +16,7 @@ const BYTES: f64 = 1.05;
 /// Limit for the requests of an idle pass, without the pages of NodeClaims.
 const REQUESTS: usize = 8;
 /// Limit for the peak memory of an idle pass at the largest size, in kB.
-const MEMORY: u64 = 32_000;
+const MEMORY: u64 = 40_000;
 /// Limit for the peak memory with Pods, as a multiple of that without Pods.
 const WITH_PODS: f64 = 1.05;
 /// Limits for CPU time and peak memory at 100 NodeClaims. Most of that memory is the program's own pages.

@@ -8,7 +8,7 @@ use control_plane::Request;
 use crate::{
     Flags,
     fleet::{Fleet, Mood, SLOTS},
-    process::{Cost, cost},
+    process::{Cost, cost, program},
     report,
     requests::during,
     wire::{Traffic, Wire},
@@ -115,7 +115,7 @@ impl Stage {
     }
 
     fn pass(&self, kubeconfig: &str) -> Cost {
-        cost(&[env!("CARGO_BIN_EXE_noderotation"), "run", "--kubeconfig", kubeconfig])
+        cost(&[&program(), "run", "--kubeconfig", kubeconfig])
     }
 
     fn raw(&self, kubeconfig: &str) -> Cost {

@@ -24,6 +24,9 @@ const TRANSITIONS: [(Reason, Event); 7] = [
     (Reason::MarkRemoved, Event::Unmarked),
 ];
 
+/// The Events about a NodeClaim that longer windows would not get replaced.
+const HOLDS: [Reason; 4] = [Reason::NodeHeld, Reason::NodeUnjudged, Reason::PodFitsNoNewNode, Reason::SurgeRefused];
+
 impl World {
     pub fn fresh(&self, target: &Target) -> Option<Fresh> {
         match target.kind {
@@ -187,7 +190,7 @@ impl World {
         // The model ends an instance a moment after the estimated drain.
         let is_ending = || self.hosts.leaving().any(|host| host.ending && notice.subject.split(':').next() == Some(&host.claim));
         let Some(pool) = self.pool_named(&notice.pool) else { return };
-        if [Reason::NodeHeld, Reason::NodeUnjudged, Reason::PodFitsNoNewNode].iter().any(|reason| notice.is(*reason)) {
+        if HOLDS.iter().any(|reason| notice.is(*reason)) {
             self.pools[pool].held.entry(notice.subject.clone()).or_insert_with(|| notice.message.clone());
         }
         if let Some((_, event)) = TRANSITIONS.iter().find(|(reason, _)| notice.is(*reason)) {

@@ -190,7 +190,7 @@ fn hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Check, Missing> 
     let is_full = headroom::full(context.pool, context.claims.len()).is_some();
     let no_placeholder = repairs::placeholder_obstacle(context, claim)?.filter(|_| !is_full);
     let Some(hold) = irreplaceable.or(no_placeholder).or(hold) else { return Ok(Check::Free) };
-    if hold.fails_pass() {
+    if hold.code == BlockerCode::Unreadable {
         return Ok(Check::Unread);
     }
     let last_resort = match (hold.code.then(), claim.spec.grace()) {

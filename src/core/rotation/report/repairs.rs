@@ -71,8 +71,12 @@ pub fn placeholder_obstacle(context: &PoolContext<'_>, claim: &NodeClaim) -> Res
     if context.settings().by == Way::Karpenter || is_pool_busy || !context.is_due(&claim.metadata.name) {
         return Ok(None);
     }
+    // Pods that are over a limit, or that fit no new node, are reported as holds.
+    let is_over_limit = context.view.or_default(context.view.pods_of_claim(claim))?.excess().is_some();
     let blocker = context.view.or_default(replacement::surge(context, claim).map(Result::err))?;
-    Ok(blocker.filter(|blocker| matches!(blocker.code, BlockerCode::Headroom | BlockerCode::Unsatisfiable)))
+    // Karpenter removes a NodeClaim without a Node by itself.
+    let has_node = claim.node().is_some_and(|node| matches!(context.view.node(node), Ok(Some(_))));
+    Ok(blocker.filter(|blocker| has_node && !is_over_limit && blocker.code != BlockerCode::FitsNoNewNode))
 }
 
 /// Returns the Events about all such nodes of the NodePool. Nodes with the same remedy share one.
@@ -92,6 +96,7 @@ pub fn events(context: &PoolContext<'_>) -> Result<Vec<Notice>, Missing> {
 fn repair_of(context: &PoolContext<'_>, blocker: Blocker) -> Repair {
     let remedy = match blocker.code {
         BlockerCode::Headroom => headroom::remedy(context.pool, &context.view.all_pools()),
+        BlockerCode::InvalidObject => "Correct that object".into(),
         // Its detail ends with the remedy.
         _ => String::new(),
     };

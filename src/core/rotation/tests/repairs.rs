@@ -1,12 +1,16 @@
 //! Nodes that passes can't replace: what a pass stores about them, and which remedy works.
 
 use super::{
+    blockers::troubles,
     marks::{by_karpenter, starts},
     *,
 };
 use crate::{
     effect::{ClaimWrite, Effect},
-    rotation::context::{Config, LookAhead},
+    rotation::{
+        blockers::table::BlockerCode,
+        context::{Config, LookAhead},
+    },
     view::Answer,
 };
 
@@ -62,4 +66,11 @@ fn a_stored_rejection_never_stops_a_pass_that_does_its_own_dry_run() {
     assert!(pass(&stored).start.is_some());
     let answers = [(("delete", "a".into()), Answer::Refused { status: 403, words: "no".into() })].into();
     assert!(pass(&Fleet { answers, ..stored }).start.is_none());
+}
+
+#[test]
+fn a_node_for_which_no_placeholder_can_be_built_needs_repair_outside_the_window_too() {
+    for code in [BlockerCode::Headroom, BlockerCode::Unsatisfiable, BlockerCode::InvalidObject] {
+        assert_eq!(repairs(&troubles::add(due(), code).when(now() + hours(8))).len(), 1, "{code:?}");
+    }
 }

@@ -124,9 +124,10 @@ fn obstacle(context: &PoolContext<'_>, claim: &NodeClaim, opted: &OptedIn<'_>) -
         return lasting("it is no Deployment");
     }
     let Some(deployment) = opted.deployment(context)? else { return lasting("it doesn't exist") };
-    let is_best_effort = opted.opt_in() == OptIn::Label;
+    let is_by_label = opted.opt_in() == OptIn::Label;
+    let may_abandon = may_abandon(claim, opted);
     match lasting_obstacle(context, opted, deployment)? {
-        Some(why) if is_best_effort && deployment.has_owner() => return abandoned(&why),
+        Some(why) if is_by_label && deployment.has_owner() => return abandoned(&why),
         Some(why) => return lasting(&why),
         None => {}
     }
@@ -137,23 +138,29 @@ fn obstacle(context: &PoolContext<'_>, claim: &NodeClaim, opted: &OptedIn<'_>) -
         return lasting("the node's deadline is too near");
     }
     if deployment.is_rolling_out() {
-        let deploy = is_best_effort.then(|| best_effort::judge_deploy(context, opted, deployment, attempt_start(context, claim)));
+        let deploy = is_by_label.then(|| best_effort::judge_deploy(context, opted, deployment, attempt_start(context, claim)));
         return match deploy.transpose()? {
             Some(Deploy::Progressing) => Ok(Some(Obstacle::OwnerDeploys)),
-            Some(Deploy::Forgotten) => abandoned("its last deploy has exceeded its progress deadline"),
-            Some(Deploy::Unfinished) | None => passing("a rollout is under way"),
+            Some(Deploy::Forgotten) if may_abandon => abandoned("its last deploy has exceeded its progress deadline"),
+            Some(Deploy::Forgotten | Deploy::Unfinished) | None => passing("a rollout is under way"),
         };
     }
-    if let Some(abandonment) = recently_abandoned(context, claim, opted).filter(|_| is_best_effort) {
+    if let Some(abandonment) = recently_abandoned(context, claim, opted).filter(|_| may_abandon) {
         return abandoned(&abandonment.describe());
     }
     match context.config.rehearse.then(|| context.view.rehearsal(opted.roll_out(context.now))).transpose()? {
         Some(Answer::Refused { status, words }) => {
             let why = format!("the API server refuses the write ({status}): {words}");
-            if is_best_effort { abandoned(&why) } else { passing(&why) }
+            if may_abandon { abandoned(&why) } else { passing(&why) }
         }
         Some(Answer::Agreed { .. } | Answer::Unknown(_)) | None => Ok(None),
     }
+}
+
+/// Returns whether the Pods may be evicted if their rollout can't happen. After a rollout from this node has failed, their
+/// successors are known not to start.
+pub(super) fn may_abandon(claim: &NodeClaim, opted: &OptedIn<'_>) -> bool {
+    opted.opt_in() == OptIn::Label && !failed(claim).contains(opted.name().as_str())
 }
 
 /// The reason why this Deployment can't move by a rollout, or needs none, whatever the time.

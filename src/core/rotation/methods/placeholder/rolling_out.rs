@@ -157,10 +157,11 @@ fn progress(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record, pod: 
     }
     let Some(deployment) = pod.deployment(context)? else { return Ok(Progress::Awaited) };
     let is_timed_out = context.now - record.since > context.settings().ready_timeout;
-    if is_reverted(deployment, record) && (record.tries >= TRIES || is_timed_out) {
+    let may_abandon = rollouts::may_abandon(claim, pod);
+    if may_abandon && is_reverted(deployment, record) && (record.tries >= TRIES || is_timed_out) {
         return Ok(impossible(Abandonment::Reverted));
     }
-    if let Some(error) = best_effort::quota_error(context, pod, deployment, record.since)? {
+    if may_abandon && let Some(error) = best_effort::quota_error(context, pod, deployment, record.since)? {
         return Ok(Progress::Impossible(Abandonment::QuotaFull, format!("{} ({error})", Abandonment::QuotaFull.describe())));
     }
     let deploy = best_effort::judge_deploy(context, pod, deployment, started(context.now, &claim.metadata))?;

@@ -226,3 +226,15 @@ fn our_own_rollout_never_counts_as_a_deploy_of_the_owner() {
         assert_tells(&fleet, &["web: idle:", "NodeHeld", "noderotation.io/move: evict"]);
     }
 }
+
+#[test]
+fn a_pod_whose_successor_was_not_ready_in_an_earlier_window_is_not_evicted_for_another_obstacle() {
+    let failed_before =
+        |fleet: Fleet| fleet.old_claim(|claim| claim.note(keys::FAILED_AT, ago(days(3))).note(keys::ROLLOUTS_FAILED, "shop/a"));
+    assert!(step_with_rejected_write(failed_before(due_by_label())).start.is_none());
+    assert_tells(&failed_before(past_progress_deadline(due_by_label(), days(1))), &["web: idle:", "NodeHeld", "Recreate"]);
+    let quota_full = pod_rejected(rolling_by_label(mins(5)), mins(5), FULL_QUOTA);
+    for fleet in [quota_full, reverted(Fleet::opting_in_by_label)] {
+        assert_silent_about(&failed_before(fleet), &[ABANDONED, RESTORES]);
+    }
+}

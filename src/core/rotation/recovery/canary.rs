@@ -130,7 +130,7 @@ fn drift_started(&Seen { context, transitions, recovery, .. }: &Seen<'_>) -> Fou
     let Some(old) = context.claim(claim).into_iter().chain(context.drifted()).find(|old| !old.metadata.is_deleting()) else {
         return Ok(None);
     };
-    let scope = if recovery.moved.drains.contains_key(claim) { Scope::Workloads } else { Scope::DaemonSets };
+    let scope = if recovery.moved.drains.contains_key(claim) { Scope::Workloads } else { new_nodes::scope_of(context, old)? };
     let nodes = new_nodes::replacing(context, old, baseline::earliest_unseen(context).max(recent(context)))?;
     Ok(Some(Event::Started(Run { claim: claim.clone(), scope, nodes })))
 }

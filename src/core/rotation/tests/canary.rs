@@ -79,6 +79,15 @@ fn a_mark_a_drain_and_a_drift_each_begin_the_canary() {
 }
 
 #[test]
+fn a_drifted_node_that_karpenter_replaces_between_two_passes_can_be_the_canary_for_workloads() {
+    let drifting = by_karpenter().setting("driftInWindows", json!(true)).recorded("old", json!({"due": "drift", "begun": null}));
+    let gone = Fleet { said_of_claims: [("uid-old".into(), "Disrupting NodeClaim: Drifted".into())].into(), ..drifting };
+    let next = gone.host("next", |claim| claim.age(days(1)).drifted()).serving("node-next");
+    let replaced = next.host("new", |claim| claim).running("cart", "node-new", |pod| pod);
+    assert!(stored(&replaced).verdict.covers(Scope::Workloads));
+}
+
+#[test]
 fn the_canary_is_replaced_alone() {
     let beside = slots().awaiting(mins(1)).placeholder("a", |pod| pod.on("node-b")).with_workload("c");
     assert_eq!([beside.clone(), beside.proven()].map(|fleet| starts(&fleet)), ["", "placeholder c"]);

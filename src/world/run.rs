@@ -14,7 +14,7 @@ use crate::{
     cluster::Cluster,
     pass::{Look, alone, decided, take_step},
     rotation::{
-        context::Config,
+        context::{Config, LookAhead},
         decide::{Schedules, schedules},
         step::{Awaited, Step, Wait},
     },
@@ -38,10 +38,25 @@ pub fn run(world: &RefCell<World>, passes: Option<&Passes>, until: Time) {
 /// The same for a forecast, which keeps the facts between passes. `reached` gets the time of each pass, and the end.
 pub fn run_reporting(world: &RefCell<World>, passes: Option<&Passes>, until: Time, reached: impl FnMut(Time)) {
     if let Some(passes) = passes {
+        note_pace_limits(world, &passes.config).now_or_never();
         let kept = KeptFacts::new(&world.borrow());
         passes.run(world, until, wait_after, Some(kept), reached);
     }
     world.borrow_mut().advance(until);
+}
+
+/// Records what `plan` would report about the pace of each pool in which something other than the slots limits it.
+async fn note_pace_limits(world: &RefCell<World>, config: &Config) {
+    let client = FakeClient(world);
+    let Ok(view) = client.load().await else { return };
+    let schedules = schedules(&view, client.now());
+    let config = Config { look_ahead: LookAhead::OnlyPace, ..config.clone() };
+    let steps = decided(&client, view, &config, &schedules).await.decision.steps;
+    for pool in &mut world.borrow_mut().pools {
+        let limited =
+            steps.get(&pool.name).map(|step| &step.assessment).filter(|seen| seen.derivation.is_some_and(|one| one.is_pace_limited));
+        pool.pace = limited.iter().flat_map(|seen| &seen.findings).filter(|finding| finding.code.is_only_a_pace()).cloned().collect();
+    }
 }
 
 impl Passes {

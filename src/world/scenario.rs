@@ -26,6 +26,7 @@ use crate::{
     rotation::context::Config,
     schedule::{
         derive::Derivation,
+        findings::Finding,
         window::{Occurrence, Schedule},
     },
 };
@@ -67,6 +68,7 @@ pub struct Scenario {
 pub struct Played {
     pub history: Vec<Entry>,
     pub conditions: BTreeMap<&'static str, Condition>,
+    pub pace: Vec<Finding>,
     pub held: BTreeMap<String, String>,
     pub totals: Totals,
     pub most_down: MostDown,
@@ -96,6 +98,7 @@ impl Played {
             totals: world.view.pools.get(&pool.name).and_then(|object| Totals::of(&object.metadata).ok()).unwrap_or_default(),
             history: histories.remove(&pool.name).unwrap_or_default(),
             conditions: pool.conditions,
+            pace: pool.pace,
             held: pool.held,
             most_down: pool.most_down,
             moved: pool.moved,

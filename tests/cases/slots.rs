@@ -86,6 +86,8 @@ fn a_shared_pdb_is_reported_as_the_limit_and_more_slots_are_not_advised() {
         let words = words(&tight, command);
         assert!(words.contains("the limit is PodDisruptionBudget shop/cart") && !words.contains("surge.maxSurge"), "{command}: {words}");
     }
+    let forecast = words(&tight, "simulate --from-cluster --days 1 -o wide");
+    assert!(forecast.contains("the limit is PodDisruptionBudget shop/cart") && !forecast.contains("raise surge.maxSurge"), "{forecast}");
     let at_once = |server: &Server| json_of(server, "plan")["pools"][0]["derivation"]["atOnce"].clone();
     assert_eq!([tight, with_budget(3), with_budget(30)].map(|server| at_once(&server)), [1, 3, 6]);
 }

@@ -11,6 +11,7 @@ use sha2::{Digest, Sha256};
 use super::shape::{InstanceType, Labels, Shape, WELL_KNOWN};
 use crate::{
     api::{karpenter::Node, shared::Shared, time::Time},
+    schedule::findings::Finding,
     schedule::window::Occurrence,
     world::{
         fleet::{Model, PoolSpec},
@@ -27,6 +28,8 @@ pub struct Pool {
     pub nodes: Arc<BTreeMap<String, Shared<Node>>>,
     /// Conditions that passes met, by reason.
     pub conditions: BTreeMap<&'static str, Condition>,
+    /// The findings on its pace at the beginning, if something other than the slots limits it.
+    pub pace: Vec<Finding>,
     /// The first Event about each NodeClaim that was held.
     pub held: BTreeMap<String, String>,
     pub most_down: MostDown,
@@ -60,6 +63,7 @@ impl Pool {
             spec,
             nodes: Arc::default(),
             conditions: BTreeMap::new(),
+            pace: Vec::new(),
             held: BTreeMap::new(),
             most_down: MostDown::default(),
             moved: Moved::default(),

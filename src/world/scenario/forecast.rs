@@ -247,6 +247,10 @@ impl PoolForecast {
         let with_fate = fate(&with);
         let verdict = verdict::of(scenario, rule, &with, &findings);
         findings.retain(|finding| !verdict::disproves(scenario, rule, &verdict, finding.code.name()));
+        if !with.pace.is_empty() {
+            findings.retain(|finding| !finding.code.is_only_a_pace());
+            findings.extend(with.pace);
+        }
         let mut conditions = Vec::from_iter(with.conditions.into_values());
         conditions.retain(|condition| !verdict::disproves(scenario, rule, &verdict, condition.reason));
         let span = || scenario.from..scenario.until;

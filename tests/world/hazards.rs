@@ -65,11 +65,19 @@ fn add_canary_troubles(scenario: &mut Scenario) {
     let created = spec.nodes[0].created;
     spec.nodes.iter_mut().for_each(|node| node.created = created);
     with_single_workloads(scenario);
+    scenario.meddling.retain(|(_, deed)| !is_illness(deed));
     if rng.random_bool(0.5) {
         scenario.pools[0].placed.iter_mut().for_each(|placed| terminate_in(&mut placed.workload, 3400));
     } else {
         oldest(scenario).job = Some(NEVER);
         scenario.model.bad_image = Some(begin()..later(begin(), TimeDelta::hours(rng.random_range(50..150))));
+    }
+}
+
+fn is_illness(deed: &Meddling) -> bool {
+    match deed {
+        Meddling::InFlight(_, deed) => is_illness(deed),
+        _ => matches!(deed, Meddling::Crash(..) | Meddling::RefusePods(_)),
     }
 }
 

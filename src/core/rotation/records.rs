@@ -13,7 +13,7 @@ use crate::{
     api::{anchors::Anchor, encoded::Encoded, keys, marks::Marks, meta::Meta, time::Time, totals::Totals},
     pods::workload::Workload,
     rotation::records::{
-        flights::Nodes,
+        flights::Index,
         moved::{Drained, Moved},
     },
     view::View,
@@ -28,7 +28,7 @@ pub struct Records {
     pub(super) in_doubt: BTreeSet<Workload>,
     /// The counts of [`Moved::earlier`], each with its time.
     pub(super) earlier: BTreeMap<Workload, Vec<(usize, Time)>>,
-    pub(super) nodes: Nodes,
+    pub(super) nodes: Index,
 }
 
 pub struct OfPool {
@@ -66,7 +66,7 @@ pub fn read(view: &View) -> Records {
     for entry in pools.values().flat_map(|stored| &stored.moved.earlier) {
         earlier.entry(entry.workload.clone()).or_default().push((entry.pods, entry.at));
     }
-    let nodes = flights::of(view, |pool| pools.get(pool).map(|stored| (&stored.anchors[..], &*stored.marks)));
+    let nodes = flights::collect(view, |pool| pools.get(pool).map(|stored| (&stored.anchors[..], &*stored.marks)));
     Records { pools, baselines, in_doubt, earlier, nodes }
 }
 

@@ -1,6 +1,6 @@
 //! Karpenter's nodes in all pools, and which of them are going.
 
-use std::hash::BuildHasher;
+use std::{collections::BTreeMap, hash::BuildHasher};
 
 use rustc_hash::FxBuildHasher;
 
@@ -10,13 +10,16 @@ use crate::{
 };
 
 /// The flight of each Node by its name; `None` for one that stays.
+pub type Nodes = BTreeMap<String, Option<Flight>>;
+
+/// The same for quick lookups.
 ///
 /// Rules look up the node of each Pod of each moved workload. The entries are sorted by the hash of the name, because
 /// comparing names took a sixth of a large forecast.
 #[derive(Debug, Clone, Default)]
-pub struct Nodes(Vec<(u64, String, Option<Flight>)>);
+pub struct Index(Vec<(u64, String, Option<Flight>)>);
 
-impl Nodes {
+impl Index {
     /// If several NodeClaims name one Node, the last of them counts.
     pub fn get(&self, node: &str) -> Option<&Option<Flight>> {
         let hash = FxBuildHasher.hash_one(node);
@@ -30,7 +33,7 @@ impl Nodes {
     }
 }
 
-impl FromIterator<(String, Option<Flight>)> for Nodes {
+impl FromIterator<(String, Option<Flight>)> for Index {
     fn from_iter<I: IntoIterator<Item = (String, Option<Flight>)>>(flights: I) -> Self {
         let mut entries = Vec::from_iter(flights.into_iter().map(|(node, flight)| (FxBuildHasher.hash_one(node.as_str()), node, flight)));
         entries.sort_by_key(|(hash, ..)| *hash);
@@ -61,6 +64,14 @@ pub enum By {
 }
 
 pub fn of<'a>(view: &View, records: impl Fn(&str) -> Option<(&'a [Anchor], &'a Marks)>) -> Nodes {
+    collect(view, records)
+}
+
+/// Returns the same as [`Nodes`] or as an [`Index`].
+pub fn collect<'a, T: FromIterator<(String, Option<Flight>)>>(
+    view: &View,
+    records: impl Fn(&str) -> Option<(&'a [Anchor], &'a Marks)>,
+) -> T {
     view.claims
         .values()
         .filter_map(|claim| Some((claim.node()?.to_owned(), flight(view, claim, claim.pool().and_then(&records)))))

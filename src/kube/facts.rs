@@ -26,6 +26,7 @@ use crate::{
         keys,
         line::one_line,
         pod::Pod,
+        scale::Controller,
         shared::Shared,
         time::{Time, from_api, from_micro},
     },
@@ -142,20 +143,8 @@ async fn answer(api: &Api, pass: &str, need: &Need, view: &View) -> Result<Store
             let pods = pods_on(api, &node, view).await?;
             Box::new(|facts| drop(facts.pods_on.insert(node, pods.into_iter().collect())))
         }
-        Need::Scale(workload) => {
-            let controller = workloads::controller(api, &workload).await?;
-            Box::new(move |facts| {
-                controller.iter().for_each(|controller| facts.min_ready.add(workload.kind(), controller));
-                facts.scale.insert(workload, controller.map(|controller| controller.replicas()));
-            })
-        }
-        Need::Scales(namespace, controller) => {
-            let (scales, min_ready) = workloads::scales(api, &namespace, controller, SMALL_PAGE).await?;
-            Box::new(move |facts| {
-                facts.scales.insert((namespace, controller), scales);
-                facts.min_ready.0.extend(min_ready.0);
-            })
-        }
+        Need::Scale(workload) => scale(api, workload).await?,
+        Need::Scales(namespace, controller) => scales(api, namespace, controller).await?,
         Need::Deployment(namespace, name) => {
             let target = Target { kind: Kind::Deployment, namespace: namespace.clone(), name: name.clone() };
             let found = execute::read(api, &target).await?;
@@ -196,6 +185,22 @@ async fn answer(api: &Api, pass: &str, need: &Need, view: &View) -> Result<Store
             Box::new(|facts| drop(facts.events.insert(pod, newest)))
         }
     })
+}
+
+async fn scale(api: &Api, workload: Workload) -> Result<Store, Unread> {
+    let controller = workloads::controller(api, &workload).await?;
+    Ok(Box::new(move |facts| {
+        controller.iter().for_each(|controller| facts.min_ready.add(workload.kind(), controller));
+        facts.scale.insert(workload, controller.map(|controller| controller.replicas()));
+    }))
+}
+
+async fn scales(api: &Api, namespace: String, controller: Controller) -> Result<Store, Unread> {
+    let (scales, min_ready) = workloads::scales(api, &namespace, controller, SMALL_PAGE).await?;
+    Ok(Box::new(move |facts| {
+        facts.scales.insert((namespace, controller), scales);
+        facts.min_ready.0.extend(min_ready.0);
+    }))
 }
 
 /// Their metadata, by name.

@@ -84,6 +84,9 @@ impl Operator for World {
             for _ in wanted..replicas {
                 self.add_replica(index, &template);
             }
+            if replicas > wanted {
+                resume_rollout(self, index);
+            }
         }
         self.ask_karpenter();
         self.note_change();
@@ -158,6 +161,13 @@ fn member(first: &Pod, ordinal: u32) -> Pod {
     let volumes = pod.spec.iter_mut().flat_map(|spec| spec.volumes.iter_mut().flatten());
     volumes.filter_map(|volume| volume.persistent_volume_claim.as_mut()).for_each(|claim| claim.claim_name = renumbered(&claim.claim_name));
     pod
+}
+
+/// Creates the Pods that a rollout still lacks. The quota that blocked them has room if a Deployment can scale up.
+fn resume_rollout(world: &mut World, index: usize) {
+    let Workload { name: Some(name), moved_at: Some(moved_at), .. } = world.workloads[index].clone() else { return };
+    let target = Target { kind: Kind::Deployment, namespace: name.namespace().into(), name: name.name().into() };
+    world.patch(&target, Patch::default().template(Some(moved_at)));
 }
 
 /// The workloads' Pods on the Node of this name, or of this claim.

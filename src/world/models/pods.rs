@@ -34,7 +34,7 @@ pub struct Workload {
     /// Whether its new Pods are refused, as by a quota. Tests set it.
     pub is_refused: bool,
     /// The annotation of a rollout on its template.
-    pub(super) moved_at: Option<String>,
+    pub moved_at: Option<String>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -5,7 +5,16 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::operator::Operator;
 use noderotation::{
-    api::{anchors::Anchor, events::Reason, karpenter::NodePool, keys, marks::Marks, state::State, time::to_annotation, totals::Totals},
+    api::{
+        anchors::Anchor,
+        events::Reason,
+        karpenter::{NodeClaim, NodePool},
+        keys,
+        marks::Marks,
+        state::State,
+        time::to_annotation,
+        totals::Totals,
+    },
     effect::{ClaimWrite, Effect, End, Fresh, PlaceholderWrite, PoolWrite},
     pass::PassReport,
     pods::node_of,
@@ -307,7 +316,9 @@ impl Ledger {
 pub fn violations(world: &World, operator: &BTreeMap<String, (Option<String>, bool)>, released: &BTreeSet<String>) -> Vec<String> {
     let crowded = world.view.pools.keys().filter_map(|pool| {
         let in_flight = world.view.claims_of(pool).filter(|claim| matches!(State::of(&claim.metadata), State::Pending | State::Draining));
-        let count = in_flight.filter(|claim| !released.contains(&claim.metadata.name)).count();
+        // A NodeClaim that somebody else deleted stays `pending` if the API server rejects our last write to it.
+        let is_over = |claim: &NodeClaim| claim.metadata.is_deleting() && State::of(&claim.metadata) == State::Pending;
+        let count = in_flight.filter(|claim| !released.contains(&claim.metadata.name) && !is_over(claim)).count();
         (count > max_surge(world, world.view.claims.len()).max(anchored(world, pool).len()))
             .then(|| format!("(1) {count} rotations are in flight in pool {pool}"))
     });

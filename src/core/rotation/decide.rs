@@ -19,6 +19,7 @@ use crate::{
     api::{karpenter::NodeClaim, time::Time},
     rotation::{
         context::{Config, PoolContext},
+        methods::placeholder,
         records::{self, Records},
         slots::cluster,
         stages::{admit::admit, observe::observe, plan::plan, sweep},
@@ -62,11 +63,14 @@ pub fn decide_with(records: &Records, view: &View, now: Time, config: &Config, s
         let step = || {
             let context = PoolContext::new((view, now, config), (pool, claims), records, schedules, in_flight);
             let state = observe(&context)?;
-            plan(context, state)
+            Missing::both(placeholder::restore_unanchored(&context), plan(context, state))
         };
         // One pool's bug must not stop the others.
         match catch_unwind(AssertUnwindSafe(step)) {
-            Ok(Ok(step)) => drop(decision.steps.insert(name.clone(), step)),
+            Ok(Ok((restores, step))) => {
+                decision.sweep.extend(restores);
+                decision.steps.insert(name.clone(), step);
+            }
             Ok(Err(missing)) => decision.ask(view, name, missing),
             Err(panic) => decision.report_bug(name, panic.as_ref()),
         }
@@ -76,7 +80,7 @@ pub fn decide_with(records: &Records, view: &View, now: Time, config: &Config, s
         let error = format!("NodePool {}: {}", pool.name, pool.why);
         decision.errors.insert(pool.name.clone(), error);
     }
-    decision.sweep = sweep::sweep(view, records, now);
+    decision.sweep.extend(sweep::sweep(view, records, now));
     decision
 }
 

@@ -176,6 +176,12 @@ fn an_abort_a_freeze_or_a_lost_policy_takes_the_rollout_back_and_blames_nobody()
 }
 
 #[test]
+fn a_rollout_is_taken_back_before_the_sweep_ends_an_attempt_without_an_anchor() {
+    let replaced = rolling(mins(1)).change(Kind::NodePool, "web", |pool| pool.unnote(keys::ACTIVE_ROTATION));
+    assert_in_order(&replaced, "take our rollout back", "RotationSwept");
+}
+
+#[test]
 fn a_rollback_leaves_a_template_alone_that_its_owner_has_changed() {
     let restore = |fleet: Fleet| {
         let write = DeploymentWrite::Restore { at: now() - mins(16), to: None };

@@ -30,7 +30,9 @@ impl Passes {
     pub fn assert_rights_sufficed(&self) {
         let requests = self.requests();
         assert!(requests.iter().any(|request| request.resource == "leases" && request.namespace == NAMESPACE), "no pass is in the log");
-        let refused: Vec<&Request> = requests.iter().filter(|request| request.beyond_rights).collect();
+        // Without the component `rollouts`, `status` looks for labels that have no effect, and continues if it may not.
+        let is_optional = |request: &Request| request.verb == "list" && request.resource == "namespaces";
+        let refused: Vec<&Request> = requests.iter().filter(|request| request.beyond_rights && !is_optional(request)).collect();
         assert!(refused.is_empty(), "refused: {refused:#?}");
         let covered = |request: &Request| !request.resource.is_empty() || BESIDES.contains(&request.path.as_str());
         let beyond: Vec<&Request> = requests.iter().filter(|request| !covered(request)).collect();

@@ -56,6 +56,9 @@ async fn refusals_and_changes_by_the_api_server_are_found_before_a_start() {
     passes.until_totals(&["quota", "turns", "grown", "lost", "gpu"].map(|pool| (pool, success.clone()))).await;
     assert_eq!(chronicle.history().await.values("NodePool", "kept", "active-rotation"), [None]);
     assert_eq!(passes.writes_on("nodeclaims", &first), [""; 0], "this NodeClaim can't be written");
+    assert!(passes.leftovers().await.contains(&"nodepools turns: noderotation.io/rejections".into()));
+    // The record goes with its cause, although the cooldown keeps this NodeClaim waiting.
+    passes.kubectl("delete validatingadmissionpolicy turns").await;
 
     // Karpenter starts again after the attempt has begun. So the new Node is surely newer than the attempt.
     plane.stop_karpenter();

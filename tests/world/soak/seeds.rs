@@ -111,6 +111,16 @@ fn a_success_counts_once_whichever_writes_are_lost() {
     assert_eq!(play(&Scenario::of(407), None, None).wrong, [""; 0]);
 }
 
+/// A Deployment that scales up during a blocked rollout, a NodePool that is replaced during one, and a deleted NodeClaim
+/// that can't be written.
+#[test]
+#[ignore = "make verify"]
+fn invariants_hold_if_an_operator_interrupts_a_rotation() {
+    for seed in [399, 515, 676, 855] {
+        assert_eq!(play(&Scenario::of(seed), None, None).wrong, [""; 0], "seed {seed}");
+    }
+}
+
 /// A hanging drain under `--max-in-flight`, a budget that selects Pods of an earlier pool, a full pool beside one by marks,
 /// and drift that overtakes a placeholder.
 #[test]

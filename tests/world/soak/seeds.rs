@@ -111,12 +111,12 @@ fn a_success_counts_once_whichever_writes_are_lost() {
     assert_eq!(play(&Scenario::of(407), None, None).wrong, [""; 0]);
 }
 
-/// A Deployment that scales up during a blocked rollout, a NodePool that is replaced during one, and a deleted NodeClaim
-/// that can't be written.
+/// During a blocked rollout, its Deployment scales up, its NodePool is replaced, or a write is rejected. And a deleted
+/// NodeClaim can't be written.
 #[test]
 #[ignore = "make verify"]
-fn invariants_hold_if_an_operator_interrupts_a_rotation() {
-    for seed in [399, 515, 676, 855] {
+fn invariants_hold_if_a_rotation_is_interrupted() {
+    for seed in [399, 515, 1063, 855] {
         assert_eq!(play(&Scenario::of(seed), None, None).wrong, [""; 0], "seed {seed}");
     }
 }

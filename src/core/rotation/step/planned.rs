@@ -74,6 +74,15 @@ impl Planned {
         if let OnRefused::Instead(_, writes) = &self.on_refused { writes } else { &[] }
     }
 
+    /// If a refusal makes other writes undo the rotation, these are sent before them.
+    pub fn undo_first(&mut self, first: &[Self]) {
+        if let OnRefused::Instead(_, writes) = &mut self.on_refused
+            && !writes.is_empty()
+        {
+            writes.splice(..0, first.iter().cloned());
+        }
+    }
+
     /// If it is refused: records the Event, and goes on with the rest.
     pub fn dispensable(self, event: Notice) -> Self {
         Self { on_refused: OnRefused::GoOn(event), ..self }

@@ -148,7 +148,8 @@ fn effect(planned: &Planned) -> String {
     }
     if !planned.instead().is_empty() {
         let writes = planned.instead().iter().map(|planned| words(&planned.effect)).collect::<Vec<_>>().join(", ");
-        text += &format!(" | instead: {writes}");
+        // In other words than the write itself, which tests search for.
+        text += &format!(" | instead: {}", writes.replace("take our rollout back", "undo the rollout"));
     }
     if let Some(say) = &planned.on_landed {
         text += &format!(" | says {}", says(say));

@@ -182,6 +182,12 @@ fn a_rollout_is_taken_back_before_the_sweep_ends_an_attempt_without_an_anchor() 
 }
 
 #[test]
+fn a_rollout_is_taken_back_if_a_rejected_write_ends_its_attempt() {
+    assert_tells(&rolling(mins(1)), &["instead: Deployment shop/a: undo the rollout, restore node-a from a"]);
+    assert_silent_about(&recorded(mins(1)), &["undo the rollout"]);
+}
+
+#[test]
 fn a_rollback_leaves_a_template_alone_that_its_owner_has_changed() {
     let restore = |fleet: Fleet| {
         let write = DeploymentWrite::Restore { at: now() - mins(16), to: None };

@@ -61,6 +61,8 @@ pub fn wait(
     let found = Missing::all(readable.map(|pod| Ok((pod, context.view.or_default(pod.deployment(context))?))))?;
     let mut rest = record.clone();
     let mut writes = Vec::new();
+    let begun = found.iter().filter(|(_, deployment)| deployment.is_some_and(|found| found.spec.template.was_moved_at(record.since)));
+    let restores = Vec::from_iter(begun.map(|(pod, _)| restore_template(context, record, pod)));
     for (pod, deployment) in found {
         let Some(deployment) = deployment.filter(|deployment| !deployment.spec.template.was_moved_at(record.since)) else { continue };
         if deployment.is_rolling_out() {
@@ -78,6 +80,8 @@ pub fn wait(
     }
     rest.tries += u8::from(!writes.is_empty());
     next.effects.extend((Record::of(context, claim).as_ref() != Some(&rest)).then(|| store(context, claim, &rest)));
+    // A rejected write ends the attempt and removes its record, so the rollouts are taken back first.
+    next.effects.iter_mut().for_each(|planned| planned.undo_first(&restores));
     next.effects.extend(placeholders_of(context.view, name).map(|pod| surge::delete(context, pod, name)));
     next.effects.extend(writes);
     next.wait = Wait::until(context.horizon());

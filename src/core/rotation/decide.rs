@@ -19,7 +19,6 @@ use crate::{
     api::{karpenter::NodeClaim, time::Time},
     rotation::{
         context::{Config, PoolContext},
-        methods::placeholder,
         records::{self, Records},
         slots::cluster,
         stages::{admit::admit, observe::observe, plan::plan, sweep},
@@ -63,7 +62,7 @@ pub fn decide_with(records: &Records, view: &View, now: Time, config: &Config, s
         let step = || {
             let context = PoolContext::new((view, now, config), (pool, claims), records, schedules, in_flight);
             let state = observe(&context)?;
-            Missing::both(placeholder::restore_unanchored(&context), plan(context, state))
+            Missing::both(sweep::rollouts(&context), plan(context, state))
         };
         // One pool's bug must not stop the others.
         match catch_unwind(AssertUnwindSafe(step)) {

@@ -70,7 +70,7 @@ mod turns;
 mod unbound;
 mod ungoverned;
 
-pub(in crate::rotation) use rolling_out::restore_unanchored;
+pub(in crate::rotation) use rolling_out::restore as restore_rollouts;
 pub(in crate::rotation) use start::{must_queue, start};
 
 /// The command for each anchor. One drain begins in a pass, that of the oldest rotation: so each is judged beside those

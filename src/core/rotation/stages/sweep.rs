@@ -15,12 +15,14 @@ use crate::{
     },
     effect::{ClaimWrite, Effect, NodeWrite, Owner, PlaceholderWrite, PoolWrite, is_marked},
     rotation::{
+        context::PoolContext,
+        methods::placeholder,
         notice::{Notice, Regarding},
         records::{OfPool, Records},
         step::{OnLanded, Planned},
         surge::pod::{claim_of, surge_for_label},
     },
-    view::View,
+    view::{Missing, View},
 };
 
 pub fn sweep(view: &View, records: &Records, now: Time) -> Vec<Planned> {
@@ -32,6 +34,14 @@ pub fn sweep(view: &View, records: &Records, now: Time) -> Vec<Planned> {
     claims(view, &anchored, now, &mut effects);
     pools(view, records, &mut effects);
     effects
+}
+
+/// Takes back the rollouts of attempts that have lost their anchor, as by `kubectl replace` of the NodePool. These writes go
+/// first, because [`sweep`] ends such attempts and removes their records.
+pub fn rollouts(context: &PoolContext<'_>) -> Result<Vec<Planned>, Missing> {
+    let annotated = context.claims.iter().filter(|claim| claim.metadata.is_annotated());
+    let unanchored = annotated.filter(|claim| !context.is_anchored(&claim.metadata.name) && !claim.metadata.is_deleting());
+    Ok(Missing::all(unanchored.map(|claim| placeholder::restore_rollouts(context, claim)))?.into_iter().flatten().collect())
 }
 
 /// The NodeClaims that may have a placeholder, and Nodes that are protected for them.

@@ -115,14 +115,6 @@ pub fn restore(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Vec<Plann
     if is_refused_to_operator(context, claim, &writes)? { continuing() } else { Ok(writes) }
 }
 
-/// The same for the attempts that have lost their anchor, as by `kubectl replace` of the NodePool. The sweep ends these
-/// attempts and removes their records, so no later pass could take a stuck rollout back.
-pub fn restore_unanchored(context: &PoolContext<'_>) -> Result<Vec<Planned>, Missing> {
-    let annotated = context.claims.iter().filter(|claim| claim.metadata.is_annotated());
-    let unanchored = annotated.filter(|claim| !context.is_anchored(&claim.metadata.name) && !claim.metadata.is_deleting());
-    Ok(Missing::all(unanchored.map(|claim| restore(context, claim)))?.into_iter().flatten().collect())
-}
-
 /// Whether the dry run of an aborted rotation's writes fails. `abort` sends them with its caller's permissions.
 fn is_refused_to_operator(context: &PoolContext<'_>, claim: &NodeClaim, writes: &[Planned]) -> Result<bool, Missing> {
     if !context.config.rehearse || !context.is_aborted(&claim.metadata.name) {

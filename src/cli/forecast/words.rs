@@ -14,7 +14,7 @@ use crate::{
         screen::{Styled, Tone, counted},
     },
     rotation::{
-        blockers::table::BlockerCode,
+        blockers::blocker::Blocker,
         report::estimate::{Fate, Forecast, Held, LastResort, Node, Obstacle},
     },
 };
@@ -67,9 +67,7 @@ fn cause(obstacle: &Obstacle, calendar: Calendar) -> String {
             let link = if held.why.starts_with("Pod ") { " by" } else { ", because" };
             format!("held{link} {}", calendar.retell(held.why.trim_end_matches('.')))
         }
-        Obstacle::Gate(gate) if gate.code == BlockerCode::Finding => {
-            format!("the fatal finding {} stops all starts", gate.detail.split(':').next().unwrap_or_default())
-        }
+        Obstacle::Gate(Blocker { finding: Some(code), .. }) => format!("the fatal finding {} stops all starts", code.name()),
         Obstacle::Gate(gate) => calendar.retell(gate.detail.trim_end_matches('.')),
         Obstacle::NeedsRepair(why) => calendar.retell(why.trim_end_matches('.')),
         Obstacle::NotReady => "not Ready".into(),

@@ -9,6 +9,7 @@ use crate::{
     api::time::{Time, to_annotation},
     candidates::Bucket,
     rotation::notice::Notice,
+    schedule::findings,
 };
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -23,6 +24,9 @@ pub struct Blocker {
     /// The advice that fits the Pod which holds the node.
     #[serde(skip)]
     pub remedy: Option<String>,
+    /// The fatal finding behind a blocker with the code [`BlockerCode::Finding`].
+    #[serde(skip)]
+    pub finding: Option<findings::Code>,
 }
 
 /// The blockers of a pool. Messages name them in this order.
@@ -31,7 +35,7 @@ pub struct Blockers(pub Vec<Blocker>);
 
 impl Blocker {
     pub fn new(code: BlockerCode, detail: impl Into<String>) -> Self {
-        Self { code, detail: detail.into(), until: None, event: None, remedy: None }
+        Self { code, detail: detail.into(), until: None, event: None, remedy: None, finding: None }
     }
 
     pub fn until(code: BlockerCode, why: &str, until: Time) -> Self {

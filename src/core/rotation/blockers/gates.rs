@@ -35,7 +35,8 @@ pub fn closed(context: &PoolContext<'_>, policy: &Policy, state: &PoolState) -> 
         gates.push(Blocker::new(BlockerCode::InvalidPolicy, format!("RotationPolicy {}: {}", policy.name, problems.join("; "))));
     }
     for finding in state.findings.iter().filter(|finding| finding.code.level() == Level::Fatal) {
-        gates.push(Blocker::new(BlockerCode::Finding, format!("{}: {}", finding.code.name(), finding.message)));
+        let detail = format!("{}: {}", finding.code.name(), finding.message);
+        gates.push(Blocker { finding: Some(finding.code), ..Blocker::new(BlockerCode::Finding, detail) });
     }
     if policy.settings.suspend {
         gates.push(Blocker::new(BlockerCode::Suspended, format!("suspended: spec.suspend of RotationPolicy {} is true", policy.name)));

@@ -271,7 +271,7 @@ fn events(step: &Step) -> Vec<Event> {
     let seen = &step.assessment;
     let is_told = |notice: &Notice| {
         seen.findings.iter().any(|finding| finding.code.name() == notice.reason)
-            || seen.gates.iter().any(|gate| notice.message.contains(&gate.detail))
+            || seen.gates.iter().any(|gate| notice.explains == Some(gate.code))
             || seen.flights().any(|flight| flight.waiting_for == notice.message)
     };
     let others = step.events().filter(|notice| !is_told(notice));

@@ -85,7 +85,7 @@ pub fn of(look: &Look, forecasts: &Forecasts) -> Vec<Note> {
         step.error.iter().for_each(|error| add(pool, "Unjudged", format!("passes fail: {error}")));
         let is_listed_below = |gate: &Blocker| gate.event.as_ref().is_some_and(|event| others.iter().any(|reason| event.is(*reason)));
         let repairs = || step.events().filter(|event| event.is(Reason::NodeNeedsRepair));
-        let is_listed_by_node = |gate: &Blocker| repairs().any(|event| event.message.contains(gate.detail.trim_end_matches('.')));
+        let is_listed_by_node = |gate: &Blocker| repairs().any(|event| event.explains == Some(gate.code));
         let broken = step.assessment.gates.iter().filter(|gate| gate.needs_repair() && !is_listed_below(gate) && !is_listed_by_node(gate));
         broken.for_each(|gate| add(pool, "Gate", format!("nothing starts: {}", gate.detail)));
         let unguarded = step.assessment.findings.iter().filter(|finding| finding.code == Code::DriftBudgetMissing);

@@ -5,6 +5,7 @@ use crate::{
         events::{Kind, Lasting, Reason},
         meta::Meta,
     },
+    rotation::blockers::table::BlockerCode,
     schedule::findings::Finding,
 };
 
@@ -51,12 +52,23 @@ pub struct Notice {
     pub subject: String,
     /// Says what is wrong, with the numbers, and what to do.
     pub message: String,
+    /// The blocker whose detail the message includes, so that a screen can show just one of the two.
+    pub explains: Option<BlockerCode>,
 }
 
 impl Notice {
     pub fn new(reason: Reason, regarding: Regarding, pool: &str, message: String) -> Self {
         let about = reason.about();
-        Self { regarding, pool: pool.into(), reason: about.name, kind: about.kind, lasting: about.lasting, subject: String::new(), message }
+        Self {
+            regarding,
+            pool: pool.into(),
+            reason: about.name,
+            kind: about.kind,
+            lasting: about.lasting,
+            subject: String::new(),
+            message,
+            explains: None,
+        }
     }
 
     /// The Event of a finding.
@@ -69,6 +81,7 @@ impl Notice {
             lasting: Lasting::Condition,
             subject: String::new(),
             message: finding.message.clone(),
+            explains: None,
         }
     }
 
@@ -79,6 +92,11 @@ impl Notice {
     /// The NodeClaim of a rotation's beginning or end.
     pub fn claim(&self) -> &str {
         if self.regarding.kind == "NodeClaim" { &self.regarding.name } else { &self.subject }
+    }
+
+    /// Records that the message includes the detail of this blocker.
+    pub fn explaining(self, code: BlockerCode) -> Self {
+        Self { explains: Some(code), ..self }
     }
 
     /// The same, about one subject.

@@ -44,7 +44,7 @@ impl Blocker {
 
     /// The message of the Event is the detail.
     pub fn of_event(code: BlockerCode, event: Notice) -> Self {
-        Self::new(code, &event.message).with_event(event)
+        Self::new(code, &event.message).with_event(event.explaining(code))
     }
 
     pub fn with_event(self, event: Notice) -> Self {

@@ -30,7 +30,7 @@ pub fn observe(context: &PoolContext<'_>, gates: &Blockers, marks: &Marks) -> Re
     };
     let detail = format!("pauseWhile {result}");
     let event = context.notice(reason, format!("No rotation starts that has time: {detail}. {advice}"));
-    Ok(Some(Blocker::new(code, detail).with_event(event)))
+    Ok(Some(Blocker::new(code, detail).with_event(event.explaining(code))))
 }
 
 fn could_start(context: &PoolContext<'_>, gates: &Blockers, marks: &Marks) -> bool {

@@ -33,7 +33,7 @@ pub fn stored_hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Block
 pub fn stored_refusal(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Blocker> {
     let refusal = stored(context, claim).filter(|blocker| blocker.code == BlockerCode::Refused)?;
     let event = context.notice(Reason::SurgeRefused, refusal.detail.clone()).on(&claim.metadata.name);
-    Some(refusal.with_event(event))
+    Some(refusal.with_event(event.explaining(BlockerCode::Refused)))
 }
 
 fn stored(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Blocker> {

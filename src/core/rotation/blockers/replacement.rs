@@ -26,7 +26,8 @@ pub fn surge(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Result<Surg
         Sizing::Done(Surge { shortfall: Some(shortfall), .. }) => {
             let detail = format!("the surge for {name} does not fit spec.limits: {shortfall}");
             let message = format!("No rotation starts: {detail}. {}.", headroom::remedy(context.pool, &context.view.all_pools()));
-            Err(Blocker::new(BlockerCode::Headroom, detail).with_event(context.notice(Reason::InsufficientHeadroom, message)))
+            let event = context.notice(Reason::InsufficientHeadroom, message).explaining(BlockerCode::Headroom);
+            Err(Blocker::new(BlockerCode::Headroom, detail).with_event(event))
         }
         Sizing::Done(surge) => Ok(surge),
     })

@@ -21,7 +21,7 @@ pub fn of_pool(context: &PoolContext<'_>, state: &PoolState) -> Vec<Notice> {
             BlockerCode::InvalidPolicy => Reason::PolicyInvalid,
             _ => continue,
         };
-        events.push(context.notice(reason, format!("No rotation starts: {}", gate.detail)));
+        events.push(context.notice(reason, format!("No rotation starts: {}", gate.detail)).explaining(gate.code));
     }
     if context.policy.is_some() && pool.stamp(keys::FREEZE) == Stamp::Unreadable {
         let value = pool.annotation(keys::FREEZE).unwrap_or_default();

@@ -39,6 +39,8 @@ const FIX_CAUSE: &str = "Fix that cause (docs/runbook.md#noderotationrotationfai
 pub struct Repair {
     pub why: String,
     remedy: String,
+    /// The blocker from which `why` comes, if any.
+    blocker: Option<BlockerCode>,
 }
 
 /// Returns the cause that earlier passes have stored: a rejected dry run, or repeated failures.
@@ -46,7 +48,8 @@ pub fn from_stored_state(context: &PoolContext<'_>, claim: &NodeClaim) -> Option
     if claim.is_leaving() || !context.is_due(&claim.metadata.name) {
         return None;
     }
-    let refusal = rejected::stored_refusal(context, claim).map(|refusal| Repair { why: refusal.detail, remedy: ALLOW_WRITE.into() });
+    let refusal = rejected::stored_refusal(context, claim);
+    let refusal = refusal.map(|refusal| Repair { why: refusal.detail, remedy: ALLOW_WRITE.into(), blocker: Some(refusal.code) });
     refusal.or_else(|| repeated_failures(context, claim))
 }
 
@@ -61,7 +64,7 @@ fn repeated_failures(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Rep
         None => (of_pool().map(|failure| failure.why), FIX_CAUSE),
     };
     let cause = cause.unwrap_or_else(|| format!("see `kubectl describe nodeclaim {}`", claim.metadata.name));
-    Some(Repair { why: format!("{failures} attempts in a row have failed: {cause}"), remedy: remedy.into() })
+    Some(Repair { why: format!("{failures} attempts in a row have failed: {cause}"), remedy: remedy.into(), blocker: None })
 }
 
 /// Returns why no placeholder can be created for a due node. Passes only find this while a window is open.
@@ -85,11 +88,11 @@ pub fn events(context: &PoolContext<'_>) -> Result<Vec<Notice>, Missing> {
     let obstacles = Missing::all(next.map(|claim| Ok(placeholder_obstacle(context, claim)?.map(|blocker| (claim, blocker)))))?;
     let obstacles = obstacles.into_iter().flatten().map(|(claim, blocker)| (claim, repair_of(context, blocker)));
     let stored = context.claims.iter().filter_map(|claim| Some((*claim, from_stored_state(context, claim)?)));
-    let mut by_remedy: BTreeMap<String, Vec<(&str, String)>> = BTreeMap::new();
-    for (claim, Repair { why, remedy }) in obstacles.chain(stored) {
-        by_remedy.entry(remedy).or_default().push((&claim.metadata.name, why));
+    let mut by_remedy: BTreeMap<String, Vec<(&str, Repair)>> = BTreeMap::new();
+    for (claim, repair) in obstacles.chain(stored) {
+        by_remedy.entry(repair.remedy.clone()).or_default().push((&claim.metadata.name, repair));
     }
-    let events = by_remedy.iter().filter_map(|(remedy, nodes)| event(context, nodes, remedy));
+    let events = by_remedy.values().filter_map(|nodes| event(context, nodes));
     Ok(events.chain(failed_rollouts_in_backoff(context)?).collect())
 }
 
@@ -100,11 +103,11 @@ fn repair_of(context: &PoolContext<'_>, blocker: Blocker) -> Repair {
         // Its detail ends with the remedy.
         _ => String::new(),
     };
-    Repair { why: blocker.detail, remedy }
+    Repair { why: blocker.detail, remedy, blocker: Some(blocker.code) }
 }
 
-fn event(context: &PoolContext<'_>, nodes: &[(&str, String)], remedy: &str) -> Option<Notice> {
-    let ((name, why), others) = nodes.split_first()?;
+fn event(context: &PoolContext<'_>, nodes: &[(&str, Repair)]) -> Option<Notice> {
+    let ((name, Repair { why, remedy, blocker }), others) = nodes.split_first()?;
     let mut sentences = vec![format!("NodeClaim {name} can't be replaced: {}.", why.trim_end_matches('.'))];
     if !remedy.is_empty() {
         sentences.push(format!("{remedy}."));
@@ -113,7 +116,7 @@ fn event(context: &PoolContext<'_>, nodes: &[(&str, String)], remedy: &str) -> O
         let names = first_of(others.iter().map(|(name, _)| format!("NodeClaim {name}")), NAMED, [", "; 2]);
         sentences.push(format!("The same applies to {names}."));
     }
-    Some(context.notice(Reason::NodeNeedsRepair, sentences.join(" ")).on(*name))
+    Some(Notice { explains: *blocker, ..context.notice(Reason::NodeNeedsRepair, sentences.join(" ")).on(*name) })
 }
 
 /// Returns the holds by failed rollouts of nodes that wait for their retry. The preview only looks at candidates.

@@ -23,9 +23,10 @@ use crate::{
             blocker::Blocker,
             node, pods,
             policy::doubt,
-            table::{Act, Ends},
+            table::{Act, BlockerCode, Ends},
         },
         context::PoolContext,
+        notice::Notice,
         state::PoolState,
         step::{Bookkeeping, Planned},
     },
@@ -80,7 +81,7 @@ pub fn watch(context: &PoolContext<'_>, state: &PoolState) -> Result<Stalled, Mi
     next.nodes = stayed_through(2);
     let stalled = &drifted[..stayed_through(1)];
     let causes = Missing::all(stalled.iter().take(NAMED).map(|(_, claim)| cause(context, state, claim)))?;
-    for ((since, claim), cause) in stalled.iter().zip(causes) {
+    for ((since, claim), Cause { detail: cause, gate }) in stalled.iter().zip(causes) {
         let name = &claim.metadata.name;
         let message = format!(
             "NodeClaim {name} on Node {} has been drifted since {}, and is not replaced: {cause}. Drifted nodes that don't move: {}",
@@ -88,7 +89,7 @@ pub fn watch(context: &PoolContext<'_>, state: &PoolState) -> Result<Stalled, Mi
             to_annotation(*since),
             stalled.len()
         );
-        next.bookkeeping.events.push(context.notice(Reason::DriftStalled, message).on(name));
+        next.bookkeeping.events.push(Notice { explains: gate, ..context.notice(Reason::DriftStalled, message).on(name) });
     }
     Ok(next)
 }
@@ -120,10 +121,24 @@ fn start_of_last(context: &PoolContext<'_>, windows: u8) -> Time {
     if context.settings().holds_drift() { start } else { start.min(days_ago) }
 }
 
-fn cause(context: &PoolContext<'_>, state: &PoolState, claim: &NodeClaim) -> Result<String, Missing> {
-    if let Some(cause) = of_pool(context, state) {
-        return Ok(cause);
+/// Why a drifted node is not replaced.
+struct Cause {
+    detail: String,
+    /// The gate from which the detail comes, if any.
+    gate: Option<BlockerCode>,
+}
+
+fn cause(context: &PoolContext<'_>, state: &PoolState, claim: &NodeClaim) -> Result<Cause, Missing> {
+    if let Some(detail) = of_pool(context, state) {
+        return Ok(Cause { detail, gate: None });
     }
+    match gate_against_drift(context, state) {
+        Some(gate) => Ok(Cause { detail: gate.detail.clone(), gate: Some(gate.code) }),
+        None => Ok(Cause { detail: cause_on_node(context, claim)?, gate: None }),
+    }
+}
+
+fn cause_on_node(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<String, Missing> {
     if let Some(cause) = context.view.or_default(of_node(context, claim))? {
         return Ok(cause);
     }
@@ -152,14 +167,16 @@ fn of_pool(context: &PoolContext<'_>, state: &PoolState) -> Option<String> {
     if let Some(obstacle) = budget::obstacle(context.pool).filter(|_| has_ours) {
         return Some(obstacle.to_string());
     }
-    if let Some(doubt) = doubt(context).filter(|_| has_ours) {
-        return Some(doubt.detail);
-    }
+    doubt(context).filter(|_| has_ours).map(|doubt| doubt.detail)
+}
+
+fn gate_against_drift<'a>(context: &PoolContext<'_>, state: &'a PoolState) -> Option<&'a Blocker> {
+    let has_ours = budget::has_ours(context.pool);
     let stops = |gate: &&Blocker| {
-        let stops_ours = settings.replace_drifted || (has_ours && gate.stops(Act::OpenDrift));
+        let stops_ours = context.settings().replace_drifted || (has_ours && gate.stops(Act::OpenDrift));
         gate.stops(Act::Launch) || (stops_ours && gate.code.row().ends != Ends::Routinely)
     };
-    state.blockers.gates().find(stops).map(|gate| gate.detail.clone())
+    state.blockers.gates().find(stops)
 }
 
 fn of_node(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<String>, Missing> {

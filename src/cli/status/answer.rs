@@ -145,8 +145,8 @@ fn flight(flight: &Flight, calendar: Calendar) -> Styled {
         State::Failed => "is rolled back",
         State::Expired => "is being deleted by somebody else",
     };
-    let is_repeated = flight.waiting_for.starts_with(&format!("NodeClaim {} drains since", flight.claim));
-    let why = if is_repeated { String::new() } else { format!(": {}", calendar.retell(&flight.waiting_for)) };
+    let is_ordinary_drain = flight.state == State::Draining && flight.is_deleting && !flight.blocked;
+    let why = if is_ordinary_drain { String::new() } else { format!(": {}", calendar.retell(&flight.waiting_for)) };
     Styled::plain(format!("{name} {state}{since}{why}"))
 }
 

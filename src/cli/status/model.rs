@@ -129,6 +129,9 @@ pub struct Flight {
     pub blocked: bool,
     /// The drain takes longer than its bound.
     pub stuck: bool,
+    /// The NodeClaim is being deleted, so its drain has begun.
+    #[serde(skip)]
+    pub is_deleting: bool,
     pub by: Way,
     /// Why the node is due.
     pub reason: Option<Due>,
@@ -323,6 +326,7 @@ impl Flight {
             deadline: claim.and_then(|claim| claim.deadline()),
             blocked: flight.drain >= Drain::Blocked,
             stuck: flight.drain == Drain::Stuck,
+            is_deleting: claim.is_some_and(|claim| claim.metadata.is_deleting()),
             by: flight.by,
             reason: flight.due,
             replaced: claim.is_none() && anchor.is_some_and(|anchor| anchor.is_draining()),

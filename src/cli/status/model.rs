@@ -30,6 +30,7 @@ use crate::{
     policy::{Policy, Way},
     rotation::{
         context::Config,
+        notice::NODE_OF_CLAIM,
         rollouts,
         step::{Action, Assessment, Drain, InFlight, Step},
     },
@@ -250,7 +251,7 @@ impl Status {
 
     /// A message of a pass, with the times of the screen and the names of Nodes.
     pub fn retell(&self, message: &str) -> String {
-        let message = self.calendar.retell(message).replace("The node of NodeClaim ", "NodeClaim ");
+        let message = self.calendar.retell(message).replace(NODE_OF_CLAIM, "NodeClaim");
         let mut parts = message.split("NodeClaim ");
         let mut told = parts.next().unwrap_or_default().to_owned();
         for part in parts {

@@ -9,6 +9,9 @@ use crate::{
     schedule::findings::Finding,
 };
 
+/// Begins a message about a Node of which only the NodeClaim's name follows. `status` puts the Node's name in its place.
+pub const NODE_OF_CLAIM: &str = "The node of NodeClaim";
+
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Regarding {
     /// `NodePool`, `NodeClaim` or `Deployment`.

@@ -10,7 +10,12 @@ use super::{
 use crate::{
     api::{events::Reason, karpenter::NodeClaim, keys, time::to_annotation},
     policy::Way,
-    rotation::{context::PoolContext, notice::Notice, rollouts, state::Recovery},
+    rotation::{
+        context::PoolContext,
+        notice::{NODE_OF_CLAIM, Notice},
+        rollouts,
+        state::Recovery,
+    },
     view::Missing,
 };
 
@@ -140,8 +145,7 @@ fn node_held(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> No
         urgencies if urgencies.contains(&Urgency::Backlog) => "; it goes when the time that is left is just enough".into(),
         _ => last,
     };
-    let message =
-        format!("The node of NodeClaim {name} can't be drained now: {why}. Other nodes go first{last}.{afterwards}{}", advice(hold));
+    let message = format!("{NODE_OF_CLAIM} {name} can't be drained now: {why}. Other nodes go first{last}.{afterwards}{}", advice(hold));
     context.notice(Reason::NodeHeld, message).on(name)
 }
 

@@ -12,7 +12,7 @@ use crate::{
         time::{Time, from_api, later},
     },
     pods::{budgets::beside, eviction, fit, is_placeholder, limits, pod_name, template},
-    rotation::{context::PoolContext, rollouts},
+    rotation::{context::PoolContext, notice::NODE_OF_CLAIM, rollouts},
     view::{Missing, Unread},
 };
 
@@ -91,8 +91,7 @@ fn judge(context: &PoolContext<'_>, claim: &NodeClaim, drainer: Drainer) -> Resu
 
 fn unjudged(context: &PoolContext<'_>, claim: &NodeClaim, code: BlockerCode, why: &str) -> Blocker {
     let name = &claim.metadata.name;
-    let message =
-        format!("The node of NodeClaim {name} can't be judged: {why}. It is not replaced until that changes. Other nodes go first.");
+    let message = format!("{NODE_OF_CLAIM} {name} can't be judged: {why}. It is not replaced until that changes. Other nodes go first.");
     Blocker::new(code, why).with_event(context.notice(Reason::NodeUnjudged, message).on(name))
 }
 

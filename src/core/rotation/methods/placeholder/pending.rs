@@ -26,6 +26,7 @@ use crate::{
         blockers::{blocker::Blocker, daemon_sets, node, table::Act, yielding},
         context::PoolContext,
         drain,
+        notice::NODE_OF_CLAIM,
         records::canary::Verdict,
         rollouts::{self, Record},
         step::{Action, Command, OnLanded, Planned, Wait},
@@ -192,7 +193,7 @@ fn end_rollouts(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record) -
 fn await_release(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker, next: Command) -> Command {
     let (name, why) = (&claim.metadata.name, &hold.detail);
     let message = format!(
-        "The node of NodeClaim {name} is cordoned, and can't be drained now: {why}. The attempt is undone if that lasts until readyTimeout.{}",
+        "{NODE_OF_CLAIM} {name} is cordoned, and can't be drained now: {why}. The attempt is undone if that lasts until readyTimeout.{}",
         node::advice(hold)
     );
     let next = Command { wait: Wait::until(context.horizon()), ..next };

@@ -63,10 +63,7 @@ fn cause(obstacle: &Obstacle, calendar: Calendar) -> String {
     match obstacle {
         Obstacle::NoPolicy => "no policy selects the pool".into(),
         Obstacle::Protected => format!("protected by {} on the Node", keys::DO_NOT_DISRUPT),
-        Obstacle::Held(held) => {
-            let link = if held.why.starts_with("Pod ") { " by" } else { ", because" };
-            format!("held{link} {}", calendar.retell(held.why.trim_end_matches('.')))
-        }
+        Obstacle::Held(held) => format!("held: {}", calendar.retell(held.why.trim_end_matches('.'))),
         Obstacle::Gate(Blocker { finding: Some(code), .. }) => format!("the fatal finding {} stops all starts", code.name()),
         Obstacle::Gate(gate) => calendar.retell(gate.detail.trim_end_matches('.')),
         Obstacle::NeedsRepair(why) => calendar.retell(why.trim_end_matches('.')),

@@ -75,21 +75,21 @@ bench-cluster: ## Measure passes over 100, 1,000 and 5,000 NodeClaims with 50,00
 soak: ## Play SEEDS=2000 embedded worlds with faults and operators; SEED=N repeats one of them, with its log
 	@$(TELL_SEED)
 	@NODEROTATION_SEEDS=$(or $(SEEDS),2000) NODEROTATION_SEED=$(SEED) NODEROTATION_FIRST_SEED=$(or $(FIRST_SEED),0) \
-	  cargo test --workspace $(if $(SEED),,--profile fuzz) --test world soak -- --nocapture
+	  tests/tools/matching soak --workspace $(if $(SEED),,--profile fuzz) --test world -- --nocapture
 
 .PHONY: fuzz
 fuzz: ## Put broken objects (COUNT=1000000 of them, from SEED=1 on) through whole passes; judge every write
 	@$(TELL_SEED)
 	@NODEROTATION_FUZZ_SEED=$(or $(SEED),$(FIRST_SEED),1) NODEROTATION_FUZZ_COUNT=$(or $(COUNT),1000000) \
 	  NODEROTATION_FUZZ_THREADS=$(or $(THREADS),$(shell nproc)) RUST_LOG=off \
-	  cargo test --quiet --workspace --profile fuzz --lib fuzz:: -- --nocapture
+	  tests/tools/matching fuzz:: --quiet --workspace --profile fuzz --lib -- --nocapture
 
 .PHONY: kill
 kill: ## Kill passes on a real control plane at KILLS=500 random moments; every invariant must hold
 	@tests/tools/build
 	@$(TELL_SEED)
 	@NODEROTATION_KILLS=$(or $(KILLS),500) NODEROTATION_KILL_SEED=$(or $(SEED),$(FIRST_SEED),9) \
-	  cargo test --quiet --workspace --profile fuzz --test cluster kill:: -- --ignored --nocapture
+	  tests/tools/matching kill:: --quiet --workspace --profile fuzz --test cluster -- --ignored --nocapture
 
 .PHONY: matrix
 matrix: ## Test each pair of Karpenter and Kubernetes versions; PAIR=1.0.8/1.31.0 tests one

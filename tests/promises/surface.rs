@@ -10,6 +10,7 @@ use noderotation::{
     api::{events::REASONS, keys, time::parse_annotation},
     cli::{Cli, ExitCode},
     report::{log::FILTER_VARIABLE, metrics::METRICS},
+    rotation::blockers::table::BlockerCode,
     schedule::findings::FINDINGS,
 };
 use serde::Deserialize;
@@ -81,6 +82,8 @@ fn names() -> Lines {
     lines.extend(METRICS.iter().map(|metric| format!("metric {} {:?} {{{}}}", metric.name, metric.kind(), metric.labels.join(","))));
     lines.extend(REASONS.iter().map(|reason| format!("event {} {} {:?}", reason.name, reason.on, reason.kind)));
     lines.extend(FINDINGS.iter().map(|(_, name, ..)| format!("finding {name}")));
+    // These names are JSON values and stored state, including those that are English sentences.
+    lines.extend(BlockerCode::ALL.iter().map(|code| format!("blocker {}", code.row().name)));
     lines.extend(keys::ANNOTATIONS.iter().flat_map(|key| key.on.split(", ").map(|kind| format!("key {} {kind}", key.key))));
     let names = [keys::PROGRAM, keys::REPORTING_CONTROLLER, keys::DEFAULT_NAMESPACE, keys::SURGE_PRIORITY_CLASS, keys::PLACEHOLDER_PREFIX];
     lines.extend(names.map(|name| format!("name {name}")));

@@ -103,6 +103,9 @@ fn adapt(stage: &mut Value, options: &Options, nodes_held: bool) {
         name => {
             if name == Some("pod-delete") {
                 delay_by_annotation(stage, POD_STOP);
+                // The API server removes a Pod without a grace period itself. kwok may still schedule its own deletion
+                // (`pkg/kwok/controllers/pod_controller.go`), which would hit a new placeholder of the same name.
+                require(stage, json!({"key": ".metadata.deletionGracePeriodSeconds | select(. > 0)", "operator": "Exists"}));
             }
             require(stage, json!({"key": format!(".metadata.labels[\"{BUSY_LABEL}\"]"), "operator": "DoesNotExist"}));
         }

@@ -27,6 +27,8 @@ const AGE: Duration = Duration::from_secs(13);
 pub struct Played {
     pub rows: BTreeMap<String, Vec<Row>>,
     pub slowest: Duration,
+    /// The control plane. It keeps its logs only if the test fails while it is still running.
+    _passes: Passes,
 }
 
 pub async fn play(scenes: &[Scene]) -> Played {
@@ -47,7 +49,7 @@ pub async fn play(scenes: &[Scene]) -> Played {
     let history = chronicle.history().await;
     let mut teller = Teller::new(&names, present);
     history.all().for_each(|version| teller.see(version.at, vec![seen(version)]));
-    Played { rows: teller.into_rows(), slowest }
+    Played { rows: teller.into_rows(), slowest, _passes: passes }
 }
 
 async fn rotate(passes: &Passes, scenes: &[Scene], chronicle: &Chronicle, teller: &mut Teller, operator: &mut Operator) -> Duration {

@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 
 use crate::{
     admission::{forbid, rule},
+    delivery::kustomizations::without_karpenter,
     passes::{NAMESPACE, Passes},
     placeholder,
     policy::{POLICIES, With, once, policy},
@@ -53,8 +54,9 @@ fn bad_fields() -> Vec<(&'static str, Value, &'static str)> {
     ]
 }
 
-/// The cluster has no Karpenter.
-pub async fn wrong_policies_and_incomplete_clusters_are_refused_with_a_helpful_message(passes: &Passes) {
+#[tokio::test(flavor = "multi_thread")]
+async fn wrong_policies_and_incomplete_clusters_are_refused_with_a_helpful_message() {
+    let passes = without_karpenter().await;
     let plane = &passes.plane;
     passes.wait_for("policies are served", async || plane.admits(POLICIES, &policy("good")).await.is_ok()).await;
     let mut wrong = Vec::new();

@@ -9,7 +9,7 @@ use noderotation::api::{
 };
 use serde_json::{Value, json};
 
-use super::kustomizations::{over, with_lines};
+use super::kustomizations::{over, with_lines, without_karpenter};
 
 const SPEC: &str = "spec must stay as it is";
 const METADATA: &str = "metadata.finalizers and metadata.ownerReferences must stay as they are";
@@ -89,7 +89,9 @@ pub async fn a_stolen_token_can_only_make_the_changes_of_a_pass(plane: &ControlP
     refused(plane, &["create", "--filename=-"], &event.to_string(), "metadata.namespace must be default").await;
 }
 
-pub async fn operators_may_suspend_passes_but_run_no_other_image(plane: &ControlPlane) {
+#[tokio::test(flavor = "multi_thread")]
+async fn operators_may_suspend_passes_but_run_no_other_image() {
+    let plane = &without_karpenter().await.plane;
     plane.apply_kustomization(with_lines(over("base"), "components: [noderotation/kustomize/components/people]").path()).await.unwrap();
     let (operator, namespace) = (["--as=somebody", "--as-group=noderotation:operators"], "--namespace=node-rotation-system");
     let image = ["set", "image", "cronjob/noderotation", "noderotation=other", namespace];

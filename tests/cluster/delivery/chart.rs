@@ -5,11 +5,11 @@ use std::{collections::BTreeMap, fs, process::Command};
 use super::{
     blocks,
     cronjob::pushgateway,
-    kustomizations::{COMPONENTS, composed, over},
+    kustomizations::{COMPONENTS, composed, over, without_karpenter},
     root,
 };
 use crate::{deploy_tools::installed, passes::NAMESPACE, policy::With, shell::Pass};
-use control_plane::{ControlPlane, one_in};
+use control_plane::one_in;
 use noderotation::cli::setup::DEFAULT_PLACEHOLDER_IMAGE;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -21,7 +21,9 @@ type Objects = BTreeMap<String, Value>;
 const ONLY_IN_THE_CHART: [&str; 2] = ["noderotation-pod-security", "noderotation-uninstall"];
 const HELMS_LABELS: [&str; 3] = ["app.kubernetes.io/instance", "app.kubernetes.io/managed-by", "helm.sh/chart"];
 
-pub async fn has_the_objects_of_kustomize_and_refuses_wrong_values(plane: &ControlPlane) {
+#[tokio::test(flavor = "multi_thread")]
+async fn the_chart_has_the_objects_of_kustomize_and_refuses_wrong_values() {
+    let plane = without_karpenter().await.plane;
     let pairs = [
         (over("base"), json!({})),
         (composed(&COMPONENTS), as_all_components()),

@@ -95,14 +95,16 @@ pub async fn monitoring_crds(plane: &ControlPlane) {
     plane.install_crds(&root().join("target/monitoring-crds")).await.unwrap();
 }
 
+/// Starts a control plane without Karpenter, and installs the program without its CronJob.
+pub async fn without_karpenter() -> Passes {
+    Passes::start(Options { karpenter: false, ..Options::default() }).await
+}
+
 #[tokio::test(flavor = "multi_thread")]
-async fn every_kustomization_is_accepted_and_each_component_changes_only_its_settings() {
-    let passes = Passes::start(Options { karpenter: false, ..Options::default() }).await;
-    crate::refusals::wrong_policies_and_incomplete_clusters_are_refused_with_a_helpful_message(&passes).await;
-    let plane = passes.plane;
+async fn every_kustomization_is_accepted_without_a_warning() {
+    let plane = without_karpenter().await.plane;
     monitoring_crds(&plane).await;
     warned(&plane);
-    super::chart::has_the_objects_of_kustomize_and_refuses_wrong_values(&plane).await;
     under_other_names(&plane).await;
 
     let names = ["crds", "cronjob", "kustomize/base", "kustomize/without-cronjob"].map(|name| root().join(name));
@@ -111,7 +113,12 @@ async fn every_kustomization_is_accepted_and_each_component_changes_only_its_set
         accepted(&plane, &folder);
         plane.apply_kustomization(&folder).await.unwrap();
     }
+}
 
+#[tokio::test(flavor = "multi_thread")]
+async fn each_component_changes_only_its_settings() {
+    let plane = without_karpenter().await.plane;
+    monitoring_crds(&plane).await;
     let alone = COMPONENTS.map(|component| vec![component]);
     for components in alone.into_iter().step_by(one_in(COMPONENTS.len())).chain([COMPONENTS.to_vec(), Vec::new()]) {
         let folder = composed(&components);
@@ -122,8 +129,6 @@ async fn every_kustomization_is_accepted_and_each_component_changes_only_its_set
     let open = with_lines(over("overlays/pushgateway"), "components: [noderotation/kustomize/components/any-scraper]");
     plane.apply_kustomization(open.path()).await.unwrap();
     assert!(list(&plane, &["networkpolicies", "--all-namespaces"]).await[0]["spec"]["ingress"][0]["from"].is_null());
-    only_a_pass_that_fails_is_a_failed_job(&plane).await;
-    super::admission::operators_may_suspend_passes_but_run_no_other_image(&plane).await;
 }
 
 async fn under_other_names(plane: &ControlPlane) {
@@ -140,7 +145,10 @@ async fn under_other_names(plane: &ControlPlane) {
 }
 
 /// There is no node, so the test ends the Pods: the first by SIGTERM, its successor with exit code 1.
-async fn only_a_pass_that_fails_is_a_failed_job(plane: &ControlPlane) {
+#[tokio::test(flavor = "multi_thread")]
+async fn only_a_pass_that_fails_is_a_failed_job() {
+    let plane = without_karpenter().await.plane;
+    plane.apply_kustomization(&root().join("kustomize/base")).await.unwrap();
     let kubectl = async |line: &str| plane.run_kubectl(&line.split(' ').chain(["-n", NAMESPACE]).collect::<Vec<_>>(), "").await;
     kubectl("create job ended --from=cronjob/noderotation").await.unwrap();
     for code in [143, 1] {

@@ -276,7 +276,7 @@ fn the_auto_mode_nodepool_of_the_guide_allows_only_what_the_built_in_one_allows(
     }
 }
 
-/// Case W20: README and the chart show the policy that `init` writes for a plain pool.
+/// README and the chart show the policy that `init` writes for a plain pool.
 #[test]
 fn the_recommended_policy_is_that_of_init() {
     let pool = tempfile::NamedTempFile::new().unwrap();

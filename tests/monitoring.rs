@@ -64,7 +64,7 @@ fn copies_of_manifests_are_true() {
     assert_eq!(one, all[..1]);
 }
 
-/// Case X04: Flux drops symbolic links.
+/// Flux drops symbolic links.
 #[test]
 fn the_chart_has_true_copies_of_the_manifests_that_it_reads() {
     let templates: String =
@@ -109,7 +109,6 @@ fn every_series_that_is_asked_for_is_one_of_ours() {
     assert_eq!(unused, ["noderotation_pass_timestamp_seconds"], "neither an alert nor the dashboard shows them");
 }
 
-/// Case W13.
 #[test]
 fn each_alert_has_its_panel_and_each_panel_knows_the_cluster() {
     let dashboard: Value = read(DASHBOARD).parse().unwrap();

@@ -93,10 +93,10 @@ fn a_list_that_never_ends_is_reported_after_its_time_limit() {
     taking(2..8, || server.run("run --request-timeout 2s")).exits(1).logs("list NodeClaims: no complete answer within 2s");
 }
 
-/// T18: a login page, or `{}` from a proxy, comes with status 200 instead of a list. If it counted as an empty list of
+/// A login page, or `{}` from a proxy, comes with status 200 instead of a list. If it counted as an empty list of
 /// NodePools, the pass would remove every placeholder and mark.
 #[test]
-fn t18_an_answer_that_is_no_list_never_counts_as_an_empty_list() {
+fn an_answer_that_is_no_list_never_counts_as_an_empty_list() {
     let answering = |words, body: &'static str| serving(words, move |_| Some(Reply::Text("200", body.into())));
     let login = "<html>Sign in</html>";
     // Side by side: each list is tried three times, with pauses.

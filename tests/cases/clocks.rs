@@ -21,11 +21,11 @@ fn left(effect: &Effect, annotations: Value) -> Value {
     }
 }
 
-/// T14: a laptop with a wrong clock, or a restored backup, wrote the year 2099 into `last-failure-at`. The later time
+/// A laptop with a wrong clock, or a restored backup, wrote the year 2099 into `last-failure-at`. The later time
 /// must not win here: the pool would never pause after a failure again, and a failure before a crash would not be
 /// counted.
 #[test]
-fn t14_a_failure_time_in_the_future_does_not_end_all_pauses() {
+fn a_failure_time_in_the_future_does_not_end_all_pauses() {
     let (failed_at, at) = (parse_annotation("2026-12-04T17:50:00Z").unwrap(), parse_annotation(NOW).unwrap());
     let anchor = |is_fallback| {
         (PoolWrite::Anchor { claim: "web-1".into(), at, failed_at: Some(failed_at), is_fallback, beside: Vec::new() }, json!({}))
@@ -55,11 +55,11 @@ fn occurrence(zone: &str, day: &str, start: &str, end: &str, around: &str) -> Op
     Some((found.start.format("%dT%H:%M").to_string(), found.end.format("%dT%H:%M").to_string()))
 }
 
-/// T15: half an hour on Lord Howe, two hours in Troll, standard time for Ramadan in Casablanca, a zone beyond +13, and
+/// Half an hour on Lord Howe, two hours in Troll, standard time for Ramadan in Casablanca, a zone beyond +13, and
 /// a change at midnight in Beirut. A window starts and ends by the local clock. If its start is skipped, it starts
 /// right after the skipped time.
 #[test]
-fn t15_windows_follow_unusual_clock_changes() {
+fn windows_follow_unusual_clock_changes() {
     let utc = |start: &str, end: &str| Some((start.to_owned(), end.to_owned()));
     // 2026-10-04: 02:00 becomes 02:30. A window inside the skipped time doesn't open. A window that starts inside it
     // starts at 02:30.

@@ -48,7 +48,7 @@ fn simulate(arguments: &str, pool: &Value, setting: &str) -> Value {
 }
 
 #[test]
-fn m10_a_manifest_with_budgets_owns_them_and_the_remedy_works() {
+fn a_manifest_with_budgets_owns_them_and_the_remedy_works() {
     let in_git = pool(json!([{"nodes": "10%"}]));
     let remedy = format!("{ADD_BUDGET} its other entries, and set replaceDrifted: true in the policy, in place of driftInWindows");
     check(4, &in_git, IN_WINDOWS).exits(0).prints("the NodePool's manifest owns spec.disruption.budgets").prints(&remedy);
@@ -72,7 +72,7 @@ fn m10_a_manifest_with_budgets_owns_them_and_the_remedy_works() {
 }
 
 #[test]
-fn n02_our_entries_in_a_manifest_are_named() {
+fn our_entries_in_a_manifest_are_named() {
     check(4, &pool(json!([closed()])), IN_WINDOWS).exits(0).prints("it has entries that passes wrote");
 }
 
@@ -113,7 +113,7 @@ fn advice_to_change_a_template_names_the_setting_that_works_for_this_pool() {
 }
 
 #[test]
-fn m01_a_schedule_that_karpenter_cannot_read_allows_nothing() {
+fn a_schedule_that_karpenter_cannot_read_allows_nothing() {
     let pool = pool(json!([{"nodes": "0", "schedule": "0 22-4 * * *", "duration": "1h", "reasons": ["Underutilized"]}]));
     check(4, &pool, "").exits(1).prints("spec.disruption.budgets[0].schedule").prints("Karpenter allows no disruption");
     let forecast = simulate("--nodes 4 --days 1 --drift-at 2026-12-01T12:00:00Z", &pool, "");
@@ -122,7 +122,7 @@ fn m01_a_schedule_that_karpenter_cannot_read_allows_nothing() {
 }
 
 #[test]
-fn m11_a_budget_that_shortens_the_window_lowers_the_capacity() {
+fn a_budget_that_shortens_the_window_lowers_the_capacity() {
     let twenty_minutes = json!({"nodes": "0", "schedule": "20 1 * * *", "duration": "23h40m", "reasons": ["Drifted"]});
     let [whole, short] = [json!([{"nodes": "10%"}]), json!([{"nodes": "10%"}, twenty_minutes])].map(pool);
     let by_karpenter = "surge: {by: Karpenter}";
@@ -132,13 +132,13 @@ fn m11_a_budget_that_shortens_the_window_lowers_the_capacity() {
 
 #[test]
 #[ignore = "make verify"]
-fn m15_nodes_of_one_image_do_not_expire_together() {
+fn nodes_of_one_image_do_not_expire_together() {
     let forecast = simulate("--nodes 30 --days 18 --drift-at 2026-12-01T12:00:00Z", &pool(Value::Null), IN_WINDOWS);
     assert_eq!(forecast["pools"][0]["with"]["expired"], 0);
 }
 
 #[test]
-fn w5_drift_that_is_held_back_stays_so_until_the_first_pass_of_a_forecast() {
+fn drift_that_is_held_back_stays_so_until_the_first_pass_of_a_forecast() {
     let mut pool = pool(json!([{"nodes": "100%"}, closed()]));
     pool["metadata"] = json!({"name": "web", "uid": "1", "annotations": {"karpenter.sh/nodepool-hash": "1"}});
     let drifted = json!({
@@ -153,7 +153,7 @@ fn w5_drift_that_is_held_back_stays_so_until_the_first_pass_of_a_forecast() {
 }
 
 #[test]
-fn m08_a_freeze_names_the_pools_in_which_karpenter_goes_on() {
+fn a_freeze_names_the_pools_in_which_karpenter_goes_on() {
     let pools = [("free", Value::Null), ("held", json!([closed()])), ("stopped", json!([stop()]))].map(|(name, budgets)| {
         let mut pool = pool(budgets);
         pool["metadata"]["name"] = json!(name);

@@ -33,7 +33,7 @@ pub fn utf16(text: &str) -> Vec<u8> {
 }
 
 #[test]
-fn l01_absent_and_null_fields_have_their_defaults() {
+fn absent_and_null_fields_have_their_defaults() {
     let both = |fields: &str| [check, simulate].map(|command| command(&pool(fields)));
     check(&pool("")).exits(0).prints("Nodes live 30 days");
     assert_eq!(both(""), both("expireAfter: 720h"));
@@ -42,7 +42,7 @@ fn l01_absent_and_null_fields_have_their_defaults() {
 }
 
 #[test]
-fn l02_a_dropped_field_is_named_with_its_place_and_the_value_that_counts() {
+fn a_dropped_field_is_named_with_its_place_and_the_value_that_counts() {
     let moved = pool("").replace("  template", "  disruption: {expireAfter: 336h}\n  template");
     for text in [moved.replace("sh/v1", "sh/v1beta1"), moved, pool("expiresAfter: 336h"), pool("expire_after: 336h")] {
         let words = "the API server drops this field, and 720h counts: write it as spec.template.spec.expireAfter. After a change";
@@ -54,7 +54,7 @@ fn l02_a_dropped_field_is_named_with_its_place_and_the_value_that_counts() {
 }
 
 #[test]
-fn l03_l10_advice_warns_of_drift_and_stays_within_the_cap_of_auto_mode() {
+fn advice_warns_of_drift_and_stays_within_the_cap_of_auto_mode() {
     let over = check(&pool(&format!("{AUTO_MODE}, expireAfter: 490h")));
     over.exits(1).prints(&format!("= 514h, over the 504h that EKS Auto Mode allows: set expireAfter to 480h. {TEMPLATE_DRIFT}"));
     let until = |day| check(&format!("{}  blackouts: [{{timezone: UTC, from: 2026-12-19, to: {day}}}]\n", pool(AUTO_MODE)));
@@ -63,7 +63,7 @@ fn l03_l10_advice_warns_of_drift_and_stays_within_the_cap_of_auto_mode() {
 }
 
 #[test]
-fn l04_a_wrong_duration_is_refused_with_the_right_form() {
+fn a_wrong_duration_is_refused_with_the_right_form() {
     for (wrong, right) in [("30d", "write 720h"), ("1.5h", "write 1h30m"), ("336hr", "such as 336h"), ("${x}", "fill in the template")] {
         let text = pool(&format!("expireAfter: {wrong:?}"));
         for words in ["-:5:34: ", right] {
@@ -74,7 +74,7 @@ fn l04_a_wrong_duration_is_refused_with_the_right_form() {
 }
 
 #[test]
-fn l07_glued_and_pasted_documents_get_the_remedy() {
+fn glued_and_pasted_documents_get_the_remedy() {
     check(&pool("").replace("---\n", ""))
         .exits(1)
         .prints("-:6:1: error: duplicate mapping key `apiVersion`: is a `---` missing before this line?");
@@ -133,7 +133,7 @@ fn memory_for(nodes: usize, [head, tail]: [&str; 2], item: fn(Value) -> String) 
 
 #[test]
 #[cfg_attr(not(target_os = "linux"), ignore = "only Linux tells the memory of a process in /proc")]
-fn l21_a_large_cluster_is_read_from_a_pipe_in_little_memory() {
+fn a_large_cluster_is_read_from_a_pipe_in_little_memory() {
     let nodes = 5000 / one_in(40);
     let yaml = memory_for(nodes, ["items:\n", "kind: List\n"], |item| serde_yaml_ng::to_string(&[item]).unwrap());
     let json = memory_for(nodes, ["{\"items\": [", "{}], \"kind\": \"List\"}"], |item| format!("{item},"));
@@ -141,10 +141,10 @@ fn l21_a_large_cluster_is_read_from_a_pipe_in_little_memory() {
     assert!(yaml.max(json) < 50_000_000 + 50_000 * nodes as u64, "{yaml} and {json} bytes");
 }
 
-/// T22: the same policy with carriage returns, a byte order mark, aliases, as JSON, in a `List`, and among empty
+/// The same policy with carriage returns, a byte order mark, aliases, as JSON, in a `List`, and among empty
 /// documents.
 #[test]
-fn t22_other_forms_of_the_same_yaml_give_the_same_policy() {
+fn other_forms_of_the_same_yaml_give_the_same_policy() {
     let plain = check(POLICY).exits(0);
     let aliased = POLICY.replace("[{", "[&w {").replace("}]", "}, *w]");
     let listed = format!("apiVersion: v1\nkind: List\nitems:\n- {}", POLICY.trim().replace('\n', "\n  "));
@@ -164,10 +164,10 @@ fn t22_other_forms_of_the_same_yaml_give_the_same_policy() {
     }
 }
 
-/// T23: YAML that means something else than it seems to. `check` refuses it quickly and names the place. It never
+/// YAML that means something else than it seems to. `check` refuses it quickly and names the place. It never
 /// guesses.
 #[test]
-fn t23_ambiguous_yaml_is_refused_with_its_place() {
+fn ambiguous_yaml_is_refused_with_its_place() {
     let levels = (1..10).map(|level| format!("l{level}: &l{level} [{}]\n", format!("*l{},", level - 1).repeat(10)));
     let bomb = format!("l0: &l0 x\n{}", String::from_iter(levels));
     for (broken, told) in [

@@ -1,4 +1,4 @@
-//! C15: a pass that hangs must not stop later ones. If any server hangs, the program ends by itself, names the call, and
+//! A pass that hangs must not stop later ones. If any server hangs, the program ends by itself, names the call, and
 //! releases the Lease.
 
 use std::{net::TcpListener, sync::Arc};

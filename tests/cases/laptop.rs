@@ -1,4 +1,4 @@
-//! C21: the program on a laptop. Kubeconfigs of other tools; login plugins that ask, hang or are missing; proxies; names
+//! The program on a laptop. Kubeconfigs of other tools; login plugins that ask, hang or are missing; proxies; names
 //! and authorities of certificates. The program never hangs, and each error names its cause.
 
 use std::{fs, sync::Arc};
@@ -80,9 +80,9 @@ fn the_token_is_chosen_and_trimmed_as_by_kubectl() {
     Server::healthy().run("plan --as 'a\nb'").exits(3);
 }
 
-/// T16: kubectl accepts `server: 127.0.0.1:8080`. The client library panics on it.
+/// kubectl accepts `server: 127.0.0.1:8080`. The client library panics on it.
 #[test]
-fn t16_a_server_without_a_scheme_gets_one() {
+fn a_server_without_a_scheme_gets_one() {
     let at = |address: &str| {
         let server = Server::healthy();
         let address =
@@ -95,10 +95,10 @@ fn t16_a_server_without_a_scheme_gets_one() {
     at("HOST").exits(0);
 }
 
-/// T17: kubeconfigs as tools write them. They have a byte order mark, carriage returns, UTF-16, `env: null` of a plugin,
+/// Kubeconfigs as tools write them. They have a byte order mark, carriage returns, UTF-16, `env: null` of a plugin,
 /// or a user that is `null`.
 #[test]
-fn t17_kubeconfigs_of_other_tools_are_read() {
+fn kubeconfigs_of_other_tools_are_read() {
     for user in [giving("good", 2999), Value::Null] {
         let server = Server::healthy().used_by(user.clone());
         let text = fs::read_to_string(&server.kubeconfig).unwrap();

@@ -1,5 +1,5 @@
-//! Trouble that other operators had, or that we looked for. Each test has the number of its case (README.md), its input
-//! and the right result. Most tests run the program as a process with real sockets.
+//! Problems that users of similar tools have reported, or that the surroundings of noderotation can cause. README.md
+//! lists them by source. Most tests run the program as a process with real sockets.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "a test fails by panicking")]
 

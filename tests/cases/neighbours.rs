@@ -65,7 +65,7 @@ fn shop(server: Server, replicas: usize) -> Server {
 }
 
 #[test]
-fn y03_a_large_neighbour_neither_frees_nor_holds_a_node() {
+fn a_large_neighbour_neither_frees_nor_holds_a_node() {
     let beside = |ready| shop(Server::healthy(), 2).with(large_pods("batch", "True")).with([pod("cart", 1, "elsewhere", ready)]);
     beside("False").run("run --dry-run").exits(0).never_says(STARTS).prints("Deployment shop/cart would have 0 of 2 Pods left");
     beside("True").run("run --dry-run").exits(0).prints(STARTS);
@@ -91,7 +91,7 @@ fn status_names_the_node_and_the_safeguard_that_has_yielded_for_it() {
 }
 
 #[test]
-fn y03_a_pod_that_was_not_created_is_missed_among_too_many_replica_sets() {
+fn a_pod_that_was_not_created_is_missed_among_too_many_replica_sets() {
     shop(Server::healthy(), 2).with(old_replica_sets()).run("run --dry-run").exits(0).never_says(STARTS).prints("has not been created");
 }
 
@@ -112,13 +112,13 @@ fn the_moment_between_a_pod_and_its_successor_needs_nobody() {
 }
 
 #[test]
-fn y03_without_the_right_to_list_deployments_the_pods_stand_in() {
+fn without_the_right_to_list_deployments_the_pods_stand_in() {
     let old_rights = Server::start(|head, _| head.contains("/deployments").then(|| Reply::Text("403", "{}".into())));
     shop(old_rights, 2).with(old_replica_sets()).run("run --dry-run").exits(0).prints(STARTS);
 }
 
 #[test]
-fn y03_a_workload_that_is_itself_too_large_is_judged_by_the_part_that_was_read() {
+fn a_workload_that_is_itself_too_large_is_judged_by_the_part_that_was_read() {
     let with = |ready| shop(Server::healthy(), TOO_MANY + 1).with(large_pods("cart", ready));
     with("True").run("run --dry-run").exits(0).prints(STARTS);
     let unready = with("False");
@@ -127,7 +127,7 @@ fn y03_a_workload_that_is_itself_too_large_is_judged_by_the_part_that_was_read()
 }
 
 #[test]
-fn y02_a_forecast_goes_on_and_names_what_it_left_out() {
+fn a_forecast_goes_on_and_names_what_it_left_out() {
     let server = shop(Server::healthy(), 2).with(old_replica_sets());
     server.run("simulate --from-cluster --days 3").prints("Left out: the ReplicaSets in namespace shop").prints("Yes, except for");
     server.run("init --window 'daily 01:00-05:00'").logs("Left out: the ReplicaSets in namespace shop").prints("kind: RotationPolicy");
@@ -149,7 +149,7 @@ fn a_forecast_advises_no_rollout_for_a_recreated_deployment_unless_its_neighbour
 }
 
 #[test]
-fn u12_a_deploy_that_hangs_holds_no_node_in_a_pass_or_in_a_forecast() {
+fn a_deploy_that_hangs_holds_no_node_in_a_pass_or_in_a_forecast() {
     let pods = [pod("cart", 1, "elsewhere", "True"), pod("cart", 2, "elsewhere", "False")];
     let server = shop(Server::healthy(), 2).with([replica_set()]).with(pods);
     server.run("run --dry-run").exits(0).prints(STARTS);

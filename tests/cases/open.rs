@@ -1,4 +1,4 @@
-//! Case W07: a window for once.
+//! One-off windows.
 
 use crate::{
     reading::{POOLS, change, fleet, json_of},

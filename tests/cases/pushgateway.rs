@@ -29,9 +29,9 @@ async fn a_complete_pass_replaces_the_group_and_others_add_to_it() {
     }
 }
 
-/// T19: a proxy redirects the push to its login page. The PUT would become a GET that succeeds, but stores nothing.
+/// A proxy redirects the push to its login page. The PUT would become a GET that succeeds, but stores nothing.
 #[test]
-fn t19_a_push_to_a_login_page_is_an_error() {
+fn a_push_to_a_login_page_is_an_error() {
     let login = gateway("302\r\nlocation: /login", "");
     push_to(&login).logs("the Pushgateway answers 302");
     assert_eq!(login.heard("/login"), 0);
@@ -41,9 +41,9 @@ fn t19_a_push_to_a_login_page_is_an_error() {
     assert_eq!(moved.heard("PUT /moved"), 1);
 }
 
-/// T19: a Pushgateway refuses the metrics, because another release had other help texts.
+/// A Pushgateway refuses the metrics, because another release had other help texts.
 #[test]
-fn t19_a_refusal_and_a_broken_connection_are_told_without_credentials() {
+fn a_refusal_and_a_broken_connection_are_told_without_credentials() {
     let gateway = gateway("400", "inconsistent\n");
     push_to(&gateway).logs(&format!("{}/metrics/job/noderotation: the Pushgateway answers 400 Bad Request: inconsistent\n", gateway.url));
     push_to(&Server::start(|_, _| Some(Reply::Raw(Vec::new(), Duration::ZERO)))).logs("not pushed: pushing metrics to http://127.0.0.1:");

@@ -82,7 +82,7 @@ pub fn json_of(server: &Server, line: &str) -> Value {
 }
 
 #[test]
-fn w1_expiries_are_foretold() {
+fn expiries_are_foretold() {
     let server = evening();
     insta::assert_snapshot!("plan", server.run("plan").exits(0).stdout);
     assert_eq!(json_of(&server, "plan jobs")["pools"][0]["expiring"][1], json!({"claim": "jobs-2", "at": "2026-12-25T23:00:00Z"}));
@@ -91,7 +91,7 @@ fn w1_expiries_are_foretold() {
 }
 
 #[test]
-fn w1_expiries_are_counted_once_and_told() {
+fn expiries_are_counted_once_and_told() {
     let server = Server::healthy().with([pool("jobs"), serde_yaml_ng::from_str(&format!("{POLICY}  suspend: true")).unwrap()]);
     let now = server.cluster.store(|store| store.now.unwrap());
     let created = now + TimeDelta::seconds(30) - TimeDelta::hours(720);
@@ -113,7 +113,7 @@ fn w1_expiries_are_counted_once_and_told() {
 }
 
 #[test]
-fn w2_w3_rotate_tells_a_hold_before_it_asks_and_a_request_can_be_withdrawn() {
+fn rotate_tells_a_hold_before_it_asks_and_a_request_can_be_withdrawn() {
     let server = evening();
     let asked = ["--pool db", "--pool web", "ip-db-1", "web-2", "web-3"].map(|words| server.run(&format!("rotate {words}")).exits(2).log);
     let asked = asked.join("\n");
@@ -129,7 +129,7 @@ fn w2_w3_rotate_tells_a_hold_before_it_asks_and_a_request_can_be_withdrawn() {
 }
 
 #[test]
-fn w4_a_freeze_is_the_first_line_and_no_node_behind_it_gets_a_day() {
+fn a_freeze_is_the_first_line_and_no_node_behind_it_gets_a_day() {
     let server = evening();
     change(&server, LEASE, json!({"metadata": {"annotations": {"noderotation.io/freeze": "9999-12-31T23:59:59Z"}}}));
     assert!(
@@ -143,7 +143,7 @@ fn w4_a_freeze_is_the_first_line_and_no_node_behind_it_gets_a_day() {
 }
 
 #[test]
-fn w9_status_tells_the_night_and_a_node_whose_drain_has_just_ended() {
+fn status_tells_the_night_and_a_node_whose_drain_has_just_ended() {
     let server = evening();
     let history = json!({
         "policy": "/0", "since": "2026-12-25T05:00:00Z", "gaps": [{"from": "2026-12-25T09:00:00Z", "to": "2026-12-25T11:30:00Z"}],
@@ -210,7 +210,7 @@ fn a_forecast_without_passes_says_that_nobody_carries_it_out() {
 }
 
 #[test]
-fn w8_check_proves_a_maximum_age_or_fails() {
+fn check_proves_a_maximum_age_or_fails() {
     let check = |setting: &str, flags: &str| {
         let policy = POLICY.replace("Mon, Tue, Wed, Thu, Fri, Sat, Sun", "Tue-Thu");
         fed(&format!("check --at 2026-12-01 {flags} -"), format!("{policy}  {setting}\n"))
@@ -227,7 +227,7 @@ fn w8_check_proves_a_maximum_age_or_fails() {
 }
 
 #[test]
-fn m12_m13_made_up_nodes_obey_the_pool_and_advice_changes_something() {
+fn made_up_nodes_obey_the_pool_and_advice_changes_something() {
     let simulate = |limits: Value, life: &str, requirement: Value, flags: &str| {
         let mut pool = pool("apps");
         pool["spec"]["limits"] = limits;

@@ -33,7 +33,7 @@ fn drifted(server: &Server, claim: &str) {
 }
 
 #[test]
-fn w03_w19_w10_policies_that_do_nothing_need_you() {
+fn policies_that_do_nothing_need_you() {
     let server = without_jobs();
     change(&server, NIGHTS, json!({"spec": {"suspend": true}}));
     server.run("status").prints("Needs you: db: 2 nodes expire").prints("spec.suspend");
@@ -48,7 +48,7 @@ fn w03_w19_w10_policies_that_do_nothing_need_you() {
 }
 
 #[test]
-fn w04_a_node_that_boots_is_no_expiry() {
+fn a_node_that_boots_is_no_expiry() {
     let server = without_jobs();
     let [claim, _] = node("web-9", now(&server));
     let server = server.with([claim]);
@@ -57,7 +57,7 @@ fn w04_a_node_that_boots_is_no_expiry() {
 }
 
 #[test]
-fn w12_a_query_that_fails_yields_before_the_expiry() {
+fn a_query_that_fails_yields_before_the_expiry() {
     let server = without_jobs();
     let in_the_window = now(&server) + TimeDelta::hours(4);
     server.cluster.store(|store| store.now = Some(in_the_window));
@@ -69,7 +69,7 @@ fn w12_a_query_that_fails_yields_before_the_expiry() {
 }
 
 #[test]
-fn w22_the_drifted_node_of_a_static_pool_has_its_day_and_gets_no_advice_on_windows() {
+fn the_drifted_node_of_a_static_pool_has_its_day_and_gets_no_advice_on_windows() {
     let server = without_jobs();
     change(&server, NIGHTS, json!({"spec": {"driftInWindows": true, "minRotationChances": 1}}));
     change(&server, &format!("{POOLS}/web"), json!({"spec": {"replicas": 2}}));
@@ -80,7 +80,7 @@ fn w22_the_drifted_node_of_a_static_pool_has_its_day_and_gets_no_advice_on_windo
 }
 
 #[test]
-fn w01_a_budget_that_no_policy_makes_up_for_is_a_finding() {
+fn a_budget_that_no_policy_makes_up_for_is_a_finding() {
     let mut web = pool("web");
     web["spec"]["disruption"] = json!({"budgets": [{"nodes": "0", "reasons": ["Drifted"]}]});
     fed("check -", format!("{POLICY}---\n{web}")).exits(0).prints("BudgetForbidsDrift").prints("set replaceDrifted: true");
@@ -88,7 +88,7 @@ fn w01_a_budget_that_no_policy_makes_up_for_is_a_finding() {
 }
 
 #[test]
-fn w08_a_forecast_with_a_new_image_advises_the_setting_that_fits() {
+fn a_forecast_with_a_new_image_advises_the_setting_that_fits() {
     let advice =
         |flags: &str| fed(&format!("simulate --pools 1 --nodes 3 --from 2026-12-01 --days 4 --drift-at 2026-12-02T12:00:00Z {flags}"), "");
     advice("").prints("To keep a new node image in the windows of api, add").prints("set replaceDrifted: true");
@@ -96,7 +96,7 @@ fn w08_a_forecast_with_a_new_image_advises_the_setting_that_fits() {
 }
 
 #[test]
-fn w09_w11_w21_status_names_an_instance_that_does_not_register_in_the_zone_of_the_windows() {
+fn status_names_an_instance_that_does_not_register_in_the_zone_of_the_windows() {
     let server = Server::healthy().with([pool("web")]).with(node("web-1", wall() - TimeDelta::hours(719)));
     let open = json!([{"timezone": "Asia/Tokyo", "days": ["Mon-Sun"], "start": "00:00", "end": "24:00"}]);
     let server = server.with(serde_yaml_ng::from_str(POLICY));
@@ -114,7 +114,7 @@ fn w09_w11_w21_status_names_an_instance_that_does_not_register_in_the_zone_of_th
 }
 
 #[test]
-fn w20_the_night_of_the_clock_change_is_named() {
+fn the_night_of_the_clock_change_is_named() {
     let pace = |zone| fed("check --expire-after 336h --tgp 1h -", POLICY.replace("UTC", zone));
     pace("UTC").prints("about 10 nodes.");
     pace("Europe/Berlin").prints("about 10 nodes, and 8 when the");

@@ -14,11 +14,11 @@ fn an_empty_variable_is_unset() {
     ended(Server::healthy().command("run").envs(empty)).exits(0).never_says("metrics");
 }
 
-/// T20: somebody else's Lease has the name of ours. It is held for years, has no time, belongs to a coordinated
+/// Somebody else's Lease has the name of ours. It is held for years, has no time, belongs to a coordinated
 /// election, or has fields of the wrong type. A valid Lease is respected and reported. Nothing panics, and nothing else
 /// is written.
 #[test]
-fn t20_a_lease_of_another_program_is_respected_and_reported() {
+fn a_lease_of_another_program_is_respected_and_reported() {
     let now = to_micro(wall());
     let beside = |spec: Value| {
         let server = Server::healthy();
@@ -43,9 +43,9 @@ fn t20_a_lease_of_another_program_is_respected_and_reported() {
     }
 }
 
-/// T21: `noderotation crd | head -1`, a full disk, and a terminal without a width. Only lost output is an error.
+/// `noderotation crd | head -1`, a full disk, and a terminal without a width. Only lost output is an error.
 #[test]
-fn t21_a_closed_pipe_a_full_disk_and_a_terminal_without_width_cause_no_panic() {
+fn a_closed_pipe_a_full_disk_and_a_terminal_without_width_cause_no_panic() {
     for line in ["crd", "completion bash", "check --help"] {
         let (_, closed) = std::io::pipe().unwrap();
         ended(noderotation(line).stdout(closed)).exits(0);

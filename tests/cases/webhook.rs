@@ -100,7 +100,7 @@ fn the_lease_is_free_before_a_slow_receiver_is_waited_for() {
 }
 
 #[test]
-fn x06_https_needs_no_file_of_certificates_and_a_private_authority_can_be_added() {
+fn https_needs_no_file_of_certificates_and_a_private_authority_can_be_added() {
     let chain = Chain::new("127.0.0.1", 2000);
     let receiver = Server::serve(Some(chain.config.clone()), Arc::new(|_, _| Some(Reply::Text("200", "ok".into()))));
     // The public authorities are there, and none of them has signed this certificate.
@@ -114,7 +114,7 @@ fn x06_https_needs_no_file_of_certificates_and_a_private_authority_can_be_added(
 }
 
 #[test]
-fn x12_a_strict_receiver_gets_plain_messages_one_a_second() {
+fn a_strict_receiver_gets_plain_messages_one_a_second() {
     let cluster = after_a_window();
     let mut policy = cluster.cluster.get(&format!("{POLICIES}/nights")).unwrap();
     policy["metadata"] = json!({"name": "own"});
@@ -132,7 +132,7 @@ fn x12_a_strict_receiver_gets_plain_messages_one_a_second() {
 }
 
 #[test]
-fn w14_the_message_names_the_cluster_of_the_metrics_and_a_workload_that_is_not_back() {
+fn the_message_names_the_cluster_of_the_metrics_and_a_workload_that_is_not_back() {
     let cluster = after_a_window();
     let ago = |minutes| cluster.cluster.store(|store| store.now.unwrap()) - TimeDelta::minutes(minutes);
     let drain = json!({

@@ -157,7 +157,7 @@ async fn a_placeholder_follows_new_requirements_and_a_held_node_is_told() {
     assert!(passes.says("status").await.contains("is not replaced"));
 }
 
-/// Case A05. A foreign hash on every NodeClaim stands for a new image.
+/// A foreign hash on every NodeClaim stands for a new image.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
 async fn a_second_image_during_a_rollout_is_no_endless_drift() {

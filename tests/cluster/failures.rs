@@ -72,7 +72,7 @@ async fn an_attempt_without_a_replacement_is_undone_and_repeated() {
     for (index, pool) in POOLS.iter().enumerate() {
         rolled_back(&passes, pool, &old[index], &before[index]).await;
     }
-    // Case C04: the request fits the limits of `late`, but no instance does.
+    // The request fits the limits of `late`, but no instance does.
     assert_eq!(passes.count("HeadroomDoubtful").await, 1);
     let told = passes.told("SurgeUnschedulable", &old[0]).await;
     assert!(told.iter().any(|note| note.contains("karpenter: ") && note.contains("exceed")), "{told:?}");

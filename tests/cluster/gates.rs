@@ -53,7 +53,7 @@ fn pool(name: &str) -> Pool {
     match name {
         // Too short for the longest rotation of its policy, 40m8s.
         "doubted" => pool.expire_after("33m"),
-        // Case C23: the API server stores these as numbers.
+        // The API server stores these as numbers.
         "full" => pool.limits(json!({"cpu": 1000, "nodes": 1})),
         "static" => pool.replicas(1),
         // Both Nodes are alike, so that one can take the Pods of the other.

@@ -159,7 +159,6 @@ async fn placeholders_launch_the_nodes_of_a_queue_side_by_side() {
     assert!(alone < 7 && history.pods("web") <= 44, "{}", history.pods("web"));
 }
 
-/// Case K09.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
 async fn pods_of_nearly_empty_nodes_move_once() {

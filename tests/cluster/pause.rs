@@ -76,7 +76,6 @@ async fn nothing_starts_until_prometheus_answers_without_a_result() {
     passes.assert_rights_sufficed();
 }
 
-/// Case R50.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
 async fn a_node_that_cannot_go_lifts_the_pause_for_no_other() {

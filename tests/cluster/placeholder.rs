@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 
 use crate::passes::{NAMESPACE, OUR_PODS};
 
-/// Case C06: names that are equal in their first 63 characters, and one with a hyphen as the 63rd.
+/// Names that are equal in their first 63 characters, and one with a hyphen as the 63rd.
 pub async fn long_names_are_labels(plane: &ControlPlane) {
     let mut labels = BTreeSet::new();
     for claim in [format!("p-{}", "a".repeat(66)), format!("p-{}b", "a".repeat(65)), format!("p{}-{}", "a".repeat(61), "b".repeat(9))] {
@@ -24,7 +24,6 @@ pub async fn long_names_are_labels(plane: &ControlPlane) {
     }
 }
 
-/// Case C09.
 pub async fn hugepages_and_devices_need_their_limits(plane: &ControlPlane) {
     let mut pod = pod("gpu-1", &[("cpu", "1500m"), ("memory", "2933Mi"), ("example.com/gpu", "2"), ("hugepages-2Mi", "64Mi")]);
     plane.admits(OUR_PODS, &pod).await.unwrap();

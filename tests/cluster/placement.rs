@@ -213,7 +213,7 @@ fn compare(history: &History, places: &[(&Row, usize, Place)]) {
     assert!(wrong.is_empty(), "{wrong:#?}");
 }
 
-/// Cases F09, F12, F17 and F18.
+/// Checks the Events about startup taints and dropped requirements, and that a NodePool that is not Ready is left alone.
 async fn tells(passes: &Passes) {
     let told = passes.told("StartupTaintUnlisted", STARTING).await;
     assert_eq!(told.len(), 2, "for each pool that doesn't list it: {told:?}");
@@ -231,7 +231,7 @@ async fn tells(passes: &Passes) {
     assert!(unready.iter().all(|claim| !claim["metadata"]["annotations"].to_string().contains("noderotation.io")), "{unready:#?}");
 }
 
-/// Cases F09 to F12 and F17 by marks. F18 is about a field that they forbid.
+/// The same situations with `by: Karpenter`, except the one that needs a field which this mode forbids.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
 async fn marks_need_no_rule_of_ours_for_these_situations() {

@@ -146,7 +146,6 @@ async fn until_stopped(passes: &Passes, services: &[Service]) {
     passes.wait_for_karpenter().await;
 }
 
-/// Case S01, and the way out of it.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
 async fn a_bad_image_takes_one_pod_and_the_pool_recovers_with_a_good_one() {
@@ -178,7 +177,6 @@ async fn a_bad_image_takes_one_pod_and_the_pool_recovers_with_a_good_one() {
     passes.assert_rights_sufficed();
 }
 
-/// Case N04.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
 async fn drains_that_share_a_budget_do_not_queue_until_they_are_forced() {

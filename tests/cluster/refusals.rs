@@ -96,7 +96,7 @@ fn refuses(pass: &Pass, words: &[&str]) {
     }
 }
 
-/// Case P3, as in AKS Automatic.
+/// AKS Automatic has such an admission policy.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
 async fn a_node_is_replaced_although_labels_and_taints_of_nodes_must_stay() {

@@ -48,7 +48,6 @@ fn agent(pool: &str) -> Value {
     })
 }
 
-/// Cases R03 and R04.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
 async fn two_healthy_replicas_never_go_together() {
@@ -65,10 +64,9 @@ async fn two_healthy_replicas_never_go_together() {
     passes.assert_rights_sufficed();
 }
 
-/// Case R03 with a pass a minute, and with the rights of 0dd4d03.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
-async fn the_same_holds_with_a_pass_a_minute_that_may_not_read_replica_sets() {
+async fn two_healthy_replicas_are_never_drained_together_with_a_pass_a_minute_that_may_not_read_replica_sets() {
     let passes = start().await;
     let mut role = passes.plane.read("/apis/rbac.authorization.k8s.io/v1/clusterroles/noderotation").await.unwrap();
     role["rules"].as_array_mut().unwrap().retain(|rule| rule["apiGroups"] != json!(["apps"]));
@@ -89,7 +87,6 @@ async fn the_same_holds_with_a_pass_a_minute_that_may_not_read_replica_sets() {
     assert!(passes.requests().iter().any(|request| request.resource == "replicasets" && request.code == 403));
 }
 
-/// Case U18.
 #[tokio::test(flavor = "multi_thread")]
 async fn two_replicas_that_stood_apart_keep_a_ready_pod_through_two_rounds() {
     let passes = Passes::start(Options { pod_ready_delay: Duration::from_secs(2), ..Options::default() }).await;
@@ -113,7 +110,6 @@ async fn two_replicas_that_stood_apart_keep_a_ready_pod_through_two_rounds() {
     passes.assert_rights_sufficed();
 }
 
-/// Case R51.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
 async fn a_daemon_set_that_fails_on_the_new_image_closes_the_budget_for_drift() {
@@ -132,7 +128,6 @@ async fn a_daemon_set_that_fails_on_the_new_image_closes_the_budget_for_drift() 
     assert_eq!((&agent["status"]["numberReady"], passes.told("NewNodesBad", "DaemonSet default/web").await.is_empty()), (&json!(3), false));
 }
 
-/// Case R07.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
 async fn a_daemon_set_that_fails_on_the_new_image_is_noticed_at_the_first_node() {

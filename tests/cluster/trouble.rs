@@ -1,4 +1,4 @@
-//! Admission as in real clusters (cases T24 to T27): a webhook that is down, a policy that removes labels, one that
+//! Admission as in real clusters: a webhook that is down, a policy that removes labels, one that
 //! allows only another tool to change NodePools, and one that refuses Events.
 
 use control_plane::{ACCOUNT, Options};
@@ -19,7 +19,7 @@ const POOLS: [&str; 4] = ["hook", "bare", "owned", "mute"];
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
-async fn t24_t25_t26_t27_broken_or_strict_admission_changes_no_node() {
+async fn broken_or_strict_admission_changes_no_node() {
     let passes = Passes::start(Options::default()).await.with(&["--log-format", "json"]);
     let plane = &passes.plane;
     join_all(POOLS.map(async |name| passes.launch(&pool(name), &large(name, 1)).await)).await;
@@ -74,7 +74,7 @@ async fn t24_t25_t26_t27_broken_or_strict_admission_changes_no_node() {
     passes.assert_rights_sufficed();
 }
 
-/// T24: a webhook for the placeholders of a pool. It is required, but nothing listens at its address.
+/// A webhook for the placeholders of a pool. It is required, but nothing listens at its address.
 fn down(pool: &str) -> Value {
     json!({
         "apiVersion": "admissionregistration.k8s.io/v1", "kind": "ValidatingWebhookConfiguration", "metadata": {"name": pool},

@@ -47,14 +47,14 @@ async fn each_node_gets_one_replacement_of_the_right_kind() {
     let cloud = &Cloud::start().await;
     let cases = [
         small_pods(cloud, "control", &["m7i.large", "m7i.xlarge"], 2).boxed_local(),
-        small_pods(cloud, "a01-9", &["t3.micro", "t3.small", "t3.medium"], 9).boxed_local(),
-        small_pods(cloud, "a01-12", &["c6g.medium", "c6g.large", "c6g.xlarge"], 12).boxed_local(),
-        small_pods(cloud, "a01-24", &["c6g.medium", "c6g.large", "c6g.xlarge"], 24).boxed_local(),
-        memory(cloud, "a12-new-image", 100, Load::WholeNode, Image::New).boxed_local(),
-        memory(cloud, "a12-same-image", 100, Load::WholeNode, Image::Same).boxed_local(),
-        memory(cloud, "a13-whole", 45, Load::WholeNode, Image::New).boxed_local(),
-        memory(cloud, "a13-full", 45, Load::Full, Image::New).boxed_local(),
-        memory(cloud, "a13-crowded", 45, Load::Crowded, Image::New).boxed_local(),
+        small_pods(cloud, "small-pods-9", &["t3.micro", "t3.small", "t3.medium"], 9).boxed_local(),
+        small_pods(cloud, "small-pods-12", &["c6g.medium", "c6g.large", "c6g.xlarge"], 12).boxed_local(),
+        small_pods(cloud, "small-pods-24", &["c6g.medium", "c6g.large", "c6g.xlarge"], 24).boxed_local(),
+        memory(cloud, "less-memory-new-image", 100, Load::WholeNode, Image::New).boxed_local(),
+        memory(cloud, "less-memory-same-image", 100, Load::WholeNode, Image::Same).boxed_local(),
+        memory(cloud, "more-memory-whole", 45, Load::WholeNode, Image::New).boxed_local(),
+        memory(cloud, "more-memory-full", 45, Load::Full, Image::New).boxed_local(),
+        memory(cloud, "more-memory-crowded", 45, Load::Crowded, Image::New).boxed_local(),
         too_small(cloud).boxed_local(),
         short_zone(cloud).boxed_local(),
         short_zone_with_spread(cloud).boxed_local(),
@@ -66,7 +66,7 @@ async fn each_node_gets_one_replacement_of_the_right_kind() {
     let mut mistakes = cloud.play(join_all(cases)).await.concat();
     // No Event is about a node that starts, or about other pools.
     for told in cloud.passes.told("SurgeUnschedulable", "").await {
-        let is_short = ["surge-a06", "surge-a08", "surge-a17"].iter().any(|pool| told.contains(pool));
+        let is_short = ["surge-short-zone", "surge-short-spot", "surge-at-limit"].iter().any(|pool| told.contains(pool));
         mistakes.extend((!is_short || told.contains("incompatible")).then_some(told));
     }
     assert!(mistakes.is_empty(), "{mistakes:#?}");
@@ -104,7 +104,6 @@ async fn end_shortage(fleet: &Fleet<'_>, family: &str) {
     sleep(FORGETS).await;
 }
 
-/// Case A01.
 async fn small_pods(cloud: &Cloud, pool: &str, types: &[&str], count: u32) -> Mistakes {
     let fleet = cloud.fleet(pool, types, ON_DEMAND).await;
     let pods = fleet.pods(count, "20m", 16);
@@ -113,7 +112,7 @@ async fn small_pods(cloud: &Cloud, pool: &str, types: &[&str], count: u32) -> Mi
     unless(rotation.is_smooth() && rotation.is_no_dearer(), &rotation)
 }
 
-/// Cases A12 and A13: machines have less or more memory than the provider expects.
+/// Machines have less or more memory than the provider expects.
 async fn memory(cloud: &Cloud, pool: &str, lost: i64, load: Load, image: Image) -> Mistakes {
     cloud.lost.borrow_mut().insert(pool.into(), lost);
     let fleet = cloud.fleet(pool, &["m5.large", "m5.xlarge"], ON_DEMAND).await;
@@ -151,64 +150,63 @@ async fn too_small(cloud: &Cloud) -> Mistakes {
     unless(rotation.is_done && rotation.wait == 0 && rotation.after.len() == 1, &rotation)
 }
 
-/// Case A06.
 async fn short_zone(cloud: &Cloud) -> Mistakes {
-    let fleet = cloud.fleet("a06", &["r5.large", "r5.xlarge"], ON_DEMAND).await;
+    let fleet = cloud.fleet("short-zone", &["r5.large", "r5.xlarge"], ON_DEMAND).await;
     let pods = fleet.pods(2, "500m", 256);
     fleet.deploy(&pods).await;
     shortage(&fleet, "r5", &[label(&fleet.claims().await[0], ZONE_LABEL)], "on-demand");
-    let rotation = fleet.rotate(impatient("a06"), &pods, 3).await;
+    let rotation = fleet.rotate(impatient("short-zone"), &pods, 3).await;
     let is_told = cloud.passes.told("RequirementRelaxed", "NodeClaim a06-").await.iter().any(|told| told.contains(ZONE_LABEL));
     unless(rotation.is_smooth() && rotation.is_no_dearer() && is_told, &rotation)
 }
 
 async fn short_zone_with_spread(cloud: &Cloud) -> Mistakes {
-    let fleet = cloud.fleet("a06-spread", &["r6i.large"], ON_DEMAND).await;
+    let fleet = cloud.fleet("short-zone-spread", &["r6i.large"], ON_DEMAND).await;
     let selector = json!({"matchLabels": {"app": fleet.name}});
     let spread = json!([{"maxSkew": 1, "topologyKey": ZONE_LABEL, "whenUnsatisfiable": "DoNotSchedule", "labelSelector": selector}]);
     let pods = fleet.pods(1, "500m", 256).pod_spec("topologySpreadConstraints", spread);
     fleet.deploy(&pods).await;
     shortage(&fleet, "r6i", &[label(&fleet.claims().await[0], ZONE_LABEL)], "on-demand");
-    let rotation = fleet.rotate(impatient("a06-spread"), &pods, 2).await;
+    let rotation = fleet.rotate(impatient("short-zone-spread"), &pods, 2).await;
     unless(!rotation.is_done && rotation.launches == 0, &rotation)
 }
 
-/// Case A08, and the way back.
+/// A shortage of Spot capacity, and the return to Spot afterwards.
 async fn short_spot(cloud: &Cloud) -> Mistakes {
-    let fleet = cloud.fleet("a08", &["c5.large", "c5.xlarge"], BOTH).await;
+    let fleet = cloud.fleet("short-spot", &["c5.large", "c5.xlarge"], BOTH).await;
     let pods = fleet.pods(2, "500m", 256);
     fleet.deploy(&pods).await;
     shortage(&fleet, "c5", &ZONES, "spot");
-    let out = fleet.rotate(impatient("a08"), &pods, 3).await;
+    let out = fleet.rotate(impatient("short-spot"), &pods, 3).await;
     if !out.is_done {
         return unless(false, &out);
     }
     end_shortage(&fleet, "c5").await;
-    [to_one(&out, "on-demand"), to_one(&fleet.rotate(by_placeholder("a08"), &pods, 1).await, "spot")].concat()
+    [to_one(&out, "on-demand"), to_one(&fleet.rotate(by_placeholder("short-spot"), &pods, 1).await, "spot")].concat()
 }
 
-/// Case A09: with the default, and then with the labels of README's policy.
+/// Spot capacity is available again. Tests the return with the default, and then with the labels of README's policy.
 async fn spot_is_back(cloud: &Cloud) -> Mistakes {
-    let fleet = cloud.fleet("a09", &["c6i.large", "c6i.xlarge"], BOTH).await;
+    let fleet = cloud.fleet("spot-again", &["c6i.large", "c6i.xlarge"], BOTH).await;
     shortage(&fleet, "c6i", &ZONES, "spot");
     let pods = fleet.pods(2, "500m", 256);
     fleet.deploy(&pods).await;
     end_shortage(&fleet, "c6i").await;
-    let kept = fleet.rotate(by_placeholder("a09"), &pods, 1).await;
-    let is_told = cloud.passes.told_about("a09").await.contains(&"DearerCapacityKept".into());
+    let kept = fleet.rotate(by_placeholder("spot-again"), &pods, 1).await;
+    let is_told = cloud.passes.told_about("spot-again").await.contains(&"DearerCapacityKept".into());
     let readme: serde_json::Value = serde_yaml_ng::from_str(&blocks(&root().join("README.md"), "yaml")[0]).unwrap();
-    let policy = by_placeholder("a09").with("surge.matchNodeRequirements", readme["spec"]["surge"]["matchNodeRequirements"].clone());
+    let policy = by_placeholder("spot-again").with("surge.matchNodeRequirements", readme["spec"]["surge"]["matchNodeRequirements"].clone());
     [to_one(&kept, "on-demand"), unless(is_told, &kept), to_one(&fleet.rotate(policy, &pods, 1).await, "spot")].concat()
 }
 
-/// Case A17: Karpenter lists the reasons of all pools.
+/// Karpenter lists the reasons of all pools.
 async fn at_its_limit(cloud: &Cloud) -> Mistakes {
-    let fleet = cloud.fleet("a17", &["m7i.large"], ON_DEMAND).await;
+    let fleet = cloud.fleet("at-limit", &["m7i.large"], ON_DEMAND).await;
     let pods = fleet.pods(1, "500m", 256);
     fleet.deploy(&pods).await;
     cloud.passes.kubectl(r#"patch nodepool a17 --type=merge -p {"spec":{"limits":{"cpu":3}}}"#).await;
-    fleet.rotate(impatient("a17"), &pods, 1).await;
-    let told = cloud.passes.told("SurgeUnschedulable", "surge-a17").await.concat();
+    fleet.rotate(impatient("at-limit"), &pods, 1).await;
+    let told = cloud.passes.told("SurgeUnschedulable", "surge-at-limit").await.concat();
     println!("{told}");
     Vec::from_iter((!told.contains("exceed limits")).then_some(told))
 }

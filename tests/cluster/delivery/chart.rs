@@ -124,7 +124,7 @@ fn each_value_reaches_the_pods(version: &str) {
     assert_eq!(all.matches("'system:serviceaccount:node-rotation-system:rotator'").count(), all.matches("is-a-pass").count());
 }
 
-/// Case X15, for each value.
+/// Tries `null` for each value.
 fn null_means_unset(version: &str) {
     let defaults: Value = serde_yaml_ng::from_str(&fs::read_to_string(root().join("charts/noderotation/values.yaml")).unwrap()).unwrap();
     let rendered = |values: &Value| objects(&helm(version, "template", values).succeeded().stdout);
@@ -150,7 +150,7 @@ fn nulls(values: &Value, depth: usize) -> Value {
     fields.map_or(Value::Null, |fields| fields.iter().map(|(key, value)| (key.clone(), nulls(value, depth - 1))).collect())
 }
 
-/// Case X14: server-side apply refuses two variables of one name.
+/// Server-side apply refuses two variables of one name.
 fn extra_env_replaces_ours(version: &str) {
     let policy = crate::policy::policy("web").with("pauseWhile", "up == 0");
     let variables =

@@ -162,7 +162,7 @@ async fn played(passes: &Passes, gateway: &Pushgateway, pod: &Value) {
     }
 }
 
-/// Case F08: the Pods of all overlays make Karpenter launch a node.
+/// The Pods of all overlays make Karpenter launch a node.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
 async fn karpenter_launches_a_node_for_a_pass_and_for_the_pushgateway() {

@@ -71,7 +71,6 @@ async fn entries_of_an_earlier_version_are_taken_up(passes: &Passes) {
     assert_eq!(passes.budgets("earlier").await, json!([default(), stop()]));
 }
 
-/// Case N02.
 async fn entries_that_a_person_applies_are_kept_up(passes: &Passes) {
     passes.install(&pool("edited")).await;
     passes.close_window("edited").await;

@@ -61,7 +61,7 @@ struct Saved {
     brings_freeze_back: bool,
 }
 
-/// Case P4: our annotations change between `plan -out` and `apply`.
+/// Our annotations change between `plan -out` and `apply`.
 async fn saved_plans(passes: &Passes, name: &str, has_checksum: bool) -> Saved {
     let module = Module { plane: &passes.plane, folder: passes.plane.directory().join(name) };
     let plan = |cpu| plan(&module, name, cpu, has_checksum);

@@ -14,7 +14,6 @@ use crate::{
     pools::{large, pool},
 };
 
-/// Case M05.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
 async fn nearly_empty_nodes_at_their_limits_are_replaced_without_a_further_node() {
@@ -42,7 +41,7 @@ async fn nearly_empty_nodes_at_their_limits_are_replaced_without_a_further_node(
     assert_eq!(pools.map(|name| history.claims_max(name)), [3; 3]);
 }
 
-/// Cases N08 and N09. The pool `ahead` has room for some placeholders, but not for one for each mark.
+/// The pool `ahead` has room for some placeholders, but not for one for each mark.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
 async fn marks_and_their_placeholders_ask_for_no_more_nodes_than_the_limits_hold() {

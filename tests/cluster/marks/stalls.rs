@@ -10,7 +10,6 @@ use crate::{
     pools::{is_deleting, large, name, pool},
 };
 
-/// Case N03.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
 async fn nodes_that_karpenter_cannot_replace_back_off_and_the_others_go() {
@@ -35,7 +34,6 @@ async fn nodes_that_karpenter_cannot_replace_back_off_and_the_others_go() {
     }
 }
 
-/// Case M02.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
 async fn a_pool_whose_budget_an_unready_node_uses_up_goes_by_placeholder() {
@@ -56,7 +54,6 @@ async fn a_pool_whose_budget_an_unready_node_uses_up_goes_by_placeholder() {
     passes.told_once("DisruptionBlocked", &format!("Node {lost} is not Ready")).await;
 }
 
-/// Case N10.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
 async fn nothing_is_left_after_the_nodepool_was_replaced_during_a_restart() {

@@ -30,7 +30,7 @@ async fn a_held_pod_never_goes_before_its_replacement_is_ready() {
     let protected = |name| large(name, 1).pod_annotation("karpenter.sh/do-not-disrupt", "true");
     passes.launch(&pool("grace").termination_grace_period("20s"), &protected("grace")).await;
     passes.launch(&Pool::new("none").label("rotate", "none"), &protected("none")).await;
-    // Case K03. The new taint drifts the old node, and the Pod that tolerates it gets a node of its own.
+    // The new taint drifts the old node, and the Pod that tolerates it gets a node of its own.
     passes.launch(&pool("tainted"), &large("tainted", 1)).await;
     let [grace, none, tainted]: [String; 3] =
         join_all(["grace", "none", "tainted"].map(|pool| passes.only_claim(pool))).await.try_into().unwrap();
@@ -56,7 +56,6 @@ async fn a_held_pod_never_goes_before_its_replacement_is_ready() {
     passes.assert_settled(&[]).await;
 }
 
-/// Case K08.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
 async fn the_load_falls_while_replacements_are_on_their_way() {
@@ -81,7 +80,7 @@ async fn the_load_falls_while_replacements_are_on_their_way() {
     passes.assert_settled(&[("web", json!({"success": events.matches("Drifted").count()}))]).await;
 }
 
-/// Cases L18 and P11: first by limits, then by instances that vanish.
+/// Launches fail first because of limits, then because instances vanish.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
 async fn without_launches_no_node_is_cordoned_and_karpenter_does_not_try_all_night() {

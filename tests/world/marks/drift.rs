@@ -126,7 +126,7 @@ fn young_nodes_that_drift_with_all_others_are_no_endless_drift() {
 }
 
 #[test]
-fn a05_new_nodes_that_drift_in_the_same_minutes_are_one_event() {
+fn new_nodes_that_drift_in_the_same_minutes_are_one_event() {
     let night = drifted(6, |_| ());
     let mut has_changed = false;
     night.each_minute("04:00", || {

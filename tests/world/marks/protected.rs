@@ -58,7 +58,6 @@ fn an_abort_leaves_them_protected() {
     assert_eq!((night.outcomes(), night.told("ProtectionRemoved", "")), ([0, 1, 0], 0));
 }
 
-/// Case Q02.
 #[test]
 fn a_stuck_drain_releases_its_slot_before_other_nodes_expire_and_counts_once_when_it_ends() {
     for write in (1..).step_by(control_plane::one_in(5)) {

@@ -56,7 +56,6 @@ fn fewest_ready(night: &Night, until: &str, mut trouble: impl FnMut(&mut World))
     fewest
 }
 
-/// Cases R08 and R09.
 #[test]
 fn pods_that_are_not_created_again_stop_the_drains_also_in_the_next_night() {
     for (policy, shows_scales) in both_ways().into_iter().zip([true, false]) {
@@ -69,7 +68,6 @@ fn pods_that_are_not_created_again_stop_the_drains_also_in_the_next_night() {
     }
 }
 
-/// Case R16.
 #[test]
 fn a_pod_that_ends_with_its_instance_does_not_count_as_back() {
     for policy in [json!({"surge": {"cooldownAfter": "0s"}}), by_karpenter(2)] {
@@ -83,7 +81,6 @@ fn a_pod_that_ends_with_its_instance_does_not_count_as_back() {
     }
 }
 
-/// Case R07.
 #[test]
 fn a_daemon_set_that_fails_on_new_nodes_is_noticed_at_the_first_one() {
     for (policy, (reason, left)) in both_ways().into_iter().zip([("RotationFailed", 3), ("NewNodesBad", 2)]) {
@@ -97,7 +94,7 @@ fn a_daemon_set_that_fails_on_new_nodes_is_noticed_at_the_first_one() {
     }
 }
 
-/// Case R17. The other nodes hold one wide workload, so only the first node keeps them from going together.
+/// The other nodes hold one wide workload, so only the first node keeps them from going together.
 #[test]
 fn pods_that_fit_on_old_nodes_prove_no_new_one() {
     let night = Night::new(11, &by_karpenter(4), |scenario| {
@@ -111,7 +108,6 @@ fn pods_that_fit_on_old_nodes_prove_no_new_one() {
     assert_eq!(fewest_ready(&night, "03:00", |_| ()), 9);
 }
 
-/// Case R13.
 #[test]
 fn a_pool_stops_when_two_drains_lose_one_database_each() {
     for policy in both_ways() {
@@ -125,7 +121,6 @@ fn a_pool_stops_when_two_drains_lose_one_database_each() {
     }
 }
 
-/// Case R11.
 #[test]
 fn the_last_pod_of_a_workload_that_we_harmed_is_left_to_the_expiry() {
     for policy in both_ways() {
@@ -140,7 +135,6 @@ fn the_last_pod_of_a_workload_that_we_harmed_is_left_to_the_expiry() {
     }
 }
 
-/// Case R10.
 #[test]
 fn a_slow_quorum_is_waited_for_while_there_is_time() {
     for policy in both_ways() {
@@ -153,7 +147,6 @@ fn a_slow_quorum_is_waited_for_while_there_is_time() {
     }
 }
 
-/// Case Q01.
 #[test]
 fn pods_that_leave_one_by_one_each_have_their_own_time() {
     let night = Night::new(1, &json!({"surge": {"drainEstimate": "1m", "settleTimeout": "2m"}}), |scenario| {
@@ -163,7 +156,6 @@ fn pods_that_leave_one_by_one_each_have_their_own_time() {
     assert_eq!((night.count(Event::Gone), night.told("WorkloadNotBack", "")), (1, 0));
 }
 
-/// Case R06.
 #[test]
 fn a_drain_that_ends_by_force_is_foretold_told_and_counted_once() {
     let forced = |grace: &str| {

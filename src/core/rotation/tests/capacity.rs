@@ -52,7 +52,6 @@ fn a_rollback_notes_a_shortage_and_no_other_cause() {
     assert!(!is_noted(placed(|pod| pod).note(keys::ABORT, "a"), "InsufficientCapacityError", ""));
 }
 
-/// Cases A06 and A08.
 #[test]
 fn after_a_shortage_zone_and_capacity_type_are_preferences_unless_the_policy_names_them() {
     assert_snapshot!(asked(&after_shortage()), @"arch arm64; then capacity-type spot, zone a; then capacity-type spot; then zone a");
@@ -92,7 +91,6 @@ fn the_next_rotation_tries_the_original_capacity_type_first() {
     assert_snapshot!(next(&["on-demand"]), @"zone a, arch arm64, capacity-type on-demand");
 }
 
-/// Case A09.
 #[test]
 fn a_finding_tells_where_the_default_keeps_nodes_on_demand() {
     let is_told = |fleet: Fleet| check(&fleet).contains("DearerCapacityKept");

@@ -8,7 +8,7 @@ fn requesting(cpu: &str) -> Fleet {
 }
 
 #[test]
-fn c01_a_node_is_due_after_its_age_threshold_and_not_earlier() {
+fn a_node_is_due_after_its_age_threshold_and_not_earlier() {
     let aged = |minutes| {
         fleet()
             .with_derived_age()
@@ -18,7 +18,7 @@ fn c01_a_node_is_due_after_its_age_threshold_and_not_earlier() {
 }
 
 #[test]
-fn c04_a_start_that_may_lack_room_is_tried_with_a_warning() {
+fn a_start_that_may_lack_room_is_tried_with_a_warning() {
     let fleet = requesting("2")
         .patch(Kind::NodePool, "web", json!({"spec": {"limits": {"cpu": "48"}}, "status": {"resources": {"cpu": "45"}}}))
         .patch(Kind::NodeClaim, "a", json!({"status": {"capacity": {"cpu": "4"}}}));
@@ -26,14 +26,14 @@ fn c04_a_start_that_may_lack_room_is_tried_with_a_warning() {
 }
 
 #[test]
-fn c08_a_rollback_names_the_image_that_cannot_be_pulled() {
+fn a_rollback_names_the_image_that_cannot_be_pulled() {
     let status = json!({"containerStatuses": [{"name": "pause", "image": "pause", "state": {"waiting": {"reason": "ErrImagePull"}}}]});
     let fleet = fleet().awaiting(mins(16)).placeholder("a", |pod| pod.on("node-b"));
     assert_tells(&fleet.patch(Kind::Pod, "noderotation-surge-a", json!({"status": status})), &["RotationFailed", "pause: ErrImagePull"]);
 }
 
 #[test]
-fn c12_a_zone_that_the_pool_no_longer_allows_is_reported_if_the_policy_asks_for_it() {
+fn a_zone_that_the_pool_no_longer_allows_is_reported_if_the_policy_asks_for_it() {
     let spec = json!({"requirements": [{"key": keys::ZONE_LABEL, "operator": "In", "values": ["b"]}]});
     let fleet = requesting("1").template(spec);
     assert_tells(&fleet, &["web: start", "RequirementDropped", "zone a: not asked of the replacement, since NodePool web allows"]);
@@ -41,7 +41,7 @@ fn c12_a_zone_that_the_pool_no_longer_allows_is_reported_if_the_policy_asks_for_
 }
 
 #[test]
-fn t01_t02_a_cordoned_or_tainted_node_is_no_replacement() {
+fn a_cordoned_or_tainted_node_is_no_replacement() {
     let with = |spec: Value| surged(mins(5)).patch(Kind::Node, "node-b", json!({"spec": spec}));
     let tainted = |effect| with(json!({"taints": [{"key": "disk", "effect": effect}]}));
     assert_tells(&with(json!({"unschedulable": true})), &["web: await-surge", "takes no other Pods: it is cordoned"]);
@@ -53,7 +53,7 @@ fn t01_t02_a_cordoned_or_tainted_node_is_no_replacement() {
 
 /// It would block the drain of this Node, while another Node could still come in time.
 #[test]
-fn t03_a_placeholder_on_a_node_that_is_being_deleted_is_created_again() {
+fn a_placeholder_on_a_node_that_is_being_deleted_is_created_again() {
     for phase in ["Pending", "Running"] {
         let fleet = placed(|pod| pod.on("node-b").phase(phase)).host("b", |claim| claim.deleting(secs(1)));
         assert_tells(&fleet, &["node-b is being removed itself", "[delete the placeholder]", "\n  create the placeholder"]);
@@ -61,26 +61,26 @@ fn t03_a_placeholder_on_a_node_that_is_being_deleted_is_created_again() {
 }
 
 #[test]
-fn t06_after_an_unreadable_candidate_the_next_one_is_tried() {
+fn after_an_unreadable_candidate_the_next_one_is_tried() {
     assert_tells(&requesting("1 Gi").claim("b", |claim| claim), &["anchor web on b", "error: pool web: Pod shop/app-a"]);
 }
 
 #[test]
-fn t07_a_node_without_allocatable_limits_the_request_and_gives_no_warning() {
+fn a_node_without_allocatable_limits_the_request_and_gives_no_warning() {
     let fleet = requesting("5").patch(Kind::Node, "node-a", json!({"status": {"allocatable": null}}));
     assert_tells(&fleet, &["SurgeClamped", "(cpu 4)"]);
     assert_eq!(only_step(&fleet).events().count(), 1);
 }
 
 #[test]
-fn t09_two_claims_of_one_node_are_rotated_one_after_the_other() {
+fn two_claims_of_one_node_are_rotated_one_after_the_other() {
     let fleet = requesting("1").claim("twin", |claim| claim).patch(Kind::NodeClaim, "twin", json!({"status": {"nodeName": "node-a"}}));
     assert_tells(&fleet, &["anchor web on a"]);
     assert!(!check(&fleet.anchored("a")).contains("twin"));
 }
 
 #[test]
-fn t13_changes_of_the_placeholder_by_admission_are_found() {
+fn changes_of_the_placeholder_by_admission_are_found() {
     let name = "noderotation-surge-a";
     let pod = |patch| placed(|pod| pod).patch(Kind::Pod, name, patch).load().placeholders[name].clone();
     let (sent, spot) = (pod(json!({})), pod(json!({"spec": {"nodeSelector": {"spot": "true"}}})));
@@ -91,7 +91,7 @@ fn t13_changes_of_the_placeholder_by_admission_are_found() {
 }
 
 #[test]
-fn t14_a_failure_before_a_crash_is_counted_once_despite_a_future_time() {
+fn a_failure_before_a_crash_is_counted_once_despite_a_future_time() {
     let is_counted = |(last, failed)| {
         let fleet = fleet().anchored("a").note(keys::LAST_FAILURE_AT, ago(mins(last)));
         let fleet = fleet.claim("a", |claim| claim.failed(mins(failed)));

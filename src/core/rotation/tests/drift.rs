@@ -7,7 +7,6 @@ fn drifted(fleet: Fleet, budgets: Value) -> Fleet {
     fleet.patch(Kind::NodePool, "web", json!({"spec": {"disruption": {"budgets": budgets}}}))
 }
 
-/// Case M02.
 #[test]
 fn the_placeholder_takes_over_while_an_unready_node_uses_up_the_budget() {
     let ours = json!({"nodes": "1", "reasons": ["Drifted"], "schedule": "* * * * *", "duration": "7997h37m0s"});
@@ -19,7 +18,6 @@ fn the_placeholder_takes_over_while_an_unready_node_uses_up_the_budget() {
     }
 }
 
-/// Cases N28 and W16.
 #[test]
 fn budgets_that_somebody_has_edited_get_advice_with_the_name_of_their_owner() {
     let edited = json!([{"manager": "kubectl-edit", "operation": "Update", "fieldsV1": {"f:spec": {"f:disruption": {"f:budgets": {}}}}}]);

@@ -102,9 +102,8 @@ fn a_pool_that_cannot_be_read_is_an_error_of_its_own() {
     assert_eq!(action(&due().garbled("NodePool", "odd")), format!("{STARTS}\nerror: NodePool odd: spec: a number"));
 }
 
-/// Case F17.
 #[test]
-fn a_pool_that_is_not_ready() {
+fn no_rotation_starts_in_a_pool_that_is_not_ready() {
     let condition = |status: &str| json!([{"type": "Ready", "status": status, "reason": "NodeClassNotReady", "message": "no subnets"}]);
     let ready = |status: &str| due().change(Kind::NodePool, "web", |pool| pool.status("conditions", condition(status)));
     let why = "the NodePool is not Ready, so Karpenter launches no node for it (NodeClassNotReady: no subnets)";

@@ -128,7 +128,6 @@ fn it_is_bounded_however_many_nodes_end_and_however_long_their_names_are() {
     }
 }
 
-/// Case R22.
 #[test]
 fn a_deadline_from_a_backup_is_no_expiry() {
     let near = after(fleet().claim("a", |claim| claim.age(days(14) - secs(30))).setting("suspend", json!(true)));
@@ -138,7 +137,6 @@ fn a_deadline_from_a_backup_is_no_expiry() {
     assert_eq!((restored.current.expired.count, restored.current.unseen.count, restored.deadlines.len()), (0, 0, 0));
 }
 
-/// Case N11.
 #[test]
 fn a_marked_node_that_went_while_no_pass_ran_is_no_expiry() {
     let gone = marks::by_karpenter().recorded("gone", json!({"at": ago(mins(20)), "deadline": ago(mins(1))}));

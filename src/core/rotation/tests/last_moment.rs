@@ -14,7 +14,6 @@ fn out_of_time(fleet: Fleet) -> Fleet {
     fleet.old_claim(|claim| claim.age(LAST_MOMENT))
 }
 
-/// Case R50.
 #[test]
 fn a_node_that_cannot_go_lifts_no_safeguard_for_the_others() {
     let drifted = |claim: Object| claim.age(days(1)).drifted_since(hours(1));
@@ -71,7 +70,6 @@ fn drifted_nodes_that_have_time_are_kept_from_karpenter_while_another_one_has_no
     assert_eq!(budgets(&only_step(&paused)), ["0"]);
 }
 
-/// Case O4.
 #[test]
 fn a_long_grace_period_leaves_the_nodes_their_last_windows() {
     let node = |fleet: Fleet, index: usize| {

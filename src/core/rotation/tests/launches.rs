@@ -24,7 +24,6 @@ fn reaped(fleet: &Fleet) -> Vec<String> {
     check(fleet).lines().filter_map(|line| Some(line.trim().strip_prefix("reap claim ")?.split(' ').next()?.to_owned())).collect()
 }
 
-/// Case A01.
 #[test]
 fn many_small_pods_and_whole_nodes_prefer_the_old_type() {
     let few = of_type(due(), "a", "large");
@@ -45,7 +44,6 @@ fn many_small_pods_and_whole_nodes_prefer_the_old_type() {
     ");
 }
 
-/// Cases A01 and A12.
 #[test]
 fn a_node_that_is_too_small_goes_when_the_placeholder_grows() {
     let unbound = launched(of_type(placed(|pod| pod.requesting(json!({"cpu": "5"}))), "a", "large"), "b", |claim| claim);
@@ -107,7 +105,6 @@ fn a_surplus_node_that_is_due_is_either_removed_or_rotated() {
     assert_eq!(reaped(&surplus.note(keys::FURTHER_ROTATIONS, further)), [""; 0], "its pass died right after the anchor");
 }
 
-/// Case A17.
 #[test]
 fn only_the_reason_of_this_pool_is_quoted_and_none_while_a_node_starts() {
     let mismatch = "key karpenter.sh/nodepool, karpenter.sh/nodepool In [web] not in karpenter.sh/nodepool In [db]";
@@ -126,7 +123,6 @@ fn only_the_reason_of_this_pool_is_quoted_and_none_while_a_node_starts() {
     assert_snapshot!(action(&launched(said(&others), "b", starting)), @"await-surge: Karpenter brings a node for the placeholder noderotation-surge-a: NodeClaim b");
 }
 
-/// Case P3.
 #[test]
 fn nodes_without_our_label_are_restored_too() {
     let done =
@@ -134,7 +130,6 @@ fn nodes_without_our_label_are_restored_too() {
     assert_tells(&done, &["web: complete", "restore node-b from a"]);
 }
 
-/// Case U04.
 #[test]
 fn a_placeholder_that_fits_no_node_leaves_room_for_a_daemon_set_that_is_pending_on_the_old_one() {
     let with_agent_for = |fleet: Fleet, node: &str| {

@@ -156,7 +156,6 @@ fn each_row_of_the_table_chooses_its_way() {
     }
 }
 
-/// Case N03.
 #[test]
 fn a_node_that_karpenter_cannot_replace_backs_off_and_goes_behind_the_others() {
     assert_snapshot!(check(&waiting(mins(16))));
@@ -168,13 +167,11 @@ fn a_node_that_karpenter_cannot_replace_backs_off_and_goes_behind_the_others() {
     assert_eq!(starts(&last_chance), "placeholder a");
 }
 
-/// Case N32.
 #[test]
 fn if_the_first_node_hangs_in_its_drain_another_is_the_first() {
     assert_eq!([24, 25].map(|minutes| starts(&draining(mins(minutes)).with("b c"))), ["", "b"]);
 }
 
-/// Case M02.
 #[test]
 fn if_other_nodes_use_up_the_budgets_for_long_the_pool_goes_by_placeholder() {
     let fleet = by_karpenter().with("a").budget("10%").host("b", |claim| claim);
@@ -185,7 +182,6 @@ fn if_other_nodes_use_up_the_budgets_for_long_the_pool_goes_by_placeholder() {
     assert_eq!([&drains(5), &drains(30)].map(starts), ["", "placeholder a"]);
 }
 
-/// Cases N08 and N09.
 #[test]
 fn each_mark_needs_room_for_a_whole_node_beside_all_that_are_in_flight() {
     for (resource, limit) in [("nodes", ["6", "5"]), ("cpu", ["24", "23"])] {
@@ -204,7 +200,6 @@ fn a_prelaunch_needs_room_of_its_own() {
     assert_eq!(["13", "11", "9"].map(prelaunches), [4, 2, 0]);
 }
 
-/// Case M05.
 #[test]
 fn a_pool_at_its_limits_gets_one_mark_at_a_time_and_no_taint() {
     let fleet = by_karpenter().with("a b c").proven().change(Kind::Node, "node-b", |node| node.label(keys::DUE, "true"));
@@ -235,7 +230,6 @@ fn the_room_of_a_node_that_still_drains_brings_no_taint() {
     assert_eq!(["12", "16"].map(|cpu| taints(&limited(cpu))), [[0, 0], [2, 0]]);
 }
 
-/// Case N10.
 #[test]
 fn a_taint_goes_although_the_nodepool_has_lost_its_annotations_and_its_policy() {
     let tainted = due().ungoverned().change(Kind::Node, "node-a", |node| node.label(keys::DUE, "true").label(keys::MARKED, "due"));
@@ -243,7 +237,6 @@ fn a_taint_goes_although_the_nodepool_has_lost_its_annotations_and_its_policy() 
     assert_eq!(decided(&tainted, &config()).sweep, []);
 }
 
-/// Case N13.
 #[test]
 fn a_budget_that_our_drain_in_another_pool_uses_up_is_no_news() {
     let shared = |used_up: TimeDelta| {
@@ -273,7 +266,6 @@ fn a_budget_that_lacks_a_pod_between_an_eviction_and_its_successor_is_no_news() 
     assert_eq!([(days(9), secs(5)), (days(9), hours(1)), (secs(5), secs(5))].map(warns), [false, true, true]);
 }
 
-/// Cases P7 and N31.
 #[test]
 fn findings_name_slow_nodes_but_no_budget_that_allows_all() {
     let findings = |fleet: Fleet| Vec::from_iter(only_step(&fleet).assessment.findings.iter().map(|finding| finding.code.name()));

@@ -45,7 +45,7 @@ fn a_node_that_came_just_before_the_timeout_stops_nothing() {
     assert!(told.contains("RotationFailed") && !told.contains("NewNodesBad"), "{told}");
 }
 
-/// Case Y04. A tenant's Pod that names a DaemonSet as its owner looks the same.
+/// A tenant's Pod that names a DaemonSet as its owner looks the same.
 #[test]
 fn a_daemon_set_without_a_pod_on_the_new_node_holds_the_drain_only_while_its_controller_has_time() {
     let drains =
@@ -71,7 +71,6 @@ fn imitations_in_one_namespace_do_not_crowd_a_daemon_set_out() {
     assert!(!check(&(0..40).fold(failing(mins(5)), imitation)).contains(DRAINS));
 }
 
-/// Case O4.
 #[test]
 fn the_first_node_of_a_window_proves_the_image_although_it_is_out_of_time() {
     // Nine nodes have the rest of this window.

@@ -52,7 +52,6 @@ fn only_a_new_and_empty_node_of_the_placeholder_is_reaped() {
     assert!(reaps(timed_out().old_claim(|claim| claim.note(keys::SURGE_CLAIM, "b")).host("b", |claim| claim)));
 }
 
-/// Case F02.
 #[test]
 fn a_full_reservation_is_named() {
     let reserved = requiring(&[term(keys::CAPACITY_TYPE_LABEL, "In", &["reserved"])]);

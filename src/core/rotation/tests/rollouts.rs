@@ -141,7 +141,6 @@ fn the_pod_is_evicted_only_when_no_time_is_left_for_another_rollout() {
     assert_tells(&last_attempt, &["web: await-surge:", "take our rollout back", "by an eviction", "no time is left, and its new Pod"]);
 }
 
-/// Cases R19 and X08.
 #[test]
 fn the_node_waits_for_the_deploy_of_the_owner_and_for_an_api_server_that_refuses() {
     for under_way in [json!({"metadata": {"generation": 3}}), json!({"status": {"replicas": 2}})] {
@@ -152,7 +151,6 @@ fn the_node_waits_for_the_deploy_of_the_owner_and_for_an_api_server_that_refuses
     assert!(step.start.is_none() && step.detail.contains("(422): only by Git"), "{}", step.detail);
 }
 
-/// Case R20.
 #[test]
 fn a_template_that_is_reverted_is_named_and_a_pod_that_stops_slowly_is_no_failure() {
     let tried_twice = |since| {

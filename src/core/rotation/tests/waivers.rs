@@ -50,7 +50,6 @@ fn without_the_right_the_node_stays_held_and_says_why() {
     assert!(step.start.is_none() && step.detail.contains("(403): no role"), "{}", step.detail);
 }
 
-/// Case Q07.
 #[test]
 fn a_budget_that_allows_nothing_is_waived_while_its_pods_are_healthy_and_no_such_drain_hangs() {
     assert_eq!(action(&under_a_budget()), STARTS);

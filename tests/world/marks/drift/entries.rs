@@ -33,7 +33,7 @@ impl Night {
 }
 
 #[test]
-fn m03_the_stop_of_an_operator_stays_with_or_without_our_entry() {
+fn the_stop_of_an_operator_stays_with_or_without_our_entry() {
     for list in [json!([wide(), stop()]), json!([wide(), closed(), stop()])] {
         let night = drifted(3, |_| ());
         night.until("01:52");
@@ -45,7 +45,7 @@ fn m03_the_stop_of_an_operator_stays_with_or_without_our_entry() {
 }
 
 #[test]
-fn n02_p1_our_entries_are_kept_up_and_removed_whoever_owns_the_list() {
+fn our_entries_are_kept_up_and_removed_whoever_owns_the_list() {
     let night = drifted(3, |_| ());
     let shared_with_a_tool = || {
         night.note(keys::DRIFT_BUDGETS, None);
@@ -115,7 +115,7 @@ fn a_list_that_becomes_full_stays_closed() {
 }
 
 #[test]
-fn n01_doubt_never_opens_the_budget() {
+fn doubt_never_opens_the_budget() {
     type Doubt = fn(&Night);
     let conflict: Doubt = |night| {
         let mut other = night.pool().view.policies["weekly"].clone();
@@ -161,7 +161,7 @@ fn marks_go_before_the_budget_when_the_policy_goes() {
 }
 
 #[test]
-fn n07_the_open_entry_has_a_number_and_no_share() {
+fn the_open_entry_has_a_number_and_no_share() {
     let night = drifted(10, |scenario| scenario.policy["surge"] = json!({"atOnce": "10%", "settleTimeout": "0s"}));
     night.until("02:00");
     night.each_minute("02:30", || assert_eq!(night.budgets()[1]["nodes"], "1"));

@@ -1,7 +1,7 @@
 //! A rotation is stopped at one of its writes. Then the write is refused, or an annotation of ours gets a broken value.
 
 use crate::{
-    door::{Door, Fault},
+    faulty_cluster::{Fault, FaultyCluster},
     operator::Operator,
     refused::{FIRST, Trouble, scenario},
 };
@@ -27,22 +27,22 @@ const STATES: [(Trouble, &str); 9] = [
     (Trouble::Late, ": draining"),
 ];
 
-fn door(trouble: Trouble, fault: Option<(u64, Fault)>) -> Door {
-    let door = Door::new(&scenario(trouble, None), fault);
+fn faulty_cluster(trouble: Trouble, fault: Option<(u64, Fault)>) -> FaultyCluster {
+    let cluster = FaultyCluster::new(&scenario(trouble, None), fault);
     if trouble == Trouble::Deleted {
-        door.pass();
-        door.world.borrow_mut().delete_claim(FIRST);
+        cluster.pass();
+        cluster.world.borrow_mut().delete_claim(FIRST);
     }
-    door
+    cluster
 }
 
 /// Runs passes for up to three hours, until a write has these words. Returns its number.
-fn until(door: &Door, words: &str) -> Option<u64> {
+fn until(cluster: &FaultyCluster, words: &str) -> Option<u64> {
     (0..60).find_map(|_| {
-        door.pass();
-        let found = door.ledger.borrow().log.iter().zip(1..).find_map(|(line, number)| line.contains(words).then_some(number));
+        cluster.pass();
+        let found = cluster.ledger.borrow().log.iter().zip(1..).find_map(|(line, number)| line.contains(words).then_some(number));
         if found.is_none() {
-            door.advance(later(door.now(), TimeDelta::minutes(3)));
+            cluster.advance(later(cluster.now(), TimeDelta::minutes(3)));
         }
         found
     })
@@ -58,26 +58,26 @@ fn no_broken_value_blocks_a_pool_for_good() {
     let broken = ours.flat_map(|key| objects.map(|object| values.map(|value| (key, object, value)))).flatten();
     let step = one_in(149);
     for (index, (trouble, words)) in STATES.into_iter().enumerate() {
-        let write = until(&door(trouble, None), words).expect(words);
+        let write = until(&faulty_cluster(trouble, None), words).expect(words);
         for (key, (kind, name), value) in broken.clone().skip(index % step).step_by(step) {
-            let door = door(trouble, Some((write, Fault::DieAfter)));
-            until(&door, words);
-            door.world.borrow_mut().annotate(kind, name, key, Some(value));
-            let next = until(&door, "anchor the rotation of web-1");
-            assert!(next.is_some(), "after {words:?}, {key} of {name} is {value:.40}: {:#?}", door.ledger.borrow().log);
+            let cluster = faulty_cluster(trouble, Some((write, Fault::DieAfter)));
+            until(&cluster, words);
+            cluster.world.borrow_mut().annotate(kind, name, key, Some(value));
+            let next = until(&cluster, "anchor the rotation of web-1");
+            assert!(next.is_some(), "after {words:?}, {key} of {name} is {value:.40}: {:#?}", cluster.ledger.borrow().log);
         }
     }
 }
 
 #[test]
 fn a_start_that_is_refused_anywhere_fails_the_pool_leaves_no_mark_and_says_so() {
-    let anchor = until(&door(Trouble::None, None), "anchor the rotation").unwrap();
+    let anchor = until(&faulty_cluster(Trouble::None, None), "anchor the rotation").unwrap();
     for write in anchor..anchor + 4 {
-        let door = door(Trouble::None, Some((write, Fault::Refuse)));
-        let report = door.pass();
+        let cluster = faulty_cluster(Trouble::None, Some((write, Fault::Refuse)));
+        let report = cluster.pass();
         assert!(report.failed() && report.pools["web"].failed && report.pools["web"].assessment.in_flight.is_empty());
-        assert!(door.world.borrow().view.marked.is_empty());
-        let told: Vec<&str> = door.told.borrow().iter().map(|notice| notice.reason).collect();
+        assert!(cluster.world.borrow().view.marked.is_empty());
+        let told: Vec<&str> = cluster.told.borrow().iter().map(|notice| notice.reason).collect();
         let expected: &[&str] =
             if write == anchor { &["NodePoolRefused"] } else { &["RotationStarted", "RotationReleased", "SurgeRefused"] };
         assert!(told.starts_with(expected), "{write}: {told:?}");
@@ -86,9 +86,9 @@ fn a_start_that_is_refused_anywhere_fails_the_pool_leaves_no_mark_and_says_so() 
 
 #[tokio::test]
 async fn a_step_ends_at_a_write_whose_condition_no_longer_holds() {
-    let door = door(Trouble::None, None);
-    let step = look(&door, &door.config).await.unwrap().decision.steps.remove("web").unwrap();
-    door.world.borrow_mut().annotate(Kind::NodePool, "web", keys::FREEZE, Some("soon"));
-    assert!(step.start.is_some() && !take_step(&door, &step).await.failed());
-    assert!(!door.ledger.borrow().log.concat().contains(FIRST));
+    let cluster = faulty_cluster(Trouble::None, None);
+    let step = look(&cluster, &cluster.config).await.unwrap().decision.steps.remove("web").unwrap();
+    cluster.world.borrow_mut().annotate(Kind::NodePool, "web", keys::FREEZE, Some("soon"));
+    assert!(step.start.is_some() && !take_step(&cluster, &step).await.failed());
+    assert!(!cluster.ledger.borrow().log.concat().contains(FIRST));
 }

@@ -6,7 +6,7 @@ use noderotation::api::time::later;
 use serde_json::json;
 
 use crate::{
-    door::FAULTS,
+    faulty_cluster::FAULTS,
     scenario::{Meddling, Scenario, begin, pool},
     soak::play,
 };

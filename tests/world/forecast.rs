@@ -1,7 +1,7 @@
 //! The forecast of `nodes`, held against the days that follow it.
 
 use crate::{
-    door::Door,
+    faulty_cluster::FaultyCluster,
     operator::Operator,
     scenario::{Scenario, begin, pool},
 };
@@ -47,15 +47,15 @@ fn fleet() -> PoolSpec {
     PoolSpec { workloads: Vec::new(), placed, ..spec }
 }
 
-async fn forecast(door: &Door, scenario: &Scenario) -> Vec<Node> {
-    let Look { mut view, decision, now } = look(door, &scenario.config).await.unwrap();
+async fn forecast(cluster: &FaultyCluster, scenario: &Scenario) -> Vec<Node> {
+    let Look { mut view, decision, now } = look(cluster, &scenario.config).await.unwrap();
     let claims: Vec<String> = view.claims.keys().cloned().collect();
     let schedules = schedules(&view, now);
     let mut holds = Holds::new();
-    door.read(&mut view, &[Need::NodesOfPool("web".into())].into()).await;
+    cluster.read(&mut view, &[Need::NodesOfPool("web".into())].into()).await;
     for _ in 0..ROUNDS {
         let needs = Basis { view: &view, now, config: &scenario.config, schedules: &schedules }.add_holds("web", &claims, &mut holds);
-        door.read(&mut view, &needs).await;
+        cluster.read(&mut view, &needs).await;
     }
     Basis { view: &view, now, config: &scenario.config, schedules: &schedules }.forecast(&decision.steps["web"].assessment, &holds).nodes
 }
@@ -66,9 +66,9 @@ fn twenty_nodes_go_on_the_days_that_were_foretold() {
     scenario.policy["minRotationChances"] = json!(3);
     scenario.policy["surge"] = json!({"cooldownAfter": "30m", "provisioningEstimate": "2m", "drainEstimate": "3m"});
     scenario.policy["maintenanceWindows"][0]["days"] = json!(["Mon-Sun"]);
-    let door = Door::new(&scenario, None);
-    door.world.borrow_mut().annotate(Kind::Node, PROTECTED, keys::DO_NOT_DISRUPT, Some("true"));
-    let nodes = forecast(&door, &scenario).now_or_never().unwrap();
+    let cluster = FaultyCluster::new(&scenario, None);
+    cluster.world.borrow_mut().annotate(Kind::Node, PROTECTED, keys::DO_NOT_DISRUPT, Some("true"));
+    let nodes = forecast(&cluster, &scenario).now_or_never().unwrap();
     assert_eq!(nodes.iter().filter(|node| matches!(node.fate, Fate::Replaced(_))).count(), 17, "{nodes:#?}");
 
     let world = scenario.world();

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::{
-    door::{Door, FAULTS, Fault},
+    faulty_cluster::{FAULTS, Fault, FaultyCluster},
     operator::Operator,
     scenario::{Scenario, begin, pool},
 };
@@ -38,23 +38,23 @@ fn night() -> Scenario {
     scenario
 }
 
-fn play(scenario: &Scenario, fault_at: Option<(u64, Fault)>, minutes: impl Iterator<Item = i64>) -> (Door, Vec<Digest>) {
-    let door = Door::new(scenario, fault_at);
+fn play(scenario: &Scenario, fault_at: Option<(u64, Fault)>, minutes: impl Iterator<Item = i64>) -> (FaultyCluster, Vec<Digest>) {
+    let cluster = FaultyCluster::new(scenario, fault_at);
     for count in minutes {
-        door.advance(minute(count).max(door.now()));
-        door.pass();
+        cluster.advance(minute(count).max(cluster.now()));
+        cluster.pass();
     }
-    let digests = door.digests.take();
-    (door, digests)
+    let digests = cluster.digests.take();
+    (cluster, digests)
 }
 
-fn stored(door: &Door, pool: &str) -> (History, Totals) {
-    let meta = door.world.borrow().view.pools[pool].metadata.clone();
+fn stored(cluster: &FaultyCluster, pool: &str) -> (History, Totals) {
+    let meta = cluster.world.borrow().view.pools[pool].metadata.clone();
     (History::of(&meta).unwrap(), Totals::of(&meta).unwrap())
 }
 
-fn expiry_events(door: &Door) -> BTreeSet<String> {
-    door.told.borrow().iter().filter(|notice| notice.is(Reason::NodeExpired)).map(|notice| notice.claim().into()).collect()
+fn expiry_events(cluster: &FaultyCluster) -> BTreeSet<String> {
+    cluster.told.borrow().iter().filter(|notice| notice.is(Reason::NodeExpired)).map(|notice| notice.claim().into()).collect()
 }
 
 fn names(nodes: &Nodes) -> String {
@@ -72,11 +72,11 @@ fn a_night_is_recorded_once_whatever_meets_each_write() {
     let every = (1..=plain.writes.get()).flat_map(|write| FAULTS.map(|fault| (write, fault)));
     let sampled = every.enumerate().filter(|(index, (_, fault))| *fault == Fault::DieAfter || index % one_in(11) == 0);
     for fault_at in sampled.map(|(_, fault_at)| Some(fault_at)).chain([None]) {
-        let (door, digests) = play(&night(), fault_at, 0..32);
-        let [(jobs, of_jobs), (web, of_web)] = ["jobs", "web"].map(|pool| stored(&door, pool));
+        let (cluster, digests) = play(&night(), fault_at, 0..32);
+        let [(jobs, of_jobs), (web, of_web)] = ["jobs", "web"].map(|pool| stored(&cluster, pool));
         assert_eq!((jobs.windows.len(), web.windows.len()), (1, 1), "{fault_at:?}");
         assert_eq!((names(&jobs.windows[0].tally.expired), of_jobs.nodes_expired), ("jobs-0 jobs-1".into(), 2), "{fault_at:?}");
-        assert_eq!(expiry_events(&door), ["jobs-0", "jobs-1"].map(String::from).into(), "{fault_at:?}");
+        assert_eq!(expiry_events(&cluster), ["jobs-0", "jobs-1"].map(String::from).into(), "{fault_at:?}");
         assert_eq!(u64::from(web.windows[0].tally.replaced.count), of_web.outcomes.success, "{fault_at:?}");
         assert!(digests.len() <= 1 && of_web.nodes_expired == 0 && jobs.gaps.is_empty(), "{fault_at:?}: {digests:?}");
     }
@@ -84,8 +84,8 @@ fn a_night_is_recorded_once_whatever_meets_each_write() {
 
 #[test]
 fn time_without_passes_is_a_gap_and_its_nodes_are_not_counted_as_seen() {
-    let (door, digests) = play(&night(), None, (0..2).chain(40..42));
-    let (jobs, totals) = stored(&door, "jobs");
+    let (cluster, digests) = play(&night(), None, (0..2).chain(40..42));
+    let (jobs, totals) = stored(&cluster, "jobs");
     assert_eq!(jobs.gaps, [Gap { from: minute(1), to: minute(40) }]);
     assert_eq!((names(&jobs.windows[0].tally.unseen), totals.nodes_expired), ("jobs-0 jobs-1".into(), 0));
     assert_eq!(Vec::from_iter(digests[0].gaps.clone()), jobs.gaps);
@@ -93,12 +93,12 @@ fn time_without_passes_is_a_gap_and_its_nodes_are_not_counted_as_seen() {
 
 #[test]
 fn a_node_that_goes_before_its_deadline_has_not_expired() {
-    let door = Door::new(&night(), None);
-    door.pass();
-    door.world.borrow_mut().delete_claim("jobs-1");
+    let cluster = FaultyCluster::new(&night(), None);
+    cluster.pass();
+    cluster.world.borrow_mut().delete_claim("jobs-1");
     for count in 1..10 {
-        door.advance(minute(count));
-        door.pass();
+        cluster.advance(minute(count));
+        cluster.pass();
     }
-    assert_eq!(names(&stored(&door, "jobs").0.current.expired), "jobs-0");
+    assert_eq!(names(&stored(&cluster, "jobs").0.current.expired), "jobs-0");
 }

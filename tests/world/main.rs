@@ -8,7 +8,7 @@ mod broken;
 mod canary;
 mod crashes;
 mod defects;
-mod door;
+mod faulty_cluster;
 mod forecast;
 mod gate;
 mod hazards;

@@ -6,7 +6,7 @@ use std::ops::Deref;
 
 use crate::{
     defects::Defect,
-    door::Door,
+    faulty_cluster::FaultyCluster,
     judges::objections,
     ledger::{Ledger, anchor, history},
     operator::Operator,
@@ -51,11 +51,11 @@ pub struct Price {
 }
 
 /// A scenario from its beginning to its end.
-pub fn play(scenario: &Scenario, defect: Option<Defect>, fault_at: Option<(u64, crate::door::Fault)>) -> Told {
-    let mut door = Door::new(scenario, fault_at);
-    door.defect = defect;
+pub fn play(scenario: &Scenario, defect: Option<Defect>, fault_at: Option<(u64, crate::faulty_cluster::Fault)>) -> Told {
+    let mut cluster = FaultyCluster::new(scenario, fault_at);
+    cluster.defect = defect;
     let mut player = Player {
-        door,
+        cluster,
         scenario,
         policy: scenario.policy.clone(),
         generation: 1,
@@ -64,19 +64,19 @@ pub fn play(scenario: &Scenario, defect: Option<Defect>, fault_at: Option<(u64, 
         stopped_until: begin(),
     };
     let panicked = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| player.play()));
-    let door = player.door;
-    let (writes, notices) = (door.writes.get(), door.told.into_inner());
-    let mut ledger = door.ledger.into_inner();
-    ledger.wrong.extend(objections(&door.history.borrow()));
+    let cluster = player.cluster;
+    let (writes, notices) = (cluster.writes.get(), cluster.told.into_inner());
+    let mut ledger = cluster.ledger.into_inner();
+    ledger.wrong.extend(objections(&cluster.history.borrow()));
     ledger.wrong.extend(rollout_troubles::objections(&notices));
-    let cases = outcomes::cases(&door.history.borrow());
+    let cases = outcomes::cases(&cluster.history.borrow());
     ledger.wrong.extend(cases.iter().filter(|case| case.exception.is_none()).map(|case| case.words.clone()));
     let exceptions = cases.iter().filter_map(|case| case.exception).collect();
-    let count = |event| door.world.borrow().history.iter().filter(|entry| entry.event == event).count();
+    let count = |event| cluster.world.borrow().history.iter().filter(|entry| entry.event == event).count();
     let price =
-        Price { expired: count(Event::Expired), launched: count(Event::Launched), at_the_end: door.world.borrow().view.claims.len() };
+        Price { expired: count(Event::Expired), launched: count(Event::Launched), at_the_end: cluster.world.borrow().view.claims.len() };
     if !ledger.wrong.is_empty() {
-        ledger.log.extend(history(&door.world.borrow()));
+        ledger.log.extend(history(&cluster.world.borrow()));
     }
     if panicked.is_err() {
         ledger.wrong.push("(0) it panicked".into());
@@ -85,7 +85,7 @@ pub fn play(scenario: &Scenario, defect: Option<Defect>, fault_at: Option<(u64, 
 }
 
 struct Player<'a> {
-    door: Door,
+    cluster: FaultyCluster,
     scenario: &'a Scenario,
     policy: serde_json::Value,
     generation: i64,
@@ -106,17 +106,17 @@ impl Player<'_> {
         let mut wake = Some(begin());
         let mut mended = false;
         loop {
-            let now = self.door.now();
-            if self.door.take_changed() {
+            let now = self.cluster.now();
+            if self.cluster.take_changed() {
                 wake = Some(now);
             }
-            let pass = wake.map(|wake| tick(self.door.config.cadence, wake.max(now).max(self.stopped_until)));
+            let pass = wake.map(|wake| tick(self.cluster.config.cadence, wake.max(now).max(self.stopped_until)));
             let deed = self.agenda.iter().map(|(at, _)| now.max(*at)).min();
-            let moments = [pass, self.door.next_due(), deed, last_start.map(|at| at.max(now))];
+            let moments = [pass, self.cluster.next_due(), deed, last_start.map(|at| at.max(now))];
             let Some(next) = moments.into_iter().flatten().min().filter(|next| *next <= end) else { break };
-            self.door.advance(next);
+            self.cluster.advance(next);
             if next >= calm_from && !std::mem::replace(&mut mended, true) {
-                self.door.one_in_faults.set(0);
+                self.cluster.one_in_faults.set(0);
                 self.mend();
                 self.waiting.clear();
                 self.agenda.retain(|(_, what)| *what != Meddling::HangInFlight);
@@ -131,31 +131,31 @@ impl Player<'_> {
             if pass != Some(next) || next < self.stopped_until {
                 continue;
             }
-            let report = self.door.pass();
-            let again = later(self.door.now(), TimeDelta::seconds(1));
+            let report = self.cluster.pass();
+            let again = later(self.cluster.now(), TimeDelta::seconds(1));
             // After its own writes the next pass follows at once.
-            let wrote = self.door.take_changed();
+            let wrote = self.cluster.take_changed();
             wake = if wrote || report.failed() { Some(again) } else { report.wake_at.map(|wake| wake.max(again)) };
-            if !self.door.ledger.borrow().wrong.is_empty() {
+            if !self.cluster.ledger.borrow().wrong.is_empty() {
                 return;
             }
         }
-        self.door.advance(end);
-        self.door.ledger.borrow_mut().rest(&self.door.world.borrow());
+        self.cluster.advance(end);
+        self.cluster.ledger.borrow_mut().rest(&self.cluster.world.borrow());
         self.uninstall();
     }
 
     fn uninstall(&mut self) {
         self.govern(false);
         for _ in 0..4 {
-            self.door.advance(later(self.door.now(), self.door.config.cadence));
-            self.door.pass();
+            self.cluster.advance(later(self.cluster.now(), self.cluster.config.cadence));
+            self.cluster.pass();
         }
     }
 
     /// The operator deletes Nodes that never became Ready, frees drains, and removes protections from Pods.
     fn mend(&mut self) {
-        let mut world = self.door.world.borrow_mut();
+        let mut world = self.cluster.world.borrow_mut();
         let dead = |claim: &&NodeClaim| claim.is("Registered") && !claim.is("Ready") && !claim.metadata.is_deleting();
         let dead: Vec<String> =
             world.view.claims.values().map(Deref::deref).filter(dead).map(|claim| claim.metadata.name.clone()).collect();
@@ -173,12 +173,12 @@ impl Player<'_> {
     /// Plans the end of a deed, in place of an end that was planned earlier.
     fn end_in(&mut self, minutes: i64, end: Meddling) {
         self.agenda.retain(|(_, what)| *what != end);
-        self.agenda.push((later(self.door.now(), TimeDelta::minutes(minutes)), end));
+        self.agenda.push((later(self.cluster.now(), TimeDelta::minutes(minutes)), end));
     }
 
     /// If a rotation has begun, plans the deeds that waited for one.
     fn follow(&mut self, now: Time) {
-        let world = self.door.world.borrow();
+        let world = self.cluster.world.borrow();
         if !self.waiting.is_empty() && world.pools.iter().any(|pool| in_flight(&world, &pool.name).is_some()) {
             self.agenda.extend(self.waiting.drain(..).map(|(seconds, what)| (later(now, TimeDelta::seconds(seconds)), what)));
         }
@@ -187,17 +187,17 @@ impl Player<'_> {
     fn govern(&mut self, governed: bool) {
         self.generation += 1;
         let policies = if governed { policies(&self.policy, self.generation) } else { Default::default() };
-        self.door.world.borrow_mut().view.policies = policies;
-        self.door.world.borrow_mut().note_change();
+        self.cluster.world.borrow_mut().view.policies = policies;
+        self.cluster.world.borrow_mut().note_change();
     }
 
     fn set_incident(&mut self, is_incident: bool) {
-        self.door.is_incident = is_incident;
-        self.door.world.borrow_mut().note_change();
+        self.cluster.is_incident = is_incident;
+        self.cluster.world.borrow_mut().note_change();
     }
 
     fn do_it(&mut self, now: Time, what: &Meddling) {
-        self.door.ledger.borrow_mut().log.push(format!("{} the operator: {what:?}", to_annotation(now)));
+        self.cluster.ledger.borrow_mut().log.push(format!("{} the operator: {what:?}", to_annotation(now)));
         match *what {
             Meddling::Ungovern(minutes) => {
                 self.govern(false);
@@ -214,19 +214,19 @@ impl Player<'_> {
             Meddling::Govern => self.govern(true),
             Meddling::InFlight(seconds, ref what) => self.waiting.push((seconds, (**what).clone())),
             Meddling::Quota(minutes) | Meddling::DeletePlaceholders(Some(minutes)) => {
-                self.door.rule(|rules| rules.is_full = true);
+                self.cluster.rule(|rules| rules.is_full = true);
                 self.end_in(minutes, Meddling::LiftQuota);
             }
-            Meddling::LiftQuota => self.door.rule(|rules| rules.is_full = false),
+            Meddling::LiftQuota => self.cluster.rule(|rules| rules.is_full = false),
             Meddling::Limit(limits, minutes) => {
-                self.door.rule(|rules| rules.limits = Some(limits));
+                self.cluster.rule(|rules| rules.limits = Some(limits));
                 self.end_in(minutes, Meddling::LiftLimit);
             }
-            Meddling::LiftLimit => self.door.rule(|rules| rules.limits = None),
+            Meddling::LiftLimit => self.cluster.rule(|rules| rules.limits = None),
             Meddling::StopPasses(minutes) => {
                 self.stopped_until = later(now, TimeDelta::minutes(minutes));
-                self.door.history.borrow_mut().lapse();
-                self.door.rule(|_| ());
+                self.cluster.history.borrow_mut().lapse();
+                self.cluster.rule(|_| ());
             }
             Meddling::Incident(minutes) => {
                 self.set_incident(true);
@@ -234,22 +234,22 @@ impl Player<'_> {
             }
             Meddling::EndIncident => self.set_incident(false),
             Meddling::Crash(ref workload, minutes) => {
-                let crashed = self.door.world.borrow_mut().crash_pod_of(workload);
+                let crashed = self.cluster.world.borrow_mut().crash_pod_of(workload);
                 crashed.into_iter().for_each(|pod| self.end_in(minutes, Meddling::Heal(pod)));
             }
-            Meddling::Heal(pod) => self.door.world.borrow_mut().set_ready(pod, true),
-            Meddling::RefusePods(ref workload) => self.door.world.borrow_mut().refuse_pods_of(workload),
+            Meddling::Heal(pod) => self.cluster.world.borrow_mut().set_ready(pod, true),
+            Meddling::RefusePods(ref workload) => self.cluster.world.borrow_mut().refuse_pods_of(workload),
             Meddling::ReplacePool => {
-                self.door.history.borrow_mut().wipe();
+                self.cluster.history.borrow_mut().wipe();
                 // An anchor may go with the other annotations.
-                self.door.ledger.borrow_mut().vandal = true;
+                self.cluster.ledger.borrow_mut().vandal = true;
             }
             _ => {}
         }
         for pool in 0..self.scenario.pools.len() {
-            meddle_with(&mut self.door.world.borrow_mut(), pool, &mut self.door.ledger.borrow_mut(), now, what);
+            meddle_with(&mut self.cluster.world.borrow_mut(), pool, &mut self.cluster.ledger.borrow_mut(), now, what);
         }
-        self.door.watch();
+        self.cluster.watch();
     }
 }
 

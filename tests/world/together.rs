@@ -2,7 +2,7 @@
 //! over all of them.
 
 use crate::{
-    door::Door,
+    faulty_cluster::FaultyCluster,
     scenario::{Scenario, begin, pool},
 };
 use chrono::TimeDelta;
@@ -35,20 +35,20 @@ fn ends(world: &World) -> Vec<End> {
 
 fn end(world: &World, pool: &str) -> End {
     let meta = world.view.pools[pool].metadata.clone();
-    // The door of whole passes adds no notices to the history.
+    // The cluster of whole passes adds no notices to the history.
     let told = [Event::Started, Event::Completed, Event::Failed, Event::Overtaken, Event::Fallback, Event::WindowMissed];
     let history = world.history.iter().filter(|entry| entry.pool == pool && !told.contains(&entry.event)).cloned().collect();
     (history, Totals::of(&meta).unwrap(), (*meta.annotations).clone())
 }
 
 fn by_whole_passes(scenario: &Scenario) -> Vec<End> {
-    let door = Door::new(scenario, None);
+    let cluster = FaultyCluster::new(scenario, None);
     for minute in 0..=DAYS * 24 * 60 {
-        door.advance(later(begin(), TimeDelta::minutes(minute)));
-        door.pass();
+        cluster.advance(later(begin(), TimeDelta::minutes(minute)));
+        cluster.pass();
     }
-    assert_eq!(door.ledger.into_inner().wrong, Vec::<String>::new());
-    ends(&door.world.into_inner())
+    assert_eq!(cluster.ledger.into_inner().wrong, Vec::<String>::new());
+    ends(&cluster.world.into_inner())
 }
 
 #[test]

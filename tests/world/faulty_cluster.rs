@@ -65,7 +65,7 @@ pub const FAULTS: [Fault; 8] =
     [Fault::DieBefore, Fault::DieAfter, Fault::LoseAnswer, Fault::Fail, Fault::Repeat, Fault::Refuse, Fault::Rival, Fault::Stall];
 
 /// The world, and the faults of passes over it.
-pub struct Door {
+pub struct FaultyCluster {
     pub world: RefCell<World>,
     pub ledger: RefCell<Ledger>,
     pub history: RefCell<History>,
@@ -100,7 +100,7 @@ pub struct Door {
     rng: RefCell<Pcg64Mcg>,
 }
 
-impl Door {
+impl FaultyCluster {
     pub fn new(scenario: &Scenario, fault_at: Option<(u64, Fault)>) -> Self {
         let world = scenario.world();
         let mut history = History::new(&scenario.config, Snapshot::of(&world.borrow()));
@@ -306,7 +306,7 @@ impl Door {
     }
 }
 
-impl Cluster for Door {
+impl Cluster for FaultyCluster {
     fn now(&self) -> Time {
         self.world.borrow().now
     }

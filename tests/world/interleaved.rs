@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use crate::{
-    gate::{Gate, writes},
+    breakpoint::{Breakpoint, writes},
     invariants::Invariants,
     judges::history::History,
     ledger::Ledger,
@@ -113,10 +113,10 @@ pub async fn turning_points(setup: Setup) -> Vec<TurningPoint> {
     let mut points = Vec::new();
     while !invariants.is_at_rest() {
         let before = fork(&invariants.server);
-        let gate = Gate::open_to_all();
-        let report = run(gate.client(&invariants)).await.unwrap();
+        let breakpoint = Breakpoint::never();
+        let report = run(breakpoint.client(&invariants)).await.unwrap();
         assert!(!report.failed(), "{report:?}");
-        let seen = gate.seen();
+        let seen = breakpoint.seen();
         if !writes(&seen).is_empty() {
             points.push(TurningPoint { server: before, seen });
         }
@@ -152,7 +152,7 @@ pub async fn to_rest(invariants: &Invariants, words: &str) {
 async fn next_pass(invariants: &Invariants) {
     tokio::time::sleep(Duration::from_secs(60)).await;
     let pass = invariants.record(History::begin_pass);
-    if run(Gate::open_to_all().client_of(invariants, pass)).await.is_some_and(|report| !report.failed()) {
+    if run(Breakpoint::never().client_of(invariants, pass)).await.is_some_and(|report| !report.failed()) {
         invariants.record(|history, _| history.end_pass(pass));
     }
 }
@@ -161,7 +161,7 @@ async fn next_pass(invariants: &Invariants) {
 /// that is given; then the one goes on to its end, and then the other.
 async fn interleave(point: &TurningPoint, first: usize, second: Option<usize>) {
     let invariants = Invariants::of(&point.server);
-    let (one, other) = (Gate::before(first), Gate::before(second.unwrap_or(usize::MAX)));
+    let (one, other) = (Breakpoint::before(first), Breakpoint::before(second.unwrap_or(usize::MAX)));
     let running = async {
         run(one.client(&invariants)).await;
         one.end();

@@ -4,13 +4,13 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "a test ends where something is not as it should be")]
 
 mod admission;
+mod breakpoint;
 mod broken;
 mod canary;
 mod crashes;
 mod defects;
 mod faulty_cluster;
 mod forecast;
-mod gate;
 mod hazards;
 mod held;
 mod history;

@@ -10,7 +10,7 @@ use control_plane::{
 use noderotation::cluster::Failure;
 
 use crate::{
-    gate::{Gate, writes},
+    breakpoint::{Breakpoint, writes},
     interleaved::{BY_PLACEHOLDER, LEASE, run, to_rest, turning_points},
     invariants::Invariants,
     served::{Served, leap},
@@ -22,19 +22,19 @@ async fn a_pass_that_was_suspended_until_its_lease_ended_writes_nothing_more() {
         for number in writes(&point.seen) {
             let invariants = Invariants::of(&point.server);
             // The last request before the write: its answer tells the time.
-            let gate = Gate::before(number - 1);
+            let breakpoint = Breakpoint::before(number - 1);
             let suspension = async {
-                gate.reached().await;
+                breakpoint.reached().await;
                 leap(&invariants.server, TimeDelta::seconds(50));
-                let asked = gate.seen().len();
-                gate.open();
+                let asked = breakpoint.seen().len();
+                breakpoint.open();
                 asked
             };
-            let (report, asked) = tokio::join!(run(gate.client(&invariants)), suspension);
+            let (report, asked) = tokio::join!(run(breakpoint.client(&invariants)), suspension);
             let words = format!("before {}", point.seen[number]);
             let report = report.unwrap();
             assert!(matches!(report.aborted, Some(Failure::LeaseLost(_))), "{words}: {report:?}");
-            let later = gate.seen().split_off(asked);
+            let later = breakpoint.seen().split_off(asked);
             assert!(writes(&later).is_empty(), "{words}: {later:?}");
             to_rest(&invariants, &words).await;
         }
@@ -65,7 +65,7 @@ async fn a_write_that_goes_wrong_in_any_way_does_no_harm() {
                 // Those before it are left alone.
                 (0..earlier).for_each(|_| invariants.server.fault(method, Fault::First(Box::new(|_| ()))));
                 invariants.server.fault(method, trouble());
-                run(Gate::open_to_all().client(&invariants)).await;
+                run(Breakpoint::never().client(&invariants)).await;
                 to_rest(&invariants, &format!("{} {words}", point.seen[number])).await;
             }
         }
@@ -81,12 +81,12 @@ async fn after_a_death_between_the_two_deletes_the_next_pass_first_deletes_the_n
         let [placeholder, claim] = deletes[..] else { continue };
         assert!(point.seen[placeholder].contains("/pods/") && point.seen[claim].contains("/nodeclaims/"), "{:?}", point.seen);
         let invariants = Invariants::of(&point.server);
-        let dying = Gate::before(claim);
+        let dying = Breakpoint::before(claim);
         tokio::select! {
             _ = run(dying.client(&invariants)) => panic!("the pass survives"),
             () = dying.reached() => invariants.server.store(|store| store.objects.remove(LEASE)),
         };
-        let next = Gate::open_to_all();
+        let next = Breakpoint::never();
         run(next.client(&invariants)).await;
         let seen = next.seen();
         let first = writes(&seen).first().map(|write| &seen[*write]);

@@ -10,16 +10,16 @@ use crate::{invariants::Invariants, judges::history::History};
 
 const DRY: &[u8] = br#""dryRun":["All"]"#;
 
-/// The gate of one pass.
+/// The breakpoint of one pass.
 #[derive(Clone)]
-pub struct Gate {
+pub struct Breakpoint {
     before: usize,
     seen: Arc<Mutex<Vec<String>>>,
     reached: watch::Sender<bool>,
     open: watch::Sender<bool>,
 }
 
-impl Gate {
+impl Breakpoint {
     /// Holds the request with this number, counted from 0, and all later ones.
     pub fn before(number: usize) -> Self {
         let flag = || watch::Sender::new(false);
@@ -27,7 +27,7 @@ impl Gate {
     }
 
     /// Holds none.
-    pub fn open_to_all() -> Self {
+    pub fn never() -> Self {
         Self::before(usize::MAX)
     }
 
@@ -40,14 +40,14 @@ impl Gate {
     pub fn client_of(&self, invariants: &Invariants, pass: usize) -> kube::Client {
         let shared = (self.clone(), invariants.clone());
         let held = move |request: Request<Body>| {
-            let (gate, invariants) = shared.clone();
+            let (breakpoint, invariants) = shared.clone();
             async move {
                 let (head, body) = request.into_parts();
                 let body = body.collect_bytes().await?;
                 // A DELETE has its options in the body.
                 let dry = if body.windows(DRY.len()).any(|part| part == DRY) { " dryRun=All" } else { "" };
                 let line = format!("{} {}{dry}", head.method, head.uri);
-                gate.meet(line.clone()).await;
+                breakpoint.meet(line.clone()).await;
                 if is_write(&line) {
                     invariants.record(History::watch);
                 }

@@ -8,8 +8,8 @@ use serde_json::{Value, json};
 use crate::{
     admission::{forbid, mutate, rule, surges},
     chronicle::Chronicle,
-    hard_places::{foretold, untouched},
     passes::Passes,
+    placeholder_obstacles::{foretold, untouched},
     policy::once,
     pools::{large, pool},
 };

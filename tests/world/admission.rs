@@ -1,6 +1,6 @@
 //! Admission of placeholders, for real writes and for dry runs: a ResourceQuota, or a LimitRange that refuses them or
 //! gives them defaults. The exact rules and words of the API server are tested on a real one
-//! (`tests/cluster/hard_places.rs`).
+//! (`tests/cluster/placeholder_obstacles.rs`).
 
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity as Amount;
 use noderotation::{

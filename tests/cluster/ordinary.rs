@@ -21,7 +21,7 @@ use crate::{
     pools::{is_deleting, name},
     rollouts,
     shell::{PROGRAM, bash},
-    surge::bed::{Bed, slow_nodes},
+    surge::benchmark::{Benchmark, slow_nodes},
 };
 
 const POOL: &str = "default";
@@ -96,8 +96,8 @@ async fn no_single_deployment_that_can_roll_out_has_a_gap_and_no_deploy_by_day_d
     let foretold = forecast["gaps"].as_array().unwrap().iter().filter(|gaps| gaps["with"]["gapsInside"] != 0);
     let foretold = BTreeSet::from_iter(foretold.map(|gaps| format!("{}/{}", text(&gaps["namespace"]), text(&gaps["name"]))));
 
-    let bed = Bed::watch(passes).await;
-    let passes = &bed.passes;
+    let benchmark = Benchmark::watch(passes).await;
+    let passes = &benchmark.passes;
     let is_restarted = async || {
         let status = passes.operator("status -o json").await.stdout;
         assert_eq!(serde_json::from_str::<Value>(&status).unwrap()["needsYou"], json!([]));
@@ -106,8 +106,8 @@ async fn no_single_deployment_that_can_roll_out_has_a_gap_and_no_deploy_by_day_d
     passes.within(LIMIT * 5, "all nodes are replaced", is_restarted).await;
     until_all_serve(passes).await;
 
-    let (ours, others) = gaps(&bed.history().await);
-    println!("{}\ngaps by our drains: {ours:?}\ngaps by consolidation: {others:?}\nforetold: {foretold:?}", bed.figures(POOL).await);
+    let (ours, others) = gaps(&benchmark.history().await);
+    println!("{}\ngaps by our drains: {ours:?}\ngaps by consolidation: {others:?}\nforetold: {foretold:?}", benchmark.figures(POOL).await);
     for row in rows.iter().filter(|row| row.is_single()) {
         let name = row.full_name();
         let can_roll_out = row.is_deployment() && !row.is_recreated();

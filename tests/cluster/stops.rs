@@ -13,7 +13,7 @@ use crate::{
     policy::{With, by_placeholder, now},
     pools::{is_deleting, large, pool},
     recovery::spoil_new_pods_if,
-    surge::bed::{ZONES, shortage, slots, zoned},
+    surge::benchmark::{ZONES, shortage, slots, zoned},
 };
 
 impl Passes {

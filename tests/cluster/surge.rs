@@ -1,13 +1,13 @@
 //! Several rotations by placeholder at a time, on real Karpenter. `make verify` runs it on the oldest version, too.
 
-pub mod bed;
+pub mod benchmark;
 
 use control_plane::Workload;
 use futures::future::join_all;
 use noderotation::api::keys::ZONE_LABEL;
 use serde_json::json;
 
-use self::bed::{Bed, Figures, NODES, ZONES, fill_evenly, fill_unevenly, slots, start, zoned};
+use self::benchmark::{Benchmark, Figures, NODES, ZONES, fill_evenly, fill_unevenly, slots, start, zoned};
 use crate::{passes::annotation, policy::With};
 
 #[track_caller]
@@ -24,26 +24,26 @@ async fn eighteen_nodes_go_six_at_a_time_and_no_pod_moves_twice_or_waits_for_a_n
     let passes = start().await;
     let [several, one, drift] = [zoned("several"), zoned("one"), zoned("drift").budget("6")];
     tokio::join!(fill_evenly(&passes, &several, NODES), fill_evenly(&passes, &one, 9), fill_evenly(&passes, &drift, NODES));
-    let bed = Bed::begin(passes).await;
-    let passes = &bed.passes;
+    let benchmark = Benchmark::begin(passes).await;
+    let passes = &benchmark.passes;
     let drift = drift.expire_after("700h");
     tokio::join!(passes.restart(slots("several", 6)), passes.restart(slots("one", 1)), passes.install(&drift));
-    bed.until_restarted(&["several"]).await;
+    benchmark.until_restarted(&["several"]).await;
 
-    println!("maxSurge 1: {}\nKarpenter's drift: {}", bed.figures("one").await, bed.figures("drift").await);
-    assert_smooth("maxSurge 6", &bed.figures("several").await);
+    println!("maxSurge 1: {}\nKarpenter's drift: {}", benchmark.figures("one").await, benchmark.figures("drift").await);
+    assert_smooth("maxSurge 6", &benchmark.figures("several").await);
     assert_eq!(passes.outcomes("several").await, json!({"success": NODES}));
-    assert!((4..=6).contains(&bed.history().await.most_claims("several", |claim| annotation(claim, "state").is_some())));
+    assert!((4..=6).contains(&benchmark.history().await.most_claims("several", |claim| annotation(claim, "state").is_some())));
     passes.assert_rights_sufficed();
 }
 
 async fn uneven(pools: &[&str], max_surge: u32) -> Figures {
     let passes = start().await;
     fill_unevenly(&passes, &Vec::from_iter(pools.iter().map(|name| zoned(name)))).await;
-    let bed = Bed::begin(passes).await;
-    join_all(pools.iter().map(|name| bed.passes.restart(slots(name, max_surge)))).await;
-    bed.until_restarted(pools).await;
-    bed.figures("").await
+    let benchmark = Benchmark::begin(passes).await;
+    join_all(pools.iter().map(|name| benchmark.passes.restart(slots(name, max_surge)))).await;
+    benchmark.until_restarted(pools).await;
+    benchmark.figures("").await
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -70,13 +70,13 @@ async fn pools_with_pods_of_middle_sizes_or_with_eager_consolidation_are_replace
     passes.apply(&Vec::from_iter(workloads.iter().flat_map(Workload::objects))).await;
     passes.install(&zoned("middle")).await;
     passes.kubectl("rollout status deployments").await;
-    let bed = Bed::begin(passes).await;
+    let benchmark = Benchmark::begin(passes).await;
     let pools = ["middle", "eager"];
-    join_all(pools.map(|name| bed.passes.restart(slots(name, 6)))).await;
-    bed.until_restarted(&pools).await;
+    join_all(pools.map(|name| benchmark.passes.restart(slots(name, 6)))).await;
+    benchmark.until_restarted(&pools).await;
     for name in pools {
-        println!("{name}: {}", bed.figures(name).await);
-        assert_eq!(bed.passes.totals(name).await["failure"], 0, "{name}");
+        println!("{name}: {}", benchmark.figures(name).await);
+        assert_eq!(benchmark.passes.totals(name).await["failure"], 0, "{name}");
     }
 }
 
@@ -94,14 +94,19 @@ async fn the_limit_on_nodes_holds_and_a_shortage_in_one_zone_lets_the_other_go_o
         passes.deploy(&workload).await;
         passes.plane.wait_for_pods(&workload).await.unwrap();
     }
-    passes.apply(&bed::shortage("short", ZONES[1])).await;
-    let bed = Bed::begin(passes).await;
-    let passes = &bed.passes;
+    passes.apply(&benchmark::shortage("short", ZONES[1])).await;
+    let benchmark = Benchmark::begin(passes).await;
+    let passes = &benchmark.passes;
     tokio::join!(passes.restart(slots("limited", 6)), passes.restart(slots("short", 6).with("surge.readyTimeout", "100s")));
-    bed.until_restarted(&["limited"]).await;
-    bed.until("the first zone is through", async || passes.totals("short").await["success"] == 5).await;
+    benchmark.until_restarted(&["limited"]).await;
+    benchmark.until("the first zone is through", async || passes.totals("short").await["success"] == 5).await;
 
-    println!("limited: {}\nshort: {}, {}", bed.figures("limited").await, bed.figures("short").await, passes.outcomes("short").await);
-    assert_eq!((bed.history().await.claims_max("limited"), passes.outcomes("limited").await), (10, json!({"success": 8})));
-    assert_eq!(bed.figures("short").await.waited_for_a_boot(), 0);
+    println!(
+        "limited: {}\nshort: {}, {}",
+        benchmark.figures("limited").await,
+        benchmark.figures("short").await,
+        passes.outcomes("short").await
+    );
+    assert_eq!((benchmark.history().await.claims_max("limited"), passes.outcomes("limited").await), (10, json!({"success": 8})));
+    assert_eq!(benchmark.figures("short").await.waited_for_a_boot(), 0);
 }

@@ -25,7 +25,7 @@ pub const ZONES: [&str; 2] = ["test-zone-a", "test-zone-b"];
 const BOOT: i64 = 45;
 const PAUSE: Duration = Duration::from_secs(15);
 
-pub struct Bed {
+pub struct Benchmark {
     pub passes: Passes,
     chronicle: Chronicle,
     begun: Time,
@@ -137,7 +137,7 @@ pub async fn slow_nodes(passes: &Passes, seconds: i64) {
     passes.wait_for("new nodes are slow", is_slow).await;
 }
 
-impl Bed {
+impl Benchmark {
     pub async fn begin(passes: Passes) -> Self {
         slow_nodes(&passes, BOOT).await;
         Self::watch(passes).await

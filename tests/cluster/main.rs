@@ -51,7 +51,6 @@ mod rollouts;
 #[allow(dead_code, reason = "shared with the embedded world's own tests")]
 #[path = "../world/served.rs"]
 mod served;
-mod services;
 mod session;
 mod shell;
 mod stops;
@@ -61,3 +60,4 @@ mod tenants;
 mod trouble;
 mod unreplaceable;
 mod wire;
+mod workloads;

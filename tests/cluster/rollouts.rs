@@ -85,7 +85,7 @@ impl Gaps {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
-async fn no_service_that_opted_in_is_ever_without_a_ready_address() {
+async fn no_workload_that_opted_in_is_ever_without_a_ready_address() {
     let passes = start(Options { pod_ready_delay: Duration::from_secs(3), ..Options::default() }).await;
     let mut workloads = Vec::new();
     for name in ["placeholder", "marks"] {

@@ -7,7 +7,7 @@ pub mod night;
 mod protected;
 mod recovery;
 mod rollouts;
-mod services;
+mod workloads;
 
 use crate::{
     operator::Operator,

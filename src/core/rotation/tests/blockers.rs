@@ -3,7 +3,7 @@
 use super::{
     marks::{budgets, by_karpenter, waiting},
     recovery::LAST_MOMENT,
-    services::without_deadline,
+    workloads::without_deadline,
     *,
 };
 use crate::{

@@ -233,7 +233,7 @@ fn no_downtime_is_expected_while_another_replica_is_moving() {
 }
 
 #[test]
-fn no_gap_is_expected_of_a_service_whose_budget_keeps_a_pod() {
+fn no_gap_is_expected_of_a_workload_whose_budget_keeps_a_pod() {
     let is_named = |replicas, labels: Value, expected: u32, desired: u32| {
         let mut fleet = Fleet { rollouts: false, ..due().opting_in("a").replicated("a", replicas) };
         let status = json!({"currentHealthy": expected, "desiredHealthy": desired, "disruptionsAllowed": 1, "expectedPods": expected});

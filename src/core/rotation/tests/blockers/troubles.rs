@@ -4,8 +4,8 @@ use super::super::{
     availability::just_moved,
     canary::{passed, run},
     recovery::{just_gone, overdue},
-    services::over_limit,
     shortage::starved,
+    workloads::over_limit,
     *,
 };
 use crate::{

@@ -91,7 +91,7 @@ fn without_its_controller_the_count_before_our_drains_stands_in_for_a_day() {
 }
 
 #[test]
-fn nodes_with_the_two_pods_of_a_service_do_not_start_in_one_pass() {
+fn nodes_with_the_two_pods_of_a_workload_do_not_start_in_one_pass() {
     let pools = due().other_pool("other", days(7)).serving("node-a").serving("node-other");
     assert_tells(&pools, &["other: start:", "shares StatefulSet shop/db with a more urgent node"]);
     let marks = ["a", "b", "c"].into_iter().fold(by_karpenter().proven(), |fleet, name| fleet.hashed(name, |claim| claim));

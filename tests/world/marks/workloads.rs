@@ -178,7 +178,7 @@ fn a_drain_that_ends_by_force_is_foretold_told_and_counted_once() {
 }
 
 #[test]
-fn a_service_without_a_ready_pod_is_reported_at_once_if_its_drain_was_forced() {
+fn a_workload_without_a_ready_pod_is_reported_at_once_if_its_drain_was_forced() {
     let told = |max_unavailable| {
         let night = Night::new(1, &by_placeholder(), |scenario| {
             scenario.config.history = Some(Recording { last_look: None });

@@ -112,7 +112,7 @@ fn a_placeholder_that_would_be_changed_is_told_with_both_numbers() {
 }
 
 #[test]
-fn a_fallback_rehearses_its_own_writes() {
+fn a_fallback_tries_its_own_writes_by_dry_run() {
     let near = || fleet().surge("forcefulFallback", json!({"enabled": true})).claim("a", |claim| claim.age(days(14) - mins(30)));
     let told = rehearsed(&near());
     assert!(

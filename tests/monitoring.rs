@@ -251,7 +251,7 @@ fn granted() -> BTreeSet<Right> {
 }
 
 #[test]
-fn security_md_explains_every_right() {
+fn security_md_explains_every_permission() {
     let page = read("docs/security.md");
     let explained: BTreeSet<Right> = page
         .lines()

@@ -112,7 +112,7 @@ fn the_moment_between_a_pod_and_its_successor_needs_nobody() {
 }
 
 #[test]
-fn without_the_right_to_list_deployments_the_pods_stand_in() {
+fn without_the_permission_to_list_deployments_the_pods_stand_in() {
     let old_rights = Server::start(|head, _| head.contains("/deployments").then(|| Reply::Text("403", "{}".into())));
     shop(old_rights, 2).with(old_replica_sets()).run("run --dry-run").exits(0).prints(STARTS);
 }

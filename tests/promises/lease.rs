@@ -58,7 +58,7 @@ fn a_pass_that_comes_late_says_so() {
 }
 
 #[test]
-fn refused_events_are_told_until_the_right_is_back() {
+fn refused_events_are_told_until_the_permission_is_back() {
     let cluster = Recorded::now(VERSIONS[1]);
     cluster.ok("run");
     // The first pass below has one Event to write, the others have none.

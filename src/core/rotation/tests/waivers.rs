@@ -42,7 +42,7 @@ fn a_successor_of_the_same_name_keeps_its_protection() {
 }
 
 #[test]
-fn without_the_right_the_node_stays_held_and_says_why() {
+fn without_the_permission_the_node_stays_held_and_says_why() {
     let fleet = due().opting_in_to_drains("a");
     assert_tells(&Fleet { drains: false, ..fleet.clone() }, &["web: idle:", "add the component `drains`"]);
     let answers = [(("patch", "app-a".into()), Answer::Refused { status: 403, words: "no role".into() })].into();

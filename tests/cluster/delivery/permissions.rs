@@ -70,7 +70,7 @@ fn rights() -> Vec<Right> {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
-async fn passes_fail_without_each_single_right_and_name_it() {
+async fn passes_fail_without_each_single_permission_and_name_it() {
     let options = Options { pod_ready_delay: Duration::from_secs(2), ..Options::default() };
     let passes = Passes::start(options).await;
     forbidden(&passes).await;

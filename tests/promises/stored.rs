@@ -12,7 +12,7 @@ fn of<'a>(list: &'a Value, pool: &str) -> &'a Value {
 }
 
 #[test]
-fn policies_states_wishes_and_the_last_pass_are_read() {
+fn policies_states_requests_and_the_last_pass_are_read() {
     for version in VERSIONS {
         let cluster = Recorded::now(version);
         let status: Value = serde_json::from_str(&cluster.ok("status -o json").stdout).unwrap();

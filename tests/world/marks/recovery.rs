@@ -203,7 +203,7 @@ fn a_pool_stops_after_two_bad_drains_and_the_next_window_tries_one_node() {
 }
 
 #[test]
-fn a_node_that_is_asked_for_goes_in_a_stopped_pool() {
+fn a_node_that_is_requested_goes_in_a_stopped_pool() {
     let night = night(Way::Placeholder, 6, 1, unrelated_workloads);
     night.until("03:00");
     let asked = night.old_claims().pop().unwrap();

@@ -8,7 +8,7 @@ use crate::{
 };
 
 #[test]
-fn an_asked_for_claim_goes_first_whatever_its_age_and_lifetime() {
+fn a_requested_claim_goes_first_whatever_its_age_and_lifetime() {
     let asked = |at: String| {
         fleet()
             .claim("old", |claim| claim)
@@ -31,7 +31,7 @@ fn a_candidate_keeps_the_first_reason_that_holds() {
 }
 
 #[test]
-fn asking_opens_no_gate() {
+fn a_request_opens_no_gate() {
     let fleet = fleet().claim("a", |claim| claim.age(mins(5)).note(keys::ROTATE_REQUESTED, ago(days(1))));
     assert!(action(&fleet.when(at("2026-12-02T01:59:59Z"))).starts_with("gated: no start (window-closed)"));
 }

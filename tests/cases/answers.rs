@@ -16,7 +16,7 @@ fn a_context_on_the_command_line_means_the_cluster_and_an_example_says_so_first(
 }
 
 #[test]
-fn a_built_in_pool_is_an_exception_also_in_a_month_without_a_new_image() {
+fn a_built_in_pool_is_an_exception_also_in_a_month_without_a_new_ami() {
     let mut system = pool("system");
     system["metadata"]["labels"] = serde_json::json!({"app.kubernetes.io/managed-by": "eks"});
     fed("simulate --days 1 --nodes 1 -f -", system.to_string())

@@ -132,7 +132,7 @@ fn a_budget_that_shortens_the_window_lowers_the_capacity() {
 
 #[test]
 #[ignore = "make verify"]
-fn nodes_of_one_image_do_not_expire_together() {
+fn nodes_of_one_ami_do_not_expire_together() {
     let forecast = simulate("--nodes 30 --days 18 --drift-at 2026-12-01T12:00:00Z", &pool(Value::Null), IN_WINDOWS);
     assert_eq!(forecast["pools"][0]["with"]["expired"], 0);
 }

@@ -164,7 +164,7 @@ fn status_tells_the_night_and_a_node_whose_drain_has_just_ended() {
 }
 
 #[test]
-fn nodes_tells_age_image_and_end_and_max_age_sets_the_exit_code() {
+fn nodes_tells_age_ami_and_end_and_max_age_sets_the_exit_code() {
     let server = evening();
     insta::assert_snapshot!("nodes", server.run("nodes --max-age 21d").exits(1).stdout);
     server.run("nodes").exits(0);

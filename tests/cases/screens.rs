@@ -88,7 +88,7 @@ fn a_budget_that_no_policy_makes_up_for_is_a_finding() {
 }
 
 #[test]
-fn a_forecast_with_a_new_image_advises_the_setting_that_fits() {
+fn a_forecast_with_a_new_ami_advises_the_setting_that_fits() {
     let advice =
         |flags: &str| fed(&format!("simulate --pools 1 --nodes 3 --from 2026-12-01 --days 4 --drift-at 2026-12-02T12:00:00Z {flags}"), "");
     advice("").prints("To keep a new node image in the windows of api, add").prints("set replaceDrifted: true");

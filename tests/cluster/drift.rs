@@ -160,7 +160,7 @@ async fn a_placeholder_follows_new_requirements_and_a_held_node_is_told() {
 /// A foreign hash on every NodeClaim stands for a new image.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
-async fn a_second_image_during_a_rollout_is_no_endless_drift() {
+async fn a_second_ami_during_a_rollout_is_no_endless_drift() {
     let passes = Passes::quick().await;
     passes.launch(&pool("web"), &large("web", 4)).await;
     for (hash, successes) in [("1", 2), ("2", 6)] {

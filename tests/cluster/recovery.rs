@@ -148,7 +148,7 @@ async fn until_stopped(passes: &Passes, services: &[Service]) {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
-async fn a_bad_image_takes_one_pod_and_the_pool_recovers_with_a_good_one() {
+async fn a_bad_ami_takes_one_pod_and_the_pool_recovers_with_a_good_one() {
     let services = services("bad", 4).map(|service| service.settling("20s"));
     let passes = start(Duration::ZERO, &services).await;
     spoil_new_pods(&passes).await;

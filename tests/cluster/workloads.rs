@@ -112,7 +112,7 @@ async fn two_replicas_that_stood_apart_keep_a_ready_pod_through_two_rounds() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
-async fn a_daemon_set_that_fails_on_the_new_image_closes_the_budget_for_drift() {
+async fn a_daemon_set_that_fails_on_the_new_ami_closes_the_budget_for_drift() {
     let passes = Passes::quick().await;
     passes.apply(&[agent("web")]).await;
     passes.launch(&pool("web"), &large("web", 4).without_budget()).await;
@@ -130,7 +130,7 @@ async fn a_daemon_set_that_fails_on_the_new_image_closes_the_budget_for_drift() 
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
-async fn a_daemon_set_that_fails_on_the_new_image_is_noticed_at_the_first_node() {
+async fn a_daemon_set_that_fails_on_the_new_ami_is_noticed_at_the_first_node() {
     let passes = Passes::quick().await;
     let pools = ["placed", "marked"];
     passes.apply(&pools.map(agent)).await;

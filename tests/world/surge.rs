@@ -136,7 +136,7 @@ fn each_slot_has_its_own_cooldown() {
 
 #[test]
 #[ignore = "make verify"]
-fn a_bad_image_drains_no_more_nodes_than_with_one_slot_or_at_most_six_more_if_it_comes_later() {
+fn a_bad_ami_drains_no_more_nodes_than_with_one_slot_or_at_most_six_more_if_it_comes_later() {
     let drained_onto_it = |max_surge: u32, from_minute: i64| {
         let from = later(begin(), TimeDelta::minutes(from_minute));
         let night = night(&surge(max_surge), |scenario| scenario.model.bad_image = Some(from..later(from, TimeDelta::days(1))));

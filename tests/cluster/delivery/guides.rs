@@ -27,7 +27,7 @@ struct Reader {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
-async fn a_new_image_waits_for_the_window_and_no_guide_undoes_another() {
+async fn a_new_ami_waits_for_the_window_and_no_guide_undoes_another() {
     let plane = ControlPlane::start(Options { pod_ready_delay: Duration::ZERO, ..Options::default() }).await.unwrap();
     plane.apply_objects(&template("720h").objects()).await.unwrap();
     plane.apply_objects(&large(POOL, 1).objects()).await.unwrap();

@@ -75,7 +75,7 @@ fn tenant(scenario: &mut Scenario, name: &str, nodes: &[usize]) {
 }
 
 #[test]
-fn a_bad_image_takes_one_pod_of_four_and_is_told() {
+fn a_bad_ami_takes_one_pod_of_four_and_is_told() {
     for way in WAYS {
         let night = night(way, 4, 4, bad_image);
         night.until("04:05");
@@ -86,7 +86,7 @@ fn a_bad_image_takes_one_pod_of_four_and_is_told() {
 }
 
 #[test]
-fn without_the_wait_a_bad_image_takes_all_pods() {
+fn without_the_wait_a_bad_ami_takes_all_pods() {
     for way in WAYS {
         let night = night(way, 4, 4, |scenario| {
             bad_image(scenario);
@@ -98,7 +98,7 @@ fn without_the_wait_a_bad_image_takes_all_pods() {
 }
 
 #[test]
-fn a_bad_image_takes_no_pod_past_its_budget() {
+fn a_bad_ami_takes_no_pod_past_its_budget() {
     for way in WAYS {
         let night = night(way, 5, 4, |scenario| {
             bad_image(scenario);
@@ -110,7 +110,7 @@ fn a_bad_image_takes_no_pod_past_its_budget() {
 }
 
 #[test]
-fn a_pool_recovers_without_help_once_the_image_is_corrected() {
+fn a_pool_recovers_without_help_once_the_ami_is_corrected() {
     for way in WAYS.into_iter().step_by(one_in(3)) {
         let night = night(way, 4, 4, bad_image);
         night.until("01:00");

@@ -96,7 +96,7 @@ fn a_daemon_set_that_fails_on_new_nodes_is_noticed_at_the_first_one() {
 
 /// The other nodes hold one wide workload, so only the first node keeps them from going together.
 #[test]
-fn pods_that_fit_on_old_nodes_prove_no_new_one() {
+fn pods_that_fit_on_old_nodes_are_no_canary_for_a_new_one() {
     let night = Night::new(11, &by_karpenter(4), |scenario| {
         bad_image(scenario);
         scenario.pools[0].workloads.clear();

@@ -72,7 +72,7 @@ fn imitations_in_one_namespace_do_not_crowd_a_daemon_set_out() {
 }
 
 #[test]
-fn the_first_node_of_a_window_proves_the_image_although_it_is_out_of_time() {
+fn the_canary_tests_the_ami_although_it_is_out_of_time() {
     // Nine nodes have the rest of this window.
     let crowd = |fleet: Fleet| (0..8).fold(fleet, |fleet, index| fleet.claim(&format!("n{index}"), |claim| claim.age(days(13))));
     let pressed = |since| crowd(failing(since).old_claim(|claim| claim.age(days(13))));
@@ -89,7 +89,7 @@ fn at_the_last_attempt_a_daemon_set_gets_all_time_that_is_left() {
 }
 
 #[test]
-fn an_image_that_goes_bad_after_the_proof_stops_the_marks() {
+fn an_ami_that_turns_bad_after_the_canary_stops_the_marks() {
     let pass = json!({"at": ago(mins(30)), "scope": "workloads", "nodes": agents_since(mins(40))});
     let passed =
         marking().canary(json!({"verdict": {"passed": pass}})).host("good", |claim| claim.age(mins(30))).agent("node-good", "True");
@@ -98,7 +98,7 @@ fn an_image_that_goes_bad_after_the_proof_stops_the_marks() {
 }
 
 #[test]
-fn the_next_window_tries_one_node_and_so_does_a_corrected_image() {
+fn the_next_window_tries_one_node_and_so_does_a_corrected_ami() {
     let failed = |since| halted(marking(), since);
     assert_eq!([mins(30), days(4)].map(|since| starts(&failed(since))), ["", "a"]);
     assert_eq!(starts(&failed(mins(30)).host("bad", |claim| claim.age(mins(30)).drifted_since(mins(1)))), "a");

@@ -104,7 +104,7 @@ fn frozen_until(end: &str) -> Server {
 }
 
 #[test]
-fn a_freeze_a_missing_budget_and_a_missing_installation_are_told_by_name() {
+fn a_freeze_a_missing_budget_and_a_missing_installation_are_reported_by_name() {
     let unguarded = calm();
     change(&unguarded, "/apis/noderotation.io/v1alpha1/rotationpolicies/nights", json!({"spec": {"replaceDrifted": true}}));
     let bare = Server::start(|head, _| head.contains("rotationpolicies").then(|| Reply::Text("404", "404 page not found".into())));

@@ -72,12 +72,12 @@ fn a_manifest_with_budgets_owns_them_and_the_remedy_works() {
 }
 
 #[test]
-fn our_entries_in_a_manifest_are_named() {
+fn our_entries_in_a_manifest_are_reported() {
     check(4, &pool(json!([closed()])), IN_WINDOWS).exits(0).prints("it has entries that passes wrote");
 }
 
 #[test]
-fn findings_tell_the_needs_of_replace_drifted() {
+fn findings_report_the_needs_of_replace_drifted() {
     check(4, &pool(Value::Null), REPLACE).prints("DriftBudgetMissing").prints(&format!("{ADD_BUDGET} the default {{nodes: 10%}}"));
     let mut by_day = stop();
     by_day["schedule"] = json!("0 5 * * *");

@@ -42,7 +42,7 @@ fn absent_and_null_fields_have_their_defaults() {
 }
 
 #[test]
-fn a_dropped_field_is_named_with_its_place_and_the_value_that_counts() {
+fn a_dropped_field_is_reported_with_its_place_and_the_value_that_counts() {
     let moved = pool("").replace("  template", "  disruption: {expireAfter: 336h}\n  template");
     for text in [moved.replace("sh/v1", "sh/v1beta1"), moved, pool("expiresAfter: 336h"), pool("expire_after: 336h")] {
         let words = "the API server drops this field, and 720h counts: write it as spec.template.spec.expireAfter. After a change";

@@ -29,12 +29,12 @@ fn a_server_that_accepts_but_speaks_no_tls_is_reported() {
 }
 
 #[test]
-fn a_request_without_an_answer_is_named_also_with_tls() {
+fn a_request_without_an_answer_is_reported_also_with_tls() {
     assert_silence_is_reported(&Server::serve(Some(Chain::new("127.0.0.1", 2000).config), Arc::new(|_, _| Some(Reply::Stall("")))).url);
 }
 
 #[test]
-fn a_list_that_stalls_is_named_in_the_log_and_on_the_released_lease() {
+fn a_list_that_stalls_is_reported_in_the_log_and_on_the_released_lease() {
     let server = stalling_at_pools("HTTP/1.1 200 OK\r\ncontent-length: 1000\r\n\r\n{\"items\": [");
     let words = "list NodePools: no complete answer within 2s";
     server.run("run --request-timeout 2s").exits(1).logs(words);

@@ -72,7 +72,7 @@ fn a_large_neighbour_neither_frees_nor_holds_a_node() {
 }
 
 #[test]
-fn status_names_the_node_and_the_safeguard_that_has_yielded_for_it() {
+fn status_names_the_node_and_the_safeguard_that_was_overridden_for_it() {
     let mut by_marks: Value = serde_yaml_ng::from_str(POLICY).unwrap();
     let always = json!([{"timezone": "UTC", "days": ["Mon-Sun"], "start": "00:00", "end": "24:00"}]);
     json_patch::merge(&mut by_marks["spec"], &json!({"maintenanceWindows": always, "ageThreshold": "1h", "surge": {"by": "Karpenter"}}));

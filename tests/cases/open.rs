@@ -23,7 +23,7 @@ fn annotation(server: &Server, pool: &str, key: &str) -> Option<String> {
 }
 
 #[test]
-fn a_due_node_goes_now_and_the_screens_say_so() {
+fn a_due_node_is_replaced_now_and_the_screens_say_so() {
     let server = by_day();
     server.run("open web --for 25h --yes").exits(2).logs("24h at most");
     server.run("open web --for 3h").exits(2).logs("a window opens from now until").logs(", and 1 node goes in it.");
@@ -46,7 +46,7 @@ fn a_freeze_and_a_hold_stay_although_no_later_window_is_in_time() {
 }
 
 #[test]
-fn a_window_in_which_no_node_would_go_says_so_and_why() {
+fn a_window_in_which_no_node_would_be_replaced_says_so_and_why() {
     let server = by_day();
     server.run("open db --for 1h").logs("no node goes in it").logs("In db, no node is due. `noderotation rotate --pool db`");
     server.run("rotate --pool db --yes").exits(0);

@@ -82,7 +82,7 @@ pub fn json_of(server: &Server, line: &str) -> Value {
 }
 
 #[test]
-fn expiries_are_foretold() {
+fn expiries_are_predicted() {
     let server = evening();
     insta::assert_snapshot!("plan", server.run("plan").exits(0).stdout);
     assert_eq!(json_of(&server, "plan jobs")["pools"][0]["expiring"][1], json!({"claim": "jobs-2", "at": "2026-12-25T23:00:00Z"}));
@@ -91,7 +91,7 @@ fn expiries_are_foretold() {
 }
 
 #[test]
-fn expiries_are_counted_once_and_told() {
+fn expiries_are_counted_once_and_reported() {
     let server = Server::healthy().with([pool("jobs"), serde_yaml_ng::from_str(&format!("{POLICY}  suspend: true")).unwrap()]);
     let now = server.cluster.store(|store| store.now.unwrap());
     let created = now + TimeDelta::seconds(30) - TimeDelta::hours(720);
@@ -113,7 +113,7 @@ fn expiries_are_counted_once_and_told() {
 }
 
 #[test]
-fn rotate_tells_a_hold_before_it_asks_and_a_request_can_be_withdrawn() {
+fn rotate_reports_a_hold_before_it_asks_and_a_request_can_be_withdrawn() {
     let server = evening();
     let asked = ["--pool db", "--pool web", "ip-db-1", "web-2", "web-3"].map(|words| server.run(&format!("rotate {words}")).exits(2).log);
     let asked = asked.join("\n");
@@ -143,7 +143,7 @@ fn a_freeze_is_the_first_line_and_no_node_behind_it_gets_a_day() {
 }
 
 #[test]
-fn status_tells_the_night_and_a_node_whose_drain_has_just_ended() {
+fn status_reports_the_night_and_a_node_whose_drain_has_just_ended() {
     let server = evening();
     let history = json!({
         "policy": "/0", "since": "2026-12-25T05:00:00Z", "gaps": [{"from": "2026-12-25T09:00:00Z", "to": "2026-12-25T11:30:00Z"}],
@@ -164,7 +164,7 @@ fn status_tells_the_night_and_a_node_whose_drain_has_just_ended() {
 }
 
 #[test]
-fn nodes_tells_age_ami_and_end_and_max_age_sets_the_exit_code() {
+fn nodes_reports_age_ami_and_end_and_max_age_sets_the_exit_code() {
     let server = evening();
     insta::assert_snapshot!("nodes", server.run("nodes --max-age 21d").exits(1).stdout);
     server.run("nodes").exits(0);

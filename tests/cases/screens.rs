@@ -57,7 +57,7 @@ fn a_node_that_boots_is_no_expiry() {
 }
 
 #[test]
-fn a_query_that_fails_yields_before_the_expiry() {
+fn a_query_that_fails_is_overridden_before_the_expiry() {
     let server = without_jobs();
     let in_the_window = now(&server) + TimeDelta::hours(4);
     server.cluster.store(|store| store.now = Some(in_the_window));
@@ -114,14 +114,14 @@ fn status_names_an_instance_that_does_not_register_in_the_zone_of_the_windows() 
 }
 
 #[test]
-fn the_night_of_the_clock_change_is_named() {
+fn the_night_of_the_clock_change_is_reported() {
     let pace = |zone| fed("check --expire-after 336h --tgp 1h -", POLICY.replace("UTC", zone));
     pace("UTC").prints("about 10 nodes.");
     pace("Europe/Berlin").prints("about 10 nodes, and 8 when the");
 }
 
 #[test]
-fn a_node_that_anybody_deleted_and_whose_drain_hangs_is_named_with_its_pod() {
+fn a_node_that_anybody_deleted_and_whose_drain_hangs_is_reported_with_its_pod() {
     let server = without_jobs();
     let deleted = |ago| json!({"metadata": {"deletionTimestamp": now(&server) - ago}, "spec": {"terminationGracePeriod": null}});
     change(&server, &format!("{CLAIMS}/db-1"), deleted(TimeDelta::minutes(5)));

@@ -50,7 +50,7 @@ fn pass_with(cluster: &Server, address: &str, variables: &[(&str, &str)]) -> End
 }
 
 #[test]
-fn one_message_tells_a_window_of_all_pools_and_names_stay_text() {
+fn one_message_reports_a_window_of_all_pools_and_names_stay_text() {
     let cluster = after_a_window();
     let receiver = Server::start(|_, _| Some(Reply::Text("200", "ok".into())));
     for _ in 0..2 {
@@ -132,7 +132,7 @@ fn a_strict_receiver_gets_plain_messages_one_a_second() {
 }
 
 #[test]
-fn the_message_names_the_cluster_of_the_metrics_and_a_workload_that_is_not_back() {
+fn the_message_names_the_cluster_of_the_metrics_and_a_workload_that_has_not_recovered() {
     let cluster = after_a_window();
     let ago = |minutes| cluster.cluster.store(|store| store.now.unwrap()) - TimeDelta::minutes(minutes);
     let drain = json!({

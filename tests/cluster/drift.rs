@@ -123,7 +123,7 @@ async fn nodes_that_are_drifted_from_birth_stop_after_the_second() {
 /// The old node is on-demand, and the pool allows only spot now. A protected Pod holds the other pool's node.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
-async fn a_placeholder_follows_new_requirements_and_a_held_node_is_told() {
+async fn a_placeholder_follows_new_requirements_and_a_held_node_is_reported() {
     let passes = Passes::quick().await;
     let in_git = |name| {
         let disruption = json!({"consolidateAfter": "Never", "budgets": [stop(), {"nodes": "10%"}]});

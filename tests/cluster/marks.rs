@@ -107,7 +107,7 @@ async fn karpenter_replaces_marked_nodes_behind_our_budget() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
-async fn twelve_nodes_go_four_at_a_time_and_each_pod_moves_once() {
+async fn twelve_nodes_are_replaced_four_at_a_time_and_each_pod_moves_once() {
     let passes = Passes::start(Options::default()).await;
     let pools = ["marks", "placeholder"];
     for name in pools {

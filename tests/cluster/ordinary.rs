@@ -73,7 +73,7 @@ fn follow_init(passes: &Passes, opens: Time) {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
-async fn no_single_deployment_that_can_roll_out_has_a_gap_and_no_deploy_by_day_drains_a_node() {
+async fn no_single_deployment_that_can_roll_out_has_downtime_and_no_deploy_by_day_drains_a_node() {
     let (passes, rows) = (rollouts::start(Options::default()).await, rows());
     passes.apply(&Vec::from_iter(rows.iter().flat_map(Row::objects))).await;
     passes.wait_for("the Pods are created", async || passes.items("/api/v1/pods").await.len() > 100).await;

@@ -78,7 +78,7 @@ async fn nothing_starts_until_prometheus_answers_without_a_result() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
-async fn a_node_that_cannot_go_lifts_the_pause_for_no_other() {
+async fn a_node_that_cannot_be_replaced_lifts_the_pause_for_no_other() {
     let prometheus = Prometheus::alone(RULES).await.unwrap();
     let passes = Passes::quick().await.with(&["--prometheus", &prometheus.url()]);
     let pool = |life| pool("web").expire_after(life).termination_grace_period("24h").budget("0");

@@ -20,7 +20,7 @@ fn assert_smooth(name: &str, figures: &Figures) {
 /// A pool with one slot, and one that Karpenter replaces for drift, go beside it for as long.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
-async fn eighteen_nodes_go_six_at_a_time_and_no_pod_moves_twice_or_waits_for_a_node() {
+async fn eighteen_nodes_are_replaced_six_at_a_time_and_no_pod_moves_twice_or_waits_for_a_node() {
     let passes = start().await;
     let [several, one, drift] = [zoned("several"), zoned("one"), zoned("drift").budget("6")];
     tokio::join!(fill_evenly(&passes, &several, NODES), fill_evenly(&passes, &one, 9), fill_evenly(&passes, &drift, NODES));

@@ -50,7 +50,7 @@ fn agent(pool: &str) -> Value {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
-async fn two_healthy_replicas_never_go_together() {
+async fn two_healthy_replicas_are_never_drained_together() {
     let passes = start().await;
     futures::join!(launch_pair(&passes), launch(&passes, "marked", 2));
     passes.skip_the_first_node("marked").await;
@@ -88,7 +88,7 @@ async fn two_healthy_replicas_are_never_drained_together_with_a_pass_a_minute_th
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn two_replicas_that_stood_apart_keep_a_ready_pod_through_two_rounds() {
+async fn two_replicas_that_were_spread_keep_a_ready_pod_through_two_rounds() {
     let passes = Passes::start(Options { pod_ready_delay: Duration::from_secs(2), ..Options::default() }).await;
     // A replacement keeps its zone, so only in one zone could they meet.
     let zone = json!({"key": "topology.kubernetes.io/zone", "operator": "In", "values": ["test-zone-a"]});

@@ -31,7 +31,7 @@ fn a_freeze_of_all_pools_stops_starts_and_drains_until_it_is_ended() {
 }
 
 #[test]
-fn a_freeze_that_is_removed_before_its_time_is_told_once() {
+fn a_freeze_that_is_removed_before_its_time_is_reported_once() {
     let cluster = Recorded::now(VERSIONS[1]);
     for line in ["freeze failed --for 1m --yes", "freeze asked --yes", "run", "unfreeze asked --yes"] {
         cluster.ok(line);
@@ -58,7 +58,7 @@ fn a_pass_that_comes_late_says_so() {
 }
 
 #[test]
-fn refused_events_are_told_until_the_permission_is_back() {
+fn refused_events_are_reported_until_the_permission_is_back() {
     let cluster = Recorded::now(VERSIONS[1]);
     cluster.ok("run");
     // The first pass below has one Event to write, the others have none.

@@ -57,7 +57,7 @@ fn rotations_go_on_to_their_end_and_leave_no_mark() {
 }
 
 #[test]
-fn marks_moved_workloads_rollouts_histories_and_a_window_for_once_are_taken_up() {
+fn marks_moved_workloads_rollouts_histories_and_a_one_off_window_are_taken_up() {
     let cluster = Recorded::now(LATER);
     let log = cluster.ok("run --rollouts").log;
     assert!(!log.contains("can't be read") && !cluster.drains("rolling"), "{log}");

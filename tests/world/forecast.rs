@@ -61,7 +61,7 @@ async fn forecast(cluster: &FaultyCluster, scenario: &Scenario) -> Vec<Node> {
 }
 
 #[test]
-fn twenty_nodes_go_on_the_days_that_were_foretold() {
+fn twenty_nodes_are_replaced_on_the_days_that_were_predicted() {
     let mut scenario = Scenario { pools: vec![fleet()], ..Scenario::quiet() };
     scenario.policy["minRotationChances"] = json!(3);
     scenario.policy["surge"] = json!({"cooldownAfter": "30m", "provisioningEstimate": "2m", "drainEstimate": "3m"});

@@ -83,7 +83,7 @@ fn a_night_is_recorded_once_whatever_meets_each_write() {
 }
 
 #[test]
-fn time_without_passes_is_a_gap_and_its_nodes_are_not_counted_as_seen() {
+fn missed_passes_are_recorded_and_their_nodes_are_not_counted_as_seen() {
     let (cluster, digests) = play(&night(), None, (0..2).chain(40..42));
     let (jobs, totals) = stored(&cluster, "jobs");
     assert_eq!(jobs.gaps, [Gap { from: minute(1), to: minute(40) }]);
@@ -92,7 +92,7 @@ fn time_without_passes_is_a_gap_and_its_nodes_are_not_counted_as_seen() {
 }
 
 #[test]
-fn a_node_that_goes_before_its_deadline_has_not_expired() {
+fn a_node_that_is_replaced_before_its_deadline_has_not_expired() {
     let cluster = FaultyCluster::new(&night(), None);
     cluster.pass();
     cluster.world.borrow_mut().delete_claim("jobs-1");

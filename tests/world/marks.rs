@@ -45,7 +45,7 @@ fn slow_launches(scenario: &mut Scenario) {
 }
 
 #[test]
-fn one_node_goes_first_then_many_and_each_pod_moves_once() {
+fn one_node_is_replaced_first_then_many_and_each_pod_moves_once() {
     let night = Night::new(12, &by_karpenter(4), without_grace);
     let mut most = [0, 0];
     night.each_minute("04:05", || {
@@ -183,7 +183,7 @@ fn a_mark_without_a_record_gets_the_hash_that_karpenter_expects() {
 }
 
 #[test]
-fn a_node_that_becomes_held_loses_its_mark_and_goes_by_placeholder_at_its_last_chance() {
+fn a_node_that_becomes_held_loses_its_mark_and_is_replaced_by_placeholder_at_its_last_chance() {
     let night = Night::new(8, &by_karpenter(4), |scenario| {
         scenario.model.register = 200..=200;
         scenario.pools[0].workloads[0].max_unavailable = None;
@@ -200,7 +200,7 @@ fn a_node_that_becomes_held_loses_its_mark_and_goes_by_placeholder_at_its_last_c
 }
 
 #[test]
-fn a_node_that_goes_for_another_reason_is_no_success() {
+fn a_node_that_is_replaced_for_another_reason_is_no_success() {
     let night = with_waiting_marks();
     let claim = night.waiting().remove(0);
     night.pool().delete_claim(&claim);
@@ -215,7 +215,7 @@ fn a_node_that_goes_for_another_reason_is_no_success() {
 }
 
 #[test]
-fn a_node_that_karpenter_leaves_alone_is_named_and_the_next_gets_its_turn() {
+fn a_node_that_karpenter_leaves_alone_is_reported_and_the_next_gets_its_turn() {
     let night = Night::new(2, &by_karpenter(4), |scenario| scenario.pools[0].pool.spec.limits = Some([("cpu".into(), json!(1))].into()));
     night.until("02:20");
     assert!(night.told("DisruptionBlocked", "web-0: no instance is to be had") > 0);
@@ -225,7 +225,7 @@ fn a_node_that_karpenter_leaves_alone_is_named_and_the_next_gets_its_turn() {
 }
 
 #[test]
-fn a_hung_drain_that_uses_up_the_budget_is_named() {
+fn a_hung_drain_that_uses_up_the_budget_is_reported() {
     let night =
         Night::new(3, &by_karpenter(1), |scenario| (scenario.pools[0].pool.spec.disruption, scenario.model.drain) = (Value::Null, 3000));
     night.pool().delete_claim("web-2");
@@ -243,7 +243,7 @@ fn a_node_at_its_last_chance_does_not_queue_behind_older_drift() {
 }
 
 #[test]
-fn an_empty_node_that_karpenter_skipped_goes_by_placeholder() {
+fn an_empty_node_that_karpenter_skipped_is_replaced_by_placeholder() {
     let night =
         Night::new(2, &by_karpenter(4), |scenario| (scenario.pools[0].workloads, scenario.model.consolidate_after) = (Vec::new(), None));
     night.pool().annotate(Kind::NodeClaim, "web-0", keys::STATE, Some("failed"));

@@ -84,7 +84,7 @@ impl Night {
 }
 
 #[test]
-fn eighteen_nodes_go_six_at_a_time_and_each_pod_moves_once() {
+fn eighteen_nodes_are_replaced_six_at_a_time_and_each_pod_moves_once() {
     let night = night(&surge(6), |_| ());
     assert_eq!(night.most_in_flight_until("02:08"), 1, "the first node goes alone");
     assert_eq!(night.most_in_flight_until("03:00"), 6);
@@ -120,7 +120,7 @@ fn a_pool_with_one_slot_has_no_new_annotation() {
 }
 
 #[test]
-fn a_share_is_taken_of_the_pool_without_its_replacements() {
+fn a_percentage_is_taken_of_the_pool_without_its_replacements() {
     assert_eq!(night(&surge("16%"), |_| ()).most_in_flight_until("03:00"), 3);
 }
 

@@ -74,7 +74,7 @@ async fn each_node_gets_one_replacement_of_the_right_kind() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
-async fn six_nodes_go_three_at_a_time_and_no_pod_waits() {
+async fn six_nodes_are_replaced_three_at_a_time_and_no_pod_waits() {
     let cloud = &Cloud::start().await;
     let story = async {
         let fleet = cloud.fleet("several", &["m6a.large"], ON_DEMAND).await;

@@ -63,7 +63,7 @@ fn rights() -> Vec<Right> {
             }
         }
     }
-    // Passes can do without these: `doomed.rs` and `services.rs` try them.
+    // Passes can do without these: `doomed.rs` and `workloads.rs` try them.
     rights.retain(|right| !right.resource.starts_with("persistentvolume") && right.group != "apps");
     rights
 }

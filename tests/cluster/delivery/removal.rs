@@ -123,7 +123,7 @@ async fn the_script_removes_marks_taints_and_budgets() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
-async fn pools_that_would_never_get_a_new_ami_are_named_with_a_command_that_works() {
+async fn pools_that_would_never_get_a_new_ami_are_reported_with_a_command_that_works() {
     let passes = Passes::quick().await;
     let closed = json!({"nodes": "0", "reasons": ["Drifted"]});
     let by_day = json!({"nodes": "0", "reasons": ["Drifted"], "schedule": "0 8 * * 1-5", "duration": "10h"});

@@ -12,7 +12,7 @@ use crate::{
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
-async fn nodes_that_karpenter_cannot_replace_back_off_and_the_others_go() {
+async fn nodes_that_karpenter_cannot_replace_back_off_and_the_others_are_replaced() {
     let passes = Passes::quick().await;
     passes.launch(&pool("web"), &large("web", 3)).await;
     let oldest: Vec<String> = passes.claims("web").await.iter().map(name).collect();
@@ -36,7 +36,7 @@ async fn nodes_that_karpenter_cannot_replace_back_off_and_the_others_go() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make verify"]
-async fn a_pool_whose_budget_an_unready_node_uses_up_goes_by_placeholder() {
+async fn a_pool_whose_budget_an_unready_node_uses_up_uses_placeholders() {
     let passes = Passes::quick().await;
     passes.launch(&pool("web"), &large("web", 3).without_budget()).await;
     let lost = passes.node(&name(&passes.claims("web").await[0])).await;

@@ -33,7 +33,7 @@ fn a_node_that_is_not_ready_uses_up_the_default_budget() {
 }
 
 #[test]
-fn a_share_counts_the_replacement_of_a_node_that_drains() {
+fn a_percentage_counts_the_replacement_of_a_node_that_drains() {
     let night = unchanged(10, |scenario| {
         fill(scenario);
         scenario.pools[0].pool.spec.disruption = Value::Null;
@@ -44,7 +44,7 @@ fn a_share_counts_the_replacement_of_a_node_that_drains() {
 }
 
 #[test]
-fn a_node_stays_if_its_pod_selects_a_label_that_no_new_node_has() {
+fn a_node_is_not_replaced_if_its_pod_selects_a_label_that_no_new_node_has() {
     let night = unchanged(3, |scenario| pin_the_oldest(&mut scenario.pools[0], 1));
     assert_eq!(after_drift(night).old_claims(), ["web-0"]);
 }

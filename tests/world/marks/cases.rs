@@ -51,7 +51,7 @@ fn another_node_is_the_first_if_the_first_hangs_in_its_drain() {
 }
 
 #[test]
-fn a_node_that_is_not_ready_and_uses_up_the_budget_is_named_and_the_pool_goes_by_placeholder() {
+fn a_node_that_is_not_ready_and_uses_up_the_budget_is_reported_and_the_pool_uses_placeholders() {
     let night = Night::new(5, &by_karpenter(1), |scenario| {
         scenario.pools[0].pool.spec.disruption = Value::Null;
         scenario.pools[0].nodes[4].created = begin();

@@ -75,7 +75,7 @@ fn tenant(scenario: &mut Scenario, name: &str, nodes: &[usize]) {
 }
 
 #[test]
-fn a_bad_ami_takes_one_pod_of_four_and_is_told() {
+fn a_bad_ami_takes_one_pod_of_four_and_is_reported() {
     for way in WAYS {
         let night = night(way, 4, 4, bad_image);
         night.until("04:05");
@@ -155,7 +155,7 @@ fn a_wide_workload_does_not_slow_a_large_pool() {
 }
 
 #[test]
-fn a_workload_that_never_comes_back_holds_only_its_own_nodes() {
+fn a_workload_that_never_recovers_holds_only_its_own_nodes() {
     for way in WAYS {
         let night = night(way, 20, 4, |scenario| {
             fill(scenario);

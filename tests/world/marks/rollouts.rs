@@ -107,7 +107,7 @@ fn gaps(night: &Night, until: &str) -> BTreeSet<usize> {
 }
 
 #[test]
-fn in_a_labelled_namespace_only_deployments_that_opted_out_have_a_gap() {
+fn in_a_labelled_namespace_only_deployments_that_opted_out_have_downtime() {
     let mut seen = [0; 2];
     for seed in (0..200).step_by(control_plane::one_in(20)) {
         let rng = &mut Pcg64Mcg::seed_from_u64(seed);
@@ -136,7 +136,7 @@ fn in_a_labelled_namespace_only_deployments_that_opted_out_have_a_gap() {
 }
 
 #[test]
-fn if_one_rollout_of_ten_fails_its_pod_stays_the_nine_move_once_and_the_other_nodes_go() {
+fn if_one_rollout_of_ten_fails_its_pod_stays_the_nine_move_once_and_the_other_nodes_are_replaced() {
     for node in (0..3).step_by(control_plane::one_in(3)) {
         let never_ready = WorkloadSpec { ready_after: 1_000_000..=1_000_000, ..small() };
         let ten = [never_ready].into_iter().chain(vec![small(); 9]).map(|workload| (node, workload));

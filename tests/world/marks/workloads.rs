@@ -69,7 +69,7 @@ fn pods_that_are_not_created_again_stop_the_drains_also_in_the_next_night() {
 }
 
 #[test]
-fn a_pod_that_ends_with_its_instance_does_not_count_as_back() {
+fn a_pod_that_ends_with_its_instance_does_not_count_as_recovered() {
     for policy in [json!({"surge": {"cooldownAfter": "0s"}}), by_karpenter(2)] {
         let night = Night::new(2, &policy, |scenario| {
             fill(scenario);
@@ -157,7 +157,7 @@ fn pods_that_leave_one_by_one_each_have_their_own_time() {
 }
 
 #[test]
-fn a_drain_that_ends_by_force_is_foretold_told_and_counted_once() {
+fn a_drain_that_ends_by_force_is_predicted_reported_and_counted_once() {
     let forced = |grace: &str| {
         let night = Night::new(1, &by_placeholder(), |scenario| {
             scenario.config.history = Some(Recording { last_look: None });
@@ -199,7 +199,7 @@ fn a_workload_without_a_ready_pod_is_reported_at_once_if_its_drain_was_forced() 
 
 #[test]
 #[ignore = "make verify"]
-fn fifty_deployments_that_were_ill_before_make_no_node_expire() {
+fn fifty_deployments_that_were_unhealthy_before_make_no_node_expire() {
     for policy in [json!({}), json!({"surge": {"by": "Karpenter", "atOnce": 4, "cooldownAfter": null}})] {
         let mut scenario = Scenario { pools: vec![pool("web", 10, "336h", Some("1h"), 0)], ..Scenario::quiet() };
         json_patch::merge(&mut scenario.policy, &policy);

@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn every_broken_value_is_told_with_what_becomes_of_it() {
+fn every_broken_value_is_reported_with_what_becomes_of_it() {
     let (far, future, no_time) = ("2036-01-01T00:00:00Z", "it lies in the future", "it is not an RFC 3339 time");
     let mut fleet = due().anchored("gone");
     let mut expected = check(&fleet);

@@ -92,7 +92,7 @@ fn the_next_rotation_tries_the_original_capacity_type_first() {
 }
 
 #[test]
-fn a_finding_tells_where_the_default_keeps_nodes_on_demand() {
+fn a_finding_reports_where_the_default_keeps_nodes_on_demand() {
     let is_told = |fleet: Fleet| check(&fleet).contains("DearerCapacityKept");
     let kept = || allowing(paid(due(), "a", "on-demand"), &["spot", "on-demand"]);
     assert!(is_told(kept()));

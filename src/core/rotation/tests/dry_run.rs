@@ -49,7 +49,7 @@ fn the_twentieth_candidate_gets_its_turn_in_the_same_pass() {
 }
 
 #[test]
-fn a_refused_write_gives_the_turn_to_the_next_and_is_told_with_the_servers_words() {
+fn a_refused_write_gives_the_turn_to_the_next_and_is_reported_with_the_servers_words() {
     for (kind, name, reason, write) in [
         ("stamp", "a", "SurgeRefused", "NodeClaim a: pending, with the start of the attempt"),
         ("hold", "node-a", "SurgeRefused", "Node node-a: protect from voluntary disruption, and cordon unless it is cordoned"),
@@ -69,7 +69,7 @@ fn a_refused_write_gives_the_turn_to_the_next_and_is_told_with_the_servers_words
 }
 
 #[test]
-fn the_next_candidate_has_its_own_way_back() {
+fn a_refused_candidate_does_not_change_the_start_of_the_next_one() {
     let config = Config { rehearse: true, ..config() };
     let start = |fleet: &Fleet| decided(fleet, &config).steps.remove("web").unwrap().start.unwrap();
     let mut fleet = four();
@@ -78,7 +78,7 @@ fn the_next_candidate_has_its_own_way_back() {
 }
 
 #[test]
-fn what_cannot_be_told_goes_on() {
+fn a_rotation_starts_if_its_dry_runs_are_inconclusive() {
     let mut fleet = four();
     for (kind, name) in [("stamp", "a"), ("hold", "node-a"), ("create", "noderotation-surge-a"), ("delete", "a")] {
         fleet.answers.insert((kind, name.into()), Answer::Unknown("dry run is not supported".into()));
@@ -87,7 +87,7 @@ fn what_cannot_be_told_goes_on() {
 }
 
 #[test]
-fn a_placeholder_that_would_be_changed_is_told_with_both_numbers() {
+fn a_placeholder_that_would_be_changed_is_reported_with_both_numbers() {
     let returning = |pod: &Value| {
         let answer = Answer::Agreed { after: Some(Box::new(Fresh::Pod(typed(pod)))) };
         rehearsed(&Fleet { answers: [(("create", "noderotation-surge-a".into()), answer)].into(), ..four() })

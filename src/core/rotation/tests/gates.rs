@@ -86,7 +86,7 @@ fn a_pool_that_is_being_deleted() {
 }
 
 #[test]
-fn all_reasons_are_told_none_hides_another() {
+fn all_reasons_are_reported_none_hides_another() {
     let fleet = due()
         .note(keys::FREEZE, "2026-12-03T00:00:00Z")
         .note(keys::LAST_ROTATION_AT, ago(mins(-179)))

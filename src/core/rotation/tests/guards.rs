@@ -55,7 +55,7 @@ fn no_room_is_ordered_for_needs_that_nobody_has() {
 }
 
 #[test]
-fn a_pod_that_stops_slowly_is_told_and_holds_its_node_while_it_stops() {
+fn a_pod_that_stops_slowly_is_reported_and_holds_its_node_while_it_stops() {
     let slow = app(two(), json!({"spec": {"terminationGracePeriodSeconds": 43200}}));
     assert_tells(&slow, &[A, "PodGraceTooLong", "terminationGracePeriod 1h", "shop/app-a (12h)"]);
     let stopping = json!({"metadata": {"deletionTimestamp": ago(hours(-10)), "deletionGracePeriodSeconds": 43200}});

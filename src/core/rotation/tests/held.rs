@@ -8,7 +8,7 @@ fn held() -> Fleet {
 }
 
 #[test]
-fn a_held_node_lets_the_others_go_first_and_is_named() {
+fn a_held_node_lets_the_others_go_first_and_is_reported() {
     let words = "NodeHeld on NodePool web (a): The node of NodeClaim a can't be drained now: Pod shop/app-a: PodDisruptionBudget app allows \
                  no disruption (1 healthy, 1 wanted). Other nodes go first; it is replaced from ";
     assert_tells(&held(), &["web: start: starts the rotation of NodeClaim b on Node node-b", words]);
@@ -83,7 +83,7 @@ fn a_host_that_cannot_take_the_pods_gets_a_larger_successor() {
 }
 
 #[test]
-fn a_startup_taint_that_the_pool_does_not_list_is_named() {
+fn a_startup_taint_that_the_pool_does_not_list_is_reported() {
     let taint = json!([{"key": "cni.example.com/starting", "effect": "NoSchedule"}]);
     let fleet = placed(|pod| pod).host("b", |claim| claim).change(Kind::Node, "node-b", |node| node.spec("taints", taint.clone()));
     assert_tells(

@@ -100,7 +100,7 @@ fn each_day_is_a_window_if_they_never_close() {
 }
 
 #[test]
-fn a_broken_history_begins_anew_with_a_warning() {
+fn a_broken_history_begins_again_with_a_warning() {
     for broken in ["{", r#"{"policy":"","since":"2026-12-02T03:00:00Z","held":["a\nb"]}"#] {
         let entry = step(&fleet().note(keys::HISTORY, broken)).history.unwrap();
         assert_eq!((entry.write.is_some(), entry.events[0].reason), (true, "StateUnreadable"));
@@ -138,7 +138,7 @@ fn a_deadline_from_a_backup_is_no_expiry() {
 }
 
 #[test]
-fn a_marked_node_that_went_while_no_pass_ran_is_no_expiry() {
+fn a_marked_node_that_was_replaced_while_no_pass_ran_is_no_expiry() {
     let gone = marks::by_karpenter().recorded("gone", json!({"at": ago(mins(20)), "deadline": ago(mins(1))}));
     let expired = |pause| {
         let config = Config { history: Some(Recording { last_look: Some(now() - pause) }), ..config() };

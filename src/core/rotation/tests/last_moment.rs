@@ -15,7 +15,7 @@ fn out_of_time(fleet: Fleet) -> Fleet {
 }
 
 #[test]
-fn a_node_that_cannot_go_lifts_no_safeguard_for_the_others() {
+fn a_node_that_cannot_be_replaced_lifts_no_safeguard_for_the_others() {
     let drifted = |claim: Object| claim.age(days(1)).drifted_since(hours(1));
     let stuck = troubles::add(out_of_time(due()), FitsNoNewNode).setting("replaceDrifted", json!(true)).host("b", drifted);
     assert_eq!(starts(&stuck), "placeholder b");
@@ -25,7 +25,7 @@ fn a_node_that_cannot_go_lifts_no_safeguard_for_the_others() {
 }
 
 #[test]
-fn nodes_that_cannot_go_do_not_use_up_the_time_of_one_that_can() {
+fn nodes_that_cannot_be_replaced_do_not_use_up_the_time_of_one_that_can() {
     let beside = |grace: Value| {
         let protected = |fleet: Fleet, index: usize| {
             let fleet =
@@ -82,7 +82,7 @@ fn a_long_grace_period_leaves_the_nodes_their_last_windows() {
 }
 
 #[test]
-fn a_hold_that_yields_is_named_at_the_drain() {
+fn an_overridden_hold_is_reported_at_the_drain() {
     let ill = troubles::add(surged(mins(5)), WorkloadDown);
     assert_tells(&out_of_time(ill.clone()), &["delete claim a", "Warning SafeguardYielded", "shop/db would have 0 of 2 Pods left"]);
     assert_tells(&ill.old_claim(|claim| claim.note(keys::ROTATE_REQUESTED, ago(mins(1)))), &["SafeguardYielded", "it was asked for"]);

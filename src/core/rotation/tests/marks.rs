@@ -114,7 +114,7 @@ fn taints(fleet: &Fleet) -> [usize; 2] {
 }
 
 #[test]
-fn one_node_goes_first_then_as_many_as_the_strictest_limit_allows() {
+fn one_node_is_replaced_first_then_as_many_as_the_strictest_limit_allows() {
     let fleet = by_karpenter().with("a b c d");
     assert_snapshot!(check(&fleet));
     assert_eq!(starts(&fleet.clone().proven()), "a b c");
@@ -173,7 +173,7 @@ fn if_the_first_node_hangs_in_its_drain_another_is_the_first() {
 }
 
 #[test]
-fn if_other_nodes_use_up_the_budgets_for_long_the_pool_goes_by_placeholder() {
+fn if_other_nodes_use_up_the_budgets_for_long_the_pool_uses_placeholders() {
     let fleet = by_karpenter().with("a").budget("10%").host("b", |claim| claim);
     let unready = fleet.clone().change(Kind::Node, "node-b", |node| node.condition("Ready", "Unknown"));
     assert_eq!([&fleet, &unready, &unready.clone().budget("2")].map(starts), ["a", "placeholder a", "a"]);
@@ -324,7 +324,7 @@ fn a_mark_and_a_record_each_go_alone_after_a_change_to_the_placeholder() {
 }
 
 #[test]
-fn drifted_nodes_are_recorded_in_a_pool_that_goes_by_placeholder() {
+fn drifted_nodes_are_recorded_in_a_pool_that_uses_placeholders() {
     assert_tells(&fleet().setting("driftInWindows", json!(true)).host("x", Object::drifted), &["record 1 NodeClaims"]);
 }
 

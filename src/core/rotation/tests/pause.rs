@@ -21,7 +21,7 @@ fn failing(fleet: Fleet) -> Fleet {
 }
 
 #[test]
-fn a_result_or_a_failure_stops_a_start_and_is_told() {
+fn a_result_or_a_failure_stops_a_start_and_is_reported() {
     assert_eq!(action(&seeing(due(), QueryResult::Empty)), STARTS);
     assert_tells(&firing(due()), &["no start (paused): pauseWhile finds 2 series (Outage)", "Normal PausedByQuery"]);
     assert_tells(&failing(due()), &["no start (query-failed): pauseWhile can't be evaluated: no answer", "Warning QueryFailed"]);
@@ -47,7 +47,7 @@ fn the_budget_for_drift_stays_closed() {
 }
 
 #[test]
-fn drifted_nodes_that_go_by_placeholder_wait_too() {
+fn drifted_nodes_that_are_replaced_by_placeholder_wait_too() {
     let fleet = fleet().setting("replaceDrifted", json!(true)).host("x", Object::drifted);
     assert_tells(&firing(fleet), &["no start (paused)"]);
 }
@@ -68,7 +68,7 @@ fn prometheus_is_asked_only_if_something_could_start() {
 }
 
 #[test]
-fn the_gate_yields_only_when_the_time_that_is_left_is_just_enough() {
+fn the_gate_is_overridden_only_when_the_time_that_is_left_is_just_enough() {
     // It expires on Friday, and the next window is on Saturday.
     let one_chance = || fleet().claim("a", |claim| claim.age(days(12)));
     let always = json!([{"timezone": "UTC", "days": ["Mon-Sun"], "start": "00:00", "end": "24:00"}]);

@@ -112,7 +112,7 @@ fn a_node_that_is_on_its_way_is_no_warning() {
 }
 
 #[test]
-fn a_placeholder_that_karpenter_cannot_or_will_not_place_is_told() {
+fn a_placeholder_that_karpenter_cannot_or_will_not_place_is_reported() {
     let scheduler = ("default-scheduler", "FailedScheduling", "0/4 nodes are available.");
     assert_snapshot!(unbound(secs(5), &[scheduler, ("karpenter", "FailedScheduling", "no instance type fits")]), @"
     web: await-surge: The placeholder noderotation-surge-a has no Node yet. karpenter: no instance type fits; default-scheduler: 0/4 nodes are available.
@@ -149,7 +149,7 @@ fn a_placeholder_on_a_node_that_is_due_makes_way_for_one_as_large_as_a_node() {
 }
 
 #[test]
-fn a_bound_placeholder_that_does_not_run_is_told_with_the_reason_and_its_claim_noted() {
+fn a_bound_placeholder_that_does_not_run_is_reported_with_the_reason_and_its_claim_noted() {
     let pulling = json!([{"name": "pause", "image": "pause", "state": {"waiting": {"reason": "ErrImagePull", "message": "no such host"}}}]);
     let fleet = placed(|pod| pod.on("node-b").status("containerStatuses", pulling));
     assert_snapshot!(check(&fleet.host("b", |claim| claim)), @r"
@@ -210,7 +210,7 @@ fn a_node_that_was_there_before_may_take_the_placeholder_too() {
 }
 
 #[test]
-fn a_start_that_cannot_be_used_is_stamped_anew() {
+fn a_start_that_cannot_be_used_is_stamped_again() {
     for stamp in ["yesterday", "2026-12-02T03:00:01Z", ""] {
         let fleet = fleet().awaiting(mins(5)).old_claim(|claim| claim.note(keys::STARTED_AT, stamp));
         assert!(check(&fleet).contains("web: await-surge: its placeholder is created"), "{stamp:?}");
@@ -226,7 +226,7 @@ fn the_start_of_an_earlier_attempt_does_not_end_this_one() {
 }
 
 #[test]
-fn a_node_that_is_gone_waits_for_the_timeout_and_is_told() {
+fn a_node_that_is_gone_waits_for_the_timeout_and_is_reported() {
     let fleet = fleet().awaiting(mins(5)).without(Kind::Node, "node-a");
     assert_snapshot!(check(&fleet), @"
     asks nodes of web
@@ -242,7 +242,7 @@ fn a_node_that_is_gone_waits_for_the_timeout_and_is_told() {
 }
 
 #[test]
-fn a_surge_whose_claim_does_not_name_its_node_yet_is_told_by_the_nodes_age() {
+fn a_surge_whose_claim_does_not_name_its_node_yet_is_recognized_by_the_nodes_age() {
     let path = |age: TimeDelta| {
         let fleet =
             surged(mins(5)).host("b", |claim| claim.status("nodeName", Value::Null)).change(Kind::Node, "node-b", |node| node.age(age));

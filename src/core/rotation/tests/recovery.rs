@@ -87,14 +87,14 @@ fn the_workloads_of_a_node_are_counted_before_its_deletion() {
 }
 
 #[test]
-fn they_are_counted_anew_until_karpenter_drains_the_node() {
+fn they_are_counted_again_until_karpenter_drains_the_node() {
     let drained = json!({"since": ago(mins(2)), "workloads": [[["shop", "StatefulSet", "db", [1, ""]], 1]]});
     let counted = launching(mins(2)).serving("node-a").note(keys::MOVED, json!({"drains": {"a": drained}}).to_string());
     assert_eq!([counted.clone(), counted.serving("node-a")].map(|fleet| check(&fleet).contains(keys::MOVED)), [false, true]);
 }
 
 #[test]
-fn the_next_node_waits_until_the_pods_are_back_or_their_time_is_over() {
+fn the_next_node_waits_until_the_pods_have_recovered_or_their_time_is_over() {
     let after = |entry| due().unready("node-x", mins(3)).drained("web", 1, entry);
     let is_over = due().unready("node-x", mins(10)).drained("web", 1, json!({"ended": ago(mins(10))}));
     assert_tells(&after(just_gone()), &["no start (settling): StatefulSet shop/db is not back", "0 of 1 Pods are Ready", "on Node node-x"]);
@@ -110,7 +110,7 @@ fn a_scale_down_and_a_pod_that_was_unready_before_are_not_waited_for() {
 }
 
 #[test]
-fn a_workload_whose_pods_cannot_be_read_is_not_called_back() {
+fn a_workload_whose_pods_cannot_be_read_is_not_reported_as_recovered() {
     let mut fleet = due().drained("web", 1, just_gone());
     fleet.failing.insert(Need::PodsOf(typed(&json!(["shop", "StatefulSet", "db", [1, ""]]))), "HTTP 500".into());
     assert_tells(&fleet, &["no start (settling)", "HTTP 500"]);
@@ -168,7 +168,7 @@ fn a_drifted_node_is_kept_from_karpenter_before_the_budget_opens() {
 }
 
 #[test]
-fn nodes_go_together_only_if_their_budget_allows_all_their_pods() {
+fn nodes_are_replaced_together_only_if_their_budget_allows_all_their_pods() {
     let fleet = by_karpenter().proven();
     let fleet = ["a", "b", "c"].into_iter().fold(fleet, |fleet, name| fleet.hashed(name, |claim| claim));
     let sharing = fleet.serving("node-a").serving("node-b").mostly_elsewhere();
@@ -196,7 +196,7 @@ fn of_two_pools_under_one_tight_budget_the_more_urgent_starts() {
 }
 
 #[test]
-fn a_record_that_cannot_be_read_is_told_and_stops_nothing() {
+fn a_record_that_cannot_be_read_is_reported_and_stops_nothing() {
     assert_tells(&due().note(keys::MOVED, "{"), &["StateUnreadable", "web: start:"]);
 }
 

@@ -53,7 +53,7 @@ fn only_a_new_and_empty_node_of_the_placeholder_is_reaped() {
 }
 
 #[test]
-fn a_full_reservation_is_named() {
+fn a_full_reservation_is_reported() {
     let reserved = requiring(&[term(keys::CAPACITY_TYPE_LABEL, "In", &["reserved"])]);
     let fleet = timed_out().placeholder("a", |pod| pod.spec("affinity", reserved));
     assert_tells(&fleet, &["the placeholder has no node yet. A full capacity reservation has no room for a replacement"]);

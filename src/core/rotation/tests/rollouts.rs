@@ -81,7 +81,7 @@ fn the_node_drains_when_its_pod_has_left_and_the_replacement_is_still_there() {
 }
 
 #[test]
-fn each_obstacle_is_told_to_the_owner_and_the_budget_holds_again() {
+fn each_obstacle_is_reported_to_the_owner_and_the_budget_holds_again() {
     let strategy = |update: Value| json!({"spec": {"strategy": {"rollingUpdate": update}}});
     let pod = |spec: Value| json!({"spec": {"template": {"spec": spec}}});
     let apart = json!({"requiredDuringSchedulingIgnoredDuringExecution": [{"topologyKey": keys::ZONE_LABEL}]});
@@ -152,7 +152,7 @@ fn the_node_waits_for_the_deploy_of_the_owner_and_for_an_api_server_that_refuses
 }
 
 #[test]
-fn a_template_that_is_reverted_is_named_and_a_pod_that_stops_slowly_is_no_failure() {
+fn a_template_that_is_reverted_is_reported_and_a_pod_that_stops_slowly_is_no_failure() {
     let tried_twice = |since| {
         let record = json!({"since": ago(since), "node": "node-b", "deployments": ["shop/a"], "tries": 2});
         recorded(since).old_claim(|claim| claim.note(keys::ROLLOUTS, record.to_string()))
@@ -199,7 +199,7 @@ fn a_rollback_leaves_a_template_alone_that_its_owner_has_changed() {
 }
 
 #[test]
-fn with_marks_such_a_node_goes_by_placeholder_as_long_as_its_last_window_has_the_time() {
+fn with_marks_such_a_node_is_replaced_by_placeholder_as_long_as_its_last_window_has_the_time() {
     let pool = |age, count: usize| {
         let names = (0..count).map(|index| format!("n{index:02}"));
         names.fold(by_karpenter().proven(), |fleet, name| fleet.hashed(&name, |claim| claim.age(age)).opting_in(&name))
@@ -211,7 +211,7 @@ fn with_marks_such_a_node_goes_by_placeholder_as_long_as_its_last_window_has_the
 }
 
 #[test]
-fn people_who_ask_learn_which_workloads_will_have_a_gap() {
+fn people_who_ask_learn_which_workloads_will_have_downtime() {
     let gaps = |fleet: &Fleet, look_ahead| {
         let config = Config { look_ahead, ..config() };
         let step = decided(fleet, &config).steps.remove("web").unwrap();
@@ -233,7 +233,7 @@ fn no_downtime_is_expected_while_another_replica_is_moving() {
 }
 
 #[test]
-fn no_gap_is_expected_of_a_workload_whose_budget_keeps_a_pod() {
+fn no_downtime_is_expected_of_a_workload_whose_budget_keeps_a_pod() {
     let is_named = |replicas, labels: Value, expected: u32, desired: u32| {
         let mut fleet = Fleet { rollouts: false, ..due().opting_in("a").replicated("a", replicas) };
         let status = json!({"currentHealthy": expected, "desiredHealthy": desired, "disruptionsAllowed": 1, "expectedPods": expected});

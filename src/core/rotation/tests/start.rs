@@ -25,7 +25,7 @@ fn a_failed_claim_past_its_backoff_starts_again_and_keeps_its_pause() {
 }
 
 #[test]
-fn no_headroom_no_start_and_the_numbers_are_told() {
+fn no_headroom_no_start_and_the_numbers_are_reported() {
     let limited =
         |cpu: &str| due().patch(Kind::NodePool, "web", json!({"spec": {"limits": {"cpu": cpu}}, "status": {"resources": {"cpu": "4"}}}));
     assert_snapshot!(check(&limited("4500m")), @"
@@ -40,7 +40,7 @@ fn no_headroom_no_start_and_the_numbers_are_told() {
 }
 
 #[test]
-fn the_clamp_is_told_with_the_start() {
+fn the_clamp_is_reported_with_the_start() {
     let fleet = due().old_claim(|claim| claim.status("allocatable", json!({"cpu": "900m"})));
     let told = "\n  ! Normal SurgeClamped on NodeClaim a (cpu): cpu: the Pods request 1, Karpenter plans with 900m beside the DaemonSets: \
                 the placeholder requests that much";
@@ -82,7 +82,7 @@ fn a_fact_that_cannot_be_read_fails_the_pool_alone() {
 }
 
 #[test]
-fn a_claim_that_lives_no_longer_than_its_lead_is_told_and_due_at_once() {
+fn a_claim_that_lives_no_longer_than_its_lead_is_reported_and_due_at_once() {
     let fleet = due().with_derived_age().old_claim(|claim| claim.age(hours(1)).spec("expireAfter", json!("168h")));
     let start = check(&due()).replace("144h, deadline 2026-12-10T03", "1h, deadline 2026-12-09T02");
     assert_tells(

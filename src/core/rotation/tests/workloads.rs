@@ -115,7 +115,7 @@ fn the_wait_for_a_workload_until_ready_timeout_is_no_failure() {
 }
 
 #[test]
-fn a_workload_that_was_ill_before_yields_at_the_last_moment_and_one_that_we_harmed_never() {
+fn the_hold_of_a_workload_is_overridden_at_the_last_moment_only_if_it_was_unhealthy_before_the_drains() {
     let ill = |age| with_pods(due().old_claim(|claim| claim.age(age)), 0, 1);
     assert_eq!([days(13), LAST_MOMENT].map(|age| starts(&ill(age))), ["", "placeholder a"]);
     let harmed = ill(LAST_MOMENT).in_doubt("web", hours(30));
@@ -124,7 +124,7 @@ fn a_workload_that_was_ill_before_yields_at_the_last_moment_and_one_that_we_harm
 }
 
 #[test]
-fn a_node_with_time_does_not_yield_for_another_one_without() {
+fn a_node_with_time_gets_no_override_for_another_one_without() {
     let fleet = with_pods(due(), 0, 1).host("late", |claim| claim.age(LAST_MOMENT).condition("Ready", "False"));
     assert_eq!(starts(&fleet), "");
 }
@@ -215,7 +215,7 @@ fn without_a_deadline_it_holds_the_node_for_two_windows() {
 }
 
 #[test]
-fn a_node_that_goes_although_a_budget_allows_nothing_is_warned_of() {
+fn a_node_that_is_replaced_although_a_budget_allows_nothing_is_warned_of() {
     let asked_for = due().budgeted().old_claim(|claim| claim.note(keys::ROTATE_REQUESTED, ago(mins(1))));
     assert_tells(&asked_for, &["web: start:", "ForceExpected", "PodDisruptionBudget shop/app allows no disruption", "shop/app-a"]);
 }

@@ -161,7 +161,7 @@ fn marks_go_before_the_budget_when_the_policy_goes() {
 }
 
 #[test]
-fn the_open_entry_has_a_number_and_no_share() {
+fn the_open_entry_has_a_number_and_no_percentage() {
     let night = drifted(10, |scenario| scenario.policy["surge"] = json!({"atOnce": "10%", "settleTimeout": "0s"}));
     night.until("02:00");
     night.each_minute("02:30", || assert_eq!(night.budgets()[1]["nodes"], "1"));

@@ -32,7 +32,7 @@ pub fn in_git(nodes: usize, change: impl FnOnce(&mut Scenario)) -> Night {
 }
 
 #[test]
-fn drifted_nodes_go_by_placeholder_in_the_window() {
+fn drifted_nodes_are_replaced_by_placeholder_in_the_window() {
     let night = in_git(3, |_| ());
     night.until("01:59");
     assert_eq!((night.pass().drift, night.count(Event::Launched)), (Drift::ByPlaceholder, 0));
@@ -45,7 +45,7 @@ fn drifted_nodes_go_by_placeholder_in_the_window() {
 }
 
 #[test]
-fn without_passes_no_node_goes_for_drift() {
+fn without_passes_no_node_is_replaced_for_drift() {
     let night = in_git(3, |_| ());
     night.until("01:59");
     night.pool().advance(later(begin(), TimeDelta::days(3)));

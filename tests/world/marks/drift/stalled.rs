@@ -37,7 +37,7 @@ fn protect_pod(night: &Night) {
 }
 
 #[test]
-fn a_node_that_stays_is_named_with_its_cause_and_counted_after_two_windows() {
+fn a_node_that_is_not_replaced_is_reported_with_its_cause_and_counted_after_two_windows() {
     type Cause = fn(&Night);
     let protect_node: Cause = |night| night.pool().annotate(Kind::Node, "node-web-0", keys::DO_NOT_DISRUPT, Some("true"));
     let freeze: Cause = |night| night.note(keys::FREEZE, Some("2027-01-01T00:00:00Z"));

@@ -132,7 +132,7 @@ impl Derivation {
     pub(super) fn under(&self, settings: &Settings, schedule: &Schedule, expire_after: Option<TimeDelta>) -> Self {
         let (t_rot, min_rotation_chances, max_age) = (self.t_rot, settings.min_rotation_chances, settings.max_age);
         let period = if schedule.always_open { Some(self.cadence) } else { schedule.period };
-        let cautious_lead = Self { period, min_rotation_chances, ..*self }.cautious_lead();
+        let cautious_lead = period.map(|period| lead_at_longest_wait(period, min_rotation_chances, t_rot));
         let lead_time = schedule.rhythm.wait_for(min_rotation_chances).map(|wait| wait + t_rot).or(cautious_lead);
         let age_before = |lead_time: Option<TimeDelta>| {
             let by_expiry = match settings.age_threshold {
@@ -172,7 +172,7 @@ impl Derivation {
 
     /// The lead time if each of the `K` windows came only after the longest wait.
     pub(super) fn cautious_lead(&self) -> Option<TimeDelta> {
-        Some(times(self.period?, self.min_rotation_chances.max(0)) + self.t_rot)
+        Some(lead_at_longest_wait(self.period?, self.min_rotation_chances, self.t_rot))
     }
 
     /// The part of `t_rot_est` until the replacement is Ready.
@@ -184,6 +184,11 @@ impl Derivation {
     pub fn is_short_lead(&self) -> bool {
         self.expire_after.zip(self.lead_time).is_some_and(|(lifetime, lead)| lifetime <= lead)
     }
+}
+
+/// Returns the lead time for `chances` windows that each open `period` after the previous one, plus one rotation.
+fn lead_at_longest_wait(period: TimeDelta, chances: i64, t_rot: TimeDelta) -> TimeDelta {
+    times(period, chances.max(0)) + t_rot
 }
 
 /// No span in a cluster is too long for this: Go's durations end at 292 years, and [`crate::policy`] limits

@@ -108,6 +108,11 @@ impl Window {
     }
 }
 
+/// Returns the weekdays on which at least one of the windows starts.
+pub fn open_days(windows: &[Window]) -> WeekdaySet {
+    windows.iter().fold(WeekdaySet::EMPTY, |days, window| days.union(window.days))
+}
+
 /// The best day for one more window: the one that is farthest from all open days.
 pub fn farthest_day(open: WeekdaySet) -> Option<Weekday> {
     let distance = |day: &Weekday| open.iter(Weekday::Mon).map(|other| day.days_since(other).min(other.days_since(*day))).min();

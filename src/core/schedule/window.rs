@@ -11,7 +11,7 @@ use serde::Serialize;
 
 use crate::{
     api::time::{Time, later},
-    policy::{Blackout, Settings, Window, farthest_day},
+    policy::{Blackout, Settings, Window, farthest_day, open_days},
 };
 
 mod rhythm;
@@ -138,16 +138,34 @@ pub struct Schedule {
     pub rhythm: Rhythm,
     /// The other fields are those of the windows alone.
     pub blackouts: Blackouts,
-    /// Each costs as much as this schedule, and a finding asks for them in every round of every pool.
-    pub(super) on_more_days: OnceLock<Vec<(WeekdaySet, Schedule)>>,
+    pub(super) alternatives: Alternatives,
 }
+
+/// The cache of [`Schedule::with_more_days`]. Each entry is as expensive to compute as the schedule itself, and the
+/// findings ask for them in every round of every NodePool.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Alternatives {
+    /// The windows from which the schedule was built.
+    windows: Vec<Window>,
+    schedules: OnceLock<Vec<(WeekdaySet, Schedule)>>,
+}
+
+/// Two schedules are equal whether or not their caches are filled.
+impl PartialEq for Alternatives {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
+}
+
+impl Eq for Alternatives {}
 
 impl Schedule {
     /// Converts each day of 13 months, so callers do it once for each policy, not for each pool. The result is the same
     /// for all of a UTC day.
     pub fn of(windows: &[Window], now: Time) -> Self {
         let (from, to) = known(now);
-        Self::between(windows, from, to)
+        let alternatives = Alternatives { windows: windows.to_vec(), schedules: OnceLock::new() };
+        Self { alternatives, ..Self::between(windows, from, to) }
     }
 
     pub fn under(settings: &Settings, now: Time) -> Self {
@@ -197,10 +215,12 @@ impl Schedule {
         }
     }
 
-    /// Its windows with a second day beside an only one, and on every day. Each has the added days.
-    pub(super) fn with_more_days(&self, windows: &[Window]) -> &[(WeekdaySet, Self)] {
-        self.on_more_days.get_or_init(|| {
-            let open = windows.iter().fold(WeekdaySet::EMPTY, |days, window| days.union(window.days));
+    /// Returns the schedules that result from adding days to the windows, each with the added days. A single weekly day
+    /// gets a second one, and windows that don't open daily get every day.
+    pub(super) fn with_more_days(&self) -> &[(WeekdaySet, Self)] {
+        let Alternatives { windows, schedules } = &self.alternatives;
+        schedules.get_or_init(|| {
+            let open = open_days(windows);
             let second = farthest_day(open).filter(|_| open.len() == 1).map(WeekdaySet::single);
             let nightly = self.period.filter(|period| *period > LONGEST_DAY).map(|_| WeekdaySet::ALL);
             let with = |more: WeekdaySet| {

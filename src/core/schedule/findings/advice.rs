@@ -73,7 +73,7 @@ impl On<'_> {
         let up_to_worst = RHYTHM.iter().take_while(|code| **code != worst).count() + 1;
         // Nobody likes to divide a NodePool.
         let rounds = [(RHYTHM.len(), false), (up_to_worst, false), (RHYTHM.len(), true), (up_to_worst, true)];
-        let (old, more_days) = (self.holding(), self.schedule.with_more_days(&self.settings.windows));
+        let (old, more_days) = (self.holding(), self.schedule.with_more_days());
         let works = rounds.into_iter().find_map(|(count, may_divide)| {
             let changes = self.tries().filter(|tried| may_divide || !matches!(tried.last(), Some(Change::Pools(_))));
             let days = std::iter::once(None).chain(more_days.iter().map(Some));

@@ -177,3 +177,13 @@ fn a_schedule_is_the_same_for_a_whole_day() {
     assert_eq!(of("2026-03-20T00:00:00Z"), of("2026-03-20T23:59:59Z"));
     assert_ne!(of("2026-03-20T23:59:59Z"), of("2026-03-22T00:00:00Z"));
 }
+
+#[test]
+fn asking_for_more_days_uses_the_schedules_own_windows_and_leaves_it_equal() {
+    let saturdays = [window("UTC", &[Sat], "02:00-06:00")];
+    let schedule = Schedule::of(&saturdays, at("2026-12-01T00:00:00Z"));
+    let before = schedule.clone();
+    let added = Vec::from_iter(schedule.with_more_days().iter().map(|(days, _)| *days));
+    assert_eq!(added, [WeekdaySet::single(Wed), WeekdaySet::ALL]);
+    assert!(schedule == before);
+}

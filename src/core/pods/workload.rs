@@ -189,6 +189,11 @@ impl Replicas {
         self.ready.values().map(|ready| ready.pods).sum()
     }
 
+    /// Returns the number of Pods that exist: Ready, not Ready or terminating.
+    pub fn existing_pods(&self) -> usize {
+        self.ready_pods() + self.unready.len() + self.terminating.len()
+    }
+
     pub fn unready_since(&self, since: Time) -> impl Iterator<Item = &Unready> {
         self.unready.iter().filter(move |pod| pod.created >= since)
     }

@@ -13,6 +13,8 @@ crd=$(dirname "$0")/../crds/noderotation.io_rotationpolicies.yaml
 cadence=5
 # Each wait ends after so many seconds. Karpenter gives an instance 15 minutes to register.
 patience=1500
+# An error that lasts this many seconds won't go away by itself.
+persistent=60
 
 usage() {
   echo "usage: $0 [--context NAME] [--yes] POOL"
@@ -62,9 +64,11 @@ find_policies() {
   if [[ -n $installed ]]; then k get "$policies" --selector "$1" -o name; fi
 }
 
+trial_nodes() { k get nodeclaims.karpenter.sh,nodes --selector "karpenter.sh/nodepool=$trial" -o name; }
+
 leftovers() {
   k get namespaces,nodepools.karpenter.sh,priorityclasses,crds --selector "$label=$trial" -o name &&
-    k get nodeclaims.karpenter.sh,nodes --selector "karpenter.sh/nodepool=$trial" -o name &&
+    trial_nodes &&
     find_policies "$label=$trial"
 }
 
@@ -127,7 +131,28 @@ start_pods() {
         securityContext: {runAsNonRoot: true, runAsUser: 65535, seccompProfile: {type: "RuntimeDefault"}},
         containers: [{name: "pause", image: $image, resources: {requests: {cpu: "100m", memory: "64Mi"}},
           securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: ["ALL"]}}}]}}}}' <<<"$copy" | create
-  await are_pods_ready || fail "The two Pods did not become Ready. $(last_warning)"
+  await have_pods_started || fail "The two Pods did not become Ready. $(last_warning)"
+}
+
+# Prints the message of an object's condition, if the condition is True. Arguments: its type, then those of `kubectl get`.
+condition_message() {
+  k get "${@:2}" -o json | jq -r --arg type "$1" '.status.conditions[]? | select(.type == $type and .status == "True").message'
+}
+
+# Fails the trial if the API server keeps rejecting the Pods. A new namespace does that briefly, until it has a ServiceAccount.
+have_pods_started() {
+  local rejection
+  rejection=$(condition_message ReplicaFailure deployment "$trial" --namespace "$trial") || return 1
+  if [[ -z $rejection ]]; then
+    rejected_since=''
+    are_pods_ready && return 0
+  elif [[ -z $rejected_since ]]; then
+    rejected_since=$SECONDS
+    note "  The API server rejects the Pods: $rejection"
+  elif ((SECONDS - rejected_since >= persistent)); then
+    fail "The Pods are still rejected after ${persistent}s. Allow them in the namespace $trial, and run the trial again."
+  fi
+  return 1
 }
 
 are_pods_ready() {
@@ -136,7 +161,7 @@ are_pods_ready() {
     jq -e 'all(.items[]; any(.status.conditions[]?; .type == "Initialized" and .status == "True"))' >/dev/null
 }
 
-last_warning() { k get events --namespace "$trial" --field-selector type=Warning -o json | jq -r '.items[-1].message // empty'; }
+last_warning() { k get events --namespace "$trial" --field-selector type=Warning -o json | jq -r '.items | max_by(.lastTimestamp // .eventTime).message // empty'; }
 
 replace_nodes() {
   note "Replacing both nodes, with a pass every $cadence seconds"
@@ -204,10 +229,24 @@ delete_all() {
 } >/dev/null
 
 # A request that Ctrl-C has cut off may still arrive, so each look deletes again.
-is_clean() {
+is_clean_or_stuck() {
   local left
   left=$(leftovers) || return 1
-  [[ -z $left ]] || { delete_all; return 1; }
+  [[ -n $left ]] || return 0
+  delete_all
+  if [[ $left == "namespace/$trial" ]] && is_namespace_stuck; then return 0; fi
+  return 1
+}
+
+# Kubernetes doesn't finish deleting a namespace while an APIService is unavailable.
+is_namespace_stuck() {
+  local cause
+  cause=$(condition_message NamespaceDeletionDiscoveryFailure namespace "$trial") || return 1
+  [[ -n $cause ]] || { stuck_since=''; return 1; }
+  ((SECONDS - ${stuck_since:=$SECONDS} >= persistent)) || return 1
+  note "  The namespace $trial stays Terminating: $cause"
+  note "  Its nodes are gone. Kubernetes removes it once you fix or delete that APIService: kubectl --context '$context' get apiservices"
+  remains="its Events and its empty namespace"
 }
 
 clean_up() {
@@ -215,14 +254,16 @@ clean_up() {
   note "Removing the trial"
   delete_all
   trap 'patience=0 end=0' INT TERM
-  await is_clean && return 0
-  note "  Not all is gone yet. Nodes cost money until it is. Run: $0 --context '$context' --clean-up"
+  await is_clean_or_stuck && return 0
+  local nodes cost="Its nodes may still be running, and cost money."
+  if nodes=$(trial_nodes) && [[ -z $nodes ]]; then cost="Its nodes are gone."; fi
+  note "  The trial is not completely removed yet. $cost Run: $0 --context '$context' --clean-up"
   return 1
 }
 
 # In a trap, a `return` without a number returns the status from before the trap. So none of these functions has one.
 finish() {
-  local status=$? result measured
+  local status=$? result measured warning
   trap '' INT TERM HUP PIPE
   set +e
   case $status in
@@ -230,13 +271,17 @@ finish() {
     129 | 130 | 143) result="was interrupted" ;;
     *) result=failed ;;
   esac
+  # The Events of the Pods are deleted with their namespace.
+  warning=$(last_warning)
+  if ((status != 0)) && [[ -n $warning && $steps != *"$warning"* ]]; then note "  Last warning in the namespace $trial: $warning"; fi
   measured=$(measure)
-  if clean_up; then result+=", and only its Events remain"; else result+=", and is not removed yet" status=1; fi
+  if clean_up; then result+=", and only $remains remain"; else result+=", and is not removed yet" status=1; fi
   printf '\nFor a bug report:\n\n%s\n%s%s\nThe trial %s.\n' "$about" "$steps" "${measured:+$measured$'\n'}" "$result"
   exit "$status"
 }
 
 context='' pool='' agreed='' only_clean_up='' steps='' last_step='' begun=$SECONDS
+rejected_since='' stuck_since='' remains='its Events'
 while (($#)); do
   case $1 in
     --context) [[ -n ${2:-} ]] || refuse "--context needs the name of a context"; context=$2; shift ;;

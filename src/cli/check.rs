@@ -26,37 +26,39 @@ use judge::{Terms, judge};
 
 /// Validate RotationPolicy files without a cluster
 ///
-/// Reads files, and the .yaml, .yml and .json files in folders. Hidden files and objects of other kinds are ignored.
-/// Each problem is shown with its file, line and field, and with an example of a right value. NodePools in the files
-/// are judged with the policy that would govern them. If there are none, --expire-after and --tgp stand for one.
+/// Reads the given files, and the .yaml, .yml and .json files in the given directories. Hidden files and objects of
+/// other kinds are ignored. Each problem is reported with its file, line and field, and an example of a valid value.
+///
+/// NodePools in the files are checked against the policy that selects them. If you have no NodePool manifests, describe
+/// a NodePool with --expire-after and --tgp.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub struct CheckArgs {
-    /// Files or folders to read; - is standard input
+    /// Files or directories to read; - is standard input
     #[arg(required_unless_present = "filenames", value_name = "FILE")]
     files: Vec<PathBuf>,
 
-    /// The same, as kubectl takes it; may be repeated
+    /// A file or directory to read, as in kubectl; can be repeated
     #[arg(short = 'f', long = "filename", value_name = "FILE")]
     filenames: Vec<PathBuf>,
 
-    /// The expireAfter of nodes to judge every policy against: a duration or Never
+    /// Check every policy against a NodePool with this expireAfter: a duration or Never
     #[arg(long, value_name = "DURATION", value_parser = typed::expire_after)]
     expire_after: Option<String>,
 
-    /// Their terminationGracePeriod [default: unset]
+    /// The terminationGracePeriod of that NodePool [default: unset]
     #[arg(long, value_name = "DURATION", value_parser = typed::tgp, requires = "expire_after")]
     tgp: Option<String>,
 
-    /// The number of nodes of each pool, for the findings on throughput
+    /// The number of nodes in each NodePool, to check whether the windows are long enough
     #[arg(long, value_name = "N", default_value_t = 0, hide_default_value = true)]
     nodes: usize,
 
-    /// How often passes are started; deadlines leave room for four of them
+    /// How often the CronJob runs a pass. Deadlines include a margin of four passes
     #[arg(long, value_name = "DURATION", default_value = "1m", value_parser = typed::span)]
     cadence: TimeDelta,
 
-    /// The day or instant to look at windows from [default: now]
+    /// Evaluate the windows as of this date or timestamp [default: now]
     #[arg(long, value_name = "TIME", value_parser = typed::instant)]
     at: Option<Time>,
 
@@ -66,28 +68,28 @@ pub struct CheckArgs {
 }
 
 const EXAMPLES: &str = "\
-Exit codes:
-  0  the API server would accept every policy, and rotations would start
-  1  a policy or a NodePool is invalid, a finding is fatal, or maxAge can't be kept
-  2  there is no RotationPolicy, or policies are in conflict; bad usage, or a file can't be read
-
 Examples:
   noderotation check policies/
   noderotation check --expire-after 336h --tgp 1h --nodes 40 nights.yaml
-  kubectl get nodepools -o yaml | noderotation check - policies/";
+  kubectl get nodepools -o yaml | noderotation check - policies/
+
+Exit codes:
+  0  the API server would accept every policy, and rotations would start
+  1  invalid policy or NodePool, a fatal finding, or maxAge can't be met
+  2  no RotationPolicy, conflicting policies, invalid usage, or unreadable file";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, ValueEnum)]
 enum Format {
-    /// For people
+    /// Human-readable summary
     #[default]
     Text,
-    /// The same with the numbers behind the age threshold
+    /// The same, with the figures from which the age threshold is derived
     Wide,
     /// One JSON object
     Json,
     /// SARIF 2.1.0, for code scanning
     Sarif,
-    /// Annotations in a workflow of GitHub Actions
+    /// Annotations for a GitHub Actions workflow
     Github,
 }
 

@@ -43,35 +43,37 @@ mod windows;
 use answer::{Answer, Json};
 use policies::Wish;
 
-/// Print the RotationPolicies for a cluster
+/// Generate RotationPolicies for a cluster
 ///
-/// For each NodePool it chooses how nodes are replaced, and how a new machine image waits for the windows. It proves the
-/// choice by forecasts, and names the changes that NodePools need. It reads the cluster of the kubeconfig, or the files of
-/// -f, and writes nothing. Standard output is ready for `kubectl apply`.
+/// Chooses for each NodePool how its nodes are replaced, and how a new node image (AMI) is restricted to the
+/// maintenance windows. It verifies these settings with forecasts, and lists the changes that your NodePools need.
+///
+/// It reads the cluster of the current kubeconfig context, or the files given with -f, and changes nothing. Standard
+/// output is ready for `kubectl apply`.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub struct InitArgs {
-    /// A maintenance window, such as "daily 01:00-05:00 Europe/Berlin"; may be repeated
+    /// A maintenance window, such as "daily 01:00-05:00 Europe/Berlin"; can be repeated
     #[arg(long = "window", value_name = "WINDOW", value_parser = whatif::window, required = true)]
     windows: Vec<Value>,
 
-    /// Keep nodes under this age
+    /// The maximum age of a node (sets maxAge)
     #[arg(long, value_name = "DURATION", value_parser = typed::span)]
     max_age: Option<TimeDelta>,
 
-    /// When the forecasts begin: a day or an instant [default: now; with -f, the next midnight in UTC]
+    /// The date or timestamp at which the forecasts start [default: now; with -f, the next midnight in UTC]
     #[arg(long, value_name = "TIME", value_parser = typed::instant)]
     from: Option<Time>,
 
-    /// The seed for random times in the forecasts
+    /// The seed for the random durations in the forecasts
     #[arg(long, value_name = "N", default_value_t = 1)]
     seed: u64,
 
-    /// Also write the forecast as a page for a browser: one file that needs no network
+    /// Also write the report as a self-contained HTML file
     #[arg(long, value_name = "FILE")]
     html: Option<PathBuf>,
 
-    /// How to tell it
+    /// Output format
     #[arg(short, long, value_name = "FORMAT", value_enum, default_value_t)]
     output: Format,
 
@@ -81,26 +83,26 @@ pub struct InitArgs {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, ValueEnum)]
 enum Format {
-    /// The policies. All else goes to standard error.
+    /// The policies on standard output, and the report on standard error.
     #[default]
     Yaml,
-    /// The same, and the report lists all findings, workloads, NodePools and days.
+    /// The same, with all findings, workloads, NodePools and days in the report.
     Wide,
-    /// JSON; the shape is in docs/commands.md.
+    /// JSON, as described in docs/commands.md.
     Json,
 }
 
 const EXAMPLES: &str = "\
 Examples:
   noderotation init --window \"daily 01:00-05:00 Europe/Berlin\" >policies.yaml
-  noderotation init --window \"Sat,Sun 01:00-07:00 America/New_York\" --max-age 21d
+  noderotation init --window \"Sat,Sun 01:00-07:00 Asia/Tokyo\" --max-age 21d
   noderotation init --window \"daily 01:00-05:00\" -f nodepools/ --nodes 200
 
 Exit codes:
-  0  the policies keep every node safe, except for what no policy can help
-  1  only longer or more windows would do that, or all nodes were left out
-  2  bad usage, a file can't be read, or `check` refuses a NodePool in it
-  3  no connection, or what is needed can't be read";
+  0  every node is safe, apart from problems that no policy can solve
+  1  the windows are too short or too rare, or all nodes were left out
+  2  invalid usage, an unreadable file, or a NodePool that `check` rejects
+  3  the cluster is unreachable, or required objects can't be read";
 
 pub fn run(args: &InitArgs) -> ExitCode {
     let found = match in_cluster(args) {
@@ -128,7 +130,7 @@ fn answer(args: &InitArgs, found: Found, progress: trial::Progress<'_>) -> Resul
     progress("Reading the objects");
     let found = files::or_else(&args.cluster.fleet.files, found)?;
     if found.objects.is_empty() {
-        return Err("there is no NodePool in what was given: -f takes manifests, or the output of `kubectl get -o yaml`".into());
+        return Err("there is no NodePool in the input: -f takes manifests, or the output of `kubectl get -o yaml`".into());
     }
     if let Some(mistake) = &found.refused {
         return Err(mistake.clone());

@@ -98,7 +98,7 @@ impl Input {
             // Other projects have a kind of this name, too.
             (group, "NodePool") if group.is_empty() || group.starts_with("karpenter.") => self.pool(object),
             ("karpenter.sh", kind) if !["NodeClaim", "NodeOverlay"].contains(&kind) && !kind.ends_with("List") => {
-                let message = format!("{kind:?}: this kind is not read: is NodePool meant?");
+                let message = format!("{kind:?}: unknown kind, so the object is ignored: did you mean NodePool?");
                 return self.flaws.push(Diagnostic::new(Severity::Warning, "UnknownKind", object, "kind", &message));
             }
             _ => self.part_of_fleet(object),
@@ -190,8 +190,8 @@ fn flaw(problem: &Problem, pool: &NodePool, object: &Object) -> Diagnostic {
     let Some(meant) = nodepool::meant(path) else { return Diagnostic::new(Severity::Warning, "UnknownField", object, path, message) };
     let spec = &pool.spec.template.spec;
     let counts = match meant.rsplit('.').next() {
-        Some("expireAfter") => format!(", and {} counts", spec.expire_after().map_or("Never".into(), format_duration)),
-        Some("terminationGracePeriod") => format!(", and {} counts", spec.grace().map_or("no limit".into(), format_duration)),
+        Some("expireAfter") => format!(", so {} applies", spec.expire_after().map_or("Never".into(), format_duration)),
+        Some("terminationGracePeriod") => format!(", so {} applies", spec.grace().map_or("no limit".into(), format_duration)),
         _ => String::new(),
     };
     let is_hashed = meant.starts_with("spec.template") && !meant.contains("requirements");
@@ -201,7 +201,7 @@ fn flaw(problem: &Problem, pool: &NodePool, object: &Object) -> Diagnostic {
 
 /// Our entries in a manifest, as after `kubectl get`. Each apply would put them back.
 fn copied_budgets(pool: &NodePool, object: &Object) -> Option<Diagnostic> {
-    let message = "it has entries that passes wrote, and each apply would put them back: take them out of the manifest";
+    let message = "contains entries that noderotation manages, and each apply would reset them: remove them from the manifest";
     let is_copied = budget::has_ours(pool) && pool.metadata.uid.is_empty();
     is_copied.then(|| Diagnostic::new(Severity::Warning, "DriftNotHeld", object, "spec.disruption.budgets", message))
 }
@@ -215,16 +215,16 @@ fn typed<T: DeserializeOwned>(object: &Value) -> Result<T, Problems> {
         let path = error.path.to_string();
         let pointer: String = error.path.iter().map(|part| format!("/{part}").replace(['[', ']'], "")).collect();
         let value = object.pointer(&pointer).map(|value| format!("{value}: ")).unwrap_or_default();
-        let expected = if path.ends_with("Timestamp") { "; an instant is such as 2030-01-07T06:00:00Z" } else { "" };
+        let expected = if path.ends_with("Timestamp") { "; must be a timestamp such as 2030-01-07T06:00:00Z" } else { "" };
         problem(&path, format!("{value}{}{expected}", error.why))
     })
 }
 
 /// The name of an object that only a cluster can have written, with its age.
 fn stored_name(object: &Object) -> Result<String, Problems> {
-    let missing = "missing: when it was created, such as 2030-01-07T06:00:00Z";
+    let missing = "missing: must be a timestamp such as 2030-01-07T06:00:00Z";
     object.node.text(&["metadata", "creationTimestamp"]).ok_or_else(|| problem("metadata.creationTimestamp", missing))?;
-    object.name().map(str::to_owned).ok_or_else(|| problem("metadata.name", "missing: the object's name"))
+    object.name().map(str::to_owned).ok_or_else(|| problem("metadata.name", "missing: the object must have a name"))
 }
 
 /// An object without a namespace is in `default`.
@@ -247,7 +247,7 @@ fn budget(value: &Value) -> Result<PodDisruptionBudget, Problems> {
             }
         });
         if !is_right {
-            let message = format!("{}: a whole number from 0 on, or a percentage such as \"50%\"", value["spec"][field]);
+            let message = format!("{}: must be a non-negative integer, or a percentage such as \"50%\"", value["spec"][field]);
             return Err(problem(&format!("spec.{field}"), message));
         }
     }

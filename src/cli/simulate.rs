@@ -47,12 +47,14 @@ use question::Question;
 use report::Report;
 use whatif::When;
 
-/// Forecast what becomes of nodes, with noderotation and without
+/// Forecast node replacements with and without noderotation
 ///
-/// Plays some weeks of a cluster in a moment: the real engine, on models of Karpenter, the scheduler and the workloads.
-/// Without arguments the fleet and the policy are examples. With -f they are read from the output of `kubectl get -o
-/// yaml`, with --from-cluster from the cluster itself. Each assumption about missing objects is listed. The same
-/// program, arguments and --seed give the same answer, byte for byte.
+/// Runs the real rotation rules for several simulated weeks, against models of Karpenter, the scheduler and the
+/// workloads. Without arguments, it uses an example fleet and policy. -f reads them from the output of `kubectl get -o
+/// yaml`, and --from-cluster from your cluster.
+///
+/// The report lists each assumption about missing objects. The same version, input, arguments and --seed give exactly
+/// the same output.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub struct SimulateArgs {
@@ -91,17 +93,18 @@ pub(super) struct ClusterArgs {
 #[derive(Debug, Clone, Args)]
 #[command(next_help_heading = "Fleet")]
 pub(super) struct FleetArgs {
-    /// Read NodePools, NodeClaims, Nodes, Pods, PodDisruptionBudgets and RotationPolicies from a file or folder; - is
-    /// standard input
+    /// Read NodePools, NodeClaims, Nodes, Pods, PodDisruptionBudgets and RotationPolicies from a file or directory; -
+    /// is standard input
     #[arg(short, long = "filename", value_name = "FILE")]
     pub files: Vec<PathBuf>,
 
-    /// Read them from the cluster of the kubeconfig; nothing is written. Without -f, --context, --kubeconfig and --as say the same
+    /// Read these objects from the cluster, without changing it. Implied by --context, --kubeconfig or --as, unless -f
+    /// is given
     #[cfg(feature = "cluster")]
     #[arg(long, conflicts_with = "files")]
     pub from_cluster: bool,
 
-    /// Nodes of all example pools together [default: 56]
+    /// Total number of nodes in the example NodePools [default: 56]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=100_000))]
     nodes: Option<u32>,
 
@@ -109,15 +112,15 @@ pub(super) struct FleetArgs {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1000))]
     pools: Option<u32>,
 
-    /// The expireAfter of all NodePools, also of those that are read: a duration or Never [default of examples: 336h]
+    /// Override the expireAfter of all NodePools: a duration or Never [default for the example fleet: 336h]
     #[arg(long, value_name = "DURATION", value_parser = typed::expire_after)]
     expire_after: Option<String>,
 
-    /// The terminationGracePeriod of all NodePools, also of those that are read [default of examples: 1h]
+    /// Override the terminationGracePeriod of all NodePools [default for the example fleet: 1h]
     #[arg(long, value_name = "DURATION", value_parser = typed::tgp)]
     tgp: Option<String>,
 
-    /// Pods on each example node [default: 8]
+    /// Number of Pods on each example node [default: 8]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=100))]
     pods_per_node: Option<u32>,
 
@@ -129,23 +132,24 @@ pub(super) struct FleetArgs {
 #[derive(Debug, Default, Args)]
 #[command(next_help_heading = "Policy")]
 pub(super) struct PolicyArgs {
-    /// Use the RotationPolicies of this file instead of those that are read; may be repeated
+    /// Use the RotationPolicies in this file instead of those in the cluster or in -f; can be repeated
     #[arg(long = "policy", value_name = "FILE", conflicts_with = "windows")]
     pub policies: Vec<PathBuf>,
 
-    /// Use one policy for all pools with this window, such as "Wed,Sat 02:00-06:00 Europe/Berlin"; may be repeated
+    /// Use one policy for all NodePools with this window, such as "Wed,Sat 02:00-06:00 Europe/Berlin"; can be repeated
     #[arg(long = "window", value_name = "WINDOW", value_parser = whatif::window)]
     pub windows: Vec<Value>,
 
-    /// Keep nodes under this age (maxAge of all policies)
+    /// The maximum age of a node (sets maxAge in all policies)
     #[arg(long, value_name = "DURATION", value_parser = typed::span)]
     pub max_age: Option<TimeDelta>,
 
-    /// Let placeholders replace so many nodes at a time (surge.maxSurge of all policies): a number or a share
+    /// Replace this number or percentage of nodes at a time (sets surge.maxSurge in all policies)
     #[arg(long, value_name = "NODES", value_parser = whatif::at_once, conflicts_with = "at_once")]
     pub max_surge: Option<Nodes>,
 
-    /// Let Karpenter replace so many nodes at a time (surge.by and surge.atOnce of all policies): a number or a share
+    /// Let Karpenter replace this number or percentage of nodes at a time (sets surge.by and surge.atOnce in all
+    /// policies)
     #[arg(long, value_name = "NODES", value_parser = whatif::at_once)]
     pub at_once: Option<Nodes>,
 }
@@ -153,40 +157,43 @@ pub(super) struct PolicyArgs {
 #[derive(Debug, Default, Args)]
 #[command(next_help_heading = "Time and what-ifs")]
 pub(super) struct TrialArgs {
-    /// When the forecast begins: a day or an instant [default: the next midnight in UTC; with --from-cluster, now]
+    /// The date or timestamp at which the forecast starts [default: the next midnight in UTC; with --from-cluster, now]
     #[arg(long, value_name = "TIME", value_parser = typed::instant)]
     pub from: Option<Time>,
 
-    /// How many days it lasts
+    /// The length of the forecast in days
     #[arg(long, value_name = "N", default_value_t = 30, value_parser = days)]
     pub days: i64,
 
-    /// No instances are available: 02:00-03:00 of each day (in the zone of the windows, unless one follows), or FROM/TO
+    /// Simulate insufficient capacity: daily hours such as 02:00-03:00 (in the time zone of the windows, unless you
+    /// append one), or FROM/TO
     #[arg(long, value_name = "HOURS", value_parser = whatif::hours)]
     pub fail_capacity: Vec<When>,
 
-    /// The templates of all NodePools change on this day or at this instant; shows it with driftInWindows and without
+    /// Simulate a new node image (AMI): all nodes drift at this date or timestamp. Compares the settings for drift
     #[arg(long, value_name = "DAY", value_parser = typed::instant)]
     pub drift_at: Option<Time>,
-    /// No Pod becomes Ready on nodes that are launched in the 24 hours from this day or instant. Then the image is corrected
+    /// Simulate a bad node image (AMI): no Pod becomes Ready on nodes launched in the 24 hours from this date or
+    /// timestamp
     #[arg(long, value_name = "DAY", value_parser = typed::instant)]
     pub bad_image_at: Option<Time>,
-    /// A new node is Ready after about this long
+    /// The approximate time until a new node is Ready
     #[arg(long, value_name = "DURATION", value_parser = typed::span)]
     pub provisioning: Option<TimeDelta>,
-    /// Every drain takes at least this long
+    /// The minimum duration of every drain
     #[arg(long, value_name = "DURATION", value_parser = typed::span)]
     pub drain: Option<TimeDelta>,
 
-    /// No pass runs for this long after the first window opens; or FROM/TO
+    /// Simulate missed passes: no pass runs for this duration after the first window opens, or during FROM/TO
     #[arg(long, value_name = "DURATION", value_parser = whatif::outage)]
     pub outage: Vec<When>,
 
-    /// How many rotations passes let be in flight in the cluster, granted by earliest deadline [default: no limit]
+    /// The maximum number of concurrent rotations in the cluster; the earliest deadline has priority [default: no
+    /// limit]
     #[arg(long, value_name = "N", env = "NODEROTATION_MAX_IN_FLIGHT")]
     pub max_in_flight: Option<NonZeroUsize>,
 
-    /// The seed for random times: how long instances, Pods and drains take
+    /// The seed for the random durations of launches, Pod starts and drains
     #[arg(long, value_name = "N", default_value_t = 1)]
     pub seed: u64,
 }
@@ -194,31 +201,31 @@ pub(super) struct TrialArgs {
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Output")]
 struct ToldArgs {
-    /// How to tell it
+    /// Output format
     #[arg(short, long, value_name = "FORMAT", value_enum, default_value_t)]
     output: Format,
 
-    /// Also print each event; the same as -o wide
+    /// Also print every event; the same as -o wide
     #[arg(long)]
     timeline: bool,
 
-    /// Also write a page for a browser: one file that needs no network
+    /// Also write the report as a self-contained HTML file
     #[arg(long, value_name = "FILE")]
     html: Option<PathBuf>,
 
-    /// Also write the picture of that page, as SVG
+    /// Also write the chart of all drains as an SVG file
     #[arg(long, value_name = "FILE")]
     picture: Option<PathBuf>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, ValueEnum)]
 enum Format {
-    /// For people: the verdict, a comparison, and the next steps.
+    /// Human-readable summary: the verdict, a comparison, and the next steps.
     #[default]
     Text,
     /// The same with all findings, workloads, NodePools, days and events.
     Wide,
-    /// JSON; the shape is in docs/commands.md.
+    /// JSON, as described in docs/commands.md.
     Json,
     /// The same as YAML.
     Yaml,
@@ -227,23 +234,25 @@ enum Format {
 const EXAMPLES: &str = "\
 Examples:
   noderotation simulate
-  noderotation simulate --nodes 200 --pools 5 --expire-after 480h --window \"Sat,Sun 01:00-05:00 Europe/Berlin\"
-  noderotation simulate --nodes 500 --pools 1 --at-once 10% --provisioning 1m
   noderotation simulate --from-cluster --html forecast.html
-  kubectl get nodepools,nodeclaims,nodes,pods,pdb,pvc,pv,deploy,rs,sts,ns -A -o yaml --show-managed-fields >all.yaml
+  noderotation simulate --nodes 200 --pools 5 --expire-after 480h \\
+    --window \"Sat,Sun 01:00-05:00 Europe/Berlin\"
+  noderotation simulate --nodes 500 --pools 1 --at-once 10% --provisioning 1m
+  noderotation simulate --fail-capacity 02:00-03:00 --drain 45m --outage 6h
+  kubectl get nodepools,nodeclaims,nodes,pods,pdb,pvc,pv,deploy,rs,sts,ns \\
+    -A -o yaml --show-managed-fields >all.yaml
   noderotation simulate -f all.yaml
-  noderotation simulate --fail-capacity 02:00-03:00 --drain 45m --outage 6h      what if?
 
 Exit codes:
-  0  the forecast was told, whatever it says
-  1  the output, or the page, can't be written
-  2  bad usage, or a file can't be read
-  3  --from-cluster: no connection, or what is needed can't be read";
+  0  the forecast was printed, whatever its verdict
+  1  the output, the HTML file or the SVG file can't be written
+  2  invalid usage, or an unreadable file
+  3  the cluster is unreachable, or required objects can't be read";
 
 fn days(text: &str) -> Result<i64, &'static str> {
     let of_span = || typed::span(text).ok().filter(|span| *span == TimeDelta::days(span.num_days())).map(|span| span.num_days());
     let days = text.parse().ok().or_else(of_span);
-    days.filter(|days| (1..=366).contains(days)).ok_or("write whole days from 1 to 366, such as 30 or 30d")
+    days.filter(|days| (1..=366).contains(days)).ok_or("must be a number of days from 1 to 366, such as 30 or 30d")
 }
 
 pub fn run(args: SimulateArgs) -> ExitCode {

@@ -41,10 +41,10 @@ pub fn text(verdict: &Verdict, terms: &Terms, screen: Screen) -> String {
 fn windows(judged: &Judged, terms: &Terms) -> String {
     let Judged { policy, schedule, .. } = judged;
     if !policy.is_valid() {
-        return "invalid: nothing starts under it".into();
+        return "invalid, so it starts no rotations".into();
     }
     if policy.settings.suspend {
-        return "suspended: nothing starts until spec.suspend is false".into();
+        return "suspended, so no rotation starts until spec.suspend is false".into();
     }
     let calendar = Calendar { now: terms.now, zone: policy.settings.zone() };
     let mut entries: Vec<String> = policy.settings.windows.iter().map(window).collect();
@@ -52,12 +52,12 @@ fn windows(judged: &Judged, terms: &Terms) -> String {
     let mut text = if schedule.always_open { "always open".into() } else { first_of(entries, NAMED, ["; "; 2]) };
     text += &match show::coming(judged, terms.now).next() {
         Some(next) if next.start <= terms.now => format!(". Open until {}.", calendar.moment(next.end)),
-        Some(next) => format!(". Next: {}.", calendar.moment(next.start)),
+        Some(next) => format!(". Next window: {}.", calendar.moment(next.start)),
         None => ".".into(),
     };
     for closure in schedule.blackouts.ahead(terms.now).take(NAMED) {
         let reason = if closure.reason.is_empty() { String::new() } else { format!(" ({})", closure.reason) };
-        text += &format!(" Closed from {}{reason}.", calendar.stretch(closure.start, closure.end));
+        text += &format!(" Blackout from {}{reason}.", calendar.stretch(closure.start, closure.end));
     }
     text
 }
@@ -79,7 +79,9 @@ fn max_age(on: &OnPool) -> Option<String> {
     let limit = words(on.derivation.max_age?);
     let most = on.max_age_kept_for.filter(|_| on.findings.iter().all(|finding| finding.code != Code::MaxAgeNotKept))?;
     Some(match most {
-        usize::MAX => format!("No node gets older than {limit}, because Karpenter expires it before."),
-        most => format!("No free node gets older than {limit}, in a pool of up to {}.", counted(most, "node", "nodes")),
+        usize::MAX => format!("No node exceeds the maxAge of {limit}, because Karpenter expires it earlier."),
+        most => {
+            format!("In a NodePool of up to {}, no node exceeds the maxAge of {limit} unless it is held.", counted(most, "node", "nodes"))
+        }
     })
 }

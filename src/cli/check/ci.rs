@@ -45,8 +45,8 @@ pub fn sarif(diagnostics: &[Diagnostic]) -> String {
 
 fn rule(code: &str) -> Value {
     let meaning = match code {
-        "InvalidField" => "A field that can't be used.",
-        "InvalidYaml" => "The file is no YAML.",
+        "InvalidField" => "A field is invalid.",
+        "InvalidYaml" => "The file is not valid YAML or JSON.",
         "PolicyConflict" => "Several policies match a NodePool with equal specificity.",
         _ => FINDINGS.iter().find(|(_, name, ..)| *name == code).map_or(code, |(.., meaning)| meaning),
     };

@@ -83,7 +83,7 @@ pub fn judge(input: Input, terms: &Terms) -> Verdict {
     let policies: Vec<Judged> = policies.into_iter().map(judged).collect();
     if policies.is_empty() && told.is_empty() {
         let file = first_file.as_deref().unwrap_or("-");
-        let message = "there is no RotationPolicy here: nothing would ever be rotated";
+        let message = "no RotationPolicy found, so no node would be rotated. `noderotation init` generates one";
         told.push(Diagnostic::of_file("NoPolicy", file, Place::START, message));
     }
     told.extend(flaws);
@@ -103,14 +103,14 @@ fn twice(policies: &[Judged]) -> impl Iterator<Item = Diagnostic> + '_ {
     policies.iter().enumerate().filter_map(|(index, judged)| {
         let Judged { object, .. } = policies[..index].iter().find(|earlier| earlier.policy.name == judged.policy.name)?;
         let at = format!("{}:{}", object.file, object.place("metadata.name").line);
-        let message = format!("{at} has a policy of this name already: this one would replace it");
+        let message = format!("a policy with this name is already defined at {at}, and this one would overwrite it: rename or remove one");
         Some(Diagnostic::error("DuplicateName", &judged.object, "metadata.name", &message))
     })
 }
 
 fn unevaluated(judged: &Judged) -> Option<Diagnostic> {
     judged.policy.settings.pause_while.as_ref()?;
-    let message = "check doesn't evaluate the query: try it in Prometheus, and give passes --prometheus";
+    let message = "check doesn't evaluate the query: test it in Prometheus, and set --prometheus on the CronJob";
     Some(Diagnostic::new(Severity::Note, "QueryNotEvaluated", &judged.object, "spec.pauseWhile", message))
 }
 
@@ -163,7 +163,9 @@ fn together(policies: &[Judged], pools: &[(NodePool, Object)], terms: &Terms, to
             ..Diagnostic::new(severity, code, object, "metadata.name", message)
         };
         match &governing(&by_name, &pool.metadata.labels)[..] {
-            [] => told.push(of_labels(Severity::Note, "Ungoverned", "no policy in these files selects it: it is not rotated")),
+            [] => {
+                told.push(of_labels(Severity::Note, "Ungoverned", "no policy in these files selects this NodePool, so it is not rotated"))
+            }
             [policy] => {
                 let Some(judged) = policies.iter().find(|judged| judged.policy.name == policy.name) else { continue };
                 let on = OnPool::new(judged, pool, &all, terms);
@@ -177,8 +179,8 @@ fn together(policies: &[Judged], pools: &[(NodePool, Object)], terms: &Terms, to
             tied => {
                 tied_names.extend(tied.iter().map(|policy| policy.name.as_str()));
                 let names = tied.iter().map(|policy| policy.name.as_str()).collect::<Vec<_>>().join(", ");
-                let advice = "give one of them another constraint in nodePoolSelector, or nothing starts on this pool";
-                let message = format!("the policies {names} match with equal specificity: {advice}");
+                let advice = "add a constraint to the nodePoolSelector of one of them";
+                let message = format!("the policies {names} match with equal specificity, so this NodePool is not rotated: {advice}");
                 told.push(of_labels(Severity::Error, "PolicyConflict", &message));
             }
         }
@@ -188,7 +190,7 @@ fn together(policies: &[Judged], pools: &[(NodePool, Object)], terms: &Terms, to
         tied_names.contains(judged.policy.name.as_str()) || governed.iter().any(|on: &OnPool| on.policy == judged.policy.name)
     };
     let idle = policies.iter().filter(|judged| !pools.is_empty() && !is_busy(judged));
-    let message = "it governs none of the NodePools in these files";
+    let message = "this policy applies to none of the NodePools in these files";
     told.extend(idle.map(|judged| Diagnostic::new(Severity::Note, "GovernsNothing", &judged.object, "spec.nodePoolSelector", message)));
     governed
 }
@@ -198,11 +200,13 @@ fn on_limits(judged: &Judged, pool: &NodePool, pools: &[&NodePool], object: &Obj
     let remedy = headroom::remedy(pool, pools);
     let (severity, code, message) = match (headroom::full(pool, nodes), headroom::overflow(pool, pools)) {
         (_, Some(_)) if judged.policy.settings.by != Way::Placeholder => return None,
-        (Some(short), _) => {
-            (Severity::Warning, "InsufficientHeadroom", format!("no replacement fits, so nothing starts ({short}). {remedy}"))
-        }
+        (Some(short), _) => (
+            Severity::Warning,
+            "InsufficientHeadroom",
+            format!("the limits leave no room for a replacement node, so no rotation starts ({short}). {remedy}"),
+        ),
         (None, Some(_)) => {
-            let message = format!("if Karpenter fills this pool before the lighter ones, no placeholder gets a node. {remedy}");
+            let message = format!("if Karpenter fills this NodePool before those with a lower weight, no replacement node fits. {remedy}");
             (Severity::Note, Code::FullPoolOverflows.name(), message)
         }
         (None, None) => return None,
@@ -228,8 +232,8 @@ fn alike(policies: &[Judged], told: &BTreeSet<&str>) -> Vec<Diagnostic> {
         // Policies of one name are no conflict: the later one replaces the earlier one.
         if policy.name != judged.policy.name {
             let (other, at) = (&policy.name, format!("{}:{}", object.file, object.place(path).line));
-            let advice = "give one of the two another constraint";
-            let message = format!("the policy {other} ({at}) selects the same NodePools, so nothing starts on them: {advice}");
+            let advice = "add a constraint to one of the two selectors";
+            let message = format!("the policy {other} ({at}) selects the same NodePools, so they are not rotated: {advice}");
             alike.push(Diagnostic::error("PolicyConflict", &judged.object, path, &message));
         }
     }

@@ -23,7 +23,7 @@ const COMING: usize = 3;
 pub fn text(verdict: &Verdict, terms: &Terms, screen: Screen) -> String {
     let mut text = headline(verdict, screen);
     for judged in &verdict.policies {
-        let _ = writeln!(text, "\n{}: {}", judged.policy.name, windows(judged));
+        let _ = writeln!(text, "\n{}", screen.wrap(&format!("{}: {}", judged.policy.name, windows(judged)), 2));
         for occurrence in coming(judged, terms.now) {
             let _ = writeln!(text, "  next    {}", in_zones(judged, occurrence));
         }
@@ -34,7 +34,7 @@ pub fn text(verdict: &Verdict, terms: &Terms, screen: Screen) -> String {
             let _ = writeln!(text, "  closed  {start} to {end} {zone}{reason}");
         }
         for on in verdict.pools.iter().filter(|on| on.policy == judged.policy.name) {
-            let _ = writeln!(text, "  {}", follows(on));
+            let _ = writeln!(text, "  {}", screen.wrap(&follows(on), 10));
         }
     }
     text
@@ -44,9 +44,9 @@ pub fn text(verdict: &Verdict, terms: &Terms, screen: Screen) -> String {
 pub fn headline(verdict: &Verdict, screen: Screen) -> String {
     let count = |severity| verdict.diagnostics.iter().filter(|diagnostic| diagnostic.severity == severity).count();
     let (answer, tone) = match (count(Severity::Error), count(Severity::Warning)) {
-        (0, 0) => ("Fit to apply", Tone::Good),
-        (0, _) => ("Fit to apply, but read the warnings", Tone::Doubtful),
-        _ => ("Not fit to apply", Tone::Bad),
+        (0, 0) => ("Ready to apply", Tone::Good),
+        (0, _) => ("Ready to apply, with warnings", Tone::Doubtful),
+        _ => ("Not ready to apply", Tone::Bad),
     };
     let policies = counted(verdict.policies.len(), "policy", "policies");
     let errors = counted(count(Severity::Error), "error", "errors");
@@ -72,15 +72,16 @@ fn windows(judged: &Judged) -> String {
     let schedule = &judged.schedule;
     let show = |span: Option<_>| span.map_or("-".into(), format_duration);
     if !judged.policy.is_valid() {
-        return "invalid: nothing starts under it".into();
+        return "invalid, so it starts no rotations".into();
     }
     if judged.policy.settings.suspend {
-        return "suspended: nothing starts until spec.suspend is false".into();
+        return "suspended, so no rotation starts until spec.suspend is false".into();
     }
     if schedule.always_open {
         return "always open".into();
     }
-    format!("P {}, D {}, gap {}", show(schedule.period), show(schedule.shortest), show(schedule.gap))
+    let [period, shortest, gap] = [schedule.period, schedule.shortest, schedule.gap].map(show);
+    format!("windows start up to {period} apart, last at least {shortest}, and are closed for at least {gap}")
 }
 
 /// The next times at which something may start.
@@ -100,12 +101,15 @@ fn in_zones(judged: &Judged, occurrence: Occurrence) -> String {
 }
 
 fn follows(on: &OnPool) -> String {
-    let (name, derivation) = (on.pool.as_ref().map_or("given   ".into(), |pool| format!("pool    {pool}: ")), &on.derivation);
+    let (name, derivation) = (on.pool.as_ref().map_or("--expire-after: ".into(), |pool| format!("NodePool {pool}: ")), &on.derivation);
     let age = derivation.age_threshold.map_or("never".into(), format_duration);
     let lifetime = derivation.expire_after.map_or("Never".into(), format_duration);
     let chances = derivation.chances.map_or("-".into(), |chances| chances.to_string());
     let (bound, capacity) = (format_duration(derivation.t_rot), derivation.capacity);
-    format!("{name}E {lifetime}, t_rot {bound}, A {age}, G {chances}, C {capacity}")
+    format!(
+        "{name}expireAfter {lifetime}, longest rotation {bound}, age threshold {age}, guaranteed windows {chances}, \
+         capacity {capacity} per window"
+    )
 }
 
 /// `{"policies": [...], "pools": [...], "diagnostics": [...]}`; the shape is in `docs/commands.md`.

@@ -120,7 +120,7 @@ fn only_times_at_which_something_may_start_are_told() {
     ));
     assert_eq!(
         with("  suspend: true\n"),
-        "Fit to apply: 1 policy, 0 errors, 0 warnings\n\nnights: suspended: nothing starts until spec.suspend is false\n"
+        "Ready to apply: 1 policy, 0 errors, 0 warnings\n\nnights: suspended, so no rotation starts until spec.suspend is false\n"
     );
     assert!(with("  pauseWhile: ALERTS\n").contains("check doesn't evaluate the query"));
     assert!(!with("status: {}\nkinds: RotationPolicy\n").contains("  next "), "the API server would refuse it");
@@ -158,7 +158,10 @@ fn a_pool_at_its_limit_is_told() {
         verdict.diagnostics.into_iter().map(|told| told.message).collect::<Vec<_>>()
     };
     let full = |room: &str| {
-        vec![format!("no replacement fits, so nothing starts ({room}). Raise the limits of NodePool web by at least one node")]
+        vec![format!(
+            "the limits leave no room for a replacement node, so no rotation starts ({room}). \
+             Raise the limits of NodePool web by at least one node"
+        )]
     };
     assert_eq!(messages("nodes: 4", "", 4), full("nodes: 1 requested, 0 remaining of limit 4"));
     let gpu = "nvidia.com/gpu: 1";

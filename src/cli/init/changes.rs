@@ -76,7 +76,7 @@ pub fn assume_owner(pool: &mut NodePool) {
 pub fn label(pool: &mut NodePool, policy: &str) -> Change {
     pool.metadata.labels.insert(LABEL.into(), policy.into());
     let (manifest, patch) = (format!("metadata:\n  labels:\n    {LABEL}: {policy}"), json!({"metadata": {"labels": {LABEL: policy}}}));
-    Change::new(pool, Purpose::Labels, manifest, patch, "Its policy selects it by this label. No node drifts.".into())
+    Change::new(pool, Purpose::Labels, manifest, patch, "Its policy selects it by this label. The change causes no drift.".into())
 }
 
 /// The built-in pools of EKS take no label, so their policy selects them by their own. Copies of them must not have it.
@@ -86,7 +86,7 @@ pub fn unlabel_copies(pools: &mut [PoolSpec]) -> Vec<Change> {
     let copies = pools.iter_mut().filter(|spec| has_built_in && spec.pool.metadata.label(key) == Some(value) && !is_built_in(&spec.pool));
     let unlabel = |spec: &mut PoolSpec| {
         spec.pool.metadata.labels.remove(key);
-        let cost = "It has the label of a built-in pool, so the policy of those would select it. No node drifts.";
+        let cost = "It has the label of the built-in NodePools, so their policy would select it. The change causes no drift.";
         let manifest = format!("metadata:\n  labels:\n    # no {key}");
         Change::new(&spec.pool, Purpose::Labels, manifest, json!({"metadata": {"labels": {key: null}}}), cost.into())
     };
@@ -113,7 +113,7 @@ pub fn budgets(pool: &mut NodePool, nodes: usize, settings: &Settings, schedule:
 
 fn forbid_drift(pool: &mut NodePool) -> Change {
     let budgets = without_drift(pool);
-    let cost = "Adding this disruption budget makes no node drift. If you ever remove the policy, remove the budget too, or drifted nodes \
+    let cost = "Adding this disruption budget causes no drift. If you ever remove the policy, remove the budget too, or drifted nodes \
                 are never replaced.";
     let change = Change::new(pool, Purpose::BlockDrift, manifest(&budgets), merge_patch(&json!(budgets)), cost.into());
     let addition = json!([{"op": "add", "path": "/spec/disruption/budgets/0", "value": budgets[0]}]);
@@ -129,14 +129,14 @@ fn leave_to_passes(pool: &mut NodePool, too_strict: &[Value], at_once: Nodes) ->
     if !too_strict.is_empty() && !others.iter().any(|entry| is_about(entry, DRIFTED) && entry["schedule"].is_null()) {
         others.push(json!({"nodes": at_once.to_string()}));
     }
-    let mut cost = "Passes can keep only a list that no tool owns, so your entries move from the manifest into the cluster. The last one \
-                    is that of the passes. No node drifts."
+    let mut cost = "noderotation can only manage a list of budgets that no other tool owns, so your entries move from the manifest into \
+                    the cluster. The last entry is the one that noderotation opens and closes. The change causes no drift."
         .to_owned();
     if !too_strict.is_empty() {
         let entries = Vec::from_iter(too_strict.iter().map(flow)).join(", ");
         cost += &format!(
-            " The price: in the windows, Karpenter then replaces up to {at_once} of the pool at once, and {entries} no longer limits drift. \
-             If you keep that limit, fewer nodes go in a window than the forecast needs."
+            " During the windows, Karpenter then replaces up to {at_once} of the NodePool at once, and {entries} no longer limits drift. \
+             If you keep that limit, each window replaces fewer nodes than the forecast requires."
         );
     }
     let change = Change { loosens: !too_strict.is_empty(), ..Change::for_passes(pool, Purpose::HandOverBudgets, others, cost) };

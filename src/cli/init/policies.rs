@@ -106,7 +106,7 @@ fn head(name: &str, pools: &[String], selector: &str, wish: &Wish, kept: &Kept) 
         text += &format!("    - {{timezone: {zone}, days: [{days}], start: {}, end: {}}}\n", window["start"], window["end"]);
     }
     let max_age = wish.max_age.or(kept.max_age);
-    text.extend(max_age.map(|age| format!("  # Nodes are due early enough to stay younger.\n  maxAge: {}\n", in_days(age))));
+    text.extend(max_age.map(|age| format!("  # Nodes are replaced before they reach this age.\n  maxAge: {}\n", in_days(age))));
     text + &kept_lines(&kept.spec, "  ")
 }
 
@@ -118,28 +118,30 @@ fn shared_chances(pools: &[Chances]) -> Option<i64> {
 
 fn more_chances(chosen: Option<i64>, kept: &Kept) -> String {
     match (kept.chances, chosen) {
-        (Some(chances), _) => format!("  # Kept from your policy.\n  minRotationChances: {chances}\n"),
+        (Some(chances), _) => format!("  # Kept from your existing policy.\n  minRotationChances: {chances}\n"),
         (None, Some(chances)) => {
-            format!("  # So many windows replace a whole pool, if all its nodes have one age.\n  minRotationChances: {chances}\n")
+            format!("  # Enough windows to replace a NodePool whose nodes all have the same age.\n  minRotationChances: {chances}\n")
         }
         (None, None) => String::new(),
     }
 }
 
 fn kept_lines(lines: &[String], indent: &str) -> String {
-    let comment = lines.first().map(|_| "# Kept from your policy.");
+    let comment = lines.first().map(|_| "# Kept from your existing policy.");
     comment.into_iter().chain(lines.iter().map(String::as_str)).map(|line| format!("{indent}{line}\n")).collect()
 }
 
 fn drift(setting: Setting) -> &'static str {
     match setting {
         Setting::ReplaceDrifted => {
-            "  # A new machine image waits for the windows. A budget of the NodePool keeps Karpenter from it.\n  replaceDrifted: true\n"
+            "  # Roll out a new node image (AMI) only during the windows.\n  \
+             # A disruption budget on the NodePool must stop Karpenter from doing it earlier.\n  replaceDrifted: true\n"
         }
         Setting::DriftInWindows => {
-            "  # A new machine image waits for the windows. Passes open and close the NodePool's budgets for it.\n  driftInWindows: true\n"
+            "  # Roll out a new node image (AMI) only during the windows.\n  \
+             # noderotation opens and closes the NodePool's disruption budget for drift.\n  driftInWindows: true\n"
         }
-        Setting::None => "  # No setting for drift: EKS owns the budgets of these pools.\n",
+        Setting::None => "  # Drift is not restricted, because EKS owns the disruption budgets of these NodePools.\n",
     }
 }
 
@@ -159,18 +161,16 @@ fn surge(Choice { drift, pace }: Choice, reasons: &BTreeSet<Why>, kept: &Kept) -
 
 fn max_surge(slots: u32, kept: &Kept) -> String {
     match (slots, kept.max_surge) {
-        (1, None) => "    # One node goes at a time, by a placeholder.\n".into(),
-        (1, Some(slots)) => format!("    # Kept from your policy.\n    maxSurge: {slots}\n"),
-        _ => format!(
-            "    # So many nodes go at a time, each by a placeholder. One would be too slow for the windows.\n    maxSurge: {slots}\n"
-        ),
+        (1, None) => "    # One node is replaced at a time. A placeholder Pod launches its replacement first.\n".into(),
+        (1, Some(slots)) => format!("    # Kept from your existing policy.\n    maxSurge: {slots}\n"),
+        _ => format!("    # The number of nodes replaced at a time. One would be too slow for the windows.\n    maxSurge: {slots}\n"),
     }
 }
 
 fn by_placeholder(kept: &Kept) -> String {
     let ours = (Some(vec!["kubernetes.io/arch".to_owned()]), vec![keys::ZONE_LABEL.to_owned()]);
     let labels = kept.labels.as_ref().unwrap_or(&ours);
-    let comment = if *labels == ours { "Karpenter chooses between spot and on-demand." } else { "The labels are kept from your policy." };
+    let comment = if *labels == ours { "Karpenter chooses between spot and on-demand." } else { "Kept from your existing policy." };
     // YAML may take a key without a prefix for a number.
     let word = |key: &String| if key.contains('/') { key.clone() } else { json!(key).to_string() };
     let list = |field: &str, keys: &[String]| format!("      {field}: [{}]\n", Vec::from_iter(keys.iter().map(word)).join(", "));
@@ -180,9 +180,12 @@ fn by_placeholder(kept: &Kept) -> String {
 
 fn by_karpenter(share: u8, reasons: &BTreeSet<Why>) -> String {
     let comment = |why: &Why| match why {
-        Why::Full => "    # A placeholder would find no room within spec.limits.\n",
-        Why::Dear => "    # Karpenter tries the heavier, cheaper pool first. A placeholder would renew each node on demand.\n",
+        Why::Full => "    # spec.limits leaves no room for a placeholder Pod to launch a replacement node.\n",
+        Why::Dear => {
+            "    # Karpenter tries a cheaper NodePool with a higher weight first.\n    \
+             # A placeholder Pod would keep each node on-demand.\n"
+        }
     };
     let reasons: String = reasons.iter().map(comment).collect();
-    format!("{reasons}    by: Karpenter\n    # The share of the pool that goes at a time.\n    atOnce: {share}%\n")
+    format!("{reasons}    by: Karpenter\n    # The percentage of the NodePool that is replaced at a time.\n    atOnce: {share}%\n")
 }

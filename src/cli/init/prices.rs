@@ -8,12 +8,13 @@ pub fn of(Rule { pool: spec, policy, .. }: &Rule<'_>) -> Option<String> {
     let (settings, nodes) = (&(*policy)?.settings, spec.size());
     let (at_a_time, budget) = (settings.max_surge.of(nodes).min(nodes), general_budget(&spec.pool, nodes));
     let above_budget = format!(
-        "Up to {at_a_time} of its nodes go at a time, although its budget allows {budget}: our deletions ignore the budgets of a NodePool. \
-         With fewer, nodes would expire."
+        "Up to {at_a_time} of its nodes are replaced at a time, although its disruption budget allows {budget}: noderotation's deletions \
+         ignore NodePool disruption budgets. With fewer, nodes would expire."
     );
-    let by_karpenter = "No placeholder can serve it, so Karpenter chooses the new nodes. It may put all replicas of a service on one.";
-    let by_drift = "Karpenter itself drains its nodes for a new image. Only a PodDisruptionBudget keeps those drains apart, so a service \
-                    without one can lose its last Pod.";
+    let by_karpenter = "A placeholder Pod can't be used here, so Karpenter chooses the replacement nodes. It may put all replicas of a \
+                        workload on one node.";
+    let by_drift = "Karpenter itself drains its nodes for a new node image (AMI). Only a PDB keeps those drains from overlapping, so a \
+                    workload without one can have an outage.";
     let sentences = [
         (at_a_time > budget).then_some(above_budget.as_str()),
         (settings.by == Way::Karpenter).then_some(by_karpenter),

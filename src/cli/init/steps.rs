@@ -29,7 +29,7 @@ pub fn all(answer: &Answer, command: &CommandLine) -> Vec<Step> {
     }
     let mut steps = Vec::from_iter((!answer.is_safe).then(|| {
         Step::required(
-            "Raise expireAfter or maxAge, or relax the PDBs that slow down the drains. Not even 12 hours on every day are enough.",
+            "Raise expireAfter or maxAge, or relax the PDBs that slow down the drains. Even a daily 12-hour window is not enough.",
         )
     }));
     steps.extend(installation(answer));
@@ -51,8 +51,8 @@ fn installation(answer: &Answer) -> Vec<Step> {
     let install = if is_needed {
         "Install noderotation (README.md), and apply the policies that init has printed."
     } else {
-        "This cluster doesn't need noderotation. It would only add the wait for moved Pods, the halt after a bad node image, and maxAge. \
-         If you install it anyway, apply the policies that init has printed."
+        "This cluster doesn't need noderotation. It would only add waiting for moved Pods to recover, stopping after a bad node image, \
+         and maxAge. If you install it anyway, apply the policies that init has printed."
     };
     let apply = Step::required(install).with([Detail::Command(format!("kubectl apply -f {POLICY_FILE}"))]);
     let steps = [apply].into_iter().chain(answer.rivals.iter().map(resolve_rival)).chain(change_pools(&answer.changes));
@@ -63,17 +63,17 @@ fn installation(answer: &Answer) -> Vec<Step> {
 fn resolve_rival(Rival { policy, outcome, pools, is_kept }: &Rival) -> Step {
     let pools = list(&Vec::from_iter(pools.iter().map(String::as_str)));
     let effect = match outcome {
-        Outcome::Wins => format!("It would win on {pools}, so the forecast doesn't hold there while you keep it."),
-        Outcome::Ties => format!("It would tie on {pools}, and no rotation would start there."),
+        Outcome::Wins => format!("It would take precedence on {pools}, so the forecast doesn't apply there while it exists."),
+        Outcome::Ties => format!("It would conflict with a new policy on {pools}, and no rotation would start there."),
         Outcome::Replaced => {
             return Step::required(format!(
-                "Review the existing policy {policy}. The apply changes its windows, selector, maxAge, maxSurge or surge.by, and keeps its \
-                 other fields."
+                "Review the existing policy {policy}. The new one changes its windows, selector, maxAge, maxSurge or surge.by, and keeps \
+                 its other fields."
             ));
         }
     };
     let fields =
-        if *is_kept { "The new policies have its other fields." } else { "First copy the fields that you need, such as blackouts." };
+        if *is_kept { "The new policies keep its other fields." } else { "First copy the fields that you need, such as blackouts." };
     let delete = Detail::Command(shell_words(["kubectl", "delete", "rotationpolicy", policy]));
     Step::required(format!("Delete the existing policy {policy}. {effect} {fields}")).with([delete])
 }
@@ -95,7 +95,7 @@ fn change_step(changes: &[&Change]) -> Step {
             "Let noderotation manage the disruption budgets of {pools}. This loosens a budget, so it is your choice."
         )),
         Purpose::HandOverBudgets => Step::required(format!("Let noderotation manage the disruption budgets of {pools}.")),
-        Purpose::ScheduleConsolidation => Step::optional(format!("Keep the consolidation of {pools} in the windows.")),
+        Purpose::ScheduleConsolidation => Step::optional(format!("Restrict consolidation in {pools} to the windows.")),
     };
     let mut manifests: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     changes.iter().for_each(|change| manifests.entry(&change.manifest).or_default().push(&change.pool));
@@ -103,7 +103,7 @@ fn change_step(changes: &[&Change]) -> Step {
         [Detail::Text(format!("In the manifest of {}:", pools.join(", "))), Detail::Manifest((*lines).into())]
     };
     let when = match change.patch_afterwards {
-        Some(_) => "The apply removes your entries, so run this right after it, or if you have no manifest:",
+        Some(_) => "Applying that removes your entries, so run this immediately afterwards. Without a manifest, run only this:",
         None => "Or, without a manifest:",
     };
     let command = format!("kubectl patch nodepool {} {}", shell_words(names), patch_flags(change));

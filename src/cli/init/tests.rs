@@ -100,7 +100,7 @@ fn each_pool_gets_its_way_and_the_changes_for_it() {
 fn windows_that_are_too_rare_get_one_more_day_before_every_day() {
     let answer = init(&pool("web", 3, 9, &json!({})), "Sat 01:00-05:00");
     let report = report(&answer);
-    assert!(report.starts_with("Is every node safe? No: no rotation may start in web."), "{report}");
+    assert!(report.starts_with("Is every node safe? No: no rotation can start in web."), "{report}");
     assert!(report.contains("--window 'Wed,Sat 01:00-05:00 UTC'"), "{report}");
 }
 
@@ -304,7 +304,7 @@ fn the_page_has_the_policies_and_every_line_of_the_wide_report() {
     let page = escapes.iter().fold(html::page(&report, Some(&manifest)), |page, (escape, sign)| page.replace(escape, sign));
     assert!(page.contains(&manifest) && page.contains("With rollouts: 3 drains"), "{page}");
     // The tables of NodePools and days have another form there.
-    let terminal = wide(&report, PIPE).split("\nPOOL ").next().unwrap().to_lowercase();
+    let terminal = wide(&report, PIPE).split("\nNODEPOOL ").next().unwrap().to_lowercase();
     let page = page.to_lowercase();
     for line in terminal.lines() {
         let without_label = line.trim_start_matches(|sign: char| sign.is_ascii_digit() || ".- ".contains(sign)).trim_end_matches(':');

@@ -18,7 +18,7 @@ pub fn manifest(answer: &Answer) -> String {
     let warning = if answer.forecast.has_left_out_all_nodes() {
         "# NOT SAFE: the forecast left out all nodes, so it proves nothing about these policies.\n"
     } else if !answer.is_safe {
-        "# NOT SAFE: no policy keeps every node safe with these windows. This is the mildest try.\n"
+        "# NOT SAFE: no policy keeps every node safe with these windows. These are the least disruptive settings.\n"
     } else {
         ""
     };

@@ -133,7 +133,7 @@ fn joint_verdict(pool: &PoolForecast, other: &PoolForecast, suspended_policies: 
     let mut verdict = pool.verdict.clone();
     verdict.add(&other.verdict);
     if pool.policy.as_ref().is_some_and(|policy| suspended_policies.contains(policy)) {
-        verdict.exceptions.insert(Exception::Suspended, "Its policy stays suspended. The forecast is for the time after that.".into());
+        verdict.exceptions.insert(Exception::Suspended, "Its policy stays suspended. The forecast assumes that you resume it.".into());
     }
     verdict
 }
@@ -157,7 +157,7 @@ fn is_slow(forecast: &Forecast, pool: &PoolForecast, image_at: Time) -> bool {
 }
 
 pub fn object(policy: &Written) -> Result<Value, String> {
-    serde_saphyr::from_str(&policy.yaml).map_err(|error| format!("the policy {} can't be written: {error}", policy.name))
+    serde_saphyr::from_str(&policy.yaml).map_err(|error| format!("the generated policy {} is not valid YAML: {error}", policy.name))
 }
 
 pub fn as_read(written: &Written) -> Result<(String, Policy), String> {

@@ -17,7 +17,7 @@ pub const fn kind<T>(message: &'static str, read: fn(&Value) -> Option<T>) -> Ki
 
 pub const API_VERSION: Kind<()> = kind("must be noderotation.io/v1alpha1", |value| (value == "noderotation.io/v1alpha1").then_some(()));
 const NAME: Kind<String> =
-    kind("must be a name of lower-case letters, digits, - and ., that begins and ends with a letter or digit", |value| {
+    kind("must be a name of lowercase letters, digits, '-' and '.' that starts and ends with a letter or digit", |value| {
         text(value, is_subdomain)
     });
 /// The beginning of a name that the API server completes.
@@ -26,12 +26,12 @@ const KEY: Kind<String> = kind("must be a key such as team or example.com/team",
     text(value, |key| is_label_key(key) && key.split_once('/').is_none_or(|(prefix, _)| is_subdomain(prefix)))
 });
 /// The API server reads null as an empty text here.
-pub const LABEL: Kind<String> = kind("must be a label's value, in quotes, of at most 63 characters", |value| {
+pub const LABEL: Kind<String> = kind("must be a quoted label value of at most 63 characters", |value| {
     let text = if value.is_null() { "" } else { value.as_str()? };
     (text.is_empty() || is_label_key(text) && !text.contains('/')).then(|| text.to_owned())
 });
 pub const ANNOTATION: Kind<String> =
-    kind("must be text, in quotes", |value| if value.is_null() { Some(String::new()) } else { value.as_str().map(str::to_owned) });
+    kind("must be a quoted string", |value| if value.is_null() { Some(String::new()) } else { value.as_str().map(str::to_owned) });
 
 /// All that is wrong with an object whose `spec` is judged so.
 pub fn problems(object: &Value, version: &Kind<()>, spec: fn(&mut Reader<'_>)) -> Vec<Problem> {

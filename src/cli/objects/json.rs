@@ -35,7 +35,7 @@ pub fn read(text: &mut impl BufRead, builder: &mut Builder<'_>) -> Result<Place,
                 read.map_err(|error| match tokens.stop.take() {
                     Some(stop) => stop,
                     None if error.is_io() => Stop::Unreadable(error.into()),
-                    None if error.is_eof() => cursor.next.fault("the text ends before the last bracket is closed"),
+                    None if error.is_eof() => cursor.next.fault("unexpected end of file: a bracket is not closed"),
                     None => token.get().fault(error.to_string().split(" at line ").next().unwrap_or_default()),
                 })?;
             }

@@ -19,11 +19,11 @@ use crate::{
 };
 
 const VERSION: Kind<()> = kind("must be karpenter.sh/v1", |value| (value == "karpenter.sh/v1").then_some(()));
-const TEXT: Kind<String> = kind("must be text, in quotes", |value| value.as_str().map(str::to_owned));
+const TEXT: Kind<String> = kind("must be a quoted string", |value| value.as_str().map(str::to_owned));
 const TEXTS: List<String> = List { sizes: 0..=usize::MAX, message: "must be a list, such as [\"a\"]", item: TEXT, rule: None };
-const REPLICAS: Kind<u64> = kind("must be a whole number from 0 on, without quotes", Value::as_u64);
-const WEIGHT: Kind<u64> = kind("must be a whole number from 1 to 100", |value| value.as_u64().filter(|weight| (1..=100).contains(weight)));
-const LIMIT: Kind<String> = kind("must be a whole number, or a quantity such as 1000Gi or \"1.5\"", |value| {
+const REPLICAS: Kind<u64> = kind("must be a non-negative integer, without quotes", Value::as_u64);
+const WEIGHT: Kind<u64> = kind("must be an integer from 1 to 100", |value| value.as_u64().filter(|weight| (1..=100).contains(weight)));
+const LIMIT: Kind<String> = kind("must be an integer, or a quantity such as 1000Gi or \"1.5\"", |value| {
     Quantity::parse_value(value).filter(|_| !value.is_f64()).map(|_| String::new())
 });
 const GROUP: Kind<String> = kind("must be an API group without a version, such as karpenter.k8s.aws", |value| {
@@ -35,14 +35,14 @@ const KEY: Kind<String> =
 const OPERATOR: Kind<String> = kind("must be In, NotIn, Exists, DoesNotExist, Gt, Lt, Gte or Lte", |value| {
     text(value, |operator| ["In", "NotIn", "Exists", "DoesNotExist", "Gt", "Lt", "Gte", "Lte"].contains(&operator))
 });
-const MIN_VALUES: Kind<u64> = kind("must be a whole number from 1 to 50", |value| value.as_u64().filter(|count| (1..=50).contains(count)));
+const MIN_VALUES: Kind<u64> = kind("must be an integer from 1 to 50", |value| value.as_u64().filter(|count| (1..=50).contains(count)));
 const NAME: Kind<String> = kind("must be a name such as \"true\" or example.com/gpu, in quotes", |value| text(value, is_name));
 const EFFECT: Kind<String> = kind("must be NoSchedule, PreferNoSchedule or NoExecute", |value| {
     text(value, |effect| ["NoSchedule", "PreferNoSchedule", "NoExecute"].contains(&effect))
 });
 const SCHEDULE: Kind<String> = kind(
-    "must be five fields of cron, such as \"0 9 * * mon-fri\", and no range may wrap around: write sat,sun or 22-23,0-4. With a schedule \
-     that it can't read, Karpenter allows no disruption",
+    "must be a five-field cron expression such as \"0 9 * * mon-fri\", without ranges that wrap around (write sat,sun or 22-23,0-4). \
+     If Karpenter can't parse a schedule, it allows no disruption",
     |value| text(value, |schedule| Cron::parse(schedule).is_some()),
 );
 
@@ -67,8 +67,8 @@ pub fn problems(pool: &Value) -> Vec<Problem> {
             let limits = spec.map("limits", "", &TEXT, &LIMIT).unwrap_or_default();
             let is_static = spec.value("replicas", "", &REPLICAS).is_some();
             let has_weight = spec.value("weight", "", &WEIGHT).is_some();
-            spec.rule("limits", "", "must have only nodes beside spec.replicas", !is_static || limits.keys().all(|key| key == "nodes"));
-            spec.rule("weight", "", "is not allowed beside spec.replicas: remove it", !(is_static && has_weight));
+            spec.rule("limits", "", "can only limit nodes if spec.replicas is set", !is_static || limits.keys().all(|key| key == "nodes"));
+            spec.rule("weight", "", "is not allowed together with spec.replicas: remove it", !(is_static && has_weight));
             spec.object("disruption", "", |disruption| {
                 disruption.objects("budgets", [""; 2], 0..=ENTRIES, "must be a list of objects such as {nodes: 10%}", budget);
                 disruption.allow(&["consolidateAfter", "consolidationPolicy"]);
@@ -78,7 +78,7 @@ pub fn problems(pool: &Value) -> Vec<Problem> {
 }
 
 fn budget(fields: &mut Reader<'_>) -> Option<()> {
-    let nodes = kind("must be a number or a share, in quotes: \"5\", \"10%\"", |value| {
+    let nodes = kind("must be a quoted number or percentage, such as \"5\" or \"10%\"", |value| {
         value.as_str()?.parse().ok().filter(|nodes| !matches!(nodes, Nodes::Percent(101..)))
     });
     fields.value("nodes", "", &nodes);
@@ -134,7 +134,7 @@ fn requirement(fields: &mut Reader<'_>) -> Option<()> {
         "In" => fields.rule("values", "", &format!("must be a list of {least} or more values"), values.len() as u64 >= least),
         "Gt" | "Lt" | "Gte" | "Lte" => {
             let is_number = matches!(&values[..], [only] if only.parse::<i64>().is_ok_and(|number| number >= 0));
-            fields.rule("values", "", "must be one whole number from 0 on, such as [\"4\"]", is_number);
+            fields.rule("values", "", "must be a single non-negative integer, such as [\"4\"]", is_number);
         }
         _ => {}
     }
@@ -165,7 +165,7 @@ pub fn lifetimes(spec: &Value, path: &str) -> Vec<Problem> {
         }
         let advice = match parse_duration(text).or_else(|| read::duration(text)).filter(|span| span.num_seconds() > 0) {
             Some(span) => format!("must be whole hours, minutes and seconds: write {}", format_duration(span)),
-            None if text.contains(['$', '{']) => format!("must be {form}: fill in the template first"),
+            None if text.contains(['$', '{']) => format!("must be {form}: render the template first"),
             None => format!("must be {form}"),
         };
         Some(Problem { path: format!("{path}.{field}"), message: format!("{value}: {advice}") })

@@ -54,7 +54,7 @@ fn nothing(path: &Path, text: &Text<'_>) -> Option<&'static str> {
 
 fn why(error: &io::Error) -> String {
     match error.kind() {
-        io::ErrorKind::InvalidData => "it is not UTF-8 text: save it as UTF-8".into(),
+        io::ErrorKind::InvalidData => "the file is not UTF-8 text: save it as UTF-8".into(),
         _ => error.to_string(),
     }
 }
@@ -72,7 +72,7 @@ fn open(path: &Path) -> io::Result<Text<'static>> {
 fn inside(folder: &Path) -> Result<Vec<PathBuf>, String> {
     let (mut files, mut folders) = (Vec::new(), vec![folder.to_owned()]);
     while let Some(folder) = folders.pop() {
-        let failed = |error: io::Error| format!("reading the folder {}: {error}", called(&folder));
+        let failed = |error: io::Error| format!("reading directory {}: {error}", called(&folder));
         for entry in fs::read_dir(&folder).map_err(failed)? {
             let entry = entry.map_err(failed)?;
             let path = entry.path();
@@ -88,7 +88,7 @@ fn inside(folder: &Path) -> Result<Vec<PathBuf>, String> {
     }
     files.sort();
     if files.is_empty() {
-        return Err(format!("there is no .yaml, .yml or .json file in {} and the folders in it", called(folder)));
+        return Err(format!("there is no .yaml, .yml or .json file in {} or its subdirectories", called(folder)));
     }
     Ok(files)
 }

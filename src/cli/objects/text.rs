@@ -55,7 +55,7 @@ impl<'a> Text<'a> {
 }
 
 pub fn too_large() -> io::Error {
-    io::Error::other(format!("it has more than {} GiB or {OBJECTS} objects: leave out the Pods, or use --from-cluster", BYTES >> 30))
+    io::Error::other(format!("it has more than {} GiB or {OBJECTS} objects: omit the Pods, or use --from-cluster", BYTES >> 30))
 }
 
 struct Limited<'a, R> {

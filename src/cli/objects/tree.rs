@@ -113,8 +113,9 @@ impl<'a> Builder<'a> {
     }
 
     pub fn alias(&mut self, at: Place, anchor: usize) -> Result<(), Stop> {
-        let (node, size) = self.anchors.get(&anchor).ok_or_else(|| at.fault("this alias stands inside the value that it names"))?;
-        self.credit = self.credit.checked_sub(*size).ok_or_else(|| at.fault("too large or too complex: write the aliases out"))?;
+        let (node, size) =
+            self.anchors.get(&anchor).ok_or_else(|| at.fault("recursive alias: it is used inside the value that it refers to"))?;
+        self.credit = self.credit.checked_sub(*size).ok_or_else(|| at.fault("too large or too complex: expand the YAML aliases"))?;
         self.may_nest(at, node.depth())?;
         let (node, size) = (Node { at, ..node.clone() }, *size);
         let held_before = self.hold(at, size)?;
@@ -193,7 +194,7 @@ impl Open {
             (Content::Object(fields), Some((key, at)), node) => fields.push((key, at, node)),
             (.., Node { at, content: Content::Scalar(Value::String(key)) }) => self.key = Some((key, at)),
             (.., Node { at, content: Content::Scalar(key) }) => self.key = Some((key.to_string(), at)),
-            (.., node) => return Err(node.at.fault("a key must be text: if this is a template, render it first")),
+            (.., node) => return Err(node.at.fault("a key must be a string: if this is a template, render it first")),
         }
         Ok(())
     }
@@ -223,7 +224,9 @@ fn merge(fields: &mut Vec<Field>) -> Result<(), Stop> {
         }
         let sources = if let Content::List(sources) = value.content { sources } else { vec![value] };
         for source in sources.into_iter().rev() {
-            let Content::Object(more) = source.content else { return Err(at.fault("`<<` needs an object, or a list of objects")) };
+            let Content::Object(more) = source.content else {
+                return Err(at.fault("the value of `<<` must be an object, or a list of objects"));
+            };
             merged.extend(more.into_iter().map(|(key, at, value)| (key, (at, value))));
         }
     }

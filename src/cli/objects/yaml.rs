@@ -86,11 +86,11 @@ impl Lines<'_> {
 /// The likely cause of a fault near this line, where the parser's words don't show it.
 fn hint(line: &str) -> Option<&'static str> {
     if line.trim_end().strip_suffix("---").is_some_and(|before| !before.is_empty()) {
-        Some("a `---` must have a line of its own")
+        Some("a `---` must be on its own line")
     } else if line.starts_with("```") || line.starts_with("//") {
         Some("this is neither YAML nor JSON: remove it")
     } else {
-        (!line.is_ascii() && line.contains('\u{a0}')).then_some("replace the no-break space by a plain one")
+        (!line.is_ascii() && line.contains('\u{a0}')).then_some("replace the non-breaking space with a regular space")
     }
 }
 
@@ -126,7 +126,7 @@ fn plain(text: Cow<'_, str>, at: Place) -> Result<Value, Stop> {
         "y" | "Y" | "yes" | "Yes" | "YES" | "on" | "On" | "ON" | "true" | "True" | "TRUE" => true.into(),
         "n" | "N" | "no" | "No" | "NO" | "off" | "Off" | "OFF" | "false" | "False" | "FALSE" => false.into(),
         ".nan" | ".NaN" | ".NAN" | ".inf" | ".Inf" | ".INF" | "-.inf" | "+.inf" => {
-            return Err(at.fault(format!("Kubernetes has no number {text}: put it in quotes")));
+            return Err(at.fault(format!("Kubernetes doesn't support the number {text}: put it in quotes")));
         }
         _ if text.starts_with(|first: char| first.is_ascii_digit() || "+-.".contains(first)) => {
             number(&text.replace('_', "")).unwrap_or_else(|| text.into())

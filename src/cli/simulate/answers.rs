@@ -27,7 +27,7 @@ pub fn verdict(forecast: &Forecast) -> Styled {
     } else if !exceptions.is_empty() {
         Styled(format!("Yes, except for {}.", exceptions.join(", and for ")), Tone::Doubtful)
     } else if forecast.needs_no_passes() {
-        Styled("Yes, also without noderotation: no node expires, and your NodePools keep drift in the windows.".into(), Tone::Good)
+        Styled("Yes, also without noderotation: no node expires, and your NodePools restrict drift to the windows.".into(), Tone::Good)
     } else {
         Styled("Yes. With noderotation, no node expires.".into(), Tone::Good)
     }
@@ -38,9 +38,9 @@ fn cause(trouble: Trouble) -> &'static str {
         Trouble::DriftOutside(_) => "drifted nodes are replaced at any hour",
         Trouble::Expired(_) => "nodes expire",
         Trouble::TooOld(_) => "nodes exceed maxAge",
-        Trouble::Finding(Code::MaxAgeNotKept) => "the windows are too few for maxAge",
+        Trouble::Finding(Code::MaxAgeNotKept) => "there are too few windows for maxAge",
         Trouble::Finding(Code::ThroughputBelowArrival | Code::ThroughputBurstShortfall) => "the windows are too short for all nodes",
-        Trouble::Finding(_) => "no rotation may start",
+        Trouble::Finding(_) => "no rotation can start",
     }
 }
 
@@ -50,7 +50,7 @@ fn exception(kind: Exception) -> &'static str {
         Exception::ForcedDrains => "drains that end by force",
         Exception::HeldNodes => "held nodes",
         Exception::BeforeFirstWindow => "nodes that expire before the first window closes",
-        Exception::OldAlready => "nodes that are too old for maxAge already",
+        Exception::OldAlready => "nodes that already exceed maxAge",
         Exception::StaticPool => "the nodes of a static NodePool",
         Exception::BuiltInDrift => "new AMIs, which EKS rolls out at any hour, up to once a week",
         Exception::Suspended => "the time in which the policy stays suspended",

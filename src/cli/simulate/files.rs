@@ -58,7 +58,8 @@ pub fn read(paths: &[PathBuf]) -> Result<Found, String> {
     let line = |told: &Diagnostic| format!("{}: {}", told.place(), told.sentence());
     let all = policies.iter().map(|(_, object)| object).chain(pools.iter().map(|(_, object)| object));
     let mut nameless = all.filter(|object| object.name().is_none());
-    let nameless = nameless.next().map(|object| Diagnostic::error("InvalidField", object, "metadata.name", "missing: the object's name"));
+    let nameless =
+        nameless.next().map(|object| Diagnostic::error("InvalidField", object, "metadata.name", "missing: the object must have a name"));
     if let Some(error) = errors.first().or(nameless.as_ref()) {
         return Err(line(error));
     }
@@ -87,7 +88,8 @@ fn twice<T: PartialEq>(objects: &[(T, Object)]) -> Option<Diagnostic> {
         let (first, earlier) = *seen.entry(object.name()).or_insert((read, object));
         (first != read).then(|| {
             let at = format!("{}:{}", earlier.file, earlier.place("metadata.name").line);
-            let message = format!("{at} has another {} of this name: give the files of one cluster at a time", object.kind());
+            let message =
+                format!("a different {} with this name is defined at {at}: use the files of one cluster at a time", object.kind());
             Diagnostic::error("DuplicateName", object, "metadata.name", &message)
         })
     })

@@ -80,7 +80,7 @@ impl<'a> Pool<'a> {
         Self {
             name: &pool.name,
             about: about(pool),
-            size: format!("Nodes: {} at first, {} at most{limit}.", pool.nodes, pool.with.most_nodes),
+            size: format!("Nodes: {} at the start, {} at most{limit}.", pool.nodes, pool.with.most_nodes),
             blackouts: pool.blackouts.iter().map(blackout).collect(),
             headroom,
             days: forecast.stretches(Some(&pool.name)).into_iter().map(|stretch| (report::day(forecast, stretch.day), stretch)).collect(),

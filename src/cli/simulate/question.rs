@@ -45,9 +45,10 @@ pub fn scenario(args: &Question<'_>, found: Found) -> Result<Scenario, String> {
     let mut assumed = found.notes;
     let policies = policies(args, found.policies, is_read, &mut assumed)?;
     let suspended = policies.values().filter(|policy| policy.settings.suspend);
-    assumed.extend(suspended.map(|policy| format!("the policy {} is suspended: nothing starts under it", policy.name)));
+    assumed.extend(suspended.map(|policy| format!("the policy {} is suspended, so it starts no rotations", policy.name)));
     let pausing = policies.values().filter(|policy| policy.settings.pause_while.is_some());
-    assumed.extend(pausing.map(|policy| format!("pauseWhile of the policy {} is not evaluated: it never has a result", policy.name)));
+    assumed
+        .extend(pausing.map(|policy| format!("pauseWhile of the policy {} is not evaluated, so it never pauses rotations", policy.name)));
     let marking = policies.values().filter(|policy| policy.settings.by == Way::Karpenter);
     assumed.extend(
         marking
@@ -58,14 +59,17 @@ pub fn scenario(args: &Question<'_>, found: Found) -> Result<Scenario, String> {
         pool.is_some_and(|pool| governing(&policies, &pool.metadata.labels).iter().any(|policy| policy.settings.drift_in_windows))
     };
     assumed.extend(found.has_no_managers.iter().filter(holds_drift).map(|pool| {
-        format!("the dump lacks --show-managed-fields: no tool is taken to own the budgets of {pool}, which would defeat driftInWindows")
+        format!(
+            "no other tool owns the disruption budgets of {pool}, which would defeat driftInWindows. To verify this, export it with \
+             --show-managed-fields"
+        )
     }));
     let Fleet { mut pools, given, assumed } = fleet(args, found.objects, &policies, from, assumed)?;
     pools.iter_mut().for_each(|pool| pool.start = pool.start.filter(|_| args.trial.provisioning.is_none()));
     for (flag, at) in [("--drift-at", args.trial.drift_at), ("--bad-image-at", args.trial.bad_image_at)] {
         if let Some(at) = at.filter(|at| !(from..until).contains(at)) {
             let [at, from, until] = [at, from, until].map(to_annotation);
-            return Err(format!("{flag} {at} must lie in the forecast, from {from} to {until} (--from, --days)"));
+            return Err(format!("{flag} {at} must be within the forecast, from {from} to {until} (--from, --days)"));
         }
     }
     let config = found.config.unwrap_or_else(|| args.cluster.setup.config());
@@ -115,13 +119,13 @@ fn policies(
     } else if !read.is_empty() {
         read
     } else {
-        let lead = if is_read { "there is no RotationPolicy in what was given" } else { "the policy is made up" };
+        let lead = if is_read { "there is no RotationPolicy in the input" } else { "the policy is an example" };
         assumed.push(format!("{lead}: every night 01:00-05:00 Europe/Berlin on every NodePool (--policy, --window)"));
         of_windows(vec![whatif::window("daily 01:00-05:00 Europe/Berlin")?])?
     };
     let has_new_image = args.trial.drift_at.or(args.trial.bad_image_at).is_some();
     if has_new_image && policies.contains_key(whatif::POLICY) && args.policy.policies.is_empty() {
-        assumed.push("this policy has no setting for drift: `init` writes the recommended one, and --policy plays it".into());
+        assumed.push("this policy has no setting for drift: `init` writes the recommended one, and --policy simulates it".into());
     }
     for (name, policy) in &mut policies {
         policy.settings.provisioning_estimate = args.trial.provisioning.or(policy.settings.provisioning_estimate);
@@ -130,7 +134,9 @@ fn policies(
         if let Some(at_once) = args.policy.at_once {
             if std::mem::take(&mut policy.settings.replace_drifted) {
                 policy.settings.drift_in_windows = true;
-                assumed.push(format!("the policy {name} has driftInWindows in place of replaceDrifted, which excludes --at-once"));
+                assumed.push(format!(
+                    "the policy {name} has driftInWindows instead of replaceDrifted, which can't be combined with --at-once"
+                ));
             }
             policy.settings.by_karpenter(at_once);
         }
@@ -151,22 +157,23 @@ fn fleet(
     mut assumed: Vec<String>,
 ) -> Result<Fleet, String> {
     let mut numbers = args.cluster.fleet.numbers();
-    let labelled = |is_labelled: bool| is_labelled.then(|| "the labels of these NodePools are those that the policies select".to_owned());
+    let labelled = |is_labelled: bool| is_labelled.then(|| "these NodePools have the labels that the policies select".to_owned());
     if objects.is_empty() {
         numbers.pools = numbers.pools.max(policies.len());
         if numbers.nodes < numbers.pools {
             return Err(format!("{} nodes are too few for {} NodePools (--nodes, --pools)", numbers.nodes, numbers.pools));
         }
-        let lead = if args.cluster.fleet.files.is_empty() { "the fleet is made up" } else { "there is no NodePool in what was given" };
+        let lead = if args.cluster.fleet.files.is_empty() { "the fleet is an example" } else { "there is no NodePool in the input" };
         let grace = numbers.grace.as_deref().unwrap_or("none");
         assumed.push(format!(
-            "{lead}: nodes of all ages, expireAfter {}, terminationGracePeriod {grace}, {} Pods on each, {} of each workload may be down",
+            "{lead}: nodes of all ages, expireAfter {}, terminationGracePeriod {grace}, {} Pods per node, PDBs with maxUnavailable {}",
             numbers.expire_after, numbers.pods_per_node, numbers.max_unavailable
         ));
         let mut pools = numbers.fleet(from);
         assumed.extend(labelled(invent::put_under(policies, &mut pools)));
         assumed.extend(
-            invent::forbid_drift(policies, &mut pools).then(|| format!("for replaceDrifted, these NodePools get the budget {NO_DRIFT}")),
+            invent::forbid_drift(policies, &mut pools)
+                .then(|| format!("for replaceDrifted, these NodePools get the disruption budget {NO_DRIFT}")),
         );
         return Ok(Fleet { pools, given: Given::default(), assumed });
     }
@@ -183,7 +190,7 @@ fn fleet(
 
 fn pod_start_times() -> String {
     let [plain, with_volume] = [POD_START, POD_START_WITH_VOLUME].map(|seconds| format!("{} to {}s", seconds.start(), seconds.end()));
-    format!("a moved Pod is Ready after {plain}, or {with_volume} with a volume. Behind a tight PDB, slower Pods make drains longer")
+    format!("a moved Pod is Ready after {plain}, or {with_volume} with a volume. With a strict PDB, slower Pods make drains longer")
 }
 
 /// The first moment at which a rotation may start in any pool.
@@ -198,10 +205,10 @@ fn what_ifs(args: &Question<'_>, scenario: &Scenario) -> Vec<String> {
     let mut told = Vec::new();
     match scenario.model.no_capacity.as_slice() {
         [] => {}
-        [only] => told.push(format!("what if no instance is to be had {}", show(only))),
+        [only] => told.push(format!("what if no instances are available {}", show(only))),
         [first, .., last] => {
             let count = scenario.model.no_capacity.len();
-            told.push(format!("what if no instance is to be had {count} times, first {}, last {}", show(first), show(last)));
+            told.push(format!("what if no instances are available {count} times, first {}, last {}", show(first), show(last)));
         }
     }
     told.extend(args.trial.drift_at.map(|at| format!("what if the templates of all NodePools change on {}", calendar.moment(at))));
@@ -211,7 +218,7 @@ fn what_ifs(args: &Question<'_>, scenario: &Scenario) -> Vec<String> {
         told.push(format!("what if every drain takes {} or longer", crate::api::time::format_duration(drain)));
     }
     if let Some(max) = scenario.limit() {
-        told.push(format!("what if no more than {} in flight in the cluster", counted(max, "rotation is", "rotations are")));
+        told.push(format!("what if no more than {} in progress in the cluster", counted(max, "rotation is", "rotations are")));
     }
     told.extend(scenario.outages.iter().map(|outage| format!("what if no pass runs {}", show(outage))));
     told

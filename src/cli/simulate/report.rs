@@ -119,7 +119,7 @@ impl<'a> Report<'a> {
 fn consolidation(forecast: &Forecast) -> String {
     let pools = advice::names(forecast, |pool| pool.consolidates);
     let outside = if pools.is_empty() { pools } else { format!(". It also runs outside the windows in {pools}") };
-    format!("consolidation isn't simulated. It ignores rollouts, so its drains add outages to every column{outside}")
+    format!("consolidation isn't simulated. It doesn't use rollouts, so its drains add outages to every column{outside}")
 }
 
 pub fn calendar(forecast: &Forecast) -> Calendar {

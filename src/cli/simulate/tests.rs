@@ -129,17 +129,17 @@ fn what_ifs_are_told_with_their_times() {
     assert_eq!(
         told[4..],
         [
-            "what if no instance is to be had 9 times, first Tue 1 Dec 02:00 to 03:00, last Wed 9 Dec 02:00 to 03:00",
+            "what if no instances are available 9 times, first Tue 1 Dec 02:00 to 03:00, last Wed 9 Dec 02:00 to 03:00",
             "what if every drain takes 45m or longer",
             "what if no pass runs Tue 1 Dec 01:00 to 07:00",
         ]
     );
     let limited = |max| small(&format!("--max-in-flight {max}"));
-    assert_eq!(limited("1").assumed[4..], ["what if no more than 1 rotation is in flight in the cluster"]);
+    assert_eq!(limited("1").assumed[4..], ["what if no more than 1 rotation is in progress in the cluster"]);
     assert_eq!(limited("2"), small(""));
     let between = small("--outage 2026-12-02T01:00:00Z/2026-12-02T02:00:00Z --fail-capacity 23:30-00:30 UTC").assumed;
     assert_eq!(between[5], "what if no pass runs Wed 2 Dec 02:00 to 03:00");
-    assert!(between[4].starts_with("what if no instance is to be had 10 times, first Tue 1 Dec 00:30"), "{between:?}");
+    assert!(between[4].starts_with("what if no instances are available 10 times, first Tue 1 Dec 00:30"), "{between:?}");
 }
 
 const FLEET: &str = r#"
@@ -174,9 +174,9 @@ fn a_pool_that_no_policy_selects_is_told_and_fares_as_without() {
     let with = of_yaml(FLEET, "--window Wed,Sat 02:00-06:00").unwrap();
     assert_eq!(with.pools[0].policy.as_deref(), Some("windows"));
     let suspended = of_yaml(&FLEET.replace("  nodePoolSelector", "  suspend: true\n  nodePoolSelector"), "").unwrap();
-    assert_eq!(suspended.assumed[1], "the policy other is suspended: nothing starts under it");
+    assert_eq!(suspended.assumed[1], "the policy other is suspended, so it starts no rotations");
     let pausing = of_yaml(&FLEET.replace("  nodePoolSelector", "  pauseWhile: ALERTS\n  nodePoolSelector"), "").unwrap();
-    assert_eq!(pausing.assumed[1], "pauseWhile of the policy other is not evaluated: it never has a result");
+    assert_eq!(pausing.assumed[1], "pauseWhile of the policy other is not evaluated, so it never pauses rotations");
     // On 2 December, and its replacement a week later.
     assert_eq!(with.pools[0].outcomes.success, 2);
 }
@@ -199,7 +199,7 @@ fn a_pool_known_by_its_claims_alone_is_under_the_policy() {
     let (_, claim) = FLEET.split_once("- apiVersion: karpenter.sh/v1\n  kind: NodeClaim").unwrap();
     let forecast = of_yaml(&format!("kind: List\nitems:\n- apiVersion: karpenter.sh/v1\n  kind: NodeClaim{claim}"), "").unwrap();
     assert_eq!(forecast.pools[0].policy.as_deref(), Some("other"));
-    assert_eq!(forecast.assumed[2], "the labels of these NodePools are those that the policies select");
+    assert_eq!(forecast.assumed[2], "these NodePools have the labels that the policies select");
 }
 
 #[test]
@@ -270,7 +270,7 @@ fn numbers_that_nobody_could_mean_are_refused_or_passed_over() {
         ("-1", "spec.maxUnavailable: -1"),
     ] {
         let why = of_yaml(&fleet.replace("maxUnavailable: 1", &format!("maxUnavailable: {amount}")), "").unwrap_err();
-        let right = format!("PodDisruptionBudget cart: {told}: a whole number from 0 on, or a percentage such as \"50%\"");
+        let right = format!("PodDisruptionBudget cart: {told}: must be a non-negative integer, or a percentage such as \"50%\"");
         assert!(why.ends_with(&right), "{why}");
     }
 }
@@ -378,7 +378,7 @@ fn a_change_of_the_templates_is_shown_in_windows_and_at_any_hour() {
     let ways: Vec<_> = forecast.drift.iter().map(|way| (way.drift_in_windows, way.in_window, way.elsewhere)).collect();
     assert_eq!(ways, [(false, 0, 6), (true, 6, 0)]);
     assert!(summary(&forecast).contains("true, Karpenter replaces 6 drifted nodes inside windows and 0 outside"));
-    assert!(told("--drift-at 2001-01-01").unwrap_err().contains("must lie in the forecast"));
+    assert!(told("--drift-at 2001-01-01").unwrap_err().contains("must be within the forecast"));
 }
 
 #[test]
@@ -398,5 +398,5 @@ fn a_night_with_a_bad_image_is_told() {
     let text = |flags| summary(&small(flags));
     assert!(text("--days 2 --bad-image-at 2026-12-01").contains("is not back since the drain"));
     assert!(!text("--days 2").contains("is not back"));
-    assert!(told("--bad-image-at 2001-01-01").unwrap_err().contains("must lie in the forecast"));
+    assert!(told("--bad-image-at 2001-01-01").unwrap_err().contains("must be within the forecast"));
 }

@@ -95,7 +95,7 @@ fn days(forecast: &Forecast, screen: Screen) -> String {
     };
     let rows: Vec<Vec<Styled>> = forecast.stretches(None).iter().map(row).collect();
     if rows.is_empty() {
-        return "No node ends in this time.\n".into();
+        return "No node is removed in this period.\n".into();
     }
     let zone = format!("DAY ({})", forecast.zone);
     screen.table(&[&zone, "INSIDE WINDOWS", "OUTSIDE WINDOWS", "WITHOUT NODEROTATION"], rows)
@@ -112,11 +112,11 @@ pub fn events(forecast: &Forecast, screen: Screen) -> String {
             Styled(entry.detail.clone(), Tone::Faint),
         ]
     });
-    screen.table(&[&format!("AT ({})", forecast.zone), "POOL", "NODECLAIM", "EVENT", "DETAIL"], rows.collect())
+    screen.table(&[&format!("AT ({})", forecast.zone), "NODEPOOL", "NODECLAIM", "EVENT", "DETAIL"], rows.collect())
 }
 
 fn pools(forecast: &Forecast, screen: Screen) -> String {
-    let headers = ["POOL", "NODES", "POLICY", "ROTATED", "FALLBACK", "FAILED", "EXPIRED", "MISSED WINDOWS", "EXPIRED WITHOUT"];
+    let headers = ["NODEPOOL", "NODES", "POLICY", "ROTATED", "FALLBACK", "FAILED", "EXPIRED", "MISSED WINDOWS", "EXPIRED WITHOUT"];
     let row = |pool: &PoolForecast| {
         vec![
             Styled(pool.name.clone(), Tone::Strong),

@@ -62,7 +62,7 @@ fn missing_policy(pool: &PoolForecast) -> Option<String> {
         (Some(_), _) => None,
         (None, []) => Some("no policy selects this NodePool, so it is not rotated.".into()),
         (None, tied) => Some(format!(
-            "the policies {} match equally well, so nothing is rotated. Give one of them another constraint.",
+            "the policies {} match equally well, so nothing is rotated. Add a constraint to the nodePoolSelector of one of them.",
             tied.join(", ")
         )),
     }

@@ -35,7 +35,7 @@ fn between(text: &str) -> Option<Result<When, String>> {
     let (from, to) = text.split_once('/')?;
     Some(match (typed::instant(from), typed::instant(to)) {
         (Ok(from), Ok(to)) if from < to => Ok(When::Between(from, to)),
-        (Ok(_), Ok(_)) => Err("the second instant has to be later than the first".into()),
+        (Ok(_), Ok(_)) => Err("TO must be later than FROM".into()),
         (Err(why), _) | (_, Err(why)) => Err(why.into()),
     })
 }
@@ -46,7 +46,7 @@ pub fn at_once(text: &str) -> Result<Nodes, &'static str> {
 
 /// An outage: `6h`, or `FROM/TO`.
 pub fn outage(text: &str) -> Result<When, String> {
-    let advice = "write a duration such as 6h, or FROM/TO with two instants";
+    let advice = "must be a duration such as 6h, or FROM/TO with two dates or timestamps";
     between(text).unwrap_or_else(|| typed::span(text).map(When::For).map_err(|_| advice.into()))
 }
 
@@ -55,7 +55,7 @@ pub fn hours(text: &str) -> Result<When, String> {
     if let Some(when) = between(text).filter(|_| !text.contains(' ')) {
         return when;
     }
-    let advice = || "write hours such as 02:00-03:00 or \"02:00-03:00 Europe/Berlin\", or FROM/TO with two instants".to_owned();
+    let advice = || "must be hours such as 02:00-03:00 or \"02:00-03:00 Europe/Berlin\", or FROM/TO with two timestamps".to_owned();
     let entry = typed::window::entry(&format!("daily {text}")).map_err(|_| advice())?;
     let has_zone = text.split_whitespace().last().is_some_and(|word| word.starts_with(char::is_alphabetic));
     let policy = under(vec![entry])?;

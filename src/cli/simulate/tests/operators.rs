@@ -133,7 +133,7 @@ fn a_fallback_pool_stays_on_demand_by_placeholder_and_returns_to_spot_by_karpent
 fn two_pools_of_one_name_are_an_error_unless_they_are_equal() {
     let both =
         |other: Value| of_yaml(&json!([pool("web", &life(), []), pool("web", &other, [])].concat()).to_string(), "--days 1 --nodes 1");
-    assert!(both(without_grace()).unwrap_err().contains("has another NodePool of this name"));
+    assert!(both(without_grace()).unwrap_err().contains("a different NodePool with this name"));
     assert!(both(life()).is_ok());
 }
 

@@ -1,4 +1,4 @@
-//! `check`: judges policy files without a cluster, on a laptop or in CI.
+//! The `check` command: validates policy files without a cluster, locally or in CI.
 
 use std::path::PathBuf;
 
@@ -93,6 +93,7 @@ enum Format {
     Github,
 }
 
+/// Validates the files, prints the result in the requested format, and returns the exit code.
 pub fn run(args: CheckArgs) -> ExitCode {
     let input = match Input::default().read(&[args.files, args.filenames].concat()) {
         Ok(input) => input,

@@ -1,4 +1,7 @@
-//! The one forecast of `plan`, `rotate`, `nodes` and `status`, with the facts that it needs beyond those of a pass.
+//! Estimates when each node is replaced, for `plan`, `rotate`, `open`, `nodes` and `status`.
+//!
+//! This module reads the Nodes and Pods that a pass doesn't need. The estimate itself is in
+//! `rotation::report::estimate`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,23 +20,24 @@ use crate::{
 
 pub mod words;
 
-/// Nodes whose Pods are read at once. A session has the limits of a pass, so each batch gets its own.
+/// The number of nodes whose Pods are read in one session. A session has the request limits of a pass.
 const BATCH: usize = 32;
 
-/// By pool.
+/// Forecasts by NodePool name.
 pub type Forecasts = BTreeMap<String, Forecast>;
 
-/// The nodes of a pool whose Pods are read, at two requests each.
+/// Selects the nodes of a NodePool whose Pods are read. Each node costs two requests.
 #[derive(Clone, Copy)]
 pub enum Depth<'a> {
     All,
-    /// So many, by their deadlines.
+    /// This many nodes, earliest deadline first.
     First(usize),
+    /// The NodeClaim with this name.
     Only(&'a str),
     None,
 }
 
-/// Reads the Nodes and Pods of the governed pools, and makes the forecasts of all pools that have a step.
+/// Returns the forecast of each NodePool, after reading the Nodes and Pods that `depth` selects to find held nodes.
 pub async fn read<'a>(reached: &Reached, look: &mut Look, config: &Config, depth: impl Fn(&str) -> Depth<'a>) -> Forecasts {
     let Look { view, decision, now } = look;
     let schedules = schedules(view, *now);
@@ -61,7 +65,8 @@ pub async fn read<'a>(reached: &Reached, look: &mut Look, config: &Config, depth
             }
             session.read(view, &needs).await;
         }
-        // Thousands of nodes must fit into memory, and the next batch has limits of its own.
+        // Drop each batch's facts, so that thousands of nodes fit into memory and the next batch's limits start at
+        // zero.
         if wanted.len() > BATCH {
             view.facts.pods_on.clear();
             view.facts.nodes.clear();
@@ -71,6 +76,7 @@ pub async fn read<'a>(reached: &Reached, look: &mut Look, config: &Config, depth
     of(look, config, &holds)
 }
 
+/// Returns the names of the NodeClaims that `depth` selects, earliest deadline first. Those being removed are skipped.
 fn chosen<'a>(claims: impl Iterator<Item = &'a NodeClaim>, depth: Depth<'_>) -> Vec<String> {
     let mut staying: Vec<&NodeClaim> = claims.filter(|claim| !claim.is_leaving()).collect();
     staying.sort_by_key(|claim| (claim.deadline().unwrap_or(Time::MAX_UTC), claim.metadata.creation_timestamp));
@@ -83,19 +89,20 @@ fn chosen<'a>(claims: impl Iterator<Item = &'a NodeClaim>, depth: Depth<'_>) -> 
     staying.into_iter().map(|claim| claim.metadata.name.clone()).collect()
 }
 
+/// Computes the forecast of each NodePool from the decision and the known holds, without reading the cluster.
 fn of(Look { view, decision, now }: &Look, config: &Config, holds: &Holds) -> Forecasts {
     let basis = Basis { view, now: *now, config, schedules: &schedules(view, *now) };
     decision.steps.iter().map(|(pool, step)| (pool.clone(), basis.forecast(&step.assessment, holds))).collect()
 }
 
-/// The zone of the first governed pool's windows; UTC without one.
+/// Returns a calendar in the time zone of the first NodePool that has a policy, or in UTC if none has.
 pub fn calendar(Look { view, decision, now }: &Look) -> Calendar {
     let policy = decision.steps.values().find_map(|step| view.policies.get(step.assessment.policy.as_ref()?));
     Calendar { now: *now, zone: policy.map(|policy| policy.settings.zone()).unwrap_or_default() }
 }
 
 #[cfg(test)]
-/// The forecasts on a View that has all facts already.
+/// Returns the forecasts for a View that already contains all Nodes and Pods.
 pub fn known(look: &Look, config: &Config) -> Forecasts {
     let basis = Basis { view: &look.view, now: look.now, config, schedules: &schedules(&look.view, look.now) };
     let mut holds = Holds::new();

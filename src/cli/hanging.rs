@@ -1,4 +1,4 @@
-//! Adds the drains that hang to a forecast, with the Pods that hold them.
+//! Finds the Pods that block stuck drains, for `nodes` and `status`.
 
 use std::collections::BTreeSet;
 
@@ -13,6 +13,7 @@ use crate::{
     },
 };
 
+/// Reads the Pods of the nodes whose drains are stuck, and records in `forecasts` which Pods block each drain.
 pub async fn add(reached: &Reached, Look { view, now, .. }: &mut Look, config: &Config, forecasts: &mut Forecasts) {
     let (session, schedules) = (reached.unproven(), schedules(view, *now));
     for _ in 0..ROUNDS {

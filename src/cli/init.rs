@@ -1,4 +1,4 @@
-//! `init`: the policies for a fleet, each chosen for its pools and proved by forecasts.
+//! The `init` command: generates the policies for a fleet, and verifies their settings with forecasts.
 
 use std::path::PathBuf;
 
@@ -104,6 +104,7 @@ Exit codes:
   2  invalid usage, an unreadable file, or a NodePool that `check` rejects
   3  the cluster is unreachable, or required objects can't be read";
 
+/// Reads the fleet, chooses its policies, prints them with the report, and returns the exit code.
 pub fn run(args: &InitArgs) -> ExitCode {
     let found = match in_cluster(args) {
         Ok(found) => found,
@@ -114,6 +115,7 @@ pub fn run(args: &InitArgs) -> ExitCode {
     answer.map_or_else(|why| Ended::tell(fail(ExitCode::Usage, &why)), |answer| tell(args, &answer))
 }
 
+/// Reads the fleet from the cluster, unless `-f` is given.
 #[cfg(feature = "cluster")]
 fn in_cluster(args: &InitArgs) -> Result<Found, ExitCode> {
     let mut cluster = args.cluster.clone();
@@ -121,11 +123,14 @@ fn in_cluster(args: &InitArgs) -> Result<Found, ExitCode> {
     super::simulate::cluster::found(&cluster)
 }
 
+/// Returns an empty fleet, because this build has no cluster client.
 #[cfg(not(feature = "cluster"))]
 fn in_cluster(_: &InitArgs) -> Result<Found, ExitCode> {
     Ok(Found::default())
 }
 
+/// Searches for the least disruptive safe policies, and forecasts them. If none is safe, it also searches for better
+/// windows. The error describes invalid input.
 fn answer(args: &InitArgs, found: Found, progress: trial::Progress<'_>) -> Result<Answer, String> {
     progress("Reading the objects");
     let found = files::or_else(&args.cluster.fleet.files, found)?;
@@ -157,12 +162,14 @@ fn answer(args: &InitArgs, found: Found, progress: trial::Progress<'_>) -> Resul
     Ok(Answer::of(best, Forecast { source, ..forecast }, better, rollouts, &wish.existing))
 }
 
+/// Returns an error message if the NodePool exceeds the maximum node lifetime of EKS Auto Mode.
 fn refused_by_eks(Rule { pool: spec, policy, schedule, derivation, .. }: &Rule<'_>) -> Option<String> {
     let over =
         findings((*policy)?, schedule, &spec.pool, 0, derivation).into_iter().find(|finding| finding.code == Code::HardCapExceeded)?;
     Some(format!("NodePool {}: {}", spec.pool.metadata.name, over.message))
 }
 
+/// Prints the policies and the report in the requested format, writes the HTML file, and returns the exit code.
 fn tell(args: &InitArgs, answer: &Answer) -> ExitCode {
     let command = CommandLine { redirect: Some(steps::POLICY_FILE), ..CommandLine::of_this_process() };
     let (manifest, report) = (text::manifest(answer), text::report(answer, &command));

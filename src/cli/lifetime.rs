@@ -1,11 +1,11 @@
-//! The life of a pool's nodes under a policy, in plain words.
+//! Describes when the nodes of a NodePool expire and are replaced, for `check` and `plan`.
 
 use chrono::TimeDelta;
 
 use super::screen::counted;
 use crate::{api::time::words, schedule::derive::Derivation};
 
-/// `Nodes live 14 days, and are due after 11 days 20 hours. A window takes about 10 nodes.`
+/// Returns sentences that state the nodes' lifetime, the age at which they are replaced, and how many fit in a window.
 pub fn sentences(derivation: &Derivation, is_always_open: bool) -> String {
     let life = derivation.expire_after.map_or("Nodes never expire".into(), |life| format!("Nodes expire after {}", words(life)));
     let Some(age) = derivation.age_threshold else { return format!("{life}, and are not replaced because of their age.") };

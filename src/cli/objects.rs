@@ -1,5 +1,6 @@
-//! The one reader of files, for `check` and `simulate`. It reads objects as the API server would store them, and names
-//! the fields that the API server would refuse or drop.
+//! Reads Kubernetes objects from files, for `check`, `init` and `simulate`.
+//!
+//! Objects are read as the API server would store them, and fields that it would reject or drop are reported.
 
 use std::{collections::BTreeMap, io, path::PathBuf};
 
@@ -41,20 +42,20 @@ pub use text::Text;
 pub use tree::Place;
 use tree::Stop;
 
-/// The objects of all files.
+/// The objects and problems found in all files.
 #[derive(Default)]
 pub struct Input {
     pub first_file: Option<String>,
-    /// Also invalid ones.
+    /// The policies, including invalid ones.
     pub policies: Vec<(Policy, Object)>,
     pub pools: Vec<(NodePool, Object)>,
-    /// NodeClaims, Nodes, Pods, budgets, volumes, scales and Namespaces. `None`: they are skipped, as all other kinds are.
+    /// The NodeClaims, Nodes, Pods, PDBs, volumes, workloads and Namespaces. If it is `None`, these kinds are skipped.
     pub fleet: Option<Objects>,
-    /// Mistakes that leave an object unusable.
+    /// Problems that make an object unusable.
     pub errors: Vec<Diagnostic>,
-    /// Mistakes in NodePools that can be judged all the same.
+    /// Problems that don't prevent the evaluation of a NodePool.
     pub flaws: Vec<Diagnostic>,
-    /// The PersistentVolume of each claim, by namespace and name.
+    /// The PersistentVolume of each PersistentVolumeClaim, by namespace and name.
     bindings: BTreeMap<(String, String), String>,
     /// The node affinity of each PersistentVolume.
     affinities: BTreeMap<String, Vec<NodeSelectorTerm>>,
@@ -64,11 +65,12 @@ pub struct Input {
 type Problems = Vec<Problem>;
 
 impl Input {
+    /// Returns an empty input that also collects Nodes, Pods and the other objects that a forecast needs.
     pub fn with_fleet() -> Self {
         Self { fleet: Some(Objects::default()), ..Self::default() }
     }
 
-    /// Reads files, and the YAML and JSON files of folders; `-` is standard input. Fails if a file can't be read.
+    /// Adds the objects in these files and directories, where `-` is standard input. Fails if a file can't be read.
     pub fn read(mut self, arguments: &[PathBuf]) -> Result<Self, String> {
         paths::each(arguments, |name, text| self.add(name, text))?;
         let bound = |(claim, name): (_, String)| Some((claim, Volume::Bound { terms: self.affinities.get(&name)?.clone(), name }));
@@ -78,6 +80,7 @@ impl Input {
         Ok(self)
     }
 
+    /// Adds the objects in one file. A syntax error becomes a diagnostic, and only an I/O or size error fails.
     pub fn add(&mut self, file: &str, text: Text<'_>) -> io::Result<()> {
         self.first_file.get_or_insert_with(|| file.into());
         match text.objects(&mut |node| self.take(&Object { file: file.into(), node })) {
@@ -88,6 +91,7 @@ impl Input {
         Ok(())
     }
 
+    /// Validates one object and stores it according to its kind. Unrelated kinds are ignored.
     fn take(&mut self, object: &Object) {
         let taken = match (object.group(), object.kind()) {
             (_, envelope::KIND) => return self.policy(object),
@@ -95,7 +99,7 @@ impl Input {
                 let error = Diagnostic::error("UnknownKind", object, "kind", &format!("{kind:?}: must be {}", envelope::KIND));
                 return self.errors.push(Diagnostic { object: String::new(), ..error });
             }
-            // Other projects have a kind of this name, too.
+            // Other projects also have a kind named NodePool.
             (group, "NodePool") if group.is_empty() || group.starts_with("karpenter.") => self.pool(object),
             ("karpenter.sh", kind) if !["NodeClaim", "NodeOverlay"].contains(&kind) && !kind.ends_with("List") => {
                 let message = format!("{kind:?}: unknown kind, so the object is ignored: did you mean NodePool?");
@@ -107,6 +111,7 @@ impl Input {
         self.errors.extend(taken.err().into_iter().flatten().map(error));
     }
 
+    /// Parses and stores a RotationPolicy, even an invalid one, and records its errors.
     fn policy(&mut self, object: &Object) {
         let value = object.node.as_written();
         let mut policy = read::policy(&value);
@@ -118,6 +123,7 @@ impl Input {
         self.policies.push((policy, object.clone()));
     }
 
+    /// Parses and stores a NodePool, and records its minor problems. Returns the problems if it is unusable.
     fn pool(&mut self, object: &Object) -> Result<(), Problems> {
         let value = object.node.json();
         let mut problems = nodepool::problems(&value);
@@ -126,7 +132,7 @@ impl Input {
             Ok(pool) if lifetimes.is_empty() => pool,
             read => {
                 problems.splice(..0, lifetimes);
-                // The rules have better words than `serde`.
+                // The CRD's rules give better messages than `serde` does.
                 problems.extend(read.err().filter(|_| problems.iter().all(read::is_unknown)).into_iter().flatten());
                 return Err(problems);
             }
@@ -141,6 +147,7 @@ impl Input {
         Ok(())
     }
 
+    /// Stores an object that a forecast needs, such as a NodeClaim, Pod or PDB, if the fleet is being collected.
     fn part_of_fleet(&mut self, object: &Object) -> Result<(), Problems> {
         let Some(fleet) = &mut self.fleet else { return Ok(()) };
         match (object.group(), object.kind()) {
@@ -171,7 +178,8 @@ impl Input {
                 let scales = fleet.scales.entry(set.metadata.namespace.clone()).or_default();
                 Controller::of(kind).into_iter().for_each(|controller| set.clone().add_to(scales, controller));
             }
-            // A folder of manifests may have templates. Wherever a rollout would count, an unread Deployment is named.
+            // Manifests may be unrendered templates, so errors are ignored. The report lists unread Deployments where
+            // they matter.
             ("apps", "Deployment") => fleet.deployments.extend(typed(&in_namespace(object)).map(Deployment::with_its_key)),
             ("policy", "PodDisruptionBudget") => fleet.budgets.get_or_insert_default().push(budget(&in_namespace(object))?),
             ("policy", "PodDisruptionBudgetList") => drop(fleet.budgets.get_or_insert_default()),
@@ -181,7 +189,10 @@ impl Input {
     }
 }
 
-/// An unknown field is only a warning, unless it stands for one that is read: a newer Karpenter may know it.
+/// Converts a problem in a NodePool to a diagnostic.
+///
+/// An unknown field is only a warning, because a newer Karpenter may know it. It is an error if it looks like a
+/// misspelled or misplaced field that noderotation reads.
 fn flaw(problem: &Problem, pool: &NodePool, object: &Object) -> Diagnostic {
     let Problem { path, message } = problem;
     if !read::is_unknown(problem) {
@@ -199,7 +210,7 @@ fn flaw(problem: &Problem, pool: &NodePool, object: &Object) -> Diagnostic {
     Diagnostic::error("UnknownField", object, path, &format!("the API server drops this field{counts}: write it as {meant}{drift}"))
 }
 
-/// Our entries in a manifest, as after `kubectl get`. Each apply would put them back.
+/// Returns a warning if a manifest contains noderotation's own budget entries, which each apply would reset.
 fn copied_budgets(pool: &NodePool, object: &Object) -> Option<Diagnostic> {
     let message = "contains entries that noderotation manages, and each apply would reset them: remove them from the manifest";
     let is_copied = budget::has_ours(pool) && pool.metadata.uid.is_empty();
@@ -210,6 +221,7 @@ fn problem(path: &str, message: impl Into<String>) -> Problems {
     vec![Problem { path: path.into(), message: message.into() }]
 }
 
+/// Deserializes an object. On failure, it returns a problem with the path and value of the invalid field.
 fn typed<T: DeserializeOwned>(object: &Value) -> Result<T, Problems> {
     from_value(object).map_err(|error| {
         let path = error.path.to_string();
@@ -220,14 +232,14 @@ fn typed<T: DeserializeOwned>(object: &Value) -> Result<T, Problems> {
     })
 }
 
-/// The name of an object that only a cluster can have written, with its age.
+/// Returns the name of an object that was exported from a cluster. Fails if it has no name or creation timestamp.
 fn stored_name(object: &Object) -> Result<String, Problems> {
     let missing = "missing: must be a timestamp such as 2030-01-07T06:00:00Z";
     object.node.text(&["metadata", "creationTimestamp"]).ok_or_else(|| problem("metadata.creationTimestamp", missing))?;
     object.name().map(str::to_owned).ok_or_else(|| problem("metadata.name", "missing: the object must have a name"))
 }
 
-/// An object without a namespace is in `default`.
+/// Returns the object as JSON, with the namespace `default` if it has none.
 fn in_namespace(object: &Object) -> Value {
     let mut value = object.node.json();
     if let Some(Value::Object(metadata)) = value.get_mut("metadata") {
@@ -236,6 +248,7 @@ fn in_namespace(object: &Object) -> Value {
     value
 }
 
+/// Parses a PDB, and validates its `maxUnavailable` and `minAvailable`.
 fn budget(value: &Value) -> Result<PodDisruptionBudget, Problems> {
     let budget = PodDisruptionBudget::from(typed::<Budget>(value)?);
     let amounts = budget.spec.iter().flat_map(|spec| [("maxUnavailable", &spec.max_unavailable), ("minAvailable", &spec.min_available)]);

@@ -1,4 +1,5 @@
-//! `simulate`: a forecast for a fleet, with noderotation and without, by the real engine on a simulated cluster.
+//! The `simulate` command: forecasts a fleet with and without noderotation, by running the real rules on a simulated
+//! cluster.
 
 use std::{
     num::NonZeroUsize,
@@ -249,12 +250,14 @@ Exit codes:
   2  invalid usage, or an unreadable file
   3  the cluster is unreachable, or required objects can't be read";
 
+/// Parses the value of `--days`, such as `30` or `30d`.
 fn days(text: &str) -> Result<i64, &'static str> {
     let of_span = || typed::span(text).ok().filter(|span| *span == TimeDelta::days(span.num_days())).map(|span| span.num_days());
     let days = text.parse().ok().or_else(of_span);
     days.filter(|days| (1..=366).contains(days)).ok_or("must be a number of days from 1 to 366, such as 30 or 30d")
 }
 
+/// Reads the fleet, runs the forecast, prints the report, and returns the exit code.
 pub fn run(args: SimulateArgs) -> ExitCode {
     #[cfg(feature = "cluster")]
     let found = match cluster::found(&args.cluster.clone().or_named_cluster()) {
@@ -271,13 +274,15 @@ pub fn run(args: SimulateArgs) -> ExitCode {
     }
 }
 
+/// Builds the scenario and simulates it: with and without noderotation, with daily windows, and with other drift
+/// settings.
 fn forecast(args: &SimulateArgs, found: Found, progress: &(dyn Fn(&str) + Sync)) -> Result<Forecast, String> {
     progress("Reading the objects");
     let found = files::or_else(&args.cluster.fleet.files, found)?;
     let (is_example, source) = (found.objects.is_empty(), found.source.clone());
     let scenario = question::scenario(&Question { cluster: &args.cluster, policy: &args.policy, trial: &args.trial }, found)?;
     let show = |variant: &str, day: usize| progress(&format!("Forecast {variant}: day {day} of {}", args.trial.days));
-    // Two forecasts run side by side, and share the line: the second gets it when the first has ended.
+    // Two forecasts run concurrently and share the progress line: the second gets it when the first has finished.
     let is_played = AtomicBool::new(false);
     let show_daily = |day| {
         if is_played.load(Ordering::Relaxed) {
@@ -296,6 +301,7 @@ fn forecast(args: &SimulateArgs, found: Found, progress: &(dyn Fn(&str) + Sync))
     Ok(Forecast { is_example, source, with_daily_windows, drift, ..forecast })
 }
 
+/// Writes the requested HTML and SVG files, and prints the forecast in the requested format.
 fn print(told: &ToldArgs, forecast: &Forecast) -> ExitCode {
     let report = Report::for_simulate(forecast, &CommandLine::of_this_process());
     let page = told.html.iter().map(|path| (path, html::page(&report, None)));
@@ -315,7 +321,7 @@ fn print(told: &ToldArgs, forecast: &Forecast) -> ExitCode {
 
 #[cfg(feature = "cluster")]
 impl ClusterArgs {
-    /// Nobody who names a cluster wants to hear about an example.
+    /// Turns on `--from-cluster` if a flag such as `--context` names a cluster and no files are given.
     fn or_named_cluster(mut self) -> Self {
         self.fleet.from_cluster |= self.target.is_named && self.fleet.files.is_empty();
         self
@@ -323,6 +329,7 @@ impl ClusterArgs {
 }
 
 impl FleetArgs {
+    /// Returns the parameters of the example fleet, with defaults for the flags that are unset.
     fn numbers(&self) -> Numbers {
         let ordinary = Numbers::default();
         let count = |given: Option<u32>, otherwise: usize| given.map_or(otherwise, |given| usize::try_from(given).unwrap_or(otherwise));

@@ -1,4 +1,4 @@
-//! A verdict in plain words.
+//! Renders the default output of `check`: the diagnostics, then a few sentences for each policy.
 
 use chrono::{Weekday, WeekdaySet};
 
@@ -17,9 +17,10 @@ use crate::{
     schedule::findings::Code,
 };
 
-/// Windows and blackouts that a sentence names.
+/// The maximum number of windows, and of blackouts, that a sentence lists.
 const NAMED: usize = 3;
 
+/// Renders the diagnostics, then each policy's windows and when the nodes of its NodePools are replaced.
 pub fn text(verdict: &Verdict, terms: &Terms, screen: Screen) -> String {
     let mut text = show::headline(verdict, screen);
     for judged in &verdict.policies {
@@ -38,6 +39,7 @@ pub fn text(verdict: &Verdict, terms: &Terms, screen: Screen) -> String {
     text
 }
 
+/// Describes a policy's windows, its next window and its coming blackouts, or says that it is invalid or suspended.
 fn windows(judged: &Judged, terms: &Terms) -> String {
     let Judged { policy, schedule, .. } = judged;
     if !policy.is_valid() {
@@ -62,7 +64,7 @@ fn windows(judged: &Judged, terms: &Terms) -> String {
     text
 }
 
-/// `every night 01:00 to 05:00 Europe/Berlin`.
+/// Describes one window, such as `every night 01:00 to 05:00 Europe/Berlin`.
 fn window(window: &Window) -> String {
     let is_by_day = (6 * 60..18 * 60).contains(&window.start);
     let days = match window.days {
@@ -74,7 +76,8 @@ fn window(window: &Window) -> String {
     format!("{days} {start} to {end} {}", window.timezone)
 }
 
-/// A diagnostic says why it isn't kept.
+/// Returns a sentence that says up to which NodePool size `maxAge` is met. Returns `None` if it is unset or can't be
+/// met, which a diagnostic reports.
 fn max_age(on: &OnPool) -> Option<String> {
     let limit = words(on.derivation.max_age?);
     let most = on.max_age_kept_for.filter(|_| on.findings.iter().all(|finding| finding.code != Code::MaxAgeNotKept))?;

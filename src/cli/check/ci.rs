@@ -1,4 +1,4 @@
-//! Diagnostics in the formats that CI systems read.
+//! Renders diagnostics in the formats that CI systems read.
 
 use std::collections::BTreeSet;
 
@@ -10,9 +10,9 @@ use crate::{
     schedule::findings::FINDINGS,
 };
 
-/// Workflow commands of GitHub Actions, without their first `::`.
+/// Returns a GitHub Actions workflow command for each diagnostic, without the leading `::`.
 pub fn github(diagnostics: &[Diagnostic]) -> Vec<String> {
-    // A command ends with its line, and a property at `,` or `:`.
+    // A newline would end the command, and `,` or `:` would end a property.
     let escaped = |text: &str| text.replace('%', "%25").replace('\r', "%0D").replace('\n', "%0A");
     let command = |diagnostic: &Diagnostic| {
         let Diagnostic { file, line, column, code, .. } = diagnostic;
@@ -27,7 +27,7 @@ pub fn github(diagnostics: &[Diagnostic]) -> Vec<String> {
     diagnostics.iter().map(command).collect()
 }
 
-/// SARIF 2.1.0, for code scanning.
+/// Renders the diagnostics as a SARIF 2.1.0 log, for code scanning.
 pub fn sarif(diagnostics: &[Diagnostic]) -> String {
     let codes: BTreeSet<&str> = diagnostics.iter().map(|diagnostic| diagnostic.code).collect();
     let rules: Value = codes.into_iter().map(rule).collect();
@@ -43,6 +43,7 @@ pub fn sarif(diagnostics: &[Diagnostic]) -> String {
     format!("{log:#}\n")
 }
 
+/// Returns the SARIF rule that describes a diagnostic code.
 fn rule(code: &str) -> Value {
     let meaning = match code {
         "InvalidField" => "A field is invalid.",
@@ -53,6 +54,7 @@ fn rule(code: &str) -> Value {
     json!({"id": code, "shortDescription": {"text": meaning}})
 }
 
+/// Converts a diagnostic to a SARIF result.
 fn result(diagnostic: &Diagnostic) -> Value {
     let Diagnostic { file, line, column, severity, code, .. } = diagnostic;
     let place = json!({"artifactLocation": {"uri": file}, "region": {"startLine": line, "startColumn": column}});

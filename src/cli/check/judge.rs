@@ -1,4 +1,4 @@
-//! Judges the objects of all files together, with the same code as a pass.
+//! Validates the policies and NodePools of all files together, with the same rules that a pass uses.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,26 +28,28 @@ use crate::{
 
 const BUDGETS: &str = "spec.disruption.budgets";
 
-/// The flags of `check`.
+/// The flags of `check` that affect the result.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Terms {
     pub now: Time,
     pub cadence: TimeDelta,
-    /// The number of nodes of each pool.
+    /// The number of nodes in each NodePool.
     pub nodes: usize,
-    /// A pool with the lifetime of the command line, to judge every policy against.
+    /// The NodePool that `--expire-after` and `--tgp` describe. Every policy is checked against it.
     pub pool: Option<NodePool>,
 }
 
+/// The result of `check`.
 #[derive(Debug)]
 pub struct Verdict {
-    /// Sorted by file and place.
+    /// The problems found, sorted by file and position.
     pub diagnostics: Vec<Diagnostic>,
     pub policies: Vec<Judged>,
-    /// Governed pools, and those of the command line.
+    /// One result for each NodePool that has a policy, and for each policy on the NodePool from the flags.
     pub pools: Vec<OnPool>,
 }
 
+/// A policy that was read from a file, with the schedule of its windows.
 #[derive(Debug)]
 pub struct Judged {
     pub policy: Policy,
@@ -55,18 +57,20 @@ pub struct Judged {
     object: Object,
 }
 
+/// The derived figures and the findings of one policy on one NodePool.
 #[derive(Debug)]
 pub struct OnPool {
-    /// The NodePool's name; `None` for that of the command line.
+    /// The NodePool's name, or `None` for the NodePool from the flags.
     pub pool: Option<String>,
     pub policy: String,
     pub derivation: Derivation,
     pub findings: Vec<Finding>,
-    /// The size of the largest pool in which `maxAge` is kept.
+    /// The largest number of nodes for which `maxAge` is met.
     pub max_age_kept_for: Option<usize>,
 }
 
 impl Verdict {
+    /// Returns 0 without errors, 2 if policies are missing, in conflict or of an unknown kind, and otherwise 1.
     pub fn exit_code(&self) -> ExitCode {
         let errors: Vec<&str> = self.diagnostics.iter().filter(|told| told.severity == Severity::Error).map(|told| told.code).collect();
         match errors.as_slice() {
@@ -77,6 +81,7 @@ impl Verdict {
     }
 }
 
+/// Validates each policy on its own and on the NodePools that it selects, and collects all diagnostics.
 pub fn judge(input: Input, terms: &Terms) -> Verdict {
     let Input { first_file, policies, pools, errors: mut told, flaws, .. } = input;
     let judged = |(policy, object): (Policy, Object)| Judged { schedule: Schedule::under(&policy.settings, terms.now), policy, object };
@@ -98,7 +103,7 @@ pub fn judge(input: Input, terms: &Terms) -> Verdict {
     Verdict { diagnostics: told, policies, pools: judged }
 }
 
-/// Finds policies of the same name: the later one would replace the earlier one.
+/// Returns an error for each policy that has the name of an earlier one, which it would overwrite.
 fn twice(policies: &[Judged]) -> impl Iterator<Item = Diagnostic> + '_ {
     policies.iter().enumerate().filter_map(|(index, judged)| {
         let Judged { object, .. } = policies[..index].iter().find(|earlier| earlier.policy.name == judged.policy.name)?;
@@ -108,6 +113,7 @@ fn twice(policies: &[Judged]) -> impl Iterator<Item = Diagnostic> + '_ {
     })
 }
 
+/// Returns a note if the policy has a `pauseWhile` query, which `check` can't evaluate.
 fn unevaluated(judged: &Judged) -> Option<Diagnostic> {
     judged.policy.settings.pause_while.as_ref()?;
     let message = "check doesn't evaluate the query: test it in Prometheus, and set --prometheus on the CronJob";
@@ -115,6 +121,7 @@ fn unevaluated(judged: &Judged) -> Option<Diagnostic> {
 }
 
 impl OnPool {
+    /// Derives the figures and findings of a policy on `pool`. `pools` are all NodePools, which some findings compare.
     fn new(Judged { policy, schedule, .. }: &Judged, pool: &NodePool, pools: &[&NodePool], terms: &Terms) -> Self {
         let nodes = terms.nodes;
         let derivation = Derivation::of_pool(&policy.settings, schedule, pool, nodes, terms.cadence);
@@ -125,7 +132,8 @@ impl OnPool {
     }
 }
 
-/// Judges a policy by itself, on the pool of the command line. Without one, only findings that need no pool are told.
+/// Checks a policy against the NodePool from the flags, and appends its findings as diagnostics. Without that NodePool,
+/// it only reports findings that don't depend on one.
 fn alone(judged: &Judged, terms: &Terms, has_pools: bool, told: &mut Vec<Diagnostic>) -> OnPool {
     let mut on = match &terms.pool {
         Some(pool) => OnPool::new(judged, pool, &[], terms),
@@ -133,12 +141,13 @@ fn alone(judged: &Judged, terms: &Terms, has_pools: bool, told: &mut Vec<Diagnos
     };
     on.findings
         .retain(|finding| terms.pool.is_some() || needs_no_pool(finding.code) || (finding.code == Code::MaxAgeNotKept && !has_pools));
-    // The command line has no budgets.
+    // The flags can't describe disruption budgets.
     on.findings.retain(|finding| finding.code != Code::DriftBudgetMissing);
     told.extend(on.findings.iter().map(|finding| tell(judged, None, finding)));
     on
 }
 
+/// Returns whether a finding depends on the policy alone.
 fn needs_no_pool(code: Code) -> bool {
     matches!(
         code,
@@ -151,13 +160,14 @@ fn needs_no_pool(code: Code) -> bool {
     )
 }
 
-/// Judges each pool with the policy that governs it.
+/// Checks each NodePool against the policy that applies to it, and returns the results. It appends diagnostics for
+/// findings, conflicts, NodePools without a policy and policies without a NodePool.
 fn together(policies: &[Judged], pools: &[(NodePool, Object)], terms: &Terms, told: &mut Vec<Diagnostic>) -> Vec<OnPool> {
     let by_name: BTreeMap<String, Policy> = policies.iter().map(|judged| (judged.policy.name.clone(), judged.policy.clone())).collect();
     let (mut governed, mut tied_names) = (Vec::new(), BTreeSet::new());
     let all = Vec::from_iter(pools.iter().map(|(pool, _)| pool));
     for (pool, object) in pools {
-        // The labels are often missing: the name has a place.
+        // The labels are often missing, so the diagnostic points at the name.
         let of_labels = |severity, code, message: &str| Diagnostic {
             path: "metadata.labels".into(),
             ..Diagnostic::new(severity, code, object, "metadata.name", message)
@@ -169,7 +179,7 @@ fn together(policies: &[Judged], pools: &[(NodePool, Object)], terms: &Terms, to
             [policy] => {
                 let Some(judged) = policies.iter().find(|judged| judged.policy.name == policy.name) else { continue };
                 let on = OnPool::new(judged, pool, &all, terms);
-                // The reader of the file has named such a field already.
+                // An unreadable budget was already reported when the file was parsed.
                 let new = on.findings.iter().filter(|finding| finding.code != Code::BudgetUnreadable);
                 told.extend(new.map(|finding| tell(judged, Some(object), finding)));
                 told.extend(not_held(judged, pool, object, terms.now));
@@ -195,7 +205,7 @@ fn together(policies: &[Judged], pools: &[(NodePool, Object)], terms: &Terms, to
     governed
 }
 
-/// Limits that leave a replacement no room, or that will once the pool has filled.
+/// Returns a diagnostic if `spec.limits` leaves no room for a replacement node, now or once the NodePool is full.
 fn on_limits(judged: &Judged, pool: &NodePool, pools: &[&NodePool], object: &Object, nodes: usize) -> Option<Diagnostic> {
     let remedy = headroom::remedy(pool, pools);
     let (severity, code, message) = match (headroom::full(pool, nodes), headroom::overflow(pool, pools)) {
@@ -214,22 +224,22 @@ fn on_limits(judged: &Judged, pool: &NodePool, pools: &[&NodePool], object: &Obj
     Some(Diagnostic::new(severity, code, object, "spec.limits", &message))
 }
 
-/// Whether `driftInWindows` will have no effect once the NodePool is applied.
+/// Returns a warning if the NodePool's disruption budgets would keep `driftInWindows` from working.
 fn not_held(Judged { policy, schedule, .. }: &Judged, pool: &NodePool, object: &Object, now: Time) -> Option<Diagnostic> {
     let obstacle = budget::obstacle(pool).filter(|_| policy.settings.drift_in_windows)?;
     let message = drift_not_held(pool, &policy.settings, schedule, now, &obstacle);
     Some(Diagnostic::new(Severity::Warning, "DriftNotHeld", object, BUDGETS, &message))
 }
 
-/// Finds policies that select the same NodePools, so that none of them governs any. `told` are those whose conflict is
-/// told already.
+/// Returns an error for each policy whose selector equals that of an earlier one, so that neither applies. Policies in
+/// the given set are skipped, because their conflict is already reported.
 fn alike(policies: &[Judged], told: &BTreeSet<&str>) -> Vec<Diagnostic> {
     let (path, mut alike) = ("spec.nodePoolSelector", Vec::new());
     let mut seen: BTreeMap<Vec<Constraint>, &Judged> = BTreeMap::new();
     for judged in policies.iter().filter(|judged| !told.contains(judged.policy.name.as_str())) {
         let Some(selector) = &judged.policy.selector else { continue };
         let Judged { policy, object, .. } = *seen.entry(constraints(selector)).or_insert(judged);
-        // Policies of one name are no conflict: the later one replaces the earlier one.
+        // Policies with the same name don't conflict: the later one overwrites the earlier one.
         if policy.name != judged.policy.name {
             let (other, at) = (&policy.name, format!("{}:{}", object.file, object.place(path).line));
             let advice = "add a constraint to one of the two selectors";
@@ -240,9 +250,9 @@ fn alike(policies: &[Judged], told: &BTreeSet<&str>) -> Vec<Diagnostic> {
     alike
 }
 
-/// A finding, with the place of the field that causes it.
+/// Converts a finding to a diagnostic that points at the policy or NodePool field that causes it.
 fn tell(judged: &Judged, pool: Option<&Object>, finding: &Finding) -> Diagnostic {
-    // EKS refuses a NodePool over its cap, and a rule on age is broken if it only mostly holds.
+    // EKS rejects a NodePool over its lifetime cap, and a maximum age that is only usually met is not met.
     let is_error = finding.code.level() == Level::Fatal || matches!(finding.code, Code::HardCapExceeded | Code::MaxAgeNotKept);
     let severity = if is_error { Severity::Error } else { Severity::Warning };
     let (code, (of_pool, path)) = (finding.code.name(), field(finding.code));
@@ -256,7 +266,7 @@ fn tell(judged: &Judged, pool: Option<&Object>, finding: &Finding) -> Diagnostic
     }
 }
 
-/// Whether the field that causes a finding is the NodePool's, and its path.
+/// Returns the field that causes a finding: whether it is in the NodePool rather than the policy, and its path.
 fn field(code: Code) -> (bool, &'static str) {
     match code {
         Code::KBelowOne | Code::KBelowTwo => (false, "spec.minRotationChances"),

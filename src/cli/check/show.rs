@@ -1,4 +1,4 @@
-//! Prints a verdict with all its numbers, as text or JSON.
+//! Renders the result of `check` with all its figures, for `-o wide` and `-o json`.
 
 use std::fmt::Write;
 
@@ -17,9 +17,10 @@ use crate::{
     schedule::window::{Closure, Occurrence},
 };
 
-/// Windows that are shown.
+/// The number of upcoming windows and blackouts to show.
 const COMING: usize = 3;
 
+/// Renders `-o wide`: the diagnostics, then each policy's next windows and blackouts and its figures per NodePool.
 pub fn text(verdict: &Verdict, terms: &Terms, screen: Screen) -> String {
     let mut text = headline(verdict, screen);
     for judged in &verdict.policies {
@@ -40,7 +41,7 @@ pub fn text(verdict: &Verdict, terms: &Terms, screen: Screen) -> String {
     text
 }
 
-/// Whether rotations would start, and each diagnostic with its place.
+/// Renders the line that says whether the policies are ready to apply, followed by each diagnostic.
 pub fn headline(verdict: &Verdict, screen: Screen) -> String {
     let count = |severity| verdict.diagnostics.iter().filter(|diagnostic| diagnostic.severity == severity).count();
     let (answer, tone) = match (count(Severity::Error), count(Severity::Warning)) {
@@ -60,6 +61,7 @@ pub fn headline(verdict: &Verdict, screen: Screen) -> String {
     text
 }
 
+/// Returns `error`, `warning` or `note` in its color.
 fn word(severity: Severity, screen: Screen) -> String {
     match severity {
         Severity::Error => screen.paint("error", Tone::Bad),
@@ -68,6 +70,7 @@ fn word(severity: Severity, screen: Screen) -> String {
     }
 }
 
+/// Describes the spacing and length of a policy's windows, or says that it is invalid, suspended or always open.
 fn windows(judged: &Judged) -> String {
     let schedule = &judged.schedule;
     let show = |span: Option<_>| span.map_or("-".into(), format_duration);
@@ -84,7 +87,8 @@ fn windows(judged: &Judged) -> String {
     format!("windows start up to {period} apart, last at least {shortest}, and are closed for at least {gap}")
 }
 
-/// The next times at which something may start.
+/// Returns the open and next windows of a policy, minus blackouts. Returns none if the policy is invalid, suspended or
+/// always open.
 pub fn coming(judged: &Judged, now: Time) -> impl Iterator<Item = Occurrence> + '_ {
     let (policy, schedule) = (&judged.policy, &judged.schedule);
     let is_shown = policy.is_valid() && !policy.settings.suspend && !schedule.always_open;
@@ -93,6 +97,7 @@ pub fn coming(judged: &Judged, now: Time) -> impl Iterator<Item = Occurrence> + 
     open.filter(move |open| open.end > now).take(COMING)
 }
 
+/// Formats the start and end of a window in the policy's time zone.
 fn in_zones(judged: &Judged, occurrence: Occurrence) -> String {
     let zone = judged.policy.settings.zone();
     let (start, end) = (zone.local(occurrence.start), zone.local(occurrence.end));
@@ -100,6 +105,7 @@ fn in_zones(judged: &Judged, occurrence: Occurrence) -> String {
     format!("{} to {end} {zone}", minute(zone, occurrence.start))
 }
 
+/// Formats the figures that are derived for a NodePool, such as its age threshold, on one line.
 fn follows(on: &OnPool) -> String {
     let (name, derivation) = (on.pool.as_ref().map_or("--expire-after: ".into(), |pool| format!("NodePool {pool}: ")), &on.derivation);
     let age = derivation.age_threshold.map_or("never".into(), format_duration);
@@ -112,7 +118,7 @@ fn follows(on: &OnPool) -> String {
     )
 }
 
-/// `{"policies": [...], "pools": [...], "diagnostics": [...]}`; the shape is in `docs/commands.md`.
+/// Renders `-o json`: the policies, NodePools and diagnostics, as described in `docs/commands.md`.
 pub fn json(verdict: &Verdict, terms: &Terms) -> String {
     let policies: Vec<Value> = verdict.policies.iter().map(|judged| policy(judged, terms.now)).collect();
     let pools: Vec<Value> = verdict.pools.iter().map(pool).collect();

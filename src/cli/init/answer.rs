@@ -1,4 +1,4 @@
-//! The answer of `init`, in the shape that JSON has.
+//! Assembles the result of `init`, whose fields are also its JSON output.
 
 use std::collections::BTreeMap;
 
@@ -25,30 +25,34 @@ use crate::{
     },
 };
 
+/// The generated policies, the NodePool changes that they need, and their forecast.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Answer {
-    /// Apart from the exceptions.
+    /// Whether every node is safe, apart from `exceptions`.
     #[serde(rename = "safe")]
     pub is_safe: bool,
     pub policies: Vec<Value>,
+    /// The NodePool changes that the forecast assumes.
     pub changes: Vec<Change>,
-    /// Changes that keep consolidation in the windows. Nothing depends on them.
+    /// Optional changes that restrict consolidation to the windows.
     pub offers: Vec<Change>,
     pub rollouts: Option<Rollouts>,
     pub rivals: Vec<Rival>,
     pub exceptions: Vec<Exception>,
-    /// By pool.
+    /// The reason why each unsafe NodePool is unsafe, by name.
     pub troubles: BTreeMap<String, String>,
-    /// The safety that a pool gives up for its policy, by pool.
+    /// The safeguards that each NodePool gives up under its policy, by name.
     pub prices: BTreeMap<String, String>,
-    /// Windows that would end the troubles; `None` if there are none.
+    /// Windows under which every NodePool would be safe. `None` if they aren't needed or none were found.
     pub better_windows: Option<Vec<Value>>,
     pub left_out: Vec<LeftOut>,
+    /// The policies as commented YAML.
     #[serde(skip)]
     pub manifests: Vec<String>,
     #[serde(skip)]
     pub forecast: Forecast,
+    /// When the simulated new node image arrives, if the forecast has one.
     #[serde(skip)]
     pub image_at: Option<Time>,
 }
@@ -62,7 +66,7 @@ pub struct Json<'a> {
     pub answers: [String; 3],
 }
 
-/// Trouble that no policy can help.
+/// A problem in a NodePool that no policy can solve.
 #[derive(Serialize)]
 pub struct Exception {
     pub pool: String,
@@ -70,23 +74,26 @@ pub struct Exception {
     pub message: String,
 }
 
-/// A policy that exists, and that is in the way.
+/// An existing policy that interferes with the generated ones.
 #[derive(Serialize)]
 pub struct Rival {
     pub policy: String,
     pub outcome: Outcome,
     pub pools: Vec<String>,
-    /// Whether a new policy has its other fields.
+    /// Whether the generated policies keep those of its fields that `init` doesn't choose.
     #[serde(rename = "kept")]
     pub is_kept: bool,
 }
 
+/// What happens to an existing policy when the generated ones are applied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Outcome {
+    /// It is more specific, so it still applies.
     Wins,
+    /// It is equally specific, so the two conflict.
     Ties,
-    /// It has the name of a new one.
+    /// A generated policy with the same name overwrites it.
     Replaced,
 }
 
@@ -95,6 +102,7 @@ impl Answer {
         if self.is_safe { ExitCode::Done } else { ExitCode::Failed }
     }
 
+    /// Assembles the result from the best candidate and its forecast. `existing` are the policies that were read.
     pub fn of(
         tried: Tried,
         forecast: Forecast,
@@ -128,6 +136,7 @@ fn exceptions(pool: &PoolForecast) -> impl Iterator<Item = Exception> {
     pool.verdict.exceptions.iter().map(|(kind, message)| Exception { pool: pool.name.clone(), kind: *kind, message: message.clone() })
 }
 
+/// Returns the optional budget changes for the NodePools that consolidate outside the windows.
 fn offers(scenario: &Scenario, forecast: &Forecast) -> Vec<Change> {
     let rules = scenario.rules();
     let consolidating = rules.iter().zip(&forecast.pools).filter(|(_, pool)| pool.consolidates);
@@ -136,6 +145,7 @@ fn offers(scenario: &Scenario, forecast: &Forecast) -> Vec<Change> {
         .collect()
 }
 
+/// Returns the existing policies that would override, conflict with, or be overwritten by the generated ones.
 fn rivals(Tried { scenario, policies, .. }: &Tried, existing: &BTreeMap<String, Policy>) -> Vec<Rival> {
     let new = &scenario.policies;
     let mut all = existing.clone();

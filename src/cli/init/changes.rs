@@ -1,4 +1,6 @@
-//! The changes that a NodePool needs for its policy, each with its price. None drops or loosens a budget, unless it says so.
+//! Computes the changes to labels and disruption budgets that a NodePool needs for its policy.
+//!
+//! No change removes or loosens a budget unless its `loosens` field says so.
 
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -25,27 +27,29 @@ use crate::{
 
 const NO_BUDGETS: &str = "spec:\n  disruption:\n    # no budgets";
 
+/// A change to one NodePool, as manifest lines and as patches.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Change {
     pub pool: String,
-    /// The lines for its manifest.
+    /// The YAML lines for the NodePool's manifest.
     pub manifest: String,
     /// The whole change as a merge patch.
     pub patch: Value,
-    /// The part that no manifest may have, as a JSON patch for the time after the first pass.
+    /// A JSON patch with the part that must not be in a manifest. It is applied after the manifest.
     pub patch_afterwards: Option<Value>,
+    /// Sentences that explain the consequences of the change.
     pub cost: String,
-    /// Whether Karpenter may then disrupt more nodes at some hour. The operator must choose.
+    /// Whether Karpenter can then disrupt more nodes at some hour, so that the operator must decide.
     pub loosens: bool,
-    /// A JSON patch that only adds. Unlike `patch`, it keeps entries that came after the NodePool was read.
+    /// A JSON patch that only adds entries. Unlike `patch`, it keeps those added after the NodePool was read.
     #[serde(skip)]
     pub addition: Option<Value>,
     #[serde(skip)]
     pub purpose: Purpose,
 }
 
-/// In the order of the steps.
+/// The reason for a change. The variants are in the order of the report's steps.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Purpose {
     Labels,
@@ -59,7 +63,8 @@ impl Change {
         Self { pool: pool.metadata.name.clone(), manifest, patch, patch_afterwards: None, cost, loosens: false, addition: None, purpose }
     }
 
-    /// The list has an entry in the form of ours, so passes keep it, whoever has written it.
+    /// Returns a change that moves the budgets out of the manifest and appends noderotation's own drift budget. Passes
+    /// manage a list that has such an entry, whoever wrote it.
     fn for_passes(pool: &NodePool, purpose: Purpose, others: Vec<Value>, cost: String) -> Self {
         let budgets = Value::from_iter(others.into_iter().chain([budget::for_drift(Nodes::Count(0))]));
         let afterwards = json!([{"op": "replace", "path": "/spec/disruption/budgets", "value": budgets}]);
@@ -67,19 +72,22 @@ impl Change {
     }
 }
 
-/// A dump without `managedFields` doesn't tell the owner of the budgets. Any list but the default has one.
+/// Marks the NodePool's budgets as written by another tool, for a dump that lacks `managedFields`. Any list other than
+/// the default has an owner.
 pub fn assume_owner(pool: &mut NodePool) {
     pool.budget_managers = vec![("a tool".into(), false)];
 }
 
-/// Gives the pool the label of its policy.
+/// Adds the label by which `policy` selects the NodePool, and returns that change.
 pub fn label(pool: &mut NodePool, policy: &str) -> Change {
     pool.metadata.labels.insert(LABEL.into(), policy.into());
     let (manifest, patch) = (format!("metadata:\n  labels:\n    {LABEL}: {policy}"), json!({"metadata": {"labels": {LABEL: policy}}}));
     Change::new(pool, Purpose::Labels, manifest, patch, "Its policy selects it by this label. The change causes no drift.".into())
 }
 
-/// The built-in pools of EKS take no label, so their policy selects them by their own. Copies of them must not have it.
+/// Removes the label of the built-in EKS NodePools from user-made copies of them, and returns those changes.
+///
+/// Built-in NodePools can't be labeled, so their policy selects them by this label and would select the copies too.
 pub fn unlabel_copies(pools: &mut [PoolSpec]) -> Vec<Change> {
     let (key, value) = BUILT_IN_LABEL;
     let has_built_in = pools.iter().any(|spec| is_built_in(&spec.pool));
@@ -93,7 +101,8 @@ pub fn unlabel_copies(pools: &mut [PoolSpec]) -> Vec<Change> {
     copies.map(unlabel).collect()
 }
 
-/// Gives the pool the budgets that these settings need; `None` if it has them, or if its list is full.
+/// Sets the disruption budgets that `settings` need on the NodePool, and returns that change. Returns `None` if none is
+/// needed, or if the list has no room for more entries.
 pub fn budgets(pool: &mut NodePool, nodes: usize, settings: &Settings, schedule: &Schedule) -> Option<Change> {
     if settings.replace_drifted {
         return (!is_forbidden(pool)).then(|| forbid_drift(pool));
@@ -111,6 +120,7 @@ pub fn budgets(pool: &mut NodePool, nodes: usize, settings: &Settings, schedule:
         .then(|| leave_to_passes(pool, &too_strict, settings.at_once))
 }
 
+/// Adds a budget that blocks drift at all times, as `replaceDrifted` requires, and returns that change.
 fn forbid_drift(pool: &mut NodePool) -> Change {
     let budgets = without_drift(pool);
     let cost = "Adding this disruption budget causes no drift. If you ever remove the policy, remove the budget too, or drifted nodes \
@@ -121,11 +131,12 @@ fn forbid_drift(pool: &mut NodePool) -> Change {
     Change { addition: Some(addition), ..change }
 }
 
-/// Entries that are too strict for `at_once` go on limiting all but drift.
+/// Hands the NodePool's budgets over to noderotation for `driftInWindows`, and returns that change. The `too_strict`
+/// entries stop applying to drift, but still limit other disruptions.
 fn leave_to_passes(pool: &mut NodePool, too_strict: &[Value], at_once: Nodes) -> Change {
     let kept = |entry: Value| if too_strict.contains(&entry) { but_for_drift(entry) } else { Some(entry) };
     let mut others = Vec::from_iter(budget::of_others(pool).into_iter().filter_map(kept));
-    // Drift keeps a limit, also if the policy is ever removed.
+    // Keep a limit on drift, in case the policy is removed later.
     if !too_strict.is_empty() && !others.iter().any(|entry| is_about(entry, DRIFTED) && entry["schedule"].is_null()) {
         others.push(json!({"nodes": at_once.to_string()}));
     }
@@ -145,7 +156,7 @@ fn leave_to_passes(pool: &mut NodePool, too_strict: &[Value], at_once: Nodes) ->
     change
 }
 
-/// `None` if it is only about drift.
+/// Removes `Drifted` from the reasons of a budget entry. Returns `None` if no reason remains.
 fn but_for_drift(mut entry: Value) -> Option<Value> {
     let mut reasons = entry["reasons"].as_array().cloned().unwrap_or_else(|| vec!["Empty".into(), UNDERUTILIZED.into()]);
     reasons.retain(|reason| reason != DRIFTED);
@@ -153,9 +164,10 @@ fn but_for_drift(mut entry: Value) -> Option<Value> {
     (!reasons.is_empty()).then_some(entry)
 }
 
-/// The offer for a pool in which consolidation goes on outside the windows. `pool` has the changes that its policy needs.
+/// Returns an optional change that restricts consolidation to the windows. `pool` already has the required changes.
 ///
-/// A pool that schedules its own consolidation gets none: both schedules together may leave no hour for it.
+/// Returns `None` for a built-in NodePool, a full list, or a NodePool that already schedules its consolidation: two
+/// schedules together might leave no time for it.
 pub fn consolidation(pool: &NodePool, settings: &Settings, schedule: &Schedule, now: Time) -> Option<Change> {
     let new = weekly(schedule, now, UNDERUTILIZED);
     let all = [budget::of_others(pool), new.clone()].concat();
@@ -175,6 +187,7 @@ pub fn consolidation(pool: &NodePool, settings: &Settings, schedule: &Schedule, 
     })
 }
 
+/// Renders budget entries as the `spec.disruption.budgets` section of a manifest.
 fn manifest(budgets: &[Value]) -> String {
     let lines: String = budgets.iter().map(|entry| format!("\n      - {}", flow(entry))).collect();
     format!("spec:\n  disruption:\n    budgets:{lines}")
@@ -184,7 +197,7 @@ fn merge_patch(budgets: &Value) -> Value {
     json!({"spec": {"disruption": {"budgets": budgets}}})
 }
 
-/// An entry as people write it.
+/// Renders a budget entry as a YAML flow mapping, such as `{nodes: "0"}`.
 fn flow(entry: &Value) -> String {
     let fields = entry.as_object().into_iter().flatten().map(|(field, value)| format!("{field}: {value}"));
     format!("{{{}}}", one_line(&Vec::from_iter(fields).join(", ")))

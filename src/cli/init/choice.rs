@@ -1,4 +1,6 @@
-//! The way, the pace and the setting for drift of one pool. The findings of `check` and `simulate` advise the same.
+//! Lists the settings that `init` tries for one NodePool: the replacement method, concurrency and drift handling.
+//!
+//! The first setting is the one that the findings of `check` and `simulate` recommend.
 
 use std::collections::BTreeSet;
 
@@ -17,38 +19,45 @@ use crate::{
     world::scenario::Rule,
 };
 
-/// The values of `atOnce` that are tried, in percent. Few values let pools share a policy.
+/// The values of `atOnce` to try, in percent. With few values, more NodePools share a policy.
 const SHARES: [u8; 3] = [10, 25, 50];
 
+/// The settings that distinguish the generated policies. NodePools with equal settings share a policy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Choice {
     pub drift: Setting,
     pub pace: Pace,
 }
 
+/// The replacement method, with the number of nodes that it replaces at a time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Pace {
+    /// The number of nodes that placeholders replace at a time.
     MaxSurge(u32),
-    /// The percent of nodes that Karpenter replaces at a time.
+    /// The percentage of nodes that Karpenter replaces at a time.
     AtOnce(u8),
 }
 
-/// The reason why no placeholder can serve a pool.
+/// The reason why a NodePool can't be rotated with placeholders.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Why {
+    /// `spec.limits` leaves no room for a replacement node.
     Full,
+    /// A NodePool with a higher weight has room for cheaper nodes.
     Dear,
 }
 
+/// A choice for one NodePool, with the facts that its policy is written from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Chosen {
     pub choice: Choice,
     pub why: Option<Why>,
-    /// Only for the placeholder.
+    /// The needed and the highest acceptable `minRotationChances`. Only set for placeholders.
     pub chances: Option<Chances>,
 }
 
-/// The choices for a pool, the mildest first. `rule` has the pool under a plain policy with the wished windows.
+/// Returns the settings to try for a NodePool, least disruptive first. `rule` is the NodePool under a default policy
+/// with the requested windows.
 pub fn tries(rule: &Rule<'_>, pools: &[&NodePool]) -> Vec<Chosen> {
     let Rule { pool: spec, policy, schedule, derivation, .. } = rule;
     let (pool, nodes) = (&*spec.pool, spec.size());
@@ -69,7 +78,7 @@ pub fn tries(rule: &Rule<'_>, pools: &[&NodePool]) -> Vec<Chosen> {
     useful().filter(|slots| *slots >= first).map(chosen).collect()
 }
 
-/// The paces of these choices as policy fields: `maxSurge 1/3, atOnce 10%`.
+/// Formats the distinct concurrency settings as policy fields, such as `maxSurge 1/3, atOnce 10%`.
 pub fn describe_paces(chosen: &[Chosen]) -> String {
     let (mut surges, mut shares) = (Vec::new(), Vec::new());
     for pace in BTreeSet::from_iter(chosen.iter().map(|chosen| chosen.choice.pace)) {
@@ -82,13 +91,14 @@ pub fn describe_paces(chosen: &[Chosen]) -> String {
     Vec::from_iter(fields.map(|(field, values)| format!("{field} {}", values.join("/")))).join(", ")
 }
 
-/// The nodes that a pool's budgets allow at all hours and for all reasons, but at least one.
+/// Returns how many nodes the NodePool's budgets without a schedule or reasons allow at a time, but at least one.
 pub fn general_budget(pool: &NodePool, nodes: usize) -> usize {
     let mut entries = budget::of_others(pool);
     entries.retain(|entry| entry["reasons"].is_null() && entry["schedule"].is_null());
     budget::allowed(&entries, nodes, Time::UNIX_EPOCH).max(1)
 }
 
+/// Returns why Karpenter should replace the NodePool's nodes, or `None` if placeholders can.
 fn why_no_placeholder(pool: &NodePool, nodes: usize, settings: &Settings, pools: &[&NodePool]) -> Option<Why> {
     if headroom::full(pool, nodes).is_some() || headroom::overflow(pool, pools).is_some() {
         return Some(Why::Full);
@@ -96,8 +106,9 @@ fn why_no_placeholder(pool: &NodePool, nodes: usize, settings: &Settings, pools:
     (!findings::of_weights(pool, settings, pools, nodes, &[]).is_empty()).then_some(Why::Dear)
 }
 
+/// Returns the `atOnce` settings to try, starting with the lowest that replaces `needed` nodes at a time.
 fn by_karpenter(pool: &NodePool, nodes: usize, needed: usize, why: Why) -> Vec<Chosen> {
-    // Nobody can raise the budgets of a built-in pool.
+    // Users can't raise the budgets of a built-in NodePool.
     let shares = if drift::is_built_in(pool) { &SHARES[..1] } else { &SHARES };
     let first = shares.iter().position(|share| Nodes::Percent(*share).of(nodes) >= needed).unwrap_or(shares.len() - 1);
     let choice = |share: &u8| Choice { drift: drift::choice(pool, Way::Karpenter), pace: Pace::AtOnce(*share) };
@@ -105,6 +116,7 @@ fn by_karpenter(pool: &NodePool, nodes: usize, needed: usize, why: Why) -> Vec<C
 }
 
 impl Choice {
+    /// Returns whether placeholders or Karpenter replace the nodes.
     pub fn way(self) -> Way {
         match self.pace {
             Pace::MaxSurge(_) => Way::Placeholder,
@@ -112,7 +124,8 @@ impl Choice {
         }
     }
 
-    /// The name of its policy. The one that selects all pools keeps its name when they grow.
+    /// Returns the name of the policy with these settings. The name of the policy that selects all NodePools omits
+    /// `maxSurge`, so it stays the same when they grow.
     pub fn name(self, selects_all: bool) -> String {
         match (self.drift, self.pace) {
             (Setting::None, _) => "built-in-pools".into(),

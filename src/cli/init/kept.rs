@@ -1,4 +1,5 @@
-//! The fields of an existing policy that `init` doesn't choose, as lines of YAML. An apply would remove them otherwise.
+//! Carries over the fields of an existing policy that `init` doesn't choose. Applying the new policy would otherwise
+//! remove them.
 
 use std::collections::BTreeMap;
 
@@ -10,19 +11,23 @@ use crate::{
     policy::{AgeThreshold, Blackout, Policy, Settings, Way, resolve::governing},
 };
 
+/// The non-default fields of an existing policy.
 #[derive(Default)]
 pub struct Kept {
     pub max_age: Option<TimeDelta>,
     pub chances: Option<i64>,
     pub max_surge: Option<Nodes>,
     pub ready_timeout: Option<TimeDelta>,
-    /// The two lists of `matchNodeRequirements`; the first is `None` for its default.
+    /// The `required` and `preferred` lists of `matchNodeRequirements`. The first is `None` if it is the default.
     pub labels: Option<(Option<Vec<String>>, Vec<String>)>,
+    /// YAML lines for the other fields of `spec`.
     pub spec: Vec<String>,
+    /// YAML lines for the other fields of `spec.surge`.
     pub surge: Vec<String>,
 }
 
-/// The policy that a new one follows: that of its name, or else the one that governs all its pools now.
+/// Returns the existing policy that a new one replaces: the one with the same name, or else the only one that applies
+/// to any of `pools`.
 pub fn earlier<'a>(existing: &'a BTreeMap<String, Policy>, name: &str, pools: &[&NodePool]) -> Option<&'a Policy> {
     let mut governing = Vec::from_iter(pools.iter().flat_map(|pool| governing(existing, &pool.metadata.labels)));
     governing.dedup_by_key(|policy| &policy.name);
@@ -30,9 +35,9 @@ pub fn earlier<'a>(existing: &'a BTreeMap<String, Policy>, name: &str, pools: &[
 }
 
 impl Kept {
-    /// `way` is that of the new policy.
+    /// Collects the non-default fields of `settings` that are valid for `way`, the new policy's replacement method.
     pub fn of(settings: &Settings, way: Way) -> Self {
-        // A new field doesn't compile before it has its line here.
+        // All fields are listed, so that a new one doesn't compile until it is handled here.
         #[rustfmt::skip]
         let Settings {
             windows: _, drift_in_windows: _, replace_drifted: _,
@@ -49,7 +54,7 @@ impl Kept {
             pause_while.as_ref().map(|query| format!("pauseWhile: {}", json!(query))),
             (!blackouts.is_empty()).then(|| "blackouts:".into()),
         ];
-        // Karpenter's way forbids the fields of the placeholder.
+        // `surge.by: Karpenter` doesn't allow the placeholder's fields.
         let stays_by_placeholder = *by == Way::Placeholder && way == Way::Placeholder;
         let cooldown = if stays_by_placeholder { *cooldown_after } else { default.cooldown_after };
         let surge = [
@@ -77,11 +82,13 @@ impl Kept {
     }
 }
 
+/// Renders a blackout as an item of a YAML list.
 fn blackout(Blackout { timezone, from, to, reason }: &Blackout) -> String {
     let reason = if reason.is_empty() { String::new() } else { format!(", reason: {}", json!(reason)) };
     format!("  - {{timezone: {timezone}, from: \"{from}\", to: \"{to}\"{reason}}}")
 }
 
+/// Formats a duration as days (`21d`) if it is a whole number of them, and otherwise as hours, minutes and seconds.
 pub fn in_days(span: TimeDelta) -> String {
     let is_whole = !span.is_zero() && span == TimeDelta::days(span.num_days());
     if is_whole { format!("{}d", span.num_days()) } else { format_duration(span) }

@@ -1,5 +1,6 @@
-//! The policies of a choice for each pool: pools with the same choice share one. Each is written as YAML with its reasons,
-//! and the forecasts read that very text.
+//! Renders the chosen settings as commented YAML policies. NodePools with the same settings share one policy.
+//!
+//! The forecasts parse this YAML, so they verify exactly what is printed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,33 +18,36 @@ use crate::{
     schedule::findings::Chances,
 };
 
-/// The label for pools that no label of their own tells apart.
+/// The label that `init` adds to NodePools which no existing label can select.
 pub const LABEL: &str = "rotation-policy";
 const READY_TIMEOUT: TimeDelta = TimeDelta::minutes(20);
-/// Pools that a comment names.
+/// The maximum number of NodePools that a comment lists.
 const NAMED: usize = 10;
 
-/// The operator's part of each policy.
+/// The user's input to every generated policy.
 #[derive(Clone)]
 pub struct Wish {
     pub windows: Vec<Value>,
     pub max_age: Option<TimeDelta>,
-    /// The policies that exist, by name.
+    /// The existing policies, by name.
     pub existing: BTreeMap<String, Policy>,
 }
 
+/// A generated policy, with the NodePools that it is for.
 pub struct Written {
     pub name: String,
     pub pools: Vec<String>,
     pub yaml: String,
-    /// The existing policy whose other fields it keeps.
+    /// The name of the existing policy whose other fields it keeps.
     pub follows: Option<String>,
 }
 
-/// `chosen` has the order of `pools`. The mildest policy by placeholder selects all, so it also takes the pools that come
-/// later. Without such a policy, that of most pools does.
+/// Returns one policy for each distinct setting in `chosen`, which is in the order of `pools`.
+///
+/// The least disruptive placeholder policy selects all NodePools, so it also covers future ones. If there is no such
+/// policy, the one with the most NodePools does.
 pub fn write(pools: &[&NodePool], chosen: &[Chosen], wish: &Wish) -> Vec<Written> {
-    // The built-in pools have the same labels, so they get the fastest choice among them.
+    // No selector can tell the built-in NodePools apart, so they share the fastest setting among them.
     let built_in = chosen.iter().map(|chosen| chosen.choice).filter(|choice| choice.drift == Setting::None).max();
     let mut groups: BTreeMap<Choice, Vec<(&NodePool, &Chosen)>> = BTreeMap::new();
     for (pool, chosen @ Chosen { choice, .. }) in pools.iter().zip(chosen) {
@@ -76,7 +80,8 @@ pub fn write(pools: &[&NodePool], chosen: &[Chosen], wish: &Wish) -> Vec<Written
     groups.iter().map(written).collect()
 }
 
-/// A selector by one label that only these pools have with such values. Labels that change with a release are of no use.
+/// Returns a YAML selector on one existing label that matches exactly `members`, or `None` if there is no such label.
+/// Labels that change with each release, such as versions, are ignored.
 fn selector(members: &[&NodePool], all: &[&NodePool]) -> Option<String> {
     let is_lasting = |key: &&str| !["version", "chart", "revision", "hash", LABEL].iter().any(|word| key.contains(word));
     let keys = members.first()?.metadata.labels.keys().map(AsRef::as_ref).filter(is_lasting);
@@ -93,6 +98,7 @@ fn selector(members: &[&NodePool], all: &[&NodePool]) -> Option<String> {
     })
 }
 
+/// Renders the start of a policy: its metadata, selector, windows, `maxAge` and the preserved `spec` fields.
 fn head(name: &str, pools: &[String], selector: &str, wish: &Wish, kept: &Kept) -> String {
     let pools = pools.iter().map(|pool| if is_subdomain(pool) { pool } else { "a NodePool without a valid name" });
     let pools = first_of(pools, NAMED, [", "; 2]);
@@ -110,12 +116,14 @@ fn head(name: &str, pools: &[String], selector: &str, wish: &Wish, kept: &Kept) 
     text + &kept_lines(&kept.spec, "  ")
 }
 
-/// The number for a policy of these pools; `None` for the default.
+/// Returns the `minRotationChances` that is enough for all these NodePools. Returns `None` if the default is enough, or
+/// if the value would shorten the life of some nodes too much.
 fn shared_chances(pools: &[Chances]) -> Option<i64> {
     let needed = pools.iter().filter_map(|pool| pool.needed).max()?;
     (needed > Settings::default().min_rotation_chances && pools.iter().all(|pool| needed <= pool.bearable)).then_some(needed)
 }
 
+/// Renders the `minRotationChances` field, or nothing for the default. An existing policy's value takes precedence.
 fn more_chances(chosen: Option<i64>, kept: &Kept) -> String {
     match (kept.chances, chosen) {
         (Some(chances), _) => format!("  # Kept from your existing policy.\n  minRotationChances: {chances}\n"),
@@ -126,11 +134,13 @@ fn more_chances(chosen: Option<i64>, kept: &Kept) -> String {
     }
 }
 
+/// Indents the preserved YAML lines, below a comment that says where they come from.
 fn kept_lines(lines: &[String], indent: &str) -> String {
     let comment = lines.first().map(|_| "# Kept from your existing policy.");
     comment.into_iter().chain(lines.iter().map(String::as_str)).map(|line| format!("{indent}{line}\n")).collect()
 }
 
+/// Returns the commented YAML lines for a drift setting.
 fn drift(setting: Setting) -> &'static str {
     match setting {
         Setting::ReplaceDrifted => {
@@ -145,9 +155,10 @@ fn drift(setting: Setting) -> &'static str {
     }
 }
 
+/// Renders the `surge` section of a policy.
 fn surge(Choice { drift, pace }: Choice, reasons: &BTreeSet<Why>, kept: &Kept) -> String {
     let others = kept_lines(&kept.surge, "    ");
-    // Nothing starts in a static pool.
+    // A static NodePool is never rotated, so it needs no `surge` section.
     if (drift, pace) == (Setting::DriftInWindows, Pace::MaxSurge(1)) && others.is_empty() {
         return String::new();
     }
@@ -159,6 +170,7 @@ fn surge(Choice { drift, pace }: Choice, reasons: &BTreeSet<Why>, kept: &Kept) -
     format!("  surge:\n    # Karpenter gives an instance 15 minutes to register.\n    readyTimeout: {timeout}\n{way}{others}")
 }
 
+/// Renders the `maxSurge` field. An existing policy's value is kept if one node at a time is enough.
 fn max_surge(slots: u32, kept: &Kept) -> String {
     match (slots, kept.max_surge) {
         (1, None) => "    # One node is replaced at a time. A placeholder Pod launches its replacement first.\n".into(),
@@ -167,6 +179,7 @@ fn max_surge(slots: u32, kept: &Kept) -> String {
     }
 }
 
+/// Renders `matchNodeRequirements`, with the existing policy's labels or the recommended ones.
 fn by_placeholder(kept: &Kept) -> String {
     let ours = (Some(vec!["kubernetes.io/arch".to_owned()]), vec![keys::ZONE_LABEL.to_owned()]);
     let labels = kept.labels.as_ref().unwrap_or(&ours);
@@ -178,6 +191,7 @@ fn by_placeholder(kept: &Kept) -> String {
     format!("    # {comment}\n    matchNodeRequirements:\n{required}{}", list("preferred", &labels.1))
 }
 
+/// Renders the `by: Karpenter` and `atOnce` fields, with comments that give the reasons.
 fn by_karpenter(share: u8, reasons: &BTreeSet<Why>) -> String {
     let comment = |why: &Why| match why {
         Why::Full => "    # spec.limits leaves no room for a placeholder Pod to launch a replacement node.\n",

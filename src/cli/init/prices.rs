@@ -1,9 +1,9 @@
-//! The safety that a pool gives up for its policy.
+//! Describes the safeguards that a NodePool gives up under its generated policy.
 
 use super::choice::general_budget;
 use crate::{policy::Way, world::scenario::Rule};
 
-/// Whole sentences; `None` if the pool has all safeguards, and keeps its budgets.
+/// Returns sentences about the safeguards and disruption budgets that the policy bypasses, or `None` if there are none.
 pub fn of(Rule { pool: spec, policy, .. }: &Rule<'_>) -> Option<String> {
     let (settings, nodes) = (&(*policy)?.settings, spec.size());
     let (at_a_time, budget) = (settings.max_surge.of(nodes).min(nodes), general_budget(&spec.pool, nodes));

@@ -1,4 +1,4 @@
-//! The offer to move Deployments by rollouts, proved by one more forecast.
+//! Forecasts how many outages would be avoided if Deployments were moved by rollouts.
 
 use std::collections::BTreeSet;
 
@@ -7,21 +7,23 @@ use serde::Serialize;
 use super::trial::{Progress, Tried, play_with_progress};
 use crate::world::{history::Remedy, scenario::forecast::Forecast};
 
+/// The optional step of enabling rollouts, with the number of outages before and after.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Rollouts {
-    /// Those that need the label, and don't have it yet.
+    /// The namespaces that still need the opt-in label.
     pub namespaces: BTreeSet<String>,
     pub gaps_before: usize,
     pub gaps_after: usize,
-    /// Deployments that were not read. The forecast takes their strategies to allow a rollout.
+    /// The Deployments that were not read. The forecast assumes that their strategies allow a rollout.
     pub unread: BTreeSet<String>,
-    /// The forecast with rollouts. It has no side without noderotation.
+    /// The forecast with rollouts. It lacks the baseline without noderotation.
     #[serde(skip)]
     pub forecast: Forecast,
 }
 
-/// `None` if rollouts would prevent no outage, or are set up already.
+/// Runs another forecast with rollouts enabled, and returns the comparison. Returns `None` if rollouts would prevent no
+/// outage, or are already enabled.
 pub fn offer(Tried { scenario, played, .. }: &Tried, progress: Progress<'_>) -> Option<Rollouts> {
     let before = scenario.one_sided_forecast(played.clone());
     let served = before.gaps.iter().filter(|gaps| gaps.kind == "Deployment" && gaps.remedy != Remedy::Replica);

@@ -1,4 +1,4 @@
-//! The search for the mildest settings that keep every node safe. [`super::trial`] plays each try.
+//! Searches for the least disruptive settings that keep every node safe. [`super::trial`] forecasts each candidate.
 
 use std::collections::VecDeque;
 
@@ -12,7 +12,7 @@ use crate::{
     world::scenario::{Rule, Scenario},
 };
 
-/// The result of a choice for its pool, the worst first.
+/// How well a setting works for its NodePool, from worst to best.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Grade {
     Unsafe,
@@ -20,20 +20,21 @@ enum Grade {
     Good,
 }
 
-/// The search for one pool.
+/// The state of the search for one NodePool.
 struct Search {
+    /// The setting that is being evaluated.
     now: Chosen,
-    /// The choices that remain, the fastest last.
+    /// The remaining settings, fastest last.
     faster: VecDeque<Chosen>,
-    /// Only an expiry is a reason for more nodes at a time.
+    /// The nodes that the NodePool's disruption budget allows at a time. Only an unsafe NodePool may exceed it.
     budget: usize,
-    /// The mildest choice with the best grade so far. A faster one with the same grade has a price, and no gain.
+    /// The least disruptive setting with the best grade so far. A faster one with the same grade gains nothing.
     best: (Grade, Chosen),
-    /// The nodes that are lost even with the fastest choice. It is only tried for a pool that is unsafe.
+    /// The number of unsafe nodes under the fastest setting. It is only measured for an unsafe NodePool.
     lost_at_fastest: Option<usize>,
 }
 
-/// Plays tries, and keeps them, so that none is played twice.
+/// Runs forecasts and caches them, so that no combination of settings is simulated twice.
 struct Tries<'a> {
     fleet: &'a Scenario,
     wish: &'a Wish,
@@ -41,6 +42,7 @@ struct Tries<'a> {
     played: Vec<(Vec<Chosen>, Tried)>,
 }
 
+/// Raises each NodePool's concurrency until that no longer helps, and returns the best policies with their forecast.
 pub fn best(fleet: &Scenario, wish: &Wish, progress: Progress<'_>) -> Result<Tried, String> {
     let mut tries = Tries { fleet, wish, progress, played: Vec::new() };
     let mut searches = begin(fleet, wish)?;
@@ -58,7 +60,8 @@ pub fn best(fleet: &Scenario, wish: &Wish, progress: Progress<'_>) -> Result<Tri
     }
 }
 
-/// Whether the first choices are safe, or else the fastest ones. It takes two tries at most.
+/// Returns whether the fleet is safe under the initial settings or the fastest ones. It evaluates at most two
+/// candidates.
 pub fn is_any_safe(fleet: &Scenario, wish: &Wish, progress: Progress<'_>) -> Result<bool, String> {
     let mut tries = Tries { fleet, wish, progress, played: Vec::new() };
     let mut searches = begin(fleet, wish)?;
@@ -70,7 +73,7 @@ pub fn is_any_safe(fleet: &Scenario, wish: &Wish, progress: Progress<'_>) -> Res
     Ok(tries.played.iter().any(|(_, tried)| tried.is_safe()))
 }
 
-/// Each begins with the choice of the findings.
+/// Returns the initial search state of each NodePool, starting at the setting that the findings recommend.
 fn begin(fleet: &Scenario, wish: &Wish) -> Result<Vec<Search>, String> {
     let mut plain = whatif::under(wish.windows.clone())?;
     plain.settings.max_age = wish.max_age;
@@ -85,10 +88,10 @@ fn begin(fleet: &Scenario, wish: &Wish) -> Result<Vec<Search>, String> {
     Ok(fleet.rules().iter().filter_map(search).collect())
 }
 
-/// Tries the fastest choice of each unsafe pool once, to learn whether more speed can help there.
+/// Evaluates the fastest setting of each unsafe NodePool once, to learn whether more concurrency can help.
 fn try_fastest(searches: &mut [Search], scores: &[Score], tries: &mut Tries<'_>) -> Result<(), String> {
     let fastest = Vec::from_iter(searches.iter().zip(scores).map(|(search, score)| search.untried_fastest(score)));
-    // If no pool has one, this is the present try, which is not played again.
+    // If no NodePool has one, these are the current settings, whose result is cached.
     let scores = tries.scores(searches.iter().zip(&fastest).map(|(search, fastest)| fastest.unwrap_or(search.now)).collect())?;
     for ((search, score), _) in searches.iter_mut().zip(scores).zip(fastest).filter(|(_, fastest)| fastest.is_some()) {
         search.lost_at_fastest = Some(score.lost_nodes);
@@ -97,13 +100,13 @@ fn try_fastest(searches: &mut [Search], scores: &[Score], tries: &mut Tries<'_>)
 }
 
 impl Search {
-    /// The fastest choice, if the pool is unsafe and that choice may still help.
+    /// Returns the fastest setting if the NodePool is unsafe, and that setting is untested and might help.
     fn untried_fastest(&self, score: &Score) -> Option<Chosen> {
         let may_help = score.lost_nodes > 0 && !score.has_fatal_finding && self.lost_at_fastest.is_none();
         self.faster.back().copied().filter(|_| may_help)
     }
 
-    /// Grades the present choice. Returns whether a faster one follows.
+    /// Grades the current setting, and moves on to the next faster one if that can help. Returns whether it did.
     fn go_on(&mut self, score: &Score) -> bool {
         let grade = match score.verdict.trouble {
             Some(_) => Grade::Unsafe,
@@ -123,11 +126,12 @@ impl Search {
 }
 
 impl Tries<'_> {
+    /// Returns each NodePool's score under these settings, running the forecast if it isn't cached.
     fn scores(&mut self, chosen: Vec<Chosen>) -> Result<Vec<Score>, String> {
         self.play(chosen).map(|index| self.played[index].1.scores.clone())
     }
 
-    /// Plays a try unless it is known, and returns its index.
+    /// Runs the forecast for these settings unless it is cached, and returns its index in the cache.
     fn play(&mut self, chosen: Vec<Chosen>) -> Result<usize, String> {
         if let Some(index) = self.played.iter().position(|(known, _)| *known == chosen) {
             return Ok(index);

@@ -1,4 +1,4 @@
-//! The next steps after `init`: other windows, the policies, the changes of NodePools, and the optional offers.
+//! Builds the next steps of `init`'s report: better windows, installation, NodePool changes and optional improvements.
 
 use std::collections::BTreeMap;
 
@@ -15,9 +15,10 @@ use crate::cli::simulate::{
     step::{Detail, Priority, Step},
 };
 
-/// The file for standard output in the commands of the steps.
+/// The file name that the printed commands use for the policies.
 pub const POLICY_FILE: &str = "policies.yaml";
 
+/// Returns all next steps. If better windows were found, the only step is to run `init` again with them.
 pub fn all(answer: &Answer, command: &CommandLine) -> Vec<Step> {
     let forecast = &answer.forecast;
     if forecast.has_left_out_all_nodes() {
@@ -39,13 +40,14 @@ pub fn all(answer: &Answer, command: &CommandLine) -> Vec<Step> {
     steps
 }
 
+/// Returns the step that runs `init` again with these windows.
 fn use_other_windows(windows: &[Value], command: &CommandLine) -> Step {
     let typed = Vec::from_iter(windows.iter().map(windows::as_typed));
     Step::required(format!("Run init again with windows that are long and frequent enough ({}).", typed.join(" and ")))
         .with([Detail::Command(command.with("--window", &typed))])
 }
 
-/// Returns the steps that set up what the forecast has assumed.
+/// Returns the steps that set up what the forecast assumes: installing, applying the policies and changing NodePools.
 fn installation(answer: &Answer) -> Vec<Step> {
     let is_needed = !(answer.is_safe && answer.forecast.needs_no_passes());
     let install = if is_needed {
@@ -60,6 +62,7 @@ fn installation(answer: &Answer) -> Vec<Step> {
     steps.map(|step| Step { priority, ..step }).collect()
 }
 
+/// Returns the step to delete or review an existing policy that interferes with the generated ones.
 fn resolve_rival(Rival { policy, outcome, pools, is_kept }: &Rival) -> Step {
     let pools = list(&Vec::from_iter(pools.iter().map(String::as_str)));
     let effect = match outcome {
@@ -78,13 +81,14 @@ fn resolve_rival(Rival { policy, outcome, pools, is_kept }: &Rival) -> Step {
     Step::required(format!("Delete the existing policy {policy}. {effect} {fields}")).with([delete])
 }
 
-/// NodePools that take the same command share a step.
+/// Returns the steps for these NodePool changes. NodePools that need the same command share a step.
 fn change_pools(changes: &[Change]) -> Vec<Step> {
     let mut alike: BTreeMap<(Purpose, &str, String), Vec<&Change>> = BTreeMap::new();
     changes.iter().for_each(|change| alike.entry((change.purpose, &change.cost, patch_flags(change))).or_default().push(change));
     alike.values().map(|changes| change_step(changes)).collect()
 }
 
+/// Returns one step for equivalent changes, with their manifest lines and a `kubectl patch` command.
 fn change_step(changes: &[&Change]) -> Step {
     let (change, names) = (changes[0], Vec::from_iter(changes.iter().map(|change| change.pool.as_str())));
     let pools = list(&names);
@@ -112,6 +116,7 @@ fn change_step(changes: &[&Change]) -> Step {
         .with([Detail::Text(when.into()), Detail::Command(command)])
 }
 
+/// Returns the `--type` and `-p` flags of `kubectl patch` for a change, preferring a patch that only adds.
 fn patch_flags(change: &Change) -> String {
     let (kind, patch) = change.addition.as_ref().map_or(("merge", &change.patch), |addition| ("json", addition));
     format!("--type={kind} -p {}", shell_words([patch.to_string().as_str()]))

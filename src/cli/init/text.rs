@@ -1,4 +1,4 @@
-//! The answer of `init` for people: the policies, and the parts that it adds to the report of a forecast.
+//! Renders the human-readable output of `init`: the policies, and its additions to the forecast report.
 
 use super::{answer::Answer, steps};
 use crate::{
@@ -10,10 +10,12 @@ use crate::{
     },
 };
 
-/// Deployments that a sentence names.
+/// The maximum number of Deployments that a sentence lists.
 const NAMED: usize = 3;
 
-/// An administrator applies it, so it has no text from the cluster but valid names.
+/// Joins the policies into one YAML file, with a warning on top if they aren't safe.
+///
+/// An administrator applies this file, so it must contain no unvalidated text from the cluster.
 pub fn manifest(answer: &Answer) -> String {
     let warning = if answer.forecast.has_left_out_all_nodes() {
         "# NOT SAFE: the forecast left out all nodes, so it proves nothing about these policies.\n"
@@ -25,6 +27,7 @@ pub fn manifest(answer: &Answer) -> String {
     warning.to_owned() + &answer.manifests.join("---\n")
 }
 
+/// Builds the forecast report with `init`'s own steps, warnings and assumptions.
 pub fn report<'a>(answer: &'a Answer, command: &CommandLine) -> Report<'a> {
     let parts = Parts {
         with_rollouts: answer.rollouts.as_ref().map(|rollouts| &rollouts.forecast),
@@ -35,6 +38,7 @@ pub fn report<'a>(answer: &'a Answer, command: &CommandLine) -> Report<'a> {
     Report::new(&answer.forecast, parts)
 }
 
+/// Returns the assumptions that `init` adds: the new node image, the NodePool changes and unread Deployments.
 fn assumptions(Answer { forecast, image_at, rollouts, .. }: &Answer) -> Vec<String> {
     let image = match image_at {
         Some(at) => format!("a new node image (AMI) makes all nodes drift on {}", calendar(forecast).moment(*at)),

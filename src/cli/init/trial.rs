@@ -1,4 +1,4 @@
-//! One try of the search: writes the policies for a choice of settings, and plays them with a new node image and without.
+//! Evaluates one candidate of the search: generates its policies, and forecasts them with and without a new node image.
 
 use chrono::{NaiveTime, TimeDelta};
 use serde_json::Value;
@@ -23,34 +23,35 @@ use crate::{
     },
 };
 
-/// The days of a forecast, at least and at most. It lasts until the nodes of the new image have had their end, too.
+/// The minimum and maximum length of a forecast in days. It should outlast the nodes launched with the new image.
 const DAYS: (i64, i64) = (30, 70);
-/// The day of the new image, at the earliest and at the latest.
+/// The earliest and latest day of the forecast on which the new node image arrives.
 const IMAGE_DAYS: (i64, i64) = (3, 30);
 
+/// A callback that displays a line of progress.
 pub type Progress<'a> = &'a (dyn Fn(&str) + Sync);
 
-/// Policies, with the changes that they need, and their results.
+/// A candidate's policies, the NodePool changes that they need, and their forecast results.
 pub struct Tried {
     pub policies: Vec<Written>,
     pub changes: Vec<Change>,
-    /// The fleet after the changes, under these policies. It has a new image, unless the trouble comes only without one.
+    /// The changed fleet under these policies. It has a new node image, unless it is only unsafe without one.
     pub scenario: Scenario,
-    /// The side of `scenario` with noderotation. The search doesn't need the other side.
+    /// The simulation of `scenario` with noderotation. The search doesn't need the baseline.
     pub played: Vec<Played>,
-    /// One for each pool.
+    /// One score for each NodePool.
     pub scores: Vec<Score>,
 }
 
-/// The result of a try for one pool, in both of its forecasts.
+/// The result for one NodePool, combined from the forecasts with and without a new node image.
 #[derive(Clone)]
 pub struct Score {
     pub verdict: Verdict,
-    /// The nodes that make the pool unsafe.
+    /// The number of nodes that make the NodePool unsafe.
     pub lost_nodes: usize,
     /// Whether a finding stops all rotations, as when the windows are too rare for the lifetime.
     pub has_fatal_finding: bool,
-    /// Whether the new image takes more than a week, and more than two windows.
+    /// Whether rolling out the new node image takes more than a week and more than two windows.
     pub is_slow: bool,
 }
 
@@ -59,7 +60,8 @@ impl Tried {
         self.scores.iter().all(|score| score.verdict.trouble.is_none())
     }
 
-    /// Plays the side without noderotation, and returns the whole forecast. Its verdicts hold with a new image and without.
+    /// Simulates the baseline without noderotation, and returns the complete forecast. Its verdicts cover the cases
+    /// with and without a new node image.
     pub fn complete_forecast(&self) -> Forecast {
         let mut forecast = self.scenario.forecast(self.played.clone(), self.scenario.play_without_passes());
         // Other settings for drift are not compared.
@@ -69,7 +71,7 @@ impl Tried {
     }
 }
 
-/// One of the two forecasts of a try.
+/// A simulated scenario with its forecast.
 struct Run {
     scenario: Scenario,
     played: Vec<Played>,
@@ -77,13 +79,14 @@ struct Run {
 }
 
 impl Run {
+    /// Simulates the scenario with noderotation, and summarizes it as a forecast.
     fn play(scenario: Scenario, progress: Progress<'_>) -> Self {
         let played = play_with_progress(&scenario, progress);
         Self { forecast: scenario.one_sided_forecast(played.clone()), scenario, played }
     }
 }
 
-/// Plays the side with noderotation, and reports each day.
+/// Simulates the scenario with noderotation, and reports each day to `progress`.
 pub fn play_with_progress(scenario: &Scenario, progress: Progress<'_>) -> Vec<Played> {
     let days = (scenario.until - scenario.from).num_days();
     let on_day = |day: usize| progress(&format!("day {day} of {days}"));
@@ -91,6 +94,7 @@ pub fn play_with_progress(scenario: &Scenario, progress: Progress<'_>) -> Vec<Pl
     scenario.play_with_passes(&on_day)
 }
 
+/// Generates the policies for `chosen`, forecasts them with and without a new node image, and scores each NodePool.
 pub fn try_out(fleet: &Scenario, chosen: &[Chosen], wish: &Wish, progress: Progress<'_>) -> Result<Tried, String> {
     let policies = policies::write(&Vec::from_iter(fleet.pools.iter().map(|spec| &*spec.pool)), chosen, wish);
     let mut scenario = Scenario { policies: policies.iter().map(as_read).collect::<Result<_, _>>()?, ..fleet.clone() };
@@ -99,7 +103,7 @@ pub fn try_out(fleet: &Scenario, chosen: &[Chosen], wish: &Wish, progress: Progr
     let changes = change_pools(&mut scenario, &policies);
     let image_day = image_day(&scenario);
     scenario.until = later(scenario.from, TimeDelta::days(days(&scenario, image_day)));
-    // A new image makes all nodes young, and so hides how the pool fares without one.
+    // A new image replaces all nodes, which hides whether they would otherwise expire.
     let calm = Scenario { seed: scenario.seed.wrapping_add(1), ..scenario.clone() };
     let image_at = by_day(&scenario, image_day);
     scenario.model.drift_at = Some(image_at);
@@ -129,6 +133,7 @@ pub fn side_by_side<A, B: Send>(first: impl FnOnce() -> A, second: impl FnOnce()
     })
 }
 
+/// Merges a NodePool's verdicts from two forecasts, and adds an exception if its policy is suspended.
 fn joint_verdict(pool: &PoolForecast, other: &PoolForecast, suspended_policies: &[String]) -> Verdict {
     let mut verdict = pool.verdict.clone();
     verdict.add(&other.verdict);
@@ -138,6 +143,7 @@ fn joint_verdict(pool: &PoolForecast, other: &PoolForecast, suspended_policies: 
     verdict
 }
 
+/// Returns the number of nodes that make the NodePool unsafe: they expire, exceed `maxAge` or drift outside windows.
 fn lost_nodes(pool: &PoolForecast) -> usize {
     match pool.verdict.trouble {
         None => 0,
@@ -147,7 +153,8 @@ fn lost_nodes(pool: &PoolForecast) -> usize {
     }
 }
 
-/// Whether an old node still goes after a week, and after two windows. No speed helps a node that is held.
+/// Returns whether a node with the old image is still drained over a week and two windows after `image_at`. Held nodes
+/// don't count, because more concurrency doesn't help them.
 fn is_slow(forecast: &Forecast, pool: &PoolForecast, image_at: Time) -> bool {
     let second_window = pool.windows.iter().filter(|window| window.start > image_at).nth(1);
     let in_time = later(image_at, TimeDelta::weeks(1)).max(second_window.map_or(image_at, |window| later(window.end, AFTER_WINDOW)));
@@ -156,14 +163,18 @@ fn is_slow(forecast: &Forecast, pool: &PoolForecast, image_at: Time) -> bool {
     entries(Event::Draining).any(|entry| entry.at > in_time && !new.contains(&entry.claim) && !pool.held.contains_key(&entry.claim))
 }
 
+/// Parses a generated policy's YAML into a JSON object.
 pub fn object(policy: &Written) -> Result<Value, String> {
     serde_saphyr::from_str(&policy.yaml).map_err(|error| format!("the generated policy {} is not valid YAML: {error}", policy.name))
 }
 
+/// Parses a generated policy as a pass would read it, and returns it with its name.
 pub fn as_read(written: &Written) -> Result<(String, Policy), String> {
     Ok((written.name.clone(), Policy { uid: written.name.clone(), generation: 1, ..read::policy(&object(written)?) }))
 }
 
+/// Applies the labels and disruption budgets that the policies need to the scenario's NodePools, and returns these
+/// changes.
 fn change_pools(scenario: &mut Scenario, policies: &[Written]) -> Vec<Change> {
     let mut all = Vec::new();
     for written in policies {
@@ -181,8 +192,11 @@ fn change_pools(scenario: &mut Scenario, policies: &[Written]) -> Vec<Change> {
     all
 }
 
-/// A new image is worst just before the middle node of the largest pool is due: Karpenter takes drifted nodes one by
-/// one, and not the oldest first.
+/// Returns the worst day of the forecast for a new node image: just before the median node of the largest NodePool is
+/// due.
+///
+/// Karpenter replaces drifted nodes in the order in which they drifted, not oldest first (Karpenter's
+/// `pkg/controllers/disruption/drift.go`).
 fn image_day(scenario: &Scenario) -> i64 {
     let middle_is_due = |rule: &Rule<'_>| {
         let mut created = Vec::from_iter(rule.pool.claims().map(|(_, created)| created));
@@ -194,7 +208,7 @@ fn image_day(scenario: &Scenario) -> i64 {
     largest.map_or(0, |(_, due)| (due - scenario.from).num_days()).clamp(IMAGE_DAYS.0, IMAGE_DAYS.1)
 }
 
-/// Noon of this day of the forecast, or the next hour at which no window is open.
+/// Returns noon on this day of the forecast, or the next hour at which no window is open.
 fn by_day(scenario: &Scenario, day: i64) -> Time {
     let (zone, rules) = (scenario.zone(), scenario.rules());
     let about = later(scenario.from, TimeDelta::days(day - 1));
@@ -204,6 +218,7 @@ fn by_day(scenario: &Scenario, day: i64) -> Time {
     hours.find(|at| rules.iter().all(|rule| !is_open(&rule.open, *at))).unwrap_or(noon)
 }
 
+/// Returns the length of the forecast in days: the longest node lifetime plus a week after `image_day`, within `DAYS`.
 fn days(scenario: &Scenario, image_day: i64) -> i64 {
     let life = |rule: &Rule<'_>| rule.derivation.expire_after.into_iter().chain(rule.derivation.max_age).min();
     let longest = scenario.rules().iter().filter_map(life).max().unwrap_or_default();

@@ -1,4 +1,4 @@
-//! The search for the mildest change of the windows that keeps every node safe.
+//! Searches for the smallest change to the maintenance windows that keeps every node safe.
 
 use chrono::{Weekday, WeekdaySet};
 use serde_json::{Value, json};
@@ -10,9 +10,10 @@ use crate::{
     world::scenario::Scenario,
 };
 
-/// The lengths of longer windows that are tried, in hours.
+/// The window lengths to try, in hours.
 const HOURS: [i64; 3] = [6, 8, 12];
 
+/// Returns the longer or more frequent windows with the least open time under which the fleet is safe, if any.
 pub fn better(fleet: &Scenario, wish: &Wish, progress: Progress<'_>) -> Option<Vec<Value>> {
     let given = whatif::under(wish.windows.clone()).ok()?.settings.windows;
     let mut tries = tries(&given).into_iter().map(|windows| Vec::from_iter(windows.iter().map(entry)));
@@ -23,14 +24,15 @@ pub fn better(fleet: &Scenario, wish: &Wish, progress: Progress<'_>) -> Option<V
     })
 }
 
-/// An entry of `maintenanceWindows` as the value of `--window`.
+/// Formats an entry of `maintenanceWindows` as a value of `--window`.
 pub fn as_typed(window: &Value) -> String {
     let [start, end, zone] = ["start", "end", "timezone"].map(|field| window[field].as_str().unwrap_or_default());
     let days = Vec::from_iter(window["days"].as_array().into_iter().flatten().filter_map(Value::as_str)).join(",");
     format!("{} {start}-{end} {zone}", days.replace(whatif::DAILY, "daily"))
 }
 
-/// One more day, longer windows, a window on every day, and longer ones on every day. The least open time comes first.
+/// Returns the alternative windows to try, least open time first: one more day, longer windows, daily ones, and longer
+/// daily ones.
 fn tries(given: &[Window]) -> Vec<Vec<Window>> {
     let daily = Vec::from_iter(given.iter().map(|window| Window { days: WeekdaySet::ALL, ..window.clone() }));
     let longer = |windows: &[Window], hours: i64| Vec::from_iter(windows.iter().map(|window| at_least(window, hours)));
@@ -47,6 +49,7 @@ fn tries(given: &[Window]) -> Vec<Vec<Window>> {
     distinct
 }
 
+/// Adds to the first window the weekday that is farthest from all open days.
 fn with_one_more_day(given: &[Window]) -> Vec<Window> {
     let open = given.iter().fold(WeekdaySet::EMPTY, |days, window| days.union(window.days));
     let mut windows = given.to_vec();
@@ -60,11 +63,13 @@ fn minutes(window: &Window) -> i64 {
     window.end_minutes() - i64::from(window.start)
 }
 
+/// Returns the window extended to `hours`, or unchanged if it is already that long.
 fn at_least(window: &Window, hours: i64) -> Window {
     let end = u16::try_from((i64::from(window.start) + hours * 60) % (24 * 60)).ok().filter(|_| minutes(window) < hours * 60);
     Window { end: end.unwrap_or(window.end), ..window.clone() }
 }
 
+/// Converts a window to an entry of `maintenanceWindows`.
 fn entry(window: &Window) -> Value {
     let [start, end] = [window.start, window.end].map(|minutes| format!("{:02}:{:02}", minutes / 60, minutes % 60));
     let days = match window.days {

@@ -1,4 +1,4 @@
-//! Objects of files and their problems, each with its place.
+//! Defines the objects that are read from files, and the diagnostics that point at their lines.
 
 use std::fmt;
 
@@ -7,9 +7,10 @@ use serde::Serialize;
 use super::tree::{Node, Place};
 use crate::api::line::{one_line, with_colons};
 
+/// A Kubernetes object from a file, with the position of each field.
 #[derive(Debug, Clone)]
 pub struct Object {
-    /// As it was named in the arguments; `-` for standard input.
+    /// The path as given on the command line, or `-` for standard input.
     pub file: String,
     pub(super) node: Node,
 }
@@ -19,7 +20,7 @@ impl Object {
         self.node.text(&["kind"]).unwrap_or_default()
     }
 
-    /// The API group; empty for the core's.
+    /// Returns the API group, which is empty for the core group.
     pub fn group(&self) -> &str {
         self.node.text(&["apiVersion"]).and_then(|version| version.split_once('/')).map_or("", |(group, _)| group)
     }
@@ -28,19 +29,19 @@ impl Object {
         self.node.text(&["metadata", "name"])
     }
 
-    /// Whether it comes from `kubectl get` without `--show-managed-fields`.
+    /// Returns whether the object comes from `kubectl get` without `--show-managed-fields`.
     pub fn is_stored_without_managers(&self) -> bool {
         let metadata = &self.node.json()["metadata"];
         metadata["resourceVersion"].is_string() && metadata["managedFields"].is_null()
     }
 
-    /// The place of a field. If it is missing: of the object that lacks it.
+    /// Returns the position of the field at `path`, or of its nearest parent if it is missing.
     pub fn place(&self, path: &str) -> Place {
         self.node.locate(path)
     }
 }
 
-/// `RotationPolicy nights`.
+/// Formats the kind and name, such as `RotationPolicy nights`.
 impl fmt::Display for Object {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(formatter, "{} {}", self.kind(), self.name().unwrap_or("(without a name)"))
@@ -50,43 +51,44 @@ impl fmt::Display for Object {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Severity {
-    /// The API server refuses it, or nothing would ever start: exit code 1.
+    /// The API server would reject it, or no rotation would start. `check` fails.
     Error,
     /// It works, but perhaps not as intended.
     Warning,
     Note,
 }
 
+/// A problem at a position in a file.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Diagnostic {
-    /// The file as it was named; `-` for standard input.
+    /// The path as given on the command line, or `-` for standard input.
     pub file: String,
     /// Lines and columns count from 1.
     pub line: usize,
     pub column: usize,
     pub severity: Severity,
-    /// A stable word, such as `InvalidField`, or the name of a finding.
+    /// A stable identifier, such as `InvalidField` or the code of a finding.
     pub code: &'static str,
-    /// The object: `RotationPolicy nights`.
+    /// The kind and name of the object, such as `RotationPolicy nights`.
     pub object: String,
-    /// The field's path; empty if the whole object is meant.
+    /// The path of the field. It is empty if the problem concerns the whole object.
     pub path: String,
     pub message: String,
 }
 
 impl Diagnostic {
-    /// `FILE:LINE:COLUMN`.
+    /// Formats the position as `FILE:LINE:COLUMN`.
     pub fn place(&self) -> String {
         format!("{}:{}:{}", one_line(&self.file), self.line, self.column)
     }
 
-    /// Object, field and message.
+    /// Joins the object, the field's path and the message with colons.
     pub fn sentence(&self) -> String {
         with_colons(&[&self.object, &self.path, &self.message])
     }
 
-    /// An error that is about no object.
+    /// Returns an error at a position in a file that concerns no particular object.
     pub fn of_file(code: &'static str, file: &str, at: Place, message: &str) -> Self {
         Self {
             file: file.into(),
@@ -100,11 +102,12 @@ impl Diagnostic {
         }
     }
 
-    /// A problem of an object, at the place of this field.
+    /// Returns a diagnostic that points at the field `path` of an object.
     pub fn new(severity: Severity, code: &'static str, object: &Object, path: &str, message: &str) -> Self {
         Self { severity, ..Self::error(code, object, path, message) }
     }
 
+    /// Returns an error that points at the field `path` of an object.
     pub fn error(code: &'static str, object: &Object, path: &str, message: &str) -> Self {
         let name = one_line(&object.to_string()).into_owned();
         Self { object: name, path: one_line(path).into_owned(), ..Self::of_file(code, &object.file, object.place(path), message) }

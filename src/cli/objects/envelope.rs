@@ -1,4 +1,4 @@
-//! `apiVersion`, `kind` and `metadata` of an object, judged as the API server does under `fieldValidation: Strict`.
+//! Validates `apiVersion`, `kind` and `metadata` as the API server does with `fieldValidation: Strict`.
 
 use serde_json::Value;
 
@@ -7,10 +7,9 @@ use crate::policy::{
     read::{Fields, Kind, Reader, is_label_key},
 };
 
-/// The policies' kind.
 pub const KIND: &str = "RotationPolicy";
 
-/// For fields that are not in our CRD's schema.
+/// Defines a field type from its parser and error message, for fields outside the RotationPolicy schema.
 pub const fn kind<T>(message: &'static str, read: fn(&Value) -> Option<T>) -> Kind<T> {
     Kind { schema: "", message, read, rule: None }
 }
@@ -20,12 +19,12 @@ const NAME: Kind<String> =
     kind("must be a name of lowercase letters, digits, '-' and '.' that starts and ends with a letter or digit", |value| {
         text(value, is_subdomain)
     });
-/// The beginning of a name that the API server completes.
+/// The value of `generateName`, a prefix that the API server completes.
 const PREFIX: Kind<String> = Kind { read: |value| text(value, |prefix| is_subdomain(&format!("{prefix}x"))), ..NAME };
 const KEY: Kind<String> = kind("must be a key such as team or example.com/team", |value| {
     text(value, |key| is_label_key(key) && key.split_once('/').is_none_or(|(prefix, _)| is_subdomain(prefix)))
 });
-/// The API server reads null as an empty text here.
+/// A label value. The API server reads null as an empty string.
 pub const LABEL: Kind<String> = kind("must be a quoted label value of at most 63 characters", |value| {
     let text = if value.is_null() { "" } else { value.as_str()? };
     (text.is_empty() || is_label_key(text) && !text.contains('/')).then(|| text.to_owned())
@@ -33,7 +32,7 @@ pub const LABEL: Kind<String> = kind("must be a quoted label value of at most 63
 pub const ANNOTATION: Kind<String> =
     kind("must be a quoted string", |value| if value.is_null() { Some(String::new()) } else { value.as_str().map(str::to_owned) });
 
-/// All that is wrong with an object whose `spec` is judged so.
+/// Validates an object's `apiVersion` and `metadata`, lets `spec` validate the rest, and returns all problems.
 pub fn problems(object: &Value, version: &Kind<()>, spec: fn(&mut Reader<'_>)) -> Vec<Problem> {
     let mut problems = Vec::new();
     Reader::read(object, "", &mut problems, |object| {
@@ -55,7 +54,7 @@ pub fn problems(object: &Value, version: &Kind<()>, spec: fn(&mut Reader<'_>)) -
     problems
 }
 
-/// A DNS subdomain (RFC 1123), as names of objects are.
+/// Returns whether `text` is a DNS subdomain (RFC 1123), as object names must be.
 pub fn is_subdomain(text: &str) -> bool {
     let is_edge = |letter: char| letter.is_ascii_lowercase() || letter.is_ascii_digit();
     let is_part =
@@ -63,6 +62,7 @@ pub fn is_subdomain(text: &str) -> bool {
     text.len() <= 253 && text.split('.').all(is_part)
 }
 
+/// Returns the value if it is a string that passes the given check.
 pub fn text(value: &Value, is_right: fn(&str) -> bool) -> Option<String> {
     value.as_str().filter(|text| is_right(text)).map(str::to_owned)
 }

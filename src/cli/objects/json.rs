@@ -1,4 +1,4 @@
-//! Reads JSON values, one after the other. YAML would need a `---` between them, and its parser is slower.
+//! Parses a stream of JSON values. The YAML parser is slower, and would need a `---` between them.
 
 use std::{
     cell::Cell,
@@ -17,12 +17,13 @@ use super::{
     yaml::fraction,
 };
 
-/// Whether a text begins as JSON. YAML may begin with a brace, too.
+/// Returns whether these first bytes of a file are valid JSON so far. A brace isn't enough, because YAML can start with
+/// one.
 pub fn begins(head: &[u8]) -> bool {
     IgnoredAny::deserialize(&mut serde_json::Deserializer::from_slice(head)).err().is_none_or(|error| error.is_eof())
 }
 
-/// Reads objects and lists until something else comes, and returns its place.
+/// Feeds consecutive JSON objects and arrays to `builder`, and returns the position at which something else starts.
 pub fn read(text: &mut impl BufRead, builder: &mut Builder<'_>) -> Result<Place, Stop> {
     let token = Cell::new(Place::START);
     let mut cursor = Cursor { text, next: Place::START, token: &token, inside: Inside::Space };
@@ -44,7 +45,7 @@ pub fn read(text: &mut impl BufRead, builder: &mut Builder<'_>) -> Result<Place,
     }
 }
 
-/// Notes where the last token began. `serde_json` tells no places, but it reads byte by byte.
+/// A reader that records where the last token started. `serde_json` reports no positions, but reads byte by byte.
 struct Cursor<'a, R> {
     text: R,
     next: Place,
@@ -52,6 +53,7 @@ struct Cursor<'a, R> {
     inside: Inside,
 }
 
+/// The kind of token that the cursor is in.
 #[derive(Clone, Copy)]
 enum Inside {
     Space,
@@ -61,6 +63,7 @@ enum Inside {
 }
 
 impl<R: BufRead> Read for Cursor<'_, R> {
+    /// Reads one byte, skips the indentation after a newline, and updates the positions.
     #[inline]
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
         let ([byte, rest @ ..], Some(first)) = (self.text.fill_buf()?, into.first_mut()) else { return Ok(0) };
@@ -85,7 +88,7 @@ impl<R: BufRead> Read for Cursor<'_, R> {
         };
         match byte {
             b'\n' => self.next = Place { line: self.next.line + 1, column: 1 + indent },
-            // The later bytes of a character.
+            // UTF-8 continuation bytes don't start a column.
             0x80..0xc0 => {}
             _ => self.next.column += 1,
         }
@@ -93,15 +96,16 @@ impl<R: BufRead> Read for Cursor<'_, R> {
     }
 }
 
-/// Passes each token to the builder.
+/// A `serde` visitor that passes each token to the builder.
 struct Tokens<'a, 'b> {
     builder: &'a mut Builder<'b>,
     token: &'a Cell<Place>,
-    /// The builder's error, for which those of `serde` have no room.
+    /// The builder's error, which a `serde` error can't carry.
     stop: Option<Stop>,
 }
 
 impl Tokens<'_, '_> {
+    /// Calls the builder with the current position. If that fails, it stores the error and aborts the deserializer.
     fn pass<E: Error>(&mut self, token: impl FnOnce(&mut Builder<'_>, Place) -> Result<(), Stop>) -> Result<(), E> {
         token(self.builder, self.token.get()).map_err(|stop| {
             self.stop = Some(stop);
@@ -109,6 +113,7 @@ impl Tokens<'_, '_> {
         })
     }
 
+    /// Passes a scalar value to the builder.
     fn scalar<E: Error>(&mut self, value: Value) -> Result<(), E> {
         self.pass(|builder, at| builder.scalar(at, value, 0))
     }

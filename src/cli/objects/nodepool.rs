@@ -1,4 +1,5 @@
-//! Judges the fields of a NodePool that this program reads, by the rules of Karpenter's CRD.
+//! Validates the NodePool fields that noderotation reads, by the rules in Karpenter's
+//! `pkg/apis/crds/karpenter.sh_nodepools.yaml`.
 
 use chrono::TimeDelta;
 use serde_json::Value;
@@ -46,7 +47,7 @@ const SCHEDULE: Kind<String> = kind(
     |value| text(value, |schedule| Cron::parse(schedule).is_some()),
 );
 
-/// The fields that this program reads, by the path of their object.
+/// The fields that noderotation reads, by the path of their parent.
 const READ: [(&str, &[&str]); 6] = [
     ("spec", &["template", "limits", "replicas", "weight"]),
     ("spec.template", &["spec", "metadata"]),
@@ -56,8 +57,8 @@ const READ: [(&str, &[&str]); 6] = [
     ("spec.template.spec.nodeClassRef", &["group"]),
 ];
 
-/// Wrong and unknown fields, but for [`lifetimes`]. `nodeClassRef` and `requirements` may be missing: no answer depends
-/// on them then.
+/// Returns the invalid and unknown fields of a NodePool, except those that [`lifetimes`] validates. `nodeClassRef` and
+/// `requirements` may be omitted, because no result then depends on them.
 pub fn problems(pool: &Value) -> Vec<Problem> {
     envelope::problems(pool, &VERSION, |pool| {
         pool.require(&["spec"]);
@@ -77,6 +78,7 @@ pub fn problems(pool: &Value) -> Vec<Problem> {
     })
 }
 
+/// Validates one entry of `spec.disruption.budgets`, and records its problems in the reader.
 fn budget(fields: &mut Reader<'_>) -> Option<()> {
     let nodes = kind("must be a quoted number or percentage, such as \"5\" or \"10%\"", |value| {
         value.as_str()?.parse().ok().filter(|nodes| !matches!(nodes, Nodes::Percent(101..)))
@@ -96,6 +98,7 @@ fn budget(fields: &mut Reader<'_>) -> Option<()> {
     Some(())
 }
 
+/// Validates `spec.template`, and records its problems in the reader.
 fn template(template: &mut Reader<'_>) {
     template.require(&["spec"]);
     template.object("metadata", "", |metadata| {
@@ -123,6 +126,7 @@ fn template(template: &mut Reader<'_>) {
     });
 }
 
+/// Validates one entry of `requirements`, and records its problems in the reader.
 fn requirement(fields: &mut Reader<'_>) -> Option<()> {
     fields.require(&["key", "operator"]);
     let key = fields.value("key", "", &KEY).unwrap_or_default();
@@ -141,20 +145,23 @@ fn requirement(fields: &mut Reader<'_>) -> Option<()> {
     Some(())
 }
 
-/// The field managers of the budgets, for a NodePool without `managedFields`. The tool that applies a manifest owns its
-/// budgets. `kubectl get` hides the managers, and prints the API server's default.
+/// Infers who owns the disruption budgets of a NodePool that has no `managedFields`.
+///
+/// The tool that applies a manifest owns the budgets in it. In the output of `kubectl get`, they may only be the API
+/// server's default, so the flag in the result is false.
 pub fn budget_managers(pool: &Value) -> Vec<(String, bool)> {
     let is_stored = pool["metadata"]["uid"].is_string();
     let has_budgets = pool["spec"]["disruption"]["budgets"].is_array();
     Vec::from_iter(has_budgets.then(|| ("the NodePool's manifest".to_owned(), !is_stored)))
 }
 
-/// Karpenter knows no days.
+/// Parses a duration as Karpenter's CRD accepts it, without days or fractions.
 fn duration(text: &str) -> Option<TimeDelta> {
     read::duration(text).filter(|_| !text.contains(['d', '.']))
 }
 
-/// Wrong durations in the spec of a NodeClaim or a template. No answer is true without them.
+/// Returns the problems with `expireAfter` and `terminationGracePeriod` in a NodeClaim spec or NodePool template. Every
+/// result depends on these two.
 pub fn lifetimes(spec: &Value, path: &str) -> Vec<Problem> {
     let fields = [("expireAfter", "Never, or a duration such as 336h"), ("terminationGracePeriod", "a duration such as 1h")];
     let problem = |(field, form): (&str, &str)| {
@@ -173,7 +180,7 @@ pub fn lifetimes(spec: &Value, path: &str) -> Vec<Problem> {
     fields.into_iter().filter_map(problem).collect()
 }
 
-/// The field that an unknown one stands for, if this program reads it: misspelled, or at another place.
+/// Returns the path of the known field that an unknown one is probably a misspelled or misplaced form of.
 pub fn meant(path: &str) -> Option<String> {
     let name = match path.rsplit('.').next()? {
         "ttlSecondsUntilExpired" => "expireafter".into(),
@@ -183,7 +190,7 @@ pub fn meant(path: &str) -> Option<String> {
     READ.iter().find_map(|(object, fields)| Some(format!("{object}.{}", fields.iter().find(is_like)?)))
 }
 
-/// As a label key, but of any length.
+/// Returns whether `text` has the syntax of a label key, without its length limit.
 fn is_name(text: &str) -> bool {
     let (prefix, name) = text.split_once('/').unwrap_or(("a", text));
     let is_edge = |letter: char| letter.is_ascii_alphanumeric();
@@ -193,6 +200,7 @@ fn is_name(text: &str) -> bool {
         && name.chars().all(|inner| is_edge(inner) || "-_.".contains(inner))
 }
 
+/// Returns whether Karpenter forbids this label key in a NodePool.
 fn is_restricted(key: &str) -> bool {
     let domain = key.split('/').next().unwrap_or_default();
     key == keys::HOSTNAME_LABEL || (domain.ends_with("karpenter.sh") && key != "karpenter.sh/capacity-type")

@@ -1,4 +1,4 @@
-//! Finds and opens the files that arguments name.
+//! Finds and opens the files that are given on the command line.
 
 use std::{
     collections::BTreeSet,
@@ -9,10 +9,10 @@ use std::{
 use super::text::{BYTES, Text, too_large};
 use crate::api::line::one_line;
 
-/// Files in folders are read if they have one of these endings.
+/// The extensions of the files that are read from a directory.
 const ENDINGS: [&str; 3] = ["yaml", "yml", "json"];
 
-/// Reads each file once, in the order of the arguments. The files of a folder are sorted by path.
+/// Calls `read` once for each file, in the order of the arguments. A directory's files are sorted by path.
 pub fn each(arguments: &[PathBuf], mut read: impl FnMut(&str, Text<'_>) -> io::Result<()>) -> Result<(), String> {
     let mut seen = BTreeSet::new();
     for argument in arguments {
@@ -33,16 +33,17 @@ pub fn each(arguments: &[PathBuf], mut read: impl FnMut(&str, Text<'_>) -> io::R
     Ok(())
 }
 
-/// Files in a sentence.
+/// Joins file names with commas, for a message.
 pub fn names(paths: &[PathBuf]) -> String {
     paths.iter().map(|path| called(path)).collect::<Vec<_>>().join(", ")
 }
 
+/// Returns the name of a file for a message, where `-` becomes `standard input`.
 fn called(path: &Path) -> String {
     if path.as_os_str() == "-" { "standard input".into() } else { one_line(&path.to_string_lossy()).into_owned() }
 }
 
-/// Output of `kubectl` that has no objects.
+/// Returns why a file can't contain objects, if it is empty or is `kubectl`'s table output.
 fn nothing(path: &Path, text: &Text<'_>) -> Option<&'static str> {
     match text.first_word() {
         None if path.as_os_str() == "-" => Some("empty: did kubectl fail?"),
@@ -52,6 +53,7 @@ fn nothing(path: &Path, text: &Text<'_>) -> Option<&'static str> {
     }
 }
 
+/// Describes an I/O error, with advice if the file isn't UTF-8.
 fn why(error: &io::Error) -> String {
     match error.kind() {
         io::ErrorKind::InvalidData => "the file is not UTF-8 text: save it as UTF-8".into(),
@@ -59,6 +61,7 @@ fn why(error: &io::Error) -> String {
     }
 }
 
+/// Opens a file, or standard input for `-`. Fails if the file is too large.
 fn open(path: &Path) -> io::Result<Text<'static>> {
     if path.as_os_str() == "-" {
         return Text::new(io::stdin().lock());
@@ -67,8 +70,8 @@ fn open(path: &Path) -> io::Result<Text<'static>> {
     if file.metadata()?.len() > BYTES { Err(too_large()) } else { Text::new(file) }
 }
 
-/// The files of a folder and its subfolders, without hidden ones. Links to folders are not followed, for they may lead
-/// back.
+/// Returns the YAML and JSON files under a directory, recursively and sorted, or an error if there are none. Hidden
+/// entries are skipped, and so are symlinks to directories, which could form a loop.
 fn inside(folder: &Path) -> Result<Vec<PathBuf>, String> {
     let (mut files, mut folders) = (Vec::new(), vec![folder.to_owned()]);
     while let Some(folder) = folders.pop() {

@@ -1,4 +1,4 @@
-//! Turns a stream of bytes into objects: finds its encoding and its syntax, and keeps it within limits.
+//! Parses a byte stream into objects: detects its encoding and syntax, and enforces size limits.
 
 use std::{
     cell::Cell,
@@ -13,20 +13,21 @@ use super::{
     yaml,
 };
 
-/// The limits of one file. Kubernetes supports 150,000 Pods, and no object above 3 MiB.
+/// The size limits of one file. Kubernetes supports up to 150,000 Pods, and objects of up to 3 MiB.
 pub const BYTES: u64 = 4 << 30;
 const OBJECTS: usize = 500_000;
 const OBJECT_BYTES: u64 = 64 << 20;
-/// Bytes that decide between JSON and YAML.
+/// The number of bytes that are inspected to tell JSON from YAML.
 const HEAD: u64 = 1 << 20;
 
+/// The decoded contents of a file, whose beginning is buffered.
 pub struct Text<'a> {
     head: Vec<u8>,
     rest: Box<dyn Read + 'a>,
 }
 
 impl<'a> Text<'a> {
-    /// UTF-8, or UTF-16 with a byte order mark, as `>` in PowerShell writes it.
+    /// Decodes UTF-8, or UTF-16 with a byte order mark as PowerShell's `>` writes it. Fails on binary data.
     pub fn new(bytes: impl Read + 'a) -> io::Result<Self> {
         let mut rest = Box::new(DecodeReaderBytesBuilder::new().utf8_passthru(true).strip_bom(true).build(bytes));
         let mut head = Vec::new();
@@ -38,7 +39,7 @@ impl<'a> Text<'a> {
         self.head.split(u8::is_ascii_whitespace).find(|word| !word.is_empty())
     }
 
-    /// Hands on each object, up to the first fault.
+    /// Parses the contents as JSON or YAML and calls `take` for each object, up to the first error.
     pub fn objects(self, take: &mut dyn FnMut(Node)) -> Result<(), Stop> {
         let (of_object, mut count) = (Cell::new(0), 0);
         let mut take = |node| {
@@ -54,10 +55,12 @@ impl<'a> Text<'a> {
     }
 }
 
+/// Returns the error for a file that exceeds the limit on bytes or objects.
 pub fn too_large() -> io::Error {
     io::Error::other(format!("it has more than {} GiB or {OBJECTS} objects: omit the Pods, or use --from-cluster", BYTES >> 30))
 }
 
+/// A reader that fails when the file or the current object exceeds its size limit.
 struct Limited<'a, R> {
     bytes: R,
     total: u64,

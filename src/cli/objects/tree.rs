@@ -1,5 +1,7 @@
-//! Builds values with their places from the tokens of YAML or JSON. Each item of a list is handed on as soon as it is
-//! whole, so a list of any length takes the memory of one item.
+//! Builds values with their source positions from YAML or JSON tokens.
+//!
+//! Each item of a top-level list is emitted as soon as it is complete, so a list of any length takes the memory of one
+//! item.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -8,14 +10,14 @@ use std::{
 
 use serde_json::Value;
 
-/// Objects and lists inside one another.
+/// The maximum nesting depth of objects and lists.
 const DEPTH: usize = 128;
-/// The memory of the values that are held at one time, in bytes.
+/// The maximum size in bytes of the values that are in memory at one time.
 const HELD: usize = 128 << 20;
-/// Aliases may copy this many bytes, and 100 times the values that are written out.
+/// The bytes that YAML aliases may copy, in addition to 100 times the size of the literal values.
 const COPIED: usize = 16 << 20;
 
-/// Lines and columns count from 1.
+/// A position in a file. Lines and columns count from 1.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Place {
     pub line: usize,
@@ -25,20 +27,21 @@ pub struct Place {
 impl Place {
     pub const START: Self = Self { line: 1, column: 1 };
 
+    /// Returns a syntax error at this position.
     pub fn fault(self, why: impl Into<String>) -> Stop {
         Stop::Fault(self, why.into())
     }
 }
 
-/// The reason why the rest of a file isn't read.
+/// An error that stops the parsing of a file.
 #[derive(Debug)]
 pub enum Stop {
-    /// It is no YAML or JSON from this place on.
+    /// A syntax error at this position.
     Fault(Place, String),
     Unreadable(io::Error),
 }
 
-/// A value and the place of its first character.
+/// A parsed value, with the position of its first character.
 #[derive(Debug, Clone)]
 pub struct Node {
     pub at: Place,
@@ -47,31 +50,32 @@ pub struct Node {
 
 #[derive(Debug, Clone)]
 pub enum Content {
-    /// Text, number, boolean or null.
+    /// A string, number, boolean or null.
     Scalar(Value),
     List(Vec<Node>),
     Object(Vec<Field>),
 }
 
-/// A key, its place, and its value.
+/// A key, its position, and its value.
 type Field = (String, Place, Node);
 
-/// An object or a list whose end hasn't come yet.
+/// An object or list that is still being parsed.
 struct Open {
     node: Node,
     /// The key whose value comes next.
     key: Option<(String, Place)>,
     anchor: usize,
-    /// [`Builder::held`] at its beginning.
+    /// The value of [`Builder::held`] when it started.
     held_before: usize,
 }
 
+/// Assembles parser tokens into values, within limits on depth, memory and alias expansion.
 pub struct Builder<'a> {
     take: &'a mut dyn FnMut(Node) -> Result<(), Stop>,
     open: Vec<Open>,
-    /// Values with their sizes, by the number of their anchor. 0 is no anchor.
+    /// Anchored values and their sizes, by anchor number. 0 means no anchor.
     anchors: BTreeMap<usize, (Node, usize)>,
-    /// Bytes in `open`, and in `anchors`.
+    /// The bytes in `open`. The next field counts those in `anchors`.
     held: usize,
     anchored: usize,
     /// Bytes that aliases may still copy.
@@ -79,23 +83,25 @@ pub struct Builder<'a> {
 }
 
 impl<'a> Builder<'a> {
-    /// `take` gets each item of a list, and each document without its items.
+    /// Returns a builder that calls `take` for each item of a top-level list, and for each document without its items.
     pub fn new(take: &'a mut dyn FnMut(Node) -> Result<(), Stop>) -> Self {
         Self { take, open: Vec::new(), anchors: BTreeMap::new(), held: 0, anchored: 0, credit: COPIED }
     }
 
-    /// Whether `null` may stand for the next value. `managedFields` is often half of an object, and nobody reads it.
+    /// Returns whether the next value is `metadata.managedFields`, which can be skipped. It is often half of an object,
+    /// and is not read from files.
     pub fn may_skip(&self) -> bool {
         matches!(&self.open[..], [.., outer, inner] if inner.is_at("managedFields") && outer.is_at("metadata"))
     }
 
-    /// A key or a value.
+    /// Adds a scalar as the next key or value.
     pub fn scalar(&mut self, at: Place, value: Value, anchor: usize) -> Result<(), Stop> {
         let held_before = self.hold(at, size_of::<Node>() + value.as_str().map_or(0, str::len))?;
         self.credit = self.credit.saturating_add(100 * (self.held - held_before));
         self.put(Node { at, content: Content::Scalar(value) }, anchor, held_before)
     }
 
+    /// Starts a nested object or list.
     pub fn begin(&mut self, at: Place, content: Content, anchor: usize) -> Result<(), Stop> {
         self.may_nest(at, 1)?;
         let held_before = self.hold(at, size_of::<Node>())?;
@@ -103,6 +109,7 @@ impl<'a> Builder<'a> {
         Ok(())
     }
 
+    /// Closes the innermost object or list. For an object, it rejects duplicate keys and expands merge keys.
     pub fn end(&mut self) -> Result<(), Stop> {
         let Some(Open { mut node, anchor, held_before, .. }) = self.open.pop() else { return Ok(()) };
         if let Content::Object(fields) = &mut node.content {
@@ -112,6 +119,7 @@ impl<'a> Builder<'a> {
         self.put(node, anchor, held_before)
     }
 
+    /// Adds a copy of an anchored value. Fails if the alias is recursive or exceeds a limit.
     pub fn alias(&mut self, at: Place, anchor: usize) -> Result<(), Stop> {
         let (node, size) =
             self.anchors.get(&anchor).ok_or_else(|| at.fault("recursive alias: it is used inside the value that it refers to"))?;
@@ -122,11 +130,12 @@ impl<'a> Builder<'a> {
         self.put(node, 0, held_before)
     }
 
+    /// Fails if `levels` more levels of nesting would exceed the maximum depth.
     fn may_nest(&self, at: Place, levels: usize) -> Result<(), Stop> {
         if self.open.len() + levels > DEPTH { Err(at.fault(format!("recursion limit exceeded: more than {DEPTH} levels"))) } else { Ok(()) }
     }
 
-    /// Counts bytes, and returns the count without them.
+    /// Adds `bytes` to the memory in use, and returns the previous total. Fails if that exceeds the limit.
     fn hold(&mut self, at: Place, bytes: usize) -> Result<usize, Stop> {
         self.held += bytes;
         if self.held + self.anchored > HELD {
@@ -135,6 +144,7 @@ impl<'a> Builder<'a> {
         Ok(self.held - bytes)
     }
 
+    /// Adds a complete value to its parent, or emits it if it is a document or an item of a top-level list.
     fn put(&mut self, mut node: Node, anchor: usize, held_before: usize) -> Result<(), Stop> {
         if anchor != 0 {
             self.anchored += self.held - held_before;
@@ -150,7 +160,7 @@ impl<'a> Builder<'a> {
         let is_whole = match &self.open[..] {
             [] => true,
             [list] => list.is_list(),
-            // An item without a kind waits for that of its list.
+            // An item without a kind is kept until the kind of its list is known.
             [object, list] => object.is_at("items") && list.is_list() && node.inherit(&object.node),
             _ => false,
         };
@@ -163,7 +173,8 @@ impl<'a> Builder<'a> {
         }
     }
 
-    /// As for `kubectl`, each object with `items` is a list.
+    /// Passes each item of a list to the callback, and then the value itself. As in `kubectl`, any object with `items`
+    /// is a list.
     fn hand_on(&mut self, mut node: Node) -> Result<(), Stop> {
         let items = match &mut node.content {
             Content::Object(fields) => fields.iter_mut().find(|(name, ..)| name == "items").map(|(.., items)| &mut items.content),
@@ -184,10 +195,12 @@ impl Open {
         matches!(self.node.content, Content::List(_))
     }
 
+    /// Returns whether the next value belongs to the key `name`.
     fn is_at(&self, name: &str) -> bool {
         self.key.as_ref().is_some_and(|(key, _)| key == name)
     }
 
+    /// Adds a value as the next list item, key or field value. Fails if a key isn't a scalar.
     fn push(&mut self, node: Node) -> Result<(), Stop> {
         match (&mut self.node.content, self.key.take(), node) {
             (Content::List(items), _, node) => items.push(node),
@@ -200,8 +213,9 @@ impl Open {
     }
 }
 
+/// Fails if an object has a duplicate key.
 fn each_key_once(fields: &[Field], is_document: bool) -> Result<(), Stop> {
-    // `kubectl` sorts them.
+    // `kubectl` prints keys in order, which rules out duplicates.
     if fields.is_sorted_by(|one, next| one.0 < next.0) {
         return Ok(());
     }
@@ -211,7 +225,8 @@ fn each_key_once(fields: &[Field], is_document: bool) -> Result<(), Stop> {
     Err(at.fault(format!("duplicate mapping key `{key}`: {advice}")))
 }
 
-/// Writes out YAML's `<<`. As for `kubectl`, the later line wins, and of several merged objects the first.
+/// Expands YAML merge keys (`<<`) in place. As in `kubectl`, a later line wins, and so does the first of several merged
+/// objects.
 fn merge(fields: &mut Vec<Field>) -> Result<(), Stop> {
     if !fields.iter().any(|(key, ..)| key == "<<") {
         return Ok(());
@@ -235,12 +250,12 @@ fn merge(fields: &mut Vec<Field>) -> Result<(), Stop> {
 }
 
 impl Node {
-    /// A field that is `null` is left out, as the API server does.
+    /// Converts the value to JSON, dropping null fields as the API server does.
     pub fn json(&self) -> Value {
         self.json_with(false)
     }
 
-    /// With the fields that are `null`.
+    /// Converts the value to JSON, keeping null fields.
     pub fn as_written(&self) -> Value {
         self.json_with(true)
     }
@@ -256,7 +271,7 @@ impl Node {
         }
     }
 
-    /// The text at the end of these keys.
+    /// Returns the non-empty string at this path of keys.
     pub fn text(&self, keys: &[&str]) -> Option<&str> {
         match (&self.content, keys) {
             (Content::Scalar(value), []) => value.as_str().filter(|text| !text.is_empty()),
@@ -265,6 +280,7 @@ impl Node {
         }
     }
 
+    /// Returns how deeply objects and lists are nested in this value. A scalar has depth 0.
     fn depth(&self) -> usize {
         match &self.content {
             Content::Scalar(_) => 0,
@@ -273,8 +289,8 @@ impl Node {
         }
     }
 
-    /// Takes kind and version from its list, if it has none: the API server leaves them out in a `PodList`. Returns
-    /// whether it has a kind then.
+    /// Copies `kind` and `apiVersion` from the enclosing list if this item has no kind, and returns whether it has one
+    /// now. The API server omits them in lists such as `PodList`.
     fn inherit(&mut self, list: &Self) -> bool {
         if self.text(&["kind"]).is_some() {
             return true;
@@ -290,12 +306,13 @@ impl Node {
         true
     }
 
-    /// Where a path such as `spec.maintenanceWindows[0].start` leads: the value; where a field is missing, the key of
-    /// the object that lacks it. An unknown field's own key.
+    /// Returns the position of a path such as `spec.maintenanceWindows[0].start`: that of a scalar's value, or of an
+    /// object's or list's key. For a missing field, it returns the position of the nearest parent.
     pub fn locate(&self, path: &str) -> Place {
         self.locate_from(path, self.at)
     }
 
+    /// Returns the position of `path` below this value, or `nearest` if it doesn't exist.
     fn locate_from(&self, path: &str, nearest: Place) -> Place {
         if path.is_empty() {
             return self.at;
@@ -309,7 +326,7 @@ impl Node {
             }
             Content::Object(fields) => {
                 let path = path.strip_prefix('.').unwrap_or(path);
-                // Keys may hold dots themselves (labels): the longest that fits is meant.
+                // Label keys contain dots, so the longest matching key wins.
                 let fits = |name: &str| {
                     path.strip_prefix(name).is_some_and(|rest| rest.is_empty() || rest.starts_with('.') || rest.starts_with('['))
                 };

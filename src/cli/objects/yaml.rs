@@ -1,5 +1,6 @@
-//! Reads YAML line by line. Scalars are read as `kubectl` reads them: `no` is false and `010` is eight, while `02:00`
-//! is text. The parser's own reader for `serde` can't hand on an item before its document ends.
+//! Parses YAML as a stream. The parser's `serde` interface can't emit an item before its document ends.
+//!
+//! Scalars are read as `kubectl` reads them: `no` is false and `010` is eight, while `02:00` is a string.
 
 use std::{
     borrow::Cow,
@@ -11,12 +12,13 @@ use serde_saphyr::granit_parser::{Event, Marker, Options, Parser, ScalarStyle};
 
 use super::tree::{Builder, Content, Place, Stop};
 
-/// Long lists that no rule reads, as `kubectl` begins them.
+/// The keys of long lists that no rule reads, as `kubectl` prints them.
 const UNREAD: [&str; 5] = ["managedFields:", "env:", "volumeMounts:", "sources:", "images:"];
-/// Up to this line, the parser sees everything: people write no longer files.
+/// The number of lines in which nothing is skipped. Manually written files are shorter than this.
 const WRITTEN: usize = 20_000;
 
-/// Reads the rest of a text, which begins at `start`.
+/// Parses the rest of a file, from position `start`, and feeds it to `builder`. Syntax errors get a hint where
+/// possible.
 pub fn read(text: &mut dyn BufRead, start: Place, builder: &mut Builder<'_>) -> Result<(), Stop> {
     if text.fill_buf().map_err(Stop::Unreadable)?.is_empty() {
         return Ok(());
@@ -45,17 +47,17 @@ pub fn read(text: &mut dyn BufRead, start: Place, builder: &mut Builder<'_>) -> 
     }
 }
 
-/// The lines of a text. Those of an [`UNREAD`] list come empty: they would take most of the parser's time.
+/// A line reader that blanks out the [`UNREAD`] lists, which would take most of the parser's time.
 struct Lines<'a> {
     text: &'a mut dyn BufRead,
-    /// The line that ended such a list.
+    /// The line that was read ahead to find the end of such a list.
     ahead: String,
-    /// Lines that were handed on.
+    /// The number of lines returned so far.
     read: usize,
 }
 
 impl Lines<'_> {
-    /// Puts one or more lines into an empty text.
+    /// Reads the next line into the empty `line`. If it starts an unread list, the list's lines follow as blank ones.
     fn next(&mut self, line: &mut String) -> io::Result<()> {
         if self.ahead.is_empty() {
             self.text.read_line(&mut self.ahead)?;
@@ -75,7 +77,7 @@ impl Lines<'_> {
             self.ahead.clear();
             self.read += 1;
         }
-        // An alias may need an anchor of the list.
+        // Keep a list that defines an anchor, because an alias may need it.
         if line[begin..].trim_start().starts_with("- ") && !line.contains('&') {
             line.replace_range(begin.., &"\n".repeat(self.read - before));
         }
@@ -83,7 +85,7 @@ impl Lines<'_> {
     }
 }
 
-/// The likely cause of a fault near this line, where the parser's words don't show it.
+/// Returns advice if the line has a common mistake that the parser's own message wouldn't explain.
 fn hint(line: &str) -> Option<&'static str> {
     if line.trim_end().strip_suffix("---").is_some_and(|before| !before.is_empty()) {
         Some("a `---` must be on its own line")
@@ -94,6 +96,7 @@ fn hint(line: &str) -> Option<&'static str> {
     }
 }
 
+/// Runs the YAML parser on `characters`, and feeds its events to `builder`.
 fn build(characters: impl Iterator<Item = char>, lines_before: usize, builder: &mut Builder<'_>) -> Result<(), Stop> {
     let place = |marker: &Marker| Place { line: lines_before + marker.line(), column: marker.col() + 1 };
     let mut options = Options::default();
@@ -119,7 +122,7 @@ fn build(characters: impl Iterator<Item = char>, lines_before: usize, builder: &
     Ok(())
 }
 
-/// A scalar without quotes, by the rules of YAML 1.1.
+/// Converts an unquoted scalar to null, a boolean, a number or a string, by the rules of YAML 1.1.
 fn plain(text: Cow<'_, str>, at: Place) -> Result<Value, Stop> {
     Ok(match &*text {
         "" | "~" | "null" | "Null" | "NULL" => Value::Null,
@@ -135,6 +138,7 @@ fn plain(text: Cow<'_, str>, at: Place) -> Result<Value, Stop> {
     })
 }
 
+/// Parses a decimal, hexadecimal, octal or binary integer, or a finite float.
 fn number(text: &str) -> Option<Value> {
     let digits = text.strip_prefix(['+', '-']).unwrap_or(text);
     let prefixes = [("0x", 16), ("0X", 16), ("0o", 8), ("0b", 2), ("0", 8), ("", 10)];
@@ -145,7 +149,7 @@ fn number(text: &str) -> Option<Value> {
     }
 }
 
-/// Kubernetes writes a whole number without a fraction: `2.0` is 2.
+/// Converts a float to JSON, as an integer if it has no fraction. Kubernetes also reads `2.0` as 2.
 pub fn fraction(number: f64) -> Value {
     let whole = format!("{number:.0}").parse::<i64>().ok().filter(|_| number.fract() == 0.0);
     whole.map_or_else(|| number.into(), Value::from)

@@ -1,4 +1,4 @@
-//! The next steps that follow from a forecast. `init` adds those for its own policies and NodePool changes.
+//! Derives the next steps from a forecast. `init` adds those for its own policies and NodePool changes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,21 +22,21 @@ use crate::{
     },
 };
 
-/// Pools that a sentence names.
+/// The maximum number of NodePools that a sentence lists.
 const NAMED: usize = 6;
 
-/// A change for one NodePool. NodePools with equal ones share a step.
+/// A change that a NodePool needs. NodePools that need the same one share a step.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum Action<'a> {
     SelectByOnePolicy,
-    /// With the changes that do it.
+    /// Contains the description of the changes to make.
     KeepDriftInWindows(&'a str),
-    /// With its message, which ends with the advice.
+    /// Contains the finding's message, which ends with advice.
     FixFinding(&'a str),
     EndException(Exception),
 }
 
-/// Returns the steps, apart from that for rollouts.
+/// Returns the next steps that follow from the forecast, except the one that enables rollouts.
 pub fn steps(forecast: &Forecast, command: &CommandLine) -> Vec<Step> {
     let mut actions: BTreeMap<Action<'_>, Vec<&str>> = BTreeMap::new();
     for pool in &forecast.pools {
@@ -47,22 +47,23 @@ pub fn steps(forecast: &Forecast, command: &CommandLine) -> Vec<Step> {
     for_cluster.into_iter().flatten().chain(for_pools).chain(prevent_other_outages(forecast)).collect()
 }
 
-/// Lists the NodePools for which this holds.
+/// Formats the names of the NodePools that match a predicate as a short list.
 pub fn names(forecast: &Forecast, is_meant: impl Fn(&PoolForecast) -> bool) -> String {
     list(&Vec::from_iter(forecast.pools.iter().filter(|pool| is_meant(pool)).map(|pool| pool.name.as_str())))
 }
 
-/// Lists the first of these NodePools, and counts the others.
+/// Joins the first few NodePool names with commas, and counts the rest.
 pub fn list(pools: &[&str]) -> String {
     first_of(pools, NAMED, [", "; 2])
 }
 
-/// Whether a finding makes its NodePool unsafe. It is then a step, and not a warning.
+/// Returns whether a finding makes its NodePool unsafe, so that it is reported as a step rather than a warning.
 pub fn is_step(pool: &PoolForecast, finding: &Finding) -> bool {
     let is_about_capacity = [Code::ThroughputBelowArrival, Code::ThroughputBurstShortfall, Code::MaxAgeNotKept].contains(&finding.code);
     pool.verdict.trouble.is_some() && (is_about_capacity || finding.code.level() == Level::Fatal)
 }
 
+/// Returns the changes that would fix the NodePool's missing policy, drift handling, findings and exceptions.
 fn actions_for(pool: &PoolForecast) -> BTreeSet<Action<'_>> {
     if pool.policy.is_none() {
         return [Action::SelectByOnePolicy].into();
@@ -79,6 +80,7 @@ fn actions_for(pool: &PoolForecast) -> BTreeSet<Action<'_>> {
 }
 
 impl Action<'_> {
+    /// Returns the step that tells the user to make this change to the named NodePools.
     fn step(&self, names: &[&str]) -> Step {
         let pools = list(names);
         match self {
@@ -114,7 +116,7 @@ impl Action<'_> {
     }
 }
 
-/// Advises a start at which the NodeClaims of an old dump have not expired yet.
+/// Returns a step to start the forecast earlier, if NodeClaims in an old dump were left out because they have expired.
 fn begin_earlier(forecast: &Forecast, command: &CommandLine) -> Option<Step> {
     let newest = forecast.left_out.iter().find_map(|objects| match objects {
         LeftOut::Expired { newest, .. } => Some(*newest),
@@ -124,7 +126,7 @@ fn begin_earlier(forecast: &Forecast, command: &CommandLine) -> Option<Step> {
     Some(Step::required("Begin the forecast earlier, to include the NodeClaims that have expired.").with([again]))
 }
 
-/// Advises a window on every day, if that was tried and is better.
+/// Returns a step to open a window every day, if that was simulated and causes fewer expirations or drains.
 fn daily_windows(forecast: &Forecast) -> Option<Step> {
     let expired = forecast.sum(|pool| pool.with.expired);
     let daily = forecast.with_daily_windows.filter(|daily| daily.expired <= expired)?;
@@ -143,7 +145,7 @@ fn daily_windows(forecast: &Forecast) -> Option<Step> {
     Some(Step { priority, ..Step::required(text + ".") })
 }
 
-/// Advises rollouts for the Deployments whose outages they would prevent; `None` if they are set up already.
+/// Returns a step to enable rollouts if they would prevent outages and aren't fully set up yet.
 pub fn rollouts_for_outages(forecast: &Forecast) -> Option<Step> {
     let served = forecast.gaps.iter().filter(|gaps| gaps.with.all() > 0 && gaps.remedy == Remedy::Rollout);
     let wanted = BTreeSet::from_iter(served.map(|gaps| gaps.namespace.clone()));
@@ -151,7 +153,7 @@ pub fn rollouts_for_outages(forecast: &Forecast) -> Option<Step> {
     (!unlabeled.is_empty() || (!wanted.is_empty() && !forecast.has_rollouts)).then(|| enable_rollouts(forecast, &unlabeled))
 }
 
-/// Returns the step that enables rollouts, and labels these namespaces.
+/// Returns the step that installs the rollouts component if needed, and labels these namespaces.
 pub fn enable_rollouts(forecast: &Forecast, unlabeled: &BTreeSet<String>) -> Step {
     let step = Step::optional(
         "Move single-replica Deployments by a rollout, without an outage. Each must tolerate an old and a new Pod running at the same \
@@ -172,6 +174,7 @@ pub fn enable_rollouts(forecast: &Forecast, unlabeled: &BTreeSet<String>) -> Ste
     step.with(install).with(label)
 }
 
+/// Returns a step to add replicas, PDBs or topology spread, for the outages that rollouts can't prevent.
 fn prevent_other_outages(forecast: &Forecast) -> Option<Step> {
     let workloads = |remedy: Remedy| {
         let count = forecast.gaps.iter().filter(|gaps| gaps.with.all() > 0 && gaps.remedy == remedy).count();
@@ -183,7 +186,8 @@ fn prevent_other_outages(forecast: &Forecast) -> Option<Step> {
     (!changes.is_empty()).then(|| Step::optional(format!("To prevent outages, {changes}. Add `-o wide` to list them.")))
 }
 
-/// The drains in tenths of those without noderotation; `None` if there is none without it.
+/// Returns the ratio of `drained` to the drains without noderotation, in rounded tenths. Returns `None` if there are no
+/// such drains.
 pub fn tenths(forecast: &Forecast, drained: usize) -> Option<usize> {
     let without = forecast.sum(|pool| pool.without.ended);
     (drained * 10 + without / 2).checked_div(without)

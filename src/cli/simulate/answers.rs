@@ -1,4 +1,4 @@
-//! The verdict and the cost of a forecast, each as one line.
+//! Summarizes a forecast in two lines: whether every node is safe, and the cost in drains and outages.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +12,7 @@ use crate::{
     },
 };
 
-/// Returns the answer to the question whether every node is safe.
+/// Returns the answer to "Is every node safe?", with the cause or the exceptions.
 pub fn verdict(forecast: &Forecast) -> Styled {
     let exceptions: BTreeSet<Exception> = forecast.pools.iter().flat_map(|pool| pool.verdict.exceptions.keys()).copied().collect();
     let phrase = |kind: Exception| format!("{} ({})", exception(kind), names(forecast, |pool| pool.verdict.exceptions.contains_key(&kind)));
@@ -33,6 +33,7 @@ pub fn verdict(forecast: &Forecast) -> Styled {
     }
 }
 
+/// Describes why a NodePool is unsafe, without figures, so that NodePools with the same cause are listed together.
 fn cause(trouble: Trouble) -> &'static str {
     match trouble {
         Trouble::DriftOutside(_) => "drifted nodes are replaced at any hour",
@@ -44,6 +45,7 @@ fn cause(trouble: Trouble) -> &'static str {
     }
 }
 
+/// Returns the noun phrase for an exception that follows "Yes, except for".
 fn exception(kind: Exception) -> &'static str {
     match kind {
         Exception::WorkloadNotBack => "a workload that doesn't recover after a drain",
@@ -57,11 +59,12 @@ fn exception(kind: Exception) -> &'static str {
     }
 }
 
-/// Compares the drains and the outages in words. Only JSON has this: people get the table.
+/// Returns sentences that compare drains and outages with and without noderotation. Only the JSON output has them.
 pub fn cost(forecast: &Forecast) -> String {
     drains(forecast) + &outages(forecast)
 }
 
+/// Returns a sentence that compares the number of drains with and without noderotation.
 fn drains(forecast: &Forecast) -> String {
     let with = forecast.sum(|pool| pool.with.ended);
     let without = forecast.sum(|pool| pool.without.ended);
@@ -73,7 +76,7 @@ fn drains(forecast: &Forecast) -> String {
     }
 }
 
-/// Empty if neither side has an outage.
+/// Returns a sentence that compares the outages with and without noderotation, or an empty string if there are none.
 fn outages(forecast: &Forecast) -> String {
     let side = |fate: fn(&PoolForecast) -> &Fate| match forecast.sum(|pool| fate(pool).gaps.all()) {
         0 => "none".to_owned(),

@@ -1,4 +1,4 @@
-//! Reads the fleet of a cluster: NodePools, NodeClaims, Nodes, and all Pods with their workloads, budgets and volumes.
+//! Reads a fleet from the cluster: NodePools, NodeClaims, Nodes, and all Pods with their workloads, PDBs and volumes.
 //!
 //! Each list is read in a session of its own, so the size limits of a pass apply to that list and not to the cluster.
 
@@ -24,10 +24,10 @@ use crate::{
     world::scenario::objects::Objects,
 };
 
-/// Lists that are read concurrently.
+/// The number of lists that are read concurrently.
 const AT_ONCE: usize = 8;
 
-/// The fleet of the cluster; nothing unless `--from-cluster` asks for it.
+/// Connects to the cluster and reads its fleet. Returns an empty fleet unless `--from-cluster` is set.
 pub fn found(args: &ClusterArgs) -> Result<Found, ExitCode> {
     let mut found = Found::default();
     if !args.fleet.from_cluster {
@@ -44,6 +44,7 @@ pub fn found(args: &ClusterArgs) -> Result<Found, ExitCode> {
     if code == ExitCode::Done { Ok(found) } else { Err(code) }
 }
 
+/// Reads the policies, the CronJob's settings and all objects that a forecast needs. Fails if there is no NodePool.
 async fn load(reached: &Reached) -> Result<Found, Ended> {
     let session = reached.unproven();
     let View { policies, pools, claims, unreadable, .. } = fleet(&session).await.map_err(|error| reached.not_ready(&error))?;
@@ -59,6 +60,7 @@ async fn load(reached: &Reached) -> Result<Found, Ended> {
     Ok(Found { objects: reader.objects, policies, now: Some(session.now()), config: Some(config), ..Found::default() })
 }
 
+/// Collects the objects of a fleet from the cluster.
 struct Reader<'a> {
     reached: &'a Reached,
     objects: Objects,
@@ -103,6 +105,7 @@ impl Reader<'_> {
         Ok(())
     }
 
+    /// Reads the requested objects concurrently, each request in its own session, and stores them.
     async fn read_each(&mut self, needs: BTreeSet<Need>) -> Result<(), Ended> {
         let reached = self.reached;
         let claims = Vec::from_iter(self.objects.claims.values().cloned());
@@ -122,6 +125,7 @@ impl Reader<'_> {
         Ok(())
     }
 
+    /// Adds the objects that were read to the fleet. Fails if a request failed for a reason other than a size limit.
     fn store(&mut self, facts: Facts) -> Result<(), Ended> {
         facts.failed.iter().try_for_each(|(need, why)| self.leave_out(&need.to_string(), why))?;
         let objects = &mut self.objects;
@@ -141,7 +145,7 @@ impl Reader<'_> {
         Ok(())
     }
 
-    /// Records a list that is over a size limit. Any other failure ends the command.
+    /// Records that a list was left out because it exceeds a size limit. Returns an error for any other failure.
     fn leave_out(&mut self, list: &str, why: &Unread) -> Result<(), Ended> {
         match why {
             Unread::OverLimit(why) => self.objects.left_out.push(format!("{list}: {why}")),

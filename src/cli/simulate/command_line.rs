@@ -1,10 +1,10 @@
-//! The command line of this run, so that a report can print it again with another flag.
+//! Keeps the command line of this run, so that a report can print it again with a changed flag.
 
 use crate::api::line::shell_word;
 
 #[derive(Debug, Clone, Default)]
 pub struct CommandLine {
-    /// Without the name of the program.
+    /// The arguments, without the program name.
     pub arguments: Vec<String>,
     /// The file to which the repeated command sends its standard output.
     pub redirect: Option<&'static str>,
@@ -15,7 +15,7 @@ impl CommandLine {
         Self { arguments: std::env::args_os().skip(1).map(|word| word.to_string_lossy().into_owned()).collect(), redirect: None }
     }
 
-    /// Returns the command with these values of a long flag, in place of those that it has.
+    /// Returns the command as shell text, with all values of the long flag `flag` replaced by `values`.
     pub fn with(&self, flag: &str, values: &[String]) -> String {
         let mut words = vec!["noderotation"];
         let mut arguments = self.arguments.iter();

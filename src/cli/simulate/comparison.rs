@@ -1,4 +1,4 @@
-//! The table that compares the cluster today, with noderotation, and with rollouts.
+//! Builds the table that compares the cluster today, with noderotation, and with rollouts.
 
 use crate::{
     api::time::words,
@@ -27,6 +27,7 @@ pub struct Row {
     pub figures: Vec<usize>,
 }
 
+/// Builds the table of expirations, drains, moved Pods and outages, with its explanatory notes.
 pub fn compare(forecast: &Forecast, with_rollouts: Option<&Forecast>, calendar: Calendar) -> Comparison {
     let fates = |forecast: &Forecast, side: fn(&PoolForecast) -> Fate| Vec::from_iter(forecast.pools.iter().map(side));
     let mut sides = vec![("Today", fates(forecast, |pool| pool.without)), ("With noderotation", fates(forecast, |pool| pool.with))];
@@ -58,7 +59,7 @@ pub fn compare(forecast: &Forecast, with_rollouts: Option<&Forecast>, calendar: 
     }
 }
 
-/// Explains moves outside the windows, unless the verdict or an expiration does.
+/// Returns a note that explains why Pods move outside the windows, unless the verdict or an expiration already does.
 fn late_moves(forecast: &Forecast) -> Option<String> {
     let moving = Vec::from_iter(forecast.pools.iter().filter(|pool| pool.with.moved.outside > 0));
     let has_drifted = |pool: &PoolForecast| forecast.timeline.iter().any(|entry| entry.pool == pool.name && entry.event == Event::Drifted);
@@ -70,6 +71,7 @@ fn late_moves(forecast: &Forecast) -> Option<String> {
     Some(format!("With noderotation, Pods move outside the windows in drains that {under_way}outlast their window."))
 }
 
+/// Returns a note with the highest age that a node reaches, and whether it exceeds `maxAge`.
 fn oldest_node(forecast: &Forecast) -> Option<String> {
     let oldest = forecast.pools.iter().filter_map(|pool| pool.oldest).max()?;
     let is_too_old = forecast.pools.iter().any(|pool| pool.oldest > pool.max_age);
@@ -77,6 +79,7 @@ fn oldest_node(forecast: &Forecast) -> Option<String> {
     Some(format!("{limit}: the oldest reaches {}.", words(oldest)))
 }
 
+/// Returns a note that says how many drifted nodes are replaced inside and outside windows under one drift setting.
 fn drift_setting(drifted: &Drifted, calendar: Calendar) -> String {
     let last = drifted.last.map(|last| format!(", the last on {}", calendar.moment(last))).unwrap_or_default();
     let nodes = counted(drifted.in_window, "drifted node", "drifted nodes");

@@ -1,4 +1,4 @@
-//! The fleet and the policies of files.
+//! Reads a fleet and its policies from files.
 
 use std::{collections::BTreeMap, path::PathBuf};
 
@@ -14,33 +14,35 @@ use crate::{
     world::scenario::objects::Objects,
 };
 
+/// A fleet and its policies, as read from files or from a cluster.
 #[derive(Debug, Default)]
 pub struct Found {
     /// The name of the cluster or of the files.
     pub source: Option<String>,
     pub objects: Objects,
     pub policies: BTreeMap<String, Policy>,
-    /// The server's time, if they come from a cluster.
+    /// The API server's time, if the fleet comes from a cluster.
     pub now: Option<Time>,
-    /// The setup of its scheduled passes, under the flags of this command.
+    /// The settings of the cluster's CronJob, overridden by the flags of this command.
     pub config: Option<Config>,
-    /// Fields that the API server would refuse or drop.
+    /// Messages about fields that the API server would reject or drop.
     pub notes: Vec<String>,
-    /// The first mistake in a NodePool for which `check` fails.
+    /// The first NodePool error that would make `check` fail.
     pub refused: Option<String>,
-    /// NodePools of a dump that lacks `managedFields`.
+    /// The NodePools that were exported without `managedFields`.
     pub has_no_managers: Vec<String>,
 }
 
 impl Found {
-    /// Whether somebody meant to give a fleet and gave none. Policies alone are meant for a fleet that is made up.
+    /// Returns whether the input was meant to contain a fleet but has none. Policies alone are valid input: they are
+    /// applied to the example fleet.
     pub fn has_no_fleet(&self) -> bool {
         let objects = &self.objects;
         objects.is_empty() && (self.policies.is_empty() || !objects.nodes.is_empty() || !objects.pods.is_empty())
     }
 }
 
-/// The objects of these files; without any, those that were `found` elsewhere.
+/// Reads the fleet from `paths`, or returns `found` if there are no paths. Fails if the files lack a fleet.
 pub fn or_else(paths: &[PathBuf], found: Found) -> Result<Found, String> {
     if paths.is_empty() {
         return Ok(found);
@@ -52,7 +54,7 @@ pub fn or_else(paths: &[PathBuf], found: Found) -> Result<Found, String> {
     Ok(found)
 }
 
-/// The error is the first mistake that leaves an object unusable.
+/// Reads the fleet and policies in these files. Fails with the first problem that makes an object unusable.
 pub fn read(paths: &[PathBuf]) -> Result<Found, String> {
     let Input { policies, pools, fleet, errors, flaws, .. } = Input::with_fleet().read(paths)?;
     let line = |told: &Diagnostic| format!("{}: {}", told.place(), told.sentence());
@@ -81,7 +83,8 @@ pub fn read(paths: &[PathBuf]) -> Result<Found, String> {
     })
 }
 
-/// An object that has the name of another one, and differs from it. Their files are probably those of two clusters.
+/// Returns an error for the first object that differs from an earlier one with the same name. Such files probably come
+/// from two clusters.
 fn twice<T: PartialEq>(objects: &[(T, Object)]) -> Option<Diagnostic> {
     let mut seen = BTreeMap::new();
     objects.iter().find_map(|(read, object)| {

@@ -1,4 +1,4 @@
-//! The forecast as a page: one file, no script, no network. `templates/page.html` escapes every value.
+//! Renders the report as one HTML file without scripts or external resources. The template escapes every value.
 
 use askama::Template;
 
@@ -22,7 +22,7 @@ mod headroom;
 
 use headroom::{Headroom, headroom};
 
-/// Events that are listed for each pool; `-o json` has all of them.
+/// The maximum number of events that are listed for each NodePool. `-o json` has all of them.
 const LISTED: usize = 2000;
 
 #[derive(Template)]
@@ -33,7 +33,7 @@ struct Page<'a> {
     /// The YAML that `init` prints.
     policies: Option<&'a str>,
     version: &'static str,
-    /// `day` or `week`.
+    /// The period of each table row: `day` or `week`.
     stretch: &'static str,
     picture: Picture,
     findings: Vec<String>,
@@ -41,6 +41,7 @@ struct Page<'a> {
     pools: Vec<Pool<'a>>,
 }
 
+/// The section of the page about one NodePool.
 struct Pool<'a> {
     name: &'a str,
     about: String,
@@ -52,6 +53,7 @@ struct Pool<'a> {
     unlisted: usize,
 }
 
+/// Renders the report as an HTML page. `policies` is the YAML that `init` generated.
 pub fn page(report: &Report<'_>, policies: Option<&str>) -> String {
     let forecast = report.forecast;
     let page = Page {
@@ -69,6 +71,7 @@ pub fn page(report: &Report<'_>, policies: Option<&str>) -> String {
 }
 
 impl<'a> Pool<'a> {
+    /// Collects a NodePool's summary, chart, daily figures and events for the page.
     fn of(forecast: &'a Forecast, pool: &'a PoolForecast) -> Self {
         let mut events = Vec::from_iter(forecast.timeline.iter().filter(|entry| entry.pool == pool.name));
         let headroom = headroom(forecast, pool, &events);
@@ -90,6 +93,7 @@ impl<'a> Pool<'a> {
     }
 }
 
+/// Returns sentences with the NodePool's policy and its counts of rotations, failures and expirations.
 fn about(pool: &PoolForecast) -> String {
     let policy = match &pool.policy {
         Some(policy) => format!("Policy {policy}"),

@@ -1,5 +1,6 @@
-//! The forecast as one picture: days against hours, with the windows shaded. Drains that would overlap in the picture share a
-//! marker, which shows their number and the workloads that they take down.
+//! Renders the forecast as an SVG chart of drains by day and hour, with the windows shaded.
+//!
+//! Drains that would overlap share a marker, which shows their number and the outages that they cause.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,21 +20,21 @@ use crate::{
     },
 };
 
-/// The size of a panel's plot. `templates/picture.svg` has the margins.
+/// The size of a panel's plot area. The margins are in the template.
 const WIDTH: f64 = 660.0;
 const HEIGHT: f64 = 240.0;
-/// The room that a marker needs with its two numbers.
+/// The space that a marker needs with its two numbers.
 const MARKER_WIDTH: f64 = 20.0;
 const MARKER_HEIGHT: f64 = 28.0;
-/// Drains that the tooltip of a marker lists.
+/// The maximum number of drains that a marker's tooltip lists.
 const LISTED: usize = 12;
-/// Days with a label, at most.
+/// The maximum number of labeled days.
 const TICKS: usize = 6;
 
 #[derive(Template)]
 #[template(path = "picture.svg")]
 pub struct Picture {
-    /// A page has its namespaces from HTML.
+    /// Whether it is a standalone file, which needs an XML namespace and a size.
     is_file: bool,
     zone: String,
     ticks: Vec<(f64, String)>,
@@ -41,6 +42,7 @@ pub struct Picture {
     panels: Vec<Panel>,
 }
 
+/// The rectangle of a maintenance window on one day.
 struct Shade {
     x: f64,
     y: f64,
@@ -57,7 +59,7 @@ struct Panel {
 struct Marker {
     x: f64,
     y: f64,
-    /// The worst of its drains.
+    /// The worst impact among its drains.
     harm: Harm,
     drains: usize,
     outages: usize,
@@ -69,11 +71,12 @@ struct Drain<'a> {
     at: Time,
     is_in_window: bool,
     is_forced: bool,
-    /// The workloads that it takes down.
+    /// The number of outages that it causes.
     outages: usize,
 }
 
 impl Drain<'_> {
+    /// Returns the drain's worst impact, which selects the shape of its marker.
     fn harm(&self) -> Harm {
         match self {
             Self { is_forced: true, .. } => Harm::Forced,
@@ -84,7 +87,7 @@ impl Drain<'_> {
     }
 }
 
-/// The worst is last.
+/// The impact of a drain, from least to most severe.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Harm {
     None,
@@ -96,7 +99,7 @@ enum Harm {
 impl Harm {
     const ALL: [Self; 4] = [Self::None, Self::Outside, Self::Gap, Self::Forced];
 
-    /// The name of its shape in the template.
+    /// Returns the ID of its marker shape in the template.
     fn shape(self) -> &'static str {
         match self {
             Self::None => "calm",
@@ -106,6 +109,7 @@ impl Harm {
         }
     }
 
+    /// Returns its label in the legend.
     fn words(self) -> &'static str {
         match self {
             Self::None => "in a window",
@@ -116,11 +120,13 @@ impl Harm {
     }
 }
 
+/// Renders the chart as a standalone SVG file.
 pub fn file(forecast: &Forecast) -> String {
     Picture { is_file: true, ..Picture::of(forecast, None) }.to_string() + "\n"
 }
 
 impl Picture {
+    /// Lays out the chart, with one panel each for today, noderotation and, if given, rollouts.
     pub fn of(forecast: &Forecast, with_rollouts: Option<&Forecast>) -> Self {
         let plot = Plot::of(forecast);
         let today = plot.panel("Today", forecast, &forecast.timeline_without, |pool| &pool.gaps_without);
@@ -138,9 +144,10 @@ impl Picture {
     }
 }
 
+/// Maps the times of a forecast to chart coordinates.
 struct Plot<'a> {
     forecast: &'a Forecast,
-    /// In the zone of the windows.
+    /// The days of the forecast, in the time zone of the windows.
     days: Vec<NaiveDate>,
 }
 
@@ -150,6 +157,7 @@ impl<'a> Plot<'a> {
         Self { forecast, days: first.iter_days().take_while(|day| *day <= last).collect() }
     }
 
+    /// Returns the width of one day.
     fn column(&self) -> f64 {
         WIDTH / self.days.len() as f64
     }
@@ -159,13 +167,13 @@ impl<'a> Plot<'a> {
         self.days.partition_point(|day| *day < date)
     }
 
-    /// The left edge of its day, and the height of its hour.
+    /// Returns the coordinates of a time: the left edge of its day, and the vertical position of its time of day.
     fn place(&self, at: Time) -> (f64, f64) {
         let seconds = self.forecast.zone.local(at).num_seconds_from_midnight();
         (self.column() * self.day_index(at) as f64, HEIGHT * f64::from(seconds) / 86_400.0)
     }
 
-    /// The windows of all pools, cut at each midnight.
+    /// Returns the rectangles for the windows of all NodePools, split at midnight.
     fn windows(&self) -> Vec<Shade> {
         let Forecast { from, to, zone, pools, .. } = self.forecast;
         let all = pools.iter().flat_map(|pool| &pool.windows).map(|window| (window.start.max(*from), window.end.min(*to)));
@@ -182,12 +190,14 @@ impl<'a> Plot<'a> {
         shades
     }
 
+    /// Builds the panel for one timeline, with a summary line and a marker for each group of drains.
     fn panel(&self, name: &'static str, forecast: &Forecast, timeline: &[Entry], gaps: fn(&PoolForecast) -> &Vec<Gap>) -> Panel {
         let drains = drains(&forecast.pools, timeline, gaps);
         Panel { name, summary: summary(&drains, most_at_once(timeline)), markers: self.markers(&drains) }
     }
 
-    /// In a long forecast, several days share a column of markers.
+    /// Groups the drains that would overlap, and returns a marker for each group. In a long forecast, several days
+    /// share a column.
     fn markers(&self, drains: &[Drain<'_>]) -> Vec<Marker> {
         let days_per_column = (MARKER_WIDTH / self.column()).ceil() as usize;
         let mut columns: BTreeMap<usize, Vec<(f64, &Drain<'_>)>> = BTreeMap::new();
@@ -207,6 +217,7 @@ impl<'a> Plot<'a> {
         markers
     }
 
+    /// Returns one marker for these drains, with their totals and a tooltip that lists them.
     fn marker(&self, x: f64, y: f64, drains: &[&Drain<'_>]) -> Marker {
         let line = |drain: &&Drain<'_>| {
             let workloads = counted(drain.outages, "workload", "workloads");
@@ -223,6 +234,8 @@ impl<'a> Plot<'a> {
     }
 }
 
+/// Returns the first drain of each NodeClaim in the timeline, with its outages and whether it was in a window or
+/// forced.
 fn drains<'a>(pools: &[PoolForecast], timeline: &'a [Entry], gaps: fn(&PoolForecast) -> &Vec<Gap>) -> Vec<Drain<'a>> {
     let forced = BTreeSet::from_iter(timeline.iter().filter(|entry| entry.event == Event::Forced).map(|entry| &entry.claim));
     let mut outages: BTreeMap<&String, usize> = BTreeMap::new();
@@ -252,6 +265,7 @@ fn most_at_once(timeline: &[Entry]) -> usize {
     most
 }
 
+/// Returns a panel's summary line, which counts its drains and outages.
 fn summary(drains: &[Drain<'_>], most_at_once: usize) -> String {
     let Some(worst) = drains.iter().map(|drain| drain.outages).max() else { return "No drains.".into() };
     let outside = drains.iter().filter(|drain| !drain.is_in_window).count();
@@ -262,6 +276,7 @@ fn summary(drains: &[Drain<'_>], most_at_once: usize) -> String {
     format!("{}, {outside} outside windows, up to {most_at_once} at once. {outages}.", counted(drains.len(), "drain", "drains"))
 }
 
+/// Rounds to one decimal place.
 fn round(length: f64) -> f64 {
     (length * 10.0).round() / 10.0
 }

@@ -31,13 +31,15 @@ use crate::{
     },
 };
 
+/// The command-line arguments that define a scenario.
 pub struct Question<'a> {
     pub cluster: &'a ClusterArgs,
     pub policy: &'a PolicyArgs,
     pub trial: &'a TrialArgs,
 }
 
-/// Builds the scenario. The error says which argument or file is wrong.
+/// Builds the scenario to simulate from the arguments and the objects that were read. The error says which argument or
+/// file is invalid.
 pub fn scenario(args: &Question<'_>, found: Found) -> Result<Scenario, String> {
     let from = args.trial.from.or(found.now.map(|now| now.trunc_subsecs(0))).unwrap_or_else(next_midnight);
     let until = later(from, TimeDelta::days(args.trial.days));
@@ -101,6 +103,9 @@ pub fn scenario(args: &Question<'_>, found: Found) -> Result<Scenario, String> {
     Ok(scenario)
 }
 
+/// Returns the policies to simulate, with the flags' overrides, and appends any assumptions to `assumed`.
+///
+/// They come from the first of: `--policy`, `--window`, the objects that were read, and an example policy.
 fn policies(
     args: &Question<'_>,
     read: BTreeMap<String, Policy>,
@@ -140,7 +145,7 @@ fn policies(
             }
             policy.settings.by_karpenter(at_once);
         }
-        // Passes recognise a version of a policy by these; files have none.
+        // Passes identify a version of a policy by its generation and UID, which files lack.
         policy.generation = policy.generation.max(1);
         if policy.uid.is_empty() {
             policy.uid.clone_from(name);
@@ -149,6 +154,7 @@ fn policies(
     Ok(policies)
 }
 
+/// Builds the fleet from `objects`, or an example fleet if there are none, together with the assumptions made.
 fn fleet(
     args: &Question<'_>,
     objects: Objects,
@@ -180,7 +186,7 @@ fn fleet(
     let instead = Instead { expire_after: args.cluster.fleet.expire_after.clone(), grace: args.cluster.fleet.tgp.clone() };
     let known: BTreeSet<String> = objects.pools.keys().cloned().collect();
     let Fleet { mut pools, given, assumed: told } = objects.fleet(&numbers, &instead, from);
-    // The fleet comes first: its first line may say how far the whole forecast holds.
+    // The fleet's assumptions come first, because they may limit the validity of the whole forecast.
     assumed.splice(..0, told);
     let is_unknown = |pool: &NodePool| !known.contains(&pool.metadata.name) && governing(policies, &pool.metadata.labels).is_empty();
     let unknown = pools.iter_mut().filter(|pool| is_unknown(&pool.pool));
@@ -188,17 +194,19 @@ fn fleet(
     Ok(Fleet { pools, given, assumed })
 }
 
+/// Returns the assumption that states how long a moved Pod takes to become Ready.
 fn pod_start_times() -> String {
     let [plain, with_volume] = [POD_START, POD_START_WITH_VOLUME].map(|seconds| format!("{} to {}s", seconds.start(), seconds.end()));
     format!("a moved Pod is Ready after {plain}, or {with_volume} with a volume. With a strict PDB, slower Pods make drains longer")
 }
 
-/// The first moment at which a rotation may start in any pool.
+/// Returns the earliest time in the forecast at which any NodePool's window is open.
 fn first_opening(scenario: &Scenario) -> Option<Time> {
     let first = scenario.rules().iter().filter_map(|rule| rule.open.first().map(|open| open.start)).min();
     first.map(|first| first.max(scenario.from))
 }
 
+/// Returns one line for each simulated what-if, such as insufficient capacity or missed passes.
 fn what_ifs(args: &Question<'_>, scenario: &Scenario) -> Vec<String> {
     let calendar = Calendar { now: scenario.from, zone: scenario.zone() };
     let show = |&(from, to): &(Time, Time)| calendar.stretch(from, to);
@@ -224,6 +232,7 @@ fn what_ifs(args: &Question<'_>, scenario: &Scenario) -> Vec<String> {
     told
 }
 
+/// Returns the next midnight in UTC.
 pub fn next_midnight() -> Time {
     let (now, day) = (wall(), TimeDelta::days(1));
     later(now, day).duration_trunc(day).unwrap_or(now)

@@ -1,4 +1,4 @@
-//! The report of `simulate` and `init`, without its layout. The terminal and the page show the same one.
+//! Assembles the report of `simulate` and `init`. The modules `text` and `html` lay it out.
 
 use chrono::NaiveDate;
 
@@ -22,7 +22,7 @@ use crate::{
 };
 
 pub const QUESTION: &str = "Is every node safe?";
-/// Stands before the verdict on a fleet that is made up.
+/// The notice that precedes the verdict for the example fleet.
 pub const EXAMPLE: &str = "This is an example fleet. Use --from-cluster to forecast your own cluster.";
 /// The headings of [`Report::workloads`].
 pub const WORKLOAD_COLUMNS: [&str; 5] = ["Workload", "Outages today", "Inside windows", "Outside windows", "Remedy"];
@@ -33,7 +33,7 @@ pub struct Report<'a> {
     /// The answer to [`QUESTION`].
     pub verdict: Styled,
     pub comparison: Comparison,
-    /// The required ones come first.
+    /// The next steps, required ones first.
     pub steps: Vec<Step>,
     pub warnings: Vec<String>,
     pub assumptions: Vec<String>,
@@ -49,6 +49,7 @@ pub struct Parts<'a> {
 }
 
 impl<'a> Report<'a> {
+    /// Builds the verdict, comparison, warnings and assumptions of a forecast, and adds the command's own parts.
     pub fn new(forecast: &'a Forecast, Parts { with_rollouts, mut steps, warnings, assumptions }: Parts<'a>) -> Self {
         let calendar = calendar(forecast);
         steps.sort_by_key(|step| step.priority);
@@ -63,6 +64,7 @@ impl<'a> Report<'a> {
         }
     }
 
+    /// Builds the report of `simulate`. An unsafe forecast always gets at least one required step.
     pub fn for_simulate(forecast: &'a Forecast, command: &CommandLine) -> Self {
         let mut steps = Vec::from_iter(advice::rollouts_for_outages(forecast).into_iter().chain(advice::steps(forecast, command)));
         if !forecast.is_safe() && steps.iter().all(|step| step.priority == Priority::Optional) {
@@ -84,7 +86,7 @@ impl<'a> Report<'a> {
         )
     }
 
-    /// Returns the verdict, the cost and the next steps as the field `answers` of JSON has them.
+    /// Returns the verdict, the cost and the next steps, for the JSON field `answers`.
     pub fn three_answers(&self) -> [String; 3] {
         let steps = Vec::from_iter(self.steps.iter().map(Step::heading)).join(" ");
         [self.verdict.0.clone(), answers::cost(self.forecast), if steps.is_empty() { "Nothing.".into() } else { steps }]
@@ -103,6 +105,7 @@ impl<'a> Report<'a> {
         self.forecast.gaps.iter().map(row).collect()
     }
 
+    /// Returns the advice that would prevent a workload's outages, or `-` if it has none with noderotation.
     fn remedy(&self, gaps: &WorkloadGaps) -> String {
         match gaps.remedy {
             _ if gaps.with.all() == 0 => "-".into(),
@@ -116,17 +119,19 @@ impl<'a> Report<'a> {
     }
 }
 
+/// Returns the assumption that consolidation isn't simulated, with the NodePools in which it runs outside the windows.
 fn consolidation(forecast: &Forecast) -> String {
     let pools = advice::names(forecast, |pool| pool.consolidates);
     let outside = if pools.is_empty() { pools } else { format!(". It also runs outside the windows in {pools}") };
     format!("consolidation isn't simulated. It doesn't use rollouts, so its drains add outages to every column{outside}")
 }
 
+/// Returns a calendar in the forecast's time zone, for which the start of the forecast is now.
 pub fn calendar(forecast: &Forecast) -> Calendar {
     Calendar { now: forecast.from, zone: forecast.zone }
 }
 
-/// Formats a day, or the first day of a week.
+/// Formats the label of a table row: the date, prefixed with `week of` if the forecast is summarized by week.
 pub fn day(forecast: &Forecast, day: NaiveDate) -> String {
     let week = if forecast.step() == 7 { "week of " } else { "" };
     format!("{week}{}", day.format("%a %-d %b %Y"))

@@ -1,6 +1,7 @@
-//! One of the numbered next steps of a report.
+//! Defines the numbered next steps of a report.
 //!
-//! People paste the commands of a step, so it has no text that a tenant can write, apart from names of namespaces.
+//! Users paste a step's commands into a shell, so they must contain no text that a tenant controls, except namespace
+//! names.
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Step {
@@ -10,10 +11,10 @@ pub struct Step {
     pub details: Vec<Detail>,
 }
 
-/// In the order of the report.
+/// Whether a step is required. Reports list the steps in this order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Priority {
-    /// The verdict depends on it, or it ends an exception.
+    /// The verdict depends on the step, or it removes an exception.
     Required,
     Optional,
 }
@@ -23,7 +24,7 @@ pub enum Detail {
     Text(String),
     /// Lines of YAML.
     Manifest(String),
-    /// One line for a shell. It is never wrapped.
+    /// A shell command on one line, which is never wrapped.
     Command(String),
 }
 
@@ -36,12 +37,13 @@ impl Step {
         Self { priority: Priority::Optional, ..Self::required(text) }
     }
 
+    /// Appends text, manifests or commands to the step.
     pub fn with(mut self, details: impl IntoIterator<Item = Detail>) -> Self {
         self.details.extend(details);
         self
     }
 
-    /// The text, with a prefix if the step is optional.
+    /// Returns the step's text, prefixed with `(Optional)` if it is optional.
     pub fn heading(&self) -> String {
         match self.priority {
             Priority::Required => self.text.clone(),

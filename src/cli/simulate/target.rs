@@ -1,4 +1,5 @@
-//! Whether the command line names a cluster. A variable doesn't count: it may be set for other commands.
+//! Detects whether the command line names a cluster. Environment variables don't count, because they may be set for
+//! other commands.
 
 use clap::{ArgMatches, Args, Command, Error, FromArgMatches, parser::ValueSource};
 

@@ -1,4 +1,4 @@
-//! Lays a [`Report`] out for the terminal.
+//! Lays out a [`Report`] for the terminal.
 
 use super::{
     comparison::{Comparison, Row},
@@ -13,15 +13,15 @@ use crate::{
     },
 };
 
-/// The indent of manifests and commands. Wrapped text never has as much.
+/// The indentation of manifests and commands. It is deeper than that of any wrapped text.
 const CODE: &str = "      ";
 
-/// Returns the verdict, the comparison, the next steps, the warnings and the assumptions.
+/// Renders the default report: the verdict, comparison, next steps, warnings and assumptions.
 pub fn summary(report: &Report<'_>, screen: Screen) -> String {
     join(summary_sections(report, &[], screen))
 }
 
-/// Returns the summary with more figures, and the lists of findings, workloads, NodePools and days.
+/// Renders `-o wide`: the default report with more figures, and the findings, workloads, NodePools and days.
 pub fn wide(report: &Report<'_>, screen: Screen) -> String {
     let workloads = report.workloads().into_iter().map(|row| row.map(Styled::plain).into()).collect();
     let headers = WORKLOAD_COLUMNS.map(str::to_uppercase);
@@ -34,6 +34,7 @@ pub fn wide(report: &Report<'_>, screen: Screen) -> String {
     join(summary_sections(report, &report.comparison.further_rows, screen).into_iter().chain(lists))
 }
 
+/// Renders each section of the default report, with `further_rows` appended to the comparison table.
 fn summary_sections(report: &Report<'_>, further_rows: &[Row], screen: Screen) -> [String; 5] {
     let example = report.forecast.is_example.then(|| Styled(EXAMPLE.into(), Tone::Doubtful));
     let Styled(verdict, tone) = &report.verdict;
@@ -47,10 +48,12 @@ fn summary_sections(report: &Report<'_>, further_rows: &[Row], screen: Screen) -
     ]
 }
 
+/// Joins the non-empty sections with blank lines.
 fn join(sections: impl IntoIterator<Item = String>) -> String {
     Vec::from_iter(sections.into_iter().filter(|section| !section.is_empty())).join("\n")
 }
 
+/// Renders the comparison table and its notes.
 fn comparison(Comparison { columns, rows, notes, .. }: &Comparison, further_rows: &[Row], screen: Screen) -> String {
     let cells = |Row { name, figures }: &Row| {
         let figures = figures.iter().zip(columns).map(|(figure, column)| format!("{figure:>0$}", column.len()));
@@ -61,6 +64,7 @@ fn comparison(Comparison { columns, rows, notes, .. }: &Comparison, further_rows
     table + &screen.lines(&Vec::from_iter(notes.iter().map(Styled::plain)))
 }
 
+/// Renders the numbered next steps with their manifests and commands.
 fn steps(steps: &[Step], screen: Screen) -> String {
     let mut text = screen.paint("Next steps:", Tone::Strong) + if steps.is_empty() { " none.\n" } else { "\n" };
     for (number, step) in (1..).zip(steps) {
@@ -77,12 +81,13 @@ fn steps(steps: &[Step], screen: Screen) -> String {
     text
 }
 
-/// Nothing if there are no items.
+/// Renders a bulleted list under a heading, or an empty string if there are no items.
 fn list(heading: &str, items: &[String], screen: Screen) -> String {
     let lines = String::from_iter(items.iter().map(|item| format!("- {}\n", screen.wrap(item, 2))));
     if lines.is_empty() { lines } else { format!("{}\n{lines}", screen.paint(&format!("{heading}:"), Tone::Strong)) }
 }
 
+/// Renders the table of what happens each day or week: inside windows, outside them, and without noderotation.
 fn days(forecast: &Forecast, screen: Screen) -> String {
     let row = |stretch: &Stretch| {
         let bad = if stretch.outside.is_empty() { Tone::Plain } else { Tone::Doubtful };
@@ -101,7 +106,7 @@ fn days(forecast: &Forecast, screen: Screen) -> String {
     screen.table(&[&zone, "INSIDE WINDOWS", "OUTSIDE WINDOWS", "WITHOUT NODEROTATION"], rows)
 }
 
-/// Lists every event with noderotation.
+/// Renders the table of all events in the simulation with noderotation.
 pub fn events(forecast: &Forecast, screen: Screen) -> String {
     let rows = forecast.timeline.iter().map(|entry| {
         vec![
@@ -115,6 +120,7 @@ pub fn events(forecast: &Forecast, screen: Screen) -> String {
     screen.table(&[&format!("AT ({})", forecast.zone), "NODEPOOL", "NODECLAIM", "EVENT", "DETAIL"], rows.collect())
 }
 
+/// Renders the table of NodePools with their counts of rotations, failures and expirations.
 fn pools(forecast: &Forecast, screen: Screen) -> String {
     let headers = ["NODEPOOL", "NODES", "POLICY", "ROTATED", "FALLBACK", "FAILED", "EXPIRED", "MISSED WINDOWS", "EXPIRED WITHOUT"];
     let row = |pool: &PoolForecast| {
@@ -133,6 +139,7 @@ fn pools(forecast: &Forecast, screen: Screen) -> String {
     screen.table_without(&headers, forecast.pools.iter().map(row).collect(), &["FALLBACK", "POLICY"])
 }
 
+/// Returns the table cell with the NodePool's policy name, `none` or `conflict`.
 fn governed(pool: &PoolForecast) -> Styled {
     match &pool.policy {
         Some(policy) => Styled::plain(policy),

@@ -1,4 +1,4 @@
-//! The warnings of a report: objects that were left out, and the findings and Events of the NodePools.
+//! Collects the warnings of a report: objects that were left out, and the findings and Events of the NodePools.
 
 use super::advice::{is_step, list};
 use crate::{
@@ -17,12 +17,12 @@ use crate::{
 /// A warning about one NodePool.
 pub struct Warning<'a> {
     pub pool: &'a str,
-    /// The code of its finding or the reason of its Event. The summary has one line for each.
+    /// The finding code or Event reason. The default report has one line for each.
     pub reason: Option<&'static str>,
     pub text: String,
 }
 
-/// Returns the warnings that the verdict and the steps don't cover, with those of `others`. Each kind is listed once.
+/// Returns the warnings for the default report, including `others`. Each kind is listed once for all NodePools.
 pub fn summary<'a>(forecast: &'a Forecast, calendar: Calendar, others: Vec<Warning<'a>>) -> Vec<String> {
     let left_out = forecast.left_out.iter().map(|objects| format!("Left out: {objects}"));
     let label = forecast.label_without_effect.iter().map(|warning| format!("{warning} To forecast with rollouts, add `--rollouts`."));
@@ -30,7 +30,7 @@ pub fn summary<'a>(forecast: &'a Forecast, calendar: Calendar, others: Vec<Warni
     left_out.chain(label).chain(grouped(of_pools.chain(others), calendar)).collect()
 }
 
-/// Returns every finding, and the first Event of each reason, with their whole messages.
+/// Returns every finding, and the first Event of each reason, with their full messages.
 pub fn all_findings(forecast: &Forecast, calendar: Calendar) -> Vec<String> {
     let warnings = forecast.pools.iter().flat_map(|pool| {
         let texts = pool.findings.iter().map(finding_text).chain(events(pool).map(|event| event_text(event, calendar)));
@@ -39,6 +39,7 @@ pub fn all_findings(forecast: &Forecast, calendar: Calendar) -> Vec<String> {
     grouped(warnings, calendar)
 }
 
+/// Returns a NodePool's warnings for the default report. Findings that are steps and Normal Events are omitted.
 fn main_warnings(pool: &PoolForecast, calendar: Calendar) -> Vec<Warning<'_>> {
     let warning = |reason, text| Warning { pool: &pool.name, reason, text };
     let mut all = Vec::from_iter(missing_policy(pool).map(|text| warning(None, text)));
@@ -57,6 +58,7 @@ fn main_warnings(pool: &PoolForecast, calendar: Calendar) -> Vec<Warning<'_>> {
     all
 }
 
+/// Returns a warning if no policy selects the NodePool, or if several conflict.
 fn missing_policy(pool: &PoolForecast) -> Option<String> {
     match (&pool.policy, &pool.conflict[..]) {
         (Some(_), _) => None,
@@ -68,7 +70,8 @@ fn missing_policy(pool: &PoolForecast) -> Option<String> {
     }
 }
 
-/// Describes a finding that is no step. A risk that the forecast has not met is mentioned without its advice.
+/// Returns a finding's text for the default report, or `None` if the verdict covers it. Risks that didn't occur in the
+/// forecast are shortened, and lose their advice.
 fn short_finding_text(finding: &Finding) -> Option<String> {
     match finding.code {
         // The verdict has an exception for it.
@@ -81,11 +84,12 @@ fn short_finding_text(finding: &Finding) -> Option<String> {
     }
 }
 
+/// Formats a finding with its level, code and full message.
 fn finding_text(Finding { code, message }: &Finding) -> String {
     format!("{} {}: {message}", if code.is_only_a_pace() { "note" } else { code.level().name() }, code.name())
 }
 
-/// The first Event of each reason that repeats neither a finding nor a conflict.
+/// Returns the NodePool's first Event of each reason, except those that repeat a finding or a policy conflict.
 fn events(pool: &PoolForecast) -> impl Iterator<Item = &Condition> {
     let is_finding = |reason: &str| pool.findings.iter().any(|finding| finding.code.name() == reason);
     pool.conditions.iter().filter(move |event| !is_finding(event.reason) && event.reason != Reason::PolicyConflict.about().name)

@@ -1,4 +1,4 @@
-//! Windows, what-ifs and their times, as they are typed on the command line.
+//! Parses the windows and what-if periods that are given on the command line.
 
 use chrono::TimeDelta;
 use serde_json::{Value, json};
@@ -14,23 +14,24 @@ use crate::{
     schedule::window::Schedule,
 };
 
-/// The name of the policy of `--window`.
+/// The name of the policy that `--window` creates.
 pub const POLICY: &str = "windows";
 
+/// The value of `days` for a window on every day.
 pub const DAILY: &str = "Mon-Sun";
 
-/// The time of a what-if.
+/// The period during which a what-if applies.
 #[derive(Debug, Clone, PartialEq)]
 pub enum When {
-    /// From the opening of the first window on.
+    /// This long after the first window opens.
     For(TimeDelta),
-    /// `[from, to)`.
+    /// From the first time up to, but not including, the second.
     Between(Time, Time),
-    /// Each day. `false`: in the zone of the windows instead of its own.
+    /// The same hours every day. If the flag is false, they are in the time zone of the maintenance windows.
     Daily(Box<Window>, bool),
 }
 
-/// `FROM/TO`.
+/// Parses a period written as `FROM/TO`. Returns `None` if the text has no slash.
 fn between(text: &str) -> Option<Result<When, String>> {
     let (from, to) = text.split_once('/')?;
     Some(match (typed::instant(from), typed::instant(to)) {
@@ -40,17 +41,18 @@ fn between(text: &str) -> Option<Result<When, String>> {
     })
 }
 
+/// Parses a number or percentage of nodes, for `--at-once` and `--max-surge`.
 pub fn at_once(text: &str) -> Result<Nodes, &'static str> {
     (read::AT_ONCE.read)(&text.into()).ok_or(read::AT_ONCE.message)
 }
 
-/// An outage: `6h`, or `FROM/TO`.
+/// Parses the value of `--outage`: a duration such as `6h`, or `FROM/TO`.
 pub fn outage(text: &str) -> Result<When, String> {
     let advice = "must be a duration such as 6h, or FROM/TO with two dates or timestamps";
     between(text).unwrap_or_else(|| typed::span(text).map(When::For).map_err(|_| advice.into()))
 }
 
-/// Hours without capacity: `02:00-03:00`, perhaps with a zone, or `FROM/TO`.
+/// Parses the value of `--fail-capacity`: daily hours such as `02:00-03:00` with an optional time zone, or `FROM/TO`.
 pub fn hours(text: &str) -> Result<When, String> {
     if let Some(when) = between(text).filter(|_| !text.contains(' ')) {
         return when;
@@ -63,13 +65,14 @@ pub fn hours(text: &str) -> Result<When, String> {
     Ok(When::Daily(Box::new(window), has_zone))
 }
 
-/// An entry of `maintenanceWindows`: `Wed,Sat 02:00-06:00 Europe/Berlin`.
+/// Parses and validates a `--window` such as `Wed,Sat 02:00-06:00 Europe/Berlin`, and returns it as an entry of
+/// `maintenanceWindows`.
 pub fn window(text: &str) -> Result<Value, String> {
     let entry = typed::window::entry(text)?;
     under(vec![entry.clone()]).map(|_| entry)
 }
 
-/// A policy for every pool with these windows. The error names each wrong field.
+/// Builds a policy with these windows that selects every NodePool. The error lists each invalid field.
 pub fn under(windows: Vec<Value>) -> Result<Policy, String> {
     let object = json!({
         "metadata": {"name": POLICY, "uid": POLICY, "generation": 1},
@@ -85,7 +88,8 @@ pub fn under(windows: Vec<Value>) -> Result<Policy, String> {
 }
 
 impl When {
-    /// The stretches of time between these instants, in order.
+    /// Returns the start and end of each period in which the what-if applies, in order. Daily periods are limited to
+    /// those that overlap `from..until`.
     pub fn stretches(&self, from: Time, until: Time, zone: Zone, first_opening: Option<Time>) -> Vec<(Time, Time)> {
         match self {
             Self::For(span) => {

@@ -1,4 +1,4 @@
-//! The number of a pool's nodes over time, below the limit of `spec.limits`.
+//! Computes the chart of a NodePool's node count over time, against the limit in `spec.limits`.
 
 use crate::{
     api::time::Time,
@@ -8,14 +8,15 @@ use crate::{
     },
 };
 
-/// Lengths are in percent.
+/// The chart's coordinates, in percent of its size.
 pub struct Headroom {
+    /// The vertical position of the limit.
     pub limit: String,
-    /// A path of SVG.
+    /// The node count as SVG path data.
     pub line: String,
 }
 
-/// `None` if `spec.limits` has no number of nodes.
+/// Returns the chart of the NodePool's node count, or `None` if the NodePool has no limit on its nodes.
 pub fn headroom(forecast: &Forecast, pool: &PoolForecast, entries: &[&Entry]) -> Option<Headroom> {
     let limit = pool.node_limit?;
     let first = i64::try_from(pool.nodes).ok()?;
@@ -29,7 +30,7 @@ pub fn headroom(forecast: &Forecast, pool: &PoolForecast, entries: &[&Entry]) ->
         };
         steps.push((entry.at, count));
     }
-    // One node more or less must be visible in a large pool, too.
+    // Scale to the range of the counts, so that one node is visible even in a large NodePool.
     let counts = || steps.iter().map(|(_, count)| *count).chain([limit]);
     let (bottom, top) = (counts().min()?.saturating_sub(1), counts().max()?.saturating_add(1));
     let level = |count: i64| percent(top.saturating_sub(count), top.saturating_sub(bottom));
@@ -38,6 +39,7 @@ pub fn headroom(forecast: &Forecast, pool: &PoolForecast, entries: &[&Entry]) ->
     Some(Headroom { limit: level(limit), line: format!("M0 {}{line}H100", level(first)) })
 }
 
+/// Formats `part` as a percentage of `whole`, with three decimals and no percent sign.
 fn percent(part: i64, whole: i64) -> String {
     format!("{:.3}", 100.0 * part as f64 / whole as f64)
 }

@@ -17,6 +17,7 @@ use super::{
         html, progress,
         question::{self, Question},
         text::{summary, wide},
+        threads::side_by_side,
         whatif,
     },
     typed,
@@ -158,7 +159,7 @@ fn answer(args: &InitArgs, found: Found, progress: trial::Progress<'_>) -> Resul
     best.changes.splice(..0, of_copies);
     let better = if best.is_safe() { None } else { windows::better(&fleet, &wish, progress) };
     progress("without noderotation");
-    let (rollouts, forecast) = trial::side_by_side(|| rollouts::offer(&best, progress), || best.complete_forecast());
+    let (rollouts, forecast) = side_by_side(|| rollouts::offer(&best, progress), || best.complete_forecast());
     Ok(Answer::of(best, Forecast { source, ..forecast }, better, rollouts, &wish.existing))
 }
 

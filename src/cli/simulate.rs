@@ -39,6 +39,7 @@ pub(super) mod step;
 #[cfg(feature = "cluster")]
 mod target;
 pub(super) mod text;
+pub(super) mod threads;
 pub(super) mod warnings;
 pub(super) mod whatif;
 
@@ -46,6 +47,7 @@ use command_line::CommandLine;
 use files::Found;
 use question::Question;
 use report::Report;
+use threads::side_by_side;
 use whatif::When;
 
 /// Forecast node replacements with and without noderotation
@@ -289,14 +291,13 @@ fn forecast(args: &SimulateArgs, found: Found, progress: &(dyn Fn(&str) + Sync))
             show("with daily windows", day);
         }
     };
-    let mut with_daily_windows = None;
-    let forecast = std::thread::scope(|scope| {
-        scope.spawn(|| with_daily_windows = scenario.with_daily_windows(&show_daily));
+    let play = || {
         progress("Forecast without noderotation");
         let forecast = scenario.play(&|day| show("with noderotation", day));
         is_played.store(true, Ordering::Relaxed);
         forecast
-    });
+    };
+    let (forecast, with_daily_windows) = side_by_side(play, || scenario.with_daily_windows(&show_daily));
     let drift = scenario.drift(&forecast, &|day| show("with other settings for drift", day));
     Ok(Forecast { is_example, source, with_daily_windows, drift, ..forecast })
 }

@@ -11,6 +11,7 @@ use super::{
 };
 use crate::{
     api::time::{Time, later},
+    cli::simulate::threads::side_by_side,
     policy::{Policy, read, resolve::governing},
     schedule::{findings::Level, window::Schedule},
     world::{
@@ -123,14 +124,6 @@ pub fn try_out(fleet: &Scenario, chosen: &[Chosen], wish: &Wish, progress: Progr
         is_slow,
     });
     Ok(Tried { policies, changes, scores: scores.collect(), scenario: shown.scenario, played: shown.played })
-}
-
-/// Runs the second job on another thread, and returns the results of both.
-pub fn side_by_side<A, B: Send>(first: impl FnOnce() -> A, second: impl FnOnce() -> B + Send) -> (A, B) {
-    std::thread::scope(|scope| {
-        let second = scope.spawn(second);
-        (first(), second.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
-    })
 }
 
 /// Merges a NodePool's verdicts from two forecasts, and adds an exception if its policy is suspended.

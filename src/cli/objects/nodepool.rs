@@ -147,8 +147,8 @@ fn requirement(fields: &mut Reader<'_>) -> Option<()> {
 
 /// Infers who owns the disruption budgets of a NodePool that has no `managedFields`.
 ///
-/// The tool that applies a manifest owns the budgets in it. In the output of `kubectl get`, they may only be the API
-/// server's default, so the flag in the result is false.
+/// The tool that applies a manifest owns the budgets in it. It is reported as a server-side apply, unless the object
+/// comes from `kubectl get`, which also prints the API server's default budget.
 pub fn budget_managers(pool: &Value) -> Vec<(String, bool)> {
     let is_stored = pool["metadata"]["uid"].is_string();
     let has_budgets = pool["spec"]["disruption"]["budgets"].is_array();

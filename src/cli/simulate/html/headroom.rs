@@ -16,7 +16,7 @@ pub struct Headroom {
     pub line: String,
 }
 
-/// Returns the chart of the NodePool's node count, or `None` if the NodePool has no limit on its nodes.
+/// Returns the chart of the NodePool's node count, or `None` if `spec.limits` doesn't limit `nodes`.
 pub fn headroom(forecast: &Forecast, pool: &PoolForecast, entries: &[&Entry]) -> Option<Headroom> {
     let limit = pool.node_limit?;
     let first = i64::try_from(pool.nodes).ok()?;

@@ -172,7 +172,6 @@ fn pods_that_request_a_device_which_their_node_lacks_delay_no_rotation() {
     assert_eq!([0, 12, 40].map(fate), [(40, 0, 0, 0); 3]);
 }
 
-/// W6.
 #[test]
 fn a_forecast_names_budgets_and_workloads_that_exist() {
     let budget = json!({

@@ -36,7 +36,7 @@ pub fn goes(node: &Node, calendar: Calendar) -> Styled {
         Fate::LastChance(at) => Styled(format!("{} at the latest", calendar.day(at)), Tone::Doubtful),
         Fate::Drifts => Styled("at any hour".into(), Tone::Doubtful),
         Fate::Expires(at) => Styled(format!("expires {}", calendar.moment(at)), Tone::Bad),
-        Fate::Waits => Styled("not known".into(), Tone::Doubtful),
+        Fate::Waits => Styled("unknown".into(), Tone::Doubtful),
         Fate::Stays => Styled::plain("never"),
     }
 }
@@ -50,26 +50,26 @@ pub fn why(node: &Node, calendar: Calendar) -> String {
     let reason = node.due.map(|(due, _)| if due == Due::Blackout { "before a blackout".into() } else { due.to_string() });
     match (&node.obstacle, node.fate, reason) {
         (Some(obstacle), ..) => cause(obstacle, calendar),
-        (None, Fate::Drifts, _) => "drift, which no policy holds back".into(),
-        (None, Fate::Leaving, reason) => reason.unwrap_or("it is being removed".into()),
+        (None, Fate::Drifts, _) => "drifted, and no policy restricts drift".into(),
+        (None, Fate::Leaving, reason) => reason.unwrap_or("being deleted".into()),
         (None, Fate::Replaced(_), Some(reason)) if !node.is_checked => format!("{reason}, unless it is held"),
         (None, _, Some(reason)) => reason,
-        (None, _, None) if node.node.is_none() => "it has no Node yet".into(),
-        (None, _, None) => "nothing makes it due".into(),
+        (None, _, None) if node.node.is_none() => "its Node has not registered yet".into(),
+        (None, _, None) => "not due for replacement".into(),
     }
 }
 
 fn cause(obstacle: &Obstacle, calendar: Calendar) -> String {
     match obstacle {
-        Obstacle::NoPolicy => "no policy selects the pool".into(),
+        Obstacle::NoPolicy => "no policy selects the NodePool".into(),
         Obstacle::Protected => format!("protected by {} on the Node", keys::DO_NOT_DISRUPT),
         Obstacle::Held(held) => format!("held: {}", calendar.retell(held.why.trim_end_matches('.'))),
-        Obstacle::Gate(Blocker { finding: Some(code), .. }) => format!("the fatal finding {} stops all starts", code.name()),
+        Obstacle::Gate(Blocker { finding: Some(code), .. }) => format!("the fatal finding {} blocks all rotations", code.name()),
         Obstacle::Gate(gate) => calendar.retell(gate.detail.trim_end_matches('.')),
         Obstacle::NeedsRepair(why) => calendar.retell(why.trim_end_matches('.')),
         Obstacle::NotReady => "not Ready".into(),
         Obstacle::NoWindow => "no window opens in time".into(),
-        Obstacle::NoPlace => "the windows are too short for all nodes".into(),
+        Obstacle::NoPlace => "the windows are too short to replace all nodes".into(),
     }
 }
 
@@ -92,14 +92,17 @@ fn trouble(first: &Node, count: usize, calendar: Calendar) -> Option<Styled> {
     Some(match first.fate {
         Fate::Leaving | Fate::Replaced(_) => return None,
         Fate::Stays if first.due.is_none() => return None,
-        Fate::Stays => Styled(format!("{}: {why}", counted(count, "node stays", "nodes stay")), Tone::Doubtful),
-        Fate::Waits => Styled(format!("{}: {why}", counted(count, "node waits", "nodes wait")), Tone::Doubtful),
+        Fate::Stays => Styled(format!("{}: {why}", counted(count, "node is not replaced", "nodes are not replaced")), Tone::Doubtful),
+        Fate::Waits => Styled(format!("{}: {why}", counted(count, "node is waiting", "nodes are waiting")), Tone::Doubtful),
         Fate::Drifts => {
             Styled(format!("Karpenter replaces {} at any hour", counted(count, "drifted node", "drifted nodes")), Tone::Doubtful)
         }
         Fate::LastChance(at) => {
             let how = if is_forced(first) { "by force" } else { "at the latest" };
-            Styled(format!("{}{which} on {} {how}: {why}", counted(count, "node goes", "nodes go"), calendar.day(at)), Tone::Doubtful)
+            Styled(
+                format!("{}{which} on {} {how}: {why}", counted(count, "node is replaced", "nodes are replaced"), calendar.day(at)),
+                Tone::Doubtful,
+            )
         }
         Fate::Expires(at) => {
             Styled(format!("{}{which} on {}: {why}", counted(count, "node expires", "nodes expire"), calendar.moment(at)), Tone::Bad)
@@ -115,17 +118,17 @@ pub fn expiries<'a>(forecasts: impl IntoIterator<Item = &'a Forecast>) -> Styled
     let waiting = governed.iter().filter(|node| node.fate == Fate::Waits && node.deadline.is_some()).count();
     let all = counted(governed.len(), "node", "nodes");
     let Styled(mut answer, tone) = match (expiring, waiting) {
-        _ if nodes.is_empty() => return Styled::plain("There is no node."),
+        _ if nodes.is_empty() => return Styled::plain("There are no nodes."),
         _ if governed.is_empty() => return Styled("No node has a policy.".into(), Tone::Doubtful),
         (0, 0) if alone.is_empty() => Styled("No node will expire.".into(), Tone::Good),
         (0, 0) => Styled("No node with a policy will expire.".into(), Tone::Good),
-        (0, _) => Styled(format!("{waiting} of {all} may expire, because nothing starts for now."), Tone::Doubtful),
+        (0, _) => Styled(format!("{waiting} of {all} may expire, because rotations are blocked."), Tone::Doubtful),
         _ => Styled(format!("Karpenter will expire {expiring} of {all}."), Tone::Bad),
     };
     let forced = governed.iter().filter(|node| matches!(node.fate, Fate::LastChance(_)) && is_forced(node)).count();
     let lost = alone.iter().filter(|node| matches!(node.fate, Fate::Expires(_))).count();
-    answer.extend((forced > 0).then(|| format!(" {} by force.", counted(forced, "held node goes", "held nodes go"))));
-    answer.extend((!alone.is_empty()).then(|| format!(" {} no policy", counted(alone.len(), "more has", "more have"))));
+    answer.extend((forced > 0).then(|| format!(" {} by force.", counted(forced, "held node is drained", "held nodes are drained"))));
+    answer.extend((!alone.is_empty()).then(|| format!(" {} no policy", counted(alone.len(), "other node has", "other nodes have"))));
     answer.extend((!alone.is_empty()).then(|| if lost > 0 { format!(", and Karpenter will expire {lost} of these.") } else { ".".into() }));
     Styled(answer, if forced + lost > 0 { tone.max(Tone::Doubtful) } else { tone })
 }
@@ -139,12 +142,12 @@ pub fn unchecked<'a>(forecasts: impl IntoIterator<Item = &'a Forecast>) -> usize
 /// A warning if no passes run: they would have to carry the forecast out.
 pub fn without_passes(lease: &Lease, now: Time, cadence: TimeDelta, calendar: Calendar) -> Option<String> {
     let since = match lease.as_ref().ok()? {
-        None => "here yet".into(),
+        None => "in this cluster yet".into(),
         Some(record) => {
             // A Pod may take minutes to start.
             let is_overdue = |last: &Time| later(*last, (cadence * MISSED).max(TimeDelta::minutes(5))) < now;
             format!("since {}", calendar.moment(record.since.filter(is_overdue)?))
         }
     };
-    Some(format!("No pass has run {since}. Without passes, no node is replaced."))
+    Some(format!("No pass has run {since}. Until the CronJob runs, noderotation replaces no nodes."))
 }

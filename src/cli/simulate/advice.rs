@@ -84,8 +84,10 @@ impl Action<'_> {
     fn step(&self, names: &[&str]) -> Step {
         let pools = list(names);
         match self {
-            Self::SelectByOnePolicy => Step::required(format!("Let exactly one RotationPolicy select {pools}.")),
-            Self::KeepDriftInWindows(changes) => Step::required(format!("To keep a new node image in the windows of {pools}, {changes}.")),
+            Self::SelectByOnePolicy => Step::required(format!("Make sure that exactly one RotationPolicy selects {pools}.")),
+            Self::KeepDriftInWindows(changes) => {
+                Step::required(format!("To restrict node image updates in {pools} to the windows, {changes}."))
+            }
             Self::FixFinding(message) => Step::required(format!("Fix the settings for {pools}: {message}.")),
             Self::EndException(Exception::BeforeFirstWindow | Exception::OldAlready) => {
                 let open = |pool: &&str| Detail::Command(shell_words(["noderotation", "open", pool, "--for", "4h"]));
@@ -95,18 +97,18 @@ impl Action<'_> {
             Self::EndException(Exception::WorkloadNotBack) => {
                 Step::required(format!("Find out why moved Pods don't become Ready in {pools}. The warnings name the workload."))
             }
-            Self::EndException(Exception::ForcedDrains) => {
-                Step::required(format!("Let the Pods of {pools} be evicted within terminationGracePeriod (docs/workloads.md)."))
-            }
+            Self::EndException(Exception::ForcedDrains) => Step::required(format!(
+                "Make sure that the Pods of {pools} can be evicted within terminationGracePeriod (docs/workloads.md)."
+            )),
             Self::EndException(Exception::HeldNodes) => {
-                Step::required(format!("Unblock the held nodes of {pools} (docs/workloads.md). The warnings have the cause."))
+                Step::required(format!("Unblock the held nodes of {pools} (docs/workloads.md). The warnings show the cause."))
             }
             Self::EndException(Exception::Suspended) => {
-                Step::required(format!("Remove suspend from the policy of {pools}. The forecast is for the time after that."))
+                Step::required(format!("Remove suspend from the policy of {pools}. The forecast assumes that you do."))
             }
             Self::EndException(Exception::StaticPool) => Step::optional(format!(
                 "Move the Pods of {pools} to a NodePool without spec.replicas. The nodes of a static NodePool still expire: its policy \
-                 only keeps drift in the windows."
+                 only restricts drift to the windows."
             )),
             Self::EndException(Exception::BuiltInDrift) => Step::optional(format!(
                 "Move the Pods of {pools} to a NodePool of your own (docs/guides/new-image.md). EKS owns the disruption budgets of its \
@@ -123,7 +125,7 @@ fn begin_earlier(forecast: &Forecast, command: &CommandLine) -> Option<Step> {
         LeftOut::Unread(_) => None,
     })?;
     let again = Detail::Command(command.with("--from", &[to_annotation(newest)]));
-    Some(Step::required("Begin the forecast earlier, to include the NodeClaims that have expired.").with([again]))
+    Some(Step::required("Start the forecast earlier, to include the NodeClaims that have expired.").with([again]))
 }
 
 /// Returns a step to open a window every day, if that was simulated and causes fewer expirations or drains.

@@ -1,4 +1,4 @@
-//! A forecast in words.
+//! Describes when and why nodes are replaced, for the screens that show a forecast.
 
 use chrono::TimeDelta;
 
@@ -19,15 +19,16 @@ use crate::{
     },
 };
 
-/// Passes are overdue after this many cadences: the next pass makes up for a single one that is skipped or hangs.
+/// Passes are overdue after this many cadences. A single skipped or hanging pass is harmless, as the next one catches
+/// up.
 pub const MISSED: i32 = 3;
 
-/// The name that people know.
+/// Returns the name of the Node, or that of its NodeClaim if it has no Node.
 pub fn name(node: &Node) -> &str {
     node.node.as_ref().unwrap_or(&node.claim)
 }
 
-/// When a node goes.
+/// Returns the table cell that says when a node is replaced or expires.
 pub fn goes(node: &Node, calendar: Calendar) -> Styled {
     match node.fate {
         Fate::Leaving => Styled("now".into(), Tone::Good),
@@ -41,11 +42,12 @@ pub fn goes(node: &Node, calendar: Calendar) -> Styled {
     }
 }
 
+/// Returns whether the node is held, and its drain would end with Karpenter deleting the remaining Pods.
 pub fn is_forced(node: &Node) -> bool {
     matches!(node.obstacle, Some(Obstacle::Held(Held { last_resort: LastResort::Forced(_), .. })))
 }
 
-/// Why it goes then.
+/// Returns a phrase that says what blocks a node's replacement, or else why the node is or isn't due.
 pub fn why(node: &Node, calendar: Calendar) -> String {
     let reason = node.due.map(|(due, _)| if due == Due::Blackout { "before a blackout".into() } else { due.to_string() });
     match (&node.obstacle, node.fate, reason) {
@@ -59,6 +61,7 @@ pub fn why(node: &Node, calendar: Calendar) -> String {
     }
 }
 
+/// Returns a phrase that says how an obstacle keeps a node from being replaced.
 fn cause(obstacle: &Obstacle, calendar: Calendar) -> String {
     match obstacle {
         Obstacle::NoPolicy => "no policy selects the NodePool".into(),
@@ -73,7 +76,7 @@ fn cause(obstacle: &Obstacle, calendar: Calendar) -> String {
     }
 }
 
-/// One sentence for each kind of trouble among these nodes, with the first such node's day and cause.
+/// Returns one sentence for each kind of problem among these nodes, with the date and cause of its first node.
 pub fn troubles<'a>(nodes: impl IntoIterator<Item = &'a Node>, calendar: Calendar) -> Vec<Styled> {
     let mut groups: Vec<(&Node, usize)> = Vec::new();
     let kind = |node: &Node| (std::mem::discriminant(&node.fate), node.obstacle.as_ref().map(std::mem::discriminant));
@@ -86,6 +89,7 @@ pub fn troubles<'a>(nodes: impl IntoIterator<Item = &'a Node>, calendar: Calenda
     groups.into_iter().filter_map(|(first, count)| trouble(first, count, calendar)).collect()
 }
 
+/// Describes `count` nodes that have the same problem as `first`. Returns `None` if `first` has no problem.
 fn trouble(first: &Node, count: usize, calendar: Calendar) -> Option<Styled> {
     let why = why(first, calendar);
     let which = if count == 1 { "" } else { ", the first" };
@@ -110,7 +114,8 @@ fn trouble(first: &Node, count: usize, calendar: Calendar) -> Option<Styled> {
     })
 }
 
-/// Whether nodes will expire. Those without a policy are told apart: that may be on purpose.
+/// Returns the headline that says how many nodes will expire. Nodes without a policy are counted separately, because
+/// that may be intended.
 pub fn expiries<'a>(forecasts: impl IntoIterator<Item = &'a Forecast>) -> Styled {
     let nodes: Vec<&Node> = forecasts.into_iter().flat_map(|forecast| &forecast.nodes).collect();
     let (alone, governed): (Vec<&Node>, Vec<&Node>) = nodes.iter().partition(|node| node.obstacle == Some(Obstacle::NoPolicy));
@@ -133,13 +138,13 @@ pub fn expiries<'a>(forecasts: impl IntoIterator<Item = &'a Forecast>) -> Styled
     Styled(answer, if forced + lost > 0 { tone.max(Tone::Doubtful) } else { tone })
 }
 
-/// The number of nodes that have a day, although nobody has looked at their Pods.
+/// Returns the number of nodes that have a replacement time although their Pods weren't read, so that they may be held.
 pub fn unchecked<'a>(forecasts: impl IntoIterator<Item = &'a Forecast>) -> usize {
     let nodes = forecasts.into_iter().flat_map(|forecast| &forecast.nodes);
     nodes.filter(|node| matches!(node.fate, Fate::Replaced(_)) && !node.is_checked).count()
 }
 
-/// A warning if no passes run: they would have to carry the forecast out.
+/// Returns a warning if no pass has ever run or passes are overdue, because the forecast relies on them.
 pub fn without_passes(lease: &Lease, now: Time, cadence: TimeDelta, calendar: Calendar) -> Option<String> {
     let since = match lease.as_ref().ok()? {
         None => "in this cluster yet".into(),

@@ -26,7 +26,7 @@ pub fn hold(context: &PoolContext<'_>, workload: &Workload, own: &str) -> Result
     let held = |why: String| Ok(Some(Blocker::new(BlockerCode::NotAvailable, format!("{workload} has minReadySeconds, and {why}"))));
     let elsewhere = || service.serving.iter().filter(|(node, _)| *node != own);
     if let Some((node, _)) = elsewhere().find(|(node, _)| services::is_being_rotated(context, node, own)) {
-        return held(format!("its Pod on Node {node} moves first"));
+        return held(format!("its Pod on Node {node} is moved first"));
     }
     let drains = || context.baselines_of(workload).filter(|baseline| is_on_time(context, baseline));
     if let Some(drain) = drains().find(|drain| service.ready() < drain.ready.min(service.wanted)) {
@@ -35,7 +35,7 @@ pub fn hold(context: &PoolContext<'_>, workload: &Workload, own: &str) -> Result
     let was_moved = drains().next().is_some() || has_just_recovered(context, workload, delay);
     let newest = elsewhere().filter_map(|(node, ready)| Some((later(ready.since?, delay), node))).max();
     match newest.filter(|(available, _)| was_moved && context.now < *available) {
-        Some((available, node)) => held(format!("its moved Pod on Node {node} is available at {}", to_annotation(available))),
+        Some((available, node)) => held(format!("its moved Pod on Node {node} becomes available at {}", to_annotation(available))),
         None => Ok(None),
     }
 }

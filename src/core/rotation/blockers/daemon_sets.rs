@@ -22,7 +22,7 @@ pub fn hold(context: &PoolContext<'_>, claim: &NodeClaim, new: &str) -> Result<O
         return Ok(None);
     }
     let nodes = new_nodes::replacing(context, claim, context.now).map_err(|missing| missing.and(context.view.pods_on(new)))?;
-    let words = |daemon_set| format!("DaemonSet {daemon_set} is Ready on the old node, and not on the new Node {new}");
+    let words = |daemon_set| format!("DaemonSet {daemon_set} is Ready on the old node, but not on the new Node {new}");
     Ok(new_nodes::unready(context, &nodes, new)?.map(|daemon_set| Blocker::new(BlockerCode::DaemonSetNotReady, words(daemon_set))))
 }
 

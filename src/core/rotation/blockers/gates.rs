@@ -28,7 +28,8 @@ pub fn closed(context: &PoolContext<'_>, policy: &Policy, state: &PoolState) -> 
     let mut gates = Vec::new();
     if !context.tied.is_empty() {
         let names: Vec<&str> = context.tied.iter().map(|policy| policy.name.as_str()).collect();
-        gates.push(Blocker::new(BlockerCode::Conflict, format!("the policies {} match with equal specificity", names.join(", "))));
+        let detail = format!("RotationPolicies {} select the NodePool with equal specificity", names.join(", "));
+        gates.push(Blocker::new(BlockerCode::Conflict, detail));
     }
     if !policy.is_valid() {
         let problems: Vec<String> = policy.problems.iter().map(ToString::to_string).collect();
@@ -48,18 +49,18 @@ pub fn closed(context: &PoolContext<'_>, policy: &Policy, state: &PoolState) -> 
         let words = with_colons(&[&ready.reason, &ready.message]);
         gates.push(Blocker::new(
             BlockerCode::PoolNotReady,
-            format!("the NodePool is not Ready, so Karpenter launches no node for it ({words})"),
+            format!("the NodePool is not Ready, so Karpenter can't launch nodes for it ({words})"),
         ));
     }
     if let Some(replicas) = context.pool.spec.replicas {
-        let detail =
-            format!("{}: spec.replicas is {replicas}: Karpenter launches no node for a Pod in a static pool", Code::StaticNodePool.name());
+        let code = Code::StaticNodePool.name();
+        let detail = format!("{code}: spec.replicas is {replicas}, and Karpenter doesn't launch nodes for Pods in a static NodePool");
         gates.push(Blocker::new(BlockerCode::StaticPool, detail));
     }
     gates.extend(orphaned_drain(context));
     gates.extend(stuck_drains(context));
     if let Some(max) = context.config.max_in_flight.filter(|max| context.in_flight >= *max) {
-        gates.push(Blocker::new(BlockerCode::MaxInFlight, format!("{}, and {} are", at_most(max), context.in_flight)));
+        gates.push(Blocker::new(BlockerCode::MaxInFlight, format!("{}, with {} in flight", at_most(max), context.in_flight)));
     }
     gates.extend(timed(context, policy, &state.recovery).into_iter().chain(staggered(context)));
     gates.extend(fresh_failure(context, &state.transitions));
@@ -72,8 +73,9 @@ fn timed(context: &PoolContext<'_>, policy: &Policy, recovery: &Recovery) -> Vec
     let mut gates = Vec::new();
     if context.window().is_none() {
         let next = context.schedule.next_start(context.now);
-        let detail = next
-            .map_or("no maintenance window opens".into(), |next| format!("the next maintenance window opens at {}", to_annotation(next)));
+        let detail = next.map_or("no maintenance window is scheduled".into(), |next| {
+            format!("the next maintenance window opens at {}", to_annotation(next))
+        });
         gates.push(Blocker { until: next, ..Blocker::new(BlockerCode::WindowClosed, detail) });
     }
     if let Some(blackout) = context.schedule.blackouts.covering(context.now) {
@@ -83,13 +85,13 @@ fn timed(context: &PoolContext<'_>, policy: &Policy, recovery: &Recovery) -> Vec
     match context.freeze() {
         Stamp::Absent => {}
         Stamp::At(until) if context.pool.metadata.annotation(keys::FROZEN_BY_LEASE).is_some() => {
-            gates.push(Blocker::until(BlockerCode::Frozen, "frozen with all pools (freeze --all)", until));
+            gates.push(Blocker::until(BlockerCode::Frozen, "all NodePools are paused (freeze --all)", until));
         }
-        Stamp::At(until) => gates.push(Blocker::until(BlockerCode::Frozen, "frozen by the operator", until)),
+        Stamp::At(until) => gates.push(Blocker::until(BlockerCode::Frozen, "the NodePool is paused (freeze)", until)),
         Stamp::Unreadable => {
             let value = context.pool.metadata.annotation(keys::FREEZE).unwrap_or_default();
             let place = context.pool.metadata.annotation(keys::FROZEN_BY_LEASE).map_or("", |_| " on the Lease");
-            let detail = format!("{}{place}: {value:?} is not an RFC 3339 time, and counts as frozen", keys::FREEZE);
+            let detail = format!("{}{place}: {value:?} is not an RFC 3339 timestamp, so rotations stay paused", keys::FREEZE);
             gates.push(Blocker::new(BlockerCode::Frozen, detail));
         }
     }
@@ -112,7 +114,7 @@ fn orphaned_drain(context: &PoolContext<'_>) -> Option<Blocker> {
     }
     let is_orphaned = |claim: &&NodeClaim| !context.is_anchored(&claim.metadata.name) && !drain::is_stuck(context, claim);
     let name = &drain::in_slots(context).find(is_orphaned)?.metadata.name;
-    let detail = format!("NodeClaim {name} still drains, from an earlier rotation that nothing refers to any more");
+    let detail = format!("NodeClaim {name} is still draining, from a rotation that the NodePool no longer tracks");
     Some(Blocker::new(BlockerCode::StillDraining, detail))
 }
 
@@ -131,9 +133,9 @@ fn stuck_drains(context: &PoolContext<'_>) -> Option<Blocker> {
 /// The gate after a failure that the NodePool doesn't show yet.
 fn fresh_failure(context: &PoolContext<'_>, transitions: &[Transition]) -> Option<Blocker> {
     let detail = if context.marks.claims.keys().any(|name| context.is_aborted(name)) {
-        "an operator aborted the rotation"
+        "a user aborted the rotation"
     } else if transitions.iter().any(|transition| matches!(transition.change, Change::Failed(_))) {
-        "an attempt has just failed"
+        "a rotation attempt has just failed"
     } else {
         return None;
     };
@@ -156,10 +158,11 @@ fn staggered(context: &PoolContext<'_>) -> Option<Blocker> {
     }
     let rank = context.view.pools.keys().take_while(|name| *name != context.name()).count();
     let until = begin(rank / STAGGER % STAGGER);
-    (context.now < until).then(|| Blocker::until(BlockerCode::Staggered, "other NodePools begin this window", until))
+    (context.now < until)
+        .then(|| Blocker::until(BlockerCode::Staggered, "starts are staggered when a window opens, and other NodePools are first", until))
 }
 
 /// The limit, for people.
 pub fn at_most(max: usize) -> String {
-    format!("at most {max} rotations may be in flight in the cluster (--max-in-flight)")
+    format!("the cluster's limit on concurrent rotations is {max} (--max-in-flight)")
 }

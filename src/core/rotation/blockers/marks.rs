@@ -22,12 +22,12 @@ const NAMED: usize = 5;
 pub fn ignored(context: &PoolContext<'_>, marks: &Marks) -> Option<Blocker> {
     let recently = later(context.now, -BY_PLACEHOLDER)..=context.horizon();
     let is_ignored = marks.ignored_at.is_some_and(|at| recently.contains(&at));
-    is_ignored.then(|| Blocker::new(BlockerCode::MarksIgnored, "Karpenter doesn't answer marks"))
+    is_ignored.then(|| Blocker::new(BlockerCode::MarksIgnored, "Karpenter is not replacing marked nodes"))
 }
 
 pub fn by_nodepool_budget(context: &PoolContext<'_>, marks: &Marks) -> Result<Option<Blocker>, Missing> {
     if nodepool_budget::of_others(context) == 0 {
-        return Ok(Some(Blocker::new(BlockerCode::DriftForbidden, "the NodePool's budgets allow no drift now")));
+        return Ok(Some(Blocker::new(BlockerCode::DriftForbidden, "the NodePool disruption budgets currently block drift")));
     }
     let is_advancing = |mark: &Mark| mark.phase.attempt().is_some() && !drain::is_hanging(context, mark.phase.deleted());
     let has_work = !context.candidates().is_empty() || marks.claims.values().any(|mark| mark.phase == Phase::Marked);
@@ -39,17 +39,17 @@ pub fn by_nodepool_budget(context: &PoolContext<'_>, marks: &Marks) -> Result<Op
         return Ok(None);
     }
     let message = format!(
-        "The pool goes on by placeholder, one node at a time, because the NodePool's budgets are used up: {}. Repair \
-         or delete such nodes, or raise spec.disruption.budgets.",
+        "Nodes are replaced with a placeholder, one at a time, because the NodePool disruption budgets are exhausted: {}. Fix or \
+         delete these nodes, or raise spec.disruption.budgets.",
         first_of(users, NAMED, [", "; 2])
     );
     let event = context.notice(Reason::DisruptionBlocked, message).on("budgets");
-    Ok(Some(Blocker::new(BlockerCode::BudgetUsedUp, "other nodes use up the NodePool's budgets").with_event(event)))
+    Ok(Some(Blocker::new(BlockerCode::BudgetUsedUp, "other nodes exhaust the NodePool disruption budgets").with_event(event)))
 }
 
 pub fn window_closes(context: &PoolContext<'_>) -> Option<Blocker> {
     let is_over = last_mark(context).is_none_or(|last| last <= context.now);
-    is_over.then(|| Blocker::new(BlockerCode::WindowCloses, "the window closes"))
+    is_over.then(|| Blocker::new(BlockerCode::WindowCloses, "the maintenance window is about to close"))
 }
 
 /// The drain of a later mark would begin outside the window.

@@ -133,19 +133,20 @@ pub fn reported(context: &PoolContext<'_>, claim: &NodeClaim, hold: Blocker) -> 
 fn node_held(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> Notice {
     let (name, why) = (&claim.metadata.name, &hold.detail);
     let (then, afterwards) = match (claim.spec.grace(), hold.code.then()) {
-        (Some(_), _) | (None, None | Some(Then::Lifted | Then::GoesLast)) => ("replaced", ""),
-        (None, Some(Then::AwaitsPods)) => ("cordoned", " It goes when these Pods have ended."),
-        (None, Some(Then::NeedsGrace)) => ("cordoned", " It is drained as soon as nothing holds it."),
+        (Some(_), _) | (None, None | Some(Then::Lifted | Then::GoesLast)) => ("replaced anyway", ""),
+        (None, Some(Then::AwaitsPods)) => ("cordoned", " It is removed when these Pods have finished."),
+        (None, Some(Then::NeedsGrace)) => ("cordoned", " It is drained as soon as nothing blocks the drain."),
     };
     let last = urgency::last_chance(context, claim).filter(|last| *last > context.now);
-    let last = last.map(|last| format!("; it is {then} from {} on", to_annotation(last))).unwrap_or_default();
+    let last = last.map(|last| format!("; this one can be {then} from {}", to_annotation(last))).unwrap_or_default();
     let last = match hold.code.yields_to() {
-        [Urgency::Requested] => format!("; it is left to its expiry, unless `noderotation rotate {name}` asks for it"),
-        [.., Urgency::TwoWindows] if claim.deadline().is_none() => "; it goes when it has been due for two windows".into(),
-        urgencies if urgencies.contains(&Urgency::Backlog) => "; it goes when the time that is left is just enough".into(),
+        [Urgency::Requested] => format!("; this one is left to expire, unless you run `noderotation rotate {name}`"),
+        [.., Urgency::TwoWindows] if claim.deadline().is_none() => "; this one is replaced once it has been due for two windows".into(),
+        urgencies if urgencies.contains(&Urgency::Backlog) => "; this one is replaced at the last moment before it expires".into(),
         _ => last,
     };
-    let message = format!("{NODE_OF_CLAIM} {name} can't be drained now: {why}. Other nodes go first{last}.{afterwards}{}", advice(hold));
+    let message =
+        format!("{NODE_OF_CLAIM} {name} can't be drained now: {why}. Other nodes are replaced first{last}.{afterwards}{}", advice(hold));
     context.notice(Reason::NodeHeld, message).on(name)
 }
 
@@ -155,12 +156,12 @@ pub fn advice(hold: &Blocker) -> String {
         (Some(remedy), _) => remedy,
         (None, _) if hold.code == BlockerCode::OwnerDeploys => return String::new(),
         (None, _) if hold.code == BlockerCode::WorkloadDown => &format!(
-            "Repair the missing Pod. If it is unready by design, such as a standby that waits to become the leader, annotate it and \
+            "Fix the unavailable Pod. If it is unready by design, such as a standby that waits to become the leader, annotate it and \
              its Pod template with {}: \"true\"",
             keys::STANDBY
         ),
-        (None, Some(Check::Rollouts)) => "Repair the Deployment",
-        (None, Some(Check::Workloads | Check::Services)) => "Repair the missing Pod",
+        (None, Some(Check::Rollouts)) => "Fix the Deployment",
+        (None, Some(Check::Workloads | Check::Services)) => "Fix the unavailable Pod",
         (None, Some(Check::Pods) | None) => return String::new(),
     };
     format!(" {remedy}.")

@@ -25,11 +25,13 @@ pub fn observe(context: &PoolContext<'_>, gates: &Blockers, marks: &Marks) -> Re
     let result = context.view.query(query)?;
     let (code, reason, advice) = match result {
         QueryResult::Empty | QueryResult::NotAsked => return Ok(None),
-        QueryResult::Found { .. } => (BlockerCode::Paused, Reason::PausedByQuery, "The pool goes on when the query has no result."),
-        QueryResult::Failed { .. } => (BlockerCode::QueryFailed, Reason::QueryFailed, "Check the query, and --prometheus of the passes."),
+        QueryResult::Found { .. } => (BlockerCode::Paused, Reason::PausedByQuery, "Rotations resume when the query returns no result."),
+        QueryResult::Failed { .. } => {
+            (BlockerCode::QueryFailed, Reason::QueryFailed, "Check the query and the CronJob's --prometheus flag.")
+        }
     };
     let detail = format!("pauseWhile {result}");
-    let event = context.notice(reason, format!("No rotation starts that has time: {detail}. {advice}"));
+    let event = context.notice(reason, format!("Rotations are paused, except for nodes about to expire: {detail}. {advice}"));
     Ok(Some(Blocker::new(code, detail).with_event(event.explaining(code))))
 }
 

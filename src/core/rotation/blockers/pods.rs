@@ -45,8 +45,8 @@ pub fn irreplaceable(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Opt
     let refused = moving.filter_map(|pod| template::refusal(pod, context.pool, Some(claim)).map(|why| (pod_name(pod), why))).min();
     Ok(refused.map(|(pod, why)| {
         let message = format!(
-            "NodeClaim {name} is not replaced, because no new node of the pool could take Pod {pod}: it {why}. Change the Pod, or move it \
-             to another pool. Other nodes go first."
+            "NodeClaim {name} is skipped, because Pod {pod} can't be scheduled on any new node of the NodePool: it {why}. Change the \
+             Pod's scheduling constraints, or move it to another NodePool."
         );
         Blocker::of_event(BlockerCode::FitsNoNewNode, context.notice(Reason::PodFitsNoNewNode, message).on(name))
     }))
@@ -91,7 +91,7 @@ fn judge(context: &PoolContext<'_>, claim: &NodeClaim, drainer: Drainer) -> Resu
 
 fn unjudged(context: &PoolContext<'_>, claim: &NodeClaim, code: BlockerCode, why: &str) -> Blocker {
     let name = &claim.metadata.name;
-    let message = format!("{NODE_OF_CLAIM} {name} can't be judged: {why}. It is not replaced until that changes. Other nodes go first.");
+    let message = format!("{NODE_OF_CLAIM} {name} is skipped, because noderotation can't check whether it is safe to drain: {why}.");
     Blocker::new(code, why).with_event(context.notice(Reason::NodeUnjudged, message).on(name))
 }
 

@@ -6,7 +6,7 @@ use crate::rotation::context::PoolContext;
 
 pub fn doubt(context: &PoolContext<'_>) -> Option<Blocker> {
     if !context.tied.is_empty() {
-        return Some(Blocker::new(BlockerCode::Conflict, "several policies match the pool equally well"));
+        return Some(Blocker::new(BlockerCode::Conflict, "several RotationPolicies select the NodePool with equal specificity"));
     }
     if let Some(policy) = context.policy.filter(|policy| !policy.is_valid()) {
         return Some(Blocker::new(BlockerCode::InvalidPolicy, format!("RotationPolicy {} is invalid", policy.name)));
@@ -14,5 +14,5 @@ pub fn doubt(context: &PoolContext<'_>) -> Option<Blocker> {
     let unreadable = context.view.unreadable.iter().filter(|object| object.kind == "RotationPolicy").map(|object| &object.name);
     let without_selector = context.view.policies.values().filter(|policy| policy.selector.is_none()).map(|policy| &policy.name);
     let name = unreadable.chain(without_selector).min()?;
-    Some(Blocker::new(BlockerCode::PolicyUnreadable, format!("RotationPolicy {name} can't be read, and may be meant for this pool")))
+    Some(Blocker::new(BlockerCode::PolicyUnreadable, format!("RotationPolicy {name} can't be read, and might select this NodePool")))
 }

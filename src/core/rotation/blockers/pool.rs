@@ -31,7 +31,9 @@ pub fn collect(context: &PoolContext<'_>, state: PoolState) -> Result<PoolState,
     // These two are named before all gates.
     all.0.splice(..0, not_by_karpenter(context).into_iter().chain(bad_nodes));
     all.0.extend(marks::ignored(context, &state.marks));
-    all.0.extend(state.drift_watch.is_endless.then(|| Blocker::new(BlockerCode::EndlessDrift, "new nodes of the pool drift, too")));
+    all.0.extend(
+        state.drift_watch.is_endless.then(|| Blocker::new(BlockerCode::EndlessDrift, "the NodePool's replacement nodes also drift")),
+    );
     // It may take a list of whole Nodes.
     if all.allow(Act::GoByMarks) {
         all.0.extend(marks::by_nodepool_budget(context, &state.marks)?);
@@ -72,5 +74,5 @@ fn waits_for_drift(context: &PoolContext<'_>) -> bool {
 
 fn not_by_karpenter(context: &PoolContext<'_>) -> Option<Blocker> {
     let is_off = context.settings().by != Way::Karpenter;
-    is_off.then(|| Blocker::new(BlockerCode::NotByKarpenter, "no policy with surge.by: Karpenter governs the pool"))
+    is_off.then(|| Blocker::new(BlockerCode::NotByKarpenter, "the NodePool has no policy with surge.by: Karpenter"))
 }

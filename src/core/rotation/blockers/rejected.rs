@@ -11,7 +11,7 @@ use crate::{
 };
 
 /// Stands in for the message of a node that is stored without one.
-const SAME_CAUSE: &str = "the API server rejects a dry run for it, as it does for other nodes";
+const SAME_CAUSE: &str = "the API server rejects a dry run for this node, as it does for other nodes";
 
 /// Returns the stored form of a blocker of this node; `None` if it doesn't come from a rejected dry run.
 pub fn to_stored(context: &PoolContext<'_>, claim: &NodeClaim, blocker: &Blocker) -> Option<Rejection> {

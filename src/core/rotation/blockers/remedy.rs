@@ -14,30 +14,32 @@ use crate::{
 pub fn of(context: &PoolContext<'_>, claim: &NodeClaim, held: &[HeldPod<'_>]) -> Option<String> {
     let config = context.config;
     let HeldPod { pod, holds } = held.iter().find(|held| !held.ends_by_itself()).or(held.first())?;
-    let needs = |is_there: bool, component: &str| if is_there { String::new() } else { format!(", and add the component `{component}`") };
+    let needs = |is_there: bool, component: &str| if is_there { String::new() } else { format!(", and add the `{component}` component") };
     let drain = format!("annotate it with {}: {}", keys::MOVE, keys::BY_DRAIN);
     let unprotect = format!("{drain}{}", needs(config.drains, "drains"));
     Some(match holds.last()?.cause {
-        Cause::Terminating => "Wait until the Pod has stopped".into(),
-        Cause::ProtectedForAWhile => format!("Wait until the protection ends. If the Pod may move in a window, {unprotect}"),
-        Cause::Protected if runs_to_completion(pod) => format!("Wait until the Pod has ended. If a window may end it, {unprotect}"),
-        Cause::Protected => format!("If the Pod may move in a window, {unprotect}"),
-        Cause::SeveralBudgets => "Let only one budget select the Pod".into(),
-        Cause::BudgetUnjudged => "Correct the budget, or look at kube-controller-manager".into(),
-        Cause::BudgetUsedUp => "Repair the unready Pods of the budget, or let it allow more".into(),
+        Cause::Terminating => "Wait until the Pod has terminated".into(),
+        Cause::ProtectedForAWhile => format!("Wait until the protection ends. To allow the Pod's eviction during a window, {unprotect}"),
+        Cause::Protected if runs_to_completion(pod) => {
+            format!("Wait until the Pod completes. To allow its eviction during a window, {unprotect}")
+        }
+        Cause::Protected => format!("To allow the Pod's eviction during a window, {unprotect}"),
+        Cause::SeveralBudgets => "Change the PDB selectors so that only one PDB selects the Pod".into(),
+        Cause::BudgetUnjudged => "Fix the PDB, or check that kube-controller-manager updates its status".into(),
+        Cause::BudgetUsedUp => "Fix the unready Pods that the PDB selects, or relax the PDB".into(),
         Cause::BudgetAllowsNothing if let Some(why) = rollouts::why_abandoned(context, claim, pod) => {
-            format!("Let the PodDisruptionBudget allow a disruption, for example with another replica. {why}")
+            format!("Add a replica, or relax the PDB. {why}")
         }
         Cause::BudgetAllowsNothing if may_roll_out(pod) => format!(
-            "Let the budget allow a disruption, as by another replica. A single replica can move by {}: {}{}",
+            "Add a replica, or relax the PDB. To move a single replica with a rollout, annotate its Pod template with {}: {}{}",
             keys::MOVE,
             keys::BY_ROLLOUT,
             needs(config.rollouts, "rollouts")
         ),
         Cause::BudgetAllowsNothing => {
-            format!("Let the budget allow a disruption. If an operator moves the Pod when its eviction is tried, {drain}")
+            format!("Relax the PDB. If a Kubernetes operator moves the Pod when its eviction is attempted, {drain}")
         }
-        Cause::LocalVolume => "Move the data to another node, and delete the Pod with its PersistentVolumeClaim".into(),
+        Cause::LocalVolume => "Migrate the data to another node, then delete the Pod and its PersistentVolumeClaim".into(),
     })
 }
 

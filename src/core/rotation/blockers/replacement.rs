@@ -20,12 +20,12 @@ pub fn surge(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Result<Surg
     Ok(match size::surge(context, claim)? {
         Sizing::Failed(why) => Err(Blocker::new(BlockerCode::InvalidObject, why)),
         Sizing::Done(Surge { obstacle: Some(obstacle), .. }) => {
-            let message = format!("NodeClaim {name} is not replaced: {obstacle}. Lower minValues to 1, or remove it.");
+            let message = format!("NodeClaim {name} can't be replaced: {obstacle}. Lower minValues to 1, or remove it.");
             Err(Blocker::of_event(BlockerCode::Unsatisfiable, context.notice(Reason::RequirementDropped, message).on(name)))
         }
         Sizing::Done(Surge { shortfall: Some(shortfall), .. }) => {
-            let detail = format!("the surge for {name} does not fit spec.limits: {shortfall}");
-            let message = format!("No rotation starts: {detail}. {}.", headroom::remedy(context.pool, &context.view.all_pools()));
+            let detail = format!("the replacement node for {name} would exceed spec.limits: {shortfall}");
+            let message = format!("Rotations are blocked: {detail}. {}.", headroom::remedy(context.pool, &context.view.all_pools()));
             let event = context.notice(Reason::InsufficientHeadroom, message).explaining(BlockerCode::Headroom);
             Err(Blocker::new(BlockerCode::Headroom, detail).with_event(event))
         }

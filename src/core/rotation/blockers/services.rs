@@ -67,7 +67,7 @@ fn unknown(context: &PoolContext<'_>, claim: &NodeClaim, workload: &Workload) ->
     let read = facts.some_pods_of.get(workload).into_iter().flat_map(|replicas| &replicas.ready);
     let left: usize = read.filter(|(node, _)| *node != own && going(context, node, own).is_none()).map(|(_, ready)| ready.pods).sum();
     let detail = format!("only {left} Pods of {workload} are known to be Ready on other nodes: {why}");
-    let remedy = format!("Look at the workload, and let the node go by `noderotation rotate {}`", claim.metadata.name);
+    let remedy = format!("Check that the workload is healthy, then replace the node with `noderotation rotate {}`", claim.metadata.name);
     (left < MANY).then(|| Blocker { remedy: Some(remedy), ..Blocker::new(BlockerCode::WorkloadUnknown, detail) })
 }
 
@@ -125,7 +125,7 @@ fn judge(context: &PoolContext<'_>, claim: &NodeClaim, workload: &Workload, serv
         (None, None) => None,
     };
     let blocker = |(code, gap): (BlockerCode, &Gap<'_>)| {
-        Blocker::new(code, format!("{workload} would have {left} of {} Pods left. {}", service.wanted, gap.example.words()))
+        Blocker::new(code, format!("{workload} would have only {left} of {} Pods Ready. {}", service.wanted, gap.example.words()))
     };
     lasting.into_iter().chain(brief).map(blocker).collect()
 }
@@ -187,7 +187,7 @@ impl Example<'_> {
     fn words(&self) -> String {
         match self {
             Self::Unready(pod) => pod.to_string(),
-            Self::Going(pod, node) => format!("Pod {pod} is on Node {node}, which is going"),
+            Self::Going(pod, node) => format!("Pod {pod} is on Node {node}, which is being replaced or deleted"),
             Self::Orphan(pod, node) => on_lost_node(pod, node),
             Self::Uncreated => NOT_CREATED.into(),
         }

@@ -136,17 +136,17 @@ macro_rules! blockers {
     };
 }
 
-const CORRECT_POLICY: &str = "Correct the policy. `kubectl describe rotationpolicies` and the Events say how";
-const SEE_POOL: &str = "Look at the NodePool: Karpenter launches no node for a Pod there";
-const ADD_WINDOW: &str = "Wait, or add a window";
-const READ_EVENT: &str = "Read the last [Event](events.md)";
-const OTHER_POOLS: &str = "Wait: [other pools](rules.md#the-order-of-nodes) go first";
+const CORRECT_POLICY: &str = "Fix the policy. `kubectl describe rotationpolicies` and the Events show what is wrong";
+const SEE_POOL: &str = "Check the NodePool: Karpenter can't launch nodes for pending Pods in it";
+const ADD_WINDOW: &str = "Wait, or add a maintenance window";
+const READ_EVENT: &str = "Read the last [Event](events.md) of the NodePool";
+const OTHER_POOLS: &str = "Wait: [other NodePools](rules.md#the-order-of-nodes) are rotated first";
 const SEE_HELD: &str = "See [NodesHeld](#noderotationnodesheld)";
 const SEE_STUCK: &str = "See [DrainStuck](#noderotationdrainstuck)";
-const NOT_BACK: &str = "Wait: the Pods of the last drain aren't [back](rules.md#moved-pods-must-come-back) yet";
+const NOT_BACK: &str = "Wait: the Pods moved by the last drain have not [recovered](rules.md#moved-pods-must-come-back) yet";
 const SEE_NOT_BACK: &str = "See [WorkloadNotBack](#noderotationworkloadnotback)";
-const READ_LOG: &str = "Repair the object that the log names";
-const RAISE_BUDGET: &str = "Repair unready nodes, or raise `spec.disruption.budgets`";
+const READ_LOG: &str = "Fix the object that the pass reports in its log";
+const RAISE_BUDGET: &str = "Fix the nodes that are not Ready, or raise `spec.disruption.budgets`";
 const NOTHING: &str = "Nothing";
 
 // Code, name, shown as, stops, yields, ends, check, remedy.
@@ -167,20 +167,21 @@ blockers! {
     WindowClosed, "window-closed", Gate, [Start, Retry, KeepMark, GoByMarks, OpenDrift], Never, Routinely, None, ADD_WINDOW;
     Blackout, "blackout", Gate, [Start, Retry, KeepMark, GoByMarks, OpenDrift], Never, AtItsTime, None, ADD_WINDOW;
     Frozen, "frozen", Gate, [Start, Retry, KeepMark, GoByMarks, OpenDrift, Drain], Never, AtItsTime, None,
-        "`unfreeze POOL`, or `unfreeze --all`. `status` shows which freeze applies";
+        "Resume rotations with `unfreeze POOL` or `unfreeze --all`. `status` shows which freeze applies";
     Cooldown, "cooldown", Gate, [Start, Retry], Never, Routinely, None, ADD_WINDOW;
     FailurePause, "failure-pause", Gate, [Start, Retry, KeepMark, OpenDrift], Never, AtItsTime, None, READ_EVENT;
     Staggered, "staggered", Gate, [Start, Retry], Never, Routinely, None, OTHER_POOLS;
     Settling, "settling", Gate, [Start, Retry], Never, Soon, None, NOT_BACK;
     Paused, "paused", Gate, [Start, Retry, KeepMark, GoByMarks, OpenDrift, Drain], To(&[Backlog], Lifted), ByItself, None,
-        "Wait until [`pauseWhile`](policies.md#pause-during-an-incident) has no result";
+        "Wait until the [`pauseWhile`](policies.md#pause-during-an-incident) query returns no result";
     QueryFailed, "query-failed", Gate, [Start, Retry, KeepMark, GoByMarks, OpenDrift, Drain], To(&[Backlog], Lifted), ByRepair, None,
-        "Correct `pauseWhile` or `--prometheus`, or repair Prometheus. `status` quotes the error";
+        "Fix the `pauseWhile` query, the `--prometheus` flag or Prometheus itself. `status` shows the error";
     NewNodesBad, "new-nodes-bad", Gate, [Start, KeepMark, GoByMarks, OpenDrift, Drain], To(&[Requested, Backlog, OnlyUnreadyPods], Lifted),
-        ByItself, None, "[Correct the machine image](#noderotationworkloadnotback)";
+        ByItself, None, "[Fix or roll back the AMI](#noderotationworkloadnotback)";
     Headroom, "headroom", Gate, [Start, Retry, GoByMarks], Never, ByRepair, None, "Raise `spec.limits` of the NodePool by one node";
-    Refused, "refused", Gate, [Start, Drain], Never, ByRepair, None, "See [refused writes](#refused-writes)";
-    Unsatisfiable, "refused", Gate, [Start, Retry], Never, ByRepair, None, "With the Event `RequirementDropped`: lower `minValues` to 1";
+    Refused, "refused", Gate, [Start, Drain], Never, ByRepair, None, "See [rejected writes](#refused-writes)";
+    Unsatisfiable, "refused", Gate, [Start, Retry], Never, ByRepair, None,
+        "If there is a `RequirementDropped` Event, lower `minValues` to 1";
     PodStranded, "pod-stranded", Gate, [Start], Never, ByRepair, None, READ_EVENT;
     NoLaunches, "no-launches", Gate, [Start], Never, ByItself, None, READ_EVENT;
     NoCapacity, "no-capacity", Gate, [Start], To(&[Requested, LastChance], Lifted), AtItsTime, None, READ_EVENT;
@@ -201,7 +202,7 @@ blockers! {
     WorkloadStarting, "Other Pods of a small workload are starting", Quiet, [Start, Retry, KeepMark, Drain],
         To(&[Requested, Backlog], Lifted), Soon, Some(Services), NOTHING;
     WorkloadDown, "A workload misses a Pod, and half or fewer would be left", Held, [Start, Retry, KeepMark, Drain],
-        To(&[Requested, Backlog], GoesLast), ByItself, Some(Services), "Tell the owner of the Pod that `NodeHeld` names";
+        To(&[Requested, Backlog], GoesLast), ByItself, Some(Services), "Contact the owner of the Pod in the `NodeHeld` Event";
     WorkloadUnknown, "A workload has too many Pods to be read, and few are known to be Ready elsewhere", Held, [Start, Retry, KeepMark, Drain],
         To(&[Requested, Backlog, TwoWindows], GoesLast), ByRepair, Some(Services), READ_EVENT;
     // An expiry is only what happens without us.
@@ -215,7 +216,7 @@ blockers! {
         To(&[Backlog, LastAttempt], Lifted), Soon, None, NOTHING;
     // Not to a request: the eviction would end a Pod whose successor is known to fail.
     NoRollout, "A rollout has failed in this window, is under way, or would be refused", Held, [Start, Retry, Drain],
-        To(&[Backlog, LastAttempt], Lifted), ByRepair, Some(Rollouts), "[Repair the Deployment](workloads.md#move-by-a-rollout)";
+        To(&[Backlog, LastAttempt], Lifted), ByRepair, Some(Rollouts), "[Fix the Deployment](workloads.md#move-by-a-rollout)";
     OwnerDeploys, "A Deployment that would move by a rollout is being deployed", Quiet, [Start, Retry, Drain],
         To(&[Backlog, LastAttempt], Lifted), Soon, Some(Rollouts), NOTHING;
     OverLimit, "The node's Pods or PodDisruptionBudgets are too large to be judged", Held, [Start, Retry, Drain],

@@ -28,7 +28,7 @@ pub fn local(context: &PoolContext<'_>, pod: &Pod) -> Result<Option<String>, Mis
     let volumes = Missing::all(volume_claims(pod).map(|claim| Ok((claim, context.view.volume(&pod.metadata.namespace, claim)?))))?;
     Ok(volumes.into_iter().find_map(|(claim, volume)| match volume {
         Volume::Bound { name, terms } if name_nodes(terms, node_of(pod)) => Some(format!(
-            "PersistentVolume {name} can't follow it to a new node (move the data, then delete PersistentVolumeClaim {claim} and the Pod)"
+            "PersistentVolume {name} is local to the node (migrate the data, then delete PersistentVolumeClaim {claim} and the Pod)"
         )),
         Volume::Bound { .. } | Volume::Unbound | Volume::Forbidden => None,
     }))
@@ -48,10 +48,10 @@ pub fn stranded(context: &PoolContext<'_>) -> Result<Option<Blocker>, Missing> {
     if *context.view.volume(namespace, claim)? != Volume::Forbidden {
         return Ok(None);
     }
-    let detail = format!("Pod {pod} has a volume, and has had no node since the last drain, from {} on", to_annotation(since));
+    let detail = format!("Pod {pod} has a volume and has been unscheduled since {}, after the last drain", to_annotation(since));
     let message = format!(
-        "No rotation starts: {detail}. Its volume may have been on the old node: look at the Pod's Events. Apply the current manifests, so \
-         that passes may read PersistentVolumeClaims and PersistentVolumes, and know such nodes before their drain."
+        "Rotations are blocked: {detail}. Its volume may have been local to the old node: check the Pod's Events. To detect local volumes \
+         before a drain, apply the current manifests, which grant permission to read PersistentVolumeClaims and PersistentVolumes."
     );
     let event = (context.now - since >= STRANDED_AFTER).then(|| context.notice(Reason::PodStranded, message).on(pod));
     Ok(Some(Blocker { event: event.map(Box::new), ..Blocker::new(BlockerCode::PodStranded, detail) }))

@@ -47,7 +47,8 @@ fn waiver(context: &PoolContext<'_>, held: &[HeldPod<'_>], pod: &Pod, cause: Cau
 /// A drain can't be taken back, so the write is tried before it. One Pod stands for the others of its namespace.
 fn lack_of_right(context: &PoolContext<'_>, held: &[HeldPod<'_>], pod: &Pod) -> Result<Option<String>, Missing> {
     if !context.config.drains {
-        return Ok(Some("The Pod has opted in, but passes may not remove its protection: add the component `drains` (--drains)".into()));
+        let why = "The Pod has opted in, but noderotation isn't allowed to remove its protection: add the `drains` component (--drains)";
+        return Ok(Some(why.into()));
     }
     if !context.config.rehearse {
         return Ok(None);
@@ -56,9 +57,10 @@ fn lack_of_right(context: &PoolContext<'_>, held: &[HeldPod<'_>], pod: &Pod) -> 
         |other: &&Pod| other.metadata.namespace == pod.metadata.namespace && has_opted_in(other) && is_protected(other, context.now);
     let first = held.iter().map(|held| held.pod).find(is_alike).unwrap_or(pod);
     Ok(match context.view.rehearsal(Effect::unprotect(first))? {
-        Answer::Refused { status, words } => {
-            Some(format!("The Pod has opted in, but the API server refuses to remove its {} ({status}): {words}", keys::DO_NOT_DISRUPT))
-        }
+        Answer::Refused { status, words } => Some(format!(
+            "The Pod has opted in, but the API server rejects the removal of its {} ({status}): {words}",
+            keys::DO_NOT_DISRUPT
+        )),
         Answer::Agreed { .. } | Answer::Unknown(_) => None,
     })
 }
@@ -72,6 +74,7 @@ fn hanging_drain(context: &PoolContext<'_>) -> Result<Option<String>, Missing> {
     let read = Missing::all(ours.map(|claim| Ok((claim, context.view.or_default(context.view.pods_of_claim(claim))?))))?;
     let is_left = |pod: &Pod| has_opted_in(pod) && is_waited_for(pod, context.now) && !pod.metadata.is_deleting();
     Ok(read.into_iter().find(|(_, pods)| pods.iter().any(is_left)).map(|(claim, _)| {
-        format!("The Pod has opted in, but the drain of NodeClaim {} hangs on such a Pod: end that drain first", claim.metadata.name)
+        let name = &claim.metadata.name;
+        format!("The Pod has opted in, but the drain of NodeClaim {name} is stuck on another Pod that opted in: resolve that drain first")
     }))
 }

@@ -46,6 +46,6 @@ fn of_absence(absence: &Absence) -> Blocker {
 pub fn settling(recovery: &Recovery) -> Option<Blocker> {
     let until = recovery.settles_at?;
     let absent = recovery.absent.iter().find(|absence| !absence.is_overdue())?;
-    let detail = format!("{}; the next node waits until {} at most (settleTimeout)", absent.message, to_annotation(until));
+    let detail = format!("{}; the next rotation waits until {} at the latest (settleTimeout)", absent.message, to_annotation(until));
     Some(Blocker { until: Some(until), ..Blocker::new(BlockerCode::Settling, detail) })
 }

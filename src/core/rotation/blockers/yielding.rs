@@ -51,11 +51,11 @@ fn has_begun_before(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
 
 pub fn event(context: &PoolContext<'_>, claim: &NodeClaim, safeguard: &Blocker, urgency: Urgency) -> Notice {
     let why = match urgency {
-        Urgency::Requested => "it was asked for",
-        Urgency::LastChance | Urgency::Backlog => "the windows that are left are just enough",
-        Urgency::TwoWindows => "it has no deadline, and has waited for two windows",
-        Urgency::OnlyUnreadyPods => "it has only unready Pods of the affected workloads",
-        Urgency::LastAttempt => "no later attempt is in time",
+        Urgency::Requested => "a user requested it",
+        Urgency::LastChance | Urgency::Backlog => "it would otherwise risk expiring",
+        Urgency::TwoWindows => "it never expires and has been due for two windows",
+        Urgency::OnlyUnreadyPods => "it runs only unready Pods of the affected workloads",
+        Urgency::LastAttempt => "a retry would be too late for its expiration",
     };
     event_because(context, claim, safeguard, why)
 }
@@ -65,7 +65,7 @@ pub fn event_because(context: &PoolContext<'_>, claim: &NodeClaim, safeguard: &B
     let is_pause = matches!(code, BlockerCode::Paused | BlockerCode::QueryFailed);
     let reason = if is_pause { Reason::PauseOverridden } else { Reason::SafeguardYielded };
     let name = &claim.metadata.name;
-    let message = format!("NodeClaim {name} goes in spite of a safeguard ({code}), because {why}. But {detail}.");
+    let message = format!("NodeClaim {name} is replaced although a safeguard ({code}) applies, because {why}. Overridden: {detail}.");
     context.notice(reason, message).on(format!("{name}: {code}"))
 }
 

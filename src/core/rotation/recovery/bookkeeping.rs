@@ -34,7 +34,7 @@ pub fn plan(context: &PoolContext<'_>, recovery: &Recovery, changed: Option<&Enc
         bookkeeping.wait = Wait::until(next.max(context.horizon()));
     }
     for absence in recovery.overdue().take(TOLD) {
-        let message = format!("{}. Nodes with its Ready Pods are held for as long as there is time.", absence.message);
+        let message = format!("{}. Nodes that run its Ready Pods are held until they are about to expire.", absence.message);
         bookkeeping.events.push(context.notice(Reason::WorkloadNotBack, message).on(absence.workload.to_string()));
     }
     bookkeeping.events.extend(recovery.canary.verdict.halt().map(|halt| bad_nodes(context, recovery, &halt.why)));
@@ -43,11 +43,11 @@ pub fn plan(context: &PoolContext<'_>, recovery: &Recovery, changed: Option<&Enc
 
 fn bad_nodes(context: &PoolContext<'_>, recovery: &Recovery, why: &str) -> Notice {
     let consequence = if matches!(recovery.canary.verdict, Verdict::Halted(_)) {
-        "Nothing more starts that has time, until that ends, or until the next window, which tries one node"
+        "Only nodes about to expire are replaced, until the failing Pods recover or a new canary passes in the next window"
     } else {
-        "Each window tries one node. Other nodes go only when they are out of time"
+        "One canary node is tried in each window. Other nodes are replaced only when they are about to expire"
     };
-    let message = format!("New nodes seem bad: {why}. {consequence}. Is the machine image bad?");
+    let message = format!("New nodes appear to be unhealthy: {why}. {consequence}. Check the AMI.");
     context.notice(Reason::NewNodesBad, message)
 }
 
@@ -74,7 +74,7 @@ pub fn count_first(
     write_first(context, moved, counted, command);
     if !unwatched.is_empty() {
         let workloads = first_of(BTreeSet::from_iter(unwatched), TOLD, [", "; 2]);
-        let message = format!("No pass waits for the Pods of these workloads, because they exceed a limit: {workloads}");
+        let message = format!("Rotations don't wait for these workloads to recover, because they exceed a size limit: {workloads}");
         command.events.push(context.notice(Reason::WorkloadUnwatched, message));
     }
     Ok(())

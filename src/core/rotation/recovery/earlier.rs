@@ -72,7 +72,7 @@ fn harm(context: &PoolContext<'_>, workload: &Workload, service: &Service<'_>) -
         workload: workload.clone(),
         stage: Stage::Overdue,
         since: None,
-        message: format!("{workload} has not stayed whole since a drain: {ready} of {wanted} Pods are Ready. {pod}"),
+        message: format!("{workload} became unhealthy again after a drain: {ready} of {wanted} Pods are Ready. {pod}"),
         ready_nodes: service.serving.iter().map(|(node, _)| (*node).to_owned()).collect(),
         unready_nodes: BTreeSet::from_iter(late().filter_map(|pod| pod.node.clone())),
     })

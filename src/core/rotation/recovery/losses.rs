@@ -25,9 +25,12 @@ pub fn reason_to_halt(recovery: &Recovery) -> Option<String> {
     let losing = || in_a_row(&recovery.moved).filter(|(_, overdue)| overdue.is_losing);
     let lost: BTreeSet<&Workload> = losing().flat_map(|(drained, _)| drained.whole_before()).filter(is_lost).collect();
     if in_a_row(&recovery.moved).filter(|(_, overdue)| overdue.in_a_row).count() >= IN_A_ROW {
-        Some("most moved workloads aren't back after two drains in a row".to_owned())
+        Some("most moved workloads have not recovered after two consecutive drains".to_owned())
     } else if losing().count() >= IN_A_ROW && lost.len() >= IN_A_ROW {
-        Some(format!("two drains in a row have lost workloads that were whole before: {}", first_of(lost, IN_A_ROW, [", "; 2])))
+        Some(format!(
+            "previously healthy workloads have not recovered after two consecutive drains: {}",
+            first_of(lost, IN_A_ROW, [", "; 2])
+        ))
     } else {
         None
     }

@@ -76,7 +76,7 @@ pub fn halt(context: &PoolContext<'_>, nodes: &NewNodes, daemon_set: &str, new: 
     let since = new.metadata.creation_timestamp.unwrap_or(nodes.since);
     Halt {
         at: context.now.trunc_subsecs(0),
-        why: one_line(&format!("DaemonSet {daemon_set} was Ready on the old node, and is not on the new Node {node}")).into(),
+        why: one_line(&format!("DaemonSet {daemon_set} was Ready on the old node, but is not Ready on the new Node {node}")).into(),
         cause: Cause::DaemonSet(NewNodes { since, ..nodes.clone() }),
     }
 }

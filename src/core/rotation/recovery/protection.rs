@@ -26,7 +26,7 @@ pub fn absence(context: &PoolContext<'_>, baseline: &Baseline) -> Result<Option<
         workload: workload.clone(),
         stage: if *is_overdue { Stage::Overdue } else { Stage::Late },
         since: None,
-        message: format!("{workload} is not back since the drain of NodeClaim {claim}: {why}"),
+        message: format!("{workload} has not recovered from the drain of NodeClaim {claim}: {why}"),
         ready_nodes: BTreeSet::new(),
         unready_nodes: BTreeSet::new(),
     };

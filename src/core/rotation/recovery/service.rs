@@ -63,10 +63,10 @@ impl<'a> Service<'a> {
     }
 }
 
-pub const NOT_CREATED: &str = "A Pod has not been created: look at the Events of its controller";
+pub const NOT_CREATED: &str = "A Pod has not been created: check the Events of its controller";
 
 pub fn on_lost_node(pod: &str, node: &str) -> String {
-    format!("Pod {pod} is on Node {node}, which is gone")
+    format!("Pod {pod} is on Node {node}, which no longer exists")
 }
 
 /// If the list of the other Nodes can't be read, they are taken to exist.

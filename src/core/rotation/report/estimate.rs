@@ -268,7 +268,9 @@ fn gate(context: &PoolContext<'_>, seen: &Assessment) -> Option<Blocker> {
     }
     // Passes find this one only while a window is open.
     let is_full = || headroom::full(context.pool, context.claims.len()).filter(|_| seen.in_flight.is_empty());
-    closed.or_else(|| Some(Blocker::new(BlockerCode::Headroom, format!("spec.limits has no room for a replacement ({})", is_full()?))))
+    closed.or_else(|| {
+        Some(Blocker::new(BlockerCode::Headroom, format!("spec.limits has no headroom for a replacement node ({})", is_full()?)))
+    })
 }
 
 /// Whether a gate that nothing else opens gives way before the nodes expire.

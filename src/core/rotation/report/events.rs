@@ -21,13 +21,13 @@ pub fn of_pool(context: &PoolContext<'_>, state: &PoolState) -> Vec<Notice> {
             BlockerCode::InvalidPolicy => Reason::PolicyInvalid,
             _ => continue,
         };
-        events.push(context.notice(reason, format!("No rotation starts: {}", gate.detail)).explaining(gate.code));
+        events.push(context.notice(reason, format!("Rotations are blocked: {}", gate.detail)).explaining(gate.code));
     }
     if context.policy.is_some() && pool.stamp(keys::FREEZE) == Stamp::Unreadable {
         let value = pool.annotation(keys::FREEZE).unwrap_or_default();
         let message = format!(
-            "{}: {value:?} is not an RFC 3339 time such as 2027-01-04T06:00:00Z. The pool counts as frozen until it is \
-             mended or removed.",
+            "{}: {value:?} is not an RFC 3339 timestamp such as 2027-01-04T06:00:00Z. Rotations stay paused until you fix or remove \
+             the annotation.",
             keys::FREEZE
         );
         events.push(context.notice(Reason::FreezeUnreadable, message));
@@ -44,7 +44,7 @@ fn too_old(context: &PoolContext<'_>) -> Option<Notice> {
     let max_age = context.settings().max_age?;
     let created = context.census.as_ref()?.oldest.filter(|created| context.now - *created > max_age)?;
     let name = &context.claims.iter().find(|claim| claim.metadata.creation_timestamp == Some(created))?.metadata.name;
-    let message = format!("NodeClaim {name} is older than maxAge {}. `noderotation nodes {name}` says why", words(max_age));
+    let message = format!("NodeClaim {name} is older than maxAge {}. Run `noderotation nodes {name}` to see why", words(max_age));
     Some(context.notice(Reason::NodeTooOld, message).on(name))
 }
 
@@ -53,7 +53,7 @@ fn short_lead(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Notice> {
     let lifetime = format_duration(derivation.expire_after?);
     let lead = format_duration(derivation.lead_time?);
     let message = format!(
-        "expireAfter {lifetime} is not longer than the lead time {lead}: the node is rotated at the first opportunity. \
+        "expireAfter {lifetime} is not longer than the lead time {lead}, so the node is rotated at the first opportunity. \
          Raise expireAfter, or add maintenance windows."
     );
     Some(context.notice_on(claim, Reason::ShortLead, message))

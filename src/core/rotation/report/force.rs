@@ -47,9 +47,9 @@ pub fn expected(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Notice> 
             let (name, count, budget) = (&claim.metadata.name, pods.len(), budget.unwrap_or_default());
             let [start, needed, grace] = [start, needed, grace].map(format_duration);
             let message = format!(
-                "{count} Pods leave NodeClaim {name} under PodDisruptionBudget {namespace}/{budget}, {allowed} at a time, and each takes \
-                 {start} to start. The drain needs {needed}, and terminationGracePeriod is {grace}: Karpenter ends the rest by force. Spread \
-                 the Pods over nodes, or raise the grace period."
+                "PodDisruptionBudget {namespace}/{budget} lets the {count} Pods on NodeClaim {name} be evicted {allowed} at a time, and \
+                 each takes {start} to start. The drain needs {needed}, but terminationGracePeriod is {grace}, so Karpenter will \
+                 forcibly delete the remaining Pods. Spread the Pods across nodes, or raise terminationGracePeriod."
             );
             context.notice(Reason::ForceExpected, message).on(name)
         })
@@ -63,8 +63,8 @@ fn never_allowed(context: &PoolContext<'_>, claim: &NodeClaim, budget: &str, pod
     (!held.is_empty()).then(|| {
         let pods = first_of(BTreeSet::from_iter(held), NAMED, [", "; 2]);
         let message = format!(
-            "PodDisruptionBudget {budget} allows no disruption. If that lasts, Karpenter ends these Pods of NodeClaim {name} by force \
-             when its drain has taken {grace}: {pods}. Add a replica, or loosen the budget."
+            "PodDisruptionBudget {budget} allows no disruptions. Unless that changes, Karpenter forcibly deletes these Pods when \
+             NodeClaim {name} has been draining for {grace}: {pods}. Add a replica, or relax the PDB."
         );
         context.notice(Reason::ForceExpected, message).on(name)
     })
@@ -114,7 +114,7 @@ fn forced(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Notice>
     Ok((!ended.is_empty()).then(|| {
         let (name, pods) = (&claim.metadata.name, first_of(ended, NAMED, [", "; 2]));
         let message = format!(
-            "The grace period of NodeClaim {name} is over at {}, and Karpenter ends these Pods by force: {pods}",
+            "The terminationGracePeriod of NodeClaim {name} ends at {}, so Karpenter forcibly deletes these Pods: {pods}",
             to_annotation(end)
         );
         context.notice(Reason::DrainForced, message).on(name)

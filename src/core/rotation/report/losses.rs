@@ -22,7 +22,8 @@ pub fn notices(context: &PoolContext<'_>, claim: &NodeClaim) -> Vec<Notice> {
     });
     let lost = list(evicted.clone().filter(|pod| is_ownerless(pod)).map(pod_name)).map(|pods| {
         let message = format!(
-            "The drain of NodeClaim {name} ends Pods that have no owner, and nobody creates them anew: {pods}. Run them by a Deployment or a Job."
+            "Draining NodeClaim {name} evicts Pods that have no controller and won't be recreated: {pods}. Run them in a \
+             Deployment or a Job."
         );
         context.notice(Reason::PodNotRecreated, message).on(name)
     });
@@ -33,8 +34,9 @@ pub fn notices(context: &PoolContext<'_>, claim: &NodeClaim) -> Vec<Notice> {
         };
         let (pods, grace) = (list(evicted.filter_map(slow))?, format_duration(grace));
         let message = format!(
-            "NodeClaim {name} has terminationGracePeriod {grace}, and these Pods may take at least as long to stop: {pods}. Karpenter deletes \
-             them all when the drain begins, past their PodDisruptionBudgets. Set their terminationGracePeriodSeconds well below {grace}."
+            "NodeClaim {name} has terminationGracePeriod {grace}, and these Pods may take at least that long to stop: {pods}. Karpenter \
+             deletes them all as soon as the drain begins, bypassing their PDBs. Set their terminationGracePeriodSeconds well \
+             below {grace}."
         );
         Some(context.notice(Reason::PodGraceTooLong, message).on(name))
     });

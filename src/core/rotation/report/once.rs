@@ -16,13 +16,13 @@ pub fn bookkeeping(context: &PoolContext<'_>) -> Bookkeeping {
     match context.once {
         None => {
             let message =
-                format!("{}: {text:.80?} must be FROM/UNTIL in RFC 3339, 24 hours apart at most. It opens no window.", keys::OPEN);
+                format!("{}: {text:.80?} must be FROM/UNTIL in RFC 3339, at most 24 hours apart. The annotation is ignored.", keys::OPEN);
             bookkeeping.events.push(context.notice(Reason::StateUnreadable, message).on(keys::OPEN));
         }
         Some(once) if context.now < once.start => bookkeeping.wait = Wait::until(once.start),
         Some(once) if context.now < once.end => {
             let (end, pool) = (to_annotation(once.end), context.name());
-            let message = format!("A window is open for once, until {end}. `noderotation close {pool}` ends it early.");
+            let message = format!("A one-off window is open until {end}. To close it early, run `noderotation close {pool}`.");
             bookkeeping.events.push(context.notice(Reason::WindowOpened, message).on(end));
             bookkeeping.wait = Wait::until(once.end);
         }

@@ -31,10 +31,10 @@ use crate::{
 /// Further nodes with the same remedy that one message lists.
 const NAMED: usize = 5;
 
-const ALLOW_WRITE: &str = "Let the admission policy, webhook, quota or RBAC role allow that write (docs/runbook.md#refused-writes)";
+const ALLOW_WRITE: &str = "Change the admission policy, webhook, quota or RBAC role to allow that write (docs/runbook.md#refused-writes)";
 const ALLOW_MORE_TYPES: &str = "Allow more or larger instance types in the NodePool. If no allowed type fits all Pods of the node, you can also \
     set surge.by: Karpenter, which launches several nodes (docs/by-karpenter.md)";
-const FIX_CAUSE: &str = "Fix that cause (docs/runbook.md#noderotationrotationfailed). Passes keep trying";
+const FIX_CAUSE: &str = "Fix that cause (docs/runbook.md#noderotationrotationfailed). noderotation keeps retrying";
 
 pub struct Repair {
     pub why: String,
@@ -99,7 +99,7 @@ pub fn events(context: &PoolContext<'_>) -> Result<Vec<Notice>, Missing> {
 fn repair_of(context: &PoolContext<'_>, blocker: Blocker) -> Repair {
     let remedy = match blocker.code {
         BlockerCode::Headroom => headroom::remedy(context.pool, &context.view.all_pools()),
-        BlockerCode::InvalidObject => "Correct that object".into(),
+        BlockerCode::InvalidObject => "Fix that object".into(),
         // Its detail ends with the remedy.
         _ => String::new(),
     };

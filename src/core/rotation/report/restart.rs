@@ -19,12 +19,13 @@ pub fn progress(context: &PoolContext<'_>) -> Bookkeeping {
     let left = context.claims.iter().filter(|claim| claim.metadata.creation_timestamp < Some(at)).count();
     let at = to_annotation(at);
     if left > 0 {
-        let message = format!("The pool is being restarted: {left} of {} NodeClaims are from before {at}", context.claims.len());
+        let message =
+            format!("Replacing all nodes of the NodePool: {left} of {} NodeClaims were created before {at}", context.claims.len());
         next.events.push(context.notice(Reason::RestartPending, message).on(at));
     } else {
         let end =
             PoolWrite::Note { key: keys::RESTART_REQUESTED, from: pool.annotation(keys::RESTART_REQUESTED).map(str::to_owned), to: None };
-        let notice = context.notice(Reason::RestartCompleted, format!("The pool is restarted: no NodeClaim is from before {at}"));
+        let notice = context.notice(Reason::RestartCompleted, format!("All NodeClaims created before {at} have been replaced"));
         next.writes.push(Planned::on_pool(context.pool, end).on_landed(notice));
     }
     next

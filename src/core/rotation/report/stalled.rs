@@ -84,7 +84,7 @@ pub fn watch(context: &PoolContext<'_>, state: &PoolState) -> Result<Stalled, Mi
     for ((since, claim), Cause { detail: cause, gate }) in stalled.iter().zip(causes) {
         let name = &claim.metadata.name;
         let message = format!(
-            "NodeClaim {name} on Node {} has been drifted since {}, and is not replaced: {cause}. Drifted nodes that don't move: {}",
+            "NodeClaim {name} on Node {} has been drifted since {}, but has not been replaced: {cause}. Stalled drifted nodes: {}",
             claim.node().unwrap_or("none"),
             to_annotation(*since),
             stalled.len()
@@ -146,7 +146,7 @@ fn cause_on_node(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<String,
     if !context.settings().replace_drifted {
         let said = context.view.claim_events(BLOCKED).map(|said| said.get(&claim.metadata.uid));
         if let Some(said) = context.view.or_default(said)? {
-            return Ok(format!("Karpenter says: {said}"));
+            return Ok(format!("Karpenter reports: {said}"));
         }
     }
     Ok(guess(context, claim))
@@ -156,12 +156,12 @@ fn cause_on_node(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<String,
 fn of_pool(context: &PoolContext<'_>, state: &PoolState) -> Option<String> {
     let settings = context.settings();
     if state.drift_watch.is_endless {
-        return Some("new nodes drift, too (see the Event EndlessDrift)".into());
+        return Some("replacement nodes also drift (see the EndlessDrift Event)".into());
     }
     let forbids = allowance(context.schedule, context.pool, context.size).filter(|allowance| allowance.nodes == 0);
     if let Some(forbids) = forbids.filter(|_| !settings.replace_drifted) {
         let remedy = remedy(context.pool, settings).filter(|_| is_forbidden(context.pool)).unwrap_or("change it".into());
-        return Some(format!("the NodePool's budget {} allows no drift; {remedy}", one_line(&forbids.entry.to_string())));
+        return Some(format!("the NodePool disruption budget {} blocks drift; {remedy}", one_line(&forbids.entry.to_string())));
     }
     let has_ours = budget::has_ours(context.pool);
     if let Some(obstacle) = budget::obstacle(context.pool).filter(|_| has_ours) {
@@ -181,7 +181,7 @@ fn gate_against_drift<'a>(context: &PoolContext<'_>, state: &'a PoolState) -> Op
 
 fn of_node(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<String>, Missing> {
     let object = context.view.node(claim.node().unwrap_or_default());
-    let Some(object) = object?.filter(|node| node.is_ready()) else { return Ok(Some("its Node is missing, or not Ready".into())) };
+    let Some(object) = object?.filter(|node| node.is_ready()) else { return Ok(Some("its Node is missing or not Ready".into())) };
     let notes = &object.metadata;
     if notes.annotation(keys::DO_NOT_DISRUPT) == Some("true") && notes.annotation(keys::DO_NOT_DISRUPT_OWNED).is_none() {
         return Ok(Some(format!("its Node has the annotation {}", keys::DO_NOT_DISRUPT)));
@@ -198,12 +198,12 @@ fn guess(context: &PoolContext<'_>, claim: &NodeClaim) -> String {
     let short = Resources::from_raw(&claim.status.allocatable).and_then(|size| headroom(context.pool, &size, context.claims.len()));
     let leaving = context.claims.iter().find(|other| other.metadata.is_deleting());
     if failures > 0 {
-        format!("{failures} attempts have failed (see the Events RotationFailed)")
+        format!("{failures} attempts have failed (see the RotationFailed Events)")
     } else if let Some(short) = short.unwrap_or_default().first() {
-        format!("spec.limits may have no room for its replacement ({short})")
+        format!("spec.limits may have no headroom for its replacement node ({short})")
     } else if let Some(leaving) = leaving {
-        format!("it may wait for the drain of NodeClaim {}", leaving.metadata.name)
+        format!("it may be waiting for the drain of NodeClaim {}", leaving.metadata.name)
     } else {
-        "no object says why. Check that passes run in the windows, and read their log and Karpenter's".into()
+        "the cause is unknown. Check that the CronJob runs during the windows, and read its logs and Karpenter's".into()
     }
 }

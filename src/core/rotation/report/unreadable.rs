@@ -27,36 +27,36 @@ pub fn notices(context: &PoolContext<'_>) -> Vec<Notice> {
         broken.push((pool, keys::TOTALS, "the totals restart at zero"));
     }
     if Anchor::further(pool).is_none() {
-        broken.push((pool, keys::FURTHER_ROTATIONS, "these rotations are undone, or drain without an outcome"));
+        broken.push((pool, keys::FURTHER_ROTATIONS, "these rotations are rolled back, or finish draining without being counted"));
     }
     if context.stored.marks.is_broken() {
-        broken.push((pool, keys::MARKS, "all marks are taken back"));
+        broken.push((pool, keys::MARKS, "all marks are removed"));
     }
     if context.stored.moved.is_broken() {
-        broken.push((pool, keys::MOVED, "no pass waits for the workloads of earlier drains"));
+        broken.push((pool, keys::MOVED, "rotations don't wait for the workloads of earlier drains to recover"));
     }
     if pool.stamp(keys::RESTART_REQUESTED) == Stamp::Unreadable {
-        broken.push((pool, keys::RESTART_REQUESTED, "it is not an RFC 3339 time, and counts as not asked for"));
+        broken.push((pool, keys::RESTART_REQUESTED, "it is not an RFC 3339 timestamp, so the request is ignored"));
     }
     if pool.annotation(keys::SURGE_WAIT).is_some_and(|wait| parse_duration(wait).is_none()) {
-        broken.push((pool, keys::SURGE_WAIT, "the histogram loses this sample"));
+        broken.push((pool, keys::SURGE_WAIT, "this sample is left out of the histogram"));
     }
     for claim in context.claims.iter().filter(|claim| claim.metadata.is_annotated()) {
         let meta = &claim.metadata;
         broken.extend(stamps(context, meta, &CLAIM_STAMPS));
         if meta.stamp(keys::ROTATE_REQUESTED) == Stamp::Unreadable {
-            broken.push((meta, keys::ROTATE_REQUESTED, "it is not an RFC 3339 time, and counts as not asked for"));
+            broken.push((meta, keys::ROTATE_REQUESTED, "it is not an RFC 3339 timestamp, so the request is ignored"));
         }
         if meta.annotation(keys::RETRY_COUNT).is_some_and(|count| count.trim().parse::<u128>().is_err()) {
-            broken.push((meta, keys::RETRY_COUNT, "it counts as 0"));
+            broken.push((meta, keys::RETRY_COUNT, "it is treated as 0"));
         }
         if meta.annotation(keys::STATE).is_some() && State::of(meta) == State::None {
-            broken.push((meta, keys::STATE, "the claim counts as not in rotation"));
+            broken.push((meta, keys::STATE, "the NodeClaim is treated as not being rotated"));
         }
     }
     let notice = |(meta, key, consequence): (&Meta, &str, &str)| {
         let value: String = meta.annotation(key).unwrap_or_default().chars().take(80).collect();
-        let message = format!("{}: {key}: {value:?} can't be used: {consequence}", meta.name);
+        let message = format!("{}: annotation {key} has the invalid value {value:?}: {consequence}", meta.name);
         context.notice(Reason::StateUnreadable, message).on(format!("{}/{key}", meta.name))
     };
     broken.into_iter().map(notice).collect()
@@ -67,8 +67,8 @@ fn stamps<'a>(context: &PoolContext<'_>, meta: &'a Meta, keys: &[&'a str]) -> Ve
     let broken = keys.iter().filter_map(|key| match meta.stamp(key) {
         Stamp::Absent => None,
         Stamp::At(time) if time <= horizon => None,
-        Stamp::At(_) => Some((meta, *key, "it lies in the future")),
-        Stamp::Unreadable => Some((meta, *key, "it is not an RFC 3339 time")),
+        Stamp::At(_) => Some((meta, *key, "it is in the future")),
+        Stamp::Unreadable => Some((meta, *key, "it is not an RFC 3339 timestamp")),
     });
     broken.collect()
 }

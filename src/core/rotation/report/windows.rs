@@ -50,8 +50,8 @@ pub fn settlement(context: &PoolContext<'_>, state: &PoolState) -> Result<Option
 
 fn told(context: &PoolContext<'_>, due: usize, missed: usize, last: &Occurrence) -> Notice {
     let message = format!(
-        "{missed} maintenance windows closed with something due and nothing rotated, the last from {} to {}; {due} NodeClaims are due. Do \
-         passes run in the windows, and what do they say?",
+        "Maintenance windows that closed without a rotation although a node was due: {missed}, most recently from {} to {}. NodeClaims \
+         due now: {due}. Check that the CronJob runs during the windows, and read its logs.",
         to_annotation(last.start),
         to_annotation(last.end),
     );

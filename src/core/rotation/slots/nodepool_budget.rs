@@ -37,8 +37,8 @@ pub fn used_up(context: &PoolContext<'_>, marks: &Marks) -> Option<Notice> {
         return None;
     }
     let message = format!(
-        "Karpenter replaces no further node: the NodePool's budgets allow {budget} at a time, and as many are being \
-         disrupted, such as NodeClaim {first}. Look at its drain, or raise spec.disruption.budgets."
+        "Karpenter can't replace more nodes: the NodePool disruption budgets allow {budget} at a time, and that many are already being \
+         disrupted, including NodeClaim {first}. Check its drain, or raise spec.disruption.budgets."
     );
     Some(context.notice(Reason::DisruptionBlocked, message))
 }
@@ -52,7 +52,7 @@ pub fn lasting_users(context: &PoolContext<'_>) -> Result<Vec<String>, Missing> 
             return None;
         }
         if drain::is_hanging(context, claim.metadata.deletion_timestamp) {
-            return Some(format!("NodeClaim {} hangs in its drain", claim.metadata.name));
+            return Some(format!("NodeClaim {} is stuck draining", claim.metadata.name));
         }
         let node = claim.node().filter(|node| unready.is_some_and(|unready| unready.contains(*node)))?;
         (!claim.metadata.is_deleting()).then(|| format!("Node {node} is not Ready"))

@@ -46,7 +46,7 @@ fn by_nodepool_limits(context: &PoolContext<'_>, slots: usize) -> Option<Limit> 
         fits
     });
     let nodes = fitting.count() + context.anchors.len() + context.marks.in_flight();
-    (nodes > 0).then(|| Limit { nodes, cause: "the room in spec.limits of the NodePool".into() })
+    (nodes > 0).then(|| Limit { nodes, cause: "the headroom in spec.limits of the NodePool".into() })
 }
 
 /// Divides a sample of the nodes into rounds whose nodes can be drained together.
@@ -90,7 +90,7 @@ fn needs_of(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Shares, Miss
             needs.add(format!("minReadySeconds of {workload}"), Share { pods: 1, allowed: 0, is_strict: true });
         } else if let Some(wanted) = view.or_default(view.scale(&workload))? {
             let share = Share { pods: 1, allowed: wanted.saturating_sub(wanted / 2 + 1), is_strict: true };
-            needs.add(format!("{workload}, which keeps over half of its {wanted} Pods"), share);
+            needs.add(format!("{workload}, which must keep more than half of its {wanted} Pods Ready"), share);
         }
     }
     Ok(needs)

@@ -181,14 +181,15 @@ impl<'a> Slots<'a> {
 }
 
 fn own_drains() -> Blocker {
-    Blocker::new(BlockerCode::OwnDrains, "other nodes are in flight")
+    Blocker::new(BlockerCode::OwnDrains, "other nodes are being replaced")
 }
 
 fn force_expected(context: &PoolContext<'_>, claim: &NodeClaim) -> Notice {
     let name = &claim.metadata.name;
     let message = format!(
-        "NodeClaim {name} shares a PodDisruptionBudget with nodes in flight, and has no time to wait for them. Their drains queue behind \
-         that budget, and Karpenter ends the Pods by force that are left after terminationGracePeriod. Loosen the budget, or add windows."
+        "NodeClaim {name} shares a PDB with nodes that are being replaced, and expires too soon to wait for them. The drains will queue \
+         behind that PDB, and Karpenter forcibly deletes the Pods that remain after terminationGracePeriod. Relax the PDB, or add \
+         maintenance windows."
     );
     context.notice(Reason::ForceExpected, message).on(format!("{name}: shared budget"))
 }

@@ -9,7 +9,7 @@ use crate::{
         context::PoolContext,
         drain,
         records::flights::{By, Flight, Stage},
-        recovery::service::{NOT_CREATED, Service, on_lost_node},
+        recovery::service::{NOT_CREATED, Service, majority_of, on_lost_node},
         step::{Share, Shares},
     },
     view::{Missing, Need},
@@ -78,7 +78,7 @@ pub fn shares(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Shares, Mi
         let Sight { here, left, .. } = sight(context, claim, workload, &service);
         // With `minReadySeconds`, its nodes are drained one after the other.
         let is_available_at_once = context.view.min_ready(workload)? == 0;
-        let allowed = if is_available_at_once { (here + left).saturating_sub(service.wanted / 2 + 1) } else { 0 };
+        let allowed = if is_available_at_once { (here + left).saturating_sub(majority_of(service.wanted)) } else { 0 };
         shares.add(workload.to_string(), Share { pods: here, allowed, is_strict: true });
     }
     Ok(shares)
@@ -109,7 +109,7 @@ fn services<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Vec<(&'a
 
 fn judge(context: &PoolContext<'_>, claim: &NodeClaim, workload: &Workload, service: &Service<'_>) -> Vec<Blocker> {
     let Sight { here, left, gaps } = sight(context, claim, workload, service);
-    let is_too_few = |left: usize| left + here < service.wanted && left * 2 <= service.wanted;
+    let is_too_few = |left: usize| left + here < service.wanted && left < majority_of(service.wanted);
     if here == 0 || !is_too_few(left) {
         return Vec::new();
     }

@@ -63,6 +63,11 @@ impl<'a> Service<'a> {
     }
 }
 
+/// Returns how many Ready Pods a workload must keep during drains: more than half of those that it wants.
+pub fn majority_of(wanted: usize) -> usize {
+    wanted / 2 + 1
+}
+
 pub const NOT_CREATED: &str = "A Pod has not been created: check the Events of its controller";
 
 pub fn on_lost_node(pod: &str, node: &str) -> String {

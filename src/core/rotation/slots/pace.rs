@@ -12,6 +12,7 @@ use crate::{
     },
     rotation::{
         context::PoolContext,
+        recovery::service::majority_of,
         step::{Share, Shares},
     },
     view::Missing,
@@ -89,7 +90,7 @@ fn needs_of(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Shares, Miss
         if view.min_ready(&workload)? > 0 {
             needs.add(format!("minReadySeconds of {workload}"), Share { pods: 1, allowed: 0, is_strict: true });
         } else if let Some(wanted) = view.or_default(view.scale(&workload))? {
-            let share = Share { pods: 1, allowed: wanted.saturating_sub(wanted / 2 + 1), is_strict: true };
+            let share = Share { pods: 1, allowed: wanted.saturating_sub(majority_of(wanted)), is_strict: true };
             needs.add(format!("{workload}, which must keep more than half of its {wanted} Pods Ready"), share);
         }
     }

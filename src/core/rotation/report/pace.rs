@@ -1,5 +1,6 @@
 //! Corrects the report about a NodePool whose pace is limited by something other than its slots.
 
+use super::preview;
 use crate::{
     api::budget::Nodes,
     candidates::{Population, Rules},
@@ -22,11 +23,7 @@ pub fn correct(
     population: Population<'_>,
     findings: &mut Vec<Finding>,
 ) -> Result<Option<usize>, Missing> {
-    let is_asked = match &context.config.look_ahead {
-        LookAhead::Nowhere => false,
-        LookAhead::In(pool) => pool == context.name(),
-        LookAhead::OnlyPace | LookAhead::Everywhere => true,
-    };
+    let is_asked = preview::is_requested(context) || context.config.look_ahead == LookAhead::OnlyPace;
     let slots = usize::try_from(context.derivation.at_once).unwrap_or(1);
     let advises_speed = findings.iter().any(|finding| OF_PACE.contains(&finding.code));
     if !is_asked || (slots == 1 && !advises_speed) {

@@ -38,14 +38,18 @@ pub struct Preview {
     pub events: Vec<Notice>,
 }
 
-pub fn of_pool(context: &PoolContext<'_>) -> Result<Preview, Missing> {
-    let mut preview = Preview::default();
-    let is_asked = match &context.config.look_ahead {
+/// Whether the running command wants a preview of this NodePool.
+pub fn is_requested(context: &PoolContext<'_>) -> bool {
+    match &context.config.look_ahead {
         LookAhead::Nowhere | LookAhead::OnlyPace => false,
         LookAhead::In(pool) => pool == context.name(),
         LookAhead::Everywhere => true,
-    };
-    if !is_asked {
+    }
+}
+
+pub fn of_pool(context: &PoolContext<'_>) -> Result<Preview, Missing> {
+    let mut preview = Preview::default();
+    if !is_requested(context) {
         return Ok(preview);
     }
     let judged = holds(context)?.into_iter().map(|(claim, hold)| match hold {

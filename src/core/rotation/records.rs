@@ -10,7 +10,7 @@ use std::{
 };
 
 use crate::{
-    api::{anchors::Anchor, encoded::Encoded, keys, marks::Marks, meta::Meta, time::Time, totals::Totals},
+    api::{anchors::Anchor, encoded::Encoded, keys, marks::Marks, meta::Meta, rejections::Rejections, time::Time, totals::Totals},
     pods::workload::Workload,
     rotation::records::{
         flights::Index,
@@ -29,6 +29,8 @@ pub struct Records {
     /// The counts of [`Moved::earlier`], each with its time.
     pub(super) earlier: BTreeMap<Workload, Vec<(usize, Time)>>,
     pub(super) nodes: Index,
+    /// The rejected dry runs that earlier passes stored, by the name of the NodePool.
+    pub(super) rejections: BTreeMap<String, Rejections>,
 }
 
 pub struct OfPool {
@@ -67,7 +69,9 @@ pub fn read(view: &View) -> Records {
         earlier.entry(entry.workload.clone()).or_default().push((entry.pods, entry.at));
     }
     let nodes = flights::collect(view, |pool| pools.get(pool).map(|stored| (&stored.anchors[..], &*stored.marks)));
-    Records { pools, baselines, in_doubt, earlier, nodes }
+    let rejecting = view.pools.iter().filter(|(_, pool)| pool.metadata.annotation(keys::REJECTIONS).is_some());
+    let rejections = rejecting.map(|(name, pool)| (name.clone(), Rejections::read(&pool.metadata))).collect();
+    Records { pools, baselines, in_doubt, earlier, nodes, rejections }
 }
 
 impl Records {

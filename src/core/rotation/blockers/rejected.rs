@@ -5,7 +5,7 @@ use crate::{
     api::{
         events::Reason,
         karpenter::NodeClaim,
-        rejections::{Rejection, RejectionKind, Rejections},
+        rejections::{Rejection, RejectionKind},
     },
     rotation::{context::PoolContext, rollouts},
 };
@@ -40,7 +40,7 @@ fn stored(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Blocker> {
     if context.config.rehearse || context.is_in_flight(&claim.metadata.name) {
         return None;
     }
-    let Rejection { kind, why, remedy } = Rejections::read(&context.pool.metadata).0.remove(&claim.metadata.name)?;
+    let Rejection { kind, why, remedy } = context.records.rejections.get(context.name())?.0.get(&claim.metadata.name)?.clone();
     let code = match kind {
         RejectionKind::Rotation => BlockerCode::Refused,
         RejectionKind::Rollout => BlockerCode::NoRollout,

@@ -1,5 +1,5 @@
-//! May this node go? Each reason against it is a [`blocker::Blocker`], and [`table`] says what it stops and when it
-//! yields. The other files each find one kind.
+//! Finds the reasons why a node can't be replaced now. Each reason is a [`blocker::Blocker`], and [`table`] defines
+//! what it stops and when it is overridden. The other modules each find one kind of blocker.
 
 pub(super) mod availability;
 pub mod blocker;

@@ -1,4 +1,5 @@
-//! The long annotations of each NodePool. Rules look at those of all pools, so a pass reads them once.
+//! Parses the state that is stored in the annotations of all NodePools. Rules look across NodePools, so a pass does
+//! this once.
 
 pub mod canary;
 pub mod flights;
@@ -19,40 +20,51 @@ use crate::{
     view::View,
 };
 
+/// The parsed annotations of all NodePools, with indexes over them.
 pub struct Records {
-    /// By the name of the NodePool.
+    /// The annotations of each NodePool, by its name.
     pub pools: BTreeMap<String, OfPool>,
-    /// Those of all drains that have begun, sorted by workload. Each comes with the name of its pool.
+    /// The baselines of all drains that have begun, sorted by workload, each with the name of its NodePool.
     pub(super) baselines: Vec<(Arc<str>, Baseline)>,
     /// See [`Moved::in_doubt`].
     pub(super) in_doubt: BTreeSet<Workload>,
-    /// The counts of [`Moved::earlier`], each with its time.
+    /// The Pod counts and recovery times from [`Moved::earlier`], by workload.
     pub(super) earlier: BTreeMap<Workload, Vec<(usize, Time)>>,
+    /// Karpenter's Nodes, and which of them are being replaced.
     pub(super) nodes: Index,
     /// The rejected dry runs that earlier passes stored, by the name of the NodePool.
     pub(super) rejections: BTreeMap<String, Rejections>,
 }
 
+/// The parsed annotations of one NodePool.
 pub struct OfPool {
+    /// The rotations by placeholder.
     pub anchors: Vec<Anchor>,
+    /// The replacements that Karpenter carries out.
     pub marks: Encoded<Marks>,
+    /// The workloads that drains have moved, and the canary.
     pub moved: Encoded<Moved>,
-    /// `None` if they can't be read.
+    /// The counters, or `None` if they can't be parsed.
     pub totals: Option<Totals>,
 }
 
-/// A workload before a drain.
+/// The number of Ready Pods that a workload had before one drain.
 pub struct Baseline {
     pub workload: Workload,
+    /// The NodeClaim that is drained.
     pub claim: Arc<str>,
     pub ready: usize,
+    /// When the Pods were counted.
     pub since: Time,
     /// When a pass first found the NodeClaim gone.
     pub ended: Option<Time>,
+    /// Whether no canary with a workload has passed yet for this drain.
     pub is_canary: bool,
+    /// Whether a workload of this drain did not recover within `settleTimeout`.
     pub is_overdue: bool,
 }
 
+/// Parses and indexes the annotations of all NodePools.
 pub fn read(view: &View) -> Records {
     let pools: BTreeMap<String, OfPool> = view.pools.iter().map(|(name, pool)| (name.clone(), OfPool::read(&pool.metadata))).collect();
     let mut baselines = Vec::new();
@@ -75,13 +87,14 @@ pub fn read(view: &View) -> Records {
 }
 
 impl Records {
-    /// The NodeClaims that the anchors of all pools name.
+    /// Returns the names of the NodeClaims that are being rotated with a placeholder, in all NodePools.
     pub fn anchored(&self) -> impl Iterator<Item = &str> {
         self.pools.values().flat_map(|stored| &stored.anchors).map(|anchor| anchor.claim.as_str())
     }
 }
 
 impl OfPool {
+    /// Whether this NodeClaim is being rotated with a placeholder.
     pub fn is_anchored(&self, claim: &str) -> bool {
         self.anchors.iter().any(|anchor| anchor.claim == claim)
     }
@@ -97,6 +110,7 @@ impl OfPool {
 }
 
 impl Baseline {
+    /// Returns one baseline for each workload of this drain.
     pub fn all_of<'a>(claim: &str, drained: &'a Drained) -> impl Iterator<Item = Self> + use<'a> {
         let claim = Arc::from(claim);
         drained.workloads.iter().map(move |(workload, ready)| Self {

@@ -1,23 +1,25 @@
-//! A rotation is through only when its Pods are back. A workload that had a Ready Pod on a drained node is not back
-//! while it has fewer Ready Pods than before, and a Pod created since that is neither Ready, terminating nor ended.
-//! Once the node is gone, a Pod that is left on it or was not created counts like such a one.
+//! Tracks whether the workloads that a drain has moved recover. A rotation is complete only when they have.
+//!
+//! A workload that had a Ready Pod on a drained node has not recovered while it has fewer Ready Pods than before, and a
+//! newer Pod that is not Ready, terminating or finished. Once the node is gone, a Pod that is still bound to it, or was
+//! never created, counts like such a Pod.
 //!
 //! ```text
-//!  counted ──► the node drains ──► it is gone ──► all are back: the entry goes
-//!                                      └─ settleTimeout ─► overdue ─► the entry goes when all are back
+//!  counted ──► the node drains ──► it is gone ──► all have recovered: the entry is removed
+//!                                      └─ settleTimeout ─► overdue ─► the entry is removed when all have recovered
 //! ```
 //!
-//! | File | Job |
+//! | Module | Job |
 //! |---|---|
-//! | [`baseline`] | Counts the workloads of a node before its drain |
-//! | [`verdict`] | Follows each drain, until its workloads are back or overdue |
-//! | [`losses`] | Counts the drains in a row that have lost workloads |
+//! | [`baseline`] | Counts the Ready Pods of a node's workloads before its drain |
+//! | [`verdict`] | Follows each drain until its workloads have recovered or are overdue |
+//! | [`losses`] | Counts consecutive drains whose workloads did not recover |
 //! | [`canary`] | Finds the events that let a canary pass, or halt the NodePool |
-//! | [`service`] | The Pods that a workload wants, and those that serve |
-//! | [`earlier`] | Looks once more at workloads that are back: their Pods may crash later |
-//! | [`new_nodes`] | Looks for the Pods of workloads and DaemonSets that run on a new node |
-//! | [`protection`] | Holds the nodes with the Ready Pods of a workload that isn't back |
-//! | [`bookkeeping`] | Writes the record, and the Events |
+//! | [`service`] | Compares a workload's desired and Ready Pods |
+//! | [`earlier`] | Checks recovered workloads once more, because their Pods may crash later |
+//! | [`new_nodes`] | Checks that workloads and DaemonSets run on new nodes |
+//! | [`protection`] | Finds the workloads that have not recovered, and the nodes with their Ready Pods |
+//! | [`bookkeeping`] | Plans the writes of the record, and the Events |
 
 pub mod baseline;
 pub mod bookkeeping;

@@ -1,4 +1,4 @@
-//! Events, the history and estimates. They describe a pool, and replace no node.
+//! Describes NodePools through Events, the history and estimates. Nothing here replaces a node.
 
 pub(super) mod assessment;
 pub mod estimate;

@@ -1,5 +1,5 @@
-//! How many nodes may go? A slot is room for one more rotation. [`count`] has the limits on their number, and
-//! [`starts`] those that depend on the node.
+//! Decides how many nodes can be replaced at once. A slot is room for one more rotation. [`count`] has the limits on
+//! the number of slots, and [`starts`] has those that depend on the node.
 
 mod canary;
 pub mod cluster;

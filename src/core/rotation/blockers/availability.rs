@@ -1,5 +1,5 @@
-//! The next drain of a workload waits until its moved Pod is available: Ready for the `minReadySeconds` of its owner. A
-//! load balancer may need that long to send it traffic. Nothing here is a verdict on the workload, or on the AMI.
+//! Delays a workload's next drain until its moved Pod is available, that is, Ready for `minReadySeconds`. A load
+//! balancer may need that long to send it traffic. This wait says nothing about the health of the workload or the AMI.
 
 use chrono::TimeDelta;
 
@@ -16,7 +16,8 @@ fn delay(context: &PoolContext<'_>, workload: &Workload) -> Result<TimeDelta, Mi
     Ok(TimeDelta::seconds(context.view.min_ready(workload)?.into()).min(context.settings().settle_timeout))
 }
 
-/// Returns the hold of a node that has a Ready Pod of this workload.
+/// Returns a hold for the Node `own` while another Pod of this workload is being moved, or has not been Ready for
+/// `minReadySeconds` since its move.
 pub fn hold(context: &PoolContext<'_>, workload: &Workload, own: &str) -> Result<Option<Blocker>, Missing> {
     let delay = delay(context, workload)?;
     if delay.is_zero() {
@@ -40,7 +41,8 @@ pub fn hold(context: &PoolContext<'_>, workload: &Workload, own: &str) -> Result
     }
 }
 
-/// Returns the holds of the nodes with Ready Pods of any moved workload, by Node. It reads no list of Pods by node.
+/// Returns each Node that runs a Ready Pod of a moved workload that isn't available yet, with its hold. It doesn't list
+/// Pods by node.
 pub fn holds_by_node<'a>(context: &PoolContext<'a>) -> Result<Vec<(&'a str, Blocker)>, Missing> {
     let is_recent = |workload: &&Workload| has_just_recovered(context, workload, context.settings().settle_timeout);
     let moved = context.moved_workloads().chain(context.records.earlier.keys().filter(is_recent));
@@ -52,12 +54,13 @@ pub fn holds_by_node<'a>(context: &PoolContext<'a>) -> Result<Vec<(&'a str, Bloc
     Ok(Missing::all(holds)?.into_iter().flatten().collect())
 }
 
-/// Other rules decide about a drain that hangs, and about Pods that are overdue.
+/// Whether this drain is neither stuck nor has overdue workloads. Other rules handle those cases.
 fn is_on_time(context: &PoolContext<'_>, baseline: &Baseline) -> bool {
     let deleted = context.view.claims.get(&*baseline.claim).and_then(|claim| claim.metadata.deletion_timestamp);
     !baseline.is_overdue && !drain::is_hanging(context, deleted)
 }
 
+/// Whether the workload recovered from a drain less than `within` ago.
 fn has_just_recovered(context: &PoolContext<'_>, workload: &Workload, within: TimeDelta) -> bool {
     context.records.earlier.get(workload).into_iter().flatten().any(|(_, recovered)| context.now - *recovered < within)
 }

@@ -1,4 +1,4 @@
-//! One reason why a node doesn't go, and the list of those that concern a whole pool.
+//! Defines a blocker, and the list of blockers of a NodePool.
 
 use std::fmt;
 
@@ -12,16 +12,18 @@ use crate::{
     schedule::findings,
 };
 
+/// One reason why a node, or any node of a NodePool, can't be replaced now.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Blocker {
     pub code: BlockerCode,
+    /// The explanation for users.
     pub detail: String,
-    /// When it ends by itself, if that is known.
+    /// When the blocker ends by itself, if that is known.
     pub until: Option<Time>,
-    /// For a blocker of one node, the subject is the NodeClaim.
+    /// The Event that reports the blocker. For a blocker of one node, its subject is the NodeClaim.
     #[serde(skip)]
     pub event: Option<Box<Notice>>,
-    /// The advice that fits the Pod which holds the node.
+    /// Advice that is specific to this hold.
     #[serde(skip)]
     pub remedy: Option<String>,
     /// The fatal finding behind a blocker with the code [`BlockerCode::Finding`].
@@ -29,7 +31,7 @@ pub struct Blocker {
     pub finding: Option<findings::Code>,
 }
 
-/// The blockers of a pool. Messages name them in this order.
+/// The blockers of a NodePool, in the order in which messages list them.
 #[derive(Debug, Default)]
 pub struct Blockers(pub Vec<Blocker>);
 
@@ -38,11 +40,12 @@ impl Blocker {
         Self { code, detail: detail.into(), until: None, event: None, remedy: None, finding: None }
     }
 
+    /// Creates a blocker that ends at a known time, and appends that time to its detail.
     pub fn until(code: BlockerCode, why: &str, until: Time) -> Self {
         Self { until: Some(until), ..Self::new(code, format!("{why}, until {}", to_annotation(until))) }
     }
 
-    /// The message of the Event is the detail.
+    /// Creates a blocker with an Event, whose message is also the blocker's detail.
     pub fn of_event(code: BlockerCode, event: Notice) -> Self {
         Self::new(code, &event.message).with_event(event.explaining(code))
     }
@@ -51,39 +54,44 @@ impl Blocker {
         Self { event: Some(event.into()), ..self }
     }
 
+    /// Returns a copy of the Event that reports this blocker, if it has one.
     pub fn event(&self) -> Option<Notice> {
         self.event.as_deref().cloned()
     }
 
+    /// Whether this blocker prevents the action.
     pub fn stops(&self, act: Act) -> bool {
         self.code.stops(act)
     }
 
-    /// False if single nodes can pass it.
+    /// Whether the blocker applies to every node of the NodePool, even to one that a user requested by name.
     pub fn closes_pool(&self) -> bool {
         !self.code.yields_to().contains(&Urgency::Requested)
     }
 
-    /// Whether nobody knows when it ends.
+    /// Whether the blocker has no known end time, and doesn't end with a rotation in flight.
     pub fn is_open_ended(&self) -> bool {
         self.until.is_none() && self.code.row().ends != Ends::Soon
     }
 
-    /// Whether it stays until somebody acts. No estimate counts on a window behind it, and none counts as missed.
+    /// Whether the blocker remains until a user acts. Estimates don't rely on windows that it blocks, and those don't
+    /// count as missed.
     pub fn is_lasting(&self) -> bool {
         self.is_open_ended() && self.code.row().ends != Ends::ByItself
     }
 
+    /// Whether the blocker remains until a user fixes something, as opposed to one that a user has chosen.
     pub fn needs_repair(&self) -> bool {
         self.is_lasting() && self.code.row().ends != Ends::ByChoice
     }
 
-    /// Whether the pool counts as failed in this pass.
+    /// Whether this blocker makes the NodePool count as failed in this pass.
     pub fn fails_pass(&self) -> bool {
         matches!(self.code.row().shown, Shown::Error | Shown::Unread)
     }
 
-    /// The NodeClaim with its bucket, if it is not eligible after all.
+    /// Returns the name of the blocked NodeClaim and the census bucket to which it moves, or `None` if it stays
+    /// eligible.
     pub fn bucket(&self) -> Option<(&str, Bucket)> {
         let bucket = match self.code.row().shown {
             Shown::Unread | Shown::Held => Bucket::Held,
@@ -95,20 +103,22 @@ impl Blocker {
 }
 
 impl Blockers {
+    /// Returns the blockers that prevent this action.
     pub fn stopping(&self, act: Act) -> impl Iterator<Item = &Blocker> {
         self.0.iter().filter(move |blocker| blocker.stops(act))
     }
 
+    /// Whether no blocker prevents this action.
     pub fn allow(&self, act: Act) -> bool {
         self.stopping(act).next().is_none()
     }
 
-    /// The closed gates: they stop every start.
+    /// Returns the gates: the blockers that prevent every start in the NodePool.
     pub fn gates(&self) -> impl Iterator<Item = &Blocker> {
         self.stopping(Act::Start).filter(|blocker| blocker.closes_pool())
     }
 
-    /// The reason why marks are taken back. One that also ends the use of marks is named first.
+    /// Returns the blocker for which waiting marks are removed, preferring one that rules out marks altogether.
     pub fn against_marks(&self) -> Option<&Blocker> {
         self.stopping(Act::KeepMark).min_by_key(|blocker| !blocker.stops(Act::GoByMarks))
     }

@@ -1,4 +1,4 @@
-//! The blockers that follow from the state of the canary.
+//! Derives blockers from the state of the canary.
 
 use super::{blocker::Blocker, table::BlockerCode};
 use crate::{
@@ -37,7 +37,8 @@ pub fn is_running(recovery: &Recovery) -> bool {
     recovery.canary.run.is_some() || recovery.settling > 0
 }
 
-/// Returns the wait of this node for another one that is the canary. `None` if it needs no canary, or a halt decides.
+/// Returns the blocker that makes this node wait for another node's canary. Returns `None` if the node needs no canary,
+/// or if the NodePool is halted.
 pub fn wait(context: &PoolContext<'_>, recovery: &Recovery, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
     let must_wait = match &recovery.canary.verdict {
         Verdict::Untested | Verdict::Retrying(_) => true,

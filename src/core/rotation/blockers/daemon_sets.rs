@@ -1,4 +1,4 @@
-//! A placeholder's node must run the DaemonSets that were Ready on the old one, before a pass drains that.
+//! Delays a drain until the DaemonSets that are Ready on the old node are also Ready on the placeholder's node.
 
 use super::{
     blocker::Blocker,
@@ -14,9 +14,10 @@ use crate::{
     view::Missing,
 };
 
-/// The passes that an attempt keeps for its drain.
+/// The number of passes that an attempt reserves at its end for starting the drain.
 const LAST_PASSES: i32 = 2;
 
+/// Returns a hold if a DaemonSet is Ready on the old node, but not on the Node `new`.
 pub fn hold(context: &PoolContext<'_>, claim: &NodeClaim, new: &str) -> Result<Option<Blocker>, Missing> {
     if context.settings().settle_timeout.is_zero() {
         return Ok(None);
@@ -26,8 +27,8 @@ pub fn hold(context: &PoolContext<'_>, claim: &NodeClaim, new: &str) -> Result<O
     Ok(new_nodes::unready(context, &nodes, new)?.map(|daemon_set| Blocker::new(BlockerCode::DaemonSetNotReady, words(daemon_set))))
 }
 
-/// The urgency to which that hold yields, in an attempt that began at `started`. A slow DaemonSet gets the time that
-/// the attempt can spare.
+/// Returns the urgency that overrides the wait for DaemonSets on the Node `new`, in an attempt that began at `started`.
+/// A slow DaemonSet first gets as much time as the attempt can spare.
 pub fn yields_to(
     context: &PoolContext<'_>,
     verdict: &Verdict,

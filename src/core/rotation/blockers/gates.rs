@@ -1,4 +1,4 @@
-//! The gates that the objects of a pool and the time show. All are collected: none hides another.
+//! Finds the gates that follow from the NodePool, its policy and the time alone.
 
 use chrono::TimeDelta;
 
@@ -21,9 +21,10 @@ use crate::{
     schedule::findings::{Code, Level},
 };
 
-/// The most NodeClaims that a gate lists.
+/// The maximum number of NodeClaims that a gate lists.
 const NAMED: usize = 5;
 
+/// Returns all such gates that currently block the NodePool, not just the first.
 pub fn closed(context: &PoolContext<'_>, policy: &Policy, state: &PoolState) -> Vec<Blocker> {
     let mut gates = Vec::new();
     if !context.tied.is_empty() {
@@ -67,7 +68,7 @@ pub fn closed(context: &PoolContext<'_>, policy: &Policy, state: &PoolState) -> 
     gates
 }
 
-/// The gates that open by themselves.
+/// Returns the gates that depend on the time: a closed window, a blackout, a freeze, a cooldown and a failure pause.
 fn timed(context: &PoolContext<'_>, policy: &Policy, recovery: &Recovery) -> Vec<Blocker> {
     let settings = &policy.settings;
     let mut gates = Vec::new();
@@ -106,8 +107,8 @@ fn timed(context: &PoolContext<'_>, policy: &Policy, recovery: &Recovery) -> Vec
     gates
 }
 
-/// The gate for a drain that has lost its anchor: the pool lost its policy, or somebody removed it. A drain can't be
-/// taken back, and nothing starts beside it. Once it is stuck, it takes only one slot.
+/// Returns the gate for a drain that has lost its anchor, because the NodePool lost its policy or a user removed the
+/// anchor. A drain can't be undone, so nothing starts next to it. Once it is stuck, it occupies only one slot.
 fn orphaned_drain(context: &PoolContext<'_>) -> Option<Blocker> {
     if !context.anchors.is_empty() && !context.has_several() {
         return None;
@@ -130,7 +131,7 @@ fn stuck_drains(context: &PoolContext<'_>) -> Option<Blocker> {
     Some(Blocker::new(BlockerCode::StuckDrains, detail))
 }
 
-/// The gate after a failure that the NodePool doesn't show yet.
+/// Returns the failure pause after an abort or a failure that is not yet recorded on the NodePool.
 fn fresh_failure(context: &PoolContext<'_>, transitions: &[Transition]) -> Option<Blocker> {
     let detail = if context.marks.claims.keys().any(|name| context.is_aborted(name)) {
         "a user aborted the rotation"
@@ -143,11 +144,13 @@ fn fresh_failure(context: &PoolContext<'_>, transitions: &[Transition]) -> Optio
     Some(Blocker { until: Some(until), ..Blocker::new(BlockerCode::FailurePause, detail) })
 }
 
-/// NodePools begin in groups of this size, and there are as many turns.
+/// The number of NodePools in each start group, and also the number of groups.
 const STAGGER: usize = 5;
 
-/// When a window opens, NodePools begin one pass apart, in groups by their names. Otherwise all would ask for instances
-/// and images in the same second. `--max-in-flight` does that by urgency, and a short window has no time for it.
+/// Returns the gate that delays this NodePool by a few passes after a window opens.
+///
+/// NodePools start in groups, in name order, so that they don't all request instances and container images in the same
+/// second. This is skipped in short windows, and with `--max-in-flight`, which already orders starts by urgency.
 fn staggered(context: &PoolContext<'_>) -> Option<Blocker> {
     let window =
         context.schedule.open_at(context.now).filter(|_| !context.schedule.always_open && context.config.max_in_flight.is_none())?;
@@ -162,7 +165,7 @@ fn staggered(context: &PoolContext<'_>) -> Option<Blocker> {
         .then(|| Blocker::until(BlockerCode::Staggered, "starts are staggered when a window opens, and other NodePools are first", until))
 }
 
-/// The limit, for people.
+/// Describes the `--max-in-flight` limit for a message.
 pub fn at_most(max: usize) -> String {
     format!("the cluster's limit on concurrent rotations is {max} (--max-in-flight)")
 }

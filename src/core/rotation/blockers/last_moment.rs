@@ -1,5 +1,5 @@
-//! The nodes that are out of time: the windows that are left just suffice for them, and for the nodes that compete with
-//! them and can go.
+//! Finds the nodes that are at their last moment: the remaining windows are only just enough to replace them and the
+//! competing nodes before they expire.
 
 use super::{
     blocker::Blocker,
@@ -14,18 +14,22 @@ use crate::{
     view::Missing,
 };
 
-/// The competing nodes whose Pods are read. The others are taken to be able to go.
+/// The maximum number of competing nodes whose Pods are read. The others are assumed to be replaceable.
 const LOOKED_AT: usize = 100;
 
+/// Whether this node is at its last moment.
 pub fn has_come(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, Missing> {
     let Some(start) = context.rules().start_before_expiry(claim) else { return Ok(false) };
     Ok(Some(start) <= of_pool(context)?.until)
 }
 
+/// Returns how many nodes would expire if the NodePool waited any longer, and the start deadline up to which nodes are
+/// at their last moment. The result is cached in the context.
 pub fn of_pool(context: &PoolContext<'_>) -> Result<Excess, Missing> {
     context.out_of_time.get_or_init(|| reckon(context)).clone()
 }
 
+/// Computes which waiting nodes don't fit in the remaining windows. Nodes that stay held anyway don't compete for time.
 fn reckon(context: &PoolContext<'_>) -> Result<Excess, Missing> {
     let Some(census) = &context.census else { return Ok(Excess::default()) };
     let rules = context.rules();
@@ -43,7 +47,7 @@ fn reckon(context: &PoolContext<'_>) -> Result<Excess, Missing> {
     Ok(excess(&queue))
 }
 
-/// Whether the node would stay although its time is over.
+/// Whether the node has a hold that even its last moment would not override.
 fn is_stuck(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, Missing> {
     let of_pods = Missing::both(pods::irreplaceable(context, claim), pods::hold(context, claim, Drainer::Pass));
     let ((irreplaceable, hold), of_services) = Missing::both(of_pods, services::holds(context, claim))?;

@@ -1,4 +1,4 @@
-//! A cluster in which Karpenter launches no node for anybody.
+//! Detects that node launches are failing across the whole cluster.
 
 use chrono::TimeDelta;
 
@@ -13,12 +13,13 @@ use crate::{
     view::View,
 };
 
-/// Fewer pools without a launch may each have a reason of their own.
+/// The number of failing NodePools that suggests a common cause.
 const POOLS: usize = 3;
-/// An older failure says nothing about now.
+/// Launch failures older than this are ignored.
 const RECENT: TimeDelta = TimeDelta::hours(6);
 
-/// The number of pools whose attempts got no node since the last one came, if they are many.
+/// Returns how many NodePools have recently failed to get a node since the cluster's last successful launch, or `None`
+/// if there are fewer than three.
 pub fn pools_without_launches(view: &View, now: Time) -> Option<usize> {
     let recent = later(now, -RECENT)..=now;
     let failures = view.pools.values().filter_map(|pool| pool.metadata.stamp(keys::NO_NODE_AT).time());
@@ -31,6 +32,7 @@ pub fn pools_without_launches(view: &View, now: Time) -> Option<usize> {
     Some(failures.filter(|at| last_launch < Some(*at)).count()).filter(|pools| *pools >= POOLS)
 }
 
+/// Returns the name of the first NodePool that has an unscheduled placeholder.
 pub fn pool_that_waits_for_a_node(view: &View) -> Option<&String> {
     let is_unbound = |claim: &str| placeholder_of(view, claim).is_some_and(|pod| node_of(pod).is_none());
     let waiting = view.pools.iter().find(|(_, pool)| Anchor::all(&pool.metadata).iter().any(|anchor| is_unbound(&anchor.claim)));

@@ -1,4 +1,5 @@
-//! Reasons why Karpenter would replace no marked node in time. The placeholder takes over in most of them.
+//! Finds the reasons why Karpenter would not replace a marked node in time. In most of these cases a placeholder is
+//! used instead.
 
 use chrono::TimeDelta;
 
@@ -14,17 +15,20 @@ use crate::{
     view::Missing,
 };
 
-/// After a mark was ignored, the placeholder takes over for this long. Karpenter may only have been down.
+/// How long placeholders are used after Karpenter has ignored a mark. Karpenter may only have been down.
 pub const BY_PLACEHOLDER: TimeDelta = TimeDelta::hours(1);
-/// Nodes that one Event names.
+/// The maximum number of nodes that one Event lists.
 const NAMED: usize = 5;
 
+/// Returns a blocker if Karpenter has ignored a mark within the last hour.
 pub fn ignored(context: &PoolContext<'_>, marks: &Marks) -> Option<Blocker> {
     let recently = later(context.now, -BY_PLACEHOLDER)..=context.horizon();
     let is_ignored = marks.ignored_at.is_some_and(|at| recently.contains(&at));
     is_ignored.then(|| Blocker::new(BlockerCode::MarksIgnored, "Karpenter is not replacing marked nodes"))
 }
 
+/// Returns a blocker if the NodePool disruption budgets forbid drift, or are exhausted by unready nodes and stuck
+/// drains.
 pub fn by_nodepool_budget(context: &PoolContext<'_>, marks: &Marks) -> Result<Option<Blocker>, Missing> {
     if nodepool_budget::of_others(context) == 0 {
         return Ok(Some(Blocker::new(BlockerCode::DriftForbidden, "the NodePool disruption budgets currently block drift")));
@@ -47,12 +51,13 @@ pub fn by_nodepool_budget(context: &PoolContext<'_>, marks: &Marks) -> Result<Op
     Ok(Some(Blocker::new(BlockerCode::BudgetUsedUp, "other nodes exhaust the NodePool disruption budgets").with_event(event)))
 }
 
+/// Returns a blocker if it is too late in the window to mark a node, or no window is open.
 pub fn window_closes(context: &PoolContext<'_>) -> Option<Blocker> {
     let is_over = last_mark(context).is_none_or(|last| last <= context.now);
     is_over.then(|| Blocker::new(BlockerCode::WindowCloses, "the maintenance window is about to close"))
 }
 
-/// The drain of a later mark would begin outside the window.
+/// Returns the latest time at which a node can be marked so that its drain still begins inside the open window.
 pub fn last_mark(context: &PoolContext<'_>) -> Option<Time> {
     let open = context.open_part()?;
     let lead = context.derivation.provisioning_estimate() + context.config.cadence;

@@ -1,4 +1,5 @@
-//! The holds of one node, for every method. A held node goes last, and only if its hold yields.
+//! Combines all checks into the holds of one node, for every method. A held node is replaced last, and only if its hold
+//! is overridden.
 
 use super::{
     blocker::Blocker,
@@ -19,30 +20,33 @@ use crate::{
     view::Missing,
 };
 
-/// The facts of so many candidates are read at once.
+/// The number of candidates whose facts are read in one round.
 pub const TOGETHER: usize = 20;
 
 const CHECKS: [Check; 4] = [Check::Rollouts, Check::Pods, Check::Workloads, Check::Services];
 
-/// A hold, and whether it yields now.
+/// A hold, and whether it is overridden now.
 struct Judged {
     hold: Blocker,
     yields: bool,
 }
 
-/// The hold against a start that speaks for the node. The caller asks whether it yields, because free nodes go first.
+/// Returns the most severe hold against starting this node's rotation. The hold may be overridden: the caller checks
+/// that, because nodes without holds are replaced first.
 pub fn hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
     Ok(gravest(context, claim, holds(context, claim, Act::Start)?))
 }
 
-/// The hold that forbids a retry or a drain now. Every deletion of an old NodeClaim asks for it.
+/// Returns the hold that forbids a retry or a drain now, ignoring those that are overridden if the drain would still
+/// finish. Every deletion of an old NodeClaim checks this.
 pub fn veto(context: &PoolContext<'_>, claim: &NodeClaim, act: Act) -> Result<Option<Blocker>, Missing> {
     let mut holds = holds(context, claim, act)?;
     holds.retain(|Judged { hold, yields }| !(*yields && drain_ends(claim, hold)));
     Ok(gravest(context, claim, holds))
 }
 
-/// Of those that don't yield now, the one that lasts and yields to least. If all yield, the first.
+/// Picks the hold to report. Holds that are not overridden come first, then lasting ones, then those with the fewest
+/// possible overrides. If all are overridden, it picks the first.
 fn gravest(context: &PoolContext<'_>, claim: &NodeClaim, holds: Vec<Judged>) -> Option<Blocker> {
     let gravest = holds.into_iter().min_by_key(|Judged { hold, yields }| match yields {
         false => (false, is_brief(context, claim, hold), hold.code.yields_to().len()),
@@ -51,13 +55,14 @@ fn gravest(context: &PoolContext<'_>, claim: &NodeClaim, holds: Vec<Judged>) -> 
     gravest.map(|judged| judged.hold)
 }
 
-/// The hold that takes a waiting mark back. The last check is named first: Karpenter knows nothing of its holds.
+/// Returns the hold for which a waiting mark must be removed. Later checks take precedence, because Karpenter doesn't
+/// know about their holds.
 pub fn against_mark(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
     let gives_way = |Judged { hold, yields }: &Judged| *yields && hold.code.then() == Some(Then::GoesLast);
     Ok(holds(context, claim, Act::KeepMark)?.into_iter().rfind(|judged| !gives_way(judged)).map(|judged| judged.hold))
 }
 
-/// Those of the drifted nodes that Karpenter must not take, each with its hold.
+/// Returns the drifted nodes that Karpenter must not replace now, each with its hold.
 pub fn against_drift<'a>(
     context: &PoolContext<'_>,
     recovery: &Recovery,
@@ -73,19 +78,22 @@ pub fn against_drift<'a>(
     Ok(drifted.iter().enumerate().filter_map(|(index, claim)| Some((*claim, first(index)?))).collect())
 }
 
+/// Returns the holds against this action, each with whether it is overridden. Holds that an override lifts entirely are
+/// left out.
 fn holds(context: &PoolContext<'_>, claim: &NodeClaim, act: Act) -> Result<Vec<Judged>, Missing> {
     let judged = all(context, claim, act)?.into_iter().map(|hold| Ok(Judged { yields: yields(context, claim, &hold)?, hold }));
     let is_lifted = |Judged { hold, yields }: &Judged| *yields && hold.code.then() == Some(Then::Lifted);
     Ok(Missing::all(judged)?.into_iter().filter(|judged| !is_lifted(judged)).collect())
 }
 
-/// The holds against this act, also those that yield.
+/// Returns all holds of the node against this action, including overridden ones.
 pub fn all(context: &PoolContext<'_>, claim: &NodeClaim, act: Act) -> Result<Vec<Blocker>, Missing> {
     let checks = CHECKS.into_iter().filter(|check| check.may_stop(act));
     let found = Missing::all(checks.map(|check| run(context, claim, check, act)))?;
     Ok(found.into_iter().flatten().filter(|hold| hold.stops(act)).collect())
 }
 
+/// Runs one check on the node, and returns the holds that it finds.
 fn run(context: &PoolContext<'_>, claim: &NodeClaim, check: Check, act: Act) -> Result<Vec<Blocker>, Missing> {
     let hold = match check {
         Check::Services => return services::holds(context, claim),
@@ -97,21 +105,25 @@ fn run(context: &PoolContext<'_>, claim: &NodeClaim, check: Check, act: Act) -> 
     hold.map(Vec::from_iter)
 }
 
+/// Whether the node is urgent enough to override this hold now.
 pub fn yields(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> Result<bool, Missing> {
     Ok(yielding::to(context, claim, hold.code)?.is_some())
 }
 
-/// Whether a drain would end even if nobody lifts the hold.
+/// Whether a drain would finish even if the hold remains. A hold that blocks eviction needs a `terminationGracePeriod`
+/// for that.
 pub fn drain_ends(claim: &NodeClaim, hold: &Blocker) -> bool {
     hold.code.then() != Some(Then::NeedsGrace) || claim.spec.grace().is_some()
 }
 
-/// Whether moved Pods hold the node for a moment. Nobody needs a warning about that.
+/// Whether the hold is expected to end soon by itself, for example when moved Pods become Ready. Such a hold needs no
+/// warning.
 pub fn is_brief(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> bool {
     hold.code.row().shown == Shown::Quiet || pods::is_by_moved_pods(context, claim, hold)
 }
 
-/// Returns the row that decides how long a start waits for this hold. A brief one has stricter rows than its own.
+/// Returns the blocker code whose overrides decide how long a start waits for this hold. For a brief hold this can be a
+/// stricter code than its own.
 pub fn row_of_wait(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> BlockerCode {
     match context.settings().by {
         _ if !is_brief(context, claim, hold) => hold.code,
@@ -121,7 +133,7 @@ pub fn row_of_wait(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker)
     }
 }
 
-/// The hold as people see it.
+/// Returns the hold as it is reported to users: a lasting one with an Event, and a brief one as the quiet `OwnDrains`.
 pub fn reported(context: &PoolContext<'_>, claim: &NodeClaim, hold: Blocker) -> Blocker {
     if is_brief(context, claim, &hold) {
         return Blocker::new(BlockerCode::OwnDrains, hold.detail);
@@ -130,6 +142,7 @@ pub fn reported(context: &PoolContext<'_>, claim: &NodeClaim, hold: Blocker) -> 
     hold.with_event(event)
 }
 
+/// Builds the `NodeHeld` Event, which says why the node is held, when it is replaced anyway, and what to do.
 fn node_held(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> Notice {
     let (name, why) = (&claim.metadata.name, &hold.detail);
     let (then, afterwards) = match (claim.spec.grace(), hold.code.then()) {
@@ -150,7 +163,7 @@ fn node_held(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> No
     context.notice(Reason::NodeHeld, message).on(name)
 }
 
-/// The last sentence of `NodeHeld`, with a space before it.
+/// Returns the remedy for a hold as a sentence with a leading space, or an empty string if there is none.
 pub fn advice(hold: &Blocker) -> String {
     let remedy = match (&hold.remedy, hold.code.row().check) {
         (Some(remedy), _) => remedy,

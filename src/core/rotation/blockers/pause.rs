@@ -1,4 +1,4 @@
-//! The gate `pauseWhile`: nothing starts while a query to Prometheus has a result, or can't be evaluated.
+//! Implements `pauseWhile`: no rotation starts while a Prometheus query returns a result or fails.
 
 use crate::{
     api::{
@@ -19,7 +19,8 @@ use crate::{
     view::Missing,
 };
 
-/// `gates` are the other closed ones.
+/// Returns the blocker if the `pauseWhile` query returns a result or fails. The query is only evaluated if something
+/// could proceed despite the other blockers, `gates`.
 pub fn observe(context: &PoolContext<'_>, gates: &Blockers, marks: &Marks) -> Result<Option<Blocker>, Missing> {
     let Some(query) = context.settings().pause_while.as_ref().filter(|_| could_start(context, gates, marks)) else { return Ok(None) };
     let result = context.view.query(query)?;
@@ -35,9 +36,10 @@ pub fn observe(context: &PoolContext<'_>, gates: &Blockers, marks: &Marks) -> Re
     Ok(Some(Blocker::new(code, detail).with_event(event.explaining(code))))
 }
 
+/// Whether a start, a retry, a drain or a replacement for drift could happen now, if `pauseWhile` allowed it.
 fn could_start(context: &PoolContext<'_>, gates: &Blockers, marks: &Marks) -> bool {
     let settings = context.settings();
-    // A node may drift at any moment, so the budget is open without a drifted one, too.
+    // A node can drift at any moment, so the NodePool disruption budget is open even if none is drifted.
     if settings.drift_in_windows && gates.allow(Act::OpenDrift) {
         return true;
     }

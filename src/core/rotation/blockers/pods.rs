@@ -1,4 +1,4 @@
-//! Holds by the Pods of a node: their protection, their PodDisruptionBudgets and their volumes.
+//! Finds the holds that a node's Pods cause: `do-not-disrupt` annotations, PDBs and local volumes.
 
 use chrono::TimeDelta;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
@@ -16,28 +16,30 @@ use crate::{
     view::{Missing, Unread},
 };
 
-/// Moved Pods may still be starting for this long after their drain.
+/// How long after a drain its moved Pods are assumed to be still starting.
 const STARTING: TimeDelta = TimeDelta::minutes(5);
 
-/// The one that drains the node.
+/// Who starts the drain of a node.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Drainer {
-    /// It knows nothing of `noderotation.io/move`.
+    /// Karpenter, for a mark or for drift. It ignores `noderotation.io/move`.
     Karpenter,
+    /// A pass, which honors `noderotation.io/move`.
     Pass,
 }
 
+/// Returns the hold of a node whose Pods can't all be evicted now, or whose Pods or PDBs can't be read.
 pub fn hold(context: &PoolContext<'_>, claim: &NodeClaim, drainer: Drainer) -> Result<Option<Blocker>, Missing> {
     judge(context, claim, drainer).or_else(|missing| unread(context, claim, missing).map(Some))
 }
 
-/// Whether only a pass can drain the node, because a Pod has waived its hold.
+/// Whether only a pass can drain the node: it is held for Karpenter, and has a Pod with `noderotation.io/move: drain`.
 pub fn needs_waiver(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, Missing> {
     let pods = context.view.or_default(context.view.pods_of_claim(claim))?;
     Ok(pods.iter().any(eviction::has_opted_in) && hold(context, claim, Drainer::Karpenter)?.is_some())
 }
 
-/// A Pod that no new node of the pool could take.
+/// Returns a blocker if one of the node's Pods could not be scheduled on any new node of the NodePool.
 pub fn irreplaceable(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
     let (name, node) = (&claim.metadata.name, claim.node().unwrap_or_default());
     let (Some(node), pods) = Missing::both(context.view.node(node), context.view.pods_on(node))? else { return Ok(None) };
@@ -52,7 +54,8 @@ pub fn irreplaceable(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Opt
     }))
 }
 
-/// The hold of a node with a fact that will not come.
+/// Converts a fact that failed to load, or exceeds a size limit, into a hold. Returns `Err` if the fact can still be
+/// read.
 pub(super) fn unread(context: &PoolContext<'_>, claim: &NodeClaim, missing: Missing) -> Result<Blocker, Missing> {
     let (need, unread) = context.view.unread(missing)?;
     let code = match unread {
@@ -62,6 +65,7 @@ pub(super) fn unread(context: &PoolContext<'_>, claim: &NodeClaim, missing: Miss
     Ok(unjudged(context, claim, code, &format!("{need}: {unread}")))
 }
 
+/// Returns the hold caused by the Pods that this drainer would have to evict, with a remedy.
 fn judge(context: &PoolContext<'_>, claim: &NodeClaim, drainer: Drainer) -> Result<Option<Blocker>, Missing> {
     let not_evicted = match drainer {
         Drainer::Karpenter => Vec::new(),
@@ -77,7 +81,7 @@ fn judge(context: &PoolContext<'_>, claim: &NodeClaim, drainer: Drainer) -> Resu
     if let Some(why) = limits::of_budgets(pods, all) {
         return over_limit(&why);
     }
-    // A placeholder is protected, too, but its rotation removes it.
+    // A placeholder also has `do-not-disrupt`, but its rotation deletes it.
     let others = volumes.into_iter().filter(|(pod, _)| !is_placeholder(pod, &context.config.placeholder.namespace));
     let evicted = others.filter(|(pod, _)| !not_evicted.iter().any(|other| std::ptr::eq(*other, *pod)));
     let mut held = eviction::holding(evicted, all, context.now);
@@ -89,13 +93,14 @@ fn judge(context: &PoolContext<'_>, claim: &NodeClaim, drainer: Drainer) -> Resu
     Ok(Some(Blocker { remedy: obstacle.or_else(|| remedy::of(context, claim, &held)), ..Blocker::new(code, eviction::describe(&held)) }))
 }
 
+/// Builds the hold and the `NodeUnjudged` Event for a node whose Pods or PDBs can't be checked.
 fn unjudged(context: &PoolContext<'_>, claim: &NodeClaim, code: BlockerCode, why: &str) -> Blocker {
     let name = &claim.metadata.name;
     let message = format!("{NODE_OF_CLAIM} {name} is skipped, because noderotation can't check whether it is safe to drain: {why}.");
     Blocker::new(code, why).with_event(context.notice(Reason::NodeUnjudged, message).on(name))
 }
 
-/// Whether only PodDisruptionBudgets hold a node, which allow a disruption as soon as their Pods are healthy again.
+/// Whether the node is held only by PDBs that will allow a disruption once their Pods are healthy again.
 pub fn is_passing(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> bool {
     let pods = context.view.pods_on(claim.node().unwrap_or_default()).unwrap_or_default();
     let can_allow = |budget: &PodDisruptionBudget| {
@@ -108,22 +113,26 @@ pub fn is_passing(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) 
         && other_holds().is_empty()
 }
 
-/// With `minAvailable`, Kubernetes expects only the Pods that exist, so one less between an evicted Pod and its successor.
-/// Such a budget has allowed a disruption until just now.
+/// Whether a `minAvailable` PDB has only just stopped allowing disruptions, so that it is probably waiting for the
+/// successor of an evicted Pod.
+///
+/// With an integer `minAvailable`, `expectedPods` counts only existing Pods, so it drops by one until the successor is
+/// created. See `getExpectedPodCount` in Kubernetes' `pkg/controller/disruption/disruption.go`.
 fn awaits_a_successor(context: &PoolContext<'_>, budget: &PodDisruptionBudget) -> bool {
     let Some((created, used_up)) = budget.metadata.creation_timestamp.as_ref().map(from_api).zip(used_up_at(budget)) else { return false };
     let counts_pods = budget.spec.as_ref().is_some_and(|spec| spec.min_available.is_some());
     counts_pods && used_up - created > STARTING && context.now - used_up < STARTING
 }
 
+/// Returns when the PDB stopped allowing disruptions, or `None` if it allows them.
 fn used_up_at(budget: &PodDisruptionBudget) -> Option<Time> {
     let mut conditions = budget.status.iter().flat_map(|status| status.conditions.iter().flatten());
     let used_up = conditions.find(|condition| condition.type_ == "DisruptionAllowed" && condition.status == "False");
     used_up.map(|condition| from_api(&condition.last_transition_time))
 }
 
-/// Whether moved Pods use up those budgets for a moment: anybody's that may still be starting, or those of our own drains,
-/// in any pool.
+/// Whether the node is held only because recently moved Pods exhaust its PDBs. That applies for five minutes after any
+/// disruption, and up to `readyTimeout` while rotations in any NodePool are moving Pods.
 pub fn is_by_moved_pods(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> bool {
     if !is_passing(context, claim, hold) {
         return false;
@@ -134,7 +143,7 @@ pub fn is_by_moved_pods(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blo
         && (longest.is_some_and(|longest| longest < STARTING) || is_ours())
 }
 
-/// Whether a node of the pool drains for a rotation, or has just done so.
+/// Whether a rotation is moving Pods in this NodePool, or has finished within the last five minutes.
 fn has_moved_pods(context: &PoolContext<'_>, pool: &NodePool) -> bool {
     let pool = &pool.metadata;
     let just_now = later(context.now, -STARTING)..=context.horizon();
@@ -145,7 +154,7 @@ fn has_moved_pods(context: &PoolContext<'_>, pool: &NodePool) -> bool {
         || stored.marks.claims.keys().any(is_going)
 }
 
-/// The budgets of the Pods on a judged node.
+/// Returns the PDBs that select the node's Pods. The Pods and PDBs must have been read already.
 fn budgets_of<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> impl Iterator<Item = &'a PodDisruptionBudget> {
     let view = context.view;
     let pods = view.pods_on(claim.node().unwrap_or_default()).unwrap_or_default();

@@ -1,9 +1,11 @@
-//! The cases in which nobody knows which policy is meant for a pool. They never open our NodePool budget, and never
-//! remove it.
+//! Detects that it is unclear which policy applies to a NodePool. noderotation then neither opens nor removes its
+//! NodePool disruption budget.
 
 use super::{blocker::Blocker, table::BlockerCode};
 use crate::rotation::context::PoolContext;
 
+/// Returns a blocker if several policies tie for the NodePool, its policy is invalid, or any policy or selector is
+/// unreadable.
 pub fn doubt(context: &PoolContext<'_>) -> Option<Blocker> {
     if !context.tied.is_empty() {
         return Some(Blocker::new(BlockerCode::Conflict, "several RotationPolicies select the NodePool with equal specificity"));

@@ -1,4 +1,4 @@
-//! Collects the blockers of a whole pool.
+//! Collects the blockers that apply to a whole NodePool.
 
 use super::{
     blocker::{Blocker, Blockers},
@@ -13,7 +13,8 @@ use crate::{
     view::Missing,
 };
 
-/// Adds its blockers to the state.
+/// Returns the state with the NodePool's blockers filled in. While any node is at its last moment, a `pauseWhile`
+/// result or a halt applies to each node individually instead of being a gate.
 pub fn collect(context: &PoolContext<'_>, state: PoolState) -> Result<PoolState, Missing> {
     let mut all = Blockers::default();
     let mut paused = None;
@@ -28,13 +29,13 @@ pub fn collect(context: &PoolContext<'_>, state: PoolState) -> Result<PoolState,
         of_each_node.0.extend(paused.take().into_iter().chain(bad_nodes.take()));
     }
     all.0.extend(paused);
-    // These two are named before all gates.
+    // Messages list these two before all other gates.
     all.0.splice(..0, not_by_karpenter(context).into_iter().chain(bad_nodes));
     all.0.extend(marks::ignored(context, &state.marks));
     all.0.extend(
         state.drift_watch.is_endless.then(|| Blocker::new(BlockerCode::EndlessDrift, "the NodePool's replacement nodes also drift")),
     );
-    // It may take a list of whole Nodes.
+    // This may require listing full Node objects, so it is only checked when it matters.
     if all.allow(Act::GoByMarks) {
         all.0.extend(marks::by_nodepool_budget(context, &state.marks)?);
     } else if waits_for_drift(context) && all.allow(Act::OpenDrift) {
@@ -43,13 +44,13 @@ pub fn collect(context: &PoolContext<'_>, state: PoolState) -> Result<PoolState,
     if all.allow(Act::GoByMarks) {
         all.0.extend(marks::window_closes(context));
     } else if surge::do_rests_close_pool(context, &state.recovery) {
-        // With marks, each drain keeps only its own slot.
+        // With marks, a drain that is recovering occupies only its own slot.
         all.0.extend(workloads::settling(&state.recovery));
     }
     Ok(PoolState { blockers: all, of_each_node, pause_event, ..state })
 }
 
-/// The first of these blockers of the pool that doesn't yield for this node.
+/// Returns the first of these NodePool blockers that is not overridden for this node.
 pub fn against<'a>(
     context: &PoolContext<'_>,
     state: &PoolState,
@@ -66,12 +67,13 @@ pub fn against<'a>(
     Ok(None)
 }
 
-/// Whether drifted nodes are left to Karpenter, and a placeholder could take over.
+/// Whether drifted nodes are waiting for Karpenter under `driftInWindows`, so that a placeholder could take over.
 fn waits_for_drift(context: &PoolContext<'_>) -> bool {
     let is_ours = context.pool.spec.replicas.is_none() && budget::has_ours(context.pool);
     context.settings().drift_in_windows && is_ours && context.drifted().any(|claim| !claim.is_leaving())
 }
 
+/// Returns the blocker that rules out marks, unless the policy has `surge.by: Karpenter`.
 fn not_by_karpenter(context: &PoolContext<'_>) -> Option<Blocker> {
     let is_off = context.settings().by != Way::Karpenter;
     is_off.then(|| Blocker::new(BlockerCode::NotByKarpenter, "the NodePool has no policy with surge.by: Karpenter"))

@@ -10,7 +10,7 @@ use crate::{
     rotation::{context::PoolContext, rollouts},
 };
 
-/// Stands in for the message of a node that is stored without one.
+/// The message for a node whose rejection was stored without one.
 const SAME_CAUSE: &str = "the API server rejects a dry run for this node, as it does for other nodes";
 
 /// Returns the stored form of a blocker of this node; `None` if it doesn't come from a rejected dry run.
@@ -36,6 +36,8 @@ pub fn stored_refusal(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Bl
     Some(refusal.with_event(event.explaining(BlockerCode::Refused)))
 }
 
+/// Returns the blocker for the rejection that an earlier pass stored for this node. Returns `None` if the node is in
+/// flight, or this decision does its own dry runs.
 fn stored(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Blocker> {
     if context.config.rehearse || context.is_in_flight(&claim.metadata.name) {
         return None;

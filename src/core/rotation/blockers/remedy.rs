@@ -1,4 +1,4 @@
-//! The advice of `NodeHeld` for a Pod that holds its node.
+//! Chooses the advice in a `NodeHeld` Event.
 
 use crate::{
     api::{karpenter::NodeClaim, keys, pod::Pod},
@@ -10,7 +10,8 @@ use crate::{
     rotation::{context::PoolContext, rollouts},
 };
 
-/// For the first Pod that doesn't end by itself, or else for the first one.
+/// Returns advice on how to release a held node. It is about the first held Pod that doesn't end by itself, or else the
+/// first held Pod.
 pub fn of(context: &PoolContext<'_>, claim: &NodeClaim, held: &[HeldPod<'_>]) -> Option<String> {
     let config = context.config;
     let HeldPod { pod, holds } = held.iter().find(|held| !held.ends_by_itself()).or(held.first())?;
@@ -43,6 +44,8 @@ pub fn of(context: &PoolContext<'_>, claim: &NodeClaim, held: &[HeldPod<'_>]) ->
     })
 }
 
+/// Whether a rollout is worth suggesting: the Pod belongs to a Deployment, has no persistent volume, and has no
+/// `noderotation.io/move` annotation yet.
 fn may_roll_out(pod: &Pod) -> bool {
     let is_of_deployment = Workload::of(pod).is_some_and(|workload| workload.kind() == "Deployment");
     is_of_deployment && !has_volume(pod) && pod.metadata.annotation(keys::MOVE).is_none()

@@ -1,4 +1,4 @@
-//! Reasons why no new node could take the place of this one.
+//! Finds the reasons why no replacement node can be launched for a node.
 
 use super::{blocker::Blocker, pods::irreplaceable, table::BlockerCode};
 use crate::{
@@ -11,7 +11,7 @@ use crate::{
     view::Missing,
 };
 
-/// The placeholder for a start or a retry, or the reason why it would bring no node.
+/// Returns the placeholder for a start or a retry, or the blocker that explains why it would not get a node.
 pub fn surge(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Result<Surge, Blocker>, Missing> {
     if let Some(blocker) = irreplaceable(context, claim)? {
         return Ok(Err(blocker));
@@ -33,7 +33,7 @@ pub fn surge(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Result<Surg
     })
 }
 
-/// Karpenter brings a replacement of its own.
+/// Returns the blocker for a node that Karpenter is already replacing.
 pub fn disrupting(claim: &NodeClaim) -> Blocker {
     Blocker::new(BlockerCode::Disrupting, format!("Karpenter is replacing NodeClaim {}", claim.metadata.name))
 }

@@ -1,5 +1,7 @@
-//! No drain takes a service's last Pods, whatever has harmed it. A node waits if its drain would take a Ready Pod of a
-//! workload that misses another one elsewhere, and at most half of the wanted Pods would be left.
+//! Holds nodes whose drain would leave a workload with too few Ready Pods.
+//!
+//! A node is held if it runs a Ready Pod of a workload that is already missing a Pod elsewhere, for whatever reason,
+//! and at most half of the desired Pods would remain.
 
 use super::{blocker::Blocker, pods::unread, table::BlockerCode};
 use crate::{
@@ -15,42 +17,48 @@ use crate::{
     view::{Missing, Need},
 };
 
-/// With so many Ready Pods on other nodes, a workload doesn't miss those of one node.
+/// A workload with this many Ready Pods on other nodes is assumed to tolerate the drain of one node.
 const MANY: usize = 10;
 
-/// The reason why a wanted Pod is missing. The gravest is last.
+/// The reason why a desired Pod is missing, from least to most severe.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Cause {
-    /// It is younger than `settleTimeout`, or somebody else moves it.
+    /// The Pod is younger than `settleTimeout`, or something other than a rotation is moving it.
     Passing,
+    /// A rotation is moving the Pod.
     OwnDrain,
+    /// The Pod is not expected to recover soon.
     Lasting,
 }
 
-/// Missing Pods of one cause.
+/// A number of missing Pods with the same cause.
 struct Gap<'a> {
     cause: Cause,
     pods: usize,
     example: Example<'a>,
 }
 
+/// One missing Pod, to be mentioned in the message.
 enum Example<'a> {
     Unready(&'a Unready),
-    /// A Ready Pod, and its node.
+    /// A Ready Pod, and its node, which is being replaced or deleted.
     Going(&'a str, &'a str),
+    /// A Ready Pod, and its node, which no longer exists.
     Orphan(&'a str, &'a str),
     Uncreated,
 }
 
-/// A workload, as one node sees it.
+/// What the drain of one node would do to a workload.
 struct Sight<'a> {
-    /// Its Ready Pods on this node.
+    /// The number of Ready Pods on this node.
     here: usize,
-    /// Those on other nodes that stay.
+    /// The number of Ready Pods on other nodes that are not being replaced.
     left: usize,
     gaps: Vec<Gap<'a>>,
 }
 
+/// Returns the holds of a node whose drain would leave a workload with too few Ready Pods, or whose workloads can't be
+/// checked.
 pub fn holds(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Vec<Blocker>, Missing> {
     let services = match services(context, claim) {
         Ok(services) => services,
@@ -60,7 +68,8 @@ pub fn holds(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Vec<Blocker
     Ok(of_known.chain(workloads(context, claim)?.find_map(|workload| unknown(context, claim, workload))).collect())
 }
 
-/// The hold by a workload whose Pods are over a limit.
+/// Returns a hold if the workload has too many Pods to read, and too few of those that were read are Ready on other
+/// nodes.
 fn unknown(context: &PoolContext<'_>, claim: &NodeClaim, workload: &Workload) -> Option<Blocker> {
     let (facts, own) = (&context.view.facts, claim.node()?);
     let why = facts.failed.get(&Need::PodsOf(workload.clone()))?;
@@ -71,7 +80,8 @@ fn unknown(context: &PoolContext<'_>, claim: &NodeClaim, workload: &Workload) ->
     (left < MANY).then(|| Blocker { remedy: Some(remedy), ..Blocker::new(BlockerCode::WorkloadUnknown, detail) })
 }
 
-/// The Pods that this node takes from each workload, and how many may go with nodes that start in the same pass.
+/// Returns, for each workload, how many Ready Pods this node's drain evicts, and how many can be evicted in total by
+/// the nodes that start in the same pass.
 pub fn shares(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Shares, Missing> {
     let mut shares = Shares::default();
     for (workload, service) in context.view.or_default(services(context, claim))? {
@@ -84,7 +94,7 @@ pub fn shares(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Shares, Mi
     Ok(shares)
 }
 
-/// A workload whose other Ready Pods all stand on the node that is to take those of this one.
+/// Returns a blocker if moving this node's Pods to `host` would co-locate all Ready Pods of a workload there.
 pub fn gathering(context: &PoolContext<'_>, claim: &NodeClaim, host: &str) -> Result<Option<Blocker>, Missing> {
     let is_gathered = |(workload, service): &(&Workload, Service<'_>)| {
         let on_host = service.serving.iter().find(|(node, _)| *node == host);
@@ -94,19 +104,22 @@ pub fn gathering(context: &PoolContext<'_>, claim: &NodeClaim, host: &str) -> Re
     Ok(gathered.map(|(workload, _)| Blocker::new(BlockerCode::Gathering, format!("Node {host} would have all Ready Pods of {workload}"))))
 }
 
-/// The workloads with a Ready Pod on the node.
+/// Returns the workloads with a Ready Pod on the node. There are none with `settleTimeout: 0s`, which disables this
+/// check.
 fn workloads<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<impl Iterator<Item = &'a Workload> + use<'a>, Missing> {
     let is_off = context.settings().settle_timeout.is_zero();
     let pods = if is_off { Default::default() } else { context.view.or_default(context.view.pods_of_claim(claim))? };
     Ok(pods.ready_workloads().iter())
 }
 
-/// Those of them that are within the limits.
+/// Returns the status of each workload with a Ready Pod on the node, except for those that exceed a size limit.
 fn services<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Vec<(&'a Workload, Service<'a>)>, Missing> {
     let found = workloads(context, claim)?.map(|workload| Ok(Service::of(context, workload)?.map(|service| (workload, service))));
     Ok(Missing::all(found)?.into_iter().flatten().collect())
 }
 
+/// Returns the holds that one workload puts on this node: at most one for a lasting cause, and one for a temporary
+/// cause.
 fn judge(context: &PoolContext<'_>, claim: &NodeClaim, workload: &Workload, service: &Service<'_>) -> Vec<Blocker> {
     let Sight { here, left, gaps } = sight(context, claim, workload, service);
     let is_too_few = |left: usize| left + here < service.wanted && left < majority_of(service.wanted);
@@ -130,6 +143,7 @@ fn judge(context: &PoolContext<'_>, claim: &NodeClaim, workload: &Workload, serv
     lasting.into_iter().chain(brief).map(blocker).collect()
 }
 
+/// Counts a workload's Ready Pods on this node and on others, and classifies its missing Pods by cause.
 fn sight<'a>(context: &PoolContext<'_>, claim: &NodeClaim, workload: &Workload, service: &Service<'a>) -> Sight<'a> {
     let own = claim.node().unwrap_or_default();
     let mut sight = Sight { here: 0, left: 0, gaps: Vec::new() };
@@ -166,12 +180,13 @@ fn sight<'a>(context: &PoolContext<'_>, claim: &NodeClaim, workload: &Workload, 
     sight
 }
 
-/// Whether one of our rotations moves the Pods of this node, before those of the node `own`.
+/// Whether a rotation moves the Pods of `node` before those of the node `own`.
 pub fn is_being_rotated(context: &PoolContext<'_>, node: &str, own: &str) -> bool {
     going(context, node, own) == Some(Cause::OwnDrain)
 }
 
-/// Why the Pods of a node are missing, as the node `own` sees it. Of two that are only planned, the earlier one goes.
+/// Returns why the Pods on `node` count as missing for a drain of `own`, or `None` if they stay. If both nodes are only
+/// planned for replacement, the earlier one ignores the later one.
 fn going(context: &PoolContext<'_>, node: &str, own: &str) -> Option<Cause> {
     let flight = |node: &str| context.records.nodes.get(node).copied().flatten();
     let Flight { stage, by } = flight(node)?;

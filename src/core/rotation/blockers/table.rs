@@ -1,123 +1,145 @@
-//! The table of all blockers. Rules, `status`, gauges and the runbook read it.
+//! Defines every kind of blocker in one table. The rules, `status`, the metrics and the runbook all read it.
 
-/// Something that a blocker can stop.
+/// An action that a blocker can prevent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Act {
+    /// Starting a rotation.
     Start,
-    /// Another attempt of an anchored rotation.
+    /// Making another attempt at a rotation by placeholder.
     Retry,
-    /// A mark waits for Karpenter, and new ones may follow.
+    /// Keeping the marks that wait for Karpenter, and adding new ones.
     KeepMark,
-    /// The due nodes have our taint, and don't go by placeholder.
+    /// Replacing due nodes with marks instead of placeholders. Due nodes are tainted meanwhile.
     GoByMarks,
-    /// Our NodePool budget lets Karpenter replace drifted nodes. Drift has no deadline, so no hold yields for it.
+    /// Opening noderotation's NodePool disruption budget, so that Karpenter replaces drifted nodes. Drift has no
+    /// deadline, so no hold is overridden for it.
     OpenDrift,
-    /// The deletion of the old NodeClaim by a pass.
+    /// Deleting the old NodeClaim in a pass.
     Drain,
-    /// Karpenter launches a node for any reason.
+    /// Any node launch by Karpenter.
     Launch,
-    /// A rotation by placeholder that isn't draining stays in flight. If this is stopped, it is rolled back at once.
+    /// Keeping a rotation by placeholder that isn't draining yet. If this is prevented, the rotation is rolled back at
+    /// once.
     KeepRotation,
 }
 
 /// A reason why a node can't wait.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Urgency {
-    /// An operator has asked for it by name.
+    /// A user has requested the node by name.
     Requested,
     /// No later window is in time for its deadline.
     LastChance,
-    /// The open time that is left is just enough for it, and for the nodes that compete with it and can go.
+    /// The node is at its last moment: the remaining window time is only just enough for it and the competing nodes.
     Backlog,
-    /// If the attempt in flight fails, no other one is in time.
+    /// If the current attempt fails, no retry is in time.
     LastAttempt,
     /// It has no deadline, and has been due for two windows.
     TwoWindows,
-    /// It has only unready Pods of the workloads that have not recovered. Its replacement can't harm them, and may heal them.
+    /// It has only unready Pods of the workloads that have not recovered. Replacing it can't harm them, and may fix
+    /// them.
     OnlyUnreadyPods,
 }
 
+/// Whether a blocker can be overridden.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Yields {
     Never,
+    /// Any of these urgencies overrides it, with this effect.
     To(&'static [Urgency], Then),
 }
 
-/// The consequence when a blocker yields.
+/// What happens to a node when its blocker is overridden.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Then {
-    /// The node counts as free.
+    /// The node is treated as not blocked.
     Lifted,
-    /// It goes after all free nodes, by either way.
+    /// The node is replaced after all unblocked nodes, with a placeholder or a mark.
     GoesLast,
-    /// It goes last and by placeholder, because Karpenter would drain it without a replacement. Its Pods end by themselves.
+    /// The node is replaced last, and with a placeholder, because Karpenter would drain it without a replacement. The
+    /// drain waits for its Pods, which end by themselves.
     AwaitsPods,
-    /// The same, but only a grace period ends its drain. Without one it is cordoned.
+    /// Like `AwaitsPods`, but only a `terminationGracePeriod` ends the drain. Without one, the node is only cordoned.
     NeedsGrace,
 }
 
+/// How a blocker ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Ends {
-    /// At its time. Every window has it.
+    /// At a known time, as part of every window.
     Routinely,
-    /// At its time. If it has none, it needs repair.
+    /// At a known time. If the blocker has none, it needs a fix.
     AtItsTime,
-    /// With a rotation in flight.
+    /// When a rotation in flight makes progress.
     Soon,
-    /// At an unknown time, perhaps without anybody's help.
+    /// At an unknown time, possibly without intervention.
     ByItself,
-    /// Somebody wants it.
+    /// When a user reverts a deliberate setting.
     ByChoice,
+    /// When a user fixes the cause.
     ByRepair,
 }
 
-/// The form in which people see a blocker. If all candidates of a pool have one, the first form speaks for the pool.
+/// How a blocker is reported. If all candidates of a NodePool are blocked, the earliest variant is reported for the
+/// NodePool.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Shown {
     /// The pass fails.
     Error,
     /// The pass fails, and the node counts as held.
     Unread,
-    /// Its name is the gate's code.
+    /// As a gate, with the blocker's name as its code.
     Gate,
+    /// The node counts as held.
     Held,
-    /// The pool waits for Karpenter.
+    /// The NodePool is waiting for Karpenter.
     Karpenter,
-    /// By an Event of its own at most.
+    /// At most by an Event of its own.
     Quiet,
 }
 
-/// The look at one node that finds a hold. Starts, marks, drift and drains run each check whose holds stop them.
+/// A check of one node that can find holds. Starts, marks, drift and drains each run the checks whose holds can stop
+/// them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Check {
+    /// Rollouts that have failed, are in progress, or would be rejected.
     Rollouts,
+    /// Pods that can't be evicted.
     Pods,
+    /// Moved workloads that have not recovered, or aren't available yet.
     Workloads,
+    /// Workloads that the drain would leave with too few Ready Pods.
     Services,
 }
 
+/// The properties of one kind of blocker.
 #[derive(Debug, Clone, Copy)]
 pub struct Row {
+    /// The identifier in JSON output and stored state. It must not change, even where it reads like a sentence.
     pub name: &'static str,
     pub shown: Shown,
+    /// The actions that the blocker prevents.
     pub stops: &'static [Act],
+    /// What overrides the blocker.
     pub yields: Yields,
     pub ends: Ends,
-    /// `None` unless it is a hold.
+    /// The check that finds the blocker, or `None` if it isn't a hold.
     pub check: Option<Check>,
-    /// For the runbook.
+    /// The advice in the runbook. `tests/docs.rs` selects the rows to show by how this text begins.
     pub remedy: &'static str,
 }
 
 macro_rules! blockers {
     ($($code:ident, $name:literal, $shown:ident, [$($act:ident),*], $yields:expr, $ends:ident, $check:expr, $remedy:expr;)*) => {
-        /// If the candidates of a pool meet different gates, the first of this list speaks for the pool.
+        /// The kind of a blocker. If different gates block the candidates of a NodePool, the earliest variant is
+        /// reported.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
         pub enum BlockerCode { $(#[doc = $name] $code,)* }
 
         impl BlockerCode {
             pub const ALL: &[Self] = &[$(Self::$code),*];
 
+            /// Returns the properties of this kind of blocker.
             pub fn row(self) -> &'static Row {
                 use {Check::*, Then::*, Urgency::*, Yields::*};
                 match self {
@@ -149,7 +171,7 @@ const READ_LOG: &str = "Fix the object that the pass reports in its log";
 const RAISE_BUDGET: &str = "Fix the nodes that are not Ready, or raise `spec.disruption.budgets`";
 const NOTHING: &str = "Nothing";
 
-// Code, name, shown as, stops, yields, ends, check, remedy.
+// Columns: code, name, how it is reported, what it stops, what overrides it, how it ends, check, remedy.
 blockers! {
     Conflict, "conflict", Gate, [Start, Retry, KeepMark, GoByMarks, OpenDrift, Drain, KeepRotation], Never, ByRepair, None,
         CORRECT_POLICY;
@@ -205,7 +227,8 @@ blockers! {
         To(&[Requested, Backlog], GoesLast), ByItself, Some(Services), "Contact the owner of the Pod in the `NodeHeld` Event";
     WorkloadUnknown, "A workload has too many Pods to be read, and few are known to be Ready elsewhere", Held, [Start, Retry, KeepMark, Drain],
         To(&[Requested, Backlog, TwoWindows], GoesLast), ByRepair, Some(Services), READ_EVENT;
-    // An expiry is only what happens without us.
+    // No deadline overrides this. The drain would cause an outage, and the expiration would also happen without
+    // noderotation.
     LastPods, "The last Ready Pods of a workload that was whole before our drain", Held, [Start, Retry, KeepMark, Drain],
         To(&[Requested], GoesLast), ByItself, Some(Services), SEE_NOT_BACK;
     CanaryPending, "Another node is the canary, and has not passed yet", Quiet, [Start, OpenDrift, Drain],
@@ -214,7 +237,7 @@ blockers! {
         To(&[Requested, Backlog, LastAttempt], Lifted), ByItself, None, READ_EVENT;
     Gathering, "The placeholder's node would have all Ready Pods of a workload", Quiet, [Drain],
         To(&[Backlog, LastAttempt], Lifted), Soon, None, NOTHING;
-    // Not to a request: the eviction would end a Pod whose successor is known to fail.
+    // A request doesn't override this: the eviction would remove a Pod whose successor is known to fail.
     NoRollout, "A rollout has failed in this window, is under way, or would be refused", Held, [Start, Retry, Drain],
         To(&[Backlog, LastAttempt], Lifted), ByRepair, Some(Rollouts), "[Fix the Deployment](workloads.md#move-by-a-rollout)";
     OwnerDeploys, "A Deployment that would move by a rollout is being deployed", Quiet, [Start, Retry, Drain],
@@ -245,10 +268,12 @@ blockers! {
 }
 
 impl BlockerCode {
+    /// Whether this kind of blocker prevents the action.
     pub fn stops(self, act: Act) -> bool {
         self.row().stops.contains(&act)
     }
 
+    /// Returns the urgencies that override this kind of blocker.
     pub fn yields_to(self) -> &'static [Urgency] {
         match self.row().yields {
             Yields::Never => &[],
@@ -256,12 +281,13 @@ impl BlockerCode {
         }
     }
 
-    /// Whether it is there against an outage, and so yields later than to a last chance.
+    /// Whether this blocker is a safeguard against outages: it can be overridden, but not merely by a node's last
+    /// chance.
     pub fn is_safeguard(self) -> bool {
         self.then().is_some() && !self.yields_to().contains(&Urgency::LastChance)
     }
 
-    /// `None` if it never yields.
+    /// Returns what happens when this blocker is overridden, or `None` if it never is.
     pub fn then(self) -> Option<Then> {
         match self.row().yields {
             Yields::Never => None,
@@ -271,7 +297,7 @@ impl BlockerCode {
 }
 
 impl Check {
-    /// Whether one of the holds that it finds stops this.
+    /// Whether this check can find a hold that prevents the action.
     pub fn may_stop(self, act: Act) -> bool {
         BlockerCode::ALL.iter().any(|code| code.row().check == Some(self) && code.stops(act))
     }

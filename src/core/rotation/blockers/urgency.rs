@@ -1,4 +1,4 @@
-//! The times from which a node can't wait. `last_moment` has the one that depends on other nodes.
+//! Computes when a node can no longer wait, from its own deadline. `last_moment` also considers competing nodes.
 
 use chrono::TimeDelta;
 
@@ -11,6 +11,7 @@ use crate::{
     rotation::context::PoolContext,
 };
 
+/// Whether a retry would be too late for the node's expiration, if the current attempt timed out.
 pub fn is_last_attempt(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
     let Some(latest) = context.rules().start_before_expiry(claim) else { return false };
     let started = claim.metadata.stamp(keys::STARTED_AT).time().unwrap_or(context.now);
@@ -19,7 +20,8 @@ pub fn is_last_attempt(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
     context.schedule.open_from(retry).next().is_none_or(|open| open.start > latest)
 }
 
-/// A window that never closes counts by days. The schedule knows only the windows of the last week.
+/// Whether a node that never expires has been due for two whole windows, or for twice the schedule's period. The period
+/// covers windows that never close (one day), and those that are older than the schedule's week of history.
 pub fn has_waited_two_windows(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
     let Some(candidate) = context.rules().upcoming(&[claim]).pop().filter(|_| claim.deadline().is_none()) else { return false };
     let second = context.schedule.open_from(candidate.triggered_at).nth(1);
@@ -27,12 +29,13 @@ pub fn has_waited_two_windows(context: &PoolContext<'_>, claim: &NodeClaim) -> b
     second.is_some_and(|second| second.end <= context.now) || context.now - candidate.triggered_at >= period * 2
 }
 
+/// Whether the last window in which this node can be replaced before its deadline has opened.
 pub fn is_last_chance(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
     last_chance(context, claim).is_some_and(|last| last <= context.now)
 }
 
-/// The beginning of the last window in which a rotation can end before the claim's deadline; `None` if it has no
-/// deadline.
+/// Returns the start of the last window in which a rotation can finish before the NodeClaim's deadline, or now if no
+/// later window is in time. Returns `None` if there is no deadline.
 pub fn last_chance(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Time> {
     let latest = context.rules().latest_start(claim)?;
     if context.schedule.always_open {

@@ -1,4 +1,4 @@
-//! Volumes that exist on one node only. Their Pods find no other node.
+//! Detects local PersistentVolumes, whose Pods can't be scheduled on any other node.
 
 use chrono::TimeDelta;
 
@@ -17,10 +17,10 @@ use crate::{
     view::{Missing, NO_NODE, Volume},
 };
 
-/// Karpenter brings a node for a Pod in less time.
+/// How long a Pod must be unscheduled before it is reported. Karpenter normally launches a node sooner.
 const STRANDED_AFTER: TimeDelta = TimeDelta::minutes(5);
 
-/// The volume that binds a Pod to its node, with the remedy.
+/// Describes the local volume that binds this Pod to its node, including the remedy. Returns `None` if there is none.
 pub fn local(context: &PoolContext<'_>, pod: &Pod) -> Result<Option<String>, Missing> {
     if !has_volume(pod) || is_daemonset(pod) {
         return Ok(None);
@@ -34,8 +34,11 @@ pub fn local(context: &PoolContext<'_>, pod: &Pod) -> Result<Option<String>, Mis
     }))
 }
 
-/// Without the right to read volumes, only the result shows a local one: a Pod of the last drain has no node. The next
-/// drain might take the next replica, so nothing starts.
+/// Returns the gate for a Pod with a volume that has been unscheduled since the last drain, if passes lack permission
+/// to read volumes.
+///
+/// Without that permission, such a Pod is the only sign of a local volume. The next drain could lose the next replica's
+/// volume, so nothing starts.
 pub fn stranded(context: &PoolContext<'_>) -> Result<Option<Blocker>, Missing> {
     let Some(ended) = context.pool.metadata.stamp(keys::LAST_ROTATION_AT).time() else { return Ok(None) };
     let drain = later(ended, -context.derivation.drain_bound)..=later(ended, STRANDED_AFTER);

@@ -1,5 +1,5 @@
-//! `noderotation.io/move: drain`: the owner of a Pod lets a rotation drain its node, although the Pod is protected or its
-//! budget allows nothing.
+//! Applies `noderotation.io/move: drain`, with which a Pod's owner lets a rotation drain its node despite
+//! `do-not-disrupt` or a PDB that never allows a disruption.
 
 use crate::{
     api::{karpenter::NodeClaim, keys, pod::Pod, state::State},
@@ -9,14 +9,16 @@ use crate::{
     view::{Answer, Missing},
 };
 
+/// Whether a Pod's opt-in removes one of its holds.
 enum Waiver {
     None,
     Given,
-    /// The Pod has opted in, and this stands in the way.
+    /// The Pod has opted in, but the hold remains for this reason.
     InVain(String),
 }
 
-/// Removes the holds that are waived. Returns the reason why a hold stays although its Pod has opted in.
+/// Removes the holds of Pods that have opted in from `held`. Returns the first reason why a hold remains despite an
+/// opt-in.
 pub fn apply(context: &PoolContext<'_>, held: &mut Vec<HeldPod<'_>>) -> Result<Option<String>, Missing> {
     let waivers = held.iter().map(|one| Missing::all(one.holds.iter().map(|hold| waiver(context, held, one.pod, hold.cause))));
     let mut waivers = Missing::all(waivers)?.into_iter().flatten();
@@ -35,6 +37,7 @@ pub fn apply(context: &PoolContext<'_>, held: &mut Vec<HeldPod<'_>>) -> Result<O
     Ok(obstacle)
 }
 
+/// Decides whether this Pod's opt-in waives its hold with this cause.
 fn waiver(context: &PoolContext<'_>, held: &[HeldPod<'_>], pod: &Pod, cause: Cause) -> Result<Waiver, Missing> {
     let obstacle = match cause {
         Cause::Protected | Cause::ProtectedForAWhile if has_opted_in(pod) => lack_of_right(context, held, pod)?,
@@ -44,7 +47,8 @@ fn waiver(context: &PoolContext<'_>, held: &[HeldPod<'_>], pod: &Pod, cause: Cau
     Ok(obstacle.map_or(Waiver::Given, Waiver::InVain))
 }
 
-/// A drain can't be taken back, so the write is tried before it. One Pod stands for the others of its namespace.
+/// Returns why a pass can't remove the Pod's `do-not-disrupt` annotation, or `None` if it can. A drain can't be undone,
+/// so the write is tested first, with one dry run for each namespace.
 fn lack_of_right(context: &PoolContext<'_>, held: &[HeldPod<'_>], pod: &Pod) -> Result<Option<String>, Missing> {
     if !context.config.drains {
         let why = "The Pod has opted in, but noderotation isn't allowed to remove its protection: add the `drains` component (--drains)";
@@ -65,7 +69,8 @@ fn lack_of_right(context: &PoolContext<'_>, held: &[HeldPod<'_>], pod: &Pod) -> 
     })
 }
 
-/// Nobody may answer the eviction. Then one node hangs, and not all.
+/// Returns a message if any rotation's drain is overdue and still has a Pod that opted in. Possibly no Kubernetes
+/// operator reacts to the eviction, and then only one node should get stuck.
 fn hanging_drain(context: &PoolContext<'_>) -> Result<Option<String>, Missing> {
     let is_late =
         |claim: &&NodeClaim| claim.metadata.deletion_timestamp.is_some_and(|at| context.now - at > context.derivation.drain_estimate);

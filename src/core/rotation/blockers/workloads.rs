@@ -1,4 +1,4 @@
-//! Blockers by moved workloads that aren't back. `recovery` follows them.
+//! Turns moved workloads that have not recovered into holds and gates. `recovery` tracks those workloads.
 
 use std::collections::BTreeMap;
 
@@ -22,7 +22,7 @@ pub fn holds(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Vec<Blocker
     Ok(absence.as_ref().map(of_absence).into_iter().chain(unavailable.into_iter().flatten().take(1)).collect())
 }
 
-/// The same for each of many nodes, without a list of Pods for each.
+/// Returns the first such hold for each of these nodes, in the same order, without listing the Pods of each node.
 pub fn holds_of_all(context: &PoolContext<'_>, recovery: &Recovery, claims: &[&NodeClaim]) -> Result<Vec<Option<Blocker>>, Missing> {
     if context.settings().settle_timeout.is_zero() {
         return Ok(vec![None; claims.len()]);
@@ -37,12 +37,14 @@ pub fn holds_of_all(context: &PoolContext<'_>, recovery: &Recovery, claims: &[&N
     Ok(claims.iter().map(hold).collect())
 }
 
+/// Converts a workload that has not recovered into a hold for the nodes that run its Ready Pods.
 fn of_absence(absence: &Absence) -> Blocker {
     let code = if absence.is_overdue() { BlockerCode::WorkloadNotBack } else { BlockerCode::WorkloadLate };
     Blocker::new(code, &absence.message)
 }
 
-/// The gate of a pool by placeholder that has no other slot.
+/// Returns the gate that delays the next rotation until the last drain's workloads recover, for at most
+/// `settleTimeout`.
 pub fn settling(recovery: &Recovery) -> Option<Blocker> {
     let until = recovery.settles_at?;
     let absent = recovery.absent.iter().find(|absence| !absence.is_overdue())?;

@@ -1,4 +1,4 @@
-//! The only place that says whether a blocker yields for a node now, and the Event about a safeguard that does.
+//! Decides whether a node is urgent enough to override a blocker, and builds the Event that reports the override.
 
 use super::{
     blocker::Blocker,
@@ -12,7 +12,7 @@ use crate::{
     view::Missing,
 };
 
-/// The first urgency of this node to which the blocker yields.
+/// Returns the urgency that overrides this blocker for this node, or `None` if the blocker still applies.
 pub fn to(context: &PoolContext<'_>, claim: &NodeClaim, code: BlockerCode) -> Result<Option<Urgency>, Missing> {
     for &urgency in code.yields_to() {
         if has(context, claim, urgency)? {
@@ -22,6 +22,7 @@ pub fn to(context: &PoolContext<'_>, claim: &NodeClaim, code: BlockerCode) -> Re
     Ok(None)
 }
 
+/// Whether this urgency applies to the node now.
 pub fn has(context: &PoolContext<'_>, claim: &NodeClaim, urgency: Urgency) -> Result<bool, Missing> {
     Ok(match urgency {
         Urgency::Requested => context.rules().is_asked_for(claim),
@@ -35,20 +36,22 @@ pub fn has(context: &PoolContext<'_>, claim: &NodeClaim, urgency: Urgency) -> Re
     })
 }
 
-/// Whether some node of the pool may pass a safeguard for lack of time.
+/// Whether any node of the NodePool is at its last moment, and can therefore override safeguards.
 pub fn is_any_out_of_time(context: &PoolContext<'_>) -> Result<bool, Missing> {
     Ok(!is_in_window_for_once(context) && last_moment::of_pool(context)?.nodes > 0)
 }
 
-/// Nothing yields to a deadline then: the operator has asked for time, and not for force.
+/// Whether only a one-off window is open. Deadlines override nothing then: the user asked for more time, not for force.
 fn is_in_window_for_once(context: &PoolContext<'_>) -> bool {
     context.window().is_some() && context.schedule.open_at(context.now).is_none()
 }
 
+/// Whether the node's rotation started inside one of the policy's windows.
 fn has_begun_before(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
     claim.metadata.stamp(keys::STARTED_AT).time().is_some_and(|started| context.schedule.open_at(started).is_some())
 }
 
+/// Builds the Event that reports that this urgency overrides a safeguard for the node.
 pub fn event(context: &PoolContext<'_>, claim: &NodeClaim, safeguard: &Blocker, urgency: Urgency) -> Notice {
     let why = match urgency {
         Urgency::Requested => "a user requested it",
@@ -60,6 +63,7 @@ pub fn event(context: &PoolContext<'_>, claim: &NodeClaim, safeguard: &Blocker, 
     event_because(context, claim, safeguard, why)
 }
 
+/// Builds the Event that reports an overridden safeguard, with `why` as the explanation.
 pub fn event_because(context: &PoolContext<'_>, claim: &NodeClaim, safeguard: &Blocker, why: &str) -> Notice {
     let Blocker { code, detail, .. } = safeguard;
     let is_pause = matches!(code, BlockerCode::Paused | BlockerCode::QueryFailed);
@@ -69,7 +73,7 @@ pub fn event_because(context: &PoolContext<'_>, claim: &NodeClaim, safeguard: &B
     context.notice(reason, message).on(format!("{name}: {code}"))
 }
 
-/// The node and the safeguard of such an Event; `None` for any other.
+/// Extracts the NodeClaim and the safeguard from an Event about an override. Returns `None` for other Events.
 pub fn told_by(event: &Notice) -> Option<Yield> {
     let is_of_a_yield = event.is(Reason::PauseOverridden) || event.is(Reason::SafeguardYielded);
     let (claim, safeguard) = event.subject.split_once(": ").filter(|_| is_of_a_yield)?;

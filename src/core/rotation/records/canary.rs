@@ -1,5 +1,5 @@
-//! The canary of a NodePool: one node is replaced alone, to show that the node image (AMI) works. This module has the
-//! stored state and all its transitions. `recovery::canary` finds the events in the cluster.
+//! Defines the stored state of a NodePool's canary, and all its transitions. The canary is one node that is replaced
+//! alone, to show that the node image (AMI) works. `recovery::canary` finds the events in the cluster.
 //!
 //! ```text
 //!              a canary passes              a DaemonSet fails, or
@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::api::{line, time::Time};
 
+/// The stored state of a NodePool's canary.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Canary {
@@ -25,13 +26,14 @@ pub struct Canary {
     pub run: Option<Run>,
 }
 
+/// What is known about the health of a NodePool's new nodes.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Verdict {
     /// One node at a time is replaced, as the canary.
     #[default]
     Untested,
-    /// All slots are open for the nodes that the pass covers.
+    /// All slots are open for the nodes within the scope of the passed canary.
     Passed(Pass),
     /// Only nodes that can't wait are replaced.
     Halted(Halt),
@@ -39,7 +41,7 @@ pub enum Verdict {
     Retrying(Halt),
 }
 
-/// What a node needs from its replacement, and so what it can show as a canary.
+/// What must run on a node's replacement, and therefore what the node can test as a canary.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Scope {
@@ -58,6 +60,7 @@ pub struct NewNodes {
     pub daemon_sets: BTreeSet<String>,
 }
 
+/// A canary in progress.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Run {
     /// The NodeClaim that is being replaced.
@@ -67,6 +70,7 @@ pub struct Run {
     pub nodes: NewNodes,
 }
 
+/// A canary that has passed. This is unrelated to a pass of the CronJob.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Pass {
     pub at: Time,
@@ -74,14 +78,17 @@ pub struct Pass {
     pub nodes: NewNodes,
 }
 
+/// The failure that halted a NodePool.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Halt {
     pub at: Time,
+    /// The explanation for users.
     #[serde(deserialize_with = "line::read")]
     pub why: String,
     pub cause: Cause,
 }
 
+/// What failed on the new nodes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Cause {
@@ -91,11 +98,12 @@ pub enum Cause {
     DaemonSet(NewNodes),
 }
 
+/// An observation that can change the state of the canary.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Event {
     /// The replacement of a node begins.
     Started(Run),
-    /// The canary's workloads have recovered, and this much is healthy on a new node.
+    /// The canary's workloads have recovered, and everything in this scope is healthy on a new node.
     Passed { at: Time, scope: Scope },
     /// The canary was drained, and has not shown that new nodes work.
     Inconclusive { at: Time },
@@ -105,7 +113,7 @@ pub enum Event {
     Failed(Halt),
     /// The workloads or the DaemonSet that caused the halt are healthy or gone.
     Recovered,
-    /// The pass is too old, or an attempt or a workload has failed since.
+    /// The passed canary is too old, or an attempt or a workload has failed since.
     Doubted,
     /// The window of the halt is over, or the AMI has changed.
     RetryDue,
@@ -132,6 +140,7 @@ impl Canary {
         Self { verdict, run }
     }
 
+    /// Whether this is the initial state: no result, and no canary running.
     pub fn is_untested(&self) -> bool {
         *self == Self::default()
     }
@@ -148,7 +157,7 @@ impl Verdict {
         matches!(self, Self::Untested | Self::Retrying(_))
     }
 
-    /// Returns the evidence that new nodes are bad.
+    /// Returns the halt if the NodePool is halted or retrying after one.
     pub fn halt(&self) -> Option<&Halt> {
         match self {
             Self::Halted(halt) | Self::Retrying(halt) => Some(halt),
@@ -161,7 +170,8 @@ impl Verdict {
         !self.covers(run.scope) && self.halt().is_none_or(|halt| halt.at <= run.nodes.since)
     }
 
-    /// Whether a canary that shows this much has passed. Healthy DaemonSets say nothing about lost workloads.
+    /// Whether success in this scope is enough for the canary to pass. Healthy DaemonSets don't lift a halt that
+    /// workloads caused.
     fn is_settled_by(&self, scope: Scope) -> bool {
         scope == Scope::Workloads || self.halt().is_none_or(|halt| halt.cause != Cause::Workloads)
     }

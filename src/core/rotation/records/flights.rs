@@ -1,4 +1,4 @@
-//! Karpenter's nodes in all pools, and which of them are going.
+//! Lists Karpenter's Nodes in all NodePools, and which of them are being replaced or deleted.
 
 use std::{collections::BTreeMap, hash::BuildHasher};
 
@@ -9,10 +9,10 @@ use crate::{
     view::View,
 };
 
-/// The flight of each Node by its name; `None` for one that stays.
+/// The replacement state of each Node, by name. It is `None` for a Node that is not being replaced.
 pub type Nodes = BTreeMap<String, Option<Flight>>;
 
-/// The same for quick lookups.
+/// The same data as [`Nodes`], optimized for lookups.
 ///
 /// Rules look up the node of each Pod of each moved workload. The entries are sorted by the hash of the name, because
 /// comparing names took a sixth of a large forecast.
@@ -20,7 +20,8 @@ pub type Nodes = BTreeMap<String, Option<Flight>>;
 pub struct Index(Vec<(u64, String, Option<Flight>)>);
 
 impl Index {
-    /// If several NodeClaims name one Node, the last of them counts.
+    /// Returns the replacement state of a Node, or `None` if no NodeClaim has that Node. If several do, the last one
+    /// counts.
     pub fn get(&self, node: &str) -> Option<&Option<Flight>> {
         let hash = FxBuildHasher.hash_one(node);
         let after = self.0.partition_point(|(other, ..)| *other <= hash);
@@ -28,6 +29,7 @@ impl Index {
         alike.find(|(_, name, _)| name == node).map(|(.., flight)| flight)
     }
 
+    /// Whether a NodeClaim has this Node.
     pub fn contains_key(&self, node: &str) -> bool {
         self.get(node).is_some()
     }
@@ -41,33 +43,38 @@ impl FromIterator<(String, Option<Flight>)> for Index {
     }
 }
 
+/// A replacement or deletion of a node that is in progress.
 #[derive(Debug, Clone, Copy)]
 pub struct Flight {
     pub stage: Stage,
     pub by: By,
 }
 
+/// How far the replacement of a node has progressed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Stage {
-    /// It is anchored or marked since then, and a pass may still take that back.
+    /// The node has been anchored or marked since this time. A pass can still undo that.
     Planned(Time),
-    /// Karpenter brings its replacement.
+    /// Karpenter is launching its replacement.
     Disrupted,
+    /// Its NodeClaim was deleted at this time.
     Deleted(Time),
 }
 
+/// Who is replacing a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum By {
     Rotation,
-    /// Karpenter or a person. Also a rotation that only cordons a held node: it may never drain.
+    /// Karpenter or a user. This includes a rotation that only cordons a held node, because it may never drain it.
     Others,
 }
 
+/// Returns the replacement state of each Node. `records` returns the anchors and marks of a NodePool, by name.
 pub fn of<'a>(view: &View, records: impl Fn(&str) -> Option<(&'a [Anchor], &'a Marks)>) -> Nodes {
     collect(view, records)
 }
 
-/// Returns the same as [`Nodes`] or as an [`Index`].
+/// Collects the replacement state of each Node into [`Nodes`] or an [`Index`].
 pub fn collect<'a, T: FromIterator<(String, Option<Flight>)>>(
     view: &View,
     records: impl Fn(&str) -> Option<(&'a [Anchor], &'a Marks)>,
@@ -78,6 +85,8 @@ pub fn collect<'a, T: FromIterator<(String, Option<Flight>)>>(
         .collect()
 }
 
+/// Returns how far this NodeClaim's replacement has progressed and who started it, or `None` if it isn't being
+/// replaced.
 fn flight(view: &View, claim: &NodeClaim, records: Option<(&[Anchor], &Marks)>) -> Option<Flight> {
     let meta = &claim.metadata;
     let is_anchored = records.is_some_and(|(anchors, _)| anchors.iter().any(|anchor| anchor.claim == meta.name));

@@ -1,5 +1,5 @@
-//! The record on a NodePool of the workloads that its drains move. A NodeClaim may be gone before the next pass, so the
-//! record has all that the wait for its Pods needs.
+//! Defines the NodePool annotation that records the workloads moved by its drains. A NodeClaim can be gone before the
+//! next pass, so the record has everything needed to wait for its Pods.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,22 +11,26 @@ use crate::{
     rotation::records::canary::Canary,
 };
 
-/// The most bytes of workloads in a record. All annotations of an object may have 256 KiB, and marks take up to half.
+/// The size limit for the workloads in a record. All annotations of an object are limited to 256 KiB, and marks take up
+/// to half.
 pub const BYTES: usize = 96 << 10;
-/// The most of them for workloads that are back.
+/// The part of that limit that recovered workloads can use.
 const BYTES_OF_EARLIER: usize = 32 << 10;
-/// The bytes of an entry of these beside its workload.
+/// The size of a recovered workload's entry, without the workload's name.
 const EARLIER: usize = r#"{"workload":,"pods":,"at":"2030-01-01T00:00:00Z","inDoubt":true}"#.len();
 
+/// The record of the workloads that a NodePool's drains have moved.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Moved {
-    /// By NodeClaim. Invariant: an entry stands here before we begin its drain, and until its workloads are back.
+    /// The drains, by NodeClaim. An entry is written before a rotation begins its drain, and stays until its workloads
+    /// have recovered.
     pub drains: BTreeMap<String, Drained>,
-    /// Drifted NodeClaims whose Nodes are kept from Karpenter. Invariant: a name stands here while its Node is protected.
+    /// The drifted NodeClaims whose Nodes are protected from Karpenter. A name stays here for as long as its Node is
+    /// protected.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub protected: BTreeSet<String>,
-    /// Workloads that have come back from a drain, the oldest first.
+    /// The workloads that have recovered from a drain, oldest first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub earlier: Vec<Earlier>,
     #[serde(skip_serializing_if = "Canary::is_untested")]
@@ -36,15 +40,16 @@ pub struct Moved {
     pub trial: Option<Trial>,
 }
 
+/// A workload that has recovered from a drain.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Earlier {
     pub workload: Workload,
-    /// The most Ready Pods before our drains.
+    /// The highest number of Ready Pods before its drains.
     pub pods: usize,
-    /// The end of the last one.
+    /// When it recovered from the last drain.
     pub at: Time,
-    /// Whether it was whole before them, and has not been found whole `settleTimeout` after them.
+    /// Whether it was healthy before the drains, and has not yet been found healthy `settleTimeout` after them.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub in_doubt: bool,
 }
@@ -53,7 +58,7 @@ pub struct Earlier {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Trial {
-    /// Nodes from then on are new.
+    /// The earliest creation time of a new node.
     pub since: Time,
     /// The DaemonSets that were Ready on the old node, by `namespace/name`.
     pub daemon_sets: BTreeSet<String>,
@@ -61,18 +66,19 @@ pub struct Trial {
     pub has_workload: bool,
     #[serde(rename = "passed", default, skip_serializing_if = "std::ops::Not::not")]
     pub is_passed: bool,
-    /// Names the DaemonSet that has failed on the node that came at `since`.
+    /// The message about the DaemonSet that failed on the node created at `since`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failure: Option<String>,
 }
 
+/// The record of one drain.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Drained {
     /// When the workloads were counted.
     pub since: Time,
-    /// Those with a Ready Pod on the node, each with the number of all its Ready Pods.
+    /// The workloads with a Ready Pod on the node, each with its total number of Ready Pods.
     pub workloads: Encoded<Vec<(Workload, usize)>>,
-    /// Those of them that lacked a Ready Pod before any drain of ours.
+    /// The workloads that already lacked a Ready Pod before any rotation.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub ill: BTreeSet<Workload>,
     /// Whether no canary with a workload has passed yet.
@@ -81,44 +87,49 @@ pub struct Drained {
     /// When a pass first found the NodeClaim gone.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ended: Option<Time>,
+    /// Set once a workload has not recovered within `settleTimeout`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub overdue: Option<Overdue>,
 }
 
-/// Workloads that weren't back at `settleTimeout`. Once the node is gone, the entry keeps only these.
+/// The state of a drain whose workloads did not all recover within `settleTimeout`. Once the node is gone, the drain's
+/// entry keeps only those workloads.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Overdue {
     pub at: Time,
     /// The number of all workloads that the drain moved.
     pub moved: usize,
-    /// Whether most of them weren't back, and no good drain has followed.
+    /// Whether most of them did not recover, and no successful drain has followed.
     pub in_a_row: bool,
-    /// Whether one of them was whole before, and each later drain has lost such a one, too.
+    /// Whether a previously healthy workload did not recover, and the same has happened in every later drain.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_losing: bool,
 }
 
 impl Moved {
-    /// `None` if the record can't be read.
+    /// Parses the record from a NodePool's annotation. Returns an empty record if there is none, and `None` if it is
+    /// invalid.
     pub fn of(pool: &Meta) -> Option<Self> {
         let Some(text) = pool.annotation(keys::MOVED) else { return Some(Self::default()) };
-        // Messages quote the names, and anybody who may annotate can write them.
+        // Messages quote these strings, and anyone who can annotate the NodePool can set them.
         let moved: Self = serde_json::from_str(text).ok()?;
         let mut quoted = moved.drains.keys().chain(moved.trial.iter().flat_map(|trial| &trial.failure));
         quoted.all(|text| one_line(text) == *text).then_some(moved)
     }
 
-    /// The bytes that further workloads may take.
+    /// Returns how many bytes are left for more workloads.
     pub fn room(&self) -> usize {
         BYTES.saturating_sub(self.bytes())
     }
 
+    /// Returns how many bytes the workloads of all drains take in the record.
     pub fn bytes(&self) -> usize {
         self.drains.values().map(Drained::bytes).sum()
     }
 
-    /// Forgets earlier workloads until the record fits: the oldest first, and those in doubt last.
+    /// Removes recovered workloads until the record fits its size limit: oldest first, and those that await a recheck
+    /// last.
     pub fn fit(&mut self) {
         let bytes = |earlier: &Earlier| earlier.workload.bytes() + EARLIER;
         let mut excess = self.earlier.iter().map(bytes).sum::<usize>().saturating_sub(self.room().min(BYTES_OF_EARLIER));
@@ -131,7 +142,7 @@ impl Moved {
         }
     }
 
-    /// The workloads that were whole before our drains, and aren't known to have got over them.
+    /// Returns the workloads that were healthy before a drain, and have not been confirmed healthy since.
     pub fn in_doubt(&self) -> impl Iterator<Item = &Workload> {
         let earlier = self.earlier.iter().filter(|earlier| earlier.in_doubt).map(|earlier| &earlier.workload);
         self.drains.values().flat_map(Drained::whole_before).chain(earlier)
@@ -146,15 +157,18 @@ impl Overdue {
 }
 
 impl Drained {
+    /// Keeps only the workloads for which `stays` returns true.
     pub fn retain(&mut self, mut stays: impl FnMut(&Workload) -> bool) {
         self.workloads = Vec::from_iter(self.workloads.iter().filter(|(workload, _)| stays(workload)).cloned()).into();
         self.ill.retain(|ill| self.workloads.iter().any(|(workload, _)| workload == ill));
     }
 
+    /// Returns the workloads that had all their Pods Ready before the drain.
     pub fn whole_before(&self) -> impl Iterator<Item = &Workload> {
         self.workloads.iter().map(|(workload, _)| workload).filter(|workload| !self.ill.contains(workload))
     }
 
+    /// Returns how many bytes this drain's workloads take in the record.
     pub fn bytes(&self) -> usize {
         self.workloads.iter().map(|(workload, _)| workload).chain(&self.ill).map(Workload::bytes).sum()
     }

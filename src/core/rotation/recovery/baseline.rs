@@ -18,22 +18,23 @@ use crate::{
     view::{Missing, NO_NODE},
 };
 
-/// A drain that no pass has seen coming began at most so many passes ago, unless passes have stopped.
+/// A drain that no pass saw coming is assumed to have begun at most this many passes ago.
 const PASSES: i32 = 3;
-/// The new nodes on which the Pods of such a drain are looked for.
+/// The maximum number of new nodes that are searched for the Pods of such a drain.
 const NEW_NODES: usize = 20;
 
-/// `None` for a workload whose Pods are over a limit.
+/// The count for each workload, or `None` if its Pods exceed a size limit.
 type Counts = Vec<(Workload, Option<Count>)>;
 
 #[derive(Clone, Copy)]
 struct Count {
     ready: usize,
-    /// Whether it lacks a Ready Pod, and not by a drain of ours.
+    /// Whether the workload already lacks a Ready Pod, for a reason other than a rotation.
     is_ill: bool,
 }
 
-/// Adds these nodes to the record, or counts them anew. Returns the workloads that can't be watched.
+/// Records the current Ready Pod counts of these nodes' workloads in `moved`, replacing earlier counts. Returns the
+/// workloads that can't be tracked because of a size limit.
 pub fn add<'a>(
     context: &PoolContext<'_>,
     moved: &mut Moved,
@@ -48,13 +49,15 @@ pub fn add<'a>(
     Ok(enter(moved, Missing::all(counted)?, since, is_canary))
 }
 
-/// The earliest beginning of a replacement that this pass is the first to see.
+/// Returns the earliest time at which a replacement can have begun if this pass is the first to see it.
 pub fn earliest_unseen(context: &PoolContext<'_>) -> Time {
     later(context.now.trunc_subsecs(0), -(context.config.cadence * PASSES).min(TimeDelta::hours(1)))
 }
 
-/// Karpenter may drain a drifted node between two passes. Its workloads are then taken to be those with a Pod that is
-/// still there, or has just come to a new node of the pool, or waits for one.
+/// Records estimated counts for a node whose drain began before any pass could count its workloads.
+///
+/// Karpenter can drain a drifted node between two passes. Its workloads are then assumed to be those with a Pod that is
+/// still on the node, has just been created on a new node of the NodePool, or is waiting for one.
 pub fn add_afterwards(context: &PoolContext<'_>, moved: &mut Moved, name: &str, is_canary: bool) -> Result<(), Missing> {
     let since = earliest_unseen(context);
     let mut new: Vec<&NodeClaim> = context.claims.iter().copied().filter(|claim| !claim.is(DRIFTED)).collect();
@@ -76,9 +79,10 @@ pub fn add_afterwards(context: &PoolContext<'_>, moved: &mut Moved, name: &str, 
     Ok(())
 }
 
-/// The Ready Pods that each workload had at `since`. Each Pod that was created
-/// since stands for one that was Ready. Pods that still start after another drain count, too: one of them would make up
-/// for a Pod of this node.
+/// Returns how many Ready Pods each workload had at `since`.
+///
+/// Each unready Pod created since then stands for one that was Ready. Pods that are still starting after another drain
+/// count too, or one of them would hide the loss of a Pod from this node.
 fn count(context: &PoolContext<'_>, workloads: &BTreeSet<Workload>, since: Time) -> Result<Counts, Missing> {
     Missing::all(workloads.iter().map(|workload| {
         let Some(service) = Service::of(context, workload)? else { return Ok((workload.clone(), None)) };
@@ -89,7 +93,8 @@ fn count(context: &PoolContext<'_>, workloads: &BTreeSet<Workload>, since: Time)
     }))
 }
 
-/// `counted` is by NodeClaim. Returns the workloads without a count, or without room in the record.
+/// Stores the counts of each NodeClaim in the record. Returns the workloads that have no count, or don't fit in the
+/// record.
 fn enter(moved: &mut Moved, counted: Vec<(&str, Counts)>, since: Time, is_canary: bool) -> Vec<Workload> {
     let mut used = moved.bytes();
     let mut unwatched = Vec::new();

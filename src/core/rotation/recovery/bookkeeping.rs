@@ -1,4 +1,4 @@
-//! The writes of the record of moved workloads, and the Events about those that aren't back.
+//! Plans the writes of the record of moved workloads, and the Events about workloads that have not recovered.
 
 use std::collections::BTreeSet;
 
@@ -19,10 +19,11 @@ use crate::{
     view::Missing,
 };
 
-/// Workloads that get an Event in one pass. The gauge counts all.
+/// The maximum number of workloads that are reported in one pass. The gauge counts all of them.
 const TOLD: usize = 10;
 
-/// `changed` is the record as this pass has found it, with the drifted NodeClaims that are protected now.
+/// Returns the write of the record, the Events about overdue workloads and a halt, and when to check again. `changed`
+/// is the new record, if it differs from the stored one.
 pub fn plan(context: &PoolContext<'_>, recovery: &Recovery, changed: Option<&Encoded<Moved>>) -> Bookkeeping {
     let mut bookkeeping = Bookkeeping::default();
     bookkeeping.writes.extend(changed.map(|moved| write(context, &context.stored.moved, moved)));
@@ -41,6 +42,7 @@ pub fn plan(context: &PoolContext<'_>, recovery: &Recovery, changed: Option<&Enc
     bookkeeping
 }
 
+/// Builds the `NewNodesBad` Event of a halted NodePool.
 fn bad_nodes(context: &PoolContext<'_>, recovery: &Recovery, why: &str) -> Notice {
     let consequence = if matches!(recovery.canary.verdict, Verdict::Halted(_)) {
         "Only nodes about to expire are replaced, until the failing Pods recover or a new canary passes in the next window"
@@ -51,7 +53,8 @@ fn bad_nodes(context: &PoolContext<'_>, recovery: &Recovery, why: &str) -> Notic
     context.notice(Reason::NewNodesBad, message)
 }
 
-/// Lets a command count the workloads of its nodes, and start the canary, before its first write. `moved` is the record that this pass leaves.
+/// Prepends a write to `command` that records the workload counts of the nodes it is about to mark or drain, and starts
+/// the canary if one is needed. `moved` is updated to the new record.
 pub fn count_first(
     context: &PoolContext<'_>,
     recovery: &Recovery,
@@ -80,6 +83,7 @@ pub fn count_first(
     Ok(())
 }
 
+/// If the record has changed, stores it in `moved` and makes its write the first effect of `command`.
 fn write_first(context: &PoolContext<'_>, moved: &mut Encoded<Moved>, changed: Moved, command: &mut Command) {
     if changed != **moved {
         let before = std::mem::replace(moved, changed.into());
@@ -87,6 +91,7 @@ fn write_first(context: &PoolContext<'_>, moved: &mut Encoded<Moved>, changed: M
     }
 }
 
+/// Returns the write that changes the NodePool's annotation of moved workloads from one value to the other.
 fn write(context: &PoolContext<'_>, from: &Encoded<Moved>, to: &Encoded<Moved>) -> Planned {
     let [from, to] = [from, to].map(|moved| moved.text().map(str::to_owned));
     Planned::on_pool(context.pool, PoolWrite::Note { key: keys::MOVED, from, to })

@@ -1,5 +1,5 @@
-//! Finds the events of the canary's state machine, for placeholders, marks and drift alike. `records::canary` has the
-//! transitions, and `slots::canary` and `blockers::canary` the consequences.
+//! Finds the events for the canary's state machine, for placeholders, marks and drift alike. `records::canary` has the
+//! transitions, and `slots::canary` and `blockers::canary` apply the result.
 
 use chrono::{SubsecRound, TimeDelta};
 
@@ -34,12 +34,12 @@ use crate::{
     view::Missing,
 };
 
-/// In a long window, an older drain says nothing about the present AMI.
+/// How long a drain counts as a test of the current AMI, in a long window.
 const VALID_FOR: TimeDelta = TimeDelta::hours(6);
 
 type Found = Result<Option<Event>, Missing>;
 
-/// The NodePool as this pass finds it, with the canary after the events so far.
+/// The inputs for finding an event. The canary in `recovery` reflects the events found so far in this pass.
 struct Seen<'a> {
     context: &'a PoolContext<'a>,
     marks: &'a Marks,
@@ -47,7 +47,8 @@ struct Seen<'a> {
     recovery: &'a Recovery,
 }
 
-/// Returns the stored state. Earlier versions stored only a failed DaemonSet, and their lost workloads halt the NodePool again.
+/// Returns the stored state of the canary, converting the format of earlier versions. Those stored only a failed
+/// DaemonSet; their unrecovered workloads halt the NodePool again.
 pub fn stored(context: &PoolContext<'_>) -> Canary {
     let moved = &context.stored.moved;
     let mut canary = moved.canary.clone();
@@ -67,7 +68,8 @@ pub fn stored(context: &PoolContext<'_>) -> Canary {
     canary
 }
 
-/// Returns the state under `settleTimeout: 0s`. Nothing is checked or stored, so any success in this window is a pass.
+/// Returns the state of the canary with `settleTimeout: 0s`. Nothing is checked or stored, so any recent success in
+/// this window counts as a passed canary.
 pub fn unchecked(context: &PoolContext<'_>, transitions: &[Transition]) -> Canary {
     let has_just_succeeded = transitions.iter().any(|transition| transition.change == Change::Ended(Ended::Success));
     let has_succeeded = stamp(context, keys::LAST_ROTATION_AT) > stamp(context, keys::LAST_FAILURE_AT).max(Some(recent(context)));
@@ -76,7 +78,7 @@ pub fn unchecked(context: &PoolContext<'_>, transitions: &[Transition]) -> Canar
     Canary { verdict: if has_just_succeeded || has_succeeded { passed } else { Verdict::Untested }, run: None }
 }
 
-/// Applies the events of this pass to the canary of `recovery`, which has followed all drains.
+/// Finds this pass's events and applies them to the canary in `recovery`, whose drains must be up to date.
 pub fn advance(context: &PoolContext<'_>, marks: &Marks, transitions: &[Transition], recovery: &mut Recovery) -> Result<(), Missing> {
     let in_order = [drift_started, run_ended, recovered, attempt_failed, later_node_failed, workloads_lost, doubted, retry_due];
     for find in in_order {
@@ -102,16 +104,19 @@ pub fn start(context: &PoolContext<'_>, moved: &mut Moved, claims: &[&NodeClaim]
     Ok(())
 }
 
-/// Returns the beginning of the time in which a drain says something about the present AMI.
+/// Returns the earliest time at which a drain still counts as a test of the current AMI: the start of the open window,
+/// but at most six hours ago.
 pub fn recent(context: &PoolContext<'_>) -> Time {
     context.window().map_or(context.now, |window| window.start.max(later(context.now, -VALID_FOR)))
 }
 
+/// Returns the timestamp in this annotation of the NodePool, unless it is in the future.
 fn stamp(context: &PoolContext<'_>, key: &str) -> Option<Time> {
     context.pool.metadata.stamp(key).time().filter(|at| *at <= context.horizon())
 }
 
-/// After a pass, earlier losses are no longer blamed on the AMI, and moved Pods get their usual time to start.
+/// Updates the drains after a canary has passed: earlier failures no longer count against the AMI, and moved Pods get
+/// their usual time to start.
 fn acquit_drains(moved: &mut Moved, run: &Run) {
     for drained in moved.drains.values_mut() {
         drained.is_canary = false;
@@ -122,7 +127,8 @@ fn acquit_drains(moved: &mut Moved, run: &Run) {
     }
 }
 
-/// Karpenter may have launched the replacement some passes ago. If the old node is gone, another drifted one stands in for it.
+/// Returns `Started` if a canary is needed and Karpenter has begun to replace a drifted node. The launch may be a few
+/// passes old. If the old node is already being deleted, another drifted node provides the list of DaemonSets.
 fn drift_started(&Seen { context, transitions, recovery, .. }: &Seen<'_>) -> Found {
     let is_start = |transition: &&Transition| transition.change == Change::Started && transition.mark.due == Due::Drift;
     let is_needed = recovery.canary.run.is_none() && !recovery.canary.verdict.covers(Scope::Workloads);
@@ -135,14 +141,16 @@ fn drift_started(&Seen { context, transitions, recovery, .. }: &Seen<'_>) -> Fou
     Ok(Some(Event::Started(Run { claim: claim.clone(), scope, nodes })))
 }
 
-/// How far the workloads of the canary have come.
+/// The recovery state of the canary's workloads.
 enum Progress {
     Recovering,
     Recovered,
-    /// They are lost, or the drain hangs before it has moved them.
+    /// They did not recover, or the drain got stuck before it moved them.
     Unknown,
 }
 
+/// Returns the event that ends the running canary (passed, failed, inconclusive or abandoned), or `None` if it
+/// continues.
 fn run_ended(seen: &Seen<'_>) -> Found {
     let Seen { context, marks, recovery, .. } = seen;
     let Some(run) = &recovery.canary.run else { return Ok(None) };
@@ -162,7 +170,8 @@ fn run_ended(seen: &Seen<'_>) -> Found {
     })
 }
 
-/// The old node need not be gone: its Pods may take an hour to terminate.
+/// Returns whether the workloads moved from this NodeClaim have recovered. The old node need not be gone: its Pods may
+/// take an hour to terminate.
 fn progress(&Seen { context, recovery, .. }: &Seen<'_>, claim: &str) -> Result<Progress, Missing> {
     let Some(drained) = recovery.moved.drains.get(claim) else { return Ok(Progress::Recovered) };
     if let Some(overdue) = drained.overdue {
@@ -182,6 +191,7 @@ fn progress(&Seen { context, recovery, .. }: &Seen<'_>, claim: &str) -> Result<P
     })
 }
 
+/// Returns `Recovered` if the workloads or the DaemonSet that caused the halt are healthy again.
 fn recovered(&Seen { context, recovery, .. }: &Seen<'_>) -> Found {
     let has_recovered = match recovery.canary.verdict.halt().map(|halt| &halt.cause) {
         None => false,
@@ -191,14 +201,15 @@ fn recovered(&Seen { context, recovery, .. }: &Seen<'_>) -> Found {
     Ok(has_recovered.then_some(Event::Recovered))
 }
 
-/// A placeholder's node is checked before the drain. The rollback deletes it, so its failure is noted at the timeout.
+/// Returns `Failed` if a rotation has reached `readyTimeout` with a DaemonSet not Ready on its placeholder's node. The
+/// rollback deletes that node, so the failure must be recorded now.
 fn attempt_failed(&Seen { context, .. }: &Seen<'_>) -> Found {
     let timeout = context.settings().ready_timeout;
     let timed_out = context.anchored().filter(|old| State::of(&old.metadata) == State::Pending).find_map(|old| {
         let started = old.metadata.stamp(keys::STARTED_AT).time().filter(|started| context.now - *started > timeout)?;
         let node = node_of(placeholder_of(context.view, &old.metadata.name)?)?;
         let new = context.claim_on(node).filter(|new| new.metadata.creation_timestamp >= Some(started))?;
-        // A node that came late is no bad one.
+        // A node that was launched late has not had enough time to count as failed.
         new_nodes::is_ready_for(context, node, context.settings().settle_timeout.min(timeout / 3)).then_some((old, new, node))
     });
     let Some((old, new, node)) = timed_out else { return Ok(None) };
@@ -206,7 +217,8 @@ fn attempt_failed(&Seen { context, .. }: &Seen<'_>) -> Found {
     Ok(new_nodes::unready(context, &nodes, node)?.map(|daemon_set| Event::Failed(new_nodes::halt(context, &nodes, daemon_set, new))))
 }
 
-/// The AMI may change in the middle of a window. A single placeholder needs no such watch: it checks its own node.
+/// Returns `Failed` if a DaemonSet fails on a new node after the canary has passed, because the AMI can change during a
+/// window. A NodePool with a single placeholder skips this: each rotation checks its own node.
 fn later_node_failed(&Seen { context, recovery, .. }: &Seen<'_>) -> Found {
     let Verdict::Passed(pass) = &recovery.canary.verdict else { return Ok(None) };
     let settings = context.settings();
@@ -218,6 +230,8 @@ fn later_node_failed(&Seen { context, recovery, .. }: &Seen<'_>) -> Found {
     Ok(new_nodes::later_failure(context, &pass.nodes)?.map(Event::Failed))
 }
 
+/// Returns `Failed` if enough consecutive drains have left workloads unrecovered. One drain is enough after a halt, or
+/// if nodes are at their last moment.
 fn workloads_lost(&Seen { context, recovery, .. }: &Seen<'_>) -> Found {
     let row = || losses::in_a_row(&recovery.moved);
     let Some(at) = row().map(|(_, overdue)| overdue.at).max() else { return Ok(None) };
@@ -231,6 +245,8 @@ fn workloads_lost(&Seen { context, recovery, .. }: &Seen<'_>) -> Found {
     Ok(halts.then_some(Event::Failed(Halt { at, why, cause: Cause::Workloads })))
 }
 
+/// Returns `Doubted` if a passed canary no longer counts: it is too old, an attempt has failed, or workloads did not
+/// recover.
 fn doubted(&Seen { context, transitions, recovery, .. }: &Seen<'_>) -> Found {
     let Verdict::Passed(pass) = &recovery.canary.verdict else { return Ok(None) };
     let has_just_failed = transitions.iter().any(|transition| matches!(transition.change, Change::Failed(_)));
@@ -239,13 +255,15 @@ fn doubted(&Seen { context, transitions, recovery, .. }: &Seen<'_>) -> Found {
     Ok((has_failed || has_lost_workloads || is_outdated(context, pass)).then_some(Event::Doubted))
 }
 
-/// Whether a pass is too old. It lasts for the rotations that are in flight when its window closes.
+/// Whether a passed canary is too old to count. It stays valid for rotations that are in flight when its window closes.
 fn is_outdated(context: &PoolContext<'_>, pass: &Pass) -> bool {
     let last_confirmed = stamp(context, keys::LAST_ROTATION_AT).into_iter().fold(pass.nodes.since, Time::max);
     let is_finishing = context.window().is_none() && context.anchored().any(|claim| !claim.metadata.is_deleting());
     pass.at > context.horizon() || (last_confirmed < recent(context) && !is_finishing)
 }
 
+/// Returns `RetryDue` if a halted NodePool can try a new canary: the halt is from an earlier window or six hours old,
+/// or a node has drifted since.
 fn retry_due(&Seen { context, recovery, .. }: &Seen<'_>) -> Found {
     let Verdict::Halted(halt) = &recovery.canary.verdict else { return Ok(None) };
     let has_ami_changed = context.drifted().any(|claim| claim.drifted_at() > Some(halt.at));

@@ -1,5 +1,5 @@
-//! Workloads that have come back from a drain. A Pod may be Ready and crash a moment later, so each is looked at once
-//! more after `settleTimeout`. Its count stays for a day if no controller tells how many Pods it wants.
+//! Checks recovered workloads once more after `settleTimeout`, because a Pod can become Ready and crash a moment later.
+//! It also keeps a workload's count for a day if no controller states its desired replicas.
 
 use std::collections::BTreeSet;
 
@@ -18,7 +18,8 @@ use crate::{
     view::Missing,
 };
 
-/// Notes the workloads that a drain's entry has had, and has no longer.
+/// Remembers the workloads that have left a drain's entry between `before` and `after`, if they need another check or
+/// their count is still needed.
 pub fn add(context: &PoolContext<'_>, moved: &mut Moved, before: &Drained, after: Option<&Drained>) {
     let stays = |workload: &Workload| after.is_some_and(|after| after.workloads.iter().any(|(other, _)| other == workload));
     for (workload, pods) in before.workloads.iter().filter(|(workload, _)| !stays(workload)) {
@@ -32,15 +33,17 @@ pub fn add(context: &PoolContext<'_>, moved: &mut Moved, before: &Drained, after
     }
 }
 
+/// Whether a controller states the workload's desired number of replicas.
 fn is_scale_known(context: &PoolContext<'_>, workload: &Workload) -> bool {
     context.view.scale(workload).is_ok_and(|scale| scale.is_some())
 }
 
-/// Ends the doubt about workloads that are whole, and takes those that stay harmed as not back.
+/// Rechecks the workloads that recovered at least `settleTimeout` ago. Unhealthy ones are added to `recovery` as
+/// overdue, and entries that are no longer needed are removed.
 pub fn review(context: &PoolContext<'_>, recovery: &mut Recovery) -> Result<(), Missing> {
     let timeout = context.settings().settle_timeout;
     let entries = std::mem::take(&mut recovery.moved.earlier).into_iter().map(|earlier| {
-        // A later drain watches it, and brings a new entry.
+        // If a later drain tracks the workload, that drain creates a new entry.
         let is_due = earlier.in_doubt && context.now - earlier.at >= timeout && context.baselines_of(&earlier.workload).next().is_none();
         let service = if is_due { context.view.or_default(Service::of(context, &earlier.workload).map(Some))? } else { None };
         Ok((earlier, service))
@@ -63,7 +66,8 @@ pub fn review(context: &PoolContext<'_>, recovery: &mut Recovery) -> Result<(), 
     Ok(())
 }
 
-/// `None` while its missing Pods are young, or may be a scale-down.
+/// Describes a workload that became unhealthy after it had recovered. Returns `None` while its missing Pods are young,
+/// or could be due to a scale-down.
 fn harm(context: &PoolContext<'_>, workload: &Workload, service: &Service<'_>) -> Option<Absence> {
     let late = || service.replicas.unready.iter().filter(|pod| context.now - pod.created >= context.settings().settle_timeout);
     let pod = late().min().map(ToString::to_string).or_else(|| service.lost_pod().filter(|_| service.orphans.is_empty()))?;

@@ -1,4 +1,5 @@
-//! The drains in a row that have lost workloads. They are the evidence for a halt, until a later drain succeeds.
+//! Counts consecutive drains whose workloads did not recover. They are the evidence for a halt, until a later drain
+//! succeeds.
 
 use std::collections::BTreeSet;
 
@@ -11,7 +12,7 @@ use crate::{
     },
 };
 
-/// After so many bad drains in a row, the NodePool halts.
+/// The number of consecutive failed drains that halts the NodePool.
 const IN_A_ROW: usize = 2;
 
 /// Returns the drains that count as evidence against new nodes.
@@ -19,7 +20,7 @@ pub fn in_a_row(moved: &Moved) -> impl Iterator<Item = (&Drained, Overdue)> {
     moved.drains.values().filter_map(|drained| Some((drained, drained.overdue.filter(Overdue::is_evidence)?)))
 }
 
-/// Returns the reason for a halt, if there are enough such drains.
+/// Returns the message for a halt if enough consecutive drains have failed, and otherwise `None`.
 pub fn reason_to_halt(recovery: &Recovery) -> Option<String> {
     let is_lost = |workload: &&Workload| recovery.overdue().any(|absence| absence.workload == **workload);
     let losing = || in_a_row(&recovery.moved).filter(|(_, overdue)| overdue.is_losing);
@@ -36,16 +37,17 @@ pub fn reason_to_halt(recovery: &Recovery) -> Option<String> {
     }
 }
 
-/// A drain whose workloads have recovered in this pass, or whose time for that is over.
+/// A drain whose workloads have recovered, or become overdue, in this pass.
 pub struct Finished {
     pub claim: String,
     pub since: Time,
     pub overdue: Option<Overdue>,
 }
 
-/// Lets good drains end the row of the bad ones that began before them. An older drain may have had an older AMI.
+/// Stops counting failed drains toward a halt if a drain that began no earlier has now succeeded. The success of an
+/// older drain proves nothing, because it may have had an older AMI.
 pub fn end_row(moved: &mut Moved, finished: &[Finished]) {
-    // Drains that finish in the same pass begin a new row.
+    // Drains that finish in the same pass begin a new streak.
     let earlier = moved.drains.iter_mut().filter(|(claim, _)| finished.iter().all(|other| other.claim != **claim));
     for (_, Drained { since, overdue, .. }) in earlier {
         let Some(overdue) = overdue else { continue };

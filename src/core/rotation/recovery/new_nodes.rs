@@ -1,5 +1,5 @@
-//! Checks new nodes by the Pods that run on them: one of a long-running workload, and those of the DaemonSets that were
-//! Ready on the old node. Pods that fit on old nodes say nothing about an AMI.
+//! Checks that new nodes work: a long-running workload and the old node's DaemonSets must be Ready on them. Pods that
+//! were rescheduled to old nodes say nothing about an AMI.
 
 use std::{cmp::Reverse, collections::BTreeSet};
 
@@ -15,62 +15,69 @@ use crate::{
     view::Missing,
 };
 
-/// The newest nodes that are checked. Nodes without workloads may be replaced beside the canary.
+/// How many of the newest nodes are checked. Nodes without workloads can be replaced at the same time as the canary.
 const NODES: usize = 10;
-/// The most DaemonSets that are checked.
+/// The maximum number of DaemonSets that are checked.
 const DAEMON_SETS: usize = 30;
-/// A DaemonSet without a Pod on a node of this age isn't meant for that node. Its Pod on the old node can't tell: Kubernetes
-/// replaces the node affinity there.
+/// How long the DaemonSet controller gets to create a Pod on a new node. After that, the DaemonSet is assumed not to
+/// select the node. Its Pod on the old node doesn't show this, because the controller replaces the node affinity
+/// (Kubernetes' `pkg/controller/daemon/util/daemonset_util.go`).
 const CONTROLLER: TimeDelta = TimeDelta::minutes(1);
 
+/// The result of checking new nodes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Health {
     NoNewNode,
-    /// The Pods of DaemonSets still have time.
+    /// DaemonSet Pods are not Ready yet, but still have time.
     Starting,
-    /// This much runs on a new node.
+    /// Everything in this scope is Ready on a new node.
     Healthy(Scope),
     Failed(Halt),
 }
 
-/// Returns the check for the replacement of this node, among the nodes that are created from `since` on.
+/// Returns what to check for the replacement of `old`: the DaemonSets that are Ready on it, on nodes created from
+/// `since` on.
 pub fn replacing(context: &PoolContext<'_>, old: &NodeClaim, since: Time) -> Result<NewNodes, Missing> {
-    // Anybody can make Pods look like those of DaemonSets, so namespaces take turns.
+    // Any user can make Pods look like DaemonSet Pods, so the limit is shared among namespaces in turns.
     let ready = Vec::from_iter(daemons::ready(context.view.pods_of_claim(old)?));
     let namespaces = ready.chunk_by(|(_, one), (_, other)| one.metadata.namespace == other.metadata.namespace);
     let in_turns: BTreeSet<(usize, &String)> = namespaces.flat_map(|alike| alike.iter().map(|(name, _)| name).enumerate()).collect();
     Ok(NewNodes { since, daemon_sets: in_turns.into_iter().take(DAEMON_SETS).map(|(_, name)| name.clone()).collect() })
 }
 
-/// Returns whether this node runs a long-running workload, or only DaemonSets and Pods that don't come back.
+/// Returns `Workloads` if this node runs a Ready Pod of a long-running workload, and otherwise `DaemonSets`.
 pub fn scope_of(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Scope, Missing> {
     let pods = context.view.or_default(context.view.pods_of_claim(claim))?;
     Ok(if pods.ready_workloads().is_empty() { Scope::DaemonSets } else { Scope::Workloads })
 }
 
-/// Returns the first of the DaemonSets that is not Ready on this Node.
+/// Returns the first expected DaemonSet that is not Ready on this Node. One without a Pod there counts only during the
+/// Node's first minute.
 pub fn unready<'a>(context: &PoolContext<'_>, nodes: &'a NewNodes, node: &str) -> Result<Option<&'a String>, Missing> {
     let there = daemons::by_name(context.view.pods_on(node)?);
     let may_still_come = !is_ready_for(context, node, CONTROLLER);
     Ok(nodes.daemon_sets.iter().find(|name| there.get(*name).map_or(may_still_come, |pod| !is_serving(pod))))
 }
 
-/// Whether Karpenter initialized this Node at least so long ago.
+/// Whether Karpenter initialized this Node at least `span` ago.
 pub fn is_ready_for(context: &PoolContext<'_>, node: &str, span: TimeDelta) -> bool {
     let mut claims = context.claim_on(node).into_iter().chain(context.view.claims.values().map(|claim| &**claim));
     claims.find(|claim| claim.node() == Some(node)).is_some_and(|claim| has_been_ready_for(context, claim, span))
 }
 
+/// Whether Karpenter initialized this NodeClaim at least `span` ago.
 fn has_been_ready_for(context: &PoolContext<'_>, claim: &NodeClaim, span: TimeDelta) -> bool {
     let since = claim.condition("Initialized").and_then(|condition| condition.last_transition_time.or(claim.metadata.creation_timestamp));
     since.is_some_and(|since| context.now - since >= span)
 }
 
+/// Whether Karpenter initialized this NodeClaim at least `settleTimeout` ago.
 fn has_had_its_time(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
     has_been_ready_for(context, claim, context.settings().settle_timeout)
 }
 
-/// Returns the halt for a DaemonSet that has had its time on this node. Older nodes are no evidence from then on.
+/// Builds the halt for a DaemonSet that did not become Ready in time on the node `new`. Older nodes can't lift that
+/// halt.
 pub fn halt(context: &PoolContext<'_>, nodes: &NewNodes, daemon_set: &str, new: &NodeClaim) -> Halt {
     let node = new.node().unwrap_or_default();
     let since = new.metadata.creation_timestamp.unwrap_or(nodes.since);
@@ -81,7 +88,7 @@ pub fn halt(context: &PoolContext<'_>, nodes: &NewNodes, daemon_set: &str, new: 
     }
 }
 
-/// Checks the new nodes, the newest first, until one shows all that is `wanted` or has failed.
+/// Checks the new nodes, newest first, until one is healthy in the `wanted` scope or has a failed DaemonSet.
 pub fn health(context: &PoolContext<'_>, nodes: &NewNodes, wanted: Scope) -> Result<Health, Missing> {
     let new = created_since(context, nodes.since);
     let settled = new.iter().copied().find(|claim| has_had_its_time(context, claim));
@@ -102,7 +109,8 @@ pub fn health(context: &PoolContext<'_>, nodes: &NewNodes, wanted: Scope) -> Res
     Ok(health)
 }
 
-/// Returns the halt if the AMI has turned bad since the canary passed. While all is well, this reads only one node.
+/// Returns a halt if a DaemonSet has failed on a node that was launched after the canary. While all is well, this reads
+/// only one node.
 pub fn later_failure(context: &PoolContext<'_>, nodes: &NewNodes) -> Result<Option<Halt>, Missing> {
     let settled = created_since(context, nodes.since).into_iter().find(|claim| has_had_its_time(context, claim));
     let Some(node) = settled.and_then(NodeClaim::node) else { return Ok(None) };
@@ -115,7 +123,8 @@ pub fn later_failure(context: &PoolContext<'_>, nodes: &NewNodes) -> Result<Opti
     })
 }
 
-/// Returns the new nodes, the newest first. A drifted node has another AMI than the next one, so it is left out.
+/// Returns the initialized nodes created from `since` on, newest first. Nodes that are being disrupted are left out,
+/// and so are drifted ones, whose AMI may differ from the next node's.
 fn created_since<'a>(context: &PoolContext<'a>, since: Time) -> Vec<&'a NodeClaim> {
     // Karpenter may launch the replacement in a NodePool with a higher weight.
     let takes_pods =

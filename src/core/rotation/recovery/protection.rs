@@ -1,4 +1,4 @@
-//! Finds the workloads that aren't back. Their other Ready Pods are all that serves, in whichever pool they run.
+//! Finds the moved workloads that have not recovered. Their remaining Ready Pods need protection in every NodePool.
 
 use std::collections::BTreeSet;
 
@@ -19,7 +19,8 @@ use crate::{
 /// A Pod that isn't Ready at this age is late.
 const PATIENCE: TimeDelta = TimeDelta::minutes(2);
 
-/// `None` if the workload is back. One whose Pods can't be read is not known to be back.
+/// Compares a workload with its count before a drain, and describes what is missing. Returns `None` if it has
+/// recovered. A workload whose Pods can't be read counts as not recovered.
 pub fn absence(context: &PoolContext<'_>, baseline: &Baseline) -> Result<Option<Absence>, Missing> {
     let Baseline { workload, claim, ready: before, since, is_overdue, .. } = baseline;
     let absent = |why: String| Absence {
@@ -61,33 +62,36 @@ pub fn has_moved(context: &PoolContext<'_>, baseline: &Baseline) -> Result<bool,
     Ok(has_left && service.ready() >= baseline.ready.min(service.wanted))
 }
 
-/// Until the canary has passed, nothing shows that Pods start on new nodes.
+/// Whether the missing Pods count as starting normally: they are young, and most Pods are Ready. This never applies
+/// before the canary has passed, because nothing shows yet that Pods start on new nodes.
 fn is_starting(context: &PoolContext<'_>, baseline: &Baseline, ready: usize, missing_since: Time) -> bool {
     let is_young = context.now - missing_since < PATIENCE;
     let are_most_ready = ready * 2 > baseline.ready;
     is_young && are_most_ready && !baseline.is_canary && !baseline.is_overdue
 }
 
-/// A wide workload always has a Pod that starts while a large pool drains. A node that is gone doesn't wait for those
-/// that may come from a later drain, which watches them itself.
+/// Whether the drain `own` is finished, and a later drain that is still running accounts for the missing Pods.
+///
+/// While a large NodePool drains, a workload with many replicas always has a starting Pod. A finished drain would
+/// otherwise never complete.
 fn is_left_to_another_drain(context: &PoolContext<'_>, own: &Baseline, ready: usize, missing_since: Time) -> bool {
     let deleted = |baseline: &Baseline| context.view.claims.get(&*baseline.claim)?.metadata.deletion_timestamp;
     let watches = |other: &Baseline| ready < other.ready && deleted(other).is_some_and(|at| other.since.max(at) <= missing_since);
     deleted(own).is_none() && context.baselines_of(&own.workload).any(watches)
 }
 
-/// A workload with a Ready Pod among these that is late; one that is overdue, if there is any.
+/// Returns a late or overdue workload that has a Ready Pod among these Pods, preferring an overdue one.
 pub fn among(context: &PoolContext<'_>, pods: &OnNode) -> Result<Option<Absence>, Missing> {
     let absent = absences(context, pods.ready_workloads().iter())?;
     Ok(absent.into_iter().filter(|absence| absence.stage != Stage::Starting).max_by_key(|absence| absence.stage))
 }
 
-/// The workloads that aren't back after a drain in any pool.
+/// Returns the workloads that have not recovered from a drain in any NodePool.
 pub fn everywhere(context: &PoolContext<'_>) -> Result<Vec<Absence>, Missing> {
     absences(context, context.moved_workloads())
 }
 
-/// One for each workload that isn't back.
+/// Returns one entry for each of these workloads that has not recovered, with its most severe stage over all drains.
 fn absences<'a>(context: &PoolContext<'_>, workloads: impl Iterator<Item = &'a Workload>) -> Result<Vec<Absence>, Missing> {
     let absent = workloads.map(|workload| {
         let found = Missing::all(context.baselines_of(workload).map(|baseline| absence(context, baseline)))?;

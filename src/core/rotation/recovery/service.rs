@@ -1,4 +1,4 @@
-//! A workload as it is now: the Pods that it wants, and those that serve.
+//! Compares a workload's desired Pods with those that are Ready now.
 
 use chrono::TimeDelta;
 
@@ -9,22 +9,26 @@ use crate::{
     view::{Missing, NO_POOL},
 };
 
-/// For so long after our last drain, the count before it stands in for the wanted Pods.
+/// How long the count before a drain substitutes for an unknown number of desired Pods.
 pub const REMEMBERED: TimeDelta = TimeDelta::hours(24);
 
+/// The current Pods of a workload, and how many it should have.
 pub struct Service<'a> {
     pub replicas: &'a Replicas,
     /// The Ready Pods on nodes that exist, by node.
     pub serving: Vec<(&'a str, &'a Ready)>,
-    /// Those whose node is gone. They stay Ready until the garbage collector deletes them.
+    /// The Ready Pods whose node no longer exists. They stay Ready until they are garbage collected (Kubernetes'
+    /// `pkg/controller/podgc/gc_controller.go`).
     pub orphans: Vec<(&'a str, &'a Ready)>,
+    /// The desired number of Pods.
     pub wanted: usize,
-    /// Whether its controller says so. Otherwise a scale-down looks like Pods that are not created.
+    /// Whether `wanted` comes from the workload's controller. Otherwise a scale-down looks like Pods that were not
+    /// created.
     pub is_scale_known: bool,
 }
 
 impl<'a> Service<'a> {
-    /// `None` if its Pods are over a limit.
+    /// Reads the status of a workload. Returns `None` if its Pods exceed a size limit.
     pub fn of(context: &PoolContext<'a>, workload: &Workload) -> Result<Option<Self>, Missing> {
         let view = context.view;
         let (replicas, scale) = Missing::both(view.within_limits(view.pods_of(workload)), view.within_limits(view.scale(workload)))?;
@@ -38,25 +42,28 @@ impl<'a> Service<'a> {
         Ok(Some(Self { replicas, serving, orphans, wanted, is_scale_known: scale.is_some() }))
     }
 
+    /// Returns the number of Ready Pods on nodes that exist.
     pub fn ready(&self) -> usize {
         self.serving.iter().map(|(_, ready)| ready.pods).sum()
     }
 
+    /// Whether at least the desired number of Pods is Ready.
     pub fn is_whole(&self) -> bool {
         self.ready() >= self.wanted
     }
 
-    /// The wanted Pods that don't exist, or only as terminating ones.
+    /// Returns how many desired Pods don't exist or are terminating.
     pub fn lacking(&self) -> usize {
         self.wanted.saturating_sub(self.replicas.ready_pods() + self.replicas.unready.len())
     }
 
-    /// The wanted Pods that don't exist at all.
+    /// Returns how many desired Pods don't exist at all.
     pub fn uncreated(&self) -> usize {
         self.lacking().saturating_sub(self.replicas.terminating.len())
     }
 
-    /// The words about a Pod whose node is gone, else about one that its controller has not created.
+    /// Describes a Pod whose node no longer exists, or else one that its controller has not created. Returns `None` if
+    /// there is neither.
     pub fn lost_pod(&self) -> Option<String> {
         let orphan = self.orphans.first().map(|(node, ready)| on_lost_node(&ready.pod, node));
         orphan.or_else(|| (self.is_scale_known && self.uncreated() > 0).then(|| NOT_CREATED.into()))
@@ -70,11 +77,12 @@ pub fn majority_of(wanted: usize) -> usize {
 
 pub const NOT_CREATED: &str = "A Pod has not been created: check the Events of its controller";
 
+/// Describes a Pod that is bound to a deleted Node.
 pub fn on_lost_node(pod: &str, node: &str) -> String {
     format!("Pod {pod} is on Node {node}, which no longer exists")
 }
 
-/// If the list of the other Nodes can't be read, they are taken to exist.
+/// Whether this Node exists. If the Nodes outside of NodePools can't be listed, it is assumed to exist.
 fn exists(context: &PoolContext<'_>, node: &str) -> Result<bool, Missing> {
     if context.records.nodes.contains_key(node) {
         return Ok(true);
@@ -83,7 +91,8 @@ fn exists(context: &PoolContext<'_>, node: &str) -> Result<bool, Missing> {
     Ok(others.is_none_or(|others| others.contains_key(node)))
 }
 
-/// The Pods that exist, or the highest count before our drains.
+/// Estimates the desired Pods of a workload without a known scale: the number that exist, or the highest count before a
+/// recent drain if that is larger.
 fn stand_in(context: &PoolContext<'_>, workload: &Workload, replicas: &Replicas) -> usize {
     // A ReplicaSet creates the successor at once.
     let unreplaced = if Controller::of(workload.kind()) == Some(Controller::ReplicaSet) { 0 } else { replicas.terminating.len() };

@@ -1,4 +1,4 @@
-//! Follows each drain of the record, until its workloads are back or overdue.
+//! Follows each recorded drain until its workloads have recovered or are overdue.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -27,6 +27,8 @@ use crate::{
     view::Missing,
 };
 
+/// Returns the NodePool's recovery state: the updated record of drains, the workloads that have not recovered, and the
+/// state of the canary.
 pub fn observe(context: &PoolContext<'_>, marks: &Marks, transitions: &[Transition]) -> Result<Recovery, Missing> {
     if context.settings().settle_timeout.is_zero() {
         return Ok(Recovery { canary: canary::unchecked(context, transitions), ..Recovery::default() });
@@ -54,16 +56,17 @@ pub fn observe(context: &PoolContext<'_>, marks: &Marks, transitions: &[Transiti
     Ok(recovery)
 }
 
-/// The stored record without rotations that ended before their drain, and with those that Karpenter has just begun.
+/// Returns the stored record without the rotations that ended before their drain, and with counts for the replacements
+/// that Karpenter has just begun.
 fn counted(context: &PoolContext<'_>, marks: &Marks, transitions: &[Transition], is_canary: bool) -> Result<Moved, Missing> {
     let mut moved = Moved::clone(&context.stored.moved);
     let is_in_flight = |name: &str| context.is_anchored(name) || marks.has_in_flight(name);
     moved.drains.retain(|name, _| context.view.has_drain_begun(name) || is_in_flight(name));
 
-    // Pods come to a node while it waits, and become Ready there while its replacement is launched.
+    // Count again: Pods can arrive and become Ready on a node while its replacement is launching.
     let begun = marks.claims.iter().filter(|(_, mark)| matches!(mark.phase, Phase::Launching(_)));
     let begun = begun.filter_map(|(name, _)| context.claim(name));
-    // Karpenter goes on whatever a pass can read, so a missing count must not keep the pass from its other writes.
+    // Karpenter proceeds regardless, so a count that can't be read must not block the pass's other writes.
     context.view.or_default(baseline::add(context, &mut moved, begun, is_canary))?;
 
     let started = transitions.iter().filter(|transition| transition.change == Change::Started);
@@ -76,6 +79,7 @@ fn counted(context: &PoolContext<'_>, marks: &Marks, transitions: &[Transition],
     Ok(moved)
 }
 
+/// Returns the workloads of this drain that have not recovered. There are none before the drain begins.
 fn absences(context: &PoolContext<'_>, claim: &str, drained: &Drained) -> Result<Vec<Absence>, Missing> {
     if !context.view.has_drain_begun(claim) {
         return Ok(Vec::new());
@@ -84,7 +88,8 @@ fn absences(context: &PoolContext<'_>, claim: &str, drained: &Drained) -> Result
     Ok(Missing::all(absent)?.into_iter().flatten().collect())
 }
 
-/// Brings one entry up to date, and adds its part to the pool's state. `None` if the drain is through.
+/// Updates one drain's entry, marks it overdue after `settleTimeout`, and adds its missing workloads to `recovery`.
+/// Returns `None` if the node is gone and all workloads have recovered.
 fn follow(context: &PoolContext<'_>, claim: &str, mut drained: Drained, absent: Vec<Absence>, recovery: &mut Recovery) -> Option<Drained> {
     let now = context.now.trunc_subsecs(0);
     let deleted = context.claim(claim).and_then(|claim| claim.metadata.deletion_timestamp);
@@ -94,9 +99,9 @@ fn follow(context: &PoolContext<'_>, claim: &str, mut drained: Drained, absent: 
     if absent.is_empty() {
         return drained.ended.is_none().then_some(Drained { overdue: None, ..drained });
     }
-    // A Pod that isn't back may keep its own drain from ending, by its PodDisruptionBudget.
+    // A Pod that has not recovered can block the rest of its own drain, through its PDB.
     let expected_end = deleted.map_or(now, |deleted| later(deleted, context.derivation.drain_estimate));
-    // Each Pod has its own time. But Pods that are created again and again don't keep a drain that has ended open.
+    // Each Pod gets its own timeout, but Pods that are recreated repeatedly can't keep a finished drain open forever.
     let settle_timeout = context.settings().settle_timeout;
     let latest = drained.ended.map_or(now, |ended| later(ended, settle_timeout));
     let oldest = absent.iter().map(|absence| absence.since).min().flatten().map(|since| since.min(latest));
@@ -123,7 +128,8 @@ fn follow(context: &PoolContext<'_>, claim: &str, mut drained: Drained, absent: 
     Some(drained)
 }
 
-/// A workload may never come back. Such workloads get half of the record, and the namespace with most of them pays.
+/// Trims the overdue workloads of finished drains to half of the record's size limit, because they may never recover.
+/// It removes duplicates first, and then the namespaces that take the most space.
 fn keep_small(moved: &mut Moved) {
     let is_left_behind = |drained: &Drained| drained.overdue.is_some() && drained.ended.is_some();
     let mut known = BTreeSet::new();

@@ -1,4 +1,4 @@
-//! Builds the report about a pool from its state, and from the discoveries of its plan.
+//! Builds the report about a NodePool from its state and from what planning has found.
 
 use std::collections::BTreeMap;
 
@@ -13,6 +13,7 @@ use crate::{
     },
 };
 
+/// Builds the NodePool's [`Assessment`]. The caller fills in the counts of drifted and held nodes.
 pub fn of_pool(
     mut context: PoolContext<'_>,
     state: PoolState,
@@ -66,6 +67,7 @@ pub fn of_pool(
     }
 }
 
+/// Returns a message for each workload that has no Ready Pod after a forced drain, and is not overdue yet.
 fn down_by_force(context: &PoolContext<'_>, recovery: &Recovery) -> Vec<String> {
     let is_down = |absence: &&Absence| absence.since.is_some() && absence.ready_nodes.is_empty() && !absence.is_overdue();
     let was_forced = |absence: &&Absence| {
@@ -75,7 +77,7 @@ fn down_by_force(context: &PoolContext<'_>, recovery: &Recovery) -> Vec<String> 
     recovery.absent.iter().filter(is_down).filter(was_forced).map(|absence| absence.message.clone()).collect()
 }
 
-/// Moves skipped candidates to their right bucket.
+/// Removes held and rejected nodes from the census's candidates, and counts them in their own buckets instead.
 fn leave_out(census: &mut Census, skipped: &[Blocker]) {
     let moved: BTreeMap<&str, Bucket> = skipped.iter().filter_map(Blocker::bucket).collect();
     census.candidates.retain(|candidate| !moved.contains_key(candidate.claim.as_str()));

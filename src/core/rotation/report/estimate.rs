@@ -1,6 +1,7 @@
-//! The end of each node of a pool, as things stand. This is an estimate: it knows no failures, no later changes of Pods
-//! or budgets, and no limit of the whole cluster. A node that is held, protected or behind a gate gets no day but the
-//! one on which it goes at the latest.
+//! Estimates when and how each node of a NodePool will be replaced, from the current state.
+//!
+//! The estimate ignores future failures, later changes to Pods or PDBs, and cluster-wide limits. A node that is held,
+//! protected or behind a gate only gets the latest time at which it is replaced or expires.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -36,39 +37,46 @@ mod hanging;
 /// The holds of the nodes whose Pods were read, by NodeClaim.
 pub type Holds = BTreeMap<String, Option<Held>>;
 
+/// Why a node is held, and what happens if the hold remains.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Held {
     pub why: String,
     pub last_resort: LastResort,
 }
 
-/// The result of a held node's last chance, or of a request for it.
+/// What happens to a held node at its last chance, or when a user requests it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LastResort {
     /// It is drained, and Karpenter deletes the Pods that are left after this grace period.
     Forced(TimeDelta),
+    /// It is drained normally.
     Drained,
-    /// It is drained if it is asked for by name, and otherwise left to its expiry.
+    /// It is drained if a user requests it by name, and otherwise left to expire.
     OnRequest,
+    /// It is not drained.
     None,
 }
 
+/// What is expected to happen to a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fate {
     /// It is being replaced or deleted.
     Leaving,
-    /// Its rotation starts then.
+    /// Its rotation starts at this time.
     Replaced(Time),
-    /// The same in spite of a hold. It goes earlier if the hold ends.
+    /// Its rotation starts at this time despite a hold, or earlier if the hold ends.
     LastChance(Time),
     /// Karpenter replaces it for drift, at any hour.
     Drifts,
+    /// It expires at this time, without a rotation.
     Expires(Time),
-    /// It waits for something whose end nobody knows, and that may end by itself.
+    /// It waits for a gate that may open by itself, at an unknown time.
     Waits,
+    /// It is not replaced, and never expires.
     Stays,
 }
 
+/// The reason why a node is not replaced normally.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Obstacle {
     NoPolicy,
@@ -81,17 +89,18 @@ pub enum Obstacle {
     NotReady,
     /// No window opens between its due time and its deadline.
     NoWindow,
-    /// Such windows are taken by other nodes.
+    /// The windows before its deadline are filled by other nodes.
     NoPlace,
 }
 
+/// The estimate for one node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Node {
     pub claim: String,
     pub node: Option<String>,
     pub created: Time,
     pub deadline: Option<Time>,
-    /// Its reason, and the time from which that holds. `None` if it never comes due.
+    /// Why the node is due, and from when. It is `None` if the node never becomes due.
     pub due: Option<(Due, Time)>,
     pub fate: Fate,
     pub obstacle: Option<Obstacle>,
@@ -99,15 +108,16 @@ pub struct Node {
     pub is_checked: bool,
 }
 
+/// The estimate for all nodes of a NodePool.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Forecast {
-    /// In the order of their ends.
+    /// The nodes, in the order in which they are replaced or expire.
     pub nodes: Vec<Node>,
     /// The expected length of one rotation.
     pub rotation: TimeDelta,
 }
 
-/// All that a decision was made of.
+/// The inputs of a decision, from which estimates are computed.
 #[derive(Clone, Copy)]
 pub struct Basis<'a> {
     pub view: &'a View,
@@ -117,6 +127,7 @@ pub struct Basis<'a> {
 }
 
 impl Fate {
+    /// Returns when the node's rotation starts or the node expires, if that is known.
     pub fn at(self) -> Option<Time> {
         match self {
             Self::Replaced(at) | Self::LastChance(at) | Self::Expires(at) => Some(at),
@@ -124,14 +135,14 @@ impl Fate {
         }
     }
 
-    /// The start of its rotation.
+    /// Returns when the node's rotation starts, or `None` if none is expected.
     pub fn start(self) -> Option<Time> {
         self.at().filter(|_| !matches!(self, Self::Expires(_)))
     }
 }
 
 impl Node {
-    /// The reason why its drain doesn't end.
+    /// Returns what blocks the node's drain, if the drain is stuck.
     pub fn hangs_on(&self) -> Option<&str> {
         match (self.fate, &self.obstacle) {
             (Fate::Leaving, Some(Obstacle::Held(held))) => Some(&held.why),
@@ -139,14 +150,16 @@ impl Node {
         }
     }
 
-    /// Smaller is sooner. Nodes without a day are last.
+    /// Returns a sort key: nodes that are being replaced come first, then the others by time, and those without a time
+    /// last.
     pub fn order(&self) -> impl Ord + use<> {
         (self.fate != Fate::Leaving, self.fate.at().unwrap_or(Time::MAX_UTC), self.created)
     }
 }
 
 impl Basis<'_> {
-    /// Adds the holds of these NodeClaims, as far as their facts are known. Returns the facts to read for the others.
+    /// Adds the holds of these NodeClaims to `holds`, as far as their facts are known. Returns the facts that must
+    /// still be read for the others.
     pub fn add_holds(self, pool: &str, claims: &[String], holds: &mut Holds) -> BTreeSet<Need> {
         let mut needs = BTreeSet::new();
         self.in_pool(pool, |context| {
@@ -162,10 +175,12 @@ impl Basis<'_> {
         needs
     }
 
+    /// Estimates what happens to each node of the NodePool that `seen` describes.
     pub fn forecast(self, seen: &Assessment, holds: &Holds) -> Forecast {
         self.in_pool(&seen.pool, |context| forecast(context, seen, holds)).unwrap_or_default()
     }
 
+    /// Calls `answer` with the context of this NodePool. Returns `None` if the NodePool doesn't exist.
     fn in_pool<T>(self, name: &str, answer: impl FnOnce(&PoolContext<'_>) -> T) -> Option<T> {
         let claims: Vec<&NodeClaim> = self.view.claims_of(name).collect();
         let pool = self.view.pools.get(name)?;
@@ -174,12 +189,14 @@ impl Basis<'_> {
     }
 }
 
+/// The result of checking one node for a lasting hold.
 enum Check {
     Free,
     Held(Held),
     Unread,
 }
 
+/// Checks whether something lasting keeps this node from being replaced, and what happens at its last chance.
 fn hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Check, Missing> {
     if claim.node().is_none() {
         return Ok(Check::Free);
@@ -202,15 +219,18 @@ fn hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Check, Missing> 
     Ok(Check::Held(Held { why: hold.detail, last_resort }))
 }
 
-/// A node that gets a rotation if a window has a place for it.
+/// A node that gets a rotation if a window has time for it.
 struct Queued {
-    /// Its index among the nodes.
+    /// Its index in the forecast's nodes.
     index: usize,
+    /// The earliest time at which its rotation can start.
     from: Time,
     is_held: bool,
     candidate: Candidate,
 }
 
+/// Estimates what happens to each node: first without any rotation, and then with starts assigned to the coming
+/// windows.
 fn forecast(context: &PoolContext<'_>, seen: &Assessment, holds: &Holds) -> Forecast {
     let mut settings = context.settings().clone();
     if !matches!(seen.drift, Drift::Open | Drift::Closed | Drift::ByPlaceholder) {
@@ -259,7 +279,7 @@ fn forecast(context: &PoolContext<'_>, seen: &Assessment, holds: &Holds) -> Fore
     Forecast { nodes, rotation: derivation.t_rot_est }
 }
 
-/// The reason why nothing starts in the pool for an unknown time.
+/// Returns the gate that blocks the NodePool for an unknown time, preferring one that needs a user's action.
 fn gate(context: &PoolContext<'_>, seen: &Assessment) -> Option<Blocker> {
     let closed =
         seen.gates.iter().filter(|gate| gate.is_open_ended()).min_by_key(|gate| (!gate.is_lasting(), yields_in_the_end(gate))).cloned();
@@ -273,12 +293,12 @@ fn gate(context: &PoolContext<'_>, seen: &Assessment) -> Option<Blocker> {
     })
 }
 
-/// Whether a gate that nothing else opens gives way before the nodes expire.
+/// Whether a gate that doesn't open by itself is overridden before the nodes expire.
 fn yields_in_the_end(gate: &Blocker) -> bool {
     gate.code == BlockerCode::StuckDrains || (gate.is_lasting() && gate.code.yields_to().contains(&Urgency::Backlog))
 }
 
-/// A node as it ends without a rotation.
+/// Returns the estimate for a node if no new rotation replaces it, including any obstacle to a rotation.
 fn unreplaced(
     context: &PoolContext<'_>,
     seen: &Assessment,
@@ -327,7 +347,8 @@ fn unreplaced(
     }
 }
 
-/// `None` if no rotation will replace it.
+/// Returns the earliest time at which this node's rotation can start, regardless of windows and slots. Returns `None`
+/// if no rotation will replace it.
 fn earliest_start(context: &PoolContext<'_>, claim: &NodeClaim, node: &Node) -> Option<Time> {
     let (due, due_at) = node.due.filter(|_| !matches!(node.fate, Fate::Leaving | Fate::Drifts))?;
     let from = due_at.max(context.rules().backoff_until(claim).unwrap_or(due_at));
@@ -348,14 +369,15 @@ fn earliest_start(context: &PoolContext<'_>, claim: &NodeClaim, node: &Node) -> 
     }
 }
 
-/// When all gates have opened, and a slot is free.
+/// Returns when all timed gates have opened and a slot is free. `service` is how long a rotation occupies its slot.
 fn first_start(context: &PoolContext<'_>, seen: &Assessment, service: TimeDelta) -> Time {
     let oldest = seen.in_flight.first().filter(|_| seen.in_flight.len() >= context.max_surge());
     let after_flight = oldest.map(|flight| later(flight.begun.unwrap_or(context.now), service));
     seen.gates.iter().filter_map(|gate| gate.until).chain(after_flight).fold(context.now, Time::max)
 }
 
-/// The start of each node that gets one, by its index. Each place goes to the most urgent node that is due by then.
+/// Assigns start times in the coming windows to the queued nodes, and returns them by node index. Each start goes to
+/// the most urgent node that is due by then.
 fn starts(context: &PoolContext<'_>, settings: &Settings, derivation: &Derivation, from: Time, queue: &[Queued]) -> BTreeMap<usize, Time> {
     let mut coming: Vec<&Queued> = queue.iter().collect();
     coming.sort_by_key(|queued| std::cmp::Reverse(queued.from));
@@ -382,6 +404,8 @@ fn starts(context: &PoolContext<'_>, settings: &Settings, derivation: &Derivatio
     starts
 }
 
+/// Returns why a queued node got no start before its deadline: no window opens in time, a gate lasts too long, or the
+/// windows are full.
 fn why_too_late(context: &PoolContext<'_>, seen: &Assessment, queued: &Queued, from: Time) -> Obstacle {
     let deadline = queued.candidate.deadline.unwrap_or(Time::MAX_UTC);
     let opens_in_time = |from: Time| context.open_from(from.max(queued.from)).next().is_some_and(|open| open.start < deadline);

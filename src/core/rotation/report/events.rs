@@ -1,4 +1,4 @@
-//! The Events of a step that belong to no write.
+//! Builds the Events of a step that don't depend on any write.
 
 use crate::{
     api::{
@@ -11,7 +11,8 @@ use crate::{
     rotation::{blockers::table::BlockerCode, context::PoolContext, notice::Notice, report::unreadable, state::PoolState},
 };
 
-/// The Events about the pool itself, whatever its step is.
+/// Returns the Events about the NodePool's condition: findings, policy problems, pauses, invalid annotations, and nodes
+/// that are too old or too short-lived.
 pub fn of_pool(context: &PoolContext<'_>, state: &PoolState) -> Vec<Notice> {
     let pool = &context.pool.metadata;
     let mut events: Vec<Notice> = state.findings.iter().map(|finding| Notice::of_finding(finding, pool)).collect();
@@ -40,6 +41,7 @@ pub fn of_pool(context: &PoolContext<'_>, state: &PoolState) -> Vec<Notice> {
     events
 }
 
+/// Returns a `NodeTooOld` Event if the oldest NodeClaim exceeds `maxAge`.
 fn too_old(context: &PoolContext<'_>) -> Option<Notice> {
     let max_age = context.settings().max_age?;
     let created = context.census.as_ref()?.oldest.filter(|created| context.now - *created > max_age)?;
@@ -48,6 +50,7 @@ fn too_old(context: &PoolContext<'_>) -> Option<Notice> {
     Some(context.notice(Reason::NodeTooOld, message).on(name))
 }
 
+/// Builds the `ShortLead` Event for a NodeClaim whose `expireAfter` is no longer than the lead time.
 fn short_lead(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Notice> {
     let derivation = context.rules().derivation(claim);
     let lifetime = format_duration(derivation.expire_after?);

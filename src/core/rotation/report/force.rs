@@ -1,4 +1,4 @@
-//! Drains that Karpenter ends by force, at the end of `terminationGracePeriod`: the warning before, and the count.
+//! Predicts and counts the drains in which Karpenter forcibly deletes Pods at the end of `terminationGracePeriod`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,13 +17,16 @@ use crate::{
     view::Missing,
 };
 
-/// Pods that one Event names.
+/// The maximum number of Pods that one Event lists.
 const NAMED: usize = 5;
-/// A Pod that became Ready later than this after its creation has had other trouble.
+/// A Pod that took longer than this to become Ready is ignored, because it had some other problem.
 const LONGEST_START: TimeDelta = TimeDelta::hours(1);
 
-/// Each eviction under a budget waits for the successor of the one before. The successor is taken to start as slowly as these
-/// Pods did. The facts were read for the node's hold.
+/// Returns a `ForceExpected` warning if a PDB would keep this node's drain from finishing within
+/// `terminationGracePeriod`.
+///
+/// Each eviction under a PDB waits for the previous Pod's successor, which is assumed to start as fast as the fastest
+/// current Pod did. The node's Pods and PDBs must have been read already.
 pub fn expected(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Notice> {
     let (grace, pods) = (claim.spec.grace()?, context.view.pods_of_claim(claim).ok()?);
     let budgets = Some(&context.view.facts.budgets).filter(|budgets| limits::of_budgets(pods, budgets).is_none())?;
@@ -56,7 +59,8 @@ pub fn expected(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Notice> 
     })
 }
 
-/// A Pod that has opted in is meant to end with the grace period.
+/// Returns the `ForceExpected` warning for Pods whose PDB allows no disruptions. Pods that have opted in are left out:
+/// they are meant to be deleted at the end of the grace period.
 fn never_allowed(context: &PoolContext<'_>, claim: &NodeClaim, budget: &str, pods: &[&Pod]) -> Option<Notice> {
     let (name, grace) = (&claim.metadata.name, format_duration(claim.spec.grace()?));
     let held = Vec::from_iter(pods.iter().filter(|pod| !eviction::has_opted_in(pod)).map(|pod| pod_name(pod)));
@@ -70,19 +74,22 @@ fn never_allowed(context: &PoolContext<'_>, claim: &NodeClaim, budget: &str, pod
     })
 }
 
+/// Returns how long the Pod took from its creation to its Ready condition, unless that exceeds an hour.
 fn time_to_start(pod: &Pod) -> Option<TimeDelta> {
     let ready = pod.status.as_ref()?.conditions.iter().flatten().find(|condition| condition.type_ == "Ready")?;
     Some(from_api(ready.last_transition_time.as_ref()?) - pod.metadata.creation_timestamp?).filter(|time| *time <= LONGEST_START)
 }
 
-/// Karpenter deletes a Pod so early that its own grace period ends with that of its node.
+/// Returns the Pod's `terminationGracePeriodSeconds`. Karpenter deletes a Pod that long before its node's grace period
+/// ends (its `pkg/controllers/node/termination/terminator/eviction.go`).
 fn own_grace(pod: &Pod) -> TimeDelta {
     let seconds = pod.spec.as_ref().and_then(|spec| spec.termination_grace_period_seconds).unwrap_or(30);
     TimeDelta::seconds(seconds.clamp(0, i32::MAX.into()))
 }
 
-/// Adds our drains that end by force to `counted`, and returns an Event for each. The NodeClaim may be gone before the
-/// next pass, so a drain counts as soon as a Pod is still held less than one pass before its end.
+/// Adds the rotations whose drains end by force to `counted`, and returns an Event for each new one. The NodeClaim can
+/// be gone before the next pass, so a drain counts if a Pod is still blocked less than one pass before its forced
+/// deletion.
 pub fn count(context: &PoolContext<'_>, counted: &mut BTreeSet<String>) -> Result<Vec<Notice>, Missing> {
     counted.retain(|name| context.claim(name).is_some());
     let draining = context.claims.iter().filter(|claim| claim.metadata.is_deleting() && context.is_in_flight(&claim.metadata.name));
@@ -93,9 +100,11 @@ pub fn count(context: &PoolContext<'_>, counted: &mut BTreeSet<String>) -> Resul
     Ok(events)
 }
 
+/// Returns a `DrainForced` Event if Karpenter is about to delete Pods of this draining node despite their PDBs or
+/// protection.
 fn forced(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Notice>, Missing> {
     let Some((deleted, grace)) = claim.metadata.deletion_timestamp.zip(claim.spec.grace()) else { return Ok(None) };
-    // A node that expired under its rotation is counted as that.
+    // A node that expired during its rotation is counted as an expiration instead.
     if claim.deadline().is_some_and(|deadline| deadline <= deleted) {
         return Ok(None);
     }

@@ -1,5 +1,5 @@
-//! Warnings before a drain, about Pods that it ends for good or past their budgets. They stop nothing: Karpenter would
-//! do the same at the node's expiry.
+//! Warns before a drain about Pods that won't be recreated, or will be deleted despite their PDBs. These warnings block
+//! nothing: Karpenter would do the same when the node expires.
 
 use chrono::TimeDelta;
 
@@ -10,10 +10,11 @@ use crate::{
     rotation::{context::PoolContext, notice::Notice, rollouts},
 };
 
-/// Pods that one Event names.
+/// The maximum number of Pods that one Event lists.
 const NAMED: usize = 5;
 
-/// The warnings about a claim whose Pods were read.
+/// Returns the warnings about draining this node: Pods without a controller, Pods that will be deleted by force, and
+/// Pods that are evicted instead of rolled out. The node's Pods must have been read already.
 pub fn notices(context: &PoolContext<'_>, claim: &NodeClaim) -> Vec<Notice> {
     let name = &claim.metadata.name;
     let pods = context.view.pods_on(claim.node().unwrap_or_default()).unwrap_or_default().iter();
@@ -43,6 +44,7 @@ pub fn notices(context: &PoolContext<'_>, claim: &NodeClaim) -> Vec<Notice> {
     lost.into_iter().chain(hurried).chain(force::expected(context, claim)).chain(rollouts::notices(context, claim)).collect()
 }
 
+/// Joins the first few Pod names in sorted order, or returns `None` if there are none.
 fn list(pods: impl Iterator<Item = String>) -> Option<String> {
     let mut pods: Vec<String> = pods.collect();
     pods.sort();

@@ -1,4 +1,4 @@
-//! Tells of a window for once, and removes its annotation when it is over.
+//! Reports a one-off window, and removes its annotation when it is over.
 
 use crate::{
     api::{events::Reason, history::History, keys, time::to_annotation},
@@ -10,6 +10,8 @@ use crate::{
     schedule::window::Occurrence,
 };
 
+/// Returns the Event, the wait or the cleanup write for the NodePool's one-off window, depending on whether it is
+/// invalid, upcoming, open or over.
 pub fn bookkeeping(context: &PoolContext<'_>) -> Bookkeeping {
     let mut bookkeeping = Bookkeeping::default();
     let Some(text) = context.pool.metadata.annotation(keys::OPEN) else { return bookkeeping };
@@ -35,6 +37,7 @@ pub fn bookkeeping(context: &PoolContext<'_>) -> Bookkeeping {
     bookkeeping
 }
 
+/// Whether the history has yet to record this finished one-off window, so that its annotation must stay.
 fn is_awaited_by_history(context: &PoolContext<'_>, once: Occurrence) -> bool {
     let schedule = context.schedule;
     let enters_it = context.policy.is_some() && !schedule.always_open && !schedule.blackouts.left_of(once).is_empty();

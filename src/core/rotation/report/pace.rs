@@ -1,4 +1,4 @@
-//! Corrects the report about a NodePool whose pace is limited by something other than its slots.
+//! Corrects the findings of a NodePool whose concurrent replacements are limited by something other than its slots.
 
 use super::preview;
 use crate::{
@@ -16,7 +16,8 @@ use crate::{
 /// The findings whose figures or advice depend on the number of nodes at a time.
 const OF_PACE: [Code; 4] = [Code::ThroughputBelowArrival, Code::ThroughputBurstShortfall, Code::DriftSpansWindows, Code::MaxAgeNotKept];
 
-/// Returns the number of nodes at a time if that is limited, and rewrites the findings for it. Only commands ask.
+/// Returns how many nodes can be replaced at a time if something other than the slots limits that, and recomputes the
+/// throughput findings for that number. It only does so for commands, not in passes.
 pub fn correct(
     context: &PoolContext<'_>,
     policy: &Policy,

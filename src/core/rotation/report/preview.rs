@@ -1,4 +1,4 @@
-//! The holds of the next candidates while nothing starts.
+//! Previews what blocks the next candidates, even while no rotation can start.
 
 use super::{losses, repairs};
 use crate::{
@@ -17,13 +17,13 @@ use crate::{
     view::Missing,
 };
 
-/// The first candidates, each with its hold.
+/// Returns the next candidates, each with its hold if it has one.
 fn holds<'a>(context: &PoolContext<'a>) -> Result<Vec<(&'a NodeClaim, Option<Blocker>)>, Missing> {
     let claims = context.candidates().iter().take(TOGETHER).filter_map(|candidate| context.claim(&candidate.claim));
     Missing::all(claims.map(|claim| node::hold(context, claim).map(|hold| (claim, hold))))
 }
 
-/// Whether something holds each claim that is due.
+/// Whether every due NodeClaim is held. Returns false if there are too many to check.
 pub fn are_all_held(context: &PoolContext<'_>, census: &Census) -> Result<bool, Missing> {
     if census.outstanding.len() > census.candidates.len() || census.candidates.len() > TOGETHER {
         return Ok(false);
@@ -31,7 +31,7 @@ pub fn are_all_held(context: &PoolContext<'_>, census: &Census) -> Result<bool, 
     Ok(holds(context)?.iter().all(|(_, hold)| hold.is_some()))
 }
 
-/// The discoveries about the next candidates, for people who ask.
+/// The blockers and warnings for the next candidates, which commands show.
 #[derive(Default)]
 pub struct Preview {
     pub skipped: Vec<Blocker>,
@@ -47,6 +47,7 @@ pub fn is_requested(context: &PoolContext<'_>) -> bool {
     }
 }
 
+/// Returns the blockers and warnings for the NodePool's next candidates. It is empty unless a command has requested it.
 pub fn of_pool(context: &PoolContext<'_>) -> Result<Preview, Missing> {
     let mut preview = Preview::default();
     if !is_requested(context) {

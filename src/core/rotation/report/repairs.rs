@@ -1,5 +1,5 @@
-//! Finds due nodes that passes can't replace until somebody acts, although no hold says so. `status` lists them, and
-//! `plan` and `nodes` promise no replacement. No rule reads this.
+//! Finds due nodes that passes can't replace until a user acts, although they have no hold. `status` lists them, and
+//! `plan` and `nodes` promise no replacement. No rule depends on this.
 
 use std::collections::BTreeMap;
 
@@ -28,7 +28,7 @@ use crate::{
     view::Missing,
 };
 
-/// Further nodes with the same remedy that one message lists.
+/// The maximum number of other nodes with the same remedy that one message lists.
 const NAMED: usize = 5;
 
 const ALLOW_WRITE: &str = "Change the admission policy, webhook, quota or RBAC role to allow that write (docs/runbook.md#refused-writes)";
@@ -36,6 +36,7 @@ const ALLOW_MORE_TYPES: &str = "Allow more or larger instance types in the NodeP
     set surge.by: Karpenter, which launches several nodes (docs/by-karpenter.md)";
 const FIX_CAUSE: &str = "Fix that cause (docs/runbook.md#noderotationrotationfailed). noderotation keeps retrying";
 
+/// Why a node can't be replaced, and what a user must do about it.
 pub struct Repair {
     pub why: String,
     remedy: String,
@@ -53,11 +54,12 @@ pub fn from_stored_state(context: &PoolContext<'_>, claim: &NodeClaim) -> Option
     refusal.or_else(|| repeated_failures(context, claim))
 }
 
+/// Returns the cause and the remedy if this node's attempts keep failing, unless a rollout is the cause.
 fn repeated_failures(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Repair> {
     let failures = Some(retry_count(&claim.metadata)).filter(|failures| *failures >= REPEATED)?;
     let of_pool = || LastFailure::of(&context.pool.metadata).filter(|failure| failure.claim == claim.metadata.name);
     let (cause, remedy) = match FailedAttempt::last(&claim.metadata) {
-        // Its hold is reported, and ends at the last moment.
+        // That is reported as a hold, and is overridden at the last moment.
         Some(FailedAttempt { kind: FailureKind::Rollout, .. }) => return None,
         Some(FailedAttempt { kind: FailureKind::NoNode, why, .. }) => (Some(why), ALLOW_MORE_TYPES),
         Some(FailedAttempt { kind: FailureKind::Other, why, .. }) => (Some(why), FIX_CAUSE),
@@ -82,7 +84,8 @@ pub fn placeholder_obstacle(context: &PoolContext<'_>, claim: &NodeClaim) -> Res
     Ok(blocker.filter(|blocker| has_node && !is_over_limit && blocker.code != BlockerCode::FitsNoNewNode))
 }
 
-/// Returns the Events about all such nodes of the NodePool. Nodes with the same remedy share one.
+/// Returns the Events about all nodes of the NodePool that need a user's action. Nodes with the same remedy share one
+/// Event.
 pub fn events(context: &PoolContext<'_>) -> Result<Vec<Notice>, Missing> {
     let next = context.candidates().iter().take(TOGETHER).filter_map(|candidate| context.claim(&candidate.claim));
     let obstacles = Missing::all(next.map(|claim| Ok(placeholder_obstacle(context, claim)?.map(|blocker| (claim, blocker)))))?;
@@ -96,6 +99,7 @@ pub fn events(context: &PoolContext<'_>) -> Result<Vec<Notice>, Missing> {
     Ok(events.chain(failed_rollouts_in_backoff(context)?).collect())
 }
 
+/// Pairs the blocker of a placeholder with its remedy.
 fn repair_of(context: &PoolContext<'_>, blocker: Blocker) -> Repair {
     let remedy = match blocker.code {
         BlockerCode::Headroom => headroom::remedy(context.pool, &context.view.all_pools()),
@@ -106,6 +110,7 @@ fn repair_of(context: &PoolContext<'_>, blocker: Blocker) -> Repair {
     Repair { why: blocker.detail, remedy, blocker: Some(blocker.code) }
 }
 
+/// Builds one `NodeNeedsRepair` Event for nodes with the same remedy, with the cause of the first node.
 fn event(context: &PoolContext<'_>, nodes: &[(&str, Repair)]) -> Option<Notice> {
     let ((name, Repair { why, remedy, blocker }), others) = nodes.split_first()?;
     let mut sentences = vec![format!("NodeClaim {name} can't be replaced: {}.", why.trim_end_matches('.'))];
@@ -119,7 +124,8 @@ fn event(context: &PoolContext<'_>, nodes: &[(&str, Repair)]) -> Option<Notice> 
     Some(Notice { explains: *blocker, ..context.notice(Reason::NodeNeedsRepair, sentences.join(" ")).on(*name) })
 }
 
-/// Returns the holds by failed rollouts of nodes that wait for their retry. The preview only looks at candidates.
+/// Returns the `NodeHeld` Events for nodes that are in backoff after a failed rollout. The preview misses these,
+/// because it only checks candidates.
 fn failed_rollouts_in_backoff(context: &PoolContext<'_>) -> Result<Vec<Notice>, Missing> {
     let has_failed_rollout = |claim: &&&NodeClaim| State::of(&claim.metadata) == State::Failed && !rollouts::failed(claim).is_empty();
     let is_in_backoff =

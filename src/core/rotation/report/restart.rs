@@ -1,4 +1,5 @@
-//! The end of an operator's request to restart a pool. The census makes its nodes due.
+//! Reports the progress of a request to replace all nodes of a NodePool, and completes it. The census makes the nodes
+//! due.
 
 use crate::{
     api::{events::Reason, keys, time::to_annotation},
@@ -9,7 +10,8 @@ use crate::{
     },
 };
 
-/// Tells how many nodes are left, or removes the request.
+/// Returns an Event with the number of NodeClaims that are older than the request, or the write that removes the
+/// request once there are none.
 pub fn progress(context: &PoolContext<'_>) -> Bookkeeping {
     let (mut next, pool) = (Bookkeeping::default(), &context.pool.metadata);
     let Some(at) = pool.stamp(keys::RESTART_REQUESTED).time().filter(|at| *at <= context.now && context.policy.is_some()) else {

@@ -1,5 +1,5 @@
-//! Drift that doesn't move: nodes stay drifted through whole windows, and none of them goes. A large pool that needs
-//! many windows for an image is not stalled.
+//! Detects stalled drift: nodes stay drifted through whole windows, and none of them is replaced. A large NodePool that
+//! needs many windows for a new AMI is not stalled.
 
 use chrono::{SubsecRound, TimeDelta};
 use serde::{Deserialize, Serialize};
@@ -34,27 +34,29 @@ use crate::{
     view::{BLOCKED, Missing},
 };
 
-/// The nodes that get an Event of their own. Each costs a pass some requests.
+/// The maximum number of nodes that get their own Event. Each costs a pass a few requests.
 const NAMED: usize = 3;
 
-/// The record of a pool that holds drift back, while it has drifted nodes.
+/// The stored progress of a NodePool that has drifted nodes and restricts drift to its windows.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Progress {
     drifted: usize,
-    /// When they last became fewer, or a pass first saw any. No earlier window was ours to replace them in.
+    /// When the number of drifted nodes last fell, or a pass first saw any. Earlier windows don't count toward a stall.
     moved_at: Option<Time>,
 }
 
+/// The result of checking a NodePool for stalled drift.
 #[derive(Default)]
 pub struct Stalled {
     pub drifted: usize,
-    /// Those that have stayed through two windows.
+    /// The number of drifted nodes that have not been replaced for two windows.
     pub nodes: usize,
     /// The write of the record, and Events about nodes that have stayed through one window.
     pub bookkeeping: Bookkeeping,
 }
 
+/// Counts the NodePool's drifted and stalled nodes, and plans the write of its progress and the `DriftStalled` Events.
 pub fn watch(context: &PoolContext<'_>, state: &PoolState) -> Result<Stalled, Missing> {
     let staying = context.claims.iter().filter(|claim| context.policy.is_some() && !claim.metadata.is_deleting());
     let mut drifted: Vec<(Time, &NodeClaim)> = staying.filter_map(|claim| Some((claim.drifted_at()?, *claim))).collect();
@@ -95,6 +97,8 @@ pub fn watch(context: &PoolContext<'_>, state: &PoolState) -> Result<Stalled, Mi
 }
 
 impl Progress {
+    /// Returns the stored progress with the current number of drifted nodes. Its time is reset if that number has
+    /// fallen.
     fn updated(context: &PoolContext<'_>, stored: Option<&str>, drifted: usize) -> Self {
         let moved_at = match stored.and_then(|text| serde_json::from_str::<Self>(text).ok()) {
             Some(before) if drifted < before.drifted => Some(context.now.trunc_subsecs(0)),
@@ -106,7 +110,7 @@ impl Progress {
     }
 }
 
-/// The time since which so many whole windows have closed. A day stands for a window if they never close.
+/// Returns the start of the last `windows` windows that have closed. If windows never close, a day counts as one.
 fn start_of_last(context: &PoolContext<'_>, windows: u8) -> Time {
     let days_ago = later(context.now, -TimeDelta::days(windows.into()));
     let all = &context.schedule.occurrences;
@@ -117,7 +121,7 @@ fn start_of_last(context: &PoolContext<'_>, windows: u8) -> Time {
         (None, Some(only)) => later(only.start, -TimeDelta::weeks(1)),
         (None, None) => days_ago,
     };
-    // No record shows whether a rollout of Karpenter's own moves, and it may take longer than a short window.
+    // Nothing records the progress of drift that Karpenter handles alone, and it can take longer than a short window.
     if context.settings().holds_drift() { start } else { start.min(days_ago) }
 }
 
@@ -128,6 +132,7 @@ struct Cause {
     gate: Option<BlockerCode>,
 }
 
+/// Explains why this drifted node is not replaced. Causes in the NodePool and its gates come before those on the node.
 fn cause(context: &PoolContext<'_>, state: &PoolState, claim: &NodeClaim) -> Result<Cause, Missing> {
     if let Some(detail) = of_pool(context, state) {
         return Ok(Cause { detail, gate: None });
@@ -138,11 +143,12 @@ fn cause(context: &PoolContext<'_>, state: &PoolState, claim: &NodeClaim) -> Res
     }
 }
 
+/// Explains the stall from the node itself, or else from Karpenter's Events, or else with a guess.
 fn cause_on_node(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<String, Missing> {
     if let Some(cause) = context.view.or_default(of_node(context, claim))? {
         return Ok(cause);
     }
-    // With `replaceDrifted`, Karpenter's words are about the budget that is meant to stop it.
+    // With `replaceDrifted`, Karpenter's Event is only about the budget that is meant to block it.
     if !context.settings().replace_drifted {
         let said = context.view.claim_events(BLOCKED).map(|said| said.get(&claim.metadata.uid));
         if let Some(said) = context.view.or_default(said)? {
@@ -152,7 +158,7 @@ fn cause_on_node(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<String,
     Ok(guess(context, claim))
 }
 
-/// A cause that keeps every node of the pool.
+/// Returns a cause other than a gate that keeps all drifted nodes of the NodePool from being replaced.
 fn of_pool(context: &PoolContext<'_>, state: &PoolState) -> Option<String> {
     let settings = context.settings();
     if state.drift_watch.is_endless {
@@ -170,6 +176,7 @@ fn of_pool(context: &PoolContext<'_>, state: &PoolState) -> Option<String> {
     doubt(context).filter(|_| has_ours).map(|doubt| doubt.detail)
 }
 
+/// Returns the first gate that keeps drifted nodes from being replaced, other than routine ones like a closed window.
 fn gate_against_drift<'a>(context: &PoolContext<'_>, state: &'a PoolState) -> Option<&'a Blocker> {
     let has_ours = budget::has_ours(context.pool);
     let stops = |gate: &&Blocker| {
@@ -179,6 +186,7 @@ fn gate_against_drift<'a>(context: &PoolContext<'_>, state: &'a PoolState) -> Op
     state.blockers.gates().find(stops)
 }
 
+/// Returns the cause that keeps this drifted node from being replaced: an unready or protected Node, or a hold.
 fn of_node(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<String>, Missing> {
     let object = context.view.node(claim.node().unwrap_or_default());
     let Some(object) = object?.filter(|node| node.is_ready()) else { return Ok(Some("its Node is missing or not Ready".into())) };
@@ -192,7 +200,7 @@ fn of_node(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<String
     Ok(pods::irreplaceable(context, claim)?.map(|blocker| blocker.detail))
 }
 
-/// The likeliest cause, if nothing is known for sure.
+/// Returns the most likely cause of a stall when no certain one was found.
 fn guess(context: &PoolContext<'_>, claim: &NodeClaim) -> String {
     let failures = retry_count(&claim.metadata);
     let short = Resources::from_raw(&claim.status.allocatable).and_then(|size| headroom(context.pool, &size, context.claims.len()));

@@ -1,4 +1,5 @@
-//! Annotations that can't be read, or lie in the future. They never block a pool for good, and a Warning names them.
+//! Warns about annotations that can't be parsed, or have a timestamp in the future. They never block a NodePool
+//! permanently.
 
 use crate::{
     api::{
@@ -15,7 +16,7 @@ use crate::{
 const POOL_STAMPS: [&str; 3] = [keys::DRAINING_AT, keys::LAST_FAILURE_AT, keys::LAST_ROTATION_AT];
 const CLAIM_STAMPS: [&str; 2] = [keys::STARTED_AT, keys::FAILED_AT];
 
-/// One Warning per annotation of the pool or of its claims that can't be used.
+/// Returns one Warning for each invalid annotation on the NodePool or its NodeClaims.
 pub fn notices(context: &PoolContext<'_>) -> Vec<Notice> {
     if context.policy.is_none() && context.anchors.is_empty() {
         return Vec::new();
@@ -62,6 +63,8 @@ pub fn notices(context: &PoolContext<'_>) -> Vec<Notice> {
     broken.into_iter().map(notice).collect()
 }
 
+/// Returns the object, the key and the problem for each of these timestamp annotations that is malformed or in the
+/// future.
 fn stamps<'a>(context: &PoolContext<'_>, meta: &'a Meta, keys: &[&'a str]) -> Vec<(&'a Meta, &'a str, &'a str)> {
     let horizon = context.horizon();
     let broken = keys.iter().filter_map(|key| match meta.stamp(key) {

@@ -1,4 +1,4 @@
-//! Counts windows that closed without a rotation though a node was due, each once.
+//! Counts missed windows: those that closed without a rotation although a node was due. Each is counted once.
 
 use crate::{
     api::{
@@ -16,8 +16,8 @@ use crate::{
     view::Missing,
 };
 
-/// The write that notes up to which time windows are judged. An always open schedule needs none. During a rotation,
-/// they wait for its end.
+/// Returns the write that counts newly missed windows and records up to when windows have been checked. Returns `None`
+/// during a rotation, if the schedule is always open, or if there is nothing to record.
 pub fn settlement(context: &PoolContext<'_>, state: &PoolState) -> Result<Option<Planned>, Missing> {
     let Some((policy, census)) = context.policy.zip(context.census.as_ref()) else { return Ok(None) };
     if context.schedule.always_open || !context.anchors.is_empty() || context.marks.in_flight() > 0 {
@@ -48,6 +48,7 @@ pub fn settlement(context: &PoolContext<'_>, state: &PoolState) -> Result<Option
     Ok(Some(Planned { on_landed, ..note.gone_is_fine() }))
 }
 
+/// Builds the `WindowMissed` Event.
 fn told(context: &PoolContext<'_>, due: usize, missed: usize, last: &Occurrence) -> Notice {
     let message = format!(
         "Maintenance windows that closed without a rotation although a node was due: {missed}, most recently from {} to {}. NodeClaims \

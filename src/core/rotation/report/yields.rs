@@ -1,4 +1,4 @@
-//! Names each safeguard in spite of which a node goes.
+//! Reports each safeguard that is overridden to replace a node.
 
 use crate::{
     api::karpenter::NodeClaim,
@@ -11,18 +11,19 @@ use crate::{
     view::Missing,
 };
 
-/// For a node that is deleted or marked now.
+/// Returns an Event for each safeguard of the node or its NodePool that is overridden to delete or mark this node now.
 pub fn of_node(context: &PoolContext<'_>, state: &PoolState, claim: &NodeClaim) -> Result<Vec<Notice>, Missing> {
     let mut holds = node::all(context, claim, Act::Drain)?;
     holds.extend(canary::against_drain(context, &state.recovery, claim)?);
     events(context, claim, state.stopping(Act::Start).chain(&holds))
 }
 
-/// The same for the safeguards of the pool alone.
+/// Returns an Event for each safeguard of the NodePool that is overridden for this node.
 pub fn of_pool(context: &PoolContext<'_>, state: &PoolState, claim: &NodeClaim) -> Result<Vec<Notice>, Missing> {
     events(context, claim, state.stopping(Act::Start))
 }
 
+/// Returns an Event for each of these blockers that is a safeguard and is overridden for this node.
 fn events<'a>(context: &PoolContext<'_>, claim: &NodeClaim, blockers: impl Iterator<Item = &'a Blocker>) -> Result<Vec<Notice>, Missing> {
     let event = |safeguard: &Blocker| {
         Ok(yielding::to(context, claim, safeguard.code)?.map(|urgency| yielding::event(context, claim, safeguard, urgency)))

@@ -1,5 +1,5 @@
-//! Limits a NodePool to one node at a time until its canary has passed. A drain that hangs, and a rotation that
-//! finds no capacity, never take the canary's turn. In a halted NodePool, the gate decides instead.
+//! Limits a NodePool to one node at a time until its canary has passed. A stuck drain, or a rotation that finds no
+//! capacity, doesn't keep another node from becoming the canary. In a halted NodePool, the gate decides instead.
 
 use crate::{
     api::{
@@ -22,9 +22,11 @@ use crate::{
 };
 
 const ANY: usize = usize::MAX;
-/// The drifted nodes whose Pods are read, to see whether Karpenter's next choice can have a workload.
+/// The maximum number of drifted nodes whose Pods are read, to see whether Karpenter's next choice can have a workload.
 const DRIFTED: usize = 100;
 
+/// Returns how many rotations by placeholder the canary lets start: 1 if a canary is needed, 0 while one is in
+/// progress, and otherwise no limit.
 pub fn for_placeholders(context: &PoolContext<'_>, state: &PoolState) -> usize {
     if !state.recovery.canary.verdict.needs_canary() || context.max_surge() == 1 {
         return ANY;
@@ -35,6 +37,8 @@ pub fn for_placeholders(context: &PoolContext<'_>, state: &PoolState) -> usize {
     usize::from(!is_taken)
 }
 
+/// Returns how many marks the canary allows: 1 if a canary is needed, 0 while one is in progress, and otherwise no
+/// limit.
 pub fn for_marks(context: &PoolContext<'_>, state: &PoolState) -> usize {
     if !state.recovery.canary.verdict.needs_canary() {
         return ANY;
@@ -43,7 +47,8 @@ pub fn for_marks(context: &PoolContext<'_>, state: &PoolState) -> usize {
     usize::from(!is_taken)
 }
 
-/// Our NodePool disruption budget closes behind the canary. Otherwise Karpenter would take the next node when it is gone.
+/// Returns how many nodes the canary allows in noderotation's NodePool disruption budget. It is 0 once the canary has
+/// begun, or Karpenter would replace the next node as soon as the canary is gone.
 pub fn for_drift(context: &PoolContext<'_>, state: &PoolState) -> Result<usize, Missing> {
     if context.settings().settle_timeout.is_zero() || !does_drift_need_canary(context, &state.recovery.canary.verdict)? {
         return Ok(ANY);
@@ -74,11 +79,13 @@ pub fn is_taken_for_workloads(context: &PoolContext<'_>, state: &PoolState) -> R
     Ok(is_running(&state.recovery) || has_workload(context, surging)?)
 }
 
+/// Whether the canary has passed for DaemonSets only, so that nodes with a workload still need one.
 pub fn has_passed_without_workload(verdict: &Verdict) -> bool {
     verdict.covers(Scope::DaemonSets) && !verdict.covers(Scope::Workloads)
 }
 
-/// Karpenter chooses among the drifted nodes, so one with a workload limits them all.
+/// Whether the replacement of drifted nodes must begin with a canary. Karpenter chooses among them, so after a canary
+/// without a workload, one drifted node with a workload limits them all.
 fn does_drift_need_canary(context: &PoolContext<'_>, verdict: &Verdict) -> Result<bool, Missing> {
     if !has_passed_without_workload(verdict) {
         return Ok(verdict.needs_canary());
@@ -88,15 +95,18 @@ fn does_drift_need_canary(context: &PoolContext<'_>, verdict: &Verdict) -> Resul
     has_workload(context, next.into_iter().take(DRIFTED))
 }
 
+/// Whether any of these nodes runs a long-running workload.
 fn has_workload<'a>(context: &PoolContext<'_>, claims: impl Iterator<Item = &'a NodeClaim>) -> Result<bool, Missing> {
     Ok(Missing::all(claims.map(|claim| new_nodes::scope_of(context, claim)))?.contains(&Scope::Workloads))
 }
 
+/// Whether this NodeClaim's placeholder is unscheduled because of a capacity shortage.
 fn lacks_capacity(context: &PoolContext<'_>, state: &PoolState, claim: &str) -> bool {
     let is_unbound = placeholder_of(context.view, claim).is_some_and(|placeholder| node_of(placeholder).is_none());
     is_unbound && state.shortages.iter().any(|shortage| shortage.claim == claim)
 }
 
+/// Whether this mark counts as the canary: it began recently enough to test the current AMI, and its drain isn't stuck.
 fn takes_turn(context: &PoolContext<'_>, mark: &Mark, begun: Time) -> bool {
     begun >= canary::recent(context) && !drain::is_hanging(context, mark.phase.deleted())
 }

@@ -1,4 +1,4 @@
-//! The slots of `--max-in-flight`.
+//! Applies `--max-in-flight`, the limit on rotations in the whole cluster.
 
 use crate::{
     api::marks::{Marks, Phase},
@@ -10,35 +10,38 @@ use crate::{
     view::View,
 };
 
-/// The numbers for our NodePool budget. Under `--max-in-flight` it is opened anew in each pass. Otherwise Karpenter would
-/// take each slot that becomes free, and no other pool would get one.
+/// The possible node counts for noderotation's NodePool disruption budget. Under `--max-in-flight`, the budget is
+/// opened again in each pass. Otherwise Karpenter would take every slot that becomes free, and no other NodePool would
+/// get one.
 pub struct DriftBudget {
-    /// Needs no further slot.
+    /// The count if the NodePool gets no more slots of the cluster.
     pub kept: usize,
-    /// With `slots` more.
+    /// The count if it gets `slots` more.
     pub opened: usize,
     pub slots: usize,
 }
 
-/// `None` without that limit.
+/// Returns how many more rotations `--max-in-flight` allows, or `None` if the flag is not set.
 pub fn free(context: &PoolContext<'_>) -> Option<usize> {
     context.config.max_in_flight.map(|max| max.saturating_sub(context.in_flight))
 }
 
-/// `at_once` are the nodes that the pool's own limits allow, and `started` the slots of this pass's start.
+/// Returns the node counts for the drift budget under `--max-in-flight`. `at_once` is what the NodePool's own limits
+/// allow, and `started` is the number of rotations that it starts in this pass.
 pub fn drift_budget(context: &PoolContext<'_>, marks: &Marks, at_once: usize, started: usize) -> DriftBudget {
     let Some(free) = free(context) else { return DriftBudget { kept: at_once, opened: at_once, slots: 0 } };
     let count = |phase: Phase| marks.claims.values().filter(|mark| mark.phase == phase).count();
     let waiting_marks = count(Phase::Marked);
     let in_flight = context.claims.iter().filter(|claim| claim.is_leaving()).count() + waiting_marks;
     let slots = count(Phase::Drifted).min(free.saturating_sub(started)).min(at_once.saturating_sub(in_flight));
-    // Karpenter takes older drift first, also in the slot of a mark. The mark then waits for another one.
+    // Karpenter replaces the longest-drifted node first, even in a mark's slot (its
+    // `pkg/controllers/disruption/drift.go`). The mark then waits for another slot.
     let too_many = context.config.max_in_flight.map_or(0, |max| context.in_flight.saturating_sub(max));
     let kept = if waiting_marks > 0 { in_flight.saturating_sub(too_many).min(at_once) } else { 0 };
     DriftBudget { kept, opened: if slots > 0 { in_flight + slots } else { kept }, slots }
 }
 
-/// The rotations in flight in the cluster. They are counted only under a limit.
+/// Counts the rotations in flight in the whole cluster. Returns 0 without counting if `--max-in-flight` is not set.
 pub fn in_flight(view: &View, records: &Records, config: &Config) -> usize {
     if config.max_in_flight.is_none() {
         return 0;
@@ -47,14 +50,15 @@ pub fn in_flight(view: &View, records: &Records, config: &Config) -> usize {
     recorded + unrecorded(view, records)
 }
 
-/// The rotations that a NodePool names. Karpenter may have begun with a drifted node since the record was written.
+/// Counts the rotations in flight that a NodePool's annotations list. This includes drifted nodes that Karpenter has
+/// begun to replace since the last write.
 fn named(view: &View, OfPool { anchors, marks, .. }: &OfPool) -> usize {
     let has_begun = |name: &String| view.claims.get(name).is_some_and(|claim| claim.is_disrupted_for_drift());
     let by_karpenter = marks.claims.iter().filter(|(name, mark)| mark.is_in_flight() || has_begun(name)).count();
     anchors.len() + by_karpenter
 }
 
-/// The rotations that only their NodeClaims show, such as after `kubectl replace` of the NodePool.
+/// Counts the rotations that only their NodeClaims show, for example after `kubectl replace` of the NodePool.
 fn unrecorded(view: &View, records: &Records) -> usize {
     let mut count = 0;
     for claim in view.claims.values().filter(|claim| claim.is_marked() || claim.is_disrupted_for_drift()) {

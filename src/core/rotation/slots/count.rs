@@ -1,4 +1,4 @@
-//! The number of free slots of a pool, for each method: one line for each limit.
+//! Counts the free slots of a NodePool for each method, with one function for each limit.
 
 use super::{canary, cluster, nodepool_budget, pdb, surge};
 use crate::{
@@ -10,18 +10,20 @@ use crate::{
     view::Missing,
 };
 
-/// New marks in one pass. Each costs about five requests.
+/// The maximum number of new marks in one pass. Each costs about five requests.
 pub const MARKS_IN_A_PASS: usize = 50;
 const ANY: usize = usize::MAX;
 
+/// The way in which a node is replaced.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Method {
     Placeholder,
     Mark,
-    /// Its number includes the nodes that Karpenter is replacing, because Karpenter subtracts them itself.
+    /// Its count includes the nodes that Karpenter is already replacing, because Karpenter subtracts those itself.
     Drift,
 }
 
+/// Returns how many nodes this method can start replacing in this pass, under the strictest of all limits.
 pub fn free(context: &PoolContext<'_>, state: &PoolState, method: Method) -> Result<usize, Missing> {
     if is_blocked(context, state, method) {
         return Ok(0);
@@ -42,11 +44,12 @@ pub fn free(context: &PoolContext<'_>, state: &PoolState, method: Method) -> Res
         Method::Mark if would_only_wait(&state.marks, least) => 0,
         Method::Mark => least,
         Method::Drift if context.drifted().all(NodeClaim::is_leaving) => least,
-        // Each drain keeps its slot until its Pods are back. Karpenter frees it when the node goes.
+        // A drain occupies its slot until its Pods have recovered, but Karpenter frees the slot when the node is gone.
         Method::Drift => pdb::for_drift(context, least)?.saturating_sub(state.recovery.settling + state.recovery.late),
     })
 }
 
+/// Whether a blocker of the NodePool, or its policy, rules out this method now.
 fn is_blocked(context: &PoolContext<'_>, state: &PoolState, method: Method) -> bool {
     match method {
         Method::Placeholder => state.blockers.gates().next().is_some(),
@@ -55,12 +58,13 @@ fn is_blocked(context: &PoolContext<'_>, state: &PoolState, method: Method) -> b
     }
 }
 
+/// Returns the slots that `atOnce` leaves, after the replacements in flight and those that are still recovering.
 fn by_at_once(context: &PoolContext<'_>, state: &PoolState, method: Method) -> usize {
     let by_karpenter = state.marks.claims.iter().filter(|(_, mark)| mark.phase.deleted().is_some() && !mark.is_by_placeholder());
     let stuck = by_karpenter.filter(|(name, _)| context.claim(name).is_some_and(|claim| drain::is_stuck(context, claim))).count();
     let in_flight = state.marks.in_flight() - stuck;
     let recorded = in_flight + state.recovery.settling;
-    // Such as the attempt for a mark that was taken back.
+    // For example, Karpenter's attempt for a mark that has been removed.
     let is_unrecorded = |claim: &&&NodeClaim| claim.is_disrupted_for_drift() && !state.marks.claims.contains_key(&claim.metadata.name);
     let taken = match method {
         Method::Placeholder if context.max_surge() > 1 => in_flight,
@@ -71,6 +75,7 @@ fn by_at_once(context: &PoolContext<'_>, state: &PoolState, method: Method) -> u
     context.at_once().saturating_sub(taken)
 }
 
+/// Returns the slots that `maxSurge` leaves. It only limits placeholders.
 fn by_max_surge(context: &PoolContext<'_>, state: &PoolState, method: Method) -> usize {
     match method {
         Method::Placeholder => surge::free(context, state),
@@ -78,16 +83,18 @@ fn by_max_surge(context: &PoolContext<'_>, state: &PoolState, method: Method) ->
     }
 }
 
+/// Returns the slots that the canary allows.
 fn by_canary(context: &PoolContext<'_>, state: &PoolState, method: Method) -> Result<usize, Missing> {
     match method {
-        // Its slots know the canary.
+        // `surge::free_slots` already applies the canary's limit.
         Method::Placeholder => Ok(ANY),
         Method::Mark => Ok(canary::for_marks(context, state)),
         Method::Drift => canary::for_drift(context, state),
     }
 }
 
-/// Karpenter applies it to drift itself, and a deletion by a pass ignores it.
+/// Returns the slots that the NodePool disruption budgets leave for marks. Karpenter applies them to drift itself, and
+/// they don't apply when a pass deletes a NodeClaim.
 fn by_nodepool_budget(context: &PoolContext<'_>, state: &PoolState, method: Method) -> usize {
     let taken = || state.marks.marked().count() + nodepool_budget::disrupted_by_others(context, &state.marks).len();
     match method {
@@ -96,7 +103,10 @@ fn by_nodepool_budget(context: &PoolContext<'_>, state: &PoolState, method: Meth
     }
 }
 
-/// A placeholder and a mark would count on the same new node. If the placeholder has taken over, it also waits for drains.
+/// Returns 0 while a marked node is in the way of this method, and otherwise no limit.
+///
+/// A placeholder and a mark would count on the same new node. If placeholders have taken over from marks, they also
+/// wait for the drains of marked nodes.
 fn by_other_launches(context: &PoolContext<'_>, state: &PoolState, method: Method) -> usize {
     let is_out_of_the_way = |mark: &Mark| match mark.phase.deleted() {
         None => false,
@@ -110,6 +120,7 @@ fn by_other_launches(context: &PoolContext<'_>, state: &PoolState, method: Metho
     }
 }
 
+/// Returns how many marks still fit in the NodePool's record, and in one pass.
 fn by_record(state: &PoolState, method: Method) -> usize {
     match method {
         Method::Placeholder | Method::Drift => ANY,
@@ -117,7 +128,8 @@ fn by_record(state: &PoolState, method: Method) -> usize {
     }
 }
 
-/// Drift gets the slots that starts leave: see [`cluster::drift_budget`].
+/// Returns the slots that `--max-in-flight` leaves. Drift gets what remains after the starts: see
+/// [`cluster::drift_budget`].
 fn by_cluster(context: &PoolContext<'_>, method: Method) -> usize {
     match method {
         Method::Placeholder | Method::Mark => cluster::free(context).unwrap_or(ANY),
@@ -125,8 +137,9 @@ fn by_cluster(context: &PoolContext<'_>, method: Method) -> usize {
     }
 }
 
-/// A mark that waits is a risk: its node may get a protected Pod between two passes. So while Karpenter launches one node
-/// after the other, marks are added only if they make the queue long enough for a prelaunch.
+/// Whether `new` more marks would only queue behind Karpenter's current launch, without being enough for a prelaunch.
+///
+/// A waiting mark is a risk, because its node can get a protected Pod between two passes.
 fn would_only_wait(marks: &Marks, new: usize) -> bool {
     let is_launching = marks.marked().any(|mark| matches!(mark.phase, Phase::Launching(_)));
     let waiting = marks.marked().filter(|mark| mark.phase == Phase::Marked && !mark.is_prelaunched).count();

@@ -1,4 +1,4 @@
-//! The room in `spec.limits` beside the nodes that are being replaced.
+//! Computes the headroom in `spec.limits` that remains after the replacements in flight.
 
 use crate::{
     api::{
@@ -11,7 +11,7 @@ use crate::{
     rotation::{context::PoolContext, surge::pod::placeholder_of},
 };
 
-/// The part that is left once each waiting mark has its replacement.
+/// Returns the headroom that remains once each waiting mark has its replacement node.
 pub fn spare(context: &PoolContext<'_>, marks: &Marks) -> Spare {
     let mut spare = Spare::of(context.pool, context.claims);
     // A pass lists the NodeClaims before it sees an attempt begin, so the list may lack that replacement.
@@ -22,7 +22,8 @@ pub fn spare(context: &PoolContext<'_>, marks: &Marks) -> Spare {
     spare
 }
 
-/// The same once each placeholder has its node, too. Karpenter counts the nodes of one batch only once.
+/// Returns the headroom that remains once each placeholder and each waiting mark has its node. Karpenter alone would
+/// not enforce this, because it counts the nodes of one batch only once.
 pub fn beside_placeholders(context: &PoolContext<'_>) -> Spare {
     let has_host = |claim: &NodeClaim| {
         let is_bound = placeholder_of(context.view, &claim.metadata.name).and_then(node_of).is_some();

@@ -1,4 +1,4 @@
-//! The NodePool's `spec.disruption.budgets`. Karpenter counts marked and drifted nodes against them.
+//! Evaluates the NodePool's `spec.disruption.budgets`. Karpenter counts marked and drifted nodes against them.
 
 use crate::{
     api::{budget, events::Reason, karpenter::NodeClaim, marks::Marks, state::Due},
@@ -6,12 +6,13 @@ use crate::{
     view::Missing,
 };
 
-/// The nodes at a time that the entries allow which aren't ours.
+/// Returns how many nodes can be disrupted at a time under the budget entries that noderotation doesn't manage.
 pub fn of_others(context: &PoolContext<'_>) -> usize {
     budget::allowed(&budget::of_others(context.pool), context.size.max(1), context.now)
 }
 
-/// The same with our entry for `driftInWindows`, which marks must pass, too.
+/// Returns how many nodes can be disrupted at a time when the first mark is set. This includes noderotation's own entry
+/// for `driftInWindows`, which also limits marks.
 pub fn for_first_mark(context: &PoolContext<'_>) -> usize {
     let ours = match context.config.max_in_flight {
         _ if !context.settings().drift_in_windows => usize::MAX,
@@ -21,14 +22,15 @@ pub fn for_first_mark(context: &PoolContext<'_>) -> usize {
     of_others(context).min(ours)
 }
 
-/// The leaving NodeClaims without a mark of the record.
+/// Returns the NodeClaims that are being disrupted or deleted for a reason other than a recorded mark.
 pub fn disrupted_by_others<'a>(context: &PoolContext<'a>, marks: &Marks) -> Vec<&'a NodeClaim> {
     let has_no_mark =
         |claim: &&NodeClaim| marks.claims.get(&claim.metadata.name).is_none_or(|mark| mark.due == Due::Drift || mark.is_by_placeholder());
     context.claims.iter().copied().filter(|claim| claim.is_leaving()).filter(has_no_mark).collect()
 }
 
-/// Karpenter says nothing if their drains use up the budgets.
+/// Returns a `DisruptionBlocked` Event if nodes are due, but other disruptions exhaust the NodePool disruption budgets.
+/// Karpenter doesn't report that.
 pub fn used_up(context: &PoolContext<'_>, marks: &Marks) -> Option<Notice> {
     let others = disrupted_by_others(context, marks);
     let first = &others.first()?.metadata.name;
@@ -43,8 +45,12 @@ pub fn used_up(context: &PoolContext<'_>, marks: &Marks) -> Option<Notice> {
     Some(context.notice(Reason::DisruptionBlocked, message))
 }
 
-/// Karpenter counts nodes that are not Ready against the budgets, and those that drain. It says nothing about it. A
-/// NodeClaim stays Ready when its Node is not, so whole Nodes are read.
+/// Describes each node that consumes the NodePool disruption budgets indefinitely, because it is not Ready or stuck
+/// draining.
+///
+/// Karpenter counts such nodes without reporting them (`NodePoolStatsFromNodes` in its
+/// `pkg/controllers/disruption/helpers.go`). A NodeClaim stays Ready when its Node is not, so this reads full Node
+/// objects.
 pub fn lasting_users(context: &PoolContext<'_>) -> Result<Vec<String>, Missing> {
     let unready = context.view.or_default(context.view.unready_nodes(context.name()).map(Some))?;
     let user = |claim: &&NodeClaim| {

@@ -1,5 +1,5 @@
-//! Finds what limits the pace of a NodePool besides its slots, for `plan` and `status`. Passes apply these limits node by
-//! node, and don't read the Pods that this needs.
+//! Estimates what limits a NodePool's concurrent replacements besides its slots, for `plan` and `status`. Passes apply
+//! these limits node by node, and don't read the Pods that this estimate needs.
 
 use std::collections::BTreeMap;
 
@@ -18,11 +18,13 @@ use crate::{
     view::Missing,
 };
 
-/// The fewest and the most nodes whose Pods are read.
+/// The minimum and maximum size of the sample of nodes whose Pods are read.
 const SAMPLE: (usize, usize) = (20, 80);
-/// A sample that needs fewer rounds may only have met a small workload twice.
+/// The minimum number of rounds that makes a sample meaningful. With fewer, it may just have included a small workload
+/// twice.
 const ROUNDS: usize = 4;
 
+/// A limit on concurrent replacements, and its cause.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Limit {
     /// The nodes that can be replaced at a time.
@@ -30,14 +32,16 @@ pub struct Limit {
     pub cause: String,
 }
 
-/// Returns the strictest limit, if more than these slots wouldn't make the NodePool faster.
+/// Returns the strictest limit from PDBs, workloads, `spec.limits` and `--max-in-flight`, if it allows at most `slots`
+/// nodes at a time.
 pub fn limit(context: &PoolContext<'_>, slots: usize) -> Result<Option<Limit>, Missing> {
     let by_cluster = context.config.max_in_flight.map(|nodes| Limit { nodes, cause: "--max-in-flight".into() });
     let limits = [by_workloads(context, slots)?, by_nodepool_limits(context, slots), by_cluster];
     Ok(limits.into_iter().flatten().filter(|limit| limit.nodes <= slots).min_by_key(|limit| limit.nodes))
 }
 
-/// A NodePool without any room has a gate instead. The room of rotations in flight comes back.
+/// Returns how many replacement nodes fit in `spec.limits` at a time, counting the rotations in flight. Returns `None`
+/// if none fits, which a gate reports instead.
 fn by_nodepool_limits(context: &PoolContext<'_>, slots: usize) -> Option<Limit> {
     let model = context.claims.iter().find(|claim| claim.is("Initialized"))?;
     let mut spare = Spare::of(context.pool, context.claims);
@@ -50,7 +54,8 @@ fn by_nodepool_limits(context: &PoolContext<'_>, slots: usize) -> Option<Limit> 
     (nodes > 0).then(|| Limit { nodes, cause: "the headroom in spec.limits of the NodePool".into() })
 }
 
-/// Divides a sample of the nodes into rounds whose nodes can be drained together.
+/// Estimates how many nodes PDBs and workloads let drain at a time, by dividing a sample of nodes into rounds that can
+/// drain together. Returns `None` if the sample shows no limit.
 fn by_workloads(context: &PoolContext<'_>, slots: usize) -> Result<Option<Limit>, Missing> {
     let mut staying = Vec::from_iter(context.claims.iter().filter(|claim| claim.is("Initialized") && !claim.metadata.is_deleting()));
     staying.sort_by_key(|claim| claim.metadata.creation_timestamp);
@@ -70,7 +75,8 @@ fn by_workloads(context: &PoolContext<'_>, slots: usize) -> Result<Option<Limit>
     Ok(cause.map(|(cause, _)| Limit { nodes: sample.len().div_ceil(rounds.len()), cause: cause.into() }))
 }
 
-/// Returns what the drain of this node takes from PDBs and workloads, and what these allow while all their Pods are Ready.
+/// Returns how many Pods this node's drain evicts from each PDB and workload, and how many disruptions those allow
+/// while all their Pods are Ready.
 fn needs_of(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Shares, Missing> {
     let view = context.view;
     let pods = view.pods_of_claim(claim)?;

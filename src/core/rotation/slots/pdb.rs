@@ -1,6 +1,7 @@
-//! PodDisruptionBudgets over several nodes in flight. Their drains queue behind the budget, and with a grace period
-//! Karpenter deletes the Pods that still wait at its end. So such nodes go together only if the budget allows all their
-//! Pods at once.
+//! Limits concurrent drains of nodes that share a PDB.
+//!
+//! Their evictions queue behind the PDB, and Karpenter deletes the Pods that still wait when `terminationGracePeriod`
+//! ends. So such nodes are drained together only if the PDB allows all their Pods to be evicted at once.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,28 +15,29 @@ use crate::{
     view::Missing,
 };
 
-/// Drifted nodes whose Pods one pass reads.
+/// The number of drifted nodes whose Pods one pass reads, unless more are needed for the NodePool's slots.
 const DRIFTED: usize = 100;
-/// Those of them that are read first.
+/// The number of drifted nodes that are checked first.
 const FIRST_DRIFTED: usize = 6;
 
-/// The shares of the nodes in flight, and of those that this pass starts.
+/// The PDB disruptions needed by the nodes in flight, and by those that this pass starts.
 #[derive(Default)]
 pub struct PdbUse {
-    /// Read when the first candidate has a budget.
+    /// This is computed only when a candidate has a PDB.
     in_flight: Option<Shares>,
     pub started: Shares,
 }
 
 impl PdbUse {
-    /// Adds a node, unless it would share a tight budget.
+    /// Reserves the PDB disruptions that this node needs. Returns false, and reserves nothing, if other nodes leave too
+    /// few.
     pub fn take(&mut self, context: &PoolContext<'_>, marks: &Marks, claim: &NodeClaim) -> Result<bool, Missing> {
         let Some(own) = self.fitting(context, marks, claim)? else { return Ok(false) };
         self.started.extend(own);
         Ok(true)
     }
 
-    /// The shares of a node; `None` if it would share a tight budget.
+    /// Returns the PDB disruptions that this node needs, or `None` if the nodes in flight or starting leave too few.
     pub fn fitting(&mut self, context: &PoolContext<'_>, marks: &Marks, claim: &NodeClaim) -> Result<Option<Shares>, Missing> {
         let own = shares(context, claim)?;
         if !own.0.is_empty() && self.in_flight.is_none() {
@@ -45,7 +47,7 @@ impl PdbUse {
     }
 }
 
-/// `at_once` if any so many drifted nodes can be drained together, else 1.
+/// Returns `at_once` if the PDBs allow any `at_once` drifted nodes to be drained together, and otherwise 1.
 pub fn for_drift(context: &PoolContext<'_>, at_once: usize) -> Result<usize, Missing> {
     let mut next: Vec<&NodeClaim> = context.drifted().collect();
     if at_once < 2 || next.iter().all(|claim| claim.spec.grace().is_none()) {
@@ -53,12 +55,13 @@ pub fn for_drift(context: &PoolContext<'_>, at_once: usize) -> Result<usize, Mis
     }
     next.sort_by_key(|claim| (!claim.is_leaving(), claim.drifted_at()));
     let allow = |count: usize| allow_any(context, next.iter().copied().take(count), at_once);
-    // If any nodes share a budget, the first ones mostly do. The Pods of the others need no list then.
+    // If any nodes share a PDB, the first few usually do. The Pods of the others then don't need to be listed.
     let is_safe = allow(FIRST_DRIFTED)? && allow(DRIFTED.max(2 * at_once))?;
     Ok(if is_safe { at_once } else { 1 })
 }
 
-/// `marks` is the present record of this pool.
+/// Returns the PDB disruptions needed by the nodes in flight in all NodePools. `marks` is this NodePool's updated
+/// record.
 fn in_flight(context: &PoolContext<'_>, marks: &Marks) -> Result<Shares, Missing> {
     let others = context.records.pools.iter().filter(|(pool, _)| **pool != context.name()).map(|(_, other)| &*other.marks);
     let by_karpenter = others.chain([marks]).flat_map(|marks| &marks.claims).filter(|(_, mark)| mark.is_in_flight());
@@ -69,7 +72,8 @@ fn in_flight(context: &PoolContext<'_>, marks: &Marks) -> Result<Shares, Missing
     Ok(all)
 }
 
-/// Whether any `at_once` of these nodes can be drained together. Karpenter chooses among drifted nodes.
+/// Whether the PDBs allow every combination of `at_once` of these nodes to be drained together. Karpenter chooses which
+/// drifted nodes it replaces.
 fn allow_any<'a>(context: &PoolContext<'_>, claims: impl Iterator<Item = &'a NodeClaim>, at_once: usize) -> Result<bool, Missing> {
     let mut by_budget: BTreeMap<_, Vec<Share>> = BTreeMap::new();
     for (budget, share) in Missing::all(claims.map(|claim| shares(context, claim)))?.into_iter().flat_map(|own| own.0) {
@@ -82,7 +86,8 @@ fn allow_any<'a>(context: &PoolContext<'_>, claims: impl Iterator<Item = &'a Nod
     }))
 }
 
-/// The budgets over the Ready Pods of a node. A node that can't be judged has none: it is held, or it drains already.
+/// Returns, for each PDB, how many Ready Pods this node's drain evicts and how many disruptions are allowed. It is
+/// empty for a node that can't be checked, which is either held or already draining.
 fn shares(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Shares, Missing> {
     let pods = context.view.or_default(context.view.pods_of_claim(claim))?;
     let budgets = &context.view.facts.budgets;

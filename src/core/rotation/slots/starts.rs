@@ -1,5 +1,5 @@
-//! The slots for the starts of one pass. A node also needs room in `spec.limits`, in its PodDisruptionBudgets and workloads, and in the
-//! record of moved workloads.
+//! Assigns slots to the nodes that one pass starts. A node also needs room in `spec.limits`, in its PDBs and workloads,
+//! and in the record of moved workloads.
 
 use super::{
     canary,
@@ -28,28 +28,30 @@ use crate::{
     view::Missing,
 };
 
+/// The capacity that is left for starts in one NodePool, while a pass selects its nodes.
 pub struct Slots<'a> {
     context: &'a PoolContext<'a>,
     state: &'a PoolState,
     placeholders: usize,
     marks: usize,
-    /// The marks of this pass.
+    /// The number of marks that this pass has added.
     marked: usize,
-    /// Whether nodes with a workload wait for one of their kind that is the canary.
+    /// Whether nodes with a workload must wait, because another such node is the canary.
     is_canary_taken: bool,
     spare: Spare,
-    /// `None` without a rotation by placeholder in flight.
+    /// The headroom after the rotations by placeholder, or `None` if none is in flight.
     beside_placeholders: Option<Spare>,
     pdbs: PdbUse,
     /// The Pods that the starts of this pass take from each workload.
     services: Shares,
     /// The bytes that are left in the record of moved workloads.
     room: usize,
-    /// The Event about drains of others that leave no slot for a mark.
+    /// The Event to report if other disruptions leave no slot for a mark.
     pub used_up: Option<Notice>,
 }
 
 impl<'a> Slots<'a> {
+    /// Computes the NodePool's free slots and headroom before this pass starts anything.
     pub fn of(context: &'a PoolContext<'a>, state: &'a PoolState) -> Result<Self, Missing> {
         let would_mark = state.marks.in_flight() == 0 && surge::advancing(context) == 0 && state.blockers.allow(Act::GoByMarks);
         Ok(Self {
@@ -68,34 +70,38 @@ impl<'a> Slots<'a> {
         })
     }
 
+    /// Returns how many more nodes this pass can mark.
     pub fn free_marks(&self) -> usize {
         self.marks - self.marked
     }
 
-    /// A pool at its limits gets one mark at a time. Its Pods may fit the other nodes, and only Karpenter knows that.
+    /// Whether a slot and headroom are available for marking this node. An idle NodePool gets one mark even without
+    /// headroom: its Pods may fit on the other nodes, and only Karpenter knows that.
     pub fn admit_mark(&self, claim: &NodeClaim) -> bool {
         let is_idle = self.is_first_mark() && surge::advancing(self.context) == 0;
         self.free_marks() > 0 && (is_idle || self.spare.holds(claim))
     }
 
-    /// The placeholder checks the limits itself, but not against nodes that Karpenter is replacing.
+    /// Whether a slot is free for this node's placeholder, with headroom after the nodes that Karpenter is replacing.
+    /// The placeholder's own check of `spec.limits` doesn't count those.
     pub fn admit_placeholder(&self, claim: &NodeClaim) -> bool {
         let stored = self.context.marks;
         self.placeholders > 0 && (stored.in_flight() == 0 || limits::spare(self.context, stored).holds(claim))
     }
 
-    /// Whether the rotations by placeholder in flight leave a slot for this one, and room in the limits.
+    /// Whether the rotations by placeholder in flight leave a slot and headroom for this node.
     pub fn admit_beside_placeholders(&self, claim: &NodeClaim) -> bool {
         let has_room = |spare: &Spare| spare.holds(claim) || self.context.may_fall_back(claim);
         self.beside_placeholders.as_ref().is_none_or(|spare| self.placeholders > 0 && has_room(spare))
     }
 
-    /// Whether a new mark would wait behind other work of Karpenter's.
+    /// Whether a new mark would have to wait, because other nodes are drifted or exhaust the NodePool disruption
+    /// budgets.
     pub fn is_karpenter_behind(&self) -> bool {
         self.used_up.is_some() || self.context.drifted().any(|claim| !claim.metadata.is_deleting())
     }
 
-    /// The wait of a node that could get a slot, for a PodDisruptionBudget that it shares with nodes in flight.
+    /// Returns a blocker if the node must wait for a PDB that it shares with nodes in flight.
     pub fn behind_own_drains(&mut self, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
         let is_beside_marks = self.state.marks.in_flight() > 0 && self.admit_mark(claim);
         if !is_beside_marks && !self.is_beside_placeholders() {
@@ -106,7 +112,8 @@ impl<'a> Slots<'a> {
         Ok(waits.then(own_drains))
     }
 
-    /// Returns the wait of a node with a workload, after a canary without one has opened the slots.
+    /// Returns a blocker if this node has a workload and must wait for the canary, after a canary without one has
+    /// opened the slots.
     pub fn behind_canary(&self, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
         if !self.is_canary_taken || yielding::to(self.context, claim, BlockerCode::CanaryPending)?.is_some() {
             return Ok(None);
@@ -114,7 +121,8 @@ impl<'a> Slots<'a> {
         blockers::canary::wait(self.context, &self.state.recovery, claim)
     }
 
-    /// Gives the node a slot for a mark, or says why it waits.
+    /// Reserves a slot for marking this node, or returns the blocker if its PDBs, its workloads or the record have no
+    /// room.
     pub fn take_mark(&mut self, claim: &NodeClaim) -> Result<Result<(), Blocker>, Missing> {
         let pods = self.context.view.pods_of_claim(claim)?;
         let bytes: usize = pods.ready_workloads().iter().map(Workload::bytes).sum();
@@ -132,8 +140,8 @@ impl<'a> Slots<'a> {
         Ok(Ok(()))
     }
 
-    /// The same for the placeholder. Its start replaces all marks of this pass. The Event is about a drain that queues
-    /// behind those of other slots.
+    /// Reserves the slot for this node's placeholder, in place of all marks of this pass, or returns the blocker that
+    /// makes it wait. On success, it returns a warning if the drain will queue behind other drains for a PDB.
     pub fn take_placeholder(&mut self, claim: &NodeClaim) -> Result<Result<Option<Notice>, Blocker>, Missing> {
         let (context, marks) = (self.context, &self.state.marks);
         let mut pdbs = PdbUse::default();
@@ -147,13 +155,15 @@ impl<'a> Slots<'a> {
         Ok(Ok(queues.then(|| force_expected(context, claim))))
     }
 
-    /// Whether the node waits for a PodDisruptionBudget that it shares. `code` is its row unless other slots are in use.
+    /// Whether the node has time to wait for a shared PDB, that is, no urgency overrides `code`. `OtherSlots` is used
+    /// instead of `code` while other slots are in use.
     fn can_wait(&self, claim: &NodeClaim, code: BlockerCode) -> Result<bool, Missing> {
         let code = if self.is_beside_placeholders() { BlockerCode::OtherSlots } else { code };
         Ok(yielding::to(self.context, claim, code)?.is_none())
     }
 
-    /// The workloads of a rotation enter the record with its drain.
+    /// Whether the record of moved workloads has room for this node and all rotations that have yet to drain. A
+    /// rotation's workloads are only recorded when its drain begins.
     fn fits_record_beside_placeholders(&self, claim: &NodeClaim) -> Result<bool, Missing> {
         if !self.is_beside_placeholders() {
             return Ok(true);
@@ -164,26 +174,30 @@ impl<'a> Slots<'a> {
         Ok(pods.iter().flat_map(|pods| pods.ready_workloads()).map(Workload::bytes).sum::<usize>() <= self.room)
     }
 
+    /// Whether the NodePool allows several placeholders and already has a rotation in flight.
     fn is_beside_placeholders(&self) -> bool {
         self.context.has_several() && !self.context.anchors.is_empty()
     }
 
-    /// The shares of PodDisruptionBudgets and workloads that the starts have taken.
+    /// Returns the disruptions of PDBs and workloads that this pass's starts have reserved.
     pub fn shares(&self) -> Shares {
         let mut shares = self.pdbs.started.clone();
         shares.extend(self.services.clone());
         shares
     }
 
+    /// Whether the NodePool has no mark in flight, and this pass has added none.
     fn is_first_mark(&self) -> bool {
         self.state.marks.in_flight() + self.marked == 0
     }
 }
 
+/// Returns the quiet blocker for a node that waits for other rotations.
 fn own_drains() -> Blocker {
     Blocker::new(BlockerCode::OwnDrains, "other nodes are being replaced")
 }
 
+/// Builds the `ForceExpected` warning for a node that can't wait for the other drains behind its PDB.
 fn force_expected(context: &PoolContext<'_>, claim: &NodeClaim) -> Notice {
     let name = &claim.metadata.name;
     let message = format!(

@@ -1,4 +1,5 @@
-//! The slots of `maxSurge`. A rotation by placeholder keeps its slot until its Pods are back, and its cooldown is over.
+//! Counts the slots of `maxSurge`. A rotation by placeholder occupies its slot until its Pods have recovered and its
+//! cooldown is over.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,7 +17,7 @@ use crate::{
     },
 };
 
-/// Returns the slots that are open: one while the NodePool needs a canary.
+/// Returns the number of usable slots: one while the NodePool needs a canary, and otherwise `maxSurge`.
 fn width(context: &PoolContext<'_>, recovery: &Recovery) -> usize {
     if recovery.canary.verdict.needs_canary() { 1 } else { context.max_surge() }
 }
@@ -34,13 +35,14 @@ pub fn advancing(context: &PoolContext<'_>) -> usize {
     context.anchors.len() - context.anchored().filter(|claim| drain::is_stuck(context, claim)).count()
 }
 
-/// Whether cooldowns, and Pods that aren't back, close the whole pool.
+/// Whether cooldowns and recovering workloads block the whole NodePool, because it has only one usable slot or they
+/// occupy all.
 pub fn do_rests_close_pool(context: &PoolContext<'_>, recovery: &Recovery) -> bool {
     let width = width(context, recovery);
     width == 1 || resting(context, recovery) >= width
 }
 
-/// The end of the cooldown that closes the whole pool.
+/// Returns the end of the cooldown that blocks the whole NodePool, or `None` if there is none.
 pub fn cooldown(context: &PoolContext<'_>, recovery: &Recovery) -> Option<Time> {
     if width(context, recovery) == 1 {
         return last_cooldown(context);
@@ -48,23 +50,24 @@ pub fn cooldown(context: &PoolContext<'_>, recovery: &Recovery) -> Option<Time> 
     first_cooled(context).filter(|_| do_rests_close_pool(context, recovery))
 }
 
-/// When the next cooldown of a slot ends.
+/// Returns when the next cooldown of any slot ends.
 pub fn first_cooled(context: &PoolContext<'_>) -> Option<Time> {
     cooling(context).into_values().chain(last_cooldown(context)).min()
 }
 
+/// Returns the end of the cooldown after the NodePool's last rotation, or `None` if it is over.
 fn last_cooldown(context: &PoolContext<'_>) -> Option<Time> {
     context.pause(keys::LAST_ROTATION_AT, context.settings().cooldown_after)
 }
 
-/// The end of each cooldown, by the NodeClaim that was replaced.
+/// Returns the end of each running cooldown, by the NodeClaim that was replaced.
 fn cooling(context: &PoolContext<'_>) -> BTreeMap<String, Time> {
     let successes = cooldowns(&context.pool.metadata).into_iter().filter(|(_, success)| *success <= context.horizon());
     let ends = successes.map(|(claim, success)| (claim, later(success, context.settings().cooldown_after)));
     ends.filter(|(_, end)| context.now < *end).collect()
 }
 
-/// The slots whose rotations have ended, and that aren't free yet.
+/// Counts the slots whose rotations have ended, but that are still in a cooldown or waiting for workloads to recover.
 fn resting(context: &PoolContext<'_>, recovery: &Recovery) -> usize {
     let cooling = cooling(context);
     let settling = recovery.moved.drains.iter().filter(|(_, drained)| drained.ended.is_some() && drained.overdue.is_none());

@@ -1,4 +1,4 @@
-//! Every event in every state.
+//! Tests every event in every state of the canary.
 
 use chrono::TimeDelta;
 

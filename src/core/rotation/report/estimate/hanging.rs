@@ -1,4 +1,4 @@
-//! Drains that hang, whoever began them. Passes watch only their own.
+//! Explains stuck drains in an estimate, whoever started them. Passes only watch the drains of rotations.
 
 use std::collections::BTreeSet;
 
@@ -12,11 +12,12 @@ use crate::{
     view::{Missing, Need},
 };
 
-/// The Pods of so many such nodes of a pool are read. The others only count as held.
+/// The maximum number of stuck nodes in a NodePool whose Pods are read. The others are only reported as held.
 const READ: usize = 20;
 
 impl Basis<'_> {
-    /// Gives each node whose drain hangs the Pods that hold it. Returns the facts to read for those that it can't name yet.
+    /// Marks each node with a stuck drain as held in `forecast`, with the Pods that block it. Returns the facts that
+    /// must still be read to list those Pods.
     pub fn add_hanging(self, pool: &str, forecast: &mut Forecast) -> BTreeSet<Need> {
         let mut needs = BTreeSet::new();
         self.in_pool(pool, |context| {
@@ -39,13 +40,14 @@ impl Basis<'_> {
     }
 }
 
-/// Returns when the first of the stuck drains in the slots is released, or ended by force. `None` if neither will happen.
+/// Returns when the first of the stuck drains in the slots is released, or ended by force. Returns `None` if neither
+/// will happen.
 pub fn first_release(context: &PoolContext<'_>) -> Option<Time> {
     let forced = drain::in_slots(context).filter_map(|claim| Some(later(claim.metadata.deletion_timestamp?, claim.spec.grace()?)));
     forced.filter(|end| *end > context.now).chain(first_backlog(context)).min()
 }
 
-/// Returns the minute from which other nodes would expire if they waited any longer.
+/// Returns, to the minute, the time from which other nodes would expire if they waited any longer.
 fn first_backlog(context: &PoolContext<'_>) -> Option<Time> {
     let staying = context.claims.iter().filter(|claim| !claim.metadata.is_deleting());
     let mut latest_starts = Vec::from_iter(staying.filter_map(|claim| context.rules().latest_start(claim)));

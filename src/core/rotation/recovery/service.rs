@@ -59,7 +59,7 @@ impl<'a> Service<'a> {
 
     /// Returns how many desired Pods don't exist at all.
     pub fn uncreated(&self) -> usize {
-        self.lacking().saturating_sub(self.replicas.terminating.len())
+        self.wanted.saturating_sub(self.replicas.existing_pods())
     }
 
     /// Describes a Pod whose node no longer exists, or else one that its controller has not created. Returns `None` if

@@ -26,7 +26,7 @@ pub fn to(context: &PoolContext<'_>, claim: &NodeClaim, code: BlockerCode) -> Re
 pub fn has(context: &PoolContext<'_>, claim: &NodeClaim, urgency: Urgency) -> Result<bool, Missing> {
     Ok(match urgency {
         Urgency::Requested => context.rules().is_asked_for(claim),
-        // It depends on the state of the pool, so `pool::against` checks it.
+        // It depends on the state of the NodePool, so `pool::first_blocking` checks it.
         Urgency::OnlyUnreadyPods => false,
         _ if is_in_window_for_once(context) && !has_begun_before(context, claim) => false,
         Urgency::LastChance => urgency::is_last_chance(context, claim),

@@ -138,7 +138,7 @@ fn judge(context: &PoolContext<'_>, claim: &NodeClaim, workload: &Workload, serv
         (None, None) => None,
     };
     let blocker = |(code, gap): (BlockerCode, &Gap<'_>)| {
-        Blocker::new(code, format!("{workload} would have only {left} of {} Pods Ready. {}", service.wanted, gap.example.words()))
+        Blocker::new(code, format!("{workload} would be left with {left} of {} Pods Ready. {}", service.wanted, gap.example.words()))
     };
     lasting.into_iter().chain(brief).map(blocker).collect()
 }

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::{policies::Wish, search::is_any_safe, trial::Progress};
 use crate::{
     cli::simulate::whatif,
-    policy::{Window, farthest_day},
+    policy::{Window, farthest_day, open_days},
     world::scenario::Scenario,
 };
 
@@ -51,9 +51,8 @@ fn tries(given: &[Window]) -> Vec<Vec<Window>> {
 
 /// Adds to the first window the weekday that is farthest from all open days.
 fn with_one_more_day(given: &[Window]) -> Vec<Window> {
-    let open = given.iter().fold(WeekdaySet::EMPTY, |days, window| days.union(window.days));
     let mut windows = given.to_vec();
-    if let Some((first, day)) = windows.first_mut().zip(farthest_day(open)) {
+    if let Some((first, day)) = windows.first_mut().zip(farthest_day(open_days(given))) {
         first.days.insert(day);
     }
     windows

@@ -49,12 +49,15 @@ mod when;
 pub use exit::ExitCode;
 use exit::print;
 
-/// Replaces Karpenter nodes before they expire, inside maintenance windows, make-before-break.
+/// Replaces Karpenter nodes before they expire, inside maintenance windows.
 ///
-/// Karpenter ends a node at its NodeClaim's creation + expireAfter, at any hour and outside disruption budgets. This
-/// program replaces each node earlier, inside the windows of a RotationPolicy. It makes Karpenter start a new node in
-/// the same NodePool, waits until that node is Ready, and deletes the old NodeClaim. Karpenter then drains the old
-/// node, and PodDisruptionBudgets are respected. Each run is one short pass; a CronJob starts one every minute.
+/// Karpenter expires a node when its NodeClaim reaches expireAfter: at any hour, and regardless of NodePool disruption
+/// budgets. noderotation replaces the node earlier, in the maintenance windows of a RotationPolicy. It has Karpenter
+/// launch a replacement node, waits until that node is Ready, and then deletes the old NodeClaim. Karpenter drains the
+/// old node and respects PodDisruptionBudgets until terminationGracePeriod ends.
+///
+/// Replacing one node is called a rotation. No controller runs: a CronJob starts `noderotation run` every minute, and
+/// each of these short runs is called a pass.
 #[derive(Debug, Parser)]
 #[command(name = "noderotation", version, max_term_width = 100, after_help = EXAMPLES)]
 pub struct Cli {
@@ -64,16 +67,32 @@ pub struct Cli {
 
 const EXAMPLES: &str = "\
 Examples:
-  noderotation simulate                      a month of a made-up fleet, with noderotation and without
-  noderotation init --window \"daily 01:00-05:00\"   the policies for this cluster. Reads only
-  noderotation crd | kubectl apply -f -      install the RotationPolicy CRD
-  noderotation check policies/               would these policies work? Needs no cluster
-  noderotation plan                          will nodes expire, and what comes next? Reads only
-  noderotation status --watch                what is going on, and what happened last night?
-  noderotation nodes --max-age 21d           when does each node go, and is any too old?
-  noderotation run --context staging         one pass, from a laptop
+  # Check for problems, and see what happened in the last window
+  noderotation status
 
-`noderotation run --help` tells the exit codes.";
+  # Pause rotations in all NodePools
+  noderotation freeze --all
+
+  # See whether any node will expire, and what happens next
+  noderotation plan
+
+  # See when each node is replaced, and whether any is older than 21 days
+  noderotation nodes --max-age 21d
+
+  # Generate RotationPolicies for this cluster, without changing it
+  noderotation init --window \"daily 01:00-05:00\"
+
+  # Validate policy files, without a cluster
+  noderotation check policies/
+
+  # Forecast a month for an example fleet, without a cluster
+  noderotation simulate
+
+  # Run one pass from your own machine
+  noderotation run --context staging
+
+Use `noderotation COMMAND --help` for details and more examples.
+Exit codes are listed in `noderotation run --help`.";
 
 #[derive(Debug, Subcommand)]
 enum Command {
@@ -84,6 +103,7 @@ enum Command {
     Check(check::CheckArgs),
     Simulate(Box<simulate::SimulateArgs>),
     /// Print the RotationPolicy CustomResourceDefinition as YAML
+    #[command(after_help = "Examples:\n  noderotation crd | kubectl apply -f -")]
     Crd,
     Completion(completion::CompletionArgs),
 }

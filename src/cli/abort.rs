@@ -19,20 +19,30 @@ use crate::{
 /// A pass at work is waited for this long.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// End the rotation in flight on a NodePool before it drains, and undo it
+const EXAMPLES: &str = "\
+Examples:
+  # Roll back the rotations of NodePool web. They are retried later
+  noderotation abort web
+
+  # Freeze the NodePool first, so that no rotation starts for two hours
+  noderotation freeze web --for 2h && noderotation abort web";
+
+/// Roll back a NodePool's rotations that have not started draining
 ///
-/// The rollback that a rotation's timeout would make: the node that came for it is removed where it is empty, the
-/// placeholder deleted, the old node uncordoned and unprotected, and the attempt counted as failed, with its pause and
-/// backoff. Once the old node drains it is refused: its deletion can't be taken back. Waits for a pass that is at work.
-/// With surge.maxSurge, every rotation is undone whose node doesn't drain yet.
-/// Rollouts that a rotation has started are undone if you may patch Deployments. Otherwise they continue.
-/// With surge.by: Karpenter, all marks are taken back; Karpenter finishes the replacements that it has begun.
+/// This is the same rollback as after readyTimeout. The placeholder Pod is deleted, and so is the replacement node if
+/// it is empty. The old node is uncordoned, and the disruption protection that noderotation added is removed. The
+/// attempt counts as failed, so failurePause and retryBackoff apply.
+///
+/// A drain that has started can't be aborted, because the NodeClaim is already being deleted. With surge.maxSurge, all
+/// other rotations are still rolled back. With surge.by: Karpenter, all marks are removed, but Karpenter finishes the
+/// replacements that it has started.
+///
+/// Deployment rollouts that a rotation started are reverted if you have permission to patch Deployments. Otherwise they
+/// continue. If a pass is running, this command waits for it to finish.
 #[derive(Debug, Args)]
-#[command(
-    after_help = "To keep it from starting again after its pause, freeze the pool first:\n  noderotation freeze web --for 2h && noderotation abort web"
-)]
+#[command(after_help = EXAMPLES)]
 pub struct AbortArgs {
-    /// The NodePool
+    /// The NodePool whose rotations are rolled back
     #[arg(value_name = "POOL")]
     pool: String,
 

@@ -10,19 +10,22 @@ use crate::api::keys::PROGRAM;
 
 const EXAMPLES: &str = "\
 Examples:
-  source <(noderotation completion bash)         in ~/.bashrc
-  noderotation completion kubectl                save as kubectl_complete-noderotation in the PATH";
+  # Enable completion in bash. Add this line to ~/.bashrc
+  source <(noderotation completion bash)
+
+  # For the kubectl plugin. Make the file executable, and move it into your PATH
+  noderotation completion kubectl >kubectl_complete-noderotation";
 
 /// kubectl wants a line for each word, then a number. 4 means: offer no files.
 const FOR_KUBECTL: &str = r#"#!/bin/sh
 COMPLETE=fish kubectl-noderotation -- kubectl-noderotation "$@" && echo :4
 "#;
 
-/// Print the completion script of a shell
+/// Print a shell completion script
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub struct CompletionArgs {
-    /// The shell that completes commands and flags, or kubectl for its plugin
+    /// Your shell, or kubectl for the kubectl plugin
     #[arg(value_name = "SHELL", value_parser = ["bash", "elvish", "fish", "kubectl", "powershell", "zsh"])]
     shell: String,
 }

@@ -21,7 +21,7 @@ const TRIES: usize = 5;
 /// The flags of all commands that steer passes.
 #[derive(Debug, Args)]
 pub struct ConsentArgs {
-    /// Do it without asking
+    /// Apply the change without asking for confirmation
     #[arg(short, long)]
     yes: bool,
 

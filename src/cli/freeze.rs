@@ -32,29 +32,41 @@ use crate::{
     view::View,
 };
 
-/// Let no rotation start on a NodePool for a while
+const FREEZE_EXAMPLES: &str = "\
+Examples:
+  # Emergency stop: pause all NodePools until you run `unfreeze --all`
+  noderotation freeze --all
+
+  # Pause one NodePool for two hours
+  noderotation freeze web --for 2h
+
+  # Pause it until a given time, without asking for confirmation
+  noderotation freeze web --until 2030-01-07T06:00:00Z --yes";
+
+/// Pause rotations in one NodePool, or in all of them
 ///
-/// A rotation that waits for its new node is held, too, and rolled back at its readyTimeout. A rotation that drains
-/// goes on to its end. Without --until or --for, the pool stays frozen until `unfreeze`. Karpenter still expires the
-/// nodes of a frozen pool, and replaces drifted ones unless a budget holds them back.
+/// No new rotation starts. A rotation that is still waiting for its replacement node doesn't begin its drain, and is
+/// rolled back at readyTimeout. A drain that has already begun continues. Without --until or --for, the freeze lasts
+/// until you run `unfreeze`.
+///
+/// A freeze doesn't pause Karpenter. It still expires nodes, and it replaces drifted nodes unless a NodePool disruption
+/// budget blocks drift.
 #[derive(Debug, Args)]
-#[command(
-    after_help = "Examples:\n  noderotation freeze web --for 2h\n  noderotation freeze web --until 2030-01-07T06:00:00Z --yes\n  noderotation freeze --all"
-)]
+#[command(after_help = FREEZE_EXAMPLES)]
 pub struct FreezeArgs {
-    /// The NodePool
+    /// The NodePool to pause
     #[arg(value_name = "POOL", required_unless_present = "all")]
     pool: Option<String>,
 
-    /// Freeze every NodePool, also future ones, by an annotation on the Lease: no GitOps tool undoes it
+    /// Pause all NodePools, including future ones. This annotates the Lease, so GitOps tools don't revert it
     #[arg(long, conflicts_with = "pool")]
     all: bool,
 
-    /// Until this instant, or until this day begins in UTC
+    /// End the freeze at this time. A date alone means 00:00 UTC
     #[arg(long, value_name = "TIME", value_parser = typed::instant, conflicts_with = "span")]
     until: Option<Time>,
 
-    /// For this long from now on
+    /// End the freeze after this duration, such as 2h or 3d
     #[arg(long = "for", id = "span", value_name = "DURATION", value_parser = typed::span)]
     span: Option<TimeDelta>,
 
@@ -62,14 +74,15 @@ pub struct FreezeArgs {
     pub consent: ConsentArgs,
 }
 
-/// Let rotations start on a NodePool again
+/// Resume rotations after a freeze
 #[derive(Debug, Args)]
+#[command(after_help = "Examples:\n  noderotation unfreeze web\n  noderotation unfreeze --all")]
 pub struct UnfreezeArgs {
-    /// The NodePool
+    /// The NodePool to resume
     #[arg(value_name = "POOL", required_unless_present = "all")]
     pool: Option<String>,
 
-    /// End the freeze of `freeze --all`; freezes of single NodePools stay
+    /// Remove the freeze set by `freeze --all`. Freezes of individual NodePools remain
     #[arg(long, conflicts_with = "pool")]
     all: bool,
 

@@ -17,11 +17,11 @@ const NAMED: usize = 20;
 /// All NodePools, unless one of these is given.
 #[derive(Debug, Default, Args)]
 pub struct OnlyArgs {
-    /// Only this NodePool; `plan` shows it in depth
+    /// Show only this NodePool. `plan` also lists its nodes and blockers
     #[arg(value_name = "POOL")]
     pub pool: Option<String>,
 
-    /// Only the NodePools that this RotationPolicy governs, or is in conflict on
+    /// Show only the NodePools that this RotationPolicy governs, including those where it conflicts with another policy
     #[arg(long, value_name = "NAME", conflicts_with = "pool")]
     pub policy: Option<String>,
 }

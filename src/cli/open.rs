@@ -33,19 +33,29 @@ use outlook::Outlook;
 /// Pools that a sentence names.
 const NAMED: usize = 10;
 
-/// Open a maintenance window for once, from now on
+const OPEN_EXAMPLES: &str = "\
+Examples:
+  # Replace the due nodes of NodePool web now
+  noderotation open web --for 4h
+
+  # Replace all of its nodes now, for example to fix a CVE
+  noderotation rotate --pool web && noderotation open web --for 4h
+
+  # Open a window in every NodePool that has a policy
+  noderotation open --all --for 8h";
+
+/// Open a one-off maintenance window now
 ///
-/// Nodes that are due go now, and not in the next window: after a new machine image, or after `rotate`. Freezes,
-/// blackouts and all safeguards still hold. No node counts on this window, and nothing is left of it afterwards.
+/// Nodes that are due are replaced now instead of in the next scheduled window. Use this to roll out a new AMI
+/// urgently, or after `rotate`. Freezes, blackouts and all safeguards still apply. The window doesn't count toward any
+/// node's guaranteed windows, and needs no cleanup afterward.
 #[derive(Debug, Args)]
-#[command(
-    after_help = "Examples:\n  noderotation open web --for 4h\n  noderotation rotate --pool web && noderotation open web --for 4h\n  noderotation open --all --for 8h"
-)]
+#[command(after_help = OPEN_EXAMPLES)]
 pub struct OpenArgs {
     #[command(flatten)]
     pools: Pools,
 
-    /// For this long, up to 24h
+    /// How long the window stays open, up to 24h
     #[arg(long = "for", value_name = "DURATION", value_parser = span)]
     span: TimeDelta,
 
@@ -53,10 +63,12 @@ pub struct OpenArgs {
     pub consent: ConsentArgs,
 }
 
-/// End a window of `open` early
+/// Close a one-off maintenance window early
 ///
-/// Rotations that have begun go on. The windows of the policy stay: `freeze` stops those.
+/// Rotations that have already started continue. The policy's scheduled windows are not affected: use `freeze` to pause
+/// those.
 #[derive(Debug, Args)]
+#[command(after_help = "Examples:\n  noderotation close web\n  noderotation close --all")]
 pub struct CloseArgs {
     #[command(flatten)]
     pools: Pools,
@@ -71,7 +83,7 @@ struct Pools {
     #[arg(value_name = "POOL", required_unless_present = "all")]
     pool: Option<String>,
 
-    /// Every NodePool that has a policy
+    /// All NodePools that have a RotationPolicy
     #[arg(long, conflicts_with = "pool")]
     all: bool,
 }

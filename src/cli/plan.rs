@@ -29,25 +29,26 @@ use model::Plan;
 /// Without POOL, the Pods of so many nodes of each pool are read.
 const CHECKED: usize = 20;
 
-/// Show whether nodes will expire, and what comes next in each NodePool
+/// Show whether any node will expire, and what happens next in each NodePool
 ///
-/// With POOL: the reasons why nothing starts, and the day of each node. -o wide has the numbers behind the age
-/// threshold, and with POOL the writes of the next pass. Reads only, and needs no Lease.
+/// Name a NodePool to see why no rotation is starting and when each node will be replaced. Use -o wide to see how the
+/// age threshold is derived and, for a single NodePool, the writes of the next pass. This command changes nothing, and
+/// doesn't acquire the Lease.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub struct PlanArgs {
     #[command(flatten)]
     only: OnlyArgs,
 
-    /// Also try the writes of a start by server-side dry run; needs the rights of a pass
+    /// Test the writes that start a rotation with a server-side dry run. Requires the permissions of a pass
     #[arg(long)]
     rehearse: bool,
 
-    /// The --priority-class of passes, for --rehearse
+    /// The PriorityClass that passes use for placeholder Pods. Used by --rehearse
     #[arg(long, value_name = "NAME", default_value = SURGE_PRIORITY_CLASS, env = "NODEROTATION_PRIORITY_CLASS")]
     priority_class: String,
 
-    /// The --max-in-flight of passes [default: as they have noted on the Lease]
+    /// The cluster-wide limit on rotations in flight [default: the value that passes recorded on the Lease]
     #[arg(long, value_name = "N", env = "NODEROTATION_MAX_IN_FLIGHT")]
     max_in_flight: Option<NonZeroUsize>,
 
@@ -60,10 +61,19 @@ pub struct PlanArgs {
 
 const EXAMPLES: &str = "\
 Examples:
+  # Summarize all NodePools
   noderotation plan
+
+  # Find out why the nodes of NodePool web are not being replaced
   noderotation plan web
+
+  # Also show the age threshold and the writes of the next pass
   noderotation plan web -o wide
+
+  # Show only the NodePools of one RotationPolicy
   noderotation plan --policy nights
+
+  # List the NodePools that have nodes due for replacement
   noderotation plan -o json | jq '.pools[] | select(.due > 0) | .name'";
 
 pub fn run(args: PlanArgs) -> ExitCode {

@@ -56,11 +56,11 @@ pub struct ReachArgs {
 pub struct ConnectionArgs {
     /// The kubeconfig to use instead of $KUBECONFIG or ~/.kube/config
     ///
-    /// In a Pod, without this flag and without a kubeconfig, the Pod's own ServiceAccount is used.
+    /// Inside a Pod, the Pod's ServiceAccount is used unless you set --kubeconfig, --context or $KUBECONFIG.
     #[arg(long, value_name = "FILE", env = "NODEROTATION_KUBECONFIG", help_heading = CONNECTION)]
     pub kubeconfig: Option<PathBuf>,
 
-    /// The context of the kubeconfig to use instead of its current one
+    /// The kubeconfig context to use instead of the current context
     #[arg(long, value_name = "NAME", env = "NODEROTATION_CONTEXT", action = ArgAction::Set, help_heading = CONNECTION)]
     pub context: Vec<String>,
 
@@ -68,7 +68,7 @@ pub struct ConnectionArgs {
     #[arg(long = "as", value_name = "USER", env = "NODEROTATION_AS", help_heading = CONNECTION)]
     impersonate: Option<String>,
 
-    /// How long one request to the API server may take [default: 15s to read, 10s to write]
+    /// The timeout of each request to the API server [default: 15s for reads, 10s for writes]
     #[arg(long, value_name = "DURATION", value_parser = typed::timeout, env = "NODEROTATION_REQUEST_TIMEOUT", help_heading = CONNECTION)]
     pub request_timeout: Option<Duration>,
 }

@@ -31,22 +31,35 @@ use crate::{
     view::View,
 };
 
-/// Ask for a node, or all nodes of a NodePool, to be rotated whatever their age
+const EXAMPLES: &str = "\
+Examples:
+  # Replace one node in the current or next maintenance window
+  noderotation rotate ip-10-0-1-17.eu-central-1.compute.internal
+
+  # Cancel a request. You can also name the node's NodeClaim
+  noderotation rotate web-7xk2p --cancel
+
+  # Replace all nodes of NodePool web, starting now
+  noderotation rotate --pool web && noderotation open web --for 4h";
+
+/// Request the replacement of one node, or of all nodes in a NodePool
 ///
-/// The node is rotated like any other: inside a window, make-before-break. A single node comes before those that are
-/// due by age, and goes although it is held. This command only writes the request on the NodeClaim or NodePool; the next passes carry it out.
+/// The nodes are replaced regardless of their age, but otherwise as usual: in a maintenance window, and with the
+/// replacement node first. To start outside the scheduled windows, also run `open`.
+///
+/// A node that you request by name is replaced before the nodes that are due by age, even if it is held, for example by
+/// a PodDisruptionBudget. This command only annotates the NodeClaim or NodePool, and the next passes carry out the
+/// request.
 #[derive(Debug, Args)]
-#[command(
-    after_help = "Examples:\n  noderotation rotate ip-10-0-1-17.eu-central-1.compute.internal\n  noderotation rotate web-7xk2p --yes\n  noderotation rotate --pool web"
-)]
+#[command(after_help = EXAMPLES)]
 pub struct RotateArgs {
-    /// A Node, or its NodeClaim
-    #[arg(value_name = "NODE|CLAIM", required_unless_present = "pool", conflicts_with = "pool")]
+    /// The name of a Node or its NodeClaim
+    #[arg(value_name = "NODE|NODECLAIM", required_unless_present = "pool", conflicts_with = "pool")]
     name: Option<String>,
-    /// Restart this NodePool: every node that exists now is due
+    /// Restart this NodePool: replace every node that it has now
     #[arg(long, value_name = "POOL")]
     pool: Option<String>,
-    /// Withdraw the request for the node, or the restart of --pool
+    /// Cancel the request for the node, or the restart of the NodePool
     #[arg(long)]
     cancel: bool,
 

@@ -24,53 +24,56 @@ use crate::{
 mod execute;
 mod message;
 
-/// Do one pass: look at every NodePool, take at most one step in each, report, end
+/// Run one pass, as the CronJob does every minute
 ///
-/// A pass finds the nodes that are due, and takes one step in each governed NodePool: it starts a rotation, checks the
-/// new node, begins or checks a drain, or cleans up. It never waits for the cluster. The state of each rotation is
-/// written on the objects, and the next pass goes on from there. Start one pass every minute; the CronJob in kustomize/
-/// does.
+/// A pass finds the nodes that are due for replacement, and takes at most one step in each NodePool that has a policy:
+/// it starts a rotation, checks the replacement node, starts or checks a drain, or cleans up. It then reports the
+/// result and exits, without waiting for nodes or Pods. The state of each rotation is stored in annotations, so the
+/// next pass continues from there.
 ///
-/// Every flag can be given as the environment variable named beside it; a flag wins. An empty variable is unset.
+/// Each flag can also be set with the environment variable shown next to it. The flag takes precedence, and an empty
+/// variable counts as unset.
 #[derive(Debug, Args)]
 #[command(after_long_help = EXIT_CODES)]
 pub struct RunArgs {
-    /// Print the plan instead, as `noderotation plan` does, and write nothing to the cluster
+    /// Print the plan, as `noderotation plan` does, and change nothing in the cluster
     #[arg(long, env = "NODEROTATION_DRY_RUN", value_parser = BoolishValueParser::new())]
     dry_run: bool,
 
-    /// With --dry-run: try the writes of a start by server-side dry run; needs the rights of a pass
+    /// With --dry-run, test the writes that start a rotation with a server-side dry run. Requires the permissions of a
+    /// pass
     ///
-    /// A real pass always tries them before a start.
+    /// A real pass always does this before it starts a rotation.
     #[arg(long, requires = "dry_run", env = "NODEROTATION_REHEARSE", value_parser = BoolishValueParser::new())]
     rehearse: bool,
 
     #[command(flatten)]
     reach: ReachArgs,
 
-    /// Note this pass's setup on the Lease, for commands that only read [default: under a Pod's own ServiceAccount]
+    /// Record this pass's settings on the Lease, for read-only commands [default: on when using a Pod's ServiceAccount]
     #[arg(long, env = "NODEROTATION_SCHEDULED", value_parser = BoolishValueParser::new())]
     scheduled: bool,
 
-    /// How long the whole pass may take, up to 2m; nothing is written after it
+    /// The time limit of the whole pass, up to 2m. Nothing is written after it
     #[arg(long, value_name = "DURATION", default_value = "45s", value_parser = typed::timeout, env = "NODEROTATION_DEADLINE")]
     deadline: Duration,
 
-    /// How long to wait for the Lease while another run holds it [default: not at all]
+    /// How long to wait for the Lease if another pass holds it [default: don't wait]
     ///
-    /// If the run that holds it now may take longer, its end is awaited: it may have been killed.
+    /// If the current holder's Lease lasts longer, the wait is extended until it expires, because that pass may have
+    /// been killed.
     #[arg(long, value_name = "DURATION", value_parser = typed::timeout, env = "NODEROTATION_WAIT_FOR_LEASE")]
     wait_for_lease: Option<Duration>,
 
-    /// How many NodePools to work on side by side
+    /// The number of NodePools to process in parallel
     #[arg(long, value_name = "N", default_value = "8", value_parser = at_least_one, env = "NODEROTATION_CONCURRENCY")]
     concurrency: NonZeroUsize,
 
-    /// How many rotations may be in flight in the cluster, granted by earliest deadline [default: no limit]
+    /// The cluster-wide limit on rotations in flight. Nodes with the earliest deadline start first [default: no limit]
     #[arg(long, value_name = "N", value_parser = at_least_one, env = "NODEROTATION_MAX_IN_FLIGHT")]
     max_in_flight: Option<NonZeroUsize>,
 
-    /// The image of placeholder Pods: anything that does nothing until it is ended
+    /// The container image of placeholder Pods. Any image that idles until it is terminated works
     #[arg(long, value_name = "IMAGE", default_value = DEFAULT_PLACEHOLDER_IMAGE, value_parser = NonEmptyStringValueParser::new(), env = "NODEROTATION_PLACEHOLDER_IMAGE")]
     placeholder_image: String,
 
@@ -78,23 +81,23 @@ pub struct RunArgs {
     #[arg(long, value_name = "NAME", default_value = SURGE_PRIORITY_CLASS, value_parser = NonEmptyStringValueParser::new(), env = "NODEROTATION_PRIORITY_CLASS")]
     priority_class: String,
 
-    /// A Secret in the namespace by which the placeholder's image is pulled; may be repeated, or separated by commas
+    /// An image pull Secret for placeholder Pods, in noderotation's namespace. Can be repeated or comma-separated
     #[arg(long = "image-pull-secret", value_name = "NAME", value_delimiter = ',', value_parser = NonEmptyStringValueParser::new(), env = "NODEROTATION_IMAGE_PULL_SECRET")]
     image_pull_secrets: Vec<String>,
 
-    /// The Prometheus that evaluates pauseWhile of policies, such as http://prometheus.monitoring:9090
+    /// The Prometheus server that evaluates pauseWhile queries, such as http://prometheus.monitoring:9090
     #[arg(long, value_name = "URL", env = "NODEROTATION_PROMETHEUS")]
     prometheus: Option<String>,
 
-    /// A file with a bearer token for --prometheus
+    /// A file that contains a bearer token for --prometheus
     #[arg(long, value_name = "FILE", requires = "prometheus", env = "NODEROTATION_PROMETHEUS_TOKEN_FILE")]
     prometheus_token_file: Option<PathBuf>,
 
-    /// The password of the user in the address of --prometheus; give it by a Secret
+    /// The password for the user in the --prometheus URL. Set it from a Secret
     #[arg(long, value_name = "PASSWORD", env = "NODEROTATION_PROMETHEUS_PASSWORD")]
     prometheus_password: Option<String>,
 
-    /// Headers for --prometheus, one a line, such as "X-Scope-OrgID: team-a"; give them by a Secret
+    /// HTTP headers for --prometheus, one per line, such as "X-Scope-OrgID: team-a". Set them from a Secret
     #[arg(long, value_name = "LINES", env = "NODEROTATION_PROMETHEUS_HEADERS")]
     prometheus_headers: Option<String>,
 
@@ -105,49 +108,58 @@ pub struct RunArgs {
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Reporting")]
 struct ReportingArgs {
-    /// The Pushgateway that metrics are pushed to, such as http://pushgateway.monitoring:9091
+    /// The Pushgateway to push metrics to, such as http://pushgateway.monitoring:9091
     #[arg(long, value_name = "URL", env = "NODEROTATION_PUSHGATEWAY")]
     pushgateway: Option<String>,
 
-    /// A label of the pushed group besides job="noderotation", such as cluster=blue; may be repeated, or separated by
-    /// commas
+    /// A Pushgateway grouping label in addition to job="noderotation", such as cluster=blue. Can be repeated or
+    /// comma-separated
     #[arg(long, value_name = "NAME=VALUE", value_delimiter = ',', env = "NODEROTATION_GROUPING")]
     grouping: Vec<Grouping>,
 
-    /// A file that metrics are written to, for a textfile collector; - is standard output
+    /// A file to write metrics to, for a textfile collector. Use - for standard output
     #[arg(long, value_name = "FILE", env = "NODEROTATION_METRICS_FILE")]
     metrics_file: Option<PathBuf>,
 
-    /// A webhook that gets one message for each window; give it by a Secret
+    /// A webhook that receives a summary of each maintenance window. Set it from a Secret
     #[arg(long, value_name = "URL", env = "NODEROTATION_WEBHOOK")]
     webhook: Option<String>,
 
-    /// The form of those messages: slack, or plain for receivers that take only the field text [default: slack]
+    /// The format of webhook messages: slack, or plain for receivers that accept only a text field [default: slack]
     #[arg(long, value_name = "FORM", env = "NODEROTATION_WEBHOOK_FORMAT")]
     webhook_format: Option<String>,
 
-    /// The name of this cluster in those messages [default: the label cluster of --grouping]
+    /// The name of this cluster in webhook messages [default: the cluster label of --grouping]
     #[arg(long, value_name = "NAME", env = "NODEROTATION_CLUSTER_NAME")]
     cluster_name: Option<String>,
 
-    /// The shape of log lines, which go to standard error; NODEROTATION_LOG=debug tells more
+    /// The format of the log, which goes to standard error. Set NODEROTATION_LOG=debug for debug logs
     #[arg(long, value_name = "FORMAT", value_enum, default_value_t, env = "NODEROTATION_LOG_FORMAT")]
     log_format: LogFormat,
 }
 
 const EXIT_CODES: &str = "\
 Exit codes:
-    0  done; also when another run holds the Lease, a race was lost, or nothing may start now
-    1  at least one pool failed (transport, a refusal, the deadline); the others went on
-    2  bad usage or configuration
-    3  no connection, or something the program needs isn't served or readable
-    4  the Lease ended before the pass did; nothing was written from then on
-  130  SIGINT    143  SIGTERM
+  0    Success, even if no rotation could start, another pass holds the Lease,
+       or a write lost a race with another client
+  1    At least one NodePool failed: a network error, a rejected write, or
+       --deadline. The other NodePools were still processed
+  2    Invalid usage or configuration
+  3    No connection, or a required API is missing or not readable
+  4    The Lease expired during the pass. Nothing was written after that
+  130  Interrupted by SIGINT
+  143  Terminated by SIGTERM
 
 Examples:
+  # Show what a pass would do
   noderotation run --dry-run
-  noderotation run --context staging --wait-for-lease 30s
-  noderotation run --pushgateway http://pushgateway.monitoring:9091 --grouping cluster=blue";
+
+  # Run a pass from your own machine, with debug logs
+  NODEROTATION_LOG=debug noderotation run --context staging --wait-for-lease 30s
+
+  # Push metrics after the pass
+  noderotation run --pushgateway http://pushgateway.monitoring:9091 \\
+    --grouping cluster=blue";
 
 fn at_least_one(text: &str) -> Result<NonZeroUsize, &'static str> {
     text.parse().map_err(|_| "write a whole number of at least 1")

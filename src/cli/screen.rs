@@ -26,27 +26,27 @@ const ROOMY: u16 = 130;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, ValueEnum)]
 pub enum Format {
-    /// A table that fits the terminal.
+    /// A summary that fits the terminal
     #[default]
     Table,
-    /// The same with all numbers and writes.
+    /// Tables with all details
     Wide,
-    /// JSON; the shape is in docs/commands.md.
+    /// JSON, as described in docs/commands.md
     Json,
-    /// The same as YAML.
+    /// The same fields as YAML
     Yaml,
-    /// Only the names, as `kubectl` takes them.
+    /// Only resource names, in the form that kubectl accepts
     Name,
 }
 
 #[derive(Debug, Clone, Copy, Default, Args)]
 #[command(next_help_heading = "Output")]
 pub struct OutputArgs {
-    /// How to tell it
+    /// The output format
     #[arg(short, long, value_name = "FORMAT", value_enum, default_value_t)]
     pub output: Format,
 
-    /// Leave out the tables' headers
+    /// Don't print table headers
     #[arg(long)]
     pub no_headers: bool,
 }

@@ -17,22 +17,22 @@ const DEFAULT_CADENCE: TimeDelta = TimeDelta::minutes(1);
 
 #[derive(Debug, Clone, Args)]
 pub struct SetupArgs {
-    /// Where the program's Lease and its placeholder Pods live
+    /// The namespace in which noderotation is installed, with its Lease and placeholder Pods
     #[arg(short, long, value_name = "NAME", default_value = DEFAULT_NAMESPACE, value_parser = NonEmptyStringValueParser::new(), env = "NODEROTATION_NAMESPACE")]
     pub namespace: String,
 
-    /// How often passes are started; deadlines leave room for four of them [default: 1m]
+    /// The interval between passes. Each rotation's time limit includes four intervals [default: 1m]
     ///
-    /// Commands that only read take this flag, --rollouts, --drains and --max-in-flight from the scheduled passes, which
-    /// note them on the Lease.
+    /// Scheduled passes record this flag, --rollouts, --drains and --max-in-flight on the Lease. Read-only commands use
+    /// the recorded values unless you set the flag.
     #[arg(long, value_name = "DURATION", value_parser = typed::span, env = "NODEROTATION_CADENCE")]
     pub cadence: Option<TimeDelta>,
 
-    /// Deployments with one replica that have opted in move by a rollout, without a gap. It needs rights on Deployments
+    /// Move opted-in single-replica Deployments by a rollout, without downtime. Requires permissions on Deployments
     #[arg(long, env = "NODEROTATION_ROLLOUTS")]
     pub rollouts: bool,
 
-    /// Protected Pods that have opted in are evicted in a window. It needs rights on Pods
+    /// Evict protected Pods that have opted in, during a maintenance window. Requires permissions on Pods
     #[arg(long, env = "NODEROTATION_DRAINS")]
     pub drains: bool,
 }

@@ -35,31 +35,38 @@ const PAUSE: Duration = Duration::from_secs(2);
 /// The Pods of so many nodes of a rollout are read. Held nodes are the oldest of those that are left.
 const CHECKED: usize = 20;
 
-const CONTEXT: &str = "A context of the kubeconfig, or a pattern such as '*prod-*'; may be repeated";
+const CONTEXT: &str = "A kubeconfig context, or a pattern such as '*prod-*'. Can be repeated";
 const EXAMPLES: &str = "\
 Examples:
+  # Follow the rotations in the current cluster
   noderotation status --watch
+
+  # Check several clusters at once
   noderotation status --context '*prod-*' --context staging
+
+  # In a script: fail if any cluster needs action
   noderotation status --context '*' --exit-code -o json";
 
-/// Show what needs you, what is going on, and what happened in the last window
+/// Show problems, rotations in flight, and the results of the last window
 ///
-/// Trouble comes first. Then each restart, drift and rotation, with the reason why it waits. Then the last window, and
-/// whether passes run. -o wide has the tables of attempts and totals. Reads only.
+/// Start here when an alert fires. Problems that need action come first, the most serious at the top. They are followed
+/// by each NodePool restart, drift replacement and rotation with what it is waiting for, the results of the last
+/// maintenance window, and whether the CronJob's passes are running. Use -o wide for tables of attempts and totals.
+/// This command changes nothing.
 ///
-/// With several --context, or one with a *, it asks these clusters side by side, and has one line for each: the worst
-/// first. The exit code is then 3 if one of them doesn't answer, or has no installation.
+/// If you repeat --context or use a * in it, the clusters are queried in parallel and listed one per row, the most
+/// serious first. The exit code is then 3 if a cluster doesn't respond or doesn't have noderotation installed.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES, mut_arg("context", |flag| flag.action(ArgAction::Append).help(CONTEXT)))]
 pub struct StatusArgs {
     #[command(flatten)]
     only: OnlyArgs,
 
-    /// Update every two seconds, until Ctrl-C
+    /// Refresh every two seconds until you press Ctrl-C
     #[arg(short, long)]
     watch: bool,
 
-    /// Exit with 1 if anything needs you
+    /// Exit with code 1 if any action is needed
     #[arg(long)]
     exit_code: bool,
 

@@ -60,7 +60,7 @@ pub async fn abort(args: &AbortArgs, reached: &Reached) -> Result<String, Ended>
     let request = (keys::ABORT, Some(claims.as_str()));
     let mut session = args.consent.write(reached, &told(&args.pool, &shown), (Kind::NodePool, &shown.pool), request).await?;
     if let Some(held) = session.take_lease(PATIENCE).await? {
-        return Ok(format!("The next pass ends the rotation on NodePool {}: {held}", args.pool));
+        return Ok(format!("The abort is requested, and the next pass rolls back the rotation in NodePool {}: {held}", args.pool));
     }
     let ended = undo(&session, &config, &args.pool, &shown).await;
     session.close(None).await;
@@ -75,10 +75,10 @@ async fn undo(session: &Session, config: &Config, pool: &str, shown: &InFlight) 
     }
     let now = decide(session, view, config, pool).await?;
     if now.claims.iter().any(|claim| !shown.claims.contains(claim)) {
-        return Err(unchanged(&format!("another rotation is in flight on NodePool {pool} than was shown: look again")));
+        return Err(unchanged(&format!("a different rotation is now in flight in NodePool {pool}. Run the command again")));
     }
     if told(pool, &now) != told(pool, shown) {
-        super::exit::say(&format!("It has gone on meanwhile:\n{}", told(pool, &now)));
+        super::exit::say(&format!("The rotation has progressed in the meantime:\n{}", told(pool, &now)));
     }
     // The log would repeat the Events, in a form for machines.
     let performed = take_step(session, &now.step).with_subscriber(NoSubscriber::default()).await;
@@ -87,8 +87,8 @@ async fn undo(session: &Session, config: &Config, pool: &str, shown: &InFlight) 
     }
     let is_left = |anchors: Vec<Anchor>| anchors.iter().any(|anchor| now.claims.contains(&anchor.claim));
     if !performed.errors.is_empty() || (shown.is_anchored() && performed.anchors.is_none_or(is_left)) {
-        let why = if performed.errors.is_empty() { "something else changed meanwhile".into() } else { performed.errors.join("; ") };
-        return Err(format!("the rollback did not get to its end, and the next pass goes on with it: {why}").into());
+        let why = if performed.errors.is_empty() { "another client modified an object".into() } else { performed.errors.join("; ") };
+        return Err(format!("the rollback is incomplete, and the next pass will continue it: {why}").into());
     }
     Ok(success(&now, &now.step))
 }
@@ -104,13 +104,13 @@ fn success(shown: &InFlight, step: &Step) -> String {
     let pool = &shown.pool.name;
     if shown.is_anchored() {
         return match shown.claims.len() {
-            1 => format!("The rotation on NodePool {pool} is ended and undone.{}", shown.remainder()),
-            count => format!("{count} rotations on NodePool {pool} are ended and undone.{}", shown.remainder()),
+            1 => format!("Rolled back the rotation in NodePool {pool}.{}", shown.remainder()),
+            count => format!("Rolled back {count} rotations in NodePool {pool}.{}", shown.remainder()),
         };
     }
     let has_begun = step.assessment.marked.iter().any(|flight| flight.begun.is_some());
-    let rest = if has_begun { " Karpenter finishes the replacements that it has begun." } else { "" };
-    format!("The marks on NodePool {pool} are taken back.{rest}")
+    let rest = if has_begun { " Karpenter finishes the replacements that it has already started." } else { "" };
+    format!("Removed the marks in NodePool {pool}.{rest}")
 }
 
 /// The rotations that can still be undone, and the step that undoes them.
@@ -129,11 +129,11 @@ impl InFlight {
     fn remainder(&self) -> String {
         let drains = match Anchor::all(&self.pool).iter().filter(|anchor| anchor.is_draining()).count() {
             0 => String::new(),
-            count => format!(" Drains can't be taken back, and go on: {count}."),
+            count => format!(" Drains that have already started can't be aborted, and continue: {count}."),
         };
         let rollouts = self.step.writes().filter_map(|planned| match &planned.effect {
             Effect::Claim(claim, ClaimWrite::NoteFailedRollouts { deployments }) => Some(format!(
-                " The rollout of {deployments} continues, and holds the node of NodeClaim {claim}: undoing it needs --rollouts and \
+                " The rollout of {deployments} continues, and holds the node of NodeClaim {claim}: reverting it requires --rollouts and \
                  permission to patch Deployments."
             )),
             _ => None,
@@ -179,8 +179,8 @@ fn abortable(view: &View, pool: &str) -> Result<Vec<String>, String> {
     let hanging = view.claims.keys().find(|name| marks.claims.get(*name).is_some_and(|mark| mark.is_by_placeholder()));
     anchors.extend(hanging.map(|claim| Anchor { claim: claim.clone(), ..Anchor::default() }));
     let oldest = anchors.first().ok_or_else(|| match marks.in_flight() {
-        0 => format!("no rotation is in flight on NodePool {pool}"),
-        count => format!("Karpenter is replacing {count} NodeClaims, and that can't be taken back. A freeze stops further ones"),
+        0 => format!("no rotation is in flight in NodePool {pool}"),
+        count => format!("Karpenter is already replacing {count} NodeClaims, which can't be aborted. To prevent further replacements, run `noderotation freeze {pool}`"),
     })?;
     undoable_claim(view, oldest).map(|claim| vec![claim])
 }
@@ -188,38 +188,40 @@ fn abortable(view: &View, pool: &str) -> Result<Vec<String>, String> {
 fn undoable_claim(view: &View, anchor: &Anchor) -> Result<String, String> {
     let name = &anchor.claim;
     if anchor.mode.is_some() {
-        return Err(format!("NodeClaim {name} is deleted without a surge (forceful fallback): that can't be taken back"));
+        return Err(format!("NodeClaim {name} is being deleted without a replacement node (forceful fallback), which can't be aborted"));
     }
-    let Some(claim) = view.claims.get(name) else { return Err(format!("NodeClaim {name} is gone: the next pass ends its rotation")) };
+    let Some(claim) = view.claims.get(name) else {
+        return Err(format!("NodeClaim {name} no longer exists, so the next pass ends its rotation"));
+    };
     match State::of(&claim.metadata) {
-        _ if claim.metadata.is_deleting() => Err(format!("NodeClaim {name} is being deleted: that can't be taken back")),
+        _ if claim.metadata.is_deleting() => Err(format!("NodeClaim {name} is already being deleted, which can't be aborted")),
         State::None | State::Pending => Ok(name.clone()),
-        State::Draining => Err(format!("NodeClaim {name} drains: its deletion can't be taken back")),
-        State::Failed => Err(format!("the attempt on NodeClaim {name} has failed already: the next pass ends the rotation")),
-        State::Expired => Err(format!("NodeClaim {name} was deleted by somebody else: the next pass ends the rotation")),
+        State::Draining => Err(format!("NodeClaim {name} is already draining, which can't be aborted")),
+        State::Failed => Err(format!("the attempt on NodeClaim {name} has already failed, so the next pass ends the rotation")),
+        State::Expired => Err(format!("NodeClaim {name} was deleted outside noderotation, so the next pass ends the rotation")),
     }
 }
 
 fn told(pool: &str, shown: &InFlight) -> String {
     if !shown.is_anchored() {
         return format!(
-            "NodePool {pool}: the marks are taken back, and the pool pauses. Karpenter finishes the replacements that it has begun."
+            "NodePool {pool}: all marks will be removed, and no rotation starts during failurePause. Karpenter finishes the replacements that it has already started."
         );
     }
     let reaped = shown.step.writes().filter_map(|planned| match &planned.effect {
-        Effect::Claim(name, ClaimWrite::Reap { .. }) => Some(format!(" The new NodeClaim {name} is empty, and is deleted.")),
+        Effect::Claim(name, ClaimWrite::Reap { .. }) => Some(format!(" The replacement NodeClaim {name} is empty, and will be deleted.")),
         _ => None,
     });
     let (claim, reaped) = (shown.claims.join(", "), String::from_iter(BTreeSet::from_iter(reaped)) + &shown.remainder());
     if shown.claims.len() > 1 {
         return format!(
-            "NodePool {pool}: the rotations of the NodeClaims {claim} are undone. Their nodes keep their Pods, and take new ones again.{reaped} \
-             Each attempt counts as failed, so the pool pauses, and the alert NoderotationRotationFailed fires."
+            "NodePool {pool}: the rotations of NodeClaims {claim} will be rolled back. Their nodes keep their Pods, and are uncordoned.{reaped} \
+             Each attempt counts as failed, so no rotation starts during failurePause, and the alert NoderotationRotationFailed fires."
         );
     }
     format!(
-        "NodePool {pool}: the rotation of NodeClaim {claim} is undone. Its node keeps its Pods, and takes new ones again.{reaped} The attempt \
-         counts as failed, so the pool pauses, and the alert NoderotationRotationFailed fires."
+        "NodePool {pool}: the rotation of NodeClaim {claim} will be rolled back. Its node keeps its Pods, and is uncordoned.{reaped} The attempt \
+         counts as failed, so no rotation starts during failurePause, and the alert NoderotationRotationFailed fires."
     )
 }
 
@@ -231,7 +233,7 @@ mod tests {
     #[test]
     fn a_rotation_can_be_undone_until_its_node_drains() {
         assert_eq!(abortable(&view(), "batch"), Ok(vec!["batch-1".into()]));
-        assert_eq!(abortable(&view(), "web").unwrap_err(), "no rotation is in flight on NodePool web");
+        assert_eq!(abortable(&view(), "web").unwrap_err(), "no rotation is in flight in NodePool web");
         assert_eq!(abortable(&view(), "nowhere").unwrap_err(), "there is no NodePool nowhere");
         let refusal = |change: &dyn Fn(&mut View)| {
             let mut view = view();
@@ -241,12 +243,12 @@ mod tests {
         let state = |view: &mut View, state: &str| {
             view.claims.get_mut("batch-1").unwrap().metadata.annotations.insert(keys::STATE.into(), state.into());
         };
-        assert_eq!(refusal(&|view| state(view, "draining")), "NodeClaim batch-1 drains: its deletion can't be taken back");
+        assert_eq!(refusal(&|view| state(view, "draining")), "NodeClaim batch-1 is already draining, which can't be aborted");
         let deleting = refusal(&|view| view.claims.get_mut("batch-1").unwrap().metadata.deletion_timestamp = Some(at(NOW)));
-        assert_eq!(deleting, "NodeClaim batch-1 is being deleted: that can't be taken back");
-        assert!(refusal(&|view| state(view, "failed")).contains("has failed already"));
-        assert!(refusal(&|view| state(view, "expired")).contains("by somebody else"));
-        assert!(refusal(&|view| drop(view.claims.remove("batch-1"))).contains("is gone"));
+        assert_eq!(deleting, "NodeClaim batch-1 is already being deleted, which can't be aborted");
+        assert!(refusal(&|view| state(view, "failed")).contains("has already failed"));
+        assert!(refusal(&|view| state(view, "expired")).contains("outside noderotation"));
+        assert!(refusal(&|view| drop(view.claims.remove("batch-1"))).contains("no longer exists"));
     }
 
     #[test]

@@ -54,15 +54,15 @@ impl ConsentArgs {
             return Ok(());
         }
         if !std::io::stdin().is_terminal() {
-            return Err(fail(ExitCode::Usage, "nothing was changed: there is no terminal to ask on; give --yes to do it without asking"));
+            return Err(fail(ExitCode::Usage, "nothing was changed: confirmation requires a terminal. Use --yes to skip it"));
         }
-        eprint!("Go on? [y/N] ");
+        eprint!("Continue? [y/N] ");
         let mut answer = String::new();
         let read = std::io::stdin().read_line(&mut answer);
         if read.is_ok() && ["y", "yes"].contains(&answer.trim().to_lowercase().as_str()) {
             return Ok(());
         }
-        Err(fail(ExitCode::Failed, "nothing was changed: the answer was not yes"))
+        Err(fail(ExitCode::Failed, "nothing was changed: you did not confirm"))
     }
 }
 
@@ -79,7 +79,7 @@ pub async fn write_without_asking(
     for _ in 0..TRIES {
         match session.annotate(&target, &seen, key, value).await? {
             Written::Landed => return Ok(session),
-            Written::Gone => return Err(unchanged(format!("{target} is gone")).into()),
+            Written::Gone => return Err(unchanged(format!("{target} no longer exists")).into()),
             Written::Changed => {}
         }
         let view = session.load_as_stored().await?;
@@ -92,7 +92,7 @@ pub async fn write_without_asking(
             None => break,
         }
     }
-    Err(format!("{target} has changed since it was shown; nothing was changed: look again").into())
+    Err(format!("{target} was modified in the meantime, so nothing was changed. Run the command again").into())
 }
 
 pub fn unchanged(why: String) -> String {

@@ -101,7 +101,7 @@ pub async fn freeze(args: &FreezeArgs, reached: &Reached) -> Result<String, Ende
     let until = args.until.or_else(|| args.span.map(|span| later(now, span))).unwrap_or_else(without_end);
     let stamp = to_annotation(until);
     if until <= now {
-        return Err(fail(ExitCode::Usage, &format!("{stamp} has passed: nothing would be frozen")));
+        return Err(fail(ExitCode::Usage, &format!("{stamp} is in the past: choose a later end for the freeze")));
     }
     let Some(name) = &args.pool else { return freeze_all(args, reached, &session, until).await };
     let (view, pool) = find(&session, name).await?;
@@ -121,14 +121,15 @@ async fn freeze_all(args: &FreezeArgs, reached: &Reached, session: &Session, unt
         Ok(view) => {
             expiries(view.claims.values().map(|claim| &**claim), until, calendar) + &drift_goes_on(view.pools.values().map(|pool| &**pool))
         }
-        Err(failure) => format!("\nKarpenter may go on replacing drifted nodes. The NodePools can't be read: {failure}"),
+        Err(failure) => format!("\nKarpenter may continue to replace drifted nodes. The NodePools can't be read: {failure}"),
     };
     let end = end(until, "--all", calendar);
     let earlier = earlier(before.as_deref(), calendar);
-    args.consent.ask(&format!("All NodePools: no rotation starts until {end}{earlier}. Drains that have begun go on.{rest}"))?;
+    args.consent
+        .ask(&format!("All NodePools: no rotation starts until {end}{earlier}. Drains that have already started continue.{rest}"))?;
     let session = reached.session().await?;
     let held = session.annotate_lease(keys::FREEZE, Some(&to_annotation(until))).await?.held(session.now());
-    let pass = if held.is_some() { " A pass is at work, and may still take one step in each." } else { "" };
+    let pass = if held.is_some() { " A pass is running now, and may still take one step in each NodePool." } else { "" };
     Ok(format!("All NodePools are frozen until {end}.{pass}"))
 }
 
@@ -139,11 +140,11 @@ pub async fn unfreeze(args: &UnfreezeArgs, reached: &Reached) -> Result<String, 
     let calendar = Calendar::of_pool(&view, name, session.now());
     let of_all = session.lease().await.ok().flatten().and_then(|lease| lease.freeze);
     let of_all = of_all.filter(|until| parse_annotation(until).is_none_or(|until| session.now() < until));
-    let but = if of_all.is_some() { " But all NodePools are frozen: `unfreeze --all` ends that." } else { "" };
+    let but = if of_all.is_some() { " The freeze of all NodePools still applies: `noderotation unfreeze --all` removes it." } else { "" };
     let Some(frozen) = pool.metadata.annotation(keys::FREEZE) else {
         return Ok(format!("NodePool {name} is not frozen; nothing was changed.{but}"));
     };
-    let change = format!("NodePool {name}: the freeze until {} is removed; rotations may start again.", calendar.retell(frozen));
+    let change = format!("NodePool {name}: the freeze until {} will be removed, and rotations can start again.", calendar.retell(frozen));
     let session = args.consent.write(reached, &change, (Kind::NodePool, &pool.metadata), (keys::FREEZE, None)).await?;
     forget(&session, |pool, _| pool == name).await;
     Ok(format!("NodePool {name} is no longer frozen.{but}"))
@@ -153,11 +154,11 @@ async fn unfreeze_all(args: &UnfreezeArgs, reached: &Reached) -> Result<&'static
     if lease(&reached.session().await?, reached).await?.freeze.is_none() {
         return Ok("There is no freeze of all NodePools; nothing was changed.");
     }
-    args.consent.ask("All NodePools: the freeze is removed; rotations may start again.")?;
+    args.consent.ask("All NodePools: the freeze will be removed, and rotations can start again.")?;
     let session = reached.session().await?;
     session.annotate_lease(keys::FREEZE, None).await?;
     forget(&session, |_, freeze| freeze.all).await;
-    Ok("The freeze of all NodePools has ended. Freezes of single NodePools stay.")
+    Ok("The freeze of all NodePools was removed. Freezes of individual NodePools remain.")
 }
 
 /// Keeps the next pass from warning of these freezes' removal.
@@ -170,18 +171,20 @@ async fn forget(session: &Session, is_ended: impl Fn(&str, &Freeze) -> bool) {
 
 /// A missing Lease is not created: in a wrong namespace, it would seem to stop passes that never read it.
 async fn lease(session: &Session, reached: &Reached) -> Result<Record, Ended> {
-    let missing =
-        format!("there is no Lease in {}: no pass has ever run here, or passes have another namespace (-n)", reached.terms.namespace);
+    let missing = format!(
+        "there is no Lease in namespace {}: either no pass has run yet, or noderotation is installed in another namespace (use -n)",
+        reached.terms.namespace
+    );
     session.lease().await?.ok_or(missing.into())
 }
 
 /// `target` is the argument of `unfreeze`.
 fn end(until: Time, target: &str, calendar: Calendar) -> String {
-    if is_endless(until) { format!("`unfreeze {target}`") } else { calendar.in_zone(until) }
+    if is_endless(until) { format!("you run `noderotation unfreeze {target}`") } else { calendar.in_zone(until) }
 }
 
 fn earlier(before: Option<&str>, calendar: Calendar) -> String {
-    before.map(|before| format!(" (it was frozen until {})", calendar.retell(before))).unwrap_or_default()
+    before.map(|before| format!(" (previously until {})", calendar.retell(before))).unwrap_or_default()
 }
 
 /// A line about the nodes that expire during the freeze; empty if there is none.
@@ -190,7 +193,7 @@ fn expiries<'a>(claims: impl Iterator<Item = &'a NodeClaim>, until: Time, calend
     let deadlines: Vec<Time> = deadlines.filter(|deadline| *deadline < until).collect();
     let Some(first) = deadlines.iter().min() else { return String::new() };
     let nodes = if is_endless(until) { "nodes".into() } else { counted(deadlines.len(), "node", "nodes") };
-    format!("\nKarpenter still expires {nodes} meanwhile, from {} on.", calendar.in_zone(*first))
+    format!("\nKarpenter still expires {nodes} during the freeze, starting {}.", calendar.in_zone(*first))
 }
 
 fn told(pool: &NodePool, until: Time, calendar: Calendar) -> String {
@@ -198,7 +201,7 @@ fn told(pool: &NodePool, until: Time, calendar: Calendar) -> String {
     let span = end(until, name, calendar) + &earlier(pool.metadata.annotation(keys::FREEZE), calendar);
     let flight = |anchor: Anchor| {
         let fate =
-            if anchor.is_draining() { "is draining, and goes on to its end" } else { "is held, and rolled back at its readyTimeout" };
+            if anchor.is_draining() { "is already draining, and continues" } else { "is paused, and will be rolled back at readyTimeout" };
         format!("\nThe rotation of NodeClaim {} {fate}.", anchor.claim)
     };
     let flight = String::from_iter(Anchor::all(&pool.metadata).into_iter().map(flight));
@@ -213,13 +216,16 @@ fn drift_goes_on<'a>(pools: impl IntoIterator<Item = &'a NodePool>) -> String {
     if names.is_empty() {
         return String::new();
     }
-    format!("\nKarpenter goes on replacing drifted nodes in: {}. The budget {NO_DRIFT} in a NodePool stops that.", names.join(", "))
+    format!(
+        "\nKarpenter still replaces drifted nodes in: {}. To stop that, add the disruption budget {NO_DRIFT} to each NodePool.",
+        names.join(", ")
+    )
 }
 
 async fn find(session: &Session, name: &str) -> Result<(View, Shared<NodePool>), Ended> {
     let view = session.load_as_stored().await?;
     exists(&view, "NodePool", name, &view.pools)?;
-    let unreadable = || format!("NodePool {name} can't be read; `noderotation plan` says why");
+    let unreadable = || format!("NodePool {name} can't be read: run `noderotation plan` to see why");
     let pool = view.pools.get(name).cloned().ok_or_else(unreadable)?;
     Ok((view, pool))
 }
@@ -234,13 +240,16 @@ mod tests {
         let view = view();
         let calendar = Calendar::of_pool(&view, "web", at(NOW));
         let told = |pool: &str, until: Time| told(&view.pools[pool], until, calendar);
-        assert_eq!(told("web", without_end()), "NodePool web: no rotation starts until `unfreeze web`.");
+        assert_eq!(told("web", without_end()), "NodePool web: no rotation starts until you run `noderotation unfreeze web`.");
         assert_eq!(
             told("batch", at("2026-12-05T04:00:00Z")),
-            "NodePool batch: no rotation starts until Sat 5 Dec 05:00 Europe/Berlin.\nThe rotation of NodeClaim batch-1 is held, and rolled back at its readyTimeout."
+            "NodePool batch: no rotation starts until Sat 5 Dec 05:00 Europe/Berlin.\nThe rotation of NodeClaim batch-1 is paused, and will be rolled back at readyTimeout."
         );
         let expiries = |until| expiries(view.claims_of("web"), at(until), calendar);
         assert_eq!(expiries("2026-12-06T08:00:00Z"), "");
-        assert_eq!(expiries("2026-12-07T00:00:00Z"), "\nKarpenter still expires 2 nodes meanwhile, from Sun 6 Dec 09:00 Europe/Berlin on.");
+        assert_eq!(
+            expiries("2026-12-07T00:00:00Z"),
+            "\nKarpenter still expires 2 nodes during the freeze, starting Sun 6 Dec 09:00 Europe/Berlin."
+        );
     }
 }

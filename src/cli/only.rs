@@ -61,9 +61,9 @@ pub fn exists<T>(view: &View, kind: &str, name: &str, known: &BTreeMap<String, T
     }
     let told = first_of(known.keys(), NAMED, [", ", " "]);
     let known = match known.len() {
-        0 => "there is none at all".into(),
-        1 => format!("there is only {told}"),
-        _ => format!("there are {told}"),
+        0 => "the cluster has none".into(),
+        1 => format!("the cluster has only {told}"),
+        _ => format!("the cluster has {told}"),
     };
     Err(format!("there is no {kind} {name}; {known}"))
 }
@@ -83,10 +83,10 @@ mod tests {
         assert_eq!(taken(None, Some("nights")).unwrap(), "batch web");
         assert_eq!(taken(None, Some("a")).unwrap(), "tied");
         assert_eq!(taken(Some("web"), None).unwrap(), "web");
-        assert_eq!(taken(Some("wbe"), None).unwrap_err(), "there is no NodePool wbe; there are alone, api, batch, tied, web");
-        assert_eq!(taken(None, Some("night")).unwrap_err(), "there is no RotationPolicy night; there are a, b, nights, weekdays");
+        assert_eq!(taken(Some("wbe"), None).unwrap_err(), "there is no NodePool wbe; the cluster has alone, api, batch, tied, web");
+        assert_eq!(taken(None, Some("night")).unwrap_err(), "there is no RotationPolicy night; the cluster has a, b, nights, weekdays");
         assert!(is_under(&fixture::view(), "a pool that can't be read", "nights"));
         let missing = exists(&View::default(), "NodePool", "web", &BTreeMap::<String, ()>::new()).unwrap_err();
-        assert_eq!(missing, "there is no NodePool web; there is none at all");
+        assert_eq!(missing, "there is no NodePool web; the cluster has none");
     }
 }

@@ -89,7 +89,7 @@ struct Pools {
 }
 
 fn span(text: &str) -> Result<TimeDelta, &'static str> {
-    Some(typed::span(text)?).filter(|span| *span <= once::LONGEST).ok_or("write 24h at most: a longer window belongs in the policy")
+    Some(typed::span(text)?).filter(|span| *span <= once::LONGEST).ok_or("use 24h at most, or add a longer window to the RotationPolicy")
 }
 
 impl Pools {
@@ -112,7 +112,7 @@ pub async fn open(args: &OpenArgs, reached: &Reached) -> Result<String, Ended> {
     pools.retain(|pool| !governing(&view.policies, &pool.metadata.labels).is_empty());
     let Some(first) = pools.first() else {
         let meant = args.pools.pool.as_ref().map_or("any NodePool".into(), |name| format!("NodePool {name}"));
-        return Err(unchanged(format!("no RotationPolicy governs {meant}, so a window would replace no node")).into());
+        return Err(unchanged(format!("no RotationPolicy governs {meant}, so a window would have no effect")).into());
     };
     let end = later(now, args.span);
     let until = Calendar::of_pool(&view, &first.metadata.name, now).in_zone(end);
@@ -120,14 +120,16 @@ pub async fn open(args: &OpenArgs, reached: &Reached) -> Result<String, Ended> {
     let start = |pool| open_now(pool, now).map(|open| open.start).filter(|start| end - *start <= once::LONGEST).unwrap_or(now);
     let windows = Vec::from_iter(pools.iter().map(|pool| (*pool, Occurrence { start: start(pool), end })));
     let Outlook { going, obstacles } = outlook::of(reached, &session, view.clone(), &windows).await;
-    let going = if going == 0 { "no node goes".into() } else { counted(going, "node goes", "nodes go") };
-    let change = format!("{}: a window opens from now until {until}, and {going} in it.", names(&pools));
+    let going = if going == 0 { "No node".into() } else { counted(going, "node", "nodes") };
+    let change = format!("{}: a one-off window will be open from now until {until}. {going} will be replaced in it.", names(&pools));
     args.consent.ask(&[vec![change], obstacles].concat().join("\n"))?;
     for (pool, window) in windows {
         write(reached, pool, window).await?;
     }
     let (names, typed) = (names(&pools), args.pools.typed());
-    Ok(format!("{names}: a window is open until {until}, and {going} in it. `noderotation close {typed}` ends it early."))
+    Ok(format!(
+        "{names}: a one-off window is open until {until}. {going} will be replaced in it. `noderotation close {typed}` ends it early."
+    ))
 }
 
 pub async fn close(args: &CloseArgs, reached: &Reached) -> Result<String, Ended> {
@@ -136,14 +138,14 @@ pub async fn close(args: &CloseArgs, reached: &Reached) -> Result<String, Ended>
     let mut pools = args.pools.among(&view)?;
     pools.retain(|pool| open_now(pool, now).is_some());
     if pools.is_empty() {
-        return Ok("No window is open for once; nothing was changed.".into());
+        return Ok("No one-off window is open; nothing was changed.".into());
     }
-    args.consent.ask(&format!("{}: the window for once ends now. Rotations that have begun go on.", names(&pools)))?;
+    args.consent.ask(&format!("{}: the one-off window will close now. Rotations that have already started continue.", names(&pools)))?;
     for pool in &pools {
         let start = open_now(pool, now).map_or(now, |open| open.start);
         write(reached, pool, Occurrence { start, end: now }).await?;
     }
-    Ok(format!("{}: the window for once has ended.", names(&pools)))
+    Ok(format!("{}: the one-off window is closed.", names(&pools)))
 }
 
 fn open_now(pool: &NodePool, now: Time) -> Option<Occurrence> {

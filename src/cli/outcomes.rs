@@ -29,7 +29,7 @@ pub fn words(pools: &[OfPool<'_>]) -> Option<String> {
         part(|pool| pool.tally.replaced.count, "node replaced", "nodes replaced"),
         part(|pool| pool.tally.failed.count, "attempt failed", "attempts failed"),
         part(|pool| pool.tally.aborted.count, "attempt aborted", "attempts aborted"),
-        part(|pool| pool.tally.forced.count, "drain ended by force", "drains ended by force"),
+        part(|pool| pool.tally.forced.count, "drain forced", "drains forced"),
         part(|pool| pool.tally.expired.count, "node expired", "nodes expired"),
         part(|pool| pool.tally.unseen.count, "node probably expired while no pass ran", "nodes probably expired while no pass ran"),
         part(|pool| pool.held, "node held", "nodes held"),
@@ -43,7 +43,7 @@ pub fn words(pools: &[OfPool<'_>]) -> Option<String> {
 fn yields(pools: &[OfPool<'_>]) -> Option<String> {
     let all = pools.iter().flat_map(|pool| pool.tally.yielded.iter().rev());
     let named = Vec::from_iter(all.map(|Yield { claim, safeguard }| format!("{claim} ({safeguard})")));
-    (!named.is_empty()).then(|| format!("a safeguard yielded for {}", first_of(named, NAMED, [", "; 2])))
+    (!named.is_empty()).then(|| format!("a safeguard was overridden for {}", first_of(named, NAMED, [", "; 2])))
 }
 
 /// The nodes that no rotation has saved.

@@ -174,12 +174,12 @@ pub fn start(format: LogFormat, filter: &str, command: impl AsyncFnOnce(&Stop, &
     }
     let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => runtime,
-        Err(error) => return fail(ExitCode::Failed, &format!("no runtime: {error}")).tell(),
+        Err(error) => return fail(ExitCode::Failed, &format!("can't start the async runtime: {error}")).tell(),
     };
     let code = runtime.block_on(async {
         match Stop::on_signals() {
             Ok(stop) => command(&stop, &clock).await,
-            Err(error) => fail(ExitCode::Failed, &format!("no handler for SIGINT and SIGTERM: {error}")).tell(),
+            Err(error) => fail(ExitCode::Failed, &format!("can't install handlers for SIGINT and SIGTERM: {error}")).tell(),
         }
     });
     // A host name that is still being looked up would hold the end for as long as that takes.

@@ -74,7 +74,7 @@ pub async fn rotate(args: &RotateArgs, reached: &Reached) -> Result<String, Ende
     let name = args.name.as_deref().unwrap_or_default();
     let session = reached.session().await?;
     let mut view = session.load().await?;
-    let shown = find(&view, name).ok_or_else(|| format!("there is no NodeClaim and no Node of one named {name}"))?.clone();
+    let shown = find(&view, name).ok_or_else(|| format!("there is no NodeClaim or Karpenter-managed Node named {name}"))?.clone();
     if args.cancel {
         return cancel(args, reached, &view, &shown).await;
     }
@@ -91,26 +91,26 @@ pub async fn rotate(args: &RotateArgs, reached: &Reached) -> Result<String, Ende
     let forecasts = forecast::read(reached, &mut look, &config, |_| Depth::Only(name)).await;
     let change = told(&look, &forecasts, &shown).map_err(unchanged)?;
     args.consent.write(reached, &change, (Kind::NodeClaim, &shown.metadata), (keys::ROTATE_REQUESTED, Some(&to_annotation(now)))).await?;
-    Ok(format!("NodeClaim {name} is asked for; `noderotation rotate {name} --cancel` withdraws that."))
+    Ok(format!("Requested the rotation of NodeClaim {name}. To cancel, run `noderotation rotate {name} --cancel`."))
 }
 
 async fn cancel(args: &RotateArgs, reached: &Reached, view: &View, claim: &NodeClaim) -> Result<String, Ended> {
     let name = &claim.metadata.name;
     if claim.metadata.annotation(keys::ROTATE_REQUESTED).is_none() {
-        return Ok(format!("NodeClaim {name} is not asked for."));
+        return Ok(format!("NodeClaim {name} has no rotation request; nothing was changed."));
     }
     let pool = claim.pool().unwrap_or_default();
     let is_anchored = view.pools.get(pool).is_some_and(|pool| Anchor::of(&pool.metadata, name).is_some());
     let rest = if claim.is_leaving() {
-        " Its replacement has begun, and goes on.".into()
+        " Its replacement has already started, and continues.".into()
     } else if is_anchored || claim.is_marked() {
-        format!(" Its rotation has begun: `noderotation abort {pool}` undoes that.")
+        format!(" Its rotation has already started. To roll it back, run `noderotation abort {pool}`.")
     } else {
         String::new()
     };
-    let change = format!("The request for NodeClaim {name} ends.{rest}");
+    let change = format!("The rotation request for NodeClaim {name} will be canceled.{rest}");
     args.consent.write(reached, &change, (Kind::NodeClaim, &claim.metadata), (keys::ROTATE_REQUESTED, None)).await?;
-    Ok(format!("The request for NodeClaim {name} is withdrawn."))
+    Ok(format!("Canceled the rotation request for NodeClaim {name}."))
 }
 
 fn find<'a>(view: &'a View, name: &str) -> Option<&'a NodeClaim> {
@@ -121,31 +121,35 @@ fn find<'a>(view: &'a View, name: &str) -> Option<&'a NodeClaim> {
 fn told(look: &Look, forecasts: &Forecasts, claim: &NodeClaim) -> Result<String, String> {
     let name = &claim.metadata.name;
     if claim.metadata.is_deleting() {
-        return Err(format!("NodeClaim {name} is being deleted already"));
+        return Err(format!("NodeClaim {name} is already being deleted"));
     }
     let pool = claim.pool().unwrap_or_default();
-    let seen =
-        &look.decision.steps.get(pool).ok_or_else(|| format!("NodeClaim {name} belongs to no NodePool that can be judged"))?.assessment;
+    let seen = &look
+        .decision
+        .steps
+        .get(pool)
+        .ok_or_else(|| format!("NodeClaim {name} has no NodePool, or its NodePool can't be evaluated"))?
+        .assessment;
     let policy = seen
         .policy
         .as_ref()
-        .ok_or_else(|| format!("no RotationPolicy governs NodePool {pool}: NodeClaim {name} would never be rotated"))?;
+        .ok_or_else(|| format!("no RotationPolicy governs NodePool {pool}, so NodeClaim {name} would never be rotated"))?;
     if seen.flights().any(|flight| flight.claim == *name) {
-        return Err(format!("NodeClaim {name} is being rotated already"));
+        return Err(format!("NodeClaim {name} is already being rotated"));
     }
     let calendar = forecast::calendar(look);
     let mut nodes = forecasts.values().flat_map(|forecast| &forecast.nodes);
-    let node = nodes.find(|node| node.claim == *name).ok_or_else(|| format!("NodeClaim {name} is gone"))?;
+    let node = nodes.find(|node| node.claim == *name).ok_or_else(|| format!("NodeClaim {name} no longer exists"))?;
     let mut lines = vec![format!("{} {}.", words::name(node), fate(node, calendar))];
     if let Some(Obstacle::Held(held)) = &node.obstacle {
         lines.push(format!("It is {}.", words::why(node, calendar)));
         lines.push(last_resort(held.last_resort));
     }
-    lines.extend((!node.is_checked).then(|| "Its Pods can't be read. The request would override a hold.".into()));
-    let mut request = format!("NodeClaim {name} of NodePool {pool} would be asked for under policy {policy}");
+    lines.extend((!node.is_checked).then(|| "Its Pods can't be read. If they hold the node, this request overrides the hold.".into()));
+    let mut request = format!("This requests the rotation of NodeClaim {name} (NodePool {pool}, policy {policy})");
     if node.fate.start().is_some() {
         lines.extend(pool::closed_gates(seen, calendar));
-        request += ", and go before those that are due by age";
+        request += ", ahead of the nodes that are due by age";
     } else if node.obstacle == Some(Obstacle::NoWindow) {
         lines.extend(pool::closed_gates(seen, calendar));
     }
@@ -156,22 +160,22 @@ fn told(look: &Look, forecasts: &Forecasts, claim: &NodeClaim) -> Result<String,
 fn fate(node: &Node, calendar: Calendar) -> String {
     let why = if matches!(node.obstacle, Some(Obstacle::Held(_))) { String::new() } else { format!(": {}", words::why(node, calendar)) };
     match node.fate {
-        Fate::Replaced(at) | Fate::LastChance(at) if at <= calendar.now => "goes now".into(),
-        Fate::Replaced(at) | Fate::LastChance(at) => format!("goes on {}", calendar.in_zone(at)),
-        Fate::Leaving | Fate::Drifts => "is replaced by Karpenter anyway".into(),
-        Fate::Expires(at) => format!("gets no day, and expires on {}{why}", calendar.in_zone(at)),
-        Fate::Waits | Fate::Stays => format!("gets no day{why}"),
+        Fate::Replaced(at) | Fate::LastChance(at) if at <= calendar.now => "will be replaced now".into(),
+        Fate::Replaced(at) | Fate::LastChance(at) => format!("will be replaced on {}", calendar.in_zone(at)),
+        Fate::Leaving | Fate::Drifts => "will be replaced by Karpenter even without this request".into(),
+        Fate::Expires(at) => format!("can't be replaced before it expires on {}{why}", calendar.in_zone(at)),
+        Fate::Waits | Fate::Stays => format!("can't be replaced for now{why}"),
     }
 }
 
 fn last_resort(last_resort: LastResort) -> String {
     match last_resort {
         LastResort::Forced(grace) => format!(
-            "The request overrides that: Karpenter deletes the Pods that are left within {}, past PodDisruptionBudgets and do-not-disrupt.",
+            "This request overrides the hold: Karpenter deletes any remaining Pods within {}, regardless of PodDisruptionBudgets and do-not-disrupt.",
             time::words(grace)
         ),
-        LastResort::Drained | LastResort::OnRequest => "The request overrides that: the node is drained.".into(),
-        LastResort::None => "It is not drained before that ends.".into(),
+        LastResort::Drained | LastResort::OnRequest => "This request overrides the hold: the node will be drained.".into(),
+        LastResort::None => "The node is not drained until the hold ends.".into(),
     }
 }
 
@@ -184,7 +188,7 @@ mod tests {
     fn a_request_that_comes_to_nothing_says_why() {
         let look = look();
         let told = |name: &str| told(&look, &forecast::known(&look, &config()), find(&look.view, name).unwrap());
-        assert_eq!(told("node-batch-1").unwrap_err(), "NodeClaim batch-1 is being rotated already");
+        assert_eq!(told("node-batch-1").unwrap_err(), "NodeClaim batch-1 is already being rotated");
         assert!(told("alone-1").unwrap_err().starts_with("no RotationPolicy governs NodePool alone"));
         assert!(find(&look.view, "nobody").is_none());
     }

@@ -162,7 +162,7 @@ Examples:
     --grouping cluster=blue";
 
 fn at_least_one(text: &str) -> Result<NonZeroUsize, &'static str> {
-    text.parse().map_err(|_| "write a whole number of at least 1")
+    text.parse().map_err(|_| "use a whole number of at least 1")
 }
 
 pub fn run(args: RunArgs) -> ExitCode {

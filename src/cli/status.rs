@@ -100,7 +100,7 @@ async fn read(only: &OnlyArgs, reached: &Reached) -> Result<Status, Ended> {
 
 async fn of_many(args: &StatusArgs, stop: &Stop) -> Result<ExitCode, Ended> {
     if args.output.output == Format::Name {
-        return Err(fail(ExitCode::Usage, "-o name takes one context: the names of NodeClaims don't tell their cluster"));
+        return Err(fail(ExitCode::Usage, "-o name requires a single context, because NodeClaim names don't identify the cluster"));
     }
     loop {
         let all = clusters::ask(&args.reach, stop, async |reached| read(&args.only, reached).await).await?;

@@ -25,7 +25,7 @@ const UNITS: [(&[&str], i32); 5] = [
 /// Whole seconds, more than none: `50s`, `1h30m`, `1.5h`, `3w`, `11 days 20 hours`.
 pub fn span(text: &str) -> Result<TimeDelta, &'static str> {
     let span = sum_of_parts(text).filter(|span| span.subsec_nanos() == 0 && span.num_nanoseconds().is_some());
-    let span = span.ok_or("write numbers with s, m, h, d or w, such as 50s, 1h30m or 21d")?;
+    let span = span.ok_or("use a duration with the units s, m, h, d or w, such as 50s, 1h30m or 21d")?;
     if span.is_zero() { Err("it must be longer than 0s") } else { Ok(span) }
 }
 
@@ -57,7 +57,7 @@ pub fn instant(text: &str) -> Result<Time, &'static str> {
 }
 
 fn instant_near(text: &str, year: i32) -> Result<Time, &'static str> {
-    const FORM: &str = "write a day such as 2030-01-07, or a time such as 2030-01-07T06:00Z or \"2030-01-07 06:00 Europe/Berlin\"";
+    const FORM: &str = "use a date such as 2030-01-07, or a time such as 2030-01-07T06:00Z or \"2030-01-07 06:00 Europe/Berlin\"";
     let day = NaiveDate::parse_from_str(text, "%Y-%m-%d").ok().and_then(|day| day.and_hms_opt(0, 0, 0));
     let without_seconds = || ["%FT%R%#z", "%F %R%#z"].iter().find_map(|form| DateTime::parse_from_str(text, form).ok());
     let with_offset = parse_annotation(text).or_else(|| without_seconds().map(|time| time.to_utc()));
@@ -65,12 +65,12 @@ fn instant_near(text: &str, year: i32) -> Result<Time, &'static str> {
         return Ok(time);
     }
     if wall_clock(text, year).is_some() {
-        return Err("the time needs a zone: add UTC, or a name such as Europe/Berlin");
+        return Err("the time needs a time zone: add UTC, or a name such as Europe/Berlin");
     }
     let (local, zone) = text.rsplit_once(' ').ok_or(FORM)?;
     let instants = Zone::in_any_case(zone).zip(wall_clock(local, year)).and_then(|(zone, local)| zone.instants(local));
     let (first, last) = instants.ok_or(FORM)?;
-    if first == last { Ok(first) } else { Err("the clock shows this time twice on that day: write it in UTC") }
+    if first == last { Ok(first) } else { Err("this time occurs twice on that day, because the clocks change: use UTC") }
 }
 
 /// `2030-01-07 06:00`, or `Mon 7 Jan 06:00` as screens have it. Its weekday fits only one of the years around this one.
@@ -85,7 +85,7 @@ pub fn expire_after(text: &str) -> Result<String, &'static str> {
     if text.eq_ignore_ascii_case("never") {
         return Ok("Never".into());
     }
-    tgp(text).map_err(|_| "write Never, or a duration such as 14d or 336h")
+    tgp(text).map_err(|_| "use Never, or a duration such as 14d or 336h")
 }
 
 /// `terminationGracePeriod`, as Karpenter takes it: days become hours.
@@ -93,7 +93,7 @@ pub fn tgp(text: &str) -> Result<String, &'static str> {
     if parse_duration(text).is_some_and(|span| span > TimeDelta::zero()) {
         return Ok(text.into());
     }
-    span(text).map(format_duration).map_err(|_| "write a duration such as 1h or 30m")
+    span(text).map(format_duration).map_err(|_| "use a duration such as 1h or 30m")
 }
 
 #[cfg(test)]
@@ -130,7 +130,7 @@ mod tests {
         for text in
             ["", "50", "s", "-1m", "+1m", "1.5s", "1.2.3h", "1M", "1 month", "1é", "1m30", "Never", "5ms", "h1"].iter().chain(&too_long)
         {
-            assert!(span(text).unwrap_err().starts_with("write numbers"), "{text}");
+            assert!(span(text).unwrap_err().starts_with("use a duration"), "{text}");
         }
         for text in ["0s", "0h0m"] {
             assert_eq!(span(text), Err("it must be longer than 0s"), "{text}");
@@ -158,12 +158,12 @@ mod tests {
             assert_eq!(instant(text), Ok(at("2030-01-07T06:00:00Z")), "{text}");
         }
         for (text, why) in [
-            ("2030-01-07T06:00", "the time needs a zone"),
-            ("Sat 26 Dec 01:00", "the time needs a zone"),
-            ("2027-10-31 02:30 Europe/Berlin", "the clock shows this time twice"),
-            ("Tue 26 Dec 01:00 UTC", "write a day"),
-            ("2030-01-07 06:00 PST", "write a day"),
-            ("tomorrow", "write a day"),
+            ("2030-01-07T06:00", "the time needs a time zone"),
+            ("Sat 26 Dec 01:00", "the time needs a time zone"),
+            ("2027-10-31 02:30 Europe/Berlin", "this time occurs twice"),
+            ("Tue 26 Dec 01:00 UTC", "use a date"),
+            ("2030-01-07 06:00 PST", "use a date"),
+            ("tomorrow", "use a date"),
         ] {
             assert!(instant_near(text, 2026).unwrap_err().starts_with(why), "{text}");
         }

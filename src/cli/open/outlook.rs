@@ -46,7 +46,9 @@ pub async fn of(reached: &Reached, session: &Session, mut view: View, windows: &
         let name = &pool.metadata.name;
         match look.decision.steps.get(name).zip(forecasts.get(name)) {
             Some((step, of_pool)) => outlook.add(&step.assessment, &of_pool.nodes, window.end, forecast::calendar(&look)),
-            None => outlook.obstacles.push(format!("Nothing starts in {name}, because it can't be judged: `noderotation plan` says why.")),
+            None => outlook
+                .obstacles
+                .push(format!("NodePool {name} can't be evaluated, so no rotation starts. Run `noderotation plan` to see why.")),
         }
     }
     outlook
@@ -61,15 +63,17 @@ impl Outlook {
         self.going += going.len();
         let is_usual = |code: BlockerCode| matches!(code.row().ends, Ends::Routinely | Ends::Soon);
         let gates = Vec::from_iter(seen.gates.iter().filter(|gate| !is_usual(gate.code)));
-        self.obstacles.extend(gates.iter().map(|gate| format!("Nothing starts in {pool} yet: {}.", calendar.retell(&gate.detail))));
+        self.obstacles.extend(gates.iter().map(|gate| format!("NodePool {pool} is blocked for now: {}.", calendar.retell(&gate.detail))));
         match staying.first() {
             _ if going.is_empty() && !gates.is_empty() => {}
             Some(first) => {
                 let why = if first.obstacle.is_some() { words::why(first, calendar) } else { "the window is too short".into() };
-                self.obstacles.push(format!("In {pool}, {}: {why}.", counted(staying.len(), "due node stays", "due nodes stay")));
+                self.obstacles
+                    .push(format!("In NodePool {pool}, {} will not be replaced: {why}.", counted(staying.len(), "due node", "due nodes")));
             }
             None if going.is_empty() => {
-                self.obstacles.push(format!("In {pool}, no node is due. `noderotation rotate --pool {pool}` makes all of them due."));
+                self.obstacles
+                    .push(format!("In NodePool {pool}, no node is due. To replace all nodes, run `noderotation rotate --pool {pool}`."));
             }
             None => {}
         }

@@ -34,7 +34,10 @@ pub fn headline(plan: &Plan, screen: Screen) -> String {
     lines.extend(windows_for_once(plan).into_iter().map(|line| Styled(line, Tone::Doubtful)));
     let Styled(answer, tone) = match plan.errors.len() {
         0 => words::expiries(plan.pools.iter().map(|pool| &pool.ends)),
-        count => Styled(format!("The answer is not known: {} be judged.", counted(count, "object can't", "objects can't")), Tone::Bad),
+        count => Styled(
+            format!("It is unknown whether nodes will expire: {} be evaluated.", counted(count, "object can't", "objects can't")),
+            Tone::Bad,
+        ),
     };
     lines.push(Styled(format!("{}. {answer}", calendar.in_zone(plan.now)), tone));
     lines.extend(plan.without_passes.clone().map(|line| Styled(line, Tone::Bad)));
@@ -50,9 +53,9 @@ fn freezes(plan: &Plan) -> Vec<String> {
     }
     let line = |((with_all, until), pools): ((bool, Option<Time>), Vec<&str>)| {
         let place = if with_all { String::new() } else { format!(" in {}", first_of(pools, NAMED, [", "; 2])) };
-        let command = if with_all { "`unfreeze --all`" } else { "`unfreeze POOL`" };
+        let command = if with_all { "you run `noderotation unfreeze --all`" } else { "you run `noderotation unfreeze POOL`" };
         let end = until.filter(|until| !is_endless(*until)).map_or(command.into(), |until| plan.calendar.moment(until));
-        format!("FROZEN: nothing starts{place} until {end}.")
+        format!("FROZEN: no rotation starts{place} until {end}.")
     };
     frozen.into_iter().rev().map(line).collect()
 }
@@ -63,7 +66,7 @@ fn windows_for_once(plan: &Plan) -> Vec<String> {
         pool.window.iter().filter_map(|window| window.closes_at).for_each(|end| open.entry(end).or_default().push(&pool.name));
     }
     let line = |(end, pools): (Time, Vec<&str>)| {
-        format!("OPEN for once in {} until {}.", first_of(pools, NAMED, [", "; 2]), plan.calendar.moment(end))
+        format!("OPEN: one-off window in {} until {}.", first_of(pools, NAMED, [", "; 2]), plan.calendar.moment(end))
     };
     open.into_iter().map(line).collect()
 }
@@ -85,7 +88,7 @@ pub fn pools(plan: &Plan, screen: Screen) -> String {
     };
     let mut rows: Vec<Vec<Styled>> = plan.pools.iter().map(row).collect();
     rows.sort_by_key(|row| std::cmp::Reverse(row.last().map(|Styled(_, tone)| *tone).filter(|tone| *tone >= Tone::Doubtful)));
-    let text = screen.table(&["POOL", "NODES", "OLDEST", "NEXT"], rows) + &table::errors(plan, screen);
+    let text = screen.table(&["NODEPOOL", "NODES", "OLDEST", "NEXT"], rows) + &table::errors(plan, screen);
     text + &unchecked(plan, screen)
 }
 
@@ -94,26 +97,38 @@ fn unchecked(plan: &Plan, screen: Screen) -> String {
     if count == 0 || !screen.headers {
         return String::new();
     }
-    let line = format!("The Pods of {} were not read, and may hold them: `noderotation nodes` reads all.", counted(count, "node", "nodes"));
+    let line = format!(
+        "The Pods of {} were not checked, and may block the drain. Run `noderotation nodes` to check all nodes.",
+        counted(count, "node", "nodes")
+    );
     format!("\n{}", screen.lines(&[Styled(line, Tone::Faint)]))
 }
 
 /// The rotations in flight, the trouble, and the next day on which nodes go.
 fn next(pool: &Pool, calendar: Calendar) -> Vec<Styled> {
     let nodes = &pool.ends.nodes;
-    let mut next = Vec::from_iter(pool.step.error.as_ref().map(|error| Styled(format!("passes fail: {error}"), Tone::Bad)));
+    let mut next = Vec::from_iter(pool.step.error.as_ref().map(|error| Styled(format!("passes are failing: {error}"), Tone::Bad)));
     let leaving = nodes.iter().filter(|node| node.fate == Fate::Leaving).count();
-    next.extend((leaving > 0).then(|| Styled(counted(leaving, "node is leaving", "nodes are leaving"), Tone::Good)));
+    next.extend(
+        (leaving > 0)
+            .then(|| Styled(counted(leaving, "node is being replaced or deleted", "nodes are being replaced or deleted"), Tone::Good)),
+    );
     let mut days = nodes.iter().filter_map(|node| if let Fate::Replaced(at) = node.fate { Some(at) } else { None }).peekable();
     if let Some(first) = days.peek().copied() {
         let count = days.filter(|at| calendar.day(*at) == calendar.day(first)).count();
-        let when =
-            if first <= calendar.now { "from now on".into() } else { format!("on {} from {}", calendar.day(first), calendar.clock(first)) };
-        next.push(Styled::plain(format!("{} {when}", counted(count, "node goes", "nodes go"))));
+        let when = if first <= calendar.now {
+            "starting now".into()
+        } else {
+            format!("on {} from {}", calendar.day(first), calendar.clock(first))
+        };
+        next.push(Styled::plain(format!("{} will be replaced {when}", counted(count, "node", "nodes"))));
     }
     next.extend(words::troubles(nodes, calendar));
     if next.is_empty() {
-        next.push(Styled(if pool.policy.is_some() { "no node comes due" } else { "no policy selects the pool" }.into(), Tone::Faint));
+        next.push(Styled(
+            if pool.policy.is_some() { "no replacement is scheduled" } else { "no policy selects the NodePool" }.into(),
+            Tone::Faint,
+        ));
     }
     next
 }
@@ -121,10 +136,10 @@ fn next(pool: &Pool, calendar: Calendar) -> Vec<Styled> {
 /// A fatal finding is a gate, and is told with the nodes behind it.
 fn findings(pool: &Pool) -> Option<Styled> {
     if let Some(limit) = pool.findings.iter().find(|finding| finding.code == Code::PaceLimited) {
-        return Some(Styled(format!("{} (`plan {}` has all findings)", limit.message, pool.name), Tone::Doubtful));
+        return Some(Styled(format!("{} (run `noderotation plan {}` for all findings)", limit.message, pool.name), Tone::Doubtful));
     }
     let names: Vec<&str> = pool.findings.iter().map(|finding| finding.code.name()).collect();
-    (!names.is_empty()).then(|| Styled(format!("`plan {}` explains {}", pool.name, names.join(", ")), Tone::Doubtful))
+    (!names.is_empty()).then(|| Styled(format!("{} (run `noderotation plan {}` for details)", names.join(", "), pool.name), Tone::Doubtful))
 }
 
 /// A single pool, with its nodes.
@@ -138,26 +153,26 @@ fn about(pool: &Pool, calendar: Calendar) -> Vec<Styled> {
         return vec![Styled(format!("No policy selects NodePool {}, so it is not rotated.", pool.name), Tone::Doubtful)];
     };
     let life = lifetime::sentences(&derived.derivation, pool.window.as_ref().is_some_and(|window| window.is_always_open));
-    let mut lines = vec![Styled::plain(format!("NodePool {} follows the policy {policy}. {life}", pool.name))];
+    let mut lines = vec![Styled::plain(format!("NodePool {} uses RotationPolicy {policy}. {life}", pool.name))];
     let message = |tone, lead: &str, text: &str| Styled(format!("{lead}: {}", calendar.retell(text)), tone);
     for gate in pool.gates.iter().filter(|gate| gate.code != BlockerCode::Finding) {
-        lines.push(message(if gate.is_lasting() { Tone::Bad } else { Tone::Plain }, &format!("No start ({})", gate.code), &gate.detail));
+        lines.push(message(if gate.is_lasting() { Tone::Bad } else { Tone::Plain }, &format!("Blocked ({})", gate.code), &gate.detail));
     }
     for finding in &pool.findings {
         let is_fatal = finding.code.level() == Level::Fatal;
-        let lead = format!("{} ({})", if is_fatal { "No start" } else { "Warning" }, finding.code.name());
+        let lead = format!("{} ({})", if is_fatal { "Blocked" } else { "Warning" }, finding.code.name());
         lines.push(message(if is_fatal { Tone::Bad } else { Tone::Doubtful }, &lead, &finding.message));
     }
-    lines.extend(pool.pause_while.iter().map(|result| Styled::plain(format!("The last pass: pauseWhile {result}"))));
+    lines.extend(pool.pause_while.iter().map(|result| Styled::plain(format!("Last pass: pauseWhile {result}"))));
     let mut events: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     pool.events.iter().for_each(|event| events.entry(event.reason).or_default().push(&event.message));
     for (reason, messages) in events {
-        let lead = if messages.len() > 1 { format!("{reason}, the first of {}", messages.len()) } else { reason.into() };
+        let lead = if messages.len() > 1 { format!("{reason} (first of {})", messages.len()) } else { reason.into() };
         lines.push(message(Tone::Doubtful, &lead, messages[0]));
     }
-    lines.extend(pool.step.error.iter().map(|error| message(Tone::Bad, "Passes fail", error)));
+    lines.extend(pool.step.error.iter().map(|error| message(Tone::Bad, "Passes are failing", error)));
     if pool.gates.is_empty() || pool.in_flight.is_some() {
-        lines.push(message(Tone::Plain, "The next pass", &pool.step.detail));
+        lines.push(message(Tone::Plain, "Next pass", &pool.step.detail));
     }
     lines
 }
@@ -168,9 +183,9 @@ fn nodes(pool: &Pool, calendar: Calendar, screen: Screen) -> String {
             [words::name(node).into(), short(calendar.now - node.created), words::why(node, calendar)].map(Styled::plain);
         vec![name, age, words::goes(node, calendar), why]
     };
-    let mut text = screen.table(&["NODE", "AGE", "GOES", "WHY"], pool.ends.nodes.iter().take(LISTED).map(row).collect());
+    let mut text = screen.table(&["NODE", "AGE", "REPLACEMENT", "REASON"], pool.ends.nodes.iter().take(LISTED).map(row).collect());
     if let more @ 1.. = pool.ends.nodes.len().saturating_sub(LISTED) {
-        let _ = writeln!(text, "and {more} more: `noderotation nodes {}` lists all", pool.name);
+        let _ = writeln!(text, "and {more} more: run `noderotation nodes {}` to list all", pool.name);
     }
     text
 }

@@ -43,21 +43,21 @@ fn one(pool: &Pool, screen: Screen, reader: Reader) -> String {
     };
     let Styled(policy, _) = table::policy(pool);
     field("NodePool", &pool.name);
-    field("Policy", if pool.policy.is_some() { &policy } else { "none: this pool is not rotated" });
+    field("Policy", if pool.policy.is_some() { &policy } else { "none: this NodePool is not rotated" });
     let Styled(open, tone) = table::window(pool, false, reader);
     field("Window", &screen.paint(&open, tone));
     if let Some(derived) = &pool.derivation {
-        field("Age A", &derivation(derived));
+        field("Threshold", &derivation(derived));
     }
     let census = pool.census.iter().map(|(bucket, count)| format!("{count} {bucket}")).collect::<Vec<_>>().join(", ");
-    field("Claims", if census.is_empty() { "none" } else { &census });
+    field("NodeClaims", if census.is_empty() { "none" } else { &census });
     if let Some(derived) = pool.derivation.as_ref().filter(|_| pool.by == Some(Way::Karpenter)) {
-        field("By", &format!("Karpenter, up to {} at a time", derived.derivation.at_once));
+        field("Method", &format!("Karpenter, up to {} at a time", derived.derivation.at_once));
     }
     match pool.drift {
         Drift::Open => field("Drift", "Karpenter may replace drifted nodes now"),
-        Drift::ByPlaceholder => field("Drift", "drifted nodes are due, and go by placeholder"),
-        Drift::Closed | Drift::Endless => field("Drift", "held back"),
+        Drift::ByPlaceholder => field("Drift", "drifted nodes are due, and are replaced using a placeholder"),
+        Drift::Closed | Drift::Endless => field("Drift", "drifted nodes are not replaced now"),
         Drift::Off | Drift::NotHeld => {}
     }
     let first = pool.in_flight.iter().filter(|flight| flight.by == Way::Placeholder);
@@ -66,7 +66,7 @@ fn one(pool: &Pool, screen: Screen, reader: Reader) -> String {
         field("In flight", &format!("{} on {node}, {}: {}", flight.claim, flight.state.name(), flight.waiting_for));
     }
     if pool.gates.is_empty() && pool.policy.is_some() {
-        field("Gates", &screen.paint("all open", Tone::Good));
+        field("Gates", &screen.paint("none: nothing blocks this NodePool", Tone::Good));
     }
     for gate in &pool.gates {
         field("Gate", &format!("{}: {}", screen.paint(&gate.code.to_string(), Tone::Doubtful), gate.detail));
@@ -96,7 +96,8 @@ fn derivation(Derived { derivation, nodes }: &Derived) -> String {
     let (bound, estimate) = (format_duration(derivation.t_rot), format_duration(derivation.t_rot_est));
     let chances = derivation.chances.map_or("-".into(), |chances| chances.to_string());
     format!(
-        "{age}; expireAfter E {lifetime}, leadTime {lead} for K {} windows and t_rot {bound}; P {period}; guaranteed windows G {chances}; C {} starts a window at {estimate} each; N {nodes} nodes",
+        "age threshold {age}; expireAfter {lifetime}; lead time {lead} (minRotationChances {}, longest rotation {bound}); \
+         period {period}; guaranteed windows {chances}; capacity {} per window at {estimate} each; nodes {nodes}",
         derivation.min_rotation_chances, derivation.capacity
     )
 }
@@ -109,14 +110,14 @@ fn section(name: &str, headers: &[&str], rows: Vec<Vec<Styled>>, screen: Screen)
 fn candidates(pool: &Pool, screen: Screen, reader: Reader) -> String {
     let at = |time: Option<Time>| time.map_or("never".into(), |time| reader.here(time));
     let rows = pool.candidates.iter().take(LISTED).map(|due| {
-        let why = if due.asked_for { "asked for".into() } else { reader.here(due.triggered_at) };
+        let why = if due.asked_for { "on request".into() } else { reader.here(due.triggered_at) };
         [due.claim.clone(), due.node.clone(), short(due.age), why, at(due.deadline), due.reason.to_string()].map(Styled::plain).into()
     });
-    let headers = ["CLAIM", "NODE", "AGE", "TRIGGERED", "DEADLINE", "REASON"];
+    let headers = ["NODECLAIM", "NODE", "AGE", "DUE SINCE", "DEADLINE", "REASON"];
     let text = section("Candidates, in order", &headers, rows.collect(), screen);
     match pool.candidates.len().saturating_sub(LISTED) {
         0 => text,
-        more => format!("{text}and {more} more; -o json has all\n"),
+        more => format!("{text}and {more} more: use -o json to list all\n"),
     }
 }
 
@@ -127,7 +128,7 @@ fn step(pool: &Pool, screen: Screen) -> String {
         let _ = writeln!(text, "{:>3}. {}", number + 1, screen.wrap(&format!("{} [only if {}]", write.what, write.only_if), 5));
     }
     if let Some(error) = &step.error {
-        let _ = writeln!(text, "{}", screen.paint(&format!("This pool counts as failed: {error}"), Tone::Bad));
+        let _ = writeln!(text, "{}", screen.paint(&format!("The pass fails for this NodePool: {error}"), Tone::Bad));
     }
     text
 }
@@ -152,5 +153,5 @@ fn forecast(pool: &Pool, screen: Screen, reader: Reader) -> String {
     let early = pool.expiring.iter().filter(|expiring| expiring.at <= first).count();
     let before = ["before these", "-", "-"].map(Styled::plain).into_iter().chain([Styled::count(early as u64, Tone::Bad)]);
     let rows = (early > 0).then(|| before.collect()).into_iter().chain(rows);
-    section("Next windows", &["OPENS", "EXPECTED TO ROTATE", "LEFT DUE", "EXPIRE FIRST"], rows.collect(), screen)
+    section("Next windows", &["OPENS", "EXPECTED TO ROTATE", "STILL DUE", "WILL EXPIRE"], rows.collect(), screen)
 }

@@ -13,32 +13,32 @@ use crate::{
 };
 
 const HEADERS: [&str; 16] = [
-    "POOL",
+    "NODEPOOL",
     "POLICY",
     "WINDOW",
-    "A",
-    "K",
-    "C",
+    "AGE THRESHOLD",
+    "MIN CHANCES",
+    "PER WINDOW",
     "IN FLIGHT",
     "DUE",
     "NEXT DEADLINE",
     "FINDINGS",
     "NODES",
-    "P",
-    "LEAD",
-    "T_ROT",
+    "PERIOD",
+    "LEAD TIME",
+    "MAX ROTATION",
     "GATES",
     "NEXT STEP",
 ];
 /// Columns that a narrow terminal can do without, the first ones first: `plan POOL -o wide` has them.
-const SPARE: [&str; 9] = ["T_ROT", "LEAD", "P", "NODES", "K", "C", "GATES", "A", "POLICY"];
+const SPARE: [&str; 9] = ["MAX ROTATION", "LEAD TIME", "PERIOD", "NODES", "MIN CHANCES", "PER WINDOW", "GATES", "AGE THRESHOLD", "POLICY"];
 
 /// All pools; below the table what can't be judged, and what is cleaned up.
 pub fn text(plan: &Plan, screen: Screen, reader: Reader) -> String {
     let rows = plan.pools.iter().map(|pool| row(pool, screen.is_narrow(), reader)).collect();
     let mut text = screen.table_without(&HEADERS, rows, &SPARE);
     if plan.pools.is_empty() && plan.errors.is_empty() {
-        text.push_str("There is no NodePool.\n");
+        text.push_str("The cluster has no NodePools.\n");
     }
     text.push_str(&errors(plan, screen));
     if !plan.sweep.is_empty() {
@@ -52,7 +52,7 @@ pub fn text(plan: &Plan, screen: Screen, reader: Reader) -> String {
 
 /// A line for each object that can't be judged.
 pub fn errors(plan: &Plan, screen: Screen) -> String {
-    let line = |(name, why)| screen.paint(&format!("{name} can't be judged: {why}"), Tone::Bad) + "\n";
+    let line = |(name, why)| screen.paint(&format!("{name} can't be evaluated: {why}"), Tone::Bad) + "\n";
     plan.errors.iter().map(line).collect()
 }
 

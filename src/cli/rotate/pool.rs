@@ -39,9 +39,11 @@ pub async fn restart(args: &RotateArgs, reached: &Reached, name: &str) -> Result
     let earlier = shown.annotation(keys::RESTART_REQUESTED).map(|earlier| calendar.retell(earlier));
     if args.cancel {
         let Some(earlier) = earlier else { return Ok(format!("NodePool {name} is not being restarted.")) };
-        let change = format!("The restart of NodePool {name} from {earlier} ends. Replacements that have begun go on.");
+        let change = format!(
+            "The restart of NodePool {name} requested on {earlier} will be canceled. Rotations that have already started continue."
+        );
         args.consent.write(reached, &change, (Kind::NodePool, &shown), (keys::RESTART_REQUESTED, None)).await?;
-        return Ok(format!("The restart of NodePool {name} is withdrawn."));
+        return Ok(format!("Canceled the restart of NodePool {name}."));
     }
     // As if the request were written already.
     pool.metadata.annotations.insert(keys::RESTART_REQUESTED.into(), to_annotation(now));
@@ -50,9 +52,11 @@ pub async fn restart(args: &RotateArgs, reached: &Reached, name: &str) -> Result
     let mut look = decided(&session, view, config, &schedules).await;
     let forecasts = forecast::read(reached, &mut look, config, |_| Depth::All).await;
     let mut change = told(&look, &forecasts, name).map_err(unchanged)?;
-    change.extend(earlier.map(|earlier| format!("\nThe restart from {earlier} is not through. Its new nodes are replaced once more.")));
+    change.extend(earlier.map(|earlier| {
+        format!("\nThe restart requested on {earlier} has not finished. The nodes that it launched will be replaced again.")
+    }));
     args.consent.write(reached, &change, (Kind::NodePool, &shown), (keys::RESTART_REQUESTED, Some(&to_annotation(now)))).await?;
-    Ok(format!("NodePool {name} is being restarted; `noderotation status` shows the nodes that are left."))
+    Ok(format!("Requested a restart of NodePool {name}. Run `noderotation status` to follow its progress."))
 }
 
 /// The nodes, their days and their obstacles. The error says why the request would have no effect.
@@ -65,28 +69,34 @@ fn told(look: &Look, forecasts: &Forecasts, name: &str) -> Result<String, String
     let nodes: Vec<&Node> = forecasts.get(name).into_iter().flat_map(|all| &all.nodes).filter(|node| node.fate != Fate::Leaving).collect();
     let starts: Vec<_> = nodes.iter().filter_map(|node| if let Fate::Replaced(at) = node.fate { Some(at) } else { None }).collect();
     let last = starts.last().map(|last| format!(", the last on {}, unless attempts fail", calendar.day(*last))).unwrap_or_default();
-    let mut lines = vec![format!("{} of {} can go in the next windows{last}.", starts.len(), counted(nodes.len(), "node", "nodes"))];
+    let mut lines =
+        vec![format!("{} of {} can be replaced in the next windows{last}.", starts.len(), counted(nodes.len(), "node", "nodes"))];
     let days: Vec<_> = starts.chunk_by(|one, other| calendar.day(*one) == calendar.day(*other)).collect();
     lines.extend(days.iter().take(LISTED).map(|day| format!("  {}: {}", calendar.in_zone(day[0]), counted(day.len(), "node", "nodes"))));
     lines.extend((days.len() > LISTED).then(|| format!("  and {} more days", days.len() - LISTED)));
     lines.extend(words::troubles(nodes.iter().copied(), calendar).into_iter().map(|Styled(sentence, _)| sentence + "."));
     if nodes.iter().any(|node| matches!(node.obstacle, Some(Obstacle::Held(_)))) {
-        lines.push("A restart overrides no hold. Correct its cause, or ask for each held node by name.".into());
+        lines.push("A restart doesn't override holds. Fix the cause, or run `noderotation rotate NODE` for each held node.".into());
     }
     if let unchecked @ 1.. = words::unchecked(forecasts.values()) {
-        lines.push(format!("The Pods of {} can't be read, and may hold them.", counted(unchecked, "node", "nodes")));
+        lines.push(format!("The Pods of {} can't be read, and may block the drain.", counted(unchecked, "node", "nodes")));
     }
     if !starts.is_empty() {
         lines.extend(closed_gates(seen, calendar));
     }
-    lines.push(format!("NodePool {name} would be restarted under policy {policy}, up to {} at a time.", derivation.at_once));
+    lines.push(format!(
+        "This requests the replacement of all nodes in NodePool {name} (policy {policy}), up to {} at a time.",
+        derivation.at_once
+    ));
     Ok(lines.join("\n"))
 }
 
 /// A sentence for each closed gate.
 pub fn closed_gates(seen: &Assessment, calendar: Calendar) -> impl Iterator<Item = String> {
     seen.gates.iter().map(move |gate| match gate.code {
-        BlockerCode::WindowClosed => format!("No window is open. `noderotation open {} --for 2h` opens one now.", seen.pool),
-        _ => format!("Nothing starts yet: {}.", calendar.retell(&gate.detail)),
+        BlockerCode::WindowClosed => {
+            format!("No maintenance window is open. To open one now, run `noderotation open {} --for 2h`.", seen.pool)
+        }
+        _ => format!("The NodePool is blocked for now: {}.", calendar.retell(&gate.detail)),
     })
 }

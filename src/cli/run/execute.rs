@@ -78,7 +78,7 @@ impl Ended {
                 Self::early(ExitCode::Failed, Stage::Preflight)
             }
             failure => {
-                tracing::error!(%server, error = %failure, "the Lease can't be taken");
+                tracing::error!(%server, error = %failure, "can't acquire the Lease");
                 Self::early(ExitCode::NotConnected, Stage::Lease)
             }
         }
@@ -122,7 +122,7 @@ async fn work(args: &RunArgs, prometheus: Prometheus, stop: &Stop, clock: &LogCl
     let (client, server) = match connected {
         Ok(reached) => reached,
         Err(error) => {
-            tracing::error!("no connection: {}", chain(&error));
+            tracing::error!("can't connect to the cluster: {}", chain(&error));
             return Some(Ended::early(ExitCode::NotConnected, Stage::Connect));
         }
     };
@@ -133,7 +133,7 @@ async fn work(args: &RunArgs, prometheus: Prometheus, stop: &Stop, clock: &LogCl
     let failure = match session.take_lease(args.wait_for_lease.unwrap_or_default()).await {
         Ok(None) => return Some(with_lease(args, session, stop, &server).await),
         Ok(Some(held)) => {
-            tracing::info!("nothing is done by this run: {held}");
+            tracing::info!("skipping this pass: {held}");
             return None;
         }
         // The Lease is the first object that is read. The preflight finds larger reasons, such as missing rights, and
@@ -141,7 +141,7 @@ async fn work(args: &RunArgs, prometheus: Prometheus, stop: &Stop, clock: &LogCl
         Err(failure @ Failure::Call { .. }) if session.clock().is_of_server() => session.preflight().await.err().unwrap_or(failure),
         Err(failure @ Failure::ClocksApart(_)) => {
             if let Err(failure) = go_on_in_flight(args, Session::begin(client, Terms { apart: TimeDelta::MAX, ..terms }), &failure).await {
-                tracing::error!(error = %failure, "rotations in flight can't go on");
+                tracing::error!(error = %failure, "rotations in flight can't continue");
             }
             failure
         }
@@ -182,7 +182,7 @@ async fn with_lease(args: &RunArgs, session: Session, stop: &Stop, server: &Uri)
 fn lateness(gap: TimeDelta, cadence: TimeDelta) -> Option<String> {
     (gap / 2 > cadence.max(TimeDelta::minutes(1))).then(|| {
         let (gap, cadence) = (format_duration(TimeDelta::seconds(gap.num_seconds())), format_duration(cadence));
-        format!("{gap} passed between two passes, but --cadence is {cadence}: check the schedule, and that no sidecar keeps Jobs running")
+        format!("{gap} elapsed between two passes, but --cadence is {cadence}: check the CronJob's schedule, and that no sidecar keeps Jobs running")
     })
 }
 

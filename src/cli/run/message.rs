@@ -24,17 +24,19 @@ pub async fn send(address: &str, args: &ReportingArgs, digests: &[Digest]) {
     let messages: Vec<Value> = match args.webhook_format.as_deref().map_or("slack", str::trim) {
         "slack" => messages.collect(),
         "plain" => messages.map(|message| json!({"text": message["text"]})).collect(),
-        other => return tracing::warn!("no message about a window is sent: --webhook-format is {other:?}, and must be slack or plain"),
+        other => return tracing::warn!("webhook messages are disabled: --webhook-format is {other:?}, but must be slack or plain"),
     };
     let results = match Webhook::new(address) {
         Ok(_) if digests.is_empty() => return,
         Ok(webhook) => webhook.post(&messages).await,
-        Err(error) => return tracing::warn!("no message about a window is sent: {error}"),
+        Err(error) => return tracing::warn!("webhook messages are disabled: {error}"),
     };
     for (digest, result) in digests.iter().zip(results) {
         match result {
-            Ok(()) => tracing::info!(policy = digest.policy, "the message about the last window was sent"),
-            Err(error) => tracing::warn!(policy = digest.policy, "the message about the last window may be lost: {error}"),
+            Ok(()) => tracing::info!(policy = digest.policy, "sent the summary of the last window to the webhook"),
+            Err(error) => {
+                tracing::warn!(policy = digest.policy, "the webhook may not have received the summary of the last window: {error}")
+            }
         }
     }
 }
@@ -50,7 +52,7 @@ fn message(digest: &Digest, cluster: Option<&str>) -> Value {
         outcomes::words(&of_pools).unwrap_or("no node was replaced".into()),
     );
     if !not_back.is_empty() {
-        text += &format!(" Not back after a drain: {}.", first_of(not_back, NAMED, [", "; 2]));
+        text += &format!(" Not recovered after a drain: {}.", first_of(not_back, NAMED, [", "; 2]));
     }
     text.extend(gaps.iter().map(|gap| format!(" No pass ran from {}.", calendar.stretch(gap.from, gap.to))));
     text.extend(next.map(|next| format!(" Next window: {}.", calendar.moment(next))));

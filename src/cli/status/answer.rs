@@ -60,16 +60,16 @@ pub fn headline(status: &Status, screen: Screen) -> String {
     let calendar = status.calendar;
     let mut needs = needs(status, screen);
     if let more @ 1.. = status.needs_you.len().saturating_sub(NAMED) {
-        needs.splice(NAMED..NAMED + more, [format!("{more} more, which -o json lists.")]);
+        needs.splice(NAMED..NAMED + more, [format!("{more} more problems. Use -o json to list all.")]);
     }
-    let mut lines: Vec<Styled> = needs.into_iter().map(|need| Styled(format!("Needs you: {need}"), Tone::Bad)).collect();
+    let mut lines: Vec<Styled> = needs.into_iter().map(|need| Styled(format!("Action needed: {need}"), Tone::Bad)).collect();
     let flights = match status.in_flight.len() {
         0 => "No rotation is".into(),
         count => counted(count, "rotation is", "rotations are"),
     };
-    let calm = if lines.is_empty() { "Nothing needs you. " } else { "" };
+    let calm = if lines.is_empty() { "No action needed. " } else { "" };
     let place = status.context.as_ref().map(|context| format!(" in {context}")).unwrap_or_default();
-    lines.push(Styled::plain(format!("{calm}{flights} in flight{place} on {}.", calendar.in_zone(status.now))));
+    lines.push(Styled::plain(format!("{calm}{flights} in flight{place} as of {}.", calendar.in_zone(status.now))));
     screen.lines(&lines)
 }
 
@@ -84,7 +84,7 @@ fn in_pools(status: &Status) -> Vec<(&str, Styled)> {
         rows.extend(of_pool.get(NAMED).map(|one| (one.pool.as_str(), Styled::plain(format!("and {} more", of_pool.len() - NAMED)))));
     }
     for failed in status.failed.iter().filter(|failed| failed.state == State::Failed).take(NAMED) {
-        let again = failed.backoff_until.map(|until| format!(", and waits until {}", calendar.moment(until))).unwrap_or_default();
+        let again = failed.backoff_until.map(|until| format!(", and is not retried before {}", calendar.moment(until))).unwrap_or_default();
         let attempts = counted(failed.attempts as usize, "failed attempt", "failed attempts");
         rows.push((
             &failed.pool,
@@ -122,28 +122,28 @@ fn rollout(rollout: &Progress, calendar: Calendar) -> Styled {
     };
     let done_of = format!("{done} of {}", counted(nodes, "node", "nodes"));
     if let Some(ended) = rollout.ended_at {
-        let end = if done < nodes { "withdrawn" } else { "done" };
-        return Styled::plain(format!("{kind} of {since}: {end} on {}, {done_of}", calendar.moment(ended)));
+        let end = if done < nodes { "canceled" } else { "done" };
+        return Styled::plain(format!("{kind} from {since}: {end} on {}, {done_of}", calendar.moment(ended)));
     }
     let end = match rollout.expected_end {
-        Some(end) => format!(", the last by about {}", calendar.moment(end)),
-        None if without_day > 0 => format!(", {without_day} without a day: `noderotation nodes {}` says why", rollout.pool),
+        Some(end) => format!(", expected to finish around {}", calendar.moment(end)),
+        None if without_day > 0 => format!(", {without_day} not scheduled (run `noderotation nodes {}` to see why)", rollout.pool),
         None => String::new(),
     };
-    Styled::plain(format!("{kind} since {since}: {done_of} done, {under_way} under way{end}"))
+    Styled::plain(format!("{kind} since {since}: {done_of} done, {under_way} in progress{end}"))
 }
 
 fn flight(flight: &Flight, calendar: Calendar) -> Styled {
     let name = flight.node.as_ref().unwrap_or(&flight.claim);
     if flight.replaced {
-        return Styled(format!("{name} is replaced"), Tone::Good);
+        return Styled(format!("{name} was replaced"), Tone::Good);
     }
     let since = flight.since.map(|since| format!(" since {}", calendar.moment(since))).unwrap_or_default();
     let state = match flight.state {
-        State::None | State::Pending => "waits for its replacement",
-        State::Draining => "drains",
-        State::Failed => "is rolled back",
-        State::Expired => "is being deleted by somebody else",
+        State::None | State::Pending => "has been waiting for its replacement",
+        State::Draining => "has been draining",
+        State::Failed => "has been rolling back",
+        State::Expired => "has been terminating (deleted outside noderotation)",
     };
     let is_ordinary_drain = flight.state == State::Draining && flight.is_deleting && !flight.blocked;
     let why = if is_ordinary_drain { String::new() } else { format!(": {}", calendar.retell(&flight.waiting_for)) };
@@ -163,7 +163,7 @@ fn past(status: &Status) -> Vec<Styled> {
         let names =
             if last.len() > 1 { format!(" of {}", first_of(pools.iter().map(|of| of.pool), NAMED, [", "; 2])) } else { String::new() };
         let mut windows = status.history.iter().filter_map(|past| past.windows.last());
-        let once = if windows.any(|window| window.once && window.closes_at == *closes) { " (opened for once)" } else { "" };
+        let once = if windows.any(|window| window.once && window.closes_at == *closes) { " (one-off)" } else { "" };
         let lead = format!("Last window{names}{once}, {}", calendar.stretch(*opens, *closes));
         lines.push(outcomes_of(&lead, pools, calendar).unwrap_or(Styled::plain(format!("{lead}: no node was replaced."))));
     }
@@ -173,7 +173,7 @@ fn past(status: &Status) -> Vec<Styled> {
     let gaps: Vec<&Gap> = BTreeSet::from_iter(gaps).into_iter().rev().collect();
     if !gaps.is_empty() {
         let gaps = first_of(gaps.iter().map(|gap| calendar.stretch(gap.from, gap.to)), 3, ["; "; 2]);
-        lines.push(Styled(format!("No pass ran: {gaps}."), Tone::Doubtful));
+        lines.push(Styled(format!("Missed passes: {gaps}."), Tone::Doubtful));
     }
     lines
 }
@@ -181,7 +181,7 @@ fn past(status: &Status) -> Vec<Styled> {
 fn outcomes_of(lead: &str, pools: &[OfPool<'_>], calendar: Calendar) -> Option<Styled> {
     let words = outcomes::words(pools)?;
     Some(match pools.iter().flat_map(|of| outcomes::lost(of.tally)).filter_map(|nodes| nodes.last).max() {
-        Some(at) => Styled(format!("{lead}: {words}. The last expiry was on {}.", calendar.moment(at)), Tone::Bad),
+        Some(at) => Styled(format!("{lead}: {words}. The last expiration was on {}.", calendar.moment(at)), Tone::Bad),
         None => Styled::plain(format!("{lead}: {words}.")),
     })
 }

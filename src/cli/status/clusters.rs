@@ -57,11 +57,11 @@ impl State {
 
     fn cell(self) -> Styled {
         let (words, tone) = match self {
-            Self::Fine => ("fine", Tone::Good),
+            Self::Fine => ("OK", Tone::Good),
             Self::Frozen => ("frozen", Tone::Doubtful),
-            Self::NeedsYou => ("needs you", Tone::Bad),
+            Self::NeedsYou => ("action needed", Tone::Bad),
             Self::NotInstalled => ("not installed", Tone::Bad),
-            Self::NoAnswer => ("no answer", Tone::Bad),
+            Self::NoAnswer => ("no response", Tone::Bad),
         };
         Styled(words.into(), tone)
     }
@@ -84,7 +84,7 @@ pub async fn ask(reach: &ReachArgs, stop: &Stop, read: impl AsyncFn(&Reached) ->
         // The other clients are built first, on this thread. Their time must not count against this cluster.
         tokio::task::yield_now().await;
         let answer = tokio::time::timeout(patience, read(&reached)).await;
-        answer.unwrap_or_else(|_| Err(format!("no complete answer within {patience:?}").into()))
+        answer.unwrap_or_else(|_| Err(format!("no complete response within {patience:?}").into()))
     };
     let answers = join_all(names.iter().map(status_of)).await;
     let cluster = |(context, answer): (String, Result<Status, Ended>)| match answer {
@@ -136,15 +136,20 @@ pub fn render(all: &Clusters, format: Format, screen: Screen) -> String {
     if let Format::Json | Format::Yaml = format {
         return structured(all, format == Format::Yaml);
     }
-    let table = screen.table(&["CONTEXT", "STATE", "IN FLIGHT", "WHY"], all.clusters.iter().map(|cluster| cluster.row(screen)).collect());
+    let table =
+        screen.table(&["CONTEXT", "STATE", "IN FLIGHT", "DETAILS"], all.clusters.iter().map(|cluster| cluster.row(screen)).collect());
     let [silent, absent] = [State::NoAnswer, State::NotInstalled].map(|state| all.clusters.iter().filter(|one| one.state == state).count());
     let needy = all.clusters.iter().filter_map(|cluster| cluster.status.as_ref()).filter(|status| status.needs_somebody()).count();
     let total = counted(all.clusters.len(), "cluster", "clusters");
     let lacking = if absent > 0 { format!(" noderotation is not installed in {absent}.") } else { String::new() };
     let headline = match (needy, silent, absent) {
-        (0, 0, 0) => Styled(format!("Nothing needs you in {total}."), Tone::Good),
+        (0, 0, 0) => Styled(format!("No action needed in {total}."), Tone::Good),
         _ => Styled(
-            format!("Of {total}, {} you, and {} answer.{lacking}", counted(needy, "needs", "need"), counted(silent, "doesn't", "don't")),
+            format!(
+                "Of {total}, {} action, and {} respond.{lacking}",
+                counted(needy, "needs", "need"),
+                counted(silent, "doesn't", "don't")
+            ),
             Tone::Bad,
         ),
     };

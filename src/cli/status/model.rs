@@ -278,8 +278,12 @@ impl Passes {
         let whole = |time: Time| time.trunc_subsecs(0);
         let trouble = |trouble| Self { trouble: Some(trouble), ..Self::default() };
         let record = match lease {
-            Err(why) => return trouble(format!("whether passes run is not known: {why}")),
-            Ok(None) => return trouble("there is no Lease: no pass has ever run here, or passes have another namespace (-n)".into()),
+            Err(why) => return trouble(format!("can't check whether passes are running: {why}")),
+            Ok(None) => {
+                return trouble(
+                    "there is no Lease: either no pass has run yet, or noderotation is installed in another namespace (use -n)".into(),
+                );
+            }
             Ok(Some(record)) => record,
         };
         if let Some(held) = record.held(now) {
@@ -291,7 +295,7 @@ impl Passes {
         if record.holder.is_empty() {
             return Self { released_at: renewed, last: record.last, ..passes };
         }
-        Self { trouble: Some(format!("the pass {} was ended without giving the Lease back", record.holder)), ..passes }
+        Self { trouble: Some(format!("pass {} was terminated without releasing the Lease", record.holder)), ..passes }
     }
 }
 

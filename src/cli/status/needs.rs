@@ -79,17 +79,18 @@ pub fn of(look: &Look, forecasts: &Forecasts) -> Vec<Note> {
     needs.extend(frozen_for_good(look));
     let mut add = |pool: &String, reason, message| needs.push(Note { pool: pool.clone(), reason, message });
     for (pool, error) in &look.decision.errors {
-        add(pool, "Unjudged", format!("it can't be judged: {error}"));
+        add(pool, "Unjudged", format!("the NodePool can't be evaluated: {error}"));
     }
     for (pool, step) in steps.iter().filter(|(_, step)| step.assessment.governed) {
-        step.error.iter().for_each(|error| add(pool, "Unjudged", format!("passes fail: {error}")));
+        step.error.iter().for_each(|error| add(pool, "Unjudged", format!("passes are failing: {error}")));
         let is_listed_below = |gate: &Blocker| gate.event.as_ref().is_some_and(|event| others.iter().any(|reason| event.is(*reason)));
         let repairs = || step.events().filter(|event| event.is(Reason::NodeNeedsRepair));
         let is_listed_by_node = |gate: &Blocker| repairs().any(|event| event.explains == Some(gate.code));
         let broken = step.assessment.gates.iter().filter(|gate| gate.needs_repair() && !is_listed_below(gate) && !is_listed_by_node(gate));
-        broken.for_each(|gate| add(pool, "Gate", format!("nothing starts: {}", gate.detail)));
+        broken.for_each(|gate| add(pool, "Gate", format!("rotations are blocked: {}", gate.detail)));
         let unguarded = step.assessment.findings.iter().filter(|finding| finding.code == Code::DriftBudgetMissing);
-        unguarded.for_each(|finding| add(pool, finding.code.name(), format!("the budget for drift is missing: {}", finding.message)));
+        unguarded
+            .for_each(|finding| add(pool, finding.code.name(), format!("the disruption budget for drift is missing: {}", finding.message)));
         let is_suspended = step.assessment.gates.iter().any(|gate| gate.code == BlockerCode::Suspended);
         let expires_soon = |node: &&Node| matches!(node.fate, Fate::Expires(at) if is_suspended || at < later(look.now, SOON));
         let expiring = forecasts.get(pool).into_iter().flat_map(|forecast| &forecast.nodes).filter(expires_soon);
@@ -106,7 +107,7 @@ pub fn down_by_force(look: &Look) -> impl Iterator<Item = Note> {
         step.assessment.down_by_force.iter().map(|message| Note {
             pool: pool.clone(),
             reason: Reason::DrainForced.about().name,
-            message: format!("Karpenter has ended a drain by force, and {message}"),
+            message: format!("Karpenter forced a drain, and {message}"),
         })
     })
 }
@@ -118,11 +119,11 @@ fn drains_of_others(look: &Look, seen: &Assessment, forecasts: &Forecasts) -> Ve
         let claim = look.view.claims.get(&node.claim)?;
         let deleted = claim.metadata.deletion_timestamp?;
         let end = match claim.spec.grace().map(|grace| later(deleted, grace)) {
-            None => "Without terminationGracePeriod, nothing ends it".into(),
-            Some(end) if look.now < end => format!("Karpenter ends it by force at {}", to_annotation(end)),
-            Some(_) => "Its grace period is over: read Karpenter's log".into(),
+            None => "Without terminationGracePeriod, Karpenter waits indefinitely".into(),
+            Some(end) if look.now < end => format!("Karpenter forces the drain at {}", to_annotation(end)),
+            Some(_) => "Its terminationGracePeriod has passed: check Karpenter's logs".into(),
         };
-        let message = format!("NodeClaim {} was deleted on {}, and its drain hangs: {why}. {end}.", node.claim, to_annotation(deleted));
+        let message = format!("NodeClaim {} was deleted on {}, and its drain is stuck: {why}. {end}.", node.claim, to_annotation(deleted));
         Some(Note { pool: seen.pool.clone(), reason: "DrainHangs", message })
     };
     forecasts.get(&seen.pool).into_iter().flat_map(|forecast| &forecast.nodes).filter_map(note).collect()
@@ -134,11 +135,11 @@ fn frozen_for_good(Look { view, decision, now }: &Look) -> Vec<Note> {
     let is_by_lease = |pool: &&String| view.pools.get(*pool).is_some_and(|pool| pool.metadata.annotation(keys::FROZEN_BY_LEASE).is_some());
     let (by_lease, single): (Vec<&String>, Vec<&String>) = frozen.partition(is_by_lease);
     let note = |pool: &str, subject: &str, argument: &str| {
-        let message = format!("{subject} frozen without an end. No node is replaced until `noderotation unfreeze {argument}`.");
+        let message = format!("{subject} frozen indefinitely. No rotation starts until you run `noderotation unfreeze {argument}`.");
         Note { pool: pool.into(), reason: FROZEN, message }
     };
     let of_all = by_lease.first().map(|_| note("", "All NodePools are", "--all"));
-    of_all.into_iter().chain(single.into_iter().map(|pool| note(pool, "it is", pool))).collect()
+    of_all.into_iter().chain(single.into_iter().map(|pool| note(pool, "the NodePool is", pool))).collect()
 }
 
 /// A pool may have no policy on purpose. But not all pools, and not while a policy selects none.
@@ -150,8 +151,10 @@ fn without_policy(Look { view, decision, .. }: &Look) -> Option<String> {
     let pools = (!alone.is_empty()).then(|| first_of(alone, NAMED, [", "; 2]))?;
     match idle {
         Some(policy) => Some(format!(
-            "RotationPolicy {policy} governs no NodePool, and nothing rotates {pools}. Compare its selector with their labels."
+            "RotationPolicy {policy} governs no NodePool, and these NodePools have no policy: {pools}. Compare its nodePoolSelector with their labels."
         )),
-        None => used.is_empty().then(|| format!("There is no RotationPolicy, so nothing rotates {pools}. `noderotation init` writes one.")),
+        None => used.is_empty().then(|| {
+            format!("There is no RotationPolicy, so these NodePools are not rotated: {pools}. Use `noderotation init` to generate one.")
+        }),
     }
 }

@@ -21,12 +21,12 @@ pub fn text(status: &Status, screen: Screen, reader: Reader) -> String {
     // A narrow terminal gets distances only.
     let reader = Some(reader).filter(|_| !screen.is_narrow());
     let mut text = String::new();
-    let headers = ["POOL", "CLAIM", "NODE", "STATE", "SINCE", "ATTEMPT", "UNTIL", "DEADLINE", "NEXT", "REASON"];
+    let headers = ["NODEPOOL", "NODECLAIM", "NODE", "STATE", "SINCE", "ATTEMPT", "TIMEOUT", "DEADLINE", "NEXT", "REASON"];
     let rows = status.in_flight.iter().map(|one| flight(one, now, reader)).collect();
     text.push_str(&screen.table_without(&headers, rows, &["ATTEMPT", "NEXT", "REASON"]));
     for flight in &status.in_flight {
         let line = format!(
-            "{} waits: {}",
+            "{} is waiting: {}",
             screen.paint(&flight.pool, Tone::Strong),
             screen.paint(&status.calendar.retell(&flight.waiting_for), drain(flight).1)
         );
@@ -34,7 +34,7 @@ pub fn text(status: &Status, screen: Screen, reader: Reader) -> String {
     }
     if !status.failed.is_empty() {
         let rows = status.failed.iter().map(|one| failed(one, now, reader)).collect();
-        let headers = ["POOL", "NOT ROTATED", "STATE", "ATTEMPTS", "LAST FAILED", "AGAIN", "DEADLINE"];
+        let headers = ["NODEPOOL", "FAILED NODECLAIM", "STATE", "ATTEMPTS", "LAST FAILED", "RETRY", "DEADLINE"];
         let _ = write!(text, "\n{}", screen.table(&headers, rows));
     }
     let due = status.outcomes.iter().filter(|of| !of.due.is_empty());
@@ -48,7 +48,8 @@ pub fn text(status: &Status, screen: Screen, reader: Reader) -> String {
     text.push_str(&freezes(status, screen));
     if !status.outcomes.is_empty() {
         let rows = status.outcomes.iter().map(|one| outcomes(one, now)).collect();
-        let headers = ["POOL", "ROTATED", "FAILED", "EXPIRED", "OVERTAKEN", "FORCED", "MISSED", "LAST ROTATED", "LAST FAILED"];
+        let headers =
+            ["NODEPOOL", "ROTATED", "FAILED", "EXPIRED", "DELETED BY OTHERS", "FALLBACK", "MISSED WINDOWS", "LAST ROTATED", "LAST FAILED"];
         let _ = write!(text, "\n{}", screen.table_without(&headers, rows, &["LAST FAILED", "LAST ROTATED"]));
     }
     let _ = writeln!(text, "\n{}", screen.wrap(&passes(status, screen), 0));
@@ -63,7 +64,7 @@ pub fn freezes(status: &Status, screen: Screen) -> String {
         let (pools, until) =
             (if freeze.all { "All NodePools".into() } else { pools.join(", ") }, status.calendar.retell(&to_annotation(freeze.until)));
         let words = match freeze.removed_at.map(|removed| distance(removed, status.now)) {
-            Some(ago) => screen.paint(&format!("the freeze until {until} was removed before its time, {ago}."), Tone::Bad),
+            Some(ago) => screen.paint(&format!("the freeze until {until} was removed early, {ago}."), Tone::Bad),
             None => format!("frozen until {until}."),
         };
         format!("\n{}\n", screen.wrap(&format!("{}: {words}", screen.paint(&pools, Tone::Strong)), 2))
@@ -99,7 +100,7 @@ fn flight(flight: &Flight, now: Time, reader: Option<Reader>) -> Vec<Styled> {
 
 fn failed(failed: &Failed, now: Time, reader: Option<Reader>) -> Vec<Styled> {
     let again = match (failed.backoff_until, failed.state) {
-        (None, State::Failed) => Styled::plain("when a start is due"),
+        (None, State::Failed) => Styled::plain("at the next opportunity"),
         (None, _) => Styled::plain("never"),
         (until, _) => moment(until, now, reader),
     };
@@ -141,10 +142,10 @@ pub fn passes(status: &Status, screen: Screen) -> String {
     let ended = passes.last.as_ref().and_then(|last| parse_annotation(&last.ended_at)).or(passes.released_at).map(ago);
     match &passes.holder {
         Some(holder) => {
-            let since = passes.since.map(|since| format!(", begun {}", ago(since))).unwrap_or_default();
-            sentences.push(format!("A pass is at work: {holder}{since}."));
+            let since = passes.since.map(|since| format!(", started {}", ago(since))).unwrap_or_default();
+            sentences.push(format!("A pass is running: {holder}{since}."));
         }
-        None if passes.trouble.is_none() || ended.is_some() => sentences.push("No pass is at work.".into()),
+        None if passes.trouble.is_none() || ended.is_some() => sentences.push("No pass is running right now.".into()),
         None => {}
     }
     match (&passes.last, ended) {
@@ -157,19 +158,19 @@ pub fn passes(status: &Status, screen: Screen) -> String {
     if let Some(LastPass { events_refused, late, pause_while, .. }) = &passes.last {
         // Other results are among the notes of their pools.
         if !pause_while.is_empty() && pause_while.values().all(|result| *result == QueryResult::Empty) {
-            sentences.push("It saw no result of pauseWhile.".into());
+            sentences.push("Its pauseWhile queries returned no series.".into());
         }
         sentences.extend(events_refused.iter().map(|why| screen.paint(&format!("Passes can't write Events: {why}."), Tone::Bad)));
         sentences.extend(late.iter().map(|late| screen.paint(&format!("{late}."), Tone::Doubtful)));
     }
     if let Some(trouble) = &passes.trouble {
-        let renewed = passes.renewed.map(|renewed| format!(", begun {}", ago(renewed))).unwrap_or_default();
+        let renewed = passes.renewed.map(|renewed| format!(" (started {})", ago(renewed))).unwrap_or_default();
         let mut rest = trouble.chars();
         let first: String = rest.next().into_iter().flat_map(char::to_uppercase).collect();
         sentences.push(screen.paint(&format!("{first}{}{renewed}.", rest.as_str()), Tone::Doubtful));
     }
     if passes.overdue_since.is_some() {
-        let question = format!("One should begin every {}: does the CronJob run, and what do its Pods say?", short(status.cadence));
+        let question = format!("A pass should start every {}: check the CronJob and the logs of its Pods.", short(status.cadence));
         sentences.push(screen.paint(&question, Tone::Bad));
     }
     sentences.join(" ")
@@ -178,5 +179,5 @@ pub fn passes(status: &Status, screen: Screen) -> String {
 fn failure(last: &LastPass, ended: &str) -> String {
     let on = if last.failed.is_empty() { String::new() } else { format!(" on {}", last.failed.join(", ")) };
     let why = if last.why.is_empty() { String::new() } else { format!(": {}", last.why) };
-    format!("The last one failed{on} {ended} (exit code {}){why}; the log of its Pod says more.", last.exit_code)
+    format!("The last one failed{on} {ended} (exit code {}){why}. See the logs of its Pod.", last.exit_code)
 }

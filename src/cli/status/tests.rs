@@ -40,28 +40,31 @@ fn the_lease_tells_of_passes_that_work_fail_or_stay_away() {
     let last = |clock, code, failed: &[&str], why| {
         Some(LastPass::new(at(&format!("2026-12-05T{clock}Z")), code, failed.iter().map(ToString::to_string), why))
     };
-    let overdue = "One should begin every 1m: does the CronJob run, and what do its Pods say?";
+    let overdue = "A pass should start every 1m: check the CronJob and the logs of its Pods.";
     for (lease, words) in [
-        (Ok(None), "There is no Lease: no pass has ever run here, or passes have another namespace (-n)."),
-        (Err("get Lease: HTTP 403".into()), "Whether passes run is not known: get Lease: HTTP 403."),
-        (lease("cron", "01:59:55", None), "A pass is at work: cron, begun 5s ago."),
-        (lease("cron", "01:57:00", None), "The pass cron was ended without giving the Lease back, begun 3m ago."),
-        (lease("", "01:57:30", None), "No pass is at work. The last one ended 2m30s ago."),
+        (Ok(None), "There is no Lease: either no pass has run yet, or noderotation is installed in another namespace (use -n)."),
+        (Err("get Lease: HTTP 403".into()), "Can't check whether passes are running: get Lease: HTTP 403."),
+        (lease("cron", "01:59:55", None), "A pass is running: cron, started 5s ago."),
+        (lease("cron", "01:57:00", None), "Pass cron was terminated without releasing the Lease (started 3m ago)."),
+        (lease("", "01:57:30", None), "No pass is running right now. The last one ended 2m30s ago."),
         (
             lease("", "01:59:20", last("01:59:20", 1, &["api", "web"], "errors")),
-            "No pass is at work. The last one failed on api, web 40s ago (exit code 1): errors; the log of its Pod says more.",
+            "No pass is running right now. The last one failed on api, web 40s ago (exit code 1): errors. See the logs of its Pod.",
         ),
         (
             lease("cron", "01:59:58", last("01:59:00", 143, &[], "a signal")),
-            "A pass is at work: cron, begun 2s ago. The last one failed 1m ago (exit code 143): a signal; the log of its Pod says more.",
+            "A pass is running: cron, started 2s ago. The last one failed 1m ago (exit code 143): a signal. See the logs of its Pod.",
         ),
         // A command that took the Lease after it (`abort`) is no pass.
-        (lease("", "01:59:50", last("01:59:10", 0, &[], "")), "No pass is at work. The last one ended 50s ago."),
-        (lease("", "01:48:00", last("01:48:00", 0, &[], "")), &format!("No pass is at work. The last one ended 12m ago. {overdue}")),
+        (lease("", "01:59:50", last("01:59:10", 0, &[], "")), "No pass is running right now. The last one ended 50s ago."),
+        (
+            lease("", "01:48:00", last("01:48:00", 0, &[], "")),
+            &format!("No pass is running right now. The last one ended 12m ago. {overdue}"),
+        ),
         // The result of a pass before the killed one is of no use.
         (
             lease("cron", "01:00:00", last("00:59:00", 1, &["web"], "")),
-            &format!("The pass cron was ended without giving the Lease back, begun 1h ago. {overdue}"),
+            &format!("Pass cron was terminated without releasing the Lease (started 1h ago). {overdue}"),
         ),
     ] {
         assert_eq!(told(&status(lease), Format::Wide, Screen { width: None, ..SCREEN }).lines().last(), Some(words));

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use crate::api::zone::Zone;
 
-const FORM: &str = "write days, hours and a zone, such as \"Wed,Sat 02:00-06:00 Europe/Berlin\"; without a zone it is UTC";
+const FORM: &str = "specify days, hours and a time zone, such as \"Wed,Sat 02:00-06:00 Europe/Berlin\". The default time zone is UTC";
 
 /// An entry of `maintenanceWindows`, from `Wed,Sat 02:00-06:00 Europe/Berlin` or `every night 1:00 to 5:00 utc`.
 pub fn entry(text: &str) -> Result<Value, String> {
@@ -37,7 +37,7 @@ fn two_digits(hours: &str) -> Result<(String, String), String> {
     let [start, end] = [typed.0, typed.1].map(|time| if time.find(':') == Some(1) { format!("0{time}") } else { time.to_owned() });
     let may_be_afternoon = end != typed.1 && end < start && start.as_str() < "13:00";
     if may_be_afternoon {
-        return Err(format!("{hours} may end in the afternoon or on the next day: write the end with two digits, from 00:00 to 24:00"));
+        return Err(format!("{hours} could end in the afternoon or on the next day: use two digits for the end hour, from 00:00 to 24:00"));
     }
     Ok((start, end))
 }
@@ -90,7 +90,7 @@ mod tests {
         for text in ["", "daily", "01:00-05:00", "every 01:00-05:00", "daily 01:00", "daily 01:00-05:00 UTC always"] {
             assert_eq!(entry(text), Err(FORM.into()), "{text}");
         }
-        assert!(entry("weekdays 9:00-5:00").unwrap_err().starts_with("9:00-5:00 may end in the afternoon"));
+        assert!(entry("weekdays 9:00-5:00").unwrap_err().starts_with("9:00-5:00 could end in the afternoon"));
         // The reader of policies refuses these words by name.
         assert_eq!(read("every Saturday night 1-5 PST"), "Sat,night 1-5 PST");
     }

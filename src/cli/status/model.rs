@@ -15,7 +15,7 @@ use crate::{
         events::Reason,
         karpenter::{NodeClaim, NodePool},
         keys,
-        last_failure::LastFailure,
+        last_failure::{LastFailure, last_counted_at},
         state::{Due, State, retry_count},
         time::{Time, later},
         totals::Outcomes,
@@ -363,15 +363,15 @@ impl Failed {
 
 impl OfPool {
     fn of(view: &View, pool: &str, Assessment { totals, due, .. }: &Assessment) -> Self {
-        let stamp = |key| view.pools.get(pool).and_then(|pool| pool.metadata.stamp(key).time());
+        let metadata = view.pools.get(pool).map(|pool| &pool.metadata);
         Self {
             pool: pool.into(),
             outcomes: totals.outcomes,
             window_missed: totals.window_missed,
             nodes_expired: totals.nodes_expired,
-            last_rotation_at: stamp(keys::LAST_ROTATION_AT),
-            last_failure_at: stamp(keys::LAST_FAILURE_AT).max(stamp(keys::LAST_SHORTAGE_AT)),
-            last_failure: view.pools.get(pool).and_then(|pool| LastFailure::of(&pool.metadata)),
+            last_rotation_at: metadata.and_then(|metadata| metadata.stamp(keys::LAST_ROTATION_AT).time()),
+            last_failure_at: metadata.and_then(last_counted_at),
+            last_failure: metadata.and_then(LastFailure::of),
             due: due.clone(),
         }
     }

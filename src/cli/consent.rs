@@ -8,6 +8,7 @@ use super::{
     ExitCode,
     exit::{Ended, fail, print, say},
     reach::{ReachArgs, Reached},
+    screen::printable,
 };
 use crate::{
     api::meta::Meta,
@@ -44,19 +45,23 @@ impl ConsentArgs {
         object: (Kind, &Meta),
         annotation: (&str, Option<&str>),
     ) -> Result<Session, Ended> {
-        self.ask(change)?;
+        self.ask(reached, change)?;
         write_without_asking(reached, object, annotation).await
     }
 
-    pub fn ask(&self, change: &str) -> Result<(), Ended> {
-        say(change);
+    /// Prints the cluster's name and the change, and asks the user to confirm it unless `--yes` is set.
+    ///
+    /// Fails if the user declines, or if there is no terminal. The name comes from the connection, so no caller can omit it.
+    pub fn ask(&self, reached: &Reached, change: &str) -> Result<(), Ended> {
+        let cluster = printable(&reached.cluster_label());
+        say(&format!("Cluster: {cluster}\n{change}"));
         if self.yes {
             return Ok(());
         }
         if !std::io::stdin().is_terminal() {
             return Err(fail(ExitCode::Usage, "nothing was changed: confirmation requires a terminal. Use --yes to skip it"));
         }
-        eprint!("Continue? [y/N] ");
+        eprint!("Apply this change to cluster {cluster}? [y/N] ");
         let mut answer = String::new();
         let read = std::io::stdin().read_line(&mut answer);
         if read.is_ok() && ["y", "yes"].contains(&answer.trim().to_lowercase().as_str()) {

@@ -125,8 +125,10 @@ async fn freeze_all(args: &FreezeArgs, reached: &Reached, session: &Session, unt
     };
     let end = end(until, "--all", calendar);
     let earlier = earlier(before.as_deref(), calendar);
-    args.consent
-        .ask(&format!("All NodePools: no rotation starts until {end}{earlier}. Drains that have already started continue.{rest}"))?;
+    args.consent.ask(
+        reached,
+        &format!("All NodePools: no rotation starts until {end}{earlier}. Drains that have already started continue.{rest}"),
+    )?;
     let session = reached.session().await?;
     let held = session.annotate_lease(keys::FREEZE, Some(&to_annotation(until))).await?.held(session.now());
     let pass = if held.is_some() { " A pass is running now, and may still take one step in each NodePool." } else { "" };
@@ -154,7 +156,7 @@ async fn unfreeze_all(args: &UnfreezeArgs, reached: &Reached) -> Result<&'static
     if lease(&reached.session().await?, reached).await?.freeze.is_none() {
         return Ok("There is no freeze of all NodePools; nothing was changed.");
     }
-    args.consent.ask("All NodePools: the freeze will be removed, and rotations can start again.")?;
+    args.consent.ask(reached, "All NodePools: the freeze will be removed, and rotations can start again.")?;
     let session = reached.session().await?;
     session.annotate_lease(keys::FREEZE, None).await?;
     forget(&session, |_, freeze| freeze.all).await;

@@ -122,7 +122,7 @@ pub async fn open(args: &OpenArgs, reached: &Reached) -> Result<String, Ended> {
     let Outlook { going, obstacles } = outlook::of(reached, &session, view.clone(), &windows).await;
     let going = if going == 0 { "No node".into() } else { counted(going, "node", "nodes") };
     let change = format!("{}: a one-off window will be open from now until {until}. {going} will be replaced in it.", names(&pools));
-    args.consent.ask(&[vec![change], obstacles].concat().join("\n"))?;
+    args.consent.ask(reached, &[vec![change], obstacles].concat().join("\n"))?;
     for (pool, window) in windows {
         write(reached, pool, window).await?;
     }
@@ -140,7 +140,8 @@ pub async fn close(args: &CloseArgs, reached: &Reached) -> Result<String, Ended>
     if pools.is_empty() {
         return Ok("No one-off window is open; nothing was changed.".into());
     }
-    args.consent.ask(&format!("{}: the one-off window will close now. Rotations that have already started continue.", names(&pools)))?;
+    args.consent
+        .ask(reached, &format!("{}: the one-off window will close now. Rotations that have already started continue.", names(&pools)))?;
     for pool in &pools {
         let start = open_now(pool, now).map_or(now, |open| open.start);
         write(reached, pool, Occurrence { start, end: now }).await?;

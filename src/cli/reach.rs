@@ -22,7 +22,7 @@ use crate::{
     kube::{
         call::chain,
         clock::{Clock, TRUSTED},
-        connect::{ConnectError, Target, reach},
+        connect::{ConnectError, Target, cluster_name, reach},
         lease::Record,
         session::{Session, Terms},
         stop::{Signal, Stop},
@@ -78,6 +78,8 @@ pub struct Reached {
     client: kube::Client,
     /// The server's URL, for errors.
     server: Uri,
+    /// The kubeconfig and context from which the client was built.
+    target: Target,
     pub terms: Terms,
     pub setup: SetupArgs,
     /// The clock of all sessions of [`Self::unproven`].
@@ -107,7 +109,14 @@ impl ReachArgs {
 
     pub async fn reach(&self, stop: &Stop) -> Result<Reached, Ended> {
         let (client, server) = self.connect().await.map_err(|error| fail(ExitCode::NotConnected, &chain(&error)))?;
-        Ok(Reached { client, server, terms: self.terms(BUDGET, stop), setup: self.setup.clone(), clock: Arc::new(Clock::local()) })
+        Ok(Reached {
+            client,
+            server,
+            target: self.target(),
+            terms: self.terms(BUDGET, stop),
+            setup: self.setup.clone(),
+            clock: Arc::new(Clock::local()),
+        })
     }
 
     /// How a session uses the cluster.
@@ -118,6 +127,11 @@ impl ReachArgs {
 }
 
 impl Reached {
+    /// Returns the cluster's name for a prompt: its kubeconfig context, and the URL of its API server.
+    pub(super) fn cluster_label(&self) -> String {
+        format!("{} ({})", cluster_name(&self.target), self.server)
+    }
+
     /// A session that has proved that the cluster has what commands need, and that knows the server's time.
     pub async fn session(&self) -> Result<Session, Ended> {
         Session::open(self.client.clone(), self.terms.clone()).await.map_err(|error| self.not_ready(&error))

@@ -41,6 +41,10 @@ const BUDGET: Duration = Duration::from_secs(45);
 const FILTER: &str = "warn,kube_client=off";
 /// A heading of help.
 const CONNECTION: &str = "Connection";
+/// The error of a command if the CRD is missing. A pass only advises applying the CRD, because it is already running.
+const NOT_INSTALLED: &str = "noderotation is not installed: the cluster has no RotationPolicy CRD. If this is the right cluster, \
+                             install the CRD, RBAC and CronJob with kustomize or Helm (see docs/install.md). \
+                             `noderotation nodes` works without an installation";
 
 /// Which cluster, and how passes on it are set up.
 #[derive(Debug, Clone, Args)]
@@ -163,8 +167,10 @@ impl Reached {
     }
 
     pub fn not_ready(&self, error: &Failure) -> Ended {
-        let mut ended = fail(ExitCode::NotConnected, &format!("{}: {}", self.server, chain(error)));
-        ended.is_not_installed = matches!(error, Failure::NotInstalled(_));
+        let is_not_installed = matches!(error, Failure::NotInstalled(_));
+        let why = if is_not_installed { NOT_INSTALLED.into() } else { chain(error) };
+        let mut ended = fail(ExitCode::NotConnected, &format!("{}: {why}", self.server));
+        ended.is_not_installed = is_not_installed;
         ended
     }
 }

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use crate::{
     reading::{POOLS, change, governed},
-    server::Server,
+    server::{Reply, Server},
 };
 
 /// Returns a cluster in which every command has something to change. The kubeconfig has two contexts for it.
@@ -51,4 +51,13 @@ fn every_command_that_asks_for_confirmation_names_the_cluster() {
 fn the_context_flag_names_the_cluster_even_without_a_prompt() {
     let server = cluster_with_two_contexts();
     server.run("freeze web --context staging --yes").exits(0).logs("Cluster: staging (").never_says("prod-eu");
+}
+
+#[test]
+fn a_cluster_without_noderotation_gets_advice_on_the_whole_installation() {
+    let server = Server::start(|head, _| head.contains("rotationpolicies").then(|| Reply::Text("404 Not Found", "not found".into())));
+    for line in ["status", "plan", "freeze --all"] {
+        server.run(line).exits(3).logs(&server.url).logs("noderotation is not installed").logs("CronJob").logs("docs/install.md");
+    }
+    server.run("nodes").exits(0);
 }

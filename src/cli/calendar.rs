@@ -15,8 +15,10 @@ use crate::{
 const NEAR: TimeDelta = TimeDelta::days(180);
 /// The length of `2030-01-07T06:00:00Z`.
 const STAMP: usize = 20;
-/// A freeze without an end lasts until this year ends in UTC.
+/// `freeze` stores the end of this year, in UTC, for an indefinite freeze.
 const LAST_YEAR: i32 = 9999;
+/// The end of the runbook's emergency freeze, which is also meant to be indefinite.
+const EMERGENCY_FREEZE_END: &str = "2099-01-01T00:00:00Z";
 
 #[derive(Debug, Clone, Copy)]
 pub struct Calendar {
@@ -57,7 +59,7 @@ impl Calendar {
         format!("{} to {end}", self.moment(from))
     }
 
-    /// A message of a pass, with its instants in this form.
+    /// Rewrites the RFC 3339 timestamps in a message as local dates. The end of an indefinite freeze becomes `further notice`.
     pub fn retell(self, message: &str) -> String {
         let mut told = String::new();
         let mut rest = message;
@@ -65,7 +67,7 @@ impl Calendar {
             let stamp = rest.get(..STAMP).filter(|stamp| letter.is_ascii_digit() && stamp.ends_with('Z'));
             match stamp.and_then(parse_annotation) {
                 Some(time) => {
-                    told += &if is_endless(time) { "`unfreeze`".into() } else { self.moment(time) };
+                    told += &if is_endless(time) { "further notice".into() } else { self.moment(time) };
                     rest = &rest[STAMP..];
                 }
                 None => {
@@ -78,8 +80,9 @@ impl Calendar {
     }
 }
 
+/// Returns whether a freeze with this end time is meant to last until a user removes it.
 pub fn is_endless(freeze: Time) -> bool {
-    freeze.year() >= LAST_YEAR
+    freeze.year() >= LAST_YEAR || parse_annotation(EMERGENCY_FREEZE_END) == Some(freeze)
 }
 
 #[cfg(test)]
@@ -92,7 +95,7 @@ mod tests {
         let calendar = Calendar { now: at(NOW), zone: "Europe/Berlin".parse().unwrap() };
         assert_eq!(
             calendar.retell("größer: from 2026-12-05T23:30:00Z, to 2027-12-05T00:00:00Z until 9999-12-31T23:59:59Z; 2026-12-05"),
-            "größer: from Sun 6 Dec 00:30, to Sun 5 Dec 2027 01:00 until `unfreeze`; 2026-12-05"
+            "größer: from Sun 6 Dec 00:30, to Sun 5 Dec 2027 01:00 until further notice; 2026-12-05"
         );
         assert_eq!(calendar.stretch(at(NOW), at("2026-12-05T23:00:00Z")), "Sat 5 Dec 03:00 to Sun 6 Dec 00:00");
     }

@@ -10,9 +10,10 @@ use crate::{
         events::Reason,
         keys,
         line::first_of,
-        time::{later, to_annotation},
+        time::{Time, later, to_annotation},
     },
     cli::{
+        calendar::is_endless,
         forecast::{self, Forecasts, words},
         screen::Styled,
     },
@@ -131,15 +132,16 @@ fn drains_of_others(look: &Look, seen: &Assessment, forecasts: &Forecasts) -> Ve
 
 fn frozen_for_good(Look { view, decision, now }: &Look) -> Vec<Note> {
     let governed = decision.steps.values().map(|step| &step.assessment).filter(|seen| seen.governed);
-    let frozen = governed.filter(|seen| seen.freeze_until > Some(later(*now, FOR_GOOD))).map(|seen| &seen.pool);
-    let is_by_lease = |pool: &&String| view.pools.get(*pool).is_some_and(|pool| pool.metadata.annotation(keys::FROZEN_BY_LEASE).is_some());
-    let (by_lease, single): (Vec<&String>, Vec<&String>) = frozen.partition(is_by_lease);
-    let note = |pool: &str, subject: &str, argument: &str| {
-        let message = format!("{subject} frozen indefinitely. No rotation starts until you run `noderotation unfreeze {argument}`.");
+    let frozen = governed.filter_map(|seen| Some((&seen.pool, seen.freeze_until.filter(|until| *until > later(*now, FOR_GOOD))?)));
+    let is_by_lease = |pool: &str| view.pools.get(pool).is_some_and(|pool| pool.metadata.annotation(keys::FROZEN_BY_LEASE).is_some());
+    let (by_lease, single): (Vec<_>, Vec<_>) = frozen.partition(|(pool, _)| is_by_lease(pool));
+    let note = |pool: &str, subject: &str, argument: &str, until: Time| {
+        let length = if is_endless(until) { "indefinitely" } else { "for more than a year" };
+        let message = format!("{subject} frozen {length}. To resume rotations, run `noderotation unfreeze {argument}`.");
         Note { pool: pool.into(), reason: FROZEN, message }
     };
-    let of_all = by_lease.first().map(|_| note("", "All NodePools are", "--all"));
-    of_all.into_iter().chain(single.into_iter().map(|pool| note(pool, "the NodePool is", pool))).collect()
+    let of_all = by_lease.first().map(|(_, until)| note("", "All NodePools are", "--all", *until));
+    of_all.into_iter().chain(single.into_iter().map(|(pool, until)| note(pool, "the NodePool is", pool, until))).collect()
 }
 
 /// A pool may have no policy on purpose. But not all pools, and not while a policy selects none.

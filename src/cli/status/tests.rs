@@ -2,8 +2,11 @@ use serde_json::json;
 
 use super::*;
 use crate::{
+    api::keys,
     fixture::{self, at},
     kube::lease::{LastPass, Record},
+    pass::Look,
+    rotation::decide::{decide, schedules},
 };
 
 const SCREEN: Screen = Screen { width: Some(120), height: None, colour: false, headers: true };
@@ -69,4 +72,21 @@ fn the_lease_tells_of_passes_that_work_fail_or_stay_away() {
     ] {
         assert_eq!(told(&status(lease), Format::Wide, Screen { width: None, ..SCREEN }).lines().last(), Some(words));
     }
+}
+
+#[test]
+fn a_freeze_is_shown_either_as_indefinite_or_with_its_date() {
+    let frozen_until = |until: &str| {
+        let (mut view, now, config) = (fixture::view(), at(fixture::NOW), fixture::config());
+        view.pools.get_mut("web").unwrap().metadata.annotations.insert(keys::FREEZE.into(), until.into());
+        let look = Look { decision: decide(&view, now, &config, &schedules(&view, now)), view, now };
+        let status = Status::of(&look, &forecast::known(&look, &config), lease("", "01:59:20", None), &config);
+        told(&status, Format::Table, Screen { width: None, ..SCREEN })
+    };
+    for until in ["2099-01-01T00:00:00Z", "9999-12-31T23:59:59Z"] {
+        let text = frozen_until(until);
+        assert!(!text.contains("2099") && !text.contains("9999") && text.contains("frozen indefinitely"), "{text}");
+    }
+    let text = frozen_until("2030-01-07T06:00:00Z");
+    assert!(text.contains("frozen for more than a year") && text.contains("frozen until Mon 7 Jan 2030"), "{text}");
 }

@@ -130,6 +130,29 @@ impl Screen {
         format!("{}\n", table.trim_fmt())
     }
 
+    /// Renders a table like [`Self::table_without`]. If it would still have to break a word, such as a long node name,
+    /// renders a list instead: each row's first cell, and below it an indented line for each other cell.
+    pub fn table_or_list(self, headers: &[&str], rows: Vec<Vec<Styled>>, spare: &[&str]) -> String {
+        let required = headers.iter().zip(words(headers, &rows)).filter(|(header, _)| !spare.contains(header));
+        let needed: usize = required.map(|(_, width)| usize::from(width)).sum();
+        if self.width.is_none_or(|width| needed <= usize::from(width)) {
+            return self.table_without(headers, rows, spare);
+        }
+        rows.iter().map(|row| self.list_entry(headers, row)).collect()
+    }
+
+    /// Renders one row for [`Self::table_or_list`], with the headers as labels.
+    fn list_entry(self, headers: &[&str], row: &[Styled]) -> String {
+        let label_width = headers.iter().skip(1).map(|header| header.len()).max().unwrap_or_default();
+        let mut entry = self.lines(row.get(..1).unwrap_or_default());
+        for (header, Styled(text, tone)) in headers.iter().zip(row).skip(1) {
+            let label = if self.headers { format!("  {header:<label_width$}  ") } else { "  ".into() };
+            let value = self.wrap(&text.replace('\n', " "), label.len());
+            entry += &format!("{label}{}\n", self.paint(&value, *tone));
+        }
+        entry
+    }
+
     /// The lines that fit on the terminal, and the number of the others.
     pub fn cut(self, text: &str) -> String {
         let (lines, room) = (text.lines().count(), self.height.map_or(usize::MAX, usize::from).saturating_sub(1).max(1));

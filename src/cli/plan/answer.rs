@@ -88,7 +88,7 @@ pub fn pools(plan: &Plan, screen: Screen) -> String {
     };
     let mut rows: Vec<Vec<Styled>> = plan.pools.iter().map(row).collect();
     rows.sort_by_key(|row| std::cmp::Reverse(row.last().map(|Styled(_, tone)| *tone).filter(|tone| *tone >= Tone::Doubtful)));
-    let text = screen.table(&["NODEPOOL", "NODES", "OLDEST", "NEXT"], rows) + &table::errors(plan, screen);
+    let text = screen.table_or_list(&["NODEPOOL", "NODES", "OLDEST", "NEXT"], rows, &[]) + &table::errors(plan, screen);
     text + &unchecked(plan, screen)
 }
 
@@ -183,7 +183,8 @@ fn nodes(pool: &Pool, calendar: Calendar, screen: Screen) -> String {
             [words::name(node).into(), short(calendar.now - node.created), words::why(node, calendar)].map(Styled::plain);
         vec![name, age, words::goes(node, calendar), why]
     };
-    let mut text = screen.table(&["NODE", "AGE", "REPLACEMENT", "REASON"], pool.ends.nodes.iter().take(LISTED).map(row).collect());
+    let rows = pool.ends.nodes.iter().take(LISTED).map(row).collect();
+    let mut text = screen.table_or_list(&["NODE", "AGE", "REPLACEMENT", "REASON"], rows, &[]);
     if let more @ 1.. = pool.ends.nodes.len().saturating_sub(LISTED) {
         let _ = writeln!(text, "and {more} more: run `noderotation nodes {}` to list all", pool.name);
     }

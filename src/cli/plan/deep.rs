@@ -30,7 +30,7 @@ pub fn text(plan: &Plan, screen: Screen, reader: Reader) -> String {
     let mut text: String = plan.pools.iter().map(|pool| one(pool, screen, reader)).collect();
     text.push_str(&table::errors(plan, screen));
     if let Some(lease) = &plan.lease_holder {
-        let _ = writeln!(text, "\n{}", screen.paint(lease, Tone::Faint));
+        let _ = writeln!(text, "\n{}", screen.paint(&screen.wrap(lease, 0), Tone::Faint));
     }
     text
 }
@@ -104,7 +104,11 @@ fn derivation(Derived { derivation, nodes }: &Derived) -> String {
 
 /// A table under a heading; nothing without rows.
 fn section(name: &str, headers: &[&str], rows: Vec<Vec<Styled>>, screen: Screen) -> String {
-    if rows.is_empty() { String::new() } else { format!("\n{}\n{}", screen.paint(name, Tone::Strong), screen.table(headers, rows)) }
+    if rows.is_empty() {
+        String::new()
+    } else {
+        format!("\n{}\n{}", screen.paint(name, Tone::Strong), screen.table_or_list(headers, rows, &[]))
+    }
 }
 
 fn candidates(pool: &Pool, screen: Screen, reader: Reader) -> String {
@@ -128,7 +132,7 @@ fn step(pool: &Pool, screen: Screen) -> String {
         let _ = writeln!(text, "{:>3}. {}", number + 1, screen.wrap(&format!("{} [only if {}]", write.what, write.only_if), 5));
     }
     if let Some(error) = &step.error {
-        let _ = writeln!(text, "{}", screen.paint(&format!("The pass fails for this NodePool: {error}"), Tone::Bad));
+        text += &screen.lines(&[Styled(format!("The pass fails for this NodePool: {error}"), Tone::Bad)]);
     }
     text
 }

@@ -36,7 +36,7 @@ const SPARE: [&str; 9] = ["MAX ROTATION", "LEAD TIME", "PERIOD", "NODES", "MIN C
 /// All pools; below the table what can't be judged, and what is cleaned up.
 pub fn text(plan: &Plan, screen: Screen, reader: Reader) -> String {
     let rows = plan.pools.iter().map(|pool| row(pool, screen.is_narrow(), reader)).collect();
-    let mut text = screen.table_without(&HEADERS, rows, &SPARE);
+    let mut text = screen.table_or_list(&HEADERS, rows, &SPARE);
     if plan.pools.is_empty() && plan.errors.is_empty() {
         text.push_str("The cluster has no NodePools.\n");
     }
@@ -45,14 +45,14 @@ pub fn text(plan: &Plan, screen: Screen, reader: Reader) -> String {
         text.push_str("\nThe next pass first cleans up:\n");
     }
     for write in &plan.sweep {
-        let _ = writeln!(text, "  {}", write.what);
+        let _ = writeln!(text, "  {}", screen.wrap(&write.what, 2));
     }
     text
 }
 
 /// A line for each object that can't be judged.
 pub fn errors(plan: &Plan, screen: Screen) -> String {
-    let line = |(name, why)| screen.paint(&format!("{name} can't be evaluated: {why}"), Tone::Bad) + "\n";
+    let line = |(name, why)| screen.lines(&[Styled(format!("{name} can't be evaluated: {why}"), Tone::Bad)]);
     plan.errors.iter().map(line).collect()
 }
 

@@ -75,3 +75,23 @@ fn no_window_promises_a_start_that_a_gate_forbids() {
     let unready = Condition { kind: "Ready".into(), status: "False".into(), ..Condition::default() };
     assert_eq!(promised(&|pool| pool.status.conditions.push(unready.clone())), [0; 3]);
 }
+
+#[test]
+fn ec2_node_names_stay_whole_at_80_columns() {
+    const NODE: &str = "ip-192-168-100-200.ap-southeast-2.compute.internal";
+    for name in ["web", "batch"] {
+        let mut plan = plan(Some(name));
+        let pool = &mut plan.pools[0];
+        pool.ends.nodes.iter_mut().for_each(|node| node.node = Some(NODE.into()));
+        pool.in_flight.iter_mut().for_each(|flight| flight.node = Some(NODE.into()));
+        pool.candidates.iter_mut().for_each(|candidate| candidate.node = NODE.into());
+        pool.step.error = Some(format!("the API server rejected the update of Node {NODE}"));
+        plan.errors.insert(format!("Node {NODE}"), "a field has an unexpected type".into());
+        for (is_detailed, format) in [(false, Format::Table), (false, Format::Wide), (true, Format::Table), (true, Format::Wide)] {
+            let [text, unwrapped] =
+                [Some(80), None].map(|width| render(&plan, is_detailed, format, Screen { width, ..SCREEN }, Reader::at(plan.now)));
+            assert!(text.lines().all(|line| line.chars().count() <= 80), "{text}");
+            assert_eq!(text.matches(NODE).count(), unwrapped.matches(NODE).count(), "{text}");
+        }
+    }
+}

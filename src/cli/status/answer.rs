@@ -34,7 +34,7 @@ const NAMED: usize = 10;
 pub fn text(status: &Status, screen: Screen) -> String {
     let mut text = headline(status, screen);
     let rows = in_pools(status).into_iter().map(|(pool, sentence)| vec![Styled(pool.into(), Tone::Strong), sentence]).collect();
-    let work = Screen { headers: false, ..screen }.table(&["", ""], rows);
+    let work = Screen { headers: false, ..screen }.table_or_list(&["", ""], rows, &[]);
     let passes = Some(table::passes(status, screen)).filter(|_| !status.passes.need_somebody());
     let passes = passes.map(|passes| screen.wrap(&passes, 0) + "\n").unwrap_or_default();
     for part in [work, screen.lines(&past(status)), table::freezes(status, screen).trim_start().into(), passes] {

@@ -136,8 +136,8 @@ pub fn render(all: &Clusters, format: Format, screen: Screen) -> String {
     if let Format::Json | Format::Yaml = format {
         return structured(all, format == Format::Yaml);
     }
-    let table =
-        screen.table(&["CONTEXT", "STATE", "IN FLIGHT", "DETAILS"], all.clusters.iter().map(|cluster| cluster.row(screen)).collect());
+    let rows = all.clusters.iter().map(|cluster| cluster.row(screen)).collect();
+    let table = screen.table_or_list(&["CONTEXT", "STATE", "IN FLIGHT", "DETAILS"], rows, &[]);
     let [silent, absent] = [State::NoAnswer, State::NotInstalled].map(|state| all.clusters.iter().filter(|one| one.state == state).count());
     let needy = all.clusters.iter().filter_map(|cluster| cluster.status.as_ref()).filter(|status| status.needs_somebody()).count();
     let total = counted(all.clusters.len(), "cluster", "clusters");

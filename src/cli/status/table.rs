@@ -23,7 +23,7 @@ pub fn text(status: &Status, screen: Screen, reader: Reader) -> String {
     let mut text = String::new();
     let headers = ["NODEPOOL", "NODECLAIM", "NODE", "STATE", "SINCE", "ATTEMPT", "TIMEOUT", "DEADLINE", "NEXT", "REASON"];
     let rows = status.in_flight.iter().map(|one| flight(one, now, reader)).collect();
-    text.push_str(&screen.table_without(&headers, rows, &["ATTEMPT", "NEXT", "REASON"]));
+    text.push_str(&screen.table_or_list(&headers, rows, &["ATTEMPT", "NEXT", "REASON"]));
     for flight in &status.in_flight {
         let line = format!(
             "{} is waiting: {}",
@@ -35,7 +35,7 @@ pub fn text(status: &Status, screen: Screen, reader: Reader) -> String {
     if !status.failed.is_empty() {
         let rows = status.failed.iter().map(|one| failed(one, now, reader)).collect();
         let headers = ["NODEPOOL", "FAILED NODECLAIM", "STATE", "ATTEMPTS", "LAST FAILED", "RETRY", "DEADLINE"];
-        let _ = write!(text, "\n{}", screen.table(&headers, rows));
+        let _ = write!(text, "\n{}", screen.table_or_list(&headers, rows, &[]));
     }
     let due = status.outcomes.iter().filter(|of| !of.due.is_empty());
     let due =
@@ -50,7 +50,7 @@ pub fn text(status: &Status, screen: Screen, reader: Reader) -> String {
         let rows = status.outcomes.iter().map(|one| outcomes(one, now)).collect();
         let headers =
             ["NODEPOOL", "ROTATED", "FAILED", "EXPIRED", "DELETED BY OTHERS", "FALLBACK", "MISSED WINDOWS", "LAST ROTATED", "LAST FAILED"];
-        let _ = write!(text, "\n{}", screen.table_without(&headers, rows, &["LAST FAILED", "LAST ROTATED"]));
+        let _ = write!(text, "\n{}", screen.table_or_list(&headers, rows, &["LAST FAILED", "LAST ROTATED"]));
     }
     let _ = writeln!(text, "\n{}", screen.wrap(&passes(status, screen), 0));
     text

@@ -90,3 +90,20 @@ fn a_freeze_is_shown_either_as_indefinite_or_with_its_date() {
     let text = frozen_until("2030-01-07T06:00:00Z");
     assert!(text.contains("frozen for more than a year") && text.contains("frozen until Mon 7 Jan 2030"), "{text}");
 }
+
+#[test]
+fn ec2_node_names_stay_whole_at_80_columns() {
+    const NODE: &str = "ip-192-168-100-200.ap-southeast-2.compute.internal";
+    let mut status = status(lease("", "01:59:20", None));
+    status.nodes.values_mut().for_each(|node| *node = NODE.into());
+    status.in_flight[0].node = Some(NODE.into());
+    for pool in ["batch", "general-purpose-arm64-spot-large-memory"] {
+        status.in_flight[0].pool = pool.into();
+        for format in [Format::Table, Format::Wide] {
+            let text = told(&status, format, Screen { width: Some(80), ..SCREEN });
+            let unwrapped = told(&status, format, Screen { width: None, ..SCREEN });
+            assert!(text.lines().all(|line| line.chars().count() <= 80), "{text}");
+            assert_eq!(text.matches(NODE).count(), unwrapped.matches(NODE).count(), "{text}");
+        }
+    }
+}

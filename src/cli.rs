@@ -1,4 +1,4 @@
-//! The command line: one file for each command, and the exit codes. Doc comments on the arguments are the help text.
+//! Parses the command line and dispatches to one module per command. Doc comments on arguments are the help text.
 
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 
@@ -125,8 +125,10 @@ enum OnCluster {
 }
 
 impl Cli {
-    /// Parses the command line. If the program runs as a plugin of kubectl (a file named `kubectl-noderotation`), help
-    /// shows `kubectl noderotation`. Help, mistakes and a shell's question for completions end the process.
+    /// Parses the arguments of this process. Exits after printing help, a usage error, or shell completions.
+    ///
+    /// If the program runs as a kubectl plugin (a file named `kubectl-noderotation`), help shows `kubectl
+    /// noderotation`.
     pub fn typed() -> Self {
         let arguments: Vec<_> = std::env::args_os().collect();
         if let Some(question) = completion::Question::of(&arguments) {
@@ -143,6 +145,7 @@ impl Cli {
         command.try_get_matches().and_then(|matches| Self::from_arg_matches(&matches)).unwrap_or_else(|error| exit::usage(&error))
     }
 
+    /// Runs the parsed command, and returns its exit code.
     pub fn execute(self) -> ExitCode {
         match self.command {
             #[cfg(feature = "cluster")]

@@ -1,4 +1,4 @@
-//! `abort`: ends the rotations of a pool that have not begun to drain, as their timeouts would.
+//! Implements `abort`: rolls back a NodePool's rotations that have not started draining, as their timeouts would.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -16,7 +16,7 @@ use crate::{
     view::View,
 };
 
-/// A pass at work is waited for this long.
+/// How long to wait for a running pass to release the Lease.
 const PATIENCE: Duration = Duration::from_secs(60);
 
 const EXAMPLES: &str = "\
@@ -50,8 +50,10 @@ pub struct AbortArgs {
     pub consent: ConsentArgs,
 }
 
-/// Writes the request on the NodePool: from now on, every pass undoes the rotation. Then takes the pool's step itself,
-/// so that it also works while no passes run.
+/// Rolls back the NodePool's abortable rotations, after confirmation. Returns the message to print.
+///
+/// The request is first written to the NodePool, so that any later pass completes the rollback. The command then takes
+/// the Lease and performs the step itself, so that it also works while no passes run.
 pub async fn abort(args: &AbortArgs, reached: &Reached) -> Result<String, Ended> {
     let first = reached.session().await?;
     let config = Config { rollouts: reached.config(&first).await.rollouts, rehearse: true, ..reached.setup.config() };
@@ -67,9 +69,11 @@ pub async fn abort(args: &AbortArgs, reached: &Reached) -> Result<String, Ended>
     ended
 }
 
+/// Performs the confirmed rollback while holding the Lease, and returns the message to print. Fails if a different
+/// rotation is now in flight, or if the rollback is incomplete.
 async fn undo(session: &Session, config: &Config, pool: &str, shown: &InFlight) -> Result<String, Ended> {
     let view = session.load().await?;
-    // A pass may have had the Lease first, and has obeyed the request.
+    // A pass may have acquired the Lease first, and already carried out the request.
     if shown.claims.iter().all(|claim| is_undone(&view, pool, claim)) {
         return Ok(success(shown, &shown.step));
     }
@@ -80,7 +84,7 @@ async fn undo(session: &Session, config: &Config, pool: &str, shown: &InFlight) 
     if told(pool, &now) != told(pool, shown) {
         super::exit::say(&format!("The rotation has progressed in the meantime:\n{}", told(pool, &now)));
     }
-    // The log would repeat the Events, in a form for machines.
+    // Suppress the log, which would only repeat the Events.
     let performed = take_step(session, &now.step).with_subscriber(NoSubscriber::default()).await;
     if let Some(failure) = performed.aborted {
         return Err(failure.into());
@@ -93,13 +97,15 @@ async fn undo(session: &Session, config: &Config, pool: &str, shown: &InFlight) 
     Ok(success(&now, &now.step))
 }
 
-/// Whether the NodeClaim stays, has no anchor, and its pool has no mark to take back.
+/// Returns whether the rollback is complete: the NodeClaim is not being deleted, has no anchor, and its NodePool has no
+/// marks left.
 fn is_undone(view: &View, pool: &str, claim: &str) -> bool {
     let staying = || view.claims_of(pool).filter(|claim| !claim.metadata.is_deleting());
     let has_anchor = view.pools.get(pool).is_some_and(|pool| Anchor::of(&pool.metadata, claim).is_some());
     staying().any(|staying| staying.metadata.name == claim) && !has_anchor && !staying().any(NodeClaim::is_marked)
 }
 
+/// Returns the message for a completed rollback, including what continues in spite of it.
 fn success(shown: &InFlight, step: &Step) -> String {
     let pool = &shown.pool.name;
     if shown.is_anchored() {
@@ -113,7 +119,7 @@ fn success(shown: &InFlight, step: &Step) -> String {
     format!("Removed the marks in NodePool {pool}.{rest}")
 }
 
-/// The rotations that can still be undone, and the step that undoes them.
+/// The rotations that can still be aborted, and the step that rolls them back.
 struct InFlight {
     pool: Meta,
     claims: Vec<String>,
@@ -121,6 +127,7 @@ struct InFlight {
 }
 
 impl InFlight {
+    /// Returns whether these are rotations by placeholder, which have an anchor on the NodePool, rather than marks.
     fn is_anchored(&self) -> bool {
         self.claims.iter().any(|claim| Anchor::of(&self.pool, claim).is_some())
     }
@@ -142,11 +149,12 @@ impl InFlight {
     }
 }
 
+/// Computes the step that rolls back the abortable rotations of NodePool `name`, without performing it.
 async fn decide(session: &Session, mut view: View, config: &Config, name: &str) -> Result<InFlight, Ended> {
     let claims = abortable(&view, name).map_err(|why| unchanged(&why))?;
     view.pools.retain(|pool, _| pool == name);
     let pool = view.pools[name].metadata.clone();
-    // As if the request were written already.
+    // Apply the request to the local copy, so that the rules plan the rollback.
     view.pools.values_mut().for_each(|pool| drop(pool.metadata.annotations.insert(keys::ABORT.into(), claims.join(","))));
     let schedules = schedules(&view, session.now());
     let mut decision = decided(session, view, config, &schedules).await.decision;
@@ -156,11 +164,14 @@ async fn decide(session: &Session, mut view: View, config: &Config, name: &str) 
     }
 }
 
+/// Builds an error that says that nothing was changed, and why.
 fn unchanged(why: &str) -> Ended {
     format!("nothing was changed: {why}").into()
 }
 
-/// The claims whose rotations can still be undone; else the reason.
+/// Returns the NodeClaims whose rotations can still be aborted. The error says why there are none.
+///
+/// If the NodePool has marks, one marked NodeClaim stands for all of them.
 fn abortable(view: &View, pool: &str) -> Result<Vec<String>, String> {
     let meta = &view.pools.get(pool).ok_or_else(|| format!("there is no NodePool {pool}"))?.metadata;
     let marks = Marks::of(meta).unwrap_or_default();
@@ -185,6 +196,7 @@ fn abortable(view: &View, pool: &str) -> Result<Vec<String>, String> {
     undoable_claim(view, oldest).map(|claim| vec![claim])
 }
 
+/// Returns the name of the anchor's NodeClaim if its rotation can still be aborted. The error says why it can't.
 fn undoable_claim(view: &View, anchor: &Anchor) -> Result<String, String> {
     let name = &anchor.claim;
     if anchor.mode.is_some() {
@@ -202,6 +214,7 @@ fn undoable_claim(view: &View, anchor: &Anchor) -> Result<String, String> {
     }
 }
 
+/// Describes the rollback and its consequences for the confirmation prompt.
 fn told(pool: &str, shown: &InFlight) -> String {
     if !shown.is_anchored() {
         return format!(

@@ -1,4 +1,4 @@
-//! The one form of time on a screen: dates in the zone of the windows.
+//! Formats dates and times in the time zone of the maintenance windows, so that a screen uses one format throughout.
 
 use chrono::{Datelike, TimeDelta};
 
@@ -11,7 +11,7 @@ use crate::{
     view::View,
 };
 
-/// A day that is further away is told with its year.
+/// Dates further from now than this are shown with their year.
 const NEAR: TimeDelta = TimeDelta::days(180);
 /// The length of `2030-01-07T06:00:00Z`.
 const STAMP: usize = 20;
@@ -20,6 +20,7 @@ const LAST_YEAR: i32 = 9999;
 /// The end of the runbook's emergency freeze, which is also meant to be indefinite.
 const EMERGENCY_FREEZE_END: &str = "2099-01-01T00:00:00Z";
 
+/// Formats times in one time zone. `now` determines whether a date needs its year.
 #[derive(Debug, Clone, Copy)]
 pub struct Calendar {
     pub now: Time,
@@ -27,33 +28,34 @@ pub struct Calendar {
 }
 
 impl Calendar {
-    /// In the zone of a pool's windows; UTC without a policy.
+    /// Returns a calendar in the time zone of the NodePool's windows, or in UTC if it has no policy.
     pub fn of_pool(view: &View, pool: &str, now: Time) -> Self {
         let policy = view.pools.get(pool).and_then(|pool| governing(&view.policies, &pool.metadata.labels).first().copied());
         Self { now, zone: policy.map(|policy| policy.settings.zone()).unwrap_or_default() }
     }
 
-    /// `Sat 26 Dec`.
+    /// Formats a date, such as `Sat 26 Dec`. The year is added if the date is far from now.
     pub fn day(self, time: Time) -> String {
         self.zone.local(time).format(if (time - self.now).abs() > NEAR { "%a %-d %b %Y" } else { "%a %-d %b" }).to_string()
     }
 
-    /// `01:00`.
+    /// Formats a time of day, such as `01:00`.
     pub fn clock(self, time: Time) -> String {
         self.zone.local(time).format("%H:%M").to_string()
     }
 
-    /// `Sat 26 Dec 01:00`.
+    /// Formats a date and time, such as `Sat 26 Dec 01:00`.
     pub fn moment(self, time: Time) -> String {
         format!("{} {}", self.day(time), self.clock(time))
     }
 
-    /// `Sat 26 Dec 01:00 Europe/Berlin`. A screen names its zone once.
+    /// Formats a date and time with the zone, such as `Sat 26 Dec 01:00 Europe/Berlin`. Each screen names its zone
+    /// once.
     pub fn in_zone(self, time: Time) -> String {
         format!("{} {}", self.moment(time), self.zone)
     }
 
-    /// `Sat 26 Dec 01:00 to 05:00`.
+    /// Formats a time range, such as `Sat 26 Dec 01:00 to 05:00`.
     pub fn stretch(self, from: Time, to: Time) -> String {
         let end = if self.day(from) == self.day(to) { self.clock(to) } else { self.moment(to) };
         format!("{} to {end}", self.moment(from))

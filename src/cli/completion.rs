@@ -1,4 +1,4 @@
-//! `completion`: the completion script of a shell, generated from the help.
+//! Implements `completion`: prints a shell's completion script, and answers the completion requests of kubectl.
 
 use std::ffi::OsString;
 
@@ -16,7 +16,8 @@ Examples:
   # For the kubectl plugin. Make the file executable, and move it into your PATH
   noderotation completion kubectl >kubectl_complete-noderotation";
 
-/// kubectl wants a line for each word, then a number. 4 means: offer no files.
+/// The completion script for the kubectl plugin. kubectl expects one line per word, then a directive: 4 disables file
+/// completion.
 const FOR_KUBECTL: &str = r#"#!/bin/sh
 COMPLETE=fish kubectl-noderotation -- kubectl-noderotation "$@" && echo :4
 "#;
@@ -30,6 +31,7 @@ pub struct CompletionArgs {
     shell: String,
 }
 
+/// Prints the completion script for the selected shell, or for the kubectl plugin.
 pub fn run(args: CompletionArgs) -> ExitCode {
     let Ok(shell) = args.shell.parse::<Shell>() else { return super::exit::print(FOR_KUBECTL) };
     let mut script = Vec::new();
@@ -37,18 +39,22 @@ pub fn run(args: CompletionArgs) -> ExitCode {
     super::exit::print(&String::from_utf8_lossy(&script))
 }
 
-/// The words after the program's name, up to the one to complete. The script for kubectl asks by
-/// `COMPLETE=SHELL noderotation -- noderotation WORD…`, and so do scripts that people saved from earlier versions.
+/// A completion request: the words after the program's name, up to the one being completed.
+///
+/// The kubectl script sends it as `COMPLETE=SHELL noderotation -- noderotation WORD…`, and so do scripts saved from
+/// earlier versions.
 #[derive(Debug)]
 pub struct Question(Vec<String>);
 
 impl Question {
+    /// Returns the completion request in the process's arguments, or `None` for an ordinary invocation.
     pub fn of(arguments: &[OsString]) -> Option<Self> {
         let is_asked = std::env::var_os("COMPLETE").is_some() && arguments.get(1)? == "--";
         let cursor = std::env::var("_CLAP_COMPLETE_INDEX").ok().and_then(|index| index.parse().ok()).unwrap_or(usize::MAX);
         is_asked.then(|| Self(arguments.iter().skip(3).take(cursor).map(|word| word.to_string_lossy().into()).collect()))
     }
 
+    /// Prints the commands or long flags that complete the last word, one per line.
     pub fn answer(self) -> ExitCode {
         let program = Cli::command();
         let mut words: Vec<String> = match &self.0[..] {
@@ -63,7 +69,8 @@ impl Question {
             }
         };
         words.retain(|word| self.0.last().is_none_or(|begun| word.starts_with(begun)));
-        // The script for bash wants a control character between words, and we print none: it gets a single word only.
+        // The bash script expects a control character between words, which is never printed, so it only gets a unique
+        // match.
         if words.len() > 1 && std::env::var("_CLAP_IFS").is_ok_and(|between| between != "\n") {
             words.clear();
         }

@@ -1,4 +1,5 @@
-//! Consent of the operator: a command shows the change, asks, and writes an annotation. The next passes obey it.
+//! Confirms and applies the changes of commands such as `freeze`: shows the change, asks the user, and writes an
+//! annotation. The next passes act on that annotation.
 
 use std::io::IsTerminal;
 
@@ -16,10 +17,11 @@ use crate::{
     kube::{operator::Written, session::Session},
 };
 
-/// Karpenter and passes write NodePools and NodeClaims all the time: a conflict says little.
+/// How often a write is attempted. Karpenter and passes update NodePools and NodeClaims constantly, so conflicts are
+/// routine.
 const TRIES: usize = 5;
 
-/// The flags of all commands that steer passes.
+/// The flags shared by all commands that ask for confirmation.
 #[derive(Debug, Args)]
 pub struct ConsentArgs {
     /// Apply the change without asking for confirmation
@@ -31,13 +33,15 @@ pub struct ConsentArgs {
 }
 
 impl ConsentArgs {
-    /// Runs a command, and prints the sentence that it ends with.
+    /// Connects to the cluster, runs `command`, and prints the result message that it returns.
     pub fn run(&self, command: impl AsyncFnOnce(&Reached) -> Result<String, Ended>) -> ExitCode {
         self.reach.run(async |reached| Ok(print(&(command(reached).await? + "\n"))))
     }
 
-    /// Shows the change, asks, and sets an annotation (`None` removes it) of the NodePool or NodeClaim that was shown.
-    /// Ends if the answer is no, if the object is gone, or if somebody else has changed this annotation meanwhile.
+    /// Asks the user to confirm `change`, then sets an annotation on the NodePool or NodeClaim. A value of `None`
+    /// removes it.
+    ///
+    /// Fails if the user declines, if the object no longer exists, or if another client has changed the annotation.
     pub async fn write(
         &self,
         reached: &Reached,
@@ -71,12 +75,15 @@ impl ConsentArgs {
     }
 }
 
+/// Sets or removes an annotation on a NodePool or NodeClaim, and returns the session that wrote it.
+///
+/// A conflict is retried only while the object's UID, deletion timestamp and this annotation are still as in `shown`.
 pub async fn write_without_asking(
     reached: &Reached,
     (kind, shown): (Kind, &Meta),
     (key, value): (&str, Option<&str>),
 ) -> Result<Session, Ended> {
-    // A session of its own: the first one may have run out of time while the operator was thinking.
+    // Open a new session: the first one may have timed out while the prompt was waiting.
     let session = reached.session().await?;
     let target = Target { kind, namespace: String::new(), name: shown.name.clone() };
     let facts = |object: &Meta| (object.uid.clone(), object.deletion_timestamp, object.annotation(key).map(str::to_owned));
@@ -100,6 +107,7 @@ pub async fn write_without_asking(
     Err(format!("{target} was modified in the meantime, so nothing was changed. Run the command again").into())
 }
 
+/// Appends "nothing was changed" to an error message.
 pub fn unchanged(why: String) -> String {
     why + "; nothing was changed"
 }

@@ -1,4 +1,4 @@
-//! How commands end: their output, the exit codes, and errors as sentences.
+//! Defines the exit codes, and prints the results and errors of commands.
 
 use std::io::{ErrorKind, Write};
 
@@ -10,20 +10,20 @@ use crate::cluster::Failure;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub enum ExitCode {
-    /// Everything was done. Also if another run holds the Lease, if a race was lost, or if nothing may start.
+    /// The command succeeded. This includes a pass that found the Lease held, lost a race, or had nothing to start.
     Done = 0,
-    /// At least one pool failed (transport, a refusal after the anchor, the deadline), or the output couldn't be
-    /// written.
+    /// At least one NodePool failed (a network error, a rejected write during a rotation, or the deadline), or the
+    /// output couldn't be written.
     Failed = 1,
-    /// Bad usage or configuration; clap's own code for it.
+    /// The usage or configuration is invalid. clap uses the same code.
     Usage = 2,
-    /// No connection, or the cluster lacks something that the program needs.
+    /// The cluster is unreachable, or lacks something that the program needs.
     NotConnected = 3,
     /// The Lease was lost during the pass; nothing was written after that.
     LeaseLost = 4,
-    /// Ended by SIGINT: 128 + 2.
+    /// The process received SIGINT: 128 + 2.
     Interrupted = 130,
-    /// Ended by SIGTERM: 128 + 15.
+    /// The process received SIGTERM: 128 + 15.
     Terminated = 143,
 }
 
@@ -33,17 +33,18 @@ impl From<ExitCode> for std::process::ExitCode {
     }
 }
 
-/// Why a command ends early. [`Ended::tell`] prints it.
+/// The error that ends a command early, with its exit code. [`Ended::tell`] prints it.
 #[derive(Debug)]
 pub struct Ended {
     code: ExitCode,
     pub why: String,
+    /// Whether the cause is that the cluster lacks the RotationPolicy CRD.
     #[cfg_attr(not(feature = "cluster"), expect(dead_code, reason = "only `status` asks"))]
     pub is_not_installed: bool,
 }
 
 impl Ended {
-    /// Prints the reason to standard error.
+    /// Prints the error to standard error, as JSON if `-o json` was given, and returns its exit code.
     pub fn tell(self) -> ExitCode {
         say(&match wants_json() {
             true => json!({"error": self.why.replace(char::is_control, " "), "exitCode": self.code as u8}).to_string(),
@@ -65,16 +66,17 @@ impl From<String> for Ended {
     }
 }
 
-/// Writes a command's result to standard output. A reader that goes away early is no error.
+/// Writes a command's result to standard output, with control characters escaped. A closed pipe is not an error.
 pub fn print(text: &str) -> ExitCode {
     write(&printable(text))
 }
 
-/// The same for workflow commands of GitHub Actions, each without the `::` with which it begins.
+/// Writes GitHub Actions workflow commands to standard output, adding the `::` prefix to each.
 pub fn print_commands(commands: &[String]) -> ExitCode {
     write(&String::from_iter(commands.iter().map(|command| format!("::{}\n", printable(command)))))
 }
 
+/// Writes text to standard output unchanged. Returns a failure code for any error but a closed pipe.
 fn write(text: &str) -> ExitCode {
     let mut stdout = std::io::stdout().lock();
     match stdout.write_all(text.as_bytes()).and_then(|()| stdout.flush()) {
@@ -87,17 +89,17 @@ fn write(text: &str) -> ExitCode {
     }
 }
 
-/// Writes text and a line break to standard error.
+/// Writes a line to standard error, with control characters escaped.
 pub fn say(text: &str) {
     eprintln!("{}", printable(text));
 }
 
-/// Ends a command with this code, for this reason.
+/// Builds the error that ends a command with this exit code and message.
 pub fn fail(code: ExitCode, why: &str) -> Ended {
     Ended { code, why: why.into(), is_not_installed: false }
 }
 
-/// Ends the process with the help, the version, or the mistake in the command line.
+/// Prints the help, version or usage error that clap returned, and exits. With `-o json`, errors are printed as JSON.
 pub fn usage(error: &clap::Error) -> ! {
     if !(error.use_stderr() && wants_json()) {
         error.exit();
@@ -107,7 +109,8 @@ pub fn usage(error: &clap::Error) -> ! {
     std::process::exit(fail(ExitCode::Usage, why).tell() as i32)
 }
 
-/// Whether the command line has `-o json`. It is read here, because clap gives nothing of a line with a mistake.
+/// Returns whether the command line contains `-o json`. This reads the raw arguments, because clap returns no values
+/// for an invalid command line.
 pub fn wants_json() -> bool {
     let words: Vec<_> = std::env::args_os().collect();
     words.iter().any(|word| ["-ojson", "-o=json", "--output=json"].iter().any(|flag| word == flag))

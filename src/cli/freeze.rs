@@ -1,4 +1,5 @@
-//! `freeze` and `unfreeze`: an annotation on a NodePool stops its rotations, and one on the Lease those of all pools.
+//! Implements `freeze` and `unfreeze`. An annotation on a NodePool pauses its rotations, and one on the Lease pauses
+//! all NodePools.
 
 use chrono::{DateTime, TimeDelta};
 use clap::Args;
@@ -90,11 +91,12 @@ pub struct UnfreezeArgs {
     pub consent: ConsentArgs,
 }
 
-/// The end of a freeze without --until and --for.
+/// Returns the end time that is stored for an indefinite freeze: the last second of the year 9999.
 fn without_end() -> Time {
     DateTime::from_timestamp(253_402_300_799, 0).unwrap_or(Time::MAX_UTC)
 }
 
+/// Freezes one NodePool, or all of them, after confirmation. Returns the message to print.
 pub async fn freeze(args: &FreezeArgs, reached: &Reached) -> Result<String, Ended> {
     let session = reached.session().await?;
     let now = session.now();
@@ -111,9 +113,10 @@ pub async fn freeze(args: &FreezeArgs, reached: &Reached) -> Result<String, Ende
     Ok(format!("NodePool {name} is frozen until {}.", end(until, name, calendar)))
 }
 
+/// Freezes all NodePools by annotating the Lease, after confirmation. Returns the message to print.
 async fn freeze_all(args: &FreezeArgs, reached: &Reached, session: &Session, until: Time) -> Result<String, Ended> {
     let before = lease(session, reached).await?.freeze;
-    // An emergency stop must not depend on these lists.
+    // An emergency stop must work even if these lists fail.
     let view = session.load_as_stored().await;
     let zone = view.iter().flat_map(|view| view.policies.values()).map(|policy| policy.settings.zone()).next();
     let calendar = Calendar { now: session.now(), zone: zone.unwrap_or_default() };
@@ -135,6 +138,7 @@ async fn freeze_all(args: &FreezeArgs, reached: &Reached, session: &Session, unt
     Ok(format!("All NodePools are frozen until {end}.{pass}"))
 }
 
+/// Removes the freeze of one NodePool, or the cluster-wide freeze, after confirmation. Returns the message to print.
 pub async fn unfreeze(args: &UnfreezeArgs, reached: &Reached) -> Result<String, Ended> {
     let Some(name) = &args.pool else { return Ok(unfreeze_all(args, reached).await?.into()) };
     let session = reached.session().await?;
@@ -152,6 +156,7 @@ pub async fn unfreeze(args: &UnfreezeArgs, reached: &Reached) -> Result<String, 
     Ok(format!("NodePool {name} is no longer frozen.{but}"))
 }
 
+/// Removes the cluster-wide freeze from the Lease, after confirmation. Returns the message to print.
 async fn unfreeze_all(args: &UnfreezeArgs, reached: &Reached) -> Result<&'static str, Ended> {
     if lease(&reached.session().await?, reached).await?.freeze.is_none() {
         return Ok("There is no freeze of all NodePools; nothing was changed.");
@@ -163,7 +168,7 @@ async fn unfreeze_all(args: &UnfreezeArgs, reached: &Reached) -> Result<&'static
     Ok("The freeze of all NodePools was removed. Freezes of individual NodePools remain.")
 }
 
-/// Keeps the next pass from warning of these freezes' removal.
+/// Removes the matching freezes from the Lease's record, so that the next pass doesn't warn that they ended early.
 async fn forget(session: &Session, is_ended: impl Fn(&str, &Freeze) -> bool) {
     let Ok(Some(Record { freezes_seen: mut seen, .. })) = session.lease().await else { return };
     if seen.0.extract_if(.., |pool, freeze| is_ended(pool, freeze)).count() > 0 {
@@ -171,7 +176,8 @@ async fn forget(session: &Session, is_ended: impl Fn(&str, &Freeze) -> bool) {
     }
 }
 
-/// A missing Lease is not created: in a wrong namespace, it would seem to stop passes that never read it.
+/// Reads the Lease, and fails if it doesn't exist. Creating it in a wrong namespace would appear to pause passes that
+/// never read it.
 async fn lease(session: &Session, reached: &Reached) -> Result<Record, Ended> {
     let missing = format!(
         "there is no Lease in namespace {}: either no pass has run yet, or noderotation is installed in another namespace (use -n)",
@@ -180,16 +186,18 @@ async fn lease(session: &Session, reached: &Reached) -> Result<Record, Ended> {
     session.lease().await?.ok_or(missing.into())
 }
 
-/// `target` is the argument of `unfreeze`.
+/// Describes when a freeze ends: its date, or for an indefinite freeze the command `unfreeze` with the argument
+/// `target`.
 fn end(until: Time, target: &str, calendar: Calendar) -> String {
     if is_endless(until) { format!("you run `noderotation unfreeze {target}`") } else { calendar.in_zone(until) }
 }
 
+/// Describes the end of the freeze that is being replaced, in parentheses. Returns an empty string if there is none.
 fn earlier(before: Option<&str>, calendar: Calendar) -> String {
     before.map(|before| format!(" (previously until {})", calendar.retell(before))).unwrap_or_default()
 }
 
-/// A line about the nodes that expire during the freeze; empty if there is none.
+/// Returns a line that warns about nodes that expire during the freeze, or an empty string if none do.
 fn expiries<'a>(claims: impl Iterator<Item = &'a NodeClaim>, until: Time, calendar: Calendar) -> String {
     let deadlines = claims.filter(|claim| !claim.is_leaving()).filter_map(NodeClaim::deadline);
     let deadlines: Vec<Time> = deadlines.filter(|deadline| *deadline < until).collect();
@@ -198,6 +206,7 @@ fn expiries<'a>(claims: impl Iterator<Item = &'a NodeClaim>, until: Time, calend
     format!("\nKarpenter still expires {nodes} during the freeze, starting {}.", calendar.in_zone(*first))
 }
 
+/// Describes a freeze for the confirmation prompt: when it ends, and what happens to each rotation in flight.
 fn told(pool: &NodePool, until: Time, calendar: Calendar) -> String {
     let name = &pool.metadata.name;
     let span = end(until, name, calendar) + &earlier(pool.metadata.annotation(keys::FREEZE), calendar);
@@ -210,7 +219,8 @@ fn told(pool: &NodePool, until: Time, calendar: Calendar) -> String {
     format!("NodePool {name}: no rotation starts until {span}.{flight}")
 }
 
-/// A line that names the pools in which a freeze doesn't stop drift; empty if there is none.
+/// Returns a line that lists the NodePools in which Karpenter still replaces drifted nodes during a freeze, or an empty
+/// string.
 fn drift_goes_on<'a>(pools: impl IntoIterator<Item = &'a NodePool>) -> String {
     let is_closed_by_passes = |pool| budget::has_ours(pool) && !matches!(budget::obstacle(pool), Some(Obstacle::PutBack(_)));
     let free = pools.into_iter().filter(|pool| !is_closed_by_passes(pool) && !is_forbidden(pool));
@@ -224,6 +234,7 @@ fn drift_goes_on<'a>(pools: impl IntoIterator<Item = &'a NodePool>) -> String {
     )
 }
 
+/// Reads the cluster, and returns it with the named NodePool. Fails if that NodePool is missing or unreadable.
 async fn find(session: &Session, name: &str) -> Result<(View, Shared<NodePool>), Ended> {
     let view = session.load_as_stored().await?;
     exists(&view, "NodePool", name, &view.pools)?;

@@ -1,4 +1,4 @@
-//! The NodePools that `plan` and `status` are about.
+//! Restricts `plan` and `status` to one NodePool, or to the NodePools of one policy.
 
 use std::collections::BTreeMap;
 
@@ -11,10 +11,10 @@ use crate::{
     view::View,
 };
 
-/// Names that an error lists at most.
+/// The maximum number of names that an error lists.
 const NAMED: usize = 20;
 
-/// All NodePools, unless one of these is given.
+/// The arguments that select NodePools. Without them, all NodePools are selected.
 #[derive(Debug, Default, Args)]
 pub struct OnlyArgs {
     /// Show only this NodePool. `plan` also lists its nodes and blockers
@@ -27,7 +27,8 @@ pub struct OnlyArgs {
 }
 
 impl OnlyArgs {
-    /// Leaves the decisions on the selected pools.
+    /// Removes the steps and errors of unselected NodePools from `look`. Fails if the named NodePool or policy doesn't
+    /// exist.
     pub fn select(&self, mut look: Look) -> Result<Look, String> {
         let Look { view, decision, .. } = &mut look;
         if let Some(pool) = &self.pool {
@@ -48,13 +49,14 @@ impl OnlyArgs {
     }
 }
 
-/// Whether a policy governs a pool, or is in conflict on it. A pool that can't be read may belong to any policy.
+/// Returns whether the policy governs the NodePool, or conflicts with another policy over it. An unreadable NodePool
+/// matches every policy.
 fn is_under(view: &View, pool: &str, policy: &str) -> bool {
     let is_among = |pool: &Shared<NodePool>| governing(&view.policies, &pool.metadata.labels).iter().any(|one| one.name == policy);
     view.pools.get(pool).is_none_or(is_among)
 }
 
-/// An error with the names to choose from, if there is no object of this name. One that can't be read exists, too.
+/// Checks that an object of this kind and name exists, even if it is unreadable. The error lists the known names.
 pub fn exists<T>(view: &View, kind: &str, name: &str, known: &BTreeMap<String, T>) -> Result<(), String> {
     if known.contains_key(name) || view.why_unreadable(kind, name).is_some() {
         return Ok(());

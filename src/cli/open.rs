@@ -1,4 +1,4 @@
-//! `open` and `close`: a window for once, by an annotation on each NodePool.
+//! Implements `open` and `close`, which manage a one-off maintenance window through an annotation on each NodePool.
 
 use chrono::{SubsecRound, TimeDelta};
 use clap::Args;
@@ -30,7 +30,7 @@ mod outlook;
 
 use outlook::Outlook;
 
-/// Pools that a sentence names.
+/// The maximum number of NodePools that a message lists.
 const NAMED: usize = 10;
 
 const OPEN_EXAMPLES: &str = "\
@@ -88,23 +88,27 @@ struct Pools {
     all: bool,
 }
 
+/// Parses the duration of a one-off window, and rejects one that is longer than 24 hours.
 fn span(text: &str) -> Result<TimeDelta, &'static str> {
     Some(typed::span(text)?).filter(|span| *span <= once::LONGEST).ok_or("use 24h at most, or add a longer window to the RotationPolicy")
 }
 
 impl Pools {
+    /// Returns the NodePools that the arguments select. Fails if the named one doesn't exist.
     fn among<'a>(&self, view: &'a View) -> Result<Vec<&'a NodePool>, String> {
         self.pool.iter().try_for_each(|name| exists(view, "NodePool", name, &view.pools))?;
         let is_meant = |pool: &&NodePool| self.pool.as_ref().is_none_or(|name| *name == pool.metadata.name);
         Ok(view.all_pools().into_iter().filter(is_meant).collect())
     }
 
-    /// The argument of the other command.
+    /// Returns the selection as a command-line argument: the NodePool's name, or `--all`.
     fn typed(&self) -> &str {
         self.pool.as_deref().unwrap_or("--all")
     }
 }
 
+/// Opens a one-off window in the selected NodePools that have a policy, after confirmation. Returns the message to
+/// print.
 pub async fn open(args: &OpenArgs, reached: &Reached) -> Result<String, Ended> {
     let session = reached.session().await?;
     let (view, now) = (session.load().await?, session.now().trunc_subsecs(0));
@@ -116,7 +120,7 @@ pub async fn open(args: &OpenArgs, reached: &Reached) -> Result<String, Ended> {
     };
     let end = later(now, args.span);
     let until = Calendar::of_pool(&view, &first.metadata.name, now).in_zone(end);
-    // A window that is open already gets longer or shorter, and stays one entry of the history.
+    // A window that is already open keeps its start, so it remains one entry in the history.
     let start = |pool| open_now(pool, now).map(|open| open.start).filter(|start| end - *start <= once::LONGEST).unwrap_or(now);
     let windows = Vec::from_iter(pools.iter().map(|pool| (*pool, Occurrence { start: start(pool), end })));
     let Outlook { going, obstacles } = outlook::of(reached, &session, view.clone(), &windows).await;
@@ -132,6 +136,7 @@ pub async fn open(args: &OpenArgs, reached: &Reached) -> Result<String, Ended> {
     ))
 }
 
+/// Ends the open one-off windows of the selected NodePools now, after confirmation. Returns the message to print.
 pub async fn close(args: &CloseArgs, reached: &Reached) -> Result<String, Ended> {
     let session = reached.session().await?;
     let (view, now) = (session.load().await?, session.now().trunc_subsecs(0));
@@ -149,14 +154,17 @@ pub async fn close(args: &CloseArgs, reached: &Reached) -> Result<String, Ended>
     Ok(format!("{}: the one-off window is closed.", names(&pools)))
 }
 
+/// Returns the NodePool's one-off window if it is open at `now`.
 fn open_now(pool: &NodePool, now: Time) -> Option<Occurrence> {
     once::of(&pool.metadata).filter(|window| (window.start..window.end).contains(&now))
 }
 
+/// Stores a one-off window in the NodePool's annotation.
 async fn write(reached: &Reached, pool: &NodePool, window: Occurrence) -> Result<(), Ended> {
     write_without_asking(reached, (Kind::NodePool, &pool.metadata), (keys::OPEN, Some(&once::annotation(window)))).await.map(drop)
 }
 
+/// Lists the NodePools for a message, such as `NodePool web` or `NodePools api, web`.
 fn names(pools: &[&NodePool]) -> String {
     let kind = if pools.len() == 1 { "NodePool" } else { "NodePools" };
     format!("{kind} {}", first_of(pools.iter().map(|pool| &pool.metadata.name), NAMED, [", "; 2]))

@@ -1,4 +1,4 @@
-//! The outcomes of a window in words, for `status` and for the message.
+//! Summarizes the outcomes of a maintenance window in one sentence, for `status` and the webhook message.
 
 use crate::{
     api::{
@@ -8,17 +8,18 @@ use crate::{
     cli::screen::counted,
 };
 
-/// Pools that a sentence names.
+/// The maximum number of names in one part of the summary.
 const NAMED: usize = 5;
 
-/// The outcomes of one pool, and the number of its held nodes.
+/// The outcomes of one NodePool, and the number of its held nodes.
 pub struct OfPool<'a> {
     pub pool: &'a str,
     pub tally: &'a Tally,
     pub held: u32,
 }
 
-/// `11 nodes replaced, 1 attempt aborted (api), 2 nodes expired (jobs)`; `None` if nothing has happened.
+/// Summarizes the outcomes, such as `11 nodes replaced (web), 2 nodes expired (jobs)`. Returns `None` if nothing
+/// happened.
 pub fn words(pools: &[OfPool<'_>]) -> Option<String> {
     let part = |count: fn(&OfPool<'_>) -> u32, one: &str, more: &str| {
         let named: Vec<&str> = pools.iter().filter(|pool| count(pool) > 0).map(|pool| pool.pool).collect();
@@ -39,14 +40,16 @@ pub fn words(pools: &[OfPool<'_>]) -> Option<String> {
     (!parts.is_empty()).then(|| parts.join(", "))
 }
 
-/// The last one is first.
+/// Lists the NodeClaims for which a safeguard was overridden, each NodePool's latest first. Returns `None` if there are
+/// none.
 fn yields(pools: &[OfPool<'_>]) -> Option<String> {
     let all = pools.iter().flat_map(|pool| pool.tally.yielded.iter().rev());
     let named = Vec::from_iter(all.map(|Yield { claim, safeguard }| format!("{claim} ({safeguard})")));
     (!named.is_empty()).then(|| format!("a safeguard was overridden for {}", first_of(named, NAMED, [", "; 2])))
 }
 
-/// The nodes that no rotation has saved.
+/// Returns the tallies of expired nodes: those that a pass saw expire, and those that probably expired during missed
+/// passes.
 pub fn lost(tally: &Tally) -> [&Nodes; 2] {
     [&tally.expired, &tally.unseen]
 }

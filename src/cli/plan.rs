@@ -1,4 +1,4 @@
-//! `plan`: shows the next pass's decision and its reasons, and writes nothing.
+//! Implements `plan`: shows what the next pass would decide and why, without writing anything.
 
 use std::num::NonZeroUsize;
 
@@ -26,7 +26,7 @@ mod table;
 
 use model::Plan;
 
-/// Without POOL, the Pods of so many nodes of each pool are read.
+/// How many nodes of each NodePool have their Pods checked, unless a single NodePool is requested.
 const CHECKED: usize = 20;
 
 /// Show whether any node will expire, and what happens next in each NodePool
@@ -76,6 +76,7 @@ Examples:
   # List the NodePools that have nodes due for replacement
   noderotation plan -o json | jq '.pools[] | select(.due > 0) | .name'";
 
+/// Prints the plan for the selected NodePools, using the scheduled passes' settings as overridden by the flags.
 pub fn run(args: PlanArgs) -> ExitCode {
     let adjust = |mut config: Config| {
         config.rehearse = args.rehearse;
@@ -92,13 +93,15 @@ pub fn dry_run(reach: &ReachArgs, config: &Config) -> ExitCode {
     reach.run(async |reached| plan(reached, |_| config.clone(), &OnlyArgs::default(), OutputArgs::default()).await)
 }
 
+/// Reads the cluster and prints the plan. Returns the failure code if an object can't be evaluated or a NodePool's step
+/// has an error.
 async fn plan(reached: &Reached, adjust: impl FnOnce(Config) -> Config, only: &OnlyArgs, output: OutputArgs) -> Result<ExitCode, Ended> {
     let (mut look, lease, config) = reached.look(only, adjust).await?;
     let forecasts = read(reached, &mut look, &config, |_| if only.pool.is_some() { Depth::All } else { Depth::First(CHECKED) }).await;
     let mut plan = Plan::of(&look, forecasts);
     let is_governed = plan.pools.iter().any(|pool| pool.policy.is_some());
     plan.without_passes = without_passes(&lease, look.now, config.cadence, plan.calendar).filter(|_| is_governed);
-    // Operators without the right to read Leases still get the plan.
+    // Users without permission to read Leases still get the plan.
     plan.lease_holder = lease.ok().flatten().and_then(|record| record.held(look.now)).map(|held| held.to_string());
     let screen = Screen::stdout(!output.no_headers);
     let text = render(&plan, only.pool.is_some(), output.output, screen, Reader::at(plan.now));
@@ -109,7 +112,7 @@ async fn plan(reached: &Reached, adjust: impl FnOnce(Config) -> Config, only: &O
     })
 }
 
-/// The plan in this format; in depth for a single pool.
+/// Renders the plan in the requested output format. `deep` selects the detailed view of a single NodePool.
 pub fn render(plan: &Plan, deep: bool, format: Format, screen: Screen, reader: Reader) -> String {
     let headline = if screen.headers { answer::headline(plan, screen) } else { String::new() };
     match format {

@@ -1,4 +1,5 @@
-//! The way to the cluster, which commands share: their flags, a session, the log, and signals.
+//! Sets up what all cluster commands share: the connection flags, the client and its sessions, logging, and signal
+//! handling.
 
 use std::{
     path::PathBuf,
@@ -35,18 +36,18 @@ use crate::{
     },
 };
 
-/// How long an operator's command may use the cluster.
+/// The time limit of each session of an interactive command.
 const BUDGET: Duration = Duration::from_secs(45);
-/// The log of an operator's command. The client library's lines say the same as the command's error.
+/// The default log filter of interactive commands. The client library's log would only repeat the command's error.
 const FILTER: &str = "warn,kube_client=off";
-/// A heading of help.
+/// The heading of the connection flags in `--help`.
 const CONNECTION: &str = "Connection";
 /// The error of a command if the CRD is missing. A pass only advises applying the CRD, because it is already running.
 const NOT_INSTALLED: &str = "noderotation is not installed: the cluster has no RotationPolicy CRD. If this is the right cluster, \
                              install the CRD, RBAC and CronJob with kustomize or Helm (see docs/install.md). \
                              `noderotation nodes` works without an installation";
 
-/// Which cluster, and how passes on it are set up.
+/// The flags that select a cluster and describe how its passes are configured.
 #[derive(Debug, Clone, Args)]
 pub struct ReachArgs {
     #[command(flatten)]
@@ -77,40 +78,44 @@ pub struct ConnectionArgs {
     pub request_timeout: Option<Duration>,
 }
 
-/// An operator's way to the cluster. Nothing was sent yet.
+/// A client for one cluster, from which a command opens sessions. Creating it sends no request.
 pub struct Reached {
     client: kube::Client,
-    /// The server's URL, for errors.
+    /// The API server's URL, for messages.
     server: Uri,
     /// The kubeconfig and context from which the client was built.
     target: Target,
+    /// The namespace, time limits and stop signal of each session.
     pub terms: Terms,
     pub setup: SetupArgs,
-    /// The clock of all sessions of [`Self::unproven`].
+    /// The clock shared by all sessions from [`Self::unproven`].
     clock: Arc<Clock>,
 }
 
-/// The clock of log lines: the local one, until the API server's time is known.
+/// The clock for log timestamps. While it is unset, the local time is used.
 pub type LogClock = Arc<OnceLock<Arc<Clock>>>;
 
+/// The result of reading the Lease. `Ok(None)` means that it doesn't exist.
 pub type Lease = Result<Option<Record>, Failure>;
 
 impl ReachArgs {
-    /// Makes a client from the kubeconfig. It comes with the server's URL, for errors.
+    /// Builds a client from the kubeconfig, and returns it with the API server's URL.
     pub async fn connect(&self) -> Result<(kube::Client, Uri), ConnectError> {
         reach(&self.target()).await
     }
 
+    /// Returns the kubeconfig, context and impersonated user that the flags select.
     pub fn target(&self) -> Target {
         let ConnectionArgs { kubeconfig, mut context, impersonate, .. } = self.connection.clone();
         Target { kubeconfig, context: context.pop(), impersonate }
     }
 
-    /// Runs an operator's command until it ends or a signal comes.
+    /// Connects to the cluster, runs `command` with logging and signal handling, and returns its exit code.
     pub fn run(&self, command: impl AsyncFnOnce(&Reached) -> Result<ExitCode, Ended>) -> ExitCode {
         operate(async |stop| command(&self.reach(stop).await?).await)
     }
 
+    /// Builds the client for the selected cluster, without sending a request. A failure has exit code 3.
     pub async fn reach(&self, stop: &Stop) -> Result<Reached, Ended> {
         let (client, server) = self.connect().await.map_err(|error| fail(ExitCode::NotConnected, &chain(&error)))?;
         Ok(Reached {
@@ -123,7 +128,7 @@ impl ReachArgs {
         })
     }
 
-    /// How a session uses the cluster.
+    /// Returns the session settings that the flags select, with the given time limit and stop signal.
     pub fn terms(&self, deadline: Duration, stop: &Stop) -> Terms {
         let request_timeout = self.connection.request_timeout;
         Terms { namespace: self.setup.namespace.clone(), deadline, request_timeout, apart: TRUSTED, stop: stop.clone() }
@@ -136,23 +141,26 @@ impl Reached {
         format!("{} ({})", cluster_name(&self.target), self.server)
     }
 
-    /// A session that has proved that the cluster has what commands need, and that knows the server's time.
+    /// Opens a session after checking that the required APIs are readable. The check also sets its clock to the
+    /// server's time.
     pub async fn session(&self) -> Result<Session, Ended> {
         Session::open(self.client.clone(), self.terms.clone()).await.map_err(|error| self.not_ready(&error))
     }
 
-    /// The settings of the scheduled passes under the flags of this command. People who may not read the Lease get the
-    /// flags alone.
+    /// Returns the settings that scheduled passes recorded on the Lease, overridden by this command's flags. If the
+    /// Lease is missing or unreadable, only the flags apply.
     pub async fn config(&self, session: &Session) -> Config {
         self.setup.config_over(session.lease().await.ok().flatten().and_then(|record| record.setup()))
     }
 
-    /// Reads and decides as a pass does, with those settings as `adjust` changes them. It also reads the Lease, which may
-    /// fail. This takes one round of requests less than a session that proves everything first.
+    /// Reads the cluster and decides as a pass would, without writing. Returns the decision for the selected NodePools,
+    /// the result of reading the Lease, and the settings after `adjust` has changed them.
+    ///
+    /// The preflight check runs in parallel with the first reads, which saves one round trip.
     pub async fn look(&self, only: &OnlyArgs, adjust: impl FnOnce(Config) -> Config) -> Result<(Look, Lease, Config), Ended> {
         let session = self.unproven();
         let (proven, view) = futures::join!(session.preflight(), session.load());
-        // The preflight says better what is missing.
+        // Report the preflight's error first, because it is more specific.
         proven.map_err(|error| self.not_ready(&error))?;
         let view = view?;
         let config = adjust(Config { look_ahead: LookAhead::OnlyPace, ..self.config(&session).await });
@@ -161,11 +169,12 @@ impl Reached {
         Ok((only.select(look)?, session.lease().await, config))
     }
 
-    /// A session that has sent no request yet.
+    /// Returns a new session without running the preflight check.
     pub fn unproven(&self) -> Session {
         Session::begin(self.client.clone(), self.terms.clone()).with_clock(Arc::clone(&self.clock))
     }
 
+    /// Converts a failed preflight check or first read into a command error with exit code 3 and the server's URL.
     pub fn not_ready(&self, error: &Failure) -> Ended {
         let is_not_installed = matches!(error, Failure::NotInstalled(_));
         let why = if is_not_installed { NOT_INSTALLED.into() } else { chain(error) };
@@ -175,7 +184,7 @@ impl Reached {
     }
 }
 
-/// Runs a command that makes its own connections.
+/// Runs a command that makes its own connections, and prints its error if it fails. A signal overrides the exit code.
 pub fn operate(command: impl AsyncFnOnce(&Stop) -> Result<ExitCode, Ended>) -> ExitCode {
     start(if wants_json() { LogFormat::Json } else { LogFormat::Text }, FILTER, async |stop, _| {
         let code = command(stop).await.unwrap_or_else(Ended::tell);
@@ -183,7 +192,8 @@ pub fn operate(command: impl AsyncFnOnce(&Stop) -> Result<ExitCode, Ended>) -> E
     })
 }
 
-/// Starts the log and the runtime, and runs a command to its end. `filter` holds unless the environment has another.
+/// Sets up logging, the async runtime and signal handlers, and runs `command` to completion. `filter` is the log filter
+/// unless `NODEROTATION_LOG` is set.
 pub fn start(format: LogFormat, filter: &str, command: impl AsyncFnOnce(&Stop, &LogClock) -> ExitCode) -> ExitCode {
     let clock = LogClock::default();
     let (local, heard) = (Clock::local(), Arc::clone(&clock));
@@ -202,7 +212,7 @@ pub fn start(format: LogFormat, filter: &str, command: impl AsyncFnOnce(&Stop, &
             Err(error) => fail(ExitCode::Failed, &format!("can't install handlers for SIGINT and SIGTERM: {error}")).tell(),
         }
     });
-    // A host name that is still being looked up would hold the end for as long as that takes.
+    // A normal shutdown would block until any pending DNS lookup finishes.
     runtime.shutdown_background();
     code
 }

@@ -1,4 +1,4 @@
-//! `rotate`: asks for the rotation of one node, whatever its age.
+//! Implements `rotate`: requests the rotation of one node regardless of its age. `pool` handles `--pool`.
 
 mod pool;
 
@@ -67,6 +67,7 @@ pub struct RotateArgs {
     pub consent: ConsentArgs,
 }
 
+/// Requests or cancels the rotation of a node or a whole NodePool, after confirmation. Returns the message to print.
 pub async fn rotate(args: &RotateArgs, reached: &Reached) -> Result<String, Ended> {
     if let Some(name) = &args.pool {
         return pool::restart(args, reached, name).await;
@@ -80,7 +81,7 @@ pub async fn rotate(args: &RotateArgs, reached: &Reached) -> Result<String, Ende
     }
     let name = &shown.metadata.name;
     let now = session.now().trunc_subsecs(0);
-    // As if the request were written already.
+    // Apply the request to the local copy, to forecast its effect.
     view.claims
         .entry(name.clone())
         .and_modify(|claim| drop(claim.metadata.annotations.insert(keys::ROTATE_REQUESTED.into(), to_annotation(now))));
@@ -94,6 +95,7 @@ pub async fn rotate(args: &RotateArgs, reached: &Reached) -> Result<String, Ende
     Ok(format!("Requested the rotation of NodeClaim {name}. To cancel, run `noderotation rotate {name} --cancel`."))
 }
 
+/// Removes the rotation request from a NodeClaim, after confirmation. A rotation that has started is not rolled back.
 async fn cancel(args: &RotateArgs, reached: &Reached, view: &View, claim: &NodeClaim) -> Result<String, Ended> {
     let name = &claim.metadata.name;
     if claim.metadata.annotation(keys::ROTATE_REQUESTED).is_none() {
@@ -113,11 +115,12 @@ async fn cancel(args: &RotateArgs, reached: &Reached, view: &View, claim: &NodeC
     Ok(format!("Canceled the rotation request for NodeClaim {name}."))
 }
 
+/// Finds a NodeClaim by its own name, or by the name of its Node.
 fn find<'a>(view: &'a View, name: &str) -> Option<&'a NodeClaim> {
     view.claims.get(name).or_else(|| view.claims.values().find(|claim| claim.node() == Some(name))).map(Deref::deref)
 }
 
-/// The effect of the request; the error says why it would have none.
+/// Describes the effect of requesting this NodeClaim's rotation. The error says why the request would have no effect.
 fn told(look: &Look, forecasts: &Forecasts, claim: &NodeClaim) -> Result<String, String> {
     let name = &claim.metadata.name;
     if claim.metadata.is_deleting() {
@@ -157,6 +160,7 @@ fn told(look: &Look, forecasts: &Forecasts, claim: &NodeClaim) -> Result<String,
     Ok(lines.join("\n"))
 }
 
+/// Describes when the node will be replaced or why it can't be, as the rest of a sentence that starts with its name.
 fn fate(node: &Node, calendar: Calendar) -> String {
     let why = if matches!(node.obstacle, Some(Obstacle::Held(_))) { String::new() } else { format!(": {}", words::why(node, calendar)) };
     match node.fate {
@@ -168,6 +172,7 @@ fn fate(node: &Node, calendar: Calendar) -> String {
     }
 }
 
+/// Returns a sentence that says whether a request overrides the node's hold, and what then happens to its Pods.
 fn last_resort(last_resort: LastResort) -> String {
     match last_resort {
         LastResort::Forced(grace) => format!(

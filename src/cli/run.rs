@@ -1,4 +1,4 @@
-//! `run`: one pass.
+//! Implements `run`: defines the flags of a pass, and validates them before `execute` runs it.
 
 #![allow(rustdoc::bare_urls, reason = "the comments of flags are their help, in a terminal")]
 
@@ -161,10 +161,12 @@ Examples:
   noderotation run --pushgateway http://pushgateway.monitoring:9091 \\
     --grouping cluster=blue";
 
+/// Parses a whole number of at least 1.
 fn at_least_one(text: &str) -> Result<NonZeroUsize, &'static str> {
     text.parse().map_err(|_| "use a whole number of at least 1")
 }
 
+/// Runs one pass, or prints its plan with `--dry-run`. An invalid Pushgateway or Prometheus setting is a usage error.
 pub fn run(args: RunArgs) -> ExitCode {
     if args.dry_run {
         return plan::dry_run(&args.reach, &args.config());
@@ -183,8 +185,8 @@ pub fn run(args: RunArgs) -> ExitCode {
     }
 }
 
-/// Fills in `$(NAME)` from the environment. Kubernetes does that only for variables that stand earlier in a container's
-/// list, and each patch of kustomize may change their order.
+/// Expands `$(NAME)` references from the environment. Kubernetes only expands variables that are defined earlier in the
+/// container's list, and any kustomize patch can change that order.
 fn with_variables(text: &str) -> String {
     let fill =
         |text: String, (name, value): (OsString, OsString)| text.replace(&format!("$({})", name.display()), &value.to_string_lossy());
@@ -192,12 +194,13 @@ fn with_variables(text: &str) -> String {
 }
 
 impl RunArgs {
-    /// The setup that this pass leaves on the Lease.
+    /// Returns the settings to record on the Lease: this pass's own if it is a scheduled pass, and `before` otherwise.
     fn noted(&self, before: Option<Setup>) -> Option<Setup> {
         let is_scheduled = self.scheduled || of_own_pod(&self.reach.target()).is_some();
         if is_scheduled { Setup::of(&self.config()) } else { before }
     }
 
+    /// Returns the pass settings that the flags select.
     fn config(&self) -> Config {
         let mut config = self.reach.setup.config();
         config.placeholder.image.clone_from(&self.placeholder_image);

@@ -1,4 +1,4 @@
-//! Output for terminals, pipes and scripts: its format, width and colours.
+//! Formats output for terminals, pipes and scripts: tables, line wrapping, colors, JSON and YAML.
 
 use std::io::IsTerminal;
 
@@ -15,13 +15,13 @@ use crate::api::{line::for_screen, time::Time, zone::Zone};
 /// Spaces between two columns.
 const GAP: u16 = 2;
 
-/// The codes of [`Tone`], as [`Screen::paint`] and tables write them. None of them hides text.
+/// The ANSI color codes that [`Screen::paint`] and tables emit for a [`Tone`]. None of them can hide text.
 const COLOURS: [&str; 10] = ["0", "1", "2", "31", "32", "33", "38;5;1", "38;5;2", "38;5;3", "39"];
 
-/// Moves the cursor home and clears the rest: this doesn't flicker.
+/// The ANSI sequence that moves the cursor home and clears the screen from there, which avoids flicker.
 pub const CLEAR: &str = "\u{1b}[H\u{1b}[J";
 
-/// On a narrower terminal, tables have shorter cells.
+/// The terminal width below which tables use shorter cells.
 const ROOMY: u16 = 130;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, ValueEnum)]
@@ -51,40 +51,42 @@ pub struct OutputArgs {
     pub no_headers: bool,
 }
 
-/// The place where text is shown.
+/// The size and capabilities of an output stream, which determine how text is laid out.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Screen {
-    /// Columns of the terminal; `None` without one: nothing is wrapped then.
+    /// The terminal's width in columns. `None` for a pipe or file, where nothing is wrapped.
     pub width: Option<u16>,
-    /// Lines of the terminal.
+    /// The terminal's height in lines.
     pub height: Option<u16>,
     pub colour: bool,
     pub headers: bool,
 }
 
 impl Screen {
+    /// Detects the size and color support of standard output. `headers` says whether tables get a header row.
     pub fn stdout(headers: bool) -> Self {
         let size = std::io::stdout().is_terminal().then(terminal_size::terminal_size).flatten();
         let (width, height) = size.map(|(width, height)| (width.0, height.0)).unzip();
         Self { width, height, colour: has_colour(&std::io::stdout()), headers }
     }
 
+    /// Detects the size and color support of standard error.
     pub fn stderr() -> Self {
         let (width, height) = terminal_size::terminal_size_of(std::io::stderr()).map(|(width, height)| (width.0, height.0)).unzip();
         Self { width, height, colour: has_colour(&std::io::stderr()), headers: true }
     }
 
-    /// Whether tables need shorter cells.
+    /// Returns whether the terminal is narrow enough that tables should use shorter cells.
     pub fn is_narrow(self) -> bool {
         self.width.is_some_and(|width| width < ROOMY)
     }
 
-    /// A table; nothing if there are no rows.
+    /// Renders a table that fits the terminal. Returns an empty string if there are no rows.
     pub fn table(self, headers: &[&str], rows: Vec<Vec<Styled>>) -> String {
         self.table_without(headers, rows, &[])
     }
 
-    /// A table that leaves out the `spare` columns, the first ones first, as long as words would have to be broken.
+    /// Renders a table, dropping the columns named in `spare`, in that order, until no word has to be broken.
     pub fn table_without(self, headers: &[&str], mut rows: Vec<Vec<Styled>>, spare: &[&str]) -> String {
         if rows.is_empty() {
             return String::new();
@@ -121,7 +123,7 @@ impl Screen {
         table.set_content_arrangement(ContentArrangement::Dynamic).set_width(width);
         let (whole, mut left) = (fits(&widths), width * 3 / 5);
         for (column, word) in table.column_iter_mut().zip(widths) {
-            // Whole names can be copied. If there isn't room for all of them, the first columns keep theirs.
+            // Unbroken names can be copied. If there isn't room for all of them, the first columns have priority.
             if whole || word <= left {
                 column.set_constraint(ColumnConstraint::LowerBoundary(Width::Fixed(word)));
             }
@@ -153,7 +155,7 @@ impl Screen {
         entry
     }
 
-    /// The lines that fit on the terminal, and the number of the others.
+    /// Truncates text to the terminal's height, and ends it with the number of omitted lines.
     pub fn cut(self, text: &str) -> String {
         let (lines, room) = (text.lines().count(), self.height.map_or(usize::MAX, usize::from).saturating_sub(1).max(1));
         if lines <= room {
@@ -163,6 +165,7 @@ impl Screen {
         format!("{first}... and {} more lines\n", lines - (room - 1))
     }
 
+    /// Wraps text in the ANSI codes of a tone, or returns it unchanged if color is off.
     pub fn paint(self, text: &str, tone: Tone) -> String {
         let code = match tone {
             Tone::Plain => "",
@@ -175,7 +178,7 @@ impl Screen {
         if self.colour && !code.is_empty() { format!("\u{1b}[{code}m{text}\u{1b}[0m") } else { text.to_owned() }
     }
 
-    /// Sentences, each from a new line on.
+    /// Renders each item as its own colored paragraph, wrapped with a hanging indent.
     pub fn lines(self, lines: &[Styled]) -> String {
         let wrapped = |text: &str| match self.width.map(usize::from).filter(|width| *width > 20) {
             Some(width) => textwrap::fill(text, unbroken(width).subsequent_indent("  ")),
@@ -184,22 +187,23 @@ impl Screen {
         lines.iter().map(|Styled(text, tone)| self.paint(&wrapped(text), *tone) + "\n").collect()
     }
 
-    /// Wraps text between words. All lines but the first are indented.
+    /// Wraps text at the terminal's width, and indents all lines but the first. The caller has already printed `indent`
+    /// columns of the first line.
     pub fn wrap(self, text: &str, indent: usize) -> String {
         let Some(width) = self.width.map(usize::from).filter(|width| *width > indent + 20) else { return text.to_owned() };
         let spaces = " ".repeat(indent);
         let options = unbroken(width).initial_indent(&spaces).subsequent_indent(&spaces);
-        // The first line begins after `indent` columns that are written already.
         textwrap::fill(text, options).get(indent..).unwrap_or_default().to_owned()
     }
 }
 
-/// Whole names can be copied.
+/// Returns wrapping options that never split a word, so that names can be copied.
 fn unbroken<'a>(width: usize) -> Options<'a> {
     Options::new(width).break_words(false).word_splitter(WordSplitter::NoHyphenation).word_separator(WordSeparator::Custom(split_words))
 }
 
-/// Splits a line at its spaces, but never before `kubectl`. A tenant's text at the start of a line would look like our command.
+/// Splits a line into words at its spaces, but never before `kubectl`. If a tenant's text could start a line with that
+/// word, it would look like a command that noderotation recommends.
 fn split_words(line: &str) -> Box<dyn Iterator<Item = Word<'_>> + '_> {
     let after_spaces = line.match_indices(' ').map(|(space, _)| space + 1);
     let starts = after_spaces.filter(|start| !line[*start..].starts_with(' ') && !line[*start..].trim_start().starts_with("kubectl"));
@@ -208,12 +212,12 @@ fn split_words(line: &str) -> Box<dyn Iterator<Item = Word<'_>> + '_> {
     Box::new(words.filter(|word| !word.is_empty()).map(Word::from))
 }
 
-/// Pipes get no colour, and neither do terminals if `NO_COLOR` is set.
+/// Returns whether a stream gets colors: it must be a terminal, and `NO_COLOR` must be unset or empty.
 pub fn has_colour(stream: &impl IsTerminal) -> bool {
     stream.is_terminal() && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty())
 }
 
-/// The length of each column's longest word, with the gap to the next column.
+/// Returns the minimum width of each column: its longest word, plus the gap to the next column.
 fn words(headers: &[&str], rows: &[Vec<Styled>]) -> Vec<u16> {
     let longest = |text: &str| text.split_whitespace().map(display_width).max().unwrap_or_default();
     let in_rows = |column: usize| rows.iter().filter_map(|row| row.get(column)).map(|cell| longest(&cell.0)).max().unwrap_or_default();
@@ -221,7 +225,8 @@ fn words(headers: &[&str], rows: &[Vec<Styled>]) -> Vec<u16> {
     columns.map(|width| u16::try_from(width).unwrap_or(u16::MAX).saturating_add(GAP)).collect()
 }
 
-/// Text that commands neither a terminal nor a CI runner. Our own colours stay, and [`CLEAR`] at the very start.
+/// Escapes anything in the text that a terminal or a CI runner would interpret as a command. The program's own color
+/// codes are kept, and so is a leading [`CLEAR`].
 pub fn printable(text: &str) -> String {
     let (clear, text) = text.split_at(if text.starts_with(CLEAR) { CLEAR.len() } else { 0 });
     let is_colour =
@@ -229,7 +234,8 @@ pub fn printable(text: &str) -> String {
     clear.to_owned() + &for_screen(text, is_colour)
 }
 
-/// The meaning of a colour. The text says the same in words. The most alarming is last.
+/// The emphasis or severity of a text, shown as a color and ordered by severity. The text must convey it without color,
+/// too.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Tone {
     /// Less important.
@@ -238,12 +244,13 @@ pub enum Tone {
     /// For headings and names.
     Strong,
     Good,
-    /// Somebody should look at it.
+    /// A warning that a user should look at.
     Doubtful,
-    /// Somebody has to act.
+    /// A problem that requires action.
     Bad,
 }
 
+/// A text and the tone in which it is shown.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Styled(pub String, pub Tone);
 
@@ -252,7 +259,7 @@ impl Styled {
         Self(text.to_string(), Tone::Plain)
     }
 
-    /// A number of troubles, in this tone unless it is zero.
+    /// Formats a count of problems, in `tone` if it is above zero and plain otherwise.
     pub fn count(count: u64, tone: Tone) -> Self {
         Self(count.to_string(), if count > 0 { tone } else { Tone::Plain })
     }
@@ -270,22 +277,24 @@ impl Styled {
     }
 }
 
+/// Returns a plain table cell with the value, or `-` if there is none.
 pub fn or_dash(text: Option<impl ToString>) -> Styled {
     text.map_or(Styled::plain("-"), Styled::plain)
 }
 
-/// `Sat 2030-01-05 02:00`.
+/// Formats a time to the minute in the given zone, such as `Sat 2030-01-05 02:00`.
 pub fn minute(zone: Zone, time: Time) -> String {
     zone.local(time).format("%a %Y-%m-%d %H:%M").to_string()
 }
 
-/// `1 node`, `2 nodes`.
+/// Formats a count with the singular or plural text, such as `1 node` or `2 nodes`.
 pub fn counted(count: usize, one: &str, more: &str) -> String {
     format!("{count} {}", if count == 1 { one } else { more })
 }
 
+/// Serializes a value as YAML if `yaml` is set, and as indented JSON otherwise.
 pub fn structured(value: &impl Serialize, yaml: bool) -> String {
-    // Plain values under text keys: serialization has no way to fail.
+    // All maps have string keys, so serialization can't fail.
     if yaml { serde_saphyr::to_string(value).unwrap_or_default() } else { serde_json::to_string_pretty(value).unwrap_or_default() + "\n" }
 }
 

@@ -1,4 +1,4 @@
-//! How passes are set up: the flags of all commands that decide as a pass does.
+//! Defines the flags that configure a pass, shared by all commands that decide as a pass does.
 
 use chrono::TimeDelta;
 use clap::{Args, builder::NonEmptyStringValueParser};
@@ -38,7 +38,8 @@ pub struct SetupArgs {
 }
 
 impl SetupArgs {
-    /// The settings of a pass that creates no placeholder: any image will do.
+    /// Returns the pass settings that these flags select. The placeholder settings are the defaults, which `run`
+    /// overrides.
     pub fn config(&self) -> Config {
         let image = DEFAULT_PLACEHOLDER_IMAGE.into();
         let placeholder = PlaceholderSettings {
@@ -59,7 +60,8 @@ impl SetupArgs {
         }
     }
 
-    /// The settings of the scheduled passes, as far as no flag overrides them.
+    /// Returns the settings that scheduled passes recorded on the Lease (`noted`), overridden by any flags that are
+    /// set.
     #[cfg(feature = "cluster")]
     pub fn config_over(&self, noted: Option<crate::kube::lease::Setup>) -> Config {
         let Some(noted) = noted else { return self.config() };

@@ -1,4 +1,4 @@
-//! `status`: rotations in flight, results of earlier rotations, and the state of passes.
+//! Implements `status`: shows problems, rotations in flight, the results of earlier rotations, and whether passes run.
 
 use std::time::Duration;
 
@@ -30,9 +30,10 @@ mod table;
 
 use model::Status;
 
-/// The pause of `--watch`.
+/// The refresh interval of `--watch`.
 const PAUSE: Duration = Duration::from_secs(2);
-/// The Pods of so many nodes of a rollout are read. Held nodes are the oldest of those that are left.
+/// How many nodes have their Pods checked in a NodePool that is restarting or drifted. Held nodes are the oldest that
+/// remain.
 const CHECKED: usize = 20;
 
 const CONTEXT: &str = "A kubeconfig context, or a pattern such as '*prod-*'. Can be repeated";
@@ -77,6 +78,7 @@ pub struct StatusArgs {
     reach: ReachArgs,
 }
 
+/// Prints the status of one cluster, or of several if `--context` is repeated or has a pattern.
 pub fn run(args: StatusArgs) -> ExitCode {
     let contexts = &args.reach.connection.context;
     if contexts.len() > 1 || contexts.iter().any(|name| name.contains('*')) {
@@ -85,6 +87,7 @@ pub fn run(args: StatusArgs) -> ExitCode {
     args.reach.run(async |reached| of_one(&args, reached).await)
 }
 
+/// Reads one cluster, and builds the status of the selected NodePools.
 async fn read(only: &OnlyArgs, reached: &Reached) -> Result<Status, Ended> {
     let (mut look, lease, config) = reached.look(only, |config| Config { look_ahead: LookAhead::Everywhere, ..config }).await?;
     let rolling: Vec<String> = look.view.pools.keys().filter(|pool| past::has_rollout(&look.view, pool)).cloned().collect();
@@ -92,12 +95,13 @@ async fn read(only: &OnlyArgs, reached: &Reached) -> Result<Status, Ended> {
     let mut forecasts = forecast::read(reached, &mut look, &config, depth).await;
     hanging::add(reached, &mut look, &config, &mut forecasts).await;
     if !config.rollouts {
-        // No decision has asked for them, but a label that has no effect is reported.
+        // No decision needs the Namespaces here, but `status` reports a label that has no effect.
         reached.unproven().read(&mut look.view, &[Need::RolloutNamespaces].into()).await;
     }
     Ok(Status::of(&look, &forecasts, lease.map_err(|failure| failure.to_string()), &config))
 }
 
+/// Prints one row for each selected cluster, repeatedly with `--watch`, and returns the exit code.
 async fn of_many(args: &StatusArgs, stop: &Stop) -> Result<ExitCode, Ended> {
     if args.output.output == Format::Name {
         return Err(fail(ExitCode::Usage, "-o name requires a single context, because NodeClaim names don't identify the cluster"));
@@ -118,21 +122,24 @@ async fn of_many(args: &StatusArgs, stop: &Stop) -> Result<ExitCode, Ended> {
     }
 }
 
+/// Prints one update. With `--watch` on a terminal, it replaces the previous one and is truncated to the screen.
 fn show(args: &StatusArgs, screen: Screen, text: &str) -> ExitCode {
     print(&if args.watch && screen.width.is_some() { format!("{CLEAR}{}", screen.cut(text)) } else { text.into() })
 }
 
+/// Returns the failure code if `--exit-code` is set and action is needed, and `printed` otherwise.
 fn ended(args: &StatusArgs, printed: ExitCode, needs_somebody: bool) -> ExitCode {
     if args.exit_code && needs_somebody { ExitCode::Failed } else { printed }
 }
 
+/// Prints the status of a single cluster, repeatedly with `--watch`, and returns the exit code.
 async fn of_one(args: &StatusArgs, reached: &Reached) -> Result<ExitCode, Ended> {
     let stop = &reached.terms.stop;
     let mut shown = false;
     loop {
         let status = match read(&args.only, reached).await {
             Ok(status) => Status { context: args.reach.connection.context.first().cloned(), ..status },
-            // After the first success, a failure is printed and watching goes on.
+            // After the first success, `--watch` prints a failure and continues.
             Err(ended) if shown && stop.requested().is_none() => {
                 ended.tell();
                 pause(stop).await;
@@ -140,7 +147,7 @@ async fn of_one(args: &StatusArgs, reached: &Reached) -> Result<ExitCode, Ended>
             }
             Err(ended) => return Err(ended),
         };
-        // The terminal may have another size by now.
+        // The terminal may have been resized.
         let screen = Screen::stdout(!args.output.no_headers);
         let text = render(&status, args.output.output, screen, Reader { now: status.now, zone: Some(status.calendar.zone) });
         let printed = show(args, screen, &text);
@@ -151,11 +158,12 @@ async fn of_one(args: &StatusArgs, reached: &Reached) -> Result<ExitCode, Ended>
     }
 }
 
-/// Waits; `true` if a signal has come.
+/// Waits for the next refresh of `--watch`. Returns `true` if a signal arrived first.
 async fn pause(stop: &Stop) -> bool {
     tokio::time::timeout(PAUSE, stop.wait()).await.is_ok()
 }
 
+/// Renders the status in the requested output format.
 pub fn render(status: &Status, format: Format, screen: Screen, reader: Reader) -> String {
     match format {
         Format::Json => structured(status, false),

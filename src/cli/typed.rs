@@ -1,5 +1,5 @@
-//! Durations and instants as they are typed on the command line. Each form with one meaning is read, above all those
-//! that we print. An error says what to write instead.
+//! Parses durations and times given on the command line. Any unambiguous form is accepted, including those that the
+//! program prints. Errors say which form to use instead.
 
 use chrono::{DateTime, Datelike, NaiveDate, NaiveDateTime, SubsecRound, TimeDelta};
 
@@ -13,7 +13,7 @@ use crate::{
 
 pub mod window;
 
-/// The seconds of each unit. Months and years have no fixed length.
+/// The names of each duration unit, and its length in seconds. Months and years have no fixed length.
 const UNITS: [(&[&str], i32); 5] = [
     (&["s", "sec", "secs", "second", "seconds"], 1),
     (&["m", "min", "mins", "minute", "minutes"], 60),
@@ -22,13 +22,14 @@ const UNITS: [(&[&str], i32); 5] = [
     (&["w", "week", "weeks"], 7 * 24 * 60 * 60),
 ];
 
-/// Whole seconds, more than none: `50s`, `1h30m`, `1.5h`, `3w`, `11 days 20 hours`.
+/// Parses a positive duration of whole seconds, such as `50s`, `1h30m`, `1.5h`, `3w` or `11 days 20 hours`.
 pub fn span(text: &str) -> Result<TimeDelta, &'static str> {
     let span = sum_of_parts(text).filter(|span| span.subsec_nanos() == 0 && span.num_nanoseconds().is_some());
     let span = span.ok_or("use a duration with the units s, m, h, d or w, such as 50s, 1h30m or 21d")?;
     if span.is_zero() { Err("it must be longer than 0s") } else { Ok(span) }
 }
 
+/// Adds up the number-and-unit pairs of a duration. Returns `None` for invalid text or an overflow.
 fn sum_of_parts(text: &str) -> Option<TimeDelta> {
     let mut rest = text.trim();
     let mut sum = TimeDelta::zero();
@@ -46,16 +47,17 @@ fn sum_of_parts(text: &str) -> Option<TimeDelta> {
     }
 }
 
-/// The same for timers.
+/// Parses a duration like [`span`], but returns the standard library's type, for timers.
 pub fn timeout(text: &str) -> Result<std::time::Duration, &'static str> {
     Ok(span(text)?.to_std().unwrap_or_default())
 }
 
-/// A time with its offset or zone, or the midnight in UTC that a day begins with.
+/// Parses a time that has a UTC offset or a time zone. A date alone means 00:00 UTC.
 pub fn instant(text: &str) -> Result<Time, &'static str> {
     instant_near(text.trim(), wall().year()).map(|time| time.trunc_subsecs(0))
 }
 
+/// Parses a time like [`instant`]. A date without a year is placed within one year of `year`.
 fn instant_near(text: &str, year: i32) -> Result<Time, &'static str> {
     const FORM: &str = "use a date such as 2030-01-07, or a time such as 2030-01-07T06:00Z or \"2030-01-07 06:00 Europe/Berlin\"";
     let day = NaiveDate::parse_from_str(text, "%Y-%m-%d").ok().and_then(|day| day.and_hms_opt(0, 0, 0));
@@ -73,14 +75,15 @@ fn instant_near(text: &str, year: i32) -> Result<Time, &'static str> {
     if first == last { Ok(first) } else { Err("this time occurs twice on that day, because the clocks change: use UTC") }
 }
 
-/// `2030-01-07 06:00`, or `Mon 7 Jan 06:00` as screens have it. Its weekday fits only one of the years around this one.
+/// Parses a local time without a zone: `2030-01-07 06:00`, or `Mon 7 Jan 06:00` as screens print it. A missing year is
+/// inferred from the weekday, which fits only one of `year` and its neighbors.
 fn wall_clock(text: &str, year: i32) -> Option<NaiveDateTime> {
     let read = |text: &str, form| NaiveDateTime::parse_from_str(text, form).ok();
     let whole = ["%F %R", "%FT%R", "%F %T", "%FT%T", "%a %d %b %Y %R"].into_iter().find_map(|form| read(text, form));
     whole.or_else(|| (year - 1..=year + 1).find_map(|year| read(&format!("{year} {text}"), "%Y %a %d %b %R")))
 }
 
-/// `expireAfter`, as Karpenter takes it.
+/// Parses a value for `expireAfter` (a duration or `Never`), and returns it in a form that Karpenter accepts.
 pub fn expire_after(text: &str) -> Result<String, &'static str> {
     if text.eq_ignore_ascii_case("never") {
         return Ok("Never".into());
@@ -88,7 +91,7 @@ pub fn expire_after(text: &str) -> Result<String, &'static str> {
     tgp(text).map_err(|_| "use Never, or a duration such as 14d or 336h")
 }
 
-/// `terminationGracePeriod`, as Karpenter takes it: days become hours.
+/// Parses a value for `terminationGracePeriod`, and returns it in a form that Karpenter accepts: days become hours.
 pub fn tgp(text: &str) -> Result<String, &'static str> {
     if parse_duration(text).is_some_and(|span| span > TimeDelta::zero()) {
         return Ok(text.into());

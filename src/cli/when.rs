@@ -1,56 +1,61 @@
-//! Times for people: in the window's zone, in the reader's zone, and as a distance from now.
+//! Formats times for wide tables: in the window's time zone, in the user's time zone, and relative to now.
 
 use chrono::{Local, TimeDelta};
 
 use crate::api::{time::Time, zone::Zone};
 
-/// When and where a text is read.
+/// Formats times relative to the current time and the user's time zone.
 #[derive(Clone, Copy)]
 pub struct Reader {
     pub now: Time,
-    /// `None`: the zone of this machine.
+    /// The user's time zone. `None` means that of this machine.
     pub zone: Option<Zone>,
 }
 
 impl Reader {
+    /// Returns a formatter for this machine's time zone.
     pub fn at(now: Time) -> Self {
         Self { now, zone: None }
     }
 
-    /// Windows are known for 400 days: one that closes near their end never does.
+    /// Returns whether a window that closes at `closes` is in fact always open. Schedules cover 400 days, so a window
+    /// that lasts nearly that long never closes.
     pub fn is_always_open(self, closes: Time) -> bool {
         closes - self.now >= TimeDelta::days(390)
     }
 
-    /// `Sat 02:00`; with the date in place of the day if it is more than six days away.
+    /// Formats a time as `Sat 02:00`, or with the date instead of the weekday if it is more than six days away.
     fn clock(self, time: Time, zone: Option<Zone>) -> String {
         let local = zone.map_or_else(|| time.with_timezone(&Local).fixed_offset(), |zone| zone.local(time));
         local.format(if (time - self.now).abs() > TimeDelta::days(6) { "%Y-%m-%d %H:%M" } else { "%a %H:%M" }).to_string()
     }
 
-    /// `Sat 02:00 Europe/Berlin (Sat 08:00 here), in 3h`.
+    /// Formats a time in `zone`, in the user's zone and relative to now: `Sat 02:00 Europe/Berlin (Sat 08:00 here), in
+    /// 3h`.
     pub fn moment(self, time: Time, zone: Zone) -> String {
         self.in_both_zones(time, zone, zone.name(), [" ", ", "])
     }
 
-    /// The same on three short lines, the zone by its city.
+    /// Formats a time like [`Self::moment`], but on up to three short lines, and with only the city of the zone.
     pub fn moment_in_lines(self, time: Time, zone: Zone) -> String {
         self.in_both_zones(time, zone, zone.name().rsplit('/').next().unwrap_or_default(), ["\n"; 2])
     }
 
+    /// Formats a time in `zone` (labeled `name`), in the user's zone if that differs, and relative to now, joined by
+    /// the two separators.
     fn in_both_zones(self, time: Time, zone: Zone, name: &str, [gap, last_gap]: [&str; 2]) -> String {
         let (own, here) = (self.clock(time, Some(zone)), self.clock(time, self.zone));
         let here = if own == here { String::new() } else { format!("{gap}({here} here)") };
         format!("{own} {name}{here}{last_gap}{}", distance(time, self.now))
     }
 
-    /// `Sat 08:00 (in 3h)`, in the reader's zone.
+    /// Formats a time in the user's zone and relative to now, such as `Sat 08:00 (in 3h)`.
     pub fn here(self, time: Time) -> String {
         format!("{} ({})", self.clock(time, self.zone), distance(time, self.now))
     }
 }
 
-/// `in 3h`, `5m ago`, `now`.
+/// Formats a time relative to `now`: `in 3h`, `5m ago` or `now`.
 pub fn distance(time: Time, now: Time) -> String {
     let span = time - now;
     if span.abs() < TimeDelta::seconds(1) {
@@ -59,7 +64,7 @@ pub fn distance(time: Time, now: Time) -> String {
     if span > TimeDelta::zero() { format!("in {}", short(span)) } else { format!("{} ago", short(-span)) }
 }
 
-/// The two largest units: `2d4h`, `3h`, `45m`, `30s`.
+/// Formats a duration with at most its two largest units, such as `2d4h`, `3h`, `45m` or `30s`.
 pub fn short(span: TimeDelta) -> String {
     let seconds = span.num_seconds();
     let (sign, seconds) = (if seconds < 0 { "-" } else { "" }, seconds.unsigned_abs());

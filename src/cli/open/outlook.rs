@@ -1,4 +1,4 @@
-//! The nodes that a window for once will replace, by the forecast of `plan`.
+//! Predicts which nodes a one-off window will replace, using the same forecast as `plan`.
 
 use crate::{
     api::{karpenter::NodePool, keys, time::Time},
@@ -20,19 +20,22 @@ use crate::{
     view::View,
 };
 
-/// The Pods of so many nodes of each pool are read.
+/// How many nodes of each NodePool have their Pods checked.
 const CHECKED: usize = 20;
 
+/// The expected result of opening one-off windows.
 #[derive(Default)]
 pub struct Outlook {
+    /// The number of nodes whose rotation starts in the windows.
     pub going: usize,
-    /// A sentence for each pool in which due nodes stay, or none is due.
+    /// Sentences that explain why a NodePool is blocked, why due nodes are not replaced, or that no node is due.
     pub obstacles: Vec<String>,
 }
 
+/// Forecasts the NodePools as if their one-off `windows` were already open. Nothing is written.
 pub async fn of(reached: &Reached, session: &Session, mut view: View, windows: &[(&NodePool, Occurrence)]) -> Outlook {
     let window_of = |name: &str| windows.iter().find(|(pool, _)| pool.metadata.name == name).map(|(_, window)| *window);
-    // As if the windows were written already.
+    // Apply the annotations to the local copy only.
     for (name, pool) in &mut view.pools {
         pool.metadata.annotations.extend(window_of(name).map(|window| (keys::OPEN.into(), once::annotation(window))));
     }
@@ -55,6 +58,7 @@ pub async fn of(reached: &Reached, session: &Session, mut view: View, windows: &
 }
 
 impl Outlook {
+    /// Adds one NodePool: counts the nodes whose rotation starts before `end`, and explains what blocks the others.
     fn add(&mut self, seen: &Assessment, nodes: &[Node], end: Time, calendar: Calendar) {
         let pool = &seen.pool;
         let is_due = |node: &&Node| node.fate != Fate::Leaving && node.due.is_some_and(|(_, since)| since < end);

@@ -1,4 +1,4 @@
-//! The plan in plain words: whether nodes will expire, then the next thing that happens in each pool.
+//! Renders the default output of `plan`: whether nodes will expire, then what happens next in each NodePool.
 
 use std::{collections::BTreeMap, fmt::Write};
 
@@ -22,12 +22,12 @@ use crate::{
     schedule::findings::{Code, Level},
 };
 
-/// Nodes of a single pool that are listed.
+/// The maximum number of nodes listed for a single NodePool.
 const LISTED: usize = 20;
-/// Pools that a sentence names.
+/// The maximum number of NodePools that a sentence lists.
 const NAMED: usize = 5;
 
-/// The first lines of each form of the plan.
+/// Renders the first lines of the plan: freezes, one-off windows, whether nodes will expire, and missing passes.
 pub fn headline(plan: &Plan, screen: Screen) -> String {
     let calendar = plan.calendar;
     let mut lines = freezes(plan).into_iter().map(|line| Styled(line, Tone::Doubtful)).collect::<Vec<_>>();
@@ -44,6 +44,7 @@ pub fn headline(plan: &Plan, screen: Screen) -> String {
     screen.lines(&lines) + "\n"
 }
 
+/// Returns one line for each distinct freeze, the cluster-wide one first.
 fn freezes(plan: &Plan) -> Vec<String> {
     let mut frozen: BTreeMap<(bool, Option<Time>), Vec<&str>> = BTreeMap::new();
     for pool in &plan.pools {
@@ -60,6 +61,7 @@ fn freezes(plan: &Plan) -> Vec<String> {
     frozen.into_iter().rev().map(line).collect()
 }
 
+/// Returns one line for each closing time of the open one-off windows, with their NodePools.
 fn windows_for_once(plan: &Plan) -> Vec<String> {
     let mut open: BTreeMap<Time, Vec<&str>> = BTreeMap::new();
     for pool in plan.pools.iter().filter(|pool| pool.events.iter().any(|event| event.reason == Reason::WindowOpened.about().name)) {
@@ -71,7 +73,7 @@ fn windows_for_once(plan: &Plan) -> Vec<String> {
     open.into_iter().map(line).collect()
 }
 
-/// One row for each pool, those with trouble first.
+/// Renders the table with one row per NodePool, those with problems first.
 pub fn pools(plan: &Plan, screen: Screen) -> String {
     let row = |pool: &Pool| {
         let oldest = pool.ends.nodes.iter().map(|node| node.created).min();
@@ -92,6 +94,7 @@ pub fn pools(plan: &Plan, screen: Screen) -> String {
     text + &unchecked(plan, screen)
 }
 
+/// Renders a footnote with the number of nodes whose Pods were not checked, or an empty string if there are none.
 fn unchecked(plan: &Plan, screen: Screen) -> String {
     let count = words::unchecked(plan.pools.iter().map(|pool| &pool.ends));
     if count == 0 || !screen.headers {
@@ -104,7 +107,8 @@ fn unchecked(plan: &Plan, screen: Screen) -> String {
     format!("\n{}", screen.lines(&[Styled(line, Tone::Faint)]))
 }
 
-/// The rotations in flight, the trouble, and the next day on which nodes go.
+/// Returns phrases on what happens next in a NodePool: nodes being replaced, the next day with replacements, and
+/// problems.
 fn next(pool: &Pool, calendar: Calendar) -> Vec<Styled> {
     let nodes = &pool.ends.nodes;
     let mut next = Vec::from_iter(pool.step.error.as_ref().map(|error| Styled(format!("passes are failing: {error}"), Tone::Bad)));
@@ -133,7 +137,8 @@ fn next(pool: &Pool, calendar: Calendar) -> Vec<Styled> {
     next
 }
 
-/// A fatal finding is a gate, and is told with the nodes behind it.
+/// Returns a phrase that points to the NodePool's findings, or `None` if it has none. A limit on the pace is quoted in
+/// full.
 fn findings(pool: &Pool) -> Option<Styled> {
     if let Some(limit) = pool.findings.iter().find(|finding| finding.code == Code::PaceLimited) {
         return Some(Styled(format!("{} (run `noderotation plan {}` for all findings)", limit.message, pool.name), Tone::Doubtful));
@@ -142,12 +147,13 @@ fn findings(pool: &Pool) -> Option<Styled> {
     (!names.is_empty()).then(|| Styled(format!("{} (run `noderotation plan {}` for details)", names.join(", "), pool.name), Tone::Doubtful))
 }
 
-/// A single pool, with its nodes.
+/// Renders the detailed view of a single NodePool: its policy, blockers and Events, then a table of its nodes.
 pub fn pool(plan: &Plan, screen: Screen) -> String {
     let one = |pool: &Pool| format!("{}\n{}", screen.lines(&about(pool, plan.calendar)), nodes(pool, plan.calendar, screen));
     plan.pools.iter().map(one).collect::<String>() + &table::errors(plan, screen) + &unchecked(plan, screen)
 }
 
+/// Returns the lines that describe a NodePool: its policy, gates, findings, Events and next step.
 fn about(pool: &Pool, calendar: Calendar) -> Vec<Styled> {
     let (Some(policy), Some(derived)) = (&pool.policy, &pool.derivation) else {
         return vec![Styled(format!("No policy selects NodePool {}, so it is not rotated.", pool.name), Tone::Doubtful)];
@@ -177,6 +183,7 @@ fn about(pool: &Pool, calendar: Calendar) -> Vec<Styled> {
     lines
 }
 
+/// Renders the table of a NodePool's first nodes, with when and why each is replaced.
 fn nodes(pool: &Pool, calendar: Calendar, screen: Screen) -> String {
     let row = |node: &Node| {
         let [name, age, why] =

@@ -1,4 +1,4 @@
-//! One pool with all numbers and writes, for `-o wide`.
+//! Renders `plan POOL -o wide`: one NodePool with all derived values and the writes of the next pass.
 
 use std::fmt::Write;
 
@@ -20,12 +20,12 @@ use crate::{
     schedule::findings::Level,
 };
 
-/// A window's claims that are named.
+/// The maximum number of NodeClaims listed for one window.
 const NAMED: usize = 6;
-/// Candidates that are listed.
+/// The maximum number of candidates, and of rotations in flight, that are listed.
 const LISTED: usize = 20;
 
-/// Everything about the pools of the plan.
+/// Renders the details of each NodePool in the plan, followed by errors and the Lease's holder.
 pub fn text(plan: &Plan, screen: Screen, reader: Reader) -> String {
     let mut text: String = plan.pools.iter().map(|pool| one(pool, screen, reader)).collect();
     text.push_str(&table::errors(plan, screen));
@@ -35,6 +35,7 @@ pub fn text(plan: &Plan, screen: Screen, reader: Reader) -> String {
     text
 }
 
+/// Renders one NodePool: its labeled fields, candidates, next step, headroom and next windows.
 fn one(pool: &Pool, screen: Screen, reader: Reader) -> String {
     let mut text = String::new();
     let mut field = |name: &str, value: &str| {
@@ -89,6 +90,7 @@ fn one(pool: &Pool, screen: Screen, reader: Reader) -> String {
     text + &candidates(pool, screen, reader) + &step(pool, screen) + &headroom(pool, screen) + &forecast(pool, screen, reader)
 }
 
+/// Formats the age threshold and the values from which it is derived.
 fn derivation(Derived { derivation, nodes }: &Derived) -> String {
     let or = |span: Option<_>, none: &str| span.map_or(none.into(), format_duration);
     let (age, lifetime) = (or(derivation.age_threshold, "never"), or(derivation.expire_after, "Never"));
@@ -102,7 +104,7 @@ fn derivation(Derived { derivation, nodes }: &Derived) -> String {
     )
 }
 
-/// A table under a heading; nothing without rows.
+/// Renders a table under a heading. Returns an empty string if there are no rows.
 fn section(name: &str, headers: &[&str], rows: Vec<Vec<Styled>>, screen: Screen) -> String {
     if rows.is_empty() {
         String::new()
@@ -111,6 +113,7 @@ fn section(name: &str, headers: &[&str], rows: Vec<Vec<Styled>>, screen: Screen)
     }
 }
 
+/// Renders the table of NodeClaims that could be rotated now, in the order in which they would start.
 fn candidates(pool: &Pool, screen: Screen, reader: Reader) -> String {
     let at = |time: Option<Time>| time.map_or("never".into(), |time| reader.here(time));
     let rows = pool.candidates.iter().take(LISTED).map(|due| {
@@ -125,6 +128,7 @@ fn candidates(pool: &Pool, screen: Screen, reader: Reader) -> String {
     }
 }
 
+/// Renders the next pass's action, its numbered writes with their preconditions, and its error if it has one.
 fn step(pool: &Pool, screen: Screen) -> String {
     let (heading, step) = (screen.paint("Next step", Tone::Strong), &pool.step);
     let mut text = format!("\n{heading}\n{}\n", screen.wrap(&format!("{}: {}", step.action, step.detail), 2));
@@ -137,11 +141,13 @@ fn step(pool: &Pool, screen: Screen) -> String {
     text
 }
 
+/// Renders the table of each resource's limit, usage and remainder under `spec.limits`.
 fn headroom(pool: &Pool, screen: Screen) -> String {
     let rows = pool.headroom.iter().map(|(resource, room)| [resource, &room.limit, &room.used, &room.remaining].map(Styled::plain).into());
     section("Headroom under spec.limits", &["RESOURCE", "LIMIT", "USED", "REMAINING"], rows.collect(), screen)
 }
 
+/// Renders the table of the next windows, with the NodeClaims that each replaces, leaves due, or loses to expiration.
 fn forecast(pool: &Pool, screen: Screen, reader: Reader) -> String {
     let zone = pool.window.as_ref().and_then(|window| window.zone).unwrap_or_default();
     let rows = pool.forecast.iter().map(|forecast| {

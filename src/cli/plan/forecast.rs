@@ -1,4 +1,4 @@
-//! The forecast of a pool, window by window.
+//! Groups a NodePool's forecast by maintenance window.
 
 use serde::Serialize;
 
@@ -8,8 +8,10 @@ use crate::{
     schedule::window::{Occurrence, Schedule},
 };
 
+/// The number of windows that the plan covers.
 const WINDOWS: usize = 3;
 
+/// The forecast for one maintenance window.
 #[derive(Serialize)]
 pub struct InWindow {
     #[serde(flatten)]
@@ -22,7 +24,7 @@ pub struct InWindow {
     pub lost: usize,
 }
 
-/// The open window and the next ones.
+/// Returns the forecast for each of the next three windows, including one that is open now.
 pub fn by_window(forecast: &Forecast, schedule: &Schedule, now: Time) -> Vec<InWindow> {
     let coming: Vec<Occurrence> = schedule.occurrences.iter().filter(|window| window.end > now).take(WINDOWS + 1).copied().collect();
     let in_window = |(index, window): (usize, &Occurrence)| {

@@ -1,4 +1,4 @@
-//! The data that `plan` tells, in the shape that JSON has: what a pass would see and decide.
+//! Collects what a pass would see and decide, for `plan`. The types define its JSON output.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -42,13 +42,14 @@ pub struct Plan {
     /// The server's time, in whole seconds.
     pub now: Time,
     pub lease_holder: Option<String>,
-    /// Writes that clean up before any pool's step.
+    /// The cleanup writes that run before any NodePool's step.
     pub sweep: Vec<Write>,
     pub pools: Vec<Pool>,
-    /// Why a pool, or another object, can't be judged; by its name.
+    /// The reason why a NodePool or another object can't be evaluated, by its name.
     pub errors: BTreeMap<String, String>,
     #[serde(skip)]
     pub calendar: Calendar,
+    /// The warning to show if no passes are running.
     #[serde(skip)]
     pub without_passes: Option<String>,
 }
@@ -57,35 +58,36 @@ pub struct Plan {
 #[serde(rename_all = "camelCase")]
 pub struct Pool {
     pub name: String,
-    /// The policy that governs the pool. In a conflict: the one that a rotation in flight follows.
+    /// The policy that governs the NodePool. In a conflict, this is the one that a rotation in flight follows.
     pub policy: Option<String>,
     /// Policies that match equally well.
     pub conflict: Vec<String>,
     pub window: Option<Window>,
     pub derivation: Option<Derived>,
-    /// Blackouts that are not over.
+    /// The current and future blackouts.
     pub blackouts: Vec<Closure>,
     pub gates: Vec<Blocker>,
-    /// As the last pass saw it, if the policy has a query.
+    /// The result of the policy's `pauseWhile` query in the last pass, if it has one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub pause_while: Option<QueryResult>,
+    /// The number of NodeClaims in each bucket, such as `eligible` or `held`.
     pub census: BTreeMap<String, usize>,
-    /// NodeClaims that are due, also if something keeps them from a start.
+    /// The number of due NodeClaims, including those that are blocked.
     pub due: usize,
-    /// NodeClaims that a start could take now, in order.
+    /// The NodeClaims that could be rotated now, in order.
     pub candidates: Vec<Due>,
     /// The first rotation in flight.
     pub in_flight: Option<InFlight>,
     /// The other rotations by placeholder.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub further_in_flight: Vec<InFlight>,
-    /// All that Karpenter is replacing.
+    /// The rotations that Karpenter carries out for marked NodeClaims.
     pub marked: Vec<InFlight>,
     pub by: Option<Way>,
     pub drift: Drift,
     pub next_deadline: Option<Time>,
     pub findings: Vec<Finding>,
-    /// Conditions that the next pass tells as Events, beside findings and gates.
+    /// The conditions that the next pass reports as Events, other than findings and gates.
     pub events: Vec<Event>,
     /// Room under `spec.limits`, by resource.
     pub headroom: BTreeMap<String, Room>,
@@ -93,8 +95,10 @@ pub struct Pool {
     pub forecast: Vec<InWindow>,
     /// NodeClaims that no window will replace before their deadlines.
     pub expiring: Vec<Expiring>,
+    /// The forecast for each node.
     #[serde(skip)]
     pub ends: Forecast,
+    /// Whether the NodePool's freeze comes from `freeze --all`.
     #[serde(skip)]
     pub is_frozen_with_all: bool,
 }
@@ -112,13 +116,14 @@ pub struct Window {
     pub closes_at: Option<Time>,
     pub next_opens_at: Option<Time>,
     pub timezones: BTreeSet<String>,
-    /// The zone of the policy's first window, in which tables tell the times.
+    /// The time zone of the policy's first window, in which tables show times.
     #[serde(skip)]
     pub zone: Option<Zone>,
     #[serde(skip)]
     pub is_always_open: bool,
 }
 
+/// The age threshold with its inputs, and the NodePool's number of nodes.
 #[derive(Serialize)]
 pub struct Derived {
     #[serde(flatten)]
@@ -126,6 +131,7 @@ pub struct Derived {
     pub nodes: usize,
 }
 
+/// A due NodeClaim that could be rotated now.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Due {
@@ -145,6 +151,7 @@ pub struct Event {
     pub message: String,
 }
 
+/// The limit, usage and remainder of one resource under `spec.limits`.
 #[derive(Serialize)]
 pub struct Room {
     pub limit: String,
@@ -158,12 +165,13 @@ pub struct NextStep {
     pub action: Action,
     pub detail: String,
     pub effects: Vec<Write>,
-    /// Nothing changes before this moment, unless the cluster does.
+    /// The earliest time at which the step can change, unless the cluster changes first.
     pub wake_at: Option<Time>,
-    /// Why the pool would count as failed.
+    /// The reason why the pass would fail for this NodePool.
     pub error: Option<String>,
 }
 
+/// A write that a pass would make, and its precondition, both as text.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Write {
@@ -172,6 +180,8 @@ pub struct Write {
 }
 
 impl Plan {
+    /// Builds the plan from a pass's view and decision, and the forecasts. The caller fills in what comes from the
+    /// Lease.
     pub fn of(look @ Look { view, decision, now }: &Look, mut forecasts: Forecasts) -> Self {
         let now = now.trunc_subsecs(0);
         let unreadable = view.unreadable.iter().filter(|broken| broken.kind != "NodePool");
@@ -193,6 +203,7 @@ impl Plan {
 }
 
 impl Pool {
+    /// Builds the plan of one NodePool from its step and its forecast (`ends`).
     fn of(view: &View, step: &Step, now: Time, ends: Forecast) -> Self {
         let seen = &*step.assessment;
         let policy = seen.policy.as_ref().and_then(|policy| view.policies.get(policy));
@@ -240,6 +251,7 @@ impl Pool {
 }
 
 impl Window {
+    /// Collects whether the NodePool's window is open, when it closes or next opens, and its time zones.
     fn of(seen: &Assessment, policy: &Policy, schedule: &Schedule) -> Self {
         let windows = &policy.settings.windows;
         Self {
@@ -266,7 +278,7 @@ impl Write {
     }
 }
 
-/// The conditions of a step. Those that a finding, a gate or the rotation in flight tells are left out.
+/// Returns the step's Events, without those that repeat a finding, a gate or a rotation in flight.
 fn events(step: &Step) -> Vec<Event> {
     let seen = &step.assessment;
     let is_told = |notice: &Notice| {
@@ -278,7 +290,8 @@ fn events(step: &Step) -> Vec<Event> {
     others.map(|notice| Event { reason: notice.reason, message: notice.message.clone() }).collect()
 }
 
-/// The limits and what is used of them. `None` if they can't be read: the pool's step then says why.
+/// Returns the limit, usage and remainder of each resource in the NodePool's `spec.limits`. Returns `None` if there are
+/// no limits or they are unreadable; in that case the step reports the error.
 fn headroom(view: &View, name: &str) -> Option<BTreeMap<String, Room>> {
     let pool = view.pools.get(name)?;
     let limits = Resources::from_raw(pool.spec.limits.as_ref()?).ok()?;

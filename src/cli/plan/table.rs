@@ -1,4 +1,4 @@
-//! The table of pools with all numbers, for `-o wide`.
+//! Renders `plan -o wide`: a table of all NodePools with their derived values.
 
 use std::fmt::Write;
 
@@ -30,10 +30,10 @@ const HEADERS: [&str; 16] = [
     "GATES",
     "NEXT STEP",
 ];
-/// Columns that a narrow terminal can do without, the first ones first: `plan POOL -o wide` has them.
+/// The columns that a narrow terminal drops, in this order. `plan POOL -o wide` still shows their values.
 const SPARE: [&str; 9] = ["MAX ROTATION", "LEAD TIME", "PERIOD", "NODES", "MIN CHANCES", "PER WINDOW", "GATES", "AGE THRESHOLD", "POLICY"];
 
-/// All pools; below the table what can't be judged, and what is cleaned up.
+/// Renders the table of all NodePools, followed by the objects that can't be evaluated and the pending cleanup writes.
 pub fn text(plan: &Plan, screen: Screen, reader: Reader) -> String {
     let rows = plan.pools.iter().map(|pool| row(pool, screen.is_narrow(), reader)).collect();
     let mut text = screen.table_or_list(&HEADERS, rows, &SPARE);
@@ -50,12 +50,13 @@ pub fn text(plan: &Plan, screen: Screen, reader: Reader) -> String {
     text
 }
 
-/// A line for each object that can't be judged.
+/// Renders one line for each object that can't be evaluated.
 pub fn errors(plan: &Plan, screen: Screen) -> String {
     let line = |(name, why)| screen.lines(&[Styled(format!("{name} can't be evaluated: {why}"), Tone::Bad)]);
     plan.errors.iter().map(line).collect()
 }
 
+/// Returns a NodePool's table row. `narrow` selects shorter cells.
 fn row(pool: &Pool, narrow: bool, reader: Reader) -> Vec<Styled> {
     let derived = pool.derivation.as_ref().map(|derived| derived.derivation);
     vec![
@@ -89,7 +90,7 @@ fn row(pool: &Pool, narrow: bool, reader: Reader) -> Vec<Styled> {
     ]
 }
 
-/// The governing policy, the policies in conflict, or `none`.
+/// Returns the table cell with the governing policy, the conflicting policies, or `none`.
 pub fn policy(pool: &Pool) -> Styled {
     match &pool.policy {
         _ if !pool.conflict.is_empty() => Styled(format!("conflict: {}", pool.conflict.join(", ")), Tone::Bad),
@@ -98,7 +99,7 @@ pub fn policy(pool: &Pool) -> Styled {
     }
 }
 
-/// When the open window closes, or the next one opens.
+/// Returns the table cell that says when the open window closes, or when the next one opens.
 pub fn window(pool: &Pool, narrow: bool, reader: Reader) -> Styled {
     let Some((window, zone)) = pool.window.as_ref().and_then(|window| Some((window, window.zone?))) else { return Styled::plain("-") };
     match (window.closes_at, window.next_opens_at) {
@@ -111,7 +112,7 @@ pub fn window(pool: &Pool, narrow: bool, reader: Reader) -> Styled {
     }
 }
 
-/// The findings' names; on a narrow terminal only their number.
+/// Returns the table cell with the codes of the NodePool's findings, or only their counts if `narrow` is set.
 fn findings(pool: &Pool, narrow: bool) -> Styled {
     let fatal = pool.findings.iter().filter(|finding| finding.code.level() == Level::Fatal).count();
     let text = match (pool.findings.len() - fatal, fatal) {

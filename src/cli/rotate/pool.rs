@@ -1,4 +1,4 @@
-//! `rotate --pool`: asks for all nodes that a NodePool has now, or withdraws that.
+//! Implements `rotate --pool`: requests the replacement of all current nodes of a NodePool (a restart), or cancels it.
 
 use chrono::SubsecRound;
 
@@ -25,9 +25,10 @@ use crate::{
     },
 };
 
-/// Days that are listed.
+/// The maximum number of days that the prompt lists.
 const LISTED: usize = 7;
 
+/// Requests or cancels the restart of a NodePool, after confirmation. Returns the message to print.
 pub async fn restart(args: &RotateArgs, reached: &Reached, name: &str) -> Result<String, Ended> {
     let session = reached.session().await?;
     let config = &reached.config(&session).await;
@@ -45,7 +46,7 @@ pub async fn restart(args: &RotateArgs, reached: &Reached, name: &str) -> Result
         args.consent.write(reached, &change, (Kind::NodePool, &shown), (keys::RESTART_REQUESTED, None)).await?;
         return Ok(format!("Canceled the restart of NodePool {name}."));
     }
-    // As if the request were written already.
+    // Apply the request to the local copy, to forecast its effect.
     pool.metadata.annotations.insert(keys::RESTART_REQUESTED.into(), to_annotation(now));
     view.pools.retain(|pool, _| pool == name);
     let schedules = schedules(&view, now);
@@ -59,7 +60,8 @@ pub async fn restart(args: &RotateArgs, reached: &Reached, name: &str) -> Result
     Ok(format!("Requested a restart of NodePool {name}. Run `noderotation status` to follow its progress."))
 }
 
-/// The nodes, their days and their obstacles. The error says why the request would have no effect.
+/// Describes a restart for the confirmation prompt: how many nodes are replaced on each day, and what blocks the
+/// others. The error says why the request would have no effect.
 fn told(look: &Look, forecasts: &Forecasts, name: &str) -> Result<String, String> {
     let decision = &look.decision;
     let seen = &decision.steps.get(name).ok_or_else(|| decision.errors.get(name).cloned().unwrap_or_default())?.assessment;
@@ -91,7 +93,7 @@ fn told(look: &Look, forecasts: &Forecasts, name: &str) -> Result<String, String
     Ok(lines.join("\n"))
 }
 
-/// A sentence for each closed gate.
+/// Returns a sentence for each gate that currently blocks the NodePool.
 pub fn closed_gates(seen: &Assessment, calendar: Calendar) -> impl Iterator<Item = String> {
     seen.gates.iter().map(move |gate| match gate.code {
         BlockerCode::WindowClosed => {

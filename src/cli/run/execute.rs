@@ -1,4 +1,4 @@
-//! One pass as a process: connect, do the pass, report, and choose the exit code.
+//! Runs one pass as a process: connects, takes the Lease, runs the pass, reports, and chooses the exit code.
 
 use std::{
     collections::BTreeMap,
@@ -39,6 +39,7 @@ use crate::{
     },
 };
 
+/// Runs one pass, delivers its metrics and webhook messages, and returns the exit code.
 pub fn execute(args: &RunArgs, gateway: Option<&Gateway>, prometheus: Prometheus) -> ExitCode {
     start(args.reporting.log_format, log::DEFAULT_FILTER, async |stop, clock| {
         let began = Instant::now();
@@ -46,7 +47,7 @@ pub fn execute(args: &RunArgs, gateway: Option<&Gateway>, prometheus: Prometheus
         let ended = ended.after(stop);
         let finished = clock.get().map_or_else(|| Clock::local().now(), |clock| clock.now());
         report(args, gateway, &ended, finished, began.elapsed()).await;
-        // Last, when the Lease is free again.
+        // Webhooks come last, after the Lease is released.
         if let Some(address) = &args.reporting.webhook {
             message::send(address, &args.reporting, &ended.report.digests).await;
         }
@@ -54,6 +55,7 @@ pub fn execute(args: &RunArgs, gateway: Option<&Gateway>, prometheus: Prometheus
     })
 }
 
+/// The result of a pass: its exit code, how much of the cluster its metrics cover, and its report.
 struct Ended {
     code: ExitCode,
     extent: Extent,
@@ -61,12 +63,13 @@ struct Ended {
 }
 
 impl Ended {
+    /// Returns the result of a pass that failed in `stage`, before it read the cluster.
     fn early(code: ExitCode, stage: Stage) -> Self {
         let errors = BTreeMap::from([(stage, 1)]);
         Self { code, extent: Extent::NoView, report: PassReport { errors, ..PassReport::default() } }
     }
 
-    /// The pass could not begin.
+    /// Logs why the pass couldn't start, and returns the corresponding result.
     fn unready(failure: &Failure, server: &Uri) -> Self {
         match failure {
             Failure::Preflight(words) | Failure::NotInstalled(words) => {
@@ -84,6 +87,7 @@ impl Ended {
         }
     }
 
+    /// Derives the exit code and the extent of the metrics from a pass's report.
     fn of(report: PassReport) -> Self {
         let (code, extent) = match &report.aborted {
             Some(Failure::LeaseLost(_)) => (ExitCode::LeaseLost, Extent::NoView),
@@ -94,12 +98,12 @@ impl Ended {
         Self { code, extent, report }
     }
 
-    /// A signal has an exit code of its own.
+    /// Replaces the exit code with that of the signal, if one was received.
     fn after(self, stop: &Stop) -> Self {
         Self { code: stop.requested().map_or(self.code, ExitCode::from), ..self }
     }
 
-    /// The summary that `status` shows.
+    /// Returns the summary of this pass that is stored on the Lease for `status`.
     fn last(&self, now: Time) -> LastPass {
         let PassReport { pools, errors, aborted, .. } = &self.report;
         let failed = pools.iter().filter(|(_, outcome)| outcome.failed).map(|(pool, _)| pool.clone());
@@ -113,7 +117,8 @@ impl Ended {
     }
 }
 
-/// `None` if there is nothing to report: another run holds the Lease, or a signal came first.
+/// Connects, acquires the Lease, and runs the pass. Returns `None` if there is nothing to report: another pass holds
+/// the Lease, or a signal arrived while connecting.
 async fn work(args: &RunArgs, prometheus: Prometheus, stop: &Stop, clock: &LogClock) -> Option<Ended> {
     let connected = tokio::select! {
         connected = args.reach.connect() => connected,
@@ -128,7 +133,7 @@ async fn work(args: &RunArgs, prometheus: Prometheus, stop: &Stop, clock: &LogCl
     };
     let terms = args.reach.terms(args.deadline, stop);
     let mut session = Session::begin(client.clone(), terms.clone()).asking(prometheus);
-    // Nothing else sets it.
+    // This is the only place that sets it, so it can't fail.
     let _ = clock.set(session.clock());
     let failure = match session.take_lease(args.wait_for_lease.unwrap_or_default()).await {
         Ok(None) => return Some(with_lease(args, session, stop, &server).await),
@@ -136,8 +141,8 @@ async fn work(args: &RunArgs, prometheus: Prometheus, stop: &Stop, clock: &LogCl
             tracing::info!("skipping this pass: {held}");
             return None;
         }
-        // The Lease is the first object that is read. The preflight finds larger reasons, such as missing rights, and
-        // names them all.
+        // The Lease is the first object that is read. The preflight check can find a more general cause, such as
+        // missing permissions.
         Err(failure @ Failure::Call { .. }) if session.clock().is_of_server() => session.preflight().await.err().unwrap_or(failure),
         Err(failure @ Failure::ClocksApart(_)) => {
             if let Err(failure) = go_on_in_flight(args, Session::begin(client, Terms { apart: TimeDelta::MAX, ..terms }), &failure).await {
@@ -150,6 +155,7 @@ async fn work(args: &RunArgs, prometheus: Prometheus, stop: &Stop, clock: &LogCl
     Some(Ended::unready(&failure, &server))
 }
 
+/// Runs the pass while holding the Lease, then releases the Lease with a summary of the result.
 async fn with_lease(args: &RunArgs, session: Session, stop: &Stop, server: &Uri) -> Ended {
     session.clock().warn_if_local();
     let Record { since, last: before, freezes_seen, .. } = session.lease().await.ok().flatten().unwrap_or_default();
@@ -177,8 +183,8 @@ async fn with_lease(args: &RunArgs, session: Session, stop: &Stop, server: &Uri)
     ended
 }
 
-/// A warning if the pass before this one is more than two cadences ago. Gaps of up to 2 minutes are never told: a Pod
-/// may take that long to start.
+/// Returns a warning if the time since the previous pass is more than twice the cadence. Up to 2 minutes are always
+/// accepted, because a Pod can take that long to start.
 fn lateness(gap: TimeDelta, cadence: TimeDelta) -> Option<String> {
     (gap / 2 > cadence.max(TimeDelta::minutes(1))).then(|| {
         let (gap, cadence) = (format_duration(TimeDelta::seconds(gap.num_seconds())), format_duration(cadence));
@@ -186,6 +192,8 @@ fn lateness(gap: TimeDelta, cadence: TimeDelta) -> Option<String> {
     })
 }
 
+/// Records the current freezes on the Lease if they have changed, and emits an Event for each one that was removed
+/// early.
 async fn watch_freezes(session: &Session, before: &Seen, Look { view, now, .. }: &Look) {
     let seen = before.updated(view, *now);
     if seen != *before {
@@ -194,7 +202,8 @@ async fn watch_freezes(session: &Session, before: &Seen, Look { view, now, .. }:
     }
 }
 
-/// The part of a pass that is safe while no clock can be trusted. Without it, a node would stay cordoned.
+/// Continues the rotations in flight with only the steps that don't depend on the time. This runs when the local and
+/// server clocks disagree, so that no node stays cordoned.
 async fn go_on_in_flight(args: &RunArgs, mut session: Session, why: &Failure) -> Result<(), Failure> {
     let is_in_flight = session.load().await?.pools.values().any(|pool| anchor(&pool.metadata).is_some());
     if !is_in_flight || session.take_lease(Duration::ZERO).await?.is_some() {
@@ -212,8 +221,8 @@ async fn go_on_in_flight(args: &RunArgs, mut session: Session, why: &Failure) ->
     look.map(drop)
 }
 
-/// Logs the result and delivers the metrics. A failure here doesn't change the exit code: totals are durable, so the
-/// next pass delivers them again.
+/// Logs the result, and delivers the metrics to the file and the Pushgateway. A failure here doesn't change the exit
+/// code: totals are stored in the cluster, so the next pass delivers them again.
 async fn report(args: &RunArgs, gateway: Option<&Gateway>, ended: &Ended, finished: Time, took: Duration) {
     let facts = PassFacts {
         finished,

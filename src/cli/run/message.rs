@@ -1,4 +1,4 @@
-//! The message about a window: a sentence in the form that Slack takes, and the facts beside it.
+//! Builds and sends the webhook message that summarizes a maintenance window.
 
 use serde_json::{Value, json};
 
@@ -13,14 +13,14 @@ use crate::{
     rotation::report::history::digest::Digest,
 };
 
-/// Workloads that a message names.
+/// The maximum number of workloads that a message lists.
 const NAMED: usize = 3;
 
-/// A failure is only logged: the history has the same facts.
+/// Posts one message per digest to the webhook. A failure is only logged, because the history keeps the same facts.
 pub async fn send(address: &str, args: &ReportingArgs, digests: &[Digest]) {
     let cluster = args.cluster_name.as_deref().map(str::trim).or_else(|| grouping::cluster(&args.grouping));
     let messages = digests.iter().map(|digest| message(digest, cluster));
-    // The format comes from a Secret. It is read here, so that a wrong one stops no pass.
+    // The format comes from a Secret. It is validated here, so that an invalid value doesn't stop the pass.
     let messages: Vec<Value> = match args.webhook_format.as_deref().map_or("slack", str::trim) {
         "slack" => messages.collect(),
         "plain" => messages.map(|message| json!({"text": message["text"]})).collect(),
@@ -41,6 +41,7 @@ pub async fn send(address: &str, args: &ReportingArgs, digests: &[Digest]) {
     }
 }
 
+/// Builds the JSON message for one window: a Slack-compatible text, and the same facts as structured fields.
 fn message(digest: &Digest, cluster: Option<&str>) -> Value {
     let Digest { policy, zone, window, next, pools, gaps, not_back } = digest;
     let calendar = Calendar { now: window.end, zone: *zone };

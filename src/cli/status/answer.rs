@@ -1,4 +1,4 @@
-//! The status in plain words: trouble, then rotations and rollouts, then the last window.
+//! Renders the default output of `status`: problems first, then rotations, restarts and drift, then the last window.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,11 +26,12 @@ use crate::{
     },
 };
 
-/// Rollouts that have ended and gaps are told for this long.
+/// How long finished restarts, finished drift replacements and missed passes are shown.
 const RECENT: TimeDelta = TimeDelta::days(7);
-/// Lines of one kind, and pools in a sentence. `-o wide` has all.
+/// The maximum number of lines of one kind, and of NodePools in a sentence.
 const NAMED: usize = 10;
 
+/// Renders the whole default screen of `status`.
 pub fn text(status: &Status, screen: Screen) -> String {
     let mut text = headline(status, screen);
     let rows = in_pools(status).into_iter().map(|(pool, sentence)| vec![Styled(pool.into(), Tone::Strong), sentence]).collect();
@@ -45,7 +46,7 @@ pub fn text(status: &Status, screen: Screen) -> String {
     text
 }
 
-/// All trouble, the worst first.
+/// Returns a sentence for each problem that needs action, the most serious first.
 pub fn needs(status: &Status, screen: Screen) -> Vec<String> {
     let sentence = |note: &Note| match note.pool.as_str() {
         "" => status.retell(&note.message),
@@ -55,7 +56,7 @@ pub fn needs(status: &Status, screen: Screen) -> Vec<String> {
     status.needs_you.iter().map(sentence).chain(of_passes).collect()
 }
 
-/// Whether somebody has to act.
+/// Renders the first lines of the screen: the problems that need action, and the number of rotations in flight.
 pub fn headline(status: &Status, screen: Screen) -> String {
     let calendar = status.calendar;
     let mut needs = needs(status, screen);
@@ -73,6 +74,8 @@ pub fn headline(status: &Status, screen: Screen) -> String {
     screen.lines(&lines)
 }
 
+/// Returns (NodePool, sentence) rows for restarts, drift, rotations in flight, failed attempts and notes, sorted by
+/// NodePool.
 fn in_pools(status: &Status) -> Vec<(&str, Styled)> {
     let calendar = status.calendar;
     let is_recent = |rollout: &&Progress| rollout.ended_at.is_none_or(|at| status.now - at < RECENT);
@@ -102,7 +105,7 @@ fn in_pools(status: &Status) -> Vec<(&str, Styled)> {
     rows
 }
 
-/// The cause of a failure is told as long as the screen counts that failure.
+/// Describes why the NodePool's last attempt failed. Returns `None` once that failure no longer appears on the screen.
 fn cause(status: &Status, pool: &str, failure: &LastFailure) -> Option<Styled> {
     let past = status.history.iter().find(|past| past.pool == pool);
     let tallies = past.into_iter().flat_map(|past| past.windows.last().map(|window| &window.tally).into_iter().chain([&past.current]));
@@ -113,6 +116,7 @@ fn cause(status: &Status, pool: &str, failure: &LastFailure) -> Option<Styled> {
     (is_counted || is_waiting).then_some(Styled(sentence, Tone::Doubtful))
 }
 
+/// Describes the progress or the end of a NodePool restart or drift replacement.
 fn rollout(rollout: &Progress, calendar: Calendar) -> Styled {
     let Progress { nodes, done, under_way, without_day, .. } = *rollout;
     let since = calendar.moment(rollout.since);
@@ -133,6 +137,7 @@ fn rollout(rollout: &Progress, calendar: Calendar) -> Styled {
     Styled::plain(format!("{kind} since {since}: {done_of} done, {under_way} in progress{end}"))
 }
 
+/// Describes a rotation in flight: its node, its state, and what it is waiting for.
 fn flight(flight: &Flight, calendar: Calendar) -> Styled {
     let name = flight.node.as_ref().unwrap_or(&flight.claim);
     if flight.replaced {
@@ -150,7 +155,7 @@ fn flight(flight: &Flight, calendar: Calendar) -> Styled {
     Styled::plain(format!("{name} {state}{since}{why}"))
 }
 
-/// The last window of each policy, the time after it, and gaps.
+/// Describes the outcomes of each NodePool's last window, the outcomes since then, and recent missed passes.
 fn past(status: &Status) -> Vec<Styled> {
     let calendar = status.calendar;
     let mut last: BTreeMap<(Time, Time), Vec<OfPool<'_>>> = BTreeMap::new();
@@ -178,6 +183,8 @@ fn past(status: &Status) -> Vec<Styled> {
     lines
 }
 
+/// Returns a line with `lead` and the NodePools' outcomes, highlighted if a node expired. Returns `None` if nothing
+/// happened.
 fn outcomes_of(lead: &str, pools: &[OfPool<'_>], calendar: Calendar) -> Option<Styled> {
     let words = outcomes::words(pools)?;
     Some(match pools.iter().flat_map(|of| outcomes::lost(of.tally)).filter_map(|nodes| nodes.last).max() {

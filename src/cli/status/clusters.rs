@@ -1,4 +1,4 @@
-//! The status of many clusters: they are asked side by side, and each gets one line.
+//! Queries the status of several clusters in parallel, and renders one row for each.
 
 use std::{cmp::Reverse, time::Duration};
 
@@ -16,12 +16,12 @@ use crate::{
     kube::{call::chain, connect::contexts, stop::Stop},
 };
 
-/// The whole time of one cluster, unless `--request-timeout` says otherwise. Its exec plugin has a limit of its own.
+/// The time limit for one cluster, unless `--request-timeout` is set. Its exec plugin has a separate limit.
 const PATIENCE: Duration = Duration::from_secs(15);
 
 #[derive(Serialize)]
 pub struct Clusters {
-    /// The worst is first.
+    /// The clusters, the most serious first.
     pub clusters: Vec<Cluster>,
 }
 
@@ -29,7 +29,7 @@ pub struct Clusters {
 pub struct Cluster {
     pub context: String,
     pub state: State,
-    /// The reason why there is no status.
+    /// The reason why the status couldn't be read.
     pub error: Option<String>,
     pub status: Option<Status>,
 }
@@ -38,7 +38,7 @@ pub struct Cluster {
 #[serde(rename_all = "kebab-case")]
 pub enum State {
     Fine,
-    /// By `freeze --all`, and nothing else is wrong.
+    /// `freeze --all` is in effect, and nothing else is wrong.
     Frozen,
     NeedsYou,
     NotInstalled,
@@ -46,6 +46,7 @@ pub enum State {
 }
 
 impl State {
+    /// Classifies a cluster that responded as fine, frozen, or in need of action.
     fn of(status: &Status) -> Self {
         let has_other_trouble = status.passes.need_somebody() || status.needs_you.iter().any(|need| need.reason != FROZEN);
         match status.freeze_of_all() {
@@ -55,6 +56,7 @@ impl State {
         }
     }
 
+    /// Returns the colored table cell for this state.
     fn cell(self) -> Styled {
         let (words, tone) = match self {
             Self::Fine => ("OK", Tone::Good),
@@ -67,6 +69,8 @@ impl State {
     }
 }
 
+/// Calls `read` for all selected contexts in parallel, and returns the results, the most serious first. A cluster that
+/// fails or times out gets an entry with its error.
 pub async fn ask(reach: &ReachArgs, stop: &Stop, read: impl AsyncFn(&Reached) -> Result<Status, Ended>) -> Result<Clusters, Ended> {
     let connection = &reach.connection;
     let names =
@@ -75,13 +79,13 @@ pub async fn ask(reach: &ReachArgs, stop: &Stop, read: impl AsyncFn(&Reached) ->
     let status_of = async |context: &String| {
         let mut reach = reach.clone();
         reach.connection.context = vec![context.clone()];
-        // Without this, each plugin that waits for its turn would need a Ctrl-C of its own.
+        // Without this, each exec plugin that is still queued would need its own Ctrl-C.
         let reached = tokio::select! {
             biased;
             () = stop.wait() => return Err("interrupted".to_owned().into()),
             reached = reach.reach(stop) => reached?,
         };
-        // The other clients are built first, on this thread. Their time must not count against this cluster.
+        // Let the other clients be built first, on this thread, so that their time doesn't count against this cluster.
         tokio::task::yield_now().await;
         let answer = tokio::time::timeout(patience, read(&reached)).await;
         answer.unwrap_or_else(|_| Err(format!("no complete response within {patience:?}").into()))
@@ -99,6 +103,7 @@ pub async fn ask(reach: &ReachArgs, stop: &Stop, read: impl AsyncFn(&Reached) ->
     Ok(Clusters { clusters })
 }
 
+/// The sort key of clusters, from the least to the most serious.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum Gravity {
     Fine,
@@ -109,6 +114,7 @@ enum Gravity {
 }
 
 impl Cluster {
+    /// Returns how serious the cluster's state is, for sorting.
     fn gravity(&self) -> Gravity {
         match &self.status {
             None => Gravity::Unknown,
@@ -119,6 +125,8 @@ impl Cluster {
         }
     }
 
+    /// Returns the cluster's table row: context, state, rotations in flight, and its most serious problem or its
+    /// freeze.
     fn row(&self, screen: Screen) -> Vec<Styled> {
         let name = Styled(self.context.clone(), Tone::Strong);
         let Some(status) = &self.status else {
@@ -132,6 +140,7 @@ impl Cluster {
     }
 }
 
+/// Renders the clusters as JSON, as YAML, or as a table below a one-line summary.
 pub fn render(all: &Clusters, format: Format, screen: Screen) -> String {
     if let Format::Json | Format::Yaml = format {
         return structured(all, format == Format::Yaml);

@@ -1,4 +1,4 @@
-//! The data that `status` tells, in the shape that JSON has.
+//! Collects the data that `status` shows. The types define its JSON output.
 
 use std::collections::BTreeMap;
 
@@ -39,6 +39,7 @@ use crate::{
     view::View,
 };
 
+/// The Event reasons that are listed in [`Status::notes`].
 const NOTED: &[Reason] = &[
     Reason::WindowOpened,
     Reason::RestartPending,
@@ -59,31 +60,32 @@ pub struct Status {
     /// The server's time, in whole seconds.
     pub now: Time,
     pub passes: Passes,
-    /// Workloads that aren't back after a drain, and pools whose new nodes are bad.
+    /// Workloads that have not recovered after a drain, and NodePools whose new nodes are bad.
     pub not_back: Vec<Note>,
     pub in_flight: Vec<Flight>,
-    /// NodeClaims whose last attempt failed, or that somebody else deleted first.
+    /// NodeClaims whose last attempt failed, or that were deleted outside noderotation during it.
     pub failed: Vec<Failed>,
     /// NodeClaims that are due, and whose nodes can't be drained now.
     pub held: Vec<Held>,
-    /// Restarts, pauses, trouble with marks or drift, and a Namespace label that has no effect.
+    /// Notes on restarts, pauses, problems with marks or drift, and a Namespace label that has no effect.
     pub notes: Vec<Note>,
-    /// Freezes that hold, and those that were removed before their time.
+    /// Active freezes, and those that were removed early.
     pub freezes: Vec<Frozen>,
-    /// Totals of the governed pools.
+    /// The totals of each governed NodePool.
     pub outcomes: Vec<OfPool>,
-    /// Trouble of the pools that stays until somebody acts, the worst first.
+    /// NodePool problems that persist until a user acts, the most serious first.
     pub needs_you: Vec<Note>,
+    /// The progress of NodePool restarts and drift replacements.
     pub rollouts: Vec<Progress>,
     pub history: Vec<Past>,
     #[serde(skip)]
     pub calendar: Calendar,
     #[serde(skip)]
     pub cadence: TimeDelta,
-    /// The context, if it was asked for by name.
+    /// The kubeconfig context, if `--context` named it.
     #[serde(skip)]
     pub context: Option<String>,
-    /// The Node of each NodeClaim.
+    /// The name of each NodeClaim's Node.
     #[serde(skip)]
     pub nodes: BTreeMap<String, String>,
 }
@@ -92,23 +94,24 @@ pub struct Status {
 #[derive(Default, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Passes {
-    /// The holder's identity, while a pass is at work.
+    /// The Lease holder's identity, while a pass is running.
     pub holder: Option<String>,
     /// When the holder took the Lease.
     pub since: Option<Time>,
-    /// When the Lease was last given back: the end of the last pass or command that wrote.
+    /// When the Lease was last released, by a pass or by `abort`.
     pub released_at: Option<Time>,
-    /// The end of the last pass that gave the Lease back.
+    /// The summary of the last pass that released the Lease.
     pub last: Option<LastPass>,
-    /// Why the Lease tells less than it should.
+    /// A problem with the Lease: it is unreadable, missing, or was never released.
     pub trouble: Option<String>,
-    /// When the next pass should have given the Lease back.
+    /// When the next pass should have released the Lease, if that time has passed.
     pub overdue_since: Option<Time>,
     /// When the Lease was last renewed, while nobody holds it.
     #[serde(skip)]
     pub renewed: Option<Time>,
 }
 
+/// A rotation in flight.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Flight {
@@ -136,10 +139,11 @@ pub struct Flight {
     pub by: Way,
     /// Why the node is due.
     pub reason: Option<Due>,
-    /// The drain has ended, and the next pass counts the success.
+    /// The drain has finished, and the next pass records the success.
     pub replaced: bool,
 }
 
+/// A NodeClaim whose last attempt failed, or that was deleted outside noderotation during it.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Failed {
@@ -148,12 +152,13 @@ pub struct Failed {
     pub state: State,
     pub attempts: u32,
     pub failed_at: Option<Time>,
-    /// When the NodeClaim may be tried again; `None`: now, or never.
+    /// When the NodeClaim's retry backoff ends. `None` if it can be retried now, or never.
     pub backoff_until: Option<Time>,
     /// When Karpenter expires the NodeClaim.
     pub deadline: Option<Time>,
 }
 
+/// A due NodeClaim whose node can't be drained now.
 #[derive(Serialize)]
 pub struct Held {
     pub pool: String,
@@ -162,6 +167,7 @@ pub struct Held {
     pub why: String,
 }
 
+/// The totals and latest outcomes of one NodePool.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct OfPool {
@@ -169,15 +175,16 @@ pub struct OfPool {
     #[serde(flatten)]
     pub outcomes: Outcomes,
     pub window_missed: u64,
-    /// By Karpenter, at their deadlines.
+    /// The number of nodes that Karpenter expired.
     pub nodes_expired: u64,
     pub last_rotation_at: Option<Time>,
     pub last_failure_at: Option<Time>,
     pub last_failure: Option<LastFailure>,
-    /// NodeClaims that are due, by their reason.
+    /// The number of due NodeClaims for each reason.
     pub due: BTreeMap<Due, usize>,
 }
 
+/// The freeze that applies to one NodePool.
 #[derive(Serialize)]
 pub struct Frozen {
     pub pool: String,
@@ -186,6 +193,7 @@ pub struct Frozen {
 }
 
 impl Status {
+    /// Builds the status from a pass's view and decision, the forecasts, and the result of reading the Lease.
     pub fn of(
         look @ Look { view, decision, now }: &Look,
         forecasts: &Forecasts,
@@ -240,16 +248,17 @@ impl Status {
         }
     }
 
+    /// Returns whether a user has to act on a problem with a NodePool or with the passes.
     pub fn needs_somebody(&self) -> bool {
         !self.needs_you.is_empty() || self.passes.need_somebody()
     }
 
-    /// The end of `freeze --all`, while it holds.
+    /// Returns when the freeze set by `freeze --all` ends, or `None` if there is no such freeze.
     pub fn freeze_of_all(&self) -> Option<Time> {
         self.freezes.iter().map(|frozen| frozen.freeze).find(|freeze| freeze.all && freeze.removed_at.is_none()).map(|freeze| freeze.until)
     }
 
-    /// A message of a pass, with the times of the screen and the names of Nodes.
+    /// Adapts a pass's message for the screen: formats its timestamps, and replaces NodeClaim names with Node names.
     pub fn retell(&self, message: &str) -> String {
         let message = self.calendar.retell(message).replace(NODE_OF_CLAIM, "NodeClaim");
         let mut parts = message.split("NodeClaim ");
@@ -263,17 +272,21 @@ impl Status {
     }
 }
 
+/// Returns a note if Namespaces have opted in to rollouts although passes run without `--rollouts`.
 fn label_without_effect(view: &View, config: &Config) -> Option<Note> {
     let message = rollouts::label_without_effect(config, view.rollout_namespaces().ok()?)?;
     Some(Note { pool: String::new(), reason: "LabelWithoutEffect", message })
 }
 
 impl Passes {
+    /// Returns whether a user has to act: the last pass failed or couldn't write Events, passes are overdue, or the
+    /// Lease is missing or unreadable.
     pub fn need_somebody(&self) -> bool {
         let has_failed = self.last.as_ref().is_some_and(|last| last.exit_code != 0 || last.events_refused.is_some());
         has_failed || self.overdue_since.is_some() || (self.trouble.is_some() && self.renewed.is_none())
     }
 
+    /// Derives the state of passes from the result of reading the Lease.
     fn of(lease: Result<Option<Record>, String>, now: Time, cadence: TimeDelta) -> Self {
         let whole = |time: Time| time.trunc_subsecs(0);
         let trouble = |trouble| Self { trouble: Some(trouble), ..Self::default() };
@@ -300,6 +313,7 @@ impl Passes {
 }
 
 impl Flight {
+    /// Builds the entry for a rotation in flight, adding its attempt number, timeout and next action.
     fn of(view: &View, step: &Step, flight: InFlight, now: Time) -> Self {
         let seen = &step.assessment;
         let claim = view.claims.get(&flight.claim);
@@ -340,6 +354,7 @@ impl Flight {
 }
 
 impl Failed {
+    /// Builds the entry for a NodeClaim in the state `failed` or `expired`. Returns `None` for any other state.
     fn of(pool: &NodePool, claim: &NodeClaim, policy: Option<&Policy>, now: Time, config: &Config) -> Option<Self> {
         let state = State::of(&claim.metadata);
         if !matches!(state, State::Failed | State::Expired) {
@@ -362,6 +377,7 @@ impl Failed {
 }
 
 impl OfPool {
+    /// Collects a NodePool's totals, due nodes, and latest success and failure.
     fn of(view: &View, pool: &str, Assessment { totals, due, .. }: &Assessment) -> Self {
         let metadata = view.pools.get(pool).map(|pool| &pool.metadata);
         Self {

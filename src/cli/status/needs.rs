@@ -1,4 +1,4 @@
-//! The trouble that stays until somebody acts.
+//! Finds the problems that persist until a user acts, which `status` lists first.
 
 use std::collections::BTreeSet;
 
@@ -28,7 +28,7 @@ use crate::{
     schedule::findings::Code,
 };
 
-/// The worst is first.
+/// The Event reasons that need action, the most serious first.
 const TROUBLE: [Reason; 16] = [
     Reason::NewNodesBad,
     Reason::WorkloadNotBack,
@@ -47,14 +47,16 @@ const TROUBLE: [Reason; 16] = [
     Reason::EndlessDrift,
     Reason::DriftStalled,
 ];
-/// Pools that a sentence names.
+/// The maximum number of NodePools that a sentence lists.
 const NAMED: usize = 5;
-/// `plan` tells later expiries.
+/// An expiration within this time needs action. `plan` shows later ones.
 const SOON: TimeDelta = TimeDelta::days(1);
-/// A freeze for longer has no end that anybody will wait for, such as the runbook's year 2099.
+/// A freeze that ends further in the future than this needs action, because no user will wait for its end.
 const FOR_GOOD: TimeDelta = TimeDelta::days(365);
+/// The reason of the note about such a freeze.
 pub const FROZEN: &str = "Frozen";
 
+/// A message about a NodePool, or about the whole cluster if `pool` is empty.
 #[derive(Serialize)]
 pub struct Note {
     pub pool: String,
@@ -63,11 +65,13 @@ pub struct Note {
 }
 
 impl Note {
+    /// Copies the NodePool, reason and message of an Event.
     pub fn of(notice: &Notice) -> Self {
         Self { pool: notice.pool.clone(), reason: notice.reason, message: notice.message.clone() }
     }
 }
 
+/// Returns all NodePool problems that need action, the most serious first.
 pub fn of(look: &Look, forecasts: &Forecasts) -> Vec<Note> {
     let steps = &look.decision.steps;
     let events =
@@ -102,7 +106,8 @@ pub fn of(look: &Look, forecasts: &Forecasts) -> Vec<Note> {
     needs
 }
 
-/// These have no Event before `settleTimeout`, but their PodDisruptionBudget says that they must not be down at all.
+/// Returns a note for each workload that is down after a forced drain. No Event reports these before `settleTimeout`,
+/// but their PodDisruptionBudget says that they must not be down at all.
 pub fn down_by_force(look: &Look) -> impl Iterator<Item = Note> {
     look.decision.steps.iter().flat_map(|(pool, step)| {
         step.assessment.down_by_force.iter().map(|message| Note {
@@ -113,7 +118,7 @@ pub fn down_by_force(look: &Look) -> impl Iterator<Item = Note> {
     })
 }
 
-/// Passes report only their own drains.
+/// Returns a note for each stuck drain that noderotation didn't start. Passes only report their own drains.
 fn drains_of_others(look: &Look, seen: &Assessment, forecasts: &Forecasts) -> Vec<Note> {
     let note = |node: &Node| {
         let why = node.hangs_on().filter(|_| seen.flights().all(|flight| flight.claim != node.claim))?;
@@ -130,6 +135,7 @@ fn drains_of_others(look: &Look, seen: &Assessment, forecasts: &Forecasts) -> Ve
     forecasts.get(&seen.pool).into_iter().flat_map(|forecast| &forecast.nodes).filter_map(note).collect()
 }
 
+/// Returns notes for governed NodePools that are frozen for more than a year. `freeze --all` gets a single note.
 fn frozen_for_good(Look { view, decision, now }: &Look) -> Vec<Note> {
     let governed = decision.steps.values().map(|step| &step.assessment).filter(|seen| seen.governed);
     let frozen = governed.filter_map(|seen| Some((&seen.pool, seen.freeze_until.filter(|until| *until > later(*now, FOR_GOOD))?)));
@@ -144,7 +150,8 @@ fn frozen_for_good(Look { view, decision, now }: &Look) -> Vec<Note> {
     of_all.into_iter().chain(single.into_iter().map(|(pool, until)| note(pool, "the NodePool is", pool, until))).collect()
 }
 
-/// A pool may have no policy on purpose. But not all pools, and not while a policy selects none.
+/// Returns a message if NodePools seem to lack a policy by mistake: there is no policy at all, or one governs no
+/// NodePool. Otherwise, a NodePool without a policy is assumed to be intentional.
 fn without_policy(Look { view, decision, .. }: &Look) -> Option<String> {
     let alone = Vec::from_iter(decision.steps.iter().filter(|(_, step)| !step.assessment.governed).map(|(pool, _)| pool));
     let used: BTreeSet<&String> =

@@ -1,4 +1,4 @@
-//! The histories of the pools, and the progress of their rollouts, in the shape that JSON has.
+//! Collects each NodePool's history, and the progress of its restarts and drift replacements, for `status`.
 
 use serde::Serialize;
 
@@ -16,16 +16,19 @@ use crate::{
     view::View,
 };
 
+/// The recorded windows and missed passes of one NodePool.
 #[derive(Serialize)]
 pub struct Past {
     pub pool: String,
-    /// The oldest is first.
+    /// The recorded windows, the oldest first.
     pub windows: Vec<Window>,
-    /// The outcomes after the last of them.
+    /// The outcomes since the last recorded window.
     pub current: Tally,
+    /// The periods in which no pass ran.
     pub gaps: Vec<Gap>,
 }
 
+/// The progress of a NodePool restart or drift replacement.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Progress {
@@ -35,19 +38,20 @@ pub struct Progress {
     pub nodes: usize,
     pub done: usize,
     pub under_way: usize,
-    /// Nodes that the forecast gives no day.
+    /// The number of remaining nodes for which the forecast has no replacement time.
     pub without_day: usize,
-    /// `None` if it has ended, or some nodes have no day.
+    /// When the last node should be replaced. `None` if it has ended, or if a node has no replacement time.
     pub expected_end: Option<Time>,
     pub ended_at: Option<Time>,
 }
 
-/// Whether a rollout goes on in a pool.
+/// Returns whether the NodePool's history has an unfinished restart or drift replacement.
 pub fn has_rollout(view: &View, pool: &str) -> bool {
     let history = view.pools.get(pool).and_then(|pool| History::of(&pool.metadata));
     history.is_some_and(|history| history.rollouts.iter().any(|rollout| rollout.ended_at.is_none()))
 }
 
+/// Returns the history of each governed NodePool, and the progress of its restarts and drift replacements.
 pub fn of(Look { view, decision, now }: &Look, forecasts: &Forecasts) -> (Vec<Past>, Vec<Progress>) {
     let mut pasts = Vec::new();
     let mut progress = Vec::new();
@@ -61,6 +65,8 @@ pub fn of(Look { view, decision, now }: &Look, forecasts: &Forecasts) -> (Vec<Pa
 }
 
 impl Progress {
+    /// Counts the finished and remaining nodes of a restart or drift replacement, and estimates its end from the
+    /// forecast.
     fn of(pool: &str, rollout: &Rollout, view: &View, forecast: &Forecast, now: Time) -> Self {
         let goes_on = rollout.ended_at.is_none();
         let belongs = |node: &&Node| goes_on && view.claims.get(&node.claim).is_some_and(|claim| is_left(rollout, claim));

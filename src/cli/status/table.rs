@@ -1,4 +1,4 @@
-//! The status as tables, for `-o wide`.
+//! Renders the tables of `status -o wide`, and the paragraphs on freezes and passes that both formats share.
 
 use std::{collections::BTreeMap, fmt::Write};
 
@@ -16,9 +16,11 @@ use crate::{
     kube::lease::{LastPass, freezes::Freeze},
 };
 
+/// Renders the wide output below the headline: rotations in flight, failed NodeClaims, notes, freezes, totals and
+/// passes.
 pub fn text(status: &Status, screen: Screen, reader: Reader) -> String {
     let now = status.now;
-    // A narrow terminal gets distances only.
+    // A narrow terminal only gets relative times.
     let reader = Some(reader).filter(|_| !screen.is_narrow());
     let mut text = String::new();
     let headers = ["NODEPOOL", "NODECLAIM", "NODE", "STATE", "SINCE", "ATTEMPT", "TIMEOUT", "DEADLINE", "NEXT", "REASON"];
@@ -56,7 +58,7 @@ pub fn text(status: &Status, screen: Screen, reader: Reader) -> String {
     text
 }
 
-/// One paragraph for all pools with the same freeze.
+/// Renders one paragraph for each distinct freeze, with the NodePools that it applies to.
 pub fn freezes(status: &Status, screen: Screen) -> String {
     let mut pools: BTreeMap<Freeze, Vec<&str>> = BTreeMap::new();
     status.freezes.iter().for_each(|frozen| pools.entry(frozen.freeze).or_default().push(&frozen.pool));
@@ -72,7 +74,7 @@ pub fn freezes(status: &Status, screen: Screen) -> String {
     pools.into_iter().map(paragraph).collect()
 }
 
-/// Trouble with the drain, and its tone.
+/// Returns the suffix and tone that flag a rotation's drain as stuck or blocked. The suffix is empty otherwise.
 fn drain(flight: &Flight) -> (&'static str, Tone) {
     match (flight.stuck, flight.blocked) {
         (true, _) => (", stuck", Tone::Bad),
@@ -81,6 +83,7 @@ fn drain(flight: &Flight) -> (&'static str, Tone) {
     }
 }
 
+/// Returns the table row for a rotation in flight.
 fn flight(flight: &Flight, now: Time, reader: Option<Reader>) -> Vec<Styled> {
     let (trouble, tone) = drain(flight);
     let state = if flight.replaced { "replaced" } else { flight.state.name() };
@@ -98,6 +101,7 @@ fn flight(flight: &Flight, now: Time, reader: Option<Reader>) -> Vec<Styled> {
     ]
 }
 
+/// Returns the table row for a failed NodeClaim, including when it is retried.
 fn failed(failed: &Failed, now: Time, reader: Option<Reader>) -> Vec<Styled> {
     let again = match (failed.backoff_until, failed.state) {
         (None, State::Failed) => Styled::plain("at the next opportunity"),
@@ -115,6 +119,7 @@ fn failed(failed: &Failed, now: Time, reader: Option<Reader>) -> Vec<Styled> {
     ]
 }
 
+/// Returns the table row with a NodePool's totals.
 fn outcomes(of: &OfPool, now: Time) -> Vec<Styled> {
     let bad = |count| Styled::count(count, Tone::Doubtful);
     vec![
@@ -130,12 +135,12 @@ fn outcomes(of: &OfPool, now: Time) -> Vec<Styled> {
     ]
 }
 
-/// An instant in the reader's zone; without a reader only its distance from now.
+/// Returns a table cell with a time in the user's zone, or only relative to now if `reader` is `None`.
 fn moment(time: Option<Time>, now: Time, reader: Option<Reader>) -> Styled {
     or_dash(time.map(|time| reader.map_or_else(|| distance(time, now), |reader| reader.here(time))))
 }
 
-/// Whether a pass is at work, how the last one ended, and whether the next one is overdue.
+/// Describes whether a pass is running, how the last one ended, and whether the next one is overdue.
 pub fn passes(status: &Status, screen: Screen) -> String {
     let (passes, ago) = (&status.passes, |time| distance(time, status.now));
     let mut sentences = Vec::new();
@@ -176,6 +181,7 @@ pub fn passes(status: &Status, screen: Screen) -> String {
     sentences.join(" ")
 }
 
+/// Describes a failed pass: its NodePools, exit code and cause. `ended` is its formatted end time.
 fn failure(last: &LastPass, ended: &str) -> String {
     let on = if last.failed.is_empty() { String::new() } else { format!(" on {}", last.failed.join(", ")) };
     let why = if last.why.is_empty() { String::new() } else { format!(": {}", last.why) };

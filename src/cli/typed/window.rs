@@ -1,4 +1,4 @@
-//! A maintenance window as people type it, and as `check` prints it. The reader of policies judges its values.
+//! Parses a maintenance window as users type it, or as `check` prints it. The policy reader validates its values.
 
 use chrono::Weekday;
 use serde_json::{Value, json};
@@ -7,7 +7,8 @@ use crate::api::zone::Zone;
 
 const FORM: &str = "specify days, hours and a time zone, such as \"Wed,Sat 02:00-06:00 Europe/Berlin\". The default time zone is UTC";
 
-/// An entry of `maintenanceWindows`, from `Wed,Sat 02:00-06:00 Europe/Berlin` or `every night 1:00 to 5:00 utc`.
+/// Parses text such as `Wed,Sat 02:00-06:00 Europe/Berlin` or `every night 1:00 to 5:00 utc` into a JSON entry of
+/// `maintenanceWindows`.
 pub fn entry(text: &str) -> Result<Value, String> {
     let text = text.replace(" to ", "-").replace('–', "-");
     let text = text.split('-').map(str::trim).collect::<Vec<_>>().join("-");
@@ -31,7 +32,8 @@ pub fn entry(text: &str) -> Result<Value, String> {
     Ok(json!({"timezone": zone, "days": days, "start": start, "end": end}))
 }
 
-/// The start and the end as `HH:MM`.
+/// Splits a range such as `1:00-5:00` into its start and end as `HH:MM`. Fails if a one-digit end could mean the
+/// afternoon.
 fn two_digits(hours: &str) -> Result<(String, String), String> {
     let typed = hours.split_once('-').ok_or(FORM)?;
     let [start, end] = [typed.0, typed.1].map(|time| if time.find(':') == Some(1) { format!("0{time}") } else { time.to_owned() });
@@ -42,7 +44,7 @@ fn two_digits(hours: &str) -> Result<(String, String), String> {
     Ok((start, end))
 }
 
-/// The items of `days` for a word. An unknown word stays as it is.
+/// Converts a word such as `weekdays` or `Saturday` into items of `days`. An unknown word is returned unchanged.
 fn days_of(word: &str) -> Vec<String> {
     let day = |name: &str| name.parse::<Weekday>().or_else(|_| name.trim_end_matches('s').parse()).ok();
     let range = || word.split_once('-').and_then(|(first, last)| Some(format!("{}-{}", day(first)?, day(last)?)));

@@ -240,7 +240,7 @@ impl<'a> PoolContext<'a> {
     /// A write without which the rotation can go on, or end.
     pub fn dispensable(&self, effect: Effect) -> Planned {
         let target = effect.target();
-        let message = format!("{target} stays as it is, because the API server refuses the write");
+        let message = format!("{target} was left unchanged, because the API server rejected the write");
         Planned::new(effect).dispensable(self.notice(Reason::CleanupRefused, message).on(target.name))
     }
 

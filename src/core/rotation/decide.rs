@@ -97,7 +97,7 @@ impl Decision {
         let failed = &view.facts.failed;
         let why = |need: &Need| match failed.get(need) {
             Some(why) => format!("{need}: {why}"),
-            None => format!("{need}: not read in {ROUNDS} rounds"),
+            None => format!("{need}: still not read after {ROUNDS} rounds of API requests"),
         };
         let error = missing.iter().map(why).collect::<Vec<_>>().join("; ");
         self.errors.insert(pool.into(), error);
@@ -105,14 +105,14 @@ impl Decision {
     }
 
     fn report_bug(&mut self, pool: &str, panic: &(dyn Any + Send)) {
-        let error = format!("a bug in this program, please report it: {}", words(panic));
+        let error = format!("this is a bug in noderotation, please report it: {}", words(panic));
         self.errors.insert(pool.into(), error);
     }
 }
 
 fn words(panic: &(dyn Any + Send)) -> &str {
     let text = panic.downcast_ref::<String>().map(String::as_str).or(panic.downcast_ref::<&str>().copied());
-    text.unwrap_or("no words")
+    text.unwrap_or("no panic message")
 }
 
 #[cfg(test)]

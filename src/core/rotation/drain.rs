@@ -29,30 +29,34 @@ pub fn watch(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command, Mi
     let name = &claim.metadata.name;
     let mut next = Command::new(Action::AwaitDrain, "");
     let Some(since) = claim.metadata.deletion_timestamp.filter(|_| context.policy.is_some()) else {
-        return Ok(next.waiting(format!("NodeClaim {name} drains")));
+        return Ok(next.waiting(format!("NodeClaim {name} is draining")));
     };
     let derivation = context.rules().derivation(claim);
     let elapsed = context.now - since;
     let (estimate, bound) = (derivation.drain_estimate, derivation.drain_bound);
     if elapsed <= estimate {
         next.wait = wait_by(context, &derivation, claim, since);
-        return Ok(next.waiting(format!("NodeClaim {name} drains since {}", to_annotation(since))));
+        return Ok(next.waiting(format!("NodeClaim {name} has been draining since {}", to_annotation(since))));
     }
     let found = left_on(context, claim)?;
     let blockers = &found.summary;
     // With other blockers it is another condition, which is told anew.
     let subject = format!("{name}: {blockers}");
     let forced = match claim.spec.grace() {
-        Some(grace) => format!("Karpenter ends it by force at {}", to_annotation(later(since, grace))),
-        None => "Karpenter never ends it by force, since terminationGracePeriod is unset".into(),
+        Some(grace) => format!("Karpenter will force the drain at {}", to_annotation(later(since, grace))),
+        None => "Karpenter will never force the drain, because terminationGracePeriod is not set".into(),
     };
-    let drains =
-        format!("NodeClaim {name} drains for {} (estimate {}): {blockers}. {forced}.", format_duration(elapsed), format_duration(estimate));
+    let drains = format!(
+        "NodeClaim {name} has been draining for {} (expected {}): {blockers}. {forced}.",
+        format_duration(elapsed),
+        format_duration(estimate)
+    );
     next.events.push(context.notice(Reason::DrainBlocked, drains.clone()).on(&subject));
     next.drain = Drain::Blocked;
     if elapsed > bound {
         let stuck = format!(
-            "NodeClaim {name} drains for {}, past its bound {}: {blockers}. {}; nothing is forced.",
+            "NodeClaim {name} has been draining for {}, longer than its limit of {}: {blockers}. {}. noderotation does not force \
+             drains.",
             format_duration(elapsed),
             format_duration(bound),
             effect_on_other_nodes(context, name)
@@ -67,8 +71,8 @@ pub fn watch(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command, Mi
 
 fn effect_on_other_nodes(context: &PoolContext<'_>, stuck: &str) -> &'static str {
     match context.config.max_in_flight {
-        _ if context.is_anchored(stuck) => "It keeps its slot, unless other nodes would expire",
-        Some(_) => "It gives up the pool's turn, but keeps its place of --max-in-flight",
+        _ if context.is_anchored(stuck) => "It keeps its rotation slot, unless other nodes would expire",
+        Some(_) => "Other nodes in the NodePool no longer wait for it, but it still counts toward --max-in-flight",
         None => "Other nodes no longer wait for it",
     }
 }
@@ -132,7 +136,10 @@ pub fn unprotect(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Vec<Pla
         |pod: &&Pod| eviction::is_protected(pod, context.now) && eviction::is_waited_for(pod, context.now) && !pod.metadata.is_deleting();
     let write = |pod: &Pod| {
         let (pod_name, node) = (pod_name(pod), claim.node().unwrap_or_default());
-        let message = format!("Pod {pod_name} has opted in, so it loses {} and leaves Node {node}.", keys::DO_NOT_DISRUPT);
+        let message = format!(
+            "Removed {} from Pod {pod_name}, which has opted in to this, so that Node {node} can be drained.",
+            keys::DO_NOT_DISRUPT
+        );
         context
             .dispensable(Effect::unprotect(pod))
             .gone_is_fine()
@@ -160,5 +167,5 @@ fn remaining(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Remaining, 
 }
 
 fn unjudged(why: String) -> Remaining {
-    Remaining { pods: Vec::new(), summary: format!("the node can't be judged: {why}") }
+    Remaining { pods: Vec::new(), summary: format!("the Pods on the node can't be evaluated: {why}") }
 }

@@ -121,7 +121,7 @@ fn obstacle(context: &PoolContext<'_>, claim: &NodeClaim, opted: &OptedIn<'_>) -
     let passing = |why: &str| Ok(Some(Obstacle::Passing(why.into())));
     let abandoned = |why: &str| Ok(Some(Obstacle::Abandoned(why.into())));
     if opted.workload.kind() != "Deployment" {
-        return lasting("it is no Deployment");
+        return lasting("it is not a Deployment");
     }
     let Some(deployment) = opted.deployment(context)? else { return lasting("it doesn't exist") };
     let is_by_label = opted.opt_in() == OptIn::Label;
@@ -135,14 +135,14 @@ fn obstacle(context: &PoolContext<'_>, claim: &NodeClaim, opted: &OptedIn<'_>) -
         return passing("its last rollout failed");
     }
     if !has_time(context, claim) {
-        return lasting("the node's deadline is too near");
+        return lasting("the node is too close to its expiration");
     }
     if deployment.is_rolling_out() {
         let deploy = is_by_label.then(|| best_effort::judge_deploy(context, opted, deployment, attempt_start(context, claim)));
         return match deploy.transpose()? {
             Some(Deploy::Progressing) => Ok(Some(Obstacle::OwnerDeploys)),
             Some(Deploy::Forgotten) if may_abandon => abandoned("its last deploy has exceeded its progress deadline"),
-            Some(Deploy::Forgotten | Deploy::Unfinished) | None => passing("a rollout is under way"),
+            Some(Deploy::Forgotten | Deploy::Unfinished) | None => passing("another rollout is in progress"),
         };
     }
     if let Some(abandonment) = recently_abandoned(context, claim, opted).filter(|_| may_abandon) {
@@ -150,7 +150,7 @@ fn obstacle(context: &PoolContext<'_>, claim: &NodeClaim, opted: &OptedIn<'_>) -
     }
     match context.config.rehearse.then(|| context.view.rehearsal(opted.roll_out(context.now))).transpose()? {
         Some(Answer::Refused { status, words }) => {
-            let why = format!("the API server refuses the write ({status}): {words}");
+            let why = format!("the API server rejected a dry run of the update ({status}): {words}");
             if may_abandon { abandoned(&why) } else { passing(&why) }
         }
         Some(Answer::Agreed { .. } | Answer::Unknown(_)) | None => Ok(None),
@@ -195,7 +195,9 @@ fn obstacle_of_budgets(context: &PoolContext<'_>, pod: &Pod, deployment: &Deploy
     };
     let broken = context.view.budgets_in(&pod.metadata.namespace)?.selecting(pod).filter(|budget| !is_kept(budget));
     let name = broken.map(|budget| one_line(budget.metadata.name.as_deref().unwrap_or_default())).min();
-    Ok(name.map(|name| format!("its strategy ends {unavailable} of {replicas} Pods early, which may break PodDisruptionBudget {name}")))
+    Ok(name.map(|name| {
+        format!("its strategy allows {unavailable} of {replicas} Pods to be unavailable, which may violate PodDisruptionBudget {name}")
+    }))
 }
 
 /// The reason why no Deployment of such Pods can move by a rollout.
@@ -207,7 +209,7 @@ pub fn obstacle_of_pod(pod: &Pod) -> Option<String> {
         affinity.into_iter().flat_map(|affinity| affinity.required_during_scheduling_ignored_during_execution.iter().flatten());
     Some(if value != keys::BY_ROLLOUT {
         format!(
-            "the annotation {} is {value:.40?}, and must be {:?}, {:?} or {:?}",
+            "the annotation {} is {value:.40?}, but must be {:?}, {:?} or {:?}",
             keys::MOVE,
             keys::BY_ROLLOUT,
             keys::BY_DRAIN,
@@ -216,9 +218,9 @@ pub fn obstacle_of_pod(pod: &Pod) -> Option<String> {
     } else if pod.metadata.annotation(keys::DO_NOT_DISRUPT).is_some_and(|value| value != "false") {
         format!("its Pod has {}", keys::DO_NOT_DISRUPT)
     } else if untolerated(&cordon, Some(pod)).is_none() {
-        "its Pod tolerates a cordon, so the new one may come to the old node".into()
+        "its Pod tolerates cordons, so the new Pod may be scheduled on the old node".into()
     } else if neighbours.any(|term| term.topology_key == keys::HOSTNAME_LABEL) {
-        "its Pod needs a neighbour on its node, and that moves only with the drain".into()
+        "its Pod has a required affinity to another Pod on the same node, which only moves with the drain".into()
     } else {
         return None;
     })
@@ -265,7 +267,7 @@ pub fn hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Block
     let no_rollout =
         |opted: &OptedIn<'_>, why: String| Blocker { remedy: remedy(context, opted), ..Blocker::new(BlockerCode::NoRollout, why) };
     if let Some(opted) = first_failed(context, claim)? {
-        let why = format!("the rollout of {} brought no Ready Pod, and the old one is all that serves", opted.workload);
+        let why = format!("the rollout of {} produced no Ready Pod, so only the old Pod is serving", opted.workload);
         return Ok(Some(no_rollout(&opted, why)));
     }
     // The rollouts that are under way are ours then.
@@ -273,15 +275,15 @@ pub fn hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Block
         return Ok(None);
     }
     let holds = judged(context, claim)?.into_iter().filter_map(|(opted, obstacle)| match obstacle? {
-        Obstacle::Passing(why) => Some(no_rollout(&opted, format!("{} can't move by a rollout now, since {why}", opted.workload))),
-        Obstacle::OwnerDeploys => Some(Blocker::new(BlockerCode::OwnerDeploys, format!("{} is being deployed", opted.workload))),
+        Obstacle::Passing(why) => Some(no_rollout(&opted, format!("{} can't move by a rollout now, because {why}", opted.workload))),
+        Obstacle::OwnerDeploys => Some(Blocker::new(BlockerCode::OwnerDeploys, format!("{} is in the middle of a deploy", opted.workload))),
         Obstacle::Lasting(_) | Obstacle::Abandoned(_) => None,
     });
     Ok(holds.min_by_key(|hold| (hold.code, hold.detail.clone())))
 }
 
 fn remedy(context: &PoolContext<'_>, opted: &OptedIn<'_>) -> Option<String> {
-    let allow_write = || format!("Allow that write, or let the Pod be evicted by {}: {} in its template", keys::MOVE, keys::BY_EVICTION);
+    let allow_write = || format!("Allow that update, or allow eviction with {}: {} in its Pod template", keys::MOVE, keys::BY_EVICTION);
     best_effort::ways_to_opt_out(opted).or_else(|| is_rejected(context, opted).then(allow_write))
 }
 
@@ -336,7 +338,11 @@ pub fn skipped(context: &PoolContext<'_>, claim: &NodeClaim, pod: &OptedIn<'_>, 
 
 pub fn evicted(context: &PoolContext<'_>, claim: &NodeClaim, pod: &OptedIn<'_>, why: &str) -> Notice {
     let (workload, node) = (&pod.workload, claim.node().unwrap_or_default());
-    pod.notice(context, Reason::RolloutSkipped, format!("{workload} leaves Node {node} by an eviction, and not by a rollout: {why}."))
+    pod.notice(
+        context,
+        Reason::RolloutSkipped,
+        format!("{workload} is evicted from Node {node} instead of being moved by a rollout: {why}."),
+    )
 }
 
 /// Names the workloads whose Ready Pods a drain would all evict. It takes a list of Pods for each namespace, so only people ask.
@@ -354,7 +360,7 @@ pub fn gaps(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Notic
     let alone: Vec<&Workload> = alone.into_iter().chain(together).map(|(workload, _)| workload).collect();
     Ok((!alone.is_empty()).then(|| {
         let (name, workloads) = (&claim.metadata.name, first_of(alone, NAMED, [", "; 2]));
-        let message = format!("The drain of NodeClaim {name} leaves these without a Ready Pod for a while: {workloads}. {remedies}");
+        let message = format!("The drain of NodeClaim {name} causes brief downtime for these workloads: {workloads}. {remedies}");
         context.notice(Reason::GapExpected, message).on(name)
     }))
 }
@@ -378,5 +384,5 @@ fn exposed_pods(context: &PoolContext<'_>, workload: &Workload, pod: &Pod) -> Re
 }
 
 const SPREAD: &str =
-    "Spread replicas over nodes by topologySpreadConstraints, give them a PodDisruptionBudget, or let a Deployment move by a rollout";
-const REMEDY: &str = "Add a replica, or let a Deployment move by a rollout (docs/workloads.md)";
+    "Spread replicas across nodes with topologySpreadConstraints, add a PodDisruptionBudget, or enable rollouts for the Deployment";
+const REMEDY: &str = "Add a replica, or enable rollouts for the Deployment (docs/workloads.md)";

@@ -151,7 +151,7 @@ impl Command {
 
     /// Starts nothing, because of this gate.
     pub fn gated(gate: &Blocker) -> Self {
-        Self::new(Action::Gated, format!("no start ({}): {}", gate.code, gate.detail))
+        Self::new(Action::Gated, format!("no rotation can start ({}): {}", gate.code, gate.detail))
     }
 
     /// The same command, which waits for this.

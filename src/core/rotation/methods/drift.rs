@@ -146,7 +146,7 @@ fn change(context: &PoolContext<'_>, entries: Vec<Value>) -> Option<Planned> {
 }
 
 fn write(context: &PoolContext<'_>, entries: Vec<Value>) -> Planned {
-    let refusal = context.notice(Reason::DriftNotHeld, "The API server refuses the write to spec.disruption.budgets".into());
+    let refusal = context.notice(Reason::DriftNotHeld, "The API server rejected the update of spec.disruption.budgets".into());
     Planned::new(Effect::Pool(context.name().into(), PoolWrite::Budgets { entries })).refused(refusal, Vec::new())
 }
 
@@ -154,7 +154,10 @@ fn not_held(context: &PoolContext<'_>, obstacle: &Obstacle) -> Notice {
     let message = if context.settings().drift_in_windows {
         drift_not_held(context.pool, context.settings(), context.schedule, context.now, obstacle)
     } else if let Obstacle::PutBack(_) = obstacle {
-        format!("Passes leave the budgets alone, because {obstacle}. They may block all drift: take them out of the NodePool's manifest")
+        format!(
+            "noderotation has stopped updating the NodePool disruption budgets, because {obstacle}. These entries may block all \
+             drift: remove them from the NodePool's manifest"
+        )
     } else {
         format!("driftInWindows has no effect, because {obstacle}")
     };
@@ -166,8 +169,8 @@ fn kept(context: &PoolContext<'_>) -> Option<Notice> {
     let is_of_others = matches!(budget::obstacle(context.pool), Some(Obstacle::Owned(_)));
     (!entries.is_empty() && !is_of_others).then(|| {
         let message = format!(
-            "These budgets stay, because no record says that noderotation wrote them: {}. Its earlier versions wrote such entries. Remove \
-             them, unless they are yours.",
+            "These NodePool disruption budgets were kept, because there is no record that noderotation wrote them: {}. Earlier \
+             versions of noderotation wrote such entries. Remove them unless they are yours.",
             one_line(&Value::from(entries).to_string())
         );
         context.notice(Reason::BudgetKept, message)
@@ -177,5 +180,5 @@ fn kept(context: &PoolContext<'_>) -> Option<Notice> {
 /// The other doubts have Events of their own.
 fn unreadable_policy(context: &PoolContext<'_>) -> Option<Notice> {
     let doubt = doubt(context).filter(|doubt| doubt.code == BlockerCode::PolicyUnreadable)?;
-    Some(context.notice(Reason::PolicyInvalid, format!("Drift stays held back, because {}", doubt.detail)).on("drift"))
+    Some(context.notice(Reason::PolicyInvalid, format!("Drifted nodes are not replaced, because {}", doubt.detail)).on("drift"))
 }

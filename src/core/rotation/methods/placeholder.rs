@@ -79,7 +79,7 @@ pub(in crate::rotation) fn of_pool(context: &PoolContext<'_>, state: &PoolState)
     let mut commands = Missing::all(context.anchors.iter().map(|anchor| next(context, state, anchor)))?;
     for later in commands.iter_mut().filter(|command| command.action.deletes()).skip(1) {
         let waiting = Command { wait: Wait::until(context.horizon()), ..Command::new(Action::AwaitSurge, "") };
-        *later = waiting.waiting("the drain of an older rotation begins in this pass".into());
+        *later = waiting.waiting("an older rotation starts its drain in this pass".into());
     }
     Ok(commands)
 }
@@ -96,7 +96,7 @@ fn next(context: &PoolContext<'_>, state: &PoolState, anchor: &Anchor) -> Result
             return ungoverned::undo(context, name, &gate.detail);
         }
         Some(claim) if is_fallback => return fallback::resume(context, claim),
-        _ if is_ungoverned => return ungoverned::undo(context, name, "no RotationPolicy matches this pool any more"),
+        _ if is_ungoverned => return ungoverned::undo(context, name, "no RotationPolicy matches this NodePool anymore"),
         None => return Ok(gone::complete(context, anchor)),
         Some(claim) => claim,
     };

@@ -36,7 +36,9 @@ pub enum Abandonment {
 impl Abandonment {
     pub fn describe(self) -> String {
         match self {
-            Self::Reverted => format!("its template doesn't keep {}: a tool reverts it, or the API server refuses it", keys::MOVED_AT),
+            Self::Reverted => {
+                format!("its Pod template doesn't keep {}: a tool reverts the annotation, or the API server rejects it", keys::MOVED_AT)
+            }
             Self::QuotaFull => "a full ResourceQuota blocks its new Pod".into(),
             Self::OptedOut => "it has opted out of rollouts".into(),
         }
@@ -88,8 +90,8 @@ pub fn has_opted_out(context: &PoolContext<'_>, opted: &OptedIn<'_>) -> Result<b
 pub fn ways_to_opt_out(opted: &OptedIn<'_>) -> Option<String> {
     (opted.opt_in() == OptIn::Label).then(|| {
         format!(
-            "Repair the Deployment. Or let its Pod be evicted: add {key}: {} to the annotations of its Pod template, set its strategy \
-             to Recreate, or run `kubectl label namespace {} {key}-`",
+            "Fix the Deployment, or allow its Pod to be evicted: add {key}: {} to the annotations of its Pod template, set its \
+             strategy to Recreate, or run `kubectl label namespace {} {key}-`",
             keys::BY_EVICTION,
             opted.workload.namespace(),
             key = keys::MOVE
@@ -133,7 +135,6 @@ pub fn judge_deploy(
 /// Returns the Event that tells the owner why the Pods are evicted.
 pub fn abandoned_event(context: &PoolContext<'_>, claim: &NodeClaim, opted: &OptedIn<'_>, why: &str) -> Notice {
     let (workload, node) = (&opted.workload, claim.node().unwrap_or_default());
-    let message =
-        format!("{workload} is evicted from Node {node} as it would be without the label {} on its Namespace: {why}.", keys::MOVE);
+    let message = format!("{workload} is evicted from Node {node} despite the label {} on its Namespace: {why}.", keys::MOVE);
     opted.notice(context, Reason::RolloutAbandoned, message)
 }

@@ -34,7 +34,7 @@ fn max_in_flight(steps: &mut Steps, now: Time, config: &Config, in_flight: usize
             && !take(*slots)
         {
             let claim = &candidate.claim;
-            let detail = format!("{}: more urgent candidates of other pools take the places that are left for {claim}", at_most(max));
+            let detail = format!("{}: more urgent nodes in other NodePools take the remaining slots before {claim}", at_most(max));
             drop_start(step, Blocker::new(BlockerCode::MaxInFlight, detail));
         }
     }
@@ -57,7 +57,7 @@ fn shared_budgets(steps: &mut Steps) {
             taken.extend(shares.clone());
             continue;
         };
-        let detail = format!("NodeClaim {} shares {budget} with a more urgent node of another pool", candidate.claim);
+        let detail = format!("NodeClaim {} shares {budget} with a more urgent node in another NodePool", candidate.claim);
         drop_start(step, Blocker::new(BlockerCode::SharedBudget, detail));
     }
 }
@@ -77,11 +77,11 @@ fn circuit_breaker(steps: &mut Steps, view: &View, now: Time) {
     // Pools take turns, so that one with a fault of its own doesn't speak for all.
     starts.sort_by_key(|(name, _)| last_failure(name));
     let Some(trying) = launches::pool_that_waits_for_a_node(view).or(starts.first().map(|(name, _)| *name)) else { return };
-    let detail = format!("attempts in {failed} NodePools got no node, and none has come since: NodePool {trying} tries for all");
+    let detail = format!("launches failed in {failed} NodePools, so only NodePool {trying} keeps retrying until a launch succeeds");
     for (name, step) in starts.into_iter().filter(|(name, _)| *name != trying) {
         drop_start(step, Blocker::new(BlockerCode::NoLaunches, detail.clone()));
         let Some(pool) = view.pools.get(name) else { continue };
-        let message = format!("No rotation starts: {detail}. Look at Karpenter's log, and at the quotas of the cloud.");
+        let message = format!("No rotation can start: {detail}. Check Karpenter's log and your cloud provider's quotas.");
         step.events.push(Notice::new(Reason::NoLaunches, Regarding::pool(&pool.metadata), name, message));
     }
 }

@@ -63,7 +63,7 @@ fn leftovers<'a>(view: &'a View, anchored: &BTreeSet<String>) -> impl Iterator<I
         let by_label = || meta.label(keys::SURGE_FOR).filter(|label| !anchored.iter().any(|claim| surge_for_label(claim) == **label));
         let claim = claim_of(pod).map_or_else(by_label, |claim| Some(claim).filter(|claim| !anchored.contains(*claim)))?;
         let delete = PlaceholderWrite::Delete { namespace: meta.namespace.clone(), name: name.clone(), claim: claim.into() };
-        let say = OnLanded::Log(format!("deleted the placeholder {name} of {claim}, whose rotation is not in flight"));
+        let say = OnLanded::Log(format!("deleted the leftover placeholder {name} of {claim}, which has no rotation in progress"));
         Some((&**pod, Effect::Placeholder(delete), say))
     })
 }
@@ -90,8 +90,8 @@ fn nodes(view: &View, anchored: &BTreeSet<String>, effects: &mut Vec<Planned>) {
             continue;
         }
         let frozen = node.metadata.annotation(keys::SURGE_FOR).map_or_else(
-            || format!("uncordoned the Node {name}, which no rotation in flight cordoned"),
-            |claim| format!("unfroze the Node {name} of {claim}, whose rotation is not in flight"),
+            || format!("uncordoned Node {name}, because no rotation in progress needs the cordon"),
+            |claim| format!("restored Node {name}, which was reserved for {claim}, whose rotation is no longer in progress"),
         );
         let effect = Effect::Node(name.clone(), NodeWrite::Restore { owner: Owner::NoneOf(anchored.clone()) });
         effects.push(swept_away(view, effect, node.metadata.label(keys::NODEPOOL_LABEL)).on_landed(OnLanded::Log(frozen)));
@@ -104,7 +104,10 @@ fn claims(view: &View, anchored: &BTreeSet<String>, now: Time, effects: &mut Vec
         let Some(pool) = claim.pool().filter(|_| !anchored.contains(name)) else { continue };
         match State::of(&claim.metadata) {
             State::Pending | State::Draining if !claim.metadata.is_deleting() && view.pools.contains_key(pool) => {
-                let message = format!("NodeClaim {name} was in flight although no anchor names it: marked failed");
+                let message = format!(
+                    "NodeClaim {name} was annotated as being rotated, but its NodePool lists no such rotation. Its state was set to \
+                     failed"
+                );
                 let say = Notice::new(Reason::RotationSwept, Regarding::claim(&claim.metadata), pool, message);
                 let back_off = ClaimWrite::BackOff { from: &[State::Pending, State::Draining], at: now };
                 effects.push(swept_away(view, Effect::Claim(name.clone(), back_off), Some(pool)).on_landed(say));
@@ -120,7 +123,7 @@ fn claims(view: &View, anchored: &BTreeSet<String>, now: Time, effects: &mut Vec
 /// A write of the sweep. If it is refused, the pool goes on without it.
 fn swept_away(view: &View, effect: Effect, pool: Option<&str>) -> Planned {
     let target = effect.target();
-    let message = format!("{target} keeps leftovers of a rotation, because the API server refuses the write");
+    let message = format!("{target} was not cleaned up after a rotation, because the API server rejected the write");
     let pool = pool.unwrap_or_default();
     let gone = || Regarding { kind: "NodePool", namespace: None, name: pool.into(), uid: String::new() };
     let regarding = view.pools.get(pool).map_or_else(gone, |pool| Regarding::pool(&pool.metadata));

@@ -50,7 +50,7 @@ impl Planned {
     /// A write on the NodePool. While the API server refuses it, no other rotation can be noted there.
     pub fn on_pool(pool: &NodePool, write: PoolWrite) -> Self {
         let name = &pool.metadata.name;
-        let message = format!("No node of NodePool {name} can be replaced, because the API server refuses to have the NodePool annotated");
+        let message = format!("No node in NodePool {name} can be replaced, because the API server rejected an update of its annotations");
         let refusal = Notice::new(Reason::NodePoolRefused, Regarding::pool(&pool.metadata), name, message);
         Self::new(Effect::Pool(name.clone(), write)).refused(refusal, Vec::new())
     }

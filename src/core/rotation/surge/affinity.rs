@@ -52,7 +52,7 @@ impl std::fmt::Display for Dropped {
     /// `topology.kubernetes.io/zone c: not asked of the replacement, since NodePool web allows only: In [a, b]`.
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let values = self.values.iter().map(|value| format!(" {value}")).collect::<Vec<_>>().join(",");
-        write!(formatter, "{}{values}: not asked of the replacement, since {}", self.key, self.why)
+        write!(formatter, "{}{values}: not requested for the replacement node, because {}", self.key, self.why)
     }
 }
 
@@ -83,7 +83,7 @@ pub fn affinity(pool: &NodePool, claim: &NodeClaim, node: &Node, wanted: &Wanted
     let choice = pool.choice(keys::ZONE_LABEL);
     let obstacle = (needs_zone && choice > 1).then(|| {
         format!(
-            "its Pods have PersistentVolumes in one zone, and NodePool {} insists on a choice of {choice} values of {} (minValues)",
+            "its Pods have PersistentVolumes in one zone, but NodePool {} requires at least {choice} values of {} (minValues)",
             pool.metadata.name,
             keys::ZONE_LABEL
         )
@@ -239,7 +239,7 @@ impl Old<'_> {
             } else if wish.operator == "In" && !values.iter().any(|value| rules.allow(value)) {
                 format!("NodePool {} allows only: {rules}", self.pool.metadata.name)
             } else if wish.operator == "In" && values.len() < self.pool.choice(&wish.key) {
-                format!("NodePool {} insists on a choice of {} values (minValues)", self.pool.metadata.name, self.pool.choice(&wish.key))
+                format!("NodePool {} requires at least {} values (minValues)", self.pool.metadata.name, self.pool.choice(&wish.key))
             } else {
                 terms.push(wish);
                 continue;
@@ -281,7 +281,7 @@ impl Old<'_> {
     /// into the NodeClaim; other tools label only the Node.
     fn unknown(&self, key: &str) -> Option<String> {
         if key == keys::HOSTNAME_LABEL {
-            return Some("a new node has another hostname, and Karpenter provisions nothing for a Pod that names one".into());
+            return Some("a new node has a different hostname, and Karpenter launches no node for a Pod that selects one".into());
         }
         let known_as = known_as(key);
         let names = |requirements: &[Requirement]| requirements.iter().any(|requirement| requirement.key == known_as);

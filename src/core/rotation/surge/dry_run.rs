@@ -37,7 +37,7 @@ pub fn rotation<'a>(
                 return refused(disowned(context, claim, lost));
             }
             if let Some(how) = mutation::mutated(pod, created) {
-                let message = format!("The placeholder for NodeClaim {name} would not be created as it was sent: {how}");
+                let message = format!("An admission controller changes the placeholder for NodeClaim {name}: {how}");
                 events.push(context.notice(Reason::SurgeMutated, message));
             }
         }
@@ -48,8 +48,8 @@ pub fn rotation<'a>(
 /// No later pass would find a placeholder without its label or annotation, and it would stay for good.
 fn disowned(context: &PoolContext<'_>, claim: &NodeClaim, lost: &str) -> Notice {
     let message = format!(
-        "No rotation of NodeClaim {} starts: its placeholder would be created without its {lost}, by which passes find it again. \
-         Something in the cluster (an admission webhook or policy) takes it away: let it leave the Pods of namespace {} alone.",
+        "The rotation of NodeClaim {} can't start: an admission webhook or policy removes or changes the {lost} of its placeholder, \
+         which noderotation needs to find the Pod again. Exclude the Pods in namespace {} from that webhook or policy.",
         claim.metadata.name, context.config.placeholder.namespace
     );
     context.notice(Reason::SurgeRefused, message).on(claim.metadata.name.clone())
@@ -59,8 +59,10 @@ fn disowned(context: &PoolContext<'_>, claim: &NodeClaim, lost: &str) -> Notice 
 /// must not stay.
 pub fn drain(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Notice>, Missing> {
     Ok(deletion(context, claim)?.map(|(status, words)| {
-        let message =
-            format!("NodeClaim {} is not drained, since the API server would refuse its deletion ({status}): {words}", claim.metadata.name);
+        let message = format!(
+            "NodeClaim {} can't be drained, because the API server rejected a dry run of its deletion ({status}): {words}",
+            claim.metadata.name
+        );
         context.notice(Reason::DeleteRefused, message).on(claim.metadata.name.clone())
     }))
 }
@@ -82,6 +84,7 @@ fn delete(claim: &NodeClaim) -> Effect {
 
 fn refusal(context: &PoolContext<'_>, claim: &str, write: &Effect, status: u16, words: &str) -> Notice {
     let reason = if matches!(write, Effect::Claim(_, ClaimWrite::Delete { .. })) { Reason::DeleteRefused } else { Reason::SurgeRefused };
-    let message = format!("No rotation of NodeClaim {claim} starts, since the API server would refuse it ({status}): {write}: {words}");
+    let message =
+        format!("The rotation of NodeClaim {claim} can't start, because the API server rejected a dry run ({status}): {write}: {words}");
     context.notice(reason, message).on(claim)
 }

@@ -77,10 +77,10 @@ pub fn relaxed(context: &PoolContext<'_>, claim: &NodeClaim, placeholder: &Pod) 
     }
     let terms = || required_terms(placeholder).iter().flat_map(|term| term.match_expressions.iter().flatten());
     let (kept, free): (Vec<&str>, Vec<&str>) = SCARCE.into_iter().partition(|key| terms().any(|term| term.key == *key));
-    let kept = kept.first().map(|key| format!(" Its Pods still need their {key}.")).unwrap_or_default();
+    let kept = kept.first().map(|key| format!(" Its Pods still require the same {key}.")).unwrap_or_default();
     let message = format!(
-        "An attempt on NodeClaim {} found no capacity, so its replacement may have another {}.{kept} To forbid that, set \
-         surge.matchNodeRequirements.required.",
+        "An attempt to replace NodeClaim {} failed because of insufficient capacity, so its replacement may have a different \
+         {}.{kept} To prevent this, set surge.matchNodeRequirements.required.",
         claim.metadata.name,
         free.join(" or ")
     );

@@ -198,14 +198,14 @@ impl fmt::Display for PlaceholderState {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Missing => write!(formatter, "there is no placeholder"),
-            Self::Terminal { why } => write!(formatter, "the placeholder has ended: {why}"),
-            Self::Terminating => write!(formatter, "an earlier placeholder is still terminating"),
-            Self::Unbound => write!(formatter, "the placeholder has no node yet"),
-            Self::Bound { node, waiting: None } => write!(formatter, "the placeholder is bound to node {node} and doesn't run yet"),
+            Self::Terminal { why } => write!(formatter, "the placeholder has terminated: {why}"),
+            Self::Terminating => write!(formatter, "the previous placeholder is still terminating"),
+            Self::Unbound => write!(formatter, "the placeholder is not scheduled yet"),
+            Self::Bound { node, waiting: None } => write!(formatter, "the placeholder is scheduled on node {node} but is not Running yet"),
             Self::Bound { node, waiting: Some(waiting) } => {
-                write!(formatter, "the placeholder is bound to node {node} and waits: {waiting}")
+                write!(formatter, "the placeholder is scheduled on node {node} and is waiting: {waiting}")
             }
-            Self::Running { node } => write!(formatter, "the placeholder runs on node {node}"),
+            Self::Running { node } => write!(formatter, "the placeholder is running on node {node}"),
         }
     }
 }

@@ -53,9 +53,9 @@ pub fn reservation(context: &PoolContext<'_>) -> Reservation {
 pub fn surge_of(reservation: Reservation, context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Sizing, Missing> {
     let Some(name) = claim.node() else { return Ok(Sizing::Failed(format!("NodeClaim {} has no Node", claim.metadata.name))) };
     let (node, pods) = Missing::both(context.view.node(name), context.view.pods_on(name))?;
-    let Some(node) = node else { return Ok(Sizing::Failed(format!("Node {name} of NodeClaim {} is gone", claim.metadata.name))) };
+    let Some(node) = node else { return Ok(Sizing::Failed(format!("Node {name} of NodeClaim {} no longer exists", claim.metadata.name))) };
     if let Some(why) = pods.excess() {
-        return Ok(Sizing::Failed(format!("Node {name} can't be judged: {why}")));
+        return Ok(Sizing::Failed(format!("Node {name} can't be evaluated: {why}")));
     }
     let pending = if reservation == Reservation::WholeNode { pending_daemons(context, claim)? } else { Vec::new() };
     let daemons = pods.iter().filter(|pod| is_daemonset(pod)).chain(pending.iter().copied());
@@ -64,7 +64,7 @@ pub fn surge_of(reservation: Reservation, context: &PoolContext<'_>, claim: &Nod
         if pending.is_empty() && counted.len() == pods.len() { pods[..].into() } else { counted.into_iter().cloned().collect() };
     let zone = labels::zone(context, claim, &pods)?;
     Ok(fit(reservation, zone, context, claim, node, &pods)
-        .map_or_else(|error| Sizing::Failed(format!("pool {}: {error}", context.name())), Sizing::Done))
+        .map_or_else(|error| Sizing::Failed(format!("NodePool {}: {error}", context.name())), Sizing::Done))
 }
 
 /// The Pods of DaemonSets that find no room on the old node. On a new one they come first.
@@ -113,7 +113,8 @@ fn fit(
 
 fn requirement_dropped(context: &PoolContext<'_>, claim: &NodeClaim, dropped: &Dropped) -> Notice {
     let message = format!(
-        "{dropped}. Pods of NodeClaim {} that need it may find no node: let the pool allow it, or take it out of matchNodeRequirements.",
+        "{dropped}. Pods on NodeClaim {} that need this label may stay Pending. Allow it in the NodePool, or remove it from \
+         matchNodeRequirements.",
         claim.metadata.name
     );
     context.notice(Reason::RequirementDropped, message).on(dropped.key.clone())
@@ -122,8 +123,8 @@ fn requirement_dropped(context: &PoolContext<'_>, claim: &NodeClaim, dropped: &D
 fn headroom_doubtful(context: &PoolContext<'_>, doubts: &[Doubt]) -> Option<Notice> {
     let doubts: Vec<String> = doubts.iter().map(ToString::to_string).collect();
     let message = format!(
-        "{}. Karpenter charges whole instances, so it may bring none; tried all the same, since the pool may know a smaller one or have \
-         room. Raise the limits of NodePool {} by at least one node.",
+        "{}. Karpenter counts whole instances against the limits, so it may not launch a node. The rotation is attempted anyway, \
+         because a smaller instance type may fit or there may be enough room. Raise the limits of NodePool {} by at least one node.",
         doubts.join("; "),
         context.name()
     );
@@ -133,23 +134,25 @@ fn headroom_doubtful(context: &PoolContext<'_>, doubts: &[Doubt]) -> Option<Noti
 fn clamp_notices(context: &PoolContext<'_>, claim: &NodeClaim, clamp: &SurgeRequest) -> Vec<Notice> {
     let notice = |reason, limited: &Limited, consequence: &str| {
         let (wanted, limit) = (limited.wanted.canonical(&limited.resource), limited.limit.canonical(&limited.resource));
-        let message =
-            format!("{}: the Pods request {wanted}, Karpenter plans with {limit} beside the DaemonSets: {consequence}", limited.resource);
+        let message = format!(
+            "{}: the Pods request {wanted}, but Karpenter expects only {limit} to be left after DaemonSets: {consequence}",
+            limited.resource
+        );
         context.notice_on(claim, reason, message).on(limited.resource.clone())
     };
-    let clamped = clamp.clamped.iter().map(|limited| notice(Reason::SurgeClamped, limited, "the placeholder requests that much"));
+    let clamped = clamp.clamped.iter().map(|limited| notice(Reason::SurgeClamped, limited, "the placeholder requests the lower amount"));
     let refused = clamp.refused.iter().map(|limited| {
         notice(
             Reason::SurgeClampRefused,
             limited,
-            "the placeholder requests all of it and will find no Node; lower the DaemonSets' requests",
+            "the placeholder requests the full amount and will not be scheduled. Lower the requests of the DaemonSets",
         )
     });
     let beyond = clamp.beyond_band.iter().map(|BeyondBand { limited, band }| {
         let (missing, band) = (limited.shortfall().canonical(&limited.resource), band.canonical(&limited.resource));
         let consequence = format!(
-            "{missing} are missing, more than the {band} that the Node reports above Karpenter's plan; the replacement may be too small \
-             for these Pods"
+            "the difference of {missing} exceeds the {band} that the Node reports above Karpenter's estimate, so the replacement node \
+             may be too small for these Pods"
         );
         notice(Reason::SurgeClampBandExceeded, limited, &consequence)
     });

@@ -16,8 +16,8 @@ pub fn unlisted_taint<'a>(context: &PoolContext<'_>, nodes: impl IntoIterator<It
         let unlisted = taints.iter().filter(|taint| taint.effect != "PreferNoSchedule" && !listed(&taint.key));
         if let Some(taint) = unlisted.into_iter().find(|taint| !KNOWN.iter().any(|known| taint.key.starts_with(known))) {
             let message = format!(
-                "The new Node {name} has the taint {}:{}, which NodePool {} doesn't list, so Karpenter launches more nodes for the same Pods. \
-                 If an agent removes the taint, add it to spec.template.spec.startupTaints: {{key: {}, effect: {}}}. {}.",
+                "The new Node {name} has the taint {}:{}, which NodePool {} doesn't list, so Karpenter launches more nodes for the \
+                 same Pods. If an agent removes this taint, add it to spec.template.spec.startupTaints: {{key: {}, effect: {}}}. {}.",
                 taint.key,
                 taint.effect,
                 context.name(),

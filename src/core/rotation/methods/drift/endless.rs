@@ -55,8 +55,9 @@ pub fn watch(context: &PoolContext<'_>) -> DriftWatch {
         let why =
             newest.filter_map(|claim| Some(format!(" (NodeClaim {}: {})", claim.metadata.name, claim.condition(DRIFTED)?.reason))).next();
         let message = format!(
-            "Drifted nodes are not replaced since {}, because two new nodes in a row drifted, too{}. Compare them with the NodePool and \
-             its NodeClass. It ends when a new node has no drift for {}, or when the template changes. Ageing nodes go by placeholder.",
+            "Replacement of drifted nodes stopped at {}, because two new nodes in a row also drifted{}. Compare them with the \
+             NodePool and its NodeClass. It resumes when a new node runs for {} without drifting, or when the NodePool template \
+             changes. Nodes that are due by age are still replaced, using a placeholder.",
             to_annotation(*at),
             why.unwrap_or_default(),
             format_duration(watch.proof()),

@@ -104,7 +104,7 @@ fn is_karpenter_busy(context: &PoolContext<'_>, marks: &Marks) -> bool {
 /// The write, and its words.
 fn take_back(context: &PoolContext<'_>, claim: &NodeClaim, retries: Option<u32>, why: &str) -> (Planned, String) {
     let name = &claim.metadata.name;
-    let message = format!("The mark on NodeClaim {name} is taken back: {why}");
+    let message = format!("Removed the mark from NodeClaim {name}: {why}");
     let event = context.notice(Reason::MarkRemoved, message.clone()).on(name);
     (unmark(context, claim, retries).on_landed(event), message)
 }
@@ -148,7 +148,7 @@ fn watch(
             if claim.is_marked() && (is_late(context, mark) || against_mark(context, state, claim)?.is_some()) {
                 bookkeeping.writes.push(unmark(context, claim, None));
             }
-            format!("Karpenter brings the replacement of NodeClaim {name}")
+            format!("Karpenter is launching the replacement for NodeClaim {name}")
         }
         Phase::Marked | Phase::Drifted => {
             if let Some(why) = objection(context, state, claim, is_busy)? {
@@ -161,7 +161,7 @@ fn watch(
                 bookkeeping.events.push(event.clone());
                 event.message
             } else {
-                format!("NodeClaim {name} is marked, and waits for Karpenter")
+                format!("NodeClaim {name} is marked and is waiting for Karpenter")
             }
         }
     };
@@ -200,9 +200,9 @@ fn blocked(context: &PoolContext<'_>, claim: &NodeClaim, mark: &Mark) -> Result<
     let name = &claim.metadata.name;
     let said = context.view.or_default(context.view.claim_events(BLOCKED).map(|said| said.get(&mark.uid)))?;
     let message = format!(
-        "Karpenter has not begun to replace NodeClaim {name}: {}. Its Pods must fit a new node within spec.limits. After \
-         readyTimeout other nodes go first.",
-        said.map_or("it gives no reason", String::as_str)
+        "Karpenter has not started to replace NodeClaim {name}: {}. Check that its Pods fit on a new node within the NodePool's \
+         spec.limits. After readyTimeout, other nodes are replaced first.",
+        said.map_or("no reason was reported", String::as_str)
     );
     Ok(context.notice(Reason::DisruptionBlocked, message).on(name))
 }
@@ -210,7 +210,7 @@ fn blocked(context: &PoolContext<'_>, claim: &NodeClaim, mark: &Mark) -> Result<
 /// The node backs off, and goes behind the others. Nothing was tried, so the pool doesn't pause.
 fn time_out(context: &PoolContext<'_>, claim: &NodeClaim) -> Planned {
     let retries = next_retry_count(&claim.metadata);
-    take_back(context, claim, Some(retries), "Karpenter has not begun within readyTimeout").0
+    take_back(context, claim, Some(retries), "Karpenter did not start to replace it within readyTimeout").0
 }
 
 fn back_off(context: &PoolContext<'_>, transition: &Transition) -> Option<Planned> {
@@ -241,21 +241,21 @@ fn record(context: &PoolContext<'_>, state: &PoolState, to: Encoded<Marks>) -> P
 fn event(context: &PoolContext<'_>, Transition { claim: name, mark, change }: &Transition) -> Option<Notice> {
     Some(match change {
         Change::Started => {
-            let message = format!("Rotation of NodeClaim {name} by Karpenter; reason: {}", mark.due);
+            let message = format!("Karpenter started to replace NodeClaim {name}; reason: {}", mark.due);
             context.notice(Reason::RotationStarted, message).on(name)
         }
         Change::Failed(failure) => {
             let claim = context.claim(name)?;
             let why = match failure {
-                Failure::Aborted => "aborted by the operator",
-                Failure::GivenUp => "Karpenter gave its attempt up. Its log says why the replacement was not initialized",
-                Failure::BegunAnew => "Karpenter gave its attempt up, and has begun another",
+                Failure::Aborted => "aborted by a user",
+                Failure::GivenUp => "Karpenter abandoned the replacement. See Karpenter's log for why the new node was not initialized",
+                Failure::BegunAnew => "Karpenter abandoned the replacement and started another one",
             };
-            let message = format!("Attempt {} on NodeClaim {name} failed: {why}", retries(claim, mark));
+            let message = format!("Attempt {} to replace NodeClaim {name} failed: {why}", retries(claim, mark));
             context.notice_on(claim, Reason::RotationFailed, message)
         }
         Change::Ended(Ended::Success) => {
-            let how = if mark.is_by_placeholder() { "its long drain has ended" } else { "Karpenter replaced it" };
+            let how = if mark.is_by_placeholder() { "its long-running drain has finished" } else { "Karpenter replaced it" };
             let message = format!("NodeClaim {name} was rotated at {}: {how}", to_annotation(context.now));
             context.notice(Reason::RotationCompleted, message).on(name)
         }
@@ -264,7 +264,8 @@ fn event(context: &PoolContext<'_>, Transition { claim: name, mark, change }: &T
             Notice::new(Reason::RotationExpired, Regarding::gone(name), context.name(), message)
         }
         Change::Ended(Ended::Failure | Ended::Unseen | Ended::Nothing) => {
-            let message = format!("NodeClaim {name} is gone, and nothing shows that Karpenter replaced it. No outcome is counted.");
+            let message =
+                format!("NodeClaim {name} no longer exists, and there is no evidence that Karpenter replaced it. No outcome is counted.");
             context.notice(Reason::MarkRemoved, message).on(name)
         }
     })
@@ -284,8 +285,9 @@ fn obstacles(context: &PoolContext<'_>, state: &PoolState) -> Vec<Notice> {
     let mut events = Vec::new();
     if let Some(at) = state.marks.ignored_at {
         let message = format!(
-            "A marked NodeClaim did not become Drifted at {}, so the pool goes on by placeholder, one node at a time. A \
-             mark is tried again after {}. Is Karpenter running? If it never answers, set surge.by to Placeholder.",
+            "Karpenter had not set the Drifted condition on a marked NodeClaim by {}, so nodes in this NodePool are now replaced one \
+             at a time, using a placeholder. Marking is retried after {}. Check that Karpenter is running. If it never reacts to \
+             marks, set surge.by to Placeholder.",
             to_annotation(at),
             format_duration(BY_PLACEHOLDER)
         );

@@ -34,7 +34,7 @@ pub fn start<'a>(
     let to = Encoded::from(to);
     let if_refused = record(context, to.clone(), ignored.into());
     let names: Vec<&str> = selected.clone().map(|(candidate, _)| candidate.claim.as_str()).collect();
-    let mut command = Command::new(Action::Start, format!("marks {} for Karpenter", names.join(", ")));
+    let mut command = Command::new(Action::Start, format!("marking {} for replacement by Karpenter", names.join(", ")));
     command.effects.push(record(context, from.clone(), to));
     for (candidate, claim) in selected {
         command.effects.push(mark(context, candidate, claim, if_refused.clone()));
@@ -51,8 +51,8 @@ fn record(context: &PoolContext<'_>, from: Encoded<Marks>, to: Encoded<Marks>) -
 fn mark(context: &PoolContext<'_>, candidate: &Candidate, claim: &NodeClaim, if_refused: Planned) -> Planned {
     let name = &candidate.claim;
     let hash = claim.metadata.annotation(keys::HASH).unwrap_or_default().to_owned();
-    let started = format!("Rotation of {}, by Karpenter; reason: {}", candidate.describe(context.now), candidate.due);
-    let refusal = format!("The API server refuses the mark on NodeClaim {name}");
+    let started = format!("Started the rotation of {}, by Karpenter; reason: {}", candidate.describe(context.now), candidate.due);
+    let refusal = format!("The API server rejected the mark on NodeClaim {name}");
     Planned::new(Effect::Claim(name.clone(), ClaimWrite::Mark { hash }))
         .gone_is_fine()
         .on_landed(context.notice(Reason::RotationStarted, started).on(name))

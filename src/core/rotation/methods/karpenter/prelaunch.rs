@@ -84,7 +84,8 @@ fn create(context: &PoolContext<'_>, queue: &[&NodeClaim]) -> Result<(Vec<Planne
         if creations.is_empty()
             && let Err(refusal) = dry_run::rotation(context, claim, [&create])?
         {
-            let message = format!("Karpenter goes on without placeholders, and so more slowly. Their dry run says: {}", refusal.detail);
+            let message =
+                format!("Karpenter continues without placeholders, which is slower, because their dry run failed: {}", refusal.detail);
             return Ok((Vec::new(), Some(context.notice(Reason::SurgeRefused, message))));
         }
         creations.push(context.dispensable(create));

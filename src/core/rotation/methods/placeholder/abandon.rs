@@ -57,7 +57,9 @@ pub fn impossible_rollouts(
     }
     next.effects.push(note(context, claim, &Abandoned { at: now, deployments: abandoned }));
     next.effects.push(rolling_out::store(context, claim, &rest));
-    Ok(Some(next.waiting(format!("rollouts of NodeClaim {} can't happen, so their Pods are left to the drain", claim.metadata.name))))
+    Ok(Some(
+        next.waiting(format!("some rollouts from NodeClaim {} are not possible, so the drain will evict those Pods", claim.metadata.name)),
+    ))
 }
 
 /// Returns the step of an attempt that has timed out through no failed rollout; `None` if the attempt has failed.
@@ -73,7 +75,7 @@ pub fn at_timeout(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record)
     if !progress.contains(&Progress::OwnerDeploys) {
         return impossible_rollouts(context, claim, record, &staying);
     }
-    let mut next = leave(context, claim, "its replacement is Ready, but a Deployment on the old node is being deployed");
+    let mut next = leave(context, claim, "its replacement node is Ready, but a Deployment on the old node is in the middle of a deploy");
     next.effects.splice(..0, rolling_out::restore(context, claim)?);
     Ok(Some(next))
 }
@@ -91,8 +93,8 @@ fn release_if(context: &PoolContext<'_>, claim: &NodeClaim, ends_attempt: impl F
         return Ok(None);
     }
     let Some(hold) = node::veto(context, claim, Act::Drain)?.filter(ends_attempt) else { return Ok(None) };
-    let why = format!("a rollout can't happen, and the node is held: {}", hold.detail);
-    let mut next = Command::new(Action::Release, format!("leaves NodeClaim {} alone: {why}", claim.metadata.name));
+    let why = format!("a rollout is not possible, and the node is held: {}", hold.detail);
+    let mut next = Command::new(Action::Release, format!("canceling the rotation of NodeClaim {}: {why}", claim.metadata.name));
     next.effects.extend(launches::unused(context, claim)?.into_iter().map(|unused| launches::reap(context, claim, unused)));
     next.effects.extend(back_off(context, claim, &why));
     Ok(Some(next))

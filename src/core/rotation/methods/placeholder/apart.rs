@@ -23,6 +23,6 @@ pub fn given_up(context: &PoolContext<'_>, claim: &NodeClaim, host: &str) -> Res
     let Some(gathering) = services::gathering(context, claim, host)? else { return Ok(None) };
     Ok(Some(match yielding::to(context, claim, gathering.code)? {
         Some(urgency) => yielding::event(context, claim, &gathering, urgency),
-        None => yielding::event_because(context, claim, &gathering, "no other node is to be had"),
+        None => yielding::event_because(context, claim, &gathering, "no other node is available"),
     }))
 }

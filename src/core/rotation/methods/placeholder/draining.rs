@@ -27,12 +27,12 @@ pub fn draining(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command,
     } else if let Some(hold) = node::veto(context, claim, Act::Drain)? {
         return Ok(postponed(context, claim, &hold.detail));
     } else if replacement::is_proven(context, claim)? {
-        let mut next = Command::new(Action::Drain, format!("deletes NodeClaim {name}, whose surge was Ready"));
+        let mut next = Command::new(Action::Drain, format!("deleting NodeClaim {name}, whose replacement node is Ready"));
         next.effects.extend(placeholders_of(context.view, name).map(|pod| surge::delete(context, pod, name)));
         next.effects.push(delete_claim(context, claim));
         next
     } else {
-        return Ok(postponed(context, claim, "no other Ready node of the pool is marked as its replacement"));
+        return Ok(postponed(context, claim, "no other Ready node in the NodePool is annotated as its replacement"));
     };
     next.effects.insert(0, mirror(context, name));
     Ok(next)
@@ -47,7 +47,7 @@ fn postponed(context: &PoolContext<'_>, claim: &NodeClaim, why: &str) -> Command
         return unproven(context, claim, why);
     }
     let next = Command { wait: Wait::until(context.horizon()), ..Command::new(Action::AwaitSurge, "") };
-    next.waiting(format!("does not delete NodeClaim {} yet: {why}", claim.metadata.name))
+    next.waiting(format!("not deleting NodeClaim {} yet: {why}", claim.metadata.name))
 }
 
 /// Mirrors `draining` on the NodePool: that is how a completed rotation differs from an expired claim once the claim is
@@ -59,7 +59,7 @@ pub fn mirror(context: &PoolContext<'_>, claim: &str) -> Planned {
 /// Gives up a rotation whose next write would be a deletion that fails its checks.
 pub fn unproven(context: &PoolContext<'_>, claim: &NodeClaim, why: &str) -> Command {
     let effects = give_up(context, claim, why);
-    Command { effects, ..Command::new(Action::Release, format!("does not delete NodeClaim {}: {why}", claim.metadata.name)) }
+    Command { effects, ..Command::new(Action::Release, format!("canceling the rotation of NodeClaim {}: {why}", claim.metadata.name)) }
 }
 
 /// Watches the drain, and removes placeholders that are left.

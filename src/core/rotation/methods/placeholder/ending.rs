@@ -17,19 +17,19 @@ use crate::{
 /// Deletes the old NodeClaim, so that Karpenter drains its node. If that is refused, the rotation is given up.
 pub fn delete_claim(context: &PoolContext<'_>, claim: &NodeClaim) -> Planned {
     let meta = &claim.metadata;
-    let message = format!("The deletion of NodeClaim {} is refused", meta.name);
+    let message = format!("The API server rejected the deletion of NodeClaim {}", meta.name);
     let notice = context.notice(Reason::DeleteRefused, message).on(meta.name.clone());
     let delete = Effect::Claim(meta.name.clone(), ClaimWrite::Delete { uid: meta.uid.clone() });
     Planned::new(delete).gone_is_fine().refused(notice, step_aside(context, claim))
 }
 
 /// The reason of a rotation that ends with a refusal.
-pub const REFUSED: &str = "the API server refused one of its writes";
+pub const REFUSED: &str = "the API server rejected one of its writes";
 
 /// Tells that the API server refuses a write of this rotation. Its words are added.
 pub fn refusal(context: &PoolContext<'_>, claim: &NodeClaim) -> Notice {
     let name = &claim.metadata.name;
-    let message = format!("The API server refuses a write that the rotation of NodeClaim {name} needs");
+    let message = format!("The API server rejected a write that the rotation of NodeClaim {name} requires");
     context.notice(Reason::SurgeRefused, message).on(name.clone())
 }
 
@@ -53,7 +53,7 @@ pub fn release(context: &PoolContext<'_>, claim: &str, end: End, say: impl Into<
 /// Releases the anchor on a claim that is still there.
 pub fn released(context: &PoolContext<'_>, claim: &NodeClaim, end: End) -> Vec<Planned> {
     let (name, how) = (&claim.metadata.name, if end == End::NoRetry { " without an outcome" } else { "" });
-    release(context, name, end, OnLanded::Log(format!("released the anchor on NodeClaim {name}{how}")))
+    release(context, name, end, OnLanded::Log(format!("removed the rotation of NodeClaim {name} from the NodePool's annotations{how}")))
 }
 
 /// Cleans up, then releases the anchor.
@@ -70,7 +70,7 @@ pub fn give_up(context: &PoolContext<'_>, claim: &NodeClaim, why: &str) -> Vec<P
 pub fn leave(context: &PoolContext<'_>, claim: &NodeClaim, why: &str) -> Command {
     Command {
         effects: give_up(context, claim, why),
-        ..Command::new(Action::Release, format!("leaves NodeClaim {} alone: {why}", claim.metadata.name))
+        ..Command::new(Action::Release, format!("canceling the rotation of NodeClaim {}: {why}", claim.metadata.name))
     }
 }
 
@@ -102,7 +102,7 @@ fn undo(context: &PoolContext<'_>, claim: &NodeClaim, last: ClaimWrite, why: &st
 /// Releases the anchor without an outcome, and says so, because the start was announced.
 pub fn given_up(context: &PoolContext<'_>, claim: &NodeClaim, why: &str) -> Vec<Planned> {
     let name = &claim.metadata.name;
-    let message = format!("The rotation of NodeClaim {name} is given up: {why}.");
+    let message = format!("The rotation of NodeClaim {name} was canceled: {why}.");
     let notice = context.notice(Reason::RotationReleased, message);
     release(context, name, End::WithoutOutcome, notice)
 }

@@ -15,18 +15,18 @@ pub fn expire(context: &PoolContext<'_>, claim: &NodeClaim) -> Command {
     let name = &claim.metadata.name;
     let from: &'static [State] =
         if State::of(&claim.metadata) == State::Failed { &[State::Failed] } else { &[State::None, State::Pending] };
-    let message = format!("NodeClaim {name} was deleted by someone else while its rotation was in flight");
+    let message = format!("NodeClaim {name} expired or was deleted by someone else while its rotation was in progress");
     let say = context.notice_on(claim, Reason::RotationExpired, message);
     let mark = context.dispensable(Effect::Claim(name.clone(), ClaimWrite::SetExpired { from })).on_landed(say);
     let effects = std::iter::once(mark).chain(end(context, claim, End::Expired)).collect();
     Command {
         effects,
-        ..Command::new(Action::Expire, format!("NodeClaim {name} was deleted by someone else before its rotation could finish"))
+        ..Command::new(Action::Expire, format!("NodeClaim {name} expired or was deleted by someone else before its rotation finished"))
     }
 }
 
 /// Finishes the cleanup of a pass that died.
 pub fn clean_up(context: &PoolContext<'_>, claim: &NodeClaim) -> Command {
-    let detail = format!("cleans up after NodeClaim {}, which was deleted by someone else", claim.metadata.name);
+    let detail = format!("cleaning up after NodeClaim {}, which expired or was deleted by someone else", claim.metadata.name);
     Command { effects: end(context, claim, End::Expired), ..Command::new(Action::Expire, detail) }
 }

@@ -23,7 +23,10 @@ use crate::{
 pub fn count(context: &PoolContext<'_>, claim: &NodeClaim, failed_at: Time) -> Command {
     let is_shortage = shortage::caused_last_failure(context, claim).is_some();
     let effects = end(context, claim, if is_shortage { End::Shortage { failed_at } } else { End::Failed { failed_at } });
-    Command { effects, ..Command::new(Action::Account, format!("counts the failed attempt on NodeClaim {}", claim.metadata.name)) }
+    Command {
+        effects,
+        ..Command::new(Action::Account, format!("counting the failed attempt to replace NodeClaim {}", claim.metadata.name))
+    }
 }
 
 /// The time of a failure that no release has counted: it is later than every one that was counted before this rotation.
@@ -43,7 +46,7 @@ pub fn retry(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command, Mi
         && node::veto(context, claim, Act::Retry)?.is_none()
         && let Ok(surge) = replacement::surge(context, claim)?
     {
-        let mut next = Command::new(Action::Retry, format!("tries NodeClaim {} again", claim.metadata.name));
+        let mut next = Command::new(Action::Retry, format!("retrying the rotation of NodeClaim {}", claim.metadata.name));
         attempt::attempt(context, claim, &[State::Failed], surge, &mut next);
         return Ok(next);
     }
@@ -51,6 +54,6 @@ pub fn retry(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command, Mi
 }
 
 pub fn release(context: &PoolContext<'_>, claim: &NodeClaim) -> Command {
-    let detail = format!("releases the anchor on the failed NodeClaim {}: no retry is due", claim.metadata.name);
+    let detail = format!("ending the failed rotation of NodeClaim {}: it can't be retried now", claim.metadata.name);
     Command { effects: end(context, claim, End::NoRetry), ..Command::new(Action::Release, detail) }
 }

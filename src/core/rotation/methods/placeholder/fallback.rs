@@ -23,10 +23,10 @@ pub fn resume(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command, M
         if let Some(hold) = node::veto(context, claim, Act::Drain)? {
             return Ok(unproven(context, claim, &hold.detail));
         }
-        let detail = format!("deletes NodeClaim {} without a surge", claim.metadata.name);
+        let detail = format!("deleting NodeClaim {} without a replacement node", claim.metadata.name);
         Command { effects: delete(context, claim), ..Command::new(Action::ForcefulFallback, detail) }
     } else {
-        return Ok(unproven(context, claim, "no policy allows a deletion without a replacement, or the deadline isn't near"));
+        return Ok(unproven(context, claim, "no policy enables forcefulFallback, or the node is not close to its expiration"));
     };
     next.effects.insert(0, mirror(context, &claim.metadata.name));
     Ok(next)

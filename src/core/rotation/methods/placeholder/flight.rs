@@ -16,7 +16,7 @@ pub fn anchored(context: &PoolContext<'_>) -> Vec<InFlight> {
 /// The rotation of a claim that this pass has anchored.
 pub fn begun(claim: &str) -> InFlight {
     let (state, by, drain) = (State::Pending, Way::Placeholder, Drain::AsExpected);
-    let waiting_for = "its surge was asked for in this pass".into();
+    let waiting_for = "its replacement node was requested in this pass".into();
     InFlight {
         claim: claim.into(),
         node: None,

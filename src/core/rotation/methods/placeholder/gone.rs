@@ -28,10 +28,10 @@ pub fn complete(context: &PoolContext<'_>, anchor: &Anchor) -> Command {
     // It was about to give up its turn. If that entry outlived the anchor, it would count the outcome again.
     if context.marks.claims.contains_key(name) {
         let waiting = Command { wait: Wait::until(context.horizon()), ..Command::new(Action::AwaitDrain, "") };
-        return waiting.waiting(format!("NodeClaim {name} is gone, and the next pass counts that"));
+        return waiting.waiting(format!("NodeClaim {name} no longer exists; the next pass counts the outcome"));
     }
     let effects = cleanup(context, name).into_iter().chain(release(context, name, End::Gone, OnLanded::Found(outcome))).collect();
-    Command { effects, wait: cooldown(context, anchor), ..Command::new(Action::Complete, format!("NodeClaim {name} is gone")) }
+    Command { effects, wait: cooldown(context, anchor), ..Command::new(Action::Complete, format!("NodeClaim {name} no longer exists")) }
 }
 
 /// After a success in an open window, only the end of the cooldown or of the window brings a step.
@@ -49,12 +49,12 @@ fn outcome(pool: &NodePool, release: &Effect) -> Option<Notice> {
     let Effect::Pool(name, PoolWrite::Release { claim, end, at, .. }) = release else { return None };
     let anchor = Anchor::of(&pool.metadata, claim)?;
     if end.counts(&anchor) == Ended::Expired {
-        let message = format!("NodeClaim {claim} was gone before its rotation could finish");
+        let message = format!("NodeClaim {claim} expired or was deleted by someone else before its rotation finished");
         return Some(Notice::new(Reason::RotationExpired, Regarding::gone(claim), name, message));
     }
-    let wait = anchor.surge_wait.as_ref().map_or("without a surge".into(), |wait| format!("surge {wait}"));
+    let wait = anchor.surge_wait.as_ref().map_or("no surge".into(), |wait| format!("surge {wait}"));
     let drain = anchor.drains_since().filter(|since| since <= at);
-    let drain = drain.map_or("drain of unknown length".into(), |since| format!("drain {}", format_duration(*at - since)));
+    let drain = drain.map_or("drain duration unknown".into(), |since| format!("drain {}", format_duration(*at - since)));
     let message = format!("NodeClaim {claim} was rotated at {}: {wait}, {drain}", to_annotation(*at));
     Some(Notice::new(Reason::RotationCompleted, Regarding::pool(&pool.metadata), name, message).on(claim))
 }
@@ -62,8 +62,11 @@ fn outcome(pool: &NodePool, release: &Effect) -> Option<Notice> {
 /// The claim belongs to another pool: only the anchor goes.
 pub fn foreign(context: &PoolContext<'_>, claim: &NodeClaim) -> Command {
     let name = &claim.metadata.name;
-    let of = claim.pool().unwrap_or("no pool");
-    let detail = format!("the anchor names NodeClaim {name}, which belongs to {of}: released without outcome");
+    let of = claim.pool().unwrap_or("no NodePool");
+    let detail = format!(
+        "the NodePool's annotations list a rotation of NodeClaim {name}, which belongs to {of}: the entry is removed, and no outcome \
+         is counted"
+    );
     let notice = context.notice(Reason::StateUnreadable, detail.clone()).on(keys::ACTIVE_ROTATION);
     let effects = release(context, name, End::WithoutOutcome, notice);
     Command { effects, ..Command::new(Action::Release, detail) }

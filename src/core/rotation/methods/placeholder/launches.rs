@@ -107,7 +107,8 @@ pub fn is_of_same_type(one: &NodeClaim, other: &NodeClaim) -> bool {
 
 pub fn reap(context: &PoolContext<'_>, claim: &NodeClaim, came: &NodeClaim) -> Planned {
     let reap = Effect::Claim(came.metadata.name.clone(), ClaimWrite::Reap { uid: came.metadata.uid.clone() });
-    let log = format!("reaped NodeClaim {}, which the attempt on {} brought up in vain", came.metadata.name, claim.metadata.name);
+    let log =
+        format!("deleted the unused NodeClaim {}, which was launched for the rotation of {}", came.metadata.name, claim.metadata.name);
     context.dispensable(reap).gone_is_fine().on_landed(OnLanded::Log(log))
 }
 

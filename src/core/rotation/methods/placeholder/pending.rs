@@ -66,7 +66,7 @@ pub fn pending(context: &PoolContext<'_>, verdict: &Verdict, claim: &NodeClaim, 
     if let Some(gate) = gate {
         let times_out = to_annotation(later(started, timeout));
         return Ok(
-            next.waiting(format!("the drain of {name} is held ({}): {}; the attempt times out at {times_out}", gate.code, gate.detail))
+            next.waiting(format!("the drain of {name} is blocked ({}): {}; the attempt times out at {times_out}", gate.code, gate.detail))
         );
     }
     if let Some(record) = record {
@@ -83,15 +83,15 @@ pub fn pending(context: &PoolContext<'_>, verdict: &Verdict, claim: &NodeClaim, 
             None => create(context, claim, None, next),
         },
         // One that ended (a kubelet refused it, it was evicted or preempted) counts as missing.
-        PlaceholderState::Terminal { why } => create(context, claim, Some((format!("its placeholder ended ({why})"), size)), next),
-        PlaceholderState::Terminating => Ok(next.waiting(format!("the earlier placeholder {pod_name} is terminating"))),
+        PlaceholderState::Terminal { why } => create(context, claim, Some((format!("its placeholder terminated ({why})"), size)), next),
+        PlaceholderState::Terminating => Ok(next.waiting(format!("the previous placeholder {pod_name} is terminating"))),
         PlaceholderState::Unbound => match pod {
             Some(pod) => await_node(context, claim, pod, next),
             None => Ok(next),
         },
         PlaceholderState::Bound { node, waiting } => {
             let why = waiting.unwrap_or_else(|| "its container is starting".into());
-            Ok(next.waiting(format!("the placeholder is bound to Node {node} and not Running: {why}")))
+            Ok(next.waiting(format!("the placeholder is scheduled on Node {node} but is not Running: {why}")))
         }
         PlaceholderState::Running { .. } => await_replacement(context, verdict, claim, size, next),
     }
@@ -177,7 +177,7 @@ fn await_rollouts(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record,
     } else if is_marked && replacement::is_proven(context, claim)? {
         leave_for(context, claim, &record.node, record.since, next)
     } else {
-        Ok(next.waiting(format!("Node {} can no longer take the Pods of the old one", record.node)))
+        Ok(next.waiting(format!("Node {} can no longer run the Pods of the old node", record.node)))
     }
 }
 
@@ -193,7 +193,8 @@ fn end_rollouts(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record) -
 fn await_release(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker, next: Command) -> Command {
     let (name, why) = (&claim.metadata.name, &hold.detail);
     let message = format!(
-        "{NODE_OF_CLAIM} {name} is cordoned, and can't be drained now: {why}. The attempt is undone if that lasts until readyTimeout.{}",
+        "{NODE_OF_CLAIM} {name} is cordoned, but can't be drained now: {why}. The attempt is rolled back if this lasts until \
+         readyTimeout.{}",
         node::advice(hold)
     );
     let next = Command { wait: Wait::until(context.horizon()), ..next };
@@ -219,23 +220,26 @@ fn misplaced(
 ) -> Result<Option<(String, Reservation)>, Missing> {
     if claim.node() == Some(node) {
         // The scheduler saw the placeholder before the cordon.
-        return Ok(Some((format!("the placeholder runs on the old node {node} itself"), size)));
+        return Ok(Some((format!("the placeholder is running on the old node {node}"), size)));
     }
     // A cluster may forbid the label that keeps placeholders off such a node.
     if let Some(other) = context.owner_of(node).filter(|owner| *owner != claim.metadata.name && context.is_anchored(owner)) {
-        return Ok(Some((format!("the placeholder's node {node} belongs to the rotation of {other}"), size)));
+        return Ok(Some((format!("the placeholder's node {node} is reserved for the rotation of {other}"), size)));
     }
     let Some(host) = host else { return Ok(None) };
     if host.metadata.is_deleting() {
         // Karpenter evicts no protected Pod, so the placeholder would hold the drain of that node.
-        return Ok(Some((format!("the placeholder's node {node} is being removed itself"), size)));
+        return Ok(Some((format!("the placeholder's node {node} is being deleted"), size)));
     }
     // If nodes live shortly, a node that came for this attempt may be due from its first second on.
     let is_due = !ready::came_after(host, started(context.now, &claim.metadata)) && context.is_due(&host.metadata.name);
     // The Pods would move twice. Not every version of Karpenter accepts a term that keeps a Pod off a node. But a Pod
     // as large as a whole node finds no room beside others.
-    let objection =
-        if is_due { Some(format!("the placeholder's node {node} is due itself")) } else { apart::objection(context, claim, node)? };
+    let objection = if is_due {
+        Some(format!("the placeholder's node {node} is also due for replacement"))
+    } else {
+        apart::objection(context, claim, node)?
+    };
     match objection {
         Some(why) if whole_node_fits(context, claim, size)? => Ok(Some((why, Reservation::WholeNode))),
         Some(_) | None => Ok(None),
@@ -255,7 +259,7 @@ fn is_disrupted(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, Mi
 
 /// Karpenter brings a replacement of its own.
 fn left_to_karpenter(context: &PoolContext<'_>, claim: &NodeClaim) -> Command {
-    leave(context, claim, "Karpenter replaces its node itself")
+    leave(context, claim, "Karpenter is already replacing its node")
 }
 
 /// Creates the placeholder. `anew` replaces a useless one, within the same attempt and its time limit.
@@ -285,9 +289,9 @@ fn create(
     next.effects.push(attempt::create_placeholder(context, claim, &surge));
     next.events.extend(surge.notices);
     Ok(next.waiting(match anew {
-        None => "its placeholder is created".into(),
-        Some((why, Reservation::Pods)) => format!("{why}, so it is created anew"),
-        Some((why, Reservation::WholeNode)) => format!("{why}, so one as large as a whole node takes its place"),
+        None => "creating its placeholder".into(),
+        Some((why, Reservation::Pods)) => format!("{why}, so the placeholder is recreated"),
+        Some((why, Reservation::WholeNode)) => format!("{why}, so the placeholder is recreated with the size of a whole node"),
     }))
 }
 
@@ -295,19 +299,21 @@ fn create(
 fn await_node(context: &PoolContext<'_>, claim: &NodeClaim, pod: &Pod, next: Command) -> Result<Command, Missing> {
     match context.view.or_default(launches::in_vain(context, claim, pod))? {
         None if is_crowded_out(context, claim, pod)? => {
-            let why = "no node holds the placeholder beside the DaemonSets that are Pending on the old one".into();
+            let why = "no node can fit both the placeholder and the DaemonSet Pods that are Pending on the old node".into();
             create(context, claim, Some((why, Reservation::WholeNode)), next)
         }
         None => unbound::wait(context, claim, pod, next),
         Some(InVain::TooSmall(node)) => {
-            let why = format!("the new node {node} has less room than Karpenter planned with");
+            let why = format!("the new node {node} has less allocatable capacity than Karpenter expected");
             if size(context, Some(pod)) == Reservation::WholeNode {
                 return rollback(context, claim, Cause::InVain(why));
             }
             // The nodes that came in vain use up the limits, and go now.
             create(context, claim, Some((why, Reservation::WholeNode)), next)
         }
-        Some(InVain::TooMany(count)) => rollback(context, claim, Cause::InVain(format!("none of {count} new nodes takes the placeholder"))),
+        Some(InVain::TooMany(count)) => {
+            rollback(context, claim, Cause::InVain(format!("the placeholder was not scheduled on any of {count} new nodes")))
+        }
     }
 }
 
@@ -346,10 +352,10 @@ fn to_draining(
     let name = claim.metadata.name.clone();
     next.action = Action::Drain;
     next.detail =
-        format!("Node {host} ({}) is Ready after {}: NodeClaim {name} is deleted and drains", path.as_str(), format_duration(wait));
+        format!("Node {host} ({}) is Ready after {}: deleting and draining NodeClaim {name}", path.as_str(), format_duration(wait));
     next.wait = drain::wait(context, claim, context.now);
     let set_draining = Effect::Claim(name.clone(), ClaimWrite::SetDraining { from: &[State::Pending] });
-    let log = format!("the surge for NodeClaim {name} is Ready on Node {host} after {}: draining", format_duration(wait));
+    let log = format!("the replacement for NodeClaim {name}, Node {host}, is Ready after {}: draining", format_duration(wait));
     next.effects.extend([
         Planned::on_pool(context.pool, PoolWrite::MirrorDraining { claim: name.clone(), at: context.now, surge: Some((wait, path)) }),
         needed(context, claim, set_draining).on_landed(OnLanded::Log(log)),

@@ -28,5 +28,6 @@ pub fn objection(context: &PoolContext<'_>, claim: &NodeClaim, host_name: &str) 
     let ((Some(old), Some(host)), pods) = Missing::both(nodes, context.view.pods_on(old_name))? else { return Ok(None) };
     let Some(label) = affinity::unmet_preference(context.pool, claim, old, &fit::moving(pods, claim, old), host) else { return Ok(None) };
     let is_out_of_time = yielding::has(context, claim, Urgency::Backlog)? || yielding::has(context, claim, Urgency::LastAttempt)?;
-    Ok((!is_out_of_time).then(|| format!("Node {host_name} lacks the label {label}, which a moving Pod prefers or spreads over")))
+    Ok((!is_out_of_time)
+        .then(|| format!("Node {host_name} lacks the label {label}, which a Pod's preferred affinity or topology spread uses")))
 }

@@ -22,7 +22,7 @@ pub fn ready(placeholder: Option<&Pod>, host: Option<&Node>, candidate_node: &st
         state => return Err(state.to_string()),
     };
     if node == candidate_node {
-        return Err(format!("the placeholder runs on the old node {node} itself"));
+        return Err(format!("the placeholder is running on the old node {node}"));
     }
     let wrong = |what: &str| Err(format!("the placeholder's node {node} {what}"));
     let Some(host) = host.filter(|host| host.metadata.name == node) else { return wrong("does not exist") };
@@ -30,7 +30,7 @@ pub fn ready(placeholder: Option<&Pod>, host: Option<&Node>, candidate_node: &st
         return wrong(&why);
     }
     match untolerated(&host.spec.taints, placeholder) {
-        Some(taint) => wrong(&format!("takes no other Pods: it has the taint {}:{}", taint.key, taint.effect)),
+        Some(taint) => wrong(&format!("can't accept other Pods: it has the taint {}:{}", taint.key, taint.effect)),
         None => Ok(node),
     }
 }
@@ -38,11 +38,11 @@ pub fn ready(placeholder: Option<&Pod>, host: Option<&Node>, candidate_node: &st
 /// The reason why a node takes over no Pods of this pool.
 pub fn unusable(host: &Node, pool: &str) -> Option<String> {
     Some(match host.metadata.label(keys::NODEPOOL_LABEL) {
-        None => "belongs to no pool".into(),
-        Some(other) if other != pool => format!("belongs to pool {other}"),
-        Some(_) if host.metadata.is_deleting() || host.is_disrupted() => "is being removed itself".into(),
+        None => "belongs to no NodePool".into(),
+        Some(other) if other != pool => format!("belongs to NodePool {other}"),
+        Some(_) if host.metadata.is_deleting() || host.is_disrupted() => "is being deleted".into(),
         Some(_) if !host.is_ready() => "is not Ready".into(),
-        Some(_) if host.spec.unschedulable => "takes no other Pods: it is cordoned".into(),
+        Some(_) if host.spec.unschedulable => "can't accept other Pods: it is cordoned".into(),
         Some(_) => return None,
     })
 }

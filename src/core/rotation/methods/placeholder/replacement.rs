@@ -50,7 +50,7 @@ pub fn of(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Replacement, M
     Ok(match Missing::both(misfit(context, claim, host), daemon_sets::hold(context, claim, &node)) {
         Ok((None, None)) => Replacement::Ready(node),
         Ok((None, Some(hold))) => Replacement::Unproven(node, hold),
-        Ok((Some(why), _)) => Replacement::Misfit(format!("the placeholder's node {node} can't take the Pods of the old one: {why}")),
+        Ok((Some(why), _)) => Replacement::Misfit(format!("the placeholder's node {node} can't run the Pods of the old node: {why}")),
         // The attempt must still reach its rollback.
         Err(missing) => Replacement::Awaited(context.view.failure(missing)?),
     })

@@ -43,8 +43,11 @@ pub fn abort(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command, Mi
     if State::of(&claim.metadata) == State::Pending {
         return rollback(context, claim, Cause::Operator);
     }
-    let effects = give_up(context, claim, "an operator aborted it");
-    Ok(Command { effects, ..Command::new(Action::Rollback, format!("gives up the rotation of NodeClaim {}", claim.metadata.name)) })
+    let effects = give_up(context, claim, "aborted by a user");
+    Ok(Command {
+        effects,
+        ..Command::new(Action::Rollback, format!("canceling the rotation of NodeClaim {}: aborted by a user", claim.metadata.name))
+    })
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -70,7 +73,7 @@ pub fn rollback(context: &PoolContext<'_>, claim: &NodeClaim, cause: Cause<'_>) 
         let why = format!("its node is still held: {}", hold.detail);
         return Ok(Command {
             effects: back_off(context, claim, &why),
-            ..Command::new(Action::Release, format!("leaves NodeClaim {name} alone: {why}"))
+            ..Command::new(Action::Release, format!("canceling the rotation of NodeClaim {name}: {why}"))
         });
     }
     if let Cause::Timeout { gate, .. } = cause
@@ -78,13 +81,13 @@ pub fn rollback(context: &PoolContext<'_>, claim: &NodeClaim, cause: Cause<'_>) 
         && let Some(hold) = wait_for_workload(context, claim, gate)?
     {
         // The new node stays for the next attempt, which begins as soon as the wait is over.
-        return Ok(leave(context, claim, &format!("its replacement is Ready, but {}", hold.detail)));
+        return Ok(leave(context, claim, &format!("its replacement node is Ready, but {}", hold.detail)));
     }
     // A gate keeps rollouts from beginning, so no Deployment is blamed while it is closed.
     let has_had_its_time = matches!(cause, Cause::Timeout { gate: None, .. });
     let failure = record.filter(|_| has_had_its_time).map_or(Ok(None), |record| rolling_out::failure(context, claim, &record))?;
     let (detail, why) = match &failure {
-        Some(failure) => (format!("readyTimeout has passed for the rollouts of NodeClaim {name}"), failure.why.clone()),
+        Some(failure) => (format!("the rollouts from NodeClaim {name} did not finish within readyTimeout"), failure.why.clone()),
         None => words(context, claim, &cause)?,
     };
     let mut next = Command::new(Action::Rollback, detail);
@@ -111,7 +114,7 @@ pub fn rollback(context: &PoolContext<'_>, claim: &NodeClaim, cause: Cause<'_>) 
     let end = if shortage.is_some() { End::Shortage { failed_at: context.now } } else { End::Failed { failed_at: context.now } };
     next.effects.extend(shortage);
     clean_up_and_reap(context, claim, &state, &mut next)?;
-    let message = format!("Attempt {} on NodeClaim {name} failed and was rolled back: {why}", next_retry_count(&claim.metadata));
+    let message = format!("Attempt {} to replace NodeClaim {name} failed and was rolled back: {why}", next_retry_count(&claim.metadata));
     let say = context.notice_on(claim, Reason::RotationFailed, message);
     // An unmarked failure isn't counted.
     let mark = Effect::Claim(name.clone(), ClaimWrite::SetFailed { at: context.now });
@@ -150,12 +153,12 @@ fn words(context: &PoolContext<'_>, claim: &NodeClaim, cause: &Cause<'_>) -> Res
     let state = PlaceholderState::of(pod);
     let is_full = state == PlaceholderState::Unbound && pod.is_some_and(affinity::is_reserved);
     let hint =
-        if is_full { ". A full capacity reservation has no room for a replacement: let the NodePool also use on-demand" } else { "" };
+        if is_full { ". A full capacity reservation has no room for a replacement node: allow on-demand in the NodePool too" } else { "" };
     let replacement = replacement::of(context, claim)?;
     let is_rolling_out = Record::of(context, claim).is_some();
     let waits_only_for_gate = is_rolling_out || pod.is_none() || matches!(replacement, Replacement::Ready(_));
     let missing = match replacement {
-        _ if is_rolling_out => "its drain had not begun after the start of its rollouts".into(),
+        _ if is_rolling_out => "its rollouts had started, but its drain had not".into(),
         _ if let Some(words) = unbound::unregistered(context, claim) => words,
         Replacement::Misfit(why) | Replacement::Awaited(why) => why,
         Replacement::Unproven(_, hold) => hold.detail,
@@ -166,19 +169,19 @@ fn words(context: &PoolContext<'_>, claim: &NodeClaim, cause: &Cause<'_>) -> Res
         Cause::Timeout { after, gate: Some(gate) } if waits_only_for_gate => {
             let timeout = format_duration(*after);
             (
-                format!("readyTimeout {timeout} has passed while the drain of NodeClaim {name} was held"),
-                format!("its drain was still held ({}) after readyTimeout {timeout}: {}", gate.code, gate.detail),
+                format!("the drain of NodeClaim {name} was still blocked after readyTimeout {timeout}"),
+                format!("its drain was still blocked ({}) after readyTimeout {timeout}: {}", gate.code, gate.detail),
             )
         }
         Cause::Timeout { after, .. } => {
             let timeout = format_duration(*after);
             (
-                format!("readyTimeout {timeout} has passed without a Ready surge for NodeClaim {name}"),
-                format!("no Ready surge within readyTimeout {timeout}: {missing}{hint}"),
+                format!("no replacement node for NodeClaim {name} was Ready within readyTimeout {timeout}"),
+                format!("no replacement node was Ready within readyTimeout {timeout}: {missing}{hint}"),
             )
         }
-        Cause::InVain(why) => (format!("ends the launches for NodeClaim {name}"), why.clone()),
-        Cause::Operator => (format!("rolls back the rotation of NodeClaim {name}"), format!("aborted by the operator: {missing}")),
+        Cause::InVain(why) => (format!("rolling back the rotation of NodeClaim {name} to stop further launches"), why.clone()),
+        Cause::Operator => (format!("rolling back the rotation of NodeClaim {name}"), format!("aborted by a user: {missing}")),
     })
 }
 
@@ -216,8 +219,9 @@ fn not_ready(context: &PoolContext<'_>, came: &NodeClaim) -> Option<Notice> {
     let (claim, node) = (&came.metadata.name, came.node()?);
     let is_late = context.now - came.metadata.creation_timestamp? > context.settings().ready_timeout / 2;
     let message = format!(
-        "NodeClaim {claim} (Node {node}) registered and never became Ready. It is left alone, because it may serve other Pods. Karpenter ends \
-         it only with its feature gate NodeRepair: look at the Node, and delete the NodeClaim if it is of no use."
+        "NodeClaim {claim} (Node {node}) registered but never became Ready. It was not deleted, because other Pods may need it. \
+         Karpenter only removes it if its NodeRepair feature gate is enabled: inspect the Node, and delete the NodeClaim if it is \
+         unused."
     );
     (is_late && came.is("Registered") && !came.is("Initialized")).then(|| context.notice(Reason::SurgeNodeNotReady, message).on(claim))
 }

@@ -87,18 +87,21 @@ pub fn wait(
     next.wait = Wait::until(context.horizon());
     let workloads = first_of(BTreeSet::from_iter(pods.iter().map(|pod| &pod.workload)), NAMED, [", "; 2]);
     let until = to_annotation(later(record.since, context.settings().ready_timeout));
-    Ok(next.waiting(format!("Node {} is Ready. Until {until}, the old node waits for the rollouts of {workloads}", record.node)))
+    Ok(next.waiting(format!("Node {} is Ready. Until {until}, the drain waits for the rollouts of {workloads}", record.node)))
 }
 
 fn roll_out(context: &PoolContext<'_>, claim: &NodeClaim, pod: &OptedIn<'_>, at: Time) -> Planned {
     let (workload, node) = (&pod.workload, claim.node().unwrap_or_default());
-    let started =
-        pod.notice(context, Reason::RolloutStarted, format!("A rollout moves {workload} away from Node {node}, which is replaced."));
+    let started = pod.notice(
+        context,
+        Reason::RolloutStarted,
+        format!("Started a rollout to move {workload} off Node {node}, which is being replaced."),
+    );
     write(context, pod, pod.roll_out(at)).on_landed(started)
 }
 
 fn write(context: &PoolContext<'_>, pod: &OptedIn<'_>, effect: Effect) -> Planned {
-    let refused = context.notice(Reason::RolloutRefused, format!("The API server refuses the write on {}", pod.workload)).on(pod.name());
+    let refused = context.notice(Reason::RolloutRefused, format!("The API server rejected the update of {}", pod.workload)).on(pod.name());
     Planned::new(effect).dispensable(refused).gone_is_fine()
 }
 
@@ -203,7 +206,8 @@ pub fn failure(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record) ->
     }
     let event = |pod: &OptedIn<'_>| {
         let remedy = best_effort::ways_to_opt_out(pod).map(|remedy| format!(". {remedy}")).unwrap_or_default();
-        let message = format!("{} keeps its Pod and its node, because {}{remedy}", pod.workload, cause(context, pod, record)?);
+        let message =
+            format!("{} keeps its old Pod, and its node is not drained, because {}{remedy}", pod.workload, cause(context, pod, record)?);
         Ok(pod.notice(context, Reason::RolloutFailed, message))
     };
     let events = Missing::all(pods.iter().map(event))?;
@@ -218,13 +222,17 @@ pub fn give_up(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record) ->
         return Ok(None);
     }
     let mut next = Command::new(Action::AwaitSurge, "");
-    let event = |pod| Ok(rollouts::evicted(context, claim, pod, &format!("no time is left, and {}", cause(context, pod, record)?)));
+    let event =
+        |pod| Ok(rollouts::evicted(context, claim, pod, &format!("the node is about to expire, and {}", cause(context, pod, record)?)));
     next.events = Missing::all(pods.iter().map(event))?;
     next.effects = restore(context, claim)?;
     let nothing_left = Record { since: context.now.trunc_subsecs(0), deployments: BTreeSet::new(), ..record.clone() };
     next.effects.push(store(context, claim, &nothing_left));
     next.wait = Wait::until(context.horizon());
-    Ok(Some(next.waiting(format!("the rollouts of NodeClaim {} have failed, and no time is left for another try", claim.metadata.name))))
+    Ok(Some(next.waiting(format!(
+        "the rollouts from NodeClaim {} failed, and there is no time for a retry before it expires",
+        claim.metadata.name
+    ))))
 }
 
 /// The reason why a rollout isn't through.
@@ -242,6 +250,6 @@ fn cause(context: &PoolContext<'_>, pod: &OptedIn<'_>, record: &Record) -> Resul
             format!("its new Pod {} is not Ready: {}", new.pod, new.reason)
         }
         Some(replicas) if replicas.ready_pods() > pod.pods.len() => "its new Pod has not been Ready for spec.minReadySeconds".into(),
-        Some(_) | None => "no new Pod was found, as under a full ResourceQuota".into(),
+        Some(_) | None => "no new Pod was found; a full ResourceQuota can cause this".into(),
     })
 }

@@ -104,8 +104,8 @@ pub fn events(context: &PoolContext<'_>, shortages: &[Shortage]) -> Vec<Notice> 
         BTreeMap::from_iter(shortages.iter().filter(|_| context.window().is_some()).map(|shortage| (describe(shortage), shortage)));
     let event = |(what, shortage): (String, &Shortage)| {
         let message = format!(
-            "NodeClaim {} gets no replacement: {what}, usually for lack of capacity. Such nodes retry one at a time, and the others \
-             continue. Read Karpenter's log, and allow more instance types in the NodePool.",
+            "NodeClaim {} has no replacement: {what}, usually because of insufficient capacity. Affected nodes retry one at a time, \
+             and other nodes are still replaced. Check Karpenter's log, and allow more instance types in the NodePool.",
             shortage.claim
         );
         context.notice(Reason::CapacityShortage, message).on(what)

@@ -35,7 +35,7 @@ pub fn start(context: &PoolContext<'_>, candidate: &Candidate, claim: &NodeClaim
     let why = candidate.describe(context.now);
     if veto.is_none() && context.may_fall_back(claim) {
         let bound = format_duration(context.rules().derivation(claim).t_rot);
-        let why = format!("{why}: less than t_rot {bound} is left, and forcefulFallback is enabled");
+        let why = format!("{why}: less time is left than a rotation can take (t_rot {bound}), and forcefulFallback is enabled");
         return tried(context, claim, start_fallback(context, claim, &why));
     }
     let surge = match replacement::surge(context, claim)? {
@@ -45,8 +45,8 @@ pub fn start(context: &PoolContext<'_>, candidate: &Candidate, claim: &NodeClaim
     if context.view.node(&candidate.node)?.is_some_and(Node::is_disrupted) {
         return Ok(Err(replacement::disrupting(claim)));
     }
-    let mut next = Command::new(Action::Start, format!("starts the rotation of {why}"));
-    next.effects.push(anchored(context, claim, false, format!("Rotation of {why}; reason: {}", candidate.due)));
+    let mut next = Command::new(Action::Start, format!("starting the rotation of {why}"));
+    next.effects.push(anchored(context, claim, false, format!("Started the rotation of {why}; reason: {}", candidate.due)));
     let from = &[State::None, State::Failed];
     match veto {
         None => attempt::attempt(context, claim, from, surge, &mut next),
@@ -69,8 +69,8 @@ fn tried(context: &PoolContext<'_>, claim: &NodeClaim, mut start: Command) -> Re
 
 /// Anchor, mode, mirror and total in one write, then the deletion.
 fn start_fallback(context: &PoolContext<'_>, claim: &NodeClaim, why: &str) -> Command {
-    let mut next = Command::new(Action::ForcefulFallback, format!("deletes {why}"));
-    next.effects.push(anchored(context, claim, true, format!("Deleted without a surge: {why}")));
+    let mut next = Command::new(Action::ForcefulFallback, format!("deleting {why}"));
+    next.effects.push(anchored(context, claim, true, format!("Deleted without a replacement node: {why}")));
     next.effects.extend(fallback::delete(context, claim));
     next
 }

@@ -41,7 +41,10 @@ pub fn wait(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Strin
     let (own, others) = Missing::both(unplaced(context, claim), Missing::all(draining.map(|other| unplaced(context, other))))?;
     Ok(others.iter().find_map(|other| {
         let large = pod_name(at_risk(context, other, &own).or_else(|| at_risk(context, &own, other))?);
-        Some(format!("its drain waits for that of NodeClaim {}, so that Pod {large} keeps its room", other.claim.metadata.name))
+        Some(format!(
+            "its drain waits for the drain of NodeClaim {}, so that Pod {large} still fits on its replacement node",
+            other.claim.metadata.name
+        ))
     }))
 }
 

@@ -34,19 +34,19 @@ pub fn wait(context: &PoolContext<'_>, claim: &NodeClaim, placeholder: &Pod, nex
         return Ok(next.waiting_on(context.notice_on(
             claim,
             Reason::SurgeUnschedulable,
-            format!("The placeholder {pod} has no Node yet: {words}."),
+            format!("The placeholder {pod} is not scheduled yet: {words}."),
         )));
     }
     let said = context.view.events_about(pod)?;
     if let Some(planned) = said.values().find(|said| said.reason == NOMINATED) {
-        return Ok(next.waiting(format!("Karpenter brings a node for the placeholder {pod}: {}", planned.message)));
+        return Ok(next.waiting(format!("Karpenter is launching a node for the placeholder {pod}: {}", planned.message)));
     }
     // In both cases, Karpenter's words are older.
     if let Some(assigned) = said.get(SCHEDULER).filter(|said| said.reason == "Scheduled") {
         return Ok(next.waiting(assigned.message.clone()));
     }
     if let Some(came) = launches::after(context, claim, started).find(|came| launches::is_on_its_way(context, came)) {
-        return Ok(next.waiting(format!("Karpenter brings a node for the placeholder {pod}: NodeClaim {}", came.metadata.name)));
+        return Ok(next.waiting(format!("Karpenter is launching a node for the placeholder {pod}: NodeClaim {}", came.metadata.name)));
     }
     // The scheduler's words are long, and say the least.
     let (scheduler, others): (Vec<_>, Vec<_>) = said.iter().partition(|(reporter, _)| *reporter == SCHEDULER);
@@ -59,16 +59,17 @@ pub fn wait(context: &PoolContext<'_>, claim: &NodeClaim, placeholder: &Pod, nex
         .creation_timestamp
         .is_some_and(|created| context.now - created >= SILENCE && !context.claims.iter().any(|came| ready::came_after(came, created)));
     let (reason, message) = if has_failed {
-        (Reason::SurgeUnschedulable, format!("The placeholder {pod} has no Node yet. {words}"))
+        (Reason::SurgeUnschedulable, format!("The placeholder {pod} is not scheduled yet. {words}"))
     } else if is_silent {
         let silence = format_duration(SILENCE);
         let message = format!(
-            "Karpenter has not taken up the placeholder {pod} in {silence}. Is Karpenter running? Its log names Pods that it ignores, such \
-             as one to which an admission controller has added a node selector. It is also silent if a capacity reservation is full. {words}"
+            "Karpenter has not reacted to the placeholder {pod} for {silence}. Check that Karpenter is running. Its log lists the \
+             Pods that it ignores, for example because an admission controller added a node selector. It also reports nothing if a \
+             capacity reservation is full. {words}"
         );
         (Reason::SurgeIgnored, message)
     } else {
-        return Ok(next.waiting(format!("the placeholder {pod} has no Node yet")));
+        return Ok(next.waiting(format!("the placeholder {pod} is not scheduled yet")));
     };
     Ok(next.waiting_on(context.notice_on(claim, reason, message.trim_end().to_owned())))
 }
@@ -79,9 +80,7 @@ pub fn unregistered(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Stri
     let is_late = |came: &&NodeClaim| came.metadata.creation_timestamp.is_some_and(|created| context.now - created > patience);
     let mut launched = launches::after(context, claim, started(context.now, &claim.metadata)).filter(|came| came.is("Launched"));
     let name = &launched.find(|came| !came.is("Registered") && came.node().is_none() && is_late(came))?.metadata.name;
-    Some(format!(
-        "NodeClaim {name} was launched, and its Node has not registered. Look at the instance's boot log, its role and its network"
-    ))
+    Some(format!("NodeClaim {name} was launched, but its Node has not registered. Check the instance's boot log, IAM role and network"))
 }
 
 /// Whether the cloud has no machine for this placeholder. In a shortage Karpenter's last word changes every few minutes:

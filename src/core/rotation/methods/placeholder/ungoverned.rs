@@ -19,8 +19,8 @@ use crate::{
 pub fn undo(context: &PoolContext<'_>, name: &str, why: &str) -> Result<Command, Missing> {
     let end = match context.claim(name) {
         Some(claim) if !claim.metadata.is_deleting() => format!("the rotation of NodeClaim {name} is rolled back"),
-        Some(_) => format!("the drain of NodeClaim {name} goes on to its end, and is not counted"),
-        None => format!("NodeClaim {name} is gone, and its rotation is not counted"),
+        Some(_) => format!("the drain of NodeClaim {name} continues, but its outcome is not counted"),
+        None => format!("NodeClaim {name} no longer exists, and its rotation is not counted"),
     };
     let detail = format!("{why}: {end}");
     let mut next = Command::new(Action::GovernanceLost, detail.clone());

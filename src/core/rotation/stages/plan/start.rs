@@ -121,7 +121,7 @@ fn closed(context: &PoolContext<'_>, state: &PoolState) -> Result<Option<Plannin
         Ok(Some(Planning { command, gate, ..Planning::default() }))
     };
     if context.policy.is_none() {
-        return closed(Command::new(Action::Ungoverned, "no RotationPolicy matches this pool"), None);
+        return closed(Command::new(Action::Ungoverned, "no RotationPolicy matches this NodePool"), None);
     }
     if let Some(first) = state.blockers.gates().next() {
         let details: Vec<&str> = state.blockers.gates().map(|gate| gate.detail.as_str()).collect();
@@ -204,8 +204,8 @@ impl<'a> Search<'a> {
             }
         })?;
         let message = format!(
-            "{} nodes at their last chance are more than the placeholder can replace in this window, so Karpenter evicts some Pods \
-             that would move by a rollout: add windows, or raise minRotationChances",
+            "Placeholders can't replace {} of the nodes for which this is the last window, so Karpenter evicts some Pods that would \
+             otherwise move by a rollout. Add maintenance windows, or raise minRotationChances",
             self.context.backlog.beyond_placeholder
         );
         Ok(Some(Finding { code: Code::RolloutsDoNotFit, message }))
@@ -339,8 +339,8 @@ fn idle(context: &PoolContext<'_>, state: &PoolState, planning: &Planning, budge
         let drifted = context.census.as_ref().and_then(|census| census.reasons.get(&Due::Drift));
         let detail = match (&budget_event, drifted.filter(|_| context.settings().drift_in_windows)) {
             (Some(event), _) => event.message.clone(),
-            (None, Some(count)) => format!("drifted NodeClaims, which are left to Karpenter: {count}"),
-            (None, None) => "no eligible candidate".into(),
+            (None, Some(count)) => format!("drifted NodeClaims that are left to Karpenter: {count}"),
+            (None, None) => "no node is eligible for replacement".into(),
         };
         Command::new(Action::Idle, detail)
     });

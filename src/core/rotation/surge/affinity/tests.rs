@@ -114,7 +114,7 @@ fn no_term_names_a_hostname() {
     let node = node(json!({host: "ip-10-0-0-7", "instance": "m5"}));
     let wanted = Wanted { preferred: vec![host, "instance"], ..required(&[host]) };
     let affinity = affinity(&pool(json!([])), &claim(json!([])), &node, &wanted, &[selecting(host, "NotIn", &["ip-10-0-0-9"])]);
-    let why = "a new node has another hostname, and Karpenter provisions nothing for a Pod that names one";
+    let why = "a new node has a different hostname, and Karpenter launches no node for a Pod that selects one";
     assert_eq!(shape(affinity), [json!([{"weight": 1, "preference": term("instance", "In", &["m5"])}]), dropped(host, "ip-10-0-0-7", why)]);
 }
 
@@ -137,12 +137,13 @@ fn no_single_value_is_asked_for_where_the_pool_insists_on_a_choice() {
     let (pool, node) = (pool(json!([zone])), node(json!({ZONE: "a"})));
     assert_eq!(asked(&pool, &node, &[ZONE], &[]), [""; 0]);
     assert_eq!(asked(&pool, &node, &[ZONE], &[selecting(ZONE, "In", &["a", "b"])]), [is_in(ZONE, &["a", "b"])]);
-    let why = "NodePool web insists on a choice of 2 values (minValues)";
+    let why = "NodePool web requires at least 2 values (minValues)";
     assert_eq!(asked(&pool, &node, &[ZONE], &[selecting(ZONE, "In", &["a"])]), [dropped(ZONE, "a", why)]);
     let obstacle = affinity(&pool, &claim(json!([])), &node, &required(&[]), &[stateful()]).obstacle.unwrap();
     assert_eq!(
         obstacle,
-        "its Pods have PersistentVolumes in one zone, and NodePool web insists on a choice of 2 values of topology.kubernetes.io/zone (minValues)"
+        "its Pods have PersistentVolumes in one zone, but NodePool web requires at least 2 values of topology.kubernetes.io/zone \
+         (minValues)"
     );
 }
 

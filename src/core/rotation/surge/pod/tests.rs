@@ -144,25 +144,25 @@ fn each_state_of_the_placeholder_is_told_apart() {
     };
     let pulling = json!([{"name": "pause", "state": {"waiting": {"reason": "ErrImagePull", "message": "403 Forbidden"}}}]);
     for (node, status, words) in [
-        (Some("n2"), json!({"phase": "Failed", "reason": "OutOfcpu"}), "has ended: Failed: OutOfcpu"),
+        (Some("n2"), json!({"phase": "Failed", "reason": "OutOfcpu"}), "has terminated: Failed: OutOfcpu"),
         (
             Some("n2"),
             json!({"phase": "Failed", "reason": "Evicted", "message": "low on memory"}),
-            "has ended: Failed: Evicted: low on memory",
+            "has terminated: Failed: Evicted: low on memory",
         ),
-        (None, json!({"phase": "Succeeded"}), "has ended: Succeeded"),
-        (None, json!({"phase": "Pending"}), "has no node yet"),
-        (Some(""), json!({}), "has no node yet"),
-        (Some("n2"), json!({"phase": "Pending"}), "is bound to node n2 and doesn't run yet"),
+        (None, json!({"phase": "Succeeded"}), "has terminated: Succeeded"),
+        (None, json!({"phase": "Pending"}), "is not scheduled yet"),
+        (Some(""), json!({}), "is not scheduled yet"),
+        (Some("n2"), json!({"phase": "Pending"}), "is scheduled on node n2 but is not Running yet"),
         (
             Some("n2"),
             json!({"phase": "Pending", "containerStatuses": pulling}),
-            "is bound to node n2 and waits: image pause:3: ErrImagePull: 403 Forbidden",
+            "is scheduled on node n2 and is waiting: image pause:3: ErrImagePull: 403 Forbidden",
         ),
-        (Some("n2"), json!({"phase": "Running"}), "runs on node n2"),
+        (Some("n2"), json!({"phase": "Running"}), "is running on node n2"),
     ] {
         let deleted = state(json!({"deletionTimestamp": "2026-12-05T02:00:00Z"}), node, status.clone());
-        assert_eq!((deleted.to_string().as_str(), deleted.node()), ("an earlier placeholder is still terminating", None));
+        assert_eq!((deleted.to_string().as_str(), deleted.node()), ("the previous placeholder is still terminating", None));
         let state = state(json!({}), node, status);
         assert_eq!((state.to_string(), state.node()), (format!("the placeholder {words}"), words.contains("n2").then_some("n2")));
     }

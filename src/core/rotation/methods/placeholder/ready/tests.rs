@@ -21,7 +21,7 @@ fn deleting() -> Value {
 fn each_missing_condition_holds_the_old_node() {
     let surge = |pod, host, old| ready(Some(&patched(Kind::Pod, PLACEHOLDER, pod)), Some(&patched(Kind::Node, "node-b", host)), old, "web");
     assert_eq!(surge(json!({}), json!({}), "node-a").unwrap(), "node-b");
-    assert_eq!(surge(json!({}), json!({}), "node-b").unwrap_err(), "the placeholder runs on the old node node-b itself");
+    assert_eq!(surge(json!({}), json!({}), "node-b").unwrap_err(), "the placeholder is running on the old node node-b");
     assert_eq!(ready(None, None, "node-a", "web").unwrap_err(), "there is no placeholder");
     for pod in
         [json!({"spec": {"nodeName": ""}}), json!({"status": {"phase": "Pending"}}), json!({"status": {"phase": "Failed"}}), deleting()]
@@ -31,11 +31,11 @@ fn each_missing_condition_holds_the_old_node() {
     }
     for (host, why) in [
         (json!({"metadata": {"name": "other"}}), "does not exist"),
-        (json!({"metadata": {"labels": {keys::NODEPOOL_LABEL: "db"}}}), "belongs to pool db"),
-        (json!({"metadata": {"labels": null}}), "belongs to no pool"),
+        (json!({"metadata": {"labels": {keys::NODEPOOL_LABEL: "db"}}}), "belongs to NodePool db"),
+        (json!({"metadata": {"labels": null}}), "belongs to no NodePool"),
         (json!({"status": {"conditions": [{"type": "Ready", "status": "Unknown"}]}}), "is not Ready"),
-        (deleting(), "is being removed itself"),
-        (json!({"spec": {"taints": [{"key": "karpenter.sh/disrupted", "effect": "NoSchedule"}]}}), "is being removed itself"),
+        (deleting(), "is being deleted"),
+        (json!({"spec": {"taints": [{"key": "karpenter.sh/disrupted", "effect": "NoSchedule"}]}}), "is being deleted"),
     ] {
         assert_eq!(surge(json!({}), host, "node-a"), Err(format!("the placeholder's node node-b {why}")));
     }

@@ -20,7 +20,7 @@
 //! | | is gone | [`gone::complete`]: a success if it was draining, else expired |
 //! | | `pending` or without a state, and somebody else deletes it | [`expired::expire`] |
 //! | | the same, and an operator aborts it | [`rollback::abort`] |
-//! | | without a state, and a gate is closed | [`ending::leave`] |
+//! | | without a state, and a gate is closed | [`ending::cancel`] |
 //! | | `pending` or without a state | [`pending::pending`]: the surge is awaited, or rolled back at `readyTimeout` or after launches in vain; once it is Ready, and after the [`rolling_out`] of Deployments that opted in, the old node drains |
 //! | | `draining` | [`draining::draining`]: the drain is watched; a delete that got lost is sent again if the replacement is there; the anchor goes once the drain has given up its turn |
 //! | | `failed`, and not counted yet | [`failed::count`] |
@@ -107,7 +107,7 @@ fn next(context: &PoolContext<'_>, state: &PoolState, anchor: &Anchor) -> Result
         State::None | State::Pending if is_deleting => expired::expire(context, claim),
         State::None | State::Pending if context.is_aborted(name) => rollback::abort(context, claim)?,
         // Anybody who may annotate the NodePool can write an anchor.
-        State::None if let Some(gate) = gate => ending::leave(context, claim, &gate.detail),
+        State::None if let Some(gate) = gate => ending::cancel(context, claim, ending::Cancellation::GateClosed(gate)),
         State::None | State::Pending => {
             let of_canary = canary::against_drain(context, &state.recovery, claim)?;
             let against_drain = pool::against(context, state, claim, state.stopping(Act::Drain).chain(&of_canary))?;

@@ -3,7 +3,7 @@
 use chrono::SubsecRound;
 
 use super::{
-    ending::{back_off, leave},
+    ending::{Cancellation, cancel},
     launches,
     replacement::started,
     rolling_out::{self, Progress},
@@ -75,7 +75,7 @@ pub fn at_timeout(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record)
     if !progress.contains(&Progress::OwnerDeploys) {
         return impossible_rollouts(context, claim, record, &staying);
     }
-    let mut next = leave(context, claim, "its replacement node is Ready, but a Deployment on the old node is in the middle of a deploy");
+    let mut next = cancel(context, claim, Cancellation::OwnerDeploying);
     next.effects.splice(..0, rolling_out::restore(context, claim)?);
     Ok(Some(next))
 }
@@ -93,10 +93,8 @@ fn release_if(context: &PoolContext<'_>, claim: &NodeClaim, ends_attempt: impl F
         return Ok(None);
     }
     let Some(hold) = node::veto(context, claim, Act::Drain)?.filter(ends_attempt) else { return Ok(None) };
-    let why = format!("a rollout is not possible, and the node is held: {}", hold.detail);
-    let mut next = Command::new(Action::Release, format!("canceling the rotation of NodeClaim {}: {why}", claim.metadata.name));
-    next.effects.extend(launches::unused(context, claim)?.into_iter().map(|unused| launches::reap(context, claim, unused)));
-    next.effects.extend(back_off(context, claim, &why));
+    let mut next = cancel(context, claim, Cancellation::HeldWithoutRollout(&hold));
+    next.effects.splice(..0, launches::unused(context, claim)?.into_iter().map(|unused| launches::reap(context, claim, unused)));
     Ok(Some(next))
 }
 

@@ -4,7 +4,7 @@
 use chrono::TimeDelta;
 
 use super::{
-    ending::{REFUSED, given_up, needed, refusal, step_aside},
+    ending::{self, Cancellation, given_up, needed, refusal},
     neighbours,
 };
 use crate::{
@@ -28,7 +28,8 @@ use crate::{
 /// Begins or re-asserts the attempt. If this is refused, nothing but the anchor was written.
 pub fn begin(context: &PoolContext<'_>, claim: &NodeClaim, from: &'static [State]) -> Planned {
     let begin = ClaimWrite::BeginAttempt { from, at: context.now };
-    Planned::new(Effect::Claim(claim.metadata.name.clone(), begin)).refused(refusal(context, claim), given_up(context, claim, REFUSED))
+    let if_rejected = given_up(context, claim, Cancellation::WriteRejected);
+    Planned::new(Effect::Claim(claim.metadata.name.clone(), begin)).refused(refusal(context, claim), if_rejected)
 }
 
 /// The same, and protects and cordons the claim's Node. Nodes that never became Ready are cordoned, too: Karpenter would
@@ -54,7 +55,7 @@ pub fn create_placeholder(context: &PoolContext<'_>, claim: &NodeClaim, surge: &
     let create = surge::create(claim, surge);
     let is_new = placeholder_of(context.view, name).is_none();
     let created = is_new.then(|| surge::delete(context, &placeholder_name(name), name));
-    let undo = created.into_iter().chain(step_aside(context, claim));
+    let undo = created.into_iter().chain(ending::undo(context, claim, Cancellation::WriteRejected));
     Planned::new(create).refused(refusal(context, claim), undo.collect())
 }
 

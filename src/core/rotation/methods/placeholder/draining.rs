@@ -2,7 +2,7 @@
 //! other nodes would expire meanwhile.
 
 use super::{
-    ending::{delete_claim, end, give_up},
+    ending::{Cancellation, cancel, delete_claim, end},
     replacement,
 };
 use crate::{
@@ -44,7 +44,7 @@ fn postponed(context: &PoolContext<'_>, claim: &NodeClaim, why: &str) -> Command
     let running = later(context.now, -context.settings().ready_timeout)..=context.now;
     let is_in_time = claim.metadata.stamp(keys::STARTED_AT).time().is_some_and(|started| running.contains(&started));
     if !is_in_time || replacement::marked(context, claim).next().is_none() {
-        return unproven(context, claim, why);
+        return cancel(context, claim, Cancellation::UnsafeDeletion(why));
     }
     let next = Command { wait: Wait::until(context.horizon()), ..Command::new(Action::AwaitSurge, "") };
     next.waiting(format!("not deleting NodeClaim {} yet: {why}", claim.metadata.name))
@@ -54,12 +54,6 @@ fn postponed(context: &PoolContext<'_>, claim: &NodeClaim, why: &str) -> Command
 /// gone.
 pub fn mirror(context: &PoolContext<'_>, claim: &str) -> Planned {
     Planned::on_pool(context.pool, PoolWrite::MirrorDraining { claim: claim.into(), at: context.now, surge: None })
-}
-
-/// Gives up a rotation whose next write would be a deletion that fails its checks.
-pub fn unproven(context: &PoolContext<'_>, claim: &NodeClaim, why: &str) -> Command {
-    let effects = give_up(context, claim, why);
-    Command { effects, ..Command::new(Action::Release, format!("canceling the rotation of NodeClaim {}: {why}", claim.metadata.name)) }
 }
 
 /// Watches the drain, and removes placeholders that are left.

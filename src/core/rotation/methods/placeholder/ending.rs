@@ -1,5 +1,47 @@
-//! The writes that end a rotation, whatever its state: marks and placeholder go, the anchor is released, the outcome is
-//! counted. And the consequences of a refusal.
+//! Ends rotations by placeholder, and lists all ways in which a rotation by either method can end.
+//!
+//! # Rotations by placeholder
+//!
+//! *Cleanup* deletes the placeholder, and removes the rotation's cordons and `do-not-disrupt` annotations from the
+//! Nodes. The anchor is always removed last, by the write that counts the outcome ([`End::counts`]). A NodeClaim in
+//! *backoff* is not retried until `retryBackoff` has passed or the next window opens. The backoff doubles with each
+//! further failure, up to eight times its length.
+//!
+//! | Cause | Code | Undone | Counted | Retry |
+//! |---|---|---|---|---|
+//! | The NodeClaim is gone after its drain | `gone::complete` | Cleanup | Success | |
+//! | It is gone, or being deleted, before its drain | `gone::complete`, `expired::expire` | Cleanup | Expired | |
+//! | `readyTimeout` has passed, new nodes don't take the placeholder, or a user aborts | `rollback::rollback` | Cleanup, rollouts, unused new NodeClaims | Failure | After backoff and `failurePause` |
+//! | With several slots, `readyTimeout` has passed in a capacity shortage | `rollback::rollback` | The same | Failure | After backoff |
+//! | A pass died before it counted a failure | `failed::count` | Cleanup | Failure | As for that failure |
+//! | A pass died after it anchored a retry, which is no longer possible | `failed::release` | Cleanup | Nothing | When it is possible |
+//! | The rotation can't continue, but no attempt has failed | [`Cancellation`] | Cleanup, and what the variant says | Nothing | See [`Cancellation::backs_off`] |
+//! | The API server rejects the state `pending` or `failed` | [`given_up`] | The sweep of the next pass does the rest | Nothing | After backoff if it was `pending`, otherwise at once |
+//! | The NodePool has no policy, an invalid one, or a tie | `ungoverned::undo` | Cleanup, rollouts. A drain continues | Nothing | When one valid policy applies |
+//! | A long drain releases its slot | `draining::drain` | Cleanup. The drain continues | Success, by the record of marks, once it is gone | |
+//! | The anchor is lost before the drain | `stages::sweep` | Cleanup, rollouts | Nothing | After backoff |
+//! | The anchor names a NodeClaim of another NodePool | `gone::foreign` | Nothing | Nothing | |
+//!
+//! A forceful fallback is also counted as a fallback when it starts.
+//!
+//! # Rotations by Karpenter
+//!
+//! The code is in `methods/karpenter`. *Unmark* restores the NodeClaim's hash. The write that updates the NodePool's
+//! record of marks counts the outcome.
+//!
+//! | Cause | Code | Undone | Counted | Retry |
+//! |---|---|---|---|---|
+//! | The NodeClaim is gone, and Karpenter deleted it for drift | `outcome::of` | Nothing | Success | |
+//! | It was deleted after its expiration time | `outcome::of` | Nothing | Expired | |
+//! | It is gone for another reason, or an unknown one | `outcome::of` | Nothing | Nothing | |
+//! | Karpenter abandons its attempt, or a user aborts a waiting mark | `phase::next` | Unmark | Failure | After backoff and `failurePause` |
+//! | Karpenter abandons its attempt, and has started another | `phase::next` | Unmark | Failure | Karpenter's new attempt continues |
+//! | Karpenter doesn't start within `readyTimeout` | `follow::time_out` | Unmark | Only the NodeClaim's retry count | After backoff |
+//! | A gate closes, or the node is held or no longer due | `follow::objection` | Unmark | Nothing | When nothing blocks it |
+//! | The record doesn't list the mark | `follow::follow` | Unmark | Nothing | At once |
+//! | Karpenter ignores the mark, or the API server rejects it | `phase::is_ignored`, `mark::start` | Unmark, if it was written | Nothing | By placeholder |
+//!
+//! Unmarking doesn't stop an attempt that Karpenter has started. The record follows that attempt to its outcome.
 
 use chrono::TimeDelta;
 
@@ -7,6 +49,7 @@ use crate::{
     api::{events::Reason, karpenter::NodeClaim, state::State},
     effect::{ClaimWrite, Effect, End, NodeWrite, Owner, PoolWrite},
     rotation::{
+        blockers::blocker::Blocker,
         context::PoolContext,
         notice::Notice,
         step::{Action, Command, OnLanded, Planned},
@@ -14,17 +57,82 @@ use crate::{
     },
 };
 
+/// A reason to end a rotation before its drain without counting an outcome.
+#[derive(Clone, Copy)]
+pub enum Cancellation<'a> {
+    /// A user aborted the rotation before its first attempt.
+    Aborted,
+    /// This gate is closed, and the first attempt has not started.
+    GateClosed(&'a Blocker),
+    /// Karpenter has started to disrupt the node, and launches its own replacement.
+    DisruptedByKarpenter,
+    /// At the timeout the replacement is Ready, and only this wait for other Pods blocks the drain. The new node is kept.
+    WaitingForWorkload(&'a Blocker),
+    /// At the timeout of the rollouts, only a deploy by a workload's owner blocks the drain. The caller reverts the rollouts.
+    OwnerDeploying,
+    /// A deletion that was interrupted must not be resumed, for this reason.
+    UnsafeDeletion(&'a str),
+    /// The node was cordoned in the hope that this hold would end, and it has not.
+    StillHeld(&'a Blocker),
+    /// A rollout was abandoned, and its Pods can't be evicted either. The caller deletes unused new NodeClaims.
+    HeldWithoutRollout(&'a Blocker),
+    /// The API server rejected a write that the rotation requires.
+    WriteRejected,
+}
+
+impl Cancellation<'_> {
+    /// Returns whether the NodeClaim enters backoff, so that other nodes are replaced first. Otherwise it can be
+    /// retried as soon as nothing blocks it.
+    fn backs_off(self) -> bool {
+        match self {
+            Self::StillHeld(_) | Self::HeldWithoutRollout(_) | Self::WriteRejected => true,
+            Self::Aborted | Self::GateClosed(_) | Self::DisruptedByKarpenter => false,
+            Self::WaitingForWorkload(_) | Self::OwnerDeploying | Self::UnsafeDeletion(_) => false,
+        }
+    }
+
+    fn reason(self) -> String {
+        match self {
+            Self::Aborted => "aborted by a user".into(),
+            Self::GateClosed(gate) => gate.detail.clone(),
+            Self::DisruptedByKarpenter => "Karpenter is already replacing its node".into(),
+            Self::WaitingForWorkload(hold) => format!("its replacement node is Ready, but {}", hold.detail),
+            Self::OwnerDeploying => "its replacement node is Ready, but a Deployment on the old node is in the middle of a deploy".into(),
+            Self::UnsafeDeletion(why) => why.into(),
+            Self::StillHeld(hold) => format!("its node is still held: {}", hold.detail),
+            Self::HeldWithoutRollout(hold) => format!("a rollout is not possible, and the node is held: {}", hold.detail),
+            Self::WriteRejected => "the API server rejected one of its writes".into(),
+        }
+    }
+}
+
+/// Returns the command that cancels a rotation.
+pub fn cancel(context: &PoolContext<'_>, claim: &NodeClaim, cause: Cancellation<'_>) -> Command {
+    let action = if matches!(cause, Cancellation::Aborted) { Action::Rollback } else { Action::Release };
+    let detail = format!("canceling the rotation of NodeClaim {}: {}", claim.metadata.name, cause.reason());
+    Command { effects: undo(context, claim, cause), ..Command::new(action, detail) }
+}
+
+/// Returns the writes that cancel a rotation: the cleanup, the NodeClaim's new state, and the removal of the anchor.
+pub fn undo(context: &PoolContext<'_>, claim: &NodeClaim, cause: Cancellation<'_>) -> Vec<Planned> {
+    let name = &claim.metadata.name;
+    let from = &[State::None, State::Pending, State::Draining, State::Failed];
+    let new_state = if cause.backs_off() { ClaimWrite::BackOff { from, at: context.now } } else { ClaimWrite::Clear };
+    let mut undo = cleanup(context, name);
+    undo.extend(claim.node().filter(|node| !context.nodes_for(name).contains(node)).map(|node| restore(context, node, name)));
+    undo.push(context.dispensable(Effect::Claim(name.clone(), new_state)).gone_is_fine());
+    undo.extend(given_up(context, claim, cause));
+    undo
+}
+
 /// Deletes the old NodeClaim, so that Karpenter drains its node. If that is refused, the rotation is given up.
 pub fn delete_claim(context: &PoolContext<'_>, claim: &NodeClaim) -> Planned {
     let meta = &claim.metadata;
     let message = format!("The API server rejected the deletion of NodeClaim {}", meta.name);
     let notice = context.notice(Reason::DeleteRefused, message).on(meta.name.clone());
     let delete = Effect::Claim(meta.name.clone(), ClaimWrite::Delete { uid: meta.uid.clone() });
-    Planned::new(delete).gone_is_fine().refused(notice, step_aside(context, claim))
+    Planned::new(delete).gone_is_fine().refused(notice, undo(context, claim, Cancellation::WriteRejected))
 }
-
-/// The reason of a rotation that ends with a refusal.
-pub const REFUSED: &str = "the API server rejected one of its writes";
 
 /// Tells that the API server refuses a write of this rotation. Its words are added.
 pub fn refusal(context: &PoolContext<'_>, claim: &NodeClaim) -> Notice {
@@ -61,48 +169,15 @@ pub fn end(context: &PoolContext<'_>, claim: &NodeClaim, end: End) -> Vec<Planne
     cleanup(context, &claim.metadata.name).into_iter().chain(released(context, claim, end)).collect()
 }
 
-/// Undoes a rotation that can't go on, for this reason, without an outcome.
-pub fn give_up(context: &PoolContext<'_>, claim: &NodeClaim, why: &str) -> Vec<Planned> {
-    undo(context, claim, ClaimWrite::Clear, why)
-}
-
-/// The move that gives a rotation up.
-pub fn leave(context: &PoolContext<'_>, claim: &NodeClaim, why: &str) -> Command {
-    Command {
-        effects: give_up(context, claim, why),
-        ..Command::new(Action::Release, format!("canceling the rotation of NodeClaim {}: {why}", claim.metadata.name))
-    }
-}
-
 /// A write without which the rotation can't go on.
 pub fn needed(context: &PoolContext<'_>, claim: &NodeClaim, effect: Effect) -> Planned {
-    Planned::new(effect).refused(refusal(context, claim), step_aside(context, claim))
-}
-
-/// Undoes a rotation after a refusal. The API server may refuse the same write for ever.
-pub fn step_aside(context: &PoolContext<'_>, claim: &NodeClaim) -> Vec<Planned> {
-    back_off(context, claim, REFUSED)
-}
-
-/// Undoes a rotation without an outcome. Other nodes go first for a while.
-pub fn back_off(context: &PoolContext<'_>, claim: &NodeClaim, why: &str) -> Vec<Planned> {
-    let from = &[State::None, State::Pending, State::Draining, State::Failed];
-    undo(context, claim, ClaimWrite::BackOff { from, at: context.now }, why)
-}
-
-fn undo(context: &PoolContext<'_>, claim: &NodeClaim, last: ClaimWrite, why: &str) -> Vec<Planned> {
-    let name = &claim.metadata.name;
-    let mut undo = cleanup(context, name);
-    undo.extend(claim.node().filter(|node| !context.nodes_for(name).contains(node)).map(|node| restore(context, node, name)));
-    undo.push(context.dispensable(Effect::Claim(name.clone(), last)).gone_is_fine());
-    undo.extend(given_up(context, claim, why));
-    undo
+    Planned::new(effect).refused(refusal(context, claim), undo(context, claim, Cancellation::WriteRejected))
 }
 
 /// Releases the anchor without an outcome, and says so, because the start was announced.
-pub fn given_up(context: &PoolContext<'_>, claim: &NodeClaim, why: &str) -> Vec<Planned> {
+pub fn given_up(context: &PoolContext<'_>, claim: &NodeClaim, cause: Cancellation<'_>) -> Vec<Planned> {
     let name = &claim.metadata.name;
-    let message = format!("The rotation of NodeClaim {name} was canceled: {why}.");
+    let message = format!("The rotation of NodeClaim {name} was canceled: {}.", cause.reason());
     let notice = context.notice(Reason::RotationReleased, message);
     release(context, name, End::WithoutOutcome, notice)
 }

@@ -2,8 +2,8 @@
 //! closes or the pool is frozen meanwhile.
 
 use super::{
-    draining::{drain, mirror, unproven},
-    ending::{delete_claim, needed},
+    draining::{drain, mirror},
+    ending::{Cancellation, cancel, delete_claim, needed},
 };
 use crate::{
     api::{karpenter::NodeClaim, state::State},
@@ -21,12 +21,13 @@ pub fn resume(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command, M
         drain(context, claim)?
     } else if context.may_fall_back(claim) {
         if let Some(hold) = node::veto(context, claim, Act::Drain)? {
-            return Ok(unproven(context, claim, &hold.detail));
+            return Ok(cancel(context, claim, Cancellation::UnsafeDeletion(&hold.detail)));
         }
         let detail = format!("deleting NodeClaim {} without a replacement node", claim.metadata.name);
         Command { effects: delete(context, claim), ..Command::new(Action::ForcefulFallback, detail) }
     } else {
-        return Ok(unproven(context, claim, "no policy enables forcefulFallback, or the node is not close to its expiration"));
+        let why = "no policy enables forcefulFallback, or the node is not close to its expiration";
+        return Ok(cancel(context, claim, Cancellation::UnsafeDeletion(why)));
     };
     next.effects.insert(0, mirror(context, &claim.metadata.name));
     Ok(next)

@@ -5,7 +5,7 @@ use chrono::TimeDelta;
 
 use super::{
     abandon, apart, attempt,
-    ending::{delete_claim, leave, needed},
+    ending::{Cancellation, cancel, delete_claim, needed},
     launches::{self, InVain},
     preferences, ready,
     replacement::{self, Replacement, started},
@@ -43,7 +43,7 @@ use crate::{
 /// Returns the next step of a rotation that is waiting for its replacement node. A closed `gate` holds its drain.
 pub fn pending(context: &PoolContext<'_>, verdict: &Verdict, claim: &NodeClaim, gate: Option<&Blocker>) -> Result<Command, Missing> {
     if claim.is("DisruptionReason") {
-        return Ok(left_to_karpenter(context, claim));
+        return Ok(cancel(context, claim, Cancellation::DisruptedByKarpenter));
     }
     let record = Record::of(context, claim);
     let started = record.as_ref().map_or_else(|| started(context.now, &claim.metadata), |record| record.since);
@@ -120,7 +120,7 @@ fn await_replacement(
         Replacement::Misfit(why) | Replacement::Awaited(why) => return Ok(next.waiting(why)),
     };
     if is_disrupted(context, claim)? {
-        return Ok(left_to_karpenter(context, claim));
+        return Ok(cancel(context, claim, Cancellation::DisruptedByKarpenter));
     }
     if let Some(why) = preferences::objection(context, claim, &node)?
         && whole_node_fits(context, claim, size)?
@@ -173,7 +173,7 @@ fn await_rollouts(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record,
     } else if let Some(release) = abandon::release_if_held(context, claim)? {
         Ok(release)
     } else if is_disrupted(context, claim)? {
-        Ok(left_to_karpenter(context, claim))
+        Ok(cancel(context, claim, Cancellation::DisruptedByKarpenter))
     } else if is_marked && replacement::is_proven(context, claim)? {
         leave_for(context, claim, &record.node, record.since, next)
     } else {
@@ -255,11 +255,6 @@ fn whole_node_fits(context: &PoolContext<'_>, claim: &NodeClaim, size: Reservati
 /// Whether Karpenter has begun to replace the node. Old versions say so by a taint alone.
 fn is_disrupted(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, Missing> {
     Ok(context.view.node(claim.node().unwrap_or_default())?.is_some_and(Node::is_disrupted))
-}
-
-/// Karpenter brings a replacement of its own.
-fn left_to_karpenter(context: &PoolContext<'_>, claim: &NodeClaim) -> Command {
-    leave(context, claim, "Karpenter is already replacing its node")
 }
 
 /// Creates the placeholder. `anew` replaces a useless one, within the same attempt and its time limit.

@@ -4,7 +4,7 @@ use chrono::TimeDelta;
 
 use super::{
     attempt::begin,
-    ending::{REFUSED, back_off, cleanup, give_up, given_up, leave, refusal, released},
+    ending::{Cancellation, cancel, cleanup, given_up, refusal, released},
     failed_attempt, launches, ready,
     replacement::{self, Replacement, started},
     rolling_out, shortage, unbound,
@@ -43,11 +43,7 @@ pub fn abort(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command, Mi
     if State::of(&claim.metadata) == State::Pending {
         return rollback(context, claim, Cause::Operator);
     }
-    let effects = give_up(context, claim, "aborted by a user");
-    Ok(Command {
-        effects,
-        ..Command::new(Action::Rollback, format!("canceling the rotation of NodeClaim {}: aborted by a user", claim.metadata.name))
-    })
+    Ok(cancel(context, claim, Cancellation::Aborted))
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -70,18 +66,14 @@ pub fn rollback(context: &PoolContext<'_>, claim: &NodeClaim, cause: Cause<'_>) 
     let has_ordered = pod.is_some() || record.is_some() || claim.metadata.annotation(keys::SURGE_CLAIM).is_some();
     if !has_ordered && let Some(hold) = node::veto(context, claim, Act::Drain)? {
         // Only the cordon was tried, so nothing has failed.
-        let why = format!("its node is still held: {}", hold.detail);
-        return Ok(Command {
-            effects: back_off(context, claim, &why),
-            ..Command::new(Action::Release, format!("canceling the rotation of NodeClaim {name}: {why}"))
-        });
+        return Ok(cancel(context, claim, Cancellation::StillHeld(&hold)));
     }
     if let Cause::Timeout { gate, .. } = cause
         && record.is_none()
         && let Some(hold) = wait_for_workload(context, claim, gate)?
     {
         // The new node stays for the next attempt, which begins as soon as the wait is over.
-        return Ok(leave(context, claim, &format!("its replacement node is Ready, but {}", hold.detail)));
+        return Ok(cancel(context, claim, Cancellation::WaitingForWorkload(&hold)));
     }
     // A gate keeps rollouts from beginning, so no Deployment is blamed while it is closed.
     let has_had_its_time = matches!(cause, Cause::Timeout { gate: None, .. });
@@ -118,7 +110,8 @@ pub fn rollback(context: &PoolContext<'_>, claim: &NodeClaim, cause: Cause<'_>) 
     let say = context.notice_on(claim, Reason::RotationFailed, message);
     // An unmarked failure isn't counted.
     let mark = Effect::Claim(name.clone(), ClaimWrite::SetFailed { at: context.now });
-    next.effects.push(Planned::new(mark).on_landed(say).refused(refusal(context, claim), given_up(context, claim, REFUSED)));
+    let if_rejected = given_up(context, claim, Cancellation::WriteRejected);
+    next.effects.push(Planned::new(mark).on_landed(say).refused(refusal(context, claim), if_rejected));
     next.effects.extend(released(context, claim, end));
     Ok(next)
 }

@@ -18,6 +18,7 @@ use crate::{
         state::State,
         time::{Time, later},
     },
+    effect::DeploymentWrite,
     pods::{
         budgets::demands,
         eviction::is_waited_for,
@@ -29,6 +30,7 @@ use crate::{
         context::PoolContext,
         notice::Notice,
         recovery::service::Service,
+        step::Planned,
     },
     view::{Answer, Missing},
 };
@@ -68,6 +70,13 @@ impl Record {
     /// Its Deployments whose Pods haven't all left yet.
     pub fn staying<'a>(&self, context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Vec<OptedIn<'a>>, Missing> {
         opted_in::named(context, claim, |name| self.deployments.contains(name))
+    }
+
+    /// Returns the write that reverts this attempt's rollout of a Deployment. It changes nothing if the owner has
+    /// deployed since.
+    pub(super) fn revert(&self, context: &PoolContext<'_>, opted: &OptedIn<'_>) -> Planned {
+        let to = opted.pod.metadata.annotation(keys::MOVED_AT).map(str::to_owned);
+        opted.optional_write(context, opted.write(DeploymentWrite::Restore { at: self.since, to }))
     }
 }
 

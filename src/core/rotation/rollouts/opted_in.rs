@@ -18,6 +18,7 @@ use crate::{
     rotation::{
         context::{Config, PoolContext},
         notice::{Notice, Regarding},
+        step::Planned,
     },
     view::Missing,
 };
@@ -49,6 +50,12 @@ impl OptedIn<'_> {
 
     pub fn write(&self, write: DeploymentWrite) -> Effect {
         Effect::Deployment { namespace: self.workload.namespace().into(), name: self.workload.name().into(), write }
+    }
+
+    /// Plans a write to this Deployment. The rotation continues if it is rejected, or if the Deployment is gone.
+    pub(in crate::rotation) fn optional_write(&self, context: &PoolContext<'_>, effect: Effect) -> Planned {
+        let message = format!("The API server rejected the update of {}", self.workload);
+        Planned::new(effect).dispensable(context.notice(Reason::RolloutRefused, message).on(self.name())).gone_is_fine()
     }
 
     /// An Event where the owner looks.

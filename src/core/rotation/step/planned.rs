@@ -75,6 +75,7 @@ impl Planned {
     }
 
     /// If a refusal makes other writes undo the rotation, these are sent before them.
+    #[deprecated(note = "pass all writes to `refused`")]
     pub fn undo_first(&mut self, first: &[Self]) {
         if let OnRefused::Instead(_, writes) = &mut self.on_refused
             && !writes.is_empty()

@@ -41,7 +41,7 @@ pub fn impossible_rollouts(
         let Progress::Impossible(abandonment, why) = progress else { continue };
         // A reverted template needs no write, and the admission policy rejects one after an opt-out.
         if abandonment == Abandonment::QuotaFull {
-            next.effects.push(rolling_out::restore_template(context, record, opted));
+            next.effects.push(record.revert(context, opted));
         }
         rest.deployments.remove(&opted.name());
         abandoned.insert(opted.name(), abandonment);

@@ -52,6 +52,7 @@ use crate::{
         blockers::blocker::Blocker,
         context::PoolContext,
         notice::Notice,
+        rollouts::{OptedIn, Record},
         step::{Action, Command, OnLanded, Planned},
         surge::{self, pod::placeholders_of},
     },
@@ -76,7 +77,7 @@ pub enum Cancellation<'a> {
     StillHeld(&'a Blocker),
     /// A rollout was abandoned, and its Pods can't be evicted either. The caller deletes unused new NodeClaims.
     HeldWithoutRollout(&'a Blocker),
-    /// The API server rejected a write that the rotation requires.
+    /// The API server rejected a write that the rotation requires. Rollouts that have started are reverted.
     WriteRejected,
 }
 
@@ -118,11 +119,22 @@ pub fn undo(context: &PoolContext<'_>, claim: &NodeClaim, cause: Cancellation<'_
     let name = &claim.metadata.name;
     let from = &[State::None, State::Pending, State::Draining, State::Failed];
     let new_state = if cause.backs_off() { ClaimWrite::BackOff { from, at: context.now } } else { ClaimWrite::Clear };
-    let mut undo = cleanup(context, name);
+    let mut undo = if matches!(cause, Cancellation::WriteRejected) { revert_started_rollouts(context, claim) } else { Vec::new() };
+    undo.extend(cleanup(context, name));
     undo.extend(claim.node().filter(|node| !context.nodes_for(name).contains(node)).map(|node| restore(context, node, name)));
     undo.push(context.dispensable(Effect::Claim(name.clone(), new_state)).gone_is_fine());
     undo.extend(given_up(context, claim, cause));
     undo
+}
+
+/// Returns the writes that revert the unfinished rollouts of this attempt. It only knows the Pods and Deployments that
+/// the pass has already read, as it does while it waits for rollouts.
+fn revert_started_rollouts(context: &PoolContext<'_>, claim: &NodeClaim) -> Vec<Planned> {
+    let Some(record) = Record::of(context, claim).filter(|_| context.config.rollouts) else { return Vec::new() };
+    let has_started =
+        |opted: &&OptedIn<'_>| matches!(opted.deployment(context), Ok(Some(found)) if found.spec.template.was_moved_at(record.since));
+    let unfinished = record.staying(context, claim).unwrap_or_default();
+    unfinished.iter().filter(has_started).map(|opted| record.revert(context, opted)).collect()
 }
 
 /// Deletes the old NodeClaim, so that Karpenter drains its node. If that is refused, the rotation is given up.

@@ -11,11 +11,10 @@ use crate::{
         deployment::{Deployment, OptIn},
         events::Reason,
         karpenter::NodeClaim,
-        keys,
         line::first_of,
         time::{Time, later, to_annotation},
     },
-    effect::{ClaimWrite, DeploymentWrite, Effect},
+    effect::{ClaimWrite, Effect},
     rotation::{
         blockers::{table::BlockerCode, yielding},
         context::PoolContext,
@@ -61,8 +60,6 @@ pub fn wait(
     let found = Missing::all(readable.map(|pod| Ok((pod, context.view.or_default(pod.deployment(context))?))))?;
     let mut rest = record.clone();
     let mut writes = Vec::new();
-    let begun = found.iter().filter(|(_, deployment)| deployment.is_some_and(|found| found.spec.template.was_moved_at(record.since)));
-    let restores = Vec::from_iter(begun.map(|(pod, _)| restore_template(context, record, pod)));
     for (pod, deployment) in found {
         let Some(deployment) = deployment.filter(|deployment| !deployment.spec.template.was_moved_at(record.since)) else { continue };
         if deployment.is_rolling_out() {
@@ -80,8 +77,6 @@ pub fn wait(
     }
     rest.tries += u8::from(!writes.is_empty());
     next.effects.extend((Record::of(context, claim).as_ref() != Some(&rest)).then(|| store(context, claim, &rest)));
-    // A rejected write ends the attempt and removes its record, so the rollouts are taken back first.
-    next.effects.iter_mut().for_each(|planned| planned.undo_first(&restores));
     next.effects.extend(placeholders_of(context.view, name).map(|pod| surge::delete(context, pod, name)));
     next.effects.extend(writes);
     next.wait = Wait::until(context.horizon());
@@ -97,12 +92,7 @@ fn roll_out(context: &PoolContext<'_>, claim: &NodeClaim, pod: &OptedIn<'_>, at:
         Reason::RolloutStarted,
         format!("Started a rollout to move {workload} off Node {node}, which is being replaced."),
     );
-    write(context, pod, pod.roll_out(at)).on_landed(started)
-}
-
-fn write(context: &PoolContext<'_>, pod: &OptedIn<'_>, effect: Effect) -> Planned {
-    let refused = context.notice(Reason::RolloutRefused, format!("The API server rejected the update of {}", pod.workload)).on(pod.name());
-    Planned::new(effect).dispensable(refused).gone_is_fine()
+    pod.optional_write(context, pod.roll_out(at)).on_landed(started)
 }
 
 /// Returns the writes that take back the rollouts whose old Pods are still there. Without the permission for that, the
@@ -114,7 +104,7 @@ pub fn restore(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Vec<Plann
         return continuing();
     }
     let staying = context.view.or_default(record.staying(context, claim))?;
-    let writes = Vec::from_iter(staying.iter().map(|pod| restore_template(context, &record, pod)));
+    let writes = Vec::from_iter(staying.iter().map(|pod| record.revert(context, pod)));
     if is_refused_to_operator(context, claim, &writes)? { continuing() } else { Ok(writes) }
 }
 
@@ -125,11 +115,6 @@ fn is_refused_to_operator(context: &PoolContext<'_>, claim: &NodeClaim, writes: 
     }
     let answers = Missing::all(writes.iter().map(|planned| context.view.rehearsal(planned.effect.clone())))?;
     Ok(answers.iter().any(|answer| matches!(answer, Answer::Refused { .. })))
-}
-
-pub fn restore_template(context: &PoolContext<'_>, record: &Record, pod: &OptedIn<'_>) -> Planned {
-    let to = pod.pod.metadata.annotation(keys::MOVED_AT).map(str::to_owned);
-    write(context, pod, pod.write(DeploymentWrite::Restore { at: record.since, to }))
 }
 
 /// The state of a recorded rollout whose old Pods are still on the node.

@@ -3,6 +3,7 @@
 use chrono::SubsecRound;
 
 use super::{
+    attempt,
     ending::{Cancellation, cancel},
     launches,
     replacement::started,
@@ -10,7 +11,6 @@ use super::{
 };
 use crate::{
     api::{karpenter::NodeClaim, keys},
-    effect::{ClaimWrite, Effect},
     rotation::{
         blockers::{
             blocker::Blocker,
@@ -22,7 +22,7 @@ use crate::{
             OptedIn, Record,
             best_effort::{Abandoned, Abandonment, abandoned_event},
         },
-        step::{Action, Command, Planned, Wait},
+        step::{Action, Command, Wait},
     },
     view::Missing,
 };
@@ -55,7 +55,7 @@ pub fn impossible_rollouts(
         // The drain begins in the next pass, which must not find the attempt timed out.
         rest.since = now;
     }
-    next.effects.push(note(context, claim, &Abandoned { at: now, deployments: abandoned }));
+    next.effects.push(attempt::annotate(context, claim, keys::ROLLOUTS_ABANDONED, &Abandoned { at: now, deployments: abandoned }));
     next.effects.push(rolling_out::store(context, claim, &rest));
     Ok(Some(
         next.waiting(format!("some rollouts from NodeClaim {} are not possible, so the drain will evict those Pods", claim.metadata.name)),
@@ -100,9 +100,4 @@ fn release_if(context: &PoolContext<'_>, claim: &NodeClaim, ends_attempt: impl F
 
 fn abandoned_in_this_attempt(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Abandoned> {
     Abandoned::read(context, claim).filter(|abandoned| abandoned.at >= started(context.now, &claim.metadata))
-}
-
-fn note(context: &PoolContext<'_>, claim: &NodeClaim, abandoned: &Abandoned) -> Planned {
-    let write = ClaimWrite::Note { key: keys::ROLLOUTS_ABANDONED, value: serde_json::to_string(abandoned).unwrap_or_default() };
-    context.dispensable(Effect::Claim(claim.metadata.name.clone(), write))
 }

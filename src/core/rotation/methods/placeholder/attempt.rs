@@ -2,6 +2,7 @@
 //! exists. Each pass checks them again.
 
 use chrono::TimeDelta;
+use serde::Serialize;
 
 use super::{
     ending::{self, Cancellation, given_up, needed, refusal},
@@ -57,6 +58,12 @@ pub fn create_placeholder(context: &PoolContext<'_>, claim: &NodeClaim, surge: &
     let created = is_new.then(|| surge::delete(context, &placeholder_name(name), name));
     let undo = created.into_iter().chain(ending::undo(context, claim, Cancellation::WriteRejected));
     Planned::new(create).refused(refusal(context, claim), undo.collect())
+}
+
+/// Returns an optional write that stores `value` as JSON in an annotation of the NodeClaim, where it outlasts the attempt.
+pub fn annotate(context: &PoolContext<'_>, claim: &NodeClaim, key: &'static str, value: &impl Serialize) -> Planned {
+    let write = ClaimWrite::Note { key, value: serde_json::to_string(value).unwrap_or_default() };
+    context.dispensable(Effect::Claim(claim.metadata.name.clone(), write))
 }
 
 /// All writes of a new attempt.

@@ -1,6 +1,6 @@
 //! Stores on a NodeClaim why its attempts keep failing, for `status`.
 
-use super::{launches, replacement::started, unbound};
+use super::{attempt::annotate, launches, replacement::started, unbound};
 use crate::{
     api::{
         failed_attempt::{FailedAttempt, FailureKind, REPEATED},
@@ -8,7 +8,6 @@ use crate::{
         keys,
         state::next_retry_count,
     },
-    effect::{ClaimWrite, Effect},
     rotation::{
         context::PoolContext,
         rollouts::Record,
@@ -40,8 +39,7 @@ pub fn note(context: &PoolContext<'_>, claim: &NodeClaim, why: &str) -> Result<O
         _ if has_unfinished_rollout(context, claim)? => FailedAttempt::new(attempt, FailureKind::Rollout, why),
         _ => FailedAttempt::new(attempt, FailureKind::Other, why),
     };
-    let write = ClaimWrite::Note { key: keys::FAILED_ATTEMPT, value: serde_json::to_string(&failed).unwrap_or_default() };
-    Ok(Some(context.dispensable(Effect::Claim(claim.metadata.name.clone(), write))))
+    Ok(Some(annotate(context, claim, keys::FAILED_ATTEMPT, &failed)))
 }
 
 fn has_unfinished_rollout(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, Missing> {

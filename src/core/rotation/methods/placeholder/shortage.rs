@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use chrono::{SubsecRound, TimeDelta};
 use serde::{Deserialize, Serialize};
 
-use super::{launches, neighbours, replacement::started, unbound};
+use super::{attempt, launches, neighbours, replacement::started, unbound};
 use crate::{
     api::{
         events::Reason,
@@ -16,7 +16,6 @@ use crate::{
         pod::Pod,
         time::{Time, later},
     },
-    effect::{ClaimWrite, Effect},
     pods::{node_of, required_terms},
     rotation::{
         blockers::{blocker::Blocker, table::BlockerCode, yielding},
@@ -121,9 +120,7 @@ pub fn note(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Plann
         // An earlier pass may have died after it deleted the placeholder.
         None => Record::read(claim).filter(|record| record.at >= started(context.now, &claim.metadata)).map(|record| record.labels),
     };
-    let value = labels.and_then(|labels| serde_json::to_string(&Record { at: context.now.trunc_subsecs(0), labels }).ok());
-    let write = |value| Effect::Claim(claim.metadata.name.clone(), ClaimWrite::Note { key: keys::SHORTAGE_OF, value });
-    Ok(value.map(|value| context.dispensable(write(value))))
+    Ok(labels.map(|labels| attempt::annotate(context, claim, keys::SHORTAGE_OF, &Record { at: context.now.trunc_subsecs(0), labels })))
 }
 
 /// Returns the record of the shortage if the last failure of this NodeClaim was one, and its NodePool has several slots.

@@ -16,6 +16,7 @@ mod stages;
 mod state;
 pub mod step;
 pub mod surge;
+mod taints;
 
 #[cfg(test)]
 pub(crate) mod tests;

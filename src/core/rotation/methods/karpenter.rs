@@ -7,14 +7,12 @@
 //! | `mark` | The writes that mark NodeClaims, and take marks back |
 //! | `follow` | The bookkeeping of a pass: marks that may not stay, and the record on the NodePool |
 //! | `prelaunch` | Placeholders for marks that queue |
-//! | `taints` | Keeps moving Pods off the nodes that are next |
 
 mod follow;
 mod mark;
 mod outcome;
 pub mod phase;
 mod prelaunch;
-mod taints;
 
 pub use follow::{Followed, follow};
 pub use mark::start;

@@ -23,6 +23,7 @@ use crate::{
         },
         state::PoolState,
         step::{Action, Assessment, Bookkeeping, Command, Planned, Step, Wait},
+        taints,
     },
     view::Missing,
 };
@@ -34,7 +35,9 @@ use start::Planning;
 
 pub fn plan(context: PoolContext<'_>, state: PoolState) -> Result<Step, Missing> {
     let running = placeholder::of_pool(&context, &state);
-    let (mut running, followed) = Missing::both(running, karpenter::follow(&context, &state))?;
+    let taints = taints::plan(&context, &state);
+    let followed = karpenter::follow(&context, &state, taints.as_ref().is_ok_and(|taints| taints.is_any_left));
+    let (mut running, (followed, taints)) = Missing::both(running, Missing::both(followed, taints))?;
     let Followed { marks, flights, bookkeeping: of_marks, prelaunch } = followed;
     let mut planning = search_beside(&context, &state, &marks, &running)?;
     let (guard, for_drift) = Missing::both(drift::guard::guard(&context, &state), count::free(&context, &state, Method::Drift))?;
@@ -63,6 +66,7 @@ pub fn plan(context: PoolContext<'_>, state: PoolState) -> Result<Step, Missing>
         bookkeeping.wait = bookkeeping.wait.and(Wait::until(context.horizon()));
     }
     bookkeeping.append(of_marks);
+    bookkeeping.writes.extend(taints.writes);
     bookkeeping.append(state.drift_watch.bookkeeping.clone());
     bookkeeping.append(stalled.bookkeeping);
     bookkeeping.writes.extend(rejections::update(&context, &planning)?);
@@ -75,9 +79,7 @@ pub fn plan(context: PoolContext<'_>, state: PoolState) -> Result<Step, Missing>
     let command = summary(&context, &running, &mut planning);
     let mut events = command.events.clone();
     planning.add_events(&mut events, preview.events);
-    events.extend(events::of_pool(&context, &state));
-    events.extend(placeholder::shortage::events(&context, &state.shortages));
-    events.extend(planning.finding.iter().map(|finding| Notice::of_finding(finding, &context.pool.metadata)));
+    events.extend(pool_events(&context, &state, &planning));
     events.extend(bookkeeping.events);
     let of_start = planning.start.iter().flat_map(|start| &start.command.events);
     let history = history::update(&context, &state, &planning.skipped, events.iter().chain(of_start))?;
@@ -99,6 +101,14 @@ pub fn plan(context: PoolContext<'_>, state: PoolState) -> Result<Step, Missing>
         wait: Wait::and(command.wait, bookkeeping.wait),
         error: command.error.or(error),
     })
+}
+
+/// Returns the Events about the NodePool as a whole: its conditions, capacity shortages, and the finding of the search.
+fn pool_events(context: &PoolContext<'_>, state: &PoolState, planning: &Planning) -> Vec<Notice> {
+    let mut events = events::of_pool(context, state);
+    events.extend(placeholder::shortage::events(context, &state.shortages));
+    events.extend(planning.finding.iter().map(|finding| Notice::of_finding(finding, &context.pool.metadata)));
+    events
 }
 
 /// Every command that lets a drain begin counts the workloads of its nodes first, and names the safeguards that yield.

@@ -5,7 +5,6 @@ use super::{
     mark::unmark,
     phase::{self, SILENCE},
     prelaunch::{self, Prelaunch},
-    taints,
 };
 use crate::{
     api::{
@@ -45,10 +44,9 @@ pub struct Followed {
     pub prelaunch: Vec<Planned>,
 }
 
-pub fn follow(context: &PoolContext<'_>, state: &PoolState) -> Result<Followed, Missing> {
-    let prelaunch = prelaunch::plan(context, state);
-    let (Prelaunch { marks, creations, bookkeeping: of_placeholders }, taints) = Missing::both(prelaunch, taints::plan(context, state))?;
-    let mut marks = Marks { tainted: taints.is_any_left, ..marks };
+pub fn follow(context: &PoolContext<'_>, state: &PoolState, has_tainted_nodes: bool) -> Result<Followed, Missing> {
+    let Prelaunch { marks, creations, bookkeeping: of_placeholders } = prelaunch::plan(context, state)?;
+    let mut marks = Marks { tainted: has_tainted_nodes, ..marks };
     let mut bookkeeping = Bookkeeping::default();
     bookkeeping.writes.extend(state.transitions.iter().filter_map(|transition| back_off(context, transition)));
     let unrecorded = context.unrecorded_marks();
@@ -74,7 +72,6 @@ pub fn follow(context: &PoolContext<'_>, state: &PoolState) -> Result<Followed, 
     let changed = if is_leftover { Some(marks.into()) } else { context.stored.marks.changed_to(&marks) };
     bookkeeping.writes.extend(changed.clone().map(|marks| record(context, state, marks)));
     let marks = changed.unwrap_or_else(|| context.stored.marks.clone());
-    bookkeeping.writes.extend(taints.writes);
     bookkeeping.events.extend(obstacles(context, state));
     bookkeeping.append(of_placeholders);
     bookkeeping.wait = bookkeeping.wait.and(wait(context, state, &marks));

@@ -32,11 +32,20 @@ pub fn reason(context: &PoolContext<'_>, mark: &Mark) -> Result<Option<String>, 
     Ok(reason.map(|reason| reason.chars().take(32).collect()))
 }
 
-/// `None` while Events that would tell it can't be read.
-pub fn of(context: &PoolContext<'_>, mark: &Mark) -> Result<Option<Ended>, Missing> {
+/// What is known about the end of a NodeClaim that is gone.
+pub enum Outcome {
+    Final(Ended),
+    /// Karpenter's Event with the reason may still arrive. The record keeps this entry until then.
+    AwaitingEvent(Mark),
+    /// The Events that would show the reason can't be read.
+    EventsUnreadable,
+}
+
+/// Determines how a recorded NodeClaim that is gone has ended, from its entry and Karpenter's Events.
+pub fn of(context: &PoolContext<'_>, mark: &Mark) -> Result<Outcome, Missing> {
     let are_events_kept = (context.now - mark.since()).abs() < KEPT;
     let reason = match reason(context, mark) {
-        Err(missing) if are_events_kept => return context.view.failure(missing).map(|_| None),
+        Err(missing) if are_events_kept => return context.view.failure(missing).map(|_| Outcome::EventsUnreadable),
         reason => context.view.or_default(reason)?,
     };
     let last_look = context.config.history.and_then(|recording| recording.last_look);
@@ -45,7 +54,7 @@ pub fn of(context: &PoolContext<'_>, mark: &Mark) -> Result<Option<Ended>, Missi
     let unwatched = mark.deadline.filter(|deadline| *deadline <= context.now).zip(last_look).map(|(deadline, last)| deadline - last);
     let may_have_gone_earlier = unwatched.is_some_and(|unwatched| unwatched > context.config.cadence + POD_START);
     if (is_after_gap || may_have_gone_earlier) && reason.is_none() && matches!(mark.phase, Phase::Marked | Phase::Launching(_)) {
-        return Ok(Some(Ended::Unseen));
+        return Ok(Outcome::Final(Ended::Unseen));
     }
     let is_past_deadline = |at| mark.deadline.is_some_and(|deadline| deadline <= at);
     let has_expired = match mark.phase {
@@ -54,22 +63,16 @@ pub fn of(context: &PoolContext<'_>, mark: &Mark) -> Result<Option<Ended>, Missi
         // Expiry leaves no Event. Its absence proves something only as long as one would be kept.
         Phase::Marked | Phase::Launching(_) => reason.is_none() && are_events_kept && is_past_deadline(context.now),
     };
-    Ok(Some(if has_expired {
-        Ended::Expired
-    } else if reason.as_deref() == Some(DRIFTED) {
-        Ended::Success
-    } else {
-        Ended::Nothing
-    }))
-}
-
-/// The entry of a NodeClaim that is gone for no known reason, as long as an Event may still name one.
-pub fn awaiting_event(context: &PoolContext<'_>, mark: &Mark) -> Result<Option<Mark>, Missing> {
     let deleted = mark.phase.deleted().unwrap_or(context.now.trunc_subsecs(0));
-    let is_recent = (context.now - deleted).abs() < EVENT_DELAY && (context.now - mark.since()).abs() < KEPT;
-    if !is_recent || reason(context, mark)?.is_some() {
-        return Ok(None);
-    }
-    let attempt = Attempt { begun: mark.phase.attempt().map_or(deleted, |attempt| attempt.begun), reason: None };
-    Ok(Some(Mark { phase: Phase::Draining { attempt, deleted }, ..mark.clone() }))
+    let may_get_event = reason.is_none() && are_events_kept && (context.now - deleted).abs() < EVENT_DELAY;
+    Ok(if has_expired {
+        Outcome::Final(Ended::Expired)
+    } else if reason.as_deref() == Some(DRIFTED) {
+        Outcome::Final(Ended::Success)
+    } else if may_get_event && mark.is_in_flight() {
+        let attempt = Attempt { begun: mark.phase.attempt().map_or(deleted, |attempt| attempt.begun), reason: None };
+        Outcome::AwaitingEvent(Mark { phase: Phase::Draining { attempt, deleted }, ..mark.clone() })
+    } else {
+        Outcome::Final(Ended::Nothing)
+    })
 }

@@ -31,7 +31,7 @@
 
 use chrono::{SubsecRound, TimeDelta};
 
-use super::outcome;
+use super::outcome::{self, Outcome};
 use crate::{
     api::{
         encoded::Encoded,
@@ -112,10 +112,10 @@ fn next(context: &PoolContext<'_>, name: &str, mark: &Mark) -> Result<Next, Miss
         (_, Sighting::Gone) if mark.is_by_placeholder() => Next(None, Some(Change::Ended(Ended::Success))),
         (_, Sighting::Deleting { .. }) if mark.is_by_placeholder() => stay(),
         (_, Sighting::Gone) => match outcome::of(context, mark)? {
-            Some(Ended::Nothing) if !mark.is_in_flight() => Next(None, None),
-            Some(Ended::Nothing) if let Some(awaiting) = outcome::awaiting_event(context, mark)? => Next(Some(awaiting), None),
-            Some(ended) => Next(None, Some(Change::Ended(ended))),
-            None => stay(),
+            Outcome::Final(Ended::Nothing) if !mark.is_in_flight() => Next(None, None),
+            Outcome::Final(ended) => Next(None, Some(Change::Ended(ended))),
+            Outcome::AwaitingEvent(entry) => Next(Some(entry), None),
+            Outcome::EventsUnreadable => stay(),
         },
         (_, Sighting::Deleting { at, attempt }) => enter(Phase::Draining { attempt, deleted: at }),
         (Phase::Launching(earlier), Sighting::Disrupting(attempt)) if earlier.is_for_drift() && earlier.begun < attempt.begun => {

@@ -84,7 +84,8 @@ fn wait(context: &PoolContext<'_>, state: &PoolState, marks: &Marks) -> Wait {
     }
     let next_try = marks.ignored_at.map(|at| later(at, BY_PLACEHOLDER)).filter(|at| context.now <= *at);
     let last_mark = if state.blockers.allow(Act::KeepMark) { last_mark(context) } else { None };
-    let next_look_for_event = marks.claims.keys().any(|name| context.claim(name).is_none()).then(|| context.horizon());
+    let is_gone = |name: &String| context.claim(name).is_none() && context.view.why_unreadable("NodeClaim", name).is_none();
+    let next_look_for_event = marks.claims.keys().any(is_gone).then(|| context.horizon());
     state.wait().and(Wait::until(last_mark)).and(Wait::until(next_try)).and(Wait::until(next_look_for_event))
 }
 

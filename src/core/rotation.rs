@@ -1,5 +1,6 @@
-//! One step for each NodePool and pass, as data. [`decide`] runs the `stages`. They ask [`blockers`] whether a node may
-//! go, and `slots` how many may go, and get the writes from one of the [`methods`]. No rule depends on [`report`].
+//! Decides the next step of each NodePool in a pass, and returns it as data. [`decide`] runs the `stages`. They ask
+//! [`blockers`] whether a node can be replaced and `slots` how many can be, and get the writes from one of the
+//! [`methods`]. No rule depends on [`report`].
 
 pub mod blockers;
 pub mod context;

@@ -1,4 +1,4 @@
-//! One pool's part of the View, with its policy: the input of every stage.
+//! Provides the input of every stage: one NodePool's part of the View, with its policy and stored state.
 
 use std::{
     cell::OnceCell,
@@ -35,7 +35,7 @@ use crate::{
     view::{Missing, View},
 };
 
-/// The schedule of each policy, by name. It is computed once for all pools and rounds of a pass.
+/// The schedule of each policy, by name. It is computed once for all NodePools and rounds of a pass.
 pub type Schedules = BTreeMap<String, Arc<Schedule>>;
 
 /// The flags of a pass that decisions depend on.
@@ -43,9 +43,9 @@ pub type Schedules = BTreeMap<String, Arc<Schedule>>;
 pub struct Config {
     /// The time between passes.
     pub cadence: TimeDelta,
-    /// The image, namespace and the like of placeholders.
+    /// The container image, namespace and other settings of placeholders.
     pub placeholder: PlaceholderSettings,
-    /// Whether a start is rehearsed by dry run before anything is touched.
+    /// Whether the writes of a start are checked by a server-side dry run before anything is changed.
     pub rehearse: bool,
     /// How many rotations may be in flight in the cluster; `None` for no limit.
     pub max_in_flight: Option<usize>,
@@ -54,20 +54,22 @@ pub struct Config {
     /// Whether `do-not-disrupt` may be removed from Pods that have opted in.
     pub drains: bool,
     pub look_ahead: LookAhead,
-    /// `None` for forecasts and commands, which keep no history.
+    /// How the history is kept; `None` for forecasts and commands, which keep none.
     pub history: Option<Recording>,
 }
 
 impl Config {
-    /// The longest time between two passes that is no gap. A Pod may take minutes to start.
+    /// Returns the longest time between two passes that doesn't count as missed passes. A pass's Pod may take minutes
+    /// to start.
     pub fn longest_pause(&self) -> TimeDelta {
         (self.cadence * 3).max(TimeDelta::minutes(5))
     }
 }
 
+/// The settings of a pass that keeps the history.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Recording {
-    /// When a pass last brought the histories of all pools up to date.
+    /// When a pass last updated the histories of all NodePools.
     pub last_look: Option<Time>,
 }
 
@@ -79,53 +81,56 @@ pub struct PlaceholderSettings {
     pub priority_class: String,
 }
 
-/// Pools whose held nodes are looked for although nothing starts. Passes save these requests; `plan POOL` and `status`
-/// tell the nodes.
+/// Selects the NodePools in which held nodes are looked for although nothing starts. `plan POOL` and `status` list such
+/// nodes; passes save the requests.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum LookAhead {
     Nowhere,
-    /// The same, but the limit on the pace of each pool is looked for. The other two include that.
+    /// Like `Nowhere`, but the limit on each NodePool's pace is looked for. `In` and `Everywhere` include that.
     OnlyPace,
     In(String),
     Everywhere,
 }
 
+/// Everything that the rules know about one NodePool in one pass.
 pub struct PoolContext<'a> {
     pub view: &'a View,
     pub now: Time,
     pub config: &'a Config,
     pub pool: &'a NodePool,
-    /// The pool's NodeClaims, by name.
+    /// The NodePool's NodeClaims, sorted by name.
     pub claims: &'a [&'a NodeClaim],
+    /// The policies that tie for this NodePool; empty if there is no conflict.
     pub tied: Vec<&'a Policy>,
-    /// The governing policy. In a conflict it is the first by name, so that a drain is still followed.
+    /// The policy that governs the NodePool. In a conflict it is the first by name, so that a drain is still tracked.
     pub policy: Option<&'a Policy>,
     /// The schedule of this policy.
     pub schedule: &'a Schedule,
-    /// The window for once, also after its end.
+    /// The one-off window, even if it has already ended.
     pub once: Option<Occurrence>,
-    /// The census of the claims, if a policy governs the pool.
+    /// The classification of the NodeClaims, if a policy governs the NodePool.
     pub census: Option<Census>,
-    /// Rotations in flight in the whole cluster. They are counted only under a limit.
+    /// The number of rotations in flight in the whole cluster. They are only counted with `--max-in-flight`.
     pub in_flight: usize,
     /// The rotations by placeholder, the oldest first.
     pub anchors: &'a [Anchor],
-    /// Empty if the record can't be read.
+    /// The stored record of marks; empty if it can't be read.
     pub marks: &'a Marks,
+    /// The stored records of this NodePool.
     pub(super) stored: &'a OfPool,
-    /// Those of all pools.
+    /// The stored records of all NodePools.
     pub(super) records: &'a Records,
-    /// By the template of the pool.
+    /// The timings derived from the policy and the NodePool's template.
     pub derivation: Derivation,
-    /// The nodes of which a share is taken. A node and its replacement count as one.
+    /// The number of initialized nodes that are not being deleted, to which percentages refer.
     pub size: usize,
     pub backlog: Backlog,
-    /// Only a safeguard needs it, and it takes the Pods of many nodes.
+    /// Caches the nodes that are out of time. Only safeguards need them, and finding them reads the Pods of many nodes.
     pub(super) out_of_time: OnceCell<Result<Excess, Missing>>,
 }
 
 impl<'a> PoolContext<'a> {
-    /// Resolves the policy of the pool and takes the census.
+    /// Builds the context of a NodePool: resolves its policy and classifies its NodeClaims.
     pub(super) fn new(
         (view, now, config): (&'a View, Time, &'a Config),
         (pool, claims): (&'a NodePool, &'a [&'a NodeClaim]),
@@ -172,17 +177,18 @@ impl<'a> PoolContext<'a> {
         }
     }
 
+    /// Returns the name of the NodePool.
     pub fn name(&self) -> &'a str {
         &self.pool.metadata.name
     }
 
-    /// The workloads that drains have moved in any pool, by the stored records.
+    /// Returns each workload that a drain in any NodePool has moved, according to the stored records.
     pub fn moved_workloads(&self) -> impl Iterator<Item = &'a Workload> {
         let by_workload = self.records.baselines.chunk_by(|(_, one), (_, other)| one.workload == other.workload);
         by_workload.map(|alike| &alike[0].1.workload)
     }
 
-    /// Those of this pool come first.
+    /// Returns the stored baselines of a workload from all NodePools, those of this NodePool first.
     pub fn baselines_of(&self, workload: &Workload) -> impl Iterator<Item = &'a Baseline> {
         let all = &self.records.baselines;
         let first = all.partition_point(|(_, baseline)| baseline.workload < *workload);
@@ -192,17 +198,17 @@ impl<'a> PoolContext<'a> {
         own.chain(others).map(|(_, baseline)| baseline)
     }
 
-    /// The eligible NodeClaims, the most urgent first.
+    /// Returns the NodeClaims that are eligible for replacement, the most urgent first.
     pub fn candidates(&self) -> &[Candidate] {
         self.census.as_ref().map_or(&[], |census| &census.candidates)
     }
 
-    /// The nodes that `atOnce` allows.
+    /// Returns how many nodes `atOnce` allows to be replaced at the same time.
     pub fn at_once(&self) -> usize {
         self.settings().at_once.of(self.size.max(1))
     }
 
-    /// The slots for rotations by placeholder.
+    /// Returns how many rotations by placeholder may run at the same time.
     pub fn max_surge(&self) -> usize {
         match self.settings().by {
             Way::Placeholder => usize::try_from(self.derivation.at_once).unwrap_or(1),
@@ -210,121 +216,129 @@ impl<'a> PoolContext<'a> {
         }
     }
 
-    /// Whether a rotation by placeholder may have others of this pool beside it, also after `maxSurge` was lowered.
+    /// Returns whether the NodePool may have several rotations by placeholder at once, or still has after `maxSurge`
+    /// was lowered.
     pub fn has_several(&self) -> bool {
         self.settings().allows_several() || self.anchors.len() > 1
     }
 
-    /// The NodeClaims that are drifted without a mark.
+    /// Returns the NodeClaims that are drifted for a reason other than a mark.
     pub fn drifted(&self) -> impl Iterator<Item = &'a NodeClaim> + use<'a> {
         self.claims.iter().copied().filter(|claim| claim.drifted_at().is_some())
     }
 
-    /// Marks that wait without a record. They are taken back, but Karpenter may begin with them in the same moment.
+    /// Returns the marked NodeClaims that wait for Karpenter but are missing from the record. Their marks are removed,
+    /// but Karpenter may start on them at the same moment.
     pub fn unrecorded_marks(&self) -> impl Iterator<Item = &'a NodeClaim> {
         let is_recorded =
             |claim: &NodeClaim| self.marks.claims.get(&claim.metadata.name).is_some_and(|mark| mark.uid == claim.metadata.uid);
         self.claims.iter().copied().filter(move |claim| claim.is_marked() && !claim.is_leaving() && !is_recorded(claim))
     }
 
-    /// An Event about the pool.
+    /// Builds an Event on the NodePool.
     pub fn notice(&self, reason: Reason, message: String) -> Notice {
         Notice::new(reason, Regarding::pool(&self.pool.metadata), self.name(), message)
     }
 
-    /// An Event about one of its claims.
+    /// Builds an Event on one of the NodePool's NodeClaims.
     pub fn notice_on(&self, claim: &NodeClaim, reason: Reason, message: String) -> Notice {
         Notice::new(reason, Regarding::claim(&claim.metadata), self.name(), message)
     }
 
-    /// A write without which the rotation can go on, or end.
+    /// Plans an optional write: a rejection records a `CleanupRefused` Event, and the following writes are still sent.
     pub fn dispensable(&self, effect: Effect) -> Planned {
         let target = effect.target();
         let message = format!("{target} was left unchanged, because the API server rejected the write");
         Planned::new(effect).dispensable(self.notice(Reason::CleanupRefused, message).on(target.name))
     }
 
+    /// Returns whether this NodeClaim has a rotation by placeholder in flight.
     pub fn is_anchored(&self, claim: &str) -> bool {
         self.stored.is_anchored(claim)
     }
 
-    /// The NodeClaims that the anchors name, as far as the pool has them.
+    /// Returns the NodeClaims that the anchors name and that exist in this NodePool.
     pub fn anchored(&self) -> impl Iterator<Item = &'a NodeClaim> {
         self.anchors.iter().filter_map(|anchor| self.claim(&anchor.claim))
     }
 
-    /// By the stored state, for both ways.
+    /// Returns whether the stored state shows a rotation of this NodeClaim, by placeholder or by Karpenter.
     pub fn is_in_flight(&self, claim: &str) -> bool {
         self.is_anchored(claim) || self.marks.has_in_flight(claim)
     }
 
-    /// Whether an operator has asked for the end of this claim's rotation.
+    /// Returns whether a user has asked to abort the rotation of this NodeClaim.
     pub fn is_aborted(&self, claim: &str) -> bool {
         aborted(&self.pool.metadata).any(|name| name == claim)
     }
 
+    /// Returns the NodePool's NodeClaim with this name.
     pub fn claim(&self, name: &str) -> Option<&'a NodeClaim> {
         let index = self.claims.binary_search_by(|claim| claim.metadata.name.as_str().cmp(name));
         index.ok().map(|index| self.claims[index])
     }
 
-    /// Whether a claim is past its trigger, even if something else holds it.
+    /// Returns whether a NodeClaim is due for replacement, even if something blocks it.
     pub fn is_due(&self, claim: &str) -> bool {
         self.census.as_ref().is_some_and(|census| census.triggered.contains(claim))
     }
 
-    /// Whether the policy allows a deletion without a surge, and no surge would be in time for this claim's deadline.
+    /// Returns whether the NodeClaim may be deleted without a replacement: the policy enables `forcefulFallback`, and a
+    /// surge would no longer finish before it expires.
     pub fn may_fall_back(&self, claim: &NodeClaim) -> bool {
         self.settings().forceful_fallback && self.rules().latest_start(claim).is_some_and(|latest| latest < self.now)
     }
 
-    /// The pool's claim that became this Node.
+    /// Returns the NodePool's NodeClaim whose Node has this name.
     pub fn claim_on(&self, node: &str) -> Option<&'a NodeClaim> {
         self.claims.iter().copied().find(|claim| claim.node() == Some(node))
     }
 
-    /// The Nodes that are protected for the rotation of this claim. An admission policy may forbid our label on them.
+    /// Returns the Nodes whose `surge-for` annotation names this NodeClaim. It also searches the NodePool's other known
+    /// Nodes, because an admission policy may forbid our label.
     pub fn nodes_for(&self, claim: &str) -> BTreeSet<&'a str> {
         let of_pool = self.view.facts.nodes_of_pool.get(self.name()).into_iter().flat_map(|nodes| nodes.iter());
         let nodes = self.view.marked.iter().chain(of_pool);
         nodes.filter(|(_, node)| node.metadata.annotation(keys::SURGE_FOR) == Some(claim)).map(|(name, _)| name.as_str()).collect()
     }
 
-    /// The NodeClaim for whose rotation this Node is protected.
+    /// Returns the NodeClaim that the `surge-for` annotation of this Node names.
     pub fn owner_of(&self, node: &str) -> Option<&'a str> {
         let of_pool = || self.view.facts.nodes_of_pool.get(self.name())?.get(node);
         self.view.marked.get(node).or_else(of_pool)?.metadata.annotation(keys::SURGE_FOR)
     }
 
-    /// The policy's settings; defaults if no policy governs the pool.
+    /// Returns the policy's settings, or the defaults if no policy governs the NodePool.
     pub fn settings(&self) -> &'a Settings {
         settings_of(self.policy)
     }
 
+    /// Returns the rules that decide when this NodePool's NodeClaims are due, and when they may be retried.
     pub fn rules(&self) -> Rules<'a> {
         Rules::new(self.pool, self.settings(), self.schedule, self.config.cadence, self.now)
     }
 
-    /// The window that is open now: one of the policy, the one for once, or both together.
+    /// Returns the window that is open now: the policy's, the one-off window, or their union. It ignores blackouts.
     pub fn window(&self) -> Option<Occurrence> {
         let once = self.once.filter(|once| (once.start..once.end).contains(&self.now));
         let both = |one: Occurrence, other: Occurrence| Occurrence { start: one.start.min(other.start), end: one.end.max(other.end) };
         self.schedule.open_at(self.now).into_iter().chain(once).reduce(both)
     }
 
-    /// Its part between blackouts in which now lies.
+    /// Returns the part of the open window between blackouts that contains the present time.
     pub fn open_part(&self) -> Option<Occurrence> {
         self.schedule.blackouts.left_of(self.window()?).into_iter().find(|part| (part.start..part.end).contains(&self.now))
     }
 
-    /// The open time from then on, with that of the window for once before the next regular one.
+    /// Returns the open periods from `from` on, without blackouts. The one-off window counts until the next regular one
+    /// opens.
     pub fn open_from(&self, from: Time) -> impl Iterator<Item = Occurrence> {
         let next = self.schedule.open_from(from).next().map_or(Time::MAX_UTC, |next| next.start);
         let once = self.once.map(|once| Occurrence { start: once.start.max(from), end: once.end.min(next) });
         once.into_iter().flat_map(|once| self.schedule.blackouts.left_of(once)).chain(self.schedule.open_from(from))
     }
 
-    /// The freeze that holds now. One that can't be read lasts until the operator mends it.
+    /// Returns the freeze that is in effect. An unreadable freeze lasts until a user fixes it.
     pub fn freeze(&self) -> Stamp {
         match self.pool.metadata.stamp(keys::FREEZE) {
             Stamp::At(until) if until <= self.now => Stamp::Absent,
@@ -332,13 +346,16 @@ impl<'a> PoolContext<'a> {
         }
     }
 
-    /// The latest instant that a stamp may name: ahead by the skew between two API servers. A later one comes from a
-    /// wrong clock and can't be used.
+    /// Returns the time one cadence from now, when the next pass is expected.
+    ///
+    /// It is also the latest credible value of a stored timestamp, allowing for clock skew between API servers. A later
+    /// one comes from a wrong clock.
     pub fn horizon(&self) -> Time {
         later(self.now, self.config.cadence)
     }
 
-    /// The end of a pause that began at this stamp of the pool; `None` if it does not hold.
+    /// Returns the end of a pause of this length that started at the time in the NodePool's annotation `key`; `None` if
+    /// no such pause is in effect.
     pub fn pause(&self, key: &str, length: TimeDelta) -> Option<Time> {
         let since = self.pool.metadata.stamp(key).time()?;
         let until = later(since, length);
@@ -346,7 +363,8 @@ impl<'a> PoolContext<'a> {
     }
 }
 
-/// The new nodes that stand beside their old ones. A share would grow with them.
+/// Counts the replacement nodes whose old nodes are not draining yet. Including them would inflate a percentage of the
+/// NodePool's size.
 fn replacements(anchors: &[Anchor], claims: &[&NodeClaim]) -> usize {
     let staying = || claims.iter().filter(|claim| claim.is("Initialized") && !claim.metadata.is_deleting());
     let old = staying().filter(|claim| anchors.iter().any(|anchor| anchor.claim == claim.metadata.name));

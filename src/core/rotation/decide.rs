@@ -1,10 +1,10 @@
-//! From the View to the steps, in four stages.
+//! Decides the steps of all NodePools from the View, in four stages.
 //!
 //! | Stage | Question | Answer |
 //! |---|---|---|
-//! | `observe` | In which state is the pool? | A `PoolState`, which never changes afterwards |
-//! | `select` | Which way replaces this candidate? | A `Choice`. `plan` asks for one candidate at a time |
-//! | `plan` | Which writes follow? | The pool's [`Step`] |
+//! | `observe` | What is the state of the NodePool? | A `PoolState`, which never changes afterwards |
+//! | `select` | Which method replaces this candidate? | A `Choice`. `plan` asks for one candidate at a time |
+//! | `plan` | Which writes follow? | The NodePool's [`Step`] |
 //! | `admit` | Does the cluster have a slot for it? | The same steps, some without their start |
 
 use std::{
@@ -28,31 +28,33 @@ use crate::{
     view::{Missing, Need, View},
 };
 
+/// Everything that a pass has decided for the cluster.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Decision {
-    /// The sweep's writes, each on its own.
+    /// The writes that remove leftovers of earlier rotations. Each is independent of the others.
     pub sweep: Vec<Planned>,
     /// One step per NodePool.
     pub steps: BTreeMap<String, Step>,
-    /// The reason of each pool without a step: an object or a fact that can't be read.
+    /// For each NodePool without a step, the object or fact that can't be read.
     pub errors: BTreeMap<String, String>,
     /// Facts that steps still need. Read them, then decide again.
     pub needs: BTreeSet<Need>,
 }
 
+/// Computes the schedule of each policy in the View.
 pub fn schedules(view: &View, now: Time) -> Schedules {
     view.policies.values().map(|policy| (policy.name.clone(), Arc::new(Schedule::under(&policy.settings, now)))).collect()
 }
 
-/// How often a pass reads facts at most.
+/// The maximum number of rounds in which a pass reads missing facts and decides again.
 pub const ROUNDS: usize = 24;
 
-/// Decides the whole pass. A pool whose facts are missing has an error in place of a step.
+/// Decides the next step of every NodePool. A NodePool whose facts are missing gets an error instead of a step.
 pub fn decide(view: &View, now: Time, config: &Config, schedules: &Schedules) -> Decision {
     decide_with(&records::read(view), view, now, config, schedules)
 }
 
-/// The same, if the records of this View are read already.
+/// Decides like [`decide`], with records that were already parsed from this View.
 pub fn decide_with(records: &Records, view: &View, now: Time, config: &Config, schedules: &Schedules) -> Decision {
     let in_flight = cluster::in_flight(view, records, config);
     let claims = claims_by_pool(view);
@@ -64,7 +66,7 @@ pub fn decide_with(records: &Records, view: &View, now: Time, config: &Config, s
             let state = observe(&context)?;
             Missing::both(sweep::rollouts(&context), plan(context, state))
         };
-        // One pool's bug must not stop the others.
+        // A panic in one NodePool must not stop the others.
         match catch_unwind(AssertUnwindSafe(step)) {
             Ok(Ok((restores, step))) => {
                 decision.sweep.extend(restores);
@@ -92,7 +94,7 @@ fn claims_by_pool(view: &View) -> BTreeMap<&str, Vec<&NodeClaim>> {
 }
 
 impl Decision {
-    /// The pool has an error until its facts are read.
+    /// Records an error for a NodePool whose facts are missing, and requests those facts whose read has not failed yet.
     fn ask(&mut self, view: &View, pool: &str, Missing(missing): Missing) {
         let failed = &view.facts.failed;
         let why = |need: &Need| match failed.get(need) {
@@ -110,6 +112,7 @@ impl Decision {
     }
 }
 
+/// Returns the text of a panic's payload.
 fn words(panic: &(dyn Any + Send)) -> &str {
     let text = panic.downcast_ref::<String>().map(String::as_str).or(panic.downcast_ref::<&str>().copied());
     text.unwrap_or("no panic message")

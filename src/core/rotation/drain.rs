@@ -1,4 +1,4 @@
-//! Watches a drain. Nothing is forced; the Pods that block are named.
+//! Monitors a drain, and reports the Pods that block it. It never forces a drain.
 
 use chrono::TimeDelta;
 
@@ -25,6 +25,8 @@ use crate::{
     view::Missing,
 };
 
+/// Returns the command that waits for a drain, with Events about the blocking Pods once it exceeds its estimate or its
+/// time limit.
 pub fn watch(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command, Missing> {
     let name = &claim.metadata.name;
     let mut next = Command::new(Action::AwaitDrain, "");
@@ -40,7 +42,7 @@ pub fn watch(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command, Mi
     }
     let found = left_on(context, claim)?;
     let blockers = &found.summary;
-    // With other blockers it is another condition, which is told anew.
+    // The blockers are part of the subject, so that a change is reported in a new Event.
     let subject = format!("{name}: {blockers}");
     let forced = match claim.spec.grace() {
         Some(grace) => format!("Karpenter will force the drain at {}", to_annotation(later(since, grace))),
@@ -69,6 +71,7 @@ pub fn watch(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command, Mi
     Ok(next.waiting(drains.replace(blockers, &found.all())))
 }
 
+/// Returns the sentence that explains whether other nodes wait for this stuck drain.
 fn effect_on_other_nodes(context: &PoolContext<'_>, stuck: &str) -> &'static str {
     match context.config.max_in_flight {
         _ if context.is_anchored(stuck) => "It keeps its rotation slot, unless other nodes would expire",
@@ -77,54 +80,58 @@ fn effect_on_other_nodes(context: &PoolContext<'_>, stuck: &str) -> &'static str
     }
 }
 
-/// The wait for a drain that began then, and goes as expected.
+/// Returns the wait for a drain that started at `since` and is within its estimate.
 pub fn wait(context: &PoolContext<'_>, claim: &NodeClaim, since: Time) -> Wait {
     wait_by(context, &context.rules().derivation(claim), claim, since)
 }
 
+/// Returns the same wait as [`wait`], from timings that are already derived.
 fn wait_by(context: &PoolContext<'_>, derivation: &Derivation, claim: &NodeClaim, since: Time) -> Wait {
     let on = Awaited::Drain { claim: claim.metadata.name.clone(), hangs_at: past(since, patience(context).min(derivation.drain_bound)) };
     Wait { until: Some(past(since, derivation.drain_estimate)), on }
 }
 
-/// Whether a drain that began then has taken twice as long as expected.
+/// Returns whether a drain that started at `deleted` has taken about twice as long as expected.
 pub fn is_hanging(context: &PoolContext<'_>, deleted: Option<Time>) -> bool {
     deleted.is_some_and(|deleted| context.now - deleted > patience(context))
 }
 
+/// Returns how long a drain may take before it counts as hanging.
 fn patience(context: &PoolContext<'_>) -> TimeDelta {
     let derivation = &context.derivation;
     (derivation.drain_estimate * 2 + context.config.cadence * 4).min(derivation.drain_bound)
 }
 
+/// Returns whether the NodeClaim has been draining for longer than its time limit.
 pub fn is_stuck(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
     claim.metadata.deletion_timestamp.is_some_and(|deleted| context.now - deleted > context.rules().derivation(claim).drain_bound)
 }
 
-/// Whether a drain is hanging or stuck. A node with a short grace period of its own is stuck before it hangs.
+/// Returns whether a drain is hanging or stuck. A node with a short grace period of its own is stuck before it hangs.
 pub fn is_overlong(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
     is_hanging(context, claim.metadata.deletion_timestamp) || is_stuck(context, claim)
 }
 
-/// Whether a drain by placeholder releases its slot now, because other nodes would otherwise expire.
+/// Returns whether an overlong drain by placeholder should release its slot now, because other nodes would otherwise
+/// expire.
 pub fn gives_up_turn(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
     let is_in_the_way = context.backlog.nodes > 0 && context.schedule.open_part(context.now).is_some();
     is_in_the_way && is_overlong(context, claim)
 }
 
-/// Returns the drains by placeholder that have a slot, including those that have lost their anchor.
+/// Returns the drains by placeholder that occupy a slot, including those that have lost their anchor.
 pub fn in_slots<'a>(context: &PoolContext<'a>) -> impl Iterator<Item = &'a NodeClaim> {
     let is_draining = |claim: &&NodeClaim| claim.metadata.is_deleting() && State::of(&claim.metadata) == State::Draining;
     context.claims.iter().copied().filter(is_draining).filter(|claim| !has_given_up_turn(context, &claim.metadata.name))
 }
 
-/// Whether a drain has released its slot. The stored record of marks follows it then.
+/// Returns whether a drain by placeholder has released its slot. The record of marks tracks it from then on.
 pub fn has_given_up_turn(context: &PoolContext<'_>, claim: &str) -> bool {
     context.policy.is_some() && context.marks.claims.get(claim).is_some_and(|mark| mark.is_by_placeholder())
 }
 
-/// Removes `do-not-disrupt` from the Pods that have opted in. The writes belong after the deletion of the NodeClaim, which
-/// can't be taken back: so no Pod on a node that stays loses its protection.
+/// Returns the writes that remove `do-not-disrupt` from the node's Pods that have opted in to that. They must be sent
+/// after the NodeClaim's deletion, which is irreversible, so that no Pod on a remaining node loses its protection.
 pub fn unprotect(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Vec<Planned>, Missing> {
     let has_just_begun = claim.metadata.deletion_timestamp.is_none_or(|deleted| context.now - deleted <= context.config.longest_pause());
     let is_time = has_just_begun || context.open_part().is_some();
@@ -148,16 +155,17 @@ pub fn unprotect(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Vec<Pla
     Ok(pods.filter(|pod| eviction::has_opted_in(pod)).filter(is_kept).map(write).collect())
 }
 
-/// The first second after a span.
+/// Returns the first second after `span` has passed.
 fn past(since: Time, span: TimeDelta) -> Time {
     later(since, span + TimeDelta::seconds(1))
 }
 
-/// The Pods that are left on a node that drains, or the reason why they aren't known.
+/// Returns the Pods that remain on a draining node, or a summary of why they can't be read.
 pub fn left_on(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Remaining, Missing> {
     remaining(context, claim).or_else(|missing| context.view.failure(missing).map(unjudged))
 }
 
+/// Returns the Pods that remain on a draining node, with what blocks their eviction.
 fn remaining(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Remaining, Missing> {
     let pods = context.view.pods_of_claim(claim)?;
     context.view.budgets_of(eviction::first_tier(pods, context.now))?;
@@ -166,6 +174,7 @@ fn remaining(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Remaining, 
     Ok(excess.map_or_else(|| eviction::remaining(pods, budgets, claim, context.now), unjudged))
 }
 
+/// Returns an empty list of remaining Pods whose summary says why the node can't be evaluated.
 fn unjudged(why: String) -> Remaining {
     Remaining { pods: Vec::new(), summary: format!("the Pods on the node can't be evaluated: {why}") }
 }

@@ -1,4 +1,5 @@
-//! The three methods that replace a node: a placeholder, a mark, and Karpenter's own drift. Only the stages import them.
+//! Contains the three methods that replace a node: a placeholder, a mark, and Karpenter's own drift. Only the stages
+//! import them.
 
 pub(super) mod drift;
 pub(super) mod karpenter;

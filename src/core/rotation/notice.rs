@@ -1,4 +1,4 @@
-//! A message of a step to people: an Event and its log line.
+//! Defines what a step reports to users: a Kubernetes Event, which is also logged.
 
 use crate::{
     api::{
@@ -9,17 +9,18 @@ use crate::{
     schedule::findings::Finding,
 };
 
-/// Begins a message about a Node of which only the NodeClaim's name follows. `status` puts the Node's name in its place.
+/// The prefix of a message that identifies a Node by its NodeClaim's name. `status` shows the Node's name instead.
 pub const NODE_OF_CLAIM: &str = "The node of NodeClaim";
 
+/// The object that an Event is attached to.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Regarding {
     /// `NodePool`, `NodeClaim` or `Deployment`.
     pub kind: &'static str,
-    /// Only a Deployment has one.
+    /// The namespace, which only a Deployment has.
     pub namespace: Option<String>,
     pub name: String,
-    /// Empty if the object is gone.
+    /// The object's UID; empty if the object is gone.
     pub uid: String,
 }
 
@@ -28,7 +29,7 @@ impl Regarding {
         Self { kind: "NodePool", namespace: None, name: meta.name.clone(), uid: meta.uid.clone() }
     }
 
-    /// A NodeClaim that is gone.
+    /// Refers to a NodeClaim that no longer exists.
     pub fn gone(claim: &str) -> Self {
         Self { kind: "NodeClaim", namespace: None, name: claim.into(), uid: String::new() }
     }
@@ -42,18 +43,19 @@ impl Regarding {
     }
 }
 
+/// An Event that a pass records and logs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Notice {
     pub regarding: Regarding,
-    /// The pool whose step tells it.
+    /// The NodePool whose step reports it.
     pub pool: String,
     pub reason: &'static str,
     pub kind: Kind,
     pub lasting: Lasting,
-    /// The NodeClaim whose rotation begins or ends, or the part of the object that a condition is about, such as the
-    /// key of an annotation. Often empty.
+    /// Distinguishes Events with the same reason: the NodeClaim whose rotation starts or ends, or the part of the
+    /// object that a condition is about, such as an annotation key. Often empty.
     pub subject: String,
-    /// Says what is wrong, with the numbers, and what to do.
+    /// What is wrong, with the numbers, and what to do.
     pub message: String,
     /// The blocker whose detail the message includes, so that a screen can show just one of the two.
     pub explains: Option<BlockerCode>,
@@ -74,7 +76,7 @@ impl Notice {
         }
     }
 
-    /// The Event of a finding.
+    /// Builds the Event that reports a finding on a NodePool.
     pub fn of_finding(finding: &Finding, pool: &Meta) -> Self {
         Self {
             regarding: Regarding::pool(pool),
@@ -92,7 +94,7 @@ impl Notice {
         self.reason == reason.about().name
     }
 
-    /// The NodeClaim of a rotation's beginning or end.
+    /// Returns the name of the NodeClaim that an Event about a rotation's start or end refers to.
     pub fn claim(&self) -> &str {
         if self.regarding.kind == "NodeClaim" { &self.regarding.name } else { &self.subject }
     }
@@ -102,7 +104,7 @@ impl Notice {
         Self { explains: Some(code), ..self }
     }
 
-    /// The same, about one subject.
+    /// Sets the subject of the Event.
     pub fn on(mut self, subject: impl Into<String>) -> Self {
         self.subject = subject.into();
         self

@@ -1,5 +1,6 @@
-//! The Pods of a node that move by a rollout of their Deployment, in place of an eviction. The new Pod is Ready before the
-//! old one ends, so a Deployment whose Pods all stand on this node has no gap. `placeholder/rolling_out.rs` has the steps.
+//! Decides which Pods of a node move by a rollout of their Deployment instead of an eviction. The new Pod is Ready
+//! before the old one terminates, so a Deployment with all its Pods on this node has no downtime.
+//! `placeholder/rolling_out.rs` has the steps.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -41,33 +42,34 @@ mod opted_in;
 use best_effort::{Abandoned, Abandonment, Deploy};
 pub use opted_in::{OptedIn, label_without_effect};
 
-/// Workloads that one Event names.
+/// The maximum number of workloads that one Event lists.
 const NAMED: usize = 5;
-/// If the windows never close, a rollout that has failed is tried again after this time.
+/// The time after which a failed rollout is retried if the window never closes.
 const TRIED_AGAIN: TimeDelta = TimeDelta::hours(6);
 
-/// The rollouts of an attempt, on its NodeClaim. It stands there before the first one begins.
+/// The rollouts of an attempt, as stored on its NodeClaim before the first one starts.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Record {
     /// When the replacement was Ready.
     pub since: Time,
-    /// The replacement.
+    /// The name of the replacement node.
     pub node: String,
-    /// By `namespace/name`.
+    /// The Deployments, as `namespace/name`.
     pub deployments: BTreeSet<String>,
-    /// The passes that have written on them.
+    /// The number of passes that have tried to start these rollouts.
     #[serde(default)]
     pub tries: u8,
 }
 
 impl Record {
+    /// Reads the record from a `pending` NodeClaim; `None` if it has none, or an invalid one.
     pub fn of(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Self> {
         let text = claim.metadata.annotation(keys::ROLLOUTS).filter(|_| State::of(&claim.metadata) == State::Pending)?;
-        // Anybody who may annotate can write it.
+        // Anyone who may annotate the NodeClaim can write it, so it is validated.
         serde_json::from_str(text).ok().filter(|record: &Self| record.since <= context.horizon() && one_line(&record.node) == record.node)
     }
 
-    /// Its Deployments whose Pods haven't all left yet.
+    /// Returns the recorded Deployments that still have Ready Pods on the old node.
     pub fn staying<'a>(&self, context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Vec<OptedIn<'a>>, Missing> {
         opted_in::named(context, claim, |name| self.deployments.contains(name))
     }
@@ -80,16 +82,17 @@ impl Record {
     }
 }
 
-/// The Deployments that move by a rollout, or would if the replacement were Ready now.
+/// Returns the Deployments that are moving off this node by a rollout, or would if the replacement were Ready now.
 pub fn moving<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Vec<OptedIn<'a>>, Missing> {
-    // A pass without the right must not evict these Pods either.
+    // Even a pass without `--rollouts` must not evict the Pods of recorded rollouts.
     if let Some(record) = Record::of(context, claim) {
         return record.staying(context, claim);
     }
     Ok(judged(context, claim)?.into_iter().filter_map(|(pod, obstacle)| obstacle.is_none().then_some(pod)).collect())
 }
 
-/// Their Pods, those that only stop after their rollout, and those that a deploy of their owner is replacing.
+/// Returns the node's Pods that need no eviction: those that move by a rollout, are terminating after one, or are being
+/// replaced by their owner's deploy.
 pub fn not_evicted<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Vec<&'a Pod>, Missing> {
     let mut pods: Vec<&Pod> = moving(context, claim)?.into_iter().flat_map(|moving| moving.pods).collect();
     if let Some(record) = Record::of(context, claim) {
@@ -110,14 +113,16 @@ pub fn not_evicted<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<V
 enum Obstacle {
     /// The Pod is evicted.
     Lasting(String),
-    /// The same for a Deployment that is opted in by label. Its manifest doesn't show the reason, so an Event does.
+    /// The Pod is evicted, and its Deployment is opted in by label. Its manifest doesn't show the reason, so an Event
+    /// does.
     Abandoned(String),
-    /// Its node waits, for as long as there is time.
+    /// Its node is held for as long as it has time.
     Passing(String),
-    /// The same without a warning.
+    /// Its node waits for the owner's deploy, without a warning.
     OwnerDeploys,
 }
 
+/// Returns each opted-in workload on the node, with the obstacle to its rollout if there is one.
 fn judged<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Vec<(OptedIn<'a>, Option<Obstacle>)>, Missing> {
     if !context.config.rollouts {
         return Ok(Vec::new());
@@ -125,6 +130,7 @@ fn judged<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Vec<(Opted
     Missing::all(opted_in::all(context, claim)?.into_iter().map(|pod| obstacle(context, claim, &pod).map(|obstacle| (pod, obstacle))))
 }
 
+/// Returns why this workload can't move by a rollout now; `None` if it can.
 fn obstacle(context: &PoolContext<'_>, claim: &NodeClaim, opted: &OptedIn<'_>) -> Result<Option<Obstacle>, Missing> {
     let lasting = |why: &str| Ok(Some(Obstacle::Lasting(why.into())));
     let passing = |why: &str| Ok(Some(Obstacle::Passing(why.into())));
@@ -166,13 +172,13 @@ fn obstacle(context: &PoolContext<'_>, claim: &NodeClaim, opted: &OptedIn<'_>) -
     }
 }
 
-/// Returns whether the Pods may be evicted if their rollout can't happen. After a rollout from this node has failed, their
-/// successors are known not to start.
+/// Returns whether the Pods may be evicted if their rollout can't happen. After a rollout from this node has failed,
+/// their successors are known not to start.
 pub(super) fn may_abandon(claim: &NodeClaim, opted: &OptedIn<'_>) -> bool {
     opted.opt_in() == OptIn::Label && !failed(claim).contains(opted.name().as_str())
 }
 
-/// The reason why this Deployment can't move by a rollout, or needs none, whatever the time.
+/// Returns why this Deployment can't move by a rollout or needs none, for a reason that waiting doesn't resolve.
 pub fn lasting_obstacle(context: &PoolContext<'_>, opted: &OptedIn<'_>, deployment: &Deployment) -> Result<Option<String>, Missing> {
     if opted.opt_in() == OptIn::Label && !context.view.rollout_namespaces()?.contains(opted.workload.namespace()) {
         return Ok(Some(format!("its Namespace no longer has {}: {}", keys::MOVE, keys::BY_ROLLOUT)));
@@ -191,8 +197,8 @@ pub fn lasting_obstacle(context: &PoolContext<'_>, opted: &OptedIn<'_>, deployme
     obstacle_of_budgets(context, opted.pod, deployment)
 }
 
-/// Kubernetes lets no PodDisruptionBudget stop a rollout. One that also covers other workloads has no share for each
-/// of them, so only evictions can keep it.
+/// Returns a reason if the Deployment's strategy could violate a PDB. PDBs don't restrict rollouts, and one that also
+/// covers other workloads has no allowance for each of them, so only evictions can honor it.
 fn obstacle_of_budgets(context: &PoolContext<'_>, pod: &Pod, deployment: &Deployment) -> Result<Option<String>, Missing> {
     let (replicas, unavailable) = (deployment.replicas(), deployment.unavailable());
     if unavailable == 0 {
@@ -209,7 +215,7 @@ fn obstacle_of_budgets(context: &PoolContext<'_>, pod: &Pod, deployment: &Deploy
     }))
 }
 
-/// The reason why no Deployment of such Pods can move by a rollout.
+/// Returns why the Pod's own annotations, tolerations or affinity rule out a rollout.
 pub fn obstacle_of_pod(pod: &Pod) -> Option<String> {
     let value = pod.metadata.annotation(keys::MOVE).unwrap_or(keys::BY_ROLLOUT);
     let cordon = [Taint { key: "node.kubernetes.io/unschedulable".into(), effect: "NoSchedule".into(), ..Taint::default() }];
@@ -235,23 +241,26 @@ pub fn obstacle_of_pod(pod: &Pod) -> Option<String> {
     })
 }
 
-/// Rollouts may take as long again as the replacement, and deadlines leave no room for that.
+/// Returns whether the node has time for rollouts before it expires. They may take another `readyTimeout`, which its
+/// latest start doesn't allow for.
 fn has_time(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
     let started = attempt_start(context, claim);
     context.rules().latest_start(claim).is_none_or(|latest| later(started, context.settings().ready_timeout) <= latest)
 }
 
+/// Returns when the pending attempt started, or the present time if there is none.
 fn attempt_start(context: &PoolContext<'_>, claim: &NodeClaim) -> Time {
     let is_pending = State::of(&claim.metadata) == State::Pending;
     claim.metadata.stamp(keys::STARTED_AT).time().filter(|_| is_pending).unwrap_or(context.now)
 }
 
-/// The Deployments whose new Pods weren't Ready in an earlier attempt, by `namespace/name`.
+/// Returns the Deployments whose new Pods did not become Ready in an earlier attempt, as `namespace/name`.
 pub fn failed(claim: &NodeClaim) -> BTreeSet<&str> {
     claim.metadata.annotation(keys::ROLLOUTS_FAILED).into_iter().flat_map(|names| names.split(',')).collect()
 }
 
-/// Those that aren't tried again now. Each window tries once, and the last one as often as it can.
+/// Returns the failed rollouts that are not retried now. Each window tries once, and the node's last window as often as
+/// it can.
 fn recently_failed<'a>(context: &PoolContext<'_>, claim: &'a NodeClaim) -> BTreeSet<&'a str> {
     let failed = failed(claim);
     if failed.is_empty() || !context.config.rollouts {
@@ -267,11 +276,13 @@ fn recently_abandoned(context: &PoolContext<'_>, claim: &NodeClaim, opted: &Opte
     abandoned.deployments.get(&opted.name()).copied().filter(|abandonment| *abandonment != Abandonment::OptedOut)
 }
 
+/// Returns whether a rollout tried at this time may be retried: a window is open, and it opened later or six hours have
+/// passed.
 fn is_due_for_retry(context: &PoolContext<'_>, tried_at: Time) -> bool {
     context.window().is_some_and(|window| tried_at < window.start.max(later(context.now, -TRIED_AGAIN)))
 }
 
-/// Returns the hold of a node that keeps the only Ready Pods of a Deployment for now.
+/// Returns the hold of a node whose Deployment can't move by a rollout now, but may later.
 pub fn hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
     let no_rollout =
         |opted: &OptedIn<'_>, why: String| Blocker { remedy: remedy(context, opted), ..Blocker::new(BlockerCode::NoRollout, why) };
@@ -279,7 +290,7 @@ pub fn hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Block
         let why = format!("the rollout of {} produced no Ready Pod, so only the old Pod is serving", opted.workload);
         return Ok(Some(no_rollout(&opted, why)));
     }
-    // The rollouts that are under way are ours then.
+    // With a record, the rollouts in progress are our own.
     if Record::of(context, claim).is_some() {
         return Ok(None);
     }
@@ -291,6 +302,7 @@ pub fn hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Block
     Ok(holds.min_by_key(|hold| (hold.code, hold.detail.clone())))
 }
 
+/// Returns the advice for a node that this Deployment's rollout holds.
 fn remedy(context: &PoolContext<'_>, opted: &OptedIn<'_>) -> Option<String> {
     let allow_write = || format!("Allow that update, or allow eviction with {}: {} in its Pod template", keys::MOVE, keys::BY_EVICTION);
     best_effort::ways_to_opt_out(opted).or_else(|| is_rejected(context, opted).then(allow_write))
@@ -301,11 +313,12 @@ pub fn is_any_rejected(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
     opted_in::named(context, claim, |_| true).unwrap_or_default().iter().any(|opted| is_rejected(context, opted))
 }
 
+/// Returns whether this pass has seen the API server reject the dry run of this rollout.
 fn is_rejected(context: &PoolContext<'_>, opted: &OptedIn<'_>) -> bool {
     matches!(context.view.rehearsal(opted.roll_out(context.now)), Ok(Answer::Refused { .. }))
 }
 
-/// Returns the detail of [`hold`].
+/// Returns the message of the node's [`hold`], if it has one.
 pub fn passing_obstacle(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<String>, Missing> {
     Ok(hold(context, claim)?.map(|hold| hold.detail))
 }
@@ -330,7 +343,8 @@ pub fn why_abandoned(context: &PoolContext<'_>, claim: &NodeClaim, pod: &Pod) ->
     }
 }
 
-/// Tells the owners whose Pods are evicted although they have opted in. The facts were read for the node's hold.
+/// Returns Events for the workloads whose Pods are evicted although they have opted in to rollouts. It uses the facts
+/// that were read for the node's hold.
 pub fn notices(context: &PoolContext<'_>, claim: &NodeClaim) -> Vec<Notice> {
     let notice = |(opted, obstacle): (OptedIn<'_>, Option<Obstacle>)| match obstacle? {
         Obstacle::Lasting(why) | Obstacle::Passing(why) => skipped(context, claim, &opted, &why),
@@ -340,11 +354,13 @@ pub fn notices(context: &PoolContext<'_>, claim: &NodeClaim) -> Vec<Notice> {
     judged(context, claim).unwrap_or_default().into_iter().filter_map(notice).collect()
 }
 
-/// A label covers all Deployments of its namespace, so it says nothing about those that can't have a rollout.
+/// Returns the Event that a workload is evicted instead of rolled out, if it opted in by annotation. A label covers all
+/// Deployments in its Namespace, so those that can't have a rollout get none.
 pub fn skipped(context: &PoolContext<'_>, claim: &NodeClaim, pod: &OptedIn<'_>, why: &str) -> Option<Notice> {
     (pod.opt_in() == OptIn::Annotation).then(|| evicted(context, claim, pod, why))
 }
 
+/// Returns the Event that a workload is evicted instead of moved by a rollout.
 pub fn evicted(context: &PoolContext<'_>, claim: &NodeClaim, pod: &OptedIn<'_>, why: &str) -> Notice {
     let (workload, node) = (&pod.workload, claim.node().unwrap_or_default());
     pod.notice(
@@ -354,7 +370,8 @@ pub fn evicted(context: &PoolContext<'_>, claim: &NodeClaim, pod: &OptedIn<'_>, 
     )
 }
 
-/// Names the workloads whose Ready Pods a drain would all evict. It takes a list of Pods for each namespace, so only people ask.
+/// Returns an Event that lists the workloads that would have downtime, because the drain evicts all their Ready Pods.
+/// It lists the Pods of each namespace, so only commands call it.
 pub fn gaps(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Notice>, Missing> {
     let pods = context.view.pods_on(claim.node().unwrap_or_default())?;
     let moving = moving(context, claim)?;
@@ -374,8 +391,8 @@ pub fn gaps(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Notic
     }))
 }
 
-/// The Ready Pods of a workload, if they share a node and may all go at once. A PodDisruptionBudget prevents that if it
-/// is about this workload alone, or about its app, which may have a StatefulSet for each zone.
+/// Returns the number of a workload's Ready Pods if they share one node and can all be evicted at once. A PDB prevents
+/// that if it covers only this workload, or its app, which may have a StatefulSet in each zone.
 fn exposed_pods(context: &PoolContext<'_>, workload: &Workload, pod: &Pod) -> Result<Option<usize>, Missing> {
     let (replicas, budgets) = Missing::both(context.view.pods_of(workload), context.view.budgets_in(workload.namespace()))?;
     let count = replicas.ready_pods();

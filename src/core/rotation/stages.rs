@@ -1,4 +1,4 @@
-//! The stages of a decision. `decide` has their order.
+//! Contains the stages of a decision. `decide` runs them in order.
 
 pub mod admit;
 pub mod observe;

@@ -1,4 +1,5 @@
-//! The state of a pool, with the rotations of both ways. `observe` builds it once, and the later stages only read it.
+//! Defines the state of a NodePool and its rotations. The stage `observe` builds it once, and later stages only read
+//! it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,87 +23,94 @@ use crate::{
     schedule::{findings::Finding, window::Occurrence},
 };
 
+/// What the stage `observe` has found out about a NodePool.
 #[derive(Default)]
 pub struct PoolState {
     pub findings: Vec<Finding>,
-    /// The nodes at a time, if something other than the slots limits them. Only commands look for that.
+    /// How many nodes can be replaced at a time, if something other than the slots limits that. Only commands compute
+    /// it.
     pub pace_limit: Option<usize>,
+    /// The blockers of the whole NodePool.
     pub blockers: Blockers,
-    /// The safeguards of the pool while some node is out of time. They close no gate then, but hold each other node.
+    /// The NodePool's safeguards while some node is out of time. They are no gate then, but hold every other node.
     pub of_each_node: Blockers,
     pub pause_event: Option<Notice>,
-    /// The occurrence that is open now.
+    /// The window that is open now.
     pub window: Option<Occurrence>,
     pub next_window: Option<Time>,
-    /// The next moment at which a NodeClaim changes its bucket by time alone.
+    /// The next time at which a NodeClaim changes its bucket without any change in the cluster.
     pub next_change: Option<Time>,
     /// The rotations by placeholder, in the order of their anchors.
     pub anchored: Vec<InFlight>,
     /// The rotations by Karpenter, each in its present phase.
     pub marks: Marks,
-    /// The differences between `marks` and the stored record that count, or get an Event.
+    /// The differences between `marks` and the stored record that are counted or get an Event.
     pub transitions: Vec<Transition>,
     pub drift_watch: DriftWatch,
     pub recovery: Recovery,
-    /// Empty unless the pool has several slots.
+    /// The capacity shortages; empty unless the NodePool has several slots.
     pub shortages: Vec<Shortage>,
 }
 
 /// A kind of node that isn't being launched, usually for lack of capacity.
 pub struct Shortage {
-    /// The NodeClaim whose replacement found none.
+    /// The NodeClaim for which no replacement was launched.
     pub claim: String,
     /// The allowed values of each node label that the replacement needed.
     pub labels: BTreeMap<String, Vec<String>>,
-    /// The end of that attempt, or of its backoff. `None` if a retry is due.
+    /// When that attempt times out, or its backoff ends; `None` if a retry is due.
     pub until: Option<Time>,
 }
 
 impl Shortage {
-    /// Whether this node is of that kind.
+    /// Returns whether this NodeClaim has the labels for which capacity is lacking.
     pub fn affects(&self, claim: &NodeClaim) -> bool {
         self.labels.iter().all(|(key, values)| claim.metadata.label(key).is_some_and(|own| values.iter().any(|value| value == own)))
     }
 }
 
-/// The workloads that the drains of this pool have moved.
+/// The recovery of the workloads that the drains of this NodePool have moved.
 #[derive(Default)]
 pub struct Recovery {
-    /// The record, brought up to date.
+    /// The updated record of moved workloads.
     pub moved: Moved,
-    /// A workload stands here once for each drain after which it isn't back.
+    /// The workloads that have not recovered, once for each drain after which that is so.
     pub absent: Vec<Absence>,
-    /// Drains whose nodes are gone, and whose Pods aren't back but still have time.
+    /// The number of finished drains whose Pods have not recovered but are still within `settleTimeout`.
     pub settling: usize,
     /// When the first of these times out.
     pub settles_at: Option<Time>,
-    /// Drains that go on, with Pods that are late.
+    /// The number of unfinished drains with Pods that are late.
     pub late: usize,
+    /// The state of the canary. It equals `moved.canary`, except with `settleTimeout: 0s`, when it is derived and never
+    /// stored.
     pub canary: Canary,
-    /// When a workload that is back is looked at once more, or forgotten.
+    /// When a recovered workload is checked once more, or dropped from the record.
     pub next_look: Option<Time>,
 }
 
-/// A workload that isn't back.
+/// A workload that has not recovered after a drain.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Absence {
     pub workload: Workload,
     pub stage: Stage,
     /// Since when its oldest missing Pod has been missing; `None` if that is unknown.
     pub since: Option<Time>,
-    /// Names the workload, a Pod, its node and its reason.
+    /// A message that names the workload, one Pod, its node and why it is not Ready.
     pub message: String,
     pub ready_nodes: BTreeSet<String>,
     pub unready_nodes: BTreeSet<String>,
 }
 
+/// How worrying it is that a workload has not recovered yet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Stage {
-    /// As after every drain. It holds no node, or a wide workload would let a large pool replace one node at a time.
+    /// Its Pods are starting, as after every drain. This holds no node; otherwise a workload on all nodes would limit a
+    /// large NodePool to one at a time.
     Starting,
-    /// It may be a failure, or one would leave too few Pods.
+    /// The delay may be a failure, or a failure would leave too few Pods.
     Late,
-    /// After `settleTimeout`.
+    /// `settleTimeout` has passed.
     Overdue,
 }
 
@@ -113,19 +121,21 @@ impl Absence {
 }
 
 impl Recovery {
-    /// Each workload that isn't back after `settleTimeout`, once.
+    /// Returns each workload that has not recovered within `settleTimeout`, once.
     pub fn overdue(&self) -> impl Iterator<Item = &Absence> {
         let mut seen = BTreeSet::new();
         self.absent.iter().filter(move |absence| absence.is_overdue() && seen.insert(&absence.workload))
     }
 
-    /// Whether a node has only unready Pods of the overdue workloads. Its replacement can't harm them, and may heal them.
+    /// Returns whether a node runs unready Pods of overdue workloads, and no Ready Pod of any unrecovered workload.
+    /// Replacing it can't harm them, and may fix them.
     pub fn is_broken(&self, node: &str) -> bool {
         let has_unready = self.absent.iter().any(|absence| absence.is_overdue() && absence.unready_nodes.contains(node));
         has_unready && !self.absent.iter().any(|absence| absence.ready_nodes.contains(node))
     }
 }
 
+/// A change of a NodeClaim in the record of marks.
 pub struct Transition {
     pub claim: String,
     /// The entry before the transition.
@@ -142,15 +152,18 @@ pub enum Change {
     Ended(Ended),
 }
 
+/// The reason why a rotation by Karpenter failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Failure {
+    /// A user aborted it.
     Aborted,
+    /// Karpenter abandoned its attempt.
     GivenUp,
-    /// Karpenter gave its attempt up, and has begun another.
+    /// Karpenter abandoned its attempt, and has started another one.
     BegunAnew,
 }
 
-/// The watch for new nodes that drift, too.
+/// The result of the check for endless drift, in which new nodes drift too.
 #[derive(Default)]
 pub struct DriftWatch {
     pub is_endless: bool,
@@ -158,12 +171,13 @@ pub struct DriftWatch {
 }
 
 impl PoolState {
-    /// The blockers of the pool that may stop this act for a node.
+    /// Returns the NodePool's blockers that may stop this act for a node, including safeguards that hold nodes
+    /// individually.
     pub fn stopping(&self, act: Act) -> impl Iterator<Item = &Blocker> {
         self.blockers.stopping(act).chain(self.of_each_node.stopping(act))
     }
 
-    /// Lasts until time alone lets the pool start a rotation, or settle a window.
+    /// Returns the wait until a gate ends, a window opens or closes, or a NodeClaim changes its bucket.
     pub fn wait(&self) -> Wait {
         let opening = self.blockers.gates().filter_map(|gate| gate.until).min();
         let closing = self.window.map(|window| window.end);

@@ -1,4 +1,4 @@
-//! A step: the writes of one pass on one pool, in their order, and the report about the pool.
+//! Defines a step: the ordered writes of one pass for one NodePool, and the report about that NodePool.
 
 use crate::{
     api::{history::History, state::State},
@@ -19,64 +19,67 @@ pub use planned::{OnLanded, OnRefused, Planned};
 pub use shares::{Share, Shares};
 pub use wait::{Awaited, Wait};
 
-/// The fields with writes stand in the order in which they are sent.
+/// What one pass does and reports for one NodePool. The fields with writes are in the order in which they are sent.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Step {
-    /// Only real passes have one. It stands alone.
+    /// The update of the NodePool's history, which no other write depends on. Forecasts and commands have none.
     pub history: Option<Box<Entry>>,
-    /// Bookkeeping, and all that stops Karpenter. Each write stands alone.
+    /// Bookkeeping, and all writes that stop Karpenter. Each write is independent of the others.
     pub before: Vec<Planned>,
-    /// One list for each of [`Assessment::in_flight`]. A write needs the earlier ones of its list, and the start needs all.
+    /// The writes of each rotation in [`Assessment::in_flight`]. A write is only sent if the earlier ones in its list
+    /// succeeded, and the start only if all lists did.
     pub running: Vec<Vec<Planned>>,
+    /// The rotations that start in this pass.
     pub start: Option<Start>,
-    /// Writes that launch nodes ahead. They and `opening` are left out if an earlier write has failed.
+    /// Writes that launch nodes in advance for marks. They and `opening` are skipped if an earlier write failed.
     pub after: Vec<Planned>,
+    /// The write that widens the NodePool disruption budget for drift.
     pub opening: Option<Opening>,
     pub assessment: Box<Assessment>,
     pub action: Action,
-    /// The action as a sentence.
+    /// A sentence that describes the action.
     pub detail: String,
-    /// Recorded even if no write lands. [`Step::events`] adds those of the start.
+    /// Events that are recorded even if no write succeeds. [`Step::events`] adds those of the start.
     pub events: Vec<Notice>,
     pub wait: Wait,
-    /// Why the pool counts as failed in this pass although its writes may land.
+    /// The reason why the NodePool counts as failed in this pass, even if its writes succeed.
     pub error: Option<String>,
 }
 
-/// The part that a pass adds to the history of a pool.
+/// What a pass adds to the history of a NodePool.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Entry {
     /// The history after the write.
     pub history: History,
     /// The last window that the write closes.
     pub closed: Option<Occurrence>,
-    /// `None` if there is nothing to add.
+    /// The write that stores the history; `None` if there is nothing to add.
     pub write: Option<Planned>,
-    /// Recorded before the write, because a pass may die after it. The API server refuses a second one.
+    /// Events that are recorded before the write, because a pass may die after it. The API server rejects duplicates.
     pub events: Vec<Notice>,
 }
 
-/// The beginning of one rotation by placeholder, or of several by Karpenter.
+/// The start of one rotation by placeholder, or of several by Karpenter.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Start {
-    /// The most urgent one.
+    /// The most urgent of the nodes that start.
     pub candidate: Candidate,
-    /// The number of rotations that begin.
+    /// The number of rotations that start.
     pub slots: usize,
-    /// Of the PodDisruptionBudgets, beside the nodes in flight.
+    /// What these nodes need of each PDB and workload, out of what the rotations in flight leave.
     pub shares: Shares,
     pub command: Command,
 }
 
-/// The write that lets Karpenter replace more drifted nodes. Karpenter begins at once, so it comes last.
+/// The write that lets Karpenter replace more drifted nodes. Karpenter reacts at once, so it is sent last.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Opening {
-    /// The slots of `--max-in-flight` that it takes.
+    /// The number of `--max-in-flight` slots that it takes.
     pub slots: usize,
     pub write: Planned,
 }
 
-/// The next writes of one rotation.
+/// The next action of one rotation, with its writes, Events and wait.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Command {
     pub action: Action,
@@ -85,12 +88,12 @@ pub struct Command {
     pub events: Vec<Notice>,
     pub wait: Wait,
     pub error: Option<String>,
-    /// Why the rotation doesn't go on yet.
+    /// What the rotation is waiting for, as a message; empty if it isn't waiting.
     pub waiting_for: String,
     pub drain: Drain,
 }
 
-/// A rule's bookkeeping beside the rotations. Each write stands alone.
+/// Writes and Events of a rule that belong to no single rotation. Each write is independent of the others.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Bookkeeping {
     pub writes: Vec<Planned>,
@@ -99,29 +102,32 @@ pub struct Bookkeeping {
 }
 
 impl Step {
-    /// The writes of the rotations: those of the ones in flight, then those of the start.
+    /// Returns the writes of the rotations in flight, followed by those of the start.
     pub fn effects(&self) -> impl Iterator<Item = &Planned> {
         let start = self.start.iter().flat_map(|start| &start.command.effects);
         self.running.iter().flatten().chain(start)
     }
 
-    /// The writes after those of the rotations.
+    /// Returns the writes that are sent after those of the rotations.
     pub fn last_writes(&self) -> impl Iterator<Item = &Planned> {
         self.after.iter().chain(self.opening.iter().map(|opening| &opening.write))
     }
 
+    /// Returns all writes in order, except the update of the history.
     pub fn writes(&self) -> impl Iterator<Item = &Planned> {
         self.before.iter().chain(self.effects()).chain(self.last_writes())
     }
 
+    /// Returns the Events of the start, followed by the step's other Events.
     pub fn events(&self) -> impl Iterator<Item = &Notice> {
         let start = self.start.iter().flat_map(|start| &start.command.events);
         start.chain(&self.events)
     }
 
-    /// The part that is safe while no clock can be trusted. A rotation that has begun needs no window, and a wrong time
-    /// can only roll it back early. But a wrong time could end a freeze, begin a retry, open a budget, or allow a
-    /// deletion without a replacement.
+    /// Returns the part of this step that is safe to perform when the clock can't be trusted; `None` if no part is.
+    ///
+    /// A rotation that has started needs no window, and a wrong time can only roll it back early. But a wrong time
+    /// could end a freeze, start a retry, open a NodePool disruption budget, or allow a deletion without a replacement.
     pub fn without_clock(&self) -> Option<Self> {
         let has_begun = |flight: &InFlight| matches!(flight.state, State::Pending | State::Draining);
         let is_safe = |flight: &InFlight| match flight.next {
@@ -135,7 +141,8 @@ impl Step {
         safe.assessment.in_flight.iter().any(is_safe).then_some(Self { before: Vec::new(), ..safe })
     }
 
-    /// The bookkeeping, and the writes of these rotations by placeholder. Nothing starts.
+    /// Returns a copy that keeps only the bookkeeping, and the writes of the rotations by placeholder that `is_wanted`
+    /// selects. It starts nothing.
     pub fn only(&self, is_wanted: impl Fn(&InFlight) -> bool) -> Self {
         let flights = self.assessment.in_flight.iter().zip(&self.running);
         let running = flights.map(|(flight, writes)| if is_wanted(flight) { writes.clone() } else { Vec::new() }).collect();
@@ -144,24 +151,24 @@ impl Step {
 }
 
 impl Command {
-    /// Has no writes yet.
+    /// Creates a command without writes or Events.
     pub fn new(action: Action, detail: impl Into<String>) -> Self {
         Self { action, detail: detail.into(), ..Self::default() }
     }
 
-    /// Starts nothing, because of this gate.
+    /// Creates the command of a NodePool in which `gate` blocks all starts.
     pub fn gated(gate: &Blocker) -> Self {
         Self::new(Action::Gated, format!("no rotation can start ({}): {}", gate.code, gate.detail))
     }
 
-    /// The same command, which waits for this.
+    /// Sets `detail` as both the description of the command and what it is waiting for.
     pub fn waiting(mut self, detail: String) -> Self {
         self.waiting_for.clone_from(&detail);
         self.detail = detail;
         self
     }
 
-    /// The same, with an Event.
+    /// Adds an Event, and sets its message as what the command is waiting for.
     pub fn waiting_on(mut self, notice: Notice) -> Self {
         let detail = notice.message.clone();
         self.events.push(notice);
@@ -176,6 +183,7 @@ impl Default for Bookkeeping {
 }
 
 impl Bookkeeping {
+    /// Adds the writes and Events of `other`, and combines the two waits.
     pub fn append(&mut self, other: Self) {
         self.writes.extend(other.writes);
         self.events.extend(other.events);

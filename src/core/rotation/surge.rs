@@ -1,4 +1,4 @@
-//! The placeholder Pod, for both ways: its size, its affinity, and its two writes.
+//! Builds the placeholder Pod for both methods: its size, its affinity, and the writes that create and delete it.
 
 use crate::{
     api::karpenter::NodeClaim,
@@ -15,10 +15,12 @@ pub mod request;
 pub(super) mod size;
 pub(super) mod startup;
 
+/// Returns the write that creates the NodeClaim's placeholder.
 pub(super) fn create(claim: &NodeClaim, surge: &size::Surge) -> Effect {
     Effect::Placeholder(PlaceholderWrite::Create { pod: surge.pod.clone(), claim: claim.metadata.name.clone() })
 }
 
+/// Returns the optional write that deletes the placeholder `pod` of this NodeClaim.
 pub(super) fn delete(context: &PoolContext<'_>, pod: &str, claim: &str) -> Planned {
     let namespace = context.config.placeholder.namespace.clone();
     let delete = PlaceholderWrite::Delete { namespace, name: pod.into(), claim: claim.into() };

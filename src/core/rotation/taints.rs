@@ -1,5 +1,5 @@
-//! The taint on the nodes that the open window will replace. Without it, Pods move from one of them to the next. Several
-//! placeholders need it as marks do.
+//! Taints the nodes that the open window will replace, so that evicted Pods don't move from one of them to the next. It
+//! applies with `by: Karpenter`, and to placeholders with several slots.
 
 use std::collections::BTreeSet;
 
@@ -19,7 +19,7 @@ use crate::{
     view::Missing,
 };
 
-/// Nodes that one pass writes.
+/// The maximum number of Nodes that one pass taints or untaints.
 const TAINTS_IN_A_PASS: usize = 100;
 
 #[derive(Default)]
@@ -29,6 +29,7 @@ pub struct Taints {
     pub is_any_left: bool,
 }
 
+/// Plans the writes that taint the due nodes of the open window, and that remove taints which are no longer needed.
 pub fn plan(context: &PoolContext<'_>, state: &PoolState) -> Result<Taints, Missing> {
     let has_due_nodes = context.census.as_ref().is_some_and(|census| !census.reasons.is_empty());
     let may_need_some = has_due_nodes && (context.settings().by == Way::Karpenter || context.max_surge() > 1);
@@ -54,6 +55,7 @@ pub fn plan(context: &PoolContext<'_>, state: &PoolState) -> Result<Taints, Miss
     Ok(Taints { writes: added.chain(removed).take(TAINTS_IN_A_PASS).collect(), is_any_left })
 }
 
+/// Returns whether the NodePool's due nodes should be tainted now.
 fn are_wanted(context: &PoolContext<'_>, state: &PoolState) -> bool {
     if context.max_surge() == 1 {
         return state.blockers.allow(Act::GoByMarks) && !is_at_limits(context, state);
@@ -63,7 +65,8 @@ fn are_wanted(context: &PoolContext<'_>, state: &PoolState) -> bool {
     is_open && (!context.anchors.is_empty() || !is_at_limits(context, state))
 }
 
-/// Tainted Nodes without a NodeClaim. A Node stays if somebody removes the finalizer of its NodeClaim.
+/// Returns the NodePool's tainted Nodes that have no NodeClaim. A Node stays if a user removes its NodeClaim's
+/// finalizer.
 fn unclaimed<'a>(context: &PoolContext<'a>) -> Vec<&'a str> {
     let claimed: BTreeSet<&str> = context.claims.iter().filter_map(|claim| claim.node()).collect();
     let nodes = context.view.marked.values().map(|node| &node.metadata);
@@ -71,17 +74,20 @@ fn unclaimed<'a>(context: &PoolContext<'a>) -> Vec<&'a str> {
     staying.filter(|node| is_tainted_in(context, node)).map(|node| node.name.as_str()).collect()
 }
 
+/// Returns whether a Node belongs to this NodePool and has our taint.
 fn is_tainted_in(context: &PoolContext<'_>, node: &Meta) -> bool {
     is_tainted(node) && node.label(keys::NODEPOOL_LABEL) == Some(context.name())
 }
 
-/// A NodePool may lose its annotations, so the Nodes are asked, too.
+/// Returns whether any Node of the NodePool may have the taint. It also checks the Nodes, because the NodePool may lose
+/// its annotations.
 fn may_have_some(context: &PoolContext<'_>) -> bool {
     let mut nodes = context.view.marked.values().map(|node| &node.metadata);
     context.marks.tainted || nodes.any(|node| is_tainted_in(context, node))
 }
 
-/// Karpenter plans no Pod for a tainted node. If no further node fits the limits, the old nodes have the only room.
+/// Returns whether `spec.limits` has no room for another node. The old nodes then have the only room, and Karpenter
+/// plans no Pod for a tainted node.
 fn is_at_limits(context: &PoolContext<'_>, state: &PoolState) -> bool {
     if context.pool.spec.limits.is_none() {
         return false;
@@ -92,14 +98,15 @@ fn is_at_limits(context: &PoolContext<'_>, state: &PoolState) -> bool {
     !headroom(context.pool, &node, context.size).is_ok_and(|shortfalls| shortfalls.is_empty())
 }
 
-/// The status of a NodePool shows the room of a node as soon as its drain begins. With new taints then, Karpenter would
-/// launch a node for its Pods, beyond the limits.
+/// Returns whether a replacement for the candidate fits within the limits while draining nodes still count. The
+/// NodePool's status omits a node as soon as its drain starts (Karpenter's `pkg/controllers/state/cluster.go`), so new
+/// taints could make Karpenter launch beyond the limits.
 fn fits_beside_drains(context: &PoolContext<'_>, candidate: &Candidate) -> bool {
     let spare = Spare::of(context.pool, context.claims);
     context.claim(&candidate.claim).is_some_and(|claim| spare.holds(claim))
 }
 
-/// The candidates for which the rest of the window has time.
+/// Returns the candidates that are expected to start in the rest of the open window.
 fn next_in_window<'a>(context: &'a PoolContext<'_>) -> &'a [Candidate] {
     let Some(open) = context.open_part() else { return &[] };
     let starts = context.derivation.throughput(context.settings(), context.settings().by).starts_in(open.end - context.now, Case::Expected);

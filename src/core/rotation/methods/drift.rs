@@ -1,5 +1,5 @@
-//! `driftInWindows`: entries in the NodePool's budgets let Karpenter replace drifted nodes only while a rotation may
-//! start. `replaceDrifted` writes no budget: its nodes are candidates like others.
+//! Implements `driftInWindows`: entries in the NodePool disruption budgets let Karpenter replace drifted nodes only
+//! while a rotation may start. `replaceDrifted` writes no entries; its nodes are candidates like any other.
 
 pub mod endless;
 pub mod guard;
@@ -32,14 +32,15 @@ use crate::{
     schedule::findings::drift_not_held,
 };
 
-/// With an end of the window that is further ahead, last year's hit of our closing entry would still hold.
+/// How far ahead a window may end and still get a closing entry. Beyond that, last year's match of the entry's cron
+/// schedule would still be active.
 const AHEAD: TimeDelta = TimeDelta::days(30);
 
-/// Our entries in the NodePool's budgets.
+/// The planned changes to our entries in the NodePool disruption budgets.
 #[derive(Default)]
 pub struct Budget {
     pub state: Drift,
-    /// Closes or narrows them, or removes them.
+    /// The writes that close, narrow or remove the entries.
     pub bookkeeping: Bookkeeping,
     pub opening: Option<Opening>,
 }
@@ -51,6 +52,7 @@ enum Wanted {
     Open { until: Time },
 }
 
+/// Plans the writes that open, close or remove our NodePool disruption budget for drift.
 pub fn budget(context: &PoolContext<'_>, state: &PoolState, numbers: DriftBudget) -> Budget {
     let wanted = wanted(context, state);
     let mut next = Budget { state: report(context, state, wanted), ..Budget::default() };
@@ -75,6 +77,7 @@ pub fn budget(context: &PoolContext<'_>, state: &PoolState, numbers: DriftBudget
     next
 }
 
+/// Returns whether our entries should be absent, closed, or open until the end of the window.
 fn wanted(context: &PoolContext<'_>, state: &PoolState) -> Wanted {
     let settings = context.settings();
     let has_ours = || budget::has_ours(context.pool);
@@ -87,12 +90,13 @@ fn wanted(context: &PoolContext<'_>, state: &PoolState) -> Wanted {
         let open = context.open_part().filter(|_| !is_stopped);
         return open.map_or(Wanted::Closed, |open| Wanted::Open { until: open.end });
     }
-    // Marks go before the budget. Otherwise Karpenter would replace their nodes at once.
+    // Marks must be removed before our entries are. Otherwise Karpenter would replace the marked nodes at once.
     let marks_must_go = settings.by != Way::Karpenter || is_stopped;
     let has_marks = || context.claims.iter().any(|claim| claim.is_marked() && !claim.metadata.is_deleting());
     if marks_must_go && has_marks() && has_ours() { Wanted::Closed } else { Wanted::NoEntries }
 }
 
+/// Returns the state of drift handling that `status` and metrics show.
 fn report(context: &PoolContext<'_>, state: &PoolState, wanted: Wanted) -> Drift {
     match wanted {
         _ if state.drift_watch.is_endless => Drift::Endless,
@@ -103,13 +107,14 @@ fn report(context: &PoolContext<'_>, state: &PoolState, wanted: Wanted) -> Drift
     }
 }
 
-/// Whether anything of ours is left in the budgets, or about them.
+/// Returns whether the NodePool still has budget entries of ours, our field ownership, or our annotations about them.
 fn has_traces(context: &PoolContext<'_>) -> bool {
     let pool = context.pool;
     let has_record = [keys::DRIFT_BUDGETS, keys::BUDGETS_PUT_BACK].iter().any(|key| pool.metadata.annotation(key).is_some());
     has_record || pool.shares_budgets() || budget::has_ours(pool)
 }
 
+/// Adds the writes that remove our entries and give up our ownership of the list.
 fn remove(context: &PoolContext<'_>, next: &mut Budget) {
     next.bookkeeping.writes.extend(change(context, Vec::new()));
     if budget::has_ours(context.pool) || context.pool.shares_budgets() {
@@ -117,13 +122,15 @@ fn remove(context: &PoolContext<'_>, next: &mut Budget) {
     }
 }
 
+/// Adds the write that replaces our entries with one that allows no drift.
 fn close(context: &PoolContext<'_>, next: &mut Budget) {
     next.bookkeeping.writes.extend(change(context, vec![budget::for_drift(Nodes::Count(0))]));
 }
 
+/// Adds the writes that allow drift until `end`. Narrowing is bookkeeping, while widening becomes the step's opening.
 fn open_until(context: &PoolContext<'_>, end: Time, numbers: DriftBudget, next: &mut Budget) {
     let entries = |nodes: usize| {
-        // It closes the window in case passes stop.
+        // This entry closes the budget at the end of the window, even if passes stop running.
         let closing = (end - context.now < AHEAD).then(|| budget::closing_at(end));
         let nodes = Nodes::Count(u32::try_from(nodes).unwrap_or(u32::MAX));
         std::iter::once(budget::for_drift(nodes)).chain(closing).collect::<Vec<_>>()
@@ -140,16 +147,18 @@ fn open_until(context: &PoolContext<'_>, end: Time, numbers: DriftBudget, next: 
     }
 }
 
-/// `None` if the NodePool has these entries of ours.
+/// Returns the write that sets our budget entries; `None` if the NodePool already has them.
 fn change(context: &PoolContext<'_>, entries: Vec<Value>) -> Option<Planned> {
     PoolWrite::Budgets { entries: entries.clone() }.changes(context.pool).then(|| write(context, entries))
 }
 
+/// Returns the write that sets our budget entries.
 fn write(context: &PoolContext<'_>, entries: Vec<Value>) -> Planned {
     let refusal = context.notice(Reason::DriftNotHeld, "The API server rejected the update of spec.disruption.budgets".into());
     Planned::new(Effect::Pool(context.name().into(), PoolWrite::Budgets { entries })).refused(refusal, Vec::new())
 }
 
+/// Returns the Event that explains why our entries can't be written.
 fn not_held(context: &PoolContext<'_>, obstacle: &Obstacle) -> Notice {
     let message = if context.settings().drift_in_windows {
         drift_not_held(context.pool, context.settings(), context.schedule, context.now, obstacle)
@@ -164,6 +173,7 @@ fn not_held(context: &PoolContext<'_>, obstacle: &Obstacle) -> Notice {
     context.notice(Reason::DriftNotHeld, message)
 }
 
+/// Returns an Event about budget entries that look like ours but are kept, because no record lists them.
 fn kept(context: &PoolContext<'_>) -> Option<Notice> {
     let entries: Vec<Value> = budget::lookalikes(context.pool).into_iter().cloned().collect();
     let is_of_others = matches!(budget::obstacle(context.pool), Some(Obstacle::Owned(_)));
@@ -177,7 +187,7 @@ fn kept(context: &PoolContext<'_>) -> Option<Notice> {
     })
 }
 
-/// The other doubts have Events of their own.
+/// Returns an Event if an unreadable policy blocks drift. Other problems with policies have Events of their own.
 fn unreadable_policy(context: &PoolContext<'_>) -> Option<Notice> {
     let doubt = doubt(context).filter(|doubt| doubt.code == BlockerCode::PolicyUnreadable)?;
     Some(context.notice(Reason::PolicyInvalid, format!("Drifted nodes are not replaced, because {}", doubt.detail)).on("drift"))

@@ -1,4 +1,5 @@
-//! Replacement by placeholder: `start` begins a rotation; this is its state machine. A pool runs it once for each anchor.
+//! Runs the state machine of a rotation by placeholder, once for each anchor of a NodePool. `start` starts a rotation,
+//! and `ending` lists all ways in which one ends.
 //!
 //! ```text
 //!           start              surge Ready               claim gone
@@ -8,28 +9,28 @@
 //!                     └─ readyTimeout, abort ─► failed ─► tried again, or released
 //! ```
 //!
-//! An anchor on the NodePool names a NodeClaim whose rotation is in flight. The claim carries its state
-//! ([`crate::api::keys`]). [`next`] finds the function for this situation:
+//! An anchor on the NodePool names a NodeClaim whose rotation is in flight. The NodeClaim's annotations hold the state
+//! ([`crate::api::keys`]). [`next`] picks the first row that applies:
 //!
-//! | The rotation | The claim | Function |
+//! | The rotation | The NodeClaim | Function |
 //! |---|---|---|
-//! | | belongs to another pool | [`gone::foreign`]: the anchor goes, that pool is not touched |
+//! | | belongs to another NodePool | [`gone::foreign`]: the anchor is removed, and that NodePool is not touched |
 //! | the policies tie, or the policy is invalid | isn't being deleted, and hasn't failed | [`ungoverned::undo`] |
 //! | without a surge | exists | [`fallback::resume`]: deleted, if that is still allowed |
-//! | no policy governs the pool | | [`ungoverned::undo`] |
+//! | no policy governs the NodePool | | [`ungoverned::undo`] |
 //! | | is gone | [`gone::complete`]: a success if it was draining, else expired |
-//! | | `pending` or without a state, and somebody else deletes it | [`expired::expire`] |
-//! | | the same, and an operator aborts it | [`rollback::abort`] |
+//! | | `pending` or without a state, and someone else deletes it | [`expired::expire`] |
+//! | | the same, and a user aborts it | [`rollback::abort`] |
 //! | | without a state, and a gate is closed | [`ending::cancel`] |
-//! | | `pending` or without a state | [`pending::pending`]: the surge is awaited, or rolled back at `readyTimeout` or after launches in vain; once it is Ready, and after the [`rolling_out`] of Deployments that opted in, the old node drains |
-//! | | `draining` | [`draining::draining`]: the drain is watched; a delete that got lost is sent again if the replacement is there; the anchor goes once the drain has given up its turn |
+//! | | `pending` or without a state | [`pending::pending`]: waits for the replacement and for the [`rolling_out`] of Deployments that opted in, then drains. Rolls back at `readyTimeout` or after useless launches |
+//! | | `draining` | [`draining::draining`]: monitors the drain, repeats a lost deletion if the replacement exists, and removes the anchor once the drain has released its slot |
 //! | | `failed`, and not counted yet | [`failed::count`] |
-//! | | `failed`, and somebody else deletes it | [`expired::expire`] |
+//! | | `failed`, and someone else deletes it | [`expired::expire`] |
 //! | | `failed`, and no gate stops a retry | [`failed::retry`]: tried again, or released |
 //! | | `failed` | [`failed::release`] |
 //! | | `expired` | [`expired::clean_up`] |
 //!
-//! No anchor refers to leftovers of passes that died: the sweep removes them before anything else.
+//! Leftovers of interrupted passes have no anchor. The sweep removes them before anything else.
 
 use crate::{
     api::{anchors::Anchor, karpenter::NodeClaim, state::State},
@@ -73,8 +74,8 @@ mod ungoverned;
 pub(in crate::rotation) use rolling_out::restore as restore_rollouts;
 pub(in crate::rotation) use start::{must_queue, start};
 
-/// The command for each anchor. One drain begins in a pass, that of the oldest rotation: so each is judged beside those
-/// that have begun.
+/// Returns the next command for each anchor of the NodePool. Only the oldest ready rotation starts its drain in a pass,
+/// so that each drain is checked against those that have already started.
 pub(in crate::rotation) fn of_pool(context: &PoolContext<'_>, state: &PoolState) -> Result<Vec<Command>, Missing> {
     let mut commands = Missing::all(context.anchors.iter().map(|anchor| next(context, state, anchor)))?;
     for later in commands.iter_mut().filter(|command| command.action.deletes()).skip(1) {
@@ -84,10 +85,10 @@ pub(in crate::rotation) fn of_pool(context: &PoolContext<'_>, state: &PoolState)
     Ok(commands)
 }
 
-/// The table above: the first row that fits this rotation.
+/// Returns the next command of one rotation, according to the table in the module comment.
 fn next(context: &PoolContext<'_>, state: &PoolState, anchor: &Anchor) -> Result<Command, Missing> {
     let name = anchor.claim.as_str();
-    // A drain without a surge can't be taken back, so it needs no policy.
+    // A drain without a surge is irreversible, so it continues without a policy.
     let is_fallback = anchor.is_fallback();
     let is_ungoverned = context.policy.is_none() && !is_fallback;
     let claim = match context.view.claims.get(name) {
@@ -103,10 +104,10 @@ fn next(context: &PoolContext<'_>, state: &PoolState, anchor: &Anchor) -> Result
     let is_deleting = claim.metadata.is_deleting();
     let gate = pool::against(context, state, claim, state.stopping(Act::Retry))?;
     Ok(match State::of(&claim.metadata) {
-        // A claim that somebody deleted must not be surged for.
+        // A NodeClaim that someone else has deleted must not get a replacement.
         State::None | State::Pending if is_deleting => expired::expire(context, claim),
         State::None | State::Pending if context.is_aborted(name) => rollback::abort(context, claim)?,
-        // Anybody who may annotate the NodePool can write an anchor.
+        // Anyone who may annotate the NodePool can write an anchor, so the gates are checked again.
         State::None if let Some(gate) = gate => ending::cancel(context, claim, ending::Cancellation::GateClosed(gate)),
         State::None | State::Pending => {
             let of_canary = canary::against_drain(context, &state.recovery, claim)?;
@@ -122,12 +123,12 @@ fn next(context: &PoolContext<'_>, state: &PoolState, anchor: &Anchor) -> Result
     })
 }
 
-/// Whether a rotation has neither begun to drain nor ended with an outcome that must be counted.
+/// Returns whether a rotation has neither started to drain nor ended with an outcome that must be counted.
 fn is_reversible(claim: &NodeClaim) -> bool {
     !claim.metadata.is_deleting() && matches!(State::of(&claim.metadata), State::None | State::Pending | State::Draining)
 }
 
-/// Whether a rotation only waits: for its drain, or for the end of a hold.
+/// Returns whether a rotation needs no replacement node now, because it only waits for its drain or for a hold to end.
 pub fn needs_no_node(context: &PoolContext<'_>, anchor: &Anchor, next: &Command) -> bool {
     let has_placeholder = placeholder_of(context.view, &anchor.claim).is_some();
     let writes_placeholder = next.effects.iter().any(|planned| matches!(planned.effect, Effect::Placeholder(_)));
@@ -136,7 +137,7 @@ pub fn needs_no_node(context: &PoolContext<'_>, anchor: &Anchor, next: &Command)
     matches!(next.action, Action::AwaitDrain | Action::AwaitSurge) && !has_placeholder && !writes_placeholder && !is_rolling_out
 }
 
-/// The rotations whose nodes don't drain yet.
+/// Counts the rotations by placeholder whose old nodes are not draining yet.
 pub fn surging(context: &PoolContext<'_>) -> usize {
     context.anchored().filter(|claim| !claim.metadata.is_deleting()).count()
 }

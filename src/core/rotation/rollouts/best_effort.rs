@@ -1,5 +1,6 @@
-//! The rules for Deployments that are opted in only by the label of their Namespace. Their owners have not asked for a
-//! rollout, so one that can't happen is abandoned, and the Pods are evicted. `placeholder/abandon.rs` has the writes.
+//! Contains the rules for Deployments that are opted in only by the label of their Namespace. Their owners have not
+//! asked for a rollout, so an impossible one is abandoned, and the Pods are evicted. `placeholder/abandon.rs` has the
+//! writes.
 
 use std::collections::BTreeMap;
 
@@ -34,6 +35,7 @@ pub enum Abandonment {
 }
 
 impl Abandonment {
+    /// Returns the reason as a phrase for an Event about the Deployment.
     pub fn describe(self) -> String {
         match self {
             Self::Reverted => {
@@ -49,11 +51,12 @@ impl Abandonment {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Abandoned {
     pub at: Time,
-    /// By `namespace/name`.
+    /// The reason for each Deployment, by `namespace/name`.
     pub deployments: BTreeMap<String, Abandonment>,
 }
 
 impl Abandoned {
+    /// Reads the record from a NodeClaim; `None` if it has none, an invalid one, or one dated in the future.
     pub fn read(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Self> {
         let stored: Self = serde_json::from_str(claim.metadata.annotation(keys::ROLLOUTS_ABANDONED)?).ok()?;
         (stored.at <= context.horizon()).then_some(stored)
@@ -76,7 +79,8 @@ pub fn quota_error<'a>(
     Ok((has_waited && !has_unready_pod).then_some(&failure.message))
 }
 
-/// Returns whether somebody has followed [`ways_to_opt_out`]. The old Pod doesn't show a change of its template.
+/// Returns whether a Deployment that was opted in by label has since opted out, in one of the [`ways_to_opt_out`]. The
+/// old Pod doesn't show a change of its template.
 pub fn has_opted_out(context: &PoolContext<'_>, opted: &OptedIn<'_>) -> Result<bool, Missing> {
     if opted.opt_in() == OptIn::Annotation || !context.config.rollouts {
         return Ok(false);
@@ -110,6 +114,8 @@ pub enum Deploy {
     Unfinished,
 }
 
+/// Classifies a Deployment's ongoing rollout as the owner's healthy deploy, one that failed before the attempt, or
+/// unfinished.
 pub fn judge_deploy(
     context: &PoolContext<'_>,
     opted: &OptedIn<'_>,

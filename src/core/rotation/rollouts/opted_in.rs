@@ -1,4 +1,5 @@
-//! The workloads of a node that have opted in to rollouts: by an annotation of their Pods, or by the label of their Namespace.
+//! Finds the workloads on a node that have opted in to rollouts, by an annotation of their Pods or by the label of
+//! their Namespace.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,31 +24,37 @@ use crate::{
     view::Missing,
 };
 
+/// A workload with Ready Pods on a node that has opted in to rollouts.
 pub struct OptedIn<'a> {
     pub workload: Workload,
-    /// Its Ready Pods on the node, by name.
+    /// Its Ready Pods on the node, sorted by name.
     pub pods: Vec<&'a Pod>,
     /// The first of them, which stands for all.
     pub pod: &'a Pod,
 }
 
 impl OptedIn<'_> {
+    /// Returns the workload's name as `namespace/name`.
     pub fn name(&self) -> String {
         name_of(&self.workload)
     }
 
+    /// Returns whether the workload opted in by its Pod's annotation or by its Namespace's label.
     pub fn opt_in(&self) -> OptIn {
         if self.pod.metadata.annotation(keys::MOVE).is_some() { OptIn::Annotation } else { OptIn::Label }
     }
 
+    /// Returns the workload's Deployment; `None` if it doesn't exist.
     pub fn deployment<'a>(&self, context: &PoolContext<'a>) -> Result<Option<&'a Deployment>, Missing> {
         context.view.deployment(self.workload.namespace(), self.workload.name())
     }
 
+    /// Returns the write that starts a rollout of the Deployment, stamped with this time.
     pub fn roll_out(&self, at: Time) -> Effect {
         self.write(DeploymentWrite::RollOut { at, opt_in: self.opt_in() })
     }
 
+    /// Returns the effect that applies `write` to this Deployment.
     pub fn write(&self, write: DeploymentWrite) -> Effect {
         Effect::Deployment { namespace: self.workload.namespace().into(), name: self.workload.name().into(), write }
     }
@@ -58,7 +65,7 @@ impl OptedIn<'_> {
         Planned::new(effect).dispensable(context.notice(Reason::RolloutRefused, message).on(self.name())).gone_is_fine()
     }
 
-    /// An Event where the owner looks.
+    /// Builds an Event on the Deployment, where its owner sees it, or on the NodePool if the Deployment is unknown.
     pub fn notice(&self, context: &PoolContext<'_>, reason: Reason, message: String) -> Notice {
         let deployment = self.deployment(context).ok().flatten();
         let regarding = deployment.map_or_else(|| Regarding::pool(&context.pool.metadata), |found| Regarding::deployment(&found.metadata));
@@ -80,19 +87,21 @@ pub fn label_without_effect(config: &Config, labeled: &BTreeSet<String>) -> Opti
     ))
 }
 
-/// The form in which annotations name a Deployment.
+/// Returns a workload's name as `namespace/name`, the form that annotations use.
 pub fn name_of(workload: &Workload) -> String {
     format!("{}/{}", workload.namespace(), workload.name())
 }
 
-/// Those that the node's annotations name. They had opted in then, so the label isn't read again.
+/// Returns the Deployments on the node whose names `is_named` accepts. The names come from stored records of
+/// Deployments that had opted in, so the Namespace label isn't read again.
 pub fn named<'a>(context: &PoolContext<'a>, claim: &NodeClaim, is_named: impl Fn(&str) -> bool) -> Result<Vec<OptedIn<'a>>, Missing> {
     let mut all = not_opted_out(context, claim)?;
     all.retain(|opted| opted.workload.kind() == "Deployment" && is_named(&opted.name()));
     Ok(all)
 }
 
-/// An annotation with a wrong value counts, so that its owner is told.
+/// Returns all opted-in workloads on the node. An annotation with an invalid value counts, so that its owner gets an
+/// Event.
 pub fn all<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Vec<OptedIn<'a>>, Missing> {
     let counted = not_opted_out(context, claim)?.into_iter().map(|opted| {
         let counts = opted.opt_in() == OptIn::Annotation || is_meant_by_label(context, &opted.workload)?;
@@ -101,8 +110,8 @@ pub fn all<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Vec<Opted
     Ok(Missing::all(counted)?.into_iter().flatten().collect())
 }
 
-/// A Deployment with Ready Pods on several nodes needs no rollout. Other rules read these Pods anyway, while each
-/// Deployment would cost a request.
+/// Returns whether the Namespace label applies: the workload is a Deployment in a labeled Namespace, with Ready Pods on
+/// at most one node. Other rules read these Pods anyway, while each Deployment would cost a request.
 fn is_meant_by_label(context: &PoolContext<'_>, workload: &Workload) -> Result<bool, Missing> {
     let view = context.view;
     Ok(workload.kind() == "Deployment"
@@ -110,6 +119,7 @@ fn is_meant_by_label(context: &PoolContext<'_>, workload: &Workload) -> Result<b
         && view.within_limits(view.pods_of(workload))?.is_none_or(|replicas| replicas.ready.len() <= 1))
 }
 
+/// Returns the workloads with Ready Pods on the node, except Pods whose annotation asks for a drain or an eviction.
 fn not_opted_out<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Vec<OptedIn<'a>>, Missing> {
     let has_opted_out = |pod: &Pod| matches!(pod.metadata.annotation(keys::MOVE), Some(keys::BY_DRAIN | keys::BY_EVICTION));
     let mut workloads: BTreeMap<Workload, Vec<&Pod>> = BTreeMap::new();

@@ -1,4 +1,5 @@
-//! The last stage: the limits of the whole cluster. It only drops starts, and openings of the budget for drift.
+//! Applies the limits of the whole cluster, as the last stage. It only drops starts, and openings of the NodePool
+//! disruption budget for drift.
 
 use std::collections::BTreeMap;
 
@@ -17,13 +18,15 @@ use crate::{
 
 type Steps = BTreeMap<String, Step>;
 
+/// Removes the starts and budget openings from `steps` that the limits of the whole cluster don't allow.
 pub fn admit(steps: &mut Steps, view: &View, now: Time, config: &Config, in_flight: usize) {
     circuit_breaker(steps, view, now);
     shared_budgets(steps);
     max_in_flight(steps, now, config, in_flight);
 }
 
-/// Gives the free slots to the most urgent starts, and the rest to drift, which has no deadline.
+/// Enforces `--max-in-flight`: the free slots go to the most urgent starts, and the rest to drift, which has no
+/// deadline.
 fn max_in_flight(steps: &mut Steps, now: Time, config: &Config, in_flight: usize) {
     let Some(max) = config.max_in_flight else { return };
     let mut free = max.saturating_sub(in_flight);
@@ -38,7 +41,7 @@ fn max_in_flight(steps: &mut Steps, now: Time, config: &Config, in_flight: usize
             drop_start(step, Blocker::new(BlockerCode::MaxInFlight, detail));
         }
     }
-    // Pools take turns: one whose drifted nodes can't go would otherwise keep the slot from all others.
+    // NodePools take turns. One whose drifted nodes can't be replaced would otherwise keep the slot from all others.
     steps.retain(|step| step.opening.is_some());
     let pass = usize::try_from(now.timestamp() / config.cadence.num_seconds().max(1)).unwrap_or_default();
     let first = pass % steps.len().max(1);
@@ -48,7 +51,8 @@ fn max_in_flight(steps: &mut Steps, now: Time, config: &Config, in_flight: usize
     }
 }
 
-/// Pools that start in the same pass know nothing of each other's PodDisruptionBudgets and workloads.
+/// Drops each start that would exceed a PDB or a workload's allowance together with a more urgent start. NodePools that
+/// start in the same pass know nothing of each other.
 fn shared_budgets(steps: &mut Steps) {
     let mut taken = Shares::default();
     for step in by_urgency(steps) {
@@ -62,19 +66,20 @@ fn shared_budgets(steps: &mut Steps) {
     }
 }
 
+/// Returns the steps sorted by the urgency of their starts. Steps without a start come first.
 fn by_urgency(steps: &mut Steps) -> Vec<&mut Step> {
     let mut steps: Vec<&mut Step> = steps.values_mut().collect();
     steps.sort_by_key(|step| step.start.as_ref().map(|start| urgency(&start.candidate)));
     steps
 }
 
-/// While Karpenter launches nothing for anybody, one pool tries for all. Each attempt cordons a node, and those nodes
-/// may have the only free room.
+/// Lets only one NodePool start a surge while launches are failing in several NodePools. Each attempt cordons a node,
+/// and those nodes may have the only free room.
 fn circuit_breaker(steps: &mut Steps, view: &View, now: Time) {
     let Some(failed) = launches::pools_without_launches(view, now) else { return };
     let last_failure = |name: &str| last_counted_at(&view.pools.get(name)?.metadata);
     let mut starts: Vec<_> = steps.iter_mut().filter(|(_, step)| asks_for_a_node(step)).collect();
-    // Pools take turns, so that one with a fault of its own doesn't speak for all.
+    // NodePools take turns, so that one with a fault of its own doesn't block all others.
     starts.sort_by_key(|(name, _)| last_failure(name));
     let Some(trying) = launches::pool_that_waits_for_a_node(view).or(starts.first().map(|(name, _)| *name)) else { return };
     let detail = format!("launches failed in {failed} NodePools, so only NodePool {trying} keeps retrying until a launch succeeds");
@@ -86,13 +91,13 @@ fn circuit_breaker(steps: &mut Steps, view: &View, now: Time) {
     }
 }
 
-/// A start that only cordons a held node asks Karpenter for nothing.
+/// Returns whether the step's start creates a placeholder. A start that only cordons a held node doesn't.
 fn asks_for_a_node(step: &Step) -> bool {
     let mut writes = step.start.iter().flat_map(|start| &start.command.effects);
     writes.any(|planned| matches!(planned.effect, Effect::Placeholder(_)))
 }
 
-/// A rotation in flight keeps its writes and its action.
+/// Removes the start from a step, and reports `gate` as the reason. Rotations in flight keep their writes and actions.
 fn drop_start(step: &mut Step, gate: Blocker) {
     let has_spoken = step.start.take().is_some_and(|start| start.command.detail == step.detail);
     match step.assessment.in_flight.first() {

@@ -1,4 +1,4 @@
-//! The first stage: the state of a pool before any decision.
+//! Builds the state of a NodePool before any decision, as the first stage.
 
 use crate::{
     candidates::Population,
@@ -17,6 +17,7 @@ use crate::{
     view::Missing,
 };
 
+/// Builds the state of a NodePool: its rotations, findings, recovering workloads, shortages and blockers.
 pub fn observe(context: &PoolContext<'_>) -> Result<PoolState, Missing> {
     let governed = context.policy.zip(context.census.as_ref());
     if governed.is_some_and(|(_, census)| !census.triggered.is_empty()) {

@@ -1,5 +1,5 @@
-//! The third stage: the writes of one pool. The rotations in flight go on, new ones start, and the budget for drift gets
-//! the slots that are left.
+//! Plans the writes of one NodePool, as the third stage. Rotations in flight continue, new ones start, and the NodePool
+//! disruption budget for drift gets the remaining slots.
 
 use crate::{
     api::{encoded::Encoded, marks::Marks},
@@ -33,6 +33,7 @@ mod start;
 
 use start::Planning;
 
+/// Returns the step of one NodePool: all its writes in order, its Events, and the report about it.
 pub fn plan(context: PoolContext<'_>, state: PoolState) -> Result<Step, Missing> {
     let running = placeholder::of_pool(&context, &state);
     let taints = taints::plan(&context, &state);
@@ -48,21 +49,21 @@ pub fn plan(context: PoolContext<'_>, state: PoolState) -> Result<Step, Missing>
     before_drains(&context, &state, &mut moved, &mut running, &mut planning)?;
     let preview = preview::of_pool(&context)?;
     let settlement = windows::settlement(&context, &state)?;
-    // Karpenter counts a node by placeholder only once it drains.
+    // Karpenter only counts a rotation by placeholder once its node is draining.
     let by_placeholder = placeholder::surging(&context).max(usize::from(planning.wants_placeholder));
     let for_drift = if guard.closes_budget { 0 } else { for_drift.saturating_sub(by_placeholder) };
     let started = planning.start.as_ref().map_or(0, |start| start.slots);
     let budget = drift::budget(&context, &state, cluster::drift_budget(&context, &state.marks, for_drift, started));
     let stalled = stalled::watch(&context, &state)?;
 
-    // The budget closes before marks are taken back. Otherwise Karpenter could take a drifted node in their place.
+    // The budget closes before marks are removed. Otherwise Karpenter could disrupt a drifted node in their place.
     let mut bookkeeping = Bookkeeping { writes: Vec::from_iter(settlement), ..Bookkeeping::default() };
     bookkeeping.append(budget.bookkeeping);
     bookkeeping.append(of_recovery);
     bookkeeping.writes.extend(guard.writes);
     bookkeeping.events.extend(guard.events);
     if guard.closes_budget {
-        // No object of the pool changes when a Pod becomes available.
+        // No object of the NodePool changes when a Pod becomes available.
         bookkeeping.wait = bookkeeping.wait.and(Wait::until(context.horizon()));
     }
     bookkeeping.append(of_marks);
@@ -111,7 +112,8 @@ fn pool_events(context: &PoolContext<'_>, state: &PoolState, planning: &Planning
     events
 }
 
-/// Every command that lets a drain begin counts the workloads of its nodes first, and names the safeguards that yield.
+/// Extends the command that lets drains start in this pass: it first records the workloads of those nodes, and reports
+/// the safeguards that are overridden.
 fn before_drains(
     context: &PoolContext<'_>,
     state: &PoolState,
@@ -131,35 +133,36 @@ fn before_drains(
     recovery::bookkeeping::count_first(context, &state.recovery, moved, &claims, command)
 }
 
+/// Searches for a rotation to start, if the running rotations leave room for one.
 fn search_beside(context: &PoolContext<'_>, state: &PoolState, marks: &Encoded<Marks>, running: &[Command]) -> Result<Planning, Missing> {
     if !running.is_empty() && !leave_room(context, state, running) {
         return Ok(Planning::beside_placeholder(context));
     }
     let planning = start::search(context, state, marks)?;
-    // A start without a surge is a drain, and a pass begins only one.
+    // A forceful fallback starts with a drain, and a pass starts only one drain.
     let is_second_drain =
         running.iter().any(|next| next.action.deletes()) && planning.start.iter().any(|start| start.command.action.deletes());
     Ok(if is_second_drain { Planning::beside_placeholder(context) } else { planning })
 }
 
-/// Whether something may start beside these rotations.
+/// Returns whether another rotation may start in addition to the running ones.
 fn leave_room(context: &PoolContext<'_>, state: &PoolState, running: &[Command]) -> bool {
     // The gates know nothing yet of a failure in this pass, and a retry is a start itself.
     let goes_well = |next: &Command| matches!(next.action, Action::AwaitSurge | Action::Drain | Action::AwaitDrain | Action::Complete);
-    // The search would take a node that this step removes for one that stays.
+    // The search would assume that a node which this step deletes is staying.
     let is_reap = |planned: &Planned| matches!(planned.effect, Effect::Claim(_, ClaimWrite::Reap { .. }));
     if running.iter().flat_map(|next| &next.effects).any(is_reap) {
         return false;
     }
     match (context.settings().by, context.anchors, running) {
         (Way::Placeholder, ..) => surge::free(context, state) > 0 && running.iter().all(goes_well),
-        // The wait for a held node may take days, and must not stop a large pool.
+        // The wait for a held node may take days, and must not stop a large NodePool.
         (Way::Karpenter, [anchor], [next]) => placeholder::needs_no_node(context, anchor, next),
         (Way::Karpenter, ..) => false,
     }
 }
 
-/// The wait of a pool with several slots for its next start.
+/// Returns the wait of a NodePool with several slots until its next start is possible.
 fn next_slot(context: &PoolContext<'_>, state: &PoolState, planning: &Planning) -> Wait {
     if context.max_surge() == 1 || (context.anchors.is_empty() && planning.start.is_none()) {
         return Wait::NOTHING;
@@ -169,7 +172,8 @@ fn next_slot(context: &PoolContext<'_>, state: &PoolState, planning: &Planning) 
     state.wait().and(Wait::until(if is_free { Some(context.horizon()) } else { surge::first_cooled(context) }))
 }
 
-/// The action, the Events, the wait and the error of the whole pool. A rotation that only waits speaks last.
+/// Merges the commands of a NodePool into one, without writes. Its action is that of the first rotation that does more
+/// than wait.
 fn summary(context: &PoolContext<'_>, running: &[Command], planning: &mut Planning) -> Command {
     let Some(first) = running.first() else { return std::mem::take(&mut planning.command) };
     let start = planning.start.iter().map(|start| &start.command).filter(|_| context.has_several());

@@ -1,26 +1,26 @@
-//! The second stage: the order of the candidates, and the way for each. The first row that fits decides.
+//! Orders the candidates and chooses the method for each, as the second stage. The first row that applies decides.
 //!
 //! | The candidate | Choice | Why |
 //! |---|---|---|
-//! | is in a pool that is paused, or whose new nodes are bad | Skip | Unless that yields for this node |
+//! | is in a NodePool that is paused, or whose new nodes are bad | Skip | Unless that is overridden for this node |
 //! | needs capacity that the cloud lacks | Skip | One such node at a time retries, with a backoff |
 //! | lacks a slot or room beside the placeholders in flight, or must wait for one of them | Queued | Its facts aren't even read |
-//! | shares a tight PodDisruptionBudget with nodes in flight | Skip | Most do while a large pool drains. Nothing else is read |
-//! | is drifted, and has only unready Pods of a workload that isn't back | Placeholder | A corrected image must arrive first |
-//! | is in a pool that goes by placeholder now | Placeholder | By the policy, or Karpenter would replace nothing |
-//! | has another version of the hash than its pool | Placeholder | Karpenter would ignore a mark |
+//! | shares a tight PDB with nodes in flight | Skip | Most do while a large NodePool drains. Nothing else is read |
+//! | is drifted, and has only unready Pods of an unrecovered workload | Placeholder | A fixed node image must arrive first |
+//! | is in a NodePool that uses placeholders now | Placeholder | By the policy, or Karpenter would replace nothing |
+//! | has another hash version than its NodePool | Placeholder | Karpenter would ignore a mark |
 //! | is at its last chance, and a mark may be slow | Placeholder | Karpenter goes by the time of drift, not by deadlines |
 //! | is too late for any surge, with `forcefulFallback` | Placeholder | The fallback deletes it at once |
-//! | is in a pool that has only reserved capacity | Placeholder | Karpenter may drain it first, to free its slot |
+//! | is in a NodePool that has only reserved capacity | Placeholder | Karpenter may drain it first, to free its slot |
 //! | has no slot for a mark | Queued | Its facts aren't even read |
 //! | has a workload, and another node with one is the canary | Skip | A canary without a workload has opened the slots |
-//! | is held | Skip, or Held | Held if its hold yields: it gets another turn after all free nodes |
+//! | is held | Skip, or Held | Held if its hold is overridden: it gets another turn after all free nodes |
 //! | has a Pod that has waived its hold | Placeholder | Karpenter would leave the node alone |
 //! | has a Pod that moves by a rollout, and the placeholder lacks the time | Crowded | It gets another turn after all free nodes |
 //! | has a Pod that moves by a rollout | Placeholder | Karpenter would evict it |
 //! | has a Pod that no new node takes | Skip | The Pod would stay Pending |
 //! | is drifted | Skip | It needs no mark |
-//! | is being disrupted, or has no Node | Skip | Karpenter is at it |
+//! | is being disrupted, or has no Node | Skip | Karpenter is already handling it |
 //! | is empty, and its mark has failed | Placeholder | Karpenter 1.5.0 to 1.6.1 skip empty nodes |
 //! | | Karpenter | |
 
@@ -54,17 +54,19 @@ use crate::{
     view::Missing,
 };
 
-/// The most urgent candidates are looked at in each pass.
+/// The number of most urgent candidates that every pass considers.
 const URGENT: usize = 4 * TOGETHER;
-/// The most candidates that one pass looks at.
+/// The maximum number of candidates that one pass considers.
 pub const IN_A_PASS: usize = URGENT + TOGETHER;
 
+/// A candidate together with its NodeClaim.
 #[derive(Clone, Copy)]
 pub struct Selected<'a> {
     pub candidate: &'a Candidate,
     pub claim: &'a NodeClaim,
 }
 
+/// The round of the search in which a candidate is considered.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Turn {
     Free,
@@ -74,17 +76,20 @@ pub enum Turn {
     Eviction,
 }
 
+/// How a candidate is replaced in this pass, or why it is not.
 pub enum Choice {
     Placeholder,
     Karpenter,
-    /// In spite of the hold, unless a free node goes.
+    /// It starts despite this hold, unless a free node starts.
     Held(Blocker),
+    /// Its Pods move by a rollout, but placeholders can't replace all such nodes in time.
     Crowded,
+    /// It waits for a slot or for another rotation.
     Queued,
     Skip(Blocker),
 }
 
-/// The candidates of this pass, in their order.
+/// Returns the candidates that this pass considers, in order.
 pub fn candidates<'a>(context: &'a PoolContext<'_>, state: &PoolState) -> Vec<Selected<'a>> {
     let select = |candidate: &'a Candidate| Some(Selected { candidate, claim: context.claim(&candidate.claim)? });
     let is_broken = |candidate: &Candidate| state.recovery.is_broken(&candidate.node);
@@ -102,8 +107,9 @@ pub fn candidates<'a>(context: &'a PoolContext<'_>, state: &PoolState) -> Vec<Se
     in_this_pass(&queue, context.now, context.config.cadence).copied().filter_map(select).collect()
 }
 
-/// The urgent candidates, and in each pass another batch of the rest. So held nodes can't hide a free one for good.
-/// A batch is spread over the whole queue: nodes of one age have the same workloads, and would wait for one budget.
+/// Returns the most urgent candidates, and a different batch of the rest in each pass, so that held nodes can't hide a
+/// free one forever. A batch is spread over the whole queue, because nodes of one age have the same workloads and would
+/// wait for one PDB.
 fn in_this_pass<T>(queue: &[T], now: Time, cadence: TimeDelta) -> impl Iterator<Item = &T> {
     let batches = queue.len().saturating_sub(URGENT).div_ceil(TOGETHER).max(1);
     let pass = usize::try_from(now.timestamp() / cadence.num_seconds().max(60)).unwrap_or_default();
@@ -111,10 +117,11 @@ fn in_this_pass<T>(queue: &[T], now: Time, cadence: TimeDelta) -> impl Iterator<
     queue.iter().take(URGENT).chain(batch)
 }
 
-/// Nodes that keep failing go behind the others. Their backoff ends with each new window, so they would use up every one.
+/// Returns how many failures count against a candidate in the order. Nodes that keep failing are moved back, because
+/// their backoff ends with each new window and they would use up every one.
 fn setbacks(context: &PoolContext<'_>, Selected { candidate, claim }: Selected<'_>) -> u32 {
     let forgiven = match context.settings().by {
-        // The first failure is mostly a shortage in the cloud. Karpenter gets over those within one mark.
+        // The first failure is usually a capacity shortage. Karpenter gets past those within one mark.
         Way::Placeholder => 1,
         Way::Karpenter => 0,
     };
@@ -123,7 +130,7 @@ fn setbacks(context: &PoolContext<'_>, Selected { candidate, claim }: Selected<'
     if setbacks == 0 || keeps_its_turn() { 0 } else { setbacks }
 }
 
-/// The table above.
+/// Chooses how to replace a candidate, or why to skip it, according to the table in the module comment.
 pub fn choose(
     context: &PoolContext<'_>,
     state: &PoolState,
@@ -140,7 +147,7 @@ pub fn choose(
     if context.has_several() && (!slots.admit_beside_placeholders(claim) || placeholder::must_queue(context, claim)) {
         return Ok(Choice::Queued);
     }
-    // Both ways need the Node, so it is read in the same round.
+    // Both methods need the Node, so it is read in the same round.
     let object = || context.view.node(&candidate.node);
     if let Some(wait) = slots.behind_own_drains(claim).map_err(|missing| missing.and(object()))? {
         return Ok(Choice::Skip(wait));
@@ -176,7 +183,7 @@ pub fn choose(
         return Ok(Choice::Skip(Blocker::new(BlockerCode::AlreadyDrifted, detail)));
     }
     let Some(object) = object()?.filter(|node| !node.is_disrupted()) else { return Ok(Choice::Skip(replacement::disrupting(claim))) };
-    // No object tells Karpenter's version, so an empty node gets a mark first.
+    // No object shows Karpenter's version, so an empty node gets a mark first.
     let pods = context.view.pods_on(&candidate.node)?;
     if has_failed(claim) && fit::moving(pods, claim, object).is_empty() {
         return Ok(Choice::Placeholder);
@@ -184,6 +191,7 @@ pub fn choose(
     Ok(Choice::Karpenter)
 }
 
+/// Returns `Held` if the candidate's hold is overridden, and otherwise skips it.
 fn choose_held(context: &PoolContext<'_>, claim: &NodeClaim, hold: Blocker) -> Result<Choice, Missing> {
     let wait = node::row_of_wait(context, claim, &hold);
     if node::yields(context, claim, &hold)? && yielding::to(context, claim, wait)?.is_some() {
@@ -196,16 +204,19 @@ fn has_hash_of_same_version(context: &PoolContext<'_>, claim: &NodeClaim) -> boo
     claim.metadata.annotation(keys::HASH).is_some() && is_as_in_pool(context, claim, keys::HASH_VERSION)
 }
 
-/// The condition follows the hash a moment later.
+/// Returns whether the NodeClaim is drifted, or its hash differs from the NodePool's. The condition follows the hash a
+/// moment later.
 fn is_drifted(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
     claim.is(DRIFTED) || !is_as_in_pool(context, claim, keys::HASH)
 }
 
+/// Returns whether the NodeClaim has this annotation with the same value as its NodePool.
 fn is_as_in_pool(context: &PoolContext<'_>, claim: &NodeClaim, key: &str) -> bool {
     let own = claim.metadata.annotation(key);
     own.is_some() && own == context.pool.metadata.annotation(key)
 }
 
+/// Returns whether the NodeClaim is in its last window, and a mark may fail or be too slow.
 fn is_too_urgent_for_a_mark(context: &PoolContext<'_>, slots: &Slots<'_>, claim: &NodeClaim) -> bool {
     // Karpenter can spread the Pods over several nodes if none is large enough for the placeholder.
     let placeholder_got_no_node = FailedAttempt::last(&claim.metadata).is_some_and(|failed| failed.kind == FailureKind::NoNode);
@@ -217,7 +228,8 @@ fn has_failed(claim: &NodeClaim) -> bool {
     State::of(&claim.metadata) == State::Failed
 }
 
-/// With its feature gate `TerminateFirstDrift`, Karpenter drains such a node without a replacement.
+/// Returns whether the node is reserved capacity in a NodePool that allows neither on-demand nor spot. With its feature
+/// gate `TerminateFirstDrift`, Karpenter drains such a node without a replacement.
 fn is_bound_to_reservation(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
     let allows = |kind: &str| template::Rules::of(context.pool, keys::CAPACITY_TYPE_LABEL).allow(&kind.into());
     claim.metadata.label(keys::CAPACITY_TYPE_LABEL) == Some("reserved") && !allows("on-demand") && !allows("spot")

@@ -1,5 +1,5 @@
-//! The sweep: each pass first removes leftovers that no rotation of either way owns. Each write stands alone: if one fails, the
-//! next pass finds the leftover again.
+//! Removes leftovers that belong to no rotation, at the start of each pass. Each write is independent: if one fails,
+//! the next pass finds the leftover again.
 
 use std::{collections::BTreeSet, ops::Deref};
 
@@ -25,6 +25,7 @@ use crate::{
     view::{Missing, View},
 };
 
+/// Returns the writes that remove leftover placeholders, and leftover state on Nodes, NodeClaims and NodePools.
 pub fn sweep(view: &View, records: &Records, now: Time) -> Vec<Planned> {
     let anchored = owned(records);
     let pods = leftovers(view, &anchored).filter(|(pod, ..)| !is_of_unreadable_pool(view, &pod.metadata));
@@ -36,15 +37,15 @@ pub fn sweep(view: &View, records: &Records, now: Time) -> Vec<Planned> {
     effects
 }
 
-/// Takes back the rollouts of attempts that have lost their anchor, as by `kubectl replace` of the NodePool. These writes go
-/// first, because [`sweep`] ends such attempts and removes their records.
+/// Returns the writes that revert the rollouts of attempts that have lost their anchor, as by `kubectl replace` of the
+/// NodePool. They are sent first, because [`sweep`] ends such attempts and removes their records.
 pub fn rollouts(context: &PoolContext<'_>) -> Result<Vec<Planned>, Missing> {
     let annotated = context.claims.iter().filter(|claim| claim.metadata.is_annotated());
     let unanchored = annotated.filter(|claim| !context.is_anchored(&claim.metadata.name) && !claim.metadata.is_deleting());
     Ok(Missing::all(unanchored.map(|claim| placeholder::restore_rollouts(context, claim)))?.into_iter().flatten().collect())
 }
 
-/// The NodeClaims that may have a placeholder, and Nodes that are protected for them.
+/// Returns the NodeClaims that are allowed to have a placeholder or protected Nodes.
 fn owned(records: &Records) -> BTreeSet<String> {
     let mut owned = BTreeSet::new();
     owned.extend(records.anchored().map(str::to_owned));
@@ -55,11 +56,11 @@ fn owned(records: &Records) -> BTreeSet<String> {
     owned
 }
 
-/// Placeholders of no anchored rotation, each with its deletion and the words for it.
+/// Returns the placeholders that belong to no rotation in flight, each with its deletion and the log line for it.
 fn leftovers<'a>(view: &'a View, anchored: &BTreeSet<String>) -> impl Iterator<Item = (&'a Pod, Effect, OnLanded)> {
     view.placeholders.iter().filter_map(|(name, pod)| {
         let meta = &pod.metadata;
-        // The annotation decides. If somebody removed it, the label has the name.
+        // The annotation decides. If someone removed it, the label has the name.
         let by_label = || meta.label(keys::SURGE_FOR).filter(|label| !anchored.iter().any(|claim| surge_for_label(claim) == **label));
         let claim = claim_of(pod).map_or_else(by_label, |claim| Some(claim).filter(|claim| !anchored.contains(*claim)))?;
         let delete = PlaceholderWrite::Delete { namespace: meta.namespace.clone(), name: name.clone(), claim: claim.into() };
@@ -68,19 +69,20 @@ fn leftovers<'a>(view: &'a View, anchored: &BTreeSet<String>) -> impl Iterator<I
     })
 }
 
-/// Whether it belongs to a pool that can't be read. Its rotation may be in flight.
+/// Returns whether an object belongs to a NodePool that can't be read, whose rotation may be in flight.
 fn is_of_unreadable_pool(view: &View, meta: &Meta) -> bool {
     meta.label(keys::NODEPOOL_LABEL).is_some_and(|pool| view.why_unreadable("NodePool", pool).is_some())
 }
 
-/// A Node belongs to the rotation that its `surge-for` names, else to that of its own claim.
+/// Adds the writes that restore Nodes whose rotation is not in flight. A Node belongs to the rotation that its
+/// `surge-for` annotation names, or else to that of its own NodeClaim.
 fn nodes(view: &View, anchored: &BTreeSet<String>, effects: &mut Vec<Planned>) {
-    // Marked Nodes are listed by a label. If somebody removed it, the metadata that was read for a step still shows the
-    // marks.
+    // Our Nodes are listed by a label. If someone removed it, the metadata that was read for a step still shows our
+    // annotations.
     let known = view.facts.nodes_of_pool.values().flat_map(|nodes| nodes.values().map(Deref::deref));
     let stripped =
         known.filter(|node| node.metadata.is_annotated() && is_marked(&node.metadata) && !view.marked.contains_key(&node.metadata.name));
-    // A taint belongs to the step of its pool.
+    // The taint is removed by the step of its NodePool.
     let listed = view.marked.values().map(Deref::deref).filter(|node| is_marked(&node.metadata));
     for node in listed.chain(stripped) {
         let name = &node.metadata.name;
@@ -98,6 +100,8 @@ fn nodes(view: &View, anchored: &BTreeSet<String>, effects: &mut Vec<Planned>) {
     }
 }
 
+/// Adds the writes that put NodeClaims into backoff whose attempts have lost their anchor, and that clear leftover
+/// annotations.
 fn claims(view: &View, anchored: &BTreeSet<String>, now: Time, effects: &mut Vec<Planned>) {
     for claim in view.claims.values().filter(|claim| claim.metadata.is_annotated()) {
         let name = &claim.metadata.name;
@@ -120,7 +124,7 @@ fn claims(view: &View, anchored: &BTreeSet<String>, now: Time, effects: &mut Vec
     }
 }
 
-/// A write of the sweep. If it is refused, the pool goes on without it.
+/// Plans a write of the sweep. If it is rejected, the NodePool gets an Event and continues without it.
 fn swept_away(view: &View, effect: Effect, pool: Option<&str>) -> Planned {
     let target = effect.target();
     let message = format!("{target} was not cleaned up after a rotation, because the API server rejected the write");
@@ -131,12 +135,13 @@ fn swept_away(view: &View, effect: Effect, pool: Option<&str>) -> Planned {
     Planned::new(effect).gone_is_fine().dispensable(notice)
 }
 
-/// Whether a pass died while it cleared the annotations of an attempt.
+/// Returns whether a NodeClaim has annotations of an attempt but no state, because a pass died while clearing them.
 fn is_stateless_leftover(claim: &NodeClaim) -> bool {
     let keys = [keys::STARTED_AT, keys::SURGE_CLAIM, keys::WRITTEN_BY];
     claim.metadata.annotation(keys::STATE).is_none() && keys.iter().any(|key| claim.metadata.annotation(key).is_some())
 }
 
+/// Adds the writes that remove a rotation's annotations from NodePools without an anchor.
 fn pools(view: &View, records: &Records, effects: &mut Vec<Planned>) {
     for pool in view.pools.values().filter(|pool| anchor(&pool.metadata).is_none()) {
         let is_marked = |claim| records.pools[pool.metadata.name.as_str()].marks.claims.contains_key(claim);

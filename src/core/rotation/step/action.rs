@@ -1,33 +1,41 @@
-//! The name of the next thing that a pool or a rotation does.
+//! Names the next thing that a NodePool or a rotation does.
 
 use std::fmt;
 
 use serde::Serialize;
 
-/// Logs, `plan` and `status` show these names in kebab case.
+/// The next action of a NodePool or a rotation. Logs, `plan` and `status` show these names in kebab case.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Action {
     #[default]
     Idle,
+    /// No policy selects the NodePool.
     Ungoverned,
+    /// A gate blocks all starts.
     Gated,
-    /// An object can't be judged.
+    /// Nothing can be decided, because an object is unreadable or invalid.
     #[serde(rename = "hold")]
     Undecided,
     Start,
+    /// The old NodeClaim is deleted without a replacement node.
     ForcefulFallback,
     AwaitKarpenter,
+    /// The rotation waits for its replacement node, or for something else that delays its drain.
     AwaitSurge,
+    /// The old NodeClaim is deleted, which starts its drain.
     Drain,
     AwaitDrain,
     Complete,
     Rollback,
-    /// Counts a failure that a dead pass has left.
+    /// A failure is counted that an interrupted pass did not count.
     Account,
     Retry,
+    /// The rotation ends without an outcome.
     Release,
+    /// The rotation ends because its NodeClaim expired or was deleted by someone else.
     Expire,
+    /// The rotation ends because the NodePool no longer has exactly one valid policy.
     GovernanceLost,
 }
 
@@ -38,7 +46,7 @@ impl fmt::Display for Action {
 }
 
 impl Action {
-    /// Whether a drain begins.
+    /// Returns whether this action deletes the old NodeClaim, and so starts a drain.
     pub fn deletes(self) -> bool {
         matches!(self, Self::Drain | Self::ForcefulFallback)
     }

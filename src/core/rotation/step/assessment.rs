@@ -1,4 +1,4 @@
-//! The report about a pool, for `plan`, `status` and metrics. No rule reads it.
+//! Defines the report about a NodePool for `plan`, `status` and metrics. No rule reads it.
 
 use std::collections::BTreeMap;
 
@@ -18,76 +18,82 @@ use crate::{
     schedule::{derive::Derivation, findings::Finding, window::Occurrence},
 };
 
+/// The state of a NodePool and its rotations, as one pass sees it.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct Assessment {
     pub pool: String,
     pub policy: Option<String>,
+    /// The names of the policies that tie for this NodePool.
     pub conflict: Vec<String>,
-    /// Whether any policy matches: ungoverned pools have no series.
+    /// Whether any policy selects the NodePool. Other NodePools have no metric series.
     pub governed: bool,
-    /// Whether it can't be judged. Its counters are pushed all the same, because the Pushgateway would forget them.
+    /// Whether the NodePool could not be evaluated. Its counters are still pushed, because the Pushgateway would
+    /// otherwise drop them.
     pub unjudged: bool,
+    /// The number of NodeClaims in each bucket.
     pub census: BTreeMap<Bucket, usize>,
-    /// Eligible ones, in order.
+    /// The NodeClaims that are eligible for replacement, the most urgent first.
     pub candidates: Vec<Candidate>,
-    /// By the template of the pool.
+    /// The timings derived from the policy and the NodePool's template.
     pub derivation: Option<Derivation>,
     pub findings: Vec<Finding>,
     pub gates: Vec<Blocker>,
-    /// The occurrence that is open now.
+    /// The window that is open now.
     pub window: Option<Occurrence>,
     pub next_window: Option<Time>,
-    /// `None` if the freeze can't be read, too.
+    /// The end of the freeze; `None` if there is none, or if it can't be read.
     pub freeze_until: Option<Time>,
-    /// NodeClaims whose lifetime is no longer than their lead time.
+    /// The number of NodeClaims whose lifetime is no longer than their lead time.
     pub short_lead: usize,
-    /// The earliest deadline of a NodeClaim that is not being deleted.
+    /// The earliest expiration time of a NodeClaim that is not being deleted.
     pub next_deadline: Option<Time>,
     pub retry_count: u32,
-    /// The next moment at which a NodeClaim changes its bucket by time alone.
+    /// The next time at which a NodeClaim changes its bucket without any change in the cluster.
     pub next_change: Option<Time>,
     /// The rotations by placeholder, the oldest first.
     pub in_flight: Vec<InFlight>,
     /// The rotations by Karpenter.
     pub marked: Vec<InFlight>,
-    /// The worst of them all.
+    /// The worst state of all drains in the NodePool.
     pub drain: Drain,
-    /// NodeClaims that are due and not being deleted, by their reason.
+    /// The number of NodeClaims that are due and not being deleted, by reason.
     pub due: BTreeMap<Due, usize>,
     pub is_mark_ignored: bool,
-    /// Workloads that aren't back after `settleTimeout`.
+    /// The number of workloads that have not recovered within `settleTimeout`.
     pub not_back: usize,
-    /// The messages about workloads that still have time, but no Ready Pod since a drain was ended by force.
+    /// Messages about workloads that are still within `settleTimeout`, but have had no Ready Pod since a forced drain.
     pub down_by_force: Vec<String>,
+    /// Whether the NodePool is halted because workloads don't recover on its new nodes.
     pub are_nodes_bad: bool,
     pub drift: Drift,
-    /// Drifted NodeClaims that have stayed through two windows, while no other has gone.
+    /// The number of drifted NodeClaims that have outlasted two windows in which no other one was replaced.
     pub drift_stalled: usize,
-    /// Drifted NodeClaims that are not being deleted.
+    /// The number of drifted NodeClaims that are not being deleted.
     pub drifted: usize,
-    /// Due NodeClaims that are held or protected, as far as passes have seen them.
+    /// The number of due NodeClaims that passes have found held or protected.
     pub held: usize,
     pub oldest_age: Option<TimeDelta>,
-    /// The durable totals as they were read.
+    /// The counters stored on the NodePool, as they were read.
     pub totals: Totals,
 }
 
+/// A rotation in progress, by placeholder or by Karpenter.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct InFlight {
     pub claim: String,
     pub node: Option<String>,
     pub state: State,
-    /// Since when it is in that state.
+    /// When it entered that state.
     pub since: Option<Time>,
-    /// When the rotation began; none in the pass that begins it.
+    /// When the rotation started; `None` in the pass that starts it.
     #[serde(skip)]
     pub begun: Option<Time>,
     pub waiting_for: String,
     pub by: Way,
     #[serde(rename = "reason")]
     pub due: Option<Due>,
-    /// Its own action in this pass.
+    /// The action of this rotation in this pass.
     #[serde(skip)]
     pub next: Action,
     #[serde(skip)]
@@ -102,25 +108,27 @@ pub enum Drift {
     Off,
     Open,
     Closed,
-    /// Drifted nodes are due, and go by placeholder.
+    /// Drifted nodes are due, and are replaced by placeholder.
     ByPlaceholder,
-    /// Drifted nodes stay, because new nodes drift, too.
+    /// Drifted nodes are not replaced, because new nodes drift too.
     Endless,
-    /// The budgets can't be written.
+    /// The NodePool disruption budgets can't be written, so drift is not restricted to the windows.
     NotHeld,
 }
 
+/// How a drain is progressing compared with its expected duration.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Drain {
     #[default]
     AsExpected,
-    /// Longer than estimated.
+    /// It has taken longer than its estimate.
     Blocked,
-    /// Past its bound.
+    /// It has exceeded its time limit.
     Stuck,
 }
 
 impl Assessment {
+    /// Returns all rotations in progress: those by placeholder, then those by Karpenter.
     pub fn flights(&self) -> impl Iterator<Item = &InFlight> {
         self.in_flight.iter().chain(&self.marked)
     }

@@ -1,4 +1,4 @@
-//! One write of a step, and the continuation after each of its results.
+//! Defines one planned write of a step, and what follows if it succeeds, is rejected, or finds its object gone.
 
 use crate::{
     api::{events::Reason, karpenter::NodePool},
@@ -6,32 +6,34 @@ use crate::{
     rotation::notice::{Notice, Regarding},
 };
 
+/// A write, with instructions for each of its possible results.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Planned {
     pub effect: Effect,
-    /// Recorded when it lands, and only then.
+    /// What is reported if the write changes the object, and only then.
     pub on_landed: Option<OnLanded>,
-    /// Whether the next effect follows if the object is gone. Else the rest is left for the next pass.
+    /// Whether the following writes are sent if the object is gone. Otherwise they are left to the next pass.
     pub gone_is_fine: bool,
     pub on_refused: OnRefused,
 }
 
-/// The consequences of a refusal. The Event is recorded with the server's words added.
+/// What happens if the API server rejects a write. The server's error is appended to the Event's message.
 #[derive(Debug, Clone, PartialEq)]
 pub enum OnRefused {
-    /// The other writes don't need this one.
+    /// The following writes are still sent.
     GoOn(Notice),
-    /// These writes take the place of the rest; most undo the earlier ones. The pool counts as failed in this pass.
+    /// These writes are sent instead of the following ones, usually to undo the earlier ones. The NodePool counts as
+    /// failed in this pass.
     Instead(Option<Notice>, Vec<Planned>),
 }
 
-/// The Events or the log line about a write that landed.
+/// The Events or the log line that report a successful write.
 #[derive(Debug, Clone, PartialEq)]
 #[allow(unpredictable_function_pointer_comparisons, reason = "only tests compare steps")]
 pub enum OnLanded {
     Events(Vec<Notice>),
     Log(String),
-    /// An Event that depends on the NodePool as the write found it.
+    /// A function that builds an Event from the NodePool as it was just before the write.
     Found(fn(&NodePool, &Effect) -> Option<Notice>),
 }
 
@@ -42,12 +44,13 @@ impl From<Notice> for OnLanded {
 }
 
 impl Planned {
-    /// An effect after which only `Landed` and `Already` go on.
+    /// Plans a write that must succeed, or already be in effect, for the following writes to be sent.
     pub fn new(effect: Effect) -> Self {
         Self { effect, on_landed: None, gone_is_fine: false, on_refused: OnRefused::Instead(None, Vec::new()) }
     }
 
-    /// A write on the NodePool. While the API server refuses it, no other rotation can be noted there.
+    /// Plans a write to the NodePool. A rejection is reported as blocking the whole NodePool, because no other rotation
+    /// can be recorded on it either.
     pub fn on_pool(pool: &NodePool, write: PoolWrite) -> Self {
         let name = &pool.metadata.name;
         let message = format!("No node in NodePool {name} can be replaced, because the API server rejected an update of its annotations");
@@ -55,26 +58,27 @@ impl Planned {
         Self::new(Effect::Pool(name.clone(), write)).refused(refusal, Vec::new())
     }
 
+    /// Sets what is reported if the write succeeds.
     pub fn on_landed(self, report: impl Into<OnLanded>) -> Self {
         Self { on_landed: Some(report.into()), ..self }
     }
 
-    /// Goes on where the object is gone: there is nothing to undo.
+    /// Lets the following writes continue if the object no longer exists.
     pub fn gone_is_fine(self) -> Self {
         Self { gone_is_fine: true, ..self }
     }
 
-    /// If it is refused: records the Event, and sends these writes in place of the rest.
+    /// Sets the Event to record, and the writes to send instead of the following ones, if the write is rejected.
     pub fn refused(self, event: Notice, instead: Vec<Self>) -> Self {
         Self { on_refused: OnRefused::Instead(Some(event), instead), ..self }
     }
 
-    /// The writes in place of the rest if it is refused.
+    /// Returns the writes that replace the following ones if this write is rejected.
     pub fn instead(&self) -> &[Self] {
         if let OnRefused::Instead(_, writes) = &self.on_refused { writes } else { &[] }
     }
 
-    /// If a refusal makes other writes undo the rotation, these are sent before them.
+    /// Prepends `first` to the writes that are sent if this write is rejected, unless there are none.
     #[deprecated(note = "pass all writes to `refused`")]
     pub fn undo_first(&mut self, first: &[Self]) {
         if let OnRefused::Instead(_, writes) = &mut self.on_refused
@@ -84,7 +88,7 @@ impl Planned {
         }
     }
 
-    /// If it is refused: records the Event, and goes on with the rest.
+    /// Makes the write optional: a rejection records `event`, and the following writes are still sent.
     pub fn dispensable(self, event: Notice) -> Self {
         Self { on_refused: OnRefused::GoOn(event), ..self }
     }

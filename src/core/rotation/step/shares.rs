@@ -1,52 +1,59 @@
-//! The part of each PodDisruptionBudget, and of each workload, that some nodes need for their drains.
+//! Tracks how many disruptions the drains of a set of nodes need from each PDB and each workload.
 
 use std::collections::BTreeMap;
 
-/// By the kind, namespace and name of the budget or the workload.
+/// The disruptions that a set of nodes needs, keyed by the kind, namespace and name of the PDB or workload.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Shares(pub BTreeMap<String, Share>);
 
+/// What a set of nodes needs from one PDB or workload, and what that allows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Share {
-    /// The Ready Pods on these nodes.
+    /// The number of its Ready Pods on these nodes.
     pub pods: usize,
-    /// The disruptions that are allowed to them together.
+    /// The number of disruptions that it allows for these nodes together.
     pub allowed: usize,
-    /// Whether more would do harm: nothing holds those Pods back, or Karpenter ends one of the drains by force.
+    /// Whether exceeding `allowed` does harm: nothing delays those evictions, or Karpenter will force one of the
+    /// drains.
     pub is_strict: bool,
 }
 
 impl Share {
+    /// Combines two shares of one PDB or workload: the Pods add up, and the stricter allowance applies.
     pub fn and(self, other: Self) -> Self {
         Self { pods: self.pods + other.pods, allowed: self.allowed.min(other.allowed), is_strict: self.is_strict || other.is_strict }
     }
 
-    /// A single node may overdraw a budget, as it would at its expiry. Several nodes may not.
+    /// Returns whether the share is strict and has more Pods than allowed. A single node may do that, as it would when
+    /// it expires, but several nodes together may not.
     pub fn is_overdrawn(self) -> bool {
         self.is_strict && self.pods > self.allowed
     }
 }
 
 impl Shares {
+    /// Adds a share, and combines it with any existing share of the same PDB or workload.
     pub fn add(&mut self, budget: String, share: Share) {
         self.0.entry(budget).and_modify(|known| *known = known.and(share)).or_insert(share);
     }
 
+    /// Adds all shares of `other`.
     pub fn extend(&mut self, other: Self) {
         other.0.into_iter().for_each(|(budget, share)| self.add(budget, share));
     }
 
-    /// The first budget that these nodes and the other ones would overdraw together.
+    /// Returns the first PDB or workload that both sets of nodes use, and whose allowance they would exceed together.
     pub fn conflict<'a>(&self, other: &'a Self) -> Option<&'a str> {
         let mut shared = other.0.iter().filter_map(|(budget, share)| Some((budget, self.0.get(budget)?.and(*share))));
         shared.find(|(_, both)| both.is_overdrawn()).map(|(budget, _)| budget.as_str())
     }
 
+    /// Returns whether both sets of nodes can drain at the same time.
     pub fn admit(&self, other: &Self) -> bool {
         self.conflict(other).is_none()
     }
 
-    /// These shares, of what the nodes in flight leave. `None` if that is too little.
+    /// Returns these shares with their allowances reduced by what the nodes in flight use; `None` if the two conflict.
     pub fn beside(mut self, in_flight: &Self) -> Option<Self> {
         if !in_flight.admit(&self) {
             return None;

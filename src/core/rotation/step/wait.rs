@@ -1,27 +1,30 @@
-//! The end of a step's wait. Real passes run every minute anyway; `simulate` leaves out those that would only wait.
+//! Describes what a step is waiting for, so that `simulate` can skip passes that would only wait. Real passes run every
+//! minute regardless.
 
 use crate::{api::time::Time, candidates::soonest};
 
-/// Once the writes of a step have landed, the next step differs only at `until`, or after a change of `on`.
+/// The condition for the next step to differ. After a step's writes, nothing changes before `until` unless `on`
+/// changes.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Wait {
-    /// `None` for never.
+    /// When the wait ends at the latest; `None` for never.
     pub until: Option<Time>,
     pub on: Awaited,
 }
 
+/// The object whose change ends a wait early.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub enum Awaited {
-    /// Any object of the pool.
+    /// Any object of the NodePool.
     #[default]
     Pool,
-    /// No object: only an operator could end the wait early.
+    /// No object: only a user could end the wait early.
     Nothing,
-    /// The placeholder of this NodeClaim, as long as Karpenter brings a node for it.
+    /// The placeholder of this NodeClaim, while Karpenter is launching a node for it.
     Launch { claim: String },
-    /// This NodeClaim, which drains. The drain counts as blocked at `until`, and as hanging at `hangs_at`.
+    /// This draining NodeClaim. The drain counts as blocked at `until`, and as hanging at `hangs_at`.
     Drain { claim: String, hangs_at: Time },
-    /// A slot of `--max-in-flight`, which another pool may free.
+    /// A slot of `--max-in-flight`, which another NodePool may free.
     Slot,
 }
 
@@ -29,12 +32,12 @@ impl Wait {
     /// The wait of a rule that has nothing to do.
     pub const NOTHING: Self = Self { until: None, on: Awaited::Nothing };
 
-    /// Ends at this time, or with any change of the pool.
+    /// Creates a wait that ends at this time, or with any change in the NodePool.
     pub fn until(until: impl Into<Option<Time>>) -> Self {
         Self { until: until.into(), on: Awaited::Pool }
     }
 
-    /// Ends as soon as one of the two ends.
+    /// Combines two waits into one that ends as soon as either of them does.
     pub fn and(self, other: Self) -> Self {
         if self == Self::NOTHING {
             return other;

@@ -1,8 +1,8 @@
-//! The placeholder's node affinity: a node of the same pool that can take the old node's Pods.
+//! Builds the placeholder's node affinity, which selects a node of the same NodePool that can run the old node's Pods.
 //!
-//! Karpenter silently ignores a Pod if one of its terms names a restricted label; up to version 1.4, also if a
-//! preferred term does. So no term names `kubernetes.io/hostname`, and terms use only labels that Karpenter has used in
-//! this pool.
+//! Karpenter silently ignores a Pod if one of its terms names a restricted label (`validateAffinity` in
+//! `pkg/controllers/provisioning/provisioner.go`); up to version 1.4, also if a preferred term does. So no term names
+//! `kubernetes.io/hostname`, and terms only use labels that Karpenter has used in this NodePool.
 
 use std::collections::BTreeSet;
 
@@ -25,21 +25,23 @@ use crate::{
     },
 };
 
-/// The placeholder asks for so many different terms of the Pods. Its node is checked against all of them.
+/// The maximum number of distinct requirements that are copied from the Pods. The placeholder's node is still checked
+/// against all of them.
 const WISHES: usize = 100;
-/// Each combination of the ranked preferences needs a weight of its own, and Kubernetes allows weights up to 100.
+/// The maximum number of ranked preferences. Each combination needs its own weight, and Kubernetes allows weights up to
+/// 100.
 const RANKED: usize = 5;
 
-/// The placeholder's affinity, and the labels that it can't have.
+/// The placeholder's node affinity, and the labels that it can't request.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Affinity {
     pub node_affinity: NodeAffinity,
     pub dropped: Vec<Dropped>,
-    /// The reason why no node of Karpenter's could take the Pods.
+    /// The reason why no node that Karpenter launches could run the Pods.
     pub obstacle: Option<String>,
 }
 
-/// A label of the old node that its replacement is not asked for.
+/// A label of the old node that is not requested for its replacement.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Dropped {
     pub key: String,
@@ -49,15 +51,17 @@ pub struct Dropped {
 }
 
 impl std::fmt::Display for Dropped {
-    /// `topology.kubernetes.io/zone c: not asked of the replacement, since NodePool web allows only: In [a, b]`.
+    /// Formats as `KEY VALUES: not requested for the replacement node, because REASON`.
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let values = self.values.iter().map(|value| format!(" {value}")).collect::<Vec<_>>().join(",");
         write!(formatter, "{}{values}: not requested for the replacement node, because {}", self.key, self.why)
     }
 }
 
-/// `pods` are those on the old node. Labels that these Pods select are required, too. So is the zone if one of them has a
-/// PersistentVolumeClaim, or if the zone is preferred and one of them depends on it.
+/// Builds the placeholder's node affinity from the `wanted` labels and the `pods` on the old node.
+///
+/// Labels that these Pods select are required too. So is the zone if one of them has a PersistentVolumeClaim, or if the
+/// zone is preferred and one of them depends on it.
 pub fn affinity(pool: &NodePool, claim: &NodeClaim, node: &Node, wanted: &Wanted<'_>, pods: &[Pod]) -> Affinity {
     let old = Old { pool, claim, node };
     let moving: Vec<&Pod> = pods.iter().filter(|pod| moves(pod)).collect();
@@ -99,13 +103,15 @@ pub fn unmet_preference(pool: &NodePool, claim: &NodeClaim, node: &Node, moving:
     Some(format!("{}={}", unmet.key, node.metadata.label(&unmet.key)?))
 }
 
+/// Returns whether two Pods have the same node selector and required node affinity.
 fn select_alike(one: &Pod, other: &Pod) -> bool {
     let [selector, other_selector] = [one, other].map(|pod| pod.spec.as_ref()?.node_selector.as_ref());
     selector == other_selector && required_terms(one) == required_terms(other)
 }
 
-/// Karpenter obeys only the heaviest term that it can meet. So each combination of the ranked wishes, with and without
-/// those of the policy, has a term.
+/// Returns weighted preferred terms for each combination of the ranked preferences, with and without those of the
+/// policy. Karpenter only obeys the term with the highest weight that it can satisfy
+/// (`pkg/scheduling/requirements.go`).
 fn preferences(ranked: Vec<NodeSelectorRequirement>, of_policy: Vec<NodeSelectorRequirement>) -> Vec<PreferredSchedulingTerm> {
     let mut combinations = vec![Vec::new()];
     if !of_policy.is_empty() {
@@ -129,12 +135,14 @@ fn selector_term(expressions: Vec<NodeSelectorRequirement>) -> NodeSelectorTerm 
     NodeSelectorTerm { match_expressions: Some(expressions), match_fields: None }
 }
 
+/// Appends a value unless the list already has it.
 fn add(values: &mut Vec<String>, value: &str) {
     if !values.iter().any(|known| known == value) {
         values.push(value.into());
     }
 }
 
+/// The node that is being replaced.
 struct Old<'a> {
     pool: &'a NodePool,
     claim: &'a NodeClaim,
@@ -142,7 +150,7 @@ struct Old<'a> {
 }
 
 impl Old<'_> {
-    /// One term for each key. Keys that can't have one go to `dropped`.
+    /// Returns a requirement for the old node's value of each key. Keys that can't have one are added to `dropped`.
     fn replicate<'k>(&self, keys: impl Iterator<Item = &'k str>, dropped: &mut Vec<Dropped>) -> Vec<NodeSelectorRequirement> {
         let mut terms = Vec::new();
         for key in keys {
@@ -154,8 +162,8 @@ impl Old<'_> {
         terms
     }
 
-    /// The term for one key, with the values of the old node that the pool still allows. `None` if the pool insists on
-    /// a choice of more values (`minValues`); a finding on the pool says so.
+    /// Returns the requirement for the old node's values of one key, as far as the NodePool still allows them. It is
+    /// `None` if the NodePool requires more values (`minValues`), which a finding reports.
     fn replicate_key(&self, key: &str) -> Result<Option<NodeSelectorRequirement>, Dropped> {
         let mut values = self.values(key);
         let drop = |why: String| Dropped { key: key.into(), values: self.values(key), why };
@@ -180,7 +188,8 @@ impl Old<'_> {
         Ok(self.term(key, values))
     }
 
-    /// The term for a preference of ours.
+    /// Returns the preferred requirement for a ranked key: the original capacity type if one is stored, otherwise the
+    /// old node's value.
     fn first_choice(&self, key: &str) -> Option<NodeSelectorRequirement> {
         match self.claim.original_capacity_type().filter(|_| key == keys::CAPACITY_TYPE_LABEL).map(str::to_owned) {
             Some(original) if Rules::of(self.pool, key).allow(&original) => self.term(key, vec![original]),
@@ -205,6 +214,8 @@ impl Old<'_> {
         labels_to_keep(pods, self.node).into_iter().filter_map(term).take(RANKED).collect()
     }
 
+    /// Returns an `In` requirement for these values; `None` if they are fewer than `minValues`. It adds reserved
+    /// capacity where the NodePool allows that.
     fn term(&self, key: &str, mut values: Vec<String>) -> Option<NodeSelectorRequirement> {
         if values.len() < self.pool.choice(key) {
             return None;
@@ -216,7 +227,8 @@ impl Old<'_> {
         Some(expression(key, "In", values))
     }
 
-    /// Adds terms for the labels that the Pods select, unless a term already allows only one value.
+    /// Adds requirements for the labels that the Pods select, unless one already allows only a single value. Labels
+    /// that can't be requested are added to `dropped`.
     fn select(&self, pods: &[&Pod], terms: &mut Vec<NodeSelectorRequirement>, dropped: &mut Vec<Dropped>) {
         let mut seen = BTreeSet::new();
         let wishes = pods.chunk_by(|one, other| select_alike(one, other)).flat_map(|alike| self.selected(alike[0]));
@@ -248,7 +260,8 @@ impl Old<'_> {
         }
     }
 
-    /// The node selector of a Pod, and the term of its required node affinity that the old node meets.
+    /// Returns a Pod's node selector as requirements, with the term of its required node affinity that the old node
+    /// satisfies.
     fn selected(&self, pod: &Pod) -> Vec<NodeSelectorRequirement> {
         let Some(spec) = &pod.spec else { return Vec::new() };
         let selector = spec.node_selector.iter().flat_map(|selector| selector.iter());
@@ -260,7 +273,8 @@ impl Old<'_> {
         selector.chain(wishes.map(|wish| self.with_value(wish))).collect()
     }
 
-    /// Replaces `Exists` by the old node's value. Otherwise Karpenter would invent a value.
+    /// Returns the requirement with `Exists` replaced by the old node's value. Otherwise Karpenter would invent a
+    /// value.
     fn with_value(&self, wish: &NodeSelectorRequirement) -> NodeSelectorRequirement {
         match self.node.metadata.label(&wish.key) {
             Some(value) if wish.operator == "Exists" => expression(&wish.key, "In", vec![value.into()]),
@@ -268,7 +282,7 @@ impl Old<'_> {
         }
     }
 
-    /// The Node's label, or the requirement of its claim.
+    /// Returns the old Node's value of a label, or else the values that its NodeClaim requires.
     fn values(&self, key: &str) -> Vec<String> {
         if let Some(value) = self.node.metadata.label(key) {
             return vec![value.into()];
@@ -277,8 +291,8 @@ impl Old<'_> {
         requirement.map(|requirement| requirement.values.clone()).unwrap_or_default()
     }
 
-    /// The reason why Karpenter would ignore a Pod that names this label. Karpenter writes each label that it knows
-    /// into the NodeClaim; other tools label only the Node.
+    /// Returns why Karpenter would ignore a Pod that selects this label; `None` if it knows the label. Karpenter writes
+    /// each label that it knows to the NodeClaim, while other tools only label the Node.
     fn unknown(&self, key: &str) -> Option<String> {
         if key == keys::HOSTNAME_LABEL {
             return Some("a new node has a different hostname, and Karpenter launches no node for a Pod that selects one".into());
@@ -295,7 +309,7 @@ impl Old<'_> {
     }
 }
 
-/// Whether a placeholder may go only to a capacity reservation.
+/// Returns whether a placeholder can only run on reserved capacity.
 pub fn is_reserved(placeholder: &Pod) -> bool {
     let mut wishes = required_terms(placeholder).iter().flat_map(|term| term.match_expressions.iter().flatten());
     wishes.any(|wish| wish.key == keys::CAPACITY_TYPE_LABEL && wish.values.as_ref().is_some_and(|values| values[..] == [keys::RESERVED]))

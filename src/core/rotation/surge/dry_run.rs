@@ -1,4 +1,4 @@
-//! Before a rotation changes anything, the API server tries all its writes by dry run, up to the deletion at its end.
+//! Checks the writes of a rotation by server-side dry run before anything is changed, including the final deletion.
 
 use super::mutation;
 use crate::{
@@ -12,7 +12,8 @@ use crate::{
     view::{Answer, Missing},
 };
 
-/// Tries these writes, and the deletion of the NodeClaim. The Events are about changes to the placeholder.
+/// Checks these writes and the NodeClaim's deletion by dry run. Returns Events about admission changes to the
+/// placeholder, or the blocker if a write is rejected. With dry runs disabled, it uses the stored rejection.
 pub fn rotation<'a>(
     context: &PoolContext<'_>,
     claim: &NodeClaim,
@@ -45,7 +46,8 @@ pub fn rotation<'a>(
     Ok(Ok(events))
 }
 
-/// No later pass would find a placeholder without its label or annotation, and it would stay for good.
+/// Returns the Event that admission removes the placeholder's label or annotation. No later pass would find such a Pod
+/// to delete it.
 fn disowned(context: &PoolContext<'_>, claim: &NodeClaim, lost: &str) -> Notice {
     let message = format!(
         "The rotation of NodeClaim {} can't start: an admission webhook or policy removes or changes the {lost} of its placeholder, \
@@ -55,8 +57,8 @@ fn disowned(context: &PoolContext<'_>, claim: &NodeClaim, lost: &str) -> Notice 
     context.notice(Reason::SurgeRefused, message).on(claim.metadata.name.clone())
 }
 
-/// Tries the deletion once more when the surge is Ready. The placeholder is deleted first, so the old NodeClaim
-/// must not stay.
+/// Returns an Event if a dry run of the NodeClaim's deletion is rejected. It is repeated when the replacement is Ready,
+/// because the placeholder is deleted first.
 pub fn drain(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Notice>, Missing> {
     Ok(deletion(context, claim)?.map(|(status, words)| {
         let message = format!(
@@ -67,7 +69,7 @@ pub fn drain(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Noti
     }))
 }
 
-/// The API server's refusal to delete a claim.
+/// Returns the status and error with which the API server rejects a dry run of the NodeClaim's deletion.
 fn deletion<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Option<(u16, &'a String)>, Missing> {
     if !context.config.rehearse {
         return Ok(None);
@@ -78,10 +80,12 @@ fn deletion<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Option<(
     }
 }
 
+/// Returns the write that deletes the NodeClaim.
 fn delete(claim: &NodeClaim) -> Effect {
     Effect::Claim(claim.metadata.name.clone(), ClaimWrite::Delete { uid: claim.metadata.uid.clone() })
 }
 
+/// Returns the Event that a rotation can't start because the dry run of `write` was rejected.
 fn refusal(context: &PoolContext<'_>, claim: &str, write: &Effect, status: u16, words: &str) -> Notice {
     let reason = if matches!(write, Effect::Claim(_, ClaimWrite::Delete { .. })) { Reason::DeleteRefused } else { Reason::SurgeRefused };
     let message =

@@ -1,4 +1,5 @@
-//! Which labels of the old node its replacement must have, and which it should have. `affinity` turns them into terms.
+//! Decides which labels of the old node its replacement must have, and which it should have. `affinity` turns them into
+//! terms.
 
 use crate::{
     api::{
@@ -17,41 +18,45 @@ use crate::{
     view::Missing,
 };
 
-/// A shortage ends at the border of these.
+/// The labels whose values limit a capacity shortage: another zone or capacity type may have capacity.
 const SCARCE: [&str; 2] = [ZONE_LABEL, CAPACITY_TYPE_LABEL];
 
-/// The keys of labels.
+/// The keys of the labels that a replacement should share with the old node.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Wanted<'a> {
     pub required: Vec<&'a str>,
-    /// Our own preferences. The last is given up first.
+    /// Our own preferences, the most important first.
     pub ranked: Vec<&'a str>,
     /// The policy's preferences.
     pub preferred: Vec<&'a str>,
 }
 
+/// The instance type to ask for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Machine {
-    /// Any that holds the request.
+    /// Any type that fits the request.
     Cheapest,
-    /// The old type if it can be had, because that one is known to hold the Pods.
+    /// The old type if it is available, because it is known to fit the Pods.
     SameType,
 }
 
+/// Whether the replacement must be in the old node's zone.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Zone {
     ByPolicy,
-    /// Replicas that stood in different zones stay so.
+    /// The zone is required, so that replicas stay spread across zones.
     Kept,
 }
 
-/// A shortage may be one of this zone, and a node that is out of time takes any replacement.
+/// Returns whether the zone must be kept because a moving Pod spreads across zones. It is not kept after a shortage,
+/// which may be limited to this zone, or if the node is out of time.
 pub fn zone(context: &PoolContext<'_>, claim: &NodeClaim, pods: &[Pod]) -> Result<Zone, Missing> {
     let is_on = !context.settings().settle_timeout.is_zero() && claim.metadata.annotation(keys::SHORTAGE).is_none();
     let is_asked_for = is_on && pods.iter().any(|pod| moves(pod) && spreads_over_zones(pod));
     Ok(if is_asked_for && !yielding::has(context, claim, Urgency::Backlog)? { Zone::Kept } else { Zone::ByPolicy })
 }
 
+/// Returns the label keys to require and to prefer for the replacement of this NodeClaim.
 pub fn wanted<'a>(settings: &'a Settings, claim: &NodeClaim, machine: Machine, zone: Zone) -> Wanted<'a> {
     let is_relaxed = is_relaxed(settings, claim);
     let keeps_type = machine == Machine::SameType;
@@ -70,7 +75,7 @@ pub fn wanted<'a>(settings: &'a Settings, claim: &NodeClaim, machine: Machine, z
     }
 }
 
-/// The Event about the labels that this placeholder no longer requires.
+/// Returns an Event if this placeholder no longer requires the zone or capacity type because of a shortage.
 pub fn relaxed(context: &PoolContext<'_>, claim: &NodeClaim, placeholder: &Pod) -> Option<Notice> {
     if !is_relaxed(context.settings(), claim) {
         return None;
@@ -87,7 +92,8 @@ pub fn relaxed(context: &PoolContext<'_>, claim: &NodeClaim, placeholder: &Pod) 
     (!free.is_empty()).then(|| context.notice_on(claim, Reason::RequirementRelaxed, message))
 }
 
-/// The capacity type that the rotation of this replacement must try first, or the policy would keep its own for good.
+/// Returns the original capacity type if the replacement got a different one. Its own rotation must try that type
+/// first, or the policy would keep the new type forever.
 pub fn way_back<'a>(settings: &Settings, old: &'a NodeClaim, new: &NodeClaim) -> Option<&'a str> {
     let original = old.original_capacity_type().or(old.metadata.label(CAPACITY_TYPE_LABEL))?;
     let is_kept = settings.required.iter().any(|key| key == CAPACITY_TYPE_LABEL);
@@ -96,6 +102,7 @@ pub fn way_back<'a>(settings: &Settings, old: &'a NodeClaim, new: &NodeClaim) ->
     (is_kept && has_changed && original != keys::RESERVED).then_some(original)
 }
 
+/// Returns whether the default requirements are relaxed, because an attempt on this NodeClaim found no capacity.
 fn is_relaxed(settings: &Settings, claim: &NodeClaim) -> bool {
     settings.requires_default && claim.metadata.annotation(keys::SHORTAGE).is_some()
 }

@@ -1,5 +1,6 @@
-//! Changes that admission controllers make to a placeholder: a sidecar, a LimitRange's default. Its request then
-//! differs from the Pods' requests, or Karpenter can't bring a node for it. A dry run finds out before a start.
+//! Detects changes that admission controllers make to a placeholder, such as a sidecar or a LimitRange default. Its
+//! request then differs from the Pods' requests, or Karpenter can't launch a node for it. A dry run shows them before a
+//! start.
 
 use std::collections::BTreeSet;
 
@@ -8,7 +9,8 @@ use crate::{
     pods::requests::effective_requests,
 };
 
-/// The API server's changes to the placeholder's requests, node selector and priority, each with both values.
+/// Describes how the API server changed the placeholder's requests, node selector or priority class; `None` if it did
+/// not.
 pub fn mutated(sent_pod: &Pod, returned_pod: &Pod) -> Option<String> {
     let (sent, returned) = match (effective_requests(sent_pod), effective_requests(returned_pod)) {
         (Ok(sent), Ok(returned)) => (sent, returned),
@@ -24,7 +26,8 @@ pub fn mutated(sent_pod: &Pod, returned_pod: &Pod) -> Option<String> {
     (!changed.is_empty()).then(|| changed.join("; "))
 }
 
-/// An added node selector may fit no node of the pool; another priority may push Pods off a node.
+/// Describes changes to the node selector and priority class. An added selector may match no node of the NodePool, and
+/// another priority may preempt Pods.
 fn placed(sent: &Pod, returned: &Pod) -> Vec<String> {
     let selector = |pod: &Pod| pod.spec.as_ref().and_then(|spec| spec.node_selector.clone()).unwrap_or_default();
     let class = |pod: &Pod| pod.spec.as_ref().and_then(|spec| spec.priority_class_name.clone()).unwrap_or_default();
@@ -37,7 +40,7 @@ fn placed(sent: &Pod, returned: &Pod) -> Vec<String> {
     changed
 }
 
-/// The label or annotation that marks the placeholder as ours, if the API server changes it.
+/// Returns which of the label and the annotation that identify the placeholder the API server has changed, if any.
 pub fn disowned(sent: &Pod, returned: &Pod) -> Option<&'static str> {
     let (sent, returned) = (&sent.metadata, &returned.metadata);
     if sent.label(keys::SURGE_FOR) != returned.label(keys::SURGE_FOR) {

@@ -1,4 +1,5 @@
-//! The placeholder: a Pod that requests the old node's room, so that Karpenter brings another node. Also its state.
+//! Builds the placeholder, a Pod that requests the old node's resources so that Karpenter launches another node, and
+//! reads its state.
 
 use std::{fmt, ops::Deref};
 
@@ -30,19 +31,19 @@ const LABEL_MAX: usize = 63;
 /// The user of the pause image.
 const USER: i64 = 65535;
 
-/// The name of a claim's placeholder. A name that would be too long ends with a hash.
+/// Returns the name of a NodeClaim's placeholder. A name that would be too long is shortened, and ends with a hash.
 pub fn placeholder_name(claim: &str) -> String {
     shortened(&[keys::PLACEHOLDER_PREFIX, claim].concat(), NAME_MAX)
 }
 
-/// The value of the label `surge-for`: the claim's name, or its beginning and a hash if a label can't hold the name. So
-/// two long names never share a value (case C06).
+/// Returns the value of the `surge-for` label: the NodeClaim's name, or its beginning and a hash if it is too long for
+/// a label. The hash keeps two long names apart.
 pub fn surge_for_label(claim: &str) -> String {
     shortened(claim, LABEL_MAX)
 }
 
-/// The text itself if it is a valid label value of at most `max` characters. Otherwise its beginning and 64 bits of its
-/// SHA-256. Names and label values must begin and end with a letter or digit.
+/// Returns the text if it is a valid label value of at most `max` characters, and otherwise its beginning and 64 bits
+/// of its SHA-256. Names and label values must begin and end with a letter or digit.
 fn shortened(text: &str, max: usize) -> String {
     let is_end = |byte: Option<&u8>| byte.is_some_and(u8::is_ascii_alphanumeric);
     let is_inner = |letter: char| letter.is_ascii_alphanumeric() || matches!(letter, '-' | '_' | '.');
@@ -57,20 +58,22 @@ fn shortened(text: &str, max: usize) -> String {
     if kept.is_empty() { hash } else { format!("{kept}-{hash}") }
 }
 
-/// The claim of a placeholder, from its annotation: the label may hold a shortened name.
+/// Returns the NodeClaim that a placeholder belongs to. It reads the annotation, because the label may be shortened.
 pub fn claim_of(pod: &Pod) -> Option<&str> {
     pod.metadata.annotation(keys::SURGE_FOR)
 }
 
+/// Returns the placeholder of this NodeClaim, if it exists.
 pub fn placeholder_of<'a>(view: &'a View, claim: &str) -> Option<&'a Pod> {
     view.placeholders.get(&placeholder_name(claim)).map(Deref::deref)
 }
 
-/// The names of all placeholders that name this rotation.
+/// Returns the names of all placeholders whose annotation names this NodeClaim.
 pub fn placeholders_of<'a>(view: &'a View, claim: &str) -> impl Iterator<Item = &'a String> {
     view.placeholders.iter().filter(move |(_, pod)| claim_of(pod) == Some(claim)).map(|(name, _)| name)
 }
 
+/// Builds the placeholder Pod for a NodeClaim, with this request and node affinity.
 pub fn placeholder(settings: &PlaceholderSettings, pool: &NodePool, claim: &str, request: &Resources, node_affinity: NodeAffinity) -> Pod {
     let text = |key: &'static str, value: String| (key.into(), value);
     let labels = [text(keys::SURGE_FOR, surge_for_label(claim)), text(keys::NODEPOOL_LABEL, pool.metadata.name.clone())];
@@ -92,8 +95,8 @@ pub fn placeholder(settings: &PlaceholderSettings, pool: &NodePool, claim: &str,
         enable_service_links: Some(false),
         image_pull_secrets: Some(secrets).filter(|secrets| !secrets.is_empty()),
         priority_class_name: Some(settings.priority_class.clone()),
-        // A pause container that crashes starts again on the same node and keeps its place. A Pod that the kubelet
-        // refuses fails all the same.
+        // A crashed pause container restarts on the same node and keeps its room. A Pod that the kubelet rejects still
+        // fails.
         restart_policy: Some("Always".into()),
         security_context: Some(Box::new(PodSecurityContext {
             run_as_group: Some(USER),
@@ -109,8 +112,8 @@ pub fn placeholder(settings: &PlaceholderSettings, pool: &NodePool, claim: &str,
     Pod { metadata, spec: Some(spec), status: None }
 }
 
-/// Gives a placeholder a host of its own: one without another placeholder, that is neither promised to a rotation nor
-/// tainted as due. Karpenter would otherwise launch one large node for several.
+/// Adds affinity rules that give a placeholder a node of its own: one without another placeholder, that is neither
+/// reserved for a rotation nor tainted as due. Karpenter would otherwise launch one large node for several.
 pub fn keep_apart(placeholder: &mut Pod) {
     let Some(affinity) = placeholder.spec.as_mut().and_then(|spec| spec.affinity.as_mut()) else { return };
     let is_placeholder = LabelSelectorRequirement { key: keys::SURGE_FOR.into(), operator: "Exists".into(), values: None };
@@ -128,11 +131,12 @@ pub fn keep_apart(placeholder: &mut Pod) {
     }
 }
 
+/// Builds the placeholder's pause container with this request.
 fn container(settings: &PlaceholderSettings, request: &Resources) -> Container {
     let mut request = request.clone();
     let has = |resource: &str| request.0.contains_key(resource);
     if !has("cpu") && !has("memory") && request.0.keys().any(|resource| resource.starts_with("hugepages-")) {
-        // The API server refuses hugepages without cpu and memory, but accepts 0.
+        // The API server rejects hugepages without cpu or memory, but accepts a request of 0.
         request.0.insert("cpu".into(), Quantity::ZERO);
     }
     let limits =
@@ -155,12 +159,13 @@ fn container(settings: &PlaceholderSettings, request: &Resources) -> Container {
     }
 }
 
-/// Whether the API server insists on a limit equal to the request: it does for hugepages, and for resources that aren't
-/// Kubernetes' own (case C09).
+/// Returns whether the API server requires a limit equal to the request, as it does for hugepages and extended
+/// resources.
 fn needs_limit(resource: &str) -> bool {
     resource.starts_with("hugepages-") || (resource.contains('/') && !resource.contains("kubernetes.io/"))
 }
 
+/// Returns the toleration that matches exactly this taint.
 fn toleration(taint: &Taint) -> Toleration {
     Toleration {
         key: Some(taint.key.clone()),
@@ -171,19 +176,21 @@ fn toleration(taint: &Taint) -> Toleration {
     }
 }
 
+/// The lifecycle state of a placeholder.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum PlaceholderState {
     Missing,
-    /// A kubelet refused it, or it was evicted or preempted. It counts as missing, but must be deleted first, for it
-    /// has the name.
+    /// A kubelet rejected it, or it was evicted or preempted. It counts as missing, but must be deleted first to free
+    /// its name.
     Terminal {
         /// `Failed` or `Succeeded`, with reason and message.
         why: String,
     },
-    /// It is being deleted, and keeps the name until then: wait for the next pass.
+    /// It is being deleted, and its name is not free before the next pass.
     Terminating,
+    /// It is not scheduled yet.
     Unbound,
-    /// It has a node, and doesn't run yet.
+    /// It is scheduled, but not running yet.
     Bound {
         node: String,
         /// The kubelet's reason, such as `image pause:3: ErrImagePull: 403 Forbidden`.
@@ -211,6 +218,7 @@ impl fmt::Display for PlaceholderState {
 }
 
 impl PlaceholderState {
+    /// Returns the state of this placeholder; `Missing` for `None`.
     pub fn of(pod: Option<&Pod>) -> Self {
         let Some(pod) = pod else { return Self::Missing };
         if pod.metadata.is_deleting() {
@@ -229,6 +237,7 @@ impl PlaceholderState {
         }
     }
 
+    /// Returns the node of a placeholder that is scheduled and has not terminated.
     pub fn node(&self) -> Option<&str> {
         match self {
             Self::Bound { node, .. } | Self::Running { node } => Some(node),
@@ -237,6 +246,7 @@ impl PlaceholderState {
     }
 }
 
+/// Returns why the placeholder's container is waiting, with the name of its image.
 fn waiting(pod: &Pod) -> Option<String> {
     let status = pod.status.as_ref()?.container_statuses.as_ref()?.first()?;
     let waiting = status.state.as_ref()?.waiting.as_ref()?;

@@ -1,4 +1,4 @@
-//! The size of the placeholder.
+//! Computes the resource request of the placeholder.
 
 use crate::{
     api::{
@@ -19,12 +19,12 @@ pub use clamp::{BeyondBand, Limited, SurgeRequest};
 pub enum Reservation {
     /// The requests of the old node's Pods.
     Pods,
-    /// Everything that Karpenter plans with on such a node: `surge.wholeNodeReservation`.
+    /// All CPU and memory that Karpenter expects such a node to have free: `surge.wholeNodeReservation`.
     WholeNode,
 }
 
-/// The placeholder's request: the requests of the Pods on the old Node, clamped to Karpenter's plan. `pods` are all
-/// Pods of the Node, and `claims` all NodeClaims of its pool.
+/// Returns the placeholder's request: the sum of the requests on the old Node, capped at what Karpenter expects such a
+/// node to have free. `pods` are all Pods on the Node, and `claims` all NodeClaims of its NodePool.
 pub fn request(
     reservation: Reservation,
     claim: &NodeClaim,
@@ -49,8 +49,10 @@ pub fn request(
     })
 }
 
-/// Whether the cheapest machine that holds this request may lack slots for so many Pods. No Pod can request slots, and
-/// no object tells those of other machines. On AWS the smallest have 4, and nearly all have 4 for each cpu or GiB.
+/// Returns whether the cheapest instance that fits this request may have too low a Pod limit for so many Pods.
+///
+/// A Pod can't request Pod slots, and no object shows the limits of other instance types. On AWS the smallest have 4,
+/// and nearly all have 4 for each CPU or GiB.
 pub fn is_crowded(request: &Resources, pods: usize) -> bool {
     const SLOTS: i64 = 4;
     let size = request.get("cpu").value().min(request.get("memory").value() >> 30).max(1);

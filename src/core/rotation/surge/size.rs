@@ -1,4 +1,4 @@
-//! The placeholder that a node needs, and the room for it in `spec.limits`.
+//! Builds the placeholder that a node needs, and checks that it fits within `spec.limits`.
 
 use std::borrow::Cow;
 
@@ -23,33 +23,36 @@ use crate::{
     view::{Missing, NO_NODE},
 };
 
-/// The surge that an attempt needs.
+/// The placeholder of an attempt, with anything that stands in its way.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Surge {
     pub pod: Shared<Pod>,
-    /// The room that `spec.limits` lacks for it.
+    /// A message about the room that `spec.limits` lacks for it.
     pub shortfall: Option<String>,
-    /// Why no new node could take the Pods.
+    /// The reason why no new node could run the Pods.
     pub obstacle: Option<String>,
-    /// Differences between the request and the needs of the Pods.
+    /// Events about differences between the placeholder and the needs of the Pods.
     pub notices: Vec<Notice>,
 }
 
+/// The result of building a placeholder.
 pub enum Sizing {
     Done(Surge),
-    /// Names an object that is gone or can't be read.
+    /// An object is gone or can't be read; the message names it.
     Failed(String),
 }
 
+/// Builds the placeholder for a NodeClaim, with the size that the policy asks for.
 pub fn surge(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Sizing, Missing> {
     surge_of(reservation(context), context, claim)
 }
 
-/// How large the policy wants placeholders.
+/// Returns the size of placeholders that the policy asks for.
 pub fn reservation(context: &PoolContext<'_>) -> Reservation {
     if context.settings().whole_node_reservation { Reservation::WholeNode } else { Reservation::Pods }
 }
 
+/// Builds the placeholder for a NodeClaim, with this size.
 pub fn surge_of(reservation: Reservation, context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Sizing, Missing> {
     let Some(name) = claim.node() else { return Ok(Sizing::Failed(format!("NodeClaim {} has no Node", claim.metadata.name))) };
     let (node, pods) = Missing::both(context.view.node(name), context.view.pods_on(name))?;
@@ -67,7 +70,8 @@ pub fn surge_of(reservation: Reservation, context: &PoolContext<'_>, claim: &Nod
         .map_or_else(|error| Sizing::Failed(format!("NodePool {}: {error}", context.name())), Sizing::Done))
 }
 
-/// The Pods of DaemonSets that find no room on the old node. On a new one they come first.
+/// Returns the DaemonSet Pods that are Pending because the old node has no room. On a new node they are scheduled
+/// first.
 pub fn pending_daemons<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Vec<&'a Pod>, Missing> {
     let is_for_it = |pod: &Pod| {
         let fields = required_terms(pod).iter().flat_map(|term| term.match_fields.iter().flatten());
@@ -77,6 +81,7 @@ pub fn pending_daemons<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Resu
     Ok(pending.iter().filter(|pod| is_daemonset(pod) && is_for_it(pod)).collect())
 }
 
+/// Builds the placeholder for these Pods, checks it against the NodePool's limits, and collects the Events about it.
 fn fit(
     reservation: Reservation,
     zone: Zone,
@@ -86,10 +91,10 @@ fn fit(
     pods: &[Pod],
 ) -> Result<Surge, UnreadableQuantity> {
     let clamp = request::request(reservation, claim, node, pods, context.claims)?;
-    // Without limits no claim is looked at.
+    // Without limits, the NodeClaims needn't be read.
     let claims = if context.pool.spec.limits.is_some() { context.claims } else { &[] };
     let shortfall: Vec<String> = headroom(context.pool, &clamp.request, claims.len())?.iter().map(ToString::to_string).collect();
-    // The request alone doesn't describe a machine that holds these Pods.
+    // The request alone doesn't describe an instance that fits these Pods.
     let is_vague = reservation == Reservation::WholeNode || !clamp.clamped.is_empty() || request::is_crowded(&clamp.request, pods.len());
     let machine = if is_vague { Machine::SameType } else { Machine::Cheapest };
     let affinity = affinity(context.pool, claim, node, &labels::wanted(context.settings(), claim, machine, zone), pods);
@@ -111,6 +116,7 @@ fn fit(
     Ok(Surge { pod: pod.into(), shortfall, obstacle: affinity.obstacle, notices })
 }
 
+/// Returns the Event that a label of the old node is not requested for its replacement.
 fn requirement_dropped(context: &PoolContext<'_>, claim: &NodeClaim, dropped: &Dropped) -> Notice {
     let message = format!(
         "{dropped}. Pods on NodeClaim {} that need this label may stay Pending. Allow it in the NodePool, or remove it from \
@@ -120,6 +126,7 @@ fn requirement_dropped(context: &PoolContext<'_>, claim: &NodeClaim, dropped: &D
     context.notice(Reason::RequirementDropped, message).on(dropped.key.clone())
 }
 
+/// Returns an Event if a whole new instance may exceed the NodePool's limits although the request fits.
 fn headroom_doubtful(context: &PoolContext<'_>, doubts: &[Doubt]) -> Option<Notice> {
     let doubts: Vec<String> = doubts.iter().map(ToString::to_string).collect();
     let message = format!(
@@ -131,6 +138,7 @@ fn headroom_doubtful(context: &PoolContext<'_>, doubts: &[Doubt]) -> Option<Noti
     (!doubts.is_empty()).then(|| context.notice(Reason::HeadroomDoubtful, message))
 }
 
+/// Returns the Events about each resource for which the Pods request more than Karpenter expects to be free.
 fn clamp_notices(context: &PoolContext<'_>, claim: &NodeClaim, clamp: &SurgeRequest) -> Vec<Notice> {
     let notice = |reason, limited: &Limited, consequence: &str| {
         let (wanted, limit) = (limited.wanted.canonical(&limited.resource), limited.limit.canonical(&limited.resource));

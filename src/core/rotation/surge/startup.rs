@@ -7,6 +7,8 @@ use crate::{
     view::Missing,
 };
 
+/// Returns an Event about the first taint on these nodes that keeps Pods out, and that neither the NodePool lists nor
+/// Kubernetes or Karpenter sets.
 pub fn unlisted_taint<'a>(context: &PoolContext<'_>, nodes: impl IntoIterator<Item = &'a str>) -> Result<Option<Notice>, Missing> {
     const KNOWN: [&str; 4] = ["readiness.k8s.io/", "node.kubernetes.io/", "node.cloudprovider.kubernetes.io/", "karpenter.sh/"];
     let template = &context.pool.spec.template.spec;

@@ -1,4 +1,4 @@
-//! Endless drift: in some clouds new nodes drift, too, and Karpenter would replace nodes all night.
+//! Detects endless drift: in some clouds new nodes drift too, and Karpenter would replace nodes all night.
 
 use chrono::{SubsecRound, TimeDelta};
 use serde::{Deserialize, Serialize};
@@ -19,31 +19,35 @@ use crate::{
     },
 };
 
-/// A node that drifts at a greater age has a reason of its own.
+/// The age up to which a drifted node counts as new. An older one has its own reason to drift.
 const YOUNG: TimeDelta = TimeDelta::hours(3);
-/// Drift that goes sooner was a cache that lagged. The budget closes before that: Karpenter wouldn't wait.
+/// How long drift must last to be real; shorter drift comes from a lagging cache. The NodePool disruption budget closes
+/// before that, because Karpenter wouldn't wait.
 const STAYS: TimeDelta = TimeDelta::minutes(5);
-/// Karpenter looks at each NodeClaim every 5 minutes, so one new image makes them all drift within this time.
+/// The time within which one new node image makes all NodeClaims drift. Karpenter checks each every 5 minutes
+/// (`pkg/controllers/nodeclaim/disruption/drift.go`).
 const ONE_EVENT: TimeDelta = TimeDelta::minutes(10);
+/// The number of consecutive drift events on new nodes after which drift counts as endless.
 const IN_A_ROW: usize = 2;
 
-/// The record of a pool with drift. It outlives the nodes that it names.
+/// The stored record of drift on a NodePool's new nodes. It outlives the nodes that it names.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Watch {
     /// The hash of the template.
     template: String,
-    /// Later nodes count as new. Earlier ones may be young and drifted only because a new machine image came out.
+    /// Nodes created after this time count as new. Earlier ones may be young and drifted only because a new node image
+    /// was released.
     since: Time,
-    /// The last events in which new nodes drifted, each by its first node: creation, name, and time of the drift.
+    /// The latest events in which new nodes drifted, each as its first node's creation time, name and drift time.
     drifted: Vec<(Time, String, Time)>,
     stopped_at: Option<Time>,
 }
 
-/// Whether drift is endless, and the write that keeps the record.
+/// Returns whether the NodePool's drift is endless, with the Event about it and the write that updates the record.
 pub fn watch(context: &PoolContext<'_>) -> DriftWatch {
     let from = context.pool.metadata.annotation(keys::DRIFT_WATCH);
-    // A record that went during a conflict would open the budget after it.
+    // Dropping the record during a policy conflict would open the NodePool disruption budget afterwards.
     let is_wanted = context.settings().holds_drift() || (from.is_some() && doubt(context).is_some());
     let watch = is_wanted.then(|| Watch::updated(context, from)).flatten();
     let (mut next, to) = (Bookkeeping::default(), watch.as_ref().and_then(|watch| serde_json::to_string(watch).ok()));
@@ -69,6 +73,7 @@ pub fn watch(context: &PoolContext<'_>) -> DriftWatch {
 }
 
 impl Watch {
+    /// Returns the stored record updated with the present NodeClaims; `None` if there is no drift to track.
     fn updated(context: &PoolContext<'_>, stored: Option<&str>) -> Option<Self> {
         let (now, pool) = (context.now.trunc_subsecs(0), &context.pool.metadata);
         let template = pool.annotation(keys::HASH).unwrap_or_default();
@@ -90,14 +95,15 @@ impl Watch {
         let sound = sound.filter(|created| now - *created >= proof).max();
         watch.drifted.retain(|(created, ..)| Some(*created) > sound);
         watch.drifted.sort_by_key(|(created, _, drifted)| (*drifted, *created));
-        // A node that came after the first one had drifted is no part of that event: it has the newest image already.
+        // A node created after the first one drifted is not part of that event: it already has the newest node image.
         watch.drifted.dedup_by(|(created, _, drifted), (_, _, first)| created <= first && *drifted - *first <= ONE_EVENT);
         watch.drifted.drain(..watch.drifted.len().saturating_sub(IN_A_ROW));
         watch.stopped_at = watch.stopped_at.or(Some(now)).filter(|_| watch.drifted.len() == IN_A_ROW);
         Some(watch)
     }
 
-    /// The age at which a node has stayed without drift: well past that at which the others drifted.
+    /// Returns the age that a new node must reach without drifting to end endless drift. It is well past the age at
+    /// which the others drifted.
     fn proof(&self) -> TimeDelta {
         let ages = self.drifted.iter().map(|(created, _, drifted)| (*drifted - *created).clamp(TimeDelta::zero(), YOUNG));
         (ages.max().unwrap_or_default() * 2 + STAYS).min(YOUNG)

@@ -1,5 +1,5 @@
-//! Karpenter chooses among the drifted nodes, and knows nothing of our holds. So the pass keeps held nodes from it by
-//! `do-not-disrupt`, or closes our NodePool budget.
+//! Keeps Karpenter from replacing drifted nodes that are held. Karpenter knows nothing of our holds, so a pass
+//! annotates those nodes with `do-not-disrupt`, or closes our NodePool disruption budget.
 
 use std::collections::BTreeSet;
 
@@ -20,22 +20,25 @@ use crate::{
     view::Missing,
 };
 
-/// Nodes that one pass protects.
+/// The maximum number of nodes that one pass annotates.
 const IN_A_PASS: usize = 100;
-/// With more nodes to protect, the budget stays closed.
+/// The maximum number of protected nodes. With more, the NodePool disruption budget stays closed.
 const MOST: usize = 500;
 
+/// The measures that keep held drifted nodes from Karpenter.
 #[derive(Default)]
 pub struct Guard {
     pub closes_budget: bool,
-    /// The NodeClaims whose Nodes are kept from Karpenter. The sweep releases all others.
+    /// The NodeClaims whose Nodes are protected from Karpenter. The sweep unprotects all others.
     pub protected: BTreeSet<String>,
-    /// They need the record with `protected`.
+    /// The writes that protect Nodes. The record with `protected` must be stored first.
     pub writes: Vec<Planned>,
-    /// About the nodes that are left to Karpenter in spite of a safeguard.
+    /// Events about nodes that are left to Karpenter although a safeguard applies.
     pub events: Vec<Notice>,
 }
 
+/// Finds the drifted nodes that are held, and decides whether to protect each of them or to close the NodePool
+/// disruption budget.
 pub fn guard(context: &PoolContext<'_>, state: &PoolState) -> Result<Guard, Missing> {
     let mut guard = Guard::default();
     let is_waiting = |claim: &&NodeClaim| !claim.is_leaving() && !context.is_anchored(&claim.metadata.name);
@@ -63,7 +66,7 @@ pub fn guard(context: &PoolContext<'_>, state: &PoolState) -> Result<Guard, Miss
         let protect = Effect::Node(node.into(), NodeWrite::Protect { claim: name.clone() });
         guard.writes.extend((!is_protected).then(|| context.dispensable(protect).gone_is_fine()));
     }
-    // The budget opens in the pass after the last write, which shows that it has landed.
+    // The budget opens in the pass after the last write, which confirms that the write succeeded.
     guard.closes_budget |= !guard.writes.is_empty();
     guard.writes.truncate(IN_A_PASS);
     Ok(guard)

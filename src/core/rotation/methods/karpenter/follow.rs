@@ -1,5 +1,5 @@
-//! The bookkeeping of the rotations by Karpenter: failures are noted, marks that may not stay are taken back, and the
-//! record on the NodePool is brought up to date.
+//! Tracks the rotations by Karpenter: records failures, removes marks that must not stay, and updates the record on the
+//! NodePool.
 
 use super::{
     mark::unmark,
@@ -35,12 +35,14 @@ use crate::{
     view::{BLOCKED, Missing},
 };
 
+/// The rotations by Karpenter in one pass, and the writes that track them.
 pub struct Followed {
     /// The record after the writes.
     pub marks: Encoded<Marks>,
     pub flights: Vec<InFlight>,
     pub bookkeeping: Bookkeeping,
-    /// They need the record. Without it, each pass would sweep the placeholders and create them anew.
+    /// The writes that create placeholders for queued marks. The record must be stored first, or each pass would sweep
+    /// the placeholders and create them again.
     pub prelaunch: Vec<Planned>,
 }
 
@@ -64,7 +66,7 @@ pub fn follow(context: &PoolContext<'_>, state: &PoolState, has_tainted_nodes: b
         bookkeeping.append(of_flight);
     }
 
-    // Karpenter may begin in the same moment, so the names of lost marks stay for one pass, too.
+    // Karpenter may start at the same moment, so marks that the record had lost are also listed for one pass.
     for lost in context.unrecorded_marks().take(MOST.saturating_sub(marks.claims.len())) {
         marks.claims.insert(lost.metadata.name.clone(), phase::lost_entry(context, lost));
     }
@@ -78,6 +80,8 @@ pub fn follow(context: &PoolContext<'_>, state: &PoolState, has_tainted_nodes: b
     Ok(Followed { marks, flights, bookkeeping, prelaunch: creations })
 }
 
+/// Returns when the record of marks next needs attention: at the last time for a mark, at the retry of ignored marks,
+/// or for an awaited Event.
 fn wait(context: &PoolContext<'_>, state: &PoolState, marks: &Marks) -> Wait {
     if *marks == Marks::default() {
         return Wait::NOTHING;
@@ -89,7 +93,8 @@ fn wait(context: &PoolContext<'_>, state: &PoolState, marks: &Marks) -> Wait {
     state.wait().and(Wait::until(last_mark)).and(Wait::until(next_try)).and(Wait::until(next_look_for_event))
 }
 
-/// Karpenter often launches one replacement after the other. The other marks wait for their turn meanwhile.
+/// Returns whether Karpenter is launching a replacement or has just started a drain. It often launches one replacement
+/// after the other, so other marks must wait meanwhile.
 fn is_karpenter_busy(context: &PoolContext<'_>, marks: &Marks) -> bool {
     marks.claims.values().any(|mark| match mark.phase {
         Phase::Drifted => false,
@@ -99,7 +104,7 @@ fn is_karpenter_busy(context: &PoolContext<'_>, marks: &Marks) -> bool {
     })
 }
 
-/// The write, and its words.
+/// Returns the write that removes a mark and reports why, together with that Event's message.
 fn take_back(context: &PoolContext<'_>, claim: &NodeClaim, retries: Option<u32>, why: &str) -> (Planned, String) {
     let name = &claim.metadata.name;
     let message = format!("Removed the mark from NodeClaim {name}: {why}");
@@ -107,6 +112,7 @@ fn take_back(context: &PoolContext<'_>, claim: &NodeClaim, retries: Option<u32>,
     (unmark(context, claim, retries).on_landed(event), message)
 }
 
+/// Returns the status of one recorded rotation, with the writes and Events for its phase, such as removing its mark.
 fn watch(
     context: &PoolContext<'_>,
     state: &PoolState,
@@ -130,7 +136,7 @@ fn watch(
     };
     flight.waiting_for = match &mark.phase {
         Phase::Draining { attempt, .. } => {
-            // An expiry brings no replacement, and knows no window.
+            // A drain caused by expiration has no replacement and ignores windows, so its Pods keep their protection.
             if attempt.is_for_drift() || mark.is_by_placeholder() {
                 bookkeeping.writes = drain::unprotect(context, claim)?;
             }
@@ -142,7 +148,7 @@ fn watch(
             watched.waiting_for
         }
         Phase::Launching(_) => {
-            // Karpenter finishes its attempt without the mark, but begins no other.
+            // Karpenter finishes its attempt without the mark, but starts no other.
             if claim.is_marked() && (is_late(context, mark) || against_mark(context, state, claim)?.is_some()) {
                 bookkeeping.writes.push(unmark(context, claim, None));
             }
@@ -166,7 +172,7 @@ fn watch(
     Ok((flight, bookkeeping))
 }
 
-/// The reason why a mark that waits may not stay.
+/// Returns why a mark that is still waiting for Karpenter must be removed; `None` if it can stay.
 fn objection(context: &PoolContext<'_>, state: &PoolState, claim: &NodeClaim, is_busy: bool) -> Result<Option<String>, Missing> {
     if let Some(blocker) = against_mark(context, state, claim)? {
         return Ok(Some(blocker.detail.clone()));
@@ -179,21 +185,23 @@ fn objection(context: &PoolContext<'_>, state: &PoolState, claim: &NodeClaim, is
     Ok(hold.map(|hold| format!("its node is held: {}", hold.detail)))
 }
 
-/// The blocker of the pool that lets this mark not stay.
+/// Returns the blocker of the NodePool that forbids keeping this mark.
 fn against_mark<'a>(context: &PoolContext<'_>, state: &'a PoolState, claim: &NodeClaim) -> Result<Option<&'a Blocker>, Missing> {
     Ok(state.blockers.against_marks().or(pool::against(context, state, claim, state.of_each_node.stopping(Act::KeepMark))?))
 }
 
+/// Returns whether the mark has been in its present phase for longer than `readyTimeout`.
 fn is_late(context: &PoolContext<'_>, mark: &Mark) -> bool {
     (context.now - mark.since()).abs() > context.settings().ready_timeout
 }
 
-/// Whether Karpenter has seen the mark, and has had the time to begin.
+/// Returns whether Karpenter has set `Drifted` for this mark, and has had enough time to start replacing the node.
 fn is_blocked(context: &PoolContext<'_>, claim: &NodeClaim, mark: &Mark) -> bool {
     let has_looked = (context.now - mark.since()).abs() >= SILENCE;
     claim.is(DRIFTED) && (has_looked || is_late(context, mark))
 }
 
+/// Returns the Event that Karpenter has not started on a marked NodeClaim, with Karpenter's own reason if there is one.
 fn blocked(context: &PoolContext<'_>, claim: &NodeClaim, mark: &Mark) -> Result<Notice, Missing> {
     let name = &claim.metadata.name;
     let said = context.view.or_default(context.view.claim_events(BLOCKED).map(|said| said.get(&mark.uid)))?;
@@ -205,25 +213,28 @@ fn blocked(context: &PoolContext<'_>, claim: &NodeClaim, mark: &Mark) -> Result<
     Ok(context.notice(Reason::DisruptionBlocked, message).on(name))
 }
 
-/// The node backs off, and goes behind the others. Nothing was tried, so the pool doesn't pause.
+/// Returns the write that removes a timed-out mark and puts its NodeClaim into backoff. Nothing was attempted, so the
+/// NodePool doesn't pause.
 fn time_out(context: &PoolContext<'_>, claim: &NodeClaim) -> Planned {
     let retries = next_retry_count(&claim.metadata);
     take_back(context, claim, Some(retries), "Karpenter did not start to replace it within readyTimeout").0
 }
 
+/// Returns the write that removes the mark and starts the NodeClaim's backoff, if this transition is a failure.
 fn back_off(context: &PoolContext<'_>, transition: &Transition) -> Option<Planned> {
     let Change::Failed(_) = transition.change else { return None };
     let claim = context.claim(&transition.claim)?;
     Some(unmark(context, claim, Some(retries(claim, &transition.mark))))
 }
 
-/// The count with this failure. A pass may have died between the write on the NodeClaim and the record.
+/// Returns the NodeClaim's retry count including this failure. An interrupted pass may already have stored it there,
+/// without updating the record.
 fn retries(claim: &NodeClaim, mark: &Mark) -> u32 {
     let is_noted = claim.metadata.stamp(keys::FAILED_AT).time().is_some_and(|failed| failed > mark.since());
     if is_noted { retry_count(&claim.metadata) } else { next_retry_count(&claim.metadata) }
 }
 
-/// One write stores the phases and counts the outcomes.
+/// Returns the single write that stores the record of marks and counts the outcomes.
 fn record(context: &PoolContext<'_>, state: &PoolState, to: Encoded<Marks>) -> Planned {
     let outcome = |transition: &Transition| match transition.change {
         Change::Started => None,
@@ -236,6 +247,7 @@ fn record(context: &PoolContext<'_>, state: &PoolState, to: Encoded<Marks>) -> P
     Planned::on_pool(context.pool, PoolWrite::Record(record.into())).on_landed(OnLanded::Events(events))
 }
 
+/// Returns the Event that reports a transition.
 fn event(context: &PoolContext<'_>, Transition { claim: name, mark, change }: &Transition) -> Option<Notice> {
     Some(match change {
         Change::Started => {
@@ -269,7 +281,8 @@ fn event(context: &PoolContext<'_>, Transition { claim: name, mark, change }: &T
     })
 }
 
-/// Looks at the newest node that came for a mark. Karpenter drains while an unlisted taint keeps the Pods out.
+/// Returns an Event if the newest node launched since the oldest mark has a taint that the NodePool doesn't list.
+/// Karpenter drains the old node even though that taint keeps the Pods out.
 fn unlisted_taint(context: &PoolContext<'_>) -> Result<Option<Notice>, Missing> {
     let in_flight = context.marks.claims.values().filter(|mark| mark.is_in_flight() && !mark.is_by_placeholder());
     let Some(since) = in_flight.map(|mark| mark.at).min() else { return Ok(None) };
@@ -278,7 +291,7 @@ fn unlisted_taint(context: &PoolContext<'_>) -> Result<Option<Notice>, Missing> 
     startup::unlisted_taint(context, newest.map(|(_, node)| node))
 }
 
-/// The Events about the reasons why the placeholder has taken over.
+/// Returns the Events that explain why placeholders are used instead of marks.
 fn obstacles(context: &PoolContext<'_>, state: &PoolState) -> Vec<Notice> {
     let mut events = Vec::new();
     if let Some(at) = state.marks.ignored_at {

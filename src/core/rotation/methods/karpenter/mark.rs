@@ -1,4 +1,4 @@
-//! The writes that mark NodeClaims, and those that take marks back.
+//! Builds the writes that mark NodeClaims for Karpenter, and those that remove marks.
 
 use chrono::SubsecRound;
 
@@ -19,7 +19,7 @@ use crate::{
     },
 };
 
-/// The names go into the record, then the NodeClaims are marked. `None` without candidates.
+/// Returns the start that adds the selected NodeClaims to the record and then marks them; `None` if none is selected.
 pub fn start<'a>(
     context: &PoolContext<'_>,
     from: &Encoded<Marks>,
@@ -43,11 +43,13 @@ pub fn start<'a>(
     Some(Start { candidate: first.clone(), slots: names.len(), shares: Shares::default(), command })
 }
 
+/// Returns the write that replaces the NodePool's record of marks without counting an outcome.
 fn record(context: &PoolContext<'_>, from: Encoded<Marks>, to: Encoded<Marks>) -> Planned {
     let record = Record { from, to, outcomes: Vec::new(), at: context.now };
     Planned::on_pool(context.pool, PoolWrite::Record(record.into()))
 }
 
+/// Returns the write that marks a NodeClaim. `if_refused` is sent instead of the remaining marks if it is rejected.
 fn mark(context: &PoolContext<'_>, candidate: &Candidate, claim: &NodeClaim, if_refused: Planned) -> Planned {
     let name = &candidate.claim;
     let hash = claim.metadata.annotation(keys::HASH).unwrap_or_default().to_owned();
@@ -59,10 +61,12 @@ fn mark(context: &PoolContext<'_>, candidate: &Candidate, claim: &NodeClaim, if_
         .refused(context.notice(Reason::SurgeRefused, refusal).on(name), vec![if_refused])
 }
 
-/// With `retries`, the NodeClaim backs off.
+/// Returns the write that removes a mark by restoring the NodeClaim's hash. With `retries`, it also stores that retry
+/// count and starts a backoff.
 pub fn unmark(context: &PoolContext<'_>, claim: &NodeClaim, retries: Option<u32>) -> Planned {
     let pool = &context.pool.metadata;
-    // A new version of Karpenter hashes anew, and leaves out drifted NodeClaims.
+    // A new hash version makes Karpenter rehash all NodeClaims except drifted ones
+    // (`pkg/controllers/nodepool/hash/controller.go`).
     let is_present = |version: &str| pool.annotation(keys::HASH_VERSION).is_none_or(|present| present == version);
     let hash = match claim.metadata.annotation(keys::HASH_WAS).and_then(|was| was.split_once('/')) {
         Some((version, hash)) if is_present(version) => hash,

@@ -1,4 +1,4 @@
-//! The outcome of a NodeClaim that is gone. An end that no pass can know is counted nowhere.
+//! Determines how a recorded NodeClaim that is gone has ended. An outcome that no pass can know is not counted.
 
 use chrono::{SubsecRound, TimeDelta};
 
@@ -16,11 +16,11 @@ use crate::{
 const KEPT: TimeDelta = TimeDelta::hours(1);
 /// A busy Karpenter writes an Event up to this much later.
 const EVENT_DELAY: TimeDelta = TimeDelta::minutes(2);
-/// A pass may begin this much later than its schedule says.
+/// A pass may start this much later than scheduled.
 const POD_START: TimeDelta = TimeDelta::seconds(30);
 
-/// Karpenter's reason for the deletion: that of the record, or of an Event such as
-/// `Disrupting NodeClaim: Drifted/Replace`.
+/// Returns Karpenter's reason for deleting the NodeClaim, from the record or from an Event such as `Disrupting
+/// NodeClaim: Drifted/Replace` (`pkg/controllers/disruption/events/events.go`).
 pub fn reason(context: &PoolContext<'_>, mark: &Mark) -> Result<Option<String>, Missing> {
     if let Phase::Draining { attempt, .. } = &mark.phase
         && attempt.reason.is_some()
@@ -50,7 +50,7 @@ pub fn of(context: &PoolContext<'_>, mark: &Mark) -> Result<Outcome, Missing> {
     };
     let last_look = context.config.history.and_then(|recording| recording.last_look);
     let is_after_gap = last_look.is_some_and(|last| context.now - last > context.config.longest_pause());
-    // Events can be lost. So an expiry also needs a pass that saw the NodeClaim just before its deadline.
+    // Events can be lost, so an expiration is only counted if a pass saw the NodeClaim just before its deadline.
     let unwatched = mark.deadline.filter(|deadline| *deadline <= context.now).zip(last_look).map(|(deadline, last)| deadline - last);
     let may_have_gone_earlier = unwatched.is_some_and(|unwatched| unwatched > context.config.cadence + POD_START);
     if (is_after_gap || may_have_gone_earlier) && reason.is_none() && matches!(mark.phase, Phase::Marked | Phase::Launching(_)) {
@@ -60,7 +60,7 @@ pub fn of(context: &PoolContext<'_>, mark: &Mark) -> Result<Outcome, Missing> {
     let has_expired = match mark.phase {
         Phase::Drifted => false,
         Phase::Draining { deleted, .. } => is_past_deadline(deleted),
-        // Expiry leaves no Event. Its absence proves something only as long as one would be kept.
+        // Expiration leaves no Event. The lack of one only proves something while an Event would still be kept.
         Phase::Marked | Phase::Launching(_) => reason.is_none() && are_events_kept && is_past_deadline(context.now),
     };
     let deleted = mark.phase.deleted().unwrap_or(context.now.trunc_subsecs(0));

@@ -1,4 +1,4 @@
-//! The state machine of a NodeClaim in the record of its pool.
+//! Advances each NodeClaim in a NodePool's record of marks through this state machine.
 //!
 //! ```text
 //!           start
@@ -24,10 +24,11 @@
 //! | `Marked`, `Drifted` | still has its mark, or its drift | stays |
 //! | `Marked`, `Drifted` | | leaves the record |
 //!
-//! Without a mark, only an attempt for drift is ours to count: other attempts leave a NodeClaim `Drifted`.
-//! A marked NodeClaim that the record has lost enters it again as `Marked`, if Karpenter has begun with it.
-//! A drain by placeholder enters it as `Draining` when it gives up the turn of its pool. Its anchor goes afterwards.
-//! A name stays for one pass after its mark is taken back, because Karpenter may have begun in the same moment.
+//! - For a NodeClaim without a mark, only an attempt for drift is counted. Other attempts leave it `Drifted`.
+//! - A marked NodeClaim that the record has lost enters it again as `Marked`, if Karpenter has started on it.
+//! - A drain by placeholder enters the record as `Draining` when it releases its slot. Its anchor is removed
+//!   afterwards.
+//! - An entry stays for one pass after its mark is removed, because Karpenter may have started at the same moment.
 
 use chrono::{SubsecRound, TimeDelta};
 
@@ -50,12 +51,13 @@ use crate::{
     view::Missing,
 };
 
-/// Karpenter answers a mark within a second, and looks for drifted nodes every ten.
+/// How long Karpenter gets to react to a mark. It sets `Drifted` within a second, and looks for drifted nodes every ten
+/// (`pollingPeriod` in `pkg/controllers/disruption/controller.go`).
 pub const SILENCE: TimeDelta = TimeDelta::minutes(2);
-/// After a failed launch, Karpenter tries other instance types within seconds. It gets this long to find one.
+/// How long Karpenter gets to find another instance type after a failed launch. It tries the next within seconds.
 const RELAUNCHES: TimeDelta = TimeDelta::minutes(2);
 
-/// A NodeClaim of the record, as this pass finds it.
+/// The state in which this pass finds a NodeClaim of the record.
 enum Sighting<'a> {
     Anchored,
     Unreadable,
@@ -65,10 +67,10 @@ enum Sighting<'a> {
     LeftAlone(&'a NodeClaim),
 }
 
-/// `None` leaves the record.
+/// The next entry of a NodeClaim, and the change to report. Without an entry it leaves the record.
 struct Next(Option<Mark>, Option<Change>);
 
-/// The record with each NodeClaim in its present phase.
+/// Returns the record with each NodeClaim in its present phase, and the transitions from the stored record.
 pub fn advance(context: &PoolContext<'_>) -> Result<(Marks, Vec<Transition>), Missing> {
     let stored = context.marks;
     let ignored_at = stored.ignored_at.filter(|_| context.settings().by == Way::Karpenter);
@@ -96,7 +98,7 @@ pub fn advance(context: &PoolContext<'_>) -> Result<(Marks, Vec<Transition>), Mi
     Ok((marks, transitions))
 }
 
-/// The table above.
+/// Returns the next entry of one NodeClaim, according to the table in the module comment.
 fn next(context: &PoolContext<'_>, name: &str, mark: &Mark) -> Result<Next, Missing> {
     let stay = || Next(Some(mark.clone()), None);
     let enter = |phase: Phase| Next(Some(mark.entering(phase)), None);
@@ -139,6 +141,7 @@ fn next(context: &PoolContext<'_>, name: &str, mark: &Mark) -> Result<Next, Miss
     })
 }
 
+/// Classifies a recorded NodeClaim by its present state in the cluster.
 fn sight<'a>(context: &PoolContext<'a>, name: &str, mark: &Mark) -> Result<Sighting<'a>, Missing> {
     let gives_up_turn = mark.is_by_placeholder() && context.claim(name).is_some_and(|claim| claim.metadata.is_deleting());
     if context.is_anchored(name) && !gives_up_turn {
@@ -169,19 +172,21 @@ fn sight<'a>(context: &PoolContext<'a>, name: &str, mark: &Mark) -> Result<Sight
     })
 }
 
-/// Old versions of Karpenter show an attempt by a taint alone. A Node that is gone has been drained since the NodeClaim
-/// was read. Drifted nodes are too many to read them all.
+/// Returns whether a marked NodeClaim's Node has Karpenter's disruption taint, or was drained since the NodeClaim was
+/// read. Old versions of Karpenter show an attempt only by that taint. Drifted nodes are too many to read.
 fn is_tainted(context: &PoolContext<'_>, claim: &NodeClaim, mark: &Mark) -> Result<bool, Missing> {
     let node = || context.view.node(claim.node().unwrap_or_default());
     Ok(mark.due != Due::Drift && node()?.is_none_or(Node::is_disrupted))
 }
 
-/// Whether an attempt that ended after this long only lacked an instance, and the next may work.
+/// Returns whether an attempt that ended after `lasted` only failed to get an instance, so that the next may succeed.
 fn is_failed_launch(context: &PoolContext<'_>, mark: &Mark, lasted: TimeDelta) -> bool {
     let is_in_time = |first: Time| (context.now - first).abs() <= RELAUNCHES;
     lasted < PATIENCE && mark.launch_failed.is_none_or(is_in_time)
 }
 
+/// Returns whether a waiting entry stays in the record: its NodeClaim is still marked, or still drifted under
+/// `driftInWindows`.
 fn is_still_wanted(context: &PoolContext<'_>, claim: &NodeClaim, mark: &Mark) -> bool {
     if mark.due != Due::Drift {
         return claim.is_marked();
@@ -189,12 +194,14 @@ fn is_still_wanted(context: &PoolContext<'_>, claim: &NodeClaim, mark: &Mark) ->
     context.settings().drift_in_windows && claim.drifted_at().is_some()
 }
 
+/// Returns whether Karpenter has ignored this mark, by not setting `Drifted` in time.
 fn is_ignored(context: &PoolContext<'_>, name: &str, mark: &Mark) -> bool {
     let is_late = mark.phase == Phase::Marked && (context.now - mark.at).abs() >= SILENCE;
     is_late && context.claim(name).is_some_and(|claim| claim.is_marked() && !claim.is(DRIFTED))
 }
 
-/// Marked NodeClaims that the record lacks, and with which Karpenter has begun. It is too late to take their marks back.
+/// Returns entries for marked NodeClaims that the record lacks and that Karpenter is already replacing. It is too late
+/// to remove their marks.
 fn adopted<'a>(context: &PoolContext<'a>) -> Vec<(&'a String, Encoded<Mark>)> {
     let recorded = &context.marks.claims;
     let begun = context.claims.iter().copied().filter(|claim| claim.is_marked() && claim.is_leaving());
@@ -203,17 +210,19 @@ fn adopted<'a>(context: &PoolContext<'a>) -> Vec<(&'a String, Encoded<Mark>)> {
     entries.take(marks::MOST.saturating_sub(recorded.len())).collect()
 }
 
-/// The entry of a marked NodeClaim that the record lacks.
+/// Builds the entry of a marked NodeClaim that the record lacks.
 pub fn lost_entry(context: &PoolContext<'_>, claim: &NodeClaim) -> Encoded<Mark> {
     let marked_at = claim.condition(DRIFTED).and_then(|drifted| drifted.last_transition_time);
     Mark::new(claim, due(context, claim), marked_at.unwrap_or(context.now)).into()
 }
 
+/// Returns the reason why the NodeClaim is or will be due, by default its age.
 fn due(context: &PoolContext<'_>, claim: &NodeClaim) -> Due {
     context.rules().upcoming(&[claim]).first().map_or(Due::Age, |candidate| candidate.due)
 }
 
-/// Drains by placeholder that give up the turn of their pool. The anchor can name only one, and the record many.
+/// Returns entries for the overlong drains by placeholder that release their slots now. The record tracks them from
+/// then on.
 fn hanging<'a>(context: &PoolContext<'a>, places_taken: usize) -> Vec<(&'a String, Encoded<Mark>)> {
     let entry = |claim: &&'a NodeClaim| {
         let (name, deleted) = (&claim.metadata.name, claim.metadata.deletion_timestamp?);
@@ -224,14 +233,15 @@ fn hanging<'a>(context: &PoolContext<'a>, places_taken: usize) -> Vec<(&'a Strin
     context.claims.iter().filter_map(entry).take(marks::MOST.saturating_sub(places_taken)).collect()
 }
 
-/// Drifted NodeClaims that the record lacks, in Karpenter's order. Those that wait fill half of it at most.
+/// Returns entries for drifted NodeClaims that the record lacks, in Karpenter's order. Those that are still waiting
+/// fill at most half of the record.
 fn newly_drifted<'a>(context: &PoolContext<'a>, places_taken: usize) -> Vec<(&'a String, Encoded<Mark>)> {
     if !context.settings().drift_in_windows {
         return Vec::new();
     }
     let recorded = &context.marks.claims;
     let is_new = |claim: &&NodeClaim| {
-        // Its rotation by placeholder counts its end.
+        // Its rotation by placeholder counts the outcome.
         let has_outcome = claim.metadata.is_deleting() && matches!(State::of(&claim.metadata), State::Draining | State::Expired);
         claim.drifted_at().is_some() && !recorded.contains_key(&claim.metadata.name) && !has_outcome
     };

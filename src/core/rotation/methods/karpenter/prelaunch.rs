@@ -1,6 +1,8 @@
-//! Placeholders for marked nodes that queue. Karpenter begins no replacement while a Pod of it would fit a node that is
-//! still starting, so it launches about one node at a time. Placeholders bring the nodes side by side. They decide
-//! nothing: Karpenter still checks that the Pods fit, and launches what is missing.
+//! Launches nodes in advance for marks that queue, by creating placeholders.
+//!
+//! Karpenter starts no replacement while one of its Pods would fit a node that is not initialized yet
+//! (`pkg/controllers/disruption/helpers.go`), so it launches about one node at a time. Placeholders launch the nodes in
+//! parallel. They decide nothing: Karpenter still checks that the Pods fit, and launches what is missing.
 
 use chrono::TimeDelta;
 
@@ -29,7 +31,7 @@ use crate::{
     view::Missing,
 };
 
-/// By then Karpenter has looked at a marked node.
+/// The time after which Karpenter has considered a marked node at least once.
 const LOOKED: TimeDelta = TimeDelta::seconds(15);
 
 pub struct Prelaunch {
@@ -39,6 +41,7 @@ pub struct Prelaunch {
     pub bookkeeping: Bookkeeping,
 }
 
+/// Plans the placeholders for marks that queue, and the deletion of those that have got a node.
 pub fn plan(context: &PoolContext<'_>, state: &PoolState) -> Result<Prelaunch, Missing> {
     let queue = queue(context, state);
     let mut marks = state.marks.clone();
@@ -51,7 +54,7 @@ pub fn plan(context: &PoolContext<'_>, state: &PoolState) -> Result<Prelaunch, M
     Ok(Prelaunch { marks, creations, bookkeeping })
 }
 
-/// The marked nodes that get a placeholder now.
+/// Returns the marked NodeClaims that get a placeholder in this pass.
 fn queue<'a>(context: &PoolContext<'a>, state: &PoolState) -> Vec<&'a NodeClaim> {
     let (true, Some(until)) = (state.blockers.allow(Act::KeepMark), last_mark(context)) else { return Vec::new() };
     let launched = later(context.now, context.derivation.provisioning_estimate() + context.config.cadence * 2);
@@ -63,7 +66,7 @@ fn queue<'a>(context: &PoolContext<'a>, state: &PoolState) -> Vec<&'a NodeClaim>
     if until <= launched || queue.len() <= marks::QUEUE || !context.claims.iter().any(is_starting) {
         return Vec::new();
     }
-    // Karpenter may launch a node for the mark all the same, so a placeholder needs room of its own.
+    // Karpenter may still launch a node for the mark, so each placeholder needs its own room within the limits.
     let mut spare = limits::spare(context, &state.marks);
     queue.retain(|claim| {
         let fits = spare.holds(claim);
@@ -73,14 +76,14 @@ fn queue<'a>(context: &PoolContext<'a>, state: &PoolState) -> Vec<&'a NodeClaim>
     queue
 }
 
-/// The new placeholders, or the Event about their refusal.
+/// Returns the writes that create these placeholders, or an Event instead if their dry run fails.
 fn create(context: &PoolContext<'_>, queue: &[&NodeClaim]) -> Result<(Vec<Planned>, Option<Notice>), Missing> {
     let mut creations = Vec::new();
     let sized = Missing::all(queue.iter().map(|claim| Ok((claim, size::surge(context, claim)?))))?;
     for (claim, sizing) in sized {
         let Sizing::Done(surge @ Surge { shortfall: None, .. }) = sizing else { continue };
         let create = surge::create(claim, &surge);
-        // One dry run speaks for all. A placeholder that loses its label would stay for good.
+        // One dry run covers all placeholders. One that lost its label would never be deleted.
         if creations.is_empty()
             && let Err(refusal) = dry_run::rotation(context, claim, [&create])?
         {
@@ -93,7 +96,7 @@ fn create(context: &PoolContext<'_>, queue: &[&NodeClaim]) -> Result<(Vec<Planne
     Ok((creations, None))
 }
 
-/// Deletes the placeholders that have a node.
+/// Returns the writes that delete the scheduled placeholders of marks, and protect their nodes from consolidation.
 fn make_room(context: &PoolContext<'_>, marks: &Marks) -> Vec<Planned> {
     let mut writes = Vec::new();
     for name in marks.prelaunched() {
@@ -103,7 +106,8 @@ fn make_room(context: &PoolContext<'_>, marks: &Marks) -> Vec<Planned> {
         // The sweep finds Nodes by our label. If none has it, an admission policy may forbid it.
         let can_label = !context.view.marked.is_empty();
         if stays && can_label && context.policy.is_some() {
-            // Karpenter removes empty nodes before it looks at drifted ones. The sweep ends the protection.
+            // Karpenter removes empty nodes before it considers drifted ones
+            // (`pkg/controllers/disruption/controller.go`). The sweep ends the protection.
             writes.push(context.dispensable(Effect::Node(node.into(), NodeWrite::Protect { claim: name.clone() })));
         }
         writes.push(surge::delete(context, &pod.metadata.name, name));

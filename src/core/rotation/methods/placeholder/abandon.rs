@@ -1,4 +1,5 @@
-//! Ends rollouts by Namespace label that can't happen, without a failed attempt. `rollouts/best_effort.rs` has the rules.
+//! Abandons impossible rollouts of Deployments that are opted in by a Namespace label, without failing the attempt.
+//! `rollouts/best_effort.rs` has the rules.
 
 use chrono::SubsecRound;
 
@@ -27,7 +28,8 @@ use crate::{
     view::Missing,
 };
 
-/// Returns the step that restores the templates of such rollouts and leaves their Pods to the drain; `None` if there is none.
+/// Returns the command that abandons the impossible rollouts among `staying` and leaves their Pods to the drain; `None`
+/// if there are none.
 pub fn impossible_rollouts(
     context: &PoolContext<'_>,
     claim: &NodeClaim,
@@ -52,7 +54,7 @@ pub fn impossible_rollouts(
     }
     let now = context.now.trunc_subsecs(0);
     if staying.iter().all(|opted| !rest.deployments.contains(&opted.name())) {
-        // The drain begins in the next pass, which must not find the attempt timed out.
+        // The drain starts in the next pass, which must not find the attempt timed out.
         rest.since = now;
     }
     next.effects.push(attempt::annotate(context, claim, keys::ROLLOUTS_ABANDONED, &Abandoned { at: now, deployments: abandoned }));
@@ -62,7 +64,8 @@ pub fn impossible_rollouts(
     ))
 }
 
-/// Returns the step of an attempt that has timed out through no failed rollout; `None` if the attempt has failed.
+/// Returns the command for an attempt whose rollouts have timed out although none has failed; `None` if the attempt
+/// must be rolled back.
 pub fn at_timeout(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record) -> Result<Option<Command>, Missing> {
     let staying = context.view.or_default(record.staying(context, claim))?;
     if staying.is_empty() {
@@ -80,14 +83,16 @@ pub fn at_timeout(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record)
     Ok(Some(next))
 }
 
-/// Returns the step that ends the attempt if Pods hold the node now that they must be evicted. Without the label, the
-/// attempt would not have begun.
+/// Returns the command that cancels the rotation if Pods hold the node now that their rollout was abandoned. Without
+/// the Namespace label, the attempt would not have started.
 pub fn release_if_held(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Command>, Missing> {
     release_if(context, claim, |hold| {
         hold.code.row().check == Some(Check::Pods) && !hold.fails_pass() && !node::is_brief(context, claim, hold)
     })
 }
 
+/// Returns the command that cancels the rotation if it has abandoned a rollout, and the node has a hold that
+/// `ends_attempt` accepts.
 fn release_if(context: &PoolContext<'_>, claim: &NodeClaim, ends_attempt: impl Fn(&Blocker) -> bool) -> Result<Option<Command>, Missing> {
     if abandoned_in_this_attempt(context, claim).is_none() {
         return Ok(None);
@@ -98,6 +103,7 @@ fn release_if(context: &PoolContext<'_>, claim: &NodeClaim, ends_attempt: impl F
     Ok(Some(next))
 }
 
+/// Returns the stored abandoned rollouts, unless they belong to an earlier attempt.
 fn abandoned_in_this_attempt(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Abandoned> {
     Abandoned::read(context, claim).filter(|abandoned| abandoned.at >= started(context.now, &claim.metadata))
 }

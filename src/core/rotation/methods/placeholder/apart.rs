@@ -1,4 +1,5 @@
-//! Replicas that stood apart stay apart. A placeholder as large as a whole node finds no room beside the other ones.
+//! Keeps replicas that ran on different nodes from being co-located by a drain. A placeholder of the size of a whole
+//! node fits on none of their nodes, so Karpenter launches a new one.
 
 use crate::{
     api::{karpenter::NodeClaim, keys},
@@ -11,14 +12,15 @@ use crate::{
     view::Missing,
 };
 
-/// The reason to ask for another node than this host.
+/// Returns why `host` should not be the replacement: it would run all Ready Pods of a workload, and another node can be
+/// launched.
 pub fn objection(context: &PoolContext<'_>, claim: &NodeClaim, host: &str) -> Result<Option<String>, Missing> {
     let Some(gathering) = services::gathering(context, claim, host)? else { return Ok(None) };
     let is_to_be_had = claim.metadata.annotation(keys::SHORTAGE).is_none() && Spare::of(context.pool, context.claims).holds(claim);
     Ok((is_to_be_had && yielding::to(context, claim, gathering.code)?.is_none()).then_some(gathering.detail))
 }
 
-/// The Event about a drain onto a host that gathers a workload.
+/// Returns the Event that a drain goes ahead although `host` will then run all Ready Pods of a workload.
 pub fn given_up(context: &PoolContext<'_>, claim: &NodeClaim, host: &str) -> Result<Option<Notice>, Missing> {
     let Some(gathering) = services::gathering(context, claim, host)? else { return Ok(None) };
     Ok(Some(match yielding::to(context, claim, gathering.code)? {

@@ -1,5 +1,5 @@
-//! The three writes of an attempt: the claim is `pending`, its Node is protected and cordoned, and its placeholder
-//! exists. Each pass checks them again.
+//! Builds the three writes of an attempt: set the NodeClaim to `pending`, protect and cordon its Node, and create its
+//! placeholder. Each pass checks them again.
 
 use chrono::TimeDelta;
 use serde::Serialize;
@@ -26,15 +26,16 @@ use crate::{
     },
 };
 
-/// Begins or re-asserts the attempt. If this is refused, nothing but the anchor was written.
+/// Returns the write that sets the NodeClaim to `pending`, if it is in one of the states `from`. If it is rejected,
+/// only the anchor is released.
 pub fn begin(context: &PoolContext<'_>, claim: &NodeClaim, from: &'static [State]) -> Planned {
     let begin = ClaimWrite::BeginAttempt { from, at: context.now };
     let if_rejected = given_up(context, claim, Cancellation::WriteRejected);
     Planned::new(Effect::Claim(claim.metadata.name.clone(), begin)).refused(refusal(context, claim), if_rejected)
 }
 
-/// The same, and protects and cordons the claim's Node. Nodes that never became Ready are cordoned, too: Karpenter would
-/// count on their room, and launch no other.
+/// Returns the writes that set the NodeClaim to `pending`, and protect and cordon its Node. They also cordon nodes that
+/// never became Ready, because Karpenter would count on their room and launch no other.
 pub fn cordon(context: &PoolContext<'_>, claim: &NodeClaim, from: &'static [State]) -> Vec<Planned> {
     let cordon = |node: &str| Effect::Node(node.to_owned(), NodeWrite::Cordon { claim: claim.metadata.name.clone() });
     // A Node that is gone needs no protection.
@@ -50,7 +51,7 @@ pub fn cordon(context: &PoolContext<'_>, claim: &NodeClaim, from: &'static [Stat
     std::iter::once(begin(context, claim, from)).chain(claim.node().map(own)).chain(dead).collect()
 }
 
-/// Creates the placeholder. If that is refused, the earlier writes are undone.
+/// Returns the write that creates the placeholder. If it is rejected, the rotation is canceled.
 pub fn create_placeholder(context: &PoolContext<'_>, claim: &NodeClaim, surge: &Surge) -> Planned {
     let name = &claim.metadata.name;
     let create = surge::create(claim, surge);
@@ -60,13 +61,14 @@ pub fn create_placeholder(context: &PoolContext<'_>, claim: &NodeClaim, surge: &
     Planned::new(create).refused(refusal(context, claim), undo.collect())
 }
 
-/// Returns an optional write that stores `value` as JSON in an annotation of the NodeClaim, where it outlasts the attempt.
+/// Returns an optional write that stores `value` as JSON in an annotation of the NodeClaim, where it outlasts the
+/// attempt.
 pub fn annotate(context: &PoolContext<'_>, claim: &NodeClaim, key: &'static str, value: &impl Serialize) -> Planned {
     let write = ClaimWrite::Note { key, value: serde_json::to_string(value).unwrap_or_default() };
     context.dispensable(Effect::Claim(claim.metadata.name.clone(), write))
 }
 
-/// All writes of a new attempt.
+/// Adds all writes, the Events and the wait of a new attempt to `next`.
 pub fn attempt(context: &PoolContext<'_>, claim: &NodeClaim, from: &'static [State], surge: Surge, next: &mut Command) {
     next.effects.extend(cordon(context, claim, from));
     next.effects.push(create_placeholder(context, claim, &surge));
@@ -74,7 +76,8 @@ pub fn attempt(context: &PoolContext<'_>, claim: &NodeClaim, from: &'static [Sta
     next.wait = wait(context, claim, context.now);
 }
 
-/// The wait of an attempt that began then. An older node that is still starting may have to be cordoned meanwhile.
+/// Returns the wait of an attempt for its node, until `readyTimeout` after `started`. Any change ends it while an older
+/// node is still starting, because that node may have to be cordoned.
 pub fn wait(context: &PoolContext<'_>, claim: &NodeClaim, started: Time) -> Wait {
     let until = later(started, context.settings().ready_timeout + TimeDelta::seconds(1));
     let mut starting = context.claims.iter().filter(|other| other.is("Registered") && !other.is("Initialized"));

@@ -1,5 +1,5 @@
-//! `draining`: the old claim is being deleted, which can't be taken back. The rotation keeps its slot, unless
-//! other nodes would expire meanwhile.
+//! Handles the state `draining`: the old NodeClaim is being deleted, which is irreversible. The rotation keeps its
+//! slot, unless other nodes would expire meanwhile.
 
 use super::{
     ending::{Cancellation, cancel, delete_claim, end},
@@ -18,8 +18,10 @@ use crate::{
     view::Missing,
 };
 
-/// A claim that should drain. If it is not deleted yet, an earlier pass died right before its deletion, or somebody has
-/// forged the state: a replacement proves the former.
+/// Returns the next command for a NodeClaim in the state `draining`.
+///
+/// If it is not being deleted yet, either a pass died just before the deletion or someone forged the state. It is only
+/// deleted if a usable replacement node proves the former.
 pub fn draining(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command, Missing> {
     let name = &claim.metadata.name;
     let mut next = if claim.metadata.is_deleting() {
@@ -38,8 +40,8 @@ pub fn draining(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command,
     Ok(next)
 }
 
-/// The deletion waits until `readyTimeout`, as it would have without the crash. Without a marked node there is nothing to
-/// wait for.
+/// Returns the command that postpones an interrupted deletion until `readyTimeout`. It cancels the rotation after that
+/// time, or if no node is reserved as the replacement.
 fn postponed(context: &PoolContext<'_>, claim: &NodeClaim, why: &str) -> Command {
     let running = later(context.now, -context.settings().ready_timeout)..=context.now;
     let is_in_time = claim.metadata.stamp(keys::STARTED_AT).time().is_some_and(|started| running.contains(&started));
@@ -50,13 +52,14 @@ fn postponed(context: &PoolContext<'_>, claim: &NodeClaim, why: &str) -> Command
     next.waiting(format!("not deleting NodeClaim {} yet: {why}", claim.metadata.name))
 }
 
-/// Mirrors `draining` on the NodePool: that is how a completed rotation differs from an expired claim once the claim is
-/// gone.
+/// Returns the write that copies the state `draining` to the anchor. Once the NodeClaim is gone, only that
+/// distinguishes a completed rotation from an expiration.
 pub fn mirror(context: &PoolContext<'_>, claim: &str) -> Planned {
     Planned::on_pool(context.pool, PoolWrite::MirrorDraining { claim: claim.into(), at: context.now, surge: None })
 }
 
-/// Watches the drain, and removes placeholders that are left.
+/// Returns the command that monitors a drain and deletes leftover placeholders. It releases the anchor once the drain
+/// has released its slot.
 pub fn drain(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command, Missing> {
     let name = &claim.metadata.name;
     let (mut next, unprotect) = Missing::both(watch(context, claim), drain::unprotect(context, claim))?;
@@ -65,7 +68,7 @@ pub fn drain(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command, Mi
     }
     next.effects.extend(placeholders_of(context.view, name).map(|pod| surge::delete(context, pod, name)));
     next.effects.extend(unprotect);
-    // A backlog comes by time alone.
+    // A backlog can arise without any change in the cluster.
     let next_look = match next.drain {
         Drain::AsExpected => return Ok(next),
         Drain::Blocked => context.schedule.open_from(context.horizon()).next().map(|open| open.start),

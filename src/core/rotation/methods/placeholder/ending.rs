@@ -13,14 +13,14 @@
 //! | It is gone, or being deleted, before its drain | `gone::complete`, `expired::expire` | Cleanup | Expired | |
 //! | `readyTimeout` has passed, new nodes don't take the placeholder, or a user aborts | `rollback::rollback` | Cleanup, rollouts, unused new NodeClaims | Failure | After backoff and `failurePause` |
 //! | With several slots, `readyTimeout` has passed in a capacity shortage | `rollback::rollback` | The same | Failure | After backoff |
-//! | A pass died before it counted a failure | `failed::count` | Cleanup | Failure | As for that failure |
-//! | A pass died after it anchored a retry, which is no longer possible | `failed::release` | Cleanup | Nothing | When it is possible |
+//! | A pass died before it counted a failure | `failed::count_failure` | Cleanup | Failure | As for that failure |
+//! | A pass died and left an anchor on a `failed` NodeClaim that can't be retried now | `failed::end_without_retry` | Cleanup | Nothing | When it is possible |
 //! | The rotation can't continue, but no attempt has failed | [`Cancellation`] | Cleanup, and what the variant says | Nothing | See [`Cancellation::backs_off`] |
 //! | The API server rejects the state `pending` or `failed` | [`given_up`] | The sweep of the next pass does the rest | Nothing | After backoff if it was `pending`, otherwise at once |
-//! | The NodePool has no policy, an invalid one, or a tie | `ungoverned::undo` | Cleanup, rollouts. A drain continues | Nothing | When one valid policy applies |
-//! | A long drain releases its slot | `draining::drain` | Cleanup. The drain continues | Success, by the record of marks, once it is gone | |
+//! | The NodePool has no policy, an invalid one, or a tie | `ungoverned::end_without_policy` | Cleanup, rollouts. A drain continues | Nothing | When one valid policy applies |
+//! | A long drain releases its slot | `draining::watch_drain` | Cleanup. The drain continues | Success, by the record of marks, once it is gone | |
 //! | The anchor is lost before the drain | `stages::sweep` | Cleanup, rollouts | Nothing | After backoff |
-//! | The anchor names a NodeClaim of another NodePool | `gone::foreign` | Nothing | Nothing | |
+//! | The anchor names a NodeClaim of another NodePool | `gone::release_foreign_anchor` | Nothing | Nothing | |
 //!
 //! A forceful fallback is also counted as a fallback when it starts.
 //!
@@ -31,13 +31,13 @@
 //!
 //! | Cause | Code | Undone | Counted | Retry |
 //! |---|---|---|---|---|
-//! | The NodeClaim is gone, and Karpenter deleted it for drift | `outcome::of` | Nothing | Success | |
-//! | It was deleted after its expiration time | `outcome::of` | Nothing | Expired | |
-//! | It is gone for another reason, or an unknown one | `outcome::of` | Nothing | Nothing | |
-//! | Karpenter abandons its attempt, or a user aborts a waiting mark | `phase::next` | Unmark | Failure | After backoff and `failurePause` |
-//! | Karpenter abandons its attempt, and has started another | `phase::next` | Unmark | Failure | Karpenter's new attempt continues |
-//! | Karpenter doesn't start within `readyTimeout` | `follow::time_out` | Unmark | Only the NodeClaim's retry count | After backoff |
-//! | A gate closes, or the node is held or no longer due | `follow::objection` | Unmark | Nothing | When nothing blocks it |
+//! | The NodeClaim is gone, and Karpenter deleted it for drift | `outcome::determine` | Nothing | Success | |
+//! | It was deleted after its expiration time | `outcome::determine` | Nothing | Expired | |
+//! | It is gone for another reason, or an unknown one | `outcome::determine` | Nothing | Nothing | |
+//! | Karpenter abandons its attempt, or a user aborts a waiting mark | `phase::next_entry` | Unmark | Failure | After backoff and `failurePause` |
+//! | Karpenter abandons its attempt, and has started another | `phase::next_entry` | Unmark | Failure | Karpenter's new attempt continues |
+//! | Karpenter doesn't start within `readyTimeout` | `follow::unmark_after_timeout` | Unmark | Only the NodeClaim's retry count | After backoff |
+//! | A gate closes, or the node is held or no longer due | `follow::reason_to_unmark` | Unmark | Nothing | When nothing blocks it |
 //! | The record doesn't list the mark | `follow::follow` | Unmark | Nothing | At once |
 //! | Karpenter ignores the mark, or the API server rejects it | `phase::is_ignored`, `mark::start` | Unmark, if it was written | Nothing | By placeholder |
 //!
@@ -67,9 +67,11 @@ pub enum Cancellation<'a> {
     GateClosed(&'a Blocker),
     /// Karpenter has started to disrupt the node, and launches its own replacement.
     DisruptedByKarpenter,
-    /// At the timeout the replacement is Ready, and only this wait for other Pods blocks the drain. The new node is kept.
+    /// At the timeout the replacement is Ready, and only this wait for other Pods blocks the drain. The new node is
+    /// kept.
     WaitingForWorkload(&'a Blocker),
-    /// At the timeout of the rollouts, only a deploy by a workload's owner blocks the drain. The caller reverts the rollouts.
+    /// At the timeout of the rollouts, only a deploy by a workload's owner blocks the drain. The caller reverts the
+    /// rollouts.
     OwnerDeploying,
     /// A deletion that was interrupted must not be resumed, for this reason.
     UnsafeDeletion(&'a str),
@@ -137,7 +139,8 @@ fn revert_started_rollouts(context: &PoolContext<'_>, claim: &NodeClaim) -> Vec<
     unfinished.iter().filter(has_started).map(|opted| record.revert(context, opted)).collect()
 }
 
-/// Deletes the old NodeClaim, so that Karpenter drains its node. If that is refused, the rotation is given up.
+/// Returns the write that deletes the old NodeClaim, so that Karpenter drains its node. If it is rejected, the rotation
+/// is canceled.
 pub fn delete_claim(context: &PoolContext<'_>, claim: &NodeClaim) -> Planned {
     let meta = &claim.metadata;
     let message = format!("The API server rejected the deletion of NodeClaim {}", meta.name);
@@ -146,23 +149,26 @@ pub fn delete_claim(context: &PoolContext<'_>, claim: &NodeClaim) -> Planned {
     Planned::new(delete).gone_is_fine().refused(notice, undo(context, claim, Cancellation::WriteRejected))
 }
 
-/// Tells that the API server refuses a write of this rotation. Its words are added.
+/// Returns the Event for a rejected write of this rotation. The API server's error is appended later.
 pub fn refusal(context: &PoolContext<'_>, claim: &NodeClaim) -> Notice {
     let name = &claim.metadata.name;
     let message = format!("The API server rejected a write that the rotation of NodeClaim {name} requires");
     context.notice(Reason::SurgeRefused, message).on(name.clone())
 }
 
+/// Returns the write that removes this rotation's cordon and protection from a Node.
 pub fn restore(context: &PoolContext<'_>, node: &str, claim: &str) -> Planned {
     context.dispensable(Effect::Node(node.into(), NodeWrite::Restore { owner: Owner::Claim(claim.into()) })).gone_is_fine()
 }
 
+/// Returns the writes that delete the rotation's placeholders, and restore the Nodes that are annotated for it.
 pub fn cleanup(context: &PoolContext<'_>, claim: &str) -> Vec<Planned> {
     let placeholders = placeholders_of(context.view, claim).map(|name| surge::delete(context, name, claim));
     placeholders.chain(context.nodes_for(claim).into_iter().map(|node| restore(context, node, claim))).collect()
 }
 
-/// Releases the anchor. The signature of the pass goes with the last one.
+/// Returns the write that removes the anchor and counts the outcome `end`. After the last anchor, a second write
+/// removes the pass's `written-by` annotation.
 pub fn release(context: &PoolContext<'_>, claim: &str, end: End, say: impl Into<OnLanded>) -> Vec<Planned> {
     let cooldown = if context.max_surge() > 1 { context.settings().cooldown_after } else { TimeDelta::zero() };
     let release = Planned::on_pool(context.pool, PoolWrite::Release { claim: claim.into(), end, at: context.now, cooldown }).on_landed(say);
@@ -170,23 +176,24 @@ pub fn release(context: &PoolContext<'_>, claim: &str, end: End, say: impl Into<
     std::iter::once(release).chain(is_last.then(|| Planned::on_pool(context.pool, PoolWrite::ForgetWriter).gone_is_fine())).collect()
 }
 
-/// Releases the anchor on a claim that is still there.
+/// Returns the writes that remove the anchor and count the outcome, with a log line instead of an Event.
 pub fn released(context: &PoolContext<'_>, claim: &NodeClaim, end: End) -> Vec<Planned> {
     let (name, how) = (&claim.metadata.name, if end == End::NoRetry { " without an outcome" } else { "" });
     release(context, name, end, OnLanded::Log(format!("removed the rotation of NodeClaim {name} from the NodePool's annotations{how}")))
 }
 
-/// Cleans up, then releases the anchor.
+/// Returns the writes that clean up after a rotation, then remove its anchor and count the outcome.
 pub fn end(context: &PoolContext<'_>, claim: &NodeClaim, end: End) -> Vec<Planned> {
     cleanup(context, &claim.metadata.name).into_iter().chain(released(context, claim, end)).collect()
 }
 
-/// A write without which the rotation can't go on.
+/// Plans a write that the rotation requires. If it is rejected, the rotation is canceled and the NodeClaim backs off,
+/// because the API server may keep rejecting it.
 pub fn needed(context: &PoolContext<'_>, claim: &NodeClaim, effect: Effect) -> Planned {
     Planned::new(effect).refused(refusal(context, claim), undo(context, claim, Cancellation::WriteRejected))
 }
 
-/// Releases the anchor without an outcome, and says so, because the start was announced.
+/// Returns the writes that remove the anchor without an outcome, with an Event that the rotation was canceled.
 pub fn given_up(context: &PoolContext<'_>, claim: &NodeClaim, cause: Cancellation<'_>) -> Vec<Planned> {
     let name = &claim.metadata.name;
     let message = format!("The rotation of NodeClaim {name} was canceled: {}.", cause.reason());

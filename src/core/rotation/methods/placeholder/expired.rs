@@ -1,4 +1,4 @@
-//! `expired`: somebody else deleted the claim before its rotation could finish.
+//! Handles the state `expired`: the NodeClaim expired or was deleted by someone else before its rotation finished.
 
 use super::ending::end;
 use crate::{
@@ -10,7 +10,8 @@ use crate::{
     },
 };
 
-/// Marks the claim first. Only the pass whose write lands tells it, and cleans up.
+/// Returns the command that sets the NodeClaim to `expired`, cleans up, and counts the expiration. The state is written
+/// first, so that only one pass reports it.
 pub fn expire(context: &PoolContext<'_>, claim: &NodeClaim) -> Command {
     let name = &claim.metadata.name;
     let from: &'static [State] =
@@ -25,7 +26,7 @@ pub fn expire(context: &PoolContext<'_>, claim: &NodeClaim) -> Command {
     }
 }
 
-/// Finishes the cleanup of a pass that died.
+/// Returns the command that finishes an interrupted cleanup of an `expired` NodeClaim, and counts the expiration.
 pub fn clean_up(context: &PoolContext<'_>, claim: &NodeClaim) -> Command {
     let detail = format!("cleaning up after NodeClaim {}, which expired or was deleted by someone else", claim.metadata.name);
     Command { effects: end(context, claim, End::Expired), ..Command::new(Action::Expire, detail) }

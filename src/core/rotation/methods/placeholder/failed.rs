@@ -1,5 +1,5 @@
-//! `failed` with an anchor. Only a pass that died leaves that: after the failure and before its count, or after the
-//! anchor of a retry and before its attempt.
+//! Handles a `failed` NodeClaim that still has an anchor. Only an interrupted pass leaves that: between a failure and
+//! its count, or between the anchor of a retry and its attempt.
 
 use super::{attempt, ending::end, shortage};
 use crate::{
@@ -20,6 +20,7 @@ use crate::{
     view::Missing,
 };
 
+/// Returns the command that cleans up, releases the anchor, and counts the failure.
 pub fn count(context: &PoolContext<'_>, claim: &NodeClaim, failed_at: Time) -> Command {
     let is_shortage = shortage::caused_last_failure(context, claim).is_some();
     let effects = end(context, claim, if is_shortage { End::Shortage { failed_at } } else { End::Failed { failed_at } });
@@ -29,10 +30,10 @@ pub fn count(context: &PoolContext<'_>, claim: &NodeClaim, failed_at: Time) -> C
     }
 }
 
-/// The time of a failure that no release has counted: it is later than every one that was counted before this rotation.
-/// A stamp in the future counts only against another stamp in the future.
+/// Returns the time of the NodeClaim's failure if it has not been counted, that is, if it is later than all failures
+/// counted before this rotation. A counted time in the future only covers a failure that is also in the future.
 pub fn uncounted(context: &PoolContext<'_>, anchor: &Anchor, claim: &NodeClaim) -> Option<Time> {
-    // A claim that only stepped aside has no retries.
+    // A NodeClaim that only backed off after a cancellation has no retry count.
     let failed_at = claim.metadata.stamp(keys::FAILED_AT).time().filter(|_| retry_count(&claim.metadata) > 0)?;
     let is_to_come = |time: Time| time > context.horizon();
     let counted = anchor.failures_counted_at.as_deref().map_or_else(|| last_counted_at(&context.pool.metadata), parse_annotation);
@@ -40,7 +41,8 @@ pub fn uncounted(context: &PoolContext<'_>, anchor: &Anchor, claim: &NodeClaim) 
     counted.is_none_or(|counted| failed_at > counted).then_some(failed_at.min(context.now))
 }
 
-/// Tries again if the backoff is over, and a surge is possible.
+/// Returns the command that starts another attempt if the backoff is over and a surge is possible, and otherwise ends
+/// the rotation.
 pub fn retry(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command, Missing> {
     if context.rules().backoff_until(claim).is_none()
         && node::veto(context, claim, Act::Retry)?.is_none()
@@ -53,6 +55,8 @@ pub fn retry(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command, Mi
     Ok(release(context, claim))
 }
 
+/// Returns the command that cleans up and releases the anchor of a failed NodeClaim, without counting the failure
+/// again.
 pub fn release(context: &PoolContext<'_>, claim: &NodeClaim) -> Command {
     let detail = format!("ending the failed rotation of NodeClaim {}: it can't be retried now", claim.metadata.name);
     Command { effects: end(context, claim, End::NoRetry), ..Command::new(Action::Release, detail) }

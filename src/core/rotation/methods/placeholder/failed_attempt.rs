@@ -17,10 +17,11 @@ use crate::{
     view::Missing,
 };
 
-/// Returns the write for the rollback of an attempt that is not the first to fail.
+/// Returns the write that stores why this attempt failed; `None` for a NodeClaim's first failure, or if the cause is
+/// already stored.
 pub fn note(context: &PoolContext<'_>, claim: &NodeClaim, why: &str) -> Result<Option<Planned>, Missing> {
     let attempt = next_retry_count(&claim.metadata);
-    // A rollback that is repeated has removed the evidence, so the first cause stays.
+    // A repeated rollback has already removed the evidence, so the first cause is kept.
     let is_noted = FailedAttempt::read(&claim.metadata).is_some_and(|stored| stored.attempt == attempt);
     if attempt < REPEATED || is_noted {
         return Ok(None);

@@ -1,5 +1,5 @@
-//! The forceful fallback: a deletion in the window without a surge. Once started it is finished, also if the window
-//! closes or the pool is frozen meanwhile.
+//! Implements the forceful fallback, which deletes a NodeClaim in the window without a replacement node. Once started
+//! it continues, even if the window closes or the NodePool is frozen.
 
 use super::{
     draining::{drain, mirror},
@@ -16,6 +16,8 @@ use crate::{
     view::Missing,
 };
 
+/// Returns the next command of a forceful fallback: monitor its drain, repeat an interrupted deletion, or cancel it if
+/// the deletion is no longer allowed.
 pub fn resume(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command, Missing> {
     let mut next = if claim.metadata.is_deleting() {
         drain(context, claim)?
@@ -33,7 +35,7 @@ pub fn resume(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command, M
     Ok(next)
 }
 
-/// Marks the claim and deletes it.
+/// Returns the writes that set the NodeClaim to `draining` and delete it.
 pub fn delete(context: &PoolContext<'_>, claim: &NodeClaim) -> Vec<Planned> {
     let from = &[State::None, State::Pending, State::Failed, State::Expired];
     let mark = Effect::Claim(claim.metadata.name.clone(), ClaimWrite::SetDraining { from });

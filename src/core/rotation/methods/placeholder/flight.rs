@@ -1,4 +1,4 @@
-//! The rotation by placeholder in the state of a pool, for gates, `plan`, `status` and metrics.
+//! Describes the rotations by placeholder that are in flight, for gates, `plan`, `status` and metrics.
 
 use crate::{
     api::{anchors::Anchor, keys, state::State},
@@ -9,11 +9,12 @@ use crate::{
     },
 };
 
+/// Returns the status of each anchored rotation of the NodePool.
 pub fn anchored(context: &PoolContext<'_>) -> Vec<InFlight> {
     context.anchors.iter().map(|anchor| in_flight(context, anchor)).collect()
 }
 
-/// The rotation of a claim that this pass has anchored.
+/// Returns the status of a rotation that starts in this pass.
 pub fn begun(claim: &str) -> InFlight {
     let (state, by, drain) = (State::Pending, Way::Placeholder, Drain::AsExpected);
     let waiting_for = "its replacement node was requested in this pass".into();
@@ -31,6 +32,7 @@ pub fn begun(claim: &str) -> InFlight {
     }
 }
 
+/// Builds the status of one rotation from its anchor and its NodeClaim.
 fn in_flight(context: &PoolContext<'_>, anchor: &Anchor) -> InFlight {
     let name = anchor.claim.as_str();
     let claim = context.claim(name);
@@ -44,7 +46,7 @@ fn in_flight(context: &PoolContext<'_>, anchor: &Anchor) -> InFlight {
         State::Expired => claim.and_then(|claim| claim.metadata.deletion_timestamp),
     };
     let node = claim.and_then(|claim| claim.node()).map(str::to_owned);
-    // Without a surge there is no attempt. Without the claim only the time of the drain is left.
+    // A forceful fallback has no attempt. Once the NodeClaim is gone, only the start of the drain is known.
     let begun = started.or(draining).or(since);
     let due = context.census.as_ref().and_then(|census| census.anchored.get(name).copied());
     InFlight {

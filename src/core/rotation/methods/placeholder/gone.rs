@@ -1,4 +1,4 @@
-//! The anchor names no claim that this pool has.
+//! Ends a rotation whose anchor names no NodeClaim of this NodePool.
 
 use super::ending::{cleanup, release};
 use crate::{
@@ -17,15 +17,15 @@ use crate::{
     },
 };
 
-/// The claim is gone: the rotation is complete if it was draining, else the claim has expired. The release decides that
-/// from the very copy of the NodePool that it changes.
+/// Returns the command that ends a rotation whose NodeClaim is gone: as a success if it was draining, otherwise as
+/// expired. The write decides that from the same copy of the NodePool that it changes.
 pub fn complete(context: &PoolContext<'_>, anchor: &Anchor) -> Command {
     let name = anchor.claim.as_str();
     if let Some(why) = context.view.why_unreadable("NodeClaim", name) {
         let error = Some(format!("NodeClaim {name}: {why}"));
         return Command { error, ..Command::new(Action::Undecided, format!("NodeClaim {name} can't be read")) };
     }
-    // It was about to give up its turn. If that entry outlived the anchor, it would count the outcome again.
+    // The drain was about to release its slot. If its entry outlived the anchor, the outcome would be counted twice.
     if context.marks.claims.contains_key(name) {
         let waiting = Command { wait: Wait::until(context.horizon()), ..Command::new(Action::AwaitDrain, "") };
         return waiting.waiting(format!("NodeClaim {name} no longer exists; the next pass counts the outcome"));
@@ -34,7 +34,8 @@ pub fn complete(context: &PoolContext<'_>, anchor: &Anchor) -> Command {
     Command { effects, wait: cooldown(context, anchor), ..Command::new(Action::Complete, format!("NodeClaim {name} no longer exists")) }
 }
 
-/// After a success in an open window, only the end of the cooldown or of the window brings a step.
+/// Returns the wait after a rotation. After a success in an open window, nothing happens until the cooldown or the
+/// window ends.
 fn cooldown(context: &PoolContext<'_>, anchor: &Anchor) -> Wait {
     let length = context.settings().cooldown_after;
     let pauses = End::Gone.counts(anchor) == Ended::Success && !length.is_zero();
@@ -44,7 +45,7 @@ fn cooldown(context: &PoolContext<'_>, anchor: &Anchor) -> Wait {
     }
 }
 
-/// The Event about the outcome that a release has counted on this copy of the NodePool.
+/// Returns the Event about the outcome that `release` has counted on this copy of the NodePool.
 fn outcome(pool: &NodePool, release: &Effect) -> Option<Notice> {
     let Effect::Pool(name, PoolWrite::Release { claim, end, at, .. }) = release else { return None };
     let anchor = Anchor::of(&pool.metadata, claim)?;
@@ -59,7 +60,7 @@ fn outcome(pool: &NodePool, release: &Effect) -> Option<Notice> {
     Some(Notice::new(Reason::RotationCompleted, Regarding::pool(&pool.metadata), name, message).on(claim))
 }
 
-/// The claim belongs to another pool: only the anchor goes.
+/// Returns the command that only removes the anchor, because its NodeClaim belongs to another NodePool.
 pub fn foreign(context: &PoolContext<'_>, claim: &NodeClaim) -> Command {
     let name = &claim.metadata.name;
     let of = claim.pool().unwrap_or("no NodePool");

@@ -1,5 +1,5 @@
-//! The nodes that Karpenter launches for a placeholder. It goes on until one takes the Pod, and removes the others only
-//! if the pool consolidates.
+//! Tracks the nodes that Karpenter launches for a placeholder. Karpenter keeps launching until the Pod is scheduled,
+//! and only removes the other nodes if the NodePool consolidates.
 
 use chrono::TimeDelta;
 
@@ -26,43 +26,46 @@ use crate::{
     view::{Missing, NO_NODE},
 };
 
-/// An attempt ends when so many nodes are there, and none has taken the placeholder. An agent that removes an unlisted
-/// taint has that long.
+/// The number of empty new nodes at which an attempt fails if the placeholder is still not scheduled. An agent that
+/// removes an unlisted taint has until then.
 const MOST: usize = 4;
 
+/// The reason why further launches for a placeholder are useless.
 pub enum InVain {
     /// This Node has no room for the placeholder, although Karpenter planned it for that.
     TooSmall(String),
+    /// This many new nodes are empty, and the placeholder was scheduled on none.
     TooMany(usize),
 }
 
-/// The NodeClaims that came for placeholders after this time, and that no other rotation has.
+/// Returns the NodeClaims that were launched for any placeholder after `time`, and that no other rotation uses.
 fn untaken<'a>(context: &PoolContext<'a>, claim: &NodeClaim, time: Time) -> impl Iterator<Item = &'a NodeClaim> {
     let claims = context.claims.iter().copied();
     let new = claims.filter(move |came| came.is_for_placeholder() && ready::came_after(came, time) && !came.metadata.is_deleting());
     new.filter(|came| came.node().is_none_or(|node| neighbours::on(context, claim, node).is_none()))
 }
 
-/// Those of them that may have come for the placeholder of this rotation.
+/// Returns the NodeClaims that may have been launched after `time` for this rotation's placeholder, and that no other
+/// rotation uses.
 pub fn after<'a>(context: &PoolContext<'a>, claim: &NodeClaim, time: Time) -> impl Iterator<Item = &'a NodeClaim> {
     let placeholder = placeholder_of(context.view, &claim.metadata.name).filter(|_| context.has_several());
     untaken(context, claim, time).filter(move |came| placeholder.is_none_or(|placeholder| neighbours::suits(came, placeholder)))
 }
 
-/// Nodes that came for placeholders after this time are new to the attempt. Among several, it may get the node of an
-/// older one, and removes those that others had to leave.
+/// Returns the time after which a node launched for a placeholder counts as new to this attempt. With several slots it
+/// is earlier than the attempt, which may get an older attempt's node or delete those that others left.
 fn since(context: &PoolContext<'_>, claim: &NodeClaim) -> Time {
     let started = started(context.now, &claim.metadata);
     if context.has_several() { later(started, -context.settings().ready_timeout) } else { started }
 }
 
-/// Whether a node is new to the attempt, and no other rotation has it.
+/// Returns whether `came` was launched during this attempt, and no other rotation uses it.
 pub fn is_new(context: &PoolContext<'_>, claim: &NodeClaim, came: &NodeClaim) -> bool {
     let since = if came.is_for_placeholder() { since(context, claim) } else { started(context.now, &claim.metadata) };
     ready::came_after(came, since) && came.node().is_none_or(|node| neighbours::on(context, claim, node).is_none())
 }
 
-/// Whether a node is starting, or the scheduler may not have seen it yet.
+/// Returns whether a node is still starting, or became initialized so recently that the scheduler may not have seen it.
 pub fn is_on_its_way(context: &PoolContext<'_>, came: &NodeClaim) -> bool {
     match came.condition("Initialized") {
         Some(initialized) => initialized.last_transition_time.is_some_and(|since| context.now - since < TimeDelta::seconds(30)),
@@ -70,7 +73,7 @@ pub fn is_on_its_way(context: &PoolContext<'_>, came: &NodeClaim) -> bool {
     }
 }
 
-/// The reason why further launches for this unbound placeholder are of no use.
+/// Returns why further launches for this unscheduled placeholder are useless; `None` if they may still succeed.
 pub fn in_vain(context: &PoolContext<'_>, claim: &NodeClaim, placeholder: &Pod) -> Result<Option<InVain>, Missing> {
     let created = placeholder.metadata.creation_timestamp.unwrap_or(context.now);
     let is_for_another = |came: &NodeClaim| is_on_its_way(context, came) && neighbours::may_await(context, claim, came);
@@ -83,9 +86,11 @@ pub fn in_vain(context: &PoolContext<'_>, claim: &NodeClaim, placeholder: &Pod) 
     })
 }
 
-/// The NodeClaims that came for this attempt, and serve nobody else. One that can't be judged stays.
+/// Returns the NodeClaims that were launched for this attempt and that nothing else needs. It returns none if facts
+/// can't be read.
 pub fn unused<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Vec<&'a NodeClaim>, Missing> {
-    // The Pods of a leaving node may be planned on them. Those of our own drains have a host, but may go to any Ready node.
+    // Karpenter may have planned the Pods of a disrupted node on them. Pods of our own drains have a replacement node,
+    // but may be scheduled on any Ready node.
     let leaving = || context.claims.iter().filter(|other| other.is_leaving());
     let has_host = |other: &NodeClaim| context.anchors.iter().any(|its| its.claim == other.metadata.name && its.surge_path.is_some());
     if context.marks.prelaunched().next().is_some() || !leaving().all(|other| has_host(other)) {
@@ -100,11 +105,13 @@ pub fn unused<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Vec<&'
     .or_else(|missing| context.view.failure(missing).map(|_| Vec::new()))
 }
 
+/// Returns whether both NodeClaims have the same instance type.
 pub fn is_of_same_type(one: &NodeClaim, other: &NodeClaim) -> bool {
     let kind = one.metadata.label(keys::INSTANCE_TYPE_LABEL);
     kind.is_some() && kind == other.metadata.label(keys::INSTANCE_TYPE_LABEL)
 }
 
+/// Returns the write that deletes `came`, an unused NodeClaim that was launched for the rotation of `claim`.
 pub fn reap(context: &PoolContext<'_>, claim: &NodeClaim, came: &NodeClaim) -> Planned {
     let reap = Effect::Claim(came.metadata.name.clone(), ClaimWrite::Reap { uid: came.metadata.uid.clone() });
     let log =
@@ -112,7 +119,8 @@ pub fn reap(context: &PoolContext<'_>, claim: &NodeClaim, came: &NodeClaim) -> P
     context.dispensable(reap).gone_is_fine().on_landed(OnLanded::Log(log))
 }
 
-/// Whether the Node of a new NodeClaim has no other Pods than its own and the placeholder.
+/// Returns whether `came` is new, and its Node runs only this rotation's placeholder and DaemonSet, mirror or completed
+/// Pods.
 pub fn is_empty(context: &PoolContext<'_>, claim: &NodeClaim, came: &NodeClaim) -> Result<bool, Missing> {
     let Some(node) = came.node() else { return Ok(false) };
     Ok(ready::reapable(
@@ -124,7 +132,8 @@ pub fn is_empty(context: &PoolContext<'_>, claim: &NodeClaim, came: &NodeClaim) 
     ))
 }
 
-/// Whether another Pod may wait for a node of this pool. A disruption in any pool waits for all nodes of its plan.
+/// Returns whether another Pod may be waiting for a node of this NodePool. A disruption in any NodePool waits for all
+/// nodes of its plan.
 fn may_be_awaited(context: &PoolContext<'_>) -> Result<bool, Missing> {
     if context.view.claims.values().any(|other| other.is_leaving() && !other.metadata.is_deleting()) {
         return Ok(true);
@@ -133,6 +142,7 @@ fn may_be_awaited(context: &PoolContext<'_>) -> Result<bool, Missing> {
     Ok(context.view.pods_on(NO_NODE)?.iter().filter(is_work).any(|pod| template::refusal(pod, context.pool, None).is_none()))
 }
 
+/// Returns whether a new node has too little CPU or memory for the placeholder in addition to its DaemonSets.
 fn is_too_small(context: &PoolContext<'_>, came: &NodeClaim, placeholder: &Pod) -> Result<bool, Missing> {
     let name = came.node().unwrap_or_default();
     let (node, pods) = Missing::both(context.view.node(name), context.view.pods_on(name))?;
@@ -145,7 +155,7 @@ fn is_too_small(context: &PoolContext<'_>, came: &NodeClaim, placeholder: &Pod) 
     Ok(lacks_room().unwrap_or_default())
 }
 
-/// A filter that asks for the facts of all NodeClaims at once.
+/// Returns the NodeClaims for which `holds` is true. The missing facts of all of them are requested together.
 fn keep<'a>(
     claims: impl Iterator<Item = &'a NodeClaim>,
     holds: impl Fn(&NodeClaim) -> Result<bool, Missing>,

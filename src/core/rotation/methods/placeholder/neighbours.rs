@@ -1,5 +1,5 @@
-//! The other rotations of the pool. Karpenter launches nodes for all their placeholders together, and the scheduler gives
-//! a new node to any that fits.
+//! Answers questions about the NodePool's other rotations. Karpenter launches nodes for all their placeholders
+//! together, and the scheduler gives a new node to any placeholder that fits.
 
 use super::replacement::started;
 use crate::{
@@ -8,17 +8,17 @@ use crate::{
     rotation::{context::PoolContext, surge::pod::placeholder_of},
 };
 
-/// The other rotation that has this Node: as its old node, or as its host.
+/// Returns the NodeClaim of another rotation that uses this Node, as its old node or as its replacement.
 pub fn on<'a>(context: &PoolContext<'a>, claim: &NodeClaim, node: &str) -> Option<&'a str> {
-    // An old node is protected only some writes after its anchor.
+    // An old node is only annotated a few writes after its anchor.
     let is_old_node = |name: &str| context.claim(name).and_then(NodeClaim::node) == Some(node);
     let is_host = |name: &str| placeholder_of(context.view, name).and_then(node_of) == Some(node);
     let has_it = |name: &&str| context.owner_of(node) == Some(name) || is_old_node(name) || is_host(name);
     context.anchors.iter().map(|anchor| anchor.claim.as_str()).filter(|name| *name != claim.metadata.name).find(has_it)
 }
 
-/// The other rotations whose placeholders have no node. Rollbacks run in the order of their anchors, so earlier rotations
-/// that are aborted or have timed out don't count.
+/// Returns the other rotations whose placeholders are not scheduled, each with its placeholder. Rollbacks run in the
+/// order of their anchors, so earlier rotations that are aborted or have timed out are left out.
 pub fn unbound<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Vec<(&'a NodeClaim, &'a Pod)> {
     let is_other = |other: &&NodeClaim| other.metadata.name != claim.metadata.name;
     let has_timed_out = |other: &NodeClaim| context.now - started(context.now, &other.metadata) > context.settings().ready_timeout;
@@ -29,12 +29,13 @@ pub fn unbound<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Vec<(&'a Nod
     placeholders.filter(|(_, pod)| node_of(pod).is_none()).collect()
 }
 
-/// Whether the placeholder of another rotation may get this new node.
+/// Returns whether another rotation's placeholder may be scheduled on this new node.
 pub fn may_await(context: &PoolContext<'_>, claim: &NodeClaim, came: &NodeClaim) -> bool {
     unbound(context, claim).into_iter().any(|(_, placeholder)| suits(came, placeholder))
 }
 
-/// Whether a new node could be for this placeholder. Its labels and its room are known only once it is launched.
+/// Returns whether a new node could run this placeholder. That is assumed until it is launched, when its labels and
+/// capacity become known.
 pub fn suits(came: &NodeClaim, placeholder: &Pod) -> bool {
     let room = Resources::from_raw(&came.status.allocatable).unwrap_or_default();
     let request = effective_requests(placeholder).unwrap_or_default();
@@ -42,7 +43,7 @@ pub fn suits(came: &NodeClaim, placeholder: &Pod) -> bool {
     !came.is("Launched") || (has_room && has_labels(came, placeholder))
 }
 
-/// Whether a node has the labels that this placeholder requires.
+/// Returns whether a NodeClaim has the labels that this placeholder requires.
 pub fn has_labels(claim: &NodeClaim, placeholder: &Pod) -> bool {
     let mut wishes = required_terms(placeholder).iter().flat_map(|term| term.match_expressions.iter().flatten());
     wishes.all(|wish| holds(wish, &claim.metadata.labels))

@@ -1,5 +1,5 @@
-//! `pending`: the surge is awaited, and the old Node held. Every pass re-asserts the whole attempt; at readyTimeout it
-//! is rolled back.
+//! Handles the state `pending`: the old Node is cordoned and waits for its replacement. Every pass repeats the
+//! attempt's writes, and rolls it back at `readyTimeout`.
 
 use chrono::TimeDelta;
 
@@ -82,7 +82,7 @@ pub fn pending(context: &PoolContext<'_>, verdict: &Verdict, claim: &NodeClaim, 
             Some(hold) => Ok(await_release(context, claim, &hold, next)),
             None => create(context, claim, None, next),
         },
-        // One that ended (a kubelet refused it, it was evicted or preempted) counts as missing.
+        // A placeholder that was evicted, preempted or rejected by a kubelet is recreated.
         PlaceholderState::Terminal { why } => create(context, claim, Some((format!("its placeholder terminated ({why})"), size)), next),
         PlaceholderState::Terminating => Ok(next.waiting(format!("the previous placeholder {pod_name} is terminating"))),
         PlaceholderState::Unbound => match pod {
@@ -97,7 +97,7 @@ pub fn pending(context: &PoolContext<'_>, verdict: &Verdict, claim: &NodeClaim, 
     }
 }
 
-/// The placeholder runs.
+/// Returns the next command once the placeholder is running: move the Pods, keep waiting, or ask for a different node.
 fn await_replacement(
     context: &PoolContext<'_>,
     verdict: &Verdict,
@@ -139,7 +139,8 @@ fn await_replacement(
     Ok(next)
 }
 
-/// The Pods leave for a replacement that has been Ready since then: by their rollouts first, then by the drain.
+/// Returns the command that moves the Pods to `node`, which has been Ready since `ready`: first by their rollouts, then
+/// by the drain. It waits if the old node is held, or if the dry run of its deletion fails.
 fn leave_for(context: &PoolContext<'_>, claim: &NodeClaim, node: &str, ready: Time, mut next: Command) -> Result<Command, Missing> {
     match Missing::both(node::veto(context, claim, Act::Drain), dry_run::drain(context, claim))? {
         (Some(hold), _) => return Ok(await_release(context, claim, &hold, next)),
@@ -157,7 +158,8 @@ fn leave_for(context: &PoolContext<'_>, claim: &NodeClaim, node: &str, ready: Ti
     Ok(next)
 }
 
-/// No placeholder proves the replacement any more, so its mark must.
+/// Returns the next command while rollouts are recorded: wait for them, abandon them, or drain once they have finished.
+/// The placeholder is gone by then, so only the replacement's annotation identifies it.
 fn await_rollouts(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record, next: Command) -> Result<Command, Missing> {
     let next = Command { wait: Wait::until(context.horizon()), ..next };
     let staying = match record.staying(context, claim) {
@@ -181,7 +183,7 @@ fn await_rollouts(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record,
     }
 }
 
-/// Returns the step at the timeout of the rollouts; `None` if the attempt has failed.
+/// Returns the command for rollouts that have timed out; `None` if the attempt must be rolled back.
 fn end_rollouts(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record) -> Result<Option<Command>, Missing> {
     match rolling_out::give_up(context, claim, record)? {
         None => abandon::at_timeout(context, claim, record),
@@ -189,7 +191,7 @@ fn end_rollouts(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record) -
     }
 }
 
-/// The node stays cordoned, and its drain waits for the end of the hold.
+/// Makes `next` wait for a hold to end while the node stays cordoned, with a `NodeHeld` Event unless the hold is brief.
 fn await_release(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker, next: Command) -> Command {
     let (name, why) = (&claim.metadata.name, &hold.detail);
     let message = format!(
@@ -204,13 +206,14 @@ fn await_release(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker, n
     next.waiting_on(context.notice(Reason::NodeHeld, message).on(name))
 }
 
-/// The size of the next placeholder. After one as large as a whole node, all later ones are as large.
+/// Returns the size of the next placeholder: the policy's, or a whole node if the present placeholder already has that
+/// size.
 fn size(context: &PoolContext<'_>, pod: Option<&Pod>) -> Reservation {
     let is_whole = pod.is_some_and(|pod| pod.metadata.annotation(keys::RESERVATION).is_some());
     if is_whole { Reservation::WholeNode } else { size::reservation(context) }
 }
 
-/// The reason why the placeholder can't stay on this node, and the size of its successor.
+/// Returns why the placeholder can't stay on this node, and the size with which to recreate it; `None` if it can stay.
 fn misplaced(
     context: &PoolContext<'_>,
     claim: &NodeClaim,
@@ -231,10 +234,10 @@ fn misplaced(
         // Karpenter evicts no protected Pod, so the placeholder would hold the drain of that node.
         return Ok(Some((format!("the placeholder's node {node} is being deleted"), size)));
     }
-    // If nodes live shortly, a node that came for this attempt may be due from its first second on.
+    // With a short lifetime, a node launched for this attempt may be due from its first second.
     let is_due = !ready::came_after(host, started(context.now, &claim.metadata)) && context.is_due(&host.metadata.name);
-    // The Pods would move twice. Not every version of Karpenter accepts a term that keeps a Pod off a node. But a Pod
-    // as large as a whole node finds no room beside others.
+    // The Pods would move twice. Not every version of Karpenter accepts a term that keeps a Pod off one node, but a Pod
+    // of the size of a whole node fits on no node that is in use.
     let objection = if is_due {
         Some(format!("the placeholder's node {node} is also due for replacement"))
     } else {
@@ -246,18 +249,20 @@ fn misplaced(
     }
 }
 
-/// Whether a placeholder as large as a whole node can follow one of this size.
+/// Returns whether a placeholder of this size can be enlarged to a whole node within the NodePool's limits.
 fn whole_node_fits(context: &PoolContext<'_>, claim: &NodeClaim, size: Reservation) -> Result<bool, Missing> {
     Ok(size == Reservation::Pods
         && matches!(size::surge_of(Reservation::WholeNode, context, claim)?, Sizing::Done(surge) if surge.shortfall.is_none()))
 }
 
-/// Whether Karpenter has begun to replace the node. Old versions say so by a taint alone.
+/// Returns whether the old Node has Karpenter's disruption taint. Old versions of Karpenter show an attempt only by
+/// that.
 fn is_disrupted(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, Missing> {
     Ok(context.view.node(claim.node().unwrap_or_default())?.is_some_and(Node::is_disrupted))
 }
 
-/// Creates the placeholder. `anew` replaces a useless one, within the same attempt and its time limit.
+/// Adds the creation of the placeholder to `next`. With `anew`, a reason and a size, it replaces a useless placeholder
+/// within the same attempt and its timeout.
 fn create(
     context: &PoolContext<'_>,
     claim: &NodeClaim,
@@ -290,7 +295,8 @@ fn create(
     }))
 }
 
-/// The placeholder has no node yet. If Karpenter's plan for a type is too generous, it launches one after the other.
+/// Returns the next command while the placeholder is not scheduled: wait, enlarge it, or roll back. If Karpenter
+/// overestimates an instance type, it launches one useless node after the other.
 fn await_node(context: &PoolContext<'_>, claim: &NodeClaim, pod: &Pod, next: Command) -> Result<Command, Missing> {
     match context.view.or_default(launches::in_vain(context, claim, pod))? {
         None if is_crowded_out(context, claim, pod)? => {
@@ -303,7 +309,7 @@ fn await_node(context: &PoolContext<'_>, claim: &NodeClaim, pod: &Pod, next: Com
             if size(context, Some(pod)) == Reservation::WholeNode {
                 return rollback(context, claim, Cause::InVain(why));
             }
-            // The nodes that came in vain use up the limits, and go now.
+            // The useless nodes count toward the limits, so they are deleted now.
             create(context, claim, Some((why, Reservation::WholeNode)), next)
         }
         Some(InVain::TooMany(count)) => {
@@ -312,18 +318,20 @@ fn await_node(context: &PoolContext<'_>, claim: &NodeClaim, pod: &Pod, next: Com
     }
 }
 
-/// A larger machine would hold both, so Karpenter is asked first. A whole node's request leaves the DaemonSets their room.
+/// Returns whether Karpenter found no node for the placeholder while DaemonSet Pods are Pending on the old node. A
+/// larger instance would fit both, so Karpenter is asked first; a whole-node request then leaves room for them.
 fn is_crowded_out(context: &PoolContext<'_>, claim: &NodeClaim, pod: &Pod) -> Result<bool, Missing> {
     let is_declined = size(context, Some(pod)) == Reservation::Pods && context.view.or_default(unbound::is_declined(context, pod))?;
     Ok(is_declined && !size::pending_daemons(context, claim)?.is_empty())
 }
 
-/// Protects the replacement, and removes the nodes that came beside it.
+/// Adds the writes that protect the replacement node and delete surplus new nodes. Returns whether the replacement is
+/// new or already existed.
 fn take_over(context: &PoolContext<'_>, claim: &NodeClaim, host: &str, next: &mut Command) -> Result<SurgePath, Missing> {
     let its_claim = context.claim_on(host);
     let started = started(context.now, &claim.metadata);
-    // Karpenter may note the Node in its NodeClaim later; until then the Node's own age counts. Times have whole
-    // seconds, so a node of the same second is new.
+    // Karpenter may not have recorded the Node in its NodeClaim yet; until then the Node's own age counts. Timestamps
+    // have whole seconds, so a node created in the same second is new.
     let of_node = || context.view.node(host).ok().flatten().and_then(|node| node.metadata.creation_timestamp);
     let came = its_claim.map_or_else(of_node, |claim| claim.metadata.creation_timestamp).is_some_and(|created| created >= started);
     let came = came || its_claim.is_some_and(|new| launches::is_new(context, claim, new));
@@ -335,8 +343,8 @@ fn take_over(context: &PoolContext<'_>, claim: &NodeClaim, host: &str, next: &mu
     Ok(if came { SurgePath::Provisioned } else { SurgePath::Absorbed })
 }
 
-/// Drains the old node. The placeholder is deleted right before the old NodeClaim; else Karpenter would plan the
-/// drained Pods beside it, and launch a third node.
+/// Turns `next` into the command that drains the old node. The placeholder is deleted just before the old NodeClaim;
+/// otherwise Karpenter would find no room for the evicted Pods, and launch a third node.
 fn to_draining(
     context: &PoolContext<'_>,
     claim: &NodeClaim,
@@ -360,6 +368,7 @@ fn to_draining(
     next
 }
 
+/// Returns the write that stores the original capacity type on a replacement that got a different one.
 fn note_way_back(context: &PoolContext<'_>, old: &NodeClaim, new: &NodeClaim) -> Option<Planned> {
     let capacity_type = labels::way_back(context.settings(), old, new)?.into();
     Some(context.dispensable(Effect::Claim(new.metadata.name.clone(), ClaimWrite::NoteOriginal { capacity_type })).gone_is_fine())

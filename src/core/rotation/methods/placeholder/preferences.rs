@@ -1,7 +1,7 @@
 //! Keeps the placeholder off an existing node that ignores the placement preferences of the moving Pods.
 //!
-//! The scheduler binds the placeholder to any node with room before Karpenter sees it. A placeholder as large as a whole
-//! node finds no such room, so Karpenter launches a node for it.
+//! The scheduler binds the placeholder to any node with room before Karpenter sees it. A placeholder as large as a
+//! whole node finds no such room, so Karpenter launches a node for it.
 
 use super::launches;
 use crate::{
@@ -16,8 +16,9 @@ use crate::{
     view::Missing,
 };
 
-/// Returns the reason to ask for another node than this host. A node that Karpenter has launched for the placeholder is
-/// accepted: it has dropped the preference for lack of capacity.
+/// Returns why this existing node should not be the replacement: it lacks a label that a moving Pod prefers. A node
+/// that Karpenter launched for the placeholder is accepted, because Karpenter dropped the preference for lack of
+/// capacity.
 pub fn objection(context: &PoolContext<'_>, claim: &NodeClaim, host_name: &str) -> Result<Option<String>, Missing> {
     let can_get_other_node = claim.metadata.annotation(keys::SHORTAGE).is_none() && Spare::of(context.pool, context.claims).holds(claim);
     if !can_get_other_node || context.claim_on(host_name).is_none_or(|host| launches::is_new(context, claim, host)) {

@@ -1,4 +1,4 @@
-//! Whether the surge is there, which NodeClaim it brought, and whether a rollback may delete that NodeClaim.
+//! Checks whether a placeholder's node is ready to take over, and whether a rollback may delete a new NodeClaim.
 
 use crate::{
     api::{
@@ -11,11 +11,12 @@ use crate::{
     rotation::surge::pod::{PlaceholderState, claim_of},
 };
 
-/// The surge's node, if its placeholder runs on another Ready node of the same pool: the old node may go then. `host`
-/// is the Node of the placeholder ([`PlaceholderState::node`]).
+/// Returns the name of the replacement node if the placeholder is running on another Ready node of the same NodePool.
+/// `host` is the placeholder's Node ([`PlaceholderState::node`]).
 ///
-/// The old node's Pods must find room there. So a host isn't ready while it is deleted, drained by Karpenter or
-/// cordoned, or if it got a taint that the placeholder doesn't tolerate. The error says why the old node must wait.
+/// The old node's Pods must be schedulable there, so a host is not ready while it is being deleted, disrupted by
+/// Karpenter or cordoned, or has a taint that the placeholder doesn't tolerate. The error says why the old node must
+/// wait.
 pub fn ready(placeholder: Option<&Pod>, host: Option<&Node>, candidate_node: &str, pool: &str) -> Result<String, String> {
     let node = match PlaceholderState::of(placeholder) {
         PlaceholderState::Running { node } => node,
@@ -35,7 +36,7 @@ pub fn ready(placeholder: Option<&Pod>, host: Option<&Node>, candidate_node: &st
     }
 }
 
-/// The reason why a node takes over no Pods of this pool.
+/// Returns why a Node can't take over Pods from this NodePool; `None` if it can.
 pub fn unusable(host: &Node, pool: &str) -> Option<String> {
     Some(match host.metadata.label(keys::NODEPOOL_LABEL) {
         None => "belongs to no NodePool".into(),
@@ -47,15 +48,17 @@ pub fn unusable(host: &Node, pool: &str) -> Option<String> {
     })
 }
 
-/// Whether a claim came after the attempt began. Both times have whole seconds. The same second is too early, for
-/// Karpenter takes longer to answer a placeholder.
+/// Returns whether a NodeClaim was created after `started_at`. Both times have whole seconds. The same second is too
+/// early, because Karpenter takes longer to react to a placeholder.
 pub fn came_after(claim: &NodeClaim, started_at: Time) -> bool {
     claim.metadata.creation_timestamp.is_some_and(|created| created > started_at)
 }
 
-/// Whether the rollback of `rotation` (the old claim's name) may delete the induced claim: it came after the attempt
-/// began, and its Node has only this rotation's placeholder, DaemonSet, mirror and completed Pods. `pods` are those on
-/// its Node; `namespace` is the program's. Other Pods may wait for a claim without a Node.
+/// Returns whether the rollback of `rotation` (the old NodeClaim's name) may delete `claim`: it was created after the
+/// attempt started, and its Node runs only this rotation's placeholder and DaemonSet, mirror or completed Pods.
+///
+/// `pods` are those on its Node, and `namespace` is that of the placeholders. A NodeClaim without a Node is kept,
+/// because other Pods may be waiting for it.
 pub fn reapable(claim: &NodeClaim, started_at: Time, rotation: &str, pods: &[Pod], namespace: &str) -> bool {
     let is_ours = |pod: &Pod| is_placeholder(pod, namespace) && claim_of(pod) == Some(rotation);
     let is_nothing = |pod: &Pod| is_ours(pod) || is_daemonset(pod) || is_mirror(pod) || is_completed(pod);

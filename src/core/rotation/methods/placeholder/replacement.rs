@@ -1,4 +1,4 @@
-//! The replacement of the old node, as far as it has come.
+//! Determines whether the replacement of an old node exists and can take over its Pods.
 
 use super::ready;
 use crate::{
@@ -18,24 +18,26 @@ use crate::{
     view::Missing,
 };
 
-/// When the attempt began. Some starts are stamped anew when the attempt is re-asserted; those attempts begin now.
+/// Returns when the NodeClaim's attempt started. It returns `now` if the NodeClaim is not `pending` or has no valid
+/// start time, because this pass then stores a new one.
 pub fn started(now: Time, claim: &Meta) -> Time {
     let stamped = claim.stamp(keys::STARTED_AT).time().filter(|started| *started <= now);
     stamped.filter(|_| State::of(claim) == State::Pending).unwrap_or(now)
 }
 
+/// The state of a rotation's replacement node.
 pub enum Replacement {
     /// This Node can take over.
     Ready(String),
-    /// The same once its DaemonSets are Ready.
+    /// This Node can take over once its DaemonSet Pods are Ready.
     Unproven(String, Blocker),
-    /// The placeholder's node is Ready, but can't take the Pods that move, for this reason.
+    /// The placeholder's node is Ready, but can't run the Pods that must move, for this reason.
     Misfit(String),
-    /// The old node waits for this.
+    /// There is no usable node yet, for this reason.
     Awaited(String),
 }
 
-/// The state of the placeholder's node.
+/// Returns the state of the replacement, which is the node that the placeholder runs on.
 pub fn of(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Replacement, Missing> {
     let placeholder = placeholder_of(context.view, &claim.metadata.name);
     let host = match PlaceholderState::of(placeholder) {
@@ -56,8 +58,10 @@ pub fn of(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Replacement, M
     })
 }
 
-/// Whether another Node of the pool carries this rotation's mark, and can take over. The right to annotate NodePools
-/// and NodeClaims doesn't suffice to forge that. Nodes that never became usable carry the mark, too.
+/// Returns whether another Node of the NodePool is annotated for this rotation and can take over its Pods.
+///
+/// Permission to annotate NodePools and NodeClaims is not enough to forge that. Nodes that never became usable have the
+/// annotation too.
 pub fn is_proven(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, Missing> {
     for name in marked(context, claim) {
         if context.claim_on(name).is_some_and(|host| host.is("Initialized") && !host.metadata.is_deleting())
@@ -71,11 +75,12 @@ pub fn is_proven(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, M
     Ok(false)
 }
 
-/// The other Nodes with this rotation's mark.
+/// Returns the Nodes other than the old one whose `surge-for` annotation names this rotation.
 pub fn marked<'a>(context: &PoolContext<'a>, claim: &'a NodeClaim) -> impl Iterator<Item = &'a str> {
     context.nodes_for(&claim.metadata.name).into_iter().filter(|name| claim.node() != Some(name))
 }
 
+/// Returns why the old node's Pods can't run on `host`; `None` if they can.
 fn misfit(context: &PoolContext<'_>, claim: &NodeClaim, host: &Node) -> Result<Option<String>, Missing> {
     let Some(old) = claim.node() else { return Ok(None) };
     let pods = Missing::both(context.view.pods_on(old), context.view.pods_on(&host.metadata.name));

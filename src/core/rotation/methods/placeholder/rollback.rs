@@ -1,4 +1,4 @@
-//! The rollback of an attempt, at its timeout, after launches in vain, or because an operator asked for it.
+//! Rolls back an attempt that has timed out, launches only useless nodes, or was aborted by a user.
 
 use chrono::TimeDelta;
 
@@ -37,8 +37,8 @@ use crate::{
     view::{Missing, NOMINATED, PodEvent},
 };
 
-/// Ends an attempt because an operator asked for it. With the anchor alone nothing has been tried, so nothing has
-/// failed.
+/// Returns the command for a rotation that a user has aborted: a rollback, or only a cancellation if no attempt has
+/// started.
 pub fn abort(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command, Missing> {
     if State::of(&claim.metadata) == State::Pending {
         return rollback(context, claim, Cause::Operator);
@@ -46,18 +46,19 @@ pub fn abort(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command, Mi
     Ok(cancel(context, claim, Cancellation::Aborted))
 }
 
+/// The reason for a rollback.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Cause<'a> {
     /// The attempt took longer than `after`. A closed `gate` was holding its drain.
     Timeout { after: TimeDelta, gate: Option<&'a Blocker> },
-    /// Karpenter would go on launching nodes that are of no use, for this reason.
+    /// Karpenter would keep launching useless nodes, for this reason.
     InVain(String),
-    /// An operator asked for it.
+    /// A user aborted the rotation.
     Operator,
 }
 
-/// Removes the placeholder, the marks and the nodes that the attempt brought; then marks the claim `failed`, and counts
-/// that.
+/// Returns the command that rolls back an attempt: it reverts the rollouts, cleans up, deletes unused new nodes, sets
+/// the NodeClaim to `failed`, and counts the failure. An attempt that only waited for a hold is canceled instead.
 pub fn rollback(context: &PoolContext<'_>, claim: &NodeClaim, cause: Cause<'_>) -> Result<Command, Missing> {
     let (name, started) = (&claim.metadata.name, started(context.now, &claim.metadata));
     let pod = placeholder_of(context.view, name);
@@ -72,7 +73,7 @@ pub fn rollback(context: &PoolContext<'_>, claim: &NodeClaim, cause: Cause<'_>) 
         && record.is_none()
         && let Some(hold) = wait_for_workload(context, claim, gate)?
     {
-        // The new node stays for the next attempt, which begins as soon as the wait is over.
+        // The new node is kept for the next attempt, which starts as soon as the wait is over.
         return Ok(cancel(context, claim, Cancellation::WaitingForWorkload(&hold)));
     }
     // A gate keeps rollouts from beginning, so no Deployment is blamed while it is closed.
@@ -83,7 +84,7 @@ pub fn rollback(context: &PoolContext<'_>, claim: &NodeClaim, cause: Cause<'_>) 
         None => words(context, claim, &cause)?,
     };
     let mut next = Command::new(Action::Rollback, detail);
-    // If the claim is being deleted, or has moved on, this write fails and nothing is touched.
+    // If the NodeClaim is being deleted or has left `pending`, this write fails and nothing is changed.
     next.effects.push(begin(context, claim, &[State::Pending]));
     next.effects.extend(failure.map(|failure| failure.note));
     next.effects.extend(rolling_out::restore(context, claim)?);
@@ -108,7 +109,7 @@ pub fn rollback(context: &PoolContext<'_>, claim: &NodeClaim, cause: Cause<'_>) 
     clean_up_and_reap(context, claim, &state, &mut next)?;
     let message = format!("Attempt {} to replace NodeClaim {name} failed and was rolled back: {why}", next_retry_count(&claim.metadata));
     let say = context.notice_on(claim, Reason::RotationFailed, message);
-    // An unmarked failure isn't counted.
+    // A failure is only counted once it is stored on the NodeClaim.
     let mark = Effect::Claim(name.clone(), ClaimWrite::SetFailed { at: context.now });
     let if_rejected = given_up(context, claim, Cancellation::WriteRejected);
     next.effects.push(Planned::new(mark).on_landed(say).refused(refusal(context, claim), if_rejected));
@@ -116,7 +117,8 @@ pub fn rollback(context: &PoolContext<'_>, claim: &NodeClaim, cause: Cause<'_>) 
     Ok(next)
 }
 
-/// A rollback that is repeated has removed the evidence, so the first cause stays.
+/// Returns the write that stores the cause of the failure on the NodePool; `None` if this attempt has stored one. A
+/// repeated rollback has already removed the evidence.
 fn note_cause(context: &PoolContext<'_>, claim: &NodeClaim, why: &str) -> Option<Planned> {
     let (pool, name) = (&context.pool.metadata, &claim.metadata.name);
     let attempt = started(context.now, &claim.metadata)..=context.now;
@@ -127,7 +129,8 @@ fn note_cause(context: &PoolContext<'_>, claim: &NodeClaim, why: &str) -> Option
     Some(context.dispensable(Effect::Pool(context.name().into(), PoolWrite::NoteFailure { claim: name.clone(), record })))
 }
 
-/// The wait for Pods elsewhere, if nothing else keeps the node from its drain. The attempt itself has not failed then.
+/// Returns the blocker if the replacement is Ready, and the drain only waits for Pods elsewhere or for something brief.
+/// The attempt itself has not failed then.
 fn wait_for_workload(context: &PoolContext<'_>, claim: &NodeClaim, gate: Option<&Blocker>) -> Result<Option<Blocker>, Missing> {
     if !matches!(replacement::of(context, claim)?, Replacement::Ready(_)) {
         return Ok(None);
@@ -139,7 +142,7 @@ fn wait_for_workload(context: &PoolContext<'_>, claim: &NodeClaim, gate: Option<
     Ok(node::veto(context, claim, Act::Drain)?.filter(|hold| is_for_workload(hold) || node::is_brief(context, claim, hold)))
 }
 
-/// The action, and the reason of the failure.
+/// Returns two messages for a rollback: the description of the action, and the reason for the failure.
 fn words(context: &PoolContext<'_>, claim: &NodeClaim, cause: &Cause<'_>) -> Result<(String, String), Missing> {
     let name = &claim.metadata.name;
     let pod = placeholder_of(context.view, name);
@@ -178,9 +181,11 @@ fn words(context: &PoolContext<'_>, claim: &NodeClaim, cause: &Cause<'_>) -> Res
     })
 }
 
-/// Deletes the new NodeClaims that came for this rotation, and serve nobody else. One that can't be judged stays.
-/// They go after the placeholder, or Karpenter would launch another for it. Only one that nothing but the placeholder
-/// shows as ours goes before.
+/// Adds the cleanup to `next`, and the deletion of this attempt's unused NodeClaims. One that can't be evaluated is
+/// kept.
+///
+/// They are deleted after the placeholder, or Karpenter would launch another node for it. Only a NodeClaim that nothing
+/// but the placeholder identifies as ours is deleted before it.
 fn clean_up_and_reap(context: &PoolContext<'_>, claim: &NodeClaim, state: &PlaceholderState, next: &mut Command) -> Result<(), Missing> {
     let unused = launches::unused(context, claim)?;
     let new = context.claims.iter().filter(|came| launches::is_new(context, claim, came) && !came.metadata.is_deleting());
@@ -196,7 +201,8 @@ fn clean_up_and_reap(context: &PoolContext<'_>, claim: &NodeClaim, state: &Place
     Ok(())
 }
 
-/// A NodeClaim is the placeholder's own if that was bound to its node, or if Karpenter's Event about it names it.
+/// Returns whether `came` is empty and was launched for this placeholder: the placeholder was scheduled on it, or
+/// Karpenter's Event nominates it.
 fn is_own_and_empty(context: &PoolContext<'_>, claim: &NodeClaim, came: &NodeClaim, state: &PlaceholderState) -> Result<bool, Missing> {
     let Some(node) = came.node() else { return Ok(false) };
     let nominates = |said: &PodEvent| said.reason == NOMINATED && unbound::names(said, came);
@@ -207,7 +213,8 @@ fn is_own_and_empty(context: &PoolContext<'_>, claim: &NodeClaim, came: &NodeCla
     Ok(is_own && launches::is_empty(context, claim, came)?)
 }
 
-/// Names a node that has had half of `readyTimeout` to become Ready. Every healthy node is not Ready for a while.
+/// Returns an Event about a registered node that has not become Ready within half of `readyTimeout`. Every healthy node
+/// is NotReady for a while.
 fn not_ready(context: &PoolContext<'_>, came: &NodeClaim) -> Option<Notice> {
     let (claim, node) = (&came.metadata.name, came.node()?);
     let is_late = context.now - came.metadata.creation_timestamp? > context.settings().ready_timeout / 2;

@@ -1,5 +1,5 @@
-//! The last part of `pending`, if Pods move by a rollout: the replacement is Ready, its placeholder is gone, and the old
-//! node waits until these Pods have left. They have `readyTimeout` once more.
+//! Handles the last part of `pending` if Pods move by a rollout: the replacement is Ready, its placeholder is deleted,
+//! and the drain waits until these Pods have left. They get a `readyTimeout` of their own.
 
 use std::collections::BTreeSet;
 
@@ -28,26 +28,30 @@ use crate::{
     view::{Answer, Missing},
 };
 
-/// Workloads that one message names.
+/// The maximum number of workloads that one message lists.
 const NAMED: usize = 5;
-/// A pass may die before its write. But a tool that reverts the template would cause a rollout with each try.
+/// How often a rollout is started. A pass may die before its write, but a tool that reverts the template would cause a
+/// rollout on each try.
 const TRIES: u8 = 2;
 
-/// `node` is the replacement.
+/// Adds the writes to `next` that record and start the rollouts of these Deployments, once the replacement `node` is
+/// Ready.
 pub fn begin(context: &PoolContext<'_>, claim: &NodeClaim, node: &str, pods: &[OptedIn<'_>], next: Command) -> Result<Command, Missing> {
     let deployments = pods.iter().map(OptedIn::name).collect();
     let record = Record { since: context.now.trunc_subsecs(0), node: node.into(), deployments, tries: 0 };
     wait(context, claim, &record, pods, next)
 }
 
+/// Returns the write that stores the record of rollouts on the NodeClaim.
 pub fn store(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record) -> Planned {
     let record = serde_json::to_string(record).unwrap_or_default();
     let write = Effect::Claim(claim.metadata.name.clone(), ClaimWrite::NoteRollouts { record });
     needed(context, claim, write)
 }
 
-/// Makes room on the replacement, and starts the rollouts that haven't begun. A Deployment that can no longer have one
-/// leaves the record, unless its owner's rollout moves the Pod.
+/// Makes `next` wait for the recorded rollouts. It deletes the placeholder to make room, and starts the rollouts that
+/// have not started. A Deployment that can no longer have one leaves the record, unless its owner's deploy moves the
+/// Pod.
 pub fn wait(
     context: &PoolContext<'_>,
     claim: &NodeClaim,
@@ -65,7 +69,7 @@ pub fn wait(
         if deployment.is_rolling_out() {
             continue;
         }
-        // If a fact is missing, the next pass judges again.
+        // If a fact can't be read, the next pass checks again.
         match context.view.or_default(rollouts::lasting_obstacle(context, pod, deployment).map(Some))? {
             None => {}
             Some(None) => writes.extend((record.tries < TRIES).then(|| roll_out(context, claim, pod, record.since))),
@@ -85,6 +89,7 @@ pub fn wait(
     Ok(next.waiting(format!("Node {} is Ready. Until {until}, the drain waits for the rollouts of {workloads}", record.node)))
 }
 
+/// Returns the write that starts the rollout of a Deployment.
 fn roll_out(context: &PoolContext<'_>, claim: &NodeClaim, pod: &OptedIn<'_>, at: Time) -> Planned {
     let (workload, node) = (&pod.workload, claim.node().unwrap_or_default());
     let started = pod.notice(
@@ -95,8 +100,10 @@ fn roll_out(context: &PoolContext<'_>, claim: &NodeClaim, pod: &OptedIn<'_>, at:
     pod.optional_write(context, pod.roll_out(at)).on_landed(started)
 }
 
-/// Returns the writes that take back the rollouts whose old Pods are still there. Without the permission for that, the
-/// rollouts continue, and must hold the node: a retry would evict the Pod of one that is stuck.
+/// Returns the writes that revert the rollouts whose old Pods are still on the node.
+///
+/// Without the permission for that, the rollouts continue and are stored as failed, so that they hold the node. A retry
+/// would otherwise evict the Pod of one that is stuck.
 pub fn restore(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Vec<Planned>, Missing> {
     let Some(record) = Record::of(context, claim) else { return Ok(Vec::new()) };
     let continuing = || Ok(vec![hold(context, claim, &record.deployments)]);
@@ -108,7 +115,8 @@ pub fn restore(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Vec<Plann
     if is_refused_to_operator(context, claim, &writes)? { continuing() } else { Ok(writes) }
 }
 
-/// Whether the dry run of an aborted rotation's writes fails. `abort` sends them with its caller's permissions.
+/// Returns whether the rotation is aborted, and a dry run of these writes is rejected. `abort` sends them with its
+/// user's permissions.
 fn is_refused_to_operator(context: &PoolContext<'_>, claim: &NodeClaim, writes: &[Planned]) -> Result<bool, Missing> {
     if !context.config.rehearse || !context.is_aborted(&claim.metadata.name) {
         return Ok(false);
@@ -120,12 +128,12 @@ fn is_refused_to_operator(context: &PoolContext<'_>, claim: &NodeClaim, writes: 
 /// The state of a recorded rollout whose old Pods are still on the node.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub enum Progress {
-    /// It fails at the timeout. A Deployment with its own annotation has no other state.
+    /// It is in progress, and fails at the timeout. A Deployment that opted in by annotation has no other state.
     #[default]
     Awaited,
-    /// A healthy deploy of the owner has taken its place.
+    /// A healthy deploy by the owner has replaced it.
     OwnerDeploys,
-    /// With the reason for the Event.
+    /// It can't happen, with the reason for the Event.
     Impossible(Abandonment, String),
 }
 
@@ -139,6 +147,7 @@ pub fn progress_of_all(
     Missing::all(pods.iter().map(|pod| context.view.or_default(progress(context, claim, record, pod))))
 }
 
+/// Returns whether a rollout is still awaited, was replaced by the owner's deploy, or is impossible.
 fn progress(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record, pod: &OptedIn<'_>) -> Result<Progress, Missing> {
     if pod.opt_in() == OptIn::Annotation || !context.config.rollouts {
         return Ok(Progress::Awaited);
@@ -160,24 +169,26 @@ fn progress(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record, pod: 
     Ok(if deployment.is_rolling_out() && deploy == Deploy::Progressing { Progress::OwnerDeploys } else { Progress::Awaited })
 }
 
+/// Returns whether the Deployment's template lacks this attempt's annotation while no rollout is in progress.
 fn is_reverted(deployment: &Deployment, record: &Record) -> bool {
     !deployment.spec.template.was_moved_at(record.since) && !deployment.is_rolling_out()
 }
 
-/// Makes these Deployments hold the node.
+/// Returns the write that stores these Deployments' rollouts as failed, which makes them hold the node.
 fn hold(context: &PoolContext<'_>, claim: &NodeClaim, names: &BTreeSet<String>) -> Planned {
     let all: BTreeSet<&str> = rollouts::failed(claim).into_iter().chain(names.iter().map(String::as_str)).collect();
     let write = ClaimWrite::NoteFailedRollouts { deployments: Vec::from_iter(all).join(",") };
     context.dispensable(Effect::Claim(claim.metadata.name.clone(), write))
 }
 
-/// Rollouts that weren't through in time.
+/// The rollouts that did not finish in time: the write that records them, and the message.
 pub struct Failure {
     pub note: Planned,
     pub why: String,
 }
 
-/// `None` if all their Pods have left, or stay through no failure of their rollout.
+/// Returns the rollouts that have failed by their timeout; `None` if all their Pods have left, or stay for another
+/// reason.
 pub fn failure(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record) -> Result<Option<Failure>, Missing> {
     let pods = match record.staying(context, claim) {
         Ok(pods) if pods.is_empty() => return Ok(None),
@@ -200,7 +211,8 @@ pub fn failure(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record) ->
     Ok(Some(Failure { note: hold(context, claim, &pods.iter().map(OptedIn::name).collect()).on_landed(OnLanded::Events(events)), why }))
 }
 
-/// At the timeout of the rollouts, if no time is left for another attempt: their Pods are evicted after all.
+/// Returns the command that reverts timed-out rollouts and leaves their Pods to the drain, if the node has no time for
+/// another attempt.
 pub fn give_up(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record) -> Result<Option<Command>, Missing> {
     let pods = context.view.or_default(record.staying(context, claim))?;
     if pods.is_empty() || yielding::to(context, claim, BlockerCode::NoRollout)?.is_none() {
@@ -220,7 +232,7 @@ pub fn give_up(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record) ->
     ))))
 }
 
-/// The reason why a rollout isn't through.
+/// Returns why a rollout has not finished.
 fn cause(context: &PoolContext<'_>, pod: &OptedIn<'_>, record: &Record) -> Result<String, Missing> {
     let deployment = if context.config.rollouts { context.view.or_default(pod.deployment(context)) } else { Ok(None) };
     let (replicas, deployment) = Missing::both(context.view.or_default(context.view.pods_of(&pod.workload).map(Some)), deployment)?;

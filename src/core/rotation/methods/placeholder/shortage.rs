@@ -1,5 +1,5 @@
-//! Capacity shortages in a NodePool with several slots. A shortage blocks only the nodes that need the same capacity, and
-//! one of them at a time retries. With one slot, the failure pause applies instead.
+//! Tracks capacity shortages in a NodePool with several slots. A shortage blocks only the nodes that need the same
+//! capacity, and they retry one at a time. With one slot, the failure pause applies instead.
 
 use std::collections::BTreeMap;
 
@@ -28,9 +28,9 @@ use crate::{
     view::Missing,
 };
 
-/// A launch takes some seconds.
+/// How long a launch may take before Karpenter's Events are checked for a shortage.
 const LAUNCH: TimeDelta = TimeDelta::seconds(30);
-/// A label with more allowed values is not recorded. It hardly narrows the choice of instances.
+/// The maximum number of allowed values of a recorded label. A label with more hardly narrows the choice of instances.
 const VALUES: usize = 20;
 
 /// The allowed values of each node label that a placeholder requires.
@@ -49,7 +49,7 @@ impl Record {
     }
 }
 
-/// Returns the shortages that rotations are meeting now, and those after which no such node has been launched.
+/// Returns the shortages that rotations are facing now, and earlier ones after which no such node has been launched.
 pub fn find(context: &PoolContext<'_>) -> Result<Vec<Shortage>, Missing> {
     if context.max_surge() == 1 {
         return Ok(Vec::new());
@@ -69,8 +69,8 @@ pub fn find(context: &PoolContext<'_>) -> Result<Vec<Shortage>, Missing> {
     Ok(Missing::all(present)?.into_iter().flatten().chain(earlier).collect())
 }
 
-/// Whether no node is being launched for this placeholder. Karpenter reports nothing if its NodeClaims are rejected, or a
-/// capacity reservation is full, so its silence counts after a while.
+/// Returns whether no node is being launched for this placeholder. Karpenter reports nothing if its NodeClaims are
+/// rejected or a capacity reservation is full, so its silence counts after a while.
 fn is_met_by(context: &PoolContext<'_>, claim: &NodeClaim, placeholder: &Pod) -> Result<bool, Missing> {
     let started = started(context.now, &claim.metadata);
     match context.now - started {
@@ -82,7 +82,7 @@ fn is_met_by(context: &PoolContext<'_>, claim: &NodeClaim, placeholder: &Pod) ->
     }
 }
 
-/// Returns the wait of a node that needs scarce capacity, while another one retries or backs off.
+/// Returns the blocker of a node that a shortage affects, while another such node retries or backs off.
 pub fn wait(context: &PoolContext<'_>, shortages: &[Shortage], claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
     let mut own = shortages.iter().filter(|shortage| shortage.affects(claim)).peekable();
     let Some(first) = own.peek().copied() else { return Ok(None) };
@@ -97,7 +97,7 @@ pub fn wait(context: &PoolContext<'_>, shortages: &[Shortage], claim: &NodeClaim
     Ok(waits.then(|| Blocker::until(BlockerCode::NoCapacity, &describe(first), until)))
 }
 
-/// Returns the Event about each shortage, while a window is open.
+/// Returns an Event for each shortage, while a window is open.
 pub fn events(context: &PoolContext<'_>, shortages: &[Shortage]) -> Vec<Notice> {
     let by_labels =
         BTreeMap::from_iter(shortages.iter().filter(|_| context.window().is_some()).map(|shortage| (describe(shortage), shortage)));
@@ -112,7 +112,7 @@ pub fn events(context: &PoolContext<'_>, shortages: &[Shortage]) -> Vec<Notice> 
     by_labels.into_iter().map(event).collect()
 }
 
-/// Returns the write that records the shortage of an attempt that has timed out; `None` if it has met none.
+/// Returns the write that records the shortage in which an attempt has timed out; `None` if there was none.
 pub fn note(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Planned>, Missing> {
     let labels = match unbound_placeholder(context, claim) {
         _ if context.max_surge() == 1 => None,
@@ -123,21 +123,25 @@ pub fn note(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Plann
     Ok(labels.map(|labels| attempt::annotate(context, claim, keys::SHORTAGE_OF, &Record { at: context.now.trunc_subsecs(0), labels })))
 }
 
-/// Returns the record of the shortage if the last failure of this NodeClaim was one, and its NodePool has several slots.
+/// Returns the record of the shortage if the last failure of this NodeClaim was one, and its NodePool has several
+/// slots.
 pub fn caused_last_failure(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Record> {
     Record::read(claim).filter(|record| claim.metadata.stamp(keys::FAILED_AT).time() == Some(record.at) && context.max_surge() > 1)
 }
 
+/// Returns the rotation's placeholder if it is not scheduled.
 fn unbound_placeholder<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Option<&'a Pod> {
     placeholder_of(context.view, &claim.metadata.name).filter(|placeholder| node_of(placeholder).is_none())
 }
 
+/// Returns the node labels that the placeholder requires, with their allowed values.
 fn required_labels(placeholder: &Pod) -> Labels {
     let required = required_terms(placeholder).iter().flat_map(|term| term.match_expressions.iter().flatten());
     let narrowing = required.filter(|one| one.operator == "In" && one.key != keys::NODEPOOL_LABEL);
     narrowing.filter_map(|one| Some((one.key.clone(), one.values.clone().filter(|values| values.len() <= VALUES)?))).collect()
 }
 
+/// Returns the message that no node with the shortage's labels is being launched.
 fn describe(shortage: &Shortage) -> String {
     let labels = Vec::from_iter(shortage.labels.iter().map(|(key, values)| format!("{key}={}", values.join("|"))));
     let kind = if labels.is_empty() { "in this NodePool".into() } else { format!("with {}", labels.join(", ")) };

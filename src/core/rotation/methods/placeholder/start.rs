@@ -1,4 +1,5 @@
-//! The start of one candidate's rotation: headroom, dry run, anchor, and at once the first attempt.
+//! Starts the rotation of one candidate: checks the limits, does a dry run, writes the anchor, and starts the first
+//! attempt.
 
 use super::{attempt, fallback, neighbours, replacement::started, shortage};
 use crate::{
@@ -20,8 +21,8 @@ use crate::{
     view::Missing,
 };
 
-/// Whether this node waits for another rotation of the pool. It may be that one's host. Or that one has been waiting long
-/// for a node with the same labels, and a further placeholder would take the node that comes at last.
+/// Returns whether this node must wait for another rotation in the NodePool. Either that rotation uses this node, or it
+/// has long been waiting for a node with the same labels, which another placeholder could take from it.
 pub fn must_queue(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
     if claim.node().is_some_and(|node| neighbours::on(context, claim, node).is_some()) {
         return true;
@@ -30,6 +31,7 @@ pub fn must_queue(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
     neighbours::unbound(context, claim).into_iter().any(|(other, placeholder)| neighbours::has_labels(claim, placeholder) && is_late(other))
 }
 
+/// Returns the command that starts a rotation by placeholder or a forceful fallback, or the blocker that prevents it.
 pub fn start(context: &PoolContext<'_>, candidate: &Candidate, claim: &NodeClaim) -> Result<Result<Command, Blocker>, Missing> {
     let veto = node::veto(context, claim, Act::Drain)?;
     let why = candidate.describe(context.now);
@@ -50,15 +52,15 @@ pub fn start(context: &PoolContext<'_>, candidate: &Candidate, claim: &NodeClaim
     let from = &[State::None, State::Failed];
     match veto {
         None => attempt::attempt(context, claim, from, surge, &mut next),
-        // The cordon may lift the hold: a database's operator moves its primary then. No node is bought before that.
+        // The cordon may end the hold, as when a database operator moves its primary. No node is launched before that.
         Some(_) => next.effects.extend(attempt::cordon(context, claim, from)),
     }
     tried(context, claim, next)
 }
 
-/// The start, if the API server agrees to the writes that it can't do without.
+/// Returns `start` if a dry run of its required writes succeeds, and otherwise the blocker with the rejection.
 fn tried(context: &PoolContext<'_>, claim: &NodeClaim, mut start: Command) -> Result<Result<Command, Blocker>, Missing> {
-    // The anchor comes first, so its refusal leaves nothing to undo.
+    // The anchor is written first, so its rejection leaves nothing to undo.
     let needed = start.effects.iter().filter(|planned| !planned.instead().is_empty());
     let answer = dry_run::rotation(context, claim, needed.map(|planned| &planned.effect))?;
     Ok(answer.map(|events| {
@@ -67,7 +69,7 @@ fn tried(context: &PoolContext<'_>, claim: &NodeClaim, mut start: Command) -> Re
     }))
 }
 
-/// Anchor, mode, mirror and total in one write, then the deletion.
+/// Returns the command that starts a forceful fallback: one write anchors and counts it, then the NodeClaim is deleted.
 fn start_fallback(context: &PoolContext<'_>, claim: &NodeClaim, why: &str) -> Command {
     let mut next = Command::new(Action::ForcefulFallback, format!("deleting {why}"));
     next.effects.push(anchored(context, claim, true, format!("Deleted without a replacement node: {why}")));
@@ -75,8 +77,8 @@ fn start_fallback(context: &PoolContext<'_>, claim: &NodeClaim, why: &str) -> Co
     next
 }
 
-/// The first write. It keeps the pause after an earlier failure, if that had one. If it is refused, as by a policy that keeps NodePools
-/// to one tool, nothing else is touched.
+/// Returns the first write of a rotation, which adds its anchor to the NodePool. It preserves the pause after an
+/// earlier failure. If it is rejected, as by a policy that reserves NodePools for one tool, nothing else is changed.
 fn anchored(context: &PoolContext<'_>, claim: &NodeClaim, is_fallback: bool, message: String) -> Planned {
     let (name, has_failed) = (&claim.metadata.name, State::of(&claim.metadata) == State::Failed && retry_count(&claim.metadata) > 0);
     let failed_at =

@@ -1,5 +1,5 @@
-//! Drains take turns if their Pods differ in size. The scheduler spreads small Pods over all hosts that have room, so a
-//! Pod of over half a node would lose the room that came for it, and wait for another node.
+//! Makes drains take turns if their Pods differ in size. The scheduler spreads small Pods over all nodes with room, so
+//! a Pod larger than half a node would lose the room launched for it, and wait for another node.
 
 use super::replacement::started;
 use crate::{
@@ -21,7 +21,8 @@ use crate::{
     view::Missing,
 };
 
-/// The passes that an attempt keeps for its drain. An older rotation may take one of them.
+/// The number of passes before its timeout that an attempt reserves for its drain. An older rotation may use one of
+/// them.
 const LAST_PASSES: i32 = 3;
 
 /// The Pods of a node that have no successor yet.
@@ -31,7 +32,8 @@ struct Unplaced<'a> {
     small: Vec<&'a Pod>,
 }
 
-/// The reason why this drain waits for another one, of any pool.
+/// Returns why this drain must wait for a drain in any NodePool, so that a large Pod keeps its room; `None` if it
+/// needn't.
 pub fn wait(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<String>, Missing> {
     if context.settings().settle_timeout.is_zero() || !has_time(context, claim) {
         return Ok(None);
@@ -48,7 +50,7 @@ pub fn wait(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Strin
     }))
 }
 
-/// The wait leads neither into a rollback nor into an expiry.
+/// Returns whether this drain can keep waiting without causing a rollback or an expiration.
 fn has_time(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
     let timeout = later(started(context.now, &claim.metadata), context.settings().ready_timeout);
     let end = claim.deadline().into_iter().fold(timeout, Time::min);
@@ -56,10 +58,12 @@ fn has_time(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
     later(context.now, context.config.cadence * LAST_PASSES) < end && running.is_none_or(|since| is_recent(context, from_api(since)))
 }
 
+/// Returns whether less than twice the drain estimate has passed since that time.
 fn is_recent(context: &PoolContext<'_>, since: Time) -> bool {
     context.now - since < context.derivation.drain_estimate * 2
 }
 
+/// Returns the node's Pods that still need room elsewhere, split into those larger than half the node and the rest.
 fn unplaced<'a>(context: &PoolContext<'a>, claim: &'a NodeClaim) -> Result<Unplaced<'a>, Missing> {
     let pods = context.view.or_default(context.view.pods_of_claim(claim))?.iter();
     let evicted = pods.filter(|pod| is_waited_for(pod, context.now) && !is_placeholder(pod, &context.config.placeholder.namespace));
@@ -76,7 +80,7 @@ fn unplaced<'a>(context: &PoolContext<'a>, claim: &'a NodeClaim) -> Result<Unpla
     Ok(Unplaced { claim, large, small })
 }
 
-/// A large Pod of one node whose host the small Pods of the other could go to.
+/// Returns a large Pod of `one` whose replacement node the small Pods of `other` could fill.
 fn at_risk<'a>(context: &PoolContext<'_>, one: &Unplaced<'a>, other: &Unplaced<'_>) -> Option<&'a Pod> {
     let large = one.large.iter().copied().min_by_key(|pod| pod_name(pod))?;
     let pool = context.view.pools.get(one.claim.pool()?)?;

@@ -1,4 +1,4 @@
-//! Why a placeholder has no node, by the Events of Karpenter and the scheduler.
+//! Explains why a placeholder is not scheduled, from the Events of Karpenter and the scheduler.
 
 use chrono::TimeDelta;
 
@@ -13,21 +13,23 @@ use crate::{
     view::{FAILED_SCHEDULING, Missing, NOMINATED, PodEvent},
 };
 
-/// Karpenter answers a Pod by an Event within seconds, whether it plans a node for it or can't.
+/// How long Karpenter gets to react to a placeholder. It records an Event within seconds, whether or not it can launch
+/// a node (`pkg/controllers/provisioning/scheduling/events.go`).
 pub const SILENCE: TimeDelta = TimeDelta::minutes(2);
 const SCHEDULER: &str = "default-scheduler";
-/// The reason of Karpenter's Event about a launch that the cloud refused.
+/// The reason of Karpenter's Event about a launch without capacity (`pkg/controllers/nodeclaim/lifecycle/events.go`).
 const NO_CAPACITY: &str = "InsufficientCapacityError";
-/// Stands for Karpenter's reason if it names only other pools.
+/// The message to show if Karpenter's error only mentions other NodePools.
 const NO_OFFERING: &str = "the NodePool has no available offering, or is not Ready";
 
-/// Nothing is wrong while Karpenter is bringing a node.
+/// Makes `next` wait for an unscheduled placeholder, and explains why. It adds a warning Event only if something is
+/// wrong, not while Karpenter is launching a node.
 pub fn wait(context: &PoolContext<'_>, claim: &NodeClaim, placeholder: &Pod, next: Command) -> Result<Command, Missing> {
     let pod = &placeholder.metadata.name;
     let started = started(context.now, &claim.metadata);
     let new = context.claims.iter().filter(|came| ready::came_after(came, started)).filter_map(|came| came.node());
     if let Some(unlisted) = unlisted_taint(context, new)? {
-        // Karpenter's own words are about the next node, which may be beyond the limits.
+        // Karpenter's own message is about the next node, which may exceed the limits.
         return Ok(next.waiting_on(unlisted));
     }
     if let Some(words) = unregistered(context, claim) {
@@ -41,19 +43,19 @@ pub fn wait(context: &PoolContext<'_>, claim: &NodeClaim, placeholder: &Pod, nex
     if let Some(planned) = said.values().find(|said| said.reason == NOMINATED) {
         return Ok(next.waiting(format!("Karpenter is launching a node for the placeholder {pod}: {}", planned.message)));
     }
-    // In both cases, Karpenter's words are older.
+    // In the next two cases, Karpenter's last Event is outdated.
     if let Some(assigned) = said.get(SCHEDULER).filter(|said| said.reason == "Scheduled") {
         return Ok(next.waiting(assigned.message.clone()));
     }
     if let Some(came) = launches::after(context, claim, started).find(|came| launches::is_on_its_way(context, came)) {
         return Ok(next.waiting(format!("Karpenter is launching a node for the placeholder {pod}: NodeClaim {}", came.metadata.name)));
     }
-    // The scheduler's words are long, and say the least.
+    // The scheduler's message is long and the least useful, so it comes last.
     let (scheduler, others): (Vec<_>, Vec<_>) = said.iter().partition(|(reporter, _)| *reporter == SCHEDULER);
     let has_failed = others.iter().any(|(_, said)| [FAILED_SCHEDULING, NO_CAPACITY].contains(&said.reason.as_str()));
     let words = others.iter().chain(&scheduler).map(|(reporter, said)| format!("{reporter}: {}", about(context.name(), said)));
     let words = words.collect::<Vec<_>>().join("; ");
-    // Karpenter drops Events when it has many, so a new NodeClaim is an answer, too.
+    // Karpenter drops Events when it has many, so a new NodeClaim also counts as a reaction.
     let is_silent = placeholder
         .metadata
         .creation_timestamp
@@ -74,7 +76,8 @@ pub fn wait(context: &PoolContext<'_>, claim: &NodeClaim, placeholder: &Pod, nex
     Ok(next.waiting_on(context.notice_on(claim, reason, message.trim_end().to_owned())))
 }
 
-/// Names an instance of this attempt that has had half of `readyTimeout` to join the cluster. Karpenter says nothing of it.
+/// Returns a message about an instance of this attempt that has not joined the cluster within half of `readyTimeout`.
+/// Karpenter reports nothing about it.
 pub fn unregistered(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<String> {
     let patience = context.settings().ready_timeout / 2;
     let is_late = |came: &&NodeClaim| came.metadata.creation_timestamp.is_some_and(|created| context.now - created > patience);
@@ -83,8 +86,8 @@ pub fn unregistered(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Stri
     Some(format!("NodeClaim {name} was launched, but its Node has not registered. Check the instance's boot log, IAM role and network"))
 }
 
-/// Whether the cloud has no machine for this placeholder. In a shortage Karpenter's last word changes every few minutes:
-/// it nominates a NodeClaim, fails to launch it, deletes it, and then knows no offering for a while.
+/// Returns whether the cloud has no capacity for this placeholder. In a shortage Karpenter's latest Event changes every
+/// few minutes: it nominates a NodeClaim, fails to launch it, deletes it, and then has no offering for a while.
 pub fn lacks_capacity(context: &PoolContext<'_>, claim: &NodeClaim, placeholder: &Pod) -> Result<bool, Missing> {
     if launches::after(context, claim, started(context.now, &claim.metadata)).any(|came| came.is("Launched")) {
         return Ok(false);
@@ -98,19 +101,19 @@ pub fn lacks_capacity(context: &PoolContext<'_>, claim: &NodeClaim, placeholder:
     Ok(affinity::is_reserved(placeholder) || context.view.events_about(&placeholder.metadata.name)?.values().any(tells_it))
 }
 
-/// Whether Karpenter's last word is that it can plan no node for this placeholder.
+/// Returns whether Karpenter's latest Event says that it can't schedule this placeholder.
 pub fn is_declined(context: &PoolContext<'_>, placeholder: &Pod) -> Result<bool, Missing> {
     Ok(karpenters_error(context, placeholder)?.is_some())
 }
 
-/// Returns the reason that Karpenter gives for that.
+/// Returns the reason why Karpenter can't schedule this placeholder, from its latest Event.
 pub fn karpenters_error(context: &PoolContext<'_>, placeholder: &Pod) -> Result<Option<String>, Missing> {
     let mut said = context.view.events_about(&placeholder.metadata.name)?.iter();
     let error = said.find(|(reporter, said)| *reporter != SCHEDULER && said.reason == FAILED_SCHEDULING);
     Ok(error.map(|(_, said)| about(context.name(), said)))
 }
 
-/// Whether a nomination is for this NodeClaim.
+/// Returns whether a nomination Event names this NodeClaim or its Node.
 pub fn names(said: &PodEvent, came: &NodeClaim) -> bool {
     let names_it = |word: &str| match word.split_once('/') {
         Some(("nodeclaim", name)) => name == came.metadata.name,
@@ -120,20 +123,22 @@ pub fn names(said: &PodEvent, came: &NodeClaim) -> bool {
     said.message.split([' ', ',']).any(names_it)
 }
 
-/// An Event's message. If Karpenter lists why each NodePool can't take the Pod, only the reason of this pool is left.
+/// Returns an Event's message. If Karpenter lists why each NodePool can't run the Pod, only the reasons of `pool` are
+/// kept.
 fn about(pool: &str, said: &PodEvent) -> String {
     let Some(reasons) = said.message.strip_prefix("Failed to schedule pod, ") else { return said.message.clone() };
     let parts: Vec<&str> = reasons.split("; ").collect();
-    // One pool may have several mismatches. All but the first begin with their key or label.
+    // One NodePool may have several mismatches. All but the first begin with their key or label.
     let by_pool = parts.chunk_by(|_, next| next.starts_with("key ") || next.starts_with("label "));
     let own: Vec<String> = by_pool.map(|parts| parts.join("; ")).filter(|reason| !is_of_other_pool(pool, reason)).collect();
     if own.is_empty() { NO_OFFERING.into() } else { own.join("; ") }
 }
 
+/// Returns whether a part of Karpenter's scheduling error is about a different NodePool.
 fn is_of_other_pool(pool: &str, reason: &str) -> bool {
     let named = ["NodePool=", "nodepool \"", "nodepool: \""].iter().find_map(|before| reason.split_once(before));
     let named = named.and_then(|(_, rest)| rest.split([')', '"', ',']).next());
-    // The placeholder tolerates the taints of its own pool.
+    // The placeholder tolerates the taints of its own NodePool.
     named.is_some_and(|name| name != pool)
         || reason.contains(&format!("key {},", keys::NODEPOOL_LABEL))
         || reason.contains("did not tolerate")

@@ -1,5 +1,5 @@
-//! Undoes a rotation whose NodePool no longer has exactly one valid policy. The anchor is released last, because only the
-//! anchor leads a later pass here again.
+//! Undoes a rotation whose NodePool no longer has exactly one valid policy. The anchor is released last, because only
+//! the anchor leads a later pass here again.
 
 use super::{
     ending::{cleanup, release, restore},
@@ -15,7 +15,8 @@ use crate::{
     view::Missing,
 };
 
-/// Undoes the rotation of this claim, which may be gone.
+/// Returns the command that undoes a rotation without counting it. A drain that has started continues, and the
+/// NodeClaim may already be gone.
 pub fn undo(context: &PoolContext<'_>, name: &str, why: &str) -> Result<Command, Missing> {
     let end = match context.claim(name) {
         Some(claim) if !claim.metadata.is_deleting() => format!("the rotation of NodeClaim {name} is rolled back"),
@@ -29,7 +30,7 @@ pub fn undo(context: &PoolContext<'_>, name: &str, why: &str) -> Result<Command,
     next.effects.extend(cleanup(context, name));
     let unlabelled = |node: &&str| context.view.marked.get(*node).is_some_and(|node| node.metadata.annotation(keys::SURGE_FOR).is_none());
     next.effects.extend(claim.and_then(NodeClaim::node).filter(unlabelled).map(|node| restore(context, node, name)));
-    // A drain can't be taken back.
+    // A drain is irreversible.
     let is_leaving = |claim: &NodeClaim| match State::of(&claim.metadata) {
         State::Draining => claim.metadata.is_deleting(),
         State::Expired => true,

@@ -1,5 +1,5 @@
-//! Keeps the NodePool's record of rejected dry runs up to date. A pass repeats some of them outside the window too, so
-//! that `status` shows a repair within minutes.
+//! Keeps the NodePool's record of rejected dry runs up to date. A pass also repeats some of them outside the window, so
+//! that `status` shows a fix within minutes.
 
 use super::start::Planning;
 use crate::{
@@ -18,10 +18,10 @@ use crate::{
     view::Missing,
 };
 
-/// The stored nodes whose dry runs one pass repeats.
+/// The number of stored rejections whose dry runs one pass repeats.
 const RECHECKED: usize = 3;
 
-/// Returns the write of the record, if it changes.
+/// Returns the write that updates the record of rejections; `None` if it is unchanged.
 pub fn update(context: &PoolContext<'_>, planning: &Planning) -> Result<Option<Planned>, Missing> {
     let mut rejections = Rejections::read(&context.pool.metadata);
     let is_starting = |name: &str| planning.start.as_ref().is_some_and(|start| start.candidate.claim == name);
@@ -32,7 +32,7 @@ pub fn update(context: &PoolContext<'_>, planning: &Planning) -> Result<Option<P
         let found =
             skipped.filter_map(|(claim, blocker)| Some((claim.metadata.name.clone(), rejected::to_stored(context, claim, blocker)?)));
         let found = Rejections(found.collect());
-        // The rounds of requests go to the rotations first.
+        // Rotations get the limited rounds of requests first.
         if context.anchors.is_empty() && planning.start.is_none() {
             recheck(context, &mut rejections, &found)?;
         }
@@ -44,6 +44,7 @@ pub fn update(context: &PoolContext<'_>, planning: &Planning) -> Result<Option<P
     Ok(write.map(|write| context.dispensable(Effect::Pool(context.name().into(), write)).gone_is_fine()))
 }
 
+/// Repeats the dry runs of a few stored rejections that this pass has not `found` again, and updates or removes them.
 fn recheck(context: &PoolContext<'_>, stored: &mut Rejections, found: &Rejections) -> Result<(), Missing> {
     let unchecked = stored.0.keys().filter(|name| !found.0.contains_key(*name)).filter_map(|name| context.claim(name));
     let results = unchecked.take(RECHECKED).map(|claim| Ok((claim, context.view.or_default(rejection(context, claim))?)));

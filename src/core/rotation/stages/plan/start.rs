@@ -1,4 +1,5 @@
-//! The search for a start. Candidates take turns: a way may still skip one that `select` has given to it.
+//! Searches the candidates in order for rotations to start. A method may still skip a candidate that `select` has
+//! assigned to it.
 
 use crate::{
     api::{
@@ -31,9 +32,10 @@ use crate::{
     view::{Missing, Need},
 };
 
-/// Candidates whose dry runs are sent in one round.
+/// The maximum number of candidates whose dry runs are sent in one round.
 const DRY_RUNS: usize = 5;
 
+/// The result of the search for a start.
 #[derive(Default)]
 pub struct Planning {
     pub start: Option<Start>,
@@ -41,17 +43,19 @@ pub struct Planning {
     pub marked: Vec<String>,
     /// Whether a rotation by placeholder starts, or only waits for a slot.
     pub wants_placeholder: bool,
-    /// The action, the Events and the wait of a pool without a rotation by placeholder in flight. It has no writes.
+    /// The action, Events and wait of the NodePool if no rotation by placeholder is in flight. It has no writes.
     pub command: Command,
     /// A gate that only the search has found.
     pub gate: Option<Blocker>,
-    /// The same for a finding.
+    /// A finding that only the search has found.
     pub finding: Option<Finding>,
+    /// The blockers of the candidates that were skipped.
     pub skipped: Vec<Blocker>,
 }
 
 impl Planning {
-    /// Nothing starts without a free slot, and no mark while a placeholder brings a node: Karpenter would count on the same one.
+    /// Returns an empty result, for when rotations by placeholder leave no room for a start. No mark is added while a
+    /// placeholder launches a node, because Karpenter would count on the same node.
     pub fn beside_placeholder(context: &PoolContext<'_>) -> Self {
         let wait = match context.settings().by {
             Way::Placeholder => Wait::NOTHING,
@@ -60,13 +64,13 @@ impl Planning {
         Self { command: Command { wait, ..Command::default() }, ..Self::default() }
     }
 
-    /// Adds candidates that the search has not reached.
+    /// Adds the blockers of candidates that the search did not reach.
     pub fn add_preview(&mut self, skipped: Vec<Blocker>) {
         self.skipped.extend(skipped);
         self.forget_started();
     }
 
-    /// Adds the Events about skipped candidates, and `more`. Each reason and subject stands once in a step.
+    /// Adds the search's Events and `more` to `events`, so that each reason and subject appears once in a step.
     pub fn add_events(&self, events: &mut Vec<Notice>, more: Vec<Notice>) {
         let of_start = self.start.iter().flat_map(|start| &start.command.events);
         let skipped = self.skipped.iter().filter_map(Blocker::event);
@@ -78,14 +82,15 @@ impl Planning {
         }
     }
 
-    /// A held node that starts after all is not skipped.
+    /// Removes the node that starts from the skipped ones. A held node may start after all.
     fn forget_started(&mut self) {
         let Some(start) = &self.start else { return };
         self.skipped.retain(|skip| skip.bucket().is_none_or(|(claim, _)| claim != start.candidate.claim));
     }
 }
 
-/// `marks` is the record after the bookkeeping of this pass.
+/// Searches for one rotation by placeholder or several marks to start. `marks` is the record after this pass's
+/// bookkeeping.
 pub fn search(context: &PoolContext<'_>, state: &PoolState, marks: &Encoded<Marks>) -> Result<Planning, Missing> {
     if let Some(closed) = closed(context, state)? {
         return Ok(closed);
@@ -97,7 +102,7 @@ pub fn search(context: &PoolContext<'_>, state: &PoolState, marks: &Encoded<Mark
     let Search { by_placeholder, to_mark, skipped, slots, .. } = search;
     let wants_placeholder = by_placeholder.is_some();
     let start = match by_placeholder {
-        // No mark is added meanwhile, so its slot comes.
+        // No mark is added meanwhile, so a slot for the placeholder becomes free.
         Some(start) => context.claim(&start.candidate.claim).is_some_and(|claim| slots.admit_placeholder(claim)).then_some(start),
         None => karpenter::start(context, marks, to_mark.iter().map(|selected| (selected.candidate, selected.claim))),
     };
@@ -114,7 +119,7 @@ pub fn search(context: &PoolContext<'_>, state: &PoolState, marks: &Encoded<Mark
     Ok(planning)
 }
 
-/// The answer of a pool in which nothing may start.
+/// Returns the result for a NodePool that has no policy or a closed gate; `None` if the search can go ahead.
 fn closed(context: &PoolContext<'_>, state: &PoolState) -> Result<Option<Planning>, Missing> {
     let closed = |command, gate| {
         let command = Command { wait: wait_behind_gates(context, state), ..command };
@@ -130,38 +135,40 @@ fn closed(context: &PoolContext<'_>, state: &PoolState) -> Result<Option<Plannin
     if context.candidates().is_empty() {
         return Ok(None);
     }
-    // Anybody may create Pods without a node, so a list that can't be read stops nothing.
+    // Anyone may create unscheduled Pods, so a list that can't be read blocks nothing.
     match context.view.or_default(volumes::stranded(context))? {
         Some(gate) => closed(Command { events: Vec::from_iter(gate.event()), ..Command::gated(&gate) }, Some(gate)),
         None => Ok(None),
     }
 }
 
+/// Returns the wait of a NodePool whose gates are closed.
 fn wait_behind_gates(context: &PoolContext<'_>, state: &PoolState) -> Wait {
     let is_cluster_full = state.blockers.gates().any(|gate| gate.code == BlockerCode::MaxInFlight);
     if is_cluster_full && state.window.is_some() && !context.candidates().is_empty() {
         return Wait { on: Awaited::Slot, ..state.wait() };
     }
-    // The last moment comes by time alone.
+    // A node can run out of time without any change in the cluster.
     let may_yield = state.window.is_some() && state.blockers.gates().any(|gate| gate.code.is_safeguard());
     if may_yield { Wait::until(context.horizon()) } else { state.wait() }
 }
 
+/// The progress of the search through one NodePool's candidates.
 struct Search<'a> {
     context: &'a PoolContext<'a>,
     state: &'a PoolState,
     slots: Slots<'a>,
     by_placeholder: Option<Start>,
     to_mark: Vec<Selected<'a>>,
-    /// Nodes whose holds yield.
+    /// Held nodes whose holds can be overridden.
     held: Vec<(Selected<'a>, Blocker)>,
-    /// Nodes with Pods that move by a rollout, while the placeholder hasn't the time for all.
+    /// Nodes with Pods that move by a rollout, when there isn't time to replace all of them by placeholder.
     crowded: Vec<Selected<'a>>,
     skipped: Vec<Blocker>,
     missing: Missing,
-    /// Candidates whose facts are missing.
+    /// The number of candidates whose facts are missing.
     unknown: usize,
-    /// Those of them that wait for a dry run.
+    /// How many of those are waiting for a dry run.
     dry_runs: usize,
 }
 
@@ -182,11 +189,13 @@ impl<'a> Search<'a> {
         })
     }
 
+    /// Tries to start each candidate in order, and sets aside those that are held or crowded.
     fn free_nodes(&mut self) -> Result<(), Missing> {
         self.take_turns(select::candidates(self.context, self.state), |search, selected| search.try_either_way(selected, Turn::Free))
     }
 
-    /// No more of them get a mark than the placeholder couldn't take.
+    /// Tries to start the crowded nodes, and returns the finding about them. Only as many get a mark as placeholders
+    /// couldn't replace in time.
     fn crowded_nodes(&mut self) -> Result<Option<Finding>, Missing> {
         let crowded = std::mem::take(&mut self.crowded);
         if crowded.is_empty() {
@@ -211,12 +220,13 @@ impl<'a> Search<'a> {
         Ok(Some(Finding { code: Code::RolloutsDoNotFit, message }))
     }
 
-    /// Marked nodes that don't drain yet, with those of this pass.
+    /// Counts the marked nodes that are not draining yet, including those marked in this pass.
     fn undrained(&self) -> usize {
         self.to_mark.len() + self.state.marks.marked().filter(|mark| !matches!(mark.phase, Phase::Draining { .. })).count()
     }
 
-    /// In a large pool some free nodes are always in flight, so held ones only wait until a slot is left over.
+    /// Tries to start the nodes whose holds are overridden. A large NodePool always has free nodes in flight, so held
+    /// ones only wait until a slot is left over.
     fn held_nodes(&mut self) -> Result<(), Missing> {
         if !self.to_mark.is_empty() && self.slots.free_marks() == 0 {
             return Ok(());
@@ -226,9 +236,10 @@ impl<'a> Search<'a> {
         self.take_turns(held, |search, (selected, hold)| search.try_held(selected, &hold))
     }
 
+    /// Tries to start one node despite its hold, by a method that the hold allows.
     fn try_held(&mut self, selected: Selected<'a>, hold: &Blocker) -> Result<(), Missing> {
         let is_for_backlog = yielding::to(self.context, selected.claim, hold.code)? == Some(Urgency::Backlog);
-        // No more held nodes go than the time that is left demands.
+        // No more held nodes start than the remaining time requires.
         if is_for_backlog && self.undrained() >= last_moment::of_pool(self.context)?.nodes {
             return Ok(());
         }
@@ -239,6 +250,8 @@ impl<'a> Search<'a> {
         }
     }
 
+    /// Calls `turn` for each candidate until a placeholder starts or enough facts are requested. Returns the missing
+    /// facts of all of them together.
     fn take_turns<T>(
         &mut self,
         candidates: impl IntoIterator<Item = T>,
@@ -257,12 +270,14 @@ impl<'a> Search<'a> {
         if self.unknown == 0 { Ok(()) } else { Err(std::mem::take(&mut self.missing)) }
     }
 
-    /// The first candidates mostly start, so only they ask for their facts. After a skip, whole batches ask.
+    /// Returns whether this round has requested enough facts. The first candidates usually start, so only they request
+    /// facts; after a skip, whole batches do.
     fn has_asked_enough(&self) -> bool {
         let least = if self.skipped.is_empty() { 1 } else { TOGETHER };
         self.unknown >= self.slots.free_marks().max(least) || self.dry_runs == DRY_RUNS
     }
 
+    /// Chooses the method for a candidate, and then starts, marks, postpones or skips it.
     fn try_either_way(&mut self, selected: Selected<'a>, turn: Turn) -> Result<(), Missing> {
         match select::choose(self.context, self.state, &mut self.slots, selected, turn)? {
             Choice::Placeholder => self.try_placeholder(selected)?,
@@ -281,6 +296,7 @@ impl<'a> Search<'a> {
         Ok(())
     }
 
+    /// Starts a rotation by placeholder for this candidate if it has a slot, or records the blocker.
     fn try_placeholder(&mut self, Selected { candidate, claim }: Selected<'a>) -> Result<(), Missing> {
         if !self.slots.admit_beside_placeholders(claim) {
             return Ok(());
@@ -303,14 +319,14 @@ impl<'a> Search<'a> {
 /// The order of held nodes at their last chance.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum HeldOrder {
+    /// Nodes whose drains are certain to end come first.
     DrainEnds,
-    /// Nodes that may have to be given up again take turns.
-    MayBeGivenUp {
-        failed_at: Option<Time>,
-    },
+    /// Nodes whose attempts may be canceled again take turns.
+    MayBeGivenUp { failed_at: Option<Time> },
 }
 
 impl HeldOrder {
+    /// Returns the sort key of a held node.
     fn of(Selected { claim, .. }: Selected<'_>, hold: &Blocker) -> Self {
         if node::drain_ends(claim, hold) {
             return Self::DrainEnds;
@@ -319,10 +335,11 @@ impl HeldOrder {
     }
 }
 
-/// The action and the gate of a pool whose gates are open, and in which nothing starts.
+/// Returns the command, and the gate if there is one, that explain why nothing starts although the NodePool's gates are
+/// open.
 fn idle(context: &PoolContext<'_>, state: &PoolState, planning: &Planning, budget_event: Option<Notice>) -> (Command, Option<Blocker>) {
     let in_flight = state.marks.in_flight();
-    // Pods, budgets and time end such a wait, without a change of any object of the pool.
+    // Pods, PDBs and time end such a wait, without a change to any object of the NodePool.
     let ends_unseen = |skip: &Blocker| skip.code.row().shown == Shown::Quiet || skip.code.row().check == Some(Check::Services);
     let may_end_unseen = planning.skipped.iter().any(|skip| ends_unseen(skip) || skip.code.yields_to().contains(&Urgency::Backlog));
     if planning.wants_placeholder || (state.blockers.allow(Act::GoByMarks) && in_flight > 0) {
@@ -350,7 +367,7 @@ fn idle(context: &PoolContext<'_>, state: &PoolState, planning: &Planning, budge
     (command, gate)
 }
 
-/// The action of a pool for which this blocker speaks.
+/// Returns the command that shows this blocker as the reason why nothing starts; `None` if it isn't shown.
 fn action_behind(blocker: &Blocker) -> Option<Command> {
     match blocker.code.row().shown {
         Shown::Error => Some(Command::new(Action::Undecided, &blocker.detail)),

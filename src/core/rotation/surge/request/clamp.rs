@@ -1,5 +1,6 @@
-//! The clamp: Karpenter plans with one allocatable for each instance type, while a kubelet may report more. So a node
-//! can be fuller than Karpenter thinks possible, and a placeholder of that size would never get a node.
+//! Caps the placeholder's request at Karpenter's estimate. Karpenter assumes one allocatable for each instance type,
+//! while a kubelet may report more. So a node can be fuller than Karpenter thinks possible, and a placeholder of that
+//! size would never get a node.
 
 use crate::api::quantity::{Quantity, Resources};
 
@@ -7,6 +8,7 @@ use crate::api::quantity::{Quantity, Resources};
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct SurgeRequest {
     pub request: Resources,
+    /// Resources that were lowered to Karpenter's estimate: the Event `SurgeClamped`.
     pub clamped: Vec<Limited>,
     /// Resources that could not be lowered, since DaemonSets leave nothing: the Event `SurgeClampRefused`.
     pub refused: Vec<Limited>,
@@ -15,35 +17,37 @@ pub struct SurgeRequest {
     pub beyond_band: Vec<BeyondBand>,
 }
 
-/// A clamp that the difference between plan and kubelet doesn't explain: the replacement may be too small for the Pods.
+/// A cap that the difference between Karpenter's estimate and the kubelet's value doesn't explain. The replacement may
+/// be too small for the Pods.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BeyondBand {
     pub limited: Limited,
-    /// The Node's allocatable less that of its NodeClaim; may be negative.
+    /// The Node's allocatable minus that of its NodeClaim; may be negative.
     pub band: Quantity,
 }
 
 /// Resources of a whole-node reservation.
 const WHOLE: [&str; 2] = ["cpu", "memory"];
 
-/// A resource of which the Pods request more than Karpenter plans with.
+/// A resource of which the Pods request more than Karpenter expects to be free.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Limited {
     pub resource: String,
     pub wanted: Quantity,
-    /// Room of such a node beside its DaemonSets, by Karpenter's plan; may be negative.
+    /// What Karpenter expects to be free on such a node after its DaemonSets; may be negative.
     pub limit: Quantity,
 }
 
 impl Limited {
+    /// Returns by how much the Pods' requests exceed the limit.
     pub fn shortfall(&self) -> Quantity {
         self.wanted.saturating_sub(self.limit)
     }
 }
 
 impl SurgeRequest {
-    /// Compares each clamp with the difference between the Node's allocatable and its NodeClaim's. Resources that the
-    /// Node doesn't report are left out.
+    /// Fills `beyond_band` with the resources that were lowered by more than the Node's allocatable exceeds its
+    /// NodeClaim's. Resources that the Node doesn't report are left out.
     pub fn judge_band(mut self, node: &Resources, allocatable: &Resources) -> Self {
         let judged = self.clamped.iter().filter_map(|limited| {
             let band = node.0.get(&limited.resource)?.saturating_sub(allocatable.get(&limited.resource));
@@ -53,8 +57,8 @@ impl SurgeRequest {
         self
     }
 
-    /// Raises cpu and memory to the limit, so that no part-filled node can take the placeholder. Without a limit above
-    /// 0 the request stays that of the Pods.
+    /// Raises CPU and memory to all that the DaemonSets leave, so that the placeholder fits on no partly used node. A
+    /// resource of which they leave nothing keeps the Pods' request.
     pub fn reserve_whole_node(mut self, allocatable: &Resources, daemonsets: &Resources) -> Self {
         let limits = allocatable.saturating_sub(daemonsets);
         for resource in WHOLE {
@@ -66,8 +70,8 @@ impl SurgeRequest {
     }
 }
 
-/// Lowers each resource to `allocatable - daemonsets`. A limit of 0 or less lowers nothing, for the placeholder would
-/// be empty. Neither does a resource that `allocatable` doesn't have, for Karpenter doesn't know it.
+/// Caps each resource at `allocatable - daemonsets`. A limit of 0 or less caps nothing, because the placeholder would
+/// be empty. Neither does a resource that `allocatable` lacks, because Karpenter doesn't know it.
 pub fn clamp(wanted: Resources, allocatable: &Resources, daemonsets: &Resources) -> SurgeRequest {
     let mut clamp = SurgeRequest::default();
     let limits = allocatable.saturating_sub(daemonsets);

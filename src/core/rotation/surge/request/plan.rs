@@ -1,8 +1,8 @@
-//! The memory that a request may count on in the next machine of a type.
+//! Estimates how much memory a request can count on in the next instance of a type.
 //!
-//! The AWS provider estimates it, learns the truth from the first node, and forgets that with each new image. A request
-//! above its present plan gets a larger machine, or none. A request above the truth gets one machine after the other,
-//! and fits none. No object shows the present plan, so the lowest of all that it may be counts.
+//! The AWS provider estimates it, learns the real value from the first node, and forgets that with each new AMI. A
+//! request above its present estimate gets a larger instance, or none. A request above the real value gets one instance
+//! after the other, and fits none. No object shows the present estimate, so the lowest possible value is used.
 
 use crate::api::{
     karpenter::{DRIFTED, NodeClaim},
@@ -15,10 +15,11 @@ const MEMORY: &str = "memory";
 const AWS: [&str; 2] = ["karpenter.k8s.aws", "eks.amazonaws.com"];
 /// The provider's default of `VM_MEMORY_OVERHEAD_PERCENT`, in thousandths.
 const OVERHEAD: i64 = 75;
-/// MiB that the provider leaves to the kernel of an arm64 machine.
+/// The MiB that the provider leaves to the kernel of an arm64 instance.
 const ARM_RESERVE: i64 = 64;
 
-/// `at_launch` is the allocatable of the NodeClaim, and `reported` that of its Node. `claims` are those of the pool.
+/// Returns the NodeClaim's allocatable, `at_launch`, with its memory lowered to the least that the next such node may
+/// offer. `reported` is the allocatable of its Node, and `claims` are those of the NodePool.
 pub fn allocatable(claim: &NodeClaim, at_launch: Resources, reported: &Resources, claims: &[&NodeClaim]) -> Resources {
     let mut allocatable = at_launch;
     if let Some(memory) = allocatable.0.get_mut(MEMORY) {
@@ -28,14 +29,15 @@ pub fn allocatable(claim: &NodeClaim, at_launch: Resources, reported: &Resources
     allocatable
 }
 
-/// The kubelet's number. The image that follows a drifted one may leave a little less.
+/// Returns the allocatable memory that the kubelet reports, less 1% after AMI drift, because the new AMI may leave
+/// less.
 fn truth(claim: &NodeClaim, reported: &Resources) -> Option<Quantity> {
     let memory = *reported.0.get(MEMORY)?;
     let has_new_image = claim.condition(DRIFTED).is_some_and(|drift| drift.reason == "AMIDrift");
     Some(if has_new_image { mib((memory.value() >> 20) / 100 * 99) } else { memory })
 }
 
-/// The plan for the newest NodeClaim of the same type.
+/// Returns the allocatable memory of the newest NodeClaim with the same instance type.
 fn latest_plan(claim: &NodeClaim, claims: &[&NodeClaim]) -> Option<Quantity> {
     let kind = claim.metadata.label(keys::INSTANCE_TYPE_LABEL)?;
     let alike = claims.iter().filter(|other| other.metadata.label(keys::INSTANCE_TYPE_LABEL) == Some(kind));
@@ -43,7 +45,8 @@ fn latest_plan(claim: &NodeClaim, claims: &[&NodeClaim]) -> Option<Quantity> {
     Quantity::parse_value(newest.status.allocatable.get(MEMORY)?)
 }
 
-/// The provider's plan for a type that it has not seen with the present image.
+/// Returns the allocatable memory that the AWS provider assumes for an instance type that it has not seen with the
+/// present AMI.
 fn estimate(claim: &NodeClaim, at_launch: Quantity) -> Option<Quantity> {
     let group = AWS.into_iter().find(|group| *group == claim.spec.node_class_ref.group)?;
     let nominal = i64::from(claim.metadata.label(&format!("{group}/instance-memory"))?.parse::<u32>().ok()?);

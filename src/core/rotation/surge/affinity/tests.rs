@@ -57,7 +57,6 @@ fn required<'a>(keys: &[&'a str]) -> Wanted<'a> {
     Wanted { required: keys.into(), ..Wanted::default() }
 }
 
-/// Case C12, policies A and B, and run 3.
 #[test]
 fn required_keys_are_replicated_from_the_node_else_from_the_claim() {
     let (pool, arch) = (pool(json!([is_in(ZONE, &["a", "b", "c"])])), "kubernetes.io/arch");
@@ -69,7 +68,6 @@ fn required_keys_are_replicated_from_the_node_else_from_the_claim() {
     assert_eq!(from_claim(&["c", "d", "a"]), [is_in(ZONE, &["c", "a"])]);
 }
 
-/// Case C12, run 4.
 #[test]
 fn a_key_the_pool_no_longer_allows_is_left_out_and_told() {
     let mut pool = pool(json!([is_in(ZONE, &["a", "b"])]));
@@ -107,7 +105,7 @@ fn each_operator_admits_what_karpenter_admits() {
     assert_eq!(asked(bounds, "6"), [dropped("size", "6", "NodePool web allows only: Gt [4] and NotIn [6]")]);
 }
 
-/// Cases C06 and F01: up to version 1.4 Karpenter ignores a Pod that names a hostname in any term.
+/// Up to version 1.4 Karpenter ignores a Pod that names a hostname in any term.
 #[test]
 fn no_term_names_a_hostname() {
     let host = keys::HOSTNAME_LABEL;
@@ -118,7 +116,6 @@ fn no_term_names_a_hostname() {
     assert_eq!(shape(affinity), [json!([{"weight": 1, "preference": term("instance", "In", &["m5"])}]), dropped(host, "ip-10-0-0-7", why)]);
 }
 
-/// Case F02.
 #[test]
 fn a_reserved_node_is_replaced_by_one_on_demand_if_the_pool_allows_it() {
     let key = keys::CAPACITY_TYPE_LABEL;
@@ -129,7 +126,6 @@ fn a_reserved_node_is_replaced_by_one_on_demand_if_the_pool_allows_it() {
     assert_eq!(asked(&["spot", "on-demand"], "spot"), [is_in(key, &["spot"])]);
 }
 
-/// Case F09.
 #[test]
 fn no_single_value_is_asked_for_where_the_pool_insists_on_a_choice() {
     let mut zone = is_in(ZONE, &["a", "b", "c"]);
@@ -147,7 +143,6 @@ fn no_single_value_is_asked_for_where_the_pool_insists_on_a_choice() {
     );
 }
 
-/// Case F10.
 #[test]
 fn what_the_moving_pods_select_is_asked_for() {
     let pool = pool(json!([{"key": "team", "operator": "Exists"}, is_in("size", &["c-4x", "m-4x"])]));
@@ -174,7 +169,6 @@ fn a_volume_binds_its_pod_to_the_zone() {
     assert_eq!(asked(&pool(json!([])), &node(json!({ZONE: "a"})), &[], &[stateful()]), [is_in(ZONE, &["a"])]);
 }
 
-/// Case F18.
 #[test]
 fn a_label_that_karpenter_does_not_know_is_left_out_and_told() {
     let node = node(json!({"cpu-model": "x", "size": "4"}));

@@ -22,7 +22,7 @@ fn built(request: &Resources) -> Value {
     serde_json::to_value(placeholder(&settings(), &pool(), "web-abc", request, NodeAffinity::default())).unwrap()
 }
 
-/// The whole Pod, with the request of case C09.
+/// The whole Pod.
 #[test]
 fn the_placeholder_is_a_restricted_bare_pod_that_asks_for_the_room() {
     let request = resources(&[("cpu", "1500m"), ("memory", "2933Mi"), ("example.com/gpu", "2"), ("hugepages-2Mi", "64Mi")]);
@@ -76,7 +76,6 @@ fn a_node_without_pods_makes_a_placeholder_without_requests() {
     assert_eq!(built(&Resources::default())["spec"]["containers"][0]["resources"], json!({}));
 }
 
-/// Case C06.
 #[test]
 fn long_names_get_different_valid_labels_and_the_annotation_has_the_whole() {
     let first = format!("p-{}", "a".repeat(66));
@@ -135,7 +134,6 @@ proptest! {
     }
 }
 
-/// Case C08.
 #[test]
 fn each_state_of_the_placeholder_is_told_apart() {
     let state = |metadata: Value, node: Option<&str>, status: Value| {

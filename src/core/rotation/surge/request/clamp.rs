@@ -98,7 +98,6 @@ mod tests {
         Limited { resource: resource.into(), wanted: Quantity::parse(wanted).unwrap(), limit: Quantity::parse(limit).unwrap() }
     }
 
-    /// Case C09.
     #[test]
     fn more_than_karpenter_plans_with_is_lowered_to_its_plan() {
         let wanted = resources(&[("cpu", "1500m"), ("memory", "2950Mi"), ("example.com/gpu", "2"), ("hugepages-2Mi", "64Mi")]);

@@ -24,7 +24,7 @@ fn claim(allocatable: serde_json::Value) -> NodeClaim {
     typed(&json!({"metadata": {"name": "gpu-1"}, "status": {"allocatable": allocatable}}))
 }
 
-/// Case C09, end to end: summed, clamped, and valid as a Pod.
+/// End to end: the request is summed, clamped, and valid as a Pod.
 #[test]
 fn the_request_is_what_the_pods_need_within_what_karpenter_plans_with() {
     let claim = claim(json!({"cpu": "1930m", "memory": "3033Mi", "example.com/gpu": 2, "hugepages-2Mi": "64Mi"}));
@@ -48,7 +48,7 @@ fn an_unreadable_quantity_names_pool_object_and_path() {
     assert_eq!(told(&claim(json!({})), &broken), r#"Pod ml/agent: spec.overhead.cpu: "?" is no quantity"#);
 }
 
-/// Cases A12 and A13: an m6g.large, of which the provider expects 7518Mi. The kubelet keeps 674Mi.
+/// An m6g.large, of which the provider expects 7518Mi. The kubelet keeps 674Mi.
 #[test]
 fn a_whole_node_has_no_more_memory_than_the_provider_may_plan_with_or_the_machine_has() {
     let claim = |capacity: i64, created: &str, conditions: serde_json::Value| -> NodeClaim {
@@ -74,7 +74,6 @@ fn a_whole_node_has_no_more_memory_than_the_provider_may_plan_with_or_the_machin
     assert_eq!(whole(&drifted, "6500Mi", &[]), "6435Mi", "a new image");
 }
 
-/// Case A01.
 #[test]
 fn small_pods_may_be_too_many_for_the_cheapest_machine() {
     let is_crowded = |cpu, memory, pods| is_crowded(&resources(&[("cpu", cpu), ("memory", memory)]), pods);

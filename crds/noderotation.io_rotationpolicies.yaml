@@ -37,56 +37,54 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: Replaces the nodes of the NodePools it selects before they expire, inside maintenance windows, make-before-break.
+        description: A RotationPolicy replaces the nodes of the selected Karpenter NodePools before they expire. Rotations start in maintenance windows, and launch the replacement node before the drain.
         properties:
           spec:
-            description: Says which NodePools are rotated, when, and how. The most specific selector that matches a NodePool governs it.
+            description: Defines which NodePools are rotated, when and how. If several policies match a NodePool, the one with the most specific selector applies.
             properties:
               ageThreshold:
-                description: |-
-                  The age past which a node is replaced: `auto` derives it from the node's own lifetime and the windows; a duration
-                  (such as 10d or 240h) overrides that. Default: auto.
+                description: 'The age at which a node is due for replacement. `auto` derives it from the node''s expireAfter and the maintenance windows. A duration, such as 10d or 240h, overrides that. Default: auto.'
                 maxLength: 32
                 pattern: ^(auto|(([0-9]+[.]?[0-9]*|[.][0-9]+)(s|m|h|d))+)$
                 type: string
                 x-kubernetes-validations:
-                - message: must be auto, or days, hours, minutes and seconds, such as 10d or 240h
+                - message: must be auto, or a duration in days, hours, minutes and seconds, such as 10d or 240h
                   rule: self.matches('^(auto|(([0-9]+[.]?[0-9]*|[.][0-9]+)(s|m|h|d))+)$')
               blackouts:
-                description: 'Days on which nothing starts, whatever the windows say. Default: none.'
+                description: 'Days on which no rotation starts, even inside a window. Default: none.'
                 items:
-                  description: Days on which nothing starts.
+                  description: A range of days on which no rotation starts.
                   properties:
                     from:
-                      description: The first day, "YYYY-MM-DD".
+                      description: The first day of the blackout, as "YYYY-MM-DD".
                       maxLength: 10
                       pattern: ^[0-9]{4}-((0[13578]|1[02])-(0[1-9]|[12][0-9]|3[01])|(0[469]|11)-(0[1-9]|[12][0-9]|30)|02-(0[1-9]|[12][0-9]))$
                       type: string
                       x-kubernetes-validations:
-                      - message: must be a day as "YYYY-MM-DD", such as "2026-12-19"
+                      - message: must be a date as "YYYY-MM-DD", such as "2026-12-19"
                         rule: self.matches('^[0-9]{4}-((0[13578]|1[02])-(0[1-9]|[12][0-9]|3[01])|(0[469]|11)-(0[1-9]|[12][0-9]|30)|02-(0[1-9]|[12][0-9]))$')
                       - message: February has no 29th in that year
                         rule: '!self.endsWith(''-02-29'') || int(self.substring(0, 4)) % 4 == 0 && (int(self.substring(0, 4)) % 100 != 0 || int(self.substring(0, 4)) % 400 == 0)'
                     reason:
-                      description: 'Why, for people. Default: none.'
+                      description: 'A free-text reason for the blackout. Default: none.'
                       maxLength: 256
                       type: string
                     timezone:
-                      description: 'The zone its days are in: a name of the IANA database, such as Europe/Berlin or UTC. PST and UTC+2 are none.'
+                      description: The IANA time zone of from and to, such as Europe/Berlin or UTC. PST and UTC+2 are not valid.
                       maxLength: 64
                       minLength: 1
                       pattern: ^[A-Za-z][A-Za-z0-9_+-]*(/[A-Za-z0-9_+-]+)*$
                       type: string
                       x-kubernetes-validations:
-                      - message: must be an IANA zone name, such as Europe/Berlin or UTC
+                      - message: must be an IANA time zone, such as Europe/Berlin or UTC
                         rule: self.matches('^[A-Za-z][A-Za-z0-9_+-]*(/[A-Za-z0-9_+-]+)*$')
                     to:
-                      description: The last day, "YYYY-MM-DD"; it is part of the blackout.
+                      description: The last day of the blackout, inclusive, as "YYYY-MM-DD".
                       maxLength: 10
                       pattern: ^[0-9]{4}-((0[13578]|1[02])-(0[1-9]|[12][0-9]|3[01])|(0[469]|11)-(0[1-9]|[12][0-9]|30)|02-(0[1-9]|[12][0-9]))$
                       type: string
                       x-kubernetes-validations:
-                      - message: must be a day as "YYYY-MM-DD", such as "2026-12-19"
+                      - message: must be a date as "YYYY-MM-DD", such as "2026-12-19"
                         rule: self.matches('^[0-9]{4}-((0[13578]|1[02])-(0[1-9]|[12][0-9]|3[01])|(0[469]|11)-(0[1-9]|[12][0-9]|30)|02-(0[1-9]|[12][0-9]))$')
                       - message: February has no 29th in that year
                         rule: '!self.endsWith(''-02-29'') || int(self.substring(0, 4)) % 4 == 0 && (int(self.substring(0, 4)) % 100 != 0 || int(self.substring(0, 4)) % 400 == 0)'
@@ -101,15 +99,15 @@ spec:
                 maxItems: 64
                 type: array
               driftInWindows:
-                description: 'Whether Karpenter may replace drifted nodes only while a rotation may start. Default: false.'
+                description: 'If true, Karpenter can replace drifted nodes, for example after an AMI update, only while a rotation could start. noderotation manages NodePool disruption budgets for this. Default: false.'
                 type: boolean
               maintenanceWindows:
-                description: 'When rotations may start: inside any of these windows.'
+                description: Rotations start only while one of these windows is open.
                 items:
-                  description: A time of the week during which rotations may start.
+                  description: A weekly recurring period in which rotations can start.
                   properties:
                     days:
-                      description: 'The days on which it starts: Mon, Tue, Wed, Thu, Fri, Sat, Sun, or ranges such as Mon-Fri.'
+                      description: 'The days on which the window opens: Mon, Tue, Wed, Thu, Fri, Sat, Sun, or ranges such as Mon-Fri.'
                       items:
                         maxLength: 16
                         type: string
@@ -120,7 +118,7 @@ spec:
                       - message: list the days, each one of Mon, Tue, Wed, Thu, Fri, Sat, Sun, or a range such as Mon-Fri
                         rule: size(self) > 0 && self.all(day, day.lowerAscii().matches('^(mon|tue|wed|thu|fri|sat|sun)(-(mon|tue|wed|thu|fri|sat|sun))?$'))
                     end:
-                      description: 'The first minute after it, "HH:MM" from "00:00" to "24:00". Not later than start: on the next day.'
+                      description: The time at which the window closes, as "HH:MM" from "00:00" to "24:00". A time before start is on the next day.
                       maxLength: 5
                       pattern: ^(([01][0-9]|2[0-3]):[0-5][0-9]|24:00)$
                       type: string
@@ -128,7 +126,7 @@ spec:
                       - message: must be "HH:MM" with two digits each, from "00:00" to "24:00"
                         rule: self.matches('^(([01][0-9]|2[0-3]):[0-5][0-9]|24:00)$')
                     start:
-                      description: Its first minute, "HH:MM" from "00:00" to "23:59".
+                      description: The time at which the window opens, as "HH:MM" from "00:00" to "23:59".
                       maxLength: 5
                       pattern: ^([01][0-9]|2[0-3]):[0-5][0-9]$
                       type: string
@@ -136,13 +134,13 @@ spec:
                       - message: must be "HH:MM" with two digits each, from "00:00" to "23:59"
                         rule: self.matches('^([01][0-9]|2[0-3]):[0-5][0-9]$')
                     timezone:
-                      description: 'The zone its times are in: a name of the IANA database, such as Europe/Berlin or UTC. PST and UTC+2 are none.'
+                      description: The IANA time zone of start and end, such as Europe/Berlin or UTC. PST and UTC+2 are not valid.
                       maxLength: 64
                       minLength: 1
                       pattern: ^[A-Za-z][A-Za-z0-9_+-]*(/[A-Za-z0-9_+-]+)*$
                       type: string
                       x-kubernetes-validations:
-                      - message: must be an IANA zone name, such as Europe/Berlin or UTC
+                      - message: must be an IANA time zone, such as Europe/Berlin or UTC
                         rule: self.matches('^[A-Za-z][A-Za-z0-9_+-]*(/[A-Za-z0-9_+-]+)*$')
                   required:
                   - days
@@ -151,38 +149,36 @@ spec:
                   - timezone
                   type: object
                   x-kubernetes-validations:
-                  - message: end must be another time than start; a whole day is "00:00" to "24:00"
+                  - message: end must differ from start; a whole day is "00:00" to "24:00"
                     rule: self.start != self.end
                 maxItems: 64
                 minItems: 1
                 type: array
               maxAge:
-                description: 'The age that no node should pass, such as 21d. Nodes are due early enough for it, but nothing is forced. Default: none.'
+                description: 'The maximum node age, such as 21d. Nodes become due early enough to stay below it, but nothing is forced. Default: none.'
                 maxLength: 32
                 pattern: ^(([0-9]+[.]?[0-9]*|[.][0-9]+)(s|m|h|d))+$
                 type: string
                 x-kubernetes-validations:
-                - message: must be days, hours, minutes and seconds, such as 21d, 1h30m or 0.5h
+                - message: must be a duration in days, hours, minutes and seconds, such as 21d, 1h30m or 0.5h
                   rule: self.matches('^(([0-9]+[.]?[0-9]*|[.][0-9]+)(s|m|h|d))+$')
                 - message: must be longer than 0, such as 21d
                   rule: self.matches('[1-9]')
               minRotationChances:
-                description: 'How many windows a node gets to be replaced in before its deadline. Default: 2.'
+                description: 'The number of maintenance windows in which a node can be replaced before it expires. Default: 2.'
                 format: int64
                 minimum: 1.0
                 type: integer
               nodePoolSelector:
-                description: |-
-                  The NodePools it selects, by their labels. {} selects every NodePool. Of several policies that match, the one with the most
-                  constraints governs; equally many are a conflict, and nothing starts.
+                description: Selects NodePools by their labels. {} selects every NodePool. If several policies match a NodePool, the one with the most matchLabels and matchExpressions applies. A tie is a conflict, and no rotation starts.
                 properties:
                   matchExpressions:
-                    description: Further constraints; all must hold.
+                    description: Label selector requirements. All of them must match.
                     items:
-                      description: One constraint of a label selector.
+                      description: A label selector requirement.
                       properties:
                         key:
-                          description: The label.
+                          description: The label key.
                           maxLength: 317
                           minLength: 1
                           pattern: ^([A-Za-z0-9]([A-Za-z0-9.-]{0,251}[A-Za-z0-9])?/)?[A-Za-z0-9]([A-Za-z0-9_.-]{0,61}[A-Za-z0-9])?$
@@ -191,7 +187,7 @@ spec:
                           - message: must be a label key, such as workload or example.com/team
                             rule: self.matches('^([A-Za-z0-9]([A-Za-z0-9.-]{0,251}[A-Za-z0-9])?/)?[A-Za-z0-9]([A-Za-z0-9_.-]{0,61}[A-Za-z0-9])?$')
                         operator:
-                          description: How it is compared.
+                          description: 'The operator: In, NotIn, Exists or DoesNotExist.'
                           enum:
                           - In
                           - NotIn
@@ -199,7 +195,7 @@ spec:
                           - DoesNotExist
                           type: string
                         values:
-                          description: The values it is compared with.
+                          description: The label values, for the operators In and NotIn.
                           items:
                             maxLength: 63
                             type: string
@@ -217,93 +213,87 @@ spec:
                   matchLabels:
                     additionalProperties:
                       type: string
-                    description: Labels that must have exactly these values.
+                    description: Labels that the NodePool must have, with exactly these values.
                     type: object
                 type: object
               pauseWhile:
-                description: |-
-                  A query in PromQL: nothing starts while it has a result, or can't be evaluated, unless nodes would expire.
-                  Passes need --prometheus. Default: none.
+                description: 'A PromQL query. While it returns any series or can''t be evaluated, no rotation starts, except for nodes that would otherwise expire. The CronJob needs --prometheus. Default: none.'
                 maxLength: 1024
                 minLength: 1
                 type: string
               prePull:
-                description: 'Reserved: pulling images ahead is not supported.'
+                description: Reserved. Pre-pulling container images is not supported.
                 properties:
                   enabled:
-                    description: 'Only false. Default: false.'
+                    description: 'Must be false. Default: false.'
                     type: boolean
                     x-kubernetes-validations:
-                    - message: 'must be false: pulling images ahead is not supported'
+                    - message: 'must be false: pre-pulling container images is not supported'
                       rule: self == false
                 type: object
               replaceDrifted:
-                description: 'Whether a drifted node is due, and goes by placeholder. The NodePool needs a budget that forbids drift. Default: false.'
+                description: 'If true, noderotation replaces drifted nodes, for example after an AMI update, in the maintenance windows. The NodePool needs a disruption budget that blocks drift. Default: false.'
                 type: boolean
               surge:
-                description: How a node is replaced.
+                description: Configures how nodes are replaced.
                 properties:
                   atOnce:
-                    description: 'Nodes that Karpenter replaces at a time, also for driftInWindows: a number, or a share of the pool. Default: 10%.'
+                    description: 'How many nodes Karpenter replaces at a time with by: Karpenter or driftInWindows, as a number or a percentage of the NodePool. Default: 10%.'
                     maxLength: 5
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
-                    - message: must be a number of nodes from 1 to 99999, or a share from 1% to 100%
+                    - message: must be a number of nodes from 1 to 99999, or a percentage from 1% to 100%
                       rule: 'type(self) == int ? self > 0 && self < 100000 : self.matches(''^([1-9][0-9]*|[1-9][0-9]?%|100%)$'')'
                   by:
-                    description: |-
-                      Placeholder replaces maxSurge nodes of a pool at a time. Karpenter replaces atOnce nodes, as if they had drifted.
-                      Default: Placeholder.
+                    description: 'The replacement method. Placeholder launches each replacement node through a placeholder Pod, maxSurge nodes at a time. Karpenter marks nodes as drifted, so that Karpenter replaces them, atOnce nodes at a time. Default: Placeholder.'
                     enum:
                     - Placeholder
                     - Karpenter
                     type: string
                   cooldownAfter:
-                    description: 'How long nothing starts after a success, in its slot of maxSurge; may be 0s. Default: 10m.'
+                    description: 'The pause after a successful rotation. With maxSurge, it applies to each parallel rotation separately. May be 0s. Default: 10m.'
                     maxLength: 32
                     pattern: ^(([0-9]+[.]?[0-9]*|[.][0-9]+)(s|m|h|d))+$
                     type: string
                     x-kubernetes-validations:
-                    - message: must be days, hours, minutes and seconds, such as 21d, 1h30m or 0.5h
+                    - message: must be a duration in days, hours, minutes and seconds, such as 21d, 1h30m or 0.5h
                       rule: self.matches('^(([0-9]+[.]?[0-9]*|[.][0-9]+)(s|m|h|d))+$')
                   drainEstimate:
-                    description: |-
-                      How long a drain is expected to take, for forecasts only. Default: the shorter of 10m and the pool's
-                      terminationGracePeriod.
+                    description: 'The expected duration of a drain. It is used in forecasts and in real decisions: how early nodes become due, and when the remaining windows are too short to wait. A longer drain is reported as DrainBlocked. After about twice this time, it no longer holds up nodes that would otherwise expire. Default: the shorter of 10m and the NodePool''s terminationGracePeriod.'
                     maxLength: 32
                     pattern: ^(([0-9]+[.]?[0-9]*|[.][0-9]+)(s|m|h|d))+$
                     type: string
                     x-kubernetes-validations:
-                    - message: must be days, hours, minutes and seconds, such as 21d, 1h30m or 0.5h
+                    - message: must be a duration in days, hours, minutes and seconds, such as 21d, 1h30m or 0.5h
                       rule: self.matches('^(([0-9]+[.]?[0-9]*|[.][0-9]+)(s|m|h|d))+$')
                   drainTimeout:
-                    description: 'Stands for the terminationGracePeriod of a pool that sets none. Default: 1h.'
+                    description: 'The longest expected drain if the NodePool has no terminationGracePeriod. A longer drain is reported as DrainStuck, but is not forced. Default: 1h.'
                     maxLength: 32
                     pattern: ^(([0-9]+[.]?[0-9]*|[.][0-9]+)(s|m|h|d))+$
                     type: string
                     x-kubernetes-validations:
-                    - message: must be days, hours, minutes and seconds, such as 21d, 1h30m or 0.5h
+                    - message: must be a duration in days, hours, minutes and seconds, such as 21d, 1h30m or 0.5h
                       rule: self.matches('^(([0-9]+[.]?[0-9]*|[.][0-9]+)(s|m|h|d))+$')
                   failurePause:
-                    description: 'How long nothing starts on a pool after a failure. Default: the longer of 10m and cooldownAfter.'
+                    description: 'How long no rotation starts in a NodePool after a failed attempt. Default: the longer of 10m and cooldownAfter.'
                     maxLength: 32
                     pattern: ^(([0-9]+[.]?[0-9]*|[.][0-9]+)(s|m|h|d))+$
                     type: string
                     x-kubernetes-validations:
-                    - message: must be days, hours, minutes and seconds, such as 21d, 1h30m or 0.5h
+                    - message: must be a duration in days, hours, minutes and seconds, such as 21d, 1h30m or 0.5h
                       rule: self.matches('^(([0-9]+[.]?[0-9]*|[.][0-9]+)(s|m|h|d))+$')
                   forcefulFallback:
-                    description: For a node whose deadline is too near for a surge.
+                    description: Handles nodes that would expire before a normal rotation could finish.
                     properties:
                       enabled:
-                        description: 'Whether such a node is drained inside the window without a replacement at hand. Default: false.'
+                        description: 'If true, such a node is drained inside the window without launching a replacement first. Default: false.'
                         type: boolean
                     type: object
                   matchNodeRequirements:
-                    description: Which labels of the old node its replacement must, or should, have too.
+                    description: The labels of the old node that its replacement must or should also have.
                     properties:
                       preferred:
-                        description: 'Labels the replacement should have with the same values. Default: none.'
+                        description: 'Labels for which the old node''s values are preferred. Default: none.'
                         items:
                           maxLength: 317
                           minLength: 1
@@ -315,13 +305,10 @@ spec:
                         maxItems: 16
                         type: array
                         x-kubernetes-validations:
-                        - message: 'kubernetes.io/hostname names the very node that is to be replaced: leave it out'
+                        - message: 'no replacement node can have the same kubernetes.io/hostname: remove this label'
                           rule: self.all(key, key != 'kubernetes.io/hostname')
                       required:
-                        description: |-
-                          Labels the replacement must have with the same values; [] is none, on purpose. If unset, zone and
-                          capacity type become preferences after a lack of capacity.
-                          Default: topology.kubernetes.io/zone, kubernetes.io/arch, karpenter.sh/capacity-type.
+                        description: 'Labels for which the replacement node must have the old node''s values. [] requires none. If this field is unset, zone and capacity type become preferences after a capacity shortage. Default: topology.kubernetes.io/zone, kubernetes.io/arch, karpenter.sh/capacity-type.'
                         items:
                           maxLength: 317
                           minLength: 1
@@ -333,67 +320,61 @@ spec:
                         maxItems: 16
                         type: array
                         x-kubernetes-validations:
-                        - message: 'kubernetes.io/hostname names the very node that is to be replaced: leave it out'
+                        - message: 'no replacement node can have the same kubernetes.io/hostname: remove this label'
                           rule: self.all(key, key != 'kubernetes.io/hostname')
                     type: object
                   maxSurge:
-                    description: |-
-                      Nodes of a pool that placeholders replace at a time: a number, or a share of the pool. More than 100 count as 100.
-                      The first node of a window goes alone. Default: 1.
+                    description: 'How many nodes of a NodePool are replaced at a time with by: Placeholder, as a number or a percentage, capped at 100 nodes. The first node of each window is replaced alone, as a canary. Default: 1.'
                     maxLength: 5
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
-                    - message: must be a number of nodes from 1 to 99999, or a share from 1% to 100%
+                    - message: must be a number of nodes from 1 to 99999, or a percentage from 1% to 100%
                       rule: 'type(self) == int ? self > 0 && self < 100000 : self.matches(''^([1-9][0-9]*|[1-9][0-9]?%|100%)$'')'
                   maxUnavailable:
-                    description: 'Only 1. For more nodes at a time, set maxSurge. Default: 1.'
+                    description: 'Must be 1. To replace more nodes at a time, set maxSurge. Default: 1.'
                     format: int64
                     type: integer
                     x-kubernetes-validations:
                     - message: 'must be 1: for more nodes at a time, use surge.maxSurge'
                       rule: self == 1
                   provisioningEstimate:
-                    description: 'How long a replacement is expected to take, for forecasts only. Default: the shorter of 5m and readyTimeout.'
+                    description: 'The expected time until a replacement node is Ready. It is used in forecasts and in real decisions: how early nodes become due, when the remaining windows are too short to wait, how long an urgent node waits for DaemonSets, and how late in a window a replacement by Karpenter starts. Default: the shorter of 5m and readyTimeout.'
                     maxLength: 32
                     pattern: ^(([0-9]+[.]?[0-9]*|[.][0-9]+)(s|m|h|d))+$
                     type: string
                     x-kubernetes-validations:
-                    - message: must be days, hours, minutes and seconds, such as 21d, 1h30m or 0.5h
+                    - message: must be a duration in days, hours, minutes and seconds, such as 21d, 1h30m or 0.5h
                       rule: self.matches('^(([0-9]+[.]?[0-9]*|[.][0-9]+)(s|m|h|d))+$')
                   readyTimeout:
-                    description: 'How long a replacement may take to become Ready before the attempt is rolled back; longer than 0. Default: 15m.'
+                    description: 'How long the replacement node may take to become Ready before the attempt is rolled back. Must be longer than 0. Default: 15m.'
                     maxLength: 32
                     pattern: ^(([0-9]+[.]?[0-9]*|[.][0-9]+)(s|m|h|d))+$
                     type: string
                     x-kubernetes-validations:
-                    - message: must be days, hours, minutes and seconds, such as 21d, 1h30m or 0.5h
+                    - message: must be a duration in days, hours, minutes and seconds, such as 21d, 1h30m or 0.5h
                       rule: self.matches('^(([0-9]+[.]?[0-9]*|[.][0-9]+)(s|m|h|d))+$')
                     - message: must be longer than 0, such as 15m
                       rule: self.matches('[1-9]')
                   retryBackoff:
-                    description: |-
-                      How long a node is left alone after its first failed attempt; doubled with each further one, up to eight times; longer
-                      than 0. Default: 30m.
+                    description: 'The delay before a node is retried after a failed attempt. It doubles with each further failure, up to 8 times this value, and ends when the next window opens. Must be longer than 0. Default: 30m.'
                     maxLength: 32
                     pattern: ^(([0-9]+[.]?[0-9]*|[.][0-9]+)(s|m|h|d))+$
                     type: string
                     x-kubernetes-validations:
-                    - message: must be days, hours, minutes and seconds, such as 21d, 1h30m or 0.5h
+                    - message: must be a duration in days, hours, minutes and seconds, such as 21d, 1h30m or 0.5h
                       rule: self.matches('^(([0-9]+[.]?[0-9]*|[.][0-9]+)(s|m|h|d))+$')
                     - message: must be longer than 0, such as 30m
                       rule: self.matches('[1-9]')
                   settleTimeout:
-                    description: |-
-                      How long the next node waits for the Pods of a drain to be Ready again. 0s: no wait, no protection of workloads
-                      that aren't back, and no stop for bad nodes. Default: 10m.
+                    description: 'How long the next rotation waits for the Pods of a drained node to become Ready again. 0s disables this wait, the protection of workloads that have not recovered, and the halt after a bad node image (AMI). Default: 10m.'
                     maxLength: 32
                     pattern: ^(([0-9]+[.]?[0-9]*|[.][0-9]+)(s|m|h|d))+$
                     type: string
                     x-kubernetes-validations:
-                    - message: must be days, hours, minutes and seconds, such as 21d, 1h30m or 0.5h
+                    - message: must be a duration in days, hours, minutes and seconds, such as 21d, 1h30m or 0.5h
                       rule: self.matches('^(([0-9]+[.]?[0-9]*|[.][0-9]+)(s|m|h|d))+$')
                   wholeNodeReservation:
-                    description: 'Whether the replacement is a whole empty node, so that a part-filled one can''t stand in for it. Default: false.'
+                    description: 'If true, the placeholder Pod requests a whole node, so that free room on an existing node can''t serve as the replacement. Default: false.'
                     type: boolean
                 type: object
                 x-kubernetes-validations:
@@ -406,43 +387,43 @@ spec:
                 - message: 'wholeNodeReservation doesn''t apply with by: Karpenter: remove it'
                   rule: '!(has(self.wholeNodeReservation) && has(self.by) && self.by == ''Karpenter'')'
               suspend:
-                description: 'Whether every start is stopped; a rotation in flight goes on. Default: false.'
+                description: 'If true, no rotation starts, and a rotation in flight waits before its drain. Default: false.'
                 type: boolean
             required:
             - maintenanceWindows
             - nodePoolSelector
             type: object
             x-kubernetes-validations:
-            - message: 'replaceDrifted and driftInWindows exclude each other: remove one'
+            - message: 'replaceDrifted and driftInWindows are mutually exclusive: remove one'
               rule: '!(has(self.replaceDrifted) && self.replaceDrifted && has(self.driftInWindows) && self.driftInWindows)'
             - message: 'replaceDrifted doesn''t apply with surge.by: Karpenter: use driftInWindows, or by: Placeholder'
               rule: '!(has(self.replaceDrifted) && self.replaceDrifted && has(self.surge) && has(self.surge.by) && self.surge.by == ''Karpenter'')'
           status:
-            description: 'What a policy governs, and whether it can be used. Observational: no rotation depends on it.'
+            description: Reports whether the policy is valid, and the state of its NodePools. It is informational, and no rotation depends on it.
             properties:
               conditions:
-                description: '`Ready`, with the reason Accepted, Invalid or Conflict.'
+                description: Contains the condition Ready, with the reason Accepted, Invalid or Conflict.
                 items:
                   description: A condition of a policy.
                   properties:
                     lastTransitionTime:
-                      description: Since when it has this status, RFC 3339.
+                      description: The time at which the status last changed, in RFC 3339 format.
                       type: string
                     message:
-                      description: Why, with the fields' paths.
+                      description: A human-readable explanation, with the paths of invalid fields.
                       type: string
                     observedGeneration:
-                      description: The generation of the spec that it is about.
+                      description: The metadata.generation that this condition is based on.
                       format: int64
                       type: integer
                     reason:
-                      description: 'Why, in a word: `Accepted`, `Invalid` or `Conflict`.'
+                      description: The reason for the status. One of Accepted, Invalid or Conflict.
                       type: string
                     status:
                       description: '`True`, `False` or `Unknown`.'
                       type: string
                     type:
-                      description: Which condition.
+                      description: The type of the condition.
                       type: string
                   required:
                   - lastTransitionTime
@@ -455,27 +436,27 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               driftedNodes:
-                description: How many nodes of its NodePools are drifted.
+                description: The number of drifted nodes in the policy's NodePools.
                 format: int64
                 type: integer
               dueNodes:
-                description: How many nodes of its NodePools are due, for any reason.
+                description: The number of nodes in the policy's NodePools that are due for replacement, for any reason.
                 format: int64
                 type: integer
               heldNodes:
-                description: How many due nodes are protected, or could not be drained when a pass last tried.
+                description: The number of due nodes that have karpenter.sh/do-not-disrupt, or could not be drained at the last check.
                 format: int64
                 type: integer
               matchedNodePools:
-                description: How many NodePools it governs.
+                description: The number of NodePools that this policy applies to.
                 format: int64
                 type: integer
               observedGeneration:
-                description: The generation of the spec that this status is about.
+                description: The metadata.generation that this status is based on.
                 format: int64
                 type: integer
               rotatingNodePools:
-                description: How many of those have a rotation in flight.
+                description: The number of the policy's NodePools with a rotation in flight.
                 format: int64
                 type: integer
             type: object

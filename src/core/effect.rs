@@ -147,7 +147,7 @@ pub fn apply(effect: &Effect, fresh: Option<&Fresh>, pass: &str) -> Verdict {
         (Effect::Deployment { write, .. }, Some(Fresh::Deployment(deployment))) => write.judge(deployment),
         (Effect::Unprotect { uid, .. }, Some(Fresh::Pod(found))) => pod::judge(uid, found),
         (_, None) => Verdict::Gone,
-        (_, Some(_)) => Verdict::NotMine(format!("{effect}: the object has another kind")),
+        (_, Some(_)) => Verdict::NotMine(format!("{effect}: the object has a different kind")),
     }
 }
 

@@ -42,7 +42,7 @@ pub struct Doubt {
 impl fmt::Display for Doubt {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let capacity = self.capacity.canonical(&self.room.resource);
-        write!(formatter, "{}, but the pool's smallest node that would hold it has {capacity} (NodeClaim {})", self.room, self.claim)
+        write!(formatter, "{}, but the smallest node that would fit the request has {capacity} (NodeClaim {})", self.room, self.claim)
     }
 }
 
@@ -75,7 +75,8 @@ pub fn remedy(pool: &NodePool, pools: &[&NodePool]) -> String {
     let name = &pool.metadata.name;
     match overflow(pool, pools) {
         Some(lighter) => format!(
-            "Set surge.by to Karpenter, which needs no room. Higher limits don't help while Pods overflow to NodePool {}: they fill {name} again",
+            "Set surge.by to Karpenter, which needs no room in spec.limits. Raising the limits doesn't help while Pods overflow to \
+             NodePool {}, because they would fill {name} again",
             lighter.metadata.name
         ),
         None => format!("Raise the limits of NodePool {name} by at least one node"),
@@ -202,7 +203,7 @@ mod tests {
     fn a_whole_instance_above_what_remains_is_a_doubt() {
         let (limits, used) = (json!({"cpu": "48", "memory": "192Gi"}), json!({"cpu": "45", "memory": "90Gi", "nodes": "12"}));
         let doubt = |capacities: &[serde_json::Value]| doubted(limits.clone(), used.clone(), capacities);
-        let told = "cpu: 2 requested, 3 remaining of limit 48, but the pool's smallest node that would hold it has 4 (NodeClaim web-1)";
+        let told = "cpu: 2 requested, 3 remaining of limit 48, but the smallest node that would fit the request has 4 (NodeClaim web-1)";
         let (four, eight) = (json!({"cpu": "4", "memory": "16Gi"}), json!({"cpu": "8", "memory": "32Gi"}));
         // One that would not hold the request, that can't be read or isn't known yet, says nothing.
         assert_eq!(doubt(&[eight, four.clone(), json!({"cpu": "1"}), json!({"cpu": "3 x"}), json!({})]), [told]);
@@ -239,11 +240,11 @@ mod tests {
     #[test]
     fn what_cannot_be_read_is_an_error_and_never_0() {
         let error = |limits, used| headroom(&pool(limits, used), &request("1"), 3).unwrap_err().to_string();
-        assert_eq!(error(json!({"cpu": "1 k"}), json!({})), r#"NodePool web: spec.limits.cpu: "1 k" is no quantity"#);
-        assert_eq!(error(json!({"cpu": null}), json!({})), "NodePool web: spec.limits.cpu: null is no quantity");
+        assert_eq!(error(json!({"cpu": "1 k"}), json!({})), r#"NodePool web: spec.limits.cpu: "1 k" is not a valid quantity"#);
+        assert_eq!(error(json!({"cpu": null}), json!({})), "NodePool web: spec.limits.cpu: null is not a valid quantity");
         assert_eq!(
             error(json!({"example.com/gpu": 1}), json!({"example.com/gpu": "x"})),
-            r#"NodePool web: status.resources['example.com/gpu']: "x" is no quantity"#
+            r#"NodePool web: status.resources['example.com/gpu']: "x" is not a valid quantity"#
         );
     }
 }

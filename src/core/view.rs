@@ -47,7 +47,7 @@ pub struct View {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Unread {
     /// A tenant's objects are too many, too large or broken. Such a fact doesn't fail the pass.
-    #[error("{0} (the list is left out)")]
+    #[error("{0} (the list is skipped)")]
     OverLimit(String),
     #[error("{0}")]
     Failed(String),
@@ -109,15 +109,15 @@ impl fmt::Display for Need {
             Self::PodsOn(node) => write!(formatter, "the Pods on Node {node}"),
             Self::PodsOf(workload) => write!(formatter, "the Pods of {workload}"),
             Self::Scales(namespace, controller) => write!(formatter, "the {}s in namespace {namespace}", controller.kind()),
-            Self::Scale(workload) => write!(formatter, "the wanted Pods of {workload}"),
+            Self::Scale(workload) => write!(formatter, "the desired replicas of {workload}"),
             Self::Deployment(namespace, name) => write!(formatter, "Deployment {namespace}/{name}"),
             Self::RolloutNamespaces => write!(formatter, "the Namespaces that have opted in to rollouts"),
             Self::BudgetsIn(namespace) => write!(formatter, "the PodDisruptionBudgets in namespace {namespace}"),
             Self::Volume(namespace, claim) => write!(formatter, "the volume of PersistentVolumeClaim {namespace}/{claim}"),
             Self::EventsAbout(pod) => write!(formatter, "the Events about Pod {pod}"),
-            Self::ClaimEvents(reason) => write!(formatter, "the Events {reason}"),
+            Self::ClaimEvents(reason) => write!(formatter, "the Events with reason {reason}"),
             Self::Query(_) => write!(formatter, "the result of pauseWhile"),
-            Self::Rehearsal(write) => write!(formatter, "the rehearsal of {}", write.0),
+            Self::Rehearsal(write) => write!(formatter, "the dry run of {}", write.0),
         }
     }
 }

@@ -151,11 +151,11 @@ fn exclusive(pod: &Value) -> Option<&'static str> {
     if list("/volumes").any(|volume| SHAREABLE.iter().all(|kind| volume[kind].is_null())) {
         Some("a PersistentVolumeClaim or a disk")
     } else if list("/resourceClaims").any(|claim| claim["resourceClaimName"].is_string()) {
-        Some("a ResourceClaim")
+        Some("a shared ResourceClaim")
     } else if list("/affinity/podAntiAffinity/requiredDuringSchedulingIgnoredDuringExecution").any(spans_nodes) {
-        Some("a required anti-affinity over several nodes")
+        Some("a required Pod anti-affinity across nodes")
     } else if list("/topologySpreadConstraints").any(|spread| spread["whenUnsatisfiable"] == "DoNotSchedule" && spans_nodes(spread)) {
-        Some("a topology spread with DoNotSchedule")
+        Some("a topology spread constraint with DoNotSchedule")
     } else {
         None
     }
@@ -185,11 +185,11 @@ impl Deployment {
         } else if *paused {
             "it is paused".into()
         } else if owner.is_some() {
-            "a controller owns it, and would undo the change".into()
+            "a controller owns it, and would revert the change".into()
         } else if opt_in == OptIn::Label && self.has_owner() {
-            "it has an owner, which may undo the change".into()
+            "it has an owner, which may revert the change".into()
         } else if let Some(exclusive) = &template.exclusive {
-            format!("its template has {exclusive}, which may forbid two Pods at once")
+            format!("its template has {exclusive}, which may prevent two Pods from running at once")
         } else {
             return None;
         })

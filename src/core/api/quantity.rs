@@ -24,7 +24,7 @@ pub struct Quantity(pub i128);
 /// A quantity that can't be read. It never counts as 0: the placeholder would reserve too little, and the node would be
 /// deleted all the same.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{path}: {value} is no quantity")]
+#[error("{path}: {value} is not a valid quantity")]
 pub struct UnreadableQuantity {
     pub path: String,
     /// As JSON.

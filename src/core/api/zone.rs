@@ -20,7 +20,7 @@ use super::time::Time;
 pub struct Zone(&'static TimeZone);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("no zone of the IANA has this name")]
+#[error("not an IANA time zone")]
 pub struct Unknown;
 
 static UTC: TimeZone = TimeZone::UTC;

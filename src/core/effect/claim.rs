@@ -80,22 +80,22 @@ pub enum ClaimWrite {
 impl ClaimWrite {
     pub(super) fn words(&self, claim: &str) -> (String, String) {
         let words = match self {
-            Self::BeginAttempt { .. } => "pending, with the start of the attempt",
-            Self::NoteSurgeClaim { induced } => &format!("note that {induced} came for it"),
-            Self::NoteShortage => "note the lack of capacity",
-            Self::NoteOriginal { capacity_type } => &format!("note that its successor should be {capacity_type}"),
-            Self::NoteRollouts { .. } => "note the Deployments that move by a rollout",
-            Self::NoteFailedRollouts { deployments } => &format!("note that the rollouts of {deployments} failed"),
+            Self::BeginAttempt { .. } => "set the state to pending, and record the start time",
+            Self::NoteSurgeClaim { induced } => &format!("record {induced} as its replacement"),
+            Self::NoteShortage => "record the capacity shortage",
+            Self::NoteOriginal { capacity_type } => &format!("record that its replacement should be {capacity_type}"),
+            Self::NoteRollouts { .. } => "record the Deployments that move by a rollout",
+            Self::NoteFailedRollouts { deployments } => &format!("record that the rollouts of {deployments} failed"),
             Self::Note { key, .. } => &format!("write {key}"),
-            Self::SetDraining { .. } => "draining",
-            Self::SetFailed { .. } => "failed, one retry more",
-            Self::SetExpired { .. } => "expired, if it is being deleted",
-            Self::Clear => "forget the rotation",
-            Self::BackOff { .. } => "failed, so that other nodes go first",
-            Self::Delete { .. } => "delete, so that it drains",
-            Self::Reap { .. } => "delete, since an attempt brought it in vain",
+            Self::SetDraining { .. } => "set the state to draining",
+            Self::SetFailed { .. } => "set the state to failed, and count the attempt",
+            Self::SetExpired { .. } => "set the state to expired",
+            Self::Clear => "remove the rotation state",
+            Self::BackOff { .. } => "set the state to failed, so that other nodes are replaced first",
+            Self::Delete { .. } => "delete, so that Karpenter drains the node",
+            Self::Reap { .. } => "delete this unused replacement",
             Self::Mark { .. } => "mark, so that Karpenter replaces it",
-            Self::Unmark { .. } => "take the mark back",
+            Self::Unmark { .. } => "remove the mark",
         };
         (format!("NodeClaim {claim}: {words}"), guard::words(&self.guards()))
     }

@@ -23,7 +23,7 @@ impl DeploymentWrite {
     pub(super) fn words(&self, namespace: &str, name: &str) -> (String, String) {
         let (words, condition) = match self {
             Self::RollOut { .. } => ("start a rollout", "it has opted in, and a rollout keeps a Ready Pod"),
-            Self::Restore { .. } => ("take our rollout back", "its owner has not deployed since"),
+            Self::Restore { .. } => ("revert the rollout", "its template has not changed since"),
         };
         (format!("Deployment {namespace}/{name}: {words}"), condition.into())
     }
@@ -33,7 +33,7 @@ impl DeploymentWrite {
         let write = |value| Verdict::Patch(Patch::of(&deployment.metadata).template(value));
         match self {
             Self::RollOut { at, .. } if template.was_moved_at(*at) => Verdict::Already,
-            Self::RollOut { .. } if deployment.is_rolling_out() => Verdict::NotMine("a rollout is under way".into()),
+            Self::RollOut { .. } if deployment.is_rolling_out() => Verdict::NotMine("a rollout is in progress".into()),
             Self::RollOut { at, opt_in } => deployment.obstacle(*opt_in).map_or_else(|| write(Some(template.stamp(*at))), Verdict::NotMine),
             Self::Restore { at, to } if template.moved_at == Some(template.stamp(*at)) => write(to.clone()),
             // Any change of ours would roll out once more.

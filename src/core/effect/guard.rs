@@ -34,15 +34,15 @@ pub enum Guard<'a> {
 impl Guard<'_> {
     fn words(&self) -> String {
         match self {
-            Self::Unanchored | Self::OnlyBeside([]) => "no rotation is anchored".into(),
-            Self::OnlyBeside(_) => "no further rotation is anchored".into(),
-            Self::AnchoredOn(claim) => format!("the anchor names {claim}"),
-            Self::Open(_) => "the pool is not being deleted or frozen".into(),
-            Self::Settled(_) => "the note is the one that was judged".into(),
+            Self::Unanchored | Self::OnlyBeside([]) => "no rotation is in flight".into(),
+            Self::OnlyBeside(_) => "no other rotation has started".into(),
+            Self::AnchoredOn(claim) => format!("the rotation of {claim} is in flight"),
+            Self::Open(_) => "the NodePool is not being deleted or frozen".into(),
+            Self::Settled(_) => "no other pass has counted the windows".into(),
             Self::In(states) => format!("its state is {}", states.iter().map(|state| state.name()).collect::<Vec<_>>().join(" or ")),
             Self::Deleting => "it is being deleted".into(),
             Self::Staying => "it is not being deleted".into(),
-            Self::Reversible => "it neither drains nor is expired".into(),
+            Self::Reversible => "it is neither draining nor expired".into(),
             Self::Uid(_) => "it is the same object".into(),
             Self::Unchanged(key, _) => format!("{key} is unchanged"),
             Self::Recorded(_) => format!("{} is unchanged", keys::MARKS),
@@ -58,22 +58,24 @@ impl Guard<'_> {
             format!("the NodeClaim is {state}{}", if is_deleting { " and being deleted" } else { "" })
         };
         match self {
-            Self::Unanchored => anchor(meta).map(|anchor| format!("the rotation of {anchor} is anchored already")),
+            Self::Unanchored => anchor(meta).map(|anchor| format!("the rotation of {anchor} is already in flight")),
             Self::OnlyBeside(known) => {
                 let new = Anchor::all(meta).into_iter().find(|anchor| !known.contains(&anchor.claim))?;
-                Some(format!("the rotation of {} is anchored already", new.claim))
+                Some(format!("the rotation of {} is already in flight", new.claim))
             }
             Self::AnchoredOn(claim) => match anchor(meta) {
-                Some(anchor) => Anchor::of(meta, claim).is_none().then(|| format!("the anchor names {anchor}, not {claim}")),
-                None => Some(format!("the anchor on {claim} is released already")),
+                Some(anchor) => Anchor::of(meta, claim).is_none().then(|| format!("the rotation in flight is of {anchor}, not {claim}")),
+                None => Some(format!("the rotation of {claim} has already ended")),
             },
             Self::Open(_) if is_deleting => Some("the NodePool is being deleted".into()),
             Self::Open(at) => match meta.stamp(keys::FREEZE) {
-                Stamp::At(until) => (at < until).then(|| format!("the pool is frozen until {}", to_annotation(until))),
-                Stamp::Unreadable => Some("the pool is frozen".into()),
+                Stamp::At(until) => (at < until).then(|| format!("the NodePool is frozen until {}", to_annotation(until))),
+                Stamp::Unreadable => Some("the NodePool is frozen".into()),
                 Stamp::Absent => None,
             },
-            Self::Settled(note) => (meta.annotation(keys::WINDOW_SETTLED_AT) != note).then(|| "another pass has judged the windows".into()),
+            Self::Settled(note) => {
+                (meta.annotation(keys::WINDOW_SETTLED_AT) != note).then(|| "another pass has counted the windows".into())
+            }
             Self::Unchanged(key, value) => (meta.annotation(key) != value).then(|| format!("{key} has changed")),
             Self::Recorded(marks) if meta.annotation(keys::MARKS) == marks.text() => None,
             Self::Recorded(marks) => (Marks::of(meta).unwrap_or_default() != **marks).then(|| format!("{} has changed", keys::MARKS)),
@@ -82,7 +84,7 @@ impl Guard<'_> {
             Self::Staying => is_deleting.then(found),
             // The drain begins with the deletion, not with the state.
             Self::Reversible => matches!((State::of(meta), is_deleting), (State::Expired, _) | (State::Draining, true)).then(found),
-            Self::Uid(uid) => (meta.uid != uid).then(|| format!("another NodeClaim has taken the name (UID {}, not {uid})", meta.uid)),
+            Self::Uid(uid) => (meta.uid != uid).then(|| format!("another NodeClaim now has this name (UID {}, not {uid})", meta.uid)),
         }
     }
 }

@@ -44,14 +44,11 @@ const MARKS: [&str; 4] = [keys::SURGE_FOR, keys::DO_NOT_DISRUPT_OWNED, keys::DO_
 impl NodeWrite {
     pub(super) fn words(&self, node: &str) -> (String, String) {
         let (words, condition) = match self {
-            Self::Protect { claim } => ("protect from voluntary disruption", format!("it belongs to no rotation but that of {claim}")),
-            Self::Cordon { claim } => (
-                "protect from voluntary disruption, and cordon unless it is cordoned",
-                format!("it belongs to no rotation but that of {claim}"),
-            ),
-            Self::Taint { is_due: true } => ("taint, so that moving Pods avoid it", "it exists".into()),
-            Self::Taint { is_due: false } => ("remove our taint", "it exists".into()),
-            Self::Restore { .. } => ("remove our marks, cordon and protection", "its marks are this rotation's".into()),
+            Self::Protect { claim } => ("protect from voluntary disruption", format!("only the rotation of {claim} uses it")),
+            Self::Cordon { claim } => ("protect from voluntary disruption, and cordon", format!("only the rotation of {claim} uses it")),
+            Self::Taint { is_due: true } => ("taint, so that evicted Pods avoid it", "it exists".into()),
+            Self::Taint { is_due: false } => ("remove noderotation's taint", "it exists".into()),
+            Self::Restore { .. } => ("remove noderotation's annotations, cordon and protection", "they belong to this rotation".into()),
         };
         (format!("Node {node}: {words}"), condition)
     }

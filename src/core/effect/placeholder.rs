@@ -44,7 +44,7 @@ impl PlaceholderWrite {
             _ if of != Some(claim) => Verdict::NotMine(format!("the Pod {} is not the placeholder of {claim}", meta.name)),
             Self::Create { .. } if meta.is_deleting() => Verdict::NotMine("the earlier placeholder is still terminating".into()),
             Self::Create { .. } if matches!(phase, "Failed" | "Succeeded") => {
-                Verdict::NotMine(format!("the earlier placeholder has ended ({phase}) and is not deleted yet"))
+                Verdict::NotMine(format!("the earlier placeholder has terminated ({phase}) and is not deleted yet"))
             }
             Self::Create { .. } => Verdict::Already,
             Self::Delete { .. } if meta.is_deleting() => Verdict::Already,

@@ -195,22 +195,22 @@ impl PoolWrite {
             Self::Anchor { claim, is_fallback, beside, .. } => {
                 let kind = if *is_fallback { "forceful fallback" } else { "rotation" };
                 match beside.len() {
-                    0 => format!("anchor the {kind} of {claim}, if nothing is anchored"),
-                    others => format!("anchor the {kind} of {claim}, beside {others} in flight"),
+                    0 => format!("record the start of the {kind} of {claim}"),
+                    others => format!("record the start of the {kind} of {claim}, with {others} already in flight"),
                 }
             }
-            Self::MirrorDraining { claim, .. } => format!("note that {claim} drains"),
-            Self::Release { claim, .. } => format!("release the anchor on {claim} and count the outcome"),
-            Self::SettleWindows { missed, .. } => format!("note that closed windows are judged, {missed} missed"),
-            Self::NoteNoNode { .. } => "note that no node came".into(),
+            Self::MirrorDraining { claim, .. } => format!("record that {claim} is draining"),
+            Self::Release { claim, .. } => format!("end the rotation of {claim} and count the outcome"),
+            Self::SettleWindows { missed, .. } => format!("record the closed windows, {missed} missed"),
+            Self::NoteNoNode { .. } => "record that no node was launched".into(),
             Self::NoteFailure { .. } => format!("write {}", keys::LAST_FAILURE),
-            Self::DropOrphans => "remove leftovers of a rotation".into(),
-            Self::ForgetWriter => "remove the signature of the last pass".into(),
+            Self::DropOrphans => "remove leftover annotations of a rotation".into(),
+            Self::ForgetWriter => "remove noderotation.io/written-by".into(),
             Self::Record(record) => {
                 format!("record {} NodeClaims for Karpenter, and count {} outcomes", record.to.claims.len(), record.outcomes.len())
             }
-            Self::Budgets { entries } => format!("set our budgets for drift to {}", Value::from(entries.clone())),
-            Self::DisownBudgets => "end our ownership of the budgets".into(),
+            Self::Budgets { entries } => format!("set noderotation's disruption budgets for drift to {}", Value::from(entries.clone())),
+            Self::DisownBudgets => "give up field ownership of the disruption budgets".into(),
             Self::History { expired, .. } => format!("add to the history, and count {expired} expired nodes"),
             Self::Note { key, to, .. } => format!("{} {key}", if to.is_some() { "write" } else { "remove" }),
         };

@@ -49,7 +49,7 @@ impl RemainingPod {
 impl fmt::Display for RemainingPod {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let held_by = self.held_by.join("; ");
-        write!(formatter, "Pod {}: {}", self.pod, if held_by.is_empty() { "waits for its eviction" } else { &held_by })
+        write!(formatter, "Pod {}: {}", self.pod, if held_by.is_empty() { "waiting for eviction" } else { &held_by })
     }
 }
 
@@ -230,7 +230,7 @@ fn budget(pod: &Pod, budgets: &Budgets) -> Option<Hold> {
     }
     let mut names: Vec<&str> = budgets.selecting(pod).map(budget_name).collect();
     names.sort_unstable();
-    let words = format!("{} PodDisruptionBudgets ({}) select it, and eviction refuses more than one", names.len(), names.join(", "));
+    let words = format!("{} PodDisruptionBudgets ({}) select it, and the Eviction API allows only one", names.len(), names.join(", "));
     Some(Hold::new(Cause::SeveralBudgets, words))
 }
 
@@ -258,17 +258,17 @@ pub fn refusal(pod: &Pod, budget: &PodDisruptionBudget) -> Option<Hold> {
     let name = budget_name(budget);
     // The controller sets no `observedGeneration` when it fails.
     if let Some(message) = has_failed_to_sync(budget).filter(|_| status.disruptions_allowed <= 0) {
-        let words = format!("PodDisruptionBudget {name} allows no disruption, since it failed to sync: {}", one_line(message));
+        let words = format!("PodDisruptionBudget {name} allows no disruption because it failed to sync: {}", one_line(message));
         return Some(Hold::new(Cause::BudgetUnjudged, words));
     }
     if status.observed_generation.unwrap_or_default() < budget.metadata.generation.unwrap_or_default() {
-        return Some(Hold::new(Cause::BudgetUnjudged, format!("PodDisruptionBudget {name} has not been judged since its last change")));
+        return Some(Hold::new(Cause::BudgetUnjudged, format!("PodDisruptionBudget {name} has an outdated status")));
     }
     let (healthy, wanted) = (status.current_healthy, status.desired_healthy);
     let needs_all = (1..=healthy.min(wanted)).contains(&status.expected_pods);
     let cause = if needs_all { Cause::BudgetAllowsNothing } else { Cause::BudgetUsedUp };
     (status.disruptions_allowed <= 0)
-        .then(|| Hold::new(cause, format!("PodDisruptionBudget {name} allows no disruption ({healthy} healthy, {wanted} wanted)")))
+        .then(|| Hold::new(cause, format!("PodDisruptionBudget {name} allows no disruption ({healthy} healthy, {wanted} desired)")))
 }
 
 /// Reasons after the last Pod: attached volumes, or an instance that doesn't end. Pods that terminate for too long are
@@ -286,9 +286,9 @@ fn claim_waits(claim: &NodeClaim, pods: &[Pod], now: Time) -> Vec<String> {
         waits.extend(condition("Drained", false));
     }
     let stuck = pods.iter().filter(|pod| is_stuck(pod, now) && !is_completed(pod));
-    waits.extend(stuck.map(|pod| format!("Pod {} is {}, and Karpenter waits for it no longer", pod_name(pod), terminating_since(pod))));
+    waits.extend(stuck.map(|pod| format!("Pod {} is {}, and Karpenter no longer waits for it", pod_name(pod), terminating_since(pod))));
     if waits.is_empty() {
-        waits.push(format!("NodeClaim {} says nothing of volumes or of its instance: look at its finalizers", claim.metadata.name));
+        waits.push(format!("NodeClaim {} reports nothing about its volumes or instance: check its finalizers", claim.metadata.name));
     }
     waits
 }

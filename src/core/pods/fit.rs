@@ -22,7 +22,7 @@ pub fn misfit(moving: &[&Pod], host: &Node, there: &[Pod], namespace: &str) -> O
     let slots = Resources::from_raw(&host.status.allocatable).map_or(0, |allocatable| allocatable.get("pods").value());
     let free = usize::try_from(slots).unwrap_or_default().saturating_sub(there.len());
     if slots > 0 && moving.len() > free {
-        return Some(format!("{} Pods move, and {free} of its {slots} Pod slots are free", moving.len()));
+        return Some(format!("{} Pods must move, but only {free} of its {slots} Pod slots are free", moving.len()));
     }
     moving.iter().find_map(|pod| {
         let why = refusal(pod, host, &host.spec.taints, &there).or_else(|| skew(pod, moving, &there))?;
@@ -69,7 +69,7 @@ pub fn unwelcome(pod: &Pod, taints: &[Taint], is_met: impl Fn(&Wish<'_>) -> bool
     if let Some(taint) = untolerated(taints, Some(pod)) {
         return Some(format!("doesn't tolerate the taint {}:{}", taint.key, taint.effect));
     }
-    let unmet = |wish: Wish<'_>| (!is_met(&wish)).then(|| format!("selects another value of {}", wish.key));
+    let unmet = |wish: Wish<'_>| (!is_met(&wish)).then(|| format!("requires a different value of {}", wish.key));
     let mut selector = pod.spec.as_ref()?.node_selector.iter().flat_map(|selector| selector.iter());
     let selected = selector.find_map(|(key, value)| unmet(Wish { key, operator: "In", values: std::slice::from_ref(value) }));
     let of_term = |term: &NodeSelectorTerm| {
@@ -105,7 +105,8 @@ fn skew(pod: &Pod, moving: &[&Pod], there: &[&Pod]) -> Option<String> {
             |other: &&&Pod| other.metadata.namespace == pod.metadata.namespace && labels::selects(selector, &other.metadata.labels);
         let [here, coming] = [there, moving].map(|pods| pods.iter().filter(is_counted).count());
         let most = usize::try_from(constraint.max_skew).unwrap_or_default();
-        (here > 0 && here + coming > most).then(|| format!("must spread over nodes (maxSkew {most}), and {here} of its kind are there"))
+        (here > 0 && here + coming > most)
+            .then(|| format!("must spread over nodes (maxSkew {most}), and the node has {here} matching Pods"))
     })
 }
 

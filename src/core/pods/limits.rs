@@ -24,7 +24,7 @@ pub fn of_pods(pods: &[Pod]) -> Option<String> {
     }
     let all = Some(pods.iter().map(entries).sum::<usize>()).filter(|all| *all > ENTRIES_OF_A_NODE)?;
     let largest = pod_name(pods.iter().max_by_key(|pod| entries(pod))?);
-    Some(format!("its Pods have {all} scheduling entries, and the limit is {ENTRIES_OF_A_NODE}; Pod {largest} has most"))
+    Some(format!("its Pods have {all} scheduling entries, and the limit is {ENTRIES_OF_A_NODE}; Pod {largest} has the most"))
 }
 
 /// The limit that the budgets of these Pods exceed.

@@ -132,7 +132,7 @@ impl TryFrom<Stored<'_>> for Workload {
 
     fn try_from(Stored(namespace, kind, name, label): Stored<'_>) -> Result<Self, Self::Error> {
         let label = label.as_ref().and_then(|(index, value)| Some((*LABELS.get(*index)?, if value.is_empty() { &*name } else { value })));
-        Self::new(&namespace, &kind, &name, label).ok_or("no workload has such a name")
+        Self::new(&namespace, &kind, &name, label).ok_or("invalid workload name")
     }
 }
 

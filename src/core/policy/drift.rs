@@ -14,11 +14,11 @@ pub const WITHOUT_BUDGETS: &str = r#"{"spec":{"disruption":{"budgets":null}}}"#;
 /// node with an older hash has drifted. Whole sentences, without the last full stop.
 pub fn template_warning(pool: &NodePool, settings: &Settings) -> String {
     let consequence = match remedy(pool, settings) {
-        None => "every node of the pool is replaced, in the windows".into(),
+        None => "every node of the NodePool drifts, and is replaced in the windows".into(),
         Some(remedy) if is_forbidden(pool) => {
-            format!("the NodePool's budgets keep each node until it is due. To replace them all in the windows, {remedy}")
+            format!("the NodePool's disruption budgets keep each node until it is due. To replace all in the windows, {remedy}")
         }
-        Some(remedy) => format!("Karpenter replaces every node of the pool, at any hour. To keep that in the windows, first {remedy}"),
+        Some(remedy) => format!("Karpenter replaces every node of the NodePool, at any hour. To limit that to the windows, first {remedy}"),
     };
     format!("After a change of spec.template, {consequence}")
 }
@@ -51,27 +51,29 @@ pub fn is_built_in(pool: &NodePool) -> bool {
 /// The change after which drifted nodes go in the windows, and only then. `None` if they do already.
 pub fn remedy(pool: &NodePool, settings: &Settings) -> Option<String> {
     if is_built_in(pool) {
-        return Some("move the Pods to a NodePool of your own, because EKS owns the budgets of this one".into());
+        return Some("move the Pods to a custom NodePool, because EKS manages the disruption budgets of this one".into());
     }
     let obstacle = budget::obstacle(pool);
     let mut changes: Vec<String> = Vec::new();
     if let Some(Obstacle::PutBack(_)) = obstacle {
-        changes.push("take these entries out of the NodePool's manifest".into());
+        changes.push("remove these entries from the NodePool's manifest".into());
     }
     let works_already = settings.drift_in_windows && obstacle.is_none() && !is_forbidden(pool);
     if !works_already && choice(pool, settings.by) == Setting::ReplaceDrifted {
-        changes.extend((!is_forbidden(pool)).then(|| format!("add {NO_DRIFT} to spec.disruption.budgets, beside {}", others(pool))));
+        changes.extend((!is_forbidden(pool)).then(|| format!("add {NO_DRIFT} to spec.disruption.budgets, next to {}", others(pool))));
         changes.extend((!settings.replace_drifted).then(|| set("replaceDrifted", settings)));
     } else {
         match obstacle {
             Some(Obstacle::Owned(owner)) if is_by_hand(&owner) => changes.push(format!(
-                "take the list from {owner} by `kubectl patch nodepool {} --type=merge -p '{WITHOUT_BUDGETS}'`, and edit it again when passes have \
-                 added their entries",
+                "remove the budgets that {owner} owns with `kubectl patch nodepool {} --type=merge -p '{WITHOUT_BUDGETS}'`, and add \
+                 yours again after a pass has added its entries",
                 shell_word(&pool.metadata.name)
             )),
-            Some(Obstacle::Owned(_)) => changes.push("leave budgets out of the NodePool's manifest".into()),
+            Some(Obstacle::Owned(_)) => changes.push("remove spec.disruption.budgets from the NodePool's manifest".into()),
             Some(Obstacle::Full) => changes.push("remove two entries from spec.disruption.budgets".into()),
-            Some(Obstacle::PutBack(_)) | None if is_forbidden(pool) => changes.push("remove the budget that forbids drift".into()),
+            Some(Obstacle::PutBack(_)) | None if is_forbidden(pool) => {
+                changes.push("remove the disruption budget that blocks drift".into())
+            }
             Some(Obstacle::PutBack(_)) | None => {}
         }
         changes.extend((!settings.drift_in_windows).then(|| set("driftInWindows", settings)));
@@ -96,8 +98,8 @@ fn is_by_hand(manager: &str) -> bool {
 
 fn set(field: &str, settings: &Settings) -> String {
     let other = match (settings.drift_in_windows, settings.replace_drifted) {
-        (true, _) => ", in place of driftInWindows",
-        (_, true) => ", in place of replaceDrifted",
+        (true, _) => ", instead of driftInWindows",
+        (_, true) => ", instead of replaceDrifted",
         _ => "",
     };
     format!("set {field}: true in the policy{other}")

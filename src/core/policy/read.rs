@@ -54,53 +54,60 @@ fn spec(spec: &mut impl Fields, chosen: &mut Option<LabelSelector>, settings: &m
     spec.require(&["nodePoolSelector", "maintenanceWindows"]);
     *chosen = spec.object(
         "nodePoolSelector",
-        "The NodePools it selects, by their labels. {} selects every NodePool. Of several policies that match, the one with the most\n\
-         constraints governs; equally many are a conflict, and nothing starts.",
+        "Selects NodePools by their labels. {} selects every NodePool. If several policies match a NodePool, the one with the most \
+         matchLabels and matchExpressions applies. A tie is a conflict, and no rotation starts.",
         selector,
     );
     spec.set(
         &mut settings.age_threshold,
         "ageThreshold",
-        "The age past which a node is replaced: `auto` derives it from the node's own lifetime and the windows; a duration\n\
-         (such as 10d or 240h) overrides that. Default: auto.",
+        "The age at which a node is due for replacement. `auto` derives it from the node's expireAfter and the maintenance windows. A \
+         duration, such as 10d or 240h, overrides that. Default: auto.",
         &AGE,
     );
-    let help = "The age that no node should pass, such as 21d. Nodes are due early enough for it, but nothing is forced. Default: none.";
+    let help = "The maximum node age, such as 21d. Nodes become due early enough to stay below it, but nothing is forced. Default: none.";
     settings.max_age = spec.value("maxAge", help, &kinds::MAX_AGE);
     spec.set(
         &mut settings.min_rotation_chances,
         "minRotationChances",
-        "How many windows a node gets to be replaced in before its deadline. Default: 2.",
+        "The number of maintenance windows in which a node can be replaced before it expires. Default: 2.",
         &CHANCES,
     );
     settings.windows = spec.objects(
         "maintenanceWindows",
-        ["When rotations may start: inside any of these windows.", "A time of the week during which rotations may start."],
+        ["Rotations start only while one of these windows is open.", "A weekly recurring period in which rotations can start."],
         1..=64,
-        "must list at least one window, each with timezone, days, start and end: without one, nothing may ever start",
+        "must list at least one window, each with timezone, days, start and end: without a window, no rotation can start",
         window,
     );
     settings.blackouts = spec.objects(
         "blackouts",
-        ["Days on which nothing starts, whatever the windows say. Default: none.", "Days on which nothing starts."],
+        ["Days on which no rotation starts, even inside a window. Default: none.", "A range of days on which no rotation starts."],
         0..=64,
         "must be a list of blackouts, each with timezone, from and to",
         blackout,
     );
-    spec.set(&mut settings.suspend, "suspend", "Whether every start is stopped; a rotation in flight goes on. Default: false.", &BOOLEAN);
-    let help = "A query in PromQL: nothing starts while it has a result, or can't be evaluated, unless nodes would expire.\n\
-                Passes need --prometheus. Default: none.";
+    spec.set(
+        &mut settings.suspend,
+        "suspend",
+        "If true, no rotation starts, and a rotation in flight waits before its drain. Default: false.",
+        &BOOLEAN,
+    );
+    let help = "A PromQL query. While it returns any series or can't be evaluated, no rotation starts, except for nodes that would \
+                otherwise expire. The CronJob needs --prometheus. Default: none.";
     settings.pause_while = spec.value("pauseWhile", help, &kinds::QUERY);
-    let help = "Whether Karpenter may replace drifted nodes only while a rotation may start. Default: false.";
+    let help = "If true, Karpenter can replace drifted nodes, for example after an AMI update, only while a rotation could start. \
+                noderotation manages NodePool disruption budgets for this. Default: false.";
     spec.set(&mut settings.drift_in_windows, "driftInWindows", help, &BOOLEAN);
-    let help = "Whether a drifted node is due, and goes by placeholder. The NodePool needs a budget that forbids drift. Default: false.";
+    let help = "If true, noderotation replaces drifted nodes, for example after an AMI update, in the maintenance windows. The NodePool \
+                needs a disruption budget that blocks drift. Default: false.";
     spec.set(&mut settings.replace_drifted, "replaceDrifted", help, &BOOLEAN);
-    spec.object("surge", "How a node is replaced.", |fields| {
+    spec.object("surge", "Configures how nodes are replaced.", |fields| {
         surge(fields, settings);
         way(fields, settings);
     });
-    spec.object("prePull", "Reserved: pulling images ahead is not supported.", |fields| {
-        fields.value("enabled", "Only false. Default: false.", &NEVER);
+    spec.object("prePull", "Reserved. Pre-pulling container images is not supported.", |fields| {
+        fields.value("enabled", "Must be false. Default: false.", &NEVER);
     });
     one_way_for_drift(spec, settings);
 }
@@ -109,7 +116,7 @@ fn one_way_for_drift(spec: &mut impl Fields, settings: &Settings) {
     spec.rule(
         "replaceDrifted",
         "!(has(self.replaceDrifted) && self.replaceDrifted && has(self.driftInWindows) && self.driftInWindows)",
-        "replaceDrifted and driftInWindows exclude each other: remove one",
+        "replaceDrifted and driftInWindows are mutually exclusive: remove one",
         !(settings.replace_drifted && settings.drift_in_windows),
     );
     spec.rule(
@@ -123,12 +130,12 @@ fn one_way_for_drift(spec: &mut impl Fields, settings: &Settings) {
 fn selector(selector: &mut impl Fields) -> LabelSelector {
     let value = Kind { schema: r#"{"type": "string"}"#, ..LABEL_VALUE };
     LabelSelector {
-        match_labels: selector.map("matchLabels", "Labels that must have exactly these values.", &LABEL_KEY, &value),
+        match_labels: selector.map("matchLabels", "Labels that the NodePool must have, with exactly these values.", &LABEL_KEY, &value),
         match_expressions: Some(selector.objects(
             "matchExpressions",
-            ["Further constraints; all must hold.", "One constraint of a label selector."],
+            ["Label selector requirements. All of them must match.", "A label selector requirement."],
             0..=32,
-            "must be a list of constraints, each with key, operator and values",
+            "must be a list of requirements, each with key, operator and values",
             expression,
         )),
     }
@@ -136,9 +143,9 @@ fn selector(selector: &mut impl Fields) -> LabelSelector {
 
 fn expression(expression: &mut impl Fields) -> Option<LabelSelectorRequirement> {
     expression.require(&["key", "operator"]);
-    let key = expression.value("key", "The label.", &LABEL_KEY);
-    let operator = expression.value("operator", "How it is compared.", &OPERATOR);
-    let values = expression.list("values", "The values it is compared with.", &LABEL_VALUES);
+    let key = expression.value("key", "The label key.", &LABEL_KEY);
+    let operator = expression.value("operator", "The operator: In, NotIn, Exists or DoesNotExist.", &OPERATOR);
+    let values = expression.list("values", "The label values, for the operators In and NotIn.", &LABEL_VALUES);
     expression.rule(
         "values",
         "self.operator in ['In', 'NotIn'] ? has(self.values) && size(self.values) > 0 : !has(self.values) || size(self.values) == 0",
@@ -150,116 +157,123 @@ fn expression(expression: &mut impl Fields) -> Option<LabelSelectorRequirement> 
 
 fn window(window: &mut impl Fields) -> Option<Window> {
     window.require(&["days", "end", "start", "timezone"]);
-    let zone = "The zone its times are in: a name of the IANA database, such as Europe/Berlin or UTC. PST and UTC+2 are none.";
+    let zone = "The IANA time zone of start and end, such as Europe/Berlin or UTC. PST and UTC+2 are not valid.";
     let timezone = window.value("timezone", zone, &ZONE);
-    let days = window.list("days", "The days on which it starts: Mon, Tue, Wed, Thu, Fri, Sat, Sun, or ranges such as Mon-Fri.", &DAYS);
-    let start = window.value("start", "Its first minute, \"HH:MM\" from \"00:00\" to \"23:59\".", &START);
-    let help = "The first minute after it, \"HH:MM\" from \"00:00\" to \"24:00\". Not later than start: on the next day.";
+    let days =
+        window.list("days", "The days on which the window opens: Mon, Tue, Wed, Thu, Fri, Sat, Sun, or ranges such as Mon-Fri.", &DAYS);
+    let start = window.value("start", "The time at which the window opens, as \"HH:MM\" from \"00:00\" to \"23:59\".", &START);
+    let help = "The time at which the window closes, as \"HH:MM\" from \"00:00\" to \"24:00\". A time before start is on the next day.";
     let end = window.value("end", help, &END);
-    let message = "end must be another time than start; a whole day is \"00:00\" to \"24:00\"";
+    let message = "end must differ from start; a whole day is \"00:00\" to \"24:00\"";
     window.rule("end", "self.start != self.end", message, start != end);
     Some(Window { timezone: timezone?, days: days?.into_iter().fold(WeekdaySet::EMPTY, WeekdaySet::union), start: start?, end: end? })
 }
 
 fn blackout(blackout: &mut impl Fields) -> Option<Blackout> {
     blackout.require(&["from", "timezone", "to"]);
-    let zone = "The zone its days are in: a name of the IANA database, such as Europe/Berlin or UTC. PST and UTC+2 are none.";
+    let zone = "The IANA time zone of from and to, such as Europe/Berlin or UTC. PST and UTC+2 are not valid.";
     let timezone = blackout.value("timezone", zone, &ZONE);
-    let from = blackout.value("from", "The first day, \"YYYY-MM-DD\".", &DATE);
-    let to = blackout.value("to", "The last day, \"YYYY-MM-DD\"; it is part of the blackout.", &DATE);
-    let reason = blackout.value("reason", "Why, for people. Default: none.", &REASON).unwrap_or_default();
+    let from = blackout.value("from", "The first day of the blackout, as \"YYYY-MM-DD\".", &DATE);
+    let to = blackout.value("to", "The last day of the blackout, inclusive, as \"YYYY-MM-DD\".", &DATE);
+    let reason = blackout.value("reason", "A free-text reason for the blackout. Default: none.", &REASON).unwrap_or_default();
     blackout.rule("to", "self.from <= self.to", "to must not be before from: both days are part of the blackout", from <= to);
     Some(Blackout { timezone: timezone?, from: from?, to: to?, reason })
 }
 
 fn surge(surge: &mut impl Fields, settings: &mut Settings) {
-    surge.value("maxUnavailable", "Only 1. For more nodes at a time, set maxSurge. Default: 1.", &ONE);
-    let help = "Nodes of a pool that placeholders replace at a time: a number, or a share of the pool. More than 100 count as 100.\n\
-                The first node of a window goes alone. Default: 1.";
+    surge.value("maxUnavailable", "Must be 1. To replace more nodes at a time, set maxSurge. Default: 1.", &ONE);
+    let help = "How many nodes of a NodePool are replaced at a time with by: Placeholder, as a number or a percentage, capped at 100 \
+                nodes. The first node of each window is replaced alone, as a canary. Default: 1.";
     surge.set(&mut settings.max_surge, "maxSurge", help, &AT_ONCE);
     surge.set(
         &mut settings.ready_timeout,
         "readyTimeout",
-        "How long a replacement may take to become Ready before the attempt is rolled back; longer than 0. Default: 15m.",
+        "How long the replacement node may take to become Ready before the attempt is rolled back. Must be longer than 0. Default: 15m.",
         &READY_TIMEOUT,
     );
     surge.set(
         &mut settings.cooldown_after,
         "cooldownAfter",
-        "How long nothing starts after a success, in its slot of maxSurge; may be 0s. Default: 10m.",
+        "The pause after a successful rotation. With maxSurge, it applies to each parallel rotation separately. May be 0s. Default: 10m.",
         &DURATION,
     );
     surge.set(
         &mut settings.settle_timeout,
         "settleTimeout",
-        "How long the next node waits for the Pods of a drain to be Ready again. 0s: no wait, no protection of workloads\n\
-         that aren't back, and no stop for bad nodes. Default: 10m.",
+        "How long the next rotation waits for the Pods of a drained node to become Ready again. 0s disables this wait, the protection \
+         of workloads that have not recovered, and the halt after a bad node image (AMI). Default: 10m.",
         &DURATION,
     );
     settings.failure_pause = Settings::default_failure_pause(settings.cooldown_after);
     surge.set(
         &mut settings.failure_pause,
         "failurePause",
-        "How long nothing starts on a pool after a failure. Default: the longer of 10m and cooldownAfter.",
+        "How long no rotation starts in a NodePool after a failed attempt. Default: the longer of 10m and cooldownAfter.",
         &DURATION,
     );
     surge.set(
         &mut settings.retry_backoff,
         "retryBackoff",
-        "How long a node is left alone after its first failed attempt; doubled with each further one, up to eight times; longer\n\
-         than 0. Default: 30m.",
+        "The delay before a node is retried after a failed attempt. It doubles with each further failure, up to 8 times this value, and \
+         ends when the next window opens. Must be longer than 0. Default: 30m.",
         &RETRY_BACKOFF,
     );
     settings.provisioning_estimate = surge.value(
         "provisioningEstimate",
-        "How long a replacement is expected to take, for forecasts only. Default: the shorter of 5m and readyTimeout.",
+        "The expected time until a replacement node is Ready. It is used in forecasts and in real decisions: how early nodes become \
+         due, when the remaining windows are too short to wait, how long an urgent node waits for DaemonSets, and how late in a window \
+         a replacement by Karpenter starts. Default: the shorter of 5m and readyTimeout.",
         &DURATION,
     );
     settings.drain_estimate = surge.value(
         "drainEstimate",
-        "How long a drain is expected to take, for forecasts only. Default: the shorter of 10m and the pool's\n\
-         terminationGracePeriod.",
+        "The expected duration of a drain. It is used in forecasts and in real decisions: how early nodes become due, and when the \
+         remaining windows are too short to wait. A longer drain is reported as DrainBlocked. After about twice this time, it no longer \
+         holds up nodes that would otherwise expire. Default: the shorter of 10m and the NodePool's terminationGracePeriod.",
         &DURATION,
     );
     surge.set(
         &mut settings.drain_timeout,
         "drainTimeout",
-        "Stands for the terminationGracePeriod of a pool that sets none. Default: 1h.",
+        "The longest expected drain if the NodePool has no terminationGracePeriod. A longer drain is reported as DrainStuck, but is not \
+         forced. Default: 1h.",
         &DURATION,
     );
     replacement(surge, settings);
 }
 
 fn replacement(surge: &mut impl Fields, settings: &mut Settings) {
-    surge.object("matchNodeRequirements", "Which labels of the old node its replacement must, or should, have too.", |labels| {
-        let help = "Labels the replacement must have with the same values; [] is none, on purpose. If unset, zone and\n\
-                    capacity type become preferences after a lack of capacity.\n\
-                    Default: topology.kubernetes.io/zone, kubernetes.io/arch, karpenter.sh/capacity-type.";
+    surge.object("matchNodeRequirements", "The labels of the old node that its replacement must or should also have.", |labels| {
+        let help = "Labels for which the replacement node must have the old node's values. [] requires none. If this field is unset, \
+                zone and capacity type become preferences after a capacity shortage. \
+                Default: topology.kubernetes.io/zone, kubernetes.io/arch, karpenter.sh/capacity-type.";
         if let Some(keys) = labels.list("required", help, &LABEL_KEYS) {
             settings.required = unique(keys);
             settings.requires_default = false;
         }
-        if let Some(keys) = labels.list("preferred", "Labels the replacement should have with the same values. Default: none.", &LABEL_KEYS)
-        {
+        if let Some(keys) = labels.list("preferred", "Labels for which the old node's values are preferred. Default: none.", &LABEL_KEYS) {
             settings.preferred = unique(keys);
         }
     });
     surge.set(
         &mut settings.whole_node_reservation,
         "wholeNodeReservation",
-        "Whether the replacement is a whole empty node, so that a part-filled one can't stand in for it. Default: false.",
+        "If true, the placeholder Pod requests a whole node, so that free room on an existing node can't serve as the replacement. \
+         Default: false.",
         &BOOLEAN,
     );
-    surge.object("forcefulFallback", "For a node whose deadline is too near for a surge.", |fallback| {
-        let help = "Whether such a node is drained inside the window without a replacement at hand. Default: false.";
+    surge.object("forcefulFallback", "Handles nodes that would expire before a normal rotation could finish.", |fallback| {
+        let help = "If true, such a node is drained inside the window without launching a replacement first. Default: false.";
         fallback.set(&mut settings.forceful_fallback, "enabled", help, &BOOLEAN);
     });
 }
 
 fn way(surge: &mut impl Fields, settings: &mut Settings) {
-    let help = "Placeholder replaces maxSurge nodes of a pool at a time. Karpenter replaces atOnce nodes, as if they had drifted.\nDefault: Placeholder.";
+    let help = "The replacement method. Placeholder launches each replacement node through a placeholder Pod, maxSurge nodes at a time. \
+                Karpenter marks nodes as drifted, so that Karpenter replaces them, atOnce nodes at a time. Default: Placeholder.";
     surge.set(&mut settings.by, "by", help, &kinds::WAY);
-    let help = "Nodes that Karpenter replaces at a time, also for driftInWindows: a number, or a share of the pool. Default: 10%.";
+    let help = "How many nodes Karpenter replaces at a time with by: Karpenter or driftInWindows, as a number or a percentage of the \
+                NodePool. Default: 10%.";
     surge.set(&mut settings.at_once, "atOnce", help, &AT_ONCE);
     for name in ["cooldownAfter", "matchNodeRequirements", "maxSurge", "wholeNodeReservation"] {
         let cel = format!("!(has(self.{name}) && has(self.by) && self.by == 'Karpenter')");

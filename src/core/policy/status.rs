@@ -68,10 +68,10 @@ fn verdict(policy: &Policy, tied_pools: &[String]) -> (&'static str, &'static st
     }
     if !tied_pools.is_empty() {
         let pools = first_of(tied_pools, NAMED, [", "; 2]);
-        let advice = "give one of the policies another constraint in nodePoolSelector";
+        let advice = "add a label or expression to the nodePoolSelector of one of the policies";
         return ("False", "Conflict", format!("another policy is equally specific for {pools}: {advice}"));
     }
-    ("True", "Accepted", "Every field can be used, and no other policy is equally specific.".to_owned())
+    ("True", "Accepted", "The policy is valid, and doesn't conflict with another policy.".to_owned())
 }
 
 #[cfg(test)]
@@ -111,15 +111,16 @@ mod tests {
         Numbers { pools, rotating, due: 5, drifted: 4, held: 3 }
     }
 
-    const ACCEPTED: &str = "Every field can be used, and no other policy is equally specific.";
-    const INVALID: &str = "spec.maintenanceWindows: []: must list at least one window, each with timezone, days, start and end: without one, nothing may ever start";
+    const ACCEPTED: &str = "The policy is valid, and doesn't conflict with another policy.";
+    const INVALID: &str = "spec.maintenanceWindows: []: must list at least one window, each with timezone, days, start and end: without a window, no rotation can start";
     const THEN: &str = "2026-12-01T00:00:00Z";
     const NOW: &str = "2026-12-02T00:00:00Z";
 
     #[test]
     fn each_verdict_has_its_reason_and_invalid_comes_first() {
         let tied = ["web".to_owned(), "api".to_owned()];
-        let conflict = "another policy is equally specific for web, api: give one of the policies another constraint in nodePoolSelector";
+        let conflict =
+            "another policy is equally specific for web, api: add a label or expression to the nodePoolSelector of one of the policies";
         let (valid, invalid) = (valid(json!(null)), policy(json!([]), json!(null)));
         for (policy, tied, expected) in [
             (&valid, &tied[..0], ready("True", "Accepted", ACCEPTED, NOW)),
@@ -170,6 +171,6 @@ mod tests {
     fn many_pools_are_counted_beyond_ten() {
         let tied: Vec<String> = (0..12).map(|number| format!("pool-{number}")).collect();
         let message = status(&valid(json!(null)), numbers(0, 0), &tied, at(NOW))["conditions"][0]["message"].clone();
-        assert!(message.as_str().unwrap().contains("pool-9, and 2 more: give"), "{message}");
+        assert!(message.as_str().unwrap().contains("pool-9, and 2 more: add"), "{message}");
     }
 }

@@ -29,7 +29,7 @@ impl fmt::Display for Obstacle {
         match self {
             Self::Owned(manager) => write!(formatter, "{} owns spec.disruption.budgets", one_line(manager)),
             Self::PutBack(manager) => {
-                write!(formatter, "{} keeps putting entries of noderotation back into spec.disruption.budgets", one_line(manager))
+                write!(formatter, "{} keeps restoring noderotation's old entries in spec.disruption.budgets", one_line(manager))
             }
             Self::Full => write!(formatter, "spec.disruption.budgets is full ({ENTRIES} entries at most)"),
         }

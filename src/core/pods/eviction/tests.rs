@@ -48,10 +48,10 @@ fn held_by_budget(pod_more: Value, budget_more: Value) -> Vec<String> {
     held(&[pod("a", pod_more)], vec![budget("web", budget_more)])
 }
 
-const FREE: &str = "Pod shop/a: waits for its eviction";
+const FREE: &str = "Pod shop/a: waiting for eviction";
 
 fn blocked(healthy: i32, wanted: i32) -> String {
-    format!("Pod shop/a: PodDisruptionBudget web allows no disruption ({healthy} healthy, {wanted} wanted)")
+    format!("Pod shop/a: PodDisruptionBudget web allows no disruption ({healthy} healthy, {wanted} desired)")
 }
 
 #[test]
@@ -61,13 +61,13 @@ fn a_budget_that_allows_nothing_is_named() {
     assert_eq!(held_by_budget(json!({}), json!({"spec": {"selector": {"matchLabels": {"app": "db"}}}})), [FREE]);
     assert_eq!(
         held_by_budget(json!({}), json!({"metadata": {"generation": 3}, "status": {"disruptionsAllowed": 1}})),
-        ["Pod shop/a: PodDisruptionBudget web has not been judged since its last change"]
+        ["Pod shop/a: PodDisruptionBudget web has an outdated status"]
     );
-    assert!(held_by_budget(json!({}), json!({"status": null}))[0].contains("has not been judged"));
+    assert!(held_by_budget(json!({}), json!({"status": null}))[0].contains("has an outdated status"));
     let condition = json!({"type": "DisruptionAllowed", "status": "False", "reason": "SyncFailed", "message": "no controller", "lastTransitionTime": NOW});
     assert_eq!(
         held_by_budget(json!({}), json!({"status": {"conditions": [condition], "observedGeneration": null}})),
-        ["Pod shop/a: PodDisruptionBudget web allows no disruption, since it failed to sync: no controller"]
+        ["Pod shop/a: PodDisruptionBudget web allows no disruption because it failed to sync: no controller"]
     );
 }
 
@@ -89,7 +89,7 @@ fn more_than_one_budget_blocks_whatever_they_allow() {
     let allows = json!({"status": {"disruptionsAllowed": 1}});
     assert_eq!(
         held(&[pod("a", json!({}))], vec![budget("web", allows.clone()), budget("all", allows)]),
-        ["Pod shop/a: 2 PodDisruptionBudgets (all, web) select it, and eviction refuses more than one"]
+        ["Pod shop/a: 2 PodDisruptionBudgets (all, web) select it, and the Eviction API allows only one"]
     );
 }
 
@@ -121,7 +121,7 @@ fn an_active_do_not_disrupt_holds_and_anything_else_is_as_absent() {
 fn every_reason_of_a_pod_is_told() {
     assert_eq!(
         held_by_budget(protected("true"), json!({})),
-        ["Pod shop/a: karpenter.sh/do-not-disrupt=true; PodDisruptionBudget web allows no disruption (2 healthy, 2 wanted)"]
+        ["Pod shop/a: karpenter.sh/do-not-disrupt=true; PodDisruptionBudget web allows no disruption (2 healthy, 2 desired)"]
     );
 }
 
@@ -137,7 +137,7 @@ fn only_the_first_tier_that_is_not_empty_is_told() {
     let (critical, daemon) = (json!({"spec": {"priorityClassName": "system-node-critical"}}), owned("apps/v1", "DaemonSet"));
     let all = [pod("cd", merged(critical.clone(), &daemon)), pod("c", critical), pod("d", daemon), pod("a", json!({}))];
     for (last, pod) in all.iter().enumerate() {
-        assert_eq!(held(&all[..=last], vec![]), [format!("Pod shop/{}: waits for its eviction", pod.metadata.name)]);
+        assert_eq!(held(&all[..=last], vec![]), [format!("Pod shop/{}: waiting for eviction", pod.metadata.name)]);
     }
 }
 
@@ -171,8 +171,8 @@ fn the_summary_names_a_few_those_that_are_held_first() {
     let found = remaining(&pods, &BTreeMap::from([("shop".to_owned(), Budgets::from_iter([db]))]), &claim(json!([])), now());
     assert_eq!(
         found.summary,
-        "Pod shop/z: PodDisruptionBudget db allows no disruption (2 healthy, 2 wanted); Pod shop/a: waits for its eviction; \
-         Pod shop/b: waits for its eviction; and 2 more"
+        "Pod shop/z: PodDisruptionBudget db allows no disruption (2 healthy, 2 desired); Pod shop/a: waiting for eviction; \
+         Pod shop/b: waiting for eviction; and 2 more"
     );
     let namespaces = BTreeSet::from_iter(first_tier(&pods, now()).into_iter().map(|pod| pod.metadata.namespace.as_str()));
     assert_eq!(namespaces, BTreeSet::from(["shop"]));
@@ -193,10 +193,10 @@ fn with_no_pod_left_the_claim_says_what_it_waits_for() {
     let instance = json!({"type": "InstanceTerminating", "status": "True"});
     let detached = json!({"type": "VolumesDetached", "status": "True"});
     assert_eq!(told(json!([drained, detached, instance]), &[]), "NodeClaim web-1: InstanceTerminating is True");
-    assert_eq!(told(json!([]), &[]), "NodeClaim web-1 says nothing of volumes or of its instance: look at its finalizers");
+    assert_eq!(told(json!([]), &[]), "NodeClaim web-1 reports nothing about its volumes or instance: check its finalizers");
     let stuck = pod("a", json!({"metadata": {"deletionTimestamp": "2026-12-05T02:58:59Z"}}));
     assert_eq!(
         told(json!([detached]), &[stuck]),
-        "Pod shop/a is terminating since 2026-12-05T02:58:59Z, and Karpenter waits for it no longer"
+        "Pod shop/a is terminating since 2026-12-05T02:58:59Z, and Karpenter no longer waits for it"
     );
 }

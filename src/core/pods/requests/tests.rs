@@ -121,19 +121,22 @@ fn an_unreadable_quantity_names_pod_and_path_and_is_never_0() {
     let error = |spec: Value| effective_requests(&pod(spec)).unwrap_err().to_string();
     assert_eq!(
         error(json!({"containers": [asks("a", "1"), asks("b", "1 Gi")]})),
-        r#"Pod shop/web-1: spec.containers[1].resources.requests.cpu: "1 Gi" is no quantity"#
+        r#"Pod shop/web-1: spec.containers[1].resources.requests.cpu: "1 Gi" is not a valid quantity"#
     );
     let gpu = json!({"name": "i", "resources": {"requests": {"example.com/gpu": ""}}});
     assert_eq!(
         error(json!({"containers": [], "initContainers": [gpu]})),
-        r#"Pod shop/web-1: spec.initContainers[0].resources.requests['example.com/gpu']: "" is no quantity"#
+        r#"Pod shop/web-1: spec.initContainers[0].resources.requests['example.com/gpu']: "" is not a valid quantity"#
     );
-    assert_eq!(error(json!({"containers": [], "overhead": {"cpu": "x"}})), r#"Pod shop/web-1: spec.overhead.cpu: "x" is no quantity"#);
+    assert_eq!(
+        error(json!({"containers": [], "overhead": {"cpu": "x"}})),
+        r#"Pod shop/web-1: spec.overhead.cpu: "x" is not a valid quantity"#
+    );
 }
 
 #[test]
 fn a_quantity_below_0_is_none_and_takes_no_room_from_others() {
     let pods = ["2", "-500m"].map(|cpu| pod(json!({"containers": [asks("a", cpu)]})));
     let error = requests(&pods).unwrap_err().to_string();
-    assert!(error.ends_with("spec.containers[0].resources.requests.cpu: -500m (below 0) is no quantity"), "{error}");
+    assert!(error.ends_with("spec.containers[0].resources.requests.cpu: -500m (below 0) is not a valid quantity"), "{error}");
 }

@@ -103,7 +103,7 @@ impl<'a> Reader<'a> {
         let mut reader = Self { path: path.into(), fields, known: Vec::new(), required: &[], problems: std::mem::take(problems) };
         let answer = read(&mut reader);
         for (name, value) in fields.iter().filter(|(name, _)| !reader.known.contains(&name.as_str())) {
-            let message = format!("{UNKNOWN}: those are {}", reader.known.join(", "));
+            let message = format!("{UNKNOWN}: valid fields are {}", reader.known.join(", "));
             reader.problems.push(problem(&reader.at(name), Some(value), &message));
         }
         *problems = reader.problems;
@@ -191,7 +191,7 @@ impl Fields for Reader<'_> {
     fn map(&mut self, name: &'static str, _: &str, key: &Kind<String>, value: &Kind<String>) -> Option<BTreeMap<String, String>> {
         let (object, path) = self.get(name, "")?;
         let Some(fields) = object.as_object() else {
-            self.problems.push(problem(&path, Some(object), "must be an object of keys and texts"));
+            self.problems.push(problem(&path, Some(object), "must be a map of strings"));
             return None;
         };
         let mut entry = |(name, text): (&String, &Value)| {

@@ -12,7 +12,11 @@ use crate::{
 pub const BOOLEAN: Kind<bool> =
     Kind { schema: r#"{"type": "boolean"}"#, message: "must be true or false", read: Value::as_bool, rule: None };
 pub const NEVER: Kind<bool> = Kind {
-    rule: Some(Rule { cel: "self == false", message: "must be false: pulling images ahead is not supported", holds: |enabled| !enabled }),
+    rule: Some(Rule {
+        cel: "self == false",
+        message: "must be false: pre-pulling container images is not supported",
+        holds: |enabled| !enabled,
+    }),
     ..BOOLEAN
 };
 pub const ONE: Kind<i64> = Kind {
@@ -37,7 +41,7 @@ pub const WAY: Kind<Way> = Kind {
     rule: None,
 };
 
-const SOME_NODES: &str = "must be a number of nodes from 1 to 99999, or a share from 1% to 100%";
+const SOME_NODES: &str = "must be a number of nodes from 1 to 99999, or a percentage from 1% to 100%";
 
 pub const AT_ONCE: Kind<Nodes> = Kind {
     schema: r#"{"x-kubernetes-int-or-string": true, "maxLength": 5}"#,
@@ -57,7 +61,7 @@ pub const AT_ONCE: Kind<Nodes> = Kind {
 
 pub const DURATION: Kind<TimeDelta> = Kind {
     schema: r#"{"type": "string", "maxLength": 32, "pattern": "^(([0-9]+[.]?[0-9]*|[.][0-9]+)(s|m|h|d))+$"}"#,
-    message: "must be days, hours, minutes and seconds, such as 21d, 1h30m or 0.5h",
+    message: "must be a duration in days, hours, minutes and seconds, such as 21d, 1h30m or 0.5h",
     read: |value| duration(value.as_str()?),
     rule: None,
 };
@@ -66,7 +70,7 @@ pub const RETRY_BACKOFF: Kind<TimeDelta> = longer_than_0("must be longer than 0,
 pub const MAX_AGE: Kind<TimeDelta> = longer_than_0("must be longer than 0, such as 21d");
 pub const AGE: Kind<AgeThreshold> = Kind {
     schema: r#"{"type": "string", "maxLength": 32, "pattern": "^(auto|(([0-9]+[.]?[0-9]*|[.][0-9]+)(s|m|h|d))+)$"}"#,
-    message: "must be auto, or days, hours, minutes and seconds, such as 10d or 240h",
+    message: "must be auto, or a duration in days, hours, minutes and seconds, such as 10d or 240h",
     read: |value| match value.as_str()? {
         "auto" => Some(AgeThreshold::Auto),
         text => duration(text).map(AgeThreshold::Override),
@@ -77,7 +81,7 @@ pub const AGE: Kind<AgeThreshold> = Kind {
 /// Zones come from the table compiled in, so they don't depend on the image. Its names are exactly IANA's.
 pub const ZONE: Kind<Zone> = Kind {
     schema: r#"{"type": "string", "minLength": 1, "maxLength": 64, "pattern": "^[A-Za-z][A-Za-z0-9_+-]*(/[A-Za-z0-9_+-]+)*$"}"#,
-    message: "must be an IANA zone name, such as Europe/Berlin or UTC",
+    message: "must be an IANA time zone, such as Europe/Berlin or UTC",
     read: |value| value.as_str()?.parse().ok(),
     rule: None,
 };
@@ -113,7 +117,7 @@ pub const DAYS: List<WeekdaySet> = List {
 };
 pub const DATE: Kind<NaiveDate> = Kind {
     schema: r#"{"type": "string", "maxLength": 10, "pattern": "^[0-9]{4}-((0[13578]|1[02])-(0[1-9]|[12][0-9]|3[01])|(0[469]|11)-(0[1-9]|[12][0-9]|30)|02-(0[1-9]|[12][0-9]))$"}"#,
-    message: "must be a day as \"YYYY-MM-DD\", such as \"2026-12-19\"",
+    message: "must be a date as \"YYYY-MM-DD\", such as \"2026-12-19\"",
     read: |value| date(value.as_str()?),
     rule: Some(Rule {
         cel: "!self.endsWith('-02-29') || int(self.substring(0, 4)) % 4 == 0 && (int(self.substring(0, 4)) % 100 != 0 || int(self.substring(0, 4)) % 400 == 0)",
@@ -123,14 +127,14 @@ pub const DATE: Kind<NaiveDate> = Kind {
 };
 pub const REASON: Kind<String> = Kind {
     schema: r#"{"type": "string", "maxLength": 256}"#,
-    message: "must be a text of at most 256 characters",
+    message: "must be a string of at most 256 characters",
     read: |value| value.as_str().filter(|text| text.chars().count() <= 256).map(|text| one_line(text).into_owned()),
     rule: None,
 };
 /// Only Prometheus can judge the syntax.
 pub const QUERY: Kind<String> = Kind {
     schema: r#"{"type": "string", "minLength": 1, "maxLength": 1024}"#,
-    message: "must be a query in PromQL of 1 to 1024 characters, such as ALERTS{severity=\"critical\",alertstate=\"firing\"}",
+    message: "must be a PromQL query of 1 to 1024 characters, such as ALERTS{severity=\"critical\",alertstate=\"firing\"}",
     read: |value| value.as_str().filter(|text| (1..=1024).contains(&text.chars().count())).map(str::to_owned),
     rule: None,
 };
@@ -143,7 +147,7 @@ pub const LABEL_KEY: Kind<String> = Kind {
 };
 pub const LABEL_VALUE: Kind<String> = Kind {
     schema: r#"{"type": "string", "maxLength": 63}"#,
-    message: "must be a label's value, in quotes, of at most 63 characters",
+    message: "must be a label value, in quotes, of at most 63 characters",
     read: |value| value.as_str().filter(|text| text.len() <= 63).map(str::to_owned),
     rule: None,
 };
@@ -155,7 +159,7 @@ pub const LABEL_KEYS: List<String> = List {
     item: LABEL_KEY,
     rule: Some(Rule {
         cel: "self.all(key, key != 'kubernetes.io/hostname')",
-        message: "kubernetes.io/hostname names the very node that is to be replaced: leave it out",
+        message: "no replacement node can have the same kubernetes.io/hostname: remove this label",
         holds: |key| key != keys::HOSTNAME_LABEL,
     }),
 };

@@ -17,7 +17,7 @@ use crate::{
 mod crd;
 
 const KEY: &str = "must be a label key, such as workload or example.com/team";
-const DURATION: &str = "must be days, hours, minutes and seconds, such as 21d, 1h30m or 0.5h";
+const DURATION: &str = "must be a duration in days, hours, minutes and seconds, such as 21d, 1h30m or 0.5h";
 
 fn spec(fields: Value) -> Policy {
     policy(&json!({"metadata": {"name": "api"}, "spec": fields}))
@@ -167,10 +167,10 @@ fn a_wrong_field_is_named_and_the_others_are_read() {
     let fields = "nodePoolSelector, ageThreshold, maxAge, minRotationChances, maintenanceWindows, blackouts, suspend, pauseWhile, driftInWindows, replaceDrifted, surge, prePull";
     let surge = "maxUnavailable, maxSurge, readyTimeout, cooldownAfter, settleTimeout, failurePause, retryBackoff, provisioningEstimate, \
                  drainEstimate, drainTimeout, matchNodeRequirements, wholeNodeReservation, forcefulFallback, by, atOnce";
-    let hostname = "kubernetes.io/hostname names the very node that is to be replaced: leave it out";
+    let hostname = "no replacement node can have the same kubernetes.io/hostname: remove this label";
     let required = "spec.surge.matchNodeRequirements.required";
     let expected = [
-        "spec.ageThreshold: \"2w\": must be auto, or days, hours, minutes and seconds, such as 10d or 240h".into(),
+        "spec.ageThreshold: \"2w\": must be auto, or a duration in days, hours, minutes and seconds, such as 10d or 240h".into(),
         "spec.minRotationChances: 2.5: must be a whole number, at least 1".into(),
         "spec.surge.maxUnavailable: 2: must be 1: for more nodes at a time, use surge.maxSurge".into(),
         "spec.surge.readyTimeout: \"0s\": must be longer than 0, such as 15m".into(),
@@ -181,9 +181,9 @@ fn a_wrong_field_is_named_and_the_others_are_read() {
         format!("{required}[2]: \"a b\": {KEY}"),
         "spec.surge.matchNodeRequirements.preferred: \"zone\": must be a list of label keys, such as [topology.kubernetes.io/zone]".into(),
         "spec.surge.forcefulFallback.enabled: \"yes\": must be true or false".into(),
-        format!("spec.surge.readytimeout: \"5m\": no such field: those are {surge}"),
-        "spec.prePull.enabled: true: must be false: pulling images ahead is not supported".into(),
-        format!("spec.pause: true: no such field: those are {fields}"),
+        format!("spec.surge.readytimeout: \"5m\": no such field: valid fields are {surge}"),
+        "spec.prePull.enabled: true: must be false: pre-pulling container images is not supported".into(),
+        format!("spec.pause: true: no such field: valid fields are {fields}"),
     ];
     assert_eq!(problems(&policy), expected);
     let settings = Settings { windows: vec![saturdays()], drain_timeout: TimeDelta::hours(2), ..Settings::default() };
@@ -206,9 +206,9 @@ fn a_window_that_could_be_misread_is_refused_with_its_field() {
     let day = "must be one of Mon, Tue, Wed, Thu, Fri, Sat, Sun, or a range such as Mon-Fri";
     let start = "must be \"HH:MM\" with two digits each, from \"00:00\" to \"23:59\"";
     let end = "must be \"HH:MM\" with two digits each, from \"00:00\" to \"24:00\"";
-    let other = "end must be another time than start; a whole day is \"00:00\" to \"24:00\"";
-    let zone = "must be an IANA zone name, such as Europe/Berlin or UTC";
-    let windows = "must list at least one window, each with timezone, days, start and end: without one, nothing may ever start";
+    let other = "end must differ from start; a whole day is \"00:00\" to \"24:00\"";
+    let zone = "must be an IANA time zone, such as Europe/Berlin or UTC";
+    let windows = "must list at least one window, each with timezone, days, start and end: without a window, no rotation can start";
     let refused = |policy: Policy, problem: String| assert_eq!((problems(&policy), policy.settings.windows), (vec![problem], vec![]));
     for (field, values, rule) in [
         ("days", json!([[], null, "Sat"]), list),
@@ -250,18 +250,18 @@ fn one_window_that_cant_be_read_leaves_the_others() {
 #[test]
 fn any_unreadable_part_of_a_selector_leaves_none() {
     let values = "In and NotIn need at least one value, Exists and DoesNotExist take none";
-    let (text, operator) = ("must be a label's value, in quotes, of at most 63 characters", "must be In, NotIn, Exists or DoesNotExist");
+    let (text, operator) = ("must be a label value, in quotes, of at most 63 characters", "must be In, NotIn, Exists or DoesNotExist");
     let refused = |selector: Value, place: &str, rule: &str| {
         let policy = with(json!({"nodePoolSelector": selector}));
         assert_eq!((problems(&policy), policy.selector), (vec![format!("spec.nodePoolSelector{place}: {rule}")], None));
     };
     refused(json!(null), ": missing", "must be an object");
     refused(json!([]), ": []", "must be an object");
-    refused(json!({"labels": {}}), ".labels: {}", "no such field: those are matchLabels, matchExpressions");
+    refused(json!({"labels": {}}), ".labels: {}", "no such field: valid fields are matchLabels, matchExpressions");
     refused(json!({"matchLabels": {"tier": 1}}), ".matchLabels.tier: 1", text);
-    refused(json!({"matchLabels": "a=b"}), ".matchLabels: \"a=b\"", "must be an object of keys and texts");
+    refused(json!({"matchLabels": "a=b"}), ".matchLabels: \"a=b\"", "must be a map of strings");
     refused(json!({"matchLabels": {"a": "b", "-": "c"}}), ".matchLabels.-: \"-\"", KEY);
-    refused(json!({"matchExpressions": {}}), ".matchExpressions: {}", "must be a list of constraints, each with key, operator and values");
+    refused(json!({"matchExpressions": {}}), ".matchExpressions: {}", "must be a list of requirements, each with key, operator and values");
     for (expression, place, rule) in [
         (json!({"key": "k", "operator": "Near", "values": ["a"]}), "operator: \"Near\"", operator),
         (json!({"key": "k"}), "operator: missing", operator),
@@ -345,8 +345,8 @@ fn any_whole_number_of_chances_is_read() {
 
 #[test]
 fn a_blackout_that_cannot_be_read_makes_the_policy_invalid() {
-    let day = "must be a day as \"YYYY-MM-DD\", such as \"2026-12-19\"";
-    let zone = "must be an IANA zone name, such as Europe/Berlin or UTC";
+    let day = "must be a date as \"YYYY-MM-DD\", such as \"2026-12-19\"";
+    let zone = "must be an IANA time zone, such as Europe/Berlin or UTC";
     let policy = with(json!({"suspend": "yes", "blackouts": [
         {"timezone": "UTC", "from": "2026-12-19", "to": "2027-01-04"},
         {"timezone": "CEST", "from": "2026-2-1", "to": "2027-02-29", "reason": 3},
@@ -366,12 +366,12 @@ fn a_blackout_that_cannot_be_read_makes_the_policy_invalid() {
             format!("spec.blackouts[1].timezone: \"CEST\": {zone}"),
             format!("spec.blackouts[1].from: \"2026-2-1\": {day}"),
             format!("spec.blackouts[1].to: \"2027-02-29\": {day}"),
-            "spec.blackouts[1].reason: 3: must be a text of at most 256 characters".into(),
+            "spec.blackouts[1].reason: 3: must be a string of at most 256 characters".into(),
             "spec.blackouts[2].to: \"2026-12-18\": to must not be before from: both days are part of the blackout".into(),
             format!("spec.blackouts[3].timezone: missing: {zone}"),
             format!("spec.blackouts[3].from: \"+026-12-19\": {day}"),
             format!("spec.blackouts[3].to: missing: {day}"),
-            "spec.blackouts[3].until: \"2026-12-20\": no such field: those are timezone, from, to, reason".into(),
+            "spec.blackouts[3].until: \"2026-12-20\": no such field: valid fields are timezone, from, to, reason".into(),
             "spec.blackouts[4]: \"2026-12-24\": must be an object".into(),
             "spec.suspend: \"yes\": must be true or false".into(),
             "spec.surge.wholeNodeReservation: 1: must be true or false".into(),

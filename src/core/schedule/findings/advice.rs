@@ -61,7 +61,7 @@ impl std::fmt::Display for Change {
             Self::Auto => formatter.write_str("set ageThreshold to auto"),
             Self::Chances(chances) => write!(formatter, "set minRotationChances to {chances}"),
             Self::Life(life) => write!(formatter, "set expireAfter to {}", show(*life)),
-            Self::Pools(pools) => write!(formatter, "divide the NodePool into {pools}"),
+            Self::Pools(pools) => write!(formatter, "split the NodePool into {pools}"),
         }
     }
 }
@@ -88,9 +88,9 @@ impl On<'_> {
                 if changes_template { format!("{advice}. {}", template_warning(self.pool, self.settings)) } else { advice }
             }
             None if self.claims > 1 && self.derivation.at_once == 1 => {
-                "a NodePool replaces its nodes one after the other, which is too slow for so many".into()
+                "the NodePool replaces one node at a time, which is too slow for this many nodes".into()
             }
-            None => "no small change is enough".into(),
+            None => "no single change of the windows or settings is enough".into(),
         }
     }
 
@@ -99,7 +99,7 @@ impl On<'_> {
         let ended = [Code::ANonPositive, Code::ThroughputBelowArrival, Code::ThroughputBurstShortfall];
         let is_next_step = worst == Code::ANonPositive && self.settings.min_rotation_chances == 2;
         if is_next_step && self.ends(self.schedule, &[Change::Chances(1)], &ended, &self.holding()) {
-            ". Or set minRotationChances to 1, and a node that misses its one window expires at any hour"
+            ". Or set minRotationChances to 1, but then a node that misses its only window expires at any hour"
         } else {
             ""
         }

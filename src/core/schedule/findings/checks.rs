@@ -18,17 +18,17 @@ impl On<'_> {
     pub(super) fn no_windows(&self) -> Option<String> {
         let entries = self.settings.windows.len();
         self.derivation.period.is_none().then(|| {
-            format!("no maintenance window ever opens (entries that can be read: {entries}): give at least one whose days and hours occur")
+            format!("no maintenance window ever opens (valid entries: {entries}): add a window whose days and times exist in its time zone")
         })
     }
 
     pub(super) fn k_below_one(&self) -> Option<String> {
         let k = self.k();
-        (k < 1).then(|| format!("minRotationChances is {k}: set it to at least 1, better 2"))
+        (k < 1).then(|| format!("minRotationChances is {k}: set it to at least 1, preferably 2"))
     }
 
     pub(super) fn k_below_two(&self) -> Option<String> {
-        (self.k() == 1).then(|| "minRotationChances is 1, and a node that misses its one window expires at an hour nobody chose".to_owned())
+        (self.k() == 1).then(|| "minRotationChances is 1, so a node that misses its only window expires at any hour".to_owned())
     }
 
     pub(super) fn a_non_positive(&self) -> Option<String> {
@@ -39,13 +39,14 @@ impl On<'_> {
         let [lifetime, lead, wait, rotation] = [expire_after?, lead_time?, lead_time? - t_rot, t_rot].map(words);
         let k = self.k();
         Some(format!(
-            "nodes live {lifetime}, but a wait of up to {wait} for {k} windows, and a rotation of up to {rotation}, need more than {lead}"
+            "nodes expire after {lifetime}, but must live longer than {lead} (up to {wait} for {k} windows, plus up to {rotation} for a \
+             rotation)"
         ))
     }
 
     pub(super) fn override_non_positive(&self) -> Option<String> {
         let age = self.override_age()?;
-        (age <= TimeDelta::zero()).then(|| format!("ageThreshold is {}: set it longer than 0, or to auto", show(age)))
+        (age <= TimeDelta::zero()).then(|| format!("ageThreshold is {}: set it to a duration longer than 0, or to auto", show(age)))
     }
 
     pub(super) fn override_g_below_one(&self) -> Option<String> {
@@ -72,8 +73,8 @@ impl On<'_> {
         let spare = (age / 2).min(24);
         (spare > 0).then(|| {
             format!(
-                "the windows never close, so a node comes due only at its last moment, and pauseWhile never holds it: set ageThreshold \
-                 to {}h, which lets it wait for {spare}h",
+                "the windows never close, so a node becomes due only just before it expires, and pauseWhile can't delay it: set \
+                 ageThreshold to {}h, which allows a pause of {spare}h",
                 age - spare
             )
         })
@@ -84,13 +85,13 @@ impl On<'_> {
         let why = match (&spec.termination_grace_period, spec.grace()) {
             (_, Some(_)) => return None,
             (None, None) => "is unset".to_owned(),
-            (Some(text), None) => format!("can't be read ({text:?})"),
+            (Some(text), None) => format!("is invalid ({text:?})"),
         };
         let timeout = show(self.settings.drain_timeout);
         Some(format!(
-            "terminationGracePeriod of the NodePool {why}: a drain may last for ever, and drainTimeout {timeout} stands for it in every \
-             formula; set it in the NodePool's template, unless Pods with karpenter.sh/do-not-disrupt must finish their work: \
-             Karpenter ends them when it is over. {}",
+            "terminationGracePeriod of the NodePool {why}, so a drain can hang indefinitely, and estimates use drainTimeout ({timeout}) \
+             instead. Set it in the NodePool's template, unless Pods with karpenter.sh/do-not-disrupt must always finish: Karpenter \
+             deletes them when the grace period ends. {}",
             template_warning(self.pool, self.settings)
         ))
     }
@@ -99,7 +100,7 @@ impl On<'_> {
         let spec = &self.pool.spec.template.spec;
         let (longest, grace, cap) = (spec.longest_life()?, spec.grace()?, show(AUTO_MODE_CAP));
         let Some(lifetime) = self.derivation.expire_after else {
-            return Some(format!("expireAfter Never is over the {cap} that EKS Auto Mode allows"));
+            return Some(format!("expireAfter Never exceeds the {cap} that EKS Auto Mode allows"));
         };
         let [total, life, grace] = [lifetime + grace, lifetime, grace].map(show);
         (lifetime > longest)
@@ -111,8 +112,8 @@ impl On<'_> {
         let [short, long] = [backoff, timeout].map(show);
         (backoff < timeout).then(|| {
             format!(
-                "retryBackoff {short} is shorter than readyTimeout {long}: a node is tried again sooner than its attempt may take; raise it \
-                 to {long} or more"
+                "retryBackoff {short} is shorter than readyTimeout {long}, so a failing node is retried sooner than an attempt can \
+                 take: raise it to {long} or more"
             )
         })
     }
@@ -130,9 +131,9 @@ impl On<'_> {
         // The product may be too long for a `TimeDelta`.
         let product = |span: TimeDelta, count: i64| i128::from(span.num_milliseconds()) * i128::from(count);
         let [within, each] = [age, period].map(words);
-        let nodes = if claims == 1 { "node comes" } else { "nodes come" };
+        let nodes = if claims == 1 { "node becomes" } else { "nodes become" };
         (product(age, capacity) < product(period, claims))
-            .then(|| format!("{claims} {nodes} due within {within}, but only {capacity} may start in {each}"))
+            .then(|| format!("{claims} {nodes} due within {within}, but the windows can replace only {capacity} in {each}"))
     }
 
     pub(super) fn throughput_burst_shortfall(&self) -> Option<String> {
@@ -146,7 +147,7 @@ impl On<'_> {
         let windows = k + (ahead.num_seconds() / period.num_seconds().max(1)).max(0);
         let admitted = windows * capacity;
         (k > 0 && claims > admitted)
-            .then(|| format!("if all {claims} nodes have one age, their {windows} windows replace only {admitted} of them"))
+            .then(|| format!("if all {claims} nodes have the same age, their {windows} windows can replace only {admitted} of them"))
     }
 
     pub(super) fn rotation_spans_next_window(&self) -> Option<String> {
@@ -154,8 +155,8 @@ impl On<'_> {
         let [rotation, cooldown, sum, between] = [self.derivation.t_rot_est, self.settings.cooldown_after, service, gap].map(show);
         (service > gap).then(|| {
             format!(
-                "a rotation of {rotation} + cooldownAfter {cooldown} = {sum} is longer than the {between} between two windows: a rotation that \
-                 starts late costs the next window a start; leave more time between them, or join them"
+                "a rotation of {rotation} + cooldownAfter {cooldown} = {sum} is longer than the {between} between two windows, so a \
+                 late rotation delays the next window: leave more time between the windows, or merge them"
             )
         })
     }
@@ -172,10 +173,11 @@ impl On<'_> {
         let required = self.settings.required.iter().map(String::as_str).filter(|key| *key != keys::ZONE_LABEL);
         let told = required.chain([keys::ZONE_LABEL]).filter_map(|key| {
             let choice = self.pool.choice(key);
-            let volumes = if key == keys::ZONE_LABEL { ", and a node whose Pods have PersistentVolumes is not replaced" } else { "" };
+            let volumes = if key == keys::ZONE_LABEL { ", and nodes with PersistentVolumes are not replaced" } else { "" };
             (choice > 1 && self.settings.by == Way::Placeholder).then(|| {
                 format!(
-                    "minValues of {key} is {choice}: a replacement is not asked for the old node's value{volumes}; set it to 1, or remove it"
+                    "minValues of {key} is {choice}, so the replacement node can't be required to keep the old value{volumes}: set it \
+                     to 1, or remove it"
                 )
             })
         });
@@ -186,13 +188,13 @@ impl On<'_> {
     pub(super) fn static_pool(&self) -> Option<String> {
         let replicas = self.pool.spec.replicas?;
         let advice = if self.settings.drift_in_windows {
-            "the policy only keeps drift in the windows. To rotate its nodes,"
+            "the policy only limits drift to the windows. To rotate these nodes,"
         } else {
-            "exclude it in nodePoolSelector, or"
+            "exclude the NodePool in nodePoolSelector, or"
         };
         Some(format!(
-            "spec.replicas is {replicas}: Karpenter launches no node for a Pod in a static pool, so nothing starts; {advice} use a pool \
-             without spec.replicas"
+            "spec.replicas is {replicas}, and Karpenter doesn't launch nodes for Pods in a static NodePool, so no rotation starts: \
+             {advice} use a NodePool without spec.replicas"
         ))
     }
 
@@ -215,8 +217,8 @@ impl On<'_> {
         let [age, lifetime, period, rotation] = [self.override_age()?, expire_after?, period?, t_rot].map(words);
         let (chances, between) = (chances?, self.longest_wait());
         let message = format!(
-            "nodes live {lifetime}, windows are up to {period} apart{between}, and a rotation may take {rotation}, so an ageThreshold of \
-             {age} guarantees {} of {} chances",
+            "nodes expire after {lifetime}, windows are up to {period} apart{between}, and a rotation can take {rotation}, so an \
+             ageThreshold of {age} guarantees {} of the {} windows in minRotationChances",
             chances.max(0),
             self.k()
         );
@@ -230,11 +232,11 @@ impl On<'_> {
     /// The dates of P: a change of the clock may make it longer than in most weeks.
     fn longest_wait(&self) -> String {
         let Some((first, second)) = self.schedule.period_between else { return String::new() };
-        format!(" (from the opening of {} to that of {})", to_annotation(first), to_annotation(second))
+        format!(" (between {} and {})", to_annotation(first), to_annotation(second))
     }
 }
 
 fn clamped((name, estimate): (&str, TimeDelta), (bound, limit): (&str, TimeDelta)) -> Option<String> {
     let [high, low] = [estimate, limit].map(show);
-    (estimate > limit).then(|| format!("{name} {high} is above {bound} {low}, which is taken instead: lower it to {low}"))
+    (estimate > limit).then(|| format!("{name} {high} is above {bound} {low}, which is used instead: lower it to {low}"))
 }

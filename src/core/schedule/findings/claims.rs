@@ -32,8 +32,8 @@ pub fn dearer_capacity_kept(pool: &NodePool, settings: &Settings, claims: &[&Nod
     let is_settled = |claim: &&&NodeClaim| anchor(&pool.metadata).is_none() || !claim.is_for_placeholder();
     let kept = claims.iter().filter(is_on_demand).filter(is_settled).filter(|claim| claim.original_capacity_type().is_none()).count();
     let message = format!(
-        "the NodePool allows spot, but its on-demand nodes ({kept}) get on-demand replacements, which often cost three times as much: set \
-         surge.matchNodeRequirements to {{required: [kubernetes.io/arch], preferred: [{}]}}. Pods that select on-demand keep it",
+        "the NodePool allows spot, but its on-demand nodes ({kept}) get on-demand replacements, which often cost three times as much: \
+         set surge.matchNodeRequirements to {{required: [kubernetes.io/arch], preferred: [{}]}}. Pods that select on-demand stay on it",
         keys::ZONE_LABEL
     );
     (kept > 0).then_some(Finding { code: Code::DearerCapacityKept, message })
@@ -47,15 +47,16 @@ pub fn all_opted_out(pool: &NodePool, settings: &Settings, due: usize, opted_out
     let (key, in_template) = (keys::DO_NOT_DISRUPT, &pool.spec.template.metadata.annotations);
     let where_from = if in_template.get(key).map(String::as_str) == Some("true") {
         format!(
-            "it stands in the NodePool's template, from where it reaches every Node: remove it there and from the Nodes. {}",
+            "the NodePool's template adds the annotation to every Node: remove it there and from the Nodes. {}",
             template_warning(pool, settings)
         )
     } else {
-        "remove it from those that may be replaced".into()
+        "remove the annotation from the Nodes that can be replaced".into()
     };
     let names = first_of(opted_out, NAMED, [", "; 2]);
     let message = format!(
-        "every NodeClaim that is due ({due}) has a Node with {key}: \"true\", so none is rotated and each expires with it: {names}; {where_from}"
+        "all due NodeClaims ({due}) have a Node with {key}: \"true\", so they will expire instead of being rotated: {names}; \
+         {where_from}"
     );
     Some(Finding { code: Code::AllOptedOut, message })
 }
@@ -74,15 +75,15 @@ pub fn blackout_outlasts_nodes(
     let days = |span: TimeDelta| (span.num_hours() + 23) / 24;
     let [first, last] = [gap.days.0, gap.days.1].map(|day| day.format("%-d %B"));
     let nodes = match nodes {
-        Some(1) => "The node of this pool ends".to_owned(),
-        Some(count) => format!("All {count} nodes of this pool end"),
-        None => "All nodes end".to_owned(),
+        Some(1) => "The node of this NodePool expires".to_owned(),
+        Some(count) => format!("All {count} nodes of this NodePool expire"),
+        None => "All nodes expire".to_owned(),
     };
     let longest = pool.spec.template.spec.longest_life().unwrap_or(TimeDelta::MAX);
     let advice = match schedule.life_over(&gap, settings.min_rotation_chances).map(|life| life + derivation.t_rot) {
         Some(needed) if needed > longest => {
             format!(
-                "EKS Auto Mode allows no expireAfter above {}: shorten the blackout, or leave out a day that has a window.",
+                "EKS Auto Mode limits expireAfter to {}: shorten the blackout, or exclude a day that has a window.",
                 format_duration(longest)
             )
         }
@@ -117,7 +118,7 @@ pub fn blackout_cuts_chances<'a>(
     (number > 0).then(|| Finding {
         code: Code::BlackoutCutsChances,
         message: format!(
-            "blackouts leave {number} NodeClaims fewer than {k} chances: {names}; open a window before the blackout, or shorten it"
+            "blackouts leave {number} NodeClaims fewer than {k} windows: {names}; open a window before the blackout, or shorten it"
         ),
     })
 }
@@ -146,9 +147,10 @@ pub fn blackout_cuts_lives(
     };
     let (left, created, latest, regular) = schedule.unlucky_births(now).filter_map(chances).min()?;
     let [created, latest] = [created, latest].map(to_annotation);
-    let advice = "end the blackout sooner, or leave out a day that has a window";
+    let advice = "end the blackout sooner, or exclude a day that has a window";
     let message = format!(
-        "a blackout leaves nodes fewer than {k} chances: one that is created at {created} has {left} of {regular} windows until its latest start at {latest}; {advice}"
+        "a blackout leaves nodes fewer than {k} windows: a node created at {created} has {left} of {regular} windows until its latest \
+         start at {latest}; {advice}"
     );
     Some(Finding { code: Code::BlackoutCutsChances, message })
 }
@@ -192,8 +194,9 @@ mod tests {
         let claims = [("late", "2027-01-09T00:00:00Z"), ("early", "2026-12-20T00:00:00Z"), ("fine", "2027-01-13T03:00:00Z")];
         assert_eq!(
             cut("2026-12-17T00:00:00Z", &claims).unwrap(),
-            "blackouts leave 2 NodeClaims fewer than 2 chances: early has 0 of 1 windows until its latest start at 2026-12-20T00:00:00Z, \
-             late has 1 of 6 windows until its latest start at 2027-01-09T00:00:00Z; open a window before the blackout, or shorten it"
+            "blackouts leave 2 NodeClaims fewer than 2 windows: early has 0 of 1 windows until its latest start at \
+             2026-12-20T00:00:00Z, late has 1 of 6 windows until its latest start at 2027-01-09T00:00:00Z; open a window before the \
+             blackout, or shorten it"
         );
         // Two weeks earlier there are chances enough.
         assert_eq!(cut("2026-12-03T00:00:00Z", &claims), None);
@@ -213,16 +216,16 @@ mod tests {
             blackout_cuts_lives(&NodePool::default(), &schedule, &settings, at(now), TimeDelta::minutes(1), &derivation)
                 .map(|finding| finding.message)
         };
-        let outlasted = "All nodes end between 19 December and 4 January: they live 14 days, and no window opens for 21 days. expireAfter: 600h \
-                         avoids it.";
+        let outlasted = "All nodes expire between 19 December and 4 January: they live 14 days, and no window opens for 21 days. \
+                         expireAfter: 600h avoids it.";
         let outlasted = format!("{outlasted} {}.", template_warning(&NodePool::default(), &Settings::default()));
         assert_eq!(told("2026-10-01T00:00:00Z", 14).unwrap(), outlasted);
         assert_eq!(told("2026-12-17T00:00:00Z", 14).unwrap(), outlasted);
         // Of Dec 12 one needs the windows of Dec 16 and Jan 6, which is 24 days and 20 hours later.
         assert_eq!(
             told("2026-10-01T00:00:00Z", 24).unwrap(),
-            "a blackout leaves nodes fewer than 2 chances: one that is created at 2026-12-12T06:00:00Z has 1 of 6 windows until its latest \
-             start at 2027-01-05T04:41:00Z; end the blackout sooner, or leave out a day that has a window"
+            "a blackout leaves nodes fewer than 2 windows: a node created at 2026-12-12T06:00:00Z has 1 of 6 windows until its latest \
+             start at 2027-01-05T04:41:00Z; end the blackout sooner, or exclude a day that has a window"
         );
         // 600h, as advised.
         assert_eq!(told("2026-10-01T00:00:00Z", 25), None);
@@ -236,8 +239,9 @@ mod tests {
         let message = all_opted_out(&NodePool::default(), &Settings::default(), 12, &names.into_iter().collect()).unwrap().message;
         assert_eq!(
             message,
-            "every NodeClaim that is due (12) has a Node with karpenter.sh/do-not-disrupt: \"true\", so none is rotated and each expires with \
-             it: c10, c11, c12, c13, c14, c15, c16, c17, c18, c19, and 2 more; remove it from those that may be replaced"
+            "all due NodeClaims (12) have a Node with karpenter.sh/do-not-disrupt: \"true\", so they will expire instead of being \
+             rotated: c10, c11, c12, c13, c14, c15, c16, c17, c18, c19, and 2 more; remove the annotation from the Nodes that can be \
+             replaced"
         );
     }
 
@@ -248,9 +252,7 @@ mod tests {
         let one = BTreeSet::from(["c1".to_owned()]);
         let settings = Settings::default();
         let message = all_opted_out(&pool, &settings, 1, &one).unwrap().message;
-        assert!(
-            message.ends_with(&format!("reaches every Node: remove it there and from the Nodes. {}", template_warning(&pool, &settings)))
-        );
+        assert!(message.ends_with(&format!("to every Node: remove it there and from the Nodes. {}", template_warning(&pool, &settings))));
         assert_eq!((all_opted_out(&pool, &settings, 2, &one), all_opted_out(&pool, &settings, 0, &BTreeSet::new())), (None, None));
     }
 }

@@ -27,8 +27,8 @@ impl On<'_> {
     pub(super) fn budget_unreadable(&self) -> Option<String> {
         let entry = budget::unreadable(budget::all(self.pool))?;
         Some(format!(
-            "Karpenter can't read the NodePool's budget {}, so it allows no disruption for any reason: no range of a schedule may wrap \
-             around, so write sat,sun for sat-sun, and 22-23,0-4 for 22-4",
+            "Karpenter can't parse the NodePool's disruption budget {}, so it allows no disruption for any reason: ranges in a schedule \
+             can't wrap around, so write sat,sun instead of sat-sun, and 22-23,0-4 instead of 22-4",
             one_line(&entry.to_string())
         ))
     }
@@ -38,13 +38,13 @@ impl On<'_> {
             return None;
         }
         let remedy = remedy(self.pool, self.settings)?;
-        Some(format!("replaceDrifted is set, but the NodePool's budgets let Karpenter replace drifted nodes, too, at any hour: {remedy}"))
+        Some(format!("replaceDrifted is set, but the disruption budgets also let Karpenter replace drifted nodes at any hour: {remedy}"))
     }
 
     pub(super) fn drift_in_static_pool(&self) -> Option<String> {
         self.pool.spec.replicas.filter(|_| self.settings.replace_drifted)?;
         let remedy = remedy(self.pool, self.settings)?;
-        Some(format!("replaceDrifted replaces no node of a static pool, because Karpenter launches none for a placeholder: {remedy}"))
+        Some(format!("replaceDrifted has no effect in a static NodePool, where Karpenter launches no node for a placeholder: {remedy}"))
     }
 
     pub(super) fn drift_spans_windows(&self) -> Option<String> {
@@ -56,14 +56,14 @@ impl On<'_> {
         let starts = derivation.throughput(&settings, settings.by).starts_in(window, Case::Expected);
         let windows = nodes.div_ceil(usize::try_from(starts).ok().filter(|starts| *starts > 0)?);
         let faster = match self.settings.replace_drifted {
-            _ if self.derivation.is_pace_limited => "loosen the limit that PaceLimited reports",
+            _ if self.derivation.is_pace_limited => "relax the limit that PaceLimited reports",
             true => "raise surge.maxSurge",
-            false => "let the NodePool's budgets and atOnce allow more",
+            false => "raise atOnce and the NodePool's disruption budgets",
         };
         (windows > 1).then(|| {
             format!(
-                "a new image or template takes {windows} windows, because about {starts} of the {nodes} nodes go in a window of {}: if \
-                 patches must come sooner, make the windows longer, or {faster}",
+                "a new node image (AMI) or template takes {windows} windows, because about {starts} of the {nodes} nodes are replaced \
+                 in a window of {}: to roll out patches sooner, make the windows longer, or {faster}",
                 show(window)
             )
         })
@@ -83,9 +83,9 @@ pub fn drift_not_held(pool: &NodePool, settings: &Settings, schedule: &Schedule,
     }
     let entries = weekly(schedule, now, DRIFTED);
     if entries.iter().all(|entry| budget::all(pool).contains(entry)) {
-        return format!("{told}. It has the entries for the windows: set driftInWindows to false if they are enough, or {remedy}");
+        return format!("{told}. Its entries already match the windows: set driftInWindows to false if they are enough, or {remedy}");
     }
-    format!("{told}: {remedy}. Or add these entries, which know no blackout, freeze or change of the clock: {}", Value::from(entries))
+    format!("{told}: {remedy}. Or add these entries, which ignore blackouts, freezes and daylight saving time: {}", Value::from(entries))
 }
 
 /// Entries for a manifest that forbid disruptions for this reason between the windows of the next week.

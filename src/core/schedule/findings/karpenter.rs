@@ -32,14 +32,14 @@ pub fn add_slow_launches(found: &mut Vec<Finding>, settings: &Settings, claims: 
     let took = |claim: &&NodeClaim| Some(claim.condition("Initialized")?.last_transition_time? - claim.metadata.creation_timestamp?);
     let slow = claims.iter().filter_map(took).filter(|took| *took > PATIENCE).count();
     if slow * 2 > claims.len() {
-        let message = too_slow(&format!("{slow} of {} nodes took longer to become initialized", claims.len()));
+        let message = too_slow(&format!("{slow} of {} nodes took longer to initialize", claims.len()));
         found.push(Finding { code: Code::LaunchesTooSlow, message });
     }
 }
 
 fn too_slow(evidence: &str) -> String {
     let patience = format_duration(PATIENCE);
-    format!("Karpenter gives a replacement up after {patience}, and {evidence}: set surge.by to Placeholder")
+    format!("Karpenter abandons a replacement node after {patience}, and {evidence}: set surge.by to Placeholder")
 }
 
 impl On<'_> {
@@ -48,7 +48,7 @@ impl On<'_> {
         let at_once = self.settings.at_once;
         (self.claims > 0 && 0 < allowed && allowed < at_once.of(self.nodes()).min(self.nodes())).then(|| {
             format!(
-                "atOnce is {at_once}, but the NodePool's budget {} allows {allowed} of {} nodes: raise it, or lower atOnce",
+                "atOnce is {at_once}, but the NodePool's disruption budget {} allows {allowed} of {} nodes: raise it, or lower atOnce",
                 one_line(&entry.to_string()),
                 self.claims
             )
@@ -59,7 +59,8 @@ impl On<'_> {
         if !self.settings.uses_drift() && is_forbidden(self.pool) && budget::unreadable(budget::all(self.pool)).is_none() {
             let remedy = remedy(self.pool, self.settings)?;
             return Some(format!(
-                "the NodePool's budgets allow no drift, so a new image reaches each node only when that is due by age: unless you want that, {remedy}"
+                "the NodePool's disruption budgets block drift, so a node gets a new node image (AMI) only when it is due by age: \
+                 unless that is intended, {remedy}"
             ));
         }
         let Allowance { entry, .. } = self.allowance().filter(|allowance| allowance.nodes == 0)?;
@@ -69,8 +70,8 @@ impl On<'_> {
         }
         let remedy = remedy(self.pool, self.settings).filter(|_| is_forbidden(self.pool)).unwrap_or("remove it".into());
         Some(format!(
-            "the NodePool's own budget {} allows no drift in a window: drifted nodes stay, and ageing nodes go by placeholder, one at a \
-             time; unless you want that, {remedy}",
+            "the NodePool's disruption budget {} blocks drift during a window, so drifted nodes are not replaced, and old nodes are \
+             replaced by placeholder, one at a time: unless that is intended, {remedy}",
             one_line(&entry.to_string())
         ))
     }
@@ -78,8 +79,8 @@ impl On<'_> {
     pub(super) fn budget_shortens_window(&self) -> Option<String> {
         let Shortened { window, left, entry } = self.allowance()?.shortened?;
         Some(format!(
-            "the NodePool's own budget {} lets Karpenter replace nodes in only {} of a window of {}: change its schedule, unless you want \
-             that",
+            "the NodePool's disruption budget {} lets Karpenter replace nodes for only {} of a window of {}: unless that is intended, \
+             change its schedule",
             one_line(&entry.to_string()),
             show(left),
             show(window)
@@ -95,7 +96,7 @@ impl On<'_> {
             Some(too_slow(&format!("a new node is expected to take {}", format_duration(estimate))))
         } else if timeout > USUAL_TIMEOUT && self.settings.provisioning_estimate.is_none() {
             let finding = too_slow(&format!("readyTimeout {} doesn't change that", format_duration(timeout)));
-            Some(format!("{finding} if nodes take so long. Otherwise, set surge.provisioningEstimate"))
+            Some(format!("{finding} if nodes take that long. Otherwise, set surge.provisioningEstimate"))
         } else {
             None
         }
@@ -115,7 +116,7 @@ impl On<'_> {
 
     pub(super) fn at_once_in_words(&self, enough: usize) -> String {
         let is_too_low = allowance(self.schedule, self.pool, self.nodes()).is_some_and(|allowance| allowance.nodes < enough);
-        format!("surge.atOnce to {enough}{}", if is_too_low { ", and let the NodePool's budgets allow as many" } else { "" })
+        format!("surge.atOnce to {enough}{}", if is_too_low { ", and let the NodePool's disruption budgets allow as many" } else { "" })
     }
 
     /// `None` unless Karpenter is to replace nodes.

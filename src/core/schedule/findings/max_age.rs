@@ -26,11 +26,12 @@ pub fn max_age_not_kept(
         Ok(most) if nodes <= most => return None,
         Ok(most) => {
             let faster = match derivation.is_pace_limited {
-                true => "loosen the limit that PaceLimited reports",
-                false => "replace more at a time (surge.maxSurge, or surge.atOnce with by: Karpenter)",
+                true => "relax the limit that PaceLimited reports",
+                false => "replace more nodes at a time (surge.maxSurge, or surge.atOnce with by: Karpenter)",
             };
             format!(
-                "the windows can replace {most} nodes of one age in time, and the pool has {nodes}. Add windows, make them longer, or {faster}"
+                "the windows can replace {most} nodes of the same age in time, but the NodePool has {nodes}. Add windows, make them \
+                 longer, or {faster}"
             )
         }
         Err(why) => why,
@@ -52,14 +53,13 @@ pub fn max_age_kept_for(
         return Some(Ok(usize::MAX));
     }
     if pool.spec.replicas.is_some() {
-        return Some(Err("no rotation starts in a static pool. Set its expireAfter".into()));
+        return Some(Err("no rotation starts in a static NodePool. Set its expireAfter instead".into()));
     }
     let lead = derivation.lead_time?;
     if max_age - lead < schedule.youngest_due(max_age) {
         let least = lead + schedule.shortest.unwrap_or(lead).min(lead);
         return Some(Err(format!(
-            "a wait of up to {} for {} windows, and a rotation of up to {}, need a maxAge of {}. Add windows, or lower \
-             minRotationChances",
+            "up to {} for {} windows, plus up to {} for a rotation, requires a maxAge of {}. Add windows, or lower minRotationChances",
             words(lead - derivation.t_rot),
             settings.min_rotation_chances,
             words(derivation.t_rot),
@@ -69,7 +69,7 @@ pub fn max_age_kept_for(
     let life = max_age - derivation.t_rot;
     if let Some(gap) = schedule.outlasting_gap(now, life) {
         let first = gap.days.0.format("%-d %B");
-        return Some(Err(format!("no window opens for {} in the blackout from {first} on. Shorten it", words(gap.to - gap.from))));
+        return Some(Err(format!("no window opens for {} because of the blackout from {first}. Shorten it", words(gap.to - gap.from))));
     }
     let turn_lead = if schedule.rhythm.is_uneven() { derivation.cautious_lead()? } else { lead };
     // Before a blackout, a turn may come at any age.

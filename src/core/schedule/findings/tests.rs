@@ -54,43 +54,42 @@ fn a_policy_that_fits_its_pool_has_none() {
 fn no_windows() {
     assert_eq!(
         found(json!({"maintenanceWindows": []}), json!({}), 6),
-        ["NoWindows: no maintenance window ever opens (entries that can be read: 0): give at least one whose days and hours occur"]
+        ["NoWindows: no maintenance window ever opens (valid entries: 0): add a window whose days and times exist in its time zone"]
     );
 }
 
 #[test]
 fn a_setting_just_beyond_its_bound() {
     for (path, beyond_and_within, finding) in [
-        ("minRotationChances", json!([0, 2]), "KBelowOne: minRotationChances is 0: set it to at least 1, better 2"),
+        ("minRotationChances", json!([0, 2]), "KBelowOne: minRotationChances is 0: set it to at least 1, preferably 2"),
         (
             "minRotationChances",
             json!([1, 2]),
-            "KBelowTwo: minRotationChances is 1, and a node that misses its one window expires at an hour nobody chose: \
-             set minRotationChances to 2",
+            "KBelowTwo: minRotationChances is 1, so a node that misses its only window expires at any hour: set minRotationChances to 2",
         ),
         (
             "ageThreshold",
             json!(["166h42m", "166h41m"]),
-            "OverrideGBelowK: nodes live 14 days, windows are up to 4 days apart (from the opening of 2026-11-27T17:00:00Z to that \
-             of 2026-12-01T17:00:00Z), and a rotation may take 1 hour 19 minutes, so an ageThreshold of 6 days 22 hours guarantees 1 \
-             of 2 chances: set ageThreshold to auto",
+            "OverrideGBelowK: nodes expire after 14 days, windows are up to 4 days apart (between 2026-11-27T17:00:00Z and \
+             2026-12-01T17:00:00Z), and a rotation can take 1 hour 19 minutes, so an ageThreshold of 6 days 22 hours guarantees 1 of the \
+             2 windows in minRotationChances: set ageThreshold to auto",
         ),
         (
             "surge.retryBackoff",
             json!(["14m59s", "15m"]),
-            "RetryBackoffShort: retryBackoff 14m59s is shorter than readyTimeout 15m: a node is tried again sooner than its attempt \
-             may take; raise it to 15m or more",
+            "RetryBackoffShort: retryBackoff 14m59s is shorter than readyTimeout 15m, so a failing node is retried sooner than an \
+             attempt can take: raise it to 15m or more",
         ),
         (
             "surge.provisioningEstimate",
             json!(["15m1s", "15m"]),
-            "ProvisioningEstimateAboveReadyTimeout: provisioningEstimate 15m1s is above readyTimeout 15m, which is taken instead: \
-             lower it to 15m",
+            "ProvisioningEstimateAboveReadyTimeout: provisioningEstimate 15m1s is above readyTimeout 15m, which is used instead: lower \
+             it to 15m",
         ),
         (
             "surge.drainEstimate",
             json!(["1h1s", "1h"]),
-            "DrainEstimateAboveTGP: drainEstimate 1h1s is above terminationGracePeriod 1h, which is taken instead: lower it to 1h",
+            "DrainEstimateAboveTGP: drainEstimate 1h1s is above terminationGracePeriod 1h, which is used instead: lower it to 1h",
         ),
     ] {
         let spec = |index: usize| path.rsplit('.').fold(beyond_and_within[index].clone(), |value, field| json!({field: value}));
@@ -103,8 +102,8 @@ fn a_setting_just_beyond_its_bound() {
 fn a_non_positive() {
     assert_eq!(
         found(json!({}), template("169h19m", "1h"), 11),
-        ["ANonPositive: nodes live 7 days 1 hour, but a wait of up to 7 days for 2 windows, and a rotation of up to 1 hour 19 minutes, \
-          need more than 7 days 1 hour: open a window every night"]
+        ["ANonPositive: nodes expire after 7 days 1 hour, but must live longer than 7 days 1 hour (up to 7 days for 2 windows, plus up \
+          to 1 hour 19 minutes for a rotation): open a window every night"]
     );
     assert_eq!(names(json!({}), template("169h20m", "1h"), 0), ["AVeryAggressive"]);
 }
@@ -117,9 +116,9 @@ fn on_days(days: &[&str]) -> Value {
 fn a_weekly_window_needs_a_second_day_or_does_with_one_chance() {
     assert_eq!(
         found(on_days(&["Sat"]), template("336h", "24h"), 6),
-        ["ANonPositive: nodes live 14 days, but a wait of up to 14 days 1 hour for 2 windows, and a rotation of up to 1 day, need more \
-          than 15 days 1 hour: open the window on Wed too. Or set minRotationChances to 1, and a node that misses its one window \
-          expires at any hour"]
+        ["ANonPositive: nodes expire after 14 days, but must live longer than 15 days 1 hour (up to 14 days 1 hour for 2 windows, plus \
+          up to 1 day for a rotation): open the window on Wed too. Or set minRotationChances to 1, but then a node that misses its only \
+          window expires at any hour"]
     );
     assert_eq!(found(on_days(&["Sat", "Sun"]), template("336h", "24h"), 6), NONE);
     assert_eq!(names(merged(on_days(&["Sat"]), &json!({"minRotationChances": 1})), template("336h", "24h"), 6), ["KBelowTwo"]);
@@ -136,7 +135,7 @@ fn a_non_positive_counts_the_hour_of_a_clock_change_once() {
 fn override_non_positive() {
     assert_eq!(
         found(json!({"ageThreshold": "0s"}), json!({}), 0),
-        ["OverrideNonPositive: ageThreshold is 0s: set it longer than 0, or to auto"]
+        ["OverrideNonPositive: ageThreshold is 0s: set it to a duration longer than 0, or to auto"]
     );
     assert_eq!(names(json!({"ageThreshold": "1s"}), json!({}), 0), ["AVeryAggressive"]);
 }
@@ -145,16 +144,16 @@ fn override_non_positive() {
 fn override_g_below_one() {
     assert_eq!(
         found(json!({"ageThreshold": "238h42m"}), json!({}), 6),
-        ["OverrideGBelowOne: nodes live 14 days, windows are up to 4 days apart (from the opening of 2026-11-27T17:00:00Z to that of \
-          2026-12-01T17:00:00Z), and a rotation may take 1 hour 19 minutes, so an ageThreshold of 9 days 22 hours guarantees 0 of 2 \
-          chances: set ageThreshold to auto"]
+        ["OverrideGBelowOne: nodes expire after 14 days, windows are up to 4 days apart (between 2026-11-27T17:00:00Z and \
+          2026-12-01T17:00:00Z), and a rotation can take 1 hour 19 minutes, so an ageThreshold of 9 days 22 hours guarantees 0 of the 2 \
+          windows in minRotationChances: set ageThreshold to auto"]
     );
     assert_eq!(names(json!({"ageThreshold": "238h41m"}), json!({}), 6), ["OverrideGBelowK"]);
     assert_eq!(
         found(json!({"ageThreshold": "238h42m"}), template("97h", "1h"), 6),
-        ["OverrideGBelowOne: nodes live 4 days 1 hour, windows are up to 4 days apart (from the opening of 2026-11-27T17:00:00Z to \
-          that of 2026-12-01T17:00:00Z), and a rotation may take 1 hour 19 minutes, so an ageThreshold of 9 days 22 hours guarantees \
-          0 of 2 chances: open a window every night, and set ageThreshold to auto"]
+        ["OverrideGBelowOne: nodes expire after 4 days 1 hour, windows are up to 4 days apart (between 2026-11-27T17:00:00Z and \
+          2026-12-01T17:00:00Z), and a rotation can take 1 hour 19 minutes, so an ageThreshold of 9 days 22 hours guarantees 0 of the 2 \
+          windows in minRotationChances: open a window every night, and set ageThreshold to auto"]
     );
 }
 
@@ -170,11 +169,11 @@ fn a_very_aggressive() {
 
 #[test]
 fn grace_unset() {
-    for (grace, state) in [(None, "is unset"), (Some("soon"), "can't be read (\"soon\")")] {
+    for (grace, state) in [(None, "is unset"), (Some("soon"), "is invalid (\"soon\")")] {
         let expected = format!(
-            "TGPUnset: terminationGracePeriod of the NodePool {state}: a drain may last for ever, and drainTimeout 1h stands for it in \
-             every formula; set it in the NodePool's template, unless Pods with karpenter.sh/do-not-disrupt must finish their work: \
-             Karpenter ends them when it is over"
+            "TGPUnset: terminationGracePeriod of the NodePool {state}, so a drain can hang indefinitely, and estimates use drainTimeout \
+             (1h) instead. Set it in the NodePool's template, unless Pods with karpenter.sh/do-not-disrupt must always finish: Karpenter \
+             deletes them when the grace period ends"
         );
         assert_eq!(found(json!({}), template("336h", grace), 6), [expected]);
     }
@@ -191,7 +190,7 @@ fn hard_cap_exceeded() {
     assert_eq!(
         found(json!({}), auto_mode(template("480h", "25h")), 6),
         ["HardCapExceeded: expireAfter 480h + terminationGracePeriod 25h = 505h, over the 504h that EKS Auto Mode allows: set \
-             expireAfter to 479h"]
+          expireAfter to 479h"]
     );
     assert_eq!(found(json!({}), auto_mode(template("480h", "24h")), 6), NONE);
     let unset = |expire| template(expire, Value::Null);
@@ -216,7 +215,7 @@ fn follow(advice: &str, spec: &mut Value, pool: &mut Value, claims: &mut usize) 
             "set ageThreshold to" => spec["ageThreshold"] = json!(number()),
             "set cooldownAfter to" => spec["surge"]["cooldownAfter"] = json!(number()),
             "set expireAfter to" => pool["spec"]["template"]["spec"]["expireAfter"] = json!(number()),
-            "divide the NodePool into" => *claims = claims.div_ceil(number().parse().unwrap()),
+            "split the NodePool into" => *claims = claims.div_ceil(number().parse().unwrap()),
             length => {
                 let hours: u32 = length.strip_prefix("make each window ").unwrap().trim_end_matches('h').parse().unwrap();
                 window["end"] = json!(format!("{:02}:00", 1 + hours));
@@ -253,7 +252,7 @@ fn whoever_follows_the_advice_has_no_finding_left() {
                     last = Some(rank);
                     let advice = finding.rsplit_once(": ").unwrap().1.rsplit(". Otherwise, ").next().unwrap();
                     let advice = advice.split(". Or set").next().unwrap();
-                    if claims == 400 && advice.starts_with("a NodePool replaces its nodes one after the other") {
+                    if claims == 400 && advice.starts_with("the NodePool replaces one node at a time") {
                         break;
                     }
                     follow(advice, &mut spec, &mut pool, &mut left);
@@ -283,8 +282,8 @@ fn a_large_pool_is_advised_a_max_surge_that_is_enough() {
 fn throughput_below_arrival() {
     assert_eq!(
         found(json!({}), json!({}), 20),
-        ["ThroughputBelowArrival: 20 nodes come due within 6 days 22 hours, but only 20 may start in 7 days: set surge.maxSurge \
-          to 2. Otherwise, open a window every night"]
+        ["ThroughputBelowArrival: 20 nodes become due within 6 days 22 hours, but the windows can replace only 20 in 7 days: set \
+          surge.maxSurge to 2. Otherwise, open a window every night"]
     );
     assert_eq!(found(json!({}), json!({}), 19), NONE);
     // As many as come due is enough.
@@ -304,8 +303,8 @@ fn a_long_window_counts_with_its_own_length() {
 fn throughput_burst_shortfall() {
     assert_eq!(
         found(json!({}), template("480h", "1h"), 21),
-        ["ThroughputBurstShortfall: if all 21 nodes have one age, their 2 windows replace only 20 of them: set surge.maxSurge to 2. \
-          Otherwise, make each window 5h long"]
+        ["ThroughputBurstShortfall: if all 21 nodes have the same age, their 2 windows can replace only 20 of them: set surge.maxSurge \
+          to 2. Otherwise, make each window 5h long"]
     );
     assert_eq!(found(json!({}), template("480h", "1h"), 20), NONE);
 }
@@ -326,8 +325,8 @@ fn always_open_takes_one_rotation_after_the_other() {
     let always = json!({"maintenanceWindows": [{"timezone": "UTC", "days": every_day, "start": "00:00", "end": "24:00"}]});
     assert_eq!(
         found(always.clone(), json!({}), 3),
-        ["ThroughputBurstShortfall: if all 3 nodes have one age, their 2 windows replace only 2 of them: set minRotationChances to \
-          75"]
+        ["ThroughputBurstShortfall: if all 3 nodes have the same age, their 2 windows can replace only 2 of them: set minRotationChances \
+          to 75"]
     );
     assert_eq!(found(always.clone(), json!({}), 2), NONE);
     // 25m each: 803 of them within A = 334h39m.
@@ -343,8 +342,8 @@ fn rotation_spans_next_window() {
     };
     assert_eq!(
         found(second("04:24"), json!({}), 6),
-        ["RotationSpansNextWindow: a rotation of 15m + cooldownAfter 10m = 25m is longer than the 24m between two windows: a rotation \
-             that starts late costs the next window a start; leave more time between them, or join them"]
+        ["RotationSpansNextWindow: a rotation of 15m + cooldownAfter 10m = 25m is longer than the 24m between two windows, so a late \
+          rotation delays the next window: leave more time between the windows, or merge them"]
     );
     assert_eq!(found(second("04:25"), json!({}), 6), NONE);
 }
@@ -358,10 +357,10 @@ fn requirement_dropped() {
     assert_eq!(
         [choice("topology.kubernetes.io/zone", 2), choice("karpenter.sh/capacity-type", 3)].concat(),
         [
-            "RequirementDropped: minValues of topology.kubernetes.io/zone is 2: a replacement is not asked for the old node's value, \
-             and a node whose Pods have PersistentVolumes is not replaced; set it to 1, or remove it",
-            "RequirementDropped: minValues of karpenter.sh/capacity-type is 3: a replacement is not asked for the old node's value; \
-             set it to 1, or remove it"
+            "RequirementDropped: minValues of topology.kubernetes.io/zone is 2, so the replacement node can't be required to keep the \
+             old value, and nodes with PersistentVolumes are not replaced: set it to 1, or remove it",
+            "RequirementDropped: minValues of karpenter.sh/capacity-type is 3, so the replacement node can't be required to keep the old \
+             value: set it to 1, or remove it"
         ]
     );
     assert_eq!(choice("topology.kubernetes.io/zone", 1), NONE);
@@ -372,8 +371,8 @@ fn requirement_dropped() {
 fn static_node_pool() {
     assert_eq!(
         found(json!({}), json!({"spec": {"replicas": 3}}), 3),
-        ["StaticNodePool: spec.replicas is 3: Karpenter launches no node for a Pod in a static pool, so nothing \
-             starts; exclude it in nodePoolSelector, or use a pool without spec.replicas"]
+        ["StaticNodePool: spec.replicas is 3, and Karpenter doesn't launch nodes for Pods in a static NodePool, so no rotation starts: \
+          exclude the NodePool in nodePoolSelector, or use a NodePool without spec.replicas"]
     );
     assert_eq!(names(json!({}), json!({"spec": {"replicas": 0}}), 0), ["StaticNodePool"]);
 }
@@ -393,6 +392,6 @@ fn a_pause_under_windows_that_never_close_needs_an_age_threshold() {
     let halves =
         [("00:00", "12:00"), ("12:00", "00:00")].map(|(start, end)| json!({"timezone": "UTC", "days": days, "start": start, "end": end}));
     let under = |threshold| found(json!({"maintenanceWindows": halves, "pauseWhile": "ALERTS", "ageThreshold": threshold}), json!({}), 1);
-    assert!(under("auto")[0].ends_with("set ageThreshold to 310h, which lets it wait for 24h"), "{:?}", under("auto"));
+    assert!(under("auto")[0].ends_with("set ageThreshold to 310h, which allows a pause of 24h"), "{:?}", under("auto"));
     assert_eq!(under("310h"), NONE);
 }

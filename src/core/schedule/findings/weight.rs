@@ -27,7 +27,9 @@ fn overflows(pool: &NodePool, pools: &[&NodePool], nodes: usize, claims: &[&Node
     let spare = Spare::of(pool, claims);
     let holds_none = !claims.is_empty() && !claims.iter().any(|claim| claim.metadata.is_deleting() || spare.holds(claim));
     let is_full = holds_none || full(pool, nodes).is_some();
-    is_full.then(|| format!("the NodePool is full, so no placeholder gets a node, and its nodes expire. {}", remedy(pool, pools)))
+    is_full.then(|| {
+        format!("the NodePool is at its limits, so no replacement node can launch, and its nodes will expire. {}", remedy(pool, pools))
+    })
 }
 
 fn cheaper(pool: &NodePool, pools: &[&NodePool], nodes: usize) -> Option<String> {
@@ -37,8 +39,8 @@ fn cheaper(pool: &NodePool, pools: &[&NodePool], nodes: usize) -> Option<String>
     let heavier = pools.iter().copied().filter(is_preferred).min_by(|one, other| one.cmp_by_weight(other))?;
     (nodes > 0 && !is_cheap(pool)).then(|| {
         format!(
-            "the heavier NodePool {} has room for cheaper nodes, but a placeholder renews each node on demand, in this pool: set surge.by \
-             to Karpenter, which tries the heavier pool first",
+            "NodePool {} has a higher weight and room for cheaper nodes, but placeholders launch on-demand replacements in this \
+             NodePool: set surge.by to Karpenter, which tries the higher weight first",
             heavier.metadata.name
         )
     })

@@ -23,6 +23,8 @@ use crate::{
     },
 };
 
+const UNLESS_LIMITED: &str = "(unless `noderotation plan` reports a PDB or another limit on the pace)";
+
 impl On<'_> {
     pub(super) fn budget_unreadable(&self) -> Option<String> {
         let entry = budget::unreadable(budget::all(self.pool))?;
@@ -55,10 +57,11 @@ impl On<'_> {
         let derivation = Derivation::of_pool(&settings, self.schedule, self.pool, nodes, self.derivation.cadence);
         let starts = derivation.throughput(&settings, settings.by).starts_in(window, Case::Expected);
         let windows = nodes.div_ceil(usize::try_from(starts).ok().filter(|starts| *starts > 0)?);
-        let faster = match self.settings.replace_drifted {
-            _ if self.derivation.is_pace_limited => "relax the limit that PaceLimited reports",
-            true => "raise surge.maxSurge",
-            false => "raise atOnce and the NodePool's disruption budgets",
+        // Passes don't look for limits on the pace, so the advice in their Event can't rule one out.
+        let faster = match (self.derivation.is_pace_limited, self.settings.replace_drifted) {
+            (true, _) => "relax the limit that PaceLimited reports".into(),
+            (false, true) => format!("raise surge.maxSurge {UNLESS_LIMITED}"),
+            (false, false) => format!("raise atOnce and the NodePool's disruption budgets {UNLESS_LIMITED}"),
         };
         (windows > 1).then(|| {
             format!(

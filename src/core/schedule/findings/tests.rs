@@ -395,3 +395,10 @@ fn a_pause_under_windows_that_never_close_needs_an_age_threshold() {
     assert!(under("auto")[0].ends_with("set ageThreshold to 310h, which allows a pause of 24h"), "{:?}", under("auto"));
     assert_eq!(under("310h"), NONE);
 }
+
+#[test]
+fn a_higher_max_surge_is_advised_for_drift_only_if_no_pdb_limits_the_pace() {
+    let found = found(json!({"replaceDrifted": true}), json!({}), 11);
+    let spans = found.iter().find(|finding| finding.starts_with("DriftSpansWindows")).unwrap();
+    assert!(spans.ends_with("or raise surge.maxSurge (unless `noderotation plan` reports a PDB or another limit on the pace)"), "{spans}");
+}

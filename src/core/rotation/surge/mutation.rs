@@ -86,7 +86,7 @@ mod tests {
         assert_eq!(told(json!({"containers": [pause(json!({"cpu": "1"}))]})), lowered);
         let overhead = Some("memory: 0 sent, 120Mi returned".to_owned());
         assert_eq!(told(json!({"overhead": {"memory": "120Mi"}, "containers": [pause(json!({"cpu": "1500m"}))]})), overhead);
-        let unreadable = r#"Pod rotation/surge: spec.overhead.cpu: "?" is no quantity"#.to_owned();
+        let unreadable = r#"Pod rotation/surge: spec.overhead.cpu: "?" is not a valid quantity"#.to_owned();
         assert_eq!(told(json!({"overhead": {"cpu": "?"}, "containers": []})), Some(unreadable));
     }
 }

@@ -67,7 +67,7 @@ pub fn surge_of(reservation: Reservation, context: &PoolContext<'_>, claim: &Nod
         if pending.is_empty() && counted.len() == pods.len() { pods[..].into() } else { counted.into_iter().cloned().collect() };
     let zone = labels::zone(context, claim, &pods)?;
     Ok(fit(reservation, zone, context, claim, node, &pods)
-        .map_or_else(|error| Sizing::Failed(format!("NodePool {}: {error}", context.name())), Sizing::Done))
+        .map_or_else(|error| Sizing::Failed(format!("can't size a placeholder in NodePool {}: {error}", context.name())), Sizing::Done))
 }
 
 /// Returns the DaemonSet Pods that are Pending because the old node has no room. On a new node they are scheduled

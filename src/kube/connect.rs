@@ -88,8 +88,14 @@ pub async fn connect(target: &Target) -> Result<Client, ConnectError> {
 
 /// Makes a client, and tells the URL of its server for messages.
 pub async fn reach(target: &Target) -> Result<(Client, Uri), ConnectError> {
+    reach_with_context(target).await.map(|(client, server, _)| (client, server))
+}
+
+/// Creates a client, and returns it with the URL of its server and the name of the kubeconfig context that it uses.
+/// There is no context if the client uses the Pod's ServiceAccount.
+pub async fn reach_with_context(target: &Target) -> Result<(Client, Uri, Option<String>), ConnectError> {
     tls::choose_provider();
-    let mut config = configure(target).await?;
+    let (mut config, context) = configure(target).await?;
     plugin::resolve(&mut config.auth_info).await?;
     config.auth_info.token = config.auth_info.token.as_ref().and_then(|token| trimmed(token.expose_secret()));
     if let Some(user) = &target.impersonate {
@@ -103,7 +109,7 @@ pub async fn reach(target: &Target) -> Result<(Client, Uri), ConnectError> {
     let server = config.cluster_url.clone();
     let client = if config.proxy_url.is_some() { ClientBuilder::try_from(config).map(ClientBuilder::build) } else { prompt(config) };
     match client {
-        Ok(client) => Ok((client, server)),
+        Ok(client) => Ok((client, server, context)),
         Err(cause) => Err(ConnectError::Client { server, cause: Box::new(cause) }),
     }
 }
@@ -138,15 +144,15 @@ pub fn cluster_name(target: &Target) -> String {
     context.unwrap_or_else(|| "of this Pod".into())
 }
 
-async fn configure(target: &Target) -> Result<Config, ConnectError> {
-    let (mut config, proxy) = match of_own_pod(target) {
-        Some(config) => (config, None),
-        None => from_kubeconfig(target).await?,
+async fn configure(target: &Target) -> Result<(Config, Option<String>), ConnectError> {
+    let (mut config, proxy, context) = match of_own_pod(target) {
+        Some(config) => (config, None, None),
+        None => from_kubeconfig(target).await.map(|(config, proxy, context)| (config, proxy, Some(context)))?,
     };
     // The client library would compare NO_PROXY with the proxy's host, not with the server's.
     let proxy = proxy.or_else(|| env_proxy(&config.cluster_url, |name| std::env::var(name).ok()));
     config.proxy_url = proxy.map(|proxy| proxy.parse().map_err(|_| ConnectError::Proxy)).transpose()?;
-    Ok(config)
+    Ok((config, context))
 }
 
 /// The configuration, and the `proxy-url` of its cluster.
@@ -178,7 +184,7 @@ fn fits(pattern: &str, name: &str) -> bool {
     inner.and_then(|inner| middle.split('*').try_fold(inner, |rest, part| Some(rest.split_once(part)?.1))).is_some()
 }
 
-async fn from_kubeconfig(target: &Target) -> Result<(Config, Option<String>), ConnectError> {
+async fn from_kubeconfig(target: &Target) -> Result<(Config, Option<String>, String), ConnectError> {
     let mut kubeconfig = read(target.kubeconfig.as_deref())?;
     let name = target.context.clone().or_else(|| kubeconfig.current_context.clone()).unwrap_or_default();
     let Some(context) = kubeconfig.contexts.iter().find(|context| context.name == name) else {
@@ -195,10 +201,10 @@ async fn from_kubeconfig(target: &Target) -> Result<(Config, Option<String>), Co
         cluster.server = cluster.server.as_deref().map(|server| address(server, has_tls));
         proxy = cluster.proxy_url.clone().filter(|proxy| !proxy.is_empty());
     }
-    let options = KubeConfigOptions { context: Some(name), ..KubeConfigOptions::default() };
+    let options = KubeConfigOptions { context: Some(name.clone()), ..KubeConfigOptions::default() };
     let mut config = Config::from_custom_kubeconfig(kubeconfig, &options).await?;
     choose_token(&mut config.auth_info)?;
-    Ok((config, proxy))
+    Ok((config, proxy, name))
 }
 
 /// The server's URL with the scheme that `kubectl` assumes. A user and a password in it are left out: they are never
@@ -330,6 +336,18 @@ mod tests {
         assert!(broken.contains("line 4") && !broken.contains("secret"), "{broken}");
         std::fs::write(path("none"), "kind: Config").unwrap();
         assert_eq!(told(reached("none", Some("red"))).await, "no context \"red\" in the kubeconfig; it has none");
+    }
+
+    #[tokio::test]
+    async fn a_client_reports_the_context_that_it_uses() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let contexts = "[{name: blue, context: {cluster: c}}, {name: green, context: {cluster: c}}]";
+        let clusters = "[{name: c, cluster: {server: 'http://cluster.invalid'}}]";
+        std::fs::write(&file, format!("current-context: blue\ncontexts: {contexts}\nclusters: {clusters}")).unwrap();
+        for (flag, used) in [(None, "blue"), (Some("green"), "green")] {
+            let target = Target { kubeconfig: Some(file.path().into()), context: flag.map(Into::into), ..Target::default() };
+            assert_eq!(configure(&target).await.unwrap().1.as_deref(), Some(used));
+        }
     }
 
     #[test]

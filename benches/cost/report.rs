@@ -2,11 +2,13 @@
 
 use std::{process::ExitCode, time::Duration};
 
+use control_plane::Request;
+
 use crate::{
     fleet::{Mood, SLOTS},
     process::Cost,
     requests::{counted, kind, side_by_side},
-    scenario::Seen,
+    wire::Traffic,
 };
 
 /// Limit for the time of an idle pass, as a multiple of the raw lists.
@@ -21,6 +23,27 @@ const MEMORY: u64 = 40_000;
 const WITH_PODS: f64 = 1.05;
 /// Limits for CPU time and peak memory at 100 NodeClaims. Most of that memory is the program's own pages.
 const SMALL: (Duration, u64) = (Duration::from_millis(60), 17_000);
+
+/// The results of one case at one size.
+#[derive(Debug)]
+pub struct Seen {
+    /// The case.
+    pub mood: Mood,
+    pub claims: usize,
+    pub pods: usize,
+    /// The cost of a pass.
+    pub pass: Cost,
+    /// The cost of the raw lists. They run in turns with the passes.
+    pub raw: Cost,
+    /// The requests of a pass.
+    pub requests: Vec<Request>,
+    /// The bytes of a pass.
+    pub traffic: Traffic,
+    /// The number of requests for the raw lists.
+    pub raw_requests: usize,
+    /// The bytes of the raw lists.
+    pub raw_traffic: Traffic,
+}
 
 impl Seen {
     /// The number of requests that are pages of NodeClaims.
@@ -42,7 +65,7 @@ impl Seen {
 pub fn print(seen: &Seen) {
     println!("\n{:?}: {} NodeClaims, {} Pods", seen.mood, seen.claims, seen.pods);
     println!("{:18} {:>10} {:>10} {:>10} {:>9} {:>12} {:>6}", "", "wall", "CPU", "peak RSS", "requests", "bytes", "conns");
-    let row = |name: &str, cost: &Cost, requests: usize, traffic: &crate::wire::Traffic| {
+    let row = |name: &str, cost: &Cost, requests: usize, traffic: &Traffic| {
         let milliseconds = |span: Duration| span.as_secs_f64() * 1000.0;
         println!(
             "{name:18} {:>7.1} ms {:>7.1} ms {:>7.1} MB {requests:>9} {:>12} {:>6}",

@@ -3,37 +3,14 @@
 
 use std::process::ExitCode;
 
-use control_plane::Request;
-
 use crate::{
     Flags,
     fleet::{Fleet, Mood, SLOTS},
     process::{Cost, cost, program},
-    report,
+    report::{self, Seen},
     requests::during,
-    wire::{Traffic, Wire},
+    wire::Wire,
 };
-
-/// The results of one case at one size.
-#[derive(Debug)]
-pub struct Seen {
-    /// The case.
-    pub mood: Mood,
-    pub claims: usize,
-    pub pods: usize,
-    /// The cost of a pass.
-    pub pass: Cost,
-    /// The cost of the raw lists. They run in turns with the passes.
-    pub raw: Cost,
-    /// The requests of a pass.
-    pub requests: Vec<Request>,
-    /// The bytes of a pass.
-    pub traffic: Traffic,
-    /// The number of requests for the raw lists.
-    pub raw_requests: usize,
-    /// The bytes of the raw lists.
-    pub raw_traffic: Traffic,
-}
 
 struct Stage {
     fleet: Fleet,

@@ -73,8 +73,30 @@ impl KeptFacts {
         let targets = decision.steps.values().flat_map(Step::writes).map(|planned| planned.effect.target());
         let deployments = targets.filter(|target| target.kind == Kind::Deployment);
         self.patched = deployments.map(|target| Need::Deployment(target.namespace, target.name)).collect();
-        let Facts { nodes, pods_on, pods_of, budgets, deployments, scales, volumes, rollout_namespaces, .. } = view.facts;
-        self.facts = Facts { nodes, pods_on, pods_of, budgets, deployments, scales, volumes, rollout_namespaces, ..Facts::default() };
+        // Every field is listed, so that a new kind of fact does not compile until it is kept or dropped here.
+        let Facts {
+            nodes,
+            pods_on,
+            pods_of,
+            budgets,
+            deployments,
+            volumes,
+            rollout_namespaces,
+            // These two are read together, so keeping only one would hide the other.
+            scales,
+            min_ready,
+            nodes_of_pool: _,
+            unready_nodes: _,
+            some_pods_of: _,
+            scale: _,
+            events: _,
+            claim_events: _,
+            queries: _,
+            rehearsals: _,
+            failed: _,
+        } = view.facts;
+        self.facts =
+            Facts { nodes, pods_on, pods_of, budgets, deployments, volumes, rollout_namespaces, scales, min_ready, ..Facts::default() };
     }
 
     /// Returns the places of a Pod before its change and after it.

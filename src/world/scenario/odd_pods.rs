@@ -255,14 +255,33 @@ fn with_rollouts(mut objects: Objects) -> Objects {
     Objects { rollout_namespaces: ["shop".into()].into(), ..objects }
 }
 
+/// Adds a Deployment that sets `minReadySeconds`, with a Pod on each node.
+fn with_min_ready(mut objects: Objects) -> Objects {
+    let owner = json!({"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "slow-5d", "uid": "slow", "controller": true});
+    let metadata = json!({"namespace": "shop", "labels": {"pod-template-hash": "5d"}, "ownerReferences": [owner]});
+    for node in objects.nodes.keys() {
+        let metadata = merged(metadata.clone(), &json!({"name": format!("slow-{node}")}));
+        objects.pods.push(typed(&json!({"metadata": metadata, "spec": {"nodeName": node, "containers": [{"name": "c"}]}})));
+    }
+    objects.min_ready.0.insert(("shop".into(), "Deployment".into(), "slow".into()), 300);
+    objects
+}
+
 #[test]
 fn a_forecast_that_keeps_its_facts_has_the_history_of_one_that_reads_them_on_demand() {
     let mut events = BTreeSet::new();
     for seed in (0..SEEDS).step_by(control_plane::one_in(5)) {
-        let Fleet { pools, given, .. } = with_rollouts(cluster(seed)).fleet(&Numbers::default(), &Instead::default(), now());
+        let has_min_ready = seed % 2 == 0;
+        let objects = with_rollouts(cluster(seed));
+        let objects = if has_min_ready { with_min_ready(objects) } else { objects };
+        let Fleet { pools, given, .. } = objects.fleet(&Numbers::default(), &Instead::default(), now());
         let mut scenario = Scenario { pools, given, from: now(), until: now() + TimeDelta::days(5), ..scenario() };
         scenario.config.rollouts = true;
         let settings = &mut scenario.policies.get_mut("weekly").unwrap().settings;
+        if has_min_ready {
+            // The default cooldown would outlast `minReadySeconds`.
+            settings.cooldown_after = TimeDelta::zero();
+        }
         match seed % 3 {
             0 => settings.max_surge = "3".parse().unwrap(),
             1 => settings.by_karpenter("2".parse().unwrap()),

@@ -8,6 +8,8 @@ pub struct ById<T> {
     objects: Vec<Option<Box<T>>>,
     /// See [`Self::take_changed`].
     changed: Vec<u32>,
+    /// Whether changes are recorded. In a world that never takes them, the list would only grow.
+    is_tracked: bool,
 }
 
 impl<T> ById<T> {
@@ -19,7 +21,7 @@ impl<T> ById<T> {
     pub fn push(&mut self, object: T) -> u32 {
         let id = self.next_id();
         self.objects.push(Some(Box::new(object)));
-        self.changed.push(id);
+        self.note_change(id);
         id
     }
 
@@ -28,18 +30,25 @@ impl<T> ById<T> {
     }
 
     pub fn get_mut(&mut self, id: &u32) -> Option<&mut T> {
-        self.changed.push(*id);
+        self.note_change(*id);
         self.objects.get_mut(*id as usize)?.as_deref_mut()
     }
 
     pub fn remove(&mut self, id: &u32) -> Option<Box<T>> {
-        self.changed.push(*id);
+        self.note_change(*id);
         self.objects.get_mut(*id as usize)?.take()
     }
 
-    /// Returns the numbers of the objects that were added, removed or borrowed mutably since the last call.
+    /// Returns the IDs of the objects that were added, removed or borrowed mutably since the last call. The first call
+    /// returns all IDs.
     pub fn take_changed(&mut self) -> BTreeSet<u32> {
-        self.changed.drain(..).collect()
+        if std::mem::replace(&mut self.is_tracked, true) { self.changed.drain(..).collect() } else { (0..self.next_id()).collect() }
+    }
+
+    fn note_change(&mut self, id: u32) {
+        if self.is_tracked {
+            self.changed.push(id);
+        }
     }
 
     /// The oldest first. It passes over all that were removed, too.
@@ -59,6 +68,23 @@ impl<T> Index<&u32> for ById<T> {
 
 impl<T> Default for ById<T> {
     fn default() -> Self {
-        Self { objects: Vec::new(), changed: Vec::new() }
+        Self { objects: Vec::new(), changed: Vec::new(), is_tracked: false }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn changes_take_no_memory_until_they_are_first_requested() {
+        let mut objects = ById::default();
+        let [first, second] = ["a", "b"].map(|name| objects.push(name));
+        objects.get_mut(&first);
+        assert!(objects.changed.is_empty());
+        assert_eq!(objects.take_changed(), [first, second].into());
+        objects.remove(&second);
+        assert_eq!(objects.take_changed(), [second].into());
+        assert!(objects.take_changed().is_empty());
     }
 }

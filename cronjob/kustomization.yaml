@@ -1,4 +1,4 @@
-# Only the CronJob. kustomize/base also has the rights and the CRD that passes need.
+# Only the CronJob. kustomize/base adds the RBAC rules and the CRD that it needs.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

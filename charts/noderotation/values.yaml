@@ -1,23 +1,24 @@
-# A cluster has one installation, so the objects have the same names in every release. `null` means unset.
+# Install only one release per cluster: the objects have the same names in every release. `null` means unset.
 
 image:
-  # The chart of a release names its own image. In a copy of the repository, name the one that you have pushed.
+  # A released chart references its own image. If you install from the repository, set the image that you have pushed.
   repository: noderotation
-  # The chart's appVersion if it is empty.
+  # Defaults to the chart's appVersion.
   tag: ""
-  # It is left out if you set a tag.
+  # Ignored if you set a tag.
   digest: ""
   pullPolicy: ""
 
-# For passes, placeholders and the Pushgateway, such as [{name: mirror}].
+# For the Pods of passes, placeholder Pods and the Pushgateway. Example: [{name: mirror}].
 imagePullSecrets: []
 
 placeholder:
-  # Any image that does nothing until it is ended. Kubernetes' `pause` if it is empty.
+  # Any container image that idles until it is terminated. Defaults to the Kubernetes `pause` image.
   image: ""
 
-# The spec of each RotationPolicy, by its name (docs/policies.md). Without one, passes touch nothing.
-# `noderotation init` prints those for your cluster. This example keeps a new image in the windows, if each NodePool has:
+# The spec of each RotationPolicy, by name (docs/policies.md). Without a policy, noderotation changes nothing.
+# `noderotation init` generates policies for your cluster. This example limits AMI updates to the windows, if each
+# NodePool has:
 #   spec.disruption.budgets: [{nodes: "0", reasons: [Drifted]}, {nodes: 10%}]
 policies: {}
 #  by-placeholder:
@@ -31,41 +32,44 @@ policies: {}
 #        required: [kubernetes.io/arch]
 #        preferred: [topology.kubernetes.io/zone]
 
-# The time between two passes.
+# The interval between two passes (runs of the CronJob).
 cadence: 1m
 
-# The most rotations at the same time in the whole cluster. No limit if it is 0.
+# The maximum number of concurrent rotations in the whole cluster. 0 means no limit.
 maxInFlight: 0
 
-# All metrics get the label `cluster` with this value, and messages begin with it.
+# The value of the label `cluster` on all metrics. Webhook messages also start with it.
 cluster: ""
 
 prometheus:
-  # Passes ask this address for `pauseWhile` of policies. The Secret `noderotation-prometheus` may have credentials.
+  # The Prometheus URL for the `pauseWhile` queries of policies. Credentials go in the optional Secret
+  # `noderotation-prometheus`.
   url: ""
 
 webhook:
-  # Passes post one message for each window to the address in the Secret `noderotation-webhook` (docs/monitoring.md).
+  # Posts one message per window to the URL in the Secret `noderotation-webhook` (docs/monitoring.md).
   enabled: false
 
 rollouts:
-  # Gives passes a limited right on Deployments, so that those whose Pods stand on one node may move without a gap.
+  # Grants a restricted permission to patch Deployments, so that those with all Pods on one node can move without
+  # downtime.
   enabled: false
 
 drains:
-  # Gives passes a limited right on Pods, so that protected ones may opt in to be evicted in a window.
+  # Grants a restricted permission to patch Pods, so that those with karpenter.sh/do-not-disrupt can opt in to eviction
+  # in a window.
   enabled: false
 
 people:
-  # Gives rights to the groups `noderotation:viewers` and `noderotation:operators`.
+  # Creates RBAC rules for the groups `noderotation:viewers` and `noderotation:operators`.
   enabled: false
 
 serviceAccount:
-  # The admission policies judge the ServiceAccount of this name.
+  # The admission policies apply to the ServiceAccount with this name.
   name: noderotation
   annotations: {}
 
-# For all objects, such as the label `release` that kube-prometheus-stack selects.
+# Added to all objects. Example: the label `release` that kube-prometheus-stack selects.
 additionalLabels: {}
 
 cronJob:
@@ -74,7 +78,8 @@ cronJob:
 podLabels: {}
 podAnnotations: {}
 
-# For other settings of passes (docs/commands.md), and for their tokens and certificates. An entry replaces ours of that name.
+# For other settings (docs/commands.md), and for tokens and certificates. An entry overrides the chart's entry of the
+# same name.
 extraEnv: []
 extraVolumes: []
 extraVolumeMounts: []
@@ -86,19 +91,19 @@ resources:
 nodeSelector:
   kubernetes.io/os: linux
 tolerations: []
-# If it is empty, passes prefer nodes that aren't Karpenter's.
+# If empty, passes prefer nodes that Karpenter doesn't manage.
 affinity: {}
 priorityClassName: ""
 
-# If all nodes belong to Karpenter, passes run on those of the built-in pool `system`.
+# For EKS Auto Mode: if Karpenter manages all nodes, passes run in the built-in NodePool `system`.
 eksAutoMode: false
 
 pushgateway:
-  # The address of a Pushgateway that you have already.
+  # The URL of an existing Pushgateway.
   url: ""
-  # Installs one.
+  # Installs a Pushgateway.
   enabled: false
-  # Prometheus' own image, pinned by digest, if it is empty.
+  # Defaults to the official Prometheus image, pinned by digest.
   image: ""
   resources:
     requests: {cpu: 10m, memory: 32Mi}
@@ -109,11 +114,12 @@ pushgateway:
   affinity: {}
   networkPolicy:
     enabled: true
-    # Admits the Pods of this namespace, in place of all with the label `app.kubernetes.io/name: prometheus`.
+    # Allows the Pods of this namespace to connect, instead of all Pods with the label `app.kubernetes.io/name:
+    # prometheus`.
     monitoringNamespace: ""
 
 monitoring:
-  # A PrometheusRule, a dashboard for Grafana's sidecar, and a ServiceMonitor for the chart's Pushgateway.
+  # Installs a PrometheusRule, a dashboard for Grafana's sidecar, and a ServiceMonitor for the chart's Pushgateway.
   enabled: false
-  # Alerts link to runbook.md in the folder at this address.
+  # The URL of the directory that contains runbook.md. Alerts link to it.
   runbookUrl: docs

@@ -1,4 +1,4 @@
-# Everything that passes need, and the CronJob that starts one every minute. Set your image in your own kustomization:
+# The CronJob that runs a pass every minute, and everything that it needs. Set your image in your own kustomization:
 #   images: [{name: noderotation, newName: YOUR/REPOSITORY/noderotation, newTag: 0.1.0}]
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization

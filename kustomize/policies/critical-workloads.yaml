@@ -1,7 +1,7 @@
 # For NodePools with databases or queues. Label them with rotation=careful. Their nodes are replaced only on Saturday
-# and Sunday mornings, with time for slow drains and a long pause after each. Each node gets three windows, so it must
-# live about five weeks (expireAfter: 840h). If it doesn't, the finding `ANonPositive` says how much is missing. This
-# policy wins over one that selects all NodePools, because it is more specific.
+# and Sunday mornings, with time for slow drains and a long cooldown after each. Each node gets three windows, so it
+# needs a lifetime of about five weeks (expireAfter: 840h). Otherwise the finding `ANonPositive` reports the shortfall.
+# This policy takes precedence over one that selects all NodePools, because it is more specific.
 apiVersion: noderotation.io/v1alpha1
 kind: RotationPolicy
 metadata:
@@ -16,7 +16,7 @@ spec:
       days: [Sat, Sun]
       start: "04:00"
       end: "10:00"
-  # New images wait for the windows, too, if the NodePool has the budget {nodes: "0", reasons: [Drifted]}.
+  # AMI updates also wait for the windows, if the NodePool has the disruption budget {nodes: "0", reasons: [Drifted]}.
   replaceDrifted: true
   surge:
     readyTimeout: 20m # Karpenter gives an instance 15 minutes to register

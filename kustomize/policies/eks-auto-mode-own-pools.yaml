@@ -1,5 +1,5 @@
-# For your own NodePools in EKS Auto Mode. Label them with rotation=nights. A new machine image makes all nodes drift,
-# up to once a week. With this policy they are replaced in the windows, if each NodePool has these budgets:
+# For your own NodePools in EKS Auto Mode. Label them with rotation=nights. A new AMI makes all nodes drift, up to once
+# a week. With this policy they are replaced in the windows, if each NodePool has these disruption budgets:
 #
 #   spec:
 #     disruption:
@@ -7,7 +7,7 @@
 #         - {nodes: "0", reasons: [Drifted]}
 #         - {nodes: 10%}
 #
-# A window opens every night, so that an image has reached all nodes before the next one comes.
+# A window opens every night, so that an AMI reaches all nodes before the next one is released.
 apiVersion: noderotation.io/v1alpha1
 kind: RotationPolicy
 metadata:

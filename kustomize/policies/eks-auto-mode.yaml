@@ -1,15 +1,15 @@
-# For the built-in pools of EKS Auto Mode. Their nodes live 14 days (expireAfter: 336h), and a drain may take 24 hours
-# (terminationGracePeriod: 24h0m0s). With two windows a week, each node gets two windows before it expires. One window
-# a week is not enough: nothing would start, and the finding would be `ANonPositive`.
+# For the built-in NodePools of EKS Auto Mode. Their nodes expire after 14 days (expireAfter: 336h), and a drain can
+# take 24 hours (terminationGracePeriod: 24h0m0s). With two windows a week, each node gets two windows before it
+# expires. One window a week is not enough: no rotation would start, and the finding `ANonPositive` would be reported.
 #
-# New machine images still replace their nodes at any hour, because the budgets of these pools belong to EKS. Use your
-# own pools and eks-auto-mode-own-pools.yaml to change that.
+# AMI updates still replace these nodes at any hour, because EKS manages the disruption budgets of these NodePools. To
+# change that, use your own NodePools and eks-auto-mode-own-pools.yaml.
 apiVersion: noderotation.io/v1alpha1
 kind: RotationPolicy
 metadata:
   name: eks-auto-mode
 spec:
-  # Selects both built-in pools, and none of your own.
+  # Selects both built-in NodePools, and none of your own.
   nodePoolSelector:
     matchExpressions:
       - {key: app.kubernetes.io/managed-by, operator: In, values: [eks]}

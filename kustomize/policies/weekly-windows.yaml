@@ -1,4 +1,4 @@
-# For every NodePool that no other policy selects. Nodes are replaced in some nights of the week. Each node gets at
+# For every NodePool that no other policy selects. Nodes are replaced on some nights of the week. Each node gets at
 # least two windows before Karpenter expires it. If your nodes live longer than 14 days, you can raise
 # minRotationChances.
 apiVersion: noderotation.io/v1alpha1
@@ -12,7 +12,7 @@ spec:
       days: [Tue, Wed, Thu]
       start: "01:00"
       end: "05:00"
-  # New images wait for the windows, too, if the NodePool has the budget {nodes: "0", reasons: [Drifted]}.
+  # AMI updates also wait for the windows, if the NodePool has the disruption budget {nodes: "0", reasons: [Drifted]}.
   replaceDrifted: true
   surge:
     readyTimeout: 20m # Karpenter gives an instance 15 minutes to register

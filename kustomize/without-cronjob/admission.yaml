@@ -1,6 +1,7 @@
-# Limits that RBAC can't express, so that a stolen token can do less damage. They apply only to the ServiceAccount of
-# passes. Kustomize doesn't change expressions, so its namespace may be any, and with a prefix or suffix it is known by
-# its rights: only a pass may write the status of policies, but not the policies.
+# Restrictions that RBAC can't express, to limit the damage from a stolen token. They apply only to the ServiceAccount
+# of noderotation. Kustomize doesn't rewrite CEL expressions, so any namespace matches. With a name prefix or suffix,
+# the ServiceAccount is recognized by its permissions: it can patch the status of RotationPolicies, but not the
+# policies.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -29,7 +30,8 @@ spec:
       expression: dyn(object)
     - name: old
       expression: dyn(oldObject)
-    # Earlier versions wrote budgets without a form of their own, and listed them in this annotation.
+    # Earlier versions wrote disruption budgets that can't be recognized by their form, and listed them in this
+    # annotation.
     - name: record
       expression: variables.old.metadata.?annotations[?'noderotation.io/drift-budgets'].orValue('')
     - name: newRecord
@@ -44,40 +46,40 @@ spec:
         budget.?duration.orValue('') == '7997h37m0s'
         || budget.?duration.orValue('') == '8000h0m0s' && variables.record.contains('"8000h0m0s"')
         || !budget.?duration.hasValue() && variables.record.contains('{"nodes":"' + budget.nodes + '","reasons"')))
-    # A schedule that Karpenter can't read would stop all its disruptions.
+    # A schedule that Karpenter can't parse would stop all its disruptions.
     - name: addable
       expression: >-
         variables.newBudgets.filter(budget, budget.?reasons.orValue([]) == ['Drifted']
         && budget.?duration.orValue('') == '7997h37m0s' && budget.nodes.matches('^[0-9]{1,10}$') && budget.schedule.matches(
         '^([*] [*] [*] [*]|[1-5]?[0-9] (1?[0-9]|2[0-3]) ([1-9]|[12][0-9]|3[01]) ([1-9]|1[0-2])) [*]$'))
   validations:
-    - message: spec must stay as it is, except for the cordon and taints of a Node, and the budgets of a NodePool
+    - message: spec must not be changed, except for the cordon and taints of a Node, and the disruption budgets of a NodePool
       expression: >-
         [variables.new, variables.old].all(version, version.spec.all(key, key in ['unschedulable', 'taints', 'disruption']
         || variables.new.spec[?key] == variables.old.spec[?key]))
-    - message: metadata.finalizers and metadata.ownerReferences must stay as they are
+    - message: metadata.finalizers and metadata.ownerReferences must not be changed
       expression: >-
         ['finalizers', 'ownerReferences'].all(field, variables.new.metadata[?field] == variables.old.metadata[?field])
-    - message: metadata.annotations and metadata.labels must stay as they are, except for noderotation.io/*, karpenter.sh/do-not-disrupt and the hash of a NodeClaim
+    - message: metadata.annotations and metadata.labels must not be changed, except for noderotation.io/*, karpenter.sh/do-not-disrupt and the hash of a NodeClaim
       expression: >-
         ['annotations', 'labels'].all(field, [variables.new, variables.old].all(version,
         version.metadata[?field].orValue({}).all(key, key.startsWith('noderotation.io/') || key == 'karpenter.sh/do-not-disrupt'
         || key == 'karpenter.sh/nodepool-hash' && field == 'annotations' && request.resource.resource == 'nodeclaims'
         || variables.new.metadata[?field][?key] == variables.old.metadata[?field][?key])))
-    - message: spec must stay as it is, except for the taint noderotation.io/due:PreferNoSchedule
+    - message: spec must not be changed, except for the taint noderotation.io/due:PreferNoSchedule
       expression: >-
         [[variables.new, variables.old].map(version, version.spec.?taints.orValue([])
         .filter(taint, taint.key != 'noderotation.io/due' || taint.effect != 'PreferNoSchedule'))].all(both, both[0] == both[1])
-    - message: spec must stay as it is, except for the budgets of noderotation
+    - message: spec must not be changed, except for the disruption budgets that noderotation manages
       expression: >-
         [variables.new, variables.old].all(version, version.spec.?disruption.orValue({}).all(key, key == 'budgets'
         || variables.new.spec.?disruption[?key] == variables.old.spec.?disruption[?key]))
         && variables.newBudgets.filter(budget, !(budget in variables.addable) && !(budget in variables.removable))
         == variables.oldBudgets.filter(budget, !(budget in variables.removable))
-    - message: noderotation.io/drift-budgets must not name budgets of others
+    - message: noderotation.io/drift-budgets must not list disruption budgets that noderotation does not manage
       expression: >-
         variables.newRecord == variables.record || !variables.newRecord.contains('{"nodes"') && !variables.newRecord.contains('8000h')
-    # Karpenter doesn't compare a NodeClaim without a hash with its NodePool.
+    # Karpenter doesn't check a NodeClaim without a hash for drift from its NodePool's template.
     - message: karpenter.sh/nodepool-hash must not be removed
       expression: >-
         variables.new.metadata.?annotations[?'karpenter.sh/nodepool-hash'].hasValue()
@@ -110,7 +112,7 @@ spec:
         && authorizer.group('noderotation.io').resource('rotationpolicies').subresource('status').check('patch').allowed()
         && !authorizer.group('noderotation.io').resource('rotationpolicies').check('patch').allowed()
   validations:
-    - message: spec.serviceAccountName must be default, which has no rights
+    - message: spec.serviceAccountName must be default, which has no permissions
       expression: object.spec.serviceAccountName == 'default'
     # A token would be a projected volume. The allowed types are for admission webhooks that add volumes to every Pod.
     - message: spec.volumes may only have the types configMap, downwardAPI and emptyDir

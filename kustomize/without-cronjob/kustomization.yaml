@@ -1,4 +1,4 @@
-# Everything except the CronJob: the CRD, the namespace, the rights of passes, and the PriorityClasses.
+# Everything except the CronJob: the CRD, the namespace, the RBAC rules, and the PriorityClasses.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 labels:

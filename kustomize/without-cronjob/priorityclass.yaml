@@ -1,4 +1,4 @@
-# A copy of the first class in priorityclasses.yaml, for kustomizations that name this file.
+# A copy of the first class in priorityclasses.yaml, for kustomizations that reference this file.
 apiVersion: scheduling.k8s.io/v1
 kind: PriorityClass
 metadata:

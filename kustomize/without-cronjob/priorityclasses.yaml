@@ -1,4 +1,4 @@
-# Any normal Pod may push out a placeholder. A placeholder pushes out no Pod.
+# Any regular Pod can preempt a placeholder Pod. A placeholder Pod never preempts another Pod.
 apiVersion: scheduling.k8s.io/v1
 kind: PriorityClass
 metadata:
@@ -8,11 +8,11 @@ value: -10
 preemptionPolicy: Never
 globalDefault: false
 ---
-# For passes that should push other Pods out if all nodes are full. Our CronJob doesn't use it.
+# For passes that should preempt other Pods when all nodes are full. The shipped CronJob doesn't use it.
 apiVersion: scheduling.k8s.io/v1
 kind: PriorityClass
 metadata:
   name: noderotation-pass
-description: The passes of noderotation, each of which lives for seconds.
+description: The passes of noderotation, each of which runs for a few seconds.
 value: 1000000
 globalDefault: false

@@ -1,17 +1,17 @@
-# The rights of a pass. docs/security.md explains each of them.
+# The permissions of a pass. docs/security.md explains each of them.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
   name: noderotation
 rules:
-  # Read the policies, and write into their status which pools they govern.
+  # Read RotationPolicies, and report in their status which NodePools they govern.
   - apiGroups: [noderotation.io]
     resources: [rotationpolicies]
     verbs: [list]
   - apiGroups: [noderotation.io]
     resources: [rotationpolicies/status]
     verbs: [patch]
-  # Write the state of a rotation into annotations, and the budgets of driftInWindows.
+  # Write the state of a rotation into annotations, and the disruption budgets of driftInWindows.
   - apiGroups: [karpenter.sh]
     resources: [nodepools]
     verbs: [get, list, patch]
@@ -23,14 +23,14 @@ rules:
   - apiGroups: [""]
     resources: [nodes]
     verbs: [get, list, patch]
-  # Find out how large the Pods of a node are, and which of them block a drain.
+  # Read the resource requests of a node's Pods, and find the Pods that block a drain.
   - apiGroups: [""]
     resources: [pods]
     verbs: [list]
   - apiGroups: [policy]
     resources: [poddisruptionbudgets]
     verbs: [list]
-  # Know how many Pods a workload wants.
+  # Read the desired number of replicas of a workload.
   - apiGroups: [apps]
     resources: [deployments, replicasets, statefulsets]
     verbs: [list]
@@ -38,8 +38,8 @@ rules:
   - apiGroups: [""]
     resources: [persistentvolumeclaims, persistentvolumes]
     verbs: [get]
-  # The same as the Role noderotation-events, which kustomize's `namespace` would move out of `default`. An admission
-  # policy allows new Events only there.
+  # Duplicates the Role noderotation-events, which kustomize's `namespace` would move out of `default`. An admission
+  # policy allows new Events only in `default`.
   - apiGroups: [events.k8s.io]
     resources: [events]
     verbs: [create, list]
@@ -63,15 +63,15 @@ metadata:
   name: noderotation
   namespace: node-rotation-system
 rules:
-  # Placeholders. The ClusterRole has the right to list them.
+  # Manage placeholder Pods. The ClusterRole grants the permission to list them.
   - apiGroups: [""]
     resources: [pods]
     verbs: [get, create, delete]
-  # Messages of the scheduler and Karpenter about a placeholder.
+  # Read the Events of the scheduler and Karpenter about a placeholder Pod.
   - apiGroups: [events.k8s.io]
     resources: [events]
     verbs: [list]
-  # The Lease, so that one pass runs at a time. RBAC can't limit the right to create to one name.
+  # The Lease, so that one pass runs at a time. RBAC can't restrict `create` to one name.
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
     verbs: [create]
@@ -94,8 +94,8 @@ subjects:
     name: noderotation
     namespace: node-rotation-system
 ---
-# Events about NodePools and NodeClaims. These objects have no namespace, so the API server wants their Events in
-# `default`.
+# Events about NodePools and NodeClaims. These objects are cluster-scoped, so the API server requires their Events to be
+# in `default`.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:

@@ -12,7 +12,7 @@ the objects of that file as a JSON array.
 {{- toJson $objects }}
 {{- end }}
 
-{{/* The same for a file with one object. */}}
+{{/* Like noderotation.read, but returns the only object of a file. */}}
 {{- define "noderotation.readOne" -}}
 {{- include "noderotation.read" . | fromJsonArray | first | toJson }}
 {{- end }}
@@ -62,7 +62,7 @@ the objects of that file as a JSON array.
 {{- end }}
 {{- end }}
 
-{{/* Takes the name of a field and lists, and returns their entries as a JSON array. Of two with one value there, the later stays. */}}
+{{/* Takes the name of a field and lists, and returns their entries as a JSON array. If two entries have the same value in that field, the later one wins. */}}
 {{- define "noderotation.join" -}}
 {{- $field := first . }}
 {{- $joined := list }}

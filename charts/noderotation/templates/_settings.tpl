@@ -1,8 +1,8 @@
-{{/* The variables of passes that follow from the values, as a JSON array. */}}
+{{/* Returns the environment variables that the values imply, as a JSON array. */}}
 {{- define "noderotation.env" -}}
 {{- $pushgateway := .Values.pushgateway.url }}
 {{- if and $pushgateway .Values.pushgateway.enabled }}
-  {{- fail "pushgateway.url and pushgateway.enabled are both set: name your own Pushgateway, or install one" }}
+  {{- fail "pushgateway.url and pushgateway.enabled are both set: set url to use an existing Pushgateway, or enabled to install one" }}
 {{- else if .Values.pushgateway.enabled }}
   {{- $pushgateway = printf "http://noderotation-pushgateway.%s.svc:9091" .Release.Namespace }}
 {{- end }}

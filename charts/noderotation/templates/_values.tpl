@@ -1,5 +1,5 @@
 {{/*
-`null` means unset. Helm removes the default of such a value, so each template first puts back those that it can't do without.
+`null` means unset. Helm removes the default of such a value, so each template first restores the defaults that it requires.
 */}}
 {{- define "noderotation.defaults" -}}
 {{- include "noderotation.dropNulls" .Values }}

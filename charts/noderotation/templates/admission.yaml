@@ -38,17 +38,17 @@ spec:
     - name: containers
       expression: dyn(object.spec.containers) + object.spec.?initContainers.orValue([])
   validations:
-    - message: spec.securityContext must be that of a placeholder, unless the namespace enforces the level restricted
+    - message: spec.securityContext must be that of a placeholder Pod, unless the namespace enforces the Pod Security level restricted
       expression: >-
         object.spec.securityContext.?runAsNonRoot.orValue(false)
         && object.spec.securityContext.?seccompProfile.?type.orValue('') == 'RuntimeDefault'
         && dyn(object.spec.securityContext).all(key, key in ['fsGroup', 'runAsGroup', 'runAsNonRoot', 'runAsUser', 'seccompProfile'])
-    - message: securityContext of a container must be that of a placeholder, unless the namespace enforces the level restricted
+    - message: securityContext of a container must be that of a placeholder Pod, unless the namespace enforces the Pod Security level restricted
       expression: >-
         variables.containers.all(container, !container.?securityContext.?allowPrivilegeEscalation.orValue(true)
         && container.securityContext.?capabilities.?drop.orValue([]) == ['ALL'] && !has(container.securityContext.capabilities.add)
         && dyn(container.securityContext).all(key, key in ['allowPrivilegeEscalation', 'capabilities', 'readOnlyRootFilesystem']))
-    - message: a container must have no ports, unless the namespace enforces the level restricted
+    - message: a container must have no ports, unless the namespace enforces the Pod Security level restricted
       expression: variables.containers.all(container, !has(container.ports))
 ---
 apiVersion: admissionregistration.k8s.io/v1

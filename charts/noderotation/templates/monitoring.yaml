@@ -8,7 +8,7 @@
 {{- range (first $rule.spec.groups).rules }}
   {{- $page := trimPrefix "docs" .annotations.runbook_url }}
   {{- $_ := set .annotations "runbook_url" (print (trimSuffix "/" $.Values.monitoring.runbookUrl) $page) }}
-  {{- /* In a Prometheus for many clusters, the metric of another one would keep this alert silent. */}}
+  {{- /* If one Prometheus monitors several clusters, the metric of another cluster would keep this alert from firing. */}}
   {{- if and (eq .alert "NoderotationPassAbsent") $.Values.cluster (not (include "noderotation.hasExtraEnv" (list $ "NODEROTATION_GROUPING"))) }}
     {{- $_ := set . "expr" (replace "_seconds " (printf "_seconds{cluster=%q} " $.Values.cluster) .expr) }}
   {{- end }}

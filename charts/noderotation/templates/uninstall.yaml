@@ -1,6 +1,7 @@
 {{- include "noderotation.defaults" . }}
-# Only passes undo cordons, marks and budgets, so they must outlive the policies. `helm uninstall` first creates this
-# ConfigMap, and the two admission policies refuse it with the next step. The check needs no Pod, so it can't hang.
+# Only a pass can revert cordons, marks and disruption budgets, so the CronJob must outlive the policies. `helm
+# uninstall` first creates this ConfigMap, and the two admission policies reject it with instructions. No Pod runs, so
+# it can't hang.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -33,7 +34,7 @@ spec:
   validations:
     - expression: "false"
       message: >-
-        nothing was removed. First run `kubectl delete rotationpolicies --all`, and remove your budgets for
+        nothing was removed. First run `kubectl delete rotationpolicies --all`, and remove your disruption budgets for
         replaceDrifted. Then uninstall again. {{ $wayOut }}
   {{- else }}
   paramKind: {apiVersion: karpenter.sh/v1, kind: NodePool}
@@ -42,8 +43,8 @@ spec:
         ['active-rotation', 'drift-budgets', 'marks', 'moved-workloads'].all(key,
         !params.metadata.?annotations[?('noderotation.io/' + key)].hasValue())
       messageExpression: >-
-        'nothing was removed. NodePool ' + params.metadata.name + ' still has a rotation or budgets of noderotation.'
-        + ' Run `kubectl delete rotationpolicies --all`, remove your budgets for replaceDrifted, and wait for the next passes.'
+        'nothing was removed. NodePool ' + params.metadata.name + ' still has a rotation in progress or disruption budgets from noderotation.'
+        + ' Run `kubectl delete rotationpolicies --all`, remove your disruption budgets for replaceDrifted, and wait for the next passes.'
         + ' {{ $wayOut }}'
   {{- end }}
 ---

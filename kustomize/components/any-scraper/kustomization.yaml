@@ -1,4 +1,4 @@
-# Admits everybody to the Pushgateway, to scrape and to push.
+# Allows any client to scrape the Pushgateway and to push to it.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 patches:

@@ -1,4 +1,4 @@
-# Starts passes less often. `schedule` and `cadence` in the settings must mean the same time (../README.md).
+# Runs passes less often. `schedule` and `cadence` in the settings must describe the same interval (../README.md).
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 patches:

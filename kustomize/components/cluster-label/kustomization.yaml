@@ -17,7 +17,7 @@ patches:
                   - name: noderotation
                     env:
                       - {name: NODEROTATION_GROUPING, value: "cluster="}
-  # In a Prometheus for many clusters, the metric of another one would keep this alert silent.
+  # If one Prometheus monitors several clusters, the metric of another cluster would keep this alert from firing.
   - target: {kind: PrometheusRule, name: noderotation}
     patch: |-
       - {op: test, path: /spec/groups/0/rules/1/alert, value: NoderotationPassAbsent}

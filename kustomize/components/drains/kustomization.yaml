@@ -1,4 +1,4 @@
-# Protected Pods may opt in to be evicted in a window (../../../docs/workloads.md).
+# Lets Pods with karpenter.sh/do-not-disrupt opt in to eviction during a window (../../../docs/workloads.md).
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 resources:

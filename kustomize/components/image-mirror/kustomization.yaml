@@ -1,5 +1,5 @@
 # Pulls all images from `registry` in the settings (../README.md). `pause` and `prom/pushgateway` are pulled by digest:
-# copy them with all architectures (`skopeo copy --all`), because a copy with one has another digest.
+# copy them with all architectures (`skopeo copy --all`), because a single-architecture copy has a different digest.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 patches:

@@ -1,4 +1,4 @@
-# Limits the rotations at the same time in the whole cluster to `max-in-flight` in the settings (../README.md).
+# Limits the number of concurrent rotations in the whole cluster to `max-in-flight` in the settings (../README.md).
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 patches:

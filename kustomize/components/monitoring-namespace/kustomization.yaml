@@ -1,5 +1,5 @@
-# Admits the Pods of `monitoring-namespace` in the settings (../README.md) to the Pushgateway, in place of all Pods
-# with the label of Prometheus.
+# Allows the Pods of `monitoring-namespace` in the settings (../README.md) to reach the Pushgateway, instead of all
+# Pods that have the Prometheus label.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 patches:

@@ -1,4 +1,4 @@
-# Adds the rights of the overlay `people` to the base or to another overlay.
+# Adds the RBAC rules of the overlay `people` to the base or to another overlay.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 resources:

@@ -1,4 +1,4 @@
-# Passes evaluate `pauseWhile` of policies at the address `prometheus` in the settings (../README.md).
+# Lets passes run the `pauseWhile` queries of policies against the address `prometheus` in the settings (../README.md).
 # The Secret `noderotation-prometheus` and each of its keys are optional (../../../docs/policies.md).
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component

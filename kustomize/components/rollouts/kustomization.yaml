@@ -1,4 +1,4 @@
-# Deployments, or their namespaces, may opt in to move by a rollout (../../../docs/workloads.md).
+# Lets Deployments, or their namespaces, opt in to being moved by a rollout (../../../docs/workloads.md).
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 resources:

@@ -8,11 +8,12 @@ rules:
   - apiGroups: [apps]
     resources: [deployments]
     verbs: [get, patch]
-  # Find those that have opted in by their label.
+  # Find the namespaces that have opted in with a label.
   - apiGroups: [""]
     resources: [namespaces]
     verbs: [list]
-  # There is no such resource. The admission policy below knows by it who has this role, under any name.
+  # This resource does not exist. The admission policy below uses it to recognize holders of this role, whatever its
+  # name.
   - apiGroups: [noderotation.io]
     resources: [rollouts]
     verbs: [start]
@@ -46,7 +47,8 @@ spec:
         operations: [UPDATE]
         resources: [deployments]
   matchConditions:
-    # Administrators have every right, so also this one. They may update the Deployment, and the role allows only patches.
+    # Administrators have this permission too. They are exempt because they can `update` the Deployment, and this role
+    # can't.
     - name: has-only-this-role
       expression: >-
         authorizer.group('noderotation.io').resource('rollouts').namespace(request.namespace).check('start').allowed()
@@ -60,19 +62,19 @@ spec:
     - name: annotations
       expression: variables.old.spec.template.metadata.?annotations.orValue({})
   validations:
-    - message: "the Deployment must have opted in, by noderotation.io/move: rollout in its template or on its Namespace"
+    - message: "the Deployment must have opted in with noderotation.io/move: rollout in its Pod template or on its Namespace"
       expression: >-
         'noderotation.io/move' in variables.annotations
         ? variables.annotations['noderotation.io/move'] == 'rollout'
         : dyn(namespaceObject).metadata.?labels[?'noderotation.io/move'].orValue('') == 'rollout'
-    - message: spec.strategy.type must be RollingUpdate, if only the Namespace has opted in
+    - message: spec.strategy.type must be RollingUpdate if only the Namespace has opted in
       expression: >-
         'noderotation.io/move' in variables.annotations || variables.old.spec.strategy.type == 'RollingUpdate'
-    - message: metadata must stay as it is
+    - message: metadata must not be changed
       expression: >-
         ['annotations', 'labels', 'finalizers', 'ownerReferences'].all(field,
         variables.new.metadata[?field] == variables.old.metadata[?field])
-    - message: spec must stay as it is, except for the annotation noderotation.io/moved-at of the template
+    - message: spec must not be changed, except for the annotation noderotation.io/moved-at in the Pod template
       expression: >-
         variables.new.spec.template.spec == variables.old.spec.template.spec
         && [variables.new, variables.old].all(version,

@@ -1,4 +1,4 @@
-# Links alerts to the runbook at `runbook` in the settings (../README.md). Needs the overlay `monitoring`.
+# Links alerts to the runbook at `runbook` in the settings (../README.md). Requires the overlay `monitoring`.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 replacements:

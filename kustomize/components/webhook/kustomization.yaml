@@ -1,5 +1,5 @@
-# Passes post one message for each window to the address in the Secret `noderotation-webhook` (../../../docs/monitoring.md).
-# All of it is optional, so that a missing Secret stops no pass.
+# Lets passes post one message per window to the URL in the Secret `noderotation-webhook` (../../../docs/monitoring.md).
+# The Secret is optional, so passes still run if it is missing.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 patches:

@@ -9,13 +9,13 @@ spec:
       template:
         spec:
           tolerations:
-            # The taint of the built-in pool `system`.
+            # The taint of the built-in NodePool `system`.
             - {key: CriticalAddonsOnly, operator: Exists}
           affinity:
             nodeAffinity:
-              # Karpenter can't consolidate a node on which a Pod starts every minute. So a node that isn't
-              # Karpenter's is best, and then one of the small built-in pool `system`. ../../../cronjob/cronjob.yaml
-              # explains the first term.
+              # Karpenter can't consolidate a node on which a Pod starts every minute. So prefer a node that
+              # Karpenter doesn't manage, and then the small built-in NodePool `system`.
+              # ../../../cronjob/cronjob.yaml explains the first term.
               preferredDuringSchedulingIgnoredDuringExecution:
                 - weight: 100
                   preference:

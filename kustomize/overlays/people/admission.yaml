@@ -1,5 +1,6 @@
-# Operators may patch the CronJob and create placeholders. These policies keep them from running another image under
-# the name of passes. Members of the group who may create CronJobs there are administrators, and are not judged.
+# Operators can patch the CronJob and create placeholder Pods. These policies prevent them from running another image
+# with the ServiceAccount of noderotation. Group members who can create CronJobs there are administrators, and are
+# exempt.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -53,7 +54,7 @@ spec:
         'noderotation:operators' in request.userInfo.groups
         && !authorizer.group('batch').resource('cronjobs').namespace(request.namespace).check('create').allowed()
   validations:
-    - message: operators may not start Pods with the ServiceAccount of passes
+    - message: operators may not start Pods with the ServiceAccount of noderotation
       expression: "!object.spec.?serviceAccountName.orValue('').contains('noderotation')"
 ---
 apiVersion: admissionregistration.k8s.io/v1

@@ -1,4 +1,4 @@
-# For people who run the program from their own machine: everything except the CronJob, and rights for two groups.
+# For users who run noderotation from their own machine: everything except the CronJob, plus RBAC rules for two groups.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
@@ -6,9 +6,9 @@ resources:
   - view.yaml
   - operate.yaml
   - admission.yaml
-# view.yaml has the name noderotation-view in two namespaces, and `namespace` would make one of them. So the pair in
-# `default` is renamed: here and not in the file, so that your patches find it by either name. Kustomize looks up a
-# roleRef among all names that a Role has had, so the other Role needs a name of its own for a moment.
+# view.yaml uses the name noderotation-view in two namespaces, and kustomize's `namespace` would make them collide. So
+# the Role and RoleBinding in `default` are renamed here, not in the file, so that your patches find them by either
+# name. Kustomize resolves a roleRef among all names that a Role has had, so the other Role needs a temporary name.
 patches:
   - target: {kind: Role|RoleBinding, name: noderotation-view, namespace: default}
     patch: '[{"op": "replace", "path": "/metadata/name", "value": "noderotation-view-events"}]'

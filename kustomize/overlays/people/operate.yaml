@@ -1,5 +1,5 @@
-# Operators have the rights of a pass, and may suspend the CronJob. So they can type `noderotation run`, `freeze`,
-# `rotate` and `abort`.
+# Operators have the permissions of a pass, and can suspend the CronJob. This lets them use `noderotation run`,
+# `freeze`, `rotate` and `abort`.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
 metadata:

@@ -8,8 +8,8 @@ resources:
   - networkpolicy.yaml
 patches:
   - path: push.yaml
-  # Makes the address follow `namespace` and `namePrefix`. The program fills in both variables itself, because
-  # Kubernetes only knows those that stand earlier in the list.
+  # Makes the address follow `namespace` and `namePrefix`. noderotation expands both variables itself, because
+  # Kubernetes only expands variables that are defined earlier in the list.
   - target: {kind: CronJob, name: noderotation}
     patch: |-
       - op: replace

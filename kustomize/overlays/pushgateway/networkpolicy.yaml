@@ -1,5 +1,5 @@
-# Admits only passes and Prometheus. The Prometheus operator and the Helm chart `prometheus` set this label on their
-# Pods. docs/monitoring.md shows how to admit another scraper.
+# Allows traffic only from passes and Prometheus. The Prometheus operator and the Helm chart `prometheus` set this label
+# on their Pods. docs/monitoring.md shows how to allow another scraper.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

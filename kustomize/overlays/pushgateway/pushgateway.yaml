@@ -1,4 +1,4 @@
-# It needs no storage, because every pass pushes all metrics again.
+# The Pushgateway needs no storage, because every pass pushes all metrics again.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -9,7 +9,7 @@ metadata:
 spec:
   replicas: 1
   strategy:
-    # Never two at the same time: each would get half of the pushes.
+    # Never run two replicas at once: each would receive half of the pushes.
     type: Recreate
   selector:
     matchLabels:
@@ -18,7 +18,7 @@ spec:
     metadata:
       labels:
         app.kubernetes.io/name: noderotation-pushgateway
-        # Passes are outside of service meshes, and must reach this Pod.
+        # Passes run outside the service mesh, and must be able to reach this Pod.
         sidecar.istio.io/inject: "false"
       annotations:
         sidecar.istio.io/inject: "false"
@@ -31,12 +31,12 @@ spec:
       affinity:
         nodeAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:
-            # Needed as in the CronJob. Without it, Karpenter launches no node for this Pod.
+            # Required for the same reason as in the CronJob: without it, Karpenter launches no node for this Pod.
             - weight: 100
               preference:
                 matchExpressions:
                   - {key: kubernetes.io/os, operator: In, values: [linux]}
-            # Best on a node that isn't Karpenter's, so that rotations don't move this Pod.
+            # Prefer a node that Karpenter doesn't manage, so that rotations don't move this Pod.
             - weight: 99
               preference:
                 matchExpressions:

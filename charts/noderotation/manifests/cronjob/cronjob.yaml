@@ -6,10 +6,10 @@ metadata:
   labels:
     app.kubernetes.io/name: noderotation
 spec:
-  # If you change this, set --cadence to the same time.
+  # If you change this, set --cadence to the same interval.
   schedule: "* * * * *"
   concurrencyPolicy: Forbid
-  # If a start is nearly a minute late, the next one is soon enough.
+  # Skip a run that is nearly a minute late: the next one is about to start.
   startingDeadlineSeconds: 50
   successfulJobsHistoryLimit: 1
   failedJobsHistoryLimit: 3
@@ -19,9 +19,9 @@ spec:
       backoffLimit: 0
       # Ends a Pod that hangs or can't be scheduled, so that later passes can start.
       activeDeadlineSeconds: 180
-      # The usual alert on failed Jobs fires as long as the Job exists.
+      # The usual alert on failed Jobs fires for as long as the Job exists, so finished Jobs are deleted early.
       ttlSecondsAfterFinished: 3600
-      # A pass that a drain or SIGTERM has stopped is no failed Job: another Pod takes its place.
+      # A pass that is stopped by a drain or SIGTERM does not fail the Job: the Job creates another Pod.
       podFailurePolicy:
         rules:
           - action: Ignore
@@ -53,8 +53,8 @@ spec:
                   preference:
                     matchExpressions:
                       - {key: kubernetes.io/os, operator: In, values: [linux]}
-                # Best on a node that isn't Karpenter's: Karpenter can't consolidate a node on which a Pod starts
-                # every minute.
+                # Prefer a node that Karpenter doesn't manage: Karpenter can't consolidate a node on which a Pod
+                # starts every minute.
                 - weight: 99
                   preference:
                     matchExpressions:
@@ -89,7 +89,7 @@ spec:
               volumeMounts:
                 - {name: api-access, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, readOnly: true}
           volumes:
-            # In place of the default token, which may be valid for a year, as long as the Pod of a failed pass exists.
+            # Replaces the default token, which can stay valid for up to a year while the Pod of a failed pass exists.
             - name: api-access
               projected:
                 sources:

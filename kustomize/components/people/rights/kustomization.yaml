@@ -1,4 +1,4 @@
-# The overlay without the objects that the base has too: kustomize refuses an object that comes twice.
+# The overlay `people` without the objects that the base also has: kustomize rejects duplicate objects.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

@@ -8,7 +8,8 @@ rules:
   - apiGroups: [""]
     resources: [pods]
     verbs: [get, patch]
-  # There is no such resource. The admission policy below knows by it who has this role, under any name.
+  # This resource does not exist. The admission policy below uses it to recognize holders of this role, whatever its
+  # name.
   - apiGroups: [noderotation.io]
     resources: [drains]
     verbs: [start]
@@ -42,7 +43,7 @@ spec:
         operations: [UPDATE]
         resources: [pods]
   matchConditions:
-    # Administrators have every right, so also this one. They may update the Pod, and the role allows only patches.
+    # Administrators have this permission too. They are exempt because they can `update` the Pod, and this role can't.
     - name: has-only-this-role
       expression: >-
         authorizer.group('noderotation.io').resource('drains').namespace(request.namespace).check('start').allowed()
@@ -54,11 +55,11 @@ spec:
     - name: old
       expression: dyn(oldObject)
   validations:
-    - message: "the Pod must have opted in, by noderotation.io/move: drain"
+    - message: "the Pod must have opted in with the annotation noderotation.io/move: drain"
       expression: variables.old.metadata.?annotations[?'noderotation.io/move'].orValue('') == 'drain'
-    - message: spec must stay as it is
+    - message: spec must not be changed
       expression: variables.new.spec == variables.old.spec
-    - message: metadata must stay as it is, except for the removal of the annotation karpenter.sh/do-not-disrupt
+    - message: metadata must not be changed, except to remove the annotation karpenter.sh/do-not-disrupt
       expression: >-
         !variables.new.metadata.?annotations[?'karpenter.sh/do-not-disrupt'].hasValue()
         && [variables.new, variables.old].all(version,

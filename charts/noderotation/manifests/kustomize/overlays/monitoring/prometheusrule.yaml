@@ -10,17 +10,17 @@ spec:
   groups:
     - name: noderotation
       rules:
-        # One day: the alert goes on if the Pushgateway lost its memory, or if the series of a cluster are gone. A
-        # pushed time in the future would hide the alert. So this rule and others ignore times that are more than 5
-        # minutes ahead. Clocks may differ by that much. The series of an earlier Pod of the Pushgateway raise no alert.
+        # Looks back one day, so the alert keeps firing if the Pushgateway loses its data or a cluster's series disappear.
+        # A pushed timestamp in the future would suppress the alert, so this rule and others ignore timestamps more than 5
+        # minutes ahead, which is the tolerated clock skew. Series of a previous Pushgateway Pod don't raise the alert.
         - alert: NoderotationNoSuccessfulPass
           expr: time() - max without (pod) (max_over_time((noderotation_pass_success_timestamp_seconds < time() + 300)[1d:1m])) > 900
           for: 2m
           labels:
             severity: critical
           annotations:
-            summary: "No pass of noderotation has succeeded for 15 minutes"
-            description: "The last success was {{ $value | humanizeDuration }} ago. Until a pass succeeds, nodes may expire outside the windows."
+            summary: "No noderotation pass has succeeded for 15 minutes"
+            description: "The last successful pass was {{ $value | humanizeDuration }} ago. Until a pass succeeds, nodes may expire outside the windows."
             runbook_url: docs/runbook.md#noderotationnosuccessfulpass
         - alert: NoderotationPassAbsent
           expr: absent(noderotation_pass_success_timestamp_seconds < time() + 300)
@@ -28,83 +28,84 @@ spec:
           labels:
             severity: critical
           annotations:
-            summary: "Prometheus has no metric of a successful pass of noderotation"
-            description: "Either no pass has ever succeeded, or its metrics don't reach the Pushgateway, or Prometheus doesn't scrape it."
+            summary: "Prometheus has no metrics from a successful noderotation pass"
+            description: "Either no pass has ever succeeded, or its metrics don't reach the Pushgateway, or Prometheus doesn't scrape the Pushgateway."
             runbook_url: docs/runbook.md#noderotationpassabsent
         - alert: NoderotationRotationFailed
           expr: increase(noderotation_completed_total{outcome="failure"}[1h]) > 0
           labels:
             severity: warning
           annotations:
-            summary: "A rotation of {{ $labels.nodepool }} was rolled back"
-            description: "No replacement was Ready in time, or an operator aborted the rotation. All changes were undone, and the program tries again after a pause."
+            summary: "A rotation in NodePool {{ $labels.nodepool }} failed and was rolled back"
+            description: "No replacement node became Ready in time, or a user aborted the rotation. All changes were reverted, and noderotation retries after a backoff."
             runbook_url: docs/runbook.md#noderotationrotationfailed
         - alert: NoderotationRotationExpired
           expr: increase(noderotation_completed_total{outcome="expired"}[1h]) > 0
           labels:
             severity: warning
           annotations:
-            summary: "A node of {{ $labels.nodepool }} was deleted before its replacement was Ready"
-            description: "Karpenter or a person deleted the NodeClaim. Are there enough windows?"
+            summary: "A node in NodePool {{ $labels.nodepool }} was deleted before its replacement node was Ready"
+            description: "Karpenter or a user deleted the NodeClaim during its rotation. If it expired, add maintenance windows."
             runbook_url: docs/runbook.md#noderotationrotationexpired
         - alert: NoderotationNodeExpired
           expr: increase(noderotation_nodes_expired_total[1h]) > 0
           labels:
             severity: warning
           annotations:
-            summary: "Karpenter has expired a node of {{ $labels.nodepool }}"
-            description: "It was not replaced in a window before its deadline. The Event NodeExpired names it."
+            summary: "A node in NodePool {{ $labels.nodepool }} expired"
+            description: "It was not replaced in a maintenance window before it expired, so Karpenter deleted it. The Event NodeExpired identifies the node."
             runbook_url: docs/runbook.md#noderotationnodeexpired
         - alert: NoderotationDrainForced
           expr: increase(noderotation_drains_forced_total[1h]) > 0
           labels:
             severity: warning
           annotations:
-            summary: "A drain of {{ $labels.nodepool }} has ended Pods by force"
-            description: "Its grace period was over before a PodDisruptionBudget or a protection let them go. The Event DrainForced names them."
+            summary: "Pods were forcibly deleted during a drain in NodePool {{ $labels.nodepool }}"
+            description: "The node's terminationGracePeriod ran out while a PodDisruptionBudget or karpenter.sh/do-not-disrupt still blocked their eviction. The Event DrainForced lists the Pods."
             runbook_url: docs/runbook.md#noderotationdrainforced
-        # 5 minutes, here and below: after a restart the Pushgateway has no series until the next pass.
+        # This rule and those below look back 5 minutes: after a restart, the Pushgateway has no series until the next
+        # pass.
         - alert: NoderotationDrainBlocked
           expr: max_over_time(noderotation_drain_blocked[5m]) > 0
           for: 10m
           labels:
             severity: warning
           annotations:
-            summary: "A drain of {{ $labels.nodepool }} takes longer than estimated"
-            description: "A Pod or a PodDisruptionBudget blocks it, and the Event DrainBlocked names it. Other nodes of the pool may have to wait until the drain ends."
+            summary: "A drain in NodePool {{ $labels.nodepool }} is taking longer than estimated"
+            description: "A Pod or a PodDisruptionBudget blocks the drain. The Event DrainBlocked identifies it. Other nodes in the NodePool may have to wait until the drain finishes."
             runbook_url: docs/runbook.md#noderotationdrainblocked
         - alert: NoderotationDrainStuck
           expr: max_over_time(noderotation_drain_stuck[5m]) > 0
           labels:
             severity: critical
           annotations:
-            summary: "A drain of {{ $labels.nodepool }} hangs"
-            description: "It takes longer than terminationGracePeriod or drainTimeout. Look at the instance, its volumes and finalizers. Other nodes of the pool may have to wait until the drain ends."
+            summary: "A drain in NodePool {{ $labels.nodepool }} is stuck"
+            description: "It has taken longer than terminationGracePeriod or drainTimeout. Check the instance, its volumes and finalizers. Other nodes in the NodePool may have to wait until the drain finishes."
             runbook_url: docs/runbook.md#noderotationdrainstuck
         - alert: NoderotationWindowMissed
           expr: increase(noderotation_window_missed_total[1h]) > 0
           labels:
             severity: warning
           annotations:
-            summary: "A maintenance window of {{ $labels.nodepool }} closed, and no node was replaced"
-            description: "At least one node was old enough. Each node has only a few windows before Karpenter expires it."
+            summary: "A maintenance window of NodePool {{ $labels.nodepool }} closed without any node being replaced"
+            description: "At least one node was due for replacement. Each node has only a few windows before it expires."
             runbook_url: docs/runbook.md#noderotationwindowmissed
-        # One day: held nodes are only looked for while a window is open.
+        # Looks back one day, because held nodes are only detected while a window is open.
         - alert: NoderotationNodesHeld
           expr: max_over_time(noderotation_held[1d]) > 0
           labels:
             severity: warning
           annotations:
-            summary: "{{ $value }} due nodes of {{ $labels.nodepool }} can't be drained"
-            description: "The Event NodeHeld, PodFitsNoNewNode or NodeUnjudged names the cause. Other nodes are replaced first."
+            summary: "{{ $value }} nodes in NodePool {{ $labels.nodepool }} are due for replacement but can't be drained"
+            description: "The Event NodeHeld, PodFitsNoNewNode or NodeUnjudged reports the cause. Other nodes are replaced first."
             runbook_url: docs/runbook.md#noderotationnodesheld
         - alert: NoderotationNodeTooOld
           expr: max_over_time(noderotation_oldest_node_age_seconds[5m]) > (last_over_time(noderotation_max_age_seconds[5m]) > 0)
           labels:
             severity: warning
           annotations:
-            summary: "A node of {{ $labels.nodepool }} is older than maxAge"
-            description: "It has {{ $value | humanizeDuration }}. The Event NodeTooOld names it."
+            summary: "A node in NodePool {{ $labels.nodepool }} is older than maxAge"
+            description: "Its age is {{ $value | humanizeDuration }}. The Event NodeTooOld identifies the node."
             runbook_url: docs/runbook.md#noderotationnodetooold
         - alert: NoderotationShortLead
           expr: max_over_time(noderotation_short_lead_nodes[5m]) > 0
@@ -112,32 +113,32 @@ spec:
           labels:
             severity: warning
           annotations:
-            summary: "{{ $value }} nodes of {{ $labels.nodepool }} live too short for their policy"
-            description: "They can't get the windows that the policy promises. Add windows, or lower minRotationChances. If you raise expireAfter instead, Karpenter replaces every node of the pool at any hour, unless replaceDrifted or driftInWindows holds it back."
+            summary: "{{ $value }} nodes in NodePool {{ $labels.nodepool }} expire too soon for their policy"
+            description: "They can't get the number of windows that the policy requires. Add windows, or lower minRotationChances. If you raise expireAfter instead, all nodes in the NodePool drift, and Karpenter replaces them at any hour unless replaceDrifted or driftInWindows prevents that."
             runbook_url: docs/runbook.md#noderotationshortlead
         - alert: NoderotationWorkloadNotBack
           expr: max_over_time(noderotation_workloads_not_back[5m]) > 0
           labels:
             severity: critical
           annotations:
-            summary: "{{ $value }} workloads aren't back after a drain in {{ $labels.nodepool }}"
-            description: "They have fewer Ready Pods than before. The Event WorkloadNotBack names a Pod and its reason."
+            summary: "{{ $value }} workloads have not recovered after a drain in NodePool {{ $labels.nodepool }}"
+            description: "They have fewer Ready Pods than before the drain. The Event WorkloadNotBack shows an affected Pod and why it is not Ready."
             runbook_url: docs/runbook.md#noderotationworkloadnotback
         - alert: NoderotationRetries
           expr: max_over_time(noderotation_retry_count[5m]) >= 3
           labels:
             severity: warning
           annotations:
-            summary: "{{ $value }} attempts to replace a node of {{ $labels.nodepool }} have failed"
-            description: "Its replacement never becomes Ready. The program waits longer after each attempt."
+            summary: "{{ $value }} attempts to replace a node in NodePool {{ $labels.nodepool }} have failed"
+            description: "Its replacement node never becomes Ready. noderotation waits longer after each attempt."
             runbook_url: docs/runbook.md#noderotationretries
         - alert: NoderotationForcefulFallback
           expr: increase(noderotation_forceful_fallback_total[1h]) > 0
           labels:
             severity: warning
           annotations:
-            summary: "A node of {{ $labels.nodepool }} was drained without a replacement"
-            description: "Karpenter was about to expire it, and the policy allows this (forcefulFallback)."
+            summary: "A node in NodePool {{ $labels.nodepool }} was drained without a replacement node"
+            description: "The node was about to expire, and the policy allows this fallback (forcefulFallback)."
             runbook_url: docs/runbook.md#noderotationforcefulfallback
         - alert: NoderotationPolicyConflict
           expr: max_over_time(noderotation_policy_conflict[5m]) > 0
@@ -145,8 +146,8 @@ spec:
           labels:
             severity: warning
           annotations:
-            summary: "Several policies match NodePool {{ $labels.nodepool }} equally well"
-            description: "Nothing starts on this pool until one policy is more specific."
+            summary: "Several RotationPolicies match NodePool {{ $labels.nodepool }} with equal specificity"
+            description: "No rotation starts in this NodePool until you delete one of the policies or make its selector more specific."
             runbook_url: docs/runbook.md#noderotationpolicyconflict
         - alert: NoderotationBlocked
           expr: max_over_time(noderotation_blocked[5m]) > 0
@@ -154,12 +155,12 @@ spec:
           labels:
             severity: warning
           annotations:
-            summary: "A fatal finding stops all new rotations of {{ $labels.nodepool }}"
-            description: "The windows don't fit the lifetime of its nodes. The Event on the NodePool says what to change."
+            summary: "A fatal finding blocks all new rotations in NodePool {{ $labels.nodepool }}"
+            description: "The maintenance windows don't fit the lifetime of its nodes. The Event on the NodePool says what to change."
             runbook_url: docs/runbook.md#noderotationblocked
-        # Windows don't count as missed meanwhile, so no other alert would tell it.
+        # Windows don't count as missed in this state, so no other alert would report it.
         - alert: NoderotationNeedsRepair
-          # The other two have alerts of their own.
+          # The other two conditions have their own alerts.
           expr: |-
             max_over_time(noderotation_needs_repair[5m]) > 0
             unless max_over_time(noderotation_blocked[5m]) > 0
@@ -168,11 +169,11 @@ spec:
           labels:
             severity: warning
           annotations:
-            summary: "No rotation of {{ $labels.nodepool }} starts until somebody repairs it"
-            description: "A gate is closed, such as for an invalid policy, a NodePool that is not Ready, or full limits. The log of a pass names the cause."
+            summary: "Rotations in NodePool {{ $labels.nodepool }} are blocked by a problem that must be fixed manually"
+            description: "Typical causes are an invalid policy, a NodePool that is not Ready, or a NodePool at its limits. The log of a pass reports the cause."
             runbook_url: docs/runbook.md#noderotationneedsrepair
-        # The longest time that a rotation may take. If no node of the pool ever comes due, that is 0, and one day is
-        # used.
+        # Compares with the maximum duration of a rotation. If the NodePool's nodes never become due, that is 0, and one
+        # day is used instead.
         - alert: NoderotationStalled
           expr: |-
             time() - (max_over_time((noderotation_in_progress_since_timestamp < time() + 300)[5m:1m]) > 0)
@@ -181,8 +182,8 @@ spec:
           labels:
             severity: critical
           annotations:
-            summary: "A rotation of {{ $labels.nodepool }} has taken {{ $value | humanizeDuration }}, longer than any should"
-            description: "It neither succeeds nor fails. Other nodes of the pool may have to wait until it ends."
+            summary: "A rotation in NodePool {{ $labels.nodepool }} has been running for {{ $value | humanizeDuration }}, longer than its expected maximum"
+            description: "It has neither succeeded nor failed. Other nodes in the NodePool may have to wait until it finishes."
             runbook_url: docs/runbook.md#noderotationstalled
         - alert: NoderotationDeadlineNear
           expr: (noderotation_next_deadline_timestamp > 0) - time() < noderotation_t_rot_bound_seconds
@@ -190,8 +191,8 @@ spec:
           labels:
             severity: critical
           annotations:
-            summary: "Karpenter will expire a node of {{ $labels.nodepool }} in {{ $value | humanizeDuration }}"
-            description: "A rotation may take longer than that. So the node may end outside the windows, before its replacement is Ready."
+            summary: "A node in NodePool {{ $labels.nodepool }} expires in {{ $value | humanizeDuration }}"
+            description: "A rotation can take longer than that, so Karpenter may delete the node outside the windows, before a replacement node is Ready."
             runbook_url: docs/runbook.md#noderotationdeadlinenear
         - alert: NoderotationMarkIgnored
           expr: max_over_time(noderotation_mark_ignored[5m]) > 0
@@ -199,8 +200,8 @@ spec:
           labels:
             severity: warning
           annotations:
-            summary: "Karpenter ignores the marks on {{ $labels.nodepool }}"
-            description: "The pool goes on by placeholder, one node at a time."
+            summary: "Karpenter is not replacing the marked nodes in NodePool {{ $labels.nodepool }}"
+            description: "The NodePool falls back to rotation with a placeholder Pod, one node at a time."
             runbook_url: docs/runbook.md#noderotationmarkignored
         - alert: NoderotationDriftNotHeld
           expr: max_over_time(noderotation_drift_not_held[5m]) > 0
@@ -208,8 +209,8 @@ spec:
           labels:
             severity: warning
           annotations:
-            summary: "driftInWindows has no effect on {{ $labels.nodepool }}"
-            description: "Passes can't write its budgets, so drifted nodes go at any hour, or never. The Event DriftNotHeld has the cause and the remedy."
+            summary: "driftInWindows has no effect on NodePool {{ $labels.nodepool }}"
+            description: "noderotation can't write the NodePool's disruption budgets, so drifted nodes are replaced at any hour, or never. The Event DriftNotHeld reports the cause and the fix."
             runbook_url: docs/runbook.md#noderotationdriftnotheld
         - alert: NoderotationEndlessDrift
           expr: max_over_time(noderotation_drift_endless[5m]) > 0
@@ -217,16 +218,16 @@ spec:
           labels:
             severity: warning
           annotations:
-            summary: "New nodes of {{ $labels.nodepool }} drift, too"
-            description: "Drifted nodes are not replaced until a new node stays without drift."
+            summary: "New nodes in NodePool {{ $labels.nodepool }} are also drifted"
+            description: "Drifted nodes are not replaced until a new node remains free of drift."
             runbook_url: docs/runbook.md#noderotationendlessdrift
-        # The gauge counts the two windows.
+        # The gauge already includes the wait of two windows.
         - alert: NoderotationDriftStalled
           expr: max_over_time(noderotation_drift_stalled[5m]) > 0
           for: 15m
           labels:
             severity: warning
           annotations:
-            summary: "{{ $value }} drifted nodes of {{ $labels.nodepool }} have stayed through two windows"
-            description: "They keep their old image or template, and no other drifted node goes. The Event DriftStalled names the cause."
+            summary: "{{ $value }} drifted nodes in NodePool {{ $labels.nodepool }} were not replaced in two windows"
+            description: "They still have their old AMI or template, and no other drifted node is being replaced. The Event DriftStalled reports the cause."
             runbook_url: docs/runbook.md#noderotationdriftstalled

@@ -19,6 +19,6 @@ spec:
         - action: keep
           sourceLabels: [__name__]
           regex: (noderotation|push)_.*
-        # Otherwise each new Pod of the Pushgateway would begin new series. The operator's other labels never change.
+        # Otherwise each new Pushgateway Pod would start new time series. The operator's other labels never change.
         - action: labeldrop
           regex: pod

@@ -1,4 +1,4 @@
-# Viewers may read all objects of a rotation, with `noderotation plan` and with kubectl. They may write nothing.
+# Viewers have read-only access to all objects involved in a rotation, for `noderotation plan` and for kubectl.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -19,7 +19,7 @@ rules:
   - apiGroups: [apps]
     resources: [deployments, replicasets, statefulsets]
     verbs: [list]
-  # With the component `rollouts`, they show which Pods are not evicted.
+  # With the component `rollouts`, these objects show which Pods are not evicted.
   - apiGroups: [apps]
     resources: [deployments]
     verbs: [get]
@@ -50,7 +50,7 @@ subjects:
     kind: Group
     name: noderotation:operators
 ---
-# Events, and the passes with their logs.
+# Events, and the Pods of passes with their logs.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:

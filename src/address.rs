@@ -17,10 +17,10 @@ impl Address {
         let wrong = |why: &str| format!("{shown:?} is not the address of {expected}: {why}");
         let mut url = Url::parse(address).map_err(|error| wrong(&error.to_string()))?;
         if !matches!(url.scheme(), "http" | "https") {
-            return Err(wrong("it must begin with http:// or https://"));
+            return Err(wrong("it must start with http:// or https://"));
         }
         if url.query().is_some() || url.fragment().is_some() {
-            return Err(wrong("it must end before any ? or #"));
+            return Err(wrong("it must not contain a query (?) or a fragment (#)"));
         }
         url.set_path(&format!("{}{path}", url.path().trim_end_matches('/')));
         Ok(Self(url))

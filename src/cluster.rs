@@ -47,14 +47,14 @@ pub enum Failure {
     #[error("noderotation is not installed: {0}")]
     NotInstalled(String),
     /// The pass has no Lease, or its Lease ends soon: no further write.
-    #[error("the Lease is lost: {0}")]
+    #[error("the pass does not hold the Lease: {0}")]
     LeaseLost(String),
     /// The API server's time is too far from the local clock.
-    #[error("the API server's clock and the local one are {0} apart: set the wrong one right")]
+    #[error("the API server's clock and the local clock differ by {0}: correct the one that is wrong")]
     ClocksApart(String),
-    #[error("the pass's deadline has passed, before {0}")]
+    #[error("{0}: the deadline of the pass was exceeded")]
     Deadline(String),
-    #[error("interrupted by a signal, before {0}")]
+    #[error("{0}: interrupted by a signal")]
     Interrupted(String),
 }
 

@@ -126,7 +126,7 @@ pub async fn pass_over(cluster: &impl Cluster, concurrency: usize, look: Result<
     match look {
         Ok(look) => carry_out(cluster, concurrency, look).await,
         Err(failure) => {
-            tracing::error!(error = %failure, "the cluster can't be read");
+            tracing::error!(error = %failure, "failed to read the cluster");
             let mut report = PassReport::default();
             report.count(Stage::Load);
             report.aborted = Some(failure);
@@ -140,7 +140,7 @@ pub async fn carry_out(cluster: &impl Cluster, concurrency: usize, look: Look) -
     let Look { view, decision, now } = look;
     let mut report = PassReport { had_view: true, ..PassReport::default() };
     for unreadable in &view.unreadable {
-        tracing::error!(kind = unreadable.kind, name = unreadable.name, error = unreadable.why, "an object can't be read");
+        tracing::error!(kind = unreadable.kind, name = unreadable.name, error = unreadable.why, "failed to parse an object");
         report.count(Stage::Load);
     }
     let mut refusals = Vec::new();
@@ -155,7 +155,7 @@ pub async fn carry_out(cluster: &impl Cluster, concurrency: usize, look: Look) -
         cluster.tell(&refusals).await;
     }
     for (pool, error) in &decision.errors {
-        tracing::error!(nodepool = pool, error, "the pool can't be judged");
+        tracing::error!(nodepool = pool, error, "failed to evaluate the NodePool");
         report.count(Stage::Decide);
         report.pools.extend(view.pools.get(pool).map(|seen| (pool.clone(), PoolOutcome::unjudged(&seen.metadata))));
     }
@@ -180,7 +180,7 @@ async fn take_steps(cluster: &impl Cluster, steps: BTreeMap<String, Step>, concu
     while let Some((pool, step, recorded, performed)) = done.next().await {
         summarize(&pool, &step);
         if let Some(error) = &step.error {
-            tracing::error!(nodepool = pool, error, "the pool's step can't be decided");
+            tracing::error!(nodepool = pool, error, "failed to decide the next step of the NodePool");
             report.count(Stage::Decide);
         }
         report.note(&pool, &performed);
@@ -208,7 +208,7 @@ async fn take_steps(cluster: &impl Cluster, steps: BTreeMap<String, Step>, concu
 fn summarize(pool: &str, step: &Step) {
     let assessment = &step.assessment;
     if !assessment.governed && assessment.flights().next().is_none() {
-        tracing::debug!(nodepool = pool, "no RotationPolicy matches this pool");
+        tracing::debug!(nodepool = pool, "no RotationPolicy matches this NodePool");
         return;
     }
     tracing::info!(
@@ -242,7 +242,7 @@ async fn write_status(cluster: &impl Cluster, view: &View, now: Time, report: &m
             continue;
         }
         if let Err(failure) = cluster.write_status(&policy.name, &policy.resource_version, &status).await {
-            tracing::warn!(policy = policy.name, error = %failure, "the policy's status was not written");
+            tracing::warn!(policy = policy.name, error = %failure, "failed to update the status of the RotationPolicy");
             report.count(Stage::Status);
             report.abort(&failure);
         }
@@ -283,7 +283,7 @@ impl PassReport {
     /// A failure of one call ends nothing; the others end the pass.
     fn abort(&mut self, failure: &Failure) {
         if !matches!(failure, Failure::Call { .. }) && self.aborted.is_none() {
-            tracing::error!(error = %failure, "the pass ends early");
+            tracing::error!(error = %failure, "the pass was aborted");
             self.aborted = Some(failure.clone());
         }
     }

@@ -77,22 +77,22 @@ pub struct Api {
 pub enum CallError {
     #[error("HTTP {code}: {words}")]
     Status { code: u16, words: String, retry_after: Option<Duration> },
-    #[error("no complete answer within {0:?}")]
+    #[error("timed out after {0:?}")]
     Hung(Duration),
     /// There is no connection, or its answer can't be used.
     #[error("{0}")]
     Broken(String),
-    #[error("the answer has more than {} MiB", .0 >> 20)]
+    #[error("the response is larger than {} MiB", .0 >> 20)]
     TooLarge(usize),
     /// A list is over one of [`super::limits`].
     #[error("{0}")]
     OverLimit(String),
-    #[error("the deadline has passed")]
+    #[error("the deadline was exceeded")]
     Deadline,
-    #[error("a signal came")]
+    #[error("interrupted by a signal")]
     Interrupted,
     /// The server's clock and the local one are this far apart. Nothing was sent.
-    #[error("the clocks are {} apart", format_duration(*.0))]
+    #[error("the clocks differ by {}", format_duration(*.0))]
     ClocksApart(TimeDelta),
     /// The pass has no Lease, or its Lease ends soon. Nothing was sent.
     #[error("{0}")]
@@ -137,7 +137,7 @@ impl Api {
     /// The other pools must keep time for their writes.
     pub fn has_time_for_tenants(&self) -> Result<(), Unread> {
         let is_late = Instant::now() >= self.deadline - self.terms.deadline / 3;
-        if is_late { Err(Unread::Failed("not read, because two thirds of --deadline have passed".into())) } else { Ok(()) }
+        if is_late { Err(Unread::Failed("skipped, because the pass has used two thirds of --deadline".into())) } else { Ok(()) }
     }
 
     /// For a pass that begins now. It has no Lease yet.
@@ -187,8 +187,8 @@ impl Api {
         let (request, mut tries) = (request?, 1);
         loop {
             match self.writable_until {
-                None => return Err(CallError::NoLease("it was not taken")),
-                Some(until) if self.clock.now() >= until => return Err(CallError::NoLease("it ends in less than 10s")),
+                None => return Err(CallError::NoLease("it was never acquired")),
+                Some(until) if self.clock.now() >= until => return Err(CallError::NoLease("it expires in less than 10s")),
                 Some(_) => {}
             }
             match self.write_without_lease(Ok(request.clone())).await {
@@ -291,7 +291,7 @@ fn broken(error: &kube::Error) -> CallError {
         other => chain(other),
     };
     let hint = if words.contains("certificate") {
-        "; check certificate-authority in the kubeconfig, which must have signed the server's certificate, and this machine's clock"
+        "; check that certificate-authority in the kubeconfig signed the server's certificate, and that the local clock is correct"
     } else {
         ""
     };

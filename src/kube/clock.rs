@@ -64,7 +64,7 @@ impl Clock {
     /// Warns if no answer had a time.
     pub fn warn_if_local(&self) {
         if !self.is_of_server() {
-            tracing::warn!("the API server's answers carry no Date: the local clock is used");
+            tracing::warn!("the API server's responses have no Date header: using the local clock");
         }
     }
 
@@ -85,9 +85,9 @@ impl Clock {
         if leap.abs() > SKEW {
             let (off, direction) = (format_duration(leap.abs()), if leap > TimeDelta::zero() { "behind" } else { "ahead of" });
             if again {
-                tracing::warn!("the API server's clock has moved {off} further than ours: was this process suspended?");
+                tracing::warn!("the API server's clock has advanced {off} more than the local timer: was this process suspended?");
             } else {
-                tracing::warn!("the local clock is {off} {direction} the API server's, whose time is used");
+                tracing::warn!("the local clock is {off} {direction} the API server's clock: using the API server's time");
             }
         }
     }

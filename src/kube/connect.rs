@@ -49,25 +49,25 @@ pub enum ConnectError {
     Kubeconfig(KubeconfigError),
     #[error("{}", no_context(.name, .known))]
     Context { name: String, known: Vec<String> },
-    #[error("the server's address {0} must begin with https:// or http://, and name a host")]
+    #[error("the server address {0} must start with https:// or http:// and include a host")]
     Server(Uri),
-    #[error("{0} is no https:// address, and the kubeconfig has credentials for it: use https://, or a port-forward to this machine")]
+    #[error("refusing to send the kubeconfig's credentials to {0} without TLS: use https://, or a port-forward to localhost")]
     Unencrypted(Uri),
-    #[error("the token can't be sent: it holds a line break or another control character")]
+    #[error("the token can't be sent: it contains a line break or another control character")]
     Token,
-    #[error("the proxy's address must begin with http://, https:// or socks5://")]
+    #[error("the proxy address must start with http://, https:// or socks5://")]
     Proxy,
     #[error(transparent)]
     Plugin(#[from] PluginError),
-    #[error("no client for {server}: {}", chain(.cause.as_ref()))]
+    #[error("failed to create a client for {server}: {}", chain(.cause.as_ref()))]
     Client { server: Uri, cause: Box<kube::Error> },
 }
 
 fn no_context(name: &str, known: &[String]) -> String {
     let known = if known.is_empty() { "none".into() } else { known.join(", ") };
     match name {
-        "" => format!("the kubeconfig has no current context: set --context; it has {known}"),
-        _ => format!("no context {name:?} in the kubeconfig; it has {known}"),
+        "" => format!("the kubeconfig has no current context: set --context; available contexts: {known}"),
+        _ => format!("no context {name:?} in the kubeconfig; available contexts: {known}"),
     }
 }
 
@@ -75,7 +75,7 @@ impl From<KubeconfigError> for ConnectError {
     fn from(error: KubeconfigError) -> Self {
         match error {
             KubeconfigError::ReadConfig(cause, path) if cause.kind() == ErrorKind::NotFound => Self::Missing(path.display().to_string()),
-            KubeconfigError::FindPath => Self::Missing("~/.kube/config (there is no home folder)".into()),
+            KubeconfigError::FindPath => Self::Missing("~/.kube/config (the home directory is unknown)".into()),
             error => Self::Kubeconfig(error),
         }
     }
@@ -278,7 +278,7 @@ fn check(config: &Config) -> Result<(), ConnectError> {
         return Err(ConnectError::Token);
     }
     if config.accept_invalid_certs {
-        tracing::warn!("insecure-skip-tls-verify is set: anybody on the way to {server} can read and change everything");
+        tracing::warn!("insecure-skip-tls-verify is set: traffic to {server} can be intercepted and modified");
     }
     let has_credentials = token.is_some() || token_file.is_some() || username.is_some() || password.is_some() || auth_provider.is_some();
     let stays_here = is_loopback(host) && config.proxy_url.as_ref().is_none_or(|proxy| is_loopback(proxy.host().unwrap_or_default()));
@@ -329,13 +329,16 @@ mod tests {
             ..Target::default()
         };
         let told = async |target: Target| from_kubeconfig(&target).await.unwrap_err().to_string();
-        assert_eq!(told(reached("one", Some("red"))).await, "no context \"red\" in the kubeconfig; it has blue, green");
-        assert_eq!(told(reached("one", None)).await, "the kubeconfig has no current context: set --context; it has blue, green");
+        assert_eq!(told(reached("one", Some("red"))).await, "no context \"red\" in the kubeconfig; available contexts: blue, green");
+        assert_eq!(
+            told(reached("one", None)).await,
+            "the kubeconfig has no current context: set --context; available contexts: blue, green"
+        );
         std::fs::write(path("broken"), "users:\n- user:\n    token: secret\n   name: [").unwrap();
         let broken = told(reached("broken", None)).await;
         assert!(broken.contains("line 4") && !broken.contains("secret"), "{broken}");
         std::fs::write(path("none"), "kind: Config").unwrap();
-        assert_eq!(told(reached("none", Some("red"))).await, "no context \"red\" in the kubeconfig; it has none");
+        assert_eq!(told(reached("none", Some("red"))).await, "no context \"red\" in the kubeconfig; available contexts: none");
     }
 
     #[tokio::test]
@@ -367,7 +370,7 @@ mod tests {
             assert!(matches!(judged(server, user, proxy), Err(ConnectError::Unencrypted(_))), "{server}, {user}");
         }
         let why = judged("https://api", "{}", Some("socks4://me:secret@proxy")).unwrap_err();
-        assert_eq!(why.to_string(), "the proxy's address must begin with http://, https:// or socks5://");
+        assert_eq!(why.to_string(), "the proxy address must start with http://, https:// or socks5://");
     }
 
     #[test]

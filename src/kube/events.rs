@@ -67,7 +67,7 @@ impl Teller {
     }
 
     async fn write(&self, api: &Api, name: String, notice: &Notice, now: Time) {
-        let attempted = format!("tell {} of {} {}", notice.reason, notice.regarding.kind, notice.regarding.name);
+        let attempted = format!("create Event {} for {} {}", notice.reason, notice.regarding.kind, notice.regarding.name);
         match api.write(create(&events(namespace(notice)), &event(&name, notice, &self.instance, now))).await {
             Err(error) if error.code() != Some(409) => {
                 // The admission policies of a tenant's namespace say nothing about our rights.

@@ -139,7 +139,7 @@ fn after(target: &Target, deleted: bool, body: &Bytes) -> Result<Option<Fresh>, 
             return Ok(None);
         }
     }
-    fresh(target.kind, body).map(Some).map_err(|why| format!("it has landed, but its answer can't be read: {why}"))
+    fresh(target.kind, body).map(Some).map_err(|why| format!("the write succeeded, but its response can't be parsed: {why}"))
 }
 
 impl Doubt {

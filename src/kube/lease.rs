@@ -93,7 +93,7 @@ impl Lease {
                         tries += 1;
                         api.pause(TAKE_AGAIN).await;
                     }
-                    Err(error) => return Err(error.failure(&words(api, "take"))),
+                    Err(error) => return Err(error.failure(&words(api, "acquire"))),
                 },
             }
         }
@@ -113,7 +113,7 @@ impl Lease {
             }
         };
         if let Err(error) = tokio::time::timeout(RELEASE_LIMIT, given).await.unwrap_or(Err(CallError::Hung(RELEASE_LIMIT))) {
-            tracing::warn!("{}: {error}; it ends by itself", words(api, "release"));
+            tracing::warn!("{}: {error}; it will expire automatically", words(api, "release"));
         }
     }
 
@@ -183,7 +183,7 @@ fn is_passing(error: &CallError, existed: bool) -> bool {
 }
 
 fn record(body: &[u8]) -> Result<Record, CallError> {
-    let lease: Value = serde_json::from_slice(body).map_err(|error| CallError::Broken(format!("the answer can't be read: {error}")))?;
+    let lease: Value = serde_json::from_slice(body).map_err(|error| CallError::Broken(format!("the response can't be parsed: {error}")))?;
     Ok(Record::read(&lease))
 }
 

@@ -13,9 +13,9 @@ const MIB: usize = 1 << 20;
 /// Bytes of one page. The largest object that etcd stores fits.
 pub const PAGE_BYTES: usize = 4 * MIB;
 /// Bytes that are received for one list, and for a pass. They cost time.
-pub const RECEIVED: Limit = Limit { of: "answers", list: 16 * MIB, pass: 384 * MIB };
+pub const RECEIVED: Limit = Limit { of: "API responses", list: 16 * MIB, pass: 384 * MIB };
 /// Memory that the used fields take, by [`weight`].
-pub const KEPT: Limit = Limit { of: "used fields", list: 4 * MIB, pass: 64 * MIB };
+pub const KEPT: Limit = Limit { of: "retained object data", list: 4 * MIB, pass: 64 * MIB };
 
 pub struct Limit {
     of: &'static str,
@@ -42,7 +42,7 @@ impl Ledger {
         let free = pass.saturating_sub(used.values().sum());
         let own = used.entry(owner.into()).or_default();
         if *own > free {
-            return Err(format!("a pass takes {} MiB of {of}, and the share of {owner} is used up", pass / MIB));
+            return Err(format!("a pass is limited to {} MiB of {of}, and the part available to {owner} is used up", pass / MIB));
         }
         *own += bytes.min(list);
         *of_list += bytes;

@@ -66,8 +66,8 @@ impl<'a> Page<'a> {
         serde_json::from_slice(body).map_err(|error| {
             let begin: String = String::from_utf8_lossy(body).chars().take(QUOTED).collect();
             CallError::Broken(match error.is_eof() {
-                true => "the answer breaks off".into(),
-                false => format!("the answer can't be read: {error}; it begins {begin:?}"),
+                true => "the response is truncated".into(),
+                false => format!("the response can't be parsed: {error}; it starts with {begin:?}"),
             })
         })
     }
@@ -196,7 +196,7 @@ impl List {
             match items.await {
                 Err(CallError::TooLarge(bytes)) => {
                     charge(bytes)?;
-                    let alone = CallError::OverLimit(format!("one object has more than {} MiB", bytes >> 20));
+                    let alone = CallError::OverLimit(format!("a single object is larger than {} MiB", bytes >> 20));
                     params.limit = Some(params.limit.filter(|items| *items > 1).ok_or(alone)?.div_ceil(8));
                 }
                 items => return items,

@@ -39,7 +39,7 @@ enum Terminal {
 
 /// The plugin gave no credentials. Its standard output is never quoted, since it may hold half of them.
 #[derive(Debug, thiserror::Error)]
-#[error("the exec plugin {plugin:?} gave no credentials: {why}")]
+#[error("the exec plugin {plugin:?} returned no credentials: {why}")]
 pub struct PluginError {
     plugin: String,
     why: String,
@@ -113,14 +113,14 @@ async fn run(exec: &ExecConfig, plugin: &str, terminal: Terminal) -> Result<Cred
     }
     let child = command.stdin(stdin).stdout(Stdio::piped()).stderr(stderr).kill_on_drop(true).spawn();
     let child = child.map_err(|error| format!("{error}; {}", exec.install_hint.as_deref().unwrap_or("is it installed?").trim()))?;
-    let ended = tokio::time::timeout(limit, child.wait_with_output()).await.map_err(|_| format!("it did not end within {limit:?}"))?;
+    let ended = tokio::time::timeout(limit, child.wait_with_output()).await.map_err(|_| format!("it timed out after {limit:?}"))?;
     let output = ended.map_err(|error| error.to_string())?;
     if !output.status.success() {
         return Err(format!("{}: {}", output.status, String::from_utf8_lossy(&output.stderr).trim()));
     }
     let answer = serde_saphyr::from_slice::<Answer>(&output.stdout).ok().map(|answer| answer.status);
     let usable = |given: &Credentials| given.token.is_some() || given.client_certificate_data.is_some() && given.client_key_data.is_some();
-    answer.filter(usable).ok_or_else(|| "its answer is no ExecCredential with a token, or with a certificate and its key".to_owned())
+    answer.filter(usable).ok_or_else(|| "its output is not an ExecCredential with a token, or with a certificate and its key".to_owned())
 }
 
 #[cfg(test)]

@@ -35,9 +35,9 @@ pub fn verdict(path: &str, error: &CallError) -> Option<Failure> {
     let CallError::Status { code, words, .. } = error else { return None };
     let kind = if path == POLICIES && *code == 404 { Failure::NotInstalled } else { Failure::Preflight };
     Some(kind(match code {
-        404 => format!("the API server does not serve {resource}: {hint} (it says: {words})"),
-        403 => format!("the verb `list` on {resource} is not allowed (the API server says: {words})"),
-        401 => format!("the API server does not accept the credentials (it says: {words})"),
+        404 => format!("the API server does not serve {resource}: {hint} (API server: {words})"),
+        403 => format!("no permission to list {resource}: check the RBAC rules of this user (API server: {words})"),
+        401 => format!("the API server rejected the credentials: {words}"),
         _ => return None,
     }))
 }

@@ -86,10 +86,10 @@ impl Prometheus {
 
     pub async fn ask(&self, query: &str, limit: Duration) -> QueryResult {
         let Some(address) = &self.address else {
-            return QueryResult::Failed { why: "passes have no address of Prometheus".into() };
+            return QueryResult::Failed { why: "no Prometheus address is configured: set --prometheus for the passes".into() };
         };
         let answer = tokio::time::timeout(limit, self.get(address, query, limit)).await;
-        let answer = answer.unwrap_or_else(|_| Err(format!("no complete answer within {limit:.1?}")));
+        let answer = answer.unwrap_or_else(|_| Err(format!("timed out after {limit:.1?}")));
         let result = answer.and_then(|(status, body)| read(status, &body));
         result.unwrap_or_else(|why| QueryResult::Failed { why: format!("{address}: {}", quoted(&why)) })
     }
@@ -97,7 +97,7 @@ impl Prometheus {
     async fn get(&self, address: &Address, query: &str, limit: Duration) -> Result<(StatusCode, Vec<u8>), String> {
         let failed = |error: reqwest::Error| chain(&error.without_url());
         if (address.has_credentials() || self.credentials.token_file.is_some()) && address.is_unencrypted() {
-            tracing::warn!("the credentials for {address} travel unencrypted: use https://");
+            tracing::warn!("the credentials for {address} are sent unencrypted: use https://");
         }
         let mut url = address.url();
         // The server may give up when we have.
@@ -112,7 +112,7 @@ impl Prometheus {
         let mut body = Vec::new();
         while let Some(piece) = response.chunk().await.map_err(failed)? {
             if body.len() + piece.len() > ANSWER_BYTES {
-                return Err(format!("the answer has more than {} MiB: put count() around the query", ANSWER_BYTES >> 20));
+                return Err(format!("the response is larger than {} MiB: wrap the query in count()", ANSWER_BYTES >> 20));
             }
             body.extend_from_slice(&piece);
         }
@@ -146,11 +146,11 @@ fn read(status: StatusCode, body: &[u8]) -> Result<QueryResult, String> {
         }
         Ok(Answer::Error { error }) => return Err(format!("HTTP {status}: {error}")),
         Ok(Answer::Success { .. }) | Err(_) => {
-            return Err(format!("HTTP {status}, and no result of a query: {}", String::from_utf8_lossy(body).trim()));
+            return Err(format!("HTTP {status}, and the response is not a query result: {}", String::from_utf8_lossy(body).trim()));
         }
     };
     let Data::Vector(series) = data else {
-        return Err("the query gives a single value, which is never empty: it must select series".into());
+        return Err("the query returns a scalar or string, which is never empty: it must select series".into());
     };
     if !series.is_empty() {
         let names: BTreeSet<&str> = series.iter().filter_map(Series::name).collect();
@@ -158,7 +158,7 @@ fn read(status: StatusCode, body: &[u8]) -> Result<QueryResult, String> {
     }
     // Thanos and remote reads answer with a warning if a store is down. Remarks on the query itself lose no data.
     match warnings.iter().find(|warning| !warning.starts_with("PromQL ")) {
-        Some(warning) => Err(format!("the answer is empty, but may be partial: {warning}")),
+        Some(warning) => Err(format!("the result is empty, but may be partial: {warning}")),
         None => Ok(QueryResult::Empty),
     }
 }

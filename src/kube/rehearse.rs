@@ -38,7 +38,7 @@ pub async fn rehearse(api: &Api, pass: &str, effect: &Effect, mut known: Option<
         let verdict = match judge(effect, found.as_ref(), pass) {
             Verdict::Already => return Answer::Agreed { after: found.map(Box::new) },
             Verdict::NotMine(why) => return Answer::Unknown(why),
-            Verdict::Gone => return Answer::Unknown(format!("there is no {target}")),
+            Verdict::Gone => return Answer::Unknown(format!("{target} does not exist")),
             write => write,
         };
         let mut answer = ask(api, &target, &verdict).await;

@@ -63,7 +63,7 @@ impl Session {
     /// Begins without a request. The first answer sets the clock.
     pub fn begin(client: kube::Client, mut terms: Terms) -> Self {
         if terms.deadline > LONGEST_PASS {
-            tracing::warn!("a pass may take 2 minutes at most: --deadline is longer, and counts as 2m");
+            tracing::warn!("--deadline exceeds the maximum of 2 minutes: using 2m");
             terms.deadline = LONGEST_PASS;
         }
         let (lease, pass) = (Lease::untaken(), format!("{:016x}", OsRng.unwrap_err().next_u64()));

@@ -152,7 +152,7 @@ async fn one(cluster: &impl Cluster, planned: &Planned, performed: &mut Performe
     match outcome {
         Outcome::Landed { .. } | Outcome::Already => After::Next,
         Outcome::Gone => {
-            tracing::debug!("{}: not written, it is gone", planned.effect);
+            tracing::debug!("{}: not written: the object no longer exists", planned.effect);
             if planned.gone_is_fine { After::Next } else { After::Stop }
         }
         Outcome::Raced(why) => {
@@ -194,7 +194,7 @@ impl Performed {
         if let After::Next = after {
             return after;
         }
-        self.errors.push(format!("{}: the API server refuses the write ({status}): {words}", planned.effect.target()));
+        self.errors.push(format!("{}: the API server rejected the write ({status}): {words}", planned.effect.target()));
         after
     }
 }

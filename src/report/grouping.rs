@@ -25,11 +25,11 @@ impl FromStr for Grouping {
         let mut characters = name.chars();
         let starts_well = characters.next().is_some_and(|first| first.is_ascii_alphabetic() || first == '_');
         if !starts_well || name.starts_with("__") || !characters.all(|rest| rest.is_ascii_alphanumeric() || rest == '_') {
-            return Err(format!("{name:?} is not a label name: it needs letters, digits and `_`, no digit first, no leading `__`"));
+            return Err(format!("{name:?} is not a label name: use only letters, digits and `_`, and don't start with a digit or `__`"));
         }
         let reserved = reserved_labels();
         if reserved.contains(&name) {
-            return Err(format!("the label {name:?} is taken by the program's own series; reserved are: {}", reserved.join(", ")));
+            return Err(format!("the label {name:?} is used by noderotation's own metrics; reserved labels: {}", reserved.join(", ")));
         }
         Ok(Self { name: name.into(), value: value.into() })
     }
@@ -44,7 +44,9 @@ pub fn cluster(labels: &[Grouping]) -> Option<&str> {
 pub fn path(labels: &[Grouping]) -> Result<String, String> {
     let (mut seen, reserved) = (BTreeSet::new(), reserved_labels().join(", "));
     let parts = labels.iter().map(|Grouping { name, value }| match value.as_str() {
-        _ if !seen.insert(name) => Err(format!("the label {name:?} is given twice; each may be given once, and reserved are: {reserved}")),
+        _ if !seen.insert(name) => {
+            Err(format!("the label {name:?} is given twice; set each label only once (reserved labels: {reserved})"))
+        }
         // The gateway reads a single padding sign as the empty value, which has no place in a path otherwise.
         "" => Ok(format!("/{name}@base64/=")),
         // A slash would split the path even encoded, and dot segments are resolved away, encoded or not.

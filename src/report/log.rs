@@ -26,10 +26,10 @@ pub const DEFAULT_FILTER: &str = "warn,kube_client=off,noderotation=info";
 /// The format of log lines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, clap::ValueEnum)]
 pub enum LogFormat {
-    /// For people.
+    /// Human-readable text.
     #[default]
     Text,
-    /// One JSON object a line, for collectors.
+    /// One JSON object per line, for log collectors.
     Json,
 }
 
@@ -44,9 +44,9 @@ impl<N: Fn() -> Time> FormatTime for Timer<N> {
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    #[error("{FILTER_VARIABLE}={0:?} is no list of directives, such as debug or noderotation=debug,kube=info: {1}")]
+    #[error("{FILTER_VARIABLE}={0:?} is not a valid log filter, such as debug or noderotation=debug,kube=info: {1}")]
     Filter(String, ParseError),
-    #[error("setting up the log")]
+    #[error("setting up logging")]
     Taken(#[from] tracing::subscriber::SetGlobalDefaultError),
 }
 
@@ -128,6 +128,6 @@ mod tests {
     #[test]
     fn a_filter_that_cannot_be_read_is_named_with_its_variable() {
         let error = init(LogFormat::Text, "noderotation=loud", false, now).unwrap_err();
-        assert!(error.to_string().starts_with("NODEROTATION_LOG=\"noderotation=loud\" is no list"), "{error}");
+        assert!(error.to_string().starts_with("NODEROTATION_LOG=\"noderotation=loud\" is not a valid log filter"), "{error}");
     }
 }

@@ -34,7 +34,7 @@ pub struct Gateway {
 pub enum Error {
     #[error("pushing metrics to {group}")]
     Send { group: String, source: reqwest::Error },
-    #[error("pushing metrics to {group}: the Pushgateway answers {status}: {words}")]
+    #[error("pushing metrics to {group}: the Pushgateway returned {status}: {words}")]
     Refused { group: String, status: StatusCode, words: String },
     #[error("writing metrics to {}", path.display())]
     Write { path: PathBuf, source: io::Error },
@@ -52,7 +52,7 @@ impl Gateway {
     pub async fn push(&self, extent: Extent, text: String) -> Result<(), Error> {
         let method = if extent == Extent::Complete { Method::PUT } else { Method::POST };
         if self.group.has_credentials() && self.group.is_unencrypted() {
-            tracing::warn!("user and password for {} travel unencrypted: use https://", self.group);
+            tracing::warn!("the user name and password for {} are sent unencrypted: use https://", self.group);
         }
         let failed = |source: reqwest::Error| Error::Send { group: self.group.to_string(), source: source.without_url() };
         let builder = Client::builder().timeout(TIMEOUT).connect_timeout(TIMEOUT).redirect(redirects());
@@ -100,7 +100,7 @@ pub fn write(path: &Path, text: &str) -> Result<(), Error> {
 }
 
 fn replace(path: &Path, text: &str) -> io::Result<()> {
-    let name = path.file_name().ok_or_else(|| io::Error::new(io::ErrorKind::InvalidInput, "it names no file"))?;
+    let name = path.file_name().ok_or_else(|| io::Error::new(io::ErrorKind::InvalidInput, "the path has no file name"))?;
     let mut beside = std::ffi::OsString::from(".");
     beside.push(name);
     // The textfile collector reads only `*.prom`. The process id keeps two passes apart.

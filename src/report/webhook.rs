@@ -19,17 +19,17 @@ pub struct Webhook(Url);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    #[error("--webhook is no address: it must begin with https:// or http://")]
+    #[error("--webhook is not a valid URL: it must start with https:// or http://")]
     Address,
-    #[error("no client for the webhook: check the proxy settings")]
+    #[error("failed to create a client for the webhook: check the proxy settings")]
     Client,
-    #[error("the webhook doesn't answer within {} seconds", TIMEOUT.as_secs())]
+    #[error("the webhook did not respond within {} seconds", TIMEOUT.as_secs())]
     Timeout,
-    #[error("no connection to the webhook: check its address, the network, and the CA certificates")]
+    #[error("failed to connect to the webhook: check its address, the network, and the CA certificates")]
     Connection,
-    #[error("the webhook answers {0}")]
+    #[error("the webhook returned {0}")]
     Refused(StatusCode),
-    #[error("the messages before it took {} seconds", LAST_START.as_secs())]
+    #[error("skipped, because earlier messages took more than {} seconds", LAST_START.as_secs())]
     Late,
 }
 

@@ -110,8 +110,8 @@ pub enum LeftOut {
 impl fmt::Display for LeftOut {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Expired { claims: 1, .. } => formatter.write_str("1 NodeClaim that expired before the forecast begins"),
-            Self::Expired { claims, .. } => write!(formatter, "{claims} NodeClaims that expired before the forecast begins"),
+            Self::Expired { claims: 1, .. } => formatter.write_str("1 NodeClaim that expired before the forecast starts"),
+            Self::Expired { claims, .. } => write!(formatter, "{claims} NodeClaims that expired before the forecast starts"),
             Self::Unread(words) => formatter.write_str(words),
         }
     }

@@ -237,7 +237,7 @@ impl Scenario {
         let mut pools: BTreeMap<String, Vec<&str>> = BTreeMap::new();
         for Rule { pool, derivation, .. } in self.rules() {
             let (start, source) = match pool.start {
-                Some(start) => (start, "as its NodeClaims show"),
+                Some(start) => (start, "measured from its NodeClaims"),
                 None => (derivation.provisioning_estimate(), "provisioningEstimate"),
             };
             let [start, drain] = [start, derivation.drain_estimate].map(format_duration);

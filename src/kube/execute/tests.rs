@@ -144,13 +144,13 @@ async fn nothing_is_written_after_a_signal_without_the_lease_or_past_the_deadlin
     let fake = fake();
     let (signal, stop) = Stop::by_hand();
     let mut session = Session::open(fake.client(), Terms { stop, ..terms() }).await.unwrap();
-    assert_eq!(run(&session, &anchor()).await, "the Lease is lost: it was not taken");
+    assert_eq!(run(&session, &anchor()).await, "the pass does not hold the Lease: it was never acquired");
     assert_eq!(session.take_lease(Duration::ZERO).await, Ok(None));
     // The process was suspended. The answer to the read before the write tells how late it is.
     fake.store(|store| store.now = Some(at("2026-11-30T07:00:51Z")));
-    assert_eq!(run(&session, &anchor()).await, "the Lease is lost: it ends in less than 10s");
+    assert_eq!(run(&session, &anchor()).await, "the pass does not hold the Lease: it expires in less than 10s");
     signal.send_replace(Some(Signal::Terminate));
-    assert_eq!(run(&session, &anchor()).await, "interrupted by a signal, before get NodePool web");
+    assert_eq!(run(&session, &anchor()).await, "get NodePool web: interrupted by a signal");
     let terms = Terms { deadline: Duration::ZERO, ..terms() };
     let late = Session::open(fake.client(), terms).await;
     assert_eq!(late.err(), Some(Failure::Preflight("list nodepools.karpenter.sh/v1: the deadline has passed".into())));
@@ -165,9 +165,9 @@ async fn a_call_that_hangs_is_named() {
         session.take_lease(Duration::ZERO).await.unwrap();
         let began = tokio::time::Instant::now();
         ["GET", "PATCH", "PATCH", "PATCH"].into_iter().for_each(|method| fake.fault(method, Fault::Hang));
-        assert_eq!(run(&session, &anchor()).await, format!("get NodePool web: no complete answer within {read}s"));
+        assert_eq!(run(&session, &anchor()).await, format!("get NodePool web: timed out after {read}s"));
         assert_eq!(began.elapsed().as_secs(), read);
-        assert_eq!(run(&session, &anchor()).await, format!("patch NodePool web: no complete answer within {write}s"));
+        assert_eq!(run(&session, &anchor()).await, format!("patch NodePool web: timed out after {write}s"));
     }
 }
 
@@ -203,6 +203,6 @@ async fn nothing_is_written_while_the_clocks_are_far_apart() {
     let strict = Terms { apart: chrono::TimeDelta::minutes(5), ..terms() };
     let mut session = Session::open(fake.client(), strict).await.unwrap();
     let failure = session.take_lease(Duration::ZERO).await.unwrap_err().to_string();
-    assert!(failure.starts_with("the API server's clock and the local one are "), "{failure}");
+    assert!(failure.starts_with("the API server's clock and the local clock differ by "), "{failure}");
     assert!(fake.log().iter().all(|request| request.starts_with("GET ")), "{:?}", fake.log());
 }

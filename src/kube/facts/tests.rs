@@ -78,8 +78,8 @@ async fn large_pods_are_read_in_smaller_pages_until_a_limit_fails_their_node_alo
     };
     let reasons: Vec<String> = view.facts.failed.into_values().map(reason).collect();
     let expected = [
-        "more than 4 MiB of used fields: look for very large objects in namespace shop",
-        "more than 16 MiB of answers: look for very large objects in the Pods outside of NodePools",
+        "more than 4 MiB of retained object data: look for very large objects in namespace shop",
+        "more than 16 MiB of API responses: look for very large objects in the Pods outside of NodePools",
     ];
     assert_eq!(reasons, expected);
 }

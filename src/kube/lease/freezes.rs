@@ -69,8 +69,8 @@ impl Seen {
         let removed = self.0.iter().filter(|(pool, freeze)| freeze.removed_at.is_some() && before.0.get(*pool) != Some(freeze));
         let notice = |(pool, freeze): (&String, &Freeze)| {
             let message = format!(
-                "The freeze until {} was removed before its time, and not by `noderotation unfreeze`: rotations may start. If a GitOps \
-                 tool did it, use `noderotation freeze --all`, or write the freeze in Git.",
+                "The freeze until {} was removed early, and not by `noderotation unfreeze`, so rotations can start again. If a GitOps \
+                 tool removed it, use `noderotation freeze --all`, or add the freeze annotation to the NodePool in Git.",
                 to_annotation(freeze.until)
             );
             Some(Notice::new(Reason::FreezeRemoved, Regarding::pool(&view.pools.get(pool)?.metadata), pool, message))

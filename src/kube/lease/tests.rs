@@ -116,7 +116,7 @@ async fn a_refused_lease_names_it_and_the_servers_words() {
     let fake = server();
     fake.fault("POST", refuse(404, "namespaces \"ns\" not found"));
     let failure = lease("alice").take(&api(&fake), LENGTH, Duration::ZERO).await.err().unwrap();
-    assert_eq!(failure.to_string(), "take Lease ns/noderotation: HTTP 404: namespaces \"ns\" not found");
+    assert_eq!(failure.to_string(), "acquire Lease ns/noderotation: HTTP 404: namespaces \"ns\" not found");
 }
 
 #[tokio::test]

@@ -33,21 +33,21 @@ async fn a_page_that_breaks_off_is_read_again_and_no_part_of_it_counts() {
     for part in (1..page.len()).map(|length| &page[..length]) {
         let cut = || Fault::Answer(200, part.into());
         assert_eq!(listed(vec![first_page(), cut()]).await, "abcde", "{part}");
-        assert_eq!(listed(vec![first_page(), cut(), cut(), cut()]).await, "list NodeClaims: the answer breaks off", "{part}");
+        assert_eq!(listed(vec![first_page(), cut(), cut(), cut()]).await, "list NodeClaims: the response is truncated", "{part}");
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn what_is_no_list_is_told_with_its_beginning() {
     let cases = [
-        ("<html>Sign in</html>", "expected value at line 1 column 1; it begins \"<html>Sign in</html>\""),
-        ("{}", "missing field `items` at line 1 column 2; it begins \"{}\""),
-        (r#"{"items":{}}"#, "invalid type: map, expected a sequence at line 1 column 9; it begins \"{\\\"items\\\":{}}\""),
+        ("<html>Sign in</html>", "expected value at line 1 column 1; it starts with \"<html>Sign in</html>\""),
+        ("{}", "missing field `items` at line 1 column 2; it starts with \"{}\""),
+        (r#"{"items":{}}"#, "invalid type: map, expected a sequence at line 1 column 9; it starts with \"{\\\"items\\\":{}}\""),
     ];
     for (body, words) in cases {
         assert_eq!(
             listed(times(3, || Fault::Answer(200, body.into()))).await,
-            format!("list NodeClaims: the answer can't be read: {words}")
+            format!("list NodeClaims: the response can't be parsed: {words}")
         );
     }
 }

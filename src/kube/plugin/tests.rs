@@ -27,7 +27,7 @@ async fn a_plugin_learns_what_it_is_for_and_its_token_is_used() {
     assert_eq!(token(exec.clone()).await, Ok("abc".into()));
     exec.args = Some(vec!["-c".into(), "echo \"$KUBERNETES_EXEC_INFO\" >&2; exit 7".into()]);
     let info = r#"{"apiVersion":"client.authentication.k8s.io/v1","kind":"ExecCredential","spec":{"cluster":null,"interactive":false}}"#;
-    assert_eq!(token(exec).await, Err(format!("the exec plugin \"/bin/sh\" gave no credentials: exit status: 7: {info}")));
+    assert_eq!(token(exec).await, Err(format!("the exec plugin \"/bin/sh\" returned no credentials: exit status: 7: {info}")));
 }
 
 #[tokio::test]
@@ -45,7 +45,7 @@ async fn an_answer_that_cannot_be_used_is_never_quoted() {
     let half = TOKEN.replace(r#""token": "abc""#, r#""clientKeyData": "secret""#);
     for answer in ["secret, of a kind", &half, &TOKEN.replace(r#""token": "abc""#, ""), ""] {
         let error = token(shell(&format!("echo '{answer}'"))).await.unwrap_err();
-        assert!(error.contains("its answer is no ExecCredential") && !error.contains("secret"), "{error}");
+        assert!(error.contains("its output is not an ExecCredential") && !error.contains("secret"), "{error}");
     }
 }
 
@@ -53,7 +53,7 @@ async fn an_answer_that_cannot_be_used_is_never_quoted() {
 async fn a_plugin_that_hangs_is_killed() {
     let (sleep, began) = (format!("sleep 600.{}", std::process::id()), tokio::time::Instant::now());
     let error = token(shell(&format!("exec {sleep}"))).await.unwrap_err();
-    assert!(error.ends_with("it did not end within 15s") && began.elapsed().as_secs() == 15, "{error}");
+    assert!(error.ends_with("it timed out after 15s") && began.elapsed().as_secs() == 15, "{error}");
     // The signal is sent, but the process needs a moment to end.
     let processes = || std::process::Command::new("ps").args(["-eo", "args"]).output().unwrap().stdout;
     assert!((0..500).any(|_| !String::from_utf8_lossy(&processes()).contains(&sleep)));

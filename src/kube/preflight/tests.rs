@@ -22,13 +22,13 @@ async fn a_missing_crd_a_missing_verb_and_bad_credentials_are_named_with_the_ser
     let cases = [
         (
             Fault::Answer(404, "404 page not found".into()),
-            "the API server does not serve nodepools.karpenter.sh/v1: is Karpenter v1 installed? (it says: 404 page not found)",
+            "the API server does not serve nodepools.karpenter.sh/v1: is Karpenter v1 installed? (API server: 404 page not found)",
         ),
         (
             refuse(403, "nodepools is forbidden"),
-            "the verb `list` on nodepools.karpenter.sh/v1 is not allowed (the API server says: nodepools is forbidden)",
+            "no permission to list nodepools.karpenter.sh/v1: check the RBAC rules of this user (API server: nodepools is forbidden)",
         ),
-        (refuse(401, "Unauthorized"), "the API server does not accept the credentials (it says: Unauthorized)"),
+        (refuse(401, "Unauthorized"), "the API server rejected the credentials: Unauthorized"),
         (refuse(406, "odd"), "list nodepools.karpenter.sh/v1: HTTP 406: odd"),
     ];
     for (fault, words) in cases {

@@ -41,11 +41,11 @@ async fn only_a_whole_and_empty_answer_opens_the_gate() {
         ("200", vector(json!([]), &["a store is down"]), "may be partial: a store is down"),
         ("200", vector(json!([]), &[]).replacen('{', r#"{"isPartial":true,"#, 1), "may be partial: isPartial is true"),
         ("200", scalar.to_string(), "it must select series"),
-        ("200", "<html>Log in".into(), "no result of a query: <html>Log in"),
-        ("200", json!({"status": "success"}).to_string(), "no result of a query"),
+        ("200", "<html>Log in".into(), "not a query result: <html>Log in"),
+        ("200", json!({"status": "success"}).to_string(), "not a query result"),
         ("503", vector(json!([]), &[]), "HTTP 503"),
         ("302\r\nlocation: /login", String::new(), "HTTP 302"),
-        ("200", vector(json!([]), &[]) + &" ".repeat(ANSWER_BYTES), "more than 1 MiB"),
+        ("200", vector(json!([]), &[]) + &" ".repeat(ANSWER_BYTES), "larger than 1 MiB"),
     ];
     for (status, body, expected) in cases {
         let (result, _) = ask(Credentials::default(), status, &body).await;

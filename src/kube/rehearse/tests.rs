@@ -94,7 +94,7 @@ async fn a_lost_connection_or_a_conflict_is_tried_again_but_not_for_ever() {
 #[tokio::test]
 async fn a_write_that_is_not_ours_to_do_is_unknown_and_not_sent() {
     let fake = server().with(CLAIM, json!({"metadata": {"name": "c1", "uid": "another"}}));
-    assert_unknown(answer(&fake, freeze(), View::default()).await, "there is no Node n1");
+    assert_unknown(answer(&fake, freeze(), View::default()).await, "Node n1 does not exist");
     assert_unknown(answer(&fake, delete(), View::default()).await, "");
     assert!(fake.log().iter().all(|line| line.starts_with("GET")));
 }

@@ -17,118 +17,134 @@ const POOL: &[&str] = &[POOL_LABEL];
 
 /// All metrics, in the order of the docs' table.
 pub const METRICS: &[Metric] = &[
-    gauge("noderotation_candidates", "NodeClaims that may be rotated now.", |pool| bucket(pool, Bucket::Eligible)),
-    gauge("noderotation_in_backoff", "NodeClaims past their age threshold whose last attempt failed too recently.", |pool| {
+    gauge("noderotation_candidates", "NodeClaims that are eligible for rotation now.", |pool| bucket(pool, Bucket::Eligible)),
+    gauge("noderotation_in_backoff", "NodeClaims past their age threshold that are in backoff after a failed attempt.", |pool| {
         bucket(pool, Bucket::InBackoff)
     }),
-    gauge("noderotation_held", "NodeClaims that are due, and whose nodes can't be drained now. 0 while no window is open.", |pool| {
+    gauge("noderotation_held", "Due NodeClaims whose nodes can't be drained now. 0 while no window is open.", |pool| {
         bucket(pool, Bucket::Held)
     }),
-    gauge("noderotation_workloads_not_back", "Workloads with fewer Ready Pods than before a drain, after settleTimeout.", |pool| {
-        count(pool.not_back)
-    }),
-    gauge("noderotation_new_nodes_bad", "1 while the NodePool is halted, because new nodes break workloads or a DaemonSet.", |pool| {
+    gauge(
+        "noderotation_workloads_not_back",
+        "Workloads that still have fewer Ready Pods than before a drain once settleTimeout has passed.",
+        |pool| count(pool.not_back),
+    ),
+    gauge("noderotation_new_nodes_bad", "1 while the NodePool is halted because workloads or a DaemonSet fail on new nodes.", |pool| {
         flag(pool.are_nodes_bad)
     }),
-    gauge("noderotation_in_progress", "1 while a rotation is in flight.", |pool| flag(pool.flights().next().is_some())),
-    gauge("noderotation_surging", "Rotations by placeholder that have a slot of maxSurge.", |pool| count(pool.in_flight.len())),
+    gauge("noderotation_in_progress", "1 while a rotation is in progress.", |pool| flag(pool.flights().next().is_some())),
+    gauge("noderotation_surging", "Rotations by placeholder that are in progress and count against maxSurge.", |pool| {
+        count(pool.in_flight.len())
+    }),
     gauge("noderotation_marked", "NodeClaims that Karpenter is replacing.", |pool| count(pool.marked.len())),
-    gauge("noderotation_mark_ignored", "1 since Karpenter ignored a mark, until it replaces a marked node.", |pool| {
+    gauge("noderotation_mark_ignored", "1 from the time Karpenter ignores a mark until it replaces a marked node.", |pool| {
         flag(pool.is_mark_ignored)
     }),
-    gauge("noderotation_drift_not_held", "1 while driftInWindows can't use the NodePool's budgets.", |pool| {
+    gauge("noderotation_drift_not_held", "1 while driftInWindows can't use the NodePool's disruption budgets.", |pool| {
         flag(pool.drift == Drift::NotHeld)
     }),
-    gauge("noderotation_drift_endless", "1 while drifted nodes stay because new nodes drift, too.", |pool| {
+    gauge("noderotation_drift_endless", "1 while drifted nodes are not replaced because new nodes are also drifted.", |pool| {
         flag(pool.drift == Drift::Endless)
     }),
-    gauge("noderotation_drift_stalled", "Drifted NodeClaims that have stayed through two windows, while no other has gone.", |pool| {
-        count(pool.drift_stalled)
-    }),
+    gauge(
+        "noderotation_drift_stalled",
+        "Drifted NodeClaims that have waited for two windows in which no drifted node was replaced.",
+        |pool| count(pool.drift_stalled),
+    ),
     // A label for the reason would take its name away from `--grouping`.
-    gauge("noderotation_due_by_age", "NodeClaims due by their age.", |pool| due(pool, Due::Age)),
-    gauge("noderotation_due_by_blackout", "NodeClaims due before a blackout.", |pool| due(pool, Due::Blackout)),
-    gauge("noderotation_due_by_request", "NodeClaims due by a request.", |pool| due(pool, Due::Asked)),
-    gauge("noderotation_due_by_restart", "NodeClaims due by a restart.", |pool| due(pool, Due::Restart)),
-    gauge("noderotation_due_by_drift", "NodeClaims due by drift alone.", |pool| due(pool, Due::Drift)),
+    gauge("noderotation_due_by_age", "NodeClaims that are due because of their age.", |pool| due(pool, Due::Age)),
+    gauge("noderotation_due_by_blackout", "NodeClaims that are due ahead of a blackout.", |pool| due(pool, Due::Blackout)),
+    gauge("noderotation_due_by_request", "NodeClaims that are due because a user requested their rotation.", |pool| due(pool, Due::Asked)),
+    gauge("noderotation_due_by_restart", "NodeClaims that are due because a user requested a restart.", |pool| due(pool, Due::Restart)),
+    gauge("noderotation_due_by_drift", "NodeClaims that are due only because they are drifted.", |pool| due(pool, Due::Drift)),
     gauge(
         "noderotation_in_progress_since_timestamp",
-        "When the rotation in flight began, in Unix seconds; 0 without one, and in the pass that begins it.",
+        "Start time of the oldest rotation in progress, in Unix seconds; 0 if there is none, and in the pass that starts it.",
         |pool| instant(pool.flights().filter_map(|flight| flight.begun).min()),
     ),
-    gauge("noderotation_window_active", "1 while a maintenance window of the pool's policy is open.", |pool| flag(pool.window.is_some())),
-    gauge("noderotation_policy_conflict", "1 while several policies match the pool with equal specificity: nothing starts.", |pool| {
-        flag(!pool.conflict.is_empty())
+    gauge("noderotation_window_active", "1 while a maintenance window of the NodePool's policy is open.", |pool| {
+        flag(pool.window.is_some())
     }),
-    gauge("noderotation_blocked", "1 while a fatal finding stops every start.", |pool| {
+    gauge(
+        "noderotation_policy_conflict",
+        "1 while several policies match the NodePool with equal specificity, so no rotation starts.",
+        |pool| flag(!pool.conflict.is_empty()),
+    ),
+    gauge("noderotation_blocked", "1 while a fatal finding blocks all new rotations.", |pool| {
         flag(pool.findings.iter().any(|finding| finding.code.level() == Level::Fatal))
     }),
-    gauge("noderotation_needs_repair", "1 while a gate is closed that only a repair opens.", |pool| {
+    gauge("noderotation_needs_repair", "1 while the NodePool is blocked by a problem that a user must fix.", |pool| {
         flag(pool.gates.iter().any(Blocker::needs_repair))
     }),
-    gauge("noderotation_suspended", "1 while the pool's policy is suspended: nothing starts.", |pool| {
+    gauge("noderotation_suspended", "1 while the NodePool's policy is suspended, so no rotation starts.", |pool| {
         flag(pool.gates.iter().any(|gate| gate.code == BlockerCode::Suspended))
     }),
     gauge(
         "noderotation_freeze_until_timestamp",
-        "Until when the operator's freeze stops every start, in Unix seconds; 0 without one.",
+        "End time of the freeze that pauses new rotations, in Unix seconds; 0 if there is none.",
         |pool| instant(pool.freeze_until),
     ),
     gauge(
         "noderotation_age_threshold_seconds",
-        "A: the age from which on a NodeClaim of the pool's template is rotated; 0 where it never is.",
+        "Age at which a NodeClaim from the NodePool's current template becomes due; 0 if it never does.",
         |pool| span(pool, |derived| derived.age_threshold),
     ),
     gauge(
         "noderotation_rotation_chances",
-        "G: windows that each NodeClaim is guaranteed to see before its deadline; 0 where it never expires.",
+        "Number of windows that each NodeClaim is guaranteed to get before it expires; 0 if it never expires.",
         |pool| derivation(pool).and_then(|derived| derived.chances).unwrap_or(0) as f64,
     ),
-    gauge("noderotation_throughput_capacity", "C: starts that one window admits; 0 where nothing ever comes due.", |pool| {
+    gauge("noderotation_throughput_capacity", "Number of rotations that can start in one window; 0 if nodes never become due.", |pool| {
         derivation(pool).map_or(0, |derived| derived.capacity) as f64
     }),
-    gauge("noderotation_t_rot_estimate_seconds", "How long one rotation is expected to take; 0 where nothing ever comes due.", |pool| {
+    gauge("noderotation_t_rot_estimate_seconds", "Estimated duration of one rotation; 0 if nodes never become due.", |pool| {
         span(pool, |derived| Some(derived.t_rot_est))
     }),
     gauge(
         "noderotation_t_rot_bound_seconds",
-        "How long one rotation may take at most, as deadlines are judged; 0 where nothing ever comes due.",
+        "Maximum duration of one rotation, as assumed when planning for expiration; 0 if nodes never become due.",
         |pool| span(pool, |derived| Some(derived.t_rot)),
     ),
     gauge(
         "noderotation_window_period_seconds",
-        "P: the longest time from one window's start to the next one's; 0 where nothing ever comes due.",
+        "Longest time between the starts of two consecutive windows; 0 if nodes never become due.",
         |pool| span(pool, |derived| derived.period),
     ),
     gauge("noderotation_short_lead_nodes", "NodeClaims whose lifetime is no longer than their lead time.", |pool| count(pool.short_lead)),
     gauge("noderotation_drain_blocked", "1 while a drain takes longer than estimated.", |pool| flag(pool.drain >= Drain::Blocked)),
-    gauge("noderotation_drain_stuck", "1 while a drain is past its bound: somebody has to look.", |pool| flag(pool.drain == Drain::Stuck)),
-    gauge("noderotation_retry_count", "The most failed attempts of any NodeClaim of the pool.", |pool| f64::from(pool.retry_count)),
+    gauge("noderotation_drain_stuck", "1 while a drain has exceeded its maximum duration and needs attention.", |pool| {
+        flag(pool.drain == Drain::Stuck)
+    }),
+    gauge("noderotation_retry_count", "Highest number of failed attempts of any NodeClaim in the NodePool.", |pool| {
+        f64::from(pool.retry_count)
+    }),
     gauge(
         "noderotation_next_deadline_timestamp",
-        "When Karpenter expires the first of the pool's NodeClaims, in Unix seconds; 0 for never.",
+        "Time at which the next NodeClaim of the NodePool expires, in Unix seconds; 0 if none expires.",
         |pool| instant(pool.next_deadline),
     ),
-    gauge("noderotation_oldest_node_age_seconds", "The age of the pool's oldest NodeClaim; 0 without one.", |pool| {
+    gauge("noderotation_oldest_node_age_seconds", "Age of the NodePool's oldest NodeClaim; 0 if there is none.", |pool| {
         seconds(pool.oldest_age)
     }),
-    gauge("noderotation_max_age_seconds", "maxAge of the pool's policy; 0 without one.", |pool| span(pool, |derived| derived.max_age)),
+    gauge("noderotation_max_age_seconds", "maxAge of the NodePool's policy; 0 if it is not set.", |pool| {
+        span(pool, |derived| derived.max_age)
+    }),
     Metric {
         name: "noderotation_nodes_expired_total",
         labels: POOL,
-        help: "Nodes that Karpenter ended at their deadlines.",
+        help: "Nodes that Karpenter deleted because they expired.",
         source: Source::PoolCounters(|totals| vec![("", totals.nodes_expired)]),
     },
     Metric {
         name: "noderotation_drains_forced_total",
         labels: POOL,
-        help: "Drains of rotations in which Karpenter ended Pods by force. A replaced node is a success all the same.",
+        help: "Rotations in whose drain Karpenter forcibly deleted Pods. If the node was replaced, the outcome is still success.",
         source: Source::PoolCounters(|totals| vec![("", totals.drains_forced)]),
     },
     Metric {
         name: "noderotation_completed_total",
         labels: &[POOL_LABEL, "outcome"],
-        help: "Rotations that ended, by outcome: success, failure (rolled back or aborted) or expired (deleted by someone else).",
+        help: "Finished rotations, by outcome: success, failure (rolled back or aborted) or expired (deleted by someone else).",
         source: Source::PoolCounters(|totals| {
             vec![("success", totals.outcomes.success), ("failure", totals.outcomes.failure), ("expired", totals.outcomes.expired)]
         }),
@@ -136,31 +152,31 @@ pub const METRICS: &[Metric] = &[
     Metric {
         name: "noderotation_forceful_fallback_total",
         labels: POOL,
-        help: "Rotations started without a surge, because the deadline was too near.",
+        help: "Rotations started without a replacement node, because the node was about to expire.",
         source: Source::PoolCounters(|totals| vec![("", totals.outcomes.fallback)]),
     },
     Metric {
         name: "noderotation_window_missed_total",
         labels: POOL,
-        help: "Windows that closed with something due and nothing rotated.",
+        help: "Windows that closed with at least one node due and none replaced.",
         source: Source::PoolCounters(|totals| vec![("", totals.window_missed)]),
     },
     Metric {
         name: "noderotation_duration_seconds",
         labels: &[POOL_LABEL, "phase"],
-        help: "How long the phases of successful rotations took: surge_wait (until the replacement was Ready) and drain (until the old node was gone).",
+        help: "Duration of the phases of successful rotations: surge_wait (until the replacement node was Ready) and drain (until the old node was deleted).",
         source: Source::PoolHistograms(|totals| vec![("surge_wait", &totals.surge_wait), ("drain", &totals.drain)]),
     },
     Metric {
         name: "noderotation_pass_timestamp_seconds",
         labels: &[],
-        help: "When the last pass ended, in Unix seconds.",
+        help: "End time of the last pass, in Unix seconds.",
         source: Source::PassGauges(|pass| vec![("", instant(Some(pass.finished)))]),
     },
     Metric {
         name: "noderotation_pass_duration_seconds",
         labels: &[],
-        help: "How long the last pass took.",
+        help: "Duration of the last pass.",
         source: Source::PassGauges(|pass| vec![("", pass.duration.num_milliseconds() as f64 / 1000.0)]),
     },
     Metric {
@@ -174,7 +190,7 @@ pub const METRICS: &[Metric] = &[
     Metric {
         name: "noderotation_pass_success_timestamp_seconds",
         labels: &[],
-        help: "When the last pass that did everything ended, in Unix seconds.",
+        help: "End time of the last fully successful pass, in Unix seconds.",
         source: Source::PassGauges(
             |pass| {
                 if pass.extent == Extent::Complete { vec![("", instant(Some(pass.finished)))] } else { Vec::new() }
@@ -184,7 +200,7 @@ pub const METRICS: &[Metric] = &[
     Metric {
         name: "noderotation_build_info",
         labels: &["version"],
-        help: "Always 1; the label says which version ran.",
+        help: "Always 1; the label shows the version that ran the last pass.",
         source: Source::PassGauges(|pass| vec![(pass.version, 1.0)]),
     },
 ];

@@ -25,7 +25,7 @@ fn what_is_no_address_is_refused_with_the_reason() {
         ("gw:9091", "http://"),
         ("", "relative URL"),
         ("ftp://gw", "http://"),
-        ("http://gw?x=1", "before any ?"),
+        ("http://gw?x=1", "must not contain a query"),
         ("http://", "empty host"),
     ] {
         let error = group(address, &[]).unwrap_err();

@@ -125,7 +125,10 @@ impl World {
     /// Deletes a Pod with a long grace period. Neither its budget nor its protection counts.
     pub(super) fn force_pod(&mut self, id: u32) {
         let Some(&Pod { host: Some(host), phase: Phase::Starting | Phase::Ready, .. }) = self.pods.get(&id) else { return };
-        self.tell_forced(host, "terminationGracePeriodSeconds of a Pod is as long as the time left to its node, or longer".into());
+        self.tell_forced(
+            host,
+            "a Pod's terminationGracePeriodSeconds is at least as long as the remaining grace period of its node".into(),
+        );
         self.end_pod(id, false);
     }
 

@@ -152,15 +152,21 @@ pub fn fitting(pool: &NodePool, wanted: usize, overflow: Option<&NodePool>) -> (
     let size = [2, 1].into_iter().find_map(|least| sizes.iter().copied().find(|size| allowed(*size) >= least)).unwrap_or(ordinary);
     let (count, why) = match allowed(size) {
         most if most > wanted => return (wanted, size, None),
-        0 => (0, "no node".to_owned()),
+        0 => (0, "no nodes".to_owned()),
         most if let Some(lighter) = overflow => {
             let (cpus, gib, lighter) = (size.cpu / 1000, size.memory / 1024, &lighter.metadata.name);
-            (most, format!("{most} nodes of {cpus} cpu and {gib} GiB: it is taken to be full, since other Pods overflow to {lighter}"))
+            (most, format!("{most} nodes of {cpus} cpu and {gib} GiB: it is assumed to be full, because other Pods overflow to {lighter}"))
         }
-        1 => (1, "one node, and no replacement".to_owned()),
+        1 => (1, "one node, and no replacement node".to_owned()),
         most => {
             let (cpus, gib) = (size.cpu / 1000, size.memory / 1024);
-            (most - 1, format!("{most} nodes of {cpus} cpu and {gib} GiB: it is taken to have {}, and room for a replacement", most - 1))
+            (
+                most - 1,
+                format!(
+                    "{most} nodes of {cpus} cpu and {gib} GiB: it is assumed to have {}, which leaves room for a replacement node",
+                    most - 1
+                ),
+            )
         }
     };
     (count, size, Some(format!("spec.limits of {name} allow {why}")))

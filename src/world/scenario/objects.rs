@@ -106,15 +106,17 @@ impl Objects {
         }
         let given = if self.pods.is_empty() {
             let count = numbers.pods_per_node;
-            assumed.push(format!("there is no Pod in what was given: {count} on each node are assumed (--pods-per-node)"));
+            assumed.push(format!("the input has no Pods: assuming {count} per node (--pods-per-node)"));
             pools.iter_mut().for_each(|pool| self.make_up_pods(pool, numbers));
             Given::default()
         } else {
             self.give_pods(&mut pools, numbers, from, &mut assumed)
         };
         let starting = pools.iter().flat_map(|pool| &pool.given).filter(|given| given.is_starting(from));
-        assumed
-            .extend(naming("NodeClaims that are starting become Ready", starting.map(|given| given.claim.metadata.name.clone()).collect()));
+        assumed.extend(naming(
+            "NodeClaims that are still launching become Ready",
+            starting.map(|given| given.claim.metadata.name.clone()).collect(),
+        ));
         Fleet { pools, given: Given { left_out, ..given }, assumed }
     }
 
@@ -142,7 +144,7 @@ impl Objects {
             }
         };
         let hanging = self.claims.values().filter(|claim| claim.pool().is_some() && hangs(claim, from));
-        naming("NodeClaims that have expired, and whose drain hangs, stay as they are", hanging.map(words).collect())
+        naming("expired NodeClaims whose drain is stuck remain stuck", hanging.map(words).collect())
     }
 
     fn all_pools(&self) -> Vec<&NodePool> {
@@ -159,8 +161,8 @@ impl Objects {
             pool.nodes = numbers.nodes(&pool.pool, (index, all.len()), count, capacity, pool.zones.len(), from);
         }
         let count: usize = pools.iter().map(PoolSpec::size).sum();
-        let nodes = if count == 1 { "1 node is".into() } else { format!("{count} nodes of all ages are") };
-        assumed.insert(0, format!("there is no NodeClaim in what was given: {nodes} assumed (--nodes)"));
+        let nodes = if count == 1 { "1 node".into() } else { format!("{count} nodes of evenly spread ages") };
+        assumed.insert(0, format!("the input has no NodeClaims: assuming {nodes} (--nodes)"));
         assumed
     }
 
@@ -193,8 +195,8 @@ impl Objects {
                 hours => format!("{} days", (hours + 23) / 24),
             });
             format!(
-                "no node of {name} is older than {oldest}, though they may live for {life}. If Karpenter goes on replacing them that early, \
-                 few will ever expire: the numbers below are the most that can happen"
+                "no node of NodePool {name} is older than {oldest}, although nodes expire after {life}. If Karpenter keeps replacing \
+                 them that early, few will ever expire, so the figures of this forecast are an upper bound"
             )
         })
     }
@@ -206,7 +208,10 @@ impl Objects {
             let claims: BTreeMap<String, Shared<NodeClaim>> =
                 of_pools.map(|node| (node.metadata.name.clone(), self.claim_of(node).into())).collect();
             if !claims.is_empty() {
-                assumed.push("there is no NodeClaim in what was given: they are taken to be as old as their Nodes, and to expire as their NodePool says".into());
+                assumed.push(
+                    "the input has no NodeClaims: assuming that they are as old as their Nodes, and have their NodePool's expireAfter"
+                        .into(),
+                );
             }
             self.claims = claims;
         }
@@ -217,7 +222,7 @@ impl Objects {
             if let Some(claim) = self.claims.values().find(|claim| claim.pool() == Some(&name)) {
                 pool.spec.template.spec = claim.spec.clone();
             }
-            assumed.push(format!("there is no NodePool {name} in what was given: it is taken to be like its NodeClaims, without limits"));
+            assumed.push(format!("the input has no NodePool {name}: assuming that it matches its NodeClaims and has no limits"));
             self.pools.insert(name, pool.into());
         }
     }

@@ -23,7 +23,7 @@ const COUNTED: [(Event, &str); 8] = [
     (Event::Expired, "expired"),
     (Event::Deleted, "deleted"),
     (Event::WindowMissed, "missed"),
-    (Event::Forced, "with Pods ended by force"),
+    (Event::Forced, "with Pods forcibly deleted"),
 ];
 
 #[derive(Debug, Default)]

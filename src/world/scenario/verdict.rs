@@ -66,12 +66,12 @@ pub enum Exception {
 impl fmt::Display for Trouble {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::DriftOutside(nodes) => write!(formatter, "{nodes} of its nodes drift outside the windows"),
-            Self::Finding(Code::MaxAgeNotKept) => formatter.write_str("its windows can't keep maxAge"),
-            Self::Finding(code) if code.level() == Level::Fatal => formatter.write_str("no rotation may start in it"),
-            Self::Finding(_) => formatter.write_str("its windows take too few nodes"),
+            Self::DriftOutside(nodes) => write!(formatter, "{nodes} of its nodes are replaced for drift outside the windows"),
+            Self::Finding(Code::MaxAgeNotKept) => formatter.write_str("its windows can't keep nodes younger than maxAge"),
+            Self::Finding(code) if code.level() == Level::Fatal => formatter.write_str("a fatal finding blocks all of its rotations"),
+            Self::Finding(_) => formatter.write_str("its windows are too short to replace all nodes"),
             Self::Expired(nodes) => write!(formatter, "Karpenter expires {nodes} of its nodes"),
-            Self::TooOld(nodes) => write!(formatter, "{nodes} of its nodes pass maxAge"),
+            Self::TooOld(nodes) => write!(formatter, "{nodes} of its nodes exceed maxAge"),
         }
     }
 }
@@ -164,7 +164,7 @@ impl Case<'_> {
         if is_built_in(pool) {
             add(
                 Exception::BuiltInDrift,
-                "A new image replaces its nodes at any hour, because EKS owns its budgets. Use a NodePool of your own.",
+                "After an AMI update, its nodes are replaced at any hour, because EKS manages its disruption budgets. Use your own NodePool.",
             );
         }
         if let Some(met) = self.played.conditions.get(Reason::WorkloadNotBack.about().name) {
@@ -172,28 +172,35 @@ impl Case<'_> {
         }
         // Other trouble may be their cause.
         if let (forced @ 1.., None) = (self.events(Event::Forced).count(), trouble) {
-            add(Exception::ForcedDrains, &format!("Karpenter ends {forced} of its drains by force, at the end of terminationGracePeriod."));
+            add(
+                Exception::ForcedDrains,
+                &format!("Karpenter forcibly deletes Pods in {forced} of its drains, because of terminationGracePeriod."),
+            );
         }
         if pool.spec.replicas.is_some() {
-            let words = "It is static, so Karpenter launches no node ahead, and expires its nodes. Only a new image waits for the windows.";
+            let words = "It is a static NodePool, so Karpenter launches no replacement node in advance, and its nodes expire. Only AMI updates wait for the windows.";
             add(Exception::StaticPool, words);
             return found;
         }
         if !self.held.is_empty() {
-            let unmovable = || format!("A Node with {}, or one that is not Ready, is left alone.", keys::DO_NOT_DISRUPT);
-            let hanging =
-                self.rule.pool.hanging.first().map(|(claim, _)| format!("{claim} has expired, and its drain hangs: `status` says why."));
+            let unmovable = || format!("A Node that has {} or is not Ready is not rotated.", keys::DO_NOT_DISRUPT);
+            let hanging = self
+                .rule
+                .pool
+                .hanging
+                .first()
+                .map(|(claim, _)| format!("{claim} has expired, and its drain is stuck: `noderotation status` shows why."));
             let example = hanging.or_else(|| self.played.held.values().next().cloned()).unwrap_or_else(unmovable);
             let claims = first_of(&self.held, NAMED, [", "; 2]);
-            add(Exception::HeldNodes, &format!("These nodes are held, and may expire or go by force: {claims}. {example}"));
+            add(Exception::HeldNodes, &format!("These nodes are held, so they may expire or be forcibly drained: {claims}. {example}"));
         }
         if let early @ 1.. = self.events(Event::Expired).filter(|entry| self.is_before_first_window_closes(entry)).count() {
             let words =
-                format!("Karpenter expires {early} of its nodes before the first window closes. `noderotation open` opens one now.");
+                format!("Karpenter expires {early} of its nodes before the first window closes. `noderotation open` opens a window now.");
             add(Exception::BeforeFirstWindow, &words);
         }
         if let old @ 1.. = self.too_old().filter(|created| self.is_due_at_first(*created)).count() {
-            add(Exception::OldAlready, &format!("{old} of its nodes are so old already that they pass maxAge before their turn."));
+            add(Exception::OldAlready, &format!("{old} of its nodes are already so old that they exceed maxAge before they are replaced."));
         }
         found
     }

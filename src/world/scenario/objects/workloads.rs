@@ -65,7 +65,7 @@ impl Objects {
         let budgets = self.budgets.take().unwrap_or_else(|| {
             let most = numbers.max_unavailable;
             assumed.push(format!(
-                "there is no PodDisruptionBudget in what was given: every workload is taken to let {most} of its Pods be down (--max-unavailable)"
+                "the input has no PodDisruptionBudgets: assuming that each workload allows {most} of its Pods to be unavailable (--max-unavailable)"
             ));
             assume_budgets(&mut pods, most, is_unfit)
         });
@@ -92,7 +92,7 @@ impl Objects {
         let moving = pods.iter().map(|pod| &*pod.object).filter(|pod| in_pools(pod) && has_opted_in(pod) && !has_volume(pod));
         let deployments = moving.filter_map(Workload::of).filter(|workload| workload.kind() == "Deployment");
         let unread = deployments.filter(|workload| !self.deployments.contains_key(&(workload.namespace().into(), workload.name().into())));
-        let sentence = "Deployments that were not read (deploy) are taken to have a strategy that allows a rollout";
+        let sentence = "Deployments missing from the input (deploy) are assumed to have a strategy that allows a rollout";
         naming(sentence, unread.map(|workload| workload.to_string()).collect())
     }
 
@@ -105,14 +105,15 @@ impl Objects {
         };
         let (least, most) = JOB_HOURS;
         let jobs = format!(
-            "each Pod that runs to completion is taken to run twice as long as it has so far, {least} to {most} hours, and then the next one comes"
+            "each Pod that runs to completion is assumed to run twice as long as it has so far, {least} to {most} hours, and is then followed by another"
         );
-        let starting = format!("Pods that are not Ready, and younger than {} minutes, become Ready", STARTUP.num_minutes());
-        let unready = "older Pods that are not Ready stay so, and so do their successors";
-        let unfit = "Pods that request a device which no node has find no new node, and no budget is assumed for them";
-        let volumes = "volumes that were not read (pv,pvc) are taken to be zonal: a local one would hold its node";
-        let drained = "with --drains, protected Pods that have opted in are evicted in a window. Nobody is taken to answer an eviction that a budget \
-                       refuses: that Pod ends with the grace period, or its drain hangs";
+        let starting = format!("Pods that are not Ready and younger than {} minutes become Ready", STARTUP.num_minutes());
+        let unready = "older Pods that are not Ready never become Ready, and neither do their replacement Pods";
+        let unfit = "Pods that request a device that no node offers can't be rescheduled, and no PDB is assumed for them";
+        let volumes =
+            "volumes missing from the input (pv,pvc) are assumed to be zonal: a local volume would block the rotation of its node";
+        let drained = "with --drains, protected Pods that have opted in are evicted in a window. If a PDB rejects the eviction, no operator is \
+            assumed to react: the Pod is deleted at the end of the grace period, or the drain is stuck";
         let sentences = [
             naming(drained, named(&|pod| eviction::has_opted_in(&pod.object) && in_pools(&pod.object))),
             naming(&jobs, named(&|pod| pod.habits.job.is_some() && in_pools(&pod.object))),
@@ -149,8 +150,8 @@ fn on_budgets(pods: &[GivenPod], budgets: &[PodDisruptionBudget], in_pools: impl
             tight.insert(name);
         }
     }
-    let stays_tight = "workloads keep their size, so a PodDisruptionBudget that needs all their Pods holds every drain; in a cluster, more replicas end that";
-    naming(stays_tight, tight).into_iter().chain(naming("a PodDisruptionBudget that fails to sync goes on failing", failed))
+    let stays_tight = "workloads are not scaled, so a PodDisruptionBudget that requires all their Pods blocks every drain; in a real cluster, more replicas would resolve that";
+    naming(stays_tight, tight).into_iter().chain(naming("a PodDisruptionBudget that fails to sync keeps failing", failed))
 }
 
 /// Only a file that somebody wrote by hand has a running Pod without conditions.

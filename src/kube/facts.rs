@@ -87,8 +87,7 @@ async fn read_again_if_lacking(api: &Api, view: &mut View, mut read: Vec<&Worklo
 /// A workload of more than a page is left out: its list is dear, and one Pod less holds no node.
 fn lacks_a_pod(view: &View, workload: &Workload) -> bool {
     let (Ok(replicas), Ok(Some(wanted))) = (view.pods_of(workload), view.scale(workload)) else { return false };
-    let existing = replicas.ready_pods() + replicas.unready.len() + replicas.terminating.len();
-    existing < wanted && existing < SMALL_PAGE as usize
+    replicas.existing_pods() < wanted.min(SMALL_PAGE as usize)
 }
 
 async fn pods_of(api: &Api, wanted: &[&Workload]) -> Vec<(Workload, Found)> {

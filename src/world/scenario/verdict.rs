@@ -69,7 +69,10 @@ impl fmt::Display for Trouble {
             Self::DriftOutside(nodes) => write!(formatter, "{nodes} of its nodes are replaced for drift outside the windows"),
             Self::Finding(Code::MaxAgeNotKept) => formatter.write_str("its windows can't keep nodes younger than maxAge"),
             Self::Finding(code) if code.level() == Level::Fatal => formatter.write_str("a fatal finding blocks all of its rotations"),
-            Self::Finding(_) => formatter.write_str("its windows are too short to replace all nodes"),
+            Self::Finding(Code::ThroughputBelowArrival | Code::ThroughputBurstShortfall) => {
+                formatter.write_str("its windows are too short to replace all nodes")
+            }
+            Self::Finding(code) => write!(formatter, "it has the finding {}", code.name()),
             Self::Expired(nodes) => write!(formatter, "Karpenter expires {nodes} of its nodes"),
             Self::TooOld(nodes) => write!(formatter, "{nodes} of its nodes exceed maxAge"),
         }
@@ -226,5 +229,17 @@ impl Case<'_> {
     /// Such a node hasn't had the windows that the policy gives each node.
     fn is_due_at_first(&self, created: Time) -> bool {
         self.rule.derivation.age_threshold.is_some_and(|age| later(created, age) < self.scenario.from)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_finding_about_throughput_blames_the_length_of_the_windows() {
+        let blames_windows = |code| Trouble::Finding(code).to_string().contains("too short");
+        assert!(blames_windows(Code::ThroughputBelowArrival) && blames_windows(Code::ThroughputBurstShortfall));
+        assert!(!blames_windows(Code::StaticNodePool));
     }
 }

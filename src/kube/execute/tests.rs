@@ -153,7 +153,7 @@ async fn nothing_is_written_after_a_signal_without_the_lease_or_past_the_deadlin
     assert_eq!(run(&session, &anchor()).await, "get NodePool web: interrupted by a signal");
     let terms = Terms { deadline: Duration::ZERO, ..terms() };
     let late = Session::open(fake.client(), terms).await;
-    assert_eq!(late.err(), Some(Failure::Preflight("list nodepools.karpenter.sh/v1: the deadline has passed".into())));
+    assert_eq!(late.err(), Some(Failure::Preflight("list nodepools.karpenter.sh/v1: the deadline was exceeded".into())));
     assert_eq!(fake.sent("PATCH"), [""; 0]);
 }
 

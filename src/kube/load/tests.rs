@@ -86,7 +86,7 @@ async fn a_list_that_fails_a_little_is_read_and_one_that_is_refused_is_named() {
     }
     assert_eq!(
         listed(vec![refuse(403, "no")]).await,
-        "the verb `list` on nodeclaims.karpenter.sh/v1 is not allowed (the API server says: no)"
+        "no permission to list nodeclaims.karpenter.sh/v1: check the RBAC rules of this user (API server: no)"
     );
     let nodes = List::of("Node", NODES).read(&api(five(vec![refuse(403, "no")]).client()), json::direct::<Node>).await;
     assert_eq!(nodes.unwrap_err().to_string(), "list Nodes: HTTP 403: no");
@@ -102,7 +102,7 @@ async fn of_several_lists_that_are_refused_the_same_one_is_named_whichever_answe
             Ok::<_, std::io::Error>(answer.unwrap())
         });
         let api = api(kube::Client::new(refused, "default"));
-        let words = "the API server does not serve nodepools.karpenter.sh/v1: is Karpenter v1 installed? (it says: 404 page not found)";
+        let words = "the API server does not serve nodepools.karpenter.sh/v1: is Karpenter v1 installed? (API server: 404 page not found)";
         assert_eq!(load(&api).await.unwrap_err(), Failure::Preflight(words.into()), "{first} answers first");
     }
 }

@@ -77,7 +77,7 @@ async fn x07_the_request_has_the_headers_and_the_password_of_a_secret() {
 #[tokio::test]
 async fn missing_settings_are_failures_that_show_no_password() {
     let without_address = Prometheus::default().ask("up", TIMEOUT).await;
-    assert_eq!(without_address.to_string(), "can't be evaluated: passes have no address of Prometheus");
+    assert_eq!(without_address.to_string(), "can't be evaluated: no Prometheus address is configured: set --prometheus for the passes");
 
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = format!("http://user:secret@{}", listener.local_addr().unwrap());

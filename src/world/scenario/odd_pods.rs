@@ -220,8 +220,14 @@ fn the_first_decision_of_a_forecast_is_that_on_the_objects_as_they_were_given() 
         simulated_step.lines().zip(step.lines()).for_each(|(simulated, given)| assert_eq!(simulated, given, "seed {seed}"));
         told += &format!("{step}{holds:?}");
     }
-    for words in ["can't follow it", "failed to sync", "allows no disruption (", "select it, and eviction", "Drained", "DearerCapacityKept"]
-    {
+    for words in [
+        "is local to the node",
+        "failed to sync",
+        "allows no disruption (",
+        "select it, and the Eviction API",
+        "Drained",
+        "DearerCapacityKept",
+    ] {
         assert!(told.contains(words), "no seed has {words:?}");
     }
 }

@@ -31,7 +31,7 @@ fn stored(fake: &ApiServer) -> Value {
     fake.get(PATH).unwrap()["spec"].take()
 }
 
-/// C17: a `MicroTime` needs exactly six digits, also if all are zeros.
+/// A `MicroTime` needs exactly six digits, also if all are zeros.
 const NOW: &str = "2026-11-30T07:00:00.000000Z";
 
 fn clock(fake: &ApiServer, text: &str) {

@@ -65,7 +65,7 @@ async fn the_request_has_the_query_and_the_token() {
 }
 
 #[tokio::test]
-async fn x07_the_request_has_the_headers_and_the_password_of_a_secret() {
+async fn the_request_has_the_headers_and_the_password_of_a_secret() {
     let headers = Some("X-Scope-OrgID: team-a\n\nX-Key: a:b\n".into());
     let (_, head) = ask(Credentials { headers, password: Some("p@ss/%41\n".into()), token_file: None }, "200", "").await;
     let basic = format!("authorization: Basic {}", BASE64_STANDARD.encode(":p@ss/%41"));

@@ -241,7 +241,6 @@ fn launched_for(affinity: &Value, requirements: Value, ready: &str) -> usize {
     launched(&mut world, 600)
 }
 
-/// Cases F01, F09, F17 and F18.
 #[test]
 fn karpenter_ignores_pods_whose_terms_it_does_not_support() {
     let required = |key, operator, values: &[&str]| requiring(&[term(key, operator, values)]);
@@ -307,9 +306,9 @@ fn replaced(workloads: Vec<(WorkloadSpec, Vec<usize>)>) -> (usize, usize) {
     (count(&pool, Event::Launched), waited)
 }
 
-/// Case F11. Without the special ingredient, the other Node takes the Pods.
+/// Without the special ingredient, the other Node takes the Pods.
 #[test]
-fn f11_no_moved_pod_waits_for_a_node() {
+fn no_moved_pod_waits_for_a_node() {
     assert_eq!(replaced(vec![app("many", &[0; 20], 100)]), (1, 0));
     assert_eq!(replaced(vec![app("few", &[0; 5], 100)]), (1, 0));
 

@@ -1,5 +1,5 @@
-//! Types of what the program reads and writes: the used parts of Karpenter's objects, our annotations and labels, time
-//! and quantities.
+//! Defines the data that noderotation reads and writes: the fields that it uses of Kubernetes and Karpenter objects,
+//! its own annotations and labels, times and quantities.
 
 pub mod anchors;
 pub mod budget;

@@ -1,4 +1,4 @@
-//! The census of a pool's claims and the choice of the next candidate.
+//! Determines which NodeClaims of a NodePool are due, and orders them as candidates for rotation.
 
 use std::fmt;
 
@@ -28,30 +28,30 @@ pub use backlog::{Backlog, Excess, beyond_time_left};
 pub use census::{Around, Census, is_opted_out};
 pub use findings::Population;
 
-/// The class of a claim. Each claim is in the first bucket that fits, in this order.
+/// The classification of a NodeClaim. Each NodeClaim is in the first bucket that fits, in this order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Bucket {
-    /// Its rotation is anchored, or it is marked.
+    /// It has a rotation in flight, by placeholder or by a mark.
     InFlight,
     Deleting,
-    /// `expired`.
+    /// Its rotation state is `expired`.
     Terminal,
     /// Karpenter is replacing its node.
     Disrupting,
-    /// An operator has set do-not-disrupt on its Node. Nodes are only read if a claim of the pool is triggered.
+    /// A user has set `do-not-disrupt` on its Node. Nodes are only read if a NodeClaim of the NodePool is due.
     OptedOut,
-    /// No Node, Node gone, or not Ready.
+    /// Its Node is missing, or it is not Ready.
     NotReady,
-    /// Too young.
+    /// It is not due yet.
     NotTriggered,
     /// A failed attempt is too recent, or this pass's sweep fails it.
     InBackoff,
-    /// The API server refuses a write that its rotation needs: found by this pass, if it tried.
+    /// A dry run in this pass showed that the API server rejects a write that its rotation needs.
     Unwritable,
-    /// Its node can't be drained now: found by this pass, if it looked for a candidate.
+    /// This pass found that its node can't be drained now.
     Held,
-    /// May be rotated now.
+    /// It can be rotated now.
     Eligible,
 }
 
@@ -61,19 +61,21 @@ impl fmt::Display for Bucket {
     }
 }
 
+/// A NodeClaim that is due, or will be.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Candidate {
     pub claim: String,
     pub node: String,
     pub created: Time,
-    /// When Karpenter expires it; `None` for never.
+    /// The time at which Karpenter expires it, or `None` for never.
     pub deadline: Option<Time>,
+    /// The time from which it is due.
     pub triggered_at: Time,
     pub due: Due,
 }
 
 impl Candidate {
-    /// For people.
+    /// Formats the candidate's names, age and deadline for messages.
     pub fn describe(&self, now: Time) -> String {
         let age = format_duration(now - self.created);
         let deadline = self.deadline.map_or("no deadline".into(), |deadline| format!("deadline {}", to_annotation(deadline)));
@@ -81,6 +83,7 @@ impl Candidate {
     }
 }
 
+/// The inputs that decide when the NodeClaims of one NodePool are due.
 pub struct Rules<'a> {
     pub settings: &'a Settings,
     pub schedule: &'a Schedule,
@@ -95,25 +98,26 @@ impl<'a> Rules<'a> {
         Self { settings, schedule, cadence, now, pool, restart: pool.metadata.stamp(keys::RESTART_REQUESTED).time() }
     }
 
-    /// The derivation for one claim, by its own lifetime.
+    /// Derives the age threshold and rotation times for one NodeClaim, from its own lifetime.
     pub fn derivation(&self, claim: &NodeClaim) -> Derivation {
         let lifetime = Lifetime { expire_after: claim.spec.expire_after(), grace: claim.spec.grace() };
         Derivation::of(self.settings, self.schedule, lifetime, self.cadence)
     }
 
-    /// The latest start that still ends before the claim's deadline: deadline - t_rot. `None` for never.
+    /// Returns the latest time at which a rotation can start and still finish before the NodeClaim expires, or `None`
+    /// if it never expires.
     pub fn latest_start(&self, claim: &NodeClaim) -> Option<Time> {
         Some(later(claim.deadline()?, -self.derivation(claim).t_rot))
     }
 
-    /// The latest start whose drain begins before the claim's deadline. Karpenter doesn't expire a node that drains.
+    /// Returns the latest time at which a rotation can start so that its drain begins before the NodeClaim expires.
+    /// Karpenter doesn't expire a deleted NodeClaim (its `pkg/controllers/nodeclaim/expiration/controller.go`).
     pub fn start_before_expiry(&self, claim: &NodeClaim) -> Option<Time> {
         let grace = claim.spec.grace().unwrap_or(self.settings.drain_timeout).max(TimeDelta::zero());
         Some(later(self.latest_start(claim)?, grace))
     }
 
-    /// When a failed claim may be tried again: after its escalated backoff, or when the next occurrence opens.
-    /// `None` where nothing holds it.
+    /// Returns when a failed NodeClaim can be retried, or `None` if it is not in backoff.
     pub fn backoff_until(&self, claim: &NodeClaim) -> Option<Time> {
         let failed_at = claim.metadata.stamp(keys::FAILED_AT).time()?;
         // A stamp from a wrong clock must not hold the claim for good.
@@ -123,29 +127,31 @@ impl<'a> Rules<'a> {
         Some(self.end_of_backoff(failed_at, retry_count(&claim.metadata))).filter(|until| self.now < *until)
     }
 
-    /// When a claim may be tried again, if its next failure is then.
+    /// Returns when a NodeClaim could be retried if its next attempt failed at `failed_at`, including `failurePause`.
     pub fn retry_after_failure(&self, claim: &NodeClaim, failed_at: Time) -> Time {
         self.end_of_backoff(failed_at, retry_count(&claim.metadata).saturating_add(1)).max(later(failed_at, self.settings.failure_pause))
     }
 
+    /// Returns the end of the exponential backoff after a failure, or the next window opening if that is earlier.
     fn end_of_backoff(&self, failed_at: Time, retries: u32) -> Time {
         let until = later(failed_at, escalated(self.settings.retry_backoff, retries));
         self.schedule.next_start(failed_at).map_or(until, |opens| opens.min(until))
     }
 }
 
-/// The order of candidates, and of pools that compete for a slot; smaller is sooner.
+/// Returns the sort key of a candidate: requested nodes first, then the earliest deadline, then the oldest. It also
+/// orders NodePools that compete for a slot.
 pub fn urgency(candidate: &Candidate) -> (bool, bool, Option<Time>, Time) {
     (candidate.due != Due::Asked, candidate.deadline.is_none(), candidate.deadline, candidate.created)
 }
 
-/// `retryBackoff * 2^(retry-count - 1)`, at most 8x.
+/// Returns the backoff doubled for each failure after the first, up to 8 times its value.
 fn escalated(backoff: TimeDelta, retries: u32) -> TimeDelta {
     let factor = 1 << retries.saturating_sub(1).min(3);
     backoff.checked_mul(factor).unwrap_or(TimeDelta::MAX)
 }
 
-/// The earlier of two moments, where `None` is never.
+/// Returns the earlier of two times, where `None` means never.
 pub fn soonest(a: Option<Time>, b: Option<Time>) -> Option<Time> {
     match (a, b) {
         (Some(a), Some(b)) => Some(a.min(b)),

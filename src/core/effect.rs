@@ -1,5 +1,6 @@
-//! Single writes as data. One file for each kind of object says all about its writes: words, condition and change.
-//! [`apply`] holds a write against a fresh copy of its object; no condition is checked anywhere else.
+//! Represents single writes to the cluster as data. Each kind of object has one file with the description, precondition
+//! and patch of its writes. [`apply`] evaluates a write against a fresh copy of its object, and preconditions are
+//! checked nowhere else.
 
 use std::fmt;
 
@@ -28,7 +29,7 @@ pub use patch::Patch;
 pub use placeholder::PlaceholderWrite;
 pub use pool::{End, Ended, PoolWrite, Record, SurgePath};
 
-/// One write on the object of this name.
+/// One write to a named object. `Unprotect` removes `karpenter.sh/do-not-disrupt` from a Pod.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Effect {
     Pool(String, PoolWrite),
@@ -48,6 +49,7 @@ pub enum Kind {
     Deployment,
 }
 
+/// The object that a write changes.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Target {
     pub kind: Kind,
@@ -57,13 +59,14 @@ pub struct Target {
 }
 
 impl fmt::Display for Target {
-    /// `NodePool web`, `Pod shop/cart`.
+    /// Writes the kind and name, such as `NodePool web` or `Pod shop/cart`.
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { kind, namespace, name } = self;
         if namespace.is_empty() { write!(formatter, "{kind:?} {name}") } else { write!(formatter, "{kind:?} {namespace}/{name}") }
     }
 }
 
+/// A current copy of the object that a write changes.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Fresh {
     NodePool(Shared<NodePool>),
@@ -73,7 +76,7 @@ pub enum Fresh {
     Deployment(Shared<Deployment>),
 }
 
-/// The result of holding a write against a fresh copy.
+/// The request, if any, that a write needs for the current state of its object.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Verdict {
     /// Send this merge patch; it carries `metadata.resourceVersion`.
@@ -83,9 +86,9 @@ pub enum Verdict {
     Delete {
         uid: String,
     },
-    /// The object is as wanted.
+    /// The object is already in the desired state.
     Already,
-    /// The condition does not hold, for this reason.
+    /// The precondition doesn't hold, for this reason.
     NotMine(String),
     Gone,
 }
@@ -96,20 +99,22 @@ impl From<Patch> for Verdict {
     }
 }
 
+/// The result of executing a write.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Outcome {
-    /// This pass has written.
+    /// This pass made the change.
     Landed {
-        /// The NodePool before, so that an Event can tell its counted outcome.
+        /// The NodePool before the write, so that an Event can report the outcome that was counted.
         before: Option<Shared<NodePool>>,
         /// The object after; `None` when it is gone.
         after: Option<Fresh>,
     },
+    /// The object was already in the desired state.
     Already,
-    /// The condition no longer holds, for this reason.
+    /// The precondition no longer holds, for this reason.
     Raced(String),
     Gone,
-    /// The API server refuses the write for good.
+    /// The API server rejected the write, and a retry wouldn't help.
     Refused {
         status: u16,
         words: String,
@@ -117,7 +122,7 @@ pub enum Outcome {
 }
 
 impl Outcome {
-    /// This pass has turned `before` into `after`.
+    /// Builds the outcome of a successful write. `before` is kept only if it is a NodePool.
     pub fn landed(before: Option<Fresh>, after: Option<Fresh>) -> Self {
         let before = before.and_then(|before| if let Fresh::NodePool(pool) = before { Some(pool) } else { None });
         Self::Landed { before, after }
@@ -136,7 +141,8 @@ impl Fresh {
     }
 }
 
-/// Holds a write against a fresh copy of its object (`None`: there is no such object), for the pass with this id.
+/// Checks a write's precondition against a fresh copy of its object, and returns the request to send. It sends nothing
+/// itself. `fresh` is `None` if the object doesn't exist, and `pass` is the ID of this pass.
 pub fn apply(effect: &Effect, fresh: Option<&Fresh>, pass: &str) -> Verdict {
     match (effect, fresh) {
         (Effect::Pool(_, write), Some(Fresh::NodePool(pool))) => write.judge(pool, pass),
@@ -151,8 +157,8 @@ pub fn apply(effect: &Effect, fresh: Option<&Fresh>, pass: &str) -> Verdict {
     }
 }
 
-/// The same for a dry run before the rotation has begun: the NodeClaim need not be `draining` yet for its deletion to
-/// be tried.
+/// Returns the request for a dry run before the rotation has begun. It is like [`apply`], except that a NodeClaim need
+/// not be `draining` for its deletion to be tried.
 pub fn rehearse(effect: &Effect, fresh: Option<&Fresh>, pass: &str) -> Verdict {
     match (effect, fresh) {
         (Effect::Claim(_, ClaimWrite::Delete { uid }), Some(Fresh::NodeClaim(claim)))
@@ -165,11 +171,13 @@ pub fn rehearse(effect: &Effect, fresh: Option<&Fresh>, pass: &str) -> Verdict {
 }
 
 impl Effect {
+    /// Builds the write that removes `karpenter.sh/do-not-disrupt` from this Pod.
     pub fn unprotect(pod: &Pod) -> Self {
         let meta = &pod.metadata;
         Self::Unprotect { namespace: meta.namespace.clone(), name: meta.name.clone(), uid: meta.uid.clone() }
     }
 
+    /// Returns the object that this write changes.
     pub fn target(&self) -> Target {
         let (kind, namespace, name) = match self {
             Self::Pool(name, _) => (Kind::NodePool, "", name.as_str()),
@@ -182,12 +190,12 @@ impl Effect {
         Target { kind, namespace: namespace.into(), name: name.into() }
     }
 
-    /// The condition, for people.
+    /// Describes the write's precondition for users.
     pub fn condition(&self) -> String {
         self.words().1
     }
 
-    /// The write and its condition.
+    /// Returns the descriptions of the write and of its precondition.
     fn words(&self) -> (String, String) {
         match self {
             Self::Pool(name, write) => write.words(name),
@@ -201,7 +209,7 @@ impl Effect {
 }
 
 impl fmt::Display for Effect {
-    /// One line for people.
+    /// Describes the write in one line.
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str(&self.words().0)
     }

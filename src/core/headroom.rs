@@ -1,5 +1,5 @@
-//! Headroom: whether `spec.limits` leaves room for the placeholder's request. Karpenter charges the whole instance, so
-//! only a "no" is certain.
+//! Checks whether a NodePool's `spec.limits` leaves room for a replacement node. Karpenter counts the whole instance
+//! against the limits (its `pkg/controllers/provisioning/scheduling/scheduler.go`), so only a "no" is certain.
 
 use std::fmt;
 
@@ -16,7 +16,7 @@ const NODES: &str = "nodes";
 pub struct Shortfall {
     pub resource: String,
     pub requested: Quantity,
-    /// Negative if more is used than the limit allows.
+    /// The room that is left. It is negative if the usage exceeds the limit.
     pub remaining: Quantity,
     pub limit: Quantity,
 }
@@ -29,7 +29,7 @@ impl fmt::Display for Shortfall {
     }
 }
 
-/// A limited resource whose remaining room is smaller than every known node that would hold the request (case C04).
+/// A limited resource whose remaining room is smaller than every known node that would fit the request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Doubt {
     pub room: Shortfall,
@@ -46,8 +46,8 @@ impl fmt::Display for Doubt {
     }
 }
 
-/// The limits of the pool that the request would exceed. `claims` is the number of the pool's NodeClaims, which counts
-/// as its used nodes if the status has no number.
+/// Returns the NodePool's limits that the request would exceed, so an empty list means that it fits. `claims` is the
+/// number of its NodeClaims, which is used if the status has no node count.
 ///
 /// A resource that is over its limit already has no room even for a request of 0: Karpenter then provisions nothing at
 /// all.
@@ -57,20 +57,20 @@ pub fn headroom(pool: &NodePool, request: &Resources, claims: usize) -> Result<V
     Ok(limited)
 }
 
-/// A limit that leaves a pool with so many nodes no room for one more, however small.
+/// Returns a limit that leaves no room for even the smallest additional node, if the NodePool has one.
 pub fn full(pool: &NodePool, nodes: usize) -> Option<Shortfall> {
     let used = Resources::from_raw(&pool.status.resources).ok()?.0;
     let one_of_each = used.into_iter().filter(|(_, used)| used.is_positive()).map(|(resource, _)| (resource, Quantity::units(1)));
     headroom(pool, &Resources(one_of_each.collect()), nodes).ok()?.into_iter().next()
 }
 
-/// The lighter pool that gets the Pods for which the limits of this one have no room.
+/// Returns the NodePool with a lower weight that gets the Pods for which this one's limits have no room.
 pub fn overflow<'a>(pool: &NodePool, pools: &[&'a NodePool]) -> Option<&'a NodePool> {
     pool.spec.limits.as_ref().filter(|limits| !limits.is_empty())?;
     pools.iter().copied().filter(|other| other.takes_overflow_of(pool)).min_by(|one, other| one.cmp_by_weight(other))
 }
 
-/// The way to a replacement in a pool that is full.
+/// Returns the advice for replacing nodes in a NodePool that is at its limits.
 pub fn remedy(pool: &NodePool, pools: &[&NodePool]) -> String {
     let name = &pool.metadata.name;
     match overflow(pool, pools) {
@@ -83,10 +83,9 @@ pub fn remedy(pool: &NodePool, pools: &[&NodePool]) -> String {
     }
 }
 
-/// Reasons to doubt that Karpenter brings a node for a request that [`headroom`] lets through. Karpenter charges the
-/// whole instance, and every claim of the pool whose capacity would hold the request is larger than the remaining room.
-/// The smallest such claim (by cpu, then memory) is named. Karpenter may know a smaller instance, so this is only a
-/// doubt.
+/// Returns the limits that fit the request, but probably not the whole node that Karpenter would launch for it. That is
+/// the case if every NodeClaim large enough for the request exceeds the remaining room. The smallest of them (by CPU,
+/// then memory) is reported. Karpenter may know a smaller instance type, so this is not certain.
 ///
 /// Claims whose capacity is unknown, or can't be read, are left out.
 pub fn doubts(pool: &NodePool, request: &Resources, claims: &[&NodeClaim]) -> Result<Vec<Doubt>, UnreadableQuantity> {
@@ -109,6 +108,7 @@ pub fn doubts(pool: &NodePool, request: &Resources, claims: &[&NodeClaim]) -> Re
 pub struct Spare(Resources);
 
 impl Spare {
+    /// Computes the room that the NodePool's limits leave after subtracting these NodeClaims.
     pub fn of(pool: &NodePool, claims: &[&NodeClaim]) -> Self {
         let spare = pool.spec.limits.iter().flatten().map(|(resource, limit)| {
             // A NodeClaim has its capacity only when it is launched.
@@ -124,11 +124,12 @@ impl Spare {
         Self(Resources(spare.collect()))
     }
 
-    /// Whether one more node like this one fits.
+    /// Returns whether one more node like this one fits.
     pub fn holds(&self, claim: &NodeClaim) -> bool {
         self.0.0.iter().all(|(resource, spare)| share(claim, resource).unwrap_or_default() <= *spare)
     }
 
+    /// Subtracts the capacity of one more node like this one.
     pub fn take(&mut self, claim: &NodeClaim) {
         for (resource, spare) in &mut self.0.0 {
             *spare = spare.saturating_sub(share(claim, resource).unwrap_or_default());
@@ -136,7 +137,7 @@ impl Spare {
     }
 }
 
-/// The part of a limit that a NodeClaim uses; `None` if that isn't known yet.
+/// Returns how much of a resource a NodeClaim counts against the limits, or `None` if its capacity isn't known yet.
 fn share(claim: &NodeClaim, resource: &str) -> Option<Quantity> {
     if resource == NODES {
         return Some(Quantity::units(1));
@@ -145,7 +146,7 @@ fn share(claim: &NodeClaim, resource: &str) -> Option<Quantity> {
     Some(capacity.get(resource).and_then(Quantity::parse_value).unwrap_or_default())
 }
 
-/// Every limited resource with its request and its remaining room.
+/// Returns every resource in `spec.limits` with its requested amount and remaining room.
 fn limited(pool: &NodePool, request: &Resources, claims: usize) -> Result<Vec<Shortfall>, UnreadableQuantity> {
     let Some(limits) = &pool.spec.limits else { return Ok(Vec::new()) };
     let name = &pool.metadata.name;
@@ -181,7 +182,7 @@ mod tests {
         headroom(&pool(limits, used), &request(cpu), 3).unwrap().iter().map(ToString::to_string).collect()
     }
 
-    /// Case C04: a request that fits is let through; whether an instance does is Karpenter's to say.
+    /// A request that fits is accepted. Karpenter decides whether a whole instance does.
     #[test]
     fn a_request_within_what_remains_fits() {
         let (limits, used) = (json!({"cpu": "48", "memory": "192Gi"}), json!({"cpu": "45", "memory": "90Gi", "nodes": "12"}));
@@ -198,7 +199,6 @@ mod tests {
         doubts(&pool(limits, used), &request("2"), &claims.iter().collect::<Vec<_>>()).unwrap().iter().map(ToString::to_string).collect()
     }
 
-    /// Case C04.
     #[test]
     fn a_whole_instance_above_what_remains_is_a_doubt() {
         let (limits, used) = (json!({"cpu": "48", "memory": "192Gi"}), json!({"cpu": "45", "memory": "90Gi", "nodes": "12"}));
@@ -220,7 +220,6 @@ mod tests {
         assert_eq!(headroom(&pool, &request("1"), 3), Ok(vec![]));
     }
 
-    /// Case C23.
     #[test]
     fn a_pool_closed_by_nodes_has_no_room_whatever_its_status_says() {
         let nodes =

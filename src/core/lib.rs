@@ -1,4 +1,5 @@
-//! The rules of a rotation, from values and `now` to steps: no client, no clock, no logging, no randomness.
+//! Decides the next steps of node rotations from the cluster's objects and the current time. The crate is pure: it has
+//! no client, clock, logging or randomness.
 
 pub mod api;
 pub mod candidates;

@@ -1,4 +1,5 @@
-//! The kinds of Pods, told apart as Karpenter does.
+//! Classifies Pods as Karpenter's `pkg/utils/pod/scheduling.go` does. The submodules evaluate evictions, scheduling,
+//! requests and workloads.
 
 use k8s_openapi::api::core::v1::NodeSelectorTerm;
 
@@ -15,7 +16,7 @@ pub mod requests;
 pub mod template;
 pub mod workload;
 
-/// `namespace/name`.
+/// Returns the Pod's name as `namespace/name`.
 pub fn pod_name(pod: &Pod) -> String {
     let Meta { namespace, name, .. } = &pod.metadata;
     if namespace.is_empty() { name.clone() } else { format!("{namespace}/{name}") }
@@ -25,17 +26,17 @@ fn is_owned_by(pod: &Pod, api_version: &str, kind: &str) -> bool {
     pod.metadata.owner_references.iter().any(|owner| owner.api_version == api_version && owner.kind == kind)
 }
 
-/// Whether a DaemonSet runs it: every node gets its own.
+/// Returns whether a DaemonSet owns the Pod.
 pub fn is_daemonset(pod: &Pod) -> bool {
     is_owned_by(pod, "apps/v1", "DaemonSet")
 }
 
-/// Whether it is the copy of a static Pod of the node. Nobody can evict it.
+/// Returns whether this is the mirror Pod of a static Pod, which can't be evicted.
 pub fn is_mirror(pod: &Pod) -> bool {
     is_owned_by(pod, "v1", "Node") || pod.metadata.annotation(keys::MIRROR).is_some()
 }
 
-/// Empty if the Pod has no phase yet.
+/// Returns the Pod's phase, or an empty string if it has none yet.
 pub fn phase(pod: &Pod) -> &str {
     pod.status.as_ref().and_then(|status| status.phase.as_deref()).unwrap_or_default()
 }
@@ -49,45 +50,47 @@ pub fn is_completed(pod: &Pod) -> bool {
     matches!(phase(pod), "Succeeded" | "Failed")
 }
 
-/// Whether it is a placeholder of any rotation. Placeholders live in the program's namespace; in others, anybody may
-/// set the label.
+/// Returns whether the Pod is a placeholder of any rotation. It must be in noderotation's `namespace`, because anyone
+/// can set the label elsewhere.
 pub fn is_placeholder(pod: &Pod, namespace: &str) -> bool {
     pod.metadata.namespace == namespace && pod.metadata.label(keys::SURGE_FOR).is_some()
 }
 
+/// Returns the name of the node that the Pod is bound to.
 pub fn node_of(pod: &Pod) -> Option<&str> {
     pod.spec.as_ref()?.node_name.as_deref().filter(|name| !name.is_empty())
 }
 
-/// The terms of its required node affinity. One of them must hold.
+/// Returns the terms of the Pod's required node affinity. A node must match one of them.
 pub fn required_terms(pod: &Pod) -> &[NodeSelectorTerm] {
     let affinity = pod.spec.as_ref().and_then(|spec| spec.affinity.as_ref()?.node_affinity.as_ref());
     let required = affinity.and_then(|affinity| affinity.required_during_scheduling_ignored_during_execution.as_ref());
     required.map(|required| required.node_selector_terms.as_slice()).unwrap_or_default()
 }
 
+/// Returns whether the Pod uses a PersistentVolumeClaim.
 pub fn has_volume(pod: &Pod) -> bool {
     volume_claims(pod).next().is_some()
 }
 
-/// The names of its PersistentVolumeClaims.
+/// Returns the names of the Pod's PersistentVolumeClaims.
 pub fn volume_claims(pod: &Pod) -> impl Iterator<Item = &str> {
     let volumes = pod.spec.iter().flat_map(|spec| spec.volumes.iter().flatten());
     volumes.filter_map(|volume| Some(volume.persistent_volume_claim.as_ref()?.claim_name.as_str()))
 }
 
-/// Whether a drain ends it for good, because no controller owns it.
+/// Returns whether the Pod has no owner, so that nothing recreates it after a drain. Mirror Pods don't count.
 pub fn is_ownerless(pod: &Pod) -> bool {
     pod.metadata.owner_references.is_empty() && !is_mirror(pod)
 }
 
-/// Whether another Pod will take its place. A terminating Pod has its successor already, or gets none; only a
-/// StatefulSet waits for its end.
+/// Returns whether a controller will create a new Pod when this one is gone. A terminating Pod already has its
+/// successor or gets none, except in a StatefulSet.
 pub fn comes_back(pod: &Pod) -> bool {
     !is_ownerless(pod) && (!pod.metadata.is_deleting() || is_owned_by(pod, "apps/v1", "StatefulSet"))
 }
 
-/// Whether it ends when its work is done, as the Pods of Jobs, workflows and build runners do.
+/// Returns whether the Pod exits when its work is done, as those of Jobs, workflows and CI runners do.
 pub fn runs_to_completion(pod: &Pod) -> bool {
     let policy = pod.spec.as_ref().and_then(|spec| spec.restart_policy.as_deref());
     is_owned_by(pod, "batch/v1", "Job") || matches!(policy, Some("Never" | "OnFailure"))

@@ -1,5 +1,5 @@
-//! RotationPolicies. A wrong field never hides the others: an Invalid policy starts nothing, but rotations in flight go
-//! on with every field that can be read.
+//! Defines a parsed RotationPolicy and its defaults. An invalid field never hides the others: an invalid policy starts
+//! no rotation, but its valid fields are still available to those in flight.
 
 use chrono::{NaiveDate, TimeDelta, Weekday, WeekdaySet};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
@@ -17,71 +17,73 @@ pub struct Policy {
     pub uid: String,
     pub generation: i64,
     pub resource_version: String,
-    /// `None` if it can't be read: the policy then selects no pool.
+    /// The NodePool selector. If it is invalid, this is `None` and the policy selects no NodePool.
     pub selector: Option<LabelSelector>,
-    /// Every field, with its default if it is unset or wrong.
+    /// The values of all fields, with defaults for those that are unset or invalid.
     pub settings: Settings,
-    /// Empty for a valid policy.
+    /// The validation errors. A valid policy has none.
     pub problems: Vec<Problem>,
     /// The stored status, or `null`.
     pub status: serde_json::Value,
 }
 
+/// A validation error in one field.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{path}: {message}")]
 pub struct Problem {
     /// The field's path, such as `spec.maintenanceWindows[0].start`.
     pub path: String,
-    /// The wrong value as JSON, and how a right one looks.
+    /// The invalid value as JSON, and what a valid one looks like.
     pub message: String,
 }
 
-/// The way in which a node gets its replacement.
+/// The replacement method: `spec.surge.by`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize)]
 pub enum Way {
     Placeholder,
     Karpenter,
 }
 
-/// A claim is due when it is older.
+/// The age at which a NodeClaim becomes due: `spec.ageThreshold`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AgeThreshold {
-    /// Derived from the claim's own lifetime.
+    /// The age is derived from the NodeClaim's own lifetime.
     Auto,
     Override(TimeDelta),
 }
 
+/// The fields of a policy's spec, with defaults applied. `policy/read.rs` describes each.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Settings {
     pub age_threshold: AgeThreshold,
-    /// It only makes nodes due. All that is forced follows `expireAfter`.
+    /// The maximum node age. It only makes nodes due; safeguards are overridden only for `expireAfter`.
     pub max_age: Option<TimeDelta>,
-    /// K in formulas.
+    /// The number of windows that each node should get before it expires.
     pub min_rotation_chances: i64,
-    /// `spec.maintenanceWindows` without wrong ones.
+    /// The valid entries of `spec.maintenanceWindows`.
     pub windows: Vec<Window>,
-    /// `spec.blackouts` without wrong ones.
+    /// The valid entries of `spec.blackouts`.
     pub blackouts: Vec<Blackout>,
     pub suspend: bool,
-    /// PromQL.
+    /// A PromQL query that pauses rotations while it has a result.
     pub pause_while: Option<String>,
     pub drift_in_windows: bool,
     pub replace_drifted: bool,
     pub by: Way,
     pub at_once: Nodes,
-    /// The rotations by placeholder that a pool may have in flight.
+    /// The number of rotations by placeholder that a NodePool can have in flight.
     pub max_surge: Nodes,
     pub ready_timeout: TimeDelta,
     pub cooldown_after: TimeDelta,
-    /// Zero: moved Pods are not watched.
+    /// The longest wait for moved Pods to recover. Zero disables all recovery checks.
     pub settle_timeout: TimeDelta,
     pub failure_pause: TimeDelta,
     pub retry_backoff: TimeDelta,
     pub provisioning_estimate: Option<TimeDelta>,
     pub drain_estimate: Option<TimeDelta>,
-    /// Stands for an unset terminationGracePeriod.
+    /// The substitute for an unset `terminationGracePeriod`.
     pub drain_timeout: TimeDelta,
-    /// Labels of `spec.surge.matchNodeRequirements`.
+    /// The label keys in `spec.surge.matchNodeRequirements.required`.
     pub required: Vec<String>,
     pub preferred: Vec<String>,
     /// Whether the policy leaves `required` unset.
@@ -90,6 +92,7 @@ pub struct Settings {
     pub whole_node_reservation: bool,
 }
 
+/// One entry of `spec.maintenanceWindows`, in wall-clock time.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Window {
     pub timezone: Zone,
@@ -102,7 +105,7 @@ pub struct Window {
 }
 
 impl Window {
-    /// Minutes from midnight of its first day to its end.
+    /// Returns the minutes from midnight of the window's first day to its end. It exceeds 1440 for an overnight window.
     pub fn end_minutes(&self) -> i64 {
         i64::from(self.end) + if self.end <= self.start { 24 * 60 } else { 0 }
     }
@@ -113,7 +116,7 @@ pub fn open_days(windows: &[Window]) -> WeekdaySet {
     windows.iter().fold(WeekdaySet::EMPTY, |days, window| days.union(window.days))
 }
 
-/// The best day for one more window: the one that is farthest from all open days.
+/// Returns the weekday that is farthest from all `open` days, which is the best day for an additional window.
 pub fn farthest_day(open: WeekdaySet) -> Option<Weekday> {
     let distance = |day: &Weekday| open.iter(Weekday::Mon).map(|other| day.days_since(other).min(other.days_since(*day))).min();
     WeekdaySet::ALL.difference(open).iter(Weekday::Mon).max_by_key(distance)
@@ -126,33 +129,33 @@ pub struct Blackout {
     pub from: NaiveDate,
     /// The last day, which is part of the blackout.
     pub to: NaiveDate,
-    /// May be empty.
+    /// The user's reason, which may be empty.
     pub reason: String,
 }
 
 impl Settings {
-    /// The zone for people: that of the first window.
+    /// Returns the time zone in which times are shown: that of the first window.
     pub fn zone(&self) -> Zone {
         self.windows.first().map(|window| window.timezone).unwrap_or_default()
     }
 
-    /// Whether passes watch the condition `Drifted` of all NodeClaims.
+    /// Returns whether any setting makes passes watch the condition `Drifted` of the NodeClaims.
     pub fn uses_drift(&self) -> bool {
         self.by == Way::Karpenter || self.holds_drift()
     }
 
-    /// Whether a pool that is large enough has several rotations by placeholder in flight.
+    /// Returns whether `maxSurge` can allow more than one rotation by placeholder at a time.
     pub fn allows_several(&self) -> bool {
         self.by == Way::Placeholder && self.max_surge != Nodes::Count(1)
     }
 
-    /// Whether drifted nodes are to go in the windows.
+    /// Returns whether drifted nodes are replaced only in the windows, by `driftInWindows` or `replaceDrifted`.
     pub fn holds_drift(&self) -> bool {
         self.drift_in_windows || self.replace_drifted
     }
 
-    /// The settings that tell the pace of drift in a pool with so many nodes. With `driftInWindows`, Karpenter replaces
-    /// drifted nodes whichever way the others go, and no placeholder launches nodes for them.
+    /// Returns the settings that determine how fast drifted nodes are replaced in a NodePool with `nodes` nodes. With
+    /// `driftInWindows`, Karpenter replaces them regardless of `surge.by`, and no placeholder launches nodes for them.
     pub fn for_drift(&self, nodes: usize) -> Self {
         let mut settings = self.clone();
         if self.drift_in_windows {
@@ -162,19 +165,19 @@ impl Settings {
         settings
     }
 
-    /// Lets Karpenter replace so many nodes at a time. It knows no cooldown.
+    /// Switches the settings to replacement by Karpenter, `at_once` nodes at a time and without a cooldown.
     pub fn by_karpenter(&mut self, at_once: Nodes) {
         (self.by, self.at_once, self.cooldown_after) = (Way::Karpenter, at_once, TimeDelta::zero());
     }
 
-    /// The default of `failurePause`: as long as the cooldown, but at least ten minutes.
+    /// Returns the default of `failurePause`: the cooldown, but at least ten minutes.
     pub fn default_failure_pause(cooldown_after: TimeDelta) -> TimeDelta {
         cooldown_after.max(TimeDelta::minutes(10))
     }
 }
 
-/// All defaults. The CRD has none: a default in stored objects would stay there when it changes, and couldn't be told
-/// from a choice.
+/// The defaults are defined here and not in the CRD. A CRD default would be stored in objects, where it would outlive a
+/// change of the default and look like the user's choice.
 impl Default for Settings {
     fn default() -> Self {
         let cooldown_after = TimeDelta::minutes(10);
@@ -210,7 +213,7 @@ impl Default for Settings {
 }
 
 impl Policy {
-    /// Changes with each edit of the spec.
+    /// Returns `UID/generation`, which changes with each edit of the spec.
     pub fn version(&self) -> String {
         format!("{}/{}", self.uid, self.generation)
     }

@@ -1,4 +1,4 @@
-//! Windows in which rotations may start, the age from which on nodes are replaced, and findings about both.
+//! Computes when rotations can start, at which age nodes become due, and findings about policies that don't fit.
 
 pub mod allowance;
 pub mod chances;

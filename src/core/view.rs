@@ -1,4 +1,5 @@
-//! The immutable View: everything a pass knows of the cluster, and the facts that single steps ask for.
+//! Defines the View: everything that a pass has read from the cluster. Rules ask it for additional facts, and get
+//! [`Missing`] if the pass has to read them first.
 
 use std::{
     cmp::Ordering,
@@ -34,16 +35,16 @@ pub struct View {
     pub policies: BTreeMap<String, Policy>,
     pub pools: BTreeMap<String, Shared<NodePool>>,
     pub claims: BTreeMap<String, Shared<NodeClaim>>,
-    /// Pods in our namespace with our label.
+    /// The placeholder Pods: those in noderotation's namespace that have its label.
     pub placeholders: BTreeMap<String, Shared<Pod>>,
     /// Metadata of the Nodes that carry [`crate::api::keys::MARKED`].
     pub marked: BTreeMap<String, Shared<Node>>,
     pub unreadable: Vec<Unreadable>,
-    /// Answers to the questions of steps.
+    /// The additional facts that rules have asked for.
     pub facts: Facts,
 }
 
-/// The reason why a fact will not come in this pass.
+/// The reason why a fact can't be read in this pass.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Unread {
     /// A tenant's objects are too many, too large or broken. Such a fact doesn't fail the pass.
@@ -53,7 +54,7 @@ pub enum Unread {
     Failed(String),
 }
 
-/// An object of a list that can't be read. It affects no other.
+/// A listed object that can't be parsed. It doesn't affect other objects.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Unreadable {
     pub kind: &'static str,
@@ -77,13 +78,13 @@ pub enum Need {
     PodsOn(String),
     /// The Pods of a workload, on all nodes.
     PodsOf(Workload),
-    /// The wanted Pods of these controllers in a namespace. None is known without the right to list them.
+    /// The desired replicas of these controllers in a namespace. None is known without permission to list them.
     Scales(String, Controller),
-    /// The same of one workload, if its namespace has too many.
+    /// The desired replicas of one workload, if its namespace has too many to list.
     Scale(Workload),
-    /// By namespace and name.
+    /// One Deployment, by namespace and name.
     Deployment(String, String),
-    /// The namespaces whose label opts their Deployments in to rollouts. None is known without the right to list them.
+    /// The namespaces whose label opts their Deployments in to rollouts. None is known without permission to list them.
     RolloutNamespaces,
     /// The PodDisruptionBudgets of a namespace.
     BudgetsIn(String),
@@ -122,7 +123,7 @@ impl fmt::Display for Need {
     }
 }
 
-/// A write to try by dry run before anything is touched. Rehearsals of one pass differ by their object and verb.
+/// A write to try as a dry run before anything is changed. Two are equal if they have the same object and verb.
 #[derive(Debug, Clone)]
 pub struct Rehearsal(pub Effect);
 
@@ -147,59 +148,60 @@ impl Ord for Rehearsal {
     }
 }
 
-/// The API server's answer to a rehearsed write.
+/// The API server's answer to a dry run.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Answer {
-    /// It would do it.
+    /// It would accept the write.
     Agreed {
         /// The new object as it would be, where the answer carries it.
         after: Option<Box<Fresh>>,
     },
-    /// It refuses, as it would refuse the real write.
+    /// It would reject the write.
     Refused { status: u16, words: String },
-    /// It can't be told: dry run isn't supported or allowed, or the object has changed. The real write will tell.
+    /// The result is unknown: dry runs aren't supported or allowed, or the object has changed. The real write decides.
     Unknown(String),
 }
 
 /// The reason of Karpenter's Event about a Pod for which it plans a node.
 pub const NOMINATED: &str = "Nominated";
-/// The reason where it can't plan one, and where the scheduler finds none.
+/// The reason of an Event about a Pod for which Karpenter or the scheduler finds no node.
 pub const FAILED_SCHEDULING: &str = "FailedScheduling";
 
 /// The reason of Karpenter's Event about a NodeClaim that it deletes.
 pub const TERMINATING: &str = "DisruptionTerminating";
-/// The reason where it leaves one alone.
+/// The reason of Karpenter's Event about a NodeClaim that it can't disrupt.
 pub const BLOCKED: &str = "DisruptionBlocked";
 
 /// `spec.nodeName` of a Pod that is not scheduled.
 pub const NO_NODE: &str = "";
-/// The pool of the Nodes that are not Karpenter's.
+/// The NodePool name used for Nodes that Karpenter doesn't manage.
 pub const NO_POOL: &str = "";
 
-/// The PersistentVolume behind a claim.
+/// The PersistentVolume behind a PersistentVolumeClaim.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Volume {
-    /// With the terms of its node affinity.
+    /// The volume is bound, and has these node affinity terms.
     Bound {
         name: String,
         terms: Vec<NodeSelectorTerm>,
     },
     Unbound,
-    /// The program lacks the right to read it.
+    /// noderotation lacks permission to read it.
     Forbidden,
 }
 
-/// An Event of somebody else's.
+/// An Event that another component reported about a Pod.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct PodEvent {
     pub reason: String,
     pub message: String,
 }
 
+/// The answers to each [`Need`] that the pass has read so far.
 #[derive(Debug, Clone, Default)]
 pub struct Facts {
     pub nodes_of_pool: BTreeMap<String, Arc<BTreeMap<String, Shared<Node>>>>,
-    /// By pool.
+    /// The names of the Nodes that are not Ready, by NodePool.
     pub unready_nodes: BTreeMap<String, BTreeSet<String>>,
     /// Whole Nodes; `None` for one that does not exist.
     pub nodes: BTreeMap<String, Option<Shared<Node>>>,
@@ -207,10 +209,10 @@ pub struct Facts {
     pub pods_of: BTreeMap<Workload, Replicas>,
     /// The Pods that were read before the list of their workload went over a limit.
     pub some_pods_of: BTreeMap<Workload, Replicas>,
-    /// By namespace.
+    /// The desired replicas, by namespace and controller.
     pub scales: BTreeMap<(String, Controller), Scales>,
     pub scale: BTreeMap<Workload, Option<usize>>,
-    /// It is read with `scales` and `scale`.
+    /// The workloads' `minReadySeconds`, which are read together with `scales` and `scale`.
     pub min_ready: MinReady,
     /// By namespace and name; `None` for one that does not exist.
     pub deployments: BTreeMap<(String, String), Option<Shared<Deployment>>>,
@@ -225,7 +227,7 @@ pub struct Facts {
     /// By query. A failure is a result, too.
     pub queries: BTreeMap<String, QueryResult>,
     pub rehearsals: BTreeMap<Rehearsal, Answer>,
-    /// Needs without an answer, with the reason. The node or the pool that has one can't be judged.
+    /// The facts that couldn't be read, with the reason. A node or NodePool that needs one can't be evaluated.
     pub failed: BTreeMap<Need, Unread>,
 }
 
@@ -242,24 +244,27 @@ impl View {
         self.pools.values().map(Deref::deref).collect()
     }
 
-    /// Whether a NodeClaim is being deleted, or gone.
+    /// Returns whether a NodeClaim is being deleted or is gone.
     pub fn has_drain_begun(&self, claim: &str) -> bool {
         self.claims.get(claim).is_none_or(|claim| claim.metadata.is_deleting())
     }
 
-    /// The error of an object that exists, and can't be read.
+    /// Returns the parse error of an object that exists but can't be read.
     pub fn why_unreadable(&self, kind: &str, name: &str) -> Option<&str> {
         self.unreadable.iter().find(|broken| broken.kind == kind && broken.name == name).map(|broken| broken.why.as_str())
     }
 
+    /// Returns the metadata of a NodePool's Nodes, by name.
     pub fn nodes_of_pool(&self, pool: &str) -> Result<&BTreeMap<String, Shared<Node>>, Missing> {
         self.facts.nodes_of_pool.get(pool).map(AsRef::as_ref).ok_or_else(|| Missing::one(Need::NodesOfPool(pool.into())))
     }
 
+    /// Returns the names of a NodePool's Nodes that are not Ready.
     pub fn unready_nodes(&self, pool: &str) -> Result<&BTreeSet<String>, Missing> {
         self.facts.unready_nodes.get(pool).ok_or_else(|| Missing::one(Need::UnreadyNodes(pool.into())))
     }
 
+    /// Returns a whole Node, or `None` if it doesn't exist.
     pub fn node(&self, name: &str) -> Result<Option<&Node>, Missing> {
         self.facts.nodes.get(name).map(Option::as_deref).ok_or_else(|| Missing::one(Need::Node(name.into())))
     }
@@ -268,16 +273,17 @@ impl View {
         self.facts.pods_on.get(node).map(Deref::deref).ok_or_else(|| Missing::one(Need::PodsOn(node.into())))
     }
 
-    /// A NodeClaim without a Node has none.
+    /// Returns the Pods on a NodeClaim's Node. A NodeClaim without a Node has none.
     pub fn pods_of_claim(&self, claim: &NodeClaim) -> Result<&OnNode, Missing> {
         claim.node().map_or(Ok(Default::default()), |node| self.pods_on(node))
     }
 
+    /// Returns a workload's Ready, unready and terminating Pods on all nodes.
     pub fn pods_of(&self, workload: &Workload) -> Result<&Replicas, Missing> {
         self.facts.pods_of.get(workload).ok_or_else(|| Missing::one(Need::PodsOf(workload.clone())))
     }
 
-    /// The Pods that a workload wants, if its controller says so.
+    /// Returns a workload's desired replicas, or `None` if its controller doesn't report them.
     pub fn scale(&self, workload: &Workload) -> Result<Option<usize>, Missing> {
         let Some(controller) = Controller::of(workload.kind()) else { return Ok(None) };
         let key = (workload.namespace().to_owned(), controller);
@@ -298,43 +304,48 @@ impl View {
         self.facts.deployments.get(&key).map(Option::as_deref).ok_or_else(|| Missing::one(Need::Deployment(key.0, key.1)))
     }
 
+    /// Returns the namespaces whose label opts their Deployments in to rollouts.
     pub fn rollout_namespaces(&self) -> Result<&BTreeSet<String>, Missing> {
         self.facts.rollout_namespaces.as_ref().ok_or_else(|| Missing::one(Need::RolloutNamespaces))
     }
 
+    /// Returns the PDBs of a namespace.
     pub fn budgets_in(&self, namespace: &str) -> Result<&Budgets, Missing> {
         self.facts.budgets.get(namespace).ok_or_else(|| Missing::one(Need::BudgetsIn(namespace.into())))
     }
 
-    /// Makes sure that the budgets of these Pods' namespaces are known.
+    /// Succeeds if the PDBs of all these Pods' namespaces have been read, and asks for the missing ones otherwise.
     pub fn budgets_of<'a>(&self, pods: impl IntoIterator<Item = &'a Pod>) -> Result<(), Missing> {
         Missing::all(pods.into_iter().map(|pod| self.budgets_in(&pod.metadata.namespace).map(drop))).map(drop)
     }
 
+    /// Returns the PersistentVolume behind a PersistentVolumeClaim.
     pub fn volume(&self, namespace: &str, claim: &str) -> Result<&Volume, Missing> {
         let key = (namespace.to_owned(), claim.to_owned());
         self.facts.volumes.get(&key).ok_or_else(|| Missing::one(Need::Volume(key.0, key.1)))
     }
 
+    /// Returns the message of Karpenter's newest Event with this reason for each NodeClaim, by UID.
     pub fn claim_events(&self, reason: &'static str) -> Result<&BTreeMap<String, String>, Missing> {
         self.facts.claim_events.get(reason).ok_or_else(|| Missing::one(Need::ClaimEvents(reason)))
     }
 
+    /// Returns the result of a Prometheus query.
     pub fn query(&self, query: &str) -> Result<&QueryResult, Missing> {
         self.facts.queries.get(query).ok_or_else(|| Missing::one(Need::Query(query.into())))
     }
 
-    /// The first of these facts that will not come. If all may still come, they stay missing.
+    /// Returns the first missing fact that failed to be read, with the reason. If none has failed, they stay `Missing`.
     pub fn unread(&self, missing: Missing) -> Result<(&Need, &Unread), Missing> {
         missing.0.iter().find_map(|need| self.facts.failed.get_key_value(need)).ok_or(missing)
     }
 
-    /// The same, for people.
+    /// Describes the first missing fact that failed to be read. If none has failed, they stay `Missing`.
     pub fn failure(&self, missing: Missing) -> Result<String, Missing> {
         self.unread(missing).map(|(need, why)| format!("{need}: {why}"))
     }
 
-    /// `None` if a tenant's objects are over a limit. Any other failure leaves the fact missing.
+    /// Turns an answer into `None` if one of its facts exceeded a size limit. Any other failure leaves it `Missing`.
     pub fn within_limits<T>(&self, answer: Result<T, Missing>) -> Result<Option<T>, Missing> {
         let is_over_limit = |need: &Need| matches!(self.facts.failed.get(need), Some(Unread::OverLimit(_)));
         match answer {
@@ -343,17 +354,17 @@ impl View {
         }
     }
 
-    /// An answer that a step can do without: the default, if one of its facts will not come.
+    /// Replaces an answer by the default value if one of its facts failed to be read. Use it for optional facts.
     pub fn or_default<T: Default>(&self, answer: Result<T, Missing>) -> Result<T, Missing> {
         answer.or_else(|missing| self.failure(missing).map(|_| T::default()))
     }
 
-    /// The newest Event of each reporter about a Pod of ours, by reporter.
+    /// Returns the newest Event of each reporting component about one of our Pods, by component.
     pub fn events_about(&self, pod: &str) -> Result<&BTreeMap<String, PodEvent>, Missing> {
         self.facts.events.get(pod).ok_or_else(|| Missing::one(Need::EventsAbout(pod.into())))
     }
 
-    /// The View's copy of an object, if it was read whole.
+    /// Returns the View's copy of an object, if it was read whole.
     pub fn copy_of(&self, target: &Target) -> Option<Fresh> {
         let name = &target.name;
         match target.kind {
@@ -370,25 +381,26 @@ impl View {
         }
     }
 
+    /// Returns the API server's answer to a dry run of this write.
     pub fn rehearsal(&self, effect: Effect) -> Result<&Answer, Missing> {
         let rehearsal = Rehearsal(effect);
         self.facts.rehearsals.get(&rehearsal).ok_or_else(|| Missing::one(Need::Rehearsal(rehearsal)))
     }
 }
 
-/// A pass has few rounds, so steps ask for all that they lack at once.
+/// A pass has few rounds, so rules ask for all missing facts at once.
 impl Missing {
     fn one(need: Need) -> Self {
         Self(BTreeSet::from([need]))
     }
 
-    /// These needs, and those of another question.
+    /// Adds the needs of `other`, if it is missing too.
     pub fn and<T>(mut self, other: Result<T, Self>) -> Self {
         self.0.extend(other.err().into_iter().flat_map(|Self(needs)| needs));
         self
     }
 
-    /// Both facts, or the needs of both.
+    /// Returns both facts, or the combined needs of those that are missing.
     pub fn both<A, B>(one: Result<A, Self>, other: Result<B, Self>) -> Result<(A, B), Self> {
         match one {
             Ok(one) => other.map(|other| (one, other)),
@@ -396,7 +408,7 @@ impl Missing {
         }
     }
 
-    /// All facts, or the needs of all.
+    /// Returns all facts, or the combined needs of those that are missing.
     pub fn all<T>(facts: impl IntoIterator<Item = Result<T, Self>>) -> Result<Vec<T>, Self> {
         let (mut known, mut missing) = (Vec::new(), Self::default());
         for fact in facts {

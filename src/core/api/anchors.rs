@@ -1,8 +1,8 @@
-//! The notes on a NodePool about its rotations by placeholder. A NodeClaim may be gone before the next pass, so its
-//! anchor has all that the outcome needs.
+//! Reads and writes anchors: the annotations on a NodePool that record its rotations by placeholder. A NodeClaim may be
+//! gone before the next pass, so its anchor holds everything needed to count the outcome.
 //!
-//! The oldest anchor has one annotation for each field, and the others stand in [`keys::FURTHER_ROTATIONS`]. When it is
-//! released, the next takes its place. So a pool has [`keys::ACTIVE_ROTATION`] for as long as any rotation is in flight.
+//! The oldest anchor has one annotation per field, and the others are in [`keys::FURTHER_ROTATIONS`]. When the oldest
+//! is removed, the next takes its place. So [`keys::ACTIVE_ROTATION`] is set as long as any rotation is in flight.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,10 +16,10 @@ use crate::api::{
     time::{Time, parse_annotation},
 };
 
-/// The most rotations by placeholder in a pool. All annotations of an object may have 256 KiB.
+/// The most rotations by placeholder in a NodePool. The annotations of an object are limited to 256 KiB in total.
 pub const MOST: usize = 100;
 
-/// The values are those of the annotations, so one that can't be used spoils no other.
+/// The record of one rotation by placeholder. Fields hold raw annotation values, so an invalid one affects no other.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Anchor {
@@ -40,7 +40,7 @@ pub struct Anchor {
 }
 
 impl Anchor {
-    /// The oldest is first.
+    /// Returns the NodePool's anchors, oldest first.
     pub fn all(pool: &Meta) -> Vec<Self> {
         let Some(claim) = anchor(pool) else { return Vec::new() };
         let note = |key| pool.annotation(key).map(str::to_owned);
@@ -58,7 +58,7 @@ impl Anchor {
         all.filter(|anchor| named.insert(anchor.claim.clone())).collect()
     }
 
-    /// `None` if their annotation can't be read.
+    /// Returns the anchors after the oldest one, or `None` if their annotation is invalid.
     pub fn further(pool: &Meta) -> Option<Vec<Self>> {
         let Some(text) = pool.annotation(keys::FURTHER_ROTATIONS) else { return Some(Vec::new()) };
         // Messages quote the names, and anybody who may annotate can write them.
@@ -66,11 +66,12 @@ impl Anchor {
         serde_json::from_str(text).ok().filter(|further: &Vec<Self>| further.len() < MOST && further.iter().all(is_name))
     }
 
+    /// Returns the anchor of this NodeClaim's rotation, if it is in flight.
     pub fn of(pool: &Meta, claim: &str) -> Option<Self> {
         Self::all(pool).into_iter().find(|anchor| anchor.claim == claim)
     }
 
-    /// The annotations of a pool with these anchors.
+    /// Returns the annotations that store these anchors on a NodePool. A value of `None` removes the key.
     pub fn annotations(anchors: &[Self]) -> impl Iterator<Item = (&'static str, Option<String>)> + use<> {
         let first = anchors.first().cloned().unwrap_or_default();
         let further = anchors.get(1..).filter(|further| !further.is_empty());
@@ -87,11 +88,12 @@ impl Anchor {
         .into_iter()
     }
 
-    /// Whether a pass was about to delete the NodeClaim, or has done so.
+    /// Returns whether a pass was about to delete the NodeClaim, or has done so.
     pub fn is_draining(&self) -> bool {
         self.state.as_deref() == Some(State::Draining.as_str())
     }
 
+    /// Returns whether this is a forceful fallback, which drains without a replacement node.
     pub fn is_fallback(&self) -> bool {
         self.mode.as_deref() == Some(keys::MODE_FORCEFUL_FALLBACK)
     }
@@ -101,12 +103,13 @@ impl Anchor {
     }
 }
 
-/// The NodeClaims whose rotations an operator wants undone.
+/// Returns the names of the NodeClaims whose rotations a user has asked to abort.
 pub fn aborted(pool: &Meta) -> impl Iterator<Item = &str> {
     pool.annotation(keys::ABORT).into_iter().flat_map(|names| names.split(','))
 }
 
-/// The recent successes of a pool with several slots, by NodeClaim. An annotation that can't be read has none.
+/// Returns the times of the recent successes whose cooldowns occupy a slot, by NodeClaim. An invalid annotation counts
+/// as empty.
 pub fn cooldowns(pool: &Meta) -> BTreeMap<String, Time> {
     pool.annotation(keys::COOLDOWNS).and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default()
 }

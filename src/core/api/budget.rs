@@ -1,5 +1,5 @@
-//! The disruption budgets of a NodePool, as far as they concern drift, read as Karpenter reads them. Entries stay raw
-//! JSON in the NodePool, so that a write keeps those of others as they are.
+//! Evaluates a NodePool's disruption budgets for drift, as Karpenter's `pkg/apis/v1/nodepool.go` does. Entries stay raw
+//! JSON, so that a write leaves those of other owners unchanged.
 
 use std::{fmt, ops::Range, str::FromStr, sync::LazyLock};
 
@@ -18,13 +18,13 @@ mod owner;
 pub use ours::{closing_at, for_drift, has_ours, lookalikes, of_others, ours};
 pub use owner::{Obstacle, PutBack, obstacle};
 
-/// The entry with which people forbid drift, as they write it.
+/// The budget entry that blocks drift, in the YAML form that users write.
 pub const NO_DRIFT: &str = "{nodes: \"0\", reasons: [Drifted]}";
 
-/// The longest list that Karpenter's CRD takes.
+/// The most entries that Karpenter's CRD accepts.
 pub const ENTRIES: usize = 50;
 
-/// A number of nodes, or a share of a pool.
+/// A number of nodes, or a percentage of a NodePool.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Nodes {
     Count(u32),
@@ -35,7 +35,8 @@ impl Nodes {
     /// The default of Karpenter's budgets.
     pub const DEFAULT: Self = Self::Percent(10);
 
-    /// Rounded up, as in Karpenter.
+    /// Returns the number of nodes that this stands for in a NodePool of size `pool`. Percentages round up, as in
+    /// Karpenter.
     pub fn of(self, pool: usize) -> usize {
         match self {
             Self::Count(count) => count as usize,
@@ -61,11 +62,12 @@ impl fmt::Display for Nodes {
     }
 }
 
-/// All entries; the API server's default if there is no list.
+/// Returns the NodePool's disruption budgets, or the CRD's default if it has no list.
 pub fn all(pool: &NodePool) -> &[Value] {
     pool.spec.disruption["budgets"].as_array().map_or(default(), Vec::as_slice)
 }
 
+/// Returns Karpenter's default list of disruption budgets.
 fn default() -> &'static [Value] {
     static DEFAULT: LazyLock<[Value; 1]> = LazyLock::new(|| [json!({"nodes": Nodes::DEFAULT.to_string()})]);
     &*DEFAULT
@@ -82,15 +84,16 @@ fn is_default(entries: &[Value]) -> bool {
     has_all_reasons && [Value::Object(entry)] == default()
 }
 
-/// An entry that Karpenter can read.
+/// A parsed disruption budget.
 struct Budget {
     nodes: Nodes,
     limits_drift: bool,
-    /// It holds for so long after each hit; `None` for always.
+    /// The cron schedule and how long the budget is active after each hit, or `None` if it is always active.
     schedule: Option<(Cron, TimeDelta)>,
 }
 
 impl Budget {
+    /// Parses a budget entry, or returns `None` if Karpenter couldn't.
     fn read(entry: &Value) -> Option<Self> {
         let nodes = match &entry["nodes"] {
             Value::Null => Nodes::DEFAULT,
@@ -104,36 +107,37 @@ impl Budget {
         Some(Self { nodes, limits_drift, schedule })
     }
 
-    /// The hit that makes it hold at this time, or else the next one, with the duration. `None` if it always holds: for
-    /// Karpenter, a schedule that never hits does.
+    /// Returns the start and duration of the budget's current or next active period. Returns `None` if it is always
+    /// active, which for Karpenter includes a schedule that never hits.
     fn hit(&self, at: Time) -> Option<(Time, TimeDelta)> {
         let (cron, duration) = self.schedule?;
         Some((cron.next(later(at, -duration))?, duration))
     }
 
+    /// Returns whether the budget is active at this time.
     fn holds(&self, at: Time) -> bool {
         self.hit(at).is_none_or(|(hit, _)| hit <= at)
     }
 
-    /// The next time at which it may begin or cease to hold.
+    /// Returns the next time at which the budget may become active or inactive.
     fn next_change(&self, at: Time) -> Option<Time> {
         self.hit(at).map(|(hit, duration)| if hit <= at { later(hit, duration) } else { hit })
     }
 }
 
-/// An entry that Karpenter can't read. It then allows no disruption, whatever the reasons of that entry are.
+/// Returns the first entry that Karpenter can't parse. Karpenter then allows no disruption, for any reason.
 pub fn unreadable(entries: &[Value]) -> Option<&Value> {
     entries.iter().find(|entry| Budget::read(entry).is_none())
 }
 
-/// An entry that lets Karpenter replace no node for drift, at any time.
+/// Returns the first entry that blocks drift at all times.
 pub fn forbidding(entries: &[Value]) -> Option<&Value> {
     let forbids = |budget: Budget| budget.limits_drift && budget.schedule.is_none() && budget.nodes.of(1) == 0;
     entries.iter().find(|entry| Budget::read(entry).is_some_and(forbids))
 }
 
-/// The entry that allows the fewest nodes of a pool of this size to be replaced for drift at this time, with that
-/// number.
+/// Returns how many nodes the budgets allow to be replaced for drift at this time, with the entry that sets the limit.
+/// `nodes` is the size of the NodePool. Returns `None` if no entry applies.
 pub fn strictest(entries: &[Value], nodes: usize, at: Time) -> Option<(usize, &Value)> {
     let limit = |entry| match Budget::read(entry) {
         Some(budget) => (budget.limits_drift && budget.holds(at)).then(|| (budget.nodes.of(nodes), entry)),
@@ -142,12 +146,12 @@ pub fn strictest(entries: &[Value], nodes: usize, at: Time) -> Option<(usize, &V
     entries.iter().filter_map(limit).min_by_key(|(allowed, _)| *allowed)
 }
 
-/// The number of [`strictest`].
+/// Returns how many nodes the budgets allow to be replaced for drift at this time, or `usize::MAX` without a limit.
 pub fn allowed(entries: &[Value], nodes: usize, at: Time) -> usize {
     strictest(entries, nodes, at).map_or(usize::MAX, |(allowed, _)| allowed)
 }
 
-/// Cuts a span of time into stretches, so that [`strictest`] doesn't change within one.
+/// Splits a period into intervals within which the result of [`strictest`] doesn't change.
 pub fn stretches(entries: &[Value], span: Range<Time>) -> Vec<Range<Time>> {
     let budgets: Vec<Budget> = entries.iter().filter_map(Budget::read).filter(|budget| budget.limits_drift).collect();
     let mut stretches = Vec::new();

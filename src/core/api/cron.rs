@@ -1,5 +1,6 @@
-//! The schedules of Karpenter's disruption budgets: five fields of cron, in UTC. They are read as its library reads
-//! them, with its oddities. A test compares the two. The known crate would bring the system's clock into the core.
+//! Parses and evaluates the cron schedules of Karpenter's disruption budgets: five fields, in UTC. It follows
+//! Karpenter's cron library, including its quirks, and a test compares the two. The usual crate would bring the system
+//! clock into the core.
 
 use std::ops::RangeInclusive;
 
@@ -30,7 +31,7 @@ struct Field {
 }
 
 impl Cron {
-    /// `None` if Karpenter can't read it.
+    /// Parses a schedule, or returns `None` if Karpenter couldn't.
     pub fn parse(schedule: &str) -> Option<Self> {
         let schedule = match schedule.trim() {
             "@annually" | "@yearly" => "0 0 1 1 *",
@@ -51,7 +52,7 @@ impl Cron {
         })
     }
 
-    /// The first hit after this instant. `None` if there is none, as on 30 February.
+    /// Returns the first time after `after` that matches the schedule, or `None` if none does, as for 30 February.
     pub fn next(&self, after: Time) -> Option<Time> {
         let first = later(after, TimeDelta::seconds(1));
         let earliest = |date| if date == first.date_naive() { first.time() } else { NaiveTime::MIN };
@@ -60,11 +61,12 @@ impl Cron {
         dates.find_map(|date| self.times(earliest(date)).map(|time| date.and_time(time).and_utc()).find(|hit| after < *hit))
     }
 
-    /// Leaps over the rest of a month without hits.
+    /// Returns the next date to check: the next day, or the first of the next month if this month never matches.
     fn date_after(&self, date: NaiveDate) -> Option<NaiveDate> {
         if self.months.has(date.month()) { date.succ_opt() } else { date.with_day(1)?.checked_add_months(Months::new(1)) }
     }
 
+    /// Returns whether the date matches the month, day and weekday fields.
     fn has_day(&self, date: NaiveDate) -> bool {
         let by_day = self.days.has(date.day());
         let by_weekday = self.weekdays.has(date.weekday().num_days_from_sunday());
@@ -73,7 +75,7 @@ impl Cron {
         self.months.has(date.month()) && if needs_both { by_day && by_weekday } else { by_day || by_weekday }
     }
 
-    /// From the minute of `earliest` on.
+    /// Returns the matching times of a day, from the minute of `earliest` on.
     fn times(&self, earliest: NaiveTime) -> impl Iterator<Item = NaiveTime> {
         let first_minute = move |hour| if hour == earliest.hour() { earliest.minute() } else { 0 };
         let in_hour = move |hour| self.minutes.from(first_minute(hour)).filter_map(move |minute| NaiveTime::from_hms_opt(hour, minute, 0));
@@ -82,6 +84,7 @@ impl Cron {
 }
 
 impl Field {
+    /// Parses one cron field with its lists, ranges and steps. `names` are aliases for the values, such as `jan`.
     fn parse(text: &str, bounds: RangeInclusive<u32>, names: &[&str]) -> Option<Self> {
         let number = |text: &str| {
             let named = bounds.clone().zip(names).find(|(_, name)| name.eq_ignore_ascii_case(text));
@@ -115,6 +118,7 @@ impl Field {
         self.values & (1 << value) != 0
     }
 
+    /// Returns the field's values from `first` upward.
     fn from(self, first: u32) -> impl Iterator<Item = u32> {
         (first..60).filter(move |value| self.has(*value))
     }

@@ -1,4 +1,4 @@
-//! The used fields of a Deployment.
+//! Defines the fields that noderotation uses of a Deployment, and decides whether a rollout can move its Pods.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +17,7 @@ use super::{
 const SHAREABLE: [&str; 10] =
     ["configMap", "csi", "downwardAPI", "emptyDir", "ephemeral", "hostPath", "image", "nfs", "projected", "secret"];
 
-/// By namespace and name.
+/// Deployments by namespace and name.
 pub type Deployments = BTreeMap<(String, String), Deployment>;
 
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
@@ -46,7 +46,7 @@ pub struct Strategy {
     pub rolling_update: RollingUpdate,
 }
 
-/// Both are 25% by default.
+/// The limits of a rolling update. Both are 25% by default.
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct RollingUpdate {
@@ -75,7 +75,7 @@ pub struct Condition {
     pub last_transition_time: Option<Time>,
 }
 
-/// The place that opts a Deployment in to rollouts.
+/// The way in which a Deployment is opted in to rollouts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum OptIn {
     /// [`keys::MOVE`] on its Pods.
@@ -84,7 +84,7 @@ pub enum OptIn {
     Label,
 }
 
-/// The meaning of [`keys::MOVE`] in a template.
+/// The value of the annotation [`keys::MOVE`] in a Pod template.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Wish {
     #[default]
@@ -93,16 +93,16 @@ pub enum Wish {
     Other,
 }
 
-/// A tenant's template may be large, so only these facts about it are kept.
+/// A summary of a Pod template. Only these facts are kept, because a template can be large.
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
 #[serde(from = "Value")]
 pub struct Template {
     pub wish: Wish,
     /// The value of [`keys::MOVED_AT`].
     pub moved_at: Option<String>,
-    /// Of all but that annotation.
+    /// A hash of the template without that annotation.
     pub digest: String,
-    /// Something that may forbid a second Pod.
+    /// A description of something in the template that may prevent a second Pod from running.
     pub exclusive: Option<String>,
 }
 
@@ -129,7 +129,8 @@ impl From<Value> for Template {
 }
 
 impl Template {
-    /// The value of [`keys::MOVED_AT`] for a rollout that begins then. It tells later whether the owner has deployed since.
+    /// Returns the value of [`keys::MOVED_AT`] for a rollout that begins at `at`. Its digest later shows whether the
+    /// owner has deployed since.
     pub fn stamp(&self, at: Time) -> String {
         format!("{} {}", to_annotation(at), self.digest)
     }
@@ -139,12 +140,14 @@ impl Template {
         self.moved_at.as_ref().is_some_and(|value| value.ends_with(&self.digest))
     }
 
+    /// Returns whether the template has the annotation of the rollout that we started at `at`.
     pub fn was_moved_at(&self, at: Time) -> bool {
         self.moved_at.as_ref().is_some_and(|value| value.starts_with(&to_annotation(at)))
     }
 }
 
-/// The new Pod runs on another node, so rules about single nodes are no obstacle.
+/// Describes what in this Pod spec may prevent an old and a new Pod from running at once. The new Pod runs on another
+/// node, so per-node constraints don't count.
 fn exclusive(pod: &Value) -> Option<&'static str> {
     let list = |path: &str| pod.pointer(path).and_then(Value::as_array).into_iter().flatten();
     let spans_nodes = |term: &Value| term["topologyKey"] != keys::HOSTNAME_LABEL;
@@ -162,11 +165,13 @@ fn exclusive(pod: &Value) -> Option<&'static str> {
 }
 
 impl Deployment {
+    /// Pairs the Deployment with its namespace and name, as an entry of [`Deployments`].
     pub fn with_its_key(self) -> ((String, String), Self) {
         ((self.metadata.namespace.clone(), self.metadata.name.clone()), self)
     }
 
-    /// The reason why a rollout could leave it without a Ready Pod, or may never end.
+    /// Returns why the Deployment can't be moved by a rollout, or `None` if it can. It must be opted in, and the
+    /// rollout must be able to finish while keeping a Ready Pod.
     pub fn obstacle(&self, opt_in: OptIn) -> Option<String> {
         let Spec { paused, template, .. } = &self.spec;
         let owner = self.metadata.owner_references.iter().find(|owner| owner.controller == Some(true));
@@ -203,6 +208,8 @@ impl Deployment {
         !self.metadata.owner_references.is_empty()
     }
 
+    /// Returns whether the status is outdated, or not exactly the desired replicas exist, are updated and are
+    /// available.
     pub fn is_rolling_out(&self) -> bool {
         let Status { replicas, updated_replicas, available_replicas, .. } = self.status;
         self.is_status_stale() || [replicas, updated_replicas, available_replicas] != [self.replicas(); 3]
@@ -218,6 +225,7 @@ impl Deployment {
         self.condition_with("FailedCreate").or_else(|| self.condition_with("ReplicaSetCreateError"))
     }
 
+    /// Returns the condition with this reason, unless the status is outdated.
     fn condition_with(&self, reason: &str) -> Option<&Condition> {
         self.status.conditions.iter().find(|condition| condition.reason == reason).filter(|_| !self.is_status_stale())
     }
@@ -230,25 +238,25 @@ impl Deployment {
         self.spec.replicas.unwrap_or(1)
     }
 
-    /// The Pods that a rollout ends before their successors are available. Kubernetes rounds a share down, and takes
-    /// one Pod if the rollout couldn't begin otherwise.
+    /// Returns `maxUnavailable` as a number of Pods. Percentages round down, and the result is at least 1 without a
+    /// surge, as in `ResolveFenceposts` of Kubernetes' `pkg/controller/deployment/util/deployment_util.go`.
     pub fn unavailable(&self) -> u32 {
         let most = self.hundredths(self.spec.strategy.rolling_update.max_unavailable.as_ref());
         let most = most.map_or(self.replicas(), |hundredths| hundredths / 100);
         if self.surge() == 0 { most.max(1) } else { most }
     }
 
-    /// The Pods that a rollout adds to the replicas. Kubernetes rounds a share up.
+    /// Returns `maxSurge` as a number of Pods. Percentages round up.
     fn surge(&self) -> u32 {
         self.hundredths(self.spec.strategy.rolling_update.max_surge.as_ref()).map_or(0, |hundredths| hundredths.div_ceil(100))
     }
 
-    /// How often a rollout waits for new Pods, one lot after the other.
+    /// Returns the number of batches in which a rollout replaces the Pods.
     pub fn rounds(&self) -> u32 {
         self.replicas().div_ceil(self.surge().saturating_add(self.unavailable()))
     }
 
-    /// A field of the strategy, in hundredths of a Pod. `None` if it can't be read.
+    /// Converts `maxSurge` or `maxUnavailable` to hundredths of a Pod. Returns `None` if the value is invalid.
     fn hundredths(&self, value: Option<&IntOrString>) -> Option<u32> {
         match value {
             None => self.replicas().checked_mul(25),

@@ -1,4 +1,4 @@
-//! A value with its JSON. Our records have thousands of entries, so each is written once.
+//! Caches the JSON of a value. Records in annotations have thousands of entries, so each is serialized only once.
 
 use std::{
     ops::Deref,
@@ -8,20 +8,22 @@ use std::{
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::value::{RawValue, to_raw_value};
 
+/// An immutable, shared value together with its JSON.
 #[derive(Debug, Clone)]
 pub struct Encoded<T>(Arc<(T, Text)>);
 
 #[derive(Debug)]
 enum Text {
-    /// Written at its first use.
+    /// The value was built in memory, and is serialized on first use.
     Own(OnceLock<Option<Box<RawValue>>>),
+    /// The value was read from this annotation text.
     Found(Option<String>),
-    /// It stands for the default value.
+    /// The annotation text is invalid, and the value is the default.
     Broken(Option<String>),
 }
 
 impl<T: Clone + Default + PartialEq + Serialize> Encoded<T> {
-    /// As an annotation has it. `value` is `None` if the text can't be read.
+    /// Wraps a value that was read from the annotation `text`. `value` is `None` if the text is invalid.
     pub fn found(text: Option<&str>, value: Option<T>) -> Self {
         let text = text.map(str::to_owned);
         Self(Arc::new(match value {
@@ -30,7 +32,7 @@ impl<T: Clone + Default + PartialEq + Serialize> Encoded<T> {
         }))
     }
 
-    /// For an annotation. The default value needs none.
+    /// Returns the text to store in an annotation, or `None` if none is needed, as for the default value.
     pub fn text(&self) -> Option<&str> {
         match &self.0.1 {
             Text::Own(_) if **self == T::default() => None,
@@ -39,17 +41,19 @@ impl<T: Clone + Default + PartialEq + Serialize> Encoded<T> {
         }
     }
 
+    /// Returns whether the annotation text was invalid.
     pub fn is_broken(&self) -> bool {
         matches!(self.0.1, Text::Broken(_))
     }
 
-    /// `None` if it has this value already.
+    /// Returns `value` in encoded form if it differs from this one or this one is invalid, and `None` otherwise.
     pub fn changed_to(&self, value: &T) -> Option<Self> {
         (self.is_broken() || **self != *value).then(|| value.clone().into())
     }
 }
 
 impl<T: Serialize> Encoded<T> {
+    /// Returns the cached JSON of a value that was built in memory, serializing it on first use.
     fn written(&self) -> Option<&RawValue> {
         let (value, Text::Own(text)) = &*self.0 else { return None };
         text.get_or_init(|| to_raw_value(value).ok()).as_deref()

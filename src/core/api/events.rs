@@ -1,22 +1,26 @@
-//! Every reason of an Event, with its object, type and meaning. A test compares `docs/events.md` with [`REASONS`].
+//! Lists every Event reason, with its object, type and meaning. A test compares `docs/events.md` with [`REASONS`].
 
+/// The type of an Event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
     Normal,
     Warning,
 }
 
+/// Whether an Event reports a single change or an ongoing condition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Lasting {
-    /// Told once, by the pass whose write landed.
+    /// It is reported once, by the pass whose write succeeded.
     Transition,
-    /// Told again only once the API server has forgotten the last one (its TTL, 1h by default).
+    /// It is reported again only after the last Event has expired, by default after an hour.
     Condition,
 }
 
+/// The description of one Event reason.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct About {
     pub name: &'static str,
+    /// The kind of object that the Event is about.
     pub on: &'static str,
     pub kind: Kind,
     pub lasting: Lasting,
@@ -113,6 +117,7 @@ reasons! {
 }
 
 impl Reason {
+    /// Returns this reason's row of [`REASONS`].
     pub fn about(self) -> &'static About {
         // REASONS is generated from the variants in their order.
         &REASONS[self as usize]

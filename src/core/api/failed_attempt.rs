@@ -1,17 +1,17 @@
-//! The cause of the last attempt on a NodeClaim that keeps failing. The NodePool only stores the cause of its last failure.
+//! Stores why the last attempt failed on a NodeClaim that keeps failing. The NodePool only stores its latest failure.
 
 use serde::{Deserialize, Serialize};
 
 use crate::api::{keys, line, meta::Meta, state::retry_count};
 
-/// From this many failed attempts on, nobody should count on the next one.
+/// The number of failed attempts from which the next one is not expected to succeed.
 pub const REPEATED: u32 = 2;
-/// Characters that are kept of the cause.
+/// The most characters that are kept of the cause.
 const CAUSE_LENGTH: usize = 500;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FailedAttempt {
-    /// Its number, from 1.
+    /// The number of the attempt, starting at 1.
     pub attempt: u32,
     pub kind: FailureKind,
     #[serde(deserialize_with = "line::read")]

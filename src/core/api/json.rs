@@ -1,4 +1,4 @@
-//! Reads JSON into types, and names the path of a wrong field.
+//! Deserializes JSON, and reports the path of an invalid field.
 //!
 //! Kubernetes' own types are large, and the compiler makes new code for each kind of source. So all types are read from
 //! a [`Value`]. Only the few types that a pass reads by the thousand are read from text, too ([`direct`]).
@@ -7,10 +7,11 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use serde_path_to_error::{Path, Track};
 
+/// A deserialization error with the path of its field.
 #[derive(Debug, Clone, thiserror::Error)]
 #[error("{path}: {why}")]
 pub struct Unreadable {
-    /// The field; `.` if the text is no JSON.
+    /// The path of the field, or `.` if the text is not JSON.
     pub path: Path,
     pub why: String,
 }
@@ -24,7 +25,8 @@ pub fn from_value<T: DeserializeOwned>(value: &Value) -> Result<T, Unreadable> {
     serde_path_to_error::deserialize(value).map_err(|error| Unreadable { path: error.path().clone(), why: error.into_inner().to_string() })
 }
 
-/// For types that are read so often that code of their own is worth its size.
+/// Deserializes straight from text, without building a [`Value`]. Use it only for types that are read so often that the
+/// extra code is worth its size.
 pub fn direct<T: DeserializeOwned>(text: &[u8]) -> Result<T, Unreadable> {
     // One check for UTF-8 is quicker than one for each string.
     str::from_utf8(text).ok().and_then(|text| serde_json::from_str(text).ok()).map_or_else(|| from_slice(text), Ok)

@@ -1,6 +1,6 @@
-//! The used fields of NodePool, NodeClaim and Node. Merge patches of single keys write them, so other fields survive.
-//! Quantities stay raw JSON until they are needed: in Karpenter's CRDs they may be numbers, and one that can't be read
-//! must harm nothing else.
+//! Defines the fields that noderotation uses of NodePools, NodeClaims and Nodes. Writes are merge patches of single
+//! keys, so other fields survive. Quantities stay raw JSON until they are needed: Karpenter's CRDs also allow numbers,
+//! and an invalid one must not affect anything else.
 
 use std::{cmp::Ordering, collections::BTreeMap};
 
@@ -19,13 +19,14 @@ use super::{
 /// A condition of NodeClaims, and the reason of a disruption.
 pub const DRIFTED: &str = "Drifted";
 
-/// Karpenter gives the replacement of a drifted node up if it isn't initialized by then. No setting changes that.
+/// How long Karpenter waits for a replacement node to initialize: `minRetryDuration` in its
+/// `pkg/controllers/disruption/queue.go`. No setting changes it, but a very long queue of disruptions extends it.
 pub const PATIENCE: TimeDelta = TimeDelta::minutes(10);
 
-/// The longest life of a node in EKS Auto Mode, with its drain.
+/// The longest life of a node in EKS Auto Mode, including its drain.
 pub const AUTO_MODE_CAP: TimeDelta = TimeDelta::days(21);
 
-/// Resources by name, as they stand in the object.
+/// Unparsed resource quantities by name.
 pub type RawResources = BTreeMap<String, Value>;
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -50,7 +51,7 @@ struct Stored {
     status: Shared<NodePoolStatus>,
 }
 
-/// `managedFields` is large, so it is read of NodePools alone.
+/// Metadata with `managedFields`. That list is large, so it is read only for NodePools.
 #[derive(Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 struct Managed {
@@ -78,14 +79,14 @@ impl From<Stored> for NodePool {
 #[serde(default)]
 pub struct NodePoolSpec {
     pub template: NodeClaimTemplate,
-    /// The most that it may provision, per resource (`nodes` counts NodeClaims).
+    /// The most that the NodePool may provision, per resource. `nodes` counts NodeClaims.
     pub limits: Option<RawResources>,
-    /// Set on a static pool: the number of nodes it always has.
+    /// The fixed number of nodes of a static NodePool.
     pub replicas: Option<i64>,
-    /// Karpenter launches a node in the heaviest pool that takes the Pod.
+    /// The NodePool's priority: Karpenter launches a node in the NodePool with the highest weight that fits the Pod.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub weight: Option<i64>,
-    /// [`crate::api::budget`] reads it.
+    /// The raw `spec.disruption`, which [`crate::api::budget`] reads.
     #[serde(skip_serializing_if = "Value::is_null")]
     pub disruption: Value,
 }
@@ -103,7 +104,7 @@ pub struct NodeClaimTemplate {
 pub struct NodeClaimSpec {
     /// A Go duration, or `Never`.
     pub expire_after: Option<String>,
-    /// A Go duration; absent means that a drain may last for ever.
+    /// A Go duration. Without it, a drain can last indefinitely.
     pub termination_grace_period: Option<String>,
     pub requirements: Shared<Vec<Requirement>>,
     pub taints: Vec<Taint>,
@@ -115,7 +116,7 @@ pub struct NodeClaimSpec {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct NodeClassRef {
-    /// Tells the cloud.
+    /// The API group of the node class, which identifies the cloud provider.
     pub group: String,
 }
 
@@ -126,7 +127,7 @@ pub struct Requirement {
     /// `In`, `NotIn`, `Exists`, `DoesNotExist`, `Gt`, `Lt`, `Gte` or `Lte`.
     pub operator: String,
     pub values: Vec<String>,
-    /// A Pod must leave at least so many values open. Only a NodePool has it.
+    /// The number of values that a Pod must leave open. Only a NodePool has it.
     pub min_values: Option<usize>,
 }
 
@@ -146,10 +147,11 @@ pub struct NodeClaim {
     pub status: Shared<NodeClaimStatus>,
 }
 
-/// A requirement with more values isn't read. A claim lists every instance type that it might have become, often more
-/// than a hundred; its Node's label has the one that it became.
+/// The most values of a requirement that is kept. A NodeClaim lists every instance type that it could have become,
+/// often over a hundred, and its Node's label has the actual one.
 const CHOICES: usize = 16;
 
+/// Deserializes a NodeClaim's spec, and drops requirements with more than [`CHOICES`] values.
 fn claim_spec<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Shared<NodeClaimSpec>, D::Error> {
     let mut spec = NodeClaimSpec::deserialize(deserializer)?;
     spec.requirements.retain(|requirement| requirement.values.len() <= CHOICES);
@@ -165,7 +167,7 @@ pub struct NodeClaimStatus {
     /// `Launched`, `Registered`, `Initialized`, `Ready`, `Drained`, `VolumesDetached`, …
     pub conditions: Vec<Condition>,
     pub capacity: Shared<RawResources>,
-    /// Karpenter plans with it.
+    /// The allocatable resources that Karpenter assumes when it schedules.
     pub allocatable: Shared<RawResources>,
 }
 
@@ -201,45 +203,48 @@ pub struct NodeSpec {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct NodeStatus {
-    /// The kubelet reports it; it may be more than Karpenter plans with.
+    /// The allocatable resources that the kubelet reports. They may be more than Karpenter assumes.
     pub allocatable: Shared<RawResources>,
     pub conditions: Vec<Condition>,
 }
 
+/// Returns the condition of this type if its status is `True`.
 fn holding<'a>(conditions: &'a [Condition], kind: &str) -> Option<&'a Condition> {
     conditions.iter().find(|condition| condition.kind == kind && condition.status == "True")
 }
 
 impl Node {
-    /// Whether its kubelet says `Ready=True`.
+    /// Returns whether the Node has the condition `Ready=True`.
     pub fn is_ready(&self) -> bool {
         holding(&self.status.conditions, "Ready").is_some()
     }
 
-    /// Whether Karpenter has begun to replace or to end it.
+    /// Returns whether the Node has Karpenter's taint `karpenter.sh/disrupted`, so is being replaced or terminated.
     pub fn is_disrupted(&self) -> bool {
         self.spec.taints.iter().any(|taint| taint.key == keys::DISRUPTED_TAINT)
     }
 }
 
 impl NodePool {
-    /// Whether this program is a field manager of `spec.disruption.budgets`.
+    /// Returns whether noderotation is a field manager of `spec.disruption.budgets`.
     pub fn shares_budgets(&self) -> bool {
         self.budget_managers.iter().any(|(name, _)| name == keys::PROGRAM)
     }
 
-    /// Karpenter's order of pools for a Pod: by weight, then the later name first. It never chooses a static one.
+    /// Orders NodePools as Karpenter tries them for a Pod: highest weight first, then by name in reverse
+    /// (`OrderByWeight` in its `pkg/utils/nodepool/nodepool.go`). Static NodePools come last, because Karpenter never
+    /// chooses them.
     pub fn cmp_by_weight(&self, other: &Self) -> Ordering {
         let rank = |pool: &Self| (pool.spec.replicas.is_none(), pool.spec.weight.unwrap_or_default());
         rank(other).cmp(&rank(self)).then_with(|| other.metadata.name.cmp(&self.metadata.name))
     }
 
-    /// Whether it is lighter than the other pool, and may take Pods for which that has no room.
+    /// Returns whether this NodePool has a lower weight than `other`, and can take the Pods that don't fit there.
     pub fn takes_overflow_of(&self, other: &Self) -> bool {
         self.spec.weight.unwrap_or_default() < other.spec.weight.unwrap_or_default() && self.may_take_pods_of(other)
     }
 
-    /// Whether Karpenter may launch a node of it for Pods of the other pool, as far as taints and architectures tell.
+    /// Returns whether Karpenter could launch a node here for Pods of `other`, judging by taints and architectures.
     pub fn may_take_pods_of(&self, other: &Self) -> bool {
         let [own, others] = [self, other].map(|pool| &pool.spec.template.spec);
         let is_arch = |rule: &&Requirement| rule.key == "kubernetes.io/arch" && rule.operator == "In";
@@ -249,7 +254,7 @@ impl NodePool {
             && archs.all(|(own, others)| own.values.iter().any(|arch| others.values.contains(arch)))
     }
 
-    /// So many values of a label its nodes must be able to have (`minValues`); 0 where it doesn't say.
+    /// Returns the highest `minValues` that the NodePool requires for a label, or 0 if it has none.
     pub fn choice(&self, key: &str) -> usize {
         let requirements = self.spec.template.spec.requirements.iter().filter(|requirement| requirement.key == key);
         requirements.filter_map(|requirement| requirement.min_values).max().unwrap_or_default()
@@ -257,68 +262,70 @@ impl NodePool {
 }
 
 impl NodeClaim {
+    /// Returns the name of the NodeClaim's NodePool.
     pub fn pool(&self) -> Option<&str> {
         self.metadata.label(keys::NODEPOOL_LABEL)
     }
 
+    /// Returns the name of the NodeClaim's Node, if it has one.
     pub fn node(&self) -> Option<&str> {
         self.status.node_name.as_deref().filter(|name| !name.is_empty())
     }
 
-    /// Whether a condition is `True`.
+    /// Returns whether the condition of this type is `True`.
     pub fn is(&self, condition: &str) -> bool {
         self.condition(condition).is_some()
     }
 
-    /// A condition that is `True`.
+    /// Returns the condition of this type if it is `True`.
     pub fn condition(&self, kind: &str) -> Option<&Condition> {
         holding(&self.status.conditions, kind)
     }
 
-    /// Whether it is being deleted, or Karpenter has begun to replace it.
+    /// Returns whether the NodeClaim is being deleted, or Karpenter has begun to disrupt it.
     pub fn is_leaving(&self) -> bool {
         self.metadata.is_deleting() || self.is("DisruptionReason")
     }
 
-    /// Whether Karpenter has begun to replace it as drifted, with or without a mark.
+    /// Returns whether Karpenter has begun to replace the NodeClaim as drifted, with or without a mark.
     pub fn is_disrupted_for_drift(&self) -> bool {
         self.condition("DisruptionReason").is_some_and(|attempt| attempt.reason == DRIFTED)
     }
 
-    /// Whether this program has changed its hash, so that Karpenter replaces it.
+    /// Returns whether noderotation has changed the NodeClaim's hash, so that Karpenter replaces it as drifted.
     pub fn is_marked(&self) -> bool {
         self.metadata.annotation(keys::HASH_WAS).is_some()
     }
 
-    /// Whether Karpenter launched it for a placeholder. It copies the terms of Pods into the NodeClaims that it makes
-    /// for them, and only placeholders have this one.
+    /// Returns whether Karpenter launched the NodeClaim for a placeholder. Karpenter copies a Pod's requirements into
+    /// the NodeClaim that it creates, and only placeholders have the requirement [`keys::SURGE_FOR`].
     pub fn is_for_placeholder(&self) -> bool {
         self.spec.requirements.iter().any(|requirement| requirement.key == keys::SURGE_FOR)
     }
 
-    /// The capacity type that a rotation had to leave, when it brought this NodeClaim.
+    /// Returns the capacity type of the node that this one replaced, if that rotation had to switch to another type.
     pub fn original_capacity_type(&self) -> Option<&str> {
         self.metadata.annotation(keys::ORIGINAL_CAPACITY_TYPE).filter(|value| [keys::SPOT, keys::ON_DEMAND].contains(value))
     }
 
-    /// Since when it is drifted without a mark.
+    /// Returns since when the NodeClaim is drifted, or `None` if it isn't, or only because of our mark.
     pub fn drifted_at(&self) -> Option<Time> {
         self.condition(DRIFTED).filter(|_| !self.is_marked())?.last_transition_time.or(self.metadata.creation_timestamp)
     }
 
-    /// When Karpenter will expire it: creation + `expireAfter`.
+    /// Returns when Karpenter will expire the NodeClaim: its creation time plus `expireAfter`.
     pub fn deadline(&self) -> Option<Time> {
         Some(later(self.metadata.creation_timestamp?, self.spec.expire_after()?))
     }
 }
 
 impl NodeClaimSpec {
-    /// `expireAfter`; `None` for `Never`, absence, and what can't be read.
+    /// Returns `expireAfter`, or `None` if it is `Never`, unset or invalid.
     pub fn expire_after(&self) -> Option<TimeDelta> {
         self.expire_after.as_deref().and_then(parse_duration)
     }
 
-    /// `terminationGracePeriod`; `None` where it is unset or can't be read. EKS Auto Mode has a default for it.
+    /// Returns `terminationGracePeriod`, or `None` if it is unset or invalid. On EKS Auto Mode, unset means 24 hours.
     pub fn grace(&self) -> Option<TimeDelta> {
         match &self.termination_grace_period {
             Some(text) => parse_duration(text),
@@ -326,12 +333,12 @@ impl NodeClaimSpec {
         }
     }
 
-    /// The longest `expireAfter` that the cloud allows; `None` if it has no limit.
+    /// Returns the longest `expireAfter` that the cloud provider allows, or `None` if it has no limit.
     pub fn longest_life(&self) -> Option<TimeDelta> {
         self.is_auto_mode().then(|| (AUTO_MODE_CAP - self.grace().unwrap_or_default()).max(TimeDelta::zero()))
     }
 
-    /// Fills in the CRD's default, for an object that no API server has seen.
+    /// Sets the CRD's default `expireAfter`, for an object that no API server has seen.
     pub fn fill_defaults(&mut self) {
         let default = if self.is_auto_mode() { "336h" } else { "720h" };
         self.expire_after.get_or_insert_with(|| default.into());

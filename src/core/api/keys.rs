@@ -1,4 +1,4 @@
-//! Our annotations, labels and names. A test compares `docs/state.md` with [`ANNOTATIONS`].
+//! Lists noderotation's annotations, labels and names. A test compares `docs/state.md` with [`ANNOTATIONS`].
 
 pub const PREFIX: &str = "noderotation.io/";
 /// A value of [`MOVE`].
@@ -84,7 +84,7 @@ keys! {
     FREEZES_SEEN = "noderotation.io/freezes-seen", "Lease", "JSON", "Lets the next pass notice a removed freeze.";
 }
 
-/// Only in a View, never stored: this pool's [`FREEZE`] is that of the Lease.
+/// Indicates that a NodePool's [`FREEZE`] was copied from the Lease. It exists only in a View, and is never stored.
 pub const FROZEN_BY_LEASE: &str = "noderotation.io/frozen-by-lease";
 
 /// Karpenter's own annotation that blocks voluntary disruption of a Node or Pod.
@@ -95,7 +95,7 @@ pub const HASH: &str = "karpenter.sh/nodepool-hash";
 pub const HASH_VERSION: &str = "karpenter.sh/nodepool-hash-version";
 /// Set by the kubelet on the copy of a static Pod.
 pub const MIRROR: &str = "kubernetes.io/config.mirror";
-/// Karpenter's label that names the NodePool of a claim, Node or (ours) placeholder.
+/// Karpenter's label with the NodePool of a NodeClaim or Node. Placeholders use it too.
 pub const NODEPOOL_LABEL: &str = "karpenter.sh/nodepool";
 /// Karpenter's taint on a Node that is being drained.
 pub const DISRUPTED_TAINT: &str = "karpenter.sh/disrupted";
@@ -111,7 +111,7 @@ pub const ZONE_LABEL: &str = "topology.kubernetes.io/zone";
 pub const SURGE_PRIORITY_CLASS: &str = "noderotation-surge";
 /// The name of the Lease, the field manager and the reporting controller.
 pub const PROGRAM: &str = "noderotation";
-/// The beginning of a placeholder's name; the claim's name follows.
+/// The prefix of a placeholder's name. The NodeClaim's name follows.
 pub const PLACEHOLDER_PREFIX: &str = "noderotation-surge-";
 pub const REPORTING_CONTROLLER: &str = "noderotation.io/noderotation";
 /// The default namespace of the program, its Lease and its placeholders.
@@ -121,7 +121,7 @@ pub const DEFAULT_NAMESPACE: &str = "node-rotation-system";
 pub const WHOLE_NODE: &str = "whole-node";
 /// The value of [`ROTATION_MODE`] for a rotation without a surge.
 pub const MODE_FORCEFUL_FALLBACK: &str = "forceful-fallback";
-/// The rotation-scoped keys of a NodePool, which go together when the last anchor is released.
+/// The NodePool annotations that belong to rotations in flight. They are removed when the last rotation ends.
 pub const ROTATION_SCOPED: [&str; 9] = [
     ACTIVE_ROTATION,
     ACTIVE_ROTATION_STATE,

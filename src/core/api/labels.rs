@@ -1,10 +1,10 @@
-//! Labels, compared as Kubernetes does.
+//! Matches labels against selectors and requirements, as Kubernetes does.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 
 use super::meta::StringMap;
 
-/// Whether an operator with these values admits a label's value; `None` if the operator is unknown.
+/// Returns whether a label's value satisfies an operator with these values, or `None` if the operator is unknown.
 pub fn admits(operator: &str, values: &[String], value: Option<&String>) -> Option<bool> {
     let listed = || value.is_some_and(|value| values.contains(value));
     let compares = |holds: fn(i64, i64) -> bool| {
@@ -25,8 +25,8 @@ pub fn admits(operator: &str, values: &[String], value: Option<&String>) -> Opti
     })
 }
 
-/// Whether an object with these labels is selected. An empty selector selects every object; one with an unknown
-/// operator none.
+/// Returns whether the selector matches these labels. An empty selector matches everything, and one with an unknown
+/// operator matches nothing.
 pub fn selects(selector: &LabelSelector, labels: &StringMap) -> bool {
     selector.match_labels.iter().flatten().all(|(key, value)| labels.get(key.as_str()) == Some(value))
         && selector.match_expressions.iter().flatten().all(|expression| {

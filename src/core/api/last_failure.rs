@@ -1,12 +1,12 @@
-//! The cause of a pool's last failed attempt. Its Event is gone after an hour, and people ask in the morning. No rotation
-//! depends on the cause.
+//! Stores the cause of a NodePool's last failed attempt, because its Event expires after an hour and users ask in the
+//! morning. No rotation depends on it.
 
 use chrono::SubsecRound;
 use serde::{Deserialize, Serialize};
 
 use crate::api::{keys, line, meta::Meta, time::Time};
 
-/// Characters of a cause that are kept. The scheduler's words can fill pages.
+/// The most characters that are kept of a cause. The scheduler's messages can fill pages.
 const WORDS: usize = 500;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -23,7 +23,7 @@ impl LastFailure {
         Self { at: at.trunc_subsecs(0), claim: claim.into(), why: why.chars().take(WORDS).collect() }
     }
 
-    /// `None` if there is none, or it can't be read.
+    /// Reads the last failure from a NodePool's annotation. Returns `None` if it is absent or invalid.
     pub fn of(pool: &Meta) -> Option<Self> {
         let Self { at, claim, why } = serde_json::from_str(pool.annotation(keys::LAST_FAILURE)?).ok()?;
         Some(Self::new(at, &claim, &why))

@@ -1,4 +1,4 @@
-//! Text from the cluster in our output: cleaned when it is read, and quoted for each reader that could obey it.
+//! Sanitizes text from the cluster when it is read, and escapes it for terminals, shells, chats and CI runners.
 
 use std::{borrow::Cow, fmt::Display};
 
@@ -20,8 +20,8 @@ pub fn one_line(text: &str) -> Cow<'_, str> {
     Cow::Owned(plain.replacen("::", ": :", usize::from(is_command)).replace("##[", "## ["))
 }
 
-/// Makes a whole screen safe, after it is wrapped. `is_ours` gets the text from an unprintable letter on, and says whether
-/// that letter stays. The escapes are those of JSON, so JSON keeps its meaning.
+/// Escapes control characters and GitHub Actions commands in a whole screen, after it is wrapped. `is_ours` gets the
+/// text from an unprintable character on, and says whether to keep that character. The escapes are valid in JSON.
 pub fn for_screen(text: &str, is_ours: impl Fn(&str) -> bool) -> String {
     let mut safe = String::with_capacity(text.len());
     let mut is_start_of_line = true;
@@ -39,25 +39,25 @@ pub fn for_screen(text: &str, is_ours: impl Fn(&str) -> bool) -> String {
     safe
 }
 
-/// The text as one word of a POSIX shell.
+/// Quotes the text, if necessary, so that a POSIX shell reads it as one word.
 pub fn shell_word(text: &str) -> Cow<'_, str> {
     let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "-_./:".contains(letter);
     if !text.is_empty() && text.chars().all(is_plain) { text.into() } else { format!("'{}'", text.replace('\'', r"'\''")).into() }
 }
 
-/// Text that mentions nobody in a chat, and links to nothing. Slack reads `<` even without `mrkdwn`. Receivers that take
-/// its form also read `@everyone` and Markdown, unless a space without width breaks them.
+/// Escapes text so that it mentions nobody and links to nothing in a chat. Slack interprets `<` even without `mrkdwn`.
+/// Compatible receivers also interpret `@everyone` and Markdown, unless a zero-width space breaks them.
 pub fn for_chat(text: &str) -> String {
     let escapes = [("&", "&amp;"), ("<", "&lt;"), (">", "&gt;"), ("@", "@\u{200b}"), ("](", "]\u{200b}("), ("://", ":\u{200b}//")];
     escapes.iter().fold(one_line(text).into_owned(), |text, (sign, escape)| text.replace(sign, escape))
 }
 
-/// Control characters, Unicode's own line breaks, and marks that turn the direction of text.
+/// Returns whether this is a control character, a Unicode line break, or a mark that changes the text direction.
 fn is_unprintable(letter: char) -> bool {
     letter.is_control() || matches!(letter, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
-/// The first items, and the number of the others: `a, b, and 3 more`. The second separator stands before the `and`.
+/// Joins the first `most` items and counts the rest, as in `a, b, and 3 more`. `last` goes before the `and`.
 pub fn first_of(items: impl IntoIterator<Item: Display, IntoIter: ExactSizeIterator>, most: usize, [between, last]: [&str; 2]) -> String {
     let mut items = items.into_iter();
     let first = items.by_ref().take(most).map(|item| item.to_string()).collect::<Vec<_>>().join(between);
@@ -67,23 +67,26 @@ pub fn first_of(items: impl IntoIterator<Item: Display, IntoIter: ExactSizeItera
     }
 }
 
-/// The parts that are not empty, with colons between them.
+/// Joins the non-empty parts with colons.
 pub fn with_colons(parts: &[&str]) -> String {
     parts.iter().copied().filter(|part| !part.is_empty()).collect::<Vec<_>>().join(": ")
 }
 
+/// Applies [`one_line`] in place.
 pub fn clean(text: &mut String) {
     if let Cow::Owned(plain) = one_line(text) {
         *text = plain;
     }
 }
 
+/// Deserializes a string, and sanitizes it with [`one_line`].
 pub fn read<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
     let mut text = String::deserialize(deserializer)?;
     clean(&mut text);
     Ok(text)
 }
 
+/// Deserializes an optional string, and sanitizes it with [`one_line`].
 pub fn read_some<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<String>, D::Error> {
     Option::<String>::deserialize(deserializer).map(|text| text.map(|text| one_line(&text).into_owned()))
 }

@@ -1,5 +1,5 @@
-//! The record on a NodePool of the NodeClaims that Karpenter is to replace. A NodeClaim may be gone before the next
-//! pass, so the record has all that its outcome needs.
+//! Defines the record, stored on a NodePool, of the NodeClaims that Karpenter is asked to replace. A NodeClaim may be
+//! gone before the next pass, so the record holds everything needed to count the outcome.
 
 use std::collections::BTreeMap;
 
@@ -17,32 +17,34 @@ use crate::api::{
     time::{StoredTime, Time},
 };
 
-/// The most NodeClaims in a record. All annotations of an object may have 256 KiB.
+/// The most NodeClaims in a record. The annotations of an object are limited to 256 KiB in total.
 pub const MOST: usize = 500;
-/// So many marks may wait while Karpenter launches one node after the other. More get placeholders.
+/// The number of marks that can wait while Karpenter launches one node at a time. Further ones get placeholders.
 pub const QUEUE: usize = 3;
 /// The value of [`keys::HASH`] on a marked NodeClaim. Karpenter's hashes are numbers.
 pub const HASH: &str = keys::PROGRAM;
-/// The reason of a drain that a pass has begun, and that has given up the turn of its pool.
+/// The reason stored for a drain by placeholder that has released its slot.
 const PLACEHOLDER: &str = "Placeholder";
 
+/// The content of the annotation [`keys::MARKS`].
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Marks {
-    /// Invariant: a name stands here before its NodeClaim is marked, and until the mark is gone.
+    /// The entries by NodeClaim. A name is added before its NodeClaim is marked, and stays until the mark is gone.
     pub claims: Shared<BTreeMap<String, Encoded<Mark>>>,
-    /// Invariant: true while a Node of the pool has our taint.
+    /// Whether a Node of the NodePool may have our taint. It is true as long as any has.
     pub tainted: bool,
     /// When a mark was last ignored or refused. The next success of a mark removes it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ignored_at: Option<Time>,
 }
 
+/// The progress of one NodeClaim that Karpenter replaces.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "Stored", into = "Stored")]
 pub struct Mark {
     pub uid: String,
-    /// With [`Due::Drift`] the NodeClaim has no mark: Karpenter has a reason of its own.
+    /// The reason why it is due. With [`Due::Drift`], the NodeClaim has no mark, because it is really drifted.
     pub due: Due,
     pub at: Time,
     pub deadline: Option<Time>,
@@ -53,13 +55,14 @@ pub struct Mark {
     pub phase: Phase,
 }
 
-/// `rotation/methods/karpenter/phase.rs` has the transitions.
+/// The stage of a replacement by Karpenter. `rotation/methods/karpenter/phase.rs` has the transitions.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Phase {
     /// It waits for Karpenter without a mark, and is not in flight.
     Drifted,
+    /// It is marked, and waits for Karpenter.
     Marked,
-    /// Karpenter brings the replacement.
+    /// Karpenter is launching the replacement node.
     Launching(Attempt),
     Draining {
         attempt: Attempt,
@@ -71,11 +74,11 @@ pub enum Phase {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Attempt {
     pub begun: Time,
-    /// Old versions of Karpenter name none.
+    /// The disruption reason. Old versions of Karpenter don't report one.
     pub reason: Option<String>,
 }
 
-/// A [`Mark`] in the annotation.
+/// The serialized form of a [`Mark`].
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Stored {
@@ -121,12 +124,14 @@ impl Attempt {
         self.reason.as_deref() == Some(DRIFTED)
     }
 
+    /// Returns whether the attempt is for drift, or its reason is unknown.
     pub fn may_be_for_drift(&self) -> bool {
         self.reason.is_none() || self.is_for_drift()
     }
 }
 
 impl Phase {
+    /// Returns the phase before any attempt: `Drifted` for a drifted NodeClaim, and `Marked` otherwise.
     fn waiting(due: Due) -> Self {
         if due == Due::Drift { Self::Drifted } else { Self::Marked }
     }
@@ -138,6 +143,7 @@ impl Phase {
         }
     }
 
+    /// Returns when the NodeClaim was deleted, if it is draining.
     pub fn deleted(&self) -> Option<Time> {
         if let Self::Draining { deleted, .. } = self { Some(*deleted) } else { None }
     }
@@ -156,29 +162,31 @@ impl Mark {
         }
     }
 
-    /// The entry of a drain by placeholder that began then.
+    /// Creates the entry for a drain by placeholder that began at `deleted` and has released its slot.
     pub fn of_drain(claim: &NodeClaim, due: Due, deleted: Time) -> Self {
         let begun = claim.metadata.stamp(keys::STARTED_AT).time().map_or(deleted, |started| started.min(deleted));
         let attempt = Attempt { begun, reason: Some(PLACEHOLDER.into()) };
         Self { phase: Phase::Draining { attempt, deleted }, ..Self::new(claim, due, begun) }
     }
 
+    /// Returns whether the entry tracks a drain by placeholder, and not a replacement by Karpenter.
     pub fn is_by_placeholder(&self) -> bool {
         matches!(&self.phase, Phase::Draining { attempt, .. } if attempt.reason.as_deref() == Some(PLACEHOLDER))
     }
 
-    /// Its phase before an attempt.
+    /// Returns the phase that this entry has while Karpenter makes no attempt.
     pub fn waiting(&self) -> Phase {
         Phase::waiting(self.due)
     }
 
-    /// The same in this phase. Without a mark, an attempt for another reason than drift changes nothing.
+    /// Returns a copy in the given phase. A drifted NodeClaim without a mark stays `Drifted` unless the attempt is for
+    /// drift.
     pub fn entering(&self, phase: Phase) -> Self {
         let is_ours = self.due != Due::Drift || phase.attempt().is_some_and(Attempt::is_for_drift);
         Self { phase: if is_ours { phase } else { Phase::Drifted }, uid: self.uid.clone(), ..*self }
     }
 
-    /// The beginning of its phase.
+    /// Returns when the current phase began.
     pub fn since(&self) -> Time {
         match &self.phase {
             Phase::Drifted | Phase::Marked => self.launch_failed.unwrap_or(self.at),
@@ -193,7 +201,7 @@ impl Mark {
 }
 
 impl Marks {
-    /// `None` if the record can't be read.
+    /// Reads the record from a NodePool's annotation. It is empty if that is absent, and `None` if it is invalid.
     pub fn of(pool: &Meta) -> Option<Self> {
         let Some(text) = pool.annotation(keys::MARKS) else { return Some(Self::default()) };
         // Messages quote the names, and anybody who may annotate can write them.
@@ -204,16 +212,17 @@ impl Marks {
         self.claims.get(claim).is_some_and(|mark| mark.is_in_flight())
     }
 
-    /// The entries whose NodeClaims got a mark.
+    /// Returns the entries whose NodeClaims were marked, without real drift and drains by placeholder.
     pub fn marked(&self) -> impl Iterator<Item = &Mark> {
         self.claims.values().map(|mark| &**mark).filter(|mark| mark.due != Due::Drift && !mark.is_by_placeholder())
     }
 
+    /// Returns the names of the NodeClaims for which a placeholder was to launch a node in advance.
     pub fn prelaunched(&self) -> impl Iterator<Item = &String> {
         self.claims.iter().filter(|(_, mark)| mark.is_prelaunched).map(|(name, _)| name)
     }
 
-    /// The rotations by Karpenter.
+    /// Returns the number of replacements by Karpenter that are in flight.
     pub fn in_flight(&self) -> usize {
         self.claims.values().filter(|mark| mark.is_in_flight() && !mark.is_by_placeholder()).count()
     }

@@ -1,4 +1,4 @@
-//! The used fields of `metadata`.
+//! Defines the fields that noderotation uses of an object's `metadata`.
 
 use std::{borrow::Cow, collections::BTreeMap};
 
@@ -12,7 +12,7 @@ use super::{
     time::{Time, parse_annotation},
 };
 
-/// A text that is mostly one of our constants. A forecast has millions of them, and so copies none.
+/// A string that is usually one of our constants. A forecast has millions of them, so they aren't copied.
 pub type Key = Cow<'static, str>;
 /// Labels or annotations, as a sorted list.
 pub type StringMap = LiteMap<Key, String>;
@@ -23,9 +23,9 @@ pub struct Meta {
     #[serde(deserialize_with = "line::read")]
     pub name: String,
     pub namespace: String,
-    /// Its UID, by which a delete makes sure that it meets the object it means.
+    /// The UID, which a delete uses as a precondition.
     pub uid: String,
-    /// Its version, by which a conditional write makes sure that nobody wrote in between.
+    /// The version, which a conditional write uses to detect concurrent changes.
     pub resource_version: String,
     pub generation: Option<i64>,
     pub creation_timestamp: Option<Time>,
@@ -34,7 +34,7 @@ pub struct Meta {
     pub labels: Shared<StringMap>,
     #[serde(deserialize_with = "read_annotations", serialize_with = "write_map")]
     pub annotations: Shared<StringMap>,
-    /// This and the next two are used of Pods alone.
+    /// The grace period of a deletion. This field and the next two are only used for Pods.
     pub deletion_grace_period_seconds: Option<i64>,
     #[serde(deserialize_with = "read_finalizers")]
     pub finalizers: Vec<String>,
@@ -42,6 +42,7 @@ pub struct Meta {
     pub owner_references: Shared<Vec<OwnerReference>>,
 }
 
+/// Deserializes a value, and treats `null` as its default.
 pub fn null_is_empty<'de, D: Deserializer<'de>, T: Default + Deserialize<'de>>(deserializer: D) -> Result<T, D::Error> {
     Ok(Option::deserialize(deserializer)?.unwrap_or_default())
 }
@@ -50,8 +51,8 @@ fn read_map<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Shared<StringM
     null_is_empty::<_, BTreeMap<Key, String>>(deserializer).map(Shared::from_iter)
 }
 
-/// Messages quote the values of ours, and anybody who may annotate can write them. The operator's own
-/// `do-not-disrupt` is only put back, unchanged.
+/// Deserializes annotations, and sanitizes the values of ours: messages quote them, and anyone who can annotate can
+/// write them. The user's saved `do-not-disrupt` value is kept as is, because it is only restored.
 fn read_annotations<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Shared<StringMap>, D::Error> {
     let mut annotations = read_map(deserializer)?;
     for (_, value) in annotations.iter_mut().filter(|(key, _)| key.starts_with(keys::PREFIX) && *key != keys::DO_NOT_DISRUPT_WAS) {
@@ -60,13 +61,14 @@ fn read_annotations<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Shared
     Ok(annotations)
 }
 
+/// Deserializes finalizers, and sanitizes them for messages.
 fn read_finalizers<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<String>, D::Error> {
     let mut finalizers: Vec<String> = null_is_empty(deserializer)?;
     finalizers.iter_mut().for_each(line::clean);
     Ok(finalizers)
 }
 
-/// The API server takes any text as the kind and the name of an owner.
+/// Deserializes owner references, and sanitizes their kinds and names. The API server accepts any text there.
 fn read_owners<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Shared<Vec<OwnerReference>>, D::Error> {
     let mut owners: Vec<OwnerReference> = null_is_empty(deserializer)?;
     owners.iter_mut().flat_map(|owner| [&mut owner.kind, &mut owner.name]).for_each(line::clean);
@@ -77,14 +79,14 @@ fn write_map<S: Serializer>(map: &StringMap, serializer: S) -> Result<S::Ok, S::
     serializer.collect_map(map.iter())
 }
 
-/// Most keys differ in their length, so among a few a test for equality is quicker than the map's comparisons.
+/// Looks up a key. Small maps are scanned, which is faster than a binary search because most keys differ in length.
 fn find<'a>(map: &'a StringMap, key: &str) -> Option<&'a str> {
     const FEW: usize = 11;
     let value = if map.len() <= FEW { map.iter().find(|(known, _)| *known == key).map(|(_, value)| value) } else { map.get(key) };
     value.map(String::as_str)
 }
 
-/// An annotation that should hold an instant.
+/// The state of an annotation that should hold a timestamp.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Stamp {
     Absent,
@@ -110,6 +112,7 @@ impl Meta {
         find(&self.labels, key)
     }
 
+    /// Parses the annotation `key` as an RFC 3339 timestamp.
     pub fn stamp(&self, key: &str) -> Stamp {
         match self.annotation(key) {
             None => Stamp::Absent,
@@ -117,12 +120,12 @@ impl Meta {
         }
     }
 
-    /// Whether it carries an annotation of ours.
+    /// Returns whether the object has any `noderotation.io/` annotation.
     pub fn is_annotated(&self) -> bool {
         self.annotations.keys().any(|key| key.starts_with(keys::PREFIX))
     }
 
-    /// Whether the pass with this id wrote the object last.
+    /// Returns whether the pass with this ID was the last to write the object.
     pub fn is_signed(&self, pass: &str) -> bool {
         self.annotation(keys::WRITTEN_BY) == Some(pass)
     }

@@ -1,6 +1,6 @@
-//! The used parts of a Pod, named as in Kubernetes' own type, which is a hundred types deep. Pods are read by the
-//! hundred, created and deleted, and never patched, so nobody loses the other parts. By `size_of`, the Pod of
-//! `k8s-openapi` is 3 times as large, and its container 11 times.
+//! Defines the fields that noderotation uses of a Pod, named as in Kubernetes. Pods are read by the hundred, and by
+//! `size_of`, the Pod of `k8s-openapi` is 3 times as large and its container 11 times. No existing Pod is ever written
+//! back from this type, so the other fields can't get lost.
 
 use std::collections::BTreeMap;
 
@@ -44,7 +44,7 @@ pub struct PodSpec {
     pub priority_class_name: Option<String>,
     pub resources: Option<ResourceRequirements>,
     pub restart_policy: Option<String>,
-    /// Only written.
+    /// The security context, which is only written for placeholders and never read.
     #[serde(skip_deserializing)]
     pub security_context: Option<Box<PodSecurityContext>>,
     pub termination_grace_period_seconds: Option<i64>,
@@ -68,9 +68,9 @@ pub struct Container {
     pub image: Option<String>,
     pub ports: Option<Vec<ContainerPort>>,
     pub resources: Option<ResourceRequirements>,
-    /// `Always` for an init container that goes on beside the others.
+    /// `Always` for a sidecar: an init container that keeps running.
     pub restart_policy: Option<String>,
-    /// Only written.
+    /// The security context, which is only written for placeholders and never read.
     #[serde(skip_deserializing)]
     pub security_context: Option<Box<SecurityContext>>,
 }
@@ -78,7 +78,7 @@ pub struct Container {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Volume {
-    /// Only written.
+    /// The name, which is only written and never read.
     #[serde(skip_deserializing)]
     pub name: Option<String>,
     pub persistent_volume_claim: Option<VolumeClaim>,
@@ -129,7 +129,7 @@ pub struct ContainerStateWaiting {
     pub reason: Option<String>,
 }
 
-/// Without the fields that are unset: the API server would judge each `null`.
+/// Omits unset fields, because the API server would validate each `null`.
 impl Serialize for Pod {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let Self { metadata, spec, status } = self;

@@ -1,5 +1,5 @@
-//! Kubernetes quantities, exact: whole nano-units in an `i128`. The ecosystem's crate reads them as `f64`, and would
-//! miss by a little whether a Pod fits.
+//! Parses and computes with Kubernetes quantities exactly, as whole nano-units in an `i128`. The usual crate uses
+//! `f64`, whose rounding can change whether a Pod fits.
 //!
 //! Reading follows apimachinery's `resource.ParseQuantity`, with two differences. A quantity beyond an `i64` of whole
 //! units becomes the largest one instead of wrapping. A text without any digit (`m`, `.`, `+`) is refused instead of
@@ -27,12 +27,12 @@ pub struct Quantity(pub i128);
 #[error("{path}: {value} is not a valid quantity")]
 pub struct UnreadableQuantity {
     pub path: String,
-    /// As JSON.
+    /// The invalid value as JSON.
     pub value: String,
 }
 
 impl UnreadableQuantity {
-    /// The same, in a list at this place of an object.
+    /// Prefixes the error's path with the location of the resource list.
     pub fn within(self, place: impl fmt::Display) -> Self {
         Self { path: format!("{place}{}", self.path), ..self }
     }
@@ -41,10 +41,12 @@ impl UnreadableQuantity {
 impl Quantity {
     pub const ZERO: Self = Self(0);
 
+    /// Returns a quantity of whole units, such as CPUs or bytes.
     pub fn units(units: i64) -> Self {
         Self::saturated(i128::from(units) * UNIT)
     }
 
+    /// Returns a quantity of nano-units, clamped to the supported range.
     fn saturated(nanos: i128) -> Self {
         Self(nanos.clamp(-MAX, MAX))
     }
@@ -76,7 +78,7 @@ impl Quantity {
         }
     }
 
-    /// Whole units, rounded up (away from zero).
+    /// Returns the quantity in whole units, rounded away from zero.
     pub fn value(self) -> i64 {
         let whole = self.0 / UNIT + (self.0 % UNIT).signum();
         i64::try_from(whole).unwrap_or(if whole < 0 { i64::MIN } else { i64::MAX })
@@ -94,8 +96,8 @@ impl Quantity {
         self.0 > 0
     }
 
-    /// The canonical form for a resource: bytes with a binary suffix where they are divisible (`2933Mi`), everything
-    /// else decimal (`1500m`, `2`, `1k`). Reading it gives the same quantity again.
+    /// Formats the quantity for a resource: bytes with a binary suffix where they are divisible (`2933Mi`), and
+    /// everything else in decimal (`1500m`, `2`, `1k`). Parsing the result gives the same quantity.
     pub fn canonical(self, resource: &str) -> String {
         let bytes = matches!(resource, "memory" | "ephemeral-storage" | "storage") || resource.starts_with("hugepages-");
         if !bytes || self.0 % UNIT != 0 {
@@ -117,7 +119,7 @@ const DECIMAL: [(&str, u32); 10] =
     [("n", 0), ("u", 3), ("m", 6), ("", 9), ("k", 12), ("M", 15), ("G", 18), ("T", 21), ("P", 24), ("E", 27)];
 
 impl fmt::Display for Quantity {
-    /// The canonical decimal form: the largest suffix that leaves a whole number.
+    /// Writes the canonical decimal form, with the largest suffix that leaves a whole number.
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (suffix, power) in DECIMAL.iter().rev() {
             let unit = 10_i128.pow(*power);
@@ -129,7 +131,7 @@ impl fmt::Display for Quantity {
     }
 }
 
-/// `number * 10^shift`, rounded up to a whole number.
+/// Returns `number * 10^shift`, rounded up to a whole number.
 fn scale(number: i128, shift: i64) -> i128 {
     let power = u32::try_from(shift.unsigned_abs()).ok().and_then(|power| 10_i128.checked_pow(power));
     match power {
@@ -141,11 +143,12 @@ fn scale(number: i128, shift: i64) -> i128 {
     }
 }
 
+/// Splits the text after its leading digits.
 fn split_digits(text: &str) -> (&str, &str) {
     text.split_at(text.bytes().take_while(u8::is_ascii_digit).count())
 }
 
-/// A suffix as a factor and a power of ten, in nano-units.
+/// Parses a suffix such as `Mi`, `m` or `e3` into a factor and a power of ten, in nano-units.
 fn read_suffix(suffix: &str) -> Option<(i128, i64)> {
     if let Some((_, power)) = DECIMAL.iter().find(|(name, _)| *name == suffix) {
         return Some((1, i64::from(*power)));
@@ -172,7 +175,7 @@ impl Resources {
         Self::of(raw.iter().map(read))
     }
 
-    /// Reads the requests of a Pod. One below 0 would take room away that other Pods need.
+    /// Parses a Pod's resource list. A negative value is an error, because it would cancel the requests of other Pods.
     pub fn from_api(list: &BTreeMap<String, ApiQuantity>) -> Result<Self, UnreadableQuantity> {
         let read = |(resource, ApiQuantity(text)): (&String, &ApiQuantity)| match Quantity::parse(text) {
             Some(quantity) if quantity < Quantity::ZERO => Err(unreadable(resource, format!("{} (below 0)", quantity.canonical(resource)))),
@@ -182,7 +185,7 @@ impl Resources {
         Self::of(list.iter().map(read))
     }
 
-    /// `collect` would first copy these few entries into a list and sort it.
+    /// Collects parsed entries, and stops at the first error. `collect` would first copy them into a list and sort it.
     fn of(entries: impl Iterator<Item = Result<(String, Quantity), UnreadableQuantity>>) -> Result<Self, UnreadableQuantity> {
         let mut resources = Self::default();
         for entry in entries {
@@ -192,7 +195,7 @@ impl Resources {
         Ok(resources)
     }
 
-    /// As a list of the Kubernetes API, in canonical form.
+    /// Converts the quantities to a resource list of the Kubernetes API, in canonical form.
     pub fn to_api(&self) -> BTreeMap<String, ApiQuantity> {
         self.0.iter().map(|(resource, quantity)| (resource.clone(), ApiQuantity(quantity.canonical(resource)))).collect()
     }
@@ -218,16 +221,18 @@ impl Resources {
         }
     }
 
-    /// The difference of each of its resources; may be negative.
+    /// Subtracts `other` from each resource of this list. Results may be negative.
     pub fn saturating_sub(&self, other: &Self) -> Self {
         Self(self.0.iter().map(|(resource, quantity)| (resource.clone(), quantity.saturating_sub(other.get(resource)))).collect())
     }
 
+    /// Returns whether no resource exceeds its amount in `room`.
     pub fn fits(&self, room: &Self) -> bool {
         self.0.iter().all(|(resource, quantity)| *quantity <= room.get(resource))
     }
 }
 
+/// Builds the error for a resource's invalid quantity, with the resource as its path.
 fn unreadable(resource: &str, value: String) -> UnreadableQuantity {
     let path = if resource.contains(['/', '.']) { format!("['{resource}']") } else { format!(".{resource}") };
     UnreadableQuantity { path, value }

@@ -1,4 +1,4 @@
-//! The result of a policy's `pauseWhile`. A pass stores it on the Lease, for `plan` and `status`.
+//! Defines the result of a policy's `pauseWhile` query. A pass stores it on the Lease, for `plan` and `status`.
 
 use std::fmt;
 
@@ -16,11 +16,11 @@ pub enum QueryResult {
     Failed {
         why: String,
     },
-    /// Only passes ask Prometheus. Other commands get this if the last pass had no reason to.
+    /// The query wasn't evaluated. Only passes query Prometheus, so commands get this if the last pass didn't need to.
     NotAsked,
 }
 
-/// The words follow the subject, such as `pauseWhile`.
+/// Writes the predicate of a sentence whose subject, such as `pauseWhile`, the caller supplies.
 impl fmt::Display for QueryResult {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

@@ -16,6 +16,7 @@ pub fn is_full(error: &str) -> bool {
 
 type Amounts<'a> = BTreeMap<&'a str, Quantity>;
 
+/// Extracts the used and the limited amounts from an "exceeded quota" error.
 fn usage_and_limits(error: &str) -> Option<(Amounts<'_>, Amounts<'_>)> {
     let (_, details) = error.split_once("exceeded quota: ")?;
     let (_, details) = details.split_once(", used: ")?;
@@ -23,6 +24,7 @@ fn usage_and_limits(error: &str) -> Option<(Amounts<'_>, Amounts<'_>)> {
     Some((amounts(used)?, amounts(limited)?))
 }
 
+/// Parses a list such as `cpu=1,memory=1Gi`.
 fn amounts(list: &str) -> Option<Amounts<'_>> {
     let pairs = list.split(',').map(|pair| pair.split_once('='));
     pairs.map(|pair| pair.and_then(|(resource, amount)| Some((resource, Quantity::parse(amount)?)))).collect()

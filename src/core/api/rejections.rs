@@ -1,4 +1,4 @@
-//! The nodes of a NodePool that a pass could not start because the API server rejected a dry run. Commands do no dry run,
+//! Stores which nodes of a NodePool couldn't start because the API server rejected a dry run. Commands do no dry run,
 //! so they read the causes here. A pass always asks the API server again.
 
 use std::collections::BTreeMap;
@@ -14,7 +14,7 @@ const MESSAGE_LENGTH: usize = 600;
 /// Further nodes are stored without their messages. They mostly have the same cause.
 const WITH_MESSAGES: usize = 5;
 
-/// By NodeClaim.
+/// The rejected dry runs of a NodePool, by NodeClaim.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Rejections(pub BTreeMap<String, Rejection>);
 
@@ -39,7 +39,7 @@ pub enum RejectionKind {
 }
 
 impl Rejections {
-    /// Empty if the NodePool has none, or they can't be read.
+    /// Reads the rejections from a NodePool's annotation. The result is empty if that is absent or invalid.
     pub fn read(pool: &Meta) -> Self {
         let text = pool.annotation(keys::REJECTIONS).filter(|text| text.len() <= MOST_BYTES);
         text.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default()

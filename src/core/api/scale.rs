@@ -1,4 +1,4 @@
-//! The number of Pods that ReplicaSets and StatefulSets want, and how long each must be Ready to be available.
+//! Reads the desired replicas and `minReadySeconds` of workloads from their ReplicaSets and StatefulSets.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,8 @@ use serde::Deserialize;
 
 use super::meta::Meta;
 
-/// During a rollout, the ReplicaSets together have more Pods than their owner wants. These annotations have its number.
+/// The annotations with the owner's desired replicas. During a rollout, its ReplicaSets together have more Pods than
+/// that.
 const DESIRED: [&str; 2] = ["deployment.kubernetes.io/desired-replicas", "rollout.argoproj.io/desired-replicas"];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -17,7 +18,7 @@ pub enum Controller {
 }
 
 impl Controller {
-    /// The controller of the Pods of a workload of this kind; `None` for the kinds of operators.
+    /// Returns the controller that creates the Pods for a workload of this kind, or `None` for other kinds.
     pub fn of(kind: &str) -> Option<Self> {
         match kind {
             "Deployment" | "Rollout" | "ReplicaSet" => Some(Self::ReplicaSet),
@@ -34,7 +35,7 @@ impl Controller {
     }
 }
 
-/// The wanted Pods of the workloads of one namespace, by kind and name.
+/// The desired replicas of the workloads in one namespace, by kind and name.
 pub type Scales = BTreeMap<(String, String), usize>;
 
 /// The `minReadySeconds` of the workloads that set it, by namespace, kind and name.
@@ -42,6 +43,7 @@ pub type Scales = BTreeMap<(String, String), usize>;
 pub struct MinReady(pub BTreeMap<(String, String, String), u32>);
 
 impl MinReady {
+    /// Returns a workload's `minReadySeconds`, or 0 if it is unset or unknown.
     pub fn get(&self, namespace: &str, kind: &str, name: &str) -> u32 {
         if self.0.is_empty() {
             return 0;
@@ -49,7 +51,8 @@ impl MinReady {
         self.0.get(&(namespace.into(), kind.into(), name.into())).copied().unwrap_or_default()
     }
 
-    /// Adds an object of this kind, and the Deployment or Rollout that owns it. One without Pods may have an outdated value.
+    /// Records the `minReadySeconds` of an object, also for the Deployment or Rollout that owns it. An object without
+    /// replicas is ignored, because its value may be outdated.
     pub fn add(&mut self, kind: &str, object: &Scalable) {
         let Some(seconds) = object.spec.min_ready_seconds.filter(|seconds| *seconds > 0 && object.replicas() > 0) else { return };
         let owner = object.owner().map(|owner| (owner.kind.as_str(), &owner.name));
@@ -85,11 +88,13 @@ impl Scalable {
         self.spec.selector.as_ref()
     }
 
+    /// Returns the Deployment or Argo Rollout that controls this object.
     fn owner(&self) -> Option<&OwnerReference> {
         let mut controllers = self.metadata.owner_references.iter().filter(|owner| owner.controller == Some(true));
         controllers.find(|owner| ["Deployment", "Rollout"].contains(&owner.kind.as_str()))
     }
 
+    /// Records the desired replicas of this object, and of the Deployment or Rollout that owns it, in `scales`.
     pub fn add_to(self, scales: &mut Scales, controller: Controller) {
         let replicas = self.replicas();
         let above = self.owner().filter(|_| controller == Controller::ReplicaSet);
@@ -98,7 +103,7 @@ impl Scalable {
         }
         let Some(above) = above else { return };
         let wanted = scales.entry((above.kind.clone(), above.name.clone())).or_default();
-        // An old ReplicaSet without Pods keeps the number of its last day.
+        // An old ReplicaSet without Pods keeps an outdated annotation.
         let desired = DESIRED.iter().find_map(|key| self.metadata.annotation(key)?.parse().ok()).filter(|_| replicas > 0);
         *wanted = desired.map_or(wanted.saturating_add(replicas), |desired: usize| desired.max(*wanted));
     }

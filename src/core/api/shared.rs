@@ -1,4 +1,4 @@
-//! Copies that share their value. Most objects of a fleet have equal parts, and few copies are changed. A plain `Arc`
+//! Provides a copy-on-write value. Most objects of a fleet have equal parts, and few copies are changed. A plain `Arc`
 //! can't be written through.
 
 use std::{
@@ -9,7 +9,7 @@ use std::{
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// Clones share the value. A change to one of them copies it first. In all else it behaves as the value.
+/// A value that its clones share until one of them is changed. In all other respects it behaves like the value.
 #[derive(Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Shared<T>(Arc<T>);
 

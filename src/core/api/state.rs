@@ -1,25 +1,27 @@
-//! The state of a claim's rotation, from its annotation.
+//! Reads the rotation state of a NodeClaim or NodePool from its annotations.
 
 use serde::{Deserialize, Serialize};
 
 use crate::api::{keys, meta::Meta};
 
+/// The value of [`keys::STATE`] on a NodeClaim.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum State {
     /// No rotation, or an unknown value.
     None,
-    /// It waits for its surge.
+    /// The rotation waits for its replacement node.
     Pending,
-    /// We deleted the claim, and it drains.
+    /// noderotation has deleted the NodeClaim, and it is draining.
     Draining,
     /// An attempt failed; it may be tried again after its backoff.
     Failed,
-    /// Somebody else deleted it first.
+    /// Something other than noderotation deleted the NodeClaim.
     Expired,
 }
 
 impl State {
+    /// Reads the state from a NodeClaim's annotation.
     pub fn of(claim: &Meta) -> Self {
         match claim.annotation(keys::STATE) {
             Some("pending") => Self::Pending,
@@ -30,11 +32,12 @@ impl State {
         }
     }
 
+    /// Returns the state's name for messages, which is `none` for `None`.
     pub fn name(self) -> &'static str {
         if self == Self::None { "none" } else { self.as_str() }
     }
 
-    /// The annotation's value; empty for `None`.
+    /// Returns the annotation's value, which is empty for `None`.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::None => "",
@@ -49,18 +52,19 @@ impl State {
 /// A retry count above this changes no backoff (which is capped at 8x) and only risks overflow.
 const RETRY_COUNT_MAX: u32 = 1_000_000;
 
-/// How often the NodeClaim's rotation has failed. An unreadable count is 0.
+/// Returns how often the NodeClaim's rotation has failed. An invalid count is 0.
 pub fn retry_count(claim: &Meta) -> u32 {
     let text = claim.annotation(keys::RETRY_COUNT).unwrap_or_default();
     text.trim().parse::<u128>().map_or(0, |count| u32::try_from(count).unwrap_or(RETRY_COUNT_MAX).min(RETRY_COUNT_MAX))
 }
 
-/// The count after one more failure.
+/// Returns the retry count after one more failure.
 pub fn next_retry_count(claim: &Meta) -> u32 {
     (retry_count(claim) + 1).min(RETRY_COUNT_MAX)
 }
 
-/// The NodeClaim of the oldest rotation by placeholder in flight. Tools that can't remove an annotation leave it empty.
+/// Returns the NodeClaim of the NodePool's oldest rotation by placeholder. An empty value counts as none, because some
+/// tools can't remove an annotation.
 pub fn anchor(pool: &Meta) -> Option<&str> {
     pool.annotation(keys::ACTIVE_ROTATION).filter(|claim| !claim.trim().is_empty())
 }
@@ -69,16 +73,16 @@ pub fn anchor(pool: &Meta) -> Option<&str> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Due {
-    /// An operator has asked for it.
+    /// A user has requested this node.
     #[serde(rename = "request")]
     Asked,
-    /// An operator has asked for all nodes of its pool.
+    /// A user has requested all nodes of its NodePool.
     Restart,
     /// It is older than the age threshold, or its turn has come among many of its age.
     Age,
-    /// It would lose its chances to a blackout.
+    /// A blackout would leave it too few windows.
     Blackout,
-    /// Karpenter calls it drifted. Without `replaceDrifted`, Karpenter replaces it with no start of ours.
+    /// Karpenter reports it as drifted. Without `replaceDrifted`, Karpenter replaces it on its own.
     Drift,
 }
 

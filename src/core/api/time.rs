@@ -1,4 +1,5 @@
-//! Time: `chrono` inside the program. Only this module converts the API's timestamps.
+//! Parses, formats and converts times and durations. The program uses `chrono`, and only this module converts the
+//! timestamps of the Kubernetes API.
 
 use std::fmt;
 
@@ -16,7 +17,7 @@ pub fn from_micro(time: &meta::MicroTime) -> Time {
     from_timestamp(time.0)
 }
 
-/// The API has whole seconds.
+/// Converts a time to the Kubernetes API type, truncated to whole seconds.
 pub fn to_api(time: Time) -> meta::Time {
     meta::Time(jiff::Timestamp::from_second(time.timestamp()).unwrap_or(jiff::Timestamp::MAX))
 }
@@ -25,22 +26,22 @@ fn from_timestamp(timestamp: jiff::Timestamp) -> Time {
     DateTime::from_timestamp_nanos(i64::try_from(timestamp.as_nanosecond()).unwrap_or(i64::MAX))
 }
 
-/// An annotation's instant: whole seconds, RFC 3339, `Z`.
+/// Formats a time as RFC 3339 in UTC with whole seconds, as annotations and messages have it.
 pub fn to_annotation(time: Time) -> String {
     time.to_rfc3339_opts(SecondsFormat::Secs, true)
 }
 
-/// The API's `MicroTime`: exactly six fractional digits, as apimachinery insists.
+/// Formats a time as a Kubernetes `MicroTime`, with exactly the six fractional digits that apimachinery requires.
 pub fn to_micro(time: Time) -> String {
     time.to_rfc3339_opts(SecondsFormat::Micros, true)
 }
 
-/// Reads any form of RFC 3339.
+/// Parses a timestamp in any form of RFC 3339.
 pub fn parse_annotation(text: &str) -> Option<Time> {
     DateTime::parse_from_rfc3339(text.trim()).ok().map(|time| time.with_timezone(&Utc))
 }
 
-/// A [`Time`] in a record with hundreds of them. It has the same form, and is written in one piece.
+/// A [`Time`] that serializes faster, for records with hundreds of them. The serialized form is the same.
 #[derive(Clone, Copy, Deserialize)]
 pub struct StoredTime(pub Time);
 
@@ -77,11 +78,12 @@ pub fn parse_duration(text: &str) -> Option<TimeDelta> {
     Some(TimeDelta::nanoseconds(if negative { -nanoseconds } else { nanoseconds }))
 }
 
+/// Splits the text after its leading digits.
 fn digits(text: &str) -> (&str, &str) {
     text.split_at(text.find(|next: char| !next.is_ascii_digit()).unwrap_or(text.len()))
 }
 
-/// Nanoseconds of one number with its unit.
+/// Converts one component of a Go duration, such as `1.5h`, to nanoseconds.
 fn part(whole: &str, fraction: &str, unit: &str) -> Option<i64> {
     let scale: i64 = match unit {
         "ns" => 1,
@@ -104,12 +106,12 @@ fn part(whole: &str, fraction: &str, unit: &str) -> Option<i64> {
     nanoseconds.checked_add(i64::try_from(decimals).ok()?)
 }
 
-/// A duration for people and annotations, in Go's syntax without empty units: `119h41m`, `1h19m`, `45s`, `0s`.
+/// Formats a duration in Go's syntax without empty units: `119h41m`, `1h19m`, `45s`, `0s`.
 pub fn format_duration(span: TimeDelta) -> String {
     show(span).to_string()
 }
 
-/// The same, and no work unless it is printed.
+/// Formats a duration like [`format_duration`], but lazily and without allocating.
 pub fn show(span: TimeDelta) -> impl fmt::Display {
     fmt::from_fn(move |formatter| {
         let seconds = span.num_seconds();
@@ -123,7 +125,7 @@ pub fn show(span: TimeDelta) -> impl fmt::Display {
     })
 }
 
-/// A duration in a sentence: `21 days`, `11 days 20 hours`, `1 hour 19 minutes`. Only its two largest units are told.
+/// Formats a duration in words, with its two largest units: `21 days`, `11 days 20 hours`, `1 hour 19 minutes`.
 pub fn words(span: TimeDelta) -> impl fmt::Display {
     fmt::from_fn(move |formatter| {
         let seconds = span.num_seconds().abs();
@@ -144,7 +146,7 @@ pub fn duration<S: Serializer>(span: &(impl Into<Option<TimeDelta>> + Copy), ser
     span.map(format_duration).serialize(serializer)
 }
 
-/// `instant + span`, or the end of time.
+/// Adds a span, which may be negative, to a time. The result saturates instead of overflowing.
 pub fn later(instant: Time, span: TimeDelta) -> Time {
     instant.checked_add_signed(span).unwrap_or(if span < TimeDelta::zero() { Time::MIN_UTC } else { Time::MAX_UTC })
 }

@@ -1,5 +1,5 @@
-//! Durable counters in an annotation of the NodePool. The write that decides an outcome also counts it, so each outcome
-//! counts exactly once.
+//! Stores the counters for metrics in an annotation of the NodePool. The write that decides an outcome also counts it,
+//! so each outcome counts exactly once.
 
 use chrono::TimeDelta;
 use serde::{Deserialize, Serialize};
@@ -9,19 +9,20 @@ use crate::api::{keys, meta::Meta};
 /// Upper bounds of the histograms' buckets, in seconds; the last, infinite one is the count.
 pub const BUCKETS: [i64; 11] = [30, 60, 120, 300, 600, 900, 1800, 3600, 7200, 21600, 86400];
 
+/// The number of rotations by outcome.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Outcomes {
     pub success: u64,
-    /// Attempts that ran into `readyTimeout`.
+    /// Attempts that failed, for example at `readyTimeout`.
     pub failure: u64,
-    /// Claims that someone else deleted first.
+    /// NodeClaims that something else deleted during their rotation.
     pub expired: u64,
     /// Rotations started without a surge.
     pub fallback: u64,
 }
 
-/// A pool's counters since it was first governed.
+/// A NodePool's counters since a policy first applied to it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Totals {
@@ -48,7 +49,7 @@ fn is_zero(count: &u64) -> bool {
 #[serde(default)]
 pub struct Histogram {
     pub count: u64,
-    /// Their sum in seconds.
+    /// The sum of the samples in seconds.
     pub sum: u64,
     /// Samples per bucket, not cumulative.
     pub buckets: [u64; BUCKETS.len()],
@@ -67,11 +68,12 @@ impl Histogram {
 }
 
 impl Totals {
-    /// Totals that can't be read restart at 0.
+    /// Reads the counters from a NodePool's annotation, or zeros if it is absent. On an error, callers restart at 0.
     pub fn of(pool: &Meta) -> Result<Self, String> {
         pool.annotation(keys::TOTALS).map_or(Ok(Self::default()), Self::read)
     }
 
+    /// Parses the counters from the annotation's JSON.
     pub fn read(text: &str) -> Result<Self, String> {
         serde_json::from_str(text).map_err(|error| error.to_string())
     }

@@ -1,4 +1,4 @@
-//! The due nodes for which the windows have too little time.
+//! Counts the due nodes that the remaining windows can't replace in time.
 
 use chrono::TimeDelta;
 
@@ -15,27 +15,29 @@ use crate::{
     },
 };
 
-/// If the windows never close, this much time stands for the present one.
+/// The length assumed for the current window if the windows never close.
 const PRESENT: TimeDelta = TimeDelta::hours(1);
 
-/// Nodes in flight count until they drain, so that the numbers hold for a whole rotation.
+/// The due nodes that are short of time. Nodes in flight count until they drain, so that the numbers stay the same
+/// throughout a rotation.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Backlog {
-    /// The due nodes whose longest drains would end after their deadlines, if the pool waited for one more round.
+    /// The number of due nodes whose drains could end after their deadlines if the NodePool waited one more round.
     pub nodes: usize,
-    /// The nodes at their last chance that the placeholder alone couldn't replace in the rest of the present window.
+    /// The number of nodes in their last window that placeholders alone couldn't replace in the rest of it.
     pub beyond_placeholder: usize,
 }
 
-/// The starts that the windows couldn't take in time, if the pool waited for one more round.
+/// The rotations that wouldn't fit into the windows in time if the NodePool waited one more round.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Excess {
     pub nodes: usize,
-    /// The nodes that must start by then compete for that time.
+    /// The latest start that is at risk. Nodes that must start by then compete for the window time.
     pub until: Option<Time>,
 }
 
 impl Backlog {
+    /// Computes the backlog of a NodePool from its due NodeClaims that aren't draining yet.
     pub fn of(rules: &Rules<'_>, derivation: &Derivation, census: &Census, claims: &[&NodeClaim]) -> Self {
         let waiting = claims.iter().filter(|claim| census.is_waiting(claim));
         let mut latest_starts: Vec<Time> = waiting.filter_map(|claim| rules.latest_start(claim)).collect();
@@ -50,7 +52,8 @@ impl Backlog {
     }
 }
 
-/// `latest_starts` are in order. The spare round is for the wait for our own drains, in any pool.
+/// Returns how many nodes couldn't start by their `latest_starts` in the worst case. These times must be sorted. One
+/// round is kept spare for waiting on drains in flight, in any NodePool.
 pub fn beyond_time_left(rules: &Rules<'_>, derivation: &Derivation, latest_starts: &[Time]) -> Excess {
     let starts_in = |open| starts_in(rules, derivation, rules.settings.by, open);
     let round = derivation.throughput(rules.settings, rules.settings.by).round(Case::Worst);
@@ -71,6 +74,7 @@ pub fn beyond_time_left(rules: &Rules<'_>, derivation: &Derivation, latest_start
     backlog
 }
 
+/// Returns how many of the nodes that must start before the next window don't fit into this one by placeholder.
 fn beyond_placeholder(rules: &Rules<'_>, derivation: &Derivation, latest_starts: &[Time]) -> usize {
     let next = later_windows(rules).next().map(|window| window.start);
     let queued = latest_starts.iter().filter(|latest| next.is_none_or(|next| **latest < next)).count();
@@ -78,6 +82,7 @@ fn beyond_placeholder(rules: &Rules<'_>, derivation: &Derivation, latest_starts:
     queued.saturating_sub(starts_in(rules, derivation, Way::Placeholder, open))
 }
 
+/// Returns the open periods after the current window.
 fn later_windows<'a>(rules: &Rules<'a>) -> impl Iterator<Item = Occurrence> + 'a {
     let schedule = rules.schedule;
     let from = match schedule.open_at(rules.now) {
@@ -88,6 +93,7 @@ fn later_windows<'a>(rules: &Rules<'a>) -> impl Iterator<Item = Occurrence> + 'a
     schedule.open_from(from)
 }
 
+/// Returns the number of rotations that this method can start in `open` time, in the worst case.
 fn starts_in(rules: &Rules<'_>, derivation: &Derivation, way: Way, open: TimeDelta) -> usize {
     usize::try_from(derivation.throughput(rules.settings, way).starts_in(open, Case::Worst)).unwrap_or_default()
 }

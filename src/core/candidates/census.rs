@@ -1,4 +1,4 @@
-//! The claims of one pool, counted and sorted.
+//! Classifies and counts the NodeClaims of one NodePool, and sorts its candidates.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,54 +17,56 @@ use crate::api::{
 
 const WEEK: TimeDelta = TimeDelta::days(7);
 
-/// The surroundings of a pool's claims.
+/// The Nodes and rotations in flight that are needed to classify a NodePool's NodeClaims.
 #[derive(Clone, Copy)]
 pub struct Around<'a> {
-    /// The metadata of the pool's Nodes, if it was read. It is used only if a claim is triggered.
+    /// The metadata of the NodePool's Nodes, if it was read. It is used only if a NodeClaim is due.
     pub nodes: Option<&'a BTreeMap<String, Shared<Node>>>,
     pub anchors: &'a [Anchor],
     pub marks: &'a Marks,
 }
 
 impl Around<'_> {
+    /// Returns whether the NodeClaim has a rotation by placeholder in flight.
     fn is_anchored(&self, claim: &str) -> bool {
         self.anchors.iter().any(|anchor| anchor.claim == claim)
     }
 }
 
-/// The claims of one pool, counted and sorted.
+/// The NodeClaims of one NodePool, classified and counted.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Census {
     pub claims: usize,
     pub buckets: BTreeMap<Bucket, usize>,
-    /// The eligible claims in the order of [`urgency`], then by name.
+    /// The eligible NodeClaims, sorted by [`urgency`] and then by name.
     pub candidates: Vec<Candidate>,
-    /// Claims whose lifetime is no longer than their lead time, by name, without those that are being deleted.
+    /// The names of the NodeClaims whose lifetime is no longer than their lead time, except those being deleted.
     pub short_lead: BTreeSet<String>,
-    /// Claims past their trigger, by name, even if something else holds them.
+    /// The names of the NodeClaims that are due, even if they are blocked.
     pub triggered: BTreeSet<String>,
-    /// How many of these could still be rotated: neither being deleted nor `expired`.
+    /// The number of those that can still be rotated: not being deleted, `expired` or disrupted by Karpenter.
     pub due: usize,
-    /// The triggered claims that are not being deleted, by their reason.
+    /// The number of due NodeClaims that are not being deleted, by reason.
     pub reasons: BTreeMap<Due, usize>,
-    /// The reason of each anchored claim, by name.
+    /// The reason why each NodeClaim with a rotation by placeholder is due, by name.
     pub anchored: BTreeMap<String, Due>,
-    /// The triggered claims that are opted out, by name.
+    /// The names of the due NodeClaims whose Node has a user's `do-not-disrupt`.
     pub opted_out: BTreeSet<String>,
-    /// When the claims that are eligible or in backoff were triggered, in order. A window that closes leaves them
-    /// behind.
+    /// The times at which the NodeClaims that are eligible or in backoff became due, sorted. They tell whether a window
+    /// was missed.
     pub outstanding: Vec<Time>,
-    /// The earliest deadline of a claim that isn't being deleted.
+    /// The earliest expiration of a NodeClaim that isn't being deleted.
     pub next_deadline: Option<Time>,
     /// The next moment at which time alone changes a claim's bucket.
     pub next_change: Option<Time>,
+    /// The highest number of failed attempts of any NodeClaim.
     pub retry_count: u32,
-    /// The creation of the oldest claim, also if it drains.
+    /// The creation time of the oldest NodeClaim, even if it is draining.
     pub oldest: Option<Time>,
 }
 
 impl Census {
-    /// Whether a claim is due, doesn't drain yet, and is not opted out.
+    /// Returns whether a NodeClaim is due, is not draining yet, and is not opted out.
     pub fn is_waiting(&self, claim: &NodeClaim) -> bool {
         let name = &claim.metadata.name;
         self.triggered.contains(name) && !self.opted_out.contains(name) && !claim.metadata.is_deleting()
@@ -72,6 +74,7 @@ impl Census {
 }
 
 impl Rules<'_> {
+    /// Classifies and counts a NodePool's NodeClaims, and lists the eligible ones by urgency.
     pub fn census(&self, claims: &[&NodeClaim], mut around: Around<'_>) -> Census {
         let lives = self.lives(claims);
         if !lives.iter().any(Life::is_due) {
@@ -87,8 +90,8 @@ impl Rules<'_> {
         census
     }
 
-    /// Before a blackout that nodes can't outlive, each window replaces only its share of them. Otherwise they would
-    /// all be created in the last windows, and Karpenter would end them in one night of the blackout.
+    /// Limits the candidates to this window's portion, before a blackout that nodes can't outlive. Otherwise all nodes
+    /// would be created in the last windows, and would expire in a single night of the blackout.
     fn spread(&self, census: &mut Census, claims: &[&NodeClaim]) -> Option<()> {
         if self.schedule.blackouts.is_empty() || self.schedule.always_open || census.candidates.is_empty() {
             return None;
@@ -120,7 +123,8 @@ impl Rules<'_> {
         Some(())
     }
 
-    /// Whether Karpenter ends one node less until then if this one is replaced now, and few windows are left for that.
+    /// Returns whether replacing the candidate now avoids one expiration before `until`, and few windows are left to do
+    /// so.
     fn saves_an_end(&self, candidate: &Candidate, t_rot: TimeDelta, until: Time) -> bool {
         let Some(deadline) = candidate.deadline else { return false };
         let chances = self.schedule.chances(self.now, later(deadline, -t_rot), self.cadence);
@@ -130,6 +134,7 @@ impl Rules<'_> {
             && (deadline - self.now).num_seconds() <= (until - self.now).num_seconds() % life
     }
 
+    /// Adds one NodeClaim to the counts and lists of the census.
     fn count(&self, census: &mut Census, life: &Life<'_>, around: Around<'_>) {
         let (claim, trigger) = (life.claim, life.trigger.map(|trigger| trigger.at));
         let name = &claim.metadata.name;
@@ -170,6 +175,7 @@ impl Rules<'_> {
         }
     }
 
+    /// Returns the first [`Bucket`] that fits the NodeClaim.
     fn bucket(&self, claim: &NodeClaim, is_triggered: bool, around: Around<'_>) -> Bucket {
         let meta = &claim.metadata;
         let state = State::of(meta);
@@ -205,7 +211,7 @@ impl Rules<'_> {
     }
 }
 
-/// Whether the operator protects this Node: the value is exactly `true`, and not from this program.
+/// Returns whether a user, and not noderotation, has set `karpenter.sh/do-not-disrupt: "true"` on this Node.
 pub fn is_opted_out(node: &Node) -> bool {
     node.metadata.annotation(keys::DO_NOT_DISRUPT) == Some("true") && node.metadata.annotation(keys::DO_NOT_DISRUPT_OWNED) != Some("true")
 }

@@ -1,4 +1,4 @@
-//! The reasons for which a claim is due, and from when on. The census says whether it may be replaced then.
+//! Determines why a NodeClaim is due, and from when. The census decides whether it can be replaced then.
 
 use chrono::TimeDelta;
 
@@ -14,7 +14,7 @@ use crate::{
     schedule::derive::Derivation,
 };
 
-/// The time from which a reason holds; `None` for never.
+/// Returns the time from which a reason applies, or `None` for never.
 type Since = fn(&Rules<'_>, &Life<'_>) -> Option<Time>;
 
 /// A claim is due for the first reason that holds.
@@ -29,6 +29,7 @@ const REASONS: [(Due, Since); 5] = [
     (Due::Drift, |rules, life| rules.settings.holds_drift().then(|| life.claim.drifted_at())?),
 ];
 
+/// The time and reason for which a NodeClaim becomes due.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Trigger {
     /// The earliest time of any reason.
@@ -39,19 +40,21 @@ pub(super) struct Trigger {
 }
 
 impl Trigger {
+    /// Combines two triggers. The result has the earlier time, and keeps this reason if it already applies or is
+    /// earlier.
     fn or(self, next: Self) -> Self {
         if self.is_past || self.at <= next.at { Self { at: self.at.min(next.at), ..self } } else { next }
     }
 }
 
-/// The time before which a claim is to be replaced. Each one makes it due by the same rules.
+/// The limit before which a NodeClaim must be replaced. Both make it due by the same rules.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum End {
     Expiry,
     MaxAge,
 }
 
-/// A claim with the times of its life. `None` is never.
+/// A NodeClaim with the times at which it becomes due and expires. `None` means never.
 pub(super) struct Life<'c> {
     pub claim: &'c NodeClaim,
     pub deadline: Option<Time>,
@@ -60,9 +63,9 @@ pub(super) struct Life<'c> {
     age_threshold: Option<TimeDelta>,
     cautious_age: Option<TimeDelta>,
     t_rot: TimeDelta,
-    /// When it must start so that the claims behind it get their turn, in spite of a blackout.
+    /// The time at which it must start so that later NodeClaims also fit into the windows before a blackout.
     turn: Option<Time>,
-    /// The same among many claims of one age.
+    /// The time at which it must start so that many NodeClaims of the same age all fit into their windows.
     turn_by_age: Option<Time>,
 }
 
@@ -71,11 +74,12 @@ impl Life<'_> {
         self.trigger.is_some_and(|trigger| trigger.is_past)
     }
 
+    /// Returns the NodeClaim as a candidate, if it has a Node and ever becomes due.
     pub fn candidate(&self, now: Time) -> Option<Candidate> {
         self.claim.node().and(self.upcoming(now))
     }
 
-    /// A NodeClaim that is booting will have a Node by then.
+    /// Returns the NodeClaim as a candidate if it ever becomes due, even if it has no Node yet.
     fn upcoming(&self, now: Time) -> Option<Candidate> {
         let Trigger { at, due, .. } = self.trigger?;
         Some(Candidate {
@@ -88,27 +92,29 @@ impl Life<'_> {
         })
     }
 
+    /// Returns the time at which the NodeClaim reaches its age threshold.
     fn old_at(&self) -> Option<Time> {
         Some(later(self.claim.metadata.creation_timestamp?, self.age_threshold?))
     }
 
+    /// Returns the latest start of a rotation that still finishes before the deadline.
     fn latest_start(&self) -> Option<Time> {
         Some(later(self.deadline?, -self.t_rot))
     }
 }
 
 impl Rules<'_> {
-    /// The claims of one pool that are due now or later, as candidates.
+    /// Returns a candidate for each NodeClaim that is due now or will be later.
     pub fn upcoming(&self, claims: &[&NodeClaim]) -> Vec<Candidate> {
         self.lives(claims).iter().filter_map(|life| life.upcoming(self.now)).collect()
     }
 
-    /// Whether the operator asked for this claim, from now or earlier on, whatever its age.
+    /// Returns whether a user has requested this NodeClaim's rotation, for now or an earlier time.
     pub fn is_asked_for(&self, claim: &NodeClaim) -> bool {
         requested_at(claim).is_some_and(|from| from <= self.now)
     }
 
-    /// The lives of the claims of one pool, in the same order.
+    /// Computes when each NodeClaim becomes due, by expiration or `maxAge`. The result has the order of `claims`.
     pub(super) fn lives<'c>(&self, claims: &[&'c NodeClaim]) -> Vec<Life<'c>> {
         let mut lives = self.lives_until(claims, End::Expiry);
         if self.settings.max_age.is_some() {
@@ -119,6 +125,7 @@ impl Rules<'_> {
         lives
     }
 
+    /// Returns the NodeClaim's derivation, with `maxAge` in place of `expireAfter` if `end` says so.
     fn derivation_until(&self, claim: &NodeClaim, end: End) -> Derivation {
         let derivation = self.derivation(claim);
         match end {
@@ -127,6 +134,7 @@ impl Rules<'_> {
         }
     }
 
+    /// Computes when each NodeClaim becomes due with respect to one limit, expiration or `maxAge`.
     fn lives_until<'c>(&self, claims: &[&'c NodeClaim], end: End) -> Vec<Life<'c>> {
         let is_same = |one: &NodeClaimSpec, other: &NodeClaimSpec| {
             one.expire_after == other.expire_after && one.termination_grace_period == other.termination_grace_period
@@ -161,6 +169,7 @@ impl Rules<'_> {
         lives
     }
 
+    /// Evaluates all [`REASONS`] for a NodeClaim, and returns when and why it is due.
     fn trigger(&self, life: &Life<'_>) -> Option<Trigger> {
         let triggers = REASONS.iter().filter_map(|(due, since)| {
             let at = since(self, life)?;
@@ -170,8 +179,8 @@ impl Rules<'_> {
         triggers.reduce(Trigger::or)
     }
 
-    /// Gives each claim its turn if a blackout lies ahead. The claims of all its days need the windows before it, and
-    /// these admit one rotation after another. So turns are counted back from the claim with the last deadline.
+    /// Assigns each NodeClaim a start time (`turn`) if a blackout lies ahead. All NodeClaims that would expire during
+    /// it need the windows before it, so the times are counted back from the one with the last deadline.
     fn queue(&self, lives: &mut [Life<'_>], end: End) -> Option<()> {
         let blackout = self.schedule.blackouts.ahead(self.now).next()?;
         let queue = by_latest_start(lives);
@@ -189,9 +198,11 @@ impl Rules<'_> {
         Some(())
     }
 
-    /// Gives each claim its turn, so that the last of many with one age still gets all its chances. A pool needs that if
-    /// it holds drift back: a new image gives all its nodes one age. It needs that under uneven windows, where a long wait
-    /// follows the last chance. And `maxAge` needs it, because no expiry ends a node that is late.
+    /// Assigns each NodeClaim a start time (`turn_by_age`), so that the last of many with the same age still gets all
+    /// its windows.
+    ///
+    /// This applies in three cases: if drift is limited to the windows, because a new AMI gives all nodes the same age;
+    /// under uneven windows, where a long wait follows the last one; and for `maxAge`, which no expiration enforces.
     fn queue_by_age(&self, lives: &mut [Life<'_>], end: End) -> Option<()> {
         let Self { settings, schedule, cadence, .. } = *self;
         let is_uneven = schedule.rhythm.is_uneven();
@@ -218,13 +229,14 @@ impl Rules<'_> {
         Some(())
     }
 
+    /// Delays `turn` until the NodeClaim has the lowest age at which it may be replaced early.
     fn not_too_young(&self, life: &Life<'_>, turn: Time, age_threshold: Option<TimeDelta>) -> Option<Time> {
         let youngest = self.schedule.earliest_turn(age_threshold?, self.settings.max_age);
         Some(turn.max(later(life.claim.metadata.creation_timestamp?, youngest)))
     }
 }
 
-/// The claims that stay and have a deadline, each with its latest start, the earliest first.
+/// Returns the NodeClaims that have a deadline and aren't being deleted, each with its latest start, earliest first.
 fn by_latest_start<'l, 'c>(lives: &'l mut [Life<'c>]) -> Vec<(Time, &'l mut Life<'c>)> {
     let staying = lives.iter_mut().filter(|life| !life.claim.metadata.is_deleting());
     let mut queue: Vec<_> = staying.filter_map(|life| Some((life.latest_start()?, life))).collect();
@@ -232,14 +244,15 @@ fn by_latest_start<'l, 'c>(lives: &'l mut [Life<'c>]) -> Vec<(Time, &'l mut Life
     queue
 }
 
-/// The time from which an operator wants this claim replaced.
+/// Returns the time from which a user has requested this NodeClaim's rotation.
 fn requested_at(claim: &NodeClaim) -> Option<Time> {
     claim.metadata.stamp(keys::ROTATE_REQUESTED).time()
 }
 
-/// The time from which blackouts leave the claim no more than K windows, or its turn if that is earlier. But it is not
-/// due before its replacement would live until a window that the claim itself doesn't see: without that gain, new nodes
-/// would be replaced again and again.
+/// Returns the time from which a blackout makes the NodeClaim due: when only `minRotationChances` windows are left, or
+/// at its turn if that is earlier.
+///
+/// It is never due before its replacement would gain a window. Otherwise new nodes would be replaced again and again.
 fn before_blackout(rules: &Rules<'_>, life: &Life<'_>) -> Option<Time> {
     let Rules { settings, schedule, cadence, now, .. } = rules;
     if schedule.blackouts.is_empty() {

@@ -1,4 +1,4 @@
-//! Assembles all findings on a policy and a pool, for passes, `check` and `simulate`.
+//! Assembles all findings for a policy and a NodePool, for passes, `check` and `simulate`.
 
 use super::{Census, Rules};
 use crate::{
@@ -13,7 +13,7 @@ use crate::{
     },
 };
 
-/// The nodes of a pool, as far as they are known.
+/// The nodes of a NodePool: either only their number, or their NodeClaims.
 #[derive(Clone, Copy)]
 pub enum Population<'a> {
     Count(usize),
@@ -26,13 +26,14 @@ pub enum Population<'a> {
 }
 
 impl Rules<'_> {
-    /// `derivation` is that of the pool's template, and `pools` are all NodePools.
+    /// Returns all findings for the policy and this NodePool. `derivation` is that of the NodePool's template, and
+    /// `pools` are all NodePools of the cluster.
     pub fn findings(&self, policy: &Policy, derivation: &Derivation, population: Population<'_>, pools: &[&NodePool]) -> Vec<Finding> {
         let Self { pool, settings, schedule, now, cadence, .. } = *self;
         let (nodes, staying) = match population {
             Population::Count(nodes) => (nodes, nodes),
             Population::Claims { census, size, .. } => {
-                // Many replacements at a time would bring findings that go with them.
+                // Counting many parallel replacements as nodes would cause findings that vanish when they finish.
                 let nodes = if settings.uses_drift() || settings.allows_several() { size } else { census.claims };
                 // A replacement is Ready before the old node goes.
                 (nodes, size.saturating_sub(Anchor::all(&pool.metadata).len()))
@@ -56,7 +57,7 @@ impl Rules<'_> {
         found
     }
 
-    /// A blackout that no node can outlive, or NodeClaims that it leaves too few chances.
+    /// Returns `BlackoutCutsChances` if a blackout outlasts all nodes, or leaves some NodeClaims too few windows.
     fn blackouts(&self, derivation: &Derivation, claims: &[&NodeClaim]) -> Option<Finding> {
         let Self { pool, settings, schedule, now, cadence, .. } = *self;
         if schedule.blackouts.is_empty() || claims.is_empty() {

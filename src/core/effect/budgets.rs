@@ -1,4 +1,4 @@
-//! The changes of a NodePool's `spec.disruption.budgets`. No entry of somebody else's is ever changed.
+//! Builds the patches of a NodePool's `spec.disruption.budgets`. Entries of other owners are never changed.
 
 use serde_json::Value;
 
@@ -9,7 +9,8 @@ use crate::api::{
     keys,
 };
 
-/// Puts these entries in the place of ours, unless somebody else keeps the list.
+/// Builds the patch that replaces our budget entries with `entries`. The list is left unchanged if another field
+/// manager owns it, or if it is full.
 pub fn replace(pool: &NodePool, entries: &[Value]) -> Patch {
     let meta = &pool.metadata;
     let present = budget::ours(pool);
@@ -30,8 +31,9 @@ pub fn replace(pool: &NodePool, entries: &[Value]) -> Patch {
     patch.note(meta, keys::BUDGETS_PUT_BACK, put_back).budgets(all)
 }
 
-/// Takes the list out of our entry of `managedFields`. Otherwise a later server-side apply of it would conflict with us.
-/// It needs a write of its own, because each change of the list makes us its owner again.
+/// Builds the patch that gives up our field ownership of the budgets, once none of our entries is left. Otherwise a
+/// later server-side apply would conflict with us. It is a separate write, because each change of the list makes us its
+/// owner again.
 pub fn disown(pool: &NodePool) -> Patch {
     let patch = Patch::of(&pool.metadata);
     if !pool.shares_budgets() || budget::has_ours(pool) {

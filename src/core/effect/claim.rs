@@ -1,4 +1,4 @@
-//! Writes on a NodeClaim: the state of its rotation, and its deletion.
+//! Defines the writes to a NodeClaim: the state of its rotation, its mark, and its deletion.
 
 use super::{
     Patch, Verdict,
@@ -11,21 +11,21 @@ use crate::api::{
     time::{Time, to_annotation},
 };
 
-/// A write on a NodeClaim. `from` are the states that it may have.
+/// A write to a NodeClaim. `from` lists the states that it may have before.
 #[derive(Debug, Clone, PartialEq)]
 pub enum ClaimWrite {
-    /// `pending`, with the start of the attempt.
+    /// Sets the state `pending`, and the start time of the attempt.
     BeginAttempt {
         from: &'static [State],
         at: Time,
     },
-    /// Notes the NodeClaim that Karpenter made for the placeholder.
+    /// Records the NodeClaim that Karpenter created for the placeholder.
     NoteSurgeClaim {
         induced: String,
     },
-    /// Notes that its attempt found no capacity.
+    /// Records that the attempt found no capacity.
     NoteShortage,
-    /// Notes on a replacement the capacity type that it should have had.
+    /// Records on a replacement the capacity type that it should have had.
     NoteOriginal {
         capacity_type: String,
     },
@@ -43,17 +43,17 @@ pub enum ClaimWrite {
     SetDraining {
         from: &'static [State],
     },
-    /// `failed` at the end of a rollback, with one retry more.
+    /// Sets the state `failed` at the end of a rollback, and increments the retry count.
     SetFailed {
         at: Time,
     },
-    /// `expired`: somebody else deletes it.
+    /// Sets the state `expired`, because something else is deleting the NodeClaim.
     SetExpired {
         from: &'static [State],
     },
-    /// Forgets the rotation.
+    /// Removes the rotation state.
     Clear,
-    /// `failed` without a retry more: other nodes go first until its backoff is over.
+    /// Sets the state `failed` without counting a retry, so that other nodes are replaced first.
     BackOff {
         from: &'static [State],
         at: Time,
@@ -62,15 +62,16 @@ pub enum ClaimWrite {
     Delete {
         uid: String,
     },
-    /// Deletes a NodeClaim that an attempt brought in vain.
+    /// Deletes a replacement NodeClaim that is unused.
     Reap {
         uid: String,
     },
-    /// Replaces this hash, so that Karpenter takes the NodeClaim as drifted.
+    /// Overwrites this hash, so that Karpenter considers the NodeClaim drifted (its
+    /// `pkg/controllers/nodeclaim/disruption/drift.go`).
     Mark {
         hash: String,
     },
-    /// Writes this hash in place of the mark. With a time and a number of retries, the NodeClaim is `failed`.
+    /// Restores this hash in place of the mark. `failed` also sets the state `failed`, with its time and retry count.
     Unmark {
         hash: String,
         failed: Option<(Time, u32)>,
@@ -78,6 +79,7 @@ pub enum ClaimWrite {
 }
 
 impl ClaimWrite {
+    /// Returns the descriptions of the write and of its precondition.
     pub(super) fn words(&self, claim: &str) -> (String, String) {
         let words = match self {
             Self::BeginAttempt { .. } => "set the state to pending, and record the start time",
@@ -100,6 +102,7 @@ impl ClaimWrite {
         (format!("NodeClaim {claim}: {words}"), guard::words(&self.guards()))
     }
 
+    /// Returns the preconditions of the write.
     fn guards(&self) -> Vec<Guard<'_>> {
         match self {
             Self::BeginAttempt { from, .. } | Self::BackOff { from, .. } => vec![Guard::In(from), Guard::Staying],
@@ -118,7 +121,7 @@ impl ClaimWrite {
         }
     }
 
-    /// Whether a repeated request finds its own write, after which the guards need not hold.
+    /// Returns whether the write has already been applied. A retried request then skips the preconditions.
     fn is_done(&self, claim: &Meta, pass: &str) -> bool {
         match self {
             Self::SetDraining { .. } => State::of(claim) == State::Draining,
@@ -135,6 +138,7 @@ impl ClaimWrite {
         }
     }
 
+    /// Checks the preconditions against the NodeClaim, and returns the request to send.
     pub(super) fn judge(&self, claim: &Meta, pass: &str) -> Verdict {
         if self.is_done(claim, pass) {
             return Verdict::Already;
@@ -167,8 +171,8 @@ impl ClaimWrite {
     }
 }
 
-/// Stamps the attempt's start once. A start that can't be read, or lies in the future, is stamped anew, so that the
-/// attempt stays bounded. A stamp on a NodeClaim that isn't `pending` is of an earlier attempt.
+/// Returns the patch that sets `pending` and `started-at`, unless the attempt has already begun. A start time that is
+/// invalid or in the future is reset, so that the attempt still times out. So is that of an earlier attempt.
 fn begin(claim: &Meta, at: Time, patch: Patch) -> Verdict {
     let state = State::of(claim);
     let is_started = matches!(claim.stamp(keys::STARTED_AT), Stamp::At(started) if started <= at);
@@ -179,7 +183,8 @@ fn begin(claim: &Meta, at: Time, patch: Patch) -> Verdict {
     Verdict::Patch(if state == State::Pending { patch } else { patch.set(keys::STATE, State::Pending.as_str()) })
 }
 
-/// A hash that somebody else has written meanwhile stays.
+/// Builds the patch that removes the mark, and optionally records a failure. A hash that another writer has set in the
+/// meantime is kept.
 fn unmark(claim: &Meta, hash: &str, failed: Option<(Time, u32)>) -> Patch {
     let patch = Patch::of(claim).note(claim, keys::HASH_WAS, None);
     let patch = if claim.annotation(keys::HASH) == Some(marks::HASH) { patch.set(keys::HASH, hash) } else { patch };
@@ -189,10 +194,12 @@ fn unmark(claim: &Meta, hash: &str, failed: Option<(Time, u32)>) -> Patch {
     notes.fold(patch, |patch, (key, value)| patch.note(claim, key, Some(value)))
 }
 
+/// Adds the state `failed` and the time of the failure to the patch.
 fn failed(patch: Patch, at: Time) -> Patch {
     patch.set(keys::STATE, State::Failed.as_str()).set(keys::FAILED_AT, to_annotation(at))
 }
 
+/// Adds the removal of the annotations that belong to a single attempt to the patch.
 fn end_attempt(claim: &Meta, patch: Patch) -> Patch {
     patch.clear_all(claim, &[keys::STARTED_AT, keys::SURGE_CLAIM, keys::ROLLOUTS])
 }

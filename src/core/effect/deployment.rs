@@ -1,4 +1,4 @@
-//! Writes on a Deployment. Only one annotation of its template ever changes.
+//! Defines the writes to a Deployment. They only ever change one annotation of its Pod template.
 
 use super::{Patch, Verdict};
 use crate::api::{
@@ -8,18 +8,14 @@ use crate::api::{
 
 #[derive(Debug, Clone, PartialEq)]
 pub enum DeploymentWrite {
-    RollOut {
-        at: Time,
-        opt_in: OptIn,
-    },
-    /// Takes the rollout back that began then. With the annotation of the old Pod, its ReplicaSet is the present one again.
-    Restore {
-        at: Time,
-        to: Option<String>,
-    },
+    /// Starts a rollout by setting the annotation `moved-at`.
+    RollOut { at: Time, opt_in: OptIn },
+    /// Reverts the rollout that began at `at`. With the old Pod's annotation, its ReplicaSet becomes current again.
+    Restore { at: Time, to: Option<String> },
 }
 
 impl DeploymentWrite {
+    /// Returns the descriptions of the write and of its precondition.
     pub(super) fn words(&self, namespace: &str, name: &str) -> (String, String) {
         let (words, condition) = match self {
             Self::RollOut { .. } => ("start a rollout", "it has opted in, and a rollout keeps a Ready Pod"),
@@ -28,6 +24,7 @@ impl DeploymentWrite {
         (format!("Deployment {namespace}/{name}: {words}"), condition.into())
     }
 
+    /// Checks the preconditions against the Deployment, and returns the request to send.
     pub(super) fn judge(&self, deployment: &Deployment) -> Verdict {
         let template = &deployment.spec.template;
         let write = |value| Verdict::Patch(Patch::of(&deployment.metadata).template(value));

@@ -1,4 +1,5 @@
-//! The conditions of writes on NodePools and NodeClaims. One list of guards gives a write both its words and its check.
+//! Defines the preconditions of writes to NodePools and NodeClaims. One list of guards gives a write both its
+//! description and its check.
 
 use super::Verdict;
 use crate::api::{
@@ -11,27 +12,35 @@ use crate::api::{
     time::{Time, to_annotation},
 };
 
+/// One precondition of a write.
 #[derive(Clone, Copy)]
 pub enum Guard<'a> {
+    /// The NodePool has no rotation by placeholder in flight.
     Unanchored,
-    /// No anchor names another NodeClaim than these.
+    /// No NodeClaim other than these has a rotation by placeholder in flight.
     OnlyBeside(&'a [String]),
+    /// This NodeClaim's rotation is in flight.
     AnchoredOn(&'a str),
-    /// The pool may start a rotation at this time.
+    /// The NodePool is neither being deleted nor frozen at this time.
     Open(Time),
-    /// The value of `window-settled-at`.
+    /// The annotation `window-settled-at` has this value.
     Settled(Option<&'a str>),
+    /// The NodeClaim is in one of these states.
     In(&'a [State]),
     Deleting,
+    /// The object is not being deleted.
     Staying,
+    /// The NodeClaim is neither expired nor already deleted for its drain.
     Reversible,
     Uid(&'a str),
-    /// An annotation, and its value.
+    /// The annotation with this key still has this value.
     Unchanged(&'a str, Option<&'a str>),
+    /// The NodePool's record of marks is still this one.
     Recorded(&'a Encoded<Marks>),
 }
 
 impl Guard<'_> {
+    /// Describes the precondition for users.
     fn words(&self) -> String {
         match self {
             Self::Unanchored | Self::OnlyBeside([]) => "no rotation is in flight".into(),
@@ -49,7 +58,7 @@ impl Guard<'_> {
         }
     }
 
-    /// Why it does not hold.
+    /// Returns why the object doesn't meet the precondition, or `None` if it does.
     fn objection(self, meta: &Meta) -> Option<String> {
         let is_deleting = meta.is_deleting();
         let found = || {
@@ -89,6 +98,7 @@ impl Guard<'_> {
     }
 }
 
+/// Describes a list of preconditions in one phrase.
 pub fn words(guards: &[Guard<'_>]) -> String {
     if guards.is_empty() {
         return "it exists".into();
@@ -96,7 +106,7 @@ pub fn words(guards: &[Guard<'_>]) -> String {
     guards.iter().map(Guard::words).collect::<Vec<_>>().join(", and ")
 }
 
-/// The verdict of the first guard that does not hold.
+/// Returns [`Verdict::NotMine`] for the first precondition that the object doesn't meet, or `None` if it meets all.
 pub fn check(guards: &[Guard<'_>], meta: &Meta) -> Option<Verdict> {
     guards.iter().find_map(|guard| guard.objection(meta)).map(Verdict::NotMine)
 }

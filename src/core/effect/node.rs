@@ -1,5 +1,5 @@
-//! Writes on a Node: protection from voluntary disruption, cordon, taint, and their removal. Only marks of this program are
-//! ever removed.
+//! Defines the writes to a Node: protection from voluntary disruption, cordon, taint, and their removal. Only what
+//! noderotation has set is ever removed.
 
 use std::collections::BTreeSet;
 
@@ -10,28 +10,21 @@ use crate::api::{karpenter::Node, keys, meta::Meta};
 
 #[derive(Debug, Clone, PartialEq)]
 pub enum NodeWrite {
-    Protect {
-        claim: String,
-    },
-    /// Protects it, and cordons it unless it is cordoned.
-    Cordon {
-        claim: String,
-    },
-    /// Removes the marks, the cordon and the protection of this owner.
-    Restore {
-        owner: Owner,
-    },
+    /// Sets `karpenter.sh/do-not-disrupt` for the rotation of `claim`.
+    Protect { claim: String },
+    /// Protects the Node, and cordons it unless it is already cordoned.
+    Cordon { claim: String },
+    /// Removes the annotations, cordon and protection that this owner's rotation has set.
+    Restore { owner: Owner },
     /// Adds or removes our taint. A label goes with it, because lists of metadata show no taints.
-    Taint {
-        is_due: bool,
-    },
+    Taint { is_due: bool },
 }
 
 /// The rotation that a Node is marked for.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Owner {
     Claim(String),
-    /// Any but the rotations of these NodeClaims.
+    /// Any rotation except those of these NodeClaims.
     NoneOf(BTreeSet<String>),
 }
 
@@ -42,6 +35,7 @@ const ONLY_TAINTED: &str = "due";
 const MARKS: [&str; 4] = [keys::SURGE_FOR, keys::DO_NOT_DISRUPT_OWNED, keys::DO_NOT_DISRUPT_WAS, keys::CORDONED];
 
 impl NodeWrite {
+    /// Returns the descriptions of the write and of its precondition.
     pub(super) fn words(&self, node: &str) -> (String, String) {
         let (words, condition) = match self {
             Self::Protect { claim } => ("protect from voluntary disruption", format!("only the rotation of {claim} uses it")),
@@ -53,6 +47,7 @@ impl NodeWrite {
         (format!("Node {node}: {words}"), condition)
     }
 
+    /// Checks the preconditions against the Node, and returns the request to send.
     pub(super) fn judge(&self, node: &Node) -> Verdict {
         match self {
             Self::Protect { claim } => belongs_to(&node.metadata, claim).unwrap_or_else(|| protect(node, claim).into()),
@@ -63,14 +58,17 @@ impl NodeWrite {
     }
 }
 
+/// Returns whether the Node has the annotations or the label of a rotation.
 pub fn is_marked(node: &Meta) -> bool {
     node.annotations.keys().any(|key| MARKS.contains(&key.as_ref())) || node.label(keys::MARKED) == Some(TRUE)
 }
 
+/// Returns whether the Node's labels show that it has our taint.
 pub fn is_tainted(node: &Meta) -> bool {
     node.label(keys::DUE).is_some() || node.label(keys::MARKED) == Some(ONLY_TAINTED)
 }
 
+/// Returns [`Verdict::NotMine`] if the Node belongs to the rotation of another NodeClaim than `claim`.
 fn belongs_to(meta: &Meta, claim: &str) -> Option<Verdict> {
     match meta.annotation(keys::SURGE_FOR) {
         Some(other) if other != claim => Some(Verdict::NotMine(format!("the Node belongs to the rotation of {other}"))),
@@ -78,6 +76,7 @@ fn belongs_to(meta: &Meta, claim: &str) -> Option<Verdict> {
     }
 }
 
+/// Builds the patch that assigns the Node to a rotation, and sets `do-not-disrupt` while saving the user's value.
 fn protect(node: &Node, claim: &str) -> Patch {
     let meta = &node.metadata;
     let mut patch = Patch::of(meta).note(meta, keys::SURGE_FOR, Some(claim.into()));
@@ -86,7 +85,8 @@ fn protect(node: &Node, claim: &str) -> Patch {
     }
     match meta.annotation(keys::DO_NOT_DISRUPT) {
         Some(TRUE) => patch,
-        // Any other value is the operator's; it comes back when we go. One removed meanwhile stays removed.
+        // Any other value is the user's, and is restored afterwards. One that was removed in the meantime stays
+        // removed.
         was => patch.set(keys::DO_NOT_DISRUPT, TRUE).set(keys::DO_NOT_DISRUPT_OWNED, TRUE).note(
             meta,
             keys::DO_NOT_DISRUPT_WAS,
@@ -95,11 +95,13 @@ fn protect(node: &Node, claim: &str) -> Patch {
     }
 }
 
+/// Builds the patch that protects and cordons the Node. An existing cordon is not recorded as ours.
 fn cordon(node: &Node, claim: &str) -> Patch {
     let patch = protect(node, claim);
     if node.spec.unschedulable { patch } else { patch.set(keys::CORDONED, TRUE).cordon(true) }
 }
 
+/// Returns the patch that adds or removes our `PreferNoSchedule` taint and its labels, if one is needed.
 fn taint(node: &Node, is_due: bool) -> Verdict {
     let (ours, mut taints): (Vec<_>, Vec<_>) = node.spec.taints.iter().cloned().partition(|taint| taint.key == keys::DUE);
     let meta = &node.metadata;
@@ -119,6 +121,7 @@ fn taint(node: &Node, is_due: bool) -> Verdict {
     patch.label(keys::MARKED, is_due.then_some(ONLY_TAINTED)).into()
 }
 
+/// Returns the patch that undoes a rotation's annotations, cordon and protection, if the Node belongs to `owner`.
 fn restore(node: &Node, owner: &Owner) -> Verdict {
     let meta = &node.metadata;
     if !is_marked(meta) {

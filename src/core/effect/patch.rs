@@ -1,4 +1,4 @@
-//! Merge patches of single keys, conditional on the version that was read.
+//! Builds JSON merge patches of single keys, conditional on the `resourceVersion` that was read.
 
 use std::collections::BTreeMap;
 
@@ -29,12 +29,12 @@ pub struct Patch {
 }
 
 impl Patch {
-    /// Conditional on this version of the object.
+    /// Creates an empty patch that applies only to this version of the object.
     pub fn of(meta: &Meta) -> Self {
         Self { version: meta.resource_version.clone(), ..Self::default() }
     }
 
-    /// Conditional, and signed by the pass.
+    /// Creates a conditional patch that records this pass in `written-by`.
     pub fn signed(meta: &Meta, pass: &str) -> Self {
         Self::of(meta).set(keys::WRITTEN_BY, pass)
     }
@@ -68,7 +68,7 @@ impl Patch {
         self
     }
 
-    /// Sets (`Some`) or removes (`None`) an annotation, unless the object has it so.
+    /// Sets (`Some`) or removes (`None`) an annotation, unless the object is already in that state.
     pub fn note(mut self, meta: &Meta, key: &'static str, value: Option<String>) -> Self {
         if meta.annotation(key) != value.as_deref() {
             self.annotations.insert(key.into(), value);
@@ -76,28 +76,28 @@ impl Patch {
         self
     }
 
-    /// Sets (`Some`) or removes (`None`) [`keys::MOVED_AT`].
+    /// Sets (`Some`) or removes (`None`) [`keys::MOVED_AT`] on a Deployment's Pod template.
     pub fn template(self, moved_at: Option<String>) -> Self {
         Self { template: [(keys::MOVED_AT, moved_at)].into(), ..self }
     }
 
-    /// Replaces the whole list.
+    /// Replaces all taints of a Node.
     pub fn taints(self, taints: Vec<Taint>) -> Self {
         Self { taints: Some(taints), ..self }
     }
 
-    /// Replaces the whole list.
+    /// Replaces all disruption budgets of a NodePool.
     pub fn budgets(self, budgets: Vec<Value>) -> Self {
         Self { budgets: Some(budgets), ..self }
     }
 
-    /// Replaces the whole list.
+    /// Replaces all of `metadata.managedFields`.
     pub fn managed_fields(self, entries: Vec<Value>) -> Self {
         Self { managed_fields: Some(entries), ..self }
     }
 
-    /// The same patch without our label, if it protects a Node. The label only makes such Nodes cheap to find, and some
-    /// clusters forbid all changes of a Node's labels.
+    /// Returns a copy without label changes if the patch protects a Node, and `None` otherwise. The label only makes
+    /// such Nodes cheap to find, and some clusters forbid all changes to a Node's labels.
     pub fn without_label(&self) -> Option<Self> {
         let protects = self.labels.get(keys::MARKED).is_some_and(|value| value.as_deref() == Some("true"));
         protects.then(|| Self { labels: LiteMap::new(), ..self.clone() })
@@ -113,6 +113,7 @@ impl Patch {
             && self.managed_fields.is_none()
     }
 
+    /// Returns the JSON body of the merge patch.
     pub fn to_value(&self) -> Value {
         let mut patch = json!({"metadata": {"resourceVersion": self.version}});
         for (field, changes) in [("annotations", &self.annotations), ("labels", &self.labels)] {

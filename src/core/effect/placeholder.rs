@@ -1,4 +1,4 @@
-//! Writes on a placeholder Pod.
+//! Defines the creation and deletion of a placeholder Pod.
 
 use super::Verdict;
 use crate::api::{keys, pod::Pod, shared::Shared};
@@ -25,6 +25,7 @@ impl PlaceholderWrite {
         }
     }
 
+    /// Returns the descriptions of the write and of its precondition.
     pub(super) fn words(&self) -> (String, String) {
         match self {
             Self::Create { claim, .. } => (format!("Pod: create the placeholder for {claim}"), "there is no Pod of this name".into()),
@@ -34,6 +35,7 @@ impl PlaceholderWrite {
         }
     }
 
+    /// Checks the write against an existing Pod with the placeholder's name, and returns the request to send.
     pub(super) fn judge(&self, pod: &Pod) -> Verdict {
         let meta = &pod.metadata;
         let (Self::Create { claim, .. } | Self::Delete { claim, .. }) = self;

@@ -1,4 +1,5 @@
-//! Writes on a NodePool: the anchor of a rotation, its mirror, the record of marks, outcomes, and budgets.
+//! Defines the writes to a NodePool: the anchors of rotations, the record of marks, outcomes, history and disruption
+//! budgets.
 
 use chrono::{SubsecRound, TimeDelta};
 use serde_json::Value;
@@ -24,8 +25,8 @@ use crate::api::{
 
 #[derive(Debug, Clone, PartialEq)]
 pub enum PoolWrite {
-    /// Anchors a rotation. If the NodeClaim had failed at `failed_at`, the pause after that failure stays. A forceful
-    /// fallback is also counted, and drains from now on.
+    /// Records the start of a rotation. If the NodeClaim had failed at `failed_at`, the pause after that failure is
+    /// kept. A forceful fallback is also counted, and is draining from now on.
     Anchor {
         claim: String,
         at: Time,
@@ -34,78 +35,55 @@ pub enum PoolWrite {
         /// The rotations in flight that the decision has counted.
         beside: Vec<String>,
     },
-    /// Mirrors `draining`. `surge` says how long the surge took, and where it found room.
-    MirrorDraining {
-        claim: String,
-        at: Time,
-        surge: Option<(TimeDelta, SurgePath)>,
-    },
+    /// Copies the state `draining` to the anchor. `surge` is the wait for the replacement, and where it found room.
+    MirrorDraining { claim: String, at: Time, surge: Option<(TimeDelta, SurgePath)> },
     /// Removes the anchor with all that belongs to it, and counts the outcome.
     Release {
         claim: String,
         end: End,
         at: Time,
-        /// For so long a success keeps one of several slots. Zero in a pool that has only one.
+        /// How long a success keeps its slot occupied. It is zero in a NodePool with only one slot.
         cooldown: TimeDelta,
     },
-    /// Notes in `to` up to when closed windows have been judged, and counts the missed ones. `from` is the note that
-    /// was judged.
-    SettleWindows {
-        from: Option<String>,
-        to: String,
-        missed: u64,
-    },
-    /// Notes that the attempt on `claim` got no node at all.
-    NoteNoNode {
-        claim: String,
-        at: Time,
-    },
+    /// Moves `window-settled-at` from `from` to `to`, and counts the missed windows.
+    SettleWindows { from: Option<String>, to: String, missed: u64 },
+    /// Records that the attempt on `claim` got no node at all.
+    NoteNoNode { claim: String, at: Time },
     /// Records why the attempt on `claim` failed. It replaces any earlier cause, so several rollbacks can share a pass.
-    NoteFailure {
-        claim: String,
-        record: String,
-    },
-    /// Removes keys of a rotation that have no anchor.
+    NoteFailure { claim: String, record: String },
+    /// Removes rotation annotations that have no anchor.
     DropOrphans,
     /// Removes `written-by`.
     ForgetWriter,
+    /// Replaces the record of marks, and counts its outcomes.
     Record(Shared<Record>),
     /// Replaces our entries in `spec.disruption.budgets`, unless another field manager keeps the list.
-    Budgets {
-        entries: Vec<Value>,
-    },
+    Budgets { entries: Vec<Value> },
     /// Ends our ownership of that list, if it has none of our entries.
     DisownBudgets,
     /// Replaces the history, and counts the nodes that Karpenter has expired or ended by force since `from`.
-    History {
-        from: Option<String>,
-        to: String,
-        expired: u32,
-        forced: u32,
-    },
+    History { from: Option<String>, to: String, expired: u32, forced: u32 },
     /// Changes one annotation; `None` is its absence.
-    Note {
-        key: &'static str,
-        from: Option<String>,
-        to: Option<String>,
-    },
+    Note { key: &'static str, from: Option<String>, to: Option<String> },
 }
 
-/// One write changes the record of marks and counts the outcomes, so each outcome counts once.
+/// A change to the record of marks, with the outcomes that it counts. Both happen in one write, so each counts once.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Record {
     pub from: Encoded<Marks>,
     pub to: Encoded<Marks>,
-    /// Each with the name of its NodeClaim.
+    /// The outcomes, each with the name of its NodeClaim and its entry.
     pub outcomes: Vec<(String, Ended, Mark)>,
     pub at: Time,
 }
 
 impl Record {
+    /// Returns whether the change adds a newly marked NodeClaim, which starts a rotation.
     fn starts(&self) -> bool {
         self.to.claims.iter().any(|(name, mark)| mark.phase == Phase::Marked && !self.from.claims.contains_key(name))
     }
 
+    /// Builds the patch that stores the new record, and adds its outcomes to the counters and the history.
     fn patch(&self, meta: &Meta) -> Patch {
         let (mut patch, mut totals) =
             (Patch::of(meta).note(meta, keys::MARKS, self.to.text().map(str::to_owned)), Totals::of(meta).unwrap_or_default());
@@ -148,7 +126,7 @@ impl SurgePath {
 /// Why a rotation ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum End {
-    /// The NodeClaim is gone: a success if the mirror says `draining`, else expired.
+    /// The NodeClaim is gone. That is a success if the anchor says `draining`, and an expiration otherwise.
     Gone,
     /// The NodeClaim is marked `expired`.
     Expired,
@@ -157,11 +135,12 @@ pub enum End {
         /// Its `failed-at`.
         failed_at: Time,
     },
-    /// The same for lack of capacity, in a NodePool with several slots. It starts no pause.
+    /// The attempt failed for lack of capacity, in a NodePool with several slots. This starts no pause.
     Shortage { failed_at: Time },
     /// The NodeClaim is `failed`, that is counted, and no retry is due.
     NoRetry,
-    /// Nothing is counted: a refusal after the anchor, governance lost, or an anchor that names nothing of this pool.
+    /// Nothing is counted: a write was rejected, the policy was lost, or the anchor names no NodeClaim of this
+    /// NodePool.
     WithoutOutcome,
 }
 
@@ -170,15 +149,16 @@ pub enum End {
 pub enum Ended {
     Success,
     Failure,
-    /// Somebody else deleted the NodeClaim.
+    /// Something other than noderotation deleted the NodeClaim.
     Expired,
-    /// It went while no pass ran, and nothing tells why. Its window is not missed, and no expiry is counted.
+    /// The NodeClaim disappeared for an unknown reason while no pass ran. Neither a missed window nor an expiration
+    /// counts.
     Unseen,
     Nothing,
 }
 
 impl End {
-    /// The outcome that the release of this anchor counts.
+    /// Returns the outcome to count when this anchor's rotation ends in this way.
     pub fn counts(self, anchor: &Anchor) -> Ended {
         match self {
             Self::Failed { .. } | Self::Shortage { .. } => Ended::Failure,
@@ -190,6 +170,7 @@ impl End {
 }
 
 impl PoolWrite {
+    /// Returns the descriptions of the write and of its precondition.
     pub(super) fn words(&self, pool: &str) -> (String, String) {
         let words = match self {
             Self::Anchor { claim, is_fallback, beside, .. } => {
@@ -217,6 +198,7 @@ impl PoolWrite {
         (format!("NodePool {pool}: {words}"), guard::words(&self.guards()))
     }
 
+    /// Returns the preconditions of the write.
     fn guards(&self) -> Vec<Guard<'_>> {
         match self {
             Self::Anchor { at, beside, .. } => vec![Guard::OnlyBeside(beside), Guard::Open(*at)],
@@ -236,7 +218,7 @@ impl PoolWrite {
         }
     }
 
-    /// Whether a repeated request finds its own write, after which the guards need not hold.
+    /// Returns whether the write has already been applied. A retried request then skips the preconditions.
     fn is_done(&self, meta: &Meta, pass: &str) -> bool {
         match self {
             Self::Anchor { claim, is_fallback, .. } => Anchor::of(meta, claim).is_some_and(|anchor| anchor.is_fallback() == *is_fallback),
@@ -252,10 +234,12 @@ impl PoolWrite {
         }
     }
 
+    /// Returns whether the write would change this NodePool.
     pub fn changes(&self, pool: &NodePool) -> bool {
         matches!(self.judge(pool, ""), Verdict::Patch(_))
     }
 
+    /// Checks the preconditions against the NodePool, and returns the request to send.
     pub(super) fn judge(&self, pool: &NodePool, pass: &str) -> Verdict {
         let meta = &pool.metadata;
         if self.is_done(meta, pass) {
@@ -289,11 +273,13 @@ impl PoolWrite {
     }
 }
 
+/// Builds the patch that stores these anchors on the NodePool, signed by the pass.
 fn store(meta: &Meta, anchors: &[Anchor], pass: &str) -> Patch {
     Anchor::annotations(anchors).fold(Patch::signed(meta, pass), |patch, (key, value)| patch.note(meta, key, value))
 }
 
-/// Leftovers of an earlier rotation would falsify the outcome of this one, so the same write removes them.
+/// Builds the patch that adds an anchor. It also removes leftovers of earlier rotations, which would falsify the
+/// outcome.
 fn start(meta: &Meta, new: Anchor, pass: &str) -> Patch {
     let mut anchors = Anchor::all(meta);
     let still_aborted = aborted_among(meta, &anchors);
@@ -301,12 +287,13 @@ fn start(meta: &Meta, new: Anchor, pass: &str) -> Patch {
     store(meta, &anchors, pass).note(meta, keys::ABORT, still_aborted)
 }
 
-/// The operator's request, as far as it names these rotations.
+/// Returns the value of the annotation `abort`, reduced to the NodeClaims of these anchors.
 fn aborted_among(meta: &Meta, anchors: &[Anchor]) -> Option<String> {
     let names = Vec::from_iter(aborted(meta).filter(|name| anchors.iter().any(|anchor| anchor.claim == *name)));
     (!names.is_empty()).then(|| names.join(","))
 }
 
+/// Builds the patch that anchors a forceful fallback as already draining, and counts it.
 fn start_fallback(meta: &Meta, claim: &str, at: Time, pass: &str) -> Patch {
     let mut totals = Totals::of(meta).unwrap_or_default();
     totals.outcomes.fallback = totals.outcomes.fallback.saturating_add(1);
@@ -320,6 +307,7 @@ fn start_fallback(meta: &Meta, claim: &str, at: Time, pass: &str) -> Patch {
     start(meta, new, pass).set(keys::TOTALS, totals.to_annotation())
 }
 
+/// Adds `last-failure-at` to the patch if the NodeClaim failed earlier, so that the pause after that failure is kept.
 fn keep_pause(meta: &Meta, patch: Patch, failed_at: Option<Time>, at: Time) -> Patch {
     match failed_at {
         None => patch,
@@ -327,11 +315,13 @@ fn keep_pause(meta: &Meta, patch: Patch, failed_at: Option<Time>, at: Time) -> P
     }
 }
 
-/// The pause began at the later of the two. A stored time from a wrong clock would keep the pause off for good.
+/// Returns the later of `failed_at` and the stored `last-failure-at`. A stored time after `at` comes from a wrong
+/// clock, and is ignored because it would disable the pause.
 fn last_failure(meta: &Meta, failed_at: Time, at: Time) -> Time {
     meta.stamp(keys::LAST_FAILURE_AT).time().filter(|stored| *stored <= at).map_or(failed_at, |stored| stored.max(failed_at))
 }
 
+/// Builds the patch that records on a NodeClaim's anchor that it is draining, since when, and how long the surge took.
 fn mirror(meta: &Meta, claim: &str, at: Time, surge: Option<(TimeDelta, SurgePath)>, pass: &str) -> Patch {
     let mut anchors = Anchor::all(meta);
     let Some(anchor) = anchors.iter_mut().find(|anchor| anchor.claim == claim) else { return Patch::of(meta) };
@@ -350,7 +340,8 @@ fn mirror(meta: &Meta, claim: &str, at: Time, surge: Option<(TimeDelta, SurgePat
     store(meta, &anchors, pass)
 }
 
-/// One write removes the anchor and counts the outcome, so each outcome counts once.
+/// Builds the patch that removes a rotation's anchor and counts its outcome. Both happen in one write, so each outcome
+/// counts once.
 fn release(meta: &Meta, claim: &str, end: End, (at, cooldown): (Time, TimeDelta), pass: &str) -> Patch {
     let mut anchors = Anchor::all(meta);
     let Some(released) = anchors.extract_if(.., |anchor| anchor.claim == claim).next() else { return Patch::of(meta) };
@@ -376,7 +367,7 @@ fn release(meta: &Meta, claim: &str, end: End, (at, cooldown): (Time, TimeDelta)
     remember(meta, patch, [(claim, ended)], at)
 }
 
-/// The successes whose cooldowns still last, with this one.
+/// Returns the annotation `cooldowns` with this success added, and with those whose cooldown has ended removed.
 fn cooldowns_with(meta: &Meta, claim: &str, at: Time, cooldown: TimeDelta) -> Option<String> {
     let mut successes = cooldowns(meta);
     successes.insert(claim.into(), at.trunc_subsecs(0));
@@ -384,7 +375,8 @@ fn cooldowns_with(meta: &Meta, claim: &str, at: Time, cooldown: TimeDelta) -> Op
     serde_json::to_string(&successes).ok().filter(|_| !successes.is_empty())
 }
 
-/// Adds an outcome, with the length of its surge and the beginning of its drain.
+/// Adds an outcome to `totals` and to the patch. For a success, the wait for the replacement and the start of the drain
+/// feed the histograms.
 fn count(
     meta: &Meta,
     mut patch: Patch,
@@ -410,7 +402,7 @@ fn count(
     patch.set(keys::TOTALS, totals.to_annotation())
 }
 
-/// Adds outcomes to the history, if the pool has one.
+/// Adds outcomes to the NodePool's history in the patch, if it has a history.
 fn remember<'a>(meta: &Meta, patch: Patch, outcomes: impl IntoIterator<Item = (&'a str, Ended)>, at: Time) -> Patch {
     let Some(mut history) = History::of(meta) else { return patch };
     for (claim, ended) in outcomes {
@@ -429,7 +421,8 @@ fn remember<'a>(meta: &Meta, patch: Patch, outcomes: impl IntoIterator<Item = (&
     patch.note(meta, keys::HISTORY, Some(history.into_annotation()))
 }
 
-/// One write takes the expired nodes out of the history's deadlines and counts them, so each counts once.
+/// Builds the patch that stores a new history, and counts expired nodes and forced drains. Both happen in one write, so
+/// each counts once.
 fn add_to_history(meta: &Meta, to: &str, expired: u32, forced: u32) -> Patch {
     let patch = Patch::of(meta).set(keys::HISTORY, to);
     if expired == 0 && forced == 0 {
@@ -441,7 +434,8 @@ fn add_to_history(meta: &Meta, to: &str, expired: u32, forced: u32) -> Patch {
     patch.set(keys::TOTALS, totals.to_annotation())
 }
 
-/// One write moves the note and the total, so each window counts once.
+/// Builds the patch that advances `window-settled-at`, and counts the missed windows. Both happen in one write, so each
+/// window counts once.
 fn settle_windows(meta: &Meta, to: &str, missed: u64) -> Patch {
     let patch = Patch::of(meta).set(keys::WINDOW_SETTLED_AT, to);
     if missed == 0 {

@@ -1,4 +1,5 @@
-//! The PodDisruptionBudgets of one namespace. It may have hundreds, and a pass asks for each Pod of many nodes.
+//! Indexes the PodDisruptionBudgets of a namespace. It may have hundreds, and a pass looks them up for every Pod of
+//! many nodes.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -10,12 +11,13 @@ use rustc_hash::FxBuildHasher;
 
 use crate::api::{labels, pod::Pod, shared::Shared};
 
+/// The PDBs of one namespace, indexed by the labels that they select.
 #[derive(Debug, Clone, Default)]
 pub struct Budgets {
     all: Vec<Shared<PodDisruptionBudget>>,
-    /// Indices, behind the hash of one label that the selector needs.
+    /// Indexes into `all`, keyed by the hash of one label that the selector requires.
     by_label: BTreeSet<(u64, usize)>,
-    /// Those whose selectors have no `matchLabels`.
+    /// The indexes of the PDBs whose selectors have no `matchLabels`.
     others: Vec<usize>,
     entries: usize,
 }
@@ -32,6 +34,7 @@ impl Budgets {
         self.all.push(budget);
     }
 
+    /// Returns the PDBs that select this Pod.
     pub fn selecting<'a>(&'a self, pod: &'a Pod) -> impl Iterator<Item = &'a PodDisruptionBudget> {
         let labelled = pod.metadata.labels.iter().flat_map(|(key, value)| {
             // Two labels may have one hash.
@@ -41,12 +44,13 @@ impl Budgets {
         labelled.chain(others).filter(|budget| selects(budget, pod))
     }
 
+    /// Returns the PDBs whose first required label has this hash.
     fn by_hash(&self, hash: u64) -> impl Iterator<Item = &PodDisruptionBudget> {
         let alike = self.by_label.range((hash, 0)..).take_while(move |(other, _)| *other == hash);
         alike.map(|(_, index)| &*self.all[*index])
     }
 
-    /// The entries of all their selectors.
+    /// Returns the total number of labels and values in the PDBs' selectors.
     pub fn entries(&self) -> usize {
         self.entries
     }
@@ -64,19 +68,19 @@ impl FromIterator<PodDisruptionBudget> for Budgets {
     }
 }
 
-/// The budgets in the Pod's namespace.
+/// Returns the PDBs in the Pod's namespace.
 pub fn beside<'a>(pod: &Pod, by_namespace: &'a BTreeMap<String, Budgets>) -> &'a Budgets {
     static NONE: Budgets = Budgets { all: Vec::new(), by_label: BTreeSet::new(), others: Vec::new(), entries: 0 };
     by_namespace.get(&pod.metadata.namespace).unwrap_or(&NONE)
 }
 
-/// Whether a budget is about a Pod: its namespace and its selector.
+/// Returns whether a PDB applies to a Pod, by its namespace and selector.
 pub fn selects(budget: &PodDisruptionBudget, pod: &Pod) -> bool {
     selector(budget).is_some_and(|selector| labels::selects(selector, &pod.metadata.labels))
         && budget.metadata.namespace.as_deref().unwrap_or_default() == pod.metadata.namespace
 }
 
-/// Whether a budget selects only Pods with this label.
+/// Returns whether a PDB's `matchLabels` requires this label and value.
 pub fn demands(budget: &PodDisruptionBudget, (key, value): (&str, &str)) -> bool {
     selector(budget).and_then(|selector| selector.match_labels.as_ref()?.get(key)).is_some_and(|demanded| demanded == value)
 }
@@ -89,11 +93,12 @@ fn selector(budget: &PodDisruptionBudget) -> Option<&LabelSelector> {
     budget.spec.as_ref()?.selector.as_ref()
 }
 
+/// Returns the first entry of a PDB's `matchLabels`, under which it is indexed.
 fn first_label(budget: &PodDisruptionBudget) -> Option<(&String, &String)> {
     selector(budget)?.match_labels.as_ref()?.first_key_value()
 }
 
-/// The entries of a selector.
+/// Returns the number of labels and values in a selector.
 pub(super) fn size(selector: &LabelSelector) -> usize {
     let expressions =
         selector.match_expressions.iter().flatten().map(|expression| expression.values.as_ref().map_or(1, |values| values.len().max(1)));

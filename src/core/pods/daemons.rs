@@ -1,11 +1,11 @@
-//! The Pods of DaemonSets. A machine image may break them alone.
+//! Finds the DaemonSet Pods of a node. A bad AMI may break only these.
 
 use std::collections::BTreeMap;
 
 use super::{is_daemonset, workload::is_serving};
 use crate::api::{line::one_line, pod::Pod};
 
-/// The Pods of the DaemonSets on one node, by `namespace/name` of the DaemonSet.
+/// Returns the DaemonSet Pods among `pods`, keyed by the DaemonSet's `namespace/name`.
 pub fn by_name(pods: &[Pod]) -> BTreeMap<String, &Pod> {
     let named = pods.iter().filter(|pod| is_daemonset(pod)).filter_map(|pod| {
         let owner = pod.metadata.owner_references.iter().find(|owner| owner.kind == "DaemonSet")?;
@@ -21,6 +21,7 @@ pub fn by_name(pods: &[Pod]) -> BTreeMap<String, &Pod> {
     by_name
 }
 
+/// Returns the Ready DaemonSet Pods among `pods`, each with its DaemonSet's `namespace/name`.
 pub fn ready(pods: &[Pod]) -> impl Iterator<Item = (String, &Pod)> {
     by_name(pods).into_iter().filter(|(_, pod)| is_serving(pod))
 }

@@ -1,4 +1,5 @@
-//! The reasons why a drain doesn't end, judged as Karpenter's terminator and the eviction API do. Nothing is forced.
+//! Determines what blocks a drain. It follows Karpenter's `pkg/controllers/node/termination/terminator/terminator.go`
+//! and the Eviction API in Kubernetes' `pkg/registry/core/pod/storage/eviction.go`.
 
 use std::{collections::BTreeMap, fmt, sync::LazyLock};
 
@@ -18,16 +19,18 @@ use crate::api::{
     time::{Time, from_api, later, parse_duration, to_annotation},
 };
 
-/// Karpenter waits so long after the end of a Pod's grace period.
+/// How long Karpenter still waits for a Pod after its grace period: `IsStuckTerminating` in its
+/// `pkg/utils/pod/scheduling.go`.
 const STUCK_AFTER: TimeDelta = TimeDelta::minutes(1);
-/// Reasons in the summary: an Event's message is short.
+/// The most Pods that a summary lists, because an Event's message is short.
 const NAMED_MAX: usize = 3;
-/// The same if each has another reason.
+/// The most Pods that a summary lists if each is blocked for a different reason.
 const REASONS_MAX: usize = 8;
 
+/// What a drain is still waiting for.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Remaining {
-    /// The Pods that are evicted now; those that something holds come first.
+    /// The Pods that are being evicted now, blocked ones first.
     pub pods: Vec<RemainingPod>,
     pub summary: String,
 }
@@ -36,11 +39,12 @@ pub struct Remaining {
 pub struct RemainingPod {
     /// `namespace/name`.
     pub pod: String,
-    /// Empty if its eviction is only a matter of time.
+    /// The reasons why it isn't gone. It is empty if its eviction is only a matter of time.
     pub held_by: Vec<String>,
 }
 
 impl RemainingPod {
+    /// Pairs a Pod's name with the messages of its holds.
     fn of(pod: &Pod, holds: &[Hold]) -> Self {
         Self { pod: pod_name(pod), held_by: holds.iter().map(|hold| hold.words.clone()).collect() }
     }
@@ -54,14 +58,15 @@ impl fmt::Display for RemainingPod {
 }
 
 impl Remaining {
-    /// Every Pod, in place of the summary.
+    /// Lists every remaining Pod with its reasons, or returns the summary if no Pod is left.
     pub fn all(&self) -> String {
         let pods: Vec<String> = self.pods.iter().map(ToString::to_string).collect();
         if pods.is_empty() { self.summary.clone() } else { pods.join("; ") }
     }
 }
 
-/// `pods` are those on the claim's Node, `budgets` those of their [`first_tier`].
+/// Returns what a NodeClaim's drain is still waiting for. `pods` are those on its Node, and `budgets` must include the
+/// PDBs of their [`first_tier`].
 pub fn remaining(pods: &[Pod], budgets: &BTreeMap<String, Budgets>, claim: &NodeClaim, now: Time) -> Remaining {
     let mut blocking: Vec<RemainingPod> =
         first_tier(pods, now).into_iter().map(|pod| RemainingPod::of(pod, &holds(pod, beside(pod, budgets), now))).collect();
@@ -73,7 +78,7 @@ pub fn remaining(pods: &[Pod], budgets: &BTreeMap<String, Budgets>, claim: &Node
     Remaining { summary: summary(&blocking), pods: blocking }
 }
 
-/// Names one Pod for each reason first.
+/// Lists a few of the blocking Pods and counts the rest. One Pod for each distinct reason comes first.
 fn summary(blocking: &[RemainingPod]) -> String {
     let is_first = |index: &usize| !blocking[..*index].iter().any(|earlier| earlier.held_by == blocking[*index].held_by);
     let (first, others): (Vec<usize>, Vec<usize>) = (0..blocking.len()).partition(is_first);
@@ -81,15 +86,16 @@ fn summary(blocking: &[RemainingPod]) -> String {
     first_of([first, others].concat().into_iter().map(|index| &blocking[index]), most, ["; "; 2])
 }
 
-/// A Pod that may take longer to stop has work to finish.
+/// The grace period above which a terminating Pod is assumed to have work to finish.
 const SLOW_STOP_SECONDS: i64 = 300;
 
-/// A Pod that would hold a drain.
+/// A Pod that would block a drain.
 pub struct HeldPod<'a> {
     pub pod: &'a Pod,
     pub holds: Vec<Hold>,
 }
 
+/// One reason why a Pod blocks a drain, with its message.
 pub struct Hold {
     pub cause: Cause,
     pub words: String,
@@ -101,11 +107,13 @@ pub enum Cause {
     /// `do-not-disrupt` with a duration.
     ProtectedForAWhile,
     Protected,
+    /// More than one PDB selects the Pod, so the Eviction API rejects its eviction.
     SeveralBudgets,
-    /// Its status is old, or can't be computed.
+    /// The PDB's status is outdated, or can't be computed.
     BudgetUnjudged,
+    /// The PDB allows no further disruption at the moment.
     BudgetUsedUp,
-    /// Although all its Pods are healthy.
+    /// The PDB allows no disruption although all its Pods are healthy.
     BudgetAllowsNothing,
     LocalVolume,
 }
@@ -117,6 +125,8 @@ impl Hold {
 }
 
 impl HeldPod<'_> {
+    /// Returns whether all holds end without intervention, because the Pod terminates, finishes or loses its
+    /// protection.
     pub fn ends_by_itself(&self) -> bool {
         self.holds.iter().all(|hold| match hold.cause {
             Cause::Terminating | Cause::ProtectedForAWhile => true,
@@ -126,8 +136,8 @@ impl HeldPod<'_> {
     }
 }
 
-/// The Pods that would hold a drain if it began now, by name. `budgets` are those of all their namespaces. Each Pod comes
-/// with the words about its local volume, if it has one.
+/// Returns the Pods that would block a drain if it began now, sorted by name. Each Pod comes with a message about its
+/// local volume, if it has one. `budgets` must include the PDBs of all their namespaces.
 pub fn holding<'a>(
     pods: impl Iterator<Item = (&'a Pod, Option<String>)>,
     budgets: &BTreeMap<String, Budgets>,
@@ -144,50 +154,53 @@ pub fn holding<'a>(
     held
 }
 
+/// Summarizes the blocking Pods and their reasons for a message.
 pub fn describe(held: &[HeldPod<'_>]) -> String {
     summary(&Vec::from_iter(held.iter().map(|held| RemainingPod::of(held.pod, &held.holds))))
 }
 
-/// Whether its owner lets a rotation evict it in spite of its protection and of its budget.
+/// Returns whether the Pod has `noderotation.io/move: drain`, which lets a rotation evict it despite its protection and
+/// PDB.
 pub fn has_opted_in(pod: &Pod) -> bool {
     pod.metadata.annotation(keys::MOVE) == Some(keys::BY_DRAIN)
 }
 
+/// Returns whether the Pod has an active `karpenter.sh/do-not-disrupt` annotation.
 pub fn is_protected(pod: &Pod, now: Time) -> bool {
     do_not_disrupt(pod, now).is_some()
 }
 
-/// Karpenter evicts tier by tier, each after the earlier one is gone.
+/// Returns the Pods that a drain evicts now. Karpenter evicts in priority tiers, each after the previous one is gone.
 pub fn first_tier(pods: &[Pod], now: Time) -> Vec<&Pod> {
     let waited_for: Vec<&Pod> = pods.iter().filter(|pod| is_waited_for(pod, now)).collect();
     let first = waited_for.iter().map(|pod| tier(pod)).min();
     waited_for.into_iter().filter(|pod| Some(tier(pod)) == first).collect()
 }
 
-/// Ordinary, DaemonSet, critical, critical DaemonSet.
+/// Returns the sort key of a Pod's eviction tier. The order is: ordinary, DaemonSet, critical, critical DaemonSet.
 fn tier(pod: &Pod) -> (bool, bool) {
     let class = pod.spec.as_ref().and_then(|spec| spec.priority_class_name.as_deref());
     (matches!(class, Some("system-cluster-critical" | "system-node-critical")), is_daemonset(pod))
 }
 
-/// Whether a drain evicts it, and waits for its end.
+/// Returns whether a drain evicts the Pod and waits for it to terminate.
 pub fn is_waited_for(pod: &Pod, now: Time) -> bool {
     !is_completed(pod) && !is_mirror(pod) && !tolerates_disrupted(pod) && !is_stuck(pod, now)
 }
 
-/// Whether it has been terminating for so long that Karpenter waits for it no longer.
+/// Returns whether the Pod has been terminating for so long that Karpenter no longer waits for it.
 pub fn is_stuck(pod: &Pod, now: Time) -> bool {
     pod.metadata.deletion_timestamp.is_some_and(|end_of_grace| now > later(end_of_grace, STUCK_AFTER))
 }
 
-/// Whether it tolerates `karpenter.sh/disrupted:NoSchedule` (which has no value).
+/// Returns whether the Pod tolerates the taint `karpenter.sh/disrupted:NoSchedule`, so that a drain doesn't evict it.
 pub fn tolerates_disrupted(pod: &Pod) -> bool {
     static DISRUPTED: LazyLock<[Taint; 1]> =
         LazyLock::new(|| [Taint { key: keys::DISRUPTED_TAINT.into(), effect: "NoSchedule".into(), ..Taint::default() }]);
     untolerated(&*DISRUPTED, Some(pod)).is_none()
 }
 
-/// Everything that holds a Pod. One that is terminating has nothing else to wait for.
+/// Returns the reasons why a Pod can't be evicted or isn't gone yet. For a terminating Pod, that is the only one.
 fn holds(pod: &Pod, budgets: &Budgets, now: Time) -> Vec<Hold> {
     if pod.metadata.is_deleting() {
         return vec![Hold::new(Cause::Terminating, terminating_since(pod))];
@@ -195,6 +208,7 @@ fn holds(pod: &Pod, budgets: &Budgets, now: Time) -> Vec<Hold> {
     do_not_disrupt(pod, now).into_iter().chain(budget(pod, budgets)).collect()
 }
 
+/// Describes since when a Pod has been terminating, with its finalizers.
 fn terminating_since(pod: &Pod) -> String {
     let grace = TimeDelta::try_seconds(pod.metadata.deletion_grace_period_seconds.unwrap_or_default()).unwrap_or_default();
     let finalizers = &pod.metadata.finalizers;
@@ -203,8 +217,8 @@ fn terminating_since(pod: &Pod) -> String {
     format!("terminating since {}{held}", asked.map(to_annotation).unwrap_or_default())
 }
 
-/// An active `karpenter.sh/do-not-disrupt`: `true`, or a duration from the Pod's start that has not ended. Anything
-/// else is as absent. A Pod that has not started yet is held.
+/// Returns a hold if the Pod's `karpenter.sh/do-not-disrupt` is active: `true`, or a duration since the Pod's start
+/// that hasn't elapsed. A duration also protects a Pod that hasn't started. Other values are ignored.
 fn do_not_disrupt(pod: &Pod, now: Time) -> Option<Hold> {
     let value = pod.metadata.annotation(keys::DO_NOT_DISRUPT)?;
     if value == "true" {
@@ -218,7 +232,7 @@ fn do_not_disrupt(pod: &Pod, now: Time) -> Option<Hold> {
     (now < until).then(|| Hold::new(Cause::ProtectedForAWhile, format!("{}={value} until {}", keys::DO_NOT_DISRUPT, to_annotation(until))))
 }
 
-/// The budget that refuses the Pod's eviction, judged as the eviction API judges it.
+/// Returns a hold if the Pod's PDBs would make the Eviction API reject its eviction.
 fn budget(pod: &Pod, budgets: &Budgets) -> Option<Hold> {
     if phase(pod) == "Pending" {
         return None;
@@ -234,7 +248,7 @@ fn budget(pod: &Pod, budgets: &Budgets) -> Option<Hold> {
     Some(Hold::new(Cause::SeveralBudgets, words))
 }
 
-/// The disruption controller's words, if it can't compute the status of a budget.
+/// Returns the disruption controller's error message if it can't compute the PDB's status.
 pub fn has_failed_to_sync(budget: &PodDisruptionBudget) -> Option<&str> {
     let mut conditions = budget.status.iter().flat_map(|status| status.conditions.iter().flatten());
     let failed = conditions.find(|condition| condition.type_ == "DisruptionAllowed" && condition.reason == "SyncFailed")?;
@@ -245,6 +259,7 @@ fn budget_name(budget: &PodDisruptionBudget) -> &str {
     budget.metadata.name.as_deref().unwrap_or_default()
 }
 
+/// Returns a hold if this one PDB would make the Eviction API reject the Pod's eviction.
 pub fn refusal(pod: &Pod, budget: &PodDisruptionBudget) -> Option<Hold> {
     let unjudged = Default::default();
     let status = budget.status.as_ref().unwrap_or(&unjudged);
@@ -271,8 +286,9 @@ pub fn refusal(pod: &Pod, budget: &PodDisruptionBudget) -> Option<Hold> {
         .then(|| Hold::new(cause, format!("PodDisruptionBudget {name} allows no disruption ({healthy} healthy, {wanted} desired)")))
 }
 
-/// Reasons after the last Pod: attached volumes, or an instance that doesn't end. Pods that terminate for too long are
-/// named, too: Karpenter waits for them no longer, but they may hold a volume.
+/// Describes what a NodeClaim waits for after its last Pod is evicted, such as attached volumes or instance
+/// termination. It also lists Pods that are stuck terminating: Karpenter no longer waits for them, but they may hold a
+/// volume.
 fn claim_waits(claim: &NodeClaim, pods: &[Pod], now: Time) -> Vec<String> {
     let condition = |kind: &str, wanted: bool| {
         let found = claim.status.conditions.iter().find(|condition| condition.kind == kind);
@@ -293,6 +309,7 @@ fn claim_waits(claim: &NodeClaim, pods: &[Pod], now: Time) -> Vec<String> {
     waits
 }
 
+/// Formats a NodeClaim's condition with its status, time, reason and message.
 fn said(claim: &NodeClaim, condition: &Condition) -> String {
     let since = condition.last_transition_time.map(|since| format!(" since {}", to_annotation(since))).unwrap_or_default();
     let mut words: Vec<&str> =

@@ -1,5 +1,5 @@
-//! Whether a node can take Pods: the scheduler's filters, as far as the node and its Pods tell them. Room for requests
-//! is left to the scheduler itself.
+//! Checks whether Pods can be scheduled on a node, using the scheduler's filters as far as the node and its Pods allow.
+//! Resource requests are left to the scheduler itself.
 
 use k8s_openapi::{
     api::core::v1::{ContainerPort, NodeSelectorRequirement, NodeSelectorTerm, PodAffinityTerm, Taint, Toleration},
@@ -15,8 +15,8 @@ use crate::api::{
     quantity::Resources,
 };
 
-/// The first reason why the node can't take all `moving` Pods. `there` are the Pods that it has, `namespace` is the
-/// program's.
+/// Returns the first reason why `host` can't take all `moving` Pods, or `None` if it can. `there` are the Pods that it
+/// already has, and `namespace` is that of the placeholders.
 pub fn misfit(moving: &[&Pod], host: &Node, there: &[Pod], namespace: &str) -> Option<String> {
     let there: Vec<&Pod> = there.iter().filter(|pod| !is_completed(pod) && !is_placeholder(pod, namespace)).collect();
     let slots = Resources::from_raw(&host.status.allocatable).map_or(0, |allocatable| allocatable.get("pods").value());
@@ -30,19 +30,20 @@ pub fn misfit(moving: &[&Pod], host: &Node, there: &[Pod], namespace: &str) -> O
     })
 }
 
+/// Returns why a Pod can't run on `host`: a taint, a label, or a conflict with a Pod that is already `there`.
 fn refusal(pod: &Pod, host: &Node, taints: &[Taint], there: &[&Pod]) -> Option<String> {
     let on_node = unwelcome(pod, taints, |wish| wish.admits(host.metadata.labels.get(wish.key)));
     on_node.or_else(|| there.iter().find_map(|other| conflict(pod, other)))
 }
 
-/// The Pods of a node that need room on its replacement. A Pod that doesn't fit its own node was put there past the
-/// scheduler, and sets no conditions for another node.
+/// Returns the Pods of a node that need room on its replacement. A Pod that doesn't fit its own node has bypassed the
+/// scheduler, and is left out.
 pub fn moving<'a>(pods: &'a [Pod], claim: &NodeClaim, node: &Node) -> Vec<&'a Pod> {
     let daemons: Vec<&Pod> = pods.iter().filter(|pod| is_daemonset(pod)).collect();
     pods.iter().filter(|pod| moves(pod) && comes_back(pod) && refusal(pod, node, &claim.spec.taints, &daemons).is_none()).collect()
 }
 
-/// Why two Pods can't share a node.
+/// Returns why two Pods can't share a node (a host port or anti-affinity), or `None` if they can.
 pub fn conflict(pod: &Pod, other: &Pod) -> Option<String> {
     if let Some(port) = host_ports(pod).find(|port| host_ports(other).any(|taken| collide(port, taken))) {
         let port = port.host_port.unwrap_or_default();
@@ -59,12 +60,14 @@ pub struct Wish<'a> {
 }
 
 impl Wish<'_> {
+    /// Returns whether a node with this value of the label meets the requirement.
     pub fn admits(&self, value: Option<&String>) -> bool {
         admits(self.operator, self.values, value)
     }
 }
 
-/// The taint or the label that keeps a Pod off a node, or off the nodes of a template.
+/// Describes the taint or node requirement that keeps a Pod off a node, or returns `None`. `is_met` says whether the
+/// node, or a NodePool's template, meets one requirement.
 pub fn unwelcome(pod: &Pod, taints: &[Taint], is_met: impl Fn(&Wish<'_>) -> bool) -> Option<String> {
     if let Some(taint) = untolerated(taints, Some(pod)) {
         return Some(format!("doesn't tolerate the taint {}:{}", taint.key, taint.effect));
@@ -80,6 +83,7 @@ pub fn unwelcome(pod: &Pod, taints: &[Taint], is_met: impl Fn(&Wish<'_>) -> bool
     selected.or_else(|| required_terms(pod).iter().map(of_term).reduce(|first, other| other.and(first))?)
 }
 
+/// Returns the ports of a Pod's containers and sidecars that bind a host port.
 pub fn host_ports(pod: &Pod) -> impl Iterator<Item = &ContainerPort> {
     let first = pod.spec.iter().flat_map(|spec| spec.init_containers.iter().flatten());
     let sidecars = first.filter(|container| container.restart_policy.as_deref() == Some("Always"));
@@ -87,6 +91,7 @@ pub fn host_ports(pod: &Pod) -> impl Iterator<Item = &ContainerPort> {
     containers.flat_map(|container| container.ports.iter().flatten()).filter(|port| port.host_port.unwrap_or_default() > 0)
 }
 
+/// Returns whether two host ports have the same number and protocol, and overlapping addresses.
 fn collide(one: &ContainerPort, other: &ContainerPort) -> bool {
     let protocol = |port: &ContainerPort| port.protocol.clone().unwrap_or_else(|| "TCP".into());
     let address = |port: &ContainerPort| port.host_ip.clone().filter(|address| !address.is_empty() && address != "0.0.0.0");
@@ -94,8 +99,9 @@ fn collide(one: &ContainerPort, other: &ContainerPort) -> bool {
     one.host_port == other.host_port && protocol(one) == protocol(other) && same_address()
 }
 
-/// A topology spread over hostnames that the node would violate. While the old node drains, it is a hostname without
-/// such Pods, so every other node may have `maxSkew` of them. A node that has none yet is as good as any.
+/// Describes a topology spread over hostnames that moving the Pods to this node would violate. While the old node
+/// drains, it counts as a hostname without such Pods, so every other node can have only `maxSkew` of them. A node that
+/// has none yet is as good as any other.
 fn skew(pod: &Pod, moving: &[&Pod], there: &[&Pod]) -> Option<String> {
     let constraints = pod.spec.iter().flat_map(|spec| spec.topology_spread_constraints.iter().flatten());
     let strict = constraints.filter(|one| one.topology_key == keys::HOSTNAME_LABEL && one.when_unsatisfiable == "DoNotSchedule");
@@ -110,18 +116,19 @@ fn skew(pod: &Pod, moving: &[&Pod], there: &[&Pod]) -> Option<String> {
     })
 }
 
-/// Whether a Pod keeps another one off its node. Larger topologies, such as zones, need the Pods of all their nodes:
-/// they aren't checked.
+/// Returns whether the required anti-affinity of `pod` keeps `other` off its node. Larger topologies, such as zones,
+/// aren't checked, because that needs the Pods of all their nodes.
 pub fn repels(pod: &Pod, other: &Pod) -> bool {
     anti_affinity(pod).iter().any(|term| term.topology_key == keys::HOSTNAME_LABEL && selects(term, pod, other))
 }
 
+/// Returns the Pod's required anti-affinity terms.
 pub fn anti_affinity(pod: &Pod) -> &[PodAffinityTerm] {
     let affinity = pod.spec.as_ref().and_then(|spec| spec.affinity.as_ref()?.pod_anti_affinity.as_ref());
     affinity.and_then(|affinity| affinity.required_during_scheduling_ignored_during_execution.as_deref()).unwrap_or_default()
 }
 
-/// Whether a Pod selects zones, must spread over them, or must or must not share one with other Pods.
+/// Returns whether a Pod has a hard constraint on its zone: a selector, a spread, or a Pod affinity or anti-affinity.
 pub fn depends_on_zone(pod: &Pod) -> bool {
     let Some(spec) = &pod.spec else { return false };
     let selector = spec.node_selector.iter().flat_map(|selector| selector.keys());
@@ -134,7 +141,7 @@ pub fn depends_on_zone(pod: &Pod) -> bool {
     selector.chain(wishes).chain(spread).chain(neighbours).any(|key| is_zone(key))
 }
 
-/// Whether a Pod asks to be in another zone than its kind, also softly.
+/// Returns whether a Pod requires or prefers to be spread over zones.
 pub fn spreads_over_zones(pod: &Pod) -> bool {
     spread_keys(pod).any(is_zone)
 }
@@ -149,10 +156,12 @@ pub(super) fn spread_keys(pod: &Pod) -> impl Iterator<Item = &str> {
     spread.chain(terms.map(|term| term.topology_key.as_str()))
 }
 
+/// Returns whether a label key names a zone or zone ID.
 pub(super) fn is_zone(key: &str) -> bool {
     key.ends_with("/zone") || key.ends_with("/zone-id")
 }
 
+/// Returns whether an affinity term of the Pod `owner` matches `other`, by namespace and labels.
 fn selects(term: &PodAffinityTerm, owner: &Pod, other: &Pod) -> bool {
     let listed = term.namespaces.as_deref().unwrap_or_default();
     let in_namespace = match &term.namespace_selector {
@@ -164,12 +173,13 @@ fn selects(term: &PodAffinityTerm, owner: &Pod, other: &Pod) -> bool {
     in_namespace && term.label_selector.as_ref().is_some_and(|selector| labels::selects(selector, &other.metadata.labels))
 }
 
+/// Returns the first taint that the Pod doesn't tolerate, ignoring `PreferNoSchedule`. `None` has no tolerations.
 pub fn untolerated<'t>(taints: &'t [Taint], pod: Option<&Pod>) -> Option<&'t Taint> {
     let tolerations = pod.and_then(|pod| pod.spec.as_ref()?.tolerations.as_deref()).map_or(&[][..], Vec::as_slice);
     taints.iter().find(|taint| taint.effect != "PreferNoSchedule" && !tolerations.iter().any(|toleration| tolerates(toleration, taint)))
 }
 
-/// Matches as the scheduler does.
+/// Returns whether a toleration matches a taint, as in Kubernetes' `k8s.io/api/core/v1/toleration.go`.
 fn tolerates(toleration: &Toleration, taint: &Taint) -> bool {
     let [key, effect, operator, value] =
         [&toleration.key, &toleration.effect, &toleration.operator, &toleration.value].map(|field| field.as_deref().unwrap_or_default());
@@ -179,12 +189,13 @@ fn tolerates(toleration: &Toleration, taint: &Taint) -> bool {
     by_key && by_value && (effect.is_empty() || effect == taint.effect)
 }
 
+/// Returns whether a node with these labels meets the requirement.
 pub fn holds(wish: &NodeSelectorRequirement, labels: &StringMap) -> bool {
     admits(&wish.operator, wish.values.as_deref().unwrap_or_default(), labels.get(wish.key.as_str()))
 }
 
-/// An unknown operator admits every value. A placeholder that asks for too much times out harmlessly, while one in the
-/// wrong zone strands the Pods that have their volumes there.
+/// Returns whether a label's value satisfies an operator with these values. An unknown operator accepts every value: a
+/// placeholder that asks for too much only times out, while one in the wrong zone strands Pods with volumes.
 pub fn admits(operator: &str, values: &[String], value: Option<&String>) -> bool {
     labels::admits(operator, values, value).unwrap_or(true)
 }

@@ -1,5 +1,5 @@
-//! Limits on Pods and budgets, which anybody with a namespace writes. Rules compare their terms with one another, so
-//! these limits bound the time of a decision. `docs/security.md` states them.
+//! Enforces size limits on Pods and PDBs, which any tenant can write. The rules compare their terms with one another,
+//! so these limits bound the time of a decision. `docs/security.md` states them.
 
 use std::collections::BTreeMap;
 
@@ -10,14 +10,14 @@ use super::{
 };
 use crate::api::pod::Pod;
 
-/// Of one Pod: node selector, required affinity, topology spread and PersistentVolumeClaims.
+/// The most terms of one Pod: node selector, required affinity, topology spread and PersistentVolumeClaims.
 const TERMS_OF_A_POD: usize = 100;
-/// Of all Pods of a node: the same, with their values, tolerations, containers and host ports.
+/// The most entries of all Pods of a node: their terms with their values, tolerations, containers and host ports.
 const ENTRIES_OF_A_NODE: usize = 10_000;
-/// The Pods of a node, each times the entries in the selectors of its namespace's budgets.
+/// The most comparisons for a node: each Pod counts once per selector entry of the PDBs in its namespace.
 pub(super) const COMPARISONS: usize = 500_000;
 
-/// The limit that the Pods of a node exceed.
+/// Describes the size limit that the Pods of a node exceed, or returns `None` if they are within the limits.
 pub fn of_pods(pods: &[Pod]) -> Option<String> {
     if let Some(pod) = pods.iter().find(|pod| terms(pod) > TERMS_OF_A_POD) {
         return Some(format!("Pod {} has {} scheduling terms, and the limit is {TERMS_OF_A_POD}", pod_name(pod), terms(pod)));
@@ -27,7 +27,7 @@ pub fn of_pods(pods: &[Pod]) -> Option<String> {
     Some(format!("its Pods have {all} scheduling entries, and the limit is {ENTRIES_OF_A_NODE}; Pod {largest} has the most"))
 }
 
-/// The limit that the budgets of these Pods exceed.
+/// Returns a message if matching these Pods against their namespaces' PDBs would take too many comparisons.
 pub fn of_budgets(pods: &[Pod], budgets: &BTreeMap<String, Budgets>) -> Option<String> {
     let mut comparisons = 0;
     let last = pods.iter().find(|pod| {
@@ -41,6 +41,7 @@ fn length<T>(list: &Option<Vec<T>>) -> usize {
     list.as_ref().map_or(0, Vec::len)
 }
 
+/// Counts a Pod's scheduling terms for [`TERMS_OF_A_POD`].
 fn terms(pod: &Pod) -> usize {
     let Some(spec) = &pod.spec else { return 0 };
     let affinity = required_terms(pod).iter().map(|term| (length(&term.match_expressions) + length(&term.match_fields)).max(1));
@@ -48,6 +49,7 @@ fn terms(pod: &Pod) -> usize {
     affinity.sum::<usize>() + selector + anti_affinity(pod).len() + length(&spec.topology_spread_constraints) + volume_claims(pod).count()
 }
 
+/// Counts a Pod's entries for [`ENTRIES_OF_A_NODE`].
 fn entries(pod: &Pod) -> usize {
     let Some(spec) = &pod.spec else { return 0 };
     let values = required_terms(pod).iter().flat_map(|term| term.match_expressions.iter().flatten()).map(|wish| length(&wish.values));

@@ -1,4 +1,4 @@
-//! The Pods of one node. Several rules look at them, in each round of a pass, so what they all need is derived once.
+//! Holds the Pods of one node, and caches what several rules derive from them in each round of a pass.
 
 use std::{collections::BTreeSet, ops::Deref, sync::OnceLock};
 
@@ -16,12 +16,12 @@ pub struct OnNode {
 }
 
 impl OnNode {
-    /// The workloads with a Ready Pod among them.
+    /// Returns the workloads that have a Ready Pod on the node.
     pub fn ready_workloads(&self) -> &BTreeSet<Workload> {
         self.ready.get_or_init(|| self.pods.iter().filter(|pod| is_serving(pod)).filter_map(Workload::of).collect())
     }
 
-    /// The limit that they exceed.
+    /// Describes the size limit that the Pods exceed, or returns `None` if they are within the limits.
     pub fn excess(&self) -> Option<&str> {
         self.excess.get_or_init(|| limits::of_pods(&self.pods)).as_deref()
     }

@@ -1,4 +1,4 @@
-//! The node labels that matter to the placement of Pods, although they don't require a value.
+//! Finds the node labels that affect where Pods are placed, although no Pod requires their values.
 
 use std::{cmp::Reverse, collections::BTreeSet};
 
@@ -15,7 +15,8 @@ pub fn labels_to_keep<'a>(pods: &[&'a Pod], node: &Node) -> Vec<&'a str> {
     keys
 }
 
-/// Only the term with the highest weight counts for a label: a Pod that has fallen back to its second choice should return.
+/// Returns the label keys for which the Pod prefers this node's value. Only the term with the highest weight counts for
+/// a label, because a Pod that has fallen back to its second choice should return to its first.
 fn preferred_keys<'a>(pod: &'a Pod, node: &Node) -> Vec<&'a str> {
     let affinity = pod.spec.as_ref().and_then(|spec| spec.affinity.as_ref()?.node_affinity.as_ref());
     let terms = affinity.into_iter().flat_map(|affinity| affinity.preferred_during_scheduling_ignored_during_execution.iter().flatten());

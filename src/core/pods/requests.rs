@@ -1,4 +1,4 @@
-//! The room that the Pods of a node need on another node: the sum of their requests, as the scheduler counts them.
+//! Sums the resource requests that the Pods of a node need on another node, as the scheduler counts them.
 
 use std::{collections::BTreeMap, fmt};
 
@@ -14,18 +14,18 @@ use crate::api::{
     quantity::{Resources, UnreadableQuantity},
 };
 
-/// Whether a Pod can go to a new node: it is neither a DaemonSet, mirror nor completed Pod, and names no nodes.
+/// Returns whether a Pod can move to a new node: it is not a DaemonSet, mirror or completed Pod, nor pinned to a node.
 pub fn moves(pod: &Pod) -> bool {
     !is_daemonset(pod) && !is_mirror(pod) && !is_completed(pod) && !is_pinned(pod)
 }
 
-/// The sum of the requests of each Pod that [`moves`].
+/// Returns the sum of the requests of all Pods that can move (see [`moves`]).
 pub fn requests(pods: &[Pod]) -> Result<Resources, UnreadableQuantity> {
     sum(pods.iter().filter(|pod| moves(pod)))
 }
 
-/// The sum of the DaemonSet Pods' requests. It comes from running Pods, not from their templates: a LimitRange may have
-/// made them larger (case C09).
+/// Returns the sum of the DaemonSet Pods' requests. It uses running Pods and not their templates, because a LimitRange
+/// may have raised them.
 pub fn daemonset_requests(pods: &[Pod]) -> Result<Resources, UnreadableQuantity> {
     sum(pods.iter().filter(|pod| is_daemonset(pod) && !is_completed(pod)))
 }
@@ -38,9 +38,9 @@ fn sum<'a>(pods: impl Iterator<Item = &'a Pod>) -> Result<Resources, UnreadableQ
     Ok(sum)
 }
 
-/// The requests of one Pod, as the scheduler counts them: containers and sidecars together, or the highest peak of its
-/// init containers (each with the sidecars that started before it). The Pod's own `resources` replace them. Overhead is
-/// added.
+/// Returns the requests of one Pod, like `PodRequests` in `k8s.io/component-helpers/resource/helpers.go`. That is the
+/// sum of containers and sidecars, or the highest peak of an init container with the sidecars before it. Pod-level
+/// `resources` replace this, and overhead is added.
 pub fn effective_requests(pod: &Pod) -> Result<Resources, UnreadableQuantity> {
     let reader = Reader { pod };
     let Some(spec) = &pod.spec else { return Ok(Resources::default()) };
@@ -72,23 +72,25 @@ pub fn effective_requests(pod: &Pod) -> Result<Resources, UnreadableQuantity> {
     Ok(running)
 }
 
-/// Resources that can be set for a Pod as a whole.
+/// Returns whether the resource can be requested at Pod level.
 fn counts_for_whole_pod(resource: &str) -> bool {
     matches!(resource, "cpu" | "memory") || resource.starts_with("hugepages-")
 }
 
+/// Parses the resource lists of one Pod, with its name in errors.
 struct Reader<'a> {
     pod: &'a Pod,
 }
 
 impl Reader<'_> {
+    /// Parses a resource list at `path` of the Pod. A missing list is empty.
     fn list(&self, path: fmt::Arguments<'_>, list: Option<&BTreeMap<String, ApiQuantity>>) -> Result<Resources, UnreadableQuantity> {
         let Some(list) = list else { return Ok(Resources::default()) };
         Resources::from_api(list).map_err(|error| error.within(format_args!("Pod {}: {path}", pod_name(self.pod))))
     }
 
-    /// A container's requests. A running container (`resizable`) may be in the middle of a resize: the largest of its
-    /// spec, its allocation and its present resources counts. A resize that the node can't do doesn't count.
+    /// Returns a container's requests. A running container (`resizable`) may be in the middle of a resize, so the
+    /// largest of its spec, allocation and actual resources counts. An infeasible resize doesn't count.
     fn container(&self, path: &str, index: usize, container: &Container, resizable: bool) -> Result<Resources, UnreadableQuantity> {
         let requests = container.resources.as_ref().and_then(|resources| resources.requests.as_ref());
         let asked = self.list(format_args!("{path}[{index}].resources.requests"), requests)?;
@@ -100,6 +102,7 @@ impl Reader<'_> {
         Ok(counted)
     }
 
+    /// Returns a container's status, with its path in the Pod.
     fn status_of(&self, container: &str) -> Option<(String, &ContainerStatus)> {
         let status = self.pod.status.as_ref()?;
         let lists = [("containerStatuses", &status.container_statuses), ("initContainerStatuses", &status.init_container_statuses)];
@@ -115,7 +118,7 @@ impl Reader<'_> {
     }
 }
 
-/// Whether a Pod can run only on nodes that it names, so that no replacement helps it.
+/// Returns whether a Pod can only run on nodes that it names, so that it can't move to a replacement.
 fn is_pinned(pod: &Pod) -> bool {
     let Some(spec) = &pod.spec else { return false };
     spec.node_selector.as_ref().is_some_and(|selector| selector.contains_key(keys::HOSTNAME_LABEL)) || name_nodes(required_terms(pod), None)
@@ -125,7 +128,8 @@ fn is_empty(term: &NodeSelectorTerm) -> bool {
     term.match_expressions.iter().flatten().next().is_none() && term.match_fields.iter().flatten().next().is_none()
 }
 
-/// Whether each term of a node affinity names its nodes. Storage drivers name a `node` under keys of their own.
+/// Returns whether every term of a node affinity requires specific nodes by name. Storage drivers use their own keys,
+/// so a requirement whose only value is `node` counts too.
 pub fn name_nodes(terms: &[NodeSelectorTerm], node: Option<&str>) -> bool {
     let names = |wish: &NodeSelectorRequirement| {
         let is_this_node = node.is_some_and(|node| wish.values.as_deref().unwrap_or_default() == [node]);

@@ -1,4 +1,4 @@
-//! Whether a new node of a pool could take a Pod, as far as the pool's template tells.
+//! Checks whether a new node of a NodePool could take a Pod, judging by the NodePool's template.
 
 use super::fit::{Wish, admits, unwelcome};
 use crate::api::{
@@ -7,7 +7,7 @@ use crate::api::{
     pod::Pod,
 };
 
-/// Old names of labels. Karpenter translates them in Pods, and never writes them.
+/// Deprecated label keys, which Karpenter translates in Pods: `NormalizedLabels` in its `pkg/apis/v1/labels.go`.
 const ALIASES: [(&str, &str); 5] = [
     ("beta.kubernetes.io/arch", "kubernetes.io/arch"),
     ("beta.kubernetes.io/os", "kubernetes.io/os"),
@@ -16,12 +16,12 @@ const ALIASES: [(&str, &str); 5] = [
     ("failure-domain.beta.kubernetes.io/zone", keys::ZONE_LABEL),
 ];
 
-/// Karpenter's name for a label.
+/// Translates a deprecated label key to the one that Karpenter uses. Other keys are returned unchanged.
 pub fn known_as(key: &str) -> &str {
     ALIASES.iter().find(|(alias, _)| *alias == key).map_or(key, |(_, name)| *name)
 }
 
-/// The reason why no new node of the pool takes a Pod, which ran on the node of `old`.
+/// Returns why no new node of the NodePool could take the Pod, or `None` if one could. `old` is its current NodeClaim.
 pub fn refusal(pod: &Pod, pool: &NodePool, old: Option<&NodeClaim>) -> Option<String> {
     unwelcome(pod, &pool.spec.template.spec.taints, |wish| {
         if wish.key == keys::NODEPOOL_LABEL {
@@ -36,7 +36,7 @@ pub fn refusal(pod: &Pod, pool: &NodePool, old: Option<&NodeClaim>) -> Option<St
     })
 }
 
-/// Whether a label that the template doesn't name came from an earlier template, and not from the cloud.
+/// Returns whether a drifted NodeClaim has this label from an earlier template, and not from the cloud provider.
 fn is_of_old_template(key: &str, old: &NodeClaim) -> bool {
     let is_of_cloud = |(domain, _): (&str, &str)| {
         domain == old.spec.node_class_ref.group || ["kubernetes", "k8s", "karpenter", "topology"].iter().any(|word| domain.contains(word))
@@ -44,14 +44,15 @@ fn is_of_old_template(key: &str, old: &NodeClaim) -> bool {
     old.is("Drifted") && old.metadata.labels.contains_key(key) && !key.split_once('/').is_some_and(is_of_cloud)
 }
 
-/// The pool's rules for one label: its template's requirements, and its template's own label, which Karpenter treats as
-/// one.
+/// A NodePool's constraints on one label: the template's requirements, and the template's own label, which Karpenter
+/// treats as a requirement.
 pub struct Rules<'a> {
     requirements: Vec<&'a Requirement>,
     label: Option<&'a String>,
 }
 
 impl<'a> Rules<'a> {
+    /// Collects the NodePool's constraints on the label `key`.
     pub fn of(pool: &'a NodePool, key: &str) -> Self {
         let template = &pool.spec.template;
         Self {
@@ -60,18 +61,20 @@ impl<'a> Rules<'a> {
         }
     }
 
+    /// Returns whether the NodePool allows this value of the label.
     pub fn allow(&self, value: &String) -> bool {
         self.label.is_none_or(|label| label == value)
             && self.requirements.iter().all(|rule| admits(&rule.operator, &rule.values, Some(value)))
     }
 
-    /// The values that the pool names and allows.
+    /// Returns the values that the NodePool lists explicitly and allows.
     pub fn choices(&self) -> impl Iterator<Item = &'a String> {
         let listed = self.requirements.iter().filter(|rule| rule.operator == "In").flat_map(|rule| &rule.values);
         self.label.into_iter().chain(listed).filter(|value| self.allow(value))
     }
 
-    /// Whether a new node may meet the wish. A label without rules is the cloud's, and may have any value.
+    /// Returns whether a new node could meet the requirement. A label without constraints is assumed to come from the
+    /// cloud provider, and may have any value.
     fn may_meet(&self, wish: &Wish<'_>) -> bool {
         let listed = self.requirements.iter().find(|rule| rule.operator == "In").map(|rule| rule.values.as_slice());
         let choice = self.label.map(std::slice::from_ref).or(listed).or((wish.operator == "In").then_some(wish.values));

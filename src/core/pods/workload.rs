@@ -1,4 +1,4 @@
-//! Workloads, as far as their Pods tell.
+//! Identifies workloads from their Pods, and counts their replicas.
 
 use std::{borrow::Cow, collections::BTreeMap, fmt, sync::Arc};
 
@@ -17,7 +17,7 @@ const LABELS: [&str; 4] = ["app.kubernetes.io/name", "app", "k8s-app", "app.kube
 /// Controllers of ReplicaSets, each with the label that ends the names of its ReplicaSets.
 const DEPLOYMENT: (&str, &str) = ("Deployment", "pod-template-hash");
 const ARGO_ROLLOUT: (&str, &str) = ("Rollout", "rollouts-pod-template-hash");
-/// Characters of a Pod's reason that are kept.
+/// The most characters that are kept of a Pod's reason.
 const REASON: usize = 200;
 
 /// A controller whose Pods are meant to stay Ready. A Deployment stays the same across its ReplicaSets. Each
@@ -35,7 +35,8 @@ struct Name {
     label: Option<(&'static str, String)>,
 }
 
-/// Short, because one annotation holds thousands. A label's value is empty if it is the workload's name.
+/// The serialized form of a workload. It is short, because one annotation holds thousands: a label's value is empty if
+/// it equals the workload's name.
 #[derive(Serialize, Deserialize)]
 struct Stored<'a>(
     #[serde(borrow)] Cow<'a, str>,
@@ -45,17 +46,19 @@ struct Stored<'a>(
 );
 
 impl Workload {
-    /// `None` for Pods of Jobs and DaemonSets, and for those without a controller.
+    /// Returns the workload that a Pod belongs to, or `None` for DaemonSet, mirror, run-to-completion and unowned Pods.
     pub fn of(pod: &Pod) -> Option<Self> {
         Self::below(DEPLOYMENT, pod)
     }
 
-    /// Also the whole Argo Rollout, which stored records may name.
+    /// Returns the Pod's workload, followed by its whole Argo Rollout if it has one. Stored records may name either.
     pub fn all_of(pod: &Pod) -> impl Iterator<Item = Self> {
         let rollout = pod.metadata.label(ARGO_ROLLOUT.1).and_then(|_| Self::below(ARGO_ROLLOUT, pod));
         Self::of(pod).into_iter().chain(rollout.filter(|rollout| rollout.kind() == ARGO_ROLLOUT.0))
     }
 
+    /// Returns the Pod's controller as a workload. A ReplicaSet whose name ends in the value of the label `hash`
+    /// resolves to its parent, of the kind `above`.
     fn below((above, hash): (&str, &str), pod: &Pod) -> Option<Self> {
         if is_daemonset(pod) || is_mirror(pod) || runs_to_completion(pod) {
             return None;
@@ -69,7 +72,8 @@ impl Workload {
         Self::new(&meta.namespace, kind, name, label)
     }
 
-    /// Its parts go into requests and messages. A tenant writes the owners of a Pod, and the API server hardly checks them.
+    /// Creates a workload, or returns `None` if a part isn't safe to put into requests and messages. Tenants write the
+    /// owners of a Pod, and the API server hardly validates them.
     fn new(namespace: &str, kind: &str, name: &str, label: Option<(&'static str, &str)>) -> Option<Self> {
         let is_name_plain = name.len() <= 253 && !name.contains(['"', '\\']) && one_line(name) == name;
         let is_label_plain = label.is_none_or(|(_, value)| is_label_value(value));
@@ -92,12 +96,12 @@ impl Workload {
         &self.0.name
     }
 
-    /// One label of its Pods.
+    /// Returns the key and value of one label of the workload's Pods, which narrows a list of them.
     pub fn label(&self) -> Option<(&str, &str)> {
         self.0.label.as_ref().map(|(key, value)| (*key, value.as_str()))
     }
 
-    /// About the bytes of its stored form, with a number.
+    /// Estimates the size in bytes of the workload's serialized form, together with a count.
     pub fn bytes(&self) -> usize {
         let Name { namespace, kind, name, label } = &*self.0;
         let value = label.as_ref().map_or(0, |(_, value)| if value == name { 0 } else { value.len() });
@@ -136,13 +140,13 @@ impl TryFrom<Stored<'_>> for Workload {
     }
 }
 
-/// The Pods of a workload that have not ended.
+/// The Pods of a workload that have not completed.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Replicas {
-    /// The Ready ones, by node.
+    /// The Ready Pods, by node.
     pub ready: BTreeMap<String, Ready>,
     pub unready: Vec<Unready>,
-    /// Each is `created` at the end of its grace period.
+    /// The terminating Pods. Their field `created` holds the end of the grace period.
     pub terminating: Vec<Unready>,
 }
 
@@ -156,16 +160,18 @@ pub struct Ready {
     pub since: Option<Time>,
 }
 
+/// A Pod that is not Ready, or is terminating.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Unready {
     pub created: Time,
     pub pod: String,
     pub node: Option<String>,
-    /// The Pod's own words.
+    /// The reason from the Pod's status.
     pub reason: String,
 }
 
 impl Replicas {
+    /// Counts a Pod as Ready, not Ready or terminating. A completed Pod is ignored.
     pub fn add(&mut self, pod: &Pod) {
         let (meta, node) = (&pod.metadata, node_of(pod));
         let unready = |created, reason| Unready { created, pod: meta.name.clone(), node: node.map(str::to_owned), reason };
@@ -194,6 +200,7 @@ impl Replicas {
         self.ready_pods() + self.unready.len() + self.terminating.len()
     }
 
+    /// Returns the Pods that are not Ready and were created at or after `since`.
     pub fn unready_since(&self, since: Time) -> impl Iterator<Item = &Unready> {
         self.unready.iter().filter(move |pod| pod.created >= since)
     }
@@ -206,7 +213,8 @@ impl fmt::Display for Unready {
     }
 }
 
-/// Whether it is Ready and stays. Some Pods are unready by design, such as those that wait to become the leader.
+/// Returns whether a Pod is Ready and not terminating. A running Pod with `noderotation.io/standby` counts as Ready,
+/// because some Pods are unready by design, such as those waiting to become the leader.
 pub fn is_serving(pod: &Pod) -> bool {
     let mut containers = pod.status.iter().flat_map(|status| status.container_statuses.iter().flatten());
     let mut runs = || phase(pod) == "Running" && !containers.any(|one| one.state.as_ref().is_some_and(|state| state.waiting.is_some()));
@@ -219,7 +227,8 @@ fn ready_since(pod: &Pod) -> Option<Time> {
     ready.last_transition_time.as_ref().map(crate::api::time::from_api)
 }
 
-/// The reason of a container that waits, else that of the scheduler or of the condition `Ready`.
+/// Returns why a Pod isn't Ready: the reason of a waiting container, or else of the condition `PodScheduled` or
+/// `Ready`.
 fn reason(pod: &Pod) -> String {
     let words = |reason: &Option<String>, message: &Option<String>| {
         with_colons(&[reason.as_deref().unwrap_or_default(), message.as_deref().unwrap_or_default()])

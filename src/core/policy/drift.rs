@@ -1,4 +1,4 @@
-//! The setting that holds drift back in a given pool, in words. Each advice about drift comes from here.
+//! Writes the advice on how to limit drift to the windows in a given NodePool. All advice about drift comes from here.
 
 use super::{Settings, Way};
 use crate::api::{
@@ -7,11 +7,11 @@ use crate::api::{
     line::shell_word,
 };
 
-/// The merge patch after which a NodePool has Karpenter's default.
+/// The merge patch that resets a NodePool's disruption budgets to Karpenter's default.
 pub const WITHOUT_BUDGETS: &str = r#"{"spec":{"disruption":{"budgets":null}}}"#;
 
-/// Follows each advice to change a NodePool's template. Karpenter hashes all of the template but `requirements`, and a
-/// node with an older hash has drifted. Whole sentences, without the last full stop.
+/// Returns the warning that changing `spec.template` makes all nodes drift, without a final period. It follows every
+/// advice to change the template. Karpenter hashes all of it except `requirements` (its `pkg/apis/v1/nodepool.go`).
 pub fn template_warning(pool: &NodePool, settings: &Settings) -> String {
     let consequence = match remedy(pool, settings) {
         None => "every node of the NodePool drifts, and is replaced in the windows".into(),
@@ -23,15 +23,16 @@ pub fn template_warning(pool: &NodePool, settings: &Settings) -> String {
     format!("After a change of spec.template, {consequence}")
 }
 
+/// The policy field that limits drift to the windows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Setting {
     ReplaceDrifted,
     DriftInWindows,
-    /// EKS owns the budgets of its built-in pools.
+    /// Neither field works, because EKS owns the disruption budgets of its built-in NodePools.
     None,
 }
 
-/// The setting that fits a pool which goes this way.
+/// Returns the drift setting that suits this NodePool and replacement method.
 pub fn choice(pool: &NodePool, by: Way) -> Setting {
     match by {
         _ if is_built_in(pool) => Setting::None,
@@ -40,15 +41,15 @@ pub fn choice(pool: &NodePool, by: Way) -> Setting {
     }
 }
 
-/// The label of the two pools that come with EKS Auto Mode.
+/// The label of the two built-in NodePools of EKS Auto Mode.
 pub const BUILT_IN_LABEL: (&str, &str) = ("app.kubernetes.io/managed-by", "eks");
 
-/// Whether it is one of those two. A copy may have their label, too.
+/// Returns whether this is a built-in NodePool of EKS Auto Mode. It checks the name too, as a copy may keep the label.
 pub fn is_built_in(pool: &NodePool) -> bool {
     pool.metadata.label(BUILT_IN_LABEL.0) == Some(BUILT_IN_LABEL.1) && ["general-purpose", "system"].contains(&pool.metadata.name.as_str())
 }
 
-/// The change after which drifted nodes go in the windows, and only then. `None` if they do already.
+/// Describes the changes that make drifted nodes get replaced in the windows only, or `None` if that is already so.
 pub fn remedy(pool: &NodePool, settings: &Settings) -> Option<String> {
     if is_built_in(pool) {
         return Some("move the Pods to a custom NodePool, because EKS manages the disruption budgets of this one".into());
@@ -81,21 +82,22 @@ pub fn remedy(pool: &NodePool, settings: &Settings) -> Option<String> {
     (!changes.is_empty()).then(|| changes.join(", and "))
 }
 
-/// Whether `replaceDrifted` is possible. Karpenter launches no node for a placeholder in a static pool.
+/// Returns whether `replaceDrifted` can work: it needs placeholders, which get no node in a static NodePool.
 pub fn can_replace(pool: &NodePool, settings: &Settings) -> bool {
     settings.by == Way::Placeholder && pool.spec.replicas.is_none()
 }
 
-/// Whether the NodePool's own budgets keep Karpenter from replacing drifted nodes, at all times.
+/// Returns whether the user's disruption budgets block drift at all times.
 pub fn is_forbidden(pool: &NodePool) -> bool {
     budget::forbidding(&budget::of_others(pool)).is_some()
 }
 
-/// Such a field manager has no manifest.
+/// Returns whether the field manager stands for a manual edit, which has no manifest behind it.
 fn is_by_hand(manager: &str) -> bool {
     ["kubectl-edit", "kubectl-patch", "k9s"].contains(&manager)
 }
 
+/// Formats the advice to enable a drift setting, in place of the one that is enabled now.
 fn set(field: &str, settings: &Settings) -> String {
     let other = match (settings.drift_in_windows, settings.replace_drifted) {
         (true, _) => ", instead of driftInWindows",
@@ -105,7 +107,8 @@ fn set(field: &str, settings: &Settings) -> String {
     format!("set {field}: true in the policy{other}")
 }
 
-/// A list in a manifest replaces the default, so the advice names it.
+/// Describes the disruption budgets to keep next to a new entry. A list in a manifest replaces Karpenter's default, so
+/// the advice mentions that default.
 fn others(pool: &NodePool) -> &'static str {
     if budget::obstacle(pool).is_some() { "its other entries" } else { "the default {nodes: 10%}" }
 }

@@ -1,8 +1,8 @@
-//! The fields of a RotationPolicy, each declared once: name, help, type and default. From here come the policies that
-//! the engine uses and the schema in `crds/`.
+//! Declares each field of a RotationPolicy once, with its name, description, type and default. Both the parser and the
+//! schema in `crds/` come from these declarations.
 //!
-//! The reader names every problem, and uses every other field. The API server already refuses most problems. It can't
-//! judge zone names, and it has never seen the files of `check`.
+//! The parser reports every invalid field, and uses all others. The API server already rejects most mistakes, but it
+//! can't validate time zone names, and it has never seen the files that `check` reads.
 
 use std::collections::BTreeSet;
 
@@ -23,7 +23,7 @@ mod kinds;
 pub use fields::{Fields, Kind, List, Reader, is_unknown};
 pub use kinds::{AT_ONCE, duration, is_label_key};
 
-/// Reads one object; everything that is wrong with it becomes a [`Problem`].
+/// Parses a RotationPolicy object. It never fails: each validation error becomes a [`Problem`] of the result.
 pub fn policy(object: &Value) -> Policy {
     let metadata = &object["metadata"];
     let text = |field: &str| metadata[field].as_str().unwrap_or_default().to_owned();
@@ -50,6 +50,7 @@ pub fn policy(object: &Value) -> Policy {
     policy
 }
 
+/// Declares the fields of `spec`, and reads them into `chosen` and `settings`.
 fn spec(spec: &mut impl Fields, chosen: &mut Option<LabelSelector>, settings: &mut Settings) {
     spec.require(&["nodePoolSelector", "maintenanceWindows"]);
     *chosen = spec.object(
@@ -112,6 +113,7 @@ fn spec(spec: &mut impl Fields, chosen: &mut Option<LabelSelector>, settings: &m
     one_way_for_drift(spec, settings);
 }
 
+/// Declares the rules that `replaceDrifted` excludes `driftInWindows` and `surge.by: Karpenter`.
 fn one_way_for_drift(spec: &mut impl Fields, settings: &Settings) {
     spec.rule(
         "replaceDrifted",
@@ -127,6 +129,7 @@ fn one_way_for_drift(spec: &mut impl Fields, settings: &Settings) {
     );
 }
 
+/// Declares and reads the fields of a label selector.
 fn selector(selector: &mut impl Fields) -> LabelSelector {
     let value = Kind { schema: r#"{"type": "string"}"#, ..LABEL_VALUE };
     LabelSelector {
@@ -141,6 +144,7 @@ fn selector(selector: &mut impl Fields) -> LabelSelector {
     }
 }
 
+/// Declares and reads one entry of `matchExpressions`.
 fn expression(expression: &mut impl Fields) -> Option<LabelSelectorRequirement> {
     expression.require(&["key", "operator"]);
     let key = expression.value("key", "The label key.", &LABEL_KEY);
@@ -155,6 +159,7 @@ fn expression(expression: &mut impl Fields) -> Option<LabelSelectorRequirement> 
     Some(LabelSelectorRequirement { key: key?, operator: operator?, values })
 }
 
+/// Declares and reads one entry of `maintenanceWindows`.
 fn window(window: &mut impl Fields) -> Option<Window> {
     window.require(&["days", "end", "start", "timezone"]);
     let zone = "The IANA time zone of start and end, such as Europe/Berlin or UTC. PST and UTC+2 are not valid.";
@@ -169,6 +174,7 @@ fn window(window: &mut impl Fields) -> Option<Window> {
     Some(Window { timezone: timezone?, days: days?.into_iter().fold(WeekdaySet::EMPTY, WeekdaySet::union), start: start?, end: end? })
 }
 
+/// Declares and reads one entry of `blackouts`.
 fn blackout(blackout: &mut impl Fields) -> Option<Blackout> {
     blackout.require(&["from", "timezone", "to"]);
     let zone = "The IANA time zone of from and to, such as Europe/Berlin or UTC. PST and UTC+2 are not valid.";
@@ -180,6 +186,7 @@ fn blackout(blackout: &mut impl Fields) -> Option<Blackout> {
     Some(Blackout { timezone: timezone?, from: from?, to: to?, reason })
 }
 
+/// Declares the counts and durations of `spec.surge`, and reads them into `settings`.
 fn surge(surge: &mut impl Fields, settings: &mut Settings) {
     surge.value("maxUnavailable", "Must be 1. To replace more nodes at a time, set maxSurge. Default: 1.", &ONE);
     let help = "How many nodes of a NodePool are replaced at a time with by: Placeholder, as a number or a percentage, capped at 100 \
@@ -242,6 +249,7 @@ fn surge(surge: &mut impl Fields, settings: &mut Settings) {
     replacement(surge, settings);
 }
 
+/// Declares and reads the fields of `spec.surge` that describe the replacement node.
 fn replacement(surge: &mut impl Fields, settings: &mut Settings) {
     surge.object("matchNodeRequirements", "The labels of the old node that its replacement must or should also have.", |labels| {
         let help = "Labels for which the replacement node must have the old node's values. [] requires none. If this field is unset, \
@@ -268,6 +276,7 @@ fn replacement(surge: &mut impl Fields, settings: &mut Settings) {
     });
 }
 
+/// Declares and reads `surge.by` and `surge.atOnce`, and rejects fields that don't apply with `by: Karpenter`.
 fn way(surge: &mut impl Fields, settings: &mut Settings) {
     let help = "The replacement method. Placeholder launches each replacement node through a placeholder Pod, maxSurge nodes at a time. \
                 Karpenter marks nodes as drifted, so that Karpenter replaces them, atOnce nodes at a time. Default: Placeholder.";
@@ -289,6 +298,7 @@ fn way(surge: &mut impl Fields, settings: &mut Settings) {
     }
 }
 
+/// Removes duplicate keys, keeping the order.
 fn unique(mut keys: Vec<String>) -> Vec<String> {
     let mut seen = BTreeSet::new();
     keys.retain(|key| seen.insert(key.clone()));

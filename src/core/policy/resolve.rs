@@ -1,7 +1,7 @@
-//! Which policy governs a pool: the one with the most constraints that match; a tie governs nothing.
+//! Resolves which policy applies to a NodePool: the matching one with the most specific selector. A tie is a conflict.
 //!
-//! An Invalid policy takes part if its selector can be read. Otherwise a mistake elsewhere in it would hand its pools
-//! to a less specific policy. A wrong selector selects nothing.
+//! An invalid policy takes part if its selector is valid. Otherwise a mistake in another field would hand its NodePools
+//! to a less specific policy. An invalid selector selects nothing.
 
 use std::collections::BTreeMap;
 
@@ -10,8 +10,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use super::Policy;
 use crate::api::{labels::selects, meta::StringMap};
 
-/// The policy of a pool with these labels. Several policies, sorted by name, are a conflict: all of them match with
-/// equal specificity.
+/// Returns the most specific policies that match a NodePool with these labels, sorted by name. More than one result is
+/// a conflict.
 pub fn governing<'a>(policies: &'a BTreeMap<String, Policy>, labels: &StringMap) -> Vec<&'a Policy> {
     let specificity = |policy: &'a Policy| {
         let selector = policy.selector.as_ref().filter(|selector| selects(selector, labels))?;
@@ -25,8 +25,8 @@ pub fn governing<'a>(policies: &'a BTreeMap<String, Policy>, labels: &StringMap)
 /// A condition on a label: key, operator and values.
 pub type Constraint = (String, String, Vec<String>);
 
-/// The constraints of a selector, in an order of their own: two selectors with the same ones select the same pools, and
-/// are equally specific.
+/// Returns a selector's constraints in a normalized, sorted form. Two selectors with the same result select the same
+/// NodePools, and are equally specific.
 pub fn constraints(selector: &LabelSelector) -> Vec<Constraint> {
     let labels = selector.match_labels.iter().flatten().map(|(key, value)| (key.clone(), "In".to_owned(), vec![value.clone()]));
     let expressions = selector.match_expressions.iter().flatten().map(|expression| {

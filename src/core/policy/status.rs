@@ -1,4 +1,4 @@
-//! The status of a policy: whether it can be used, and the numbers of its pools and nodes. No rotation depends on it.
+//! Builds the status of a policy: its condition `Ready`, and counts of NodePools and nodes. No rotation depends on it.
 
 use serde_json::{Map, Value, json};
 
@@ -8,22 +8,22 @@ use crate::api::{
     time::{Time, to_annotation},
 };
 
-/// Problems or pools in a message; the others are counted.
+/// The most problems or NodePools that a message lists.
 const NAMED: usize = 10;
 
-/// The pools that a policy governs, and their nodes.
+/// The counts of a policy's NodePools and their nodes.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Numbers {
     pub pools: usize,
-    /// Pools with a rotation in flight.
+    /// The number of NodePools with a rotation in flight.
     pub rotating: usize,
     pub due: usize,
     pub drifted: usize,
     pub held: usize,
 }
 
-/// Another policy is equally specific for the `tied_pools`. `lastTransitionTime` changes only with the condition's
-/// status. Conditions of others stay.
+/// Builds a policy's `status`. `tied_pools` are the NodePools for which another policy is equally specific. Conditions
+/// of other controllers are kept, and `lastTransitionTime` changes only when `Ready` does.
 pub fn status(policy: &Policy, numbers: Numbers, tied_pools: &[String], now: Time) -> Value {
     let (ready, reason, message) = verdict(policy, tied_pools);
     let stored = policy.status["conditions"].as_array().map(Vec::as_slice).unwrap_or_default();
@@ -55,13 +55,13 @@ pub fn status(policy: &Policy, numbers: Numbers, tied_pools: &[String], now: Tim
     })
 }
 
-/// Whether the status differs from the stored one.
+/// Returns whether `status` differs from the policy's stored status.
 pub fn changed(policy: &Policy, status: &Value) -> bool {
     let empty = Map::new();
     status.as_object().unwrap_or(&empty).iter().any(|(field, value)| policy.status.get(field) != Some(value))
 }
 
-/// Status, reason and message of `Ready`.
+/// Returns the status, reason and message of the condition `Ready`.
 fn verdict(policy: &Policy, tied_pools: &[String]) -> (&'static str, &'static str, String) {
     if !policy.is_valid() {
         return ("False", "Invalid", first_of(&policy.problems, NAMED, ["; "; 2]));

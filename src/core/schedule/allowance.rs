@@ -1,4 +1,4 @@
-//! The drift that a NodePool's own budgets allow in the windows of one week.
+//! Computes how much drift a NodePool's own disruption budgets allow during the windows of one week.
 
 use chrono::TimeDelta;
 use serde_json::Value;
@@ -6,26 +6,29 @@ use serde_json::Value;
 use super::window::Schedule;
 use crate::api::{budget, karpenter::NodePool};
 
+/// The drift that a NodePool's disruption budgets allow during its windows.
 #[derive(Debug, Clone)]
 pub struct Allowance {
-    /// Nodes at a time: at the best moment of the worst window.
+    /// The number of nodes that can be replaced at a time, at the best moment of the most restricted window.
     pub nodes: usize,
-    /// The entry that decides this number; `null` if none limits drift.
+    /// The budget entry that sets this number, or `null` if no entry limits drift.
     pub entry: Value,
-    /// The window with the least time for drift, if budgets forbid it in a part of any.
+    /// The window with the least time for drift, if budgets block drift during part of any window.
     pub shortened: Option<Shortened>,
 }
 
+/// A window during part of which a disruption budget blocks drift.
 #[derive(Debug, Clone)]
 pub struct Shortened {
     pub window: TimeDelta,
     /// The part of the window in which drift is allowed.
     pub left: TimeDelta,
-    /// An entry that forbids it in the rest.
+    /// A budget entry that blocks drift during the rest of the window.
     pub entry: Value,
 }
 
-/// For a pool with so many nodes. `None` if no window opens in that week.
+/// Returns the drift that the user's disruption budgets allow in the coming week's windows, for a NodePool with `nodes`
+/// nodes. Returns `None` if no window opens in that week.
 pub fn allowance(schedule: &Schedule, pool: &NodePool, nodes: usize) -> Option<Allowance> {
     let entries = budget::of_others(pool);
     // The schedule begins a week ago.

@@ -1,4 +1,5 @@
-//! The chances that blackouts leave to a claim. A claim that would lose its chances to a blackout is due early.
+//! Counts the windows ("chances") that blackouts leave a NodeClaim before it expires. A NodeClaim that would lose its
+//! chances to a blackout becomes due early.
 
 use chrono::{NaiveDate, TimeDelta};
 
@@ -8,6 +9,7 @@ use super::{
 };
 use crate::api::time::{Time, later};
 
+/// A period without any open window, caused by a blackout.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Gap {
     /// The end of the last window before it.
@@ -19,8 +21,8 @@ pub struct Gap {
 }
 
 impl Schedule {
-    /// The next gap that no node can outlive: one that is created at its beginning has its latest start before its end.
-    /// `life` is the time from the creation of a node to its latest start.
+    /// Returns the next blackout period that no node can outlive: even a node created at its beginning would have to be
+    /// replaced before its end. `life` is the time from a node's creation to its latest start.
     pub fn outlasting_gap(&self, now: Time, life: TimeDelta) -> Option<Gap> {
         let open = || self.blackouts.chances.iter().flatten();
         let gap = |closure: &Closure| {
@@ -31,10 +33,10 @@ impl Schedule {
         self.blackouts.ahead(now).find_map(gap)
     }
 
-    /// Occurrences in which a rotation may still start outside of blackouts, and no later than `latest` (deadline -
-    /// `t_rot`). If the windows never close, each pass is a chance.
+    /// Returns the number of windows outside blackouts in which a rotation can still start, from `now` until `latest`.
+    /// If the windows never close, each pass counts as one.
     ///
-    /// `None` if there is no present or later blackout, or if `latest` lies beyond the known time.
+    /// Returns `None` if there is no current or future blackout, or if `latest` is beyond the end of the schedule.
     pub fn chances(&self, now: Time, latest: Time, cadence: TimeDelta) -> Option<i64> {
         let Blackouts { chances, until, .. } = &self.blackouts;
         if !self.blackouts.matter(now) || latest > *until {
@@ -53,7 +55,7 @@ impl Schedule {
         Some(count(in_time.saturating_sub(over)) - i64::from(too_late))
     }
 
-    /// The shortest life with which every node has `k` windows, before a gap and after it.
+    /// Returns the shortest time from creation to latest start that gives every node `k` windows despite the gap.
     pub fn life_over(&self, gap: &Gap, k: i64) -> Option<TimeDelta> {
         let k = if self.always_open { 1 } else { usize::try_from(k.max(1)).ok()? };
         let open = || self.blackouts.chances.iter().flatten();
@@ -64,7 +66,7 @@ impl Schedule {
         (starts.len() == k).then(|| ends.zip(starts.into_iter().rev()).map(|(end, start)| start - end).max())?
     }
 
-    /// The same without blackouts.
+    /// Returns the number of windows from `now` until `latest`, like [`Schedule::chances`] but ignoring blackouts.
     pub fn regular_chances(&self, now: Time, latest: Time, cadence: TimeDelta) -> i64 {
         if self.always_open {
             return passes(self.occurrences.iter(), now, latest, cadence);
@@ -74,19 +76,19 @@ impl Schedule {
         if now > latest { 0 } else { count(in_time.saturating_sub(over)) }
     }
 
-    /// The lowest age threshold that `maxAge` may cause. Below it, a window would replace its own new nodes.
+    /// Returns the lowest age threshold that `maxAge` may cause. Below it, a window would replace its own new nodes.
     pub fn youngest_due(&self, max_age: TimeDelta) -> TimeDelta {
         self.shortest.unwrap_or(max_age).min(max_age / 2)
     }
 
-    /// The lowest age at which a node gets its turn. In a pool that is too large for its windows, new nodes would
-    /// otherwise be due at once.
+    /// Returns the lowest age at which a node can become due early to make room for others. Without this bound, new
+    /// nodes would be due immediately in a NodePool that is too large for its windows.
     pub fn earliest_turn(&self, age_threshold: TimeDelta, max_age: Option<TimeDelta>) -> TimeDelta {
         (age_threshold / 2).max(max_age.map(|max_age| self.youngest_due(max_age)).unwrap_or_default())
     }
 
-    /// The same place in the window that comes `count` windows before the last one until `latest`. If the windows never
-    /// close, each pass is one.
+    /// Moves `latest` back by `count` windows, keeping its offset from the window's start. If the windows never close,
+    /// it moves back by `count` passes.
     pub fn windows_before(&self, latest: Time, count: i64, cadence: TimeDelta) -> Time {
         if self.always_open {
             return later(latest, -times(cadence, count));
@@ -96,7 +98,8 @@ impl Schedule {
         in_time.last().zip(earlier).map_or(Time::MIN_UTC, |(last, earlier)| later(earlier.start, latest - last.start).min(earlier.end))
     }
 
-    /// The starts that the worst stretch of this length admits from `now` on, if one follows the other at this pace.
+    /// Returns the fewest rotations that can start in any period of `length` after `now`, given the `open` times and
+    /// one start per `pace`.
     pub(super) fn fewest_starts<'a>(
         &self,
         open: impl Iterator<Item = &'a Occurrence>,
@@ -121,14 +124,14 @@ impl Schedule {
         admitted.min().unwrap_or_default()
     }
 
-    /// The worst times for a node to be created: `now`, and the end of each open time.
+    /// Returns the creation times that leave a node the fewest windows: `now`, and the end of each later open period.
     pub fn unlucky_births(&self, now: Time) -> impl Iterator<Item = Time> {
         let ends = self.blackouts.chances.iter().flatten().map(|part| part.end);
         std::iter::once(now).chain(ends.filter(move |end| now < *end))
     }
 
-    /// From this instant on, at most `k` [`Schedule::chances`] are left to a claim with this `latest`.
-    /// [`Time::MIN_UTC`] if that was so before the known time; `None` as for [`Schedule::chances`].
+    /// Returns the time from which a NodeClaim with this `latest` start has at most `k` [`Schedule::chances`] left.
+    /// Returns [`Time::MIN_UTC`] if that is before the schedule begins, and `None` where [`Schedule::chances`] does.
     pub fn chances_run_low(&self, now: Time, latest: Time, k: i64, cadence: TimeDelta) -> Option<Time> {
         let Blackouts { chances, until, .. } = &self.blackouts;
         if !self.blackouts.matter(now) || latest > *until {
@@ -145,7 +148,8 @@ impl Schedule {
         Some(end.unwrap_or(Time::MIN_UTC))
     }
 
-    /// After this instant, the wanted open time outside of blackouts is left until `latest`.
+    /// Returns the time from which `wanted` open time, excluding blackouts, remains until `latest`. Returns
+    /// [`Time::MIN_UTC`] if the schedule doesn't have that much.
     pub fn open_time_before(&self, latest: Time, mut wanted: TimeDelta) -> Time {
         let chances = &self.blackouts.chances;
         let in_time = chances.partition_point(|left| left.first().is_some_and(|part| part.start <= latest));
@@ -162,8 +166,8 @@ impl Schedule {
         Time::MIN_UTC
     }
 
-    /// The first instant after `latest` at which a rotation may start outside of blackouts. If the windows never close,
-    /// it may be `latest` itself. `None` beyond the known time.
+    /// Returns the first window opening after `latest` outside blackouts, or `None` beyond the end of the schedule. If
+    /// the windows never close, it may be `latest` itself.
     pub fn opening_after(&self, latest: Time) -> Option<Time> {
         let Blackouts { chances, until, .. } = &self.blackouts;
         let opening = if self.always_open {
@@ -176,11 +180,12 @@ impl Schedule {
     }
 }
 
+/// Converts a count to `i64`, saturating.
 fn count(number: usize) -> i64 {
     i64::try_from(number).unwrap_or(i64::MAX)
 }
 
-/// Passes in the open time between `now` and `latest`.
+/// Returns the number of passes that run in the open time between `now` and `latest`.
 fn passes<'a>(open: impl Iterator<Item = &'a Occurrence>, now: Time, latest: Time, cadence: TimeDelta) -> i64 {
     let within = |part: &Occurrence| (part.end.min(latest) - part.start.max(now)).max(TimeDelta::zero()).num_milliseconds();
     let open: i64 = open.map(within).fold(0, i64::saturating_add);

@@ -1,5 +1,5 @@
-//! The age threshold, derived from windows and lifetimes. `docs/findings.md` explains the symbols E, tGP, P, K, A, G
-//! and C.
+//! Derives the age threshold and the throughput of a NodePool from its windows and node lifetime. `docs/findings.md`
+//! explains the formulas.
 
 use chrono::TimeDelta;
 use serde::Serialize;
@@ -20,70 +20,74 @@ const PROVISIONING: TimeDelta = TimeDelta::minutes(5);
 /// The default of `drainEstimate`.
 const DRAIN: TimeDelta = TimeDelta::minutes(10);
 
-/// The lifetime of a claim, or of a pool's template.
+/// The lifetime settings of a NodeClaim, or of a NodePool's template.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Lifetime {
-    /// `E`; `None` for `Never`.
+    /// `expireAfter`, or `None` for `Never`.
     pub expire_after: Option<TimeDelta>,
-    /// `tGP`; `None` if unset.
+    /// `terminationGracePeriod`, or `None` if it is unset.
     pub grace: Option<TimeDelta>,
 }
 
+/// The durations and counts that follow from a policy, its schedule and a node lifetime.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Derivation {
-    /// `E`.
+    /// `expireAfter`, or `None` for `Never`.
     #[serde(serialize_with = "duration")]
     pub expire_after: Option<TimeDelta>,
     #[serde(serialize_with = "duration")]
     pub max_age: Option<TimeDelta>,
-    /// `P`: the time between passes when always open; `None` if no window ever opens.
+    /// The longest time between two window openings, or between two passes if the windows never close. It is `None` if
+    /// no window ever opens.
     #[serde(serialize_with = "duration")]
     pub period: Option<TimeDelta>,
-    /// `t_rot`: the deadline bound.
+    /// The longest time that a rotation can take: `readyTimeout` plus `drain_bound`.
     #[serde(serialize_with = "duration")]
     pub t_rot: TimeDelta,
-    /// `t_rot_est`: the expected service time.
+    /// The expected duration of a rotation: `provisioningEstimate` plus `drainEstimate`.
     #[serde(rename = "tRotEstimate", serialize_with = "duration")]
     pub t_rot_est: TimeDelta,
-    /// The drain's part of `t_rot_est`.
+    /// The expected duration of a drain.
     #[serde(skip)]
     pub drain_estimate: TimeDelta,
-    /// `tGP + buffer`, or `drainTimeout + buffer`: a drain longer than this is stuck.
+    /// The time after which a drain is stuck: `terminationGracePeriod` or `drainTimeout`, plus four passes.
     #[serde(skip)]
     pub drain_bound: TimeDelta,
-    /// `K`.
+    /// The number of windows that each node should get before it expires.
     pub min_rotation_chances: i64,
-    /// `leadTime`; `None` if no window ever opens.
+    /// How long before its expiration a node must be due to get those windows. It is `None` if no window ever opens.
     #[serde(serialize_with = "duration")]
     pub lead_time: Option<TimeDelta>,
-    /// `A`. Without an override or `maxAge`, it is `None` for `Never`, and if no window ever opens.
+    /// The age at which a node is due. Without an explicit `ageThreshold` or `maxAge`, it is `None` if nodes never
+    /// expire or no window ever opens.
     #[serde(serialize_with = "duration")]
     pub age_threshold: Option<TimeDelta>,
-    /// `A` if each of the `K` windows came only after the longest wait.
+    /// The age threshold that would apply if every window came after the longest wait (`period`).
     #[serde(skip)]
     pub cautious_age: Option<TimeDelta>,
-    /// `G`; `None` without a deadline.
+    /// The number of windows that each node is guaranteed, or `None` if nodes never expire.
     pub chances: Option<i64>,
-    /// `C`: starts that one occurrence admits; 0 if no window ever opens.
+    /// The number of rotations that can start in the shortest window, or 0 if no window ever opens.
     pub capacity: i64,
-    /// The starts of other nights, if those of a change of the clock are fewer.
+    /// The capacity of a normal window, if a daylight saving change makes `capacity` lower than that.
     #[serde(skip)]
     pub usual_capacity: Option<i64>,
-    /// Nodes at a time: `maxSurge`, or `atOnce` as far as the NodePool's budgets allow it.
+    /// The number of nodes replaced at a time: `maxSurge`, or `atOnce` as far as the disruption budgets allow.
     pub at_once: i64,
     /// Whether something else keeps `at_once` from rising, such as a PodDisruptionBudget over many nodes.
     #[serde(skip)]
     pub is_pace_limited: bool,
-    /// The time of a window in which the NodePool's budgets let Karpenter begin, if that is not all of it.
+    /// The time per window in which the disruption budgets allow drift, if that is less than the whole window.
     #[serde(skip)]
     pub budget_time: Option<TimeDelta>,
+    /// The time between passes.
     #[serde(skip)]
     pub cadence: TimeDelta,
 }
 
 impl Derivation {
-    /// `cadence` is the time between passes.
+    /// Derives the values for nodes with this lifetime, replaced one at a time. `cadence` is the time between passes.
     pub fn of(settings: &Settings, schedule: &Schedule, lifetime: Lifetime, cadence: TimeDelta) -> Self {
         let grace = lifetime.grace.unwrap_or(settings.drain_timeout).max(TimeDelta::zero());
         let drain_bound = grace + cadence * BUFFER_PASSES;
@@ -98,14 +102,14 @@ impl Derivation {
         known.under(settings, schedule, lifetime.expire_after)
     }
 
-    /// By the template of a pool with so many nodes.
+    /// Derives the values for a NodePool with `nodes` nodes, using the lifetime in its template.
     pub fn of_pool(settings: &Settings, schedule: &Schedule, pool: &NodePool, nodes: usize, cadence: TimeDelta) -> Self {
         let spec = &pool.spec.template.spec;
         Self::of(settings, schedule, Lifetime { expire_after: spec.expire_after(), grace: spec.grace() }, cadence)
             .in_pool(settings, schedule, pool, nodes)
     }
 
-    /// The same with as many nodes at a time as this pool allows.
+    /// Recomputes the values for the number of parallel replacements that the policy and this NodePool allow.
     pub fn in_pool(self, settings: &Settings, schedule: &Schedule, pool: &NodePool, nodes: usize) -> Self {
         if settings.allows_several() {
             let at_once = i64::try_from(settings.max_surge.of(nodes).clamp(1, anchors::MOST)).unwrap_or(1);
@@ -121,14 +125,14 @@ impl Derivation {
         Self { at_once, budget_time, ..self }.under(settings, schedule, self.expire_after)
     }
 
-    /// Returns the same ages with at most so many nodes at a time, whatever the slots allow.
+    /// Returns a copy whose capacity is limited to `nodes` parallel replacements. The age thresholds don't change.
     pub fn limited_to(self, nodes: usize, settings: &Settings, schedule: &Schedule) -> Self {
         let limited = Self { at_once: self.at_once.min(nodes.try_into().unwrap_or(i64::MAX)), is_pace_limited: true, ..self };
         let Self { capacity, usual_capacity, .. } = limited.under(settings, schedule, self.expire_after);
         Self { capacity, usual_capacity, ..limited }
     }
 
-    /// The same rotations under other windows, or for nodes with another `expireAfter`.
+    /// Recomputes the thresholds and capacity for other settings, windows or `expireAfter`. Rotation times are kept.
     pub(super) fn under(&self, settings: &Settings, schedule: &Schedule, expire_after: Option<TimeDelta>) -> Self {
         let (t_rot, min_rotation_chances, max_age) = (self.t_rot, settings.min_rotation_chances, settings.max_age);
         let period = if schedule.always_open { Some(self.cadence) } else { schedule.period };
@@ -170,17 +174,18 @@ impl Derivation {
         }
     }
 
-    /// The lead time if each of the `K` windows came only after the longest wait.
+    /// Returns the lead time that would apply if every window came after the longest wait.
     pub(super) fn cautious_lead(&self) -> Option<TimeDelta> {
         Some(lead_at_longest_wait(self.period?, self.min_rotation_chances, self.t_rot))
     }
 
-    /// The part of `t_rot_est` until the replacement is Ready.
+    /// Returns the expected time until a replacement node is Ready.
     pub fn provisioning_estimate(&self) -> TimeDelta {
         self.t_rot_est - self.drain_estimate
     }
 
-    /// Whether the node lives too short for K chances at any age (`E <= leadTime`).
+    /// Returns whether `expireAfter` is too short to give a node `minRotationChances` windows, even if it is due at
+    /// once.
     pub fn is_short_lead(&self) -> bool {
         self.expire_after.zip(self.lead_time).is_some_and(|(lifetime, lead)| lifetime <= lead)
     }
@@ -191,7 +196,7 @@ fn lead_at_longest_wait(period: TimeDelta, chances: i64, t_rot: TimeDelta) -> Ti
     times(period, chances.max(0)) + t_rot
 }
 
-/// No span in a cluster is too long for this: Go's durations end at 292 years, and [`crate::policy`] limits
+/// Multiplies a duration by a count. It can't overflow: Go's durations end at 292 years, and [`crate::policy`] limits
 /// `minRotationChances`.
 pub(super) fn times(span: TimeDelta, count: i64) -> TimeDelta {
     TimeDelta::milliseconds(span.num_milliseconds() * count)

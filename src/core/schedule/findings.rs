@@ -1,4 +1,5 @@
-//! Findings: mistakes and risks of a policy on a pool. A test compares the table in the docs with [`FINDINGS`].
+//! Finds mistakes and risks in how a policy applies to a NodePool. A test compares the table in `docs/findings.md` with
+//! [`FINDINGS`].
 
 use serde::{Serialize, Serializer};
 use serde_json::json;
@@ -28,9 +29,9 @@ pub use weight::of_weights;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Level {
-    /// Rotations start all the same.
+    /// Rotations still start.
     Warn,
-    /// No rotation starts on this pool.
+    /// No rotation starts in the NodePool.
     Fatal,
 }
 
@@ -53,7 +54,7 @@ macro_rules! findings {
         pub const FINDINGS: &[(Code, &str, Level, &str)] = &[$((Code::$name, stringify!($name), Level::$level, $meaning)),*];
 
         impl On<'_> {
-            /// The message, if this finding holds.
+            /// Returns the message of the finding with this code, or `None` if it doesn't apply.
             fn check(&self, code: Code) -> Option<String> {
                 match code { $(Code::$name => self.$check(),)* }
             }
@@ -102,7 +103,7 @@ findings! {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Finding {
     pub code: Code,
-    /// With numbers and advice.
+    /// The explanation for users, with figures and advice.
     pub message: String,
 }
 
@@ -121,15 +122,18 @@ impl Code {
         FINDINGS[self as usize].2
     }
 
-    /// Nothing is wrong with such a pool: most have more nodes than one window takes.
+    /// Returns whether the finding only describes how fast nodes are replaced. It is informational, because most
+    /// NodePools have more nodes than one window can replace.
     pub fn is_only_a_pace(self) -> bool {
         matches!(self, Self::DriftSpansWindows | Self::PaceLimited)
     }
 }
 
-/// Findings on a policy and a pool, in the order of [`FINDINGS`]. Findings on single claims are [`all_opted_out`],
-/// [`blackout_cuts_chances`], and [`blackout_cuts_lives`] if no claims are known. `claims` is the number of NodeClaims
-/// (`N`); `derivation` is that of the pool's template.
+/// Returns the findings for a policy and a NodePool with `claims` NodeClaims, in the order of [`FINDINGS`].
+/// `derivation` is that of the NodePool's template.
+///
+/// Of the findings about windows, lifetime and size, only the worst is returned, with advice. Findings that need
+/// individual NodeClaims have their own functions, such as [`all_opted_out`] and [`blackout_cuts_chances`].
 pub fn findings(policy: &Policy, schedule: &Schedule, pool: &NodePool, claims: usize, derivation: &Derivation) -> Vec<Finding> {
     let on = On::of(&policy.settings, schedule, pool, claims, derivation);
     let mut found: Vec<Finding> =
@@ -151,7 +155,7 @@ pub fn findings(policy: &Policy, schedule: &Schedule, pool: &NodePool, claims: u
     found
 }
 
-/// A pool under some settings.
+/// A NodePool with its settings and schedule, on which findings are checked and changes are tried.
 pub struct On<'a> {
     settings: &'a Settings,
     schedule: &'a Schedule,

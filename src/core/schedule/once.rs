@@ -1,5 +1,5 @@
-//! A window that an operator opens for once. It lets rotations start, and is no chance that a node may count on: so it is
-//! no part of a [`Schedule`](super::window::Schedule).
+//! Reads and writes the annotation of a one-off window. Such a window lets rotations start, but nodes can't count on
+//! it, so it is not part of a [`Schedule`](super::window::Schedule).
 
 use chrono::TimeDelta;
 
@@ -10,16 +10,17 @@ use crate::api::{
     time::{parse_annotation, to_annotation},
 };
 
-/// A longer one belongs in the policy, where others can see it.
+/// The longest one-off window. A longer one belongs in the policy, where others can see it.
 pub const LONGEST: TimeDelta = TimeDelta::hours(24);
 
-/// `None` also if the annotation can't be read.
+/// Returns the NodePool's one-off window, or `None` if the annotation is absent, invalid or too long.
 pub fn of(pool: &Meta) -> Option<Occurrence> {
     let (start, end) = pool.annotation(keys::OPEN)?.split_once('/')?;
     let window = Occurrence { start: parse_annotation(start)?, end: parse_annotation(end)? };
     (window.start <= window.end && window.end - window.start <= LONGEST).then_some(window)
 }
 
+/// Formats a one-off window as the value of its annotation.
 pub fn annotation(window: Occurrence) -> String {
     format!("{}/{}", to_annotation(window.start), to_annotation(window.end))
 }

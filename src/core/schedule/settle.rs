@@ -1,12 +1,12 @@
-//! Counts missed windows: those that closed while a node was due and none was rotated, also if no pass ran then.
+//! Counts missed windows: those that closed while a node was due and none was replaced, even if no pass ran then.
 //!
-//! A stamp on the pool holds the time up to which closed windows have been judged, and the policy. Every pass judges
-//! the windows that closed since. The schedule reaches back 8 days; earlier windows are not judged.
+//! An annotation on the NodePool holds the time up to which windows have been evaluated, and the policy's version. Each
+//! pass evaluates the windows that closed since. The schedule reaches back 8 days, so older windows are ignored.
 
 use super::window::{Occurrence, Schedule};
 use crate::api::time::{Time, parse_annotation, to_annotation};
 
-/// A pool without a rotation in flight, whose closed windows are judged.
+/// The inputs for finding the missed windows of a NodePool that has no rotation in flight.
 #[derive(Debug, Clone, Copy)]
 pub struct Pool<'a> {
     pub now: Time,
@@ -18,16 +18,15 @@ pub struct Pool<'a> {
     /// Whether every start is stopped for a reason that has a gauge of its own, such as `spec.suspend`: its windows
     /// don't count as missed.
     pub held: bool,
-    /// The end of the operator's freeze; [`Time::MAX_UTC`] if the annotation can't be read.
+    /// The end of a user's freeze, or [`Time::MAX_UTC`] if the annotation is invalid.
     pub frozen_until: Option<Time>,
     pub last_rotation_at: Option<Time>,
-    /// The triggers of claims that are eligible or in backoff.
+    /// The times at which the NodeClaims that are eligible or in backoff became due.
     pub outstanding: &'a [Time],
 }
 
-/// The new stamp, and the missed windows in order. `None` if no window has closed since the old stamp. A stamp that is
-/// absent, unreadable, in the future, or of another policy or generation is written anew, and no window counts as
-/// missed.
+/// Returns the new value of `window-settled-at` and the missed windows, or `None` if no window has closed since the old
+/// value. If that is absent, invalid, in the future, or from another policy version, it is reset and no window counts.
 pub fn settle(pool: &Pool<'_>) -> Option<(String, Vec<Occurrence>)> {
     let stamp = || format!("{} {}", to_annotation(pool.now), pool.policy);
     let since = pool.stamp.and_then(|stamp| {
@@ -41,7 +40,7 @@ pub fn settle(pool: &Pool<'_>) -> Option<(String, Vec<Occurrence>)> {
     Some((stamp(), closed.filter(|window| is_missed(pool, window)).copied().collect()))
 }
 
-/// Whether something was due in this occurrence, could have been started, and was not rotated.
+/// Returns whether a node was due and could have been started in this window, but none was replaced.
 fn is_missed(pool: &Pool<'_>, closed: &Occurrence) -> bool {
     let blacked_out = pool.schedule.blackouts.touch(closed);
     let frozen = pool.frozen_until.is_some_and(|until| closed.end <= until);

@@ -1,4 +1,4 @@
-//! Maintenance windows and blackouts as intervals of time. Both are given in wall-clock time.
+//! Converts maintenance windows and blackouts from wall-clock time to intervals of absolute time.
 //!
 //! If the clock is put forward, a time in the skipped hour means the moment after it. A window inside that hour doesn't
 //! occur on that day. If the clock is put back, a start means the first of its two moments and an end the last, so an
@@ -18,18 +18,18 @@ mod rhythm;
 
 pub use rhythm::Rhythm;
 
-/// Occurrences of the last week are known, so that each weekly window has occurred once. The eighth day is for windows
-/// across the edge.
+/// How far back a schedule reaches: a week, so that each weekly window has occurred, and a day for those across the
+/// edge.
 const BEHIND: TimeDelta = TimeDelta::days(8);
-/// Occurrences of more than a year ahead are known, so that both changes of the clock lie inside.
+/// How far ahead a schedule reaches: more than a year, so that it includes both daylight saving changes.
 const AHEAD: TimeDelta = TimeDelta::days(400);
-/// Further days at each edge, so that occurrences across it are whole: for offsets of up to 14 hours, ends on the next
-/// day, and a clock that skips a day.
+/// Extra days computed at each edge, so that windows across it are complete. They cover UTC offsets of up to 14 hours,
+/// ends on the next day, and time zones that skip a day.
 const MARGIN: i64 = 4;
-/// In a time zone whose clock is put back.
+/// The length of the day on which the clock is put back.
 const LONGEST_DAY: TimeDelta = TimeDelta::hours(25);
 
-/// A time during which rotations may start: `[start, end)`.
+/// One opening of a maintenance window, `[start, end)`, during which rotations can start.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub struct Occurrence {
     #[serde(rename = "opensAt")]
@@ -38,33 +38,33 @@ pub struct Occurrence {
     pub end: Time,
 }
 
-/// A blackout as instants, `[start, end)`.
+/// A blackout in absolute time, `[start, end)`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub struct Closure {
     #[serde(rename = "from")]
     pub start: Time,
     #[serde(rename = "until")]
     pub end: Time,
-    /// May be empty.
+    /// The user's reason, which may be empty.
     pub reason: String,
     /// The first and the last day, in the blackout's own zone.
     #[serde(skip)]
     pub days: (NaiveDate, NaiveDate),
 }
 
-/// The blackouts of a policy, with what they leave of its schedule.
+/// The blackouts of a policy, with the parts of its windows that remain open.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Blackouts {
-    /// By their start; they may overlap.
+    /// The blackouts, sorted by start. They may overlap.
     pub(super) closures: Vec<Closure>,
     /// The open parts of each occurrence, in order. Occurrences without an open part are left out.
     pub(super) chances: Vec<Vec<Occurrence>>,
-    /// Chances are known up to this instant.
+    /// The time up to which `chances` is complete.
     pub(super) until: Time,
 }
 
 impl Closure {
-    /// From the first midnight of its first day to the last midnight after its last day.
+    /// Converts a blackout to absolute time, from the midnight that begins its first day to the one that ends its last.
     pub(super) fn of(blackout: &Blackout) -> Option<Self> {
         let midnight = |day: NaiveDate| blackout.timezone.instants(day.and_hms_opt(0, 0, 0)?);
         let start = midnight(blackout.from)?.0;
@@ -82,17 +82,17 @@ impl Blackouts {
         self.closures.is_empty()
     }
 
-    /// The blackout that contains `now`. If there are several, the one that ends last.
+    /// Returns the blackout that contains `now`. Of several, it returns the one that ends last.
     pub fn covering(&self, now: Time) -> Option<&Closure> {
         self.closures.iter().filter(|closure| closure.start <= now && now < closure.end).max_by_key(|closure| closure.end)
     }
 
-    /// Present and later blackouts, by their start.
+    /// Returns the current and future blackouts, sorted by start.
     pub fn ahead(&self, now: Time) -> impl Iterator<Item = &Closure> {
         self.closures.iter().filter(move |closure| now < closure.end)
     }
 
-    /// The open parts of an occurrence, in order.
+    /// Returns the parts of a window that no blackout covers, in order.
     pub fn left_of(&self, occurrence: Occurrence) -> Vec<Occurrence> {
         let mut left = Vec::new();
         let mut start = occurrence.start;
@@ -108,11 +108,12 @@ impl Blackouts {
         left
     }
 
+    /// Returns whether any blackout overlaps the window.
     pub fn touch(&self, occurrence: &Occurrence) -> bool {
         self.closures.iter().any(|closure| closure.overlaps(occurrence))
     }
 
-    /// Whether there is a present or later blackout within the known time. Only then can chances make a claim due.
+    /// Returns whether the schedule contains a current or future blackout. Only then can blackouts make a node due.
     pub(super) fn matter(&self, now: Time) -> bool {
         self.closures.iter().any(|closure| now < closure.end && closure.start < self.until)
     }
@@ -125,18 +126,18 @@ pub struct Schedule {
     pub occurrences: Vec<Occurrence>,
     /// Whether the windows never close.
     pub always_open: bool,
-    /// `P`: the longest time between two starts. `None` without two occurrences, or if the windows never close.
+    /// The longest time between two window openings. It is `None` with fewer than two, or if the windows never close.
     pub period: Option<TimeDelta>,
-    /// The two starts of `period`.
+    /// The two openings that are `period` apart.
     pub period_between: Option<(Time, Time)>,
-    /// `D`: the shortest occurrence.
+    /// The length of the shortest window.
     pub shortest: Option<TimeDelta>,
-    /// The same without those that a change of the clock shortens.
+    /// The length of the shortest window, ignoring those that a daylight saving change shortens.
     pub usually_shortest: Option<TimeDelta>,
     /// The shortest closed interval between occurrences.
     pub gap: Option<TimeDelta>,
     pub rhythm: Rhythm,
-    /// The other fields are those of the windows alone.
+    /// The blackouts. All other fields ignore them.
     pub blackouts: Blackouts,
     pub(super) alternatives: Alternatives,
 }
@@ -160,19 +161,20 @@ impl PartialEq for Alternatives {
 impl Eq for Alternatives {}
 
 impl Schedule {
-    /// Converts each day of 13 months, so callers do it once for each policy, not for each pool. The result is the same
-    /// for all of a UTC day.
+    /// Builds the schedule of these windows around `now`, without blackouts. It converts each day of 13 months, so
+    /// callers do it once per policy, not per NodePool. The result is the same throughout a UTC day.
     pub fn of(windows: &[Window], now: Time) -> Self {
         let (from, to) = known(now);
         let alternatives = Alternatives { windows: windows.to_vec(), schedules: OnceLock::new() };
         Self { alternatives, ..Self::between(windows, from, to) }
     }
 
+    /// Builds the schedule of a policy's windows and blackouts around `now`.
     pub fn under(settings: &Settings, now: Time) -> Self {
         Self::of(&settings.windows, now).without(&settings.blackouts, now)
     }
 
-    /// Adds blackouts; `now` is that of [`Schedule::of`].
+    /// Adds blackouts to the schedule. `now` must be the time that was passed to [`Schedule::of`].
     pub fn without(mut self, blackouts: &[Blackout], now: Time) -> Self {
         if blackouts.is_empty() {
             return self;
@@ -185,6 +187,7 @@ impl Schedule {
         self
     }
 
+    /// Builds the schedule of these windows for the period from `from` to `to`.
     fn between(windows: &[Window], from: Time, to: Time) -> Self {
         let mut raw: Vec<Occurrence> = windows.iter().flat_map(|window| days_of(window, from, to)).collect();
         raw.sort_unstable();
@@ -231,25 +234,27 @@ impl Schedule {
         })
     }
 
+    /// Returns the window that is open at `now`, ignoring blackouts.
     pub fn open_at(&self, now: Time) -> Option<Occurrence> {
         let after = self.occurrences.partition_point(|occurrence| occurrence.start <= now);
         let last = *self.occurrences.get(after.checked_sub(1)?)?;
         (now < last.end).then_some(last)
     }
 
-    /// The part of the open window between blackouts in which `now` lies.
+    /// Returns the part of the open window around `now` that no blackout covers, or `None` if rotations can't start
+    /// now.
     pub fn open_part(&self, now: Time) -> Option<Occurrence> {
         self.blackouts.left_of(self.open_at(now)?).into_iter().find(|part| part.start <= now && now < part.end)
     }
 
-    /// The open time from then on: windows without blackouts.
+    /// Returns the open periods from `from` on: the windows, minus blackouts.
     pub fn open_from(&self, from: Time) -> impl Iterator<Item = Occurrence> {
         let windows = self.occurrences.iter().filter(move |window| from < window.end);
         let parts = windows.flat_map(|window| self.blackouts.left_of(*window)).filter(move |part| from < part.end);
         parts.map(move |part| Occurrence { start: part.start.max(from), ..part })
     }
 
-    /// The next opening of a window outside of blackouts.
+    /// Returns the next time at which a window opens outside blackouts.
     pub fn next_start(&self, after: Time) -> Option<Time> {
         if !self.blackouts.is_empty() && !self.always_open {
             return self.opening_after(after);
@@ -259,13 +264,13 @@ impl Schedule {
     }
 }
 
-/// The time of which occurrences are known, in whole days.
+/// Returns the period that a schedule built at `now` covers, in whole UTC days.
 fn known(now: Time) -> (Time, Time) {
     let midnight = now.date_naive().and_time(NaiveTime::MIN).and_utc();
     (later(midnight, -BEHIND), later(midnight, AHEAD))
 }
 
-/// The occurrences of one entry on every day that may touch `[from, to)`.
+/// Returns the occurrences of a window on every day that may overlap `[from, to)`.
 fn days_of(window: &Window, from: Time, to: Time) -> impl Iterator<Item = Occurrence> + '_ {
     let last = to.date_naive().checked_add_signed(TimeDelta::days(MARGIN)).unwrap_or(NaiveDate::MAX);
     let first = from.date_naive().checked_sub_signed(TimeDelta::days(MARGIN)).unwrap_or(NaiveDate::MIN);
@@ -276,7 +281,7 @@ fn days_of(window: &Window, from: Time, to: Time) -> impl Iterator<Item = Occurr
         .filter_map(|day| on(window, day))
 }
 
-/// The occurrence that begins on this day.
+/// Returns the occurrence of a window that begins on this day, or `None` if a daylight saving change skips it.
 fn on(window: &Window, day: NaiveDate) -> Option<Occurrence> {
     let midnight = day.and_hms_opt(0, 0, 0)?;
     let at = |minutes: i64| midnight.checked_add_signed(TimeDelta::try_minutes(minutes)?);
@@ -297,8 +302,8 @@ fn merge(sorted: &[Occurrence]) -> Vec<Occurrence> {
     merged
 }
 
-/// Occurrences that lie wholly inside, for the others have no known length. If fewer than two do (windows that close
-/// once or twice a year), all of them: a `P` that is too short would promise chances that don't come.
+/// Returns the occurrences that lie completely between `from` and `to`, because the length of the others is unknown. If
+/// fewer than two do, it returns all: a period that is too short would promise windows that don't come.
 fn whole(occurrences: &[Occurrence], from: Time, to: Time) -> &[Occurrence] {
     let first = occurrences.partition_point(|occurrence| occurrence.start < from);
     let last = occurrences.partition_point(|occurrence| occurrence.end <= to);

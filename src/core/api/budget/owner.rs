@@ -1,4 +1,5 @@
-//! Whether this program may write a NodePool's budgets. The list is atomic, so it has one owner: often a deploy tool.
+//! Determines whether noderotation may write a NodePool's disruption budgets. The list is atomic, so it has one owner,
+//! which is often a deployment tool.
 
 use std::fmt;
 
@@ -11,16 +12,17 @@ use super::{
 };
 use crate::api::{karpenter::NodePool, keys, line::one_line};
 
-/// Passes overwrite the same entries so many times in a row. Then they give way.
+/// How many times in a row passes overwrite the same restored entries before they give up.
 const OVERWRITES: u32 = 2;
 
-/// The reason why this program can't keep its two entries in the list.
+/// The reason why noderotation can't maintain its two entries in the list.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Obstacle {
-    /// This field manager keeps the list, and would undo a write to it.
+    /// This field manager owns the list, and would revert a write to it.
     Owned(String),
-    /// This field manager has put the same entries of ours back again and again.
+    /// This field manager keeps restoring the same outdated entries of ours.
     PutBack(String),
+    /// The list has no room for two more entries.
     Full,
 }
 
@@ -36,6 +38,7 @@ impl fmt::Display for Obstacle {
     }
 }
 
+/// Returns why noderotation can't maintain its entries in this NodePool's disruption budgets, or `None` if it can.
 pub fn obstacle(pool: &NodePool) -> Option<Obstacle> {
     if !has_ours(pool) {
         if let Some(owner) = owner(pool) {
@@ -47,6 +50,7 @@ pub fn obstacle(pool: &NodePool) -> Option<Obstacle> {
     (of_others(pool).len() + 2 > ENTRIES).then_some(Obstacle::Full)
 }
 
+/// Returns the other field manager that owns the disruption budgets, unless it only got them as a default.
 fn owner(pool: &NodePool) -> Option<&str> {
     let is_in_manifest = || {
         let applied = pool.metadata.annotation("kubectl.kubernetes.io/last-applied-configuration");
@@ -59,22 +63,22 @@ fn owner(pool: &NodePool) -> Option<&str> {
     owner.map(|(name, _)| name.as_str())
 }
 
-/// The field manager that has changed the list since our last write. A tool that applies the list as it is only shares
-/// it with us.
+/// Returns the field manager that has changed the list since our last write. A tool that applies the list unchanged
+/// only shares ownership with us, and doesn't count.
 fn last_writer(pool: &NodePool) -> Option<&str> {
     pool.budget_managers.first().filter(|_| !pool.shares_budgets()).map(|(name, _)| name.as_str())
 }
 
-/// The record of our entries that passes found in a list of somebody else's, and overwrote.
+/// The record of our entries that another tool restored, and that passes overwrote.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct PutBack {
     entries: Vec<Value>,
-    /// In a row.
+    /// The number of consecutive overwrites.
     times: u32,
 }
 
 impl PutBack {
-    /// The record after one more write of the list; `None` if our last write still stands.
+    /// Returns the record as it would be after overwriting the list once more, or `None` if our last write is intact.
     pub fn after_overwrite(pool: &NodePool) -> Option<Self> {
         last_writer(pool).filter(|_| has_ours(pool))?;
         let entries = ours(pool);
@@ -83,7 +87,7 @@ impl PutBack {
         Some(Self { entries, times: before.saturating_add(1) })
     }
 
-    /// Whether somebody has applied a list without our entries, so that a record has no use any more.
+    /// Returns whether another tool has applied a list without our entries, which makes the record obsolete.
     pub fn is_over(pool: &NodePool) -> bool {
         last_writer(pool).is_some() && !has_ours(pool)
     }

@@ -8,7 +8,7 @@ fn parse(text: &str) -> Quantity {
     Quantity::parse(text).unwrap()
 }
 
-/// Case C23: what `resource.ParseQuantity` says.
+/// The expected values are those of `resource.ParseQuantity`.
 #[test]
 fn quantities_read_as_kubernetes_reads_them() {
     let table: [(&str, i64, i128); 19] = [

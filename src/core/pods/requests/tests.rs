@@ -88,7 +88,7 @@ fn only_pods_that_need_another_node_are_summed() {
     assert_eq!(daemonset_requests(&pods), Ok(resources(&[("cpu", "1")])));
 }
 
-/// Case C06: the Node's name and its hostname label differ.
+/// The Node's name and its hostname label differ.
 #[test]
 fn pods_that_name_their_nodes_are_not_summed() {
     const NAME: &str = "ip-10-0-0-7.rack3.building-two.example-corporation.internal.example.org";

@@ -1,5 +1,5 @@
-//! A policy's fields are declared once, by the functions of [`super`] that walk through them. [`Reader`] walks through
-//! an object and reads it; a test walks through nothing and writes the schema of the CRD.
+//! Provides the trait through which [`super`] declares a policy's fields, and the [`Reader`] that parses an object with
+//! it. A test has a second implementation, which writes the schema of the CRD.
 
 use std::{collections::BTreeMap, ops::RangeInclusive};
 
@@ -7,23 +7,24 @@ use serde_json::{Map, Value};
 
 use crate::{api::line::one_line, policy::Problem};
 
-/// As much of a wrong value as a message quotes, in characters.
+/// The most characters of an invalid value that a message quotes.
 const QUOTED: usize = 200;
 
 const UNKNOWN: &str = "no such field";
 
+/// The type of a field, with its schema, parser and validation.
 pub struct Kind<T> {
     /// The schema in the CRD, as JSON.
     #[allow(dead_code, reason = "only the test that writes the CRD reads it")]
     pub schema: &'static str,
-    /// How a right value looks.
+    /// The error message, which says what a valid value looks like.
     pub message: &'static str,
     /// Reads a value; `None` if it is not of this type.
     pub read: fn(&Value) -> Option<T>,
     pub rule: Option<Rule<T>>,
 }
 
-/// A further condition for a value.
+/// An additional validation rule for a value.
 pub struct Rule<T> {
     /// The condition in CEL, for the API server.
     #[allow(dead_code, reason = "only the test that writes the CRD reads it")]
@@ -33,6 +34,7 @@ pub struct Rule<T> {
     pub holds: fn(&T) -> bool,
 }
 
+/// The type of a list field.
 pub struct List<T> {
     pub sizes: RangeInclusive<usize>,
     pub message: &'static str,
@@ -41,23 +43,25 @@ pub struct List<T> {
     pub rule: Option<Rule<T>>,
 }
 
-/// The fields of one object, in the order in which they are asked for. Each answer is `None` if the field is unset or
-/// wrong.
+/// Visits the fields of one object in the order of their declaration. Each method returns `None` if its field is unset
+/// or invalid.
 pub trait Fields: Sized {
-    /// The fields that must be set; call it before them.
+    /// Declares which fields are required. Call it before declaring those fields.
     fn require(&mut self, names: &'static [&'static str]);
 
+    /// Declares a scalar field, and returns its value.
     fn value<T>(&mut self, name: &'static str, help: &str, kind: &Kind<T>) -> Option<T>;
 
+    /// Declares a list of scalars, and returns its items.
     fn list<T>(&mut self, name: &'static str, help: &str, list: &List<T>) -> Option<Vec<T>>;
 
-    /// An object whose keys are free.
+    /// Declares a map of strings, and returns its entries.
     fn map(&mut self, name: &'static str, help: &str, key: &Kind<String>, value: &Kind<String>) -> Option<BTreeMap<String, String>>;
 
-    /// An object; `None` also if anything in it is wrong.
+    /// Declares a nested object, and returns the result of `read`, or `None` if any of its fields is invalid.
     fn object<T>(&mut self, name: &'static str, help: &str, read: impl FnOnce(&mut Self) -> T) -> Option<T>;
 
-    /// A list of objects; those in which anything is wrong are left out.
+    /// Declares a list of objects, and returns the valid ones.
     fn objects<T>(
         &mut self,
         name: &'static str,
@@ -67,15 +71,16 @@ pub trait Fields: Sized {
         read: impl Fn(&mut Self) -> Option<T>,
     ) -> Vec<T>;
 
-    /// A rule over several fields: the condition in CEL, and whether it holds. It isn't told if the named field is
-    /// wrong anyway.
+    /// Declares a rule across several fields, with its condition in CEL and whether it `holds`. A violation isn't
+    /// reported if the field `name` already has an error.
     fn rule(&mut self, name: &str, cel: &str, message: &str, holds: bool);
 
+    /// Returns whether the object sets this field.
     fn has(&self, _name: &str) -> bool {
         false
     }
 
-    /// Replaces a default by the field's value.
+    /// Declares a scalar field, and overwrites `setting` if the field has a valid value.
     fn set<T>(&mut self, setting: &mut T, name: &'static str, help: &str, kind: &Kind<T>) {
         if let Some(value) = self.value(name, help, kind) {
             *setting = value;
@@ -83,7 +88,7 @@ pub trait Fields: Sized {
     }
 }
 
-/// Reads an object and collects what is wrong with it. A field that is `null` is unset, as for the API server.
+/// Parses an object and collects its validation errors. As for the API server, a field that is `null` is unset.
 pub struct Reader<'a> {
     path: String,
     fields: &'a Map<String, Value>,
@@ -93,7 +98,8 @@ pub struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
-    /// Reads one object. A field that nobody asked for is a problem, too: nothing would do what it says.
+    /// Parses one object with `read`, and appends its errors to `problems`. Returns `None` if there are any. An unknown
+    /// field is an error, because it would be silently ignored.
     pub fn read<T>(value: &'a Value, path: &str, problems: &mut Vec<Problem>, read: impl FnOnce(&mut Self) -> T) -> Option<T> {
         let Some(fields) = value.as_object() else {
             problems.push(problem(path, Some(value), "must be an object"));
@@ -110,15 +116,17 @@ impl<'a> Reader<'a> {
         (problems.len() == before).then_some(answer)
     }
 
-    /// Fields that may be set and are not judged.
+    /// Accepts these fields without validating them.
     pub fn allow(&mut self, names: &[&'static str]) {
         self.known.extend(names);
     }
 
+    /// Returns the full path of a field of this object.
     fn at(&self, name: &str) -> String {
         if self.path.is_empty() { name.into() } else { format!("{}.{name}", self.path) }
     }
 
+    /// Returns a field's value and path, and marks it as known. A missing required field is reported with `message`.
     fn get(&mut self, name: &'static str, message: &str) -> Option<(&'a Value, String)> {
         self.known.push(name);
         let path = self.at(name);
@@ -129,6 +137,7 @@ impl<'a> Reader<'a> {
         Some((value?, path))
     }
 
+    /// Returns the items of a list field with their paths, and reports a wrong type or length.
     fn items(&mut self, name: &'static str, sizes: &RangeInclusive<usize>, message: &str) -> Option<Vec<(&'a Value, String)>> {
         let (value, path) = self.get(name, message)?;
         let Some(items) = value.as_array().filter(|items| items.len() >= *sizes.start()) else {
@@ -142,6 +151,7 @@ impl<'a> Reader<'a> {
         Some(items.iter().enumerate().map(|(index, item)| (item, format!("{path}[{index}]"))).collect())
     }
 
+    /// Parses a value and checks its rules. If it is invalid, records the error and returns `None`.
     fn check<T>(&mut self, value: &Value, path: &str, kind: &Kind<T>, rule: Option<&Rule<T>>) -> Option<T> {
         let read = (kind.read)(value);
         let broken = |read: &T| kind.rule.iter().chain(rule).find(|rule| !(rule.holds)(read));
@@ -154,11 +164,12 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// Whether the problem is a field that nobody asked for.
+/// Returns whether the problem reports an unknown field.
 pub fn is_unknown(problem: &Problem) -> bool {
     problem.message.rsplit(": ").nth(1) == Some(UNKNOWN)
 }
 
+/// Builds a validation error that quotes the value, shortened and made safe for one line.
 fn problem(path: &str, value: Option<&Value>, message: &str) -> Problem {
     let mut text = value.map_or("missing".into(), Value::to_string);
     if let Some((cut, _)) = text.char_indices().nth(QUOTED) {

@@ -1,4 +1,4 @@
-//! The types of a policy's values, with the API server's rules and the program's.
+//! Defines the types of a policy's values, each with its validation for the API server and for the parser.
 
 use chrono::{NaiveDate, TimeDelta, Weekday, WeekdaySet};
 use serde_json::Value;
@@ -25,7 +25,7 @@ pub const ONE: Kind<i64> = Kind {
     read: Value::as_i64,
     rule: Some(Rule { cel: "self == 1", message: "must be 1: for more nodes at a time, use surge.maxSurge", holds: |count| *count == 1 }),
 };
-/// A number below 1 is left to the findings, which say what follows from it. More than a million chances count as a
+/// `minRotationChances`. A value below 1 is left to the findings, which explain its effect. Values are capped at a
 /// million, so that no formula overflows.
 pub const CHANCES: Kind<i64> = Kind {
     schema: r#"{"type": "integer", "format": "int64", "minimum": 1.0}"#,
@@ -78,7 +78,7 @@ pub const AGE: Kind<AgeThreshold> = Kind {
     rule: None,
 };
 
-/// Zones come from the table compiled in, so they don't depend on the image. Its names are exactly IANA's.
+/// An IANA time zone. The database is compiled in, so it doesn't depend on the container image.
 pub const ZONE: Kind<Zone> = Kind {
     schema: r#"{"type": "string", "minLength": 1, "maxLength": 64, "pattern": "^[A-Za-z][A-Za-z0-9_+-]*(/[A-Za-z0-9_+-]+)*$"}"#,
     message: "must be an IANA time zone, such as Europe/Berlin or UTC",
@@ -131,7 +131,7 @@ pub const REASON: Kind<String> = Kind {
     read: |value| value.as_str().filter(|text| text.chars().count() <= 256).map(|text| one_line(text).into_owned()),
     rule: None,
 };
-/// Only Prometheus can judge the syntax.
+/// A PromQL query. Only Prometheus can validate its syntax.
 pub const QUERY: Kind<String> = Kind {
     schema: r#"{"type": "string", "minLength": 1, "maxLength": 1024}"#,
     message: "must be a PromQL query of 1 to 1024 characters, such as ALERTS{severity=\"critical\",alertstate=\"firing\"}",
@@ -152,7 +152,7 @@ pub const LABEL_VALUE: Kind<String> = Kind {
     rule: None,
 };
 pub const LABEL_VALUES: List<String> = List { sizes: 0..=64, message: "must be a list of label values", item: LABEL_VALUE, rule: None };
-/// Labels that a replacement takes over. Karpenter provisions for no Pod that requires a hostname.
+/// The label keys that a replacement node copies. Karpenter doesn't provision for a Pod that requires a hostname.
 pub const LABEL_KEYS: List<String> = List {
     sizes: 0..=16,
     message: "must be a list of label keys, such as [topology.kubernetes.io/zone]",
@@ -170,6 +170,7 @@ pub const OPERATOR: Kind<String> = Kind {
     rule: None,
 };
 
+/// Returns the type of a duration that must be positive.
 const fn longer_than_0(message: &'static str) -> Kind<TimeDelta> {
     Kind { rule: Some(Rule { cel: "self.matches('[1-9]')", message, holds: |span| *span > TimeDelta::zero() }), ..DURATION }
 }
@@ -189,7 +190,7 @@ pub fn duration(text: &str) -> Option<TimeDelta> {
     Some(TimeDelta::seconds(nanoseconds / 1_000_000_000))
 }
 
-/// `Mon`, or a range such as `Mon-Fri` or `Fri-Mon`.
+/// Parses a weekday such as `Mon`, or a range such as `Mon-Fri` or `Fri-Mon`.
 fn days(text: &str) -> Option<WeekdaySet> {
     let day = |name: &str| name.parse::<Weekday>().ok().filter(|_| name.len() == 3);
     let (first, last) = text.split_once('-').unwrap_or((text, text));
@@ -199,7 +200,7 @@ fn days(text: &str) -> Option<WeekdaySet> {
 
 const MIDNIGHT: u16 = 24 * 60;
 
-/// Minutes after midnight of `HH:MM`.
+/// Parses `HH:MM` into minutes after midnight.
 fn minutes(text: &str) -> Option<u16> {
     let digit = |byte: &u8| byte.is_ascii_digit().then(|| u16::from(byte - b'0'));
     let [hour_tens, hour, b':', minute_tens, minute] = text.as_bytes() else { return None };
@@ -207,12 +208,12 @@ fn minutes(text: &str) -> Option<u16> {
     (minutes < 60).then_some(hours * 60 + minutes)
 }
 
-/// Exactly `YYYY-MM-DD`: chrono alone would also take signs, blanks and short numbers.
+/// Parses exactly `YYYY-MM-DD`. chrono alone would also accept signs, blanks and short numbers.
 fn date(text: &str) -> Option<NaiveDate> {
     text.parse().ok().filter(|date: &NaiveDate| text.len() == 10 && date.to_string() == text)
 }
 
-/// Whether this can be the key of a label: `name` or `prefix/name`, as Kubernetes checks it.
+/// Returns whether this is a valid Kubernetes label key: `name` or `prefix/name`.
 pub fn is_label_key(key: &str) -> bool {
     let edge = |byte: Option<&u8>| byte.is_some_and(u8::is_ascii_alphanumeric);
     let plain = |text: &str, longest: usize, inner: &[u8]| {

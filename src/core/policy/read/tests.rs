@@ -86,7 +86,7 @@ status: {matchedNodePools: 2}
 "#;
 
 #[test]
-fn the_policy_of_the_seeds_is_read_whole() {
+fn a_policy_with_many_fields_is_read_whole() {
     let span = |text| parse_duration(text).unwrap();
     let expected = Policy {
         name: "api".into(),

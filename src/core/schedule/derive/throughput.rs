@@ -1,4 +1,4 @@
-//! The number of rotations that fit into a span of open time.
+//! Estimates how many rotations fit into a given amount of window time.
 
 use chrono::TimeDelta;
 
@@ -9,19 +9,20 @@ use crate::{
     schedule::window::Schedule,
 };
 
-/// A rotation has three transitions, and a pass sees each at most one pass late. The fourth is for round trips.
+/// The passes added to a rotation as a margin: one for each of its three transitions, and one for API round trips.
 pub(super) const BUFFER_PASSES: i32 = 4;
-/// Karpenter looks for nodes to replace this often.
+/// How often Karpenter looks for nodes to replace: `pollingPeriod` in its `pkg/controllers/disruption/controller.go`.
 const POLL: TimeDelta = TimeDelta::seconds(10);
 
+/// The assumptions of an estimate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Case {
     Expected,
-    /// Every pass is late, and no moved Pod comes back before `settleTimeout`.
+    /// Every pass is late, and no moved Pod recovers before `settleTimeout`.
     Worst,
 }
 
-/// The speed of one way in a pool.
+/// Estimates the rate at which one replacement method rotates the nodes of a NodePool.
 #[derive(Clone, Copy)]
 pub struct Throughput<'a> {
     derivation: &'a Derivation,
@@ -30,13 +31,14 @@ pub struct Throughput<'a> {
 }
 
 impl Derivation {
+    /// Returns the throughput estimator for a replacement method.
     pub fn throughput<'a>(&'a self, settings: &'a Settings, way: Way) -> Throughput<'a> {
         Throughput { derivation: self, settings, way }
     }
 }
 
 impl Throughput<'_> {
-    /// The starts that this much open time admits.
+    /// Returns the number of rotations that can start in this much open time.
     pub fn starts_in(self, open: TimeDelta, case: Case) -> i64 {
         if open <= TimeDelta::zero() {
             return 0;
@@ -65,7 +67,8 @@ impl Throughput<'_> {
         }
     }
 
-    /// The starts in the other slots of `maxSurge`. They begin when the first node is through, and a pass has one start.
+    /// Returns the number of starts that the additional slots of `maxSurge` contribute. They open after the canary, and
+    /// each pass starts at most one rotation.
     fn further_starts(self, open: TimeDelta, case: Case) -> i64 {
         let Derivation { at_once, cadence, t_rot_est, .. } = *self.derivation;
         if self.settings.by != Way::Placeholder || at_once == 1 {
@@ -81,7 +84,7 @@ impl Throughput<'_> {
         (1..at_once).map(of_slot).sum::<i64>().min(free_passes).max(0)
     }
 
-    /// The slots that are in use if the windows never close.
+    /// Returns the number of slots that are in use at a time if the windows never close.
     pub fn busy_slots(self) -> i64 {
         let Derivation { at_once, cadence, .. } = *self.derivation;
         match self.way {
@@ -90,18 +93,19 @@ impl Throughput<'_> {
         }
     }
 
-    /// The expected starts in a whole window. While the NodePool's budgets forbid drift, its nodes go by placeholder.
+    /// Returns the expected number of starts in a window of this length. While disruption budgets block drift, nodes
+    /// are replaced by placeholder.
     pub fn capacity(self, window: TimeDelta) -> i64 {
         let forbidden = self.derivation.budget_time.map_or(TimeDelta::zero(), |allowed| (window - allowed).max(TimeDelta::zero()));
         self.starts_in(window, Case::Expected) + floor_ratio(forbidden, self.round(Case::Expected))
     }
 
-    /// The expected starts in all windows of a week; `None` if they never open, or never close.
+    /// Returns the expected number of starts in one week, or `None` if the windows never open or never close.
     pub fn in_a_week(self, schedule: &Schedule) -> Option<i64> {
         schedule.rhythm.week.iter().map(|window| self.capacity(*window)).reduce(i64::saturating_add)
     }
 
-    /// The expected time from one start to the next in this much open time.
+    /// Returns the expected average time between two starts in this much open time.
     pub fn interval(self, open: TimeDelta) -> TimeDelta {
         match self.way {
             Way::Placeholder if self.derivation.at_once == 1 => self.round(Case::Expected),
@@ -111,7 +115,7 @@ impl Throughput<'_> {
         }
     }
 
-    /// The open time that each node of a queue is given, if each pass comes late.
+    /// Returns the open time to reserve for each node in a queue of due nodes, assuming that passes are late.
     pub fn turn(self, schedule: &Schedule) -> TimeDelta {
         let alone = Self { way: Way::Placeholder, ..self }.round(Case::Expected) + self.late_passes();
         if self.derivation.at_once == 1 {
@@ -120,7 +124,7 @@ impl Throughput<'_> {
         schedule.shortest.unwrap_or(alone) / i32::try_from(self.derivation.capacity.max(1)).unwrap_or(i32::MAX)
     }
 
-    /// The time from one start to the next in the same slot.
+    /// Returns the time from one start to the next in the same slot.
     pub fn round(self, case: Case) -> TimeDelta {
         let Settings { cooldown_after, settle_timeout, .. } = *self.settings;
         let pause = match (self.way, case) {
@@ -131,12 +135,13 @@ impl Throughput<'_> {
         self.derivation.t_rot_est + pause
     }
 
+    /// Returns the margin for passes that notice a transition late.
     fn late_passes(self) -> TimeDelta {
         self.derivation.cadence * BUFFER_PASSES
     }
 }
 
-/// `floor(span / unit)`; a unit of 0 counts as a millisecond.
+/// Returns `span / unit`, rounded down. A unit of 0 counts as one millisecond.
 pub(super) fn floor_ratio(span: TimeDelta, unit: TimeDelta) -> i64 {
     span.num_milliseconds().div_euclid(unit.num_milliseconds().max(1))
 }

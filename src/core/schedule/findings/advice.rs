@@ -1,5 +1,5 @@
-//! Advice for a policy that doesn't fit its pool. Each change is tried on the same policy and pool before it is
-//! advised.
+//! Finds advice for a policy that doesn't fit its NodePool. Each change is tried on the same policy and NodePool before
+//! it is advised.
 
 use chrono::{TimeDelta, WeekdaySet};
 
@@ -10,8 +10,8 @@ use crate::{
     schedule::window::Schedule,
 };
 
-/// Findings on one problem, the worst first: windows, lifetime and number of nodes don't fit together. Only the first
-/// one is told, with advice that ends all of them.
+/// The findings which say that windows, lifetime and number of nodes don't fit together, worst first. Only the worst
+/// one that applies is reported, with advice that resolves all of them.
 pub(super) const RHYTHM: [Code; 8] = [
     Code::ANonPositive,
     Code::OverrideGBelowOne,
@@ -23,32 +23,35 @@ pub(super) const RHYTHM: [Code; 8] = [
     Code::AVeryAggressive,
 ];
 
+/// The findings which say that nodes aren't replaced fast enough.
 pub(super) const THROUGHPUT: [Code; 2] = [Code::ThroughputBelowArrival, Code::ThroughputBurstShortfall];
 
 /// The longest windows that are advised, in hours.
 const LONGEST: i64 = 12;
 /// The longest `expireAfter` that is advised, in days.
 const DAYS: i64 = 60;
-/// The most chances that are advised.
+/// The highest `minRotationChances` that is advised.
 pub(super) const CHANCES: i64 = 10;
 /// The default of `cooldownAfter`.
 const COOLDOWN: TimeDelta = TimeDelta::minutes(10);
 
+/// A change to the policy or NodePool that can be advised.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Change {
-    /// The length of every window, in hours.
+    /// Sets the length of every window, in hours.
     Hours(i64),
     Cooldown(TimeDelta),
-    /// `ageThreshold: auto`.
+    /// Sets `ageThreshold: auto`.
     Auto,
-    /// `minRotationChances`.
+    /// Sets `minRotationChances`.
     Chances(i64),
-    /// `expireAfter`.
+    /// Sets `expireAfter`.
     Life(TimeDelta),
-    /// The NodePool becomes so many.
+    /// Splits the NodePool into this many.
     Pools(i64),
 }
 
+/// Returns the advice to open the window on these additional days.
 fn open_also(days: WeekdaySet) -> String {
     days.single_day().map_or("open a window every night".into(), |day| format!("open the window on {day} too"))
 }
@@ -67,11 +70,11 @@ impl std::fmt::Display for Change {
 }
 
 impl On<'_> {
-    /// The smallest change that ends every finding of [`RHYTHM`], or at least those up to the worst one that holds. It
-    /// causes no other.
+    /// Describes the smallest change that resolves every finding of [`RHYTHM`], or at least those up to `worst`,
+    /// without causing a new finding.
     pub(super) fn advice(&self, worst: Code) -> String {
         let up_to_worst = RHYTHM.iter().take_while(|code| **code != worst).count() + 1;
-        // Nobody likes to divide a NodePool.
+        // Splitting a NodePool is the last resort.
         let rounds = [(RHYTHM.len(), false), (up_to_worst, false), (RHYTHM.len(), true), (up_to_worst, true)];
         let (old, more_days) = (self.holding(), self.schedule.with_more_days());
         let works = rounds.into_iter().find_map(|(count, may_divide)| {
@@ -94,7 +97,8 @@ impl On<'_> {
         }
     }
 
-    /// A further sentence for those who can't add a window, if a single chance would let rotations start.
+    /// Returns a sentence that offers `minRotationChances: 1` if that alone would let rotations start, or an empty
+    /// string. It is for users who can't add a window.
     pub(super) fn one_chance(&self, worst: Code) -> &'static str {
         let ended = [Code::ANonPositive, Code::ThroughputBelowArrival, Code::ThroughputBurstShortfall];
         let is_next_step = worst == Code::ANonPositive && self.settings.min_rotation_chances == 2;
@@ -105,11 +109,12 @@ impl On<'_> {
         }
     }
 
+    /// Returns the codes of all findings that currently apply.
     fn holding(&self) -> Vec<Code> {
         FINDINGS.iter().map(|(code, ..)| *code).filter(|code| self.check(*code).is_some()).collect()
     }
 
-    /// Changes to try, the most welcome first.
+    /// Returns the combinations of changes to try, least intrusive first.
     fn tries(&self) -> impl Iterator<Item = Vec<Change>> {
         // These two are wrong whatever else is changed.
         let chances = (self.settings.min_rotation_chances == 1).then_some(Change::Chances(2));
@@ -119,6 +124,8 @@ impl On<'_> {
         singles.map(move |single| [chances, life, single].into_iter().flatten().collect())
     }
 
+    /// Returns the single changes to cooldown, window length, chances, lifetime and NodePool size, in order of
+    /// preference.
     fn others(&self) -> impl Iterator<Item = Change> {
         let cooldown = (self.settings.cooldown_after > COOLDOWN).then_some(Change::Cooldown(COOLDOWN));
         // If windows never close, each pass is a chance: a minute more for each.
@@ -136,14 +143,14 @@ impl On<'_> {
             .chain([2, 3, 4, 5, 6, 8, 10].map(Change::Pools))
     }
 
-    /// The length of the shortest window as it is written. One in the year may be an hour shorter, when the clock is
-    /// put forward.
+    /// Returns the length of the shortest window as the policy states it, ignoring daylight saving changes.
     fn length(&self) -> TimeDelta {
         let minutes = |window: &Window| window.end_minutes() - i64::from(window.start);
         TimeDelta::minutes(self.settings.windows.iter().map(minutes).min().unwrap_or_default())
     }
 
-    /// Whether these windows and changes end these findings, and cause none that isn't `old`.
+    /// Returns whether these windows and changes resolve the findings in `ended`, without causing one that isn't in
+    /// `old`.
     fn ends(&self, windows: &Schedule, changes: &[Change], ended: &[Code], old: &[Code]) -> bool {
         let (mut settings, mut claims, mut expire_after) = (self.settings.clone(), self.claims, self.derivation.expire_after);
         let Schedule { always_open, period, mut shortest, mut gap, .. } = *windows;
@@ -167,12 +174,12 @@ impl On<'_> {
             |age: TimeDelta| changes.iter().any(|change| matches!(change, Change::Chances(3..))) && Some(age * 2) < expire_after;
         let schedule = Schedule { always_open, period, shortest, gap, rhythm, ..Schedule::default() };
         let derivation = self.derivation.under(&settings, &schedule, expire_after);
-        // Each further chance makes nodes live shorter.
+        // Each additional chance shortens the life of nodes.
         if derivation.age_threshold.is_some_and(is_costly) {
             return false;
         }
         let after = On { settings: &settings, schedule: &schedule, pool: self.pool, claims, derivation: &derivation };
-        // A lesser one of these gets its own advice later.
+        // A less severe finding of this group gets its own advice later.
         let is_lesser = |code: Code| code != Code::HardCapExceeded && RHYTHM.contains(&code) && !ended.contains(&code);
         let is_old = |code: Code| code != Code::HardCapExceeded && !ended.contains(&code) && old.contains(&code);
         let is_harmless = |code: Code| code == Code::DriftSpansWindows;

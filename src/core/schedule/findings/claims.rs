@@ -1,4 +1,4 @@
-//! Findings on the claims of a pool.
+//! Checks the findings that depend on individual NodeClaims or on blackouts.
 
 use std::collections::BTreeSet;
 
@@ -17,10 +17,11 @@ use crate::{
     schedule::{derive::Derivation, window::Schedule},
 };
 
-/// Claims in a message.
+/// The most NodeClaims that a message lists.
 const NAMED: usize = 10;
 
-/// `DearerCapacityKept`: a node that became on-demand while spot was short stays so, through all its rotations.
+/// Returns `DearerCapacityKept` if the NodePool allows spot, but the default requirements keep its on-demand nodes on
+/// on-demand through all their rotations.
 pub fn dearer_capacity_kept(pool: &NodePool, settings: &Settings, claims: &[&NodeClaim]) -> Option<Finding> {
     let rules = pool.spec.template.spec.requirements.iter().filter(|rule| rule.key == keys::CAPACITY_TYPE_LABEL);
     let allows_spot = rules.filter(|rule| rule.operator == "In").any(|rule| rule.values.iter().any(|value| value == keys::SPOT));
@@ -28,7 +29,7 @@ pub fn dearer_capacity_kept(pool: &NodePool, settings: &Settings, claims: &[&Nod
         return None;
     }
     let is_on_demand = |claim: &&&NodeClaim| claim.metadata.label(keys::CAPACITY_TYPE_LABEL) == Some(keys::ON_DEMAND);
-    // The rotation in flight is about to note the way back on its new node.
+    // The rotation in flight is about to record the original capacity type on its new node.
     let is_settled = |claim: &&&NodeClaim| anchor(&pool.metadata).is_none() || !claim.is_for_placeholder();
     let kept = claims.iter().filter(is_on_demand).filter(is_settled).filter(|claim| claim.original_capacity_type().is_none()).count();
     let message = format!(
@@ -39,7 +40,7 @@ pub fn dearer_capacity_kept(pool: &NodePool, settings: &Settings, claims: &[&Nod
     (kept > 0).then_some(Finding { code: Code::DearerCapacityKept, message })
 }
 
-/// `AllOptedOut`: every one of the `due` claims is opted out.
+/// Returns `AllOptedOut` if all of the `due` NodeClaims have a user's `karpenter.sh/do-not-disrupt` on their Node.
 pub fn all_opted_out(pool: &NodePool, settings: &Settings, due: usize, opted_out: &BTreeSet<String>) -> Option<Finding> {
     if due == 0 || opted_out.len() < due {
         return None;
@@ -61,7 +62,8 @@ pub fn all_opted_out(pool: &NodePool, settings: &Settings, due: usize, opted_out
     Some(Finding { code: Code::AllOptedOut, message })
 }
 
-/// `BlackoutCutsChances` for a blackout that no node can outlive. `nodes` is their number, if it is known.
+/// Returns `BlackoutCutsChances` if a blackout is so long that every node expires during it. `nodes` is the number of
+/// nodes, if it is known.
 pub fn blackout_outlasts_nodes(
     pool: &NodePool,
     schedule: &Schedule,
@@ -98,8 +100,8 @@ pub fn blackout_outlasts_nodes(
     Some(Finding { code: Code::BlackoutCutsChances, message })
 }
 
-/// `BlackoutCutsChances`: claims with fewer than `k` chances because of a blackout. `claims` are the names of claims
-/// with a deadline, and their latest starts (deadline - `t_rot`).
+/// Returns `BlackoutCutsChances` if blackouts leave any of these NodeClaims fewer than `k` windows. Each item of
+/// `claims` is a name with the latest start of its rotation.
 pub fn blackout_cuts_chances<'a>(
     schedule: &Schedule,
     k: i64,
@@ -123,8 +125,8 @@ pub fn blackout_cuts_chances<'a>(
     })
 }
 
-/// `BlackoutCutsChances` if no claims are known: whether a node that is created at the worst moment would have fewer
-/// than `k` chances in its whole life.
+/// Returns `BlackoutCutsChances` if a node created at the worst moment would get fewer than `minRotationChances`
+/// windows. It is used when the NodeClaims are not known.
 pub fn blackout_cuts_lives(
     pool: &NodePool,
     schedule: &Schedule,
@@ -155,8 +157,8 @@ pub fn blackout_cuts_lives(
     Some(Finding { code: Code::BlackoutCutsChances, message })
 }
 
-/// The chances until `latest`, with blackouts and without, if blackouts leave fewer than `k`. They don't cause missed
-/// ones.
+/// Returns the number of windows until `latest` with and without blackouts, if blackouts reduce it to fewer than `k`.
+/// Windows that have already passed are not blamed on a blackout.
 fn cut(schedule: &Schedule, k: i64, now: Time, latest: Time, cadence: TimeDelta) -> Option<(i64, i64)> {
     let (left, regular) = (schedule.chances(now, latest, cadence)?, schedule.regular_chances(now, latest, cadence));
     (left < k && left < regular).then_some((left, regular))

@@ -1,4 +1,4 @@
-//! Findings on drift, and on the budgets that hold it back.
+//! Checks the findings about drift, and about the NodePool disruption budgets that limit it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,6 +26,7 @@ use crate::{
 const UNLESS_LIMITED: &str = "(unless `noderotation plan` reports a PDB or another limit on the pace)";
 
 impl On<'_> {
+    /// Returns a message if Karpenter can't parse one of the NodePool's disruption budgets.
     pub(super) fn budget_unreadable(&self) -> Option<String> {
         let entry = budget::unreadable(budget::all(self.pool))?;
         Some(format!(
@@ -35,6 +36,8 @@ impl On<'_> {
         ))
     }
 
+    /// Returns a message if `replaceDrifted` is set, but no disruption budget keeps Karpenter from replacing drifted
+    /// nodes.
     pub(super) fn drift_budget_missing(&self) -> Option<String> {
         if !self.settings.replace_drifted || !can_replace(self.pool, self.settings) || is_forbidden(self.pool) {
             return None;
@@ -43,12 +46,14 @@ impl On<'_> {
         Some(format!("replaceDrifted is set, but the disruption budgets also let Karpenter replace drifted nodes at any hour: {remedy}"))
     }
 
+    /// Returns a message if `replaceDrifted` is set for a static NodePool.
     pub(super) fn drift_in_static_pool(&self) -> Option<String> {
         self.pool.spec.replicas.filter(|_| self.settings.replace_drifted)?;
         let remedy = remedy(self.pool, self.settings)?;
         Some(format!("replaceDrifted has no effect in a static NodePool, where Karpenter launches no node for a placeholder: {remedy}"))
     }
 
+    /// Returns a message if replacing all nodes after a drift takes more than one window.
     pub(super) fn drift_spans_windows(&self) -> Option<String> {
         let is_held = if self.settings.replace_drifted { can_replace(self.pool, self.settings) } else { self.is_drift_by_karpenter() };
         let window = self.schedule.usually_shortest.filter(|_| is_held)?;
@@ -72,12 +77,13 @@ impl On<'_> {
         })
     }
 
+    /// Returns whether `driftInWindows` is set and can take effect in this NodePool.
     fn is_drift_by_karpenter(&self) -> bool {
         self.settings.drift_in_windows && budget::obstacle(self.pool).is_none() && !is_forbidden(self.pool)
     }
 }
 
-/// The reason why `driftInWindows` has no effect on this pool, with the remedy.
+/// Returns the message that explains why `driftInWindows` has no effect on this NodePool, and how to fix that.
 pub fn drift_not_held(pool: &NodePool, settings: &Settings, schedule: &Schedule, now: Time, obstacle: &Obstacle) -> String {
     let remedy = remedy(pool, settings).unwrap_or_default();
     let told = format!("driftInWindows has no effect, because {obstacle}");
@@ -91,7 +97,8 @@ pub fn drift_not_held(pool: &NodePool, settings: &Settings, schedule: &Schedule,
     format!("{told}: {remedy}. Or add these entries, which ignore blackouts, freezes and daylight saving time: {}", Value::from(entries))
 }
 
-/// Entries for a manifest that forbid disruptions for this reason between the windows of the next week.
+/// Returns NodePool disruption budgets that block disruptions for `reason` between the windows, for use in a manifest.
+/// They repeat the coming week.
 pub fn weekly(schedule: &Schedule, now: Time, reason: &str) -> Vec<Value> {
     let week = now..later(now, TimeDelta::weeks(1));
     let mut days: BTreeMap<_, BTreeSet<String>> = BTreeMap::new();

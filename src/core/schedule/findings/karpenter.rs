@@ -1,4 +1,4 @@
-//! Findings and advice for pools whose nodes Karpenter replaces.
+//! Checks the findings, and finds advice, for NodePools whose nodes Karpenter replaces.
 
 use chrono::TimeDelta;
 
@@ -24,7 +24,8 @@ use crate::{
 /// A `readyTimeout` up to this only leaves a margin above the 15 minutes that Karpenter gives an instance to register.
 const USUAL_TIMEOUT: TimeDelta = TimeDelta::minutes(20);
 
-/// Adds [`Code::LaunchesTooSlow`] if most nodes of the pool were slow, and the policy doesn't show it.
+/// Adds [`Code::LaunchesTooSlow`] under `by: Karpenter` if most NodeClaims took longer to initialize than Karpenter
+/// waits, unless `found` already has it.
 pub fn add_slow_launches(found: &mut Vec<Finding>, settings: &Settings, claims: &[&NodeClaim]) {
     if settings.by != Way::Karpenter || found.iter().any(|finding| finding.code == Code::LaunchesTooSlow) {
         return;
@@ -37,12 +38,14 @@ pub fn add_slow_launches(found: &mut Vec<Finding>, settings: &Settings, claims: 
     }
 }
 
+/// Formats the message of `LaunchesTooSlow` around its evidence.
 fn too_slow(evidence: &str) -> String {
     let patience = format_duration(PATIENCE);
     format!("Karpenter abandons a replacement node after {patience}, and {evidence}: set surge.by to Placeholder")
 }
 
 impl On<'_> {
+    /// Returns a message if the NodePool's disruption budgets allow fewer nodes at a time than `atOnce`.
     pub(super) fn at_once_above_budget(&self) -> Option<String> {
         let Allowance { nodes: allowed, entry, .. } = self.allowance()?;
         let at_once = self.settings.at_once;
@@ -55,6 +58,8 @@ impl On<'_> {
         })
     }
 
+    /// Returns a message if the user's disruption budgets block drift, and the policy doesn't replace drifted nodes
+    /// itself.
     pub(super) fn budget_forbids_drift(&self) -> Option<String> {
         if !self.settings.uses_drift() && is_forbidden(self.pool) && budget::unreadable(budget::all(self.pool)).is_none() {
             let remedy = remedy(self.pool, self.settings)?;
@@ -64,7 +69,7 @@ impl On<'_> {
             ));
         }
         let Allowance { entry, .. } = self.allowance().filter(|allowance| allowance.nodes == 0)?;
-        // Another finding tells it.
+        // `BudgetUnreadable` reports this case.
         if budget::unreadable(budget::all(self.pool)).is_some() {
             return None;
         }
@@ -76,6 +81,7 @@ impl On<'_> {
         ))
     }
 
+    /// Returns a message if a disruption budget allows drift during only part of a window.
     pub(super) fn budget_shortens_window(&self) -> Option<String> {
         let Shortened { window, left, entry } = self.allowance()?.shortened?;
         Some(format!(
@@ -87,6 +93,7 @@ impl On<'_> {
         ))
     }
 
+    /// Returns a message if the policy's settings suggest that launches take longer than Karpenter waits.
     pub(super) fn launches_too_slow(&self) -> Option<String> {
         let timeout = self.settings.ready_timeout;
         let estimate = self.derivation.provisioning_estimate();
@@ -102,7 +109,7 @@ impl On<'_> {
         }
     }
 
-    /// The smallest `atOnce` that ends the findings about throughput.
+    /// Returns the smallest `atOnce` that resolves the throughput findings, if there is one.
     pub fn needed_at_once(&self) -> Option<usize> {
         let mut settings = self.settings.clone();
         settings.by_karpenter(Nodes::DEFAULT);
@@ -114,12 +121,13 @@ impl On<'_> {
         Some(enough)
     }
 
+    /// Formats the advice to raise `atOnce` to `enough`, and the disruption budgets too if they allow fewer.
     pub(super) fn at_once_in_words(&self, enough: usize) -> String {
         let is_too_low = allowance(self.schedule, self.pool, self.nodes()).is_some_and(|allowance| allowance.nodes < enough);
         format!("surge.atOnce to {enough}{}", if is_too_low { ", and let the NodePool's disruption budgets allow as many" } else { "" })
     }
 
-    /// `None` unless Karpenter is to replace nodes.
+    /// Returns the drift that the disruption budgets allow, or `None` unless the policy lets Karpenter replace nodes.
     fn allowance(&self) -> Option<Allowance> {
         let is_used = self.settings.by == Way::Karpenter || self.settings.drift_in_windows;
         is_used.then(|| allowance(self.schedule, self.pool, self.nodes()))?

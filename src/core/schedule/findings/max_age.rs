@@ -1,4 +1,4 @@
-//! The proof that the windows can keep `maxAge`.
+//! Checks whether the windows can keep every node younger than `maxAge`.
 
 use chrono::TimeDelta;
 
@@ -12,7 +12,7 @@ use crate::{
     schedule::{derive::Derivation, window::Schedule},
 };
 
-/// `MaxAgeNotKept` for a pool with so many nodes.
+/// Returns `MaxAgeNotKept` if some of the NodePool's `nodes` nodes could get older than `maxAge`.
 pub fn max_age_not_kept(
     pool: &NodePool,
     schedule: &Schedule,
@@ -39,8 +39,8 @@ pub fn max_age_not_kept(
     Some(Finding { code: Code::MaxAgeNotKept, message: format!("nodes may get older than maxAge {}: {why}", words(max_age)) })
 }
 
-/// The size of the largest pool in which no free node gets older than `maxAge`, even if all have one age. The error
-/// says why there is none. `None` without `maxAge`, or without windows.
+/// Returns the largest NodePool size for which no unblocked node gets older than `maxAge`, even if all have the same
+/// age. The error explains why no size works. Returns `None` without `maxAge` or without windows.
 pub fn max_age_kept_for(
     pool: &NodePool,
     schedule: &Schedule,

@@ -1,4 +1,4 @@
-//! The `maxSurge` that a pool needs. Findings advise it, and `init` begins its search with it.
+//! Finds the `maxSurge` that a NodePool needs. Findings advise it, and `init` begins its search with it.
 
 use chrono::TimeDelta;
 
@@ -12,25 +12,28 @@ use crate::{
     schedule::derive::{Case, Derivation},
 };
 
-/// The values that are tried. Few values let pools share a policy, and with one start in a pass more slots gain little.
+/// The values of `maxSurge` that are tried. A short list lets NodePools share a policy, and higher values gain little
+/// because a pass starts only one rotation.
 pub const MAX_SURGES: [u32; 9] = [1, 2, 3, 5, 8, 12, 18, 25, 40];
 
-/// The values of `minRotationChances` for a pool.
+/// The useful range of `minRotationChances` for a NodePool.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Chances {
-    /// The fewest that end all findings about throughput; `None` if no bearable number does.
+    /// The lowest value that resolves the throughput findings, or `None` if no value up to `bearable` does.
     pub needed: Option<i64>,
-    /// Each chance makes nodes live shorter. With so many, they still have half their life.
+    /// The highest value with which nodes still reach half of their lifetime. Each chance makes them due earlier.
     pub bearable: i64,
 }
 
 impl On<'_> {
-    /// The smallest value with which bearable chances are enough, and a new image arrives in time.
+    /// Returns the smallest `maxSurge` that resolves the throughput findings with an acceptable `minRotationChances`,
+    /// and rolls out a new AMI in time.
     pub fn needed_surge(&self) -> Option<u32> {
         let is_quick = |slots| !self.settings.replace_drifted || self.under(slots, self.k(), |after| after.brings_image_in_time());
         MAX_SURGES.into_iter().find(|slots| is_quick(*slots) && self.chances(*slots).needed.is_some())
     }
 
+    /// Returns the needed and the highest acceptable `minRotationChances` for a `maxSurge` of `slots`.
     pub fn chances(&self, slots: u32) -> Chances {
         let life = self.derivation.expire_after.or(self.derivation.max_age);
         let keeps_half = |after: &On<'_>| life.is_none_or(|life| after.derivation.age_threshold.is_some_and(|age| age * 2 >= life));
@@ -41,7 +44,7 @@ impl On<'_> {
         Chances { needed: (self.k()..=bearable).find(|chances| self.under(slots, *chances, is_enough)), bearable }
     }
 
-    /// The advice for a finding about throughput, if the pool needs more slots than it has.
+    /// Returns the advice to raise `maxSurge`, if the NodePool needs more slots than it has.
     pub(super) fn more_surge(&self) -> Option<String> {
         // If windows never close, a chance is one more minute, which is the milder change.
         let is_burst = self.schedule.always_open && self.check(Code::ThroughputBelowArrival).is_none();
@@ -51,7 +54,7 @@ impl On<'_> {
         Some(format!("set surge.maxSurge to {slots}{chances}"))
     }
 
-    /// Within a week, or within two windows if they are rarer.
+    /// Returns whether all nodes can be replaced within a week, or within two windows if those are rarer.
     fn brings_image_in_time(&self) -> bool {
         let throughput = self.derivation.throughput(self.settings, Way::Placeholder);
         let in_a_week = if self.schedule.always_open {
@@ -62,6 +65,7 @@ impl On<'_> {
         self.claims <= in_a_week.max(2 * self.derivation.capacity)
     }
 
+    /// Evaluates `holds` for this NodePool with `maxSurge` set to `slots` and `minRotationChances` to `chances`.
     fn under(&self, slots: u32, chances: i64, holds: impl Fn(&On<'_>) -> bool) -> bool {
         let settings = Settings { max_surge: Nodes::Count(slots), min_rotation_chances: chances, ..self.settings.clone() };
         let derivation = Derivation { at_once: slots.into(), ..*self.derivation };

@@ -1,4 +1,5 @@
-//! Findings on pools that share their Pods by weight. A placeholder selects its own pool, so weights don't count for it.
+//! Checks the findings about NodePools that share Pods by weight. A placeholder selects its own NodePool, so weights
+//! don't apply to it.
 
 use super::{Code, Finding};
 use crate::{
@@ -12,7 +13,8 @@ use crate::{
     policy::{Settings, Way},
 };
 
-/// `claims` are empty if only the number of `nodes` is known.
+/// Returns the findings `FullPoolOverflows` and `CheaperPoolHasRoom`, if they apply. `claims` is empty if only the
+/// number of `nodes` is known.
 pub fn of_weights(pool: &NodePool, settings: &Settings, pools: &[&NodePool], nodes: usize, claims: &[&NodeClaim]) -> Vec<Finding> {
     if settings.by != Way::Placeholder || pool.spec.replicas.is_some() {
         return Vec::new();
@@ -21,6 +23,7 @@ pub fn of_weights(pool: &NodePool, settings: &Settings, pools: &[&NodePool], nod
     found.into_iter().filter_map(|(code, message)| Some(Finding { code, message: message? })).collect()
 }
 
+/// Returns a message if the NodePool is at its limits while a NodePool with a lower weight takes its overflow.
 fn overflows(pool: &NodePool, pools: &[&NodePool], nodes: usize, claims: &[&NodeClaim]) -> Option<String> {
     // A replacement that is under way takes the last room only for a while.
     overflow(pool, pools).filter(|_| anchor(&pool.metadata).is_none())?;
@@ -32,6 +35,7 @@ fn overflows(pool: &NodePool, pools: &[&NodePool], nodes: usize, claims: &[&Node
     })
 }
 
+/// Returns a message if this NodePool is on-demand only, while one with a higher weight has room for cheaper nodes.
 fn cheaper(pool: &NodePool, pools: &[&NodePool], nodes: usize) -> Option<String> {
     let is_cheap = |pool: &NodePool| Rules::of(pool, keys::CAPACITY_TYPE_LABEL).choices().any(|value| value != keys::ON_DEMAND);
     let is_heavier = |other: &NodePool| other.spec.weight.unwrap_or_default() > pool.spec.weight.unwrap_or_default();

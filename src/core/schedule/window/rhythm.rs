@@ -1,26 +1,28 @@
-//! The distances between the windows of a schedule, and their lengths in a week. Each rule for a node needs them, so they
-//! are counted once.
+//! Precomputes the distances between the windows of a schedule, and their lengths in a week. The rules need them for
+//! every node.
 
 use chrono::TimeDelta;
 
 use super::Occurrence;
 
-/// Waits for more windows than these are sums of shorter ones, which may be a little too long.
+/// The most windows for which the wait is exact. Longer waits are sums of shorter ones, and may be slightly too long.
 const COUNTED: usize = 28;
 /// Two starts are an hour further apart when the clock goes back, and an hour closer when it goes forward.
 const CLOCK_CHANGES: TimeDelta = TimeDelta::hours(2);
 
+/// The spacing and lengths of a schedule's windows.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Rhythm {
-    /// The longest time from a start to the next one, to the one after that, and so on.
+    /// The longest time from one window opening to the next, to the one after that, and so on.
     waits: Vec<TimeDelta>,
-    /// The shortest time between two starts.
+    /// The shortest time between two window openings.
     pub closest: Option<TimeDelta>,
     /// The lengths of the windows in the week with the least open time.
     pub week: Vec<TimeDelta>,
 }
 
 impl Rhythm {
+    /// Measures the spacing and lengths of these windows, which must be in order.
     pub(super) fn of(windows: &[Occurrence]) -> Self {
         let starts = Vec::from_iter(windows.iter().map(|window| window.start.timestamp()));
         let distances = |count: usize| starts.windows(count + 1).map(move |run| run[count] - run[0]);
@@ -32,7 +34,7 @@ impl Rhythm {
         }
     }
 
-    /// No stretch of this length has fewer than `count` starts. `None` without two windows.
+    /// Returns the longest wait for `count` window openings, or `None` with fewer than two windows.
     pub fn wait_for(&self, count: i64) -> Option<TimeDelta> {
         let longest = *self.waits.last()?;
         let count = usize::try_from(count).unwrap_or_default();
@@ -40,7 +42,8 @@ impl Rhythm {
         Some(longest.checked_mul(i32::try_from(count / self.waits.len()).ok()?)? + rest.unwrap_or_default())
     }
 
-    /// The starts that each stretch of this length has. It is negative if the length is.
+    /// Returns the number of window openings that every period of this length contains. It is negative if the length
+    /// is.
     pub fn starts_within(&self, length: TimeDelta) -> Option<i64> {
         let [first, longest] = [self.waits.first()?, self.waits.last()?].map(|wait| wait.num_milliseconds().max(1));
         let length = length.num_milliseconds();
@@ -51,19 +54,20 @@ impl Rhythm {
         Some(length / longest * i64::try_from(self.waits.len()).ok()? + i64::try_from(rest).ok()?)
     }
 
-    /// Whether some windows follow each other sooner than others, as on a weekend.
+    /// Returns whether the windows are unevenly spaced, such as on Saturday and Sunday only.
     pub fn is_uneven(&self) -> bool {
         self.waits.first().zip(self.closest).is_some_and(|(longest, closest)| *longest - closest > CLOCK_CHANGES)
     }
 }
 
+/// Returns the windows of the week that has the least open time.
 fn leanest_week(windows: &[Occurrence]) -> &[Occurrence] {
     let Some([before, after]) = windows.windows(2).max_by_key(|pair| pair[1].start - pair[0].start) else { return &[] };
     // So far from any start, no change of the clock moves a window into another week.
     let edge = before.start.timestamp().midpoint(after.start.timestamp());
     let number = |window: &Occurrence| (window.start.timestamp() - edge).div_euclid(TimeDelta::weeks(1).num_seconds());
     let mut weeks = windows.chunk_by(|one, other| number(one) == number(other));
-    // These two are not known as a whole.
+    // The first and the last week are incomplete.
     weeks.next();
     weeks.next_back();
     weeks.min_by_key(|week| week.iter().map(|window| window.end - window.start).sum::<TimeDelta>()).unwrap_or_default()

@@ -14,26 +14,28 @@ pub const DEFAULT_PLACEHOLDER_IMAGE: &str =
     "registry.k8s.io/pause:3.10@sha256:ee6521f290b2168b6e0935a181d4cff9be1ac3f505666ef0e3c98fae8199917a";
 
 const DEFAULT_CADENCE: TimeDelta = TimeDelta::minutes(1);
+/// The heading of these flags in `--help`.
+const HEADING: &str = "Pass settings";
 
 #[derive(Debug, Clone, Args)]
 pub struct SetupArgs {
     /// The namespace in which noderotation is installed, with its Lease and placeholder Pods
-    #[arg(short, long, value_name = "NAME", default_value = DEFAULT_NAMESPACE, value_parser = NonEmptyStringValueParser::new(), env = "NODEROTATION_NAMESPACE")]
+    #[arg(short, long, value_name = "NAME", default_value = DEFAULT_NAMESPACE, value_parser = NonEmptyStringValueParser::new(), env = "NODEROTATION_NAMESPACE", help_heading = HEADING)]
     pub namespace: String,
 
     /// The interval between passes. Each rotation's time limit includes four intervals [default: 1m]
     ///
     /// Scheduled passes record this flag, --rollouts, --drains and --max-in-flight on the Lease. Read-only commands use
     /// the recorded values unless you set the flag.
-    #[arg(long, value_name = "DURATION", value_parser = typed::span, env = "NODEROTATION_CADENCE")]
+    #[arg(long, value_name = "DURATION", value_parser = typed::span, env = "NODEROTATION_CADENCE", help_heading = HEADING)]
     pub cadence: Option<TimeDelta>,
 
     /// Move opted-in single-replica Deployments by a rollout, without downtime. Requires permissions on Deployments
-    #[arg(long, env = "NODEROTATION_ROLLOUTS")]
+    #[arg(long, env = "NODEROTATION_ROLLOUTS", help_heading = HEADING)]
     pub rollouts: bool,
 
     /// Evict protected Pods that have opted in, during a maintenance window. Requires permissions on Pods
-    #[arg(long, env = "NODEROTATION_DRAINS")]
+    #[arg(long, env = "NODEROTATION_DRAINS", help_heading = HEADING)]
     pub drains: bool,
 }
 

@@ -23,7 +23,7 @@ use crate::{
     kube::{
         call::chain,
         clock::{Clock, TRUSTED},
-        connect::{ConnectError, Target, cluster_name, reach},
+        connect::{ConnectError, Target, reach, reach_with_context},
         lease::Record,
         session::{Session, Terms},
         stop::{Signal, Stop},
@@ -83,8 +83,8 @@ pub struct Reached {
     client: kube::Client,
     /// The API server's URL, for messages.
     server: Uri,
-    /// The kubeconfig and context from which the client was built.
-    target: Target,
+    /// The kubeconfig context from which the client was built. `None` for a Pod's own ServiceAccount.
+    context: Option<String>,
     /// The namespace, time limits and stop signal of each session.
     pub terms: Terms,
     pub setup: SetupArgs,
@@ -117,15 +117,9 @@ impl ReachArgs {
 
     /// Builds the client for the selected cluster, without sending a request. A failure has exit code 3.
     pub async fn reach(&self, stop: &Stop) -> Result<Reached, Ended> {
-        let (client, server) = self.connect().await.map_err(|error| fail(ExitCode::NotConnected, &chain(&error)))?;
-        Ok(Reached {
-            client,
-            server,
-            target: self.target(),
-            terms: self.terms(BUDGET, stop),
-            setup: self.setup.clone(),
-            clock: Arc::new(Clock::local()),
-        })
+        let (client, server, context) =
+            reach_with_context(&self.target()).await.map_err(|error| fail(ExitCode::NotConnected, &chain(&error)))?;
+        Ok(Reached { client, server, context, terms: self.terms(BUDGET, stop), setup: self.setup.clone(), clock: Arc::new(Clock::local()) })
     }
 
     /// Returns the session settings that the flags select, with the given time limit and stop signal.
@@ -138,7 +132,7 @@ impl ReachArgs {
 impl Reached {
     /// Returns the cluster's name for a prompt: its kubeconfig context, and the URL of its API server.
     pub(super) fn cluster_label(&self) -> String {
-        format!("{} ({})", cluster_name(&self.target), self.server)
+        format!("{} ({})", self.context.as_deref().unwrap_or("in-cluster"), self.server)
     }
 
     /// Opens a session after checking that the required APIs are readable. The check also sets its clock to the

@@ -1,10 +1,13 @@
 //! Commands name the cluster before they change it, and when noderotation is missing from it.
 
+use std::io::{PipeReader, Write};
+
 use chrono::TimeDelta;
 use noderotation::clock::wall;
 use serde_json::{Value, json};
 
 use crate::{
+    program::ended,
     reading::{POOLS, change, governed},
     server::{Reply, Server},
 };
@@ -24,6 +27,12 @@ fn cluster_with_two_contexts() -> Server {
     kubeconfig["current-context"] = json!("prod-eu");
     std::fs::write(&server.kubeconfig, kubeconfig.to_string()).unwrap();
     server
+}
+
+fn pipe_with(text: &[u8]) -> PipeReader {
+    let (reader, mut writer) = std::io::pipe().unwrap();
+    writer.write_all(text).unwrap();
+    reader
 }
 
 #[test]
@@ -51,6 +60,29 @@ fn every_command_that_asks_for_confirmation_names_the_cluster() {
 fn the_context_flag_names_the_cluster_even_without_a_prompt() {
     let server = cluster_with_two_contexts();
     server.run("freeze web --context staging --yes").exits(0).logs("Cluster: staging (").never_says("prod-eu");
+}
+
+#[test]
+fn the_cluster_is_named_even_if_the_kubeconfig_can_be_read_only_once() {
+    let server = cluster_with_two_contexts();
+    let kubeconfig = pipe_with(&std::fs::read(&server.kubeconfig).unwrap());
+    ended(server.command("freeze web --kubeconfig /dev/stdin --yes").stdin(kubeconfig)).exits(0).logs("Cluster: prod-eu (");
+}
+
+/// `script`, from util-linux, gives the command a terminal.
+#[cfg(target_os = "linux")]
+#[test]
+fn the_question_on_a_terminal_names_the_cluster_and_only_yes_applies_the_change() {
+    let server = cluster_with_two_contexts();
+    let line = format!("'{}' freeze web", crate::program::PROGRAM);
+    for (answer, exit_code, is_frozen) in [("\n", 1, false), ("y\n", 0, true)] {
+        let mut terminal = std::process::Command::new("script");
+        terminal.args(["--quiet", "--return", "--command", &line, "/dev/null"]).stdin(pipe_with(answer.as_bytes()));
+        terminal.env_clear().env("PATH", "/usr/bin:/bin").env("KUBECONFIG", server.kubeconfig.path());
+        ended(&mut terminal).exits(exit_code).prints(&format!("to cluster prod-eu ({}/)? [y/N]", server.url));
+        let pool = server.cluster.get(&format!("{POOLS}/web")).unwrap();
+        assert_eq!(pool["metadata"]["annotations"]["noderotation.io/freeze"].is_string(), is_frozen);
+    }
 }
 
 #[test]

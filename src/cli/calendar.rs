@@ -61,7 +61,7 @@ impl Calendar {
         format!("{} to {end}", self.moment(from))
     }
 
-    /// Rewrites the RFC 3339 timestamps in a message as local dates. The end of an indefinite freeze becomes `further notice`.
+    /// Rewrites the RFC 3339 timestamps in a message as local dates, or as `further notice` for an indefinite freeze.
     pub fn retell(self, message: &str) -> String {
         let mut told = String::new();
         let mut rest = message;

@@ -55,7 +55,7 @@ impl ConsentArgs {
 
     /// Prints the cluster's name and the change, and asks the user to confirm it unless `--yes` is set.
     ///
-    /// Fails if the user declines, or if there is no terminal. The name comes from the connection, so no caller can omit it.
+    /// Fails if the user declines, or without a terminal. The name comes from `reached`, so no caller can omit it.
     pub fn ask(&self, reached: &Reached, change: &str) -> Result<(), Ended> {
         let cluster = printable(&reached.cluster_label());
         say(&format!("Cluster: {cluster}\n{change}"));

@@ -19,6 +19,7 @@ mod invariants;
 mod judges;
 mod ledger;
 mod marks;
+mod node_history;
 mod operator;
 mod outcomes;
 mod refused;

@@ -1,4 +1,4 @@
-//! The short history on a NodePool: its last windows and rollouts. Only people read it, so no rotation depends on it.
+//! Defines the history annotation of a NodePool: its last windows, rollouts and replaced nodes. No rotation depends on it.
 //! `rotation/report/history.rs` keeps it up to date.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -6,13 +6,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use chrono::SubsecRound;
 use serde::{Deserialize, Serialize};
 
-use crate::api::{keys, meta::Meta, time::Time};
+use crate::api::{keys, meta::Meta, state::Due, time::Time};
 
-/// All annotations of an object may have 256 KiB, and those that rotations need come first.
+/// The size limit of the annotation. All annotations of an object share 256 KiB, and rotations need the rest.
 pub const MOST_BYTES: usize = 32 * 1024;
-/// Windows, rollouts and gaps that are kept, of each.
+/// How many windows, rollouts and periods of missed passes are kept.
 pub const KEPT: usize = 7;
-/// The other nodes of a list are only counted.
+/// How many nodes of a list are stored by name. The others are only counted.
 const NAMED: usize = 10;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -20,27 +20,74 @@ const NAMED: usize = 10;
 pub struct History {
     /// `UID/generation` of the policy whose windows these are.
     pub policy: String,
-    /// Windows that have closed by then are in `windows`, or came before this policy.
+    /// The time up to which closed windows are recorded in `windows`, or predate this policy.
     pub since: Time,
     /// The outcomes after the last of `windows`.
     #[serde(default)]
     pub current: Tally,
-    /// The oldest is first, here and below.
+    /// The closed windows. This list and the following ones begin with the oldest entry.
     #[serde(default)]
     pub windows: Vec<Window>,
     #[serde(default)]
     pub rollouts: Vec<Rollout>,
+    /// The periods of missed passes.
     #[serde(default)]
     pub gaps: Vec<Gap>,
     /// Due NodeClaims that were held when a pass last looked at their Pods.
     #[serde(default)]
     pub held: BTreeSet<String>,
-    /// Drains that end by force and are counted, until their NodeClaims are gone.
+    /// The NodeClaims whose forced drains are already counted. They stay here until they are gone.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub forced: BTreeSet<String>,
     /// The nearest deadlines, by NodeClaim. An expired NodeClaim may be gone before the next pass.
     #[serde(default)]
     pub deadlines: BTreeMap<String, Time>,
+    /// The nodes that were recently drained by a rotation or that expired.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub nodes: Vec<NodeEntry>,
+    /// The time from which `nodes` is complete. Earlier versions don't record nodes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub nodes_since: Option<Time>,
+}
+
+/// When and why one node was replaced, for `nodes NAME`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct NodeEntry {
+    pub claim: String,
+    /// The name of the Node. It is missing if the NodeClaim was gone before a pass recorded it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub node: Option<String>,
+    /// When the drain began. Without `drained`, this is the closest time that a pass observed.
+    pub at: Time,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub drained: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reason: Option<Due>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub method: Option<DrainMethod>,
+    /// The Node that was provided for its Pods. Karpenter doesn't record this when it replaces a node itself.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub replacement: Option<String>,
+    /// Missing while the rotation is in flight, or if no pass could tell how it ended.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub outcome: Option<NodeOutcome>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum DrainMethod {
+    Placeholder,
+    ForcefulFallback,
+    /// A mark, or `driftInWindows`.
+    Karpenter,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum NodeOutcome {
+    Replaced,
+    Expired,
 }
 
 /// A window, with the outcomes since the one before it.
@@ -49,7 +96,7 @@ pub struct History {
 pub struct Window {
     pub opens_at: Time,
     pub closes_at: Time,
-    /// Whether an operator has opened it for once.
+    /// Whether it was a one-off window.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub once: bool,
     #[serde(flatten)]
@@ -64,19 +111,19 @@ pub struct Tally {
     pub replaced: Nodes,
     pub failed: Nodes,
     pub aborted: Nodes,
-    /// By Karpenter, at their deadlines.
+    /// Nodes that Karpenter expired.
     pub expired: Nodes,
-    /// They went while no pass ran, and their deadlines are over.
+    /// Nodes that disappeared during missed passes, and whose deadlines have passed.
     pub unseen: Nodes,
-    /// Karpenter ended their drains by force.
+    /// Nodes whose drains Karpenter ended by force.
     #[serde(skip_serializing_if = "Nodes::is_empty")]
     pub forced: Nodes,
-    /// The last ones.
+    /// The most recent overrides of safeguards.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub yielded: Vec<Yield>,
 }
 
-/// A node that was let go in spite of a safeguard.
+/// A safeguard that was overridden to replace a node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Yield {
     pub claim: String,
@@ -87,7 +134,7 @@ pub struct Yield {
 #[serde(default)]
 pub struct Nodes {
     pub count: u32,
-    /// The first ones.
+    /// The names of the first few NodeClaims.
     pub claims: Vec<String>,
     pub last: Option<Time>,
 }
@@ -113,7 +160,7 @@ pub struct Rollout {
     pub left: u32,
 }
 
-/// A time without passes.
+/// A period of missed passes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Gap {
     pub from: Time,
@@ -121,6 +168,7 @@ pub struct Gap {
 }
 
 impl Tally {
+    /// Records an overridden safeguard once, and keeps only the most recent ones.
     pub fn add_yield(&mut self, new: Yield) {
         if !self.yielded.contains(&new) {
             self.yielded.push(new);
@@ -134,6 +182,7 @@ impl Nodes {
         self.count == 0
     }
 
+    /// Counts a NodeClaim, and stores its name if the list has room.
     pub fn add(&mut self, claim: &str, at: Time) {
         self.count = self.count.saturating_add(1);
         self.last = self.last.max(Some(at.trunc_subsecs(0)));
@@ -144,7 +193,7 @@ impl Nodes {
 }
 
 impl History {
-    /// `None` if there is none, or it can't be read.
+    /// Parses a NodePool's history. Returns `None` if the annotation is missing or invalid.
     pub fn of(pool: &Meta) -> Option<Self> {
         // Screens quote the names, and anybody who may annotate can write them. Real names need no escapes.
         let text = pool.annotation(keys::HISTORY).filter(|text| text.len() <= MOST_BYTES && !text.contains('\\'))?;
@@ -157,19 +206,48 @@ impl History {
         tallies.flat_map(|tally| &tally.forced.claims).chain(&self.forced).any(|name| name == claim)
     }
 
-    /// The oldest windows are left out if it would be too long.
+    /// Returns the entry of a NodeClaim. If it has none, adds one with this time.
+    pub fn node_entry(&mut self, claim: &str, at: Time) -> &mut NodeEntry {
+        let index = self.nodes.iter().position(|entry| entry.claim == claim).unwrap_or(self.nodes.len());
+        if index == self.nodes.len() {
+            self.nodes.push(NodeEntry { claim: claim.into(), at: at.trunc_subsecs(0), ..NodeEntry::default() });
+        }
+        &mut self.nodes[index]
+    }
+
+    /// Records that the rotation of a NodeClaim has succeeded, and that a pass saw it gone at this time.
+    pub fn record_replacement(&mut self, claim: &str, at: Time) {
+        let entry = self.node_entry(claim, at);
+        entry.outcome = Some(NodeOutcome::Replaced);
+        if !entry.drained {
+            entry.at = at.trunc_subsecs(0);
+        }
+    }
+
+    /// Drops the node entries up to and including this time, and records that the list no longer reaches back that far.
+    pub fn forget_nodes_until(&mut self, time: Time) {
+        self.nodes.retain(|entry| entry.at > time);
+        self.nodes_since = self.nodes_since.map(|since| since.max(time));
+    }
+
+    /// Serializes the history. If it exceeds [`MOST_BYTES`], the oldest node entries are dropped first, and the oldest
+    /// windows only when no node entry is left.
     pub fn into_annotation(mut self) -> String {
         loop {
             let text = serde_json::to_string(&self).unwrap_or_default();
-            if text.len() <= MOST_BYTES || self.windows.is_empty() {
+            if text.len() <= MOST_BYTES {
                 return text;
             }
-            self.windows.remove(0);
+            match self.nodes.iter().map(|entry| entry.at).min() {
+                Some(oldest) => self.forget_nodes_until(oldest),
+                None if self.windows.is_empty() => return text,
+                None => drop(self.windows.remove(0)),
+            }
         }
     }
 }
 
-/// A number of nodes as it is stored.
+/// Converts a node count to the type in which it is stored.
 pub fn stored(count: usize) -> u32 {
     u32::try_from(count).unwrap_or(u32::MAX)
 }

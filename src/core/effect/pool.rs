@@ -409,6 +409,7 @@ fn remember<'a>(meta: &Meta, patch: Patch, outcomes: impl IntoIterator<Item = (&
         match ended {
             Ended::Success => {
                 history.current.replaced.add(claim, at);
+                history.record_replacement(claim, at);
                 history.deadlines.remove(claim);
             }
             Ended::Failure if aborted(meta).any(|name| name == claim) => history.current.aborted.add(claim, at),

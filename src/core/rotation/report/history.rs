@@ -1,5 +1,5 @@
-//! Keeps the history of a pool. The write that counts the outcome of a rotation adds it there. This module adds all that
-//! no write of ours causes: closed windows, expiries, rollouts and gaps. An idle pass finds nothing to add.
+//! Updates the history of a NodePool with closed windows, expirations, rollouts, drained nodes and missed passes. The
+//! outcome of a rotation is added elsewhere, by the write that counts it. An idle pass changes nothing.
 
 use std::collections::BTreeSet;
 
@@ -20,7 +20,7 @@ use crate::{
         notice::Notice,
         report::force,
         state::PoolState,
-        step::{Entry, Planned},
+        step::{Command, Entry, Planned},
     },
     schedule::window::Occurrence,
     view::Missing,
@@ -28,17 +28,19 @@ use crate::{
 
 pub mod digest;
 mod expiries;
+mod nodes;
 pub mod rollouts;
 
-/// Bytes for the names of held nodes.
+/// The size limit for the names of held nodes.
 const HELD_BYTES: usize = 6 * 1024;
 
-/// The history after this pass; `None` if none is kept. `skipped` are the candidates that the pass has left alone,
-/// and `told` the Events of its rotations.
+/// Returns the history after this pass and its write, or `None` if no history is kept. `skipped` are the blockers of the
+/// skipped candidates, `commands` the next steps of the rotations, and `told` their Events.
 pub fn update<'a>(
     context: &PoolContext<'_>,
     state: &PoolState,
     skipped: &[Blocker],
+    commands: &[&Command],
     told: impl Iterator<Item = &'a Notice>,
 ) -> Result<Option<Box<Entry>>, Missing> {
     let Some((Recording { last_look }, policy)) = context.config.history.zip(context.policy) else { return Ok(None) };
@@ -56,6 +58,7 @@ pub fn update<'a>(
         history.gaps.retain(|gap| gap.from != from);
         history.gaps.push(Gap { from, to: now });
     }
+    history.nodes_since.get_or_insert(now);
     let mut events = expiries::count(context, &mut history, last_look.filter(|last| !is_gap(last)));
     let expired = stored(events.len());
     let of_force = force::count(context, &mut history.forced)?;
@@ -69,15 +72,17 @@ pub fn update<'a>(
     keep_last(&mut history.windows);
     keep_last(&mut history.rollouts);
     keep_last(&mut history.gaps);
+    nodes::record_drains(context, &mut history, commands);
 
     if before.is_none() && context.pool.metadata.annotation(keys::HISTORY).is_some() {
         events.push(unreadable(context));
     }
-    let write = (before.as_ref() != Some(&history)).then(|| write(context, &history, expired, forced));
+    let write = (before.as_ref() != Some(&history)).then(|| write(context, &history, expired, forced)).flatten();
     Ok(Some(Box::new(Entry { history, closed, write, events })))
 }
 
-/// Passes look at Pods only while a start is possible, so a name stays until its node goes, or is no longer due.
+/// Returns the names of the held NodeClaims. Passes read Pods only while a rotation can start, so a name stays until its
+/// node is drained or no longer due.
 fn held(context: &PoolContext<'_>, history: &History, skipped: &[Blocker]) -> BTreeSet<String> {
     let found = skipped.iter().filter_map(Blocker::bucket).filter(|(_, bucket)| *bucket == Bucket::Held);
     let all: BTreeSet<&str> = found.map(|(claim, _)| claim).chain(history.held.iter().map(String::as_str)).collect();
@@ -90,7 +95,7 @@ fn held(context: &PoolContext<'_>, history: &History, skipped: &[Blocker]) -> BT
     all.into_iter().filter(is_waiting).take_while(fits).map(str::to_owned).collect()
 }
 
-/// Due nodes that are held, or protected by `do-not-disrupt`.
+/// Counts the due nodes that are held, or protected by `do-not-disrupt`.
 pub fn count_held(context: &PoolContext<'_>, history: &History) -> usize {
     let protected = context.census.iter().flat_map(|census| &census.opted_out);
     history.held.len() + protected.filter(|name| !history.held.contains(*name)).count()
@@ -114,7 +119,7 @@ fn close_windows(context: &PoolContext<'_>, state: &PoolState, history: &mut His
     last
 }
 
-/// If the windows never close, each day counts as one.
+/// Returns the windows that have closed after `since`. If the schedule is always open, each day counts as a window.
 fn closed_since(context: &PoolContext<'_>, since: Time) -> Vec<Occurrence> {
     let schedule = context.schedule;
     let is_new = |window: &Occurrence| since < window.end && window.end <= context.now;
@@ -138,13 +143,15 @@ fn keep_last<T>(entries: &mut Vec<T>) {
     entries.drain(..entries.len().saturating_sub(KEPT));
 }
 
-fn write(context: &PoolContext<'_>, history: &History, expired: u32, forced: u32) -> Planned {
+/// Returns the write of the annotation, unless all that is new in the history exceeds the size limit.
+fn write(context: &PoolContext<'_>, history: &History, expired: u32, forced: u32) -> Option<Planned> {
     let from = context.pool.metadata.annotation(keys::HISTORY).map(str::to_owned);
-    let write = PoolWrite::History { from, to: history.clone().into_annotation(), expired, forced };
-    context.dispensable(Effect::Pool(context.name().into(), write)).gone_is_fine()
+    let to = Some(history.clone().into_annotation()).filter(|to| from.as_ref() != Some(to))?;
+    let write = PoolWrite::History { from, to, expired, forced };
+    Some(context.dispensable(Effect::Pool(context.name().into(), write)).gone_is_fine())
 }
 
 fn unreadable(context: &PoolContext<'_>) -> Notice {
-    let message = format!("{}: {} can't be read: the history begins anew", context.name(), keys::HISTORY);
+    let message = format!("{}: {} can't be parsed, so the history is reset", context.name(), keys::HISTORY);
     context.notice(Reason::StateUnreadable, message).on(format!("{}/{}", context.name(), keys::HISTORY))
 }

@@ -83,7 +83,8 @@ pub fn plan(context: PoolContext<'_>, state: PoolState) -> Result<Step, Missing>
     events.extend(pool_events(&context, &state, &planning));
     events.extend(bookkeeping.events);
     let of_start = planning.start.iter().flat_map(|start| &start.command.events);
-    let history = history::update(&context, &state, &planning.skipped, events.iter().chain(of_start))?;
+    let commands = Vec::from_iter(running.iter().chain(planning.start.iter().map(|start| &start.command)));
+    let history = history::update(&context, &state, &planning.skipped, &commands, events.iter().chain(of_start))?;
     let held = history.as_ref().map_or(0, |entry| history::count_held(&context, &entry.history));
     let mut assessment = assessment::of_pool(context, state, &planning.skipped, &running, flights, budget.state);
     assessment.gates.extend(planning.gate);

@@ -1,5 +1,5 @@
-//! The summary of one window over all pools of a policy. Only the pass that closes the window in the last of these
-//! pools gets it, so no two passes get the same.
+//! Summarizes one window over all NodePools of a policy. Only the pass that records the window in the last of these
+//! NodePools gets the summary, so it is never sent twice.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,19 +20,20 @@ pub struct Digest {
     pub policy: String,
     pub zone: Zone,
     pub window: Occurrence,
-    /// `None` if the windows never close, or none opens any more.
+    /// When the next window opens. `None` if the schedule is always open, or never opens again.
     pub next: Option<Time>,
     pub pools: BTreeMap<String, Window>,
-    /// Times without passes that reach into the window.
+    /// The periods of missed passes that overlap the window.
     pub gaps: BTreeSet<Gap>,
-    /// The workloads that aren't back after a drain in these pools.
+    /// The workloads that have not recovered from a drain in these pools.
     pub not_back: BTreeSet<String>,
 }
 
 /// The histories in which this pass has closed a window, by pool, each with the last such window.
 pub type Closed = BTreeMap<String, (Occurrence, History)>;
 
-/// `outages` are the Events `WorkloadNotBack` of this pass.
+/// Returns a summary for each policy whose window this pass has completed. `outages` are
+/// the Events `WorkloadNotBack` of this pass.
 pub fn digests(view: &View, closed: &Closed, outages: &[Notice], now: Time) -> Vec<Digest> {
     if closed.is_empty() {
         return Vec::new();
@@ -40,6 +41,7 @@ pub fn digests(view: &View, closed: &Closed, outages: &[Notice], now: Time) -> V
     view.policies.values().filter_map(|policy| digest(view, policy, closed, outages, now)).collect()
 }
 
+/// Returns the summary of a policy's last window, unless one of its NodePools has not recorded that window yet.
 fn digest(view: &View, policy: &Policy, closed: &Closed, outages: &[Notice], now: Time) -> Option<Digest> {
     let mut histories = BTreeMap::new();
     for (name, pool) in &view.pools {

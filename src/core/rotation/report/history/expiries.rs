@@ -1,10 +1,12 @@
-//! Nodes that Karpenter expires. It leaves no Event, and the NodeClaim may be gone before the next pass. So passes
-//! record the nearest deadlines, and the write that removes a name from that record also counts it.
+//! Counts the nodes that Karpenter expires. Its `pkg/controllers/nodeclaim/expiration/controller.go` emits no Event, and
+//! the NodeClaim may be gone before the next pass. So passes record the nearest deadlines, and the write that removes a
+//! name from that record also counts it.
 
 use std::collections::BTreeMap;
 
 use chrono::{NaiveTime, TimeDelta};
 
+use super::nodes;
 use crate::{
     api::{
         events::Reason,
@@ -21,9 +23,9 @@ use crate::{
 
 /// Deadlines are recorded until the end of tomorrow, so that time alone changes the record only once a day.
 const AHEAD: TimeDelta = TimeDelta::days(2);
-/// Bytes of the record: about 300 nodes with short names.
+/// The size limit of the recorded deadlines, which is enough for about 300 nodes with short names.
 const BYTES: usize = 12 * 1024;
-/// Bytes of an entry beside its name.
+/// The size of an entry without its name.
 const ENTRY: usize = r#""":"2030-01-01T00:00:00Z","#.len();
 /// A NodeClaim may outlive its deadline by a moment, and the outcome of its rotation takes a pass.
 const PASSES_LATE: i32 = 2;
@@ -36,8 +38,8 @@ enum Fate {
     WentEarlier,
 }
 
-/// Judges the recorded NodeClaims, and records the next ones. Returns an Event for each expiry. `last_look` is `None`
-/// after a gap.
+/// Counts the recorded NodeClaims that have expired, records the next deadlines, and returns an Event for each
+/// expiration. `last_look` is the time of the previous pass, or `None` after missed passes.
 pub fn count(context: &PoolContext<'_>, history: &mut History, last_look: Option<Time>) -> Vec<Notice> {
     let mut events = Vec::new();
     let mut open = BTreeMap::new();
@@ -46,6 +48,7 @@ pub fn count(context: &PoolContext<'_>, history: &mut History, last_look: Option
             Fate::Open => drop(open.insert(name, deadline)),
             Fate::Expired => {
                 history.current.expired.add(&name, deadline);
+                nodes::record_expiration(context, history, &name, deadline);
                 events.push(event(context, &name, deadline));
             }
             Fate::Unseen => history.current.unseen.add(&name, deadline),
@@ -56,6 +59,7 @@ pub fn count(context: &PoolContext<'_>, history: &mut History, last_look: Option
     events
 }
 
+/// Determines whether a NodeClaim with a recorded deadline has expired.
 fn fate(context: &PoolContext<'_>, name: &str, deadline: Time, last_look: Option<Time>) -> Fate {
     if let Some(claim) = context.claim(name) {
         return match claim.metadata.deletion_timestamp {
@@ -83,7 +87,7 @@ fn fate(context: &PoolContext<'_>, name: &str, deadline: Time, last_look: Option
     }
 }
 
-/// The open entries and the NodeClaims that stay, as far as they fit.
+/// Adds the upcoming deadlines to the undecided ones in `all`, and returns the earliest that fit the size limit.
 fn nearest(context: &PoolContext<'_>, mut all: BTreeMap<String, Time>) -> BTreeMap<String, Time> {
     let horizon = later(context.now.date_naive().and_time(NaiveTime::MIN).and_utc(), AHEAD);
     let near = |claim: &&NodeClaim| {
@@ -107,7 +111,7 @@ fn nearest(context: &PoolContext<'_>, mut all: BTreeMap<String, Time>) -> BTreeM
 fn event(context: &PoolContext<'_>, name: &str, deadline: Time) -> Notice {
     let place = if context.schedule.open_part(deadline).is_some() { "inside" } else { "outside" };
     let message = format!(
-        "Karpenter expired NodeClaim {name} of NodePool {} at {}, {place} a maintenance window, and no replacement was waited for",
+        "Karpenter expired NodeClaim {name} of NodePool {} at {}, {place} a maintenance window, without waiting for a replacement node",
         context.name(),
         to_annotation(deadline)
     );

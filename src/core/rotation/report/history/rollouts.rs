@@ -1,4 +1,4 @@
-//! The beginning and the end of restarts and of drift. Their progress is read from the NodeClaims, and never stored.
+//! Records when restarts and AMI rollouts (drift) begin and end. Their progress is read from the NodeClaims, and never stored.
 
 use chrono::SubsecRound;
 
@@ -20,6 +20,7 @@ pub fn is_left(rollout: &Rollout, claim: &NodeClaim) -> bool {
     }
 }
 
+/// Updates the rollouts in the history: adds new ones, counts nodes that have joined one, and ends finished ones.
 pub(super) fn follow(context: &PoolContext<'_>, history: &mut History) {
     let now = context.now.trunc_subsecs(0);
     let restart = context.pool.metadata.stamp(keys::RESTART_REQUESTED).time().filter(|at| *at <= context.now);

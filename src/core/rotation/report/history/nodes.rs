@@ -1,0 +1,100 @@
+//! Records in the history which nodes are drained, and why. An empty node can be gone before the next pass, so its entry
+//! is written before its NodeClaim is deleted. The write that counts the rotation's outcome completes the entry.
+
+use chrono::{SubsecRound, TimeDelta};
+
+use crate::{
+    api::{
+        history::{DrainMethod, History, KEPT, NodeEntry, NodeOutcome},
+        karpenter::NodeClaim,
+        state::Due,
+        time::{Time, later},
+    },
+    effect::{ClaimWrite, Effect},
+    rotation::{
+        context::PoolContext,
+        step::{Action, Command},
+        surge::pod::{PlaceholderState, placeholder_of},
+    },
+};
+
+/// Records the drains that `commands` begin and those that Karpenter performs for a rotation. Removes the entries of
+/// drains that never happened, and those that are older than the oldest window.
+pub fn record_drains(context: &PoolContext<'_>, history: &mut History, commands: &[&Command]) {
+    let is_called_off = |entry: &NodeEntry| {
+        !context.is_in_flight(&entry.claim) && context.claim(&entry.claim).is_some_and(|claim| !claim.metadata.is_deleting())
+    };
+    history.nodes.retain(|entry| !is_called_off(entry));
+    if let Some(oldest) = history.windows.first().filter(|_| history.windows.len() == KEPT) {
+        history.forget_nodes_until(later(oldest.opens_at, -TimeDelta::seconds(1)));
+    }
+    for command in commands {
+        for claim in deleted_by(context, command) {
+            record_deletion(context, history, claim, command.action);
+        }
+    }
+    record_marks(context, history);
+}
+
+/// Records that Karpenter has expired a NodeClaim.
+pub fn record_expiration(context: &PoolContext<'_>, history: &mut History, claim: &str, deadline: Time) {
+    let entry = history.node_entry(claim, deadline);
+    let node = context.claim(claim).and_then(NodeClaim::node).map(str::to_owned).or(entry.node.take());
+    let outcome = Some(NodeOutcome::Expired);
+    *entry = NodeEntry { claim: claim.into(), node, at: deadline, drained: true, outcome, ..NodeEntry::default() };
+}
+
+fn deleted_by<'a>(context: &PoolContext<'a>, command: &Command) -> impl Iterator<Item = &'a NodeClaim> {
+    command.effects.iter().filter_map(|planned| match &planned.effect {
+        Effect::Claim(name, ClaimWrite::Delete { .. }) => context.claim(name),
+        _ => None,
+    })
+}
+
+fn record_deletion(context: &PoolContext<'_>, history: &mut History, claim: &NodeClaim, action: Action) {
+    let name = &claim.metadata.name;
+    let is_fallback = action == Action::ForcefulFallback;
+    *history.node_entry(name, context.now) = NodeEntry {
+        claim: name.clone(),
+        node: claim.node().map(str::to_owned),
+        at: context.now.trunc_subsecs(0),
+        drained: true,
+        reason: due_reason(context, name),
+        method: Some(if is_fallback { DrainMethod::ForcefulFallback } else { DrainMethod::Placeholder }),
+        replacement: replacement_node(context, claim).filter(|_| !is_fallback),
+        outcome: None,
+    };
+}
+
+fn due_reason(context: &PoolContext<'_>, claim: &str) -> Option<Due> {
+    let of_rotation = context.census.as_ref()?.anchored.get(claim).copied();
+    of_rotation.or_else(|| Some(context.candidates().iter().find(|candidate| candidate.claim == claim)?.due))
+}
+
+/// Returns the placeholder's node or, if the placeholder is already gone, a Ready node that is reserved for this rotation.
+fn replacement_node(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<String> {
+    let name = &claim.metadata.name;
+    if let PlaceholderState::Running { node } = PlaceholderState::of(placeholder_of(context.view, name)) {
+        return Some(node);
+    }
+    let is_ready = |node: &&str| context.claim_on(node).is_some_and(|new| new.is("Initialized") && !new.metadata.is_deleting());
+    context.nodes_for(name).into_iter().filter(|node| claim.node() != Some(node)).find(is_ready).map(str::to_owned)
+}
+
+/// Records the nodes that Karpenter is replacing. It can drain them at any time, so they are recorded while they wait.
+fn record_marks(context: &PoolContext<'_>, history: &mut History) {
+    for (name, mark) in context.marks.claims.iter().filter(|(_, mark)| mark.is_in_flight() && !mark.is_by_placeholder()) {
+        let Some(claim) = context.claim(name) else { continue };
+        let entry = history.node_entry(name, mark.since());
+        if entry.outcome.is_some() {
+            continue;
+        }
+        entry.node = claim.node().map(str::to_owned);
+        entry.reason = Some(mark.due);
+        entry.method = Some(DrainMethod::Karpenter);
+        if let Some(deleted) = claim.metadata.deletion_timestamp {
+            entry.at = deleted;
+            entry.drained = true;
+        }
+    }
+}

@@ -1,0 +1,101 @@
+//! The history says when and why each node was replaced, and by which node.
+
+use chrono::TimeDelta;
+use noderotation::{
+    api::{
+        history::{DrainMethod, History, MOST_BYTES, NodeEntry, NodeOutcome, Window},
+        state::Due,
+        time::Time,
+    },
+    cluster::Cluster,
+    rotation::context::Recording,
+    world::history::Event,
+};
+use serde_json::json;
+
+use crate::{
+    faulty_cluster::{Fault, FaultyCluster},
+    scenario::{Scenario, begin, pool},
+};
+
+fn minute(count: i64) -> Time {
+    begin() + TimeDelta::minutes(count)
+}
+
+/// One node of `web` is due, and the window opens at minute 10.
+fn night() -> Scenario {
+    let mut scenario = Scenario::quiet();
+    scenario.config.history = Some(Recording { last_look: None });
+    scenario.policy["maintenanceWindows"] = json!([{"timezone": "UTC", "days": ["Mon-Sun"], "start": "00:10", "end": "04:00"}]);
+    scenario.pools = vec![pool("web", 1, "168h", Some("1h"), 0)];
+    scenario.pools[0].nodes[0].created = begin() - TimeDelta::hours(130);
+    scenario
+}
+
+fn play(scenario: &Scenario, fault_at: Option<(u64, Fault)>) -> (FaultyCluster, Vec<NodeEntry>) {
+    let cluster = FaultyCluster::new(scenario, fault_at);
+    for count in 0..32 {
+        cluster.advance(minute(count).max(cluster.now()));
+        cluster.pass();
+    }
+    let history = History::of(&cluster.world.borrow().view.pools["web"].metadata).unwrap();
+    (cluster, history.nodes)
+}
+
+/// Returns the entry that is true for the first node of `web`.
+fn true_entry(scenario: &Scenario, cluster: &FaultyCluster, method: DrainMethod) -> NodeEntry {
+    let before = FaultyCluster::new(scenario, None);
+    let world = cluster.world.borrow();
+    let drain = world.history.iter().find(|entry| matches!(entry.event, Event::Draining | Event::Drifted)).unwrap();
+    let remaining = world.view.claims.values().next().and_then(|claim| claim.node()).map(str::to_owned);
+    NodeEntry {
+        claim: "web-0".into(),
+        node: before.world.borrow().view.claims["web-0"].node().map(str::to_owned),
+        at: drain.at,
+        drained: true,
+        reason: Some(Due::Age),
+        method: Some(method),
+        replacement: remaining.filter(|_| method == DrainMethod::Placeholder),
+        outcome: Some(NodeOutcome::Replaced),
+    }
+}
+
+#[test]
+fn a_rotation_by_placeholder_is_recorded_wherever_a_pass_is_killed() {
+    let (undisturbed, _) = play(&night(), None);
+    let kills = (1..=undisturbed.writes.get()).map(|write| Some((write, Fault::DieAfter)));
+    for fault_at in [None].into_iter().chain(kills) {
+        let (cluster, entries) = play(&night(), fault_at);
+        assert_eq!(entries, [true_entry(&night(), &cluster, DrainMethod::Placeholder)], "{fault_at:?}");
+    }
+}
+
+#[test]
+fn a_rotation_by_karpenter_is_recorded_without_a_replacement_node() {
+    let mut scenario = night();
+    scenario.policy["surge"] = json!({"by": "Karpenter"});
+    let (cluster, entries) = play(&scenario, None);
+    assert_eq!(entries, [true_entry(&scenario, &cluster, DrainMethod::Karpenter)]);
+}
+
+#[test]
+fn an_expiration_is_recorded_with_its_deadline() {
+    let mut scenario = night();
+    scenario.pools[0].nodes[0].created = minute(4) - TimeDelta::hours(168);
+    let (_, entries) = play(&scenario, None);
+    let [entry] = &entries[..] else { panic!("{entries:?}") };
+    assert_eq!((entry.claim.as_str(), entry.at, entry.outcome), ("web-0", minute(4), Some(NodeOutcome::Expired)));
+}
+
+#[test]
+fn a_full_history_drops_its_oldest_nodes_and_no_window() {
+    let window = Window { opens_at: minute(0), closes_at: minute(1), once: false, tally: Default::default(), held: 0 };
+    let mut history = History { windows: vec![window; 7], nodes_since: Some(minute(0)), ..History::default() };
+    (1..=1000).for_each(|number| history.record_replacement(&format!("web-{number}"), minute(number)));
+    let text = history.into_annotation();
+    let stored: History = serde_json::from_str(&text).unwrap();
+    assert!((MOST_BYTES - 100..=MOST_BYTES).contains(&text.len()));
+    assert_eq!(stored.windows.len(), 7);
+    assert_eq!(stored.nodes.last().unwrap().claim, "web-1000");
+    assert_eq!(stored.nodes_since, Some(stored.nodes[0].at - TimeDelta::minutes(1)));
+}

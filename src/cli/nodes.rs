@@ -1,4 +1,4 @@
-//! `nodes`: the age of each node, and the day and the reason of its end.
+//! Implements `nodes`, which shows each node's age, and when and why it will be or was replaced.
 
 use chrono::TimeDelta;
 use clap::{Args, ValueEnum};
@@ -25,26 +25,28 @@ use crate::{
 };
 
 mod model;
+mod replaced;
 mod show;
 
 use model::Nodes;
 
-/// Show the age and the image of each node, and when it goes
+/// Show each node's age and AMI, and when it will be replaced
 ///
-/// Lists the nodes of Karpenter in the order of their ends. It reads the Pods of each node, so a held node gets no day
-/// that it would miss. Reads only, and needs nothing of this program in the cluster.
+/// Lists the nodes that Karpenter manages, in the order in which they will be replaced or expire. It reads each node's
+/// Pods, so it promises no date for a node that they block. Given the name of a recently replaced Node or NodeClaim, it
+/// shows when and why that node was drained. This command is read-only, and works without noderotation in the cluster.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub struct NodesArgs {
-    /// Only this Node, NodeClaim or NodePool
+    /// Show only this Node, NodeClaim or NodePool. The node may be gone already
     #[arg(value_name = "NAME")]
     name: Option<String>,
 
-    /// End with exit code 1 if a node is older than this, such as 21d
+    /// Exit with code 1 if a node is older than this, such as 21d
     #[arg(long, value_name = "DURATION", value_parser = typed::span)]
     max_age: Option<TimeDelta>,
 
-    /// How to tell it
+    /// Output format
     #[arg(short, long, value_name = "FORMAT", value_enum, default_value_t, help_heading = "Output")]
     output: Format,
 
@@ -61,15 +63,15 @@ enum Format {
     /// A table that fits the terminal.
     #[default]
     Table,
-    /// The same with NodeClaims and deadlines.
+    /// The table with NodeClaims and expiration times.
     Wide,
-    /// JSON; the shape is in docs/commands.md.
+    /// JSON, as described in docs/commands.md.
     Json,
-    /// The same as YAML.
+    /// The same fields as YAML.
     Yaml,
-    /// The nodes of the JSON, for a spreadsheet.
+    /// One row for each existing node, for a spreadsheet.
     Csv,
-    /// Only the NodeClaims, as `kubectl` takes them.
+    /// Only the NodeClaim names, in the form that `kubectl` accepts.
     Name,
 }
 
@@ -90,7 +92,15 @@ async fn nodes(args: &NodesArgs, reached: &Reached) -> Result<ExitCode, Ended> {
     if let Ok(Some(Record { freeze: Some(freeze), .. })) = &lease {
         freeze_all(&mut view, freeze);
     }
-    let only = args.name.as_deref().map(|name| Only::find(&view, name)).transpose()?.unwrap_or_default();
+    let replaced = args.name.as_deref().map(|name| replaced::find(&view, name)).unwrap_or_default();
+    let only = match args.name.as_deref() {
+        None => Only::default(),
+        Some(name) => match (Only::find(&view, name), replaced.first()) {
+            (Some(only), _) => only,
+            (None, Some(gone)) => Only { pool: Some(gone.pool.clone()), claim: Some(gone.claim.clone()) },
+            (None, None) => return Err(replaced::not_found(&view, name, session.now()).into()),
+        },
+    };
     let config = reached.config(&session).await;
     let schedules = schedules(&view, session.now());
     let mut look = decided(&session, view, &config, &schedules).await;
@@ -99,6 +109,7 @@ async fn nodes(args: &NodesArgs, reached: &Reached) -> Result<ExitCode, Ended> {
     let mut forecasts = forecast::read(reached, &mut look, &config, depth).await;
     hanging::add(reached, &mut look, &config, &mut forecasts).await;
     let mut nodes = Nodes::of(&look, forecasts, &only, args.max_age);
+    nodes.replaced = replaced;
     let is_governed = look.decision.steps.values().any(|step| step.assessment.governed);
     nodes.without_passes = without_passes(&lease, look.now, config.cadence, nodes.calendar).filter(|_| is_governed);
     Ok(match print(&render(&nodes, args.output, Screen::stdout(!args.no_headers))) {
@@ -119,7 +130,7 @@ fn render(nodes: &Nodes, format: Format, screen: Screen) -> String {
     }
 }
 
-/// The nodes that were asked for; by default all.
+/// The filter that the NAME argument sets. The default selects all nodes.
 #[derive(Default)]
 struct Only {
     pool: Option<String>,
@@ -127,12 +138,11 @@ struct Only {
 }
 
 impl Only {
-    fn find(view: &View, name: &str) -> Result<Self, String> {
+    fn find(view: &View, name: &str) -> Option<Self> {
         let is_named = |claim: &&NodeClaim| claim.metadata.name == name || claim.node() == Some(name);
         match view.claims.values().map(|claim| &**claim).find(is_named) {
-            Some(claim) => Ok(Self { pool: claim.pool().map(str::to_owned), claim: Some(claim.metadata.name.clone()) }),
-            None if view.pools.contains_key(name) => Ok(Self { pool: Some(name.into()), claim: None }),
-            None => Err(format!("there is no NodePool, no NodeClaim and no Node of one named {name}")),
+            Some(claim) => Some(Self { pool: claim.pool().map(str::to_owned), claim: Some(claim.metadata.name.clone()) }),
+            None => view.pools.contains_key(name).then(|| Self { pool: Some(name.into()), claim: None }),
         }
     }
 

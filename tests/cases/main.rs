@@ -20,6 +20,7 @@ mod policy_status;
 mod program;
 mod pushgateway;
 mod reading;
+mod replaced_nodes;
 mod rollouts;
 mod screens;
 mod server;

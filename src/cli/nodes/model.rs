@@ -1,11 +1,11 @@
-//! The data that `nodes` tells, in the shape that JSON has.
+//! Collects the data that `nodes` shows, in the shape of its JSON output.
 
 use std::collections::BTreeMap;
 
 use chrono::{SubsecRound, TimeDelta};
 use serde::Serialize;
 
-use super::Only;
+use super::{Only, replaced::ReplacedNode};
 use crate::{
     api::{
         karpenter::NodeClaim,
@@ -26,9 +26,11 @@ use crate::{
 #[derive(Serialize)]
 pub struct Nodes {
     pub now: Time,
-    /// In the order of their ends.
+    /// The existing nodes, in the order in which they will be replaced or expire.
     pub nodes: Vec<Row>,
-    /// Why an object can't be judged; by its name.
+    /// The nodes with the requested name that are gone, the latest first.
+    pub replaced: Vec<ReplacedNode>,
+    /// The errors of the objects that can't be read, by object name.
     pub errors: BTreeMap<String, String>,
     #[serde(skip)]
     pub calendar: Calendar,
@@ -58,7 +60,7 @@ pub struct Row {
     pub checked: bool,
     #[serde(skip)]
     pub forecast: Node,
-    /// When it will pass `max_age`, unless it is expected to go before.
+    /// When the node will exceed `max_age`, unless it is expected to be replaced before then.
     #[serde(skip)]
     pub too_old_at: Option<Time>,
 }
@@ -83,13 +85,13 @@ impl Nodes {
         let unreadable = view.unreadable.iter().filter(|broken| broken.kind == "NodeClaim" && only.claim.is_none());
         let unreadable = unreadable.filter(|broken| only.has_pool(broken.pool.as_deref()));
         let errors = unreadable.map(|broken| (format!("NodeClaim {}", broken.name), broken.why.clone())).collect();
-        Self { now: calendar.now, nodes, errors, calendar, without_passes: None }
+        Self { now: calendar.now, nodes, replaced: Vec::new(), errors, calendar, without_passes: None }
     }
 }
 
-/// A NodeClaim without a NodePool, or of one that can't be judged. Its age counts all the same.
+/// Returns the estimate for a NodeClaim whose NodePool is missing or can't be evaluated, so that its age is still shown.
 fn unjudged(claim: &NodeClaim, error: Option<&String>, now: Time) -> Node {
-    let gate = |error| Obstacle::Gate(Blocker::new(BlockerCode::Refused, format!("its pool can't be judged: {error}")));
+    let gate = |error| Obstacle::Gate(Blocker::new(BlockerCode::Refused, format!("its NodePool can't be evaluated: {error}")));
     Node {
         claim: claim.metadata.name.clone(),
         node: claim.node().map(str::to_owned),

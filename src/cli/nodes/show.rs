@@ -1,4 +1,4 @@
-//! The nodes as a table, and as CSV.
+//! Renders the nodes as a table or as CSV.
 
 use std::collections::BTreeSet;
 
@@ -15,7 +15,7 @@ use crate::{
     },
 };
 
-/// Fields of the JSON.
+/// The CSV columns, which are fields of the JSON output.
 const COLUMNS: [&str; 15] = [
     "node",
     "claim",
@@ -33,7 +33,7 @@ const COLUMNS: [&str; 15] = [
     "why",
     "checked",
 ];
-/// Letters of an image in a table that isn't wide: those of an AMI. Other clouds have the version at the end of a path.
+/// The width of the image column without `-o wide`, which is the length of an AMI ID.
 const IMAGE: usize = 21;
 
 pub fn table(nodes: &Nodes, wide: bool, screen: Screen) -> String {
@@ -44,7 +44,7 @@ pub fn table(nodes: &Nodes, wide: bool, screen: Screen) -> String {
             or_dash(row.pool.as_ref()),
             Styled(short(nodes.now - row.created_at), if row.too_old { Tone::Bad } else { Tone::Plain }),
             or_dash(row.image.as_deref().map(|image| if wide { image.into() } else { end_of(image) })),
-            if row.forecast.hangs_on().is_some() { Styled("its drain hangs".into(), Tone::Bad) } else { goes(&row.forecast, calendar) },
+            if row.forecast.hangs_on().is_some() { Styled("its drain is stuck".into(), Tone::Bad) } else { goes(&row.forecast, calendar) },
         ];
         if wide {
             cells.extend([Styled::plain(&row.claim), or_dash(row.deadline.map(|deadline| calendar.moment(deadline)))]);
@@ -52,21 +52,28 @@ pub fn table(nodes: &Nodes, wide: bool, screen: Screen) -> String {
         cells.push(Styled::plain(&row.why));
         cells
     };
-    let more: &[&str] = if wide { &["CLAIM", "DEADLINE"] } else { &[] };
-    let headers = [&["NODE", "POOL", "AGE", "IMAGE", "GOES"], more, &["WHY"]].concat();
-    let table = screen.table_without(&headers, nodes.nodes.iter().map(row).collect(), if wide { &[] } else { &["IMAGE", "POOL"] });
-    if screen.headers { format!("{}\n{table}", screen.lines(&answer(nodes))) } else { table }
+    let more: &[&str] = if wide { &["NODECLAIM", "DEADLINE"] } else { &[] };
+    let headers = [&["NODE", "NODEPOOL", "AGE", "IMAGE", "REPLACEMENT"], more, &["REASON"]].concat();
+    let table = screen.table_or_list(&headers, nodes.nodes.iter().map(row).collect(), if wide { &[] } else { &["IMAGE", "NODEPOOL"] });
+    if !screen.headers {
+        return table;
+    }
+    let separator = if table.is_empty() { "" } else { "\n" };
+    format!("{}{separator}{table}", screen.lines(&answer(nodes)))
 }
 
+/// Shortens an image ID to its end, because other clouds have the version at the end of a path.
 fn end_of(image: &str) -> String {
     let skipped = image.chars().count().saturating_sub(IMAGE);
     if skipped == 0 { image.into() } else { std::iter::once('…').chain(image.chars().skip(skipped + 1)).collect() }
 }
 
+/// Returns the lines above the table: errors, replaced nodes, and whether a node exceeds its maximum age.
 fn answer(nodes: &Nodes) -> Vec<Styled> {
     let mut lines: Vec<Styled> = nodes.errors.iter().map(|(name, why)| Styled(format!("{name} can't be read: {why}"), Tone::Bad)).collect();
+    lines.extend(nodes.replaced.iter().map(|node| Styled::plain(node.describe(nodes.calendar))));
     let Some(oldest) = nodes.nodes.iter().map(|row| row.created_at).min() else {
-        lines.push(Styled::plain("Karpenter has no node here."));
+        lines.extend(nodes.replaced.is_empty().then(|| Styled::plain("Karpenter has no nodes here.")));
         return lines;
     };
     let all = counted(nodes.nodes.len(), "node", "nodes");
@@ -84,7 +91,7 @@ fn answer(nodes: &Nodes) -> Vec<Styled> {
     };
     let coming = nodes.nodes.iter().filter_map(|row| row.too_old_at);
     if let Some(first) = coming.clone().min() {
-        answer += &format!(" {} will pass the limit, from {} on.", coming.count(), nodes.calendar.day(first));
+        answer += &format!(" {} will exceed the limit, the first on {}.", coming.count(), nodes.calendar.day(first));
     }
     lines.push(Styled(format!("{answer} Times are in {}.", nodes.calendar.zone), tone));
     lines.extend(nodes.without_passes.clone().map(|line| Styled(line, Tone::Bad)));
@@ -104,7 +111,8 @@ pub fn csv(nodes: &Nodes, headers: bool) -> String {
     String::from_utf8(writer.into_inner().unwrap_or_default()).unwrap_or_default()
 }
 
-/// A spreadsheet would run text that begins like a formula. In some countries it also begins a cell after a semicolon.
+/// Renders a CSV cell, and quotes text that a spreadsheet would run as a formula. In some locales, a semicolon also
+/// begins a cell.
 fn cell(value: &Value) -> String {
     let as_text =
         |part: &str| if part.trim_start_matches([' ', '"']).starts_with(['=', '+', '-', '@']) { format!("'{part}") } else { part.into() };

@@ -1,0 +1,108 @@
+//! Answers what happened to a node that is gone, from the node entries in the history of each NodePool.
+
+use std::cmp::Reverse;
+
+use serde::Serialize;
+
+use crate::{
+    api::{
+        history::{DrainMethod, History, NodeEntry, NodeOutcome},
+        state::Due,
+        time::Time,
+    },
+    cli::calendar::Calendar,
+    view::View,
+};
+
+/// A node that is gone, in the shape of the JSON output. [`NodeEntry`] describes the fields.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ReplacedNode {
+    pub node: Option<String>,
+    pub claim: String,
+    pub pool: String,
+    pub at: Time,
+    pub drain_observed: bool,
+    pub reason: Option<Due>,
+    pub method: Option<DrainMethod>,
+    pub replacement: Option<String>,
+    pub outcome: Option<NodeOutcome>,
+}
+
+/// Returns the nodes that are gone and had this Node or NodeClaim name, the latest first. EC2 reuses the names of Nodes.
+pub fn find(view: &View, name: &str) -> Vec<ReplacedNode> {
+    let is_named = |entry: &NodeEntry| entry.claim == name || entry.node.as_deref() == Some(name);
+    let mut found = Vec::new();
+    for (pool, history) in histories(view) {
+        let gone = history.nodes.into_iter().filter(|entry| is_named(entry) && !view.claims.contains_key(&entry.claim));
+        found.extend(gone.map(|entry| ReplacedNode::new(pool, entry)));
+    }
+    found.sort_by_key(|node| Reverse(node.at));
+    found
+}
+
+/// Returns the error for a name that is neither in the cluster nor in a history. It says how far the histories reach back.
+pub fn not_found(view: &View, name: &str, now: Time) -> String {
+    let missing = format!("there is no NodePool, NodeClaim or Karpenter node named {name}");
+    let histories = Vec::from_iter(histories(view));
+    let Some((since, pool)) = histories.iter().filter_map(|(pool, history)| Some((history.nodes_since?, pool))).max() else {
+        return format!("{missing}. No NodePool has a history of replaced nodes yet, so it is unknown whether noderotation replaced it");
+    };
+    let since = Calendar::of_pool(view, pool, now).in_zone(since);
+    let unnamed = histories.iter().flat_map(|(_, history)| &history.nodes).filter(|entry| entry.node.is_none());
+    let caveat = match unnamed.count() {
+        0 => String::new(),
+        count => format!(" It has only the NodeClaim's name for {count} of its nodes, so try that name too."),
+    };
+    format!(
+        "{missing}, and none is in the history of replaced nodes, which only reaches back to {since}.{caveat} \
+         Consolidation, spot interruptions and manual deletions aren't recorded: search Karpenter's log for these"
+    )
+}
+
+fn histories(view: &View) -> impl Iterator<Item = (&str, History)> {
+    view.pools.iter().filter_map(|(name, pool)| Some((name.as_str(), History::of(&pool.metadata)?)))
+}
+
+impl ReplacedNode {
+    fn new(pool: &str, entry: NodeEntry) -> Self {
+        let NodeEntry { claim, node, at, drained, reason, method, replacement, outcome } = entry;
+        Self { node, claim, pool: pool.into(), at, drain_observed: drained, reason, method, replacement, outcome }
+    }
+
+    /// Returns the sentences that say when, why and by which node it was replaced.
+    pub fn describe(&self, calendar: Calendar) -> String {
+        let Self { claim, pool, .. } = self;
+        let name = match &self.node {
+            Some(node) => format!("Node {node} (NodeClaim {claim}, NodePool {pool})"),
+            None => format!("NodeClaim {claim} (NodePool {pool})"),
+        };
+        let when = calendar.in_zone(self.at);
+        let why = self.reason.map(|reason| format!(", because {}", describe_reason(reason))).unwrap_or_default();
+        let when = if self.drain_observed { format!("on {when}") } else { format!("around {when}") };
+        match self.outcome {
+            Some(NodeOutcome::Expired) => format!("{name} expired {when}. Karpenter drained it before noderotation could replace it."),
+            Some(NodeOutcome::Replaced) => format!("{name} was replaced by noderotation {when}{why}.{}", self.describe_method()),
+            None => format!("{name} is gone. noderotation was replacing it {when}{why}, but no pass has recorded the outcome."),
+        }
+    }
+
+    fn describe_method(&self) -> String {
+        match (self.method, &self.replacement) {
+            (_, Some(node)) => format!(" Its replacement is Node {node}."),
+            (Some(DrainMethod::ForcefulFallback), None) => " It was drained without a replacement node (forcefulFallback).".into(),
+            (Some(DrainMethod::Karpenter), None) => " Karpenter drained it, and doesn't record which node replaced it.".into(),
+            (Some(DrainMethod::Placeholder) | None, None) => " Its replacement node wasn't recorded.".into(),
+        }
+    }
+}
+
+fn describe_reason(reason: Due) -> &'static str {
+    match reason {
+        Due::Asked => "a user requested its rotation",
+        Due::Restart => "a user requested the rotation of its whole NodePool",
+        Due::Age => "of its age",
+        Due::Blackout => "a blackout would have prevented a later rotation",
+        Due::Drift => "it had drifted, for example after an AMI update",
+    }
+}

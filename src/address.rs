@@ -1,4 +1,4 @@
-//! The address of a Pushgateway or of Prometheus. It may have a password, which no message shows.
+//! Parses the URL of a Pushgateway or of Prometheus. The URL may contain a password, which is never displayed.
 
 use std::fmt;
 
@@ -10,7 +10,8 @@ use crate::tls;
 pub struct Address(Url);
 
 impl Address {
-    /// The address with `path` after its own path. `expected` names the server and gives an example, for the error.
+    /// Parses an HTTP or HTTPS URL and appends `path` to its path. `expected` describes the server for the error
+    /// message.
     pub fn new(address: &str, path: &str, expected: &str) -> Result<Self, String> {
         // The part before an @ may be a password: errors leave it out.
         let shown = address.rsplit_once('@').map_or(address, |(_, rest)| rest);
@@ -26,6 +27,7 @@ impl Address {
         Ok(Self(url))
     }
 
+    /// Returns the full URL, including its credentials.
     pub fn url(&self) -> Url {
         self.0.clone()
     }
@@ -34,13 +36,13 @@ impl Address {
         !self.0.username().is_empty() || self.0.password().is_some()
     }
 
-    /// Whether others on the network can read a request.
+    /// Returns whether requests cross the network in plain text: HTTP to a host that is not a loopback address.
     pub fn is_unencrypted(&self) -> bool {
         self.0.scheme() == "http" && !tls::is_loopback(self.0.host_str().unwrap_or_default())
     }
 }
 
-/// Without user and password.
+/// Displays the URL without the user name and password.
 impl fmt::Display for Address {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut url = self.url();

@@ -1,4 +1,5 @@
-//! The cluster of a pass. `kube` is the real one, `world` the simulated one.
+//! Defines the interface through which a pass reads and writes a cluster. `kube` implements it for a real cluster, and
+//! `world` for a simulated one.
 
 use std::collections::BTreeSet;
 
@@ -12,44 +13,46 @@ use crate::{
 /// The reads and writes of one pass.
 #[allow(async_fn_in_trait, reason = "a pass runs on one task and never needs its futures to be Send")]
 pub trait Cluster {
+    /// Returns the cluster's current time.
     fn now(&self) -> Time;
 
-    /// Reads the View.
+    /// Reads the objects that every pass needs: policies, NodePools, NodeClaims, placeholders and marked Nodes.
     async fn load(&self) -> Result<View, Failure>;
 
-    /// Reads the facts that steps asked for, into `view.facts`. A fact that can't be read goes into `facts.failed`,
-    /// with the reason.
+    /// Reads the facts in `needs` into `view.facts`. A fact that can't be read is added to `facts.failed` with the
+    /// reason.
     async fn read(&self, view: &mut View, needs: &BTreeSet<Need>);
 
-    /// Performs one effect: reads its object, judges, and writes. After a conflict it does so again, at most five
-    /// times. Fails if the result is unknown, or if the pass must end.
+    /// Applies one effect: reads its object, checks the effect's precondition, and writes. A conflict is retried, up to
+    /// five attempts in total. Fails if the result is unknown, or if the pass must be aborted.
     async fn apply(&self, effect: &Effect) -> Result<Outcome, Failure>;
 
-    /// Tells notices as log lines and as Events. An Event that can't be written is only logged.
+    /// Logs the notices and publishes them as Events. A failure to create an Event is only logged.
     async fn tell(&self, notices: &[Notice]);
 
-    /// Writes the status of a policy. A conflict is silent.
+    /// Updates the status of a RotationPolicy. A conflict is ignored.
     async fn write_status(&self, policy: &str, resource_version: &str, status: &serde_json::Value) -> Result<(), Failure>;
 }
 
-/// Why a call to the cluster has no result.
+/// The reason why a request to the cluster failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Failure {
+    /// One request failed. The pass can continue.
     #[error("{attempted}: {why}")]
     Call { attempted: String, why: String },
-    /// A list that tenants fill is over a limit.
+    /// A list of tenant-controlled objects exceeds a size limit.
     #[error("{attempted}: {why}")]
     OverLimit { attempted: String, why: String },
-    /// The API server does not serve what a pass needs, or doesn't let us read it.
+    /// The API server does not serve a resource that a pass needs, or denies access to it.
     #[error("{0}")]
     Preflight(String),
-    /// The API server has Karpenter, but not our CRD.
+    /// Karpenter is installed, but the RotationPolicy CRD is not.
     #[error("noderotation is not installed: {0}")]
     NotInstalled(String),
-    /// The pass has no Lease, or its Lease ends soon: no further write.
+    /// The pass does not hold the Lease, or the Lease is about to expire. No further write is allowed.
     #[error("the pass does not hold the Lease: {0}")]
     LeaseLost(String),
-    /// The API server's time is too far from the local clock.
+    /// The API server's clock differs too much from the local clock.
     #[error("the API server's clock and the local clock differ by {0}: correct the one that is wrong")]
     ClocksApart(String),
     #[error("{0}: the deadline of the pass was exceeded")]

@@ -6,8 +6,8 @@
 //! ```
 //!
 //! The core ([`api`], [`view`], [`policy`], [`schedule`], [`candidates`], [`effect`], [`rotation`]) is pure:
-//! no client, no clock, no logging, no randomness. [`pass`] runs it over any [`cluster::Cluster`]; [`kube`] is the real
-//! one, [`world`] one in memory.
+//! no client, no clock, no logging, no randomness. [`pass`] runs it against any [`cluster::Cluster`]. [`kube`] connects
+//! to a real cluster, and [`world`] simulates one in memory.
 
 #![cfg_attr(not(feature = "cluster"), allow(dead_code, reason = "commands that need a cluster use the rest"))]
 
@@ -41,6 +41,6 @@ pub mod world;
 #[path = "core/rotation/tests/writes.rs"]
 mod writes;
 
-/// The CustomResourceDefinition of RotationPolicy, as YAML. A test writes the schema of its spec, see
+/// The CustomResourceDefinition of RotationPolicy, as YAML. A test generates the schema of its spec from
 /// [`policy::read`].
 pub const CRD: &str = include_str!("../crds/noderotation.io_rotationpolicies.yaml");

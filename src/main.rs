@@ -1,8 +1,9 @@
-//! The `noderotation` program: parses the command line, does what it says, and maps the result to an exit code.
+//! The `noderotation` binary: parses the command line, runs the command, and returns its exit code.
 
 use noderotation::cli::Cli;
 
-/// Objects come and go by the thousand: the allocators of the C libraries take longer for it, musl's several times.
+/// A pass allocates and frees thousands of objects. The C libraries' allocators are slower at that, and musl's is
+/// several times slower.
 #[cfg(feature = "cluster")]
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

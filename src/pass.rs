@@ -1,5 +1,6 @@
-//! One pass over any [`Cluster`]: load, decide, carry out, write the policies' status. Real passes and `simulate` do
-//! the same. The caller tells the [`PassReport`] as metrics and as an exit code.
+//! Runs one pass against any [`Cluster`]: loads it, decides, applies the writes, and updates the status of the
+//! policies. Real passes and `simulate` share this code. The caller turns the [`PassReport`] into metrics and an exit
+//! code.
 
 use std::collections::BTreeMap;
 
@@ -26,26 +27,30 @@ mod perform;
 use perform::Recorded;
 pub use perform::{Performed, alone, take_step};
 
+/// The result of one pass.
 #[derive(Debug, Default)]
 pub struct PassReport {
     pub pools: BTreeMap<String, PoolOutcome>,
+    /// The number of errors in each stage.
     pub errors: BTreeMap<Stage, u64>,
-    /// Why the pass ended early: a lost Lease, the deadline, a signal, or a list that can't be read.
+    /// The reason why the pass ended early: a lost Lease, the deadline, a signal, or a failed list request.
     pub aborted: Option<Failure>,
+    /// Whether the cluster was loaded successfully.
     pub had_view: bool,
-    /// When a pass could do something next if the cluster doesn't change; `None` for never.
+    /// The earliest time at which another pass has work to do if the cluster doesn't change; `None` for never.
     pub wake_at: Option<Time>,
-    /// The windows that this pass has closed in the last pool of their policy.
+    /// Summaries of the windows that this pass has closed in the last NodePool of their policy.
     pub digests: Vec<Digest>,
-    /// Whether the history of a pool may lack something that this pass has seen.
+    /// Whether the history of a NodePool may be missing something that this pass has observed.
     pub is_history_behind: bool,
 }
 
+/// The result of a pass for one NodePool.
 #[derive(Debug)]
 pub struct PoolOutcome {
-    /// The findings on it, with the rotations in flight after the pass's writes.
+    /// The state of the NodePool, with the rotations that are in progress after the pass's writes.
     pub assessment: Assessment,
-    /// Its totals after the pass's writes.
+    /// The NodePool's counters after the pass's writes.
     pub totals: Totals,
     pub failed: bool,
 }
@@ -58,12 +63,12 @@ pub enum Stage {
     Preflight,
     Lease,
     Load,
-    /// Deciding: objects that could not be judged.
+    /// Evaluating the NodePools and deciding their steps.
     Decide,
-    /// Writing: refusals, timeouts and lost connections.
+    /// Writing: rejections, timeouts and lost connections.
     Execute,
     Status,
-    /// The API server forbids Events. This fails no pass.
+    /// The API server forbids creating Events. This does not fail the pass.
     Events,
 }
 
@@ -80,12 +85,13 @@ impl Stage {
         (Self::Events, "events"),
     ];
 
+    /// Returns the stage's value for the metric label `stage`.
     pub fn name(self) -> &'static str {
         Self::ALL[self as usize].1
     }
 }
 
-/// A View with the facts that the steps asked for, and the decision on it.
+/// A View with the facts that the rules requested, and the decision that was made from it.
 pub struct Look {
     pub view: View,
     pub decision: Decision,
@@ -93,14 +99,15 @@ pub struct Look {
     pub now: Time,
 }
 
+/// Loads the cluster and decides what to do, without writing anything.
 pub async fn look(cluster: &impl Cluster, config: &Config) -> Result<Look, Failure> {
     let view = cluster.load().await?;
     let schedules = schedules(&view, cluster.now());
     Ok(decided(cluster, view, config, &schedules).await)
 }
 
-/// Decides on a View that was read. Reads the facts that steps ask for, until they have them all or the rounds are
-/// over.
+/// Makes the decision for a View that is already loaded. Reads the facts that the rules request and decides again,
+/// until none is missing or [`ROUNDS`] is reached.
 pub async fn decided(cluster: &impl Cluster, mut view: View, config: &Config, schedules: &Schedules) -> Look {
     let records = records::read(&view);
     let mut rounds = 0;
@@ -115,13 +122,13 @@ pub async fn decided(cluster: &impl Cluster, mut view: View, config: &Config, sc
     }
 }
 
-/// Does one pass, with the steps of `concurrency` pools side by side.
+/// Runs one complete pass. The steps of up to `concurrency` NodePools are applied concurrently.
 pub async fn pass(cluster: &impl Cluster, config: &Config, concurrency: usize) -> PassReport {
     let look = look(cluster, config).await;
     pass_over(cluster, concurrency, look).await
 }
 
-/// Does the rest of a pass after [`look`].
+/// Finishes a pass from the result of [`look`]: applies the decision, or reports that loading failed.
 pub async fn pass_over(cluster: &impl Cluster, concurrency: usize, look: Result<Look, Failure>) -> PassReport {
     match look {
         Ok(look) => carry_out(cluster, concurrency, look).await,
@@ -135,7 +142,7 @@ pub async fn pass_over(cluster: &impl Cluster, concurrency: usize, look: Result<
     }
 }
 
-/// Carries out a decision: the sweep, then the steps, then the policies' status.
+/// Applies a decision: first the cleanup writes, then the step of each NodePool, then the status of the policies.
 pub async fn carry_out(cluster: &impl Cluster, concurrency: usize, look: Look) -> PassReport {
     let Look { view, decision, now } = look;
     let mut report = PassReport { had_view: true, ..PassReport::default() };
@@ -170,6 +177,8 @@ pub async fn carry_out(cluster: &impl Cluster, concurrency: usize, look: Look) -
     report
 }
 
+/// Applies the steps of all NodePools concurrently, and adds their results to `report`. Returns the windows whose
+/// closing was recorded in a NodePool's history.
 async fn take_steps(cluster: &impl Cluster, steps: BTreeMap<String, Step>, concurrency: usize, report: &mut PassReport) -> Closed {
     let work = steps.into_iter().map(async |(pool, step)| {
         let (recorded, performed) = perform::record_and_take(cluster, &step).await;
@@ -205,6 +214,7 @@ async fn take_steps(cluster: &impl Cluster, steps: BTreeMap<String, Step>, concu
     closed
 }
 
+/// Logs one line with the NodePool's action and its NodeClaim counts.
 fn summarize(pool: &str, step: &Step) {
     let assessment = &step.assessment;
     if !assessment.governed && assessment.flights().next().is_none() {
@@ -221,6 +231,7 @@ fn summarize(pool: &str, step: &Step) {
     );
 }
 
+/// Updates the status of each RotationPolicy whose status has changed. Stops if the pass is aborted.
 async fn write_status(cluster: &impl Cluster, view: &View, now: Time, report: &mut PassReport) {
     for policy in view.policies.values() {
         if report.aborted.is_some() {
@@ -250,9 +261,10 @@ async fn write_status(cluster: &impl Cluster, view: &View, now: Time, report: &m
 }
 
 impl PoolOutcome {
+    /// Returns the failed outcome of a NodePool that could not be evaluated, with the counters stored on it.
     fn unjudged(pool: &Meta) -> Self {
         let totals = Totals::of(pool).unwrap_or_default();
-        // Only pools that were governed once have totals to tell.
+        // Only NodePools that a policy has governed have counters to export.
         let governed = pool.annotation(keys::TOTALS).is_some();
         let assessment = Assessment { pool: pool.name.clone(), governed, unjudged: true, ..Assessment::default() };
         Self { assessment, totals, failed: true }
@@ -260,15 +272,17 @@ impl PoolOutcome {
 }
 
 impl PassReport {
-    /// Whether the exit code tells of a failure.
+    /// Returns whether the pass was aborted or had any error, which makes its exit code nonzero.
     pub fn failed(&self) -> bool {
         self.aborted.is_some() || self.errors.values().any(|count| *count > 0)
     }
 
+    /// Counts one error in this stage.
     fn count(&mut self, stage: Stage) {
         *self.errors.entry(stage).or_default() += 1;
     }
 
+    /// Logs and counts the errors of a NodePool's writes, and records a failure that aborts the pass.
     fn note(&mut self, pool: &str, performed: &Performed) {
         for error in &performed.errors {
             tracing::error!(nodepool = pool, error, "a write failed");
@@ -280,7 +294,7 @@ impl PassReport {
         }
     }
 
-    /// A failure of one call ends nothing; the others end the pass.
+    /// Records a failure as the reason for aborting the pass, unless only a single request failed or a reason exists.
     fn abort(&mut self, failure: &Failure) {
         if !matches!(failure, Failure::Call { .. }) && self.aborted.is_none() {
             tracing::error!(error = %failure, "the pass was aborted");

@@ -1,4 +1,4 @@
-//! Reports of a pass: its metrics, their push to a gateway, and log lines. A failure here never fails the pass.
+//! Reports the result of a pass as metrics, log lines and webhook messages. A failure here never fails the pass.
 
 #[cfg(feature = "cluster")]
 pub mod grouping;

@@ -1,4 +1,5 @@
-//! Drops the fields that no rule uses. There are thousands of objects, each of several kilobytes.
+//! Reduces the memory of listed objects by dropping fields that no rule uses and sharing equal values. A cluster has
+//! thousands of objects, each of several kilobytes.
 
 use std::{
     cell::RefCell,
@@ -25,19 +26,20 @@ use crate::api::{
 const POD_CONDITIONS: [&str; 3] = ["Ready", "PodScheduled", RESIZE_PENDING];
 const RESIZE_PENDING: &str = "PodResizePending";
 
-/// Slims the objects of a list. Most of them have the same labels, sizes and containers: equal values are kept once.
+/// Compacts the objects of one list. Most have the same labels, sizes and containers, so equal values are stored once.
 #[derive(Default)]
 pub struct Slimmer {
     labels: Seen<StringMap>,
     requirements: Seen<Vec<Requirement>>,
     resources: Seen<RawResources>,
-    /// The spec of the last Pod. Lists are sorted by name, so Pods of one workload follow one another.
+    /// The spec of the previous Pod. Lists are sorted by name, so the Pods of one workload are adjacent.
     sibling: RefCell<PodSpec>,
 }
 
 impl Slimmer {
+    /// Returns the NodeClaim without unused metadata, sharing equal values with earlier objects.
     pub fn claim(&self, mut claim: NodeClaim) -> NodeClaim {
-        // It differs from claim to claim.
+        // The hostname is unique, and would prevent sharing the labels.
         claim.metadata.labels.remove(keys::HOSTNAME_LABEL);
         (claim.metadata.finalizers, claim.metadata.owner_references) = Default::default();
         keep_annotations(&mut claim.metadata, [keys::HASH, keys::HASH_VERSION]);
@@ -50,6 +52,7 @@ impl Slimmer {
         claim
     }
 
+    /// Returns the Node without unused annotations, sharing equal values with earlier objects.
     pub fn node(&self, mut node: Node) -> Node {
         annotations(&mut node.metadata);
         self.labels.share(&mut node.metadata.annotations);
@@ -57,6 +60,7 @@ impl Slimmer {
         node
     }
 
+    /// Returns the Pod without unused annotations, volumes and status, sharing equal values with earlier Pods.
     pub fn pod(&self, mut pod: Pod) -> Pod {
         annotations(&mut pod.metadata);
         self.labels.share(&mut pod.metadata.labels);
@@ -75,11 +79,12 @@ impl Slimmer {
     }
 }
 
-/// Different values that were seen so far.
+/// A set of distinct values, used to deduplicate equal ones.
 #[derive(Default)]
 struct Seen<T>(RefCell<HashSet<Shared<T>>>);
 
 impl<T: Eq + Hash> Seen<T> {
+    /// Replaces `value` with the stored copy of an equal value, or stores it if it is new.
     fn share(&self, value: &mut Shared<T>) {
         let mut seen = self.0.borrow_mut();
         match seen.get(value) {
@@ -89,25 +94,27 @@ impl<T: Eq + Hash> Seen<T> {
     }
 }
 
-/// Takes the other's copy of a value, if it is equal.
+/// Replaces `value` with a clone of `other` if they are equal, so that both share their memory.
 fn adopt<T: PartialEq + Clone>(value: &mut T, other: &T) {
     if value == other {
         value.clone_from(other);
     }
 }
 
-/// Keeps the annotations that rules read. An owner may have written any number of others.
+/// Drops the annotations of a Pod or Node that no rule reads. Its owner may have set any number of them.
 fn annotations(metadata: &mut Meta) {
     keep_annotations(metadata, [keys::DO_NOT_DISRUPT, keys::MIRROR]);
 }
 
-/// Ours stay, too. `retain` would keep the memory of the others.
+/// Drops all annotations except `used` and noderotation's own. The map is rebuilt, because `retain` would not free its
+/// memory.
 fn keep_annotations(metadata: &mut Meta, used: [&str; 2]) {
     let is_used = |key: &str| key.starts_with(keys::PREFIX) || used.contains(&key);
     let kept = metadata.annotations.iter().filter(|(key, _)| is_used(key));
     metadata.annotations = kept.map(|(key, value)| (key.clone(), value.clone())).collect();
 }
 
+/// Removes the unused items of an optional list, and frees their memory.
 fn keep<T>(items: Option<&mut Vec<T>>, is_used: impl FnMut(&T) -> bool) {
     if let Some(items) = items {
         items.retain(is_used);
@@ -115,7 +122,8 @@ fn keep<T>(items: Option<&mut Vec<T>>, is_used: impl FnMut(&T) -> bool) {
     }
 }
 
-/// The status of a container only matters while it differs from its spec: during a resize.
+/// Drops the Pod conditions and container statuses that no rule reads. A container's status only matters during a
+/// resize, when its resources differ from the spec.
 fn status(status: &mut PodStatus, spec: &PodSpec) {
     keep(status.conditions.as_deref_mut(), |condition| POD_CONDITIONS.contains(&condition.type_.as_str()));
     let is_pending = status.conditions.iter().flatten().any(|condition| condition.type_ == RESIZE_PENDING);
@@ -129,7 +137,7 @@ fn status(status: &mut PodStatus, spec: &PodSpec) {
     }
 }
 
-/// The used parts of a PodDisruptionBudget.
+/// The fields of a PodDisruptionBudget that rules read.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 pub struct Budget {

@@ -1,20 +1,22 @@
-//! The one TLS provider of the process, for the API server, the Pushgateway and Prometheus alike.
+//! Sets up the process-wide TLS provider, and builds HTTP clients for the Pushgateway, Prometheus and webhooks.
 
 use reqwest::{Certificate, Client, ClientBuilder};
 
-/// Chooses the provider, unless it is chosen. Without one, rustls panics on its first connection.
+/// Installs `ring` as the crypto provider of rustls, unless one is installed. Without one, rustls panics on its first
+/// connection.
 pub fn choose_provider() {
     let _ = rustls::crypto::ring::default_provider().install_default();
 }
 
-/// A client that trusts the system's authorities, and the public ones: our image has no file of them.
+/// Builds an HTTP client that trusts the system's CAs and the built-in public ones. The container image has no CA
+/// bundle.
 pub fn client(builder: ClientBuilder) -> reqwest::Result<Client> {
     choose_provider();
     let public = webpki_root_certs::TLS_SERVER_ROOT_CERTS.iter().filter_map(|root| Certificate::from_der(root).ok());
     builder.tls_certs_merge(public).build()
 }
 
-/// Whether a host is this machine, to which nothing needs encryption.
+/// Returns whether a host is `localhost` or a loopback address, so that traffic to it needs no encryption.
 pub fn is_loopback(host: &str) -> bool {
     let host = host.trim_matches(['[', ']']);
     host == "localhost" || host.parse().is_ok_and(|address: std::net::IpAddr| address.is_loopback())

@@ -1,7 +1,7 @@
-//! One request to the API server, with its time limit. Reads are repeated if the server fails for a moment. Writes are
-//! not: after a lost answer, `execute` and `lease` read the object again, and see whose write it has.
+//! Sends single requests to the API server, with timeouts. Reads are retried after transient errors. Writes are not:
+//! after a lost response, `execute` and `lease` read the object again to find out whether the write was stored.
 //!
-//! Every write passes [`Api::write`], which refuses it if this pass may no longer write.
+//! The writes of a pass go through [`Api::write`], which rejects them if the pass does not hold the Lease.
 
 use std::{
     error::Error as StdError,
@@ -31,85 +31,92 @@ use crate::{
 
 const READ_LIMIT: Duration = Duration::from_secs(15);
 pub const WRITE_LIMIT: Duration = Duration::from_secs(10);
-/// Bytes of any answer. A page of NodeClaims has a tenth of it.
+/// The maximum size of a response. A page of NodeClaims is about a tenth of it.
 pub const ANSWER_BYTES: usize = 64 << 20;
 const TRIES: u32 = 3;
-/// The pause before a request is sent again, times the tries so far. The server's `Retry-After` wins.
+/// The delay before a retry, multiplied by the attempts so far. The server's `Retry-After` takes precedence.
 const PAUSE: Duration = Duration::from_millis(200);
-/// Characters of an error answer that are quoted if it is no `Status`.
+/// The number of characters quoted from an error response that is not a `Status`.
 const QUOTED: usize = 300;
 
-/// A request as the crate `kube` builds it.
+/// The result of building a request with the crate `kube`.
 pub type Built = Result<Request<Vec<u8>>, kube::core::request::Error>;
 
+/// The settings of a session: its namespace, time limits and signal handler.
 #[derive(Debug, Clone)]
 pub struct Terms {
     /// The namespace of the Lease and the placeholders.
     pub namespace: String,
-    /// How long the pass may take. More than 2 minutes count as 2 minutes.
+    /// The maximum duration of the pass. Values above 2 minutes are capped.
     pub deadline: Duration,
-    /// One limit for every request instead of our own.
+    /// A timeout for every request, instead of the built-in ones.
     pub request_timeout: Option<Duration>,
-    /// Nothing is written if the API server's clock and the local one are further apart: somebody who can forge a
-    /// `Date` could open a window by it.
+    /// The maximum clock skew between the API server and this machine at which writes are allowed. Otherwise a forged
+    /// `Date` header could open a window.
     pub apart: TimeDelta,
-    /// Tells when a signal has come.
+    /// Reports whether SIGINT or SIGTERM was received.
     pub stop: Stop,
 }
 
-/// The API server, as one pass uses it.
+/// The API server client of one pass, with its clock, deadline and size limits.
 pub struct Api {
     client: kube::Client,
-    /// Learns the time from every answer.
+    /// The server's time, updated from every response.
     pub clock: Arc<Clock>,
-    /// At this moment reads end, and no write begins any more.
+    /// The moment at which reads are canceled and no further write starts.
     pub deadline: Instant,
-    /// The same by the server's clock. `None`: this pass has no Lease.
+    /// The server time until which writes are allowed; `None` if the pass does not hold the Lease.
     pub writable_until: Option<Time>,
+    /// The bytes received for lists of tenant-controlled objects.
     pub(super) received: Ledger,
+    /// The estimated memory retained from those lists.
     pub(super) kept: Ledger,
     /// Whether this pass has waited for a controller to create a Pod. It does so once.
     pub(super) has_waited: AtomicBool,
     pub terms: Terms,
 }
 
+/// The reason why one request failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CallError {
+    /// The server returned an error status. `words` is its message.
     #[error("HTTP {code}: {words}")]
     Status { code: u16, words: String, retry_after: Option<Duration> },
+    /// The request timed out.
     #[error("timed out after {0:?}")]
     Hung(Duration),
-    /// There is no connection, or its answer can't be used.
+    /// The connection failed, or the response is unusable.
     #[error("{0}")]
     Broken(String),
     #[error("the response is larger than {} MiB", .0 >> 20)]
     TooLarge(usize),
-    /// A list is over one of [`super::limits`].
+    /// A list exceeds one of [`super::limits`].
     #[error("{0}")]
     OverLimit(String),
     #[error("the deadline was exceeded")]
     Deadline,
     #[error("interrupted by a signal")]
     Interrupted,
-    /// The server's clock and the local one are this far apart. Nothing was sent.
+    /// The server's clock and the local clock differ by this much. Nothing was sent.
     #[error("the clocks differ by {}", format_duration(*.0))]
     ClocksApart(TimeDelta),
-    /// The pass has no Lease, or its Lease ends soon. Nothing was sent.
+    /// The pass does not hold the Lease, or the Lease is about to expire. Nothing was sent.
     #[error("{0}")]
     NoLease(&'static str),
 }
 
 impl CallError {
+    /// Returns the HTTP status code, if the server returned an error status.
     pub fn code(&self) -> Option<u16> {
         if let Self::Status { code, .. } = self { Some(*code) } else { None }
     }
 
-    /// Whether a write that ended so may be stored all the same.
+    /// Returns whether a write that failed with this error may have been stored anyway.
     pub fn is_unclear(&self) -> bool {
         matches!(self, Self::Status { code: 408 | 500.., .. } | Self::Hung(_) | Self::Broken(_) | Self::TooLarge(_))
     }
 
-    /// This error, with the words for the request.
+    /// Converts this error into a [`Failure`]. `attempted` describes the request.
     pub fn failure(self, attempted: &str) -> Failure {
         match self {
             Self::Deadline => Failure::Deadline(attempted.into()),
@@ -121,7 +128,8 @@ impl CallError {
         }
     }
 
-    /// Whether the same read may succeed a moment later. One that hung has used its time.
+    /// Returns whether the error is transient, so that a read is worth retrying. A timeout is not: it has used up its
+    /// time.
     fn is_momentary(&self) -> bool {
         matches!(self, Self::Status { code: 429 | 500.., .. } | Self::Broken(_))
     }
@@ -134,13 +142,14 @@ impl From<kube::core::request::Error> for CallError {
 }
 
 impl Api {
-    /// The other pools must keep time for their writes.
+    /// Fails once two thirds of the deadline have passed. Tenant-controlled objects are no longer read then, so that
+    /// the other NodePools have time for their writes.
     pub fn has_time_for_tenants(&self) -> Result<(), Unread> {
         let is_late = Instant::now() >= self.deadline - self.terms.deadline / 3;
         if is_late { Err(Unread::Failed("skipped, because the pass has used two thirds of --deadline".into())) } else { Ok(()) }
     }
 
-    /// For a pass that begins now. It has no Lease yet.
+    /// Creates the client for a pass that starts now and does not hold the Lease yet.
     pub fn new(client: kube::Client, terms: Terms) -> Self {
         Self {
             client,
@@ -154,12 +163,12 @@ impl Api {
         }
     }
 
-    /// Reads. Ends at the deadline, and at once on a signal.
+    /// Sends a read request with retries, and returns the body. Fails at the deadline, and immediately on a signal.
     pub async fn read(&self, request: Built) -> Result<Bytes, CallError> {
         self.read_up_to(request, ANSWER_BYTES, |body| Ok(body.clone())).await
     }
 
-    /// Reads at most so many bytes, and parses them. A body that breaks off is read again.
+    /// Sends a read request, and parses a body of at most `bytes`. Transient errors and truncated bodies are retried.
     pub async fn read_up_to<T>(
         &self,
         request: Built,
@@ -182,7 +191,8 @@ impl Api {
         }
     }
 
-    /// Writes under the Lease. Repeats the write only if the server was too busy to look at it (429).
+    /// Sends a write request if the pass holds the Lease. Retries only after HTTP 429, when the server has not
+    /// processed it.
     pub async fn write(&self, request: Built) -> Result<Bytes, CallError> {
         let (request, mut tries) = (request?, 1);
         loop {
@@ -198,8 +208,8 @@ impl Api {
         }
     }
 
-    /// Writes the Lease itself, or a wish of the operator. Waits for the answer even if a signal or the deadline comes,
-    /// because the write may be stored.
+    /// Sends a write request once, without checking the Lease. It is used for the Lease itself and for operator
+    /// commands. A signal or the deadline does not cancel it, because the write may be stored.
     pub async fn write_without_lease(&self, request: Built) -> Result<Bytes, CallError> {
         self.may_go_on()?;
         let apart = self.clock.apart();
@@ -210,6 +220,7 @@ impl Api {
         self.send(&request?, self.terms.request_timeout.unwrap_or(WRITE_LIMIT).min(WRITE_LIMIT)).await
     }
 
+    /// Fails if a signal was received or the deadline has passed.
     fn may_go_on(&self) -> Result<(), CallError> {
         if self.terms.stop.requested().is_some() {
             return Err(CallError::Interrupted);
@@ -217,22 +228,23 @@ impl Api {
         if Instant::now() >= self.deadline { Err(CallError::Deadline) } else { Ok(()) }
     }
 
-    /// Waits before the next try; `false` if there is none.
+    /// Sleeps before a retry. Returns `false` if no retry is allowed.
     async fn may_repeat(&self, error: &CallError, tries: u32) -> bool {
         let asked = if let CallError::Status { retry_after, .. } = error { *retry_after } else { None };
         tries < TRIES && self.pause(asked.unwrap_or(PAUSE * tries)).await
     }
 
-    /// Sends once, with this limit alone. Learns the time from the answer.
+    /// Sends a request once with the timeout `limit`, ignoring the deadline, signals and the Lease.
     pub async fn send(&self, request: &Request<Vec<u8>>, limit: Duration) -> Result<Bytes, CallError> {
         self.exchange(request, limit, ANSWER_BYTES).await
     }
 
+    /// Sends a request once, updates the clock from the response, and returns a successful body of at most `bytes`.
     async fn exchange(&self, request: &Request<Vec<u8>>, limit: Duration, bytes: usize) -> Result<Bytes, CallError> {
         let answer = async {
             let response = self.client.send(request.clone().map(kube::client::Body::from)).await.map_err(|error| broken(&error))?;
             let (head, body) = response.into_parts();
-            // A proxy on the way may answer 5xx, with a clock of its own.
+            // A 5xx response may come from a proxy, which has its own clock.
             let date = head.headers.get(header::DATE).filter(|_| !head.status.is_server_error());
             if let Some(date) = date.and_then(|date| date.to_str().ok()) {
                 self.clock.hear(date);
@@ -243,7 +255,7 @@ impl Api {
         tokio::time::timeout(limit, answer).await.unwrap_or(Err(CallError::Hung(limit)))
     }
 
-    /// Waits; `false` if a signal comes meanwhile, or at once if the deadline is nearer.
+    /// Sleeps for `pause`. Returns `false` if a signal interrupts it, or immediately if it would outlast the deadline.
     pub async fn pause(&self, pause: Duration) -> bool {
         if pause >= self.deadline.saturating_duration_since(Instant::now()) {
             return false;
@@ -255,6 +267,7 @@ impl Api {
     }
 }
 
+/// Reads a response body into memory. Fails if it exceeds `limit` bytes.
 async fn collect(mut body: kube::client::Body, limit: usize) -> Result<Bytes, CallError> {
     const SMALL: usize = 64 << 10;
     let mut whole = Vec::new();
@@ -272,18 +285,19 @@ async fn collect(mut body: kube::client::Body, limit: usize) -> Result<Bytes, Ca
     Ok(whole.into())
 }
 
-/// An error with all its causes, each said once.
+/// Formats an error with all its causes, omitting those that the message already contains.
 pub fn chain(error: &dyn StdError) -> String {
     let causes = std::iter::successors(error.source(), |&cause| cause.source()).map(ToString::to_string);
     causes.fold(error.to_string(), |words, cause| if words.contains(&cause) { words } else { format!("{words}: {cause}") })
 }
 
-/// The moment after this span; a year from now at most.
+/// Returns the instant that is `span` from now, capped at one year.
 pub fn after(span: Duration) -> Instant {
     const YEAR: Duration = Duration::from_secs(365 * 24 * 60 * 60);
     Instant::now() + span.min(YEAR)
 }
 
+/// Converts a transport error into [`CallError::Broken`], with a hint if it concerns a certificate.
 fn broken(error: &kube::Error) -> CallError {
     let words = match error {
         // The wrapper only says that there is an error.
@@ -298,7 +312,7 @@ fn broken(error: &kube::Error) -> CallError {
     CallError::Broken(format!("{words}{hint}"))
 }
 
-/// An error answer: a `Status` object, or any text.
+/// Converts an error response into [`CallError::Status`]. The body may be a `Status` object or any text.
 fn refusal(code: u16, headers: &HeaderMap, body: &[u8]) -> CallError {
     let status = serde_json::from_slice::<kube::core::Status>(body).ok();
     let words = status.map(|status| status.message).filter(|message| !message.is_empty());

@@ -1,8 +1,8 @@
-//! Time is the API server's: its last `Date` header, and the time since then by the monotonic clock. So a laptop with a
-//! wrong clock can't act outside a window.
+//! Tracks the API server's time: its last `Date` header plus the monotonic time since then. This keeps a laptop with a
+//! wrong clock from acting outside a window.
 //!
-//! This clock is never ahead of the server's, and lags by up to a second and one round trip. Each later `Date` may only
-//! move it forward. So it is right again after the process was suspended, when the monotonic clock stood still.
+//! The clock is never ahead of the server's, and lags by up to a second plus one round trip. A later `Date` can only
+//! move it forward, which corrects it after the process was suspended and the monotonic clock stood still.
 
 use std::sync::{Mutex, PoisonError};
 
@@ -14,16 +14,17 @@ use crate::{
     clock::wall,
 };
 
-/// A larger difference to the local clock, or a larger leap, is logged.
+/// A larger difference from the local clock, or a larger jump, is logged.
 const SKEW: TimeDelta = TimeDelta::seconds(30);
 
-/// If the server's clock and the local one are further apart, neither is trusted.
+/// The maximum skew between the server's clock and the local clock. Beyond it, neither is trusted.
 pub const TRUSTED: TimeDelta = TimeDelta::minutes(5);
 
-/// A clock that learns the time from the API server.
+/// A clock that follows the time of the API server.
 #[derive(Debug)]
 pub struct Clock(Mutex<Reading>);
 
+/// A known time, with the monotonic instant at which it was observed.
 #[derive(Debug, Clone, Copy)]
 struct Reading {
     time: Time,
@@ -34,42 +35,44 @@ struct Reading {
 }
 
 impl Reading {
+    /// Returns the observed time plus the time that has elapsed since.
     fn now(&self) -> Time {
         later(self.time, TimeDelta::from_std(self.taken.elapsed()).unwrap_or(TimeDelta::MAX))
     }
 }
 
 impl Clock {
-    /// A clock that says the local time until it hears the server's.
+    /// Creates a clock that reports the local time until it receives the server's.
     pub fn local() -> Self {
         let local = wall();
         Self(Mutex::new(Reading { time: local, taken: Instant::now(), local, of_server: false }))
     }
 
-    /// The server's time, or the local one if no answer had a time.
+    /// Returns the server's time, or the local time if no response has had a `Date` header.
     pub fn now(&self) -> Time {
         self.reading().now()
     }
 
+    /// Returns whether the clock was set from a response of the API server.
     pub fn is_of_server(&self) -> bool {
         self.reading().of_server
     }
 
-    /// How far the server's time was from the local clock when it was last heard.
+    /// Returns the absolute skew between the server's clock and the local clock at the last update.
     pub fn apart(&self) -> TimeDelta {
         let reading = self.reading();
         (reading.time - reading.local).abs()
     }
 
-    /// Warns if no answer had a time.
+    /// Logs a warning if no response has had a `Date` header.
     pub fn warn_if_local(&self) {
         if !self.is_of_server() {
             tracing::warn!("the API server's responses have no Date header: using the local clock");
         }
     }
 
-    /// Learns from a `Date` header. The first one sets the clock, later ones only move it forward. Ignores a header
-    /// that can't be read.
+    /// Updates the clock from a `Date` header. The first header sets the clock, and later ones only move it forward. A
+    /// malformed header is ignored.
     pub fn hear(&self, date: &str) {
         let Ok(heard) = DateTime::parse_from_rfc2822(date).map(Time::from) else { return };
         let mut reading = self.0.lock().unwrap_or_else(PoisonError::into_inner);
@@ -79,7 +82,7 @@ impl Clock {
         }
         let again = reading.of_server;
         *reading = Reading { time: heard, taken: Instant::now(), local: wall(), of_server: true };
-        // A log line asks for the time itself.
+        // Logging reads this clock, so the lock must be released first.
         drop(reading);
         let leap = heard - now;
         if leap.abs() > SKEW {
@@ -92,6 +95,7 @@ impl Clock {
         }
     }
 
+    /// Returns a copy of the latest observation.
     fn reading(&self) -> Reading {
         *self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }

@@ -1,5 +1,5 @@
-//! Finds the cluster, and makes a client for it. `--kubeconfig`, `--context` and `$KUBECONFIG` choose a kubeconfig.
-//! Without them, a Pod's ServiceAccount comes before `~/.kube/config`.
+//! Creates the client for a cluster. `--kubeconfig`, `--context` and `$KUBECONFIG` select a kubeconfig. Without them, a
+//! Pod's ServiceAccount takes precedence over `~/.kube/config`.
 
 use std::{collections::BTreeSet, path::Path};
 use std::{ffi::OsStr, io::ErrorKind, path::PathBuf, time::Duration};
@@ -29,15 +29,16 @@ use crate::tls::{self, is_loopback};
 const CONNECT_LIMIT: Duration = Duration::from_secs(5);
 const PROXIES: [&str; 3] = ["http", "https", "socks5"];
 
+/// The flags that select a cluster and a user.
 #[derive(Debug, Clone, Default)]
 pub struct Target {
     pub kubeconfig: Option<PathBuf>,
     pub context: Option<String>,
-    /// `--as`: the user to be.
+    /// The user to impersonate (`--as`).
     pub impersonate: Option<String>,
 }
 
-/// Why there is no client. The message has all causes, and no credentials.
+/// The reason why no client could be created. The message includes all causes, and no credentials.
 #[derive(Debug, thiserror::Error)]
 pub enum ConnectError {
     #[error("no kubeconfig at {0}: set KUBECONFIG or --kubeconfig")]
@@ -63,6 +64,7 @@ pub enum ConnectError {
     Client { server: Uri, cause: Box<kube::Error> },
 }
 
+/// Returns the error message for an unknown or unset context, which lists the `known` ones.
 fn no_context(name: &str, known: &[String]) -> String {
     let known = if known.is_empty() { "none".into() } else { known.join(", ") };
     match name {
@@ -81,12 +83,12 @@ impl From<KubeconfigError> for ConnectError {
     }
 }
 
-/// Makes a client. Needs a runtime. Sends nothing yet, but may run the user's exec plugin.
+/// Creates a client without sending a request. Requires a Tokio runtime, and may run the user's exec plugin.
 pub async fn connect(target: &Target) -> Result<Client, ConnectError> {
     reach(target).await.map(|(client, _)| client)
 }
 
-/// Makes a client, and tells the URL of its server for messages.
+/// Creates a client, and returns it with the URL of its server.
 pub async fn reach(target: &Target) -> Result<(Client, Uri), ConnectError> {
     reach_with_context(target).await.map(|(client, server, _)| (client, server))
 }
@@ -102,7 +104,7 @@ pub async fn reach_with_context(target: &Target) -> Result<(Client, Uri, Option<
         config.auth_info.impersonate = Some(user.clone());
     }
     check(&config)?;
-    // Only `call` knows which requests may be repeated.
+    // Only `call` knows which requests are safe to retry.
     config.default_retry = false;
     let agent = HeaderValue::from_static(concat!("noderotation/", env!("CARGO_PKG_VERSION")));
     config.headers.push((header::USER_AGENT, agent));
@@ -114,8 +116,8 @@ pub async fn reach_with_context(target: &Target) -> Result<(Client, Uri, Option<
     }
 }
 
-/// A client that sends each request at once. The client library leaves Nagle's algorithm on: the first request of every
-/// connection then waits for an acknowledgement, which servers put off for 40 ms.
+/// Builds a client with `TCP_NODELAY`. The client library leaves Nagle's algorithm on, so the first request of every
+/// connection would wait for a delayed ACK, which takes 40 ms.
 fn prompt(config: Config) -> kube::Result<Client> {
     let mut connector = HttpConnector::new();
     connector.enforce_http(false);
@@ -131,19 +133,20 @@ fn prompt(config: Config) -> kube::Result<Client> {
     Ok(Client::new(service, config.default_namespace))
 }
 
-/// The Pod's own ServiceAccount, if the program runs in one and no kubeconfig is chosen.
+/// Returns the in-cluster configuration, if the program runs in a Pod and no kubeconfig or context is selected.
 pub fn of_own_pod(target: &Target) -> Option<Config> {
     let is_chosen = std::env::var_os("KUBECONFIG").is_some_and(|paths| !paths.is_empty());
     Config::incluster().ok().filter(|_| !is_chosen && target.kubeconfig.is_none() && target.context.is_none())
 }
 
-/// Returns the name by which people know the cluster: that of its context in the kubeconfig.
+/// Returns the name of the selected kubeconfig context, for messages, or "of this Pod" if there is none.
 pub fn cluster_name(target: &Target) -> String {
     let current = || read(target.kubeconfig.as_deref()).ok()?.current_context;
     let context = target.context.clone().or_else(current).filter(|_| of_own_pod(target).is_none());
     context.unwrap_or_else(|| "of this Pod".into())
 }
 
+/// Returns the client configuration, including its proxy, and the name of the kubeconfig context if one is used.
 async fn configure(target: &Target) -> Result<(Config, Option<String>), ConnectError> {
     let (mut config, proxy, context) = match of_own_pod(target) {
         Some(config) => (config, None, None),
@@ -155,7 +158,7 @@ async fn configure(target: &Target) -> Result<(Config, Option<String>), ConnectE
     Ok((config, context))
 }
 
-/// The configuration, and the `proxy-url` of its cluster.
+/// Reads the kubeconfig from `path`, or else from the files of `$KUBECONFIG`, or else from `~/.kube/config`.
 fn read(path: Option<&Path>) -> Result<Kubeconfig, ConnectError> {
     match (path, std::env::var_os("KUBECONFIG").filter(|paths| !paths.is_empty())) {
         (Some(path), _) => Ok(Kubeconfig::read_from(path)?),
@@ -164,7 +167,8 @@ fn read(path: Option<&Path>) -> Result<Kubeconfig, ConnectError> {
     }
 }
 
-/// The contexts with these names, in which `*` stands for any text. Each name must fit one.
+/// Returns the kubeconfig contexts that match the patterns in `names`, where `*` matches any text. Fails if a pattern
+/// matches no context.
 pub fn contexts(kubeconfig: Option<&Path>, names: &[String]) -> Result<BTreeSet<String>, ConnectError> {
     let known = Vec::from_iter(read(kubeconfig)?.contexts.into_iter().map(|context| context.name));
     let mut found = BTreeSet::new();
@@ -177,6 +181,7 @@ pub fn contexts(kubeconfig: Option<&Path>, names: &[String]) -> Result<BTreeSet<
     Ok(found)
 }
 
+/// Returns whether `name` matches a pattern in which `*` stands for any text.
 fn fits(pattern: &str, name: &str) -> bool {
     let Some((head, tail)) = pattern.split_once('*') else { return pattern == name };
     let (middle, last) = tail.rsplit_once('*').unwrap_or(("", tail));
@@ -184,6 +189,8 @@ fn fits(pattern: &str, name: &str) -> bool {
     inner.and_then(|inner| middle.split('*').try_fold(inner, |rest, part| Some(rest.split_once(part)?.1))).is_some()
 }
 
+/// Returns the configuration of the selected kubeconfig context, the `proxy-url` of its cluster, and the context's
+/// name.
 async fn from_kubeconfig(target: &Target) -> Result<(Config, Option<String>, String), ConnectError> {
     let mut kubeconfig = read(target.kubeconfig.as_deref())?;
     let name = target.context.clone().or_else(|| kubeconfig.current_context.clone()).unwrap_or_default();
@@ -207,8 +214,8 @@ async fn from_kubeconfig(target: &Target) -> Result<(Config, Option<String>, Str
     Ok((config, proxy, name))
 }
 
-/// The server's URL with the scheme that `kubectl` assumes. A user and a password in it are left out: they are never
-/// sent, and errors would show them.
+/// Returns the server's URL with the scheme that `kubectl` assumes. A user name and password are removed: they are
+/// never sent, and errors would show them.
 fn address(server: &str, has_tls: bool) -> String {
     let (scheme, rest) = server.split_once("://").unwrap_or((if has_tls { "https" } else { "http" }, server));
     // A path may hold an @, and a password a slash.
@@ -217,7 +224,8 @@ fn address(server: &str, has_tls: bool) -> String {
     format!("{scheme}://{}", rest.rsplit_once('@').filter(|_| !is_host).map_or(rest, |(_, rest)| rest))
 }
 
-/// As in `kubectl`, a `tokenFile` that can be read wins over a `token`, and an empty one is none.
+/// Chooses between the user's `token` and `tokenFile`. As in `kubectl`, a readable `tokenFile` takes precedence, and an
+/// empty value counts as unset.
 fn choose_token(user: &mut AuthInfo) -> Result<(), ConnectError> {
     user.token = user.token.as_ref().and_then(|token| trimmed(token.expose_secret()));
     let Some(path) = user.token_file.take().filter(|path| !path.is_empty()) else { return Ok(()) };
@@ -231,11 +239,13 @@ fn choose_token(user: &mut AuthInfo) -> Result<(), ConnectError> {
     Ok(())
 }
 
+/// Returns the token without surrounding whitespace; `None` if it is empty.
 fn trimmed(token: &str) -> Option<SecretString> {
     Some(token.trim()).filter(|token| !token.is_empty()).map(Into::into)
 }
 
-/// Reads the files of `$KUBECONFIG`. As in `kubectl`, one may be missing, but not all.
+/// Reads and merges the kubeconfig files of `$KUBECONFIG`. As in `kubectl`, missing files are skipped, unless all are
+/// missing.
 fn merged(paths: &OsStr) -> Result<Kubeconfig, ConnectError> {
     let (mut merged, mut missing) = (None, Vec::new());
     for path in std::env::split_paths(paths).filter(|path| !path.as_os_str().is_empty()) {
@@ -252,7 +262,7 @@ fn merged(paths: &OsStr) -> Result<Kubeconfig, ConnectError> {
     merged.ok_or_else(|| ConnectError::Missing(missing.join(", ")))
 }
 
-/// The environment's proxy for a server, if neither `NO_PROXY` nor a loopback address exempts the server.
+/// Returns the proxy that the environment sets for a server; `None` if it matches `NO_PROXY` or is a loopback address.
 fn env_proxy(server: &Uri, env: impl Fn(&str) -> Option<String>) -> Option<String> {
     let either = |name: &str| env(name).or_else(|| env(&name.to_lowercase())).filter(|value| !value.is_empty());
     let of_scheme = either(if server.scheme_str() == Some("http") { "HTTP_PROXY" } else { "HTTPS_PROXY" });
@@ -264,7 +274,8 @@ fn env_proxy(server: &Uri, env: impl Fn(&str) -> Option<String>) -> Option<Strin
     Some(if proxy.contains("://") { proxy } else { format!("http://{proxy}") })
 }
 
-/// Finds what the client library would panic on, or tell with a password. Credentials go over TLS, or to this machine.
+/// Validates a client configuration. Rejects values on which the client library would panic or print a password, and
+/// credentials that would leave this machine without TLS.
 fn check(config: &Config) -> Result<(), ConnectError> {
     let (server, AuthInfo { token, token_file, username, password, auth_provider, .. }) = (&config.cluster_url, &config.auth_info);
     let host = server.host().unwrap_or_default();

@@ -1,6 +1,6 @@
-//! Tells notices as log lines and as Events. A pass can't remember the Events of earlier passes, so the API server
-//! does: the name of a condition's Event follows from its object, reason and subject. While that Event exists, no other
-//! is written. A notice that can't be told fails no pass.
+//! Publishes notices as log lines and as Events. A pass has no memory of earlier passes, so the API server
+//! deduplicates: the name of a condition's Event is derived from its object, reason and subject, and while that Event
+//! exists, no other is created. A failure to publish never fails the pass.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,23 +28,24 @@ use crate::{
 
 /// The namespace of Events about cluster-scoped objects.
 const NAMESPACE: &str = "default";
-/// The longest note that the API takes, in bytes.
+/// The longest `note` that the API accepts, in bytes.
 const NOTE: usize = 1024;
-/// The longest `reportingInstance` that the API takes, in bytes.
+/// The longest `reportingInstance` that the API accepts, in bytes.
 const INSTANCE: usize = 128;
-/// So many bytes of an object's name become a part of the Event's name.
+/// The maximum number of bytes of an object's name that go into the Event's name.
 const NAME: usize = 200;
-/// Events that are written at once.
+/// The number of Events that are created concurrently.
 const AT_ONCE: usize = 4;
 
+/// Publishes the Events of one pass.
 #[derive(Debug, Default)]
 pub struct Teller {
     /// The `reportingInstance` of Events.
     instance: String,
     pass: String,
-    /// Names of our Events on the API server, read when the pass first has a condition to tell.
+    /// The names of noderotation's existing Events, listed when the pass first publishes a condition.
     names: OnceCell<BTreeSet<String>>,
-    /// The first answer that forbids an Event.
+    /// The first error with which the API server forbade an Event.
     refusal: OnceCell<String>,
 }
 
@@ -53,8 +54,8 @@ impl Teller {
         Self { instance: instance.into(), pass: pass.into(), ..Self::default() }
     }
 
-    /// Logs all notices, then writes the Events that don't exist yet. Somebody else may have created an Event with the
-    /// name of ours, so the log must not depend on Events.
+    /// Logs all notices, then creates the Events that don't exist yet. The log must not depend on Events, because
+    /// another client may have created one with the same name.
     pub async fn tell(&self, api: &Api, notices: &[Notice]) {
         let now = api.clock.now();
         let named = notices.iter().enumerate().map(|(index, notice)| (name(notice, &self.pass, now, index), notice));
@@ -66,11 +67,12 @@ impl Teller {
         stream::iter(due).for_each_concurrent(AT_ONCE, |(name, notice)| self.write(api, name, notice, now)).await;
     }
 
+    /// Creates the Event for a notice. An existing Event is not an error, and other failures are only logged.
     async fn write(&self, api: &Api, name: String, notice: &Notice, now: Time) {
         let attempted = format!("create Event {} for {} {}", notice.reason, notice.regarding.kind, notice.regarding.name);
         match api.write(create(&events(namespace(notice)), &event(&name, notice, &self.instance, now))).await {
             Err(error) if error.code() != Some(409) => {
-                // The admission policies of a tenant's namespace say nothing about our rights.
+                // A rejection in a tenant's namespace may come from its admission policies rather than from RBAC.
                 if notice.regarding.namespace.is_none() {
                     self.note(&error);
                 }
@@ -80,8 +82,8 @@ impl Teller {
         }
     }
 
-    /// The answer of the API server, if it forbids our Events. Most passes have none to write. So if they were forbidden
-    /// `before`, a dry run asks again. Its Event is empty, because rights are checked first.
+    /// Returns the API server's error if it forbids creating Events. Most passes create none, so if they were forbidden
+    /// `before`, a dry run checks again. Its Event is empty, because authorization precedes validation.
     pub async fn refusal(&self, api: &Api, before: bool) -> Option<String> {
         if before && !self.refusal.initialized() {
             let request = Request::new(events(NAMESPACE)).create(&PostParams { dry_run: true, field_manager: None }, b"{}".into());
@@ -90,6 +92,7 @@ impl Teller {
         self.refusal.get().cloned()
     }
 
+    /// Remembers the error if it is the first HTTP 403.
     fn note(&self, error: &CallError) {
         if error.code() == Some(403) {
             let _ = self.refusal.set(cut(&error.to_string(), NOTE));
@@ -97,6 +100,7 @@ impl Teller {
     }
 }
 
+/// Logs a notice at the level that matches its Event type.
 fn log(Notice { regarding, pool, reason, kind, message, .. }: &Notice) {
     match kind {
         Kind::Normal => tracing::info!(nodepool = pool, reason, kind = regarding.kind, name = regarding.name, "{message}"),
@@ -104,13 +108,14 @@ fn log(Notice { regarding, pool, reason, kind, message, .. }: &Notice) {
     }
 }
 
-/// The Events about cluster-scoped objects that have these fields. Tenants may write Events there, too.
+/// Returns a size-limited list request for the Events in `default` that match a field selector. Tenants can create
+/// Events there, too.
 pub fn list(fields: String) -> List {
     List::of("Event", events(NAMESPACE)).where_field(fields).limited(format!("namespace {NAMESPACE}"), PAGE)
 }
 
-/// The names of our Events that the API server still has. Empty if they can't be listed: then each write finds out by
-/// itself.
+/// Returns the names of noderotation's Events that still exist. It is empty if listing fails: duplicates are then
+/// rejected when they are created.
 async fn already_said(api: &Api) -> BTreeSet<String> {
     let list = list(format!("reportingController={REPORTING_CONTROLLER}")).metadata();
     match list.read(api, |raw| json::direct::<Node>(raw).map(|event| event.metadata.name)).await {
@@ -122,10 +127,12 @@ async fn already_said(api: &Api) -> BTreeSet<String> {
     }
 }
 
+/// Returns the namespace for a notice's Event: that of its object, or `default`.
 fn namespace(notice: &Notice) -> &str {
     notice.regarding.namespace.as_deref().unwrap_or(NAMESPACE)
 }
 
+/// Builds the Event object for a notice.
 fn event(name: &str, notice: &Notice, instance: &str, now: Time) -> Value {
     let mut event = json!({
         "apiVersion": "events.k8s.io/v1",
@@ -152,8 +159,8 @@ fn event(name: &str, notice: &Notice, instance: &str, now: Time) -> Value {
     event
 }
 
-/// The Event's name. It is the same for the same condition, and unique for each transition. Expiries are the
-/// exception: two passes may both see such an end, and it is announced once.
+/// Returns the name of a notice's Event. It is stable for a condition, and unique for each transition. Expirations also
+/// have a stable name, because two passes may both observe one.
 fn name(notice: &Notice, pass: &str, now: Time, index: usize) -> String {
     let (regarding, reason) = (&notice.regarding, notice.reason);
     let identity = if regarding.uid.is_empty() { format!("{}/{}", regarding.kind, regarding.name) } else { regarding.uid.clone() };
@@ -164,17 +171,18 @@ fn name(notice: &Notice, pass: &str, now: Time, index: usize) -> String {
         Lasting::Condition => vec![identity, reason.to_owned(), notice.subject.clone()],
         Lasting::Transition => vec![identity, reason.to_owned(), pass.to_owned(), to_micro(now), index.to_string(), notice.message.clone()],
     };
-    // Lengths keep ("a", "bc") apart from ("ab", "c").
+    // The lengths distinguish ("a", "bc") from ("ab", "c").
     let digest = parts.iter().fold(Sha256::new(), |hash, part| hash.chain_update(part.len().to_be_bytes()).chain_update(part));
     let stem = cut_at(&regarding.name, NAME).trim_end_matches(|last: char| !last.is_ascii_alphanumeric());
     format!("{stem}.{:.16x}", digest.finalize())
 }
 
-/// The text. If it is too long, its beginning and `…`.
+/// Truncates the text to at most `bytes`, ending it with `…` if it is shortened.
 fn cut(text: &str, bytes: usize) -> String {
     if text.len() <= bytes { text.to_owned() } else { format!("{}…", cut_at(text, bytes - '…'.len_utf8())) }
 }
 
+/// Returns the longest prefix of at most `bytes` that ends at a character boundary.
 fn cut_at(text: &str, bytes: usize) -> &str {
     &text[..text.floor_char_boundary(bytes)]
 }

@@ -1,8 +1,8 @@
-//! Performs one effect: reads its object, judges, writes, and on a conflict reads and judges again.
+//! Applies one effect: reads its object, checks the precondition, and writes. After a conflict it starts over.
 //!
-//! Every write is conditional: a patch on the version, a delete on UID and version, a create on absence. So it can be
-//! sent again if its answer was lost. If the object then is as we want it, somebody has written it: this pass, or a
-//! rival. [`Doubt`] tells which.
+//! Every write is conditional: a patch on the resource version, a delete on UID and version, a create on absence. So it
+//! can be resent if its response was lost. If the object is then in the desired state, either this pass or another
+//! client has written it. [`Doubt`] determines which.
 
 use bytes::Bytes;
 use kube::{
@@ -21,30 +21,32 @@ use crate::{
     effect::{Effect, Fresh, Kind, Outcome, Target, Verdict, apply},
 };
 
-/// How often an effect is judged at most.
+/// The maximum number of read-check-write attempts for one effect.
 const JUDGEMENTS: u32 = 5;
-/// How often a write is sent at most if its answers are lost.
+/// The maximum number of times that a write is sent if its responses are lost.
 const UNCLEAR_TRIES: u32 = 3;
-/// The pause before an object is read again after a lost answer, times the answers lost so far.
+/// The delay before an object is read again after a lost response, multiplied by the responses lost so far.
 const UNCLEAR_PAUSE: std::time::Duration = std::time::Duration::from_millis(200);
 
+/// The result of sending one write: a definite outcome, or a conflict or lost response.
 enum Sent {
     Clear(Outcome),
     Doubtful(Doubt),
 }
 
-/// A write of this pass that may be stored, although its answer says otherwise or never came.
+/// A write that may have been stored, although its response was a conflict or never arrived.
 struct Doubt {
     before: Option<Fresh>,
     /// The UID that it deletes.
     deletes: Option<String>,
-    /// Answers that were lost so far. None: it was a conflict.
+    /// The number of responses lost so far; 0 for a conflict.
     lost: u32,
     attempted: String,
     why: String,
 }
 
-/// Performs an effect for the pass with this id. Five conflicts in a row are a lost race, not a failure.
+/// Applies an effect with retries, and returns its outcome. `pass` is the ID that signs the write. Five conflicts in a
+/// row count as a lost race, not as a failure.
 pub async fn perform(api: &Api, pass: &str, effect: &Effect) -> Result<Outcome, Failure> {
     let target = &effect.target();
     let mut doubt: Option<Doubt> = None;
@@ -78,8 +80,9 @@ pub async fn perform(api: &Api, pass: &str, effect: &Effect) -> Result<Outcome, 
     }
 }
 
-/// The outcome if the object is as we want it. It landed if this pass wrote it. A pool or claim names its writer. A
-/// Node or Pod doesn't: this pass wrote it if an answer was lost, or if there was no Pod before.
+/// Returns the outcome for an object that is already in the desired state: `Landed` if this pass wrote it, else
+/// `Already`. A NodePool or NodeClaim records its writer. Other objects count as written by this pass if a response was
+/// lost, or if a Pod did not exist before.
 fn already(pass: &str, fresh: Option<Fresh>, doubt: Option<Doubt>) -> Outcome {
     let (Some(found), Some(doubt)) = (&fresh, doubt) else { return Outcome::Already };
     let ours = match found {
@@ -90,6 +93,7 @@ fn already(pass: &str, fresh: Option<Fresh>, doubt: Option<Doubt>) -> Outcome {
     if ours { Outcome::landed(doubt.before, fresh) } else { Outcome::Already }
 }
 
+/// Sends a write. If the API server rejects a patch that includes a label, sends it again without the label.
 async fn write_if_need_be_without_label(api: &Api, target: &Target, verdict: Verdict, before: Option<Fresh>) -> Result<Sent, Failure> {
     let Some(plain) = without_label(&verdict) else { return write(api, target, verdict, before).await };
     match write(api, target, verdict, before.clone()).await? {
@@ -99,11 +103,12 @@ async fn write_if_need_be_without_label(api: &Api, target: &Target, verdict: Ver
     }
 }
 
-/// The write to try if this one is refused.
+/// Returns the same patch without its label, to try if the original is rejected; `None` if there is no such fallback.
 pub fn without_label(verdict: &Verdict) -> Option<Verdict> {
     if let Verdict::Patch(patch) = verdict { patch.without_label().map(Verdict::from) } else { None }
 }
 
+/// Sends the write of a verdict, and classifies the response. `before` is the object that the verdict is based on.
 async fn write(api: &Api, target: &Target, verdict: Verdict, before: Option<Fresh>) -> Result<Sent, Failure> {
     let deletes = if let Verdict::Delete { uid } = &verdict { Some(uid.clone()) } else { None };
     let version = before.as_ref().map(|before| before.meta().resource_version.clone());
@@ -119,7 +124,7 @@ async fn write(api: &Api, target: &Target, verdict: Verdict, before: Option<Fres
     let creates = matches!(verdict, Verdict::Create(_));
     let lost = u32::from(error.is_unclear());
     match error {
-        // Somebody has deleted it, or a proxy delivered this delete twice.
+        // Another client has deleted it, or a proxy delivered this request twice.
         CallError::Status { code: 404, .. } if deletes.is_some() => Ok(Sent::Clear(Outcome::landed(before, None))),
         CallError::Status { code: 404, .. } if !creates => Ok(Sent::Clear(Outcome::Gone)),
         CallError::Status { code: 409, words, .. } => Ok(Sent::Doubtful(Doubt { before, deletes, lost, attempted, why: words })),
@@ -131,7 +136,7 @@ async fn write(api: &Api, target: &Target, verdict: Verdict, before: Option<Fres
     }
 }
 
-/// The object after the write; a delete may be answered with a `Status` instead.
+/// Parses the object in the response to a write. Returns `None` if a delete did not return the object.
 fn after(target: &Target, deleted: bool, body: &Bytes) -> Result<Option<Fresh>, String> {
     if deleted {
         let answer: Value = serde_json::from_slice(body).unwrap_or_default();
@@ -143,11 +148,13 @@ fn after(target: &Target, deleted: bool, body: &Bytes) -> Result<Option<Fresh>, 
 }
 
 impl Doubt {
+    /// Converts the write's last error into a failure.
     fn failure(self) -> Failure {
         Failure::Call { attempted: self.attempted, why: self.why }
     }
 
-    /// The outcome if the delete is stored: the object is gone, replaced by another of its name, or being deleted.
+    /// Returns `Landed` if this write is a delete that took effect: the object is gone, has another UID, or is
+    /// terminating.
     fn deleted(&self, found: Option<&Fresh>) -> Option<Outcome> {
         let uid = self.deletes.as_ref()?;
         let ours = found.map(Fresh::meta).filter(|meta| meta.uid == *uid);
@@ -158,7 +165,8 @@ impl Doubt {
         }
     }
 
-    /// This doubt, after an earlier one. While the first write may be the stored one, the object before it is kept.
+    /// Merges this write with an earlier one whose response was lost. That one may have been stored, so its `before` is
+    /// kept.
     fn after(self, earlier: Option<Self>) -> Self {
         match earlier {
             Some(earlier) if earlier.lost > 0 => Self { lost: self.lost + earlier.lost, before: earlier.before, ..self },
@@ -167,9 +175,9 @@ impl Doubt {
     }
 }
 
-/// Reads an effect's object. `None`: it does not exist.
+/// Reads the current version of an object; `None` if it does not exist.
 pub async fn read(api: &Api, target: &Target) -> Result<Option<Fresh>, Failure> {
-    // A tenant writes the owners of a Pod, and with them the name of its Deployment.
+    // A tenant controls a Pod's owner references, and therefore the name of its Deployment.
     let is_plain = |letter: char| letter.is_ascii_alphanumeric() || matches!(letter, '-' | '.');
     let is_name = target.name.starts_with(|first: char| first.is_ascii_alphanumeric()) && target.name.chars().all(is_plain);
     if target.kind == Kind::Deployment && !is_name {
@@ -183,7 +191,7 @@ pub async fn read(api: &Api, target: &Target) -> Result<Option<Fresh>, Failure> 
     }
 }
 
-/// The object in an answer.
+/// Parses a response body as an object of this kind.
 pub fn fresh(kind: Kind, body: &Bytes) -> Result<Fresh, Unreadable> {
     Ok(match kind {
         Kind::NodePool => Fresh::NodePool(json::direct(body)?),
@@ -194,14 +202,15 @@ pub fn fresh(kind: Kind, body: &Bytes) -> Result<Fresh, Unreadable> {
     })
 }
 
+/// Whether a write is real or a dry run.
 pub enum Mode {
-    /// It is stored. A delete needs the version of the object that was judged.
+    /// The write is stored. A delete needs the resource version of the object that was checked.
     Real { version: Option<String> },
     /// The API server checks it, and stores nothing.
     DryRun,
 }
 
-/// The request for a verdict, and its verb.
+/// Builds the HTTP request that carries out a verdict, and returns it with its verb.
 pub fn request(target: &Target, verdict: &Verdict, mode: Mode) -> (&'static str, Built) {
     let (dry_run, version) = match mode {
         Mode::Real { version } => (false, version),
@@ -229,7 +238,8 @@ pub fn request(target: &Target, verdict: &Verdict, mode: Mode) -> (&'static str,
     }
 }
 
-/// Asks for a dry run in the address, too: a proxy that drops the bodies of DELETEs would make a real deletion of it.
+/// Adds `dryRun=All` to the request's URL. Otherwise a proxy that drops the body of a DELETE would turn the dry run
+/// into a real deletion.
 fn in_address(mut request: http::Request<Vec<u8>>) -> Built {
     let address = format!("{}{}dryRun=All", request.uri(), if request.uri().query().is_none() { "?" } else { "&" });
     *request.uri_mut() = address.parse().map_err(|error: http::uri::InvalidUri| kube::core::request::Error::BuildRequest(error.into()))?;

@@ -1,5 +1,5 @@
-//! Reads the facts that steps ask for beyond the View, side by side. A fact is whole or missing: if one Pod of a node
-//! can't be read, or its list is over a limit, the whole fact has failed.
+//! Reads, concurrently, the facts that rules request in addition to the View. A fact is complete or missing: if one Pod
+//! of a node can't be parsed, or its list exceeds a limit, the whole fact fails.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -37,18 +37,19 @@ use crate::{
     view::{Facts, NO_POOL, Need, PodEvent, Unread, View},
 };
 
-/// Facts that are read at once.
+/// The number of facts that are read concurrently.
 const AT_ONCE: usize = 8;
-/// The first page of a list of tenants' objects.
+/// The page size for lists of tenant-controlled objects.
 pub const SMALL_PAGE: u32 = 64;
-/// Volumes of one namespace in one pass. Each costs two requests.
+/// The maximum number of volumes read per namespace and pass. Each costs two requests.
 const VOLUMES: usize = 1000;
-/// A controller creates the successor of a Pod within this time.
+/// The time within which a controller is expected to replace a deleted Pod.
 const SUCCESSOR: Duration = Duration::from_secs(1);
 
-/// Puts an answer where steps look for it.
+/// A closure that stores one fact in [`Facts`].
 type Store = Box<dyn FnOnce(&mut Facts)>;
 
+/// Reads the facts in `needs` into `view.facts`, and records the failures in `facts.failed`. Skips Prometheus queries.
 pub async fn read(api: &Api, pass: &str, view: &mut View, needs: &BTreeSet<Need>) {
     let known = &*view;
     let mut volumes: BTreeMap<&str, usize> = BTreeMap::new();
@@ -70,7 +71,10 @@ pub async fn read(api: &Api, pass: &str, view: &mut View, needs: &BTreeSet<Need>
     read_again_if_lacking(api, view, wanted).await;
 }
 
-/// Between a Pod and its successor, a workload looks as if its controller couldn't create one, and would call for a person.
+/// Waits a second, then lists the Pods of the workloads that lack one again. This happens at most once per pass.
+///
+/// Between the deletion of a Pod and its replacement, a workload looks as if its controller couldn't create Pods. That
+/// would hold its nodes, and report it as not recovered after an earlier drain.
 async fn read_again_if_lacking(api: &Api, view: &mut View, mut read: Vec<&Workload>) {
     read.retain(|workload| lacks_a_pod(view, workload));
     if read.is_empty() || api.has_waited.swap(true, Ordering::Relaxed) {
@@ -84,17 +88,20 @@ async fn read_again_if_lacking(api: &Api, view: &mut View, mut read: Vec<&Worklo
     }
 }
 
-/// A workload of more than a page is left out: its list is dear, and one Pod less holds no node.
+/// Returns whether a workload has fewer Pods than its controller wants. Workloads of a page or more are excluded:
+/// listing them is expensive, and one missing Pod holds no node.
 fn lacks_a_pod(view: &View, workload: &Workload) -> bool {
     let (Ok(replicas), Ok(Some(wanted))) = (view.pods_of(workload), view.scale(workload)) else { return false };
     replicas.existing_pods() < wanted.min(SMALL_PAGE as usize)
 }
 
+/// Lists the Pods of these workloads, in concurrent batches.
 async fn pods_of(api: &Api, wanted: &[&Workload]) -> Vec<(Workload, Found)> {
     let batches = workloads::batches(wanted.iter().copied());
     stream::iter(batches).map(async |batch| workloads::read(api, &batch, SMALL_PAGE).await).buffer_unordered(AT_ONCE).concat().await
 }
 
+/// Lists the Pods of these workloads into `facts`. An incomplete list is stored separately, and recorded as a failure.
 async fn read_workloads(api: &Api, facts: &mut Facts, wanted: &[&Workload]) {
     for (workload, found) in pods_of(api, wanted).await {
         match found {
@@ -107,7 +114,8 @@ async fn read_workloads(api: &Api, facts: &mut Facts, wanted: &[&Workload]) {
     }
 }
 
-/// The limits that are known before a request. `volumes` counts those of each namespace.
+/// Fails if a limit forbids reading this fact: too many volumes in its namespace, or too little time left. `volumes`
+/// counts the volumes per namespace.
 fn allows<'n>(api: &Api, need: &'n Need, volumes: &mut BTreeMap<&'n str, usize>) -> Result<(), Unread> {
     if let Need::Volume(namespace, _) = need {
         let count = volumes.entry(namespace).or_default();
@@ -120,6 +128,7 @@ fn allows<'n>(api: &Api, need: &'n Need, volumes: &mut BTreeMap<&'n str, usize>)
     if is_of_tenants { api.has_time_for_tenants() } else { Ok(()) }
 }
 
+/// Reads one fact from the API server, and returns the closure that stores it.
 async fn answer(api: &Api, pass: &str, need: &Need, view: &View) -> Result<Store, Unread> {
     Ok(match need.clone() {
         Need::NodesOfPool(pool) => {
@@ -175,7 +184,7 @@ async fn answer(api: &Api, pass: &str, need: &Need, view: &View) -> Result<Store
                 drop(facts.claim_events.insert(reason, said.into_iter().flatten().map(|(_, uid, note)| (uid, note)).collect()))
             })
         }
-        // The session asks Prometheus, and workloads are read in batches.
+        // The session queries Prometheus, and workloads are read in batches.
         Need::Query(_) | Need::PodsOf(_) => Box::new(|_| ()),
         Need::EventsAbout(pod) => {
             let uid = view.placeholders.get(&pod).map(|pod| format!(",regarding.uid={}", pod.metadata.uid)).unwrap_or_default();
@@ -186,6 +195,7 @@ async fn answer(api: &Api, pass: &str, need: &Need, view: &View) -> Result<Store
     })
 }
 
+/// Reads the desired replicas and `minReadySeconds` of one workload.
 async fn scale(api: &Api, workload: Workload) -> Result<Store, Unread> {
     let controller = workloads::controller(api, &workload).await?;
     Ok(Box::new(move |facts| {
@@ -194,6 +204,7 @@ async fn scale(api: &Api, workload: Workload) -> Result<Store, Unread> {
     }))
 }
 
+/// Reads the desired replicas and `minReadySeconds` of all workloads in a namespace that have this kind of controller.
 async fn scales(api: &Api, namespace: String, controller: Controller) -> Result<Store, Unread> {
     let (scales, min_ready) = workloads::scales(api, &namespace, controller, SMALL_PAGE).await?;
     Ok(Box::new(move |facts| {
@@ -202,7 +213,7 @@ async fn scales(api: &Api, namespace: String, controller: Controller) -> Result<
     }))
 }
 
-/// Their metadata, by name.
+/// Lists the metadata of a NodePool's Nodes, by name. [`NO_POOL`] selects the Nodes of no NodePool.
 async fn nodes_of(api: &Api, pool: &str) -> Result<BTreeMap<String, Shared<Node>>, Unread> {
     let selector = if pool == NO_POOL { format!("!{}", keys::NODEPOOL_LABEL) } else { format!("{}={pool}", keys::NODEPOOL_LABEL) };
     let list = List::of("Node", NODES).labelled(selector).metadata();
@@ -210,6 +221,7 @@ async fn nodes_of(api: &Api, pool: &str) -> Result<BTreeMap<String, Shared<Node>
     Ok(nodes.into_iter().map(|node| (node.metadata.name.clone(), node)).collect())
 }
 
+/// Lists the Pods on a Node that have not succeeded or failed, within the size limits.
 async fn pods_on(api: &Api, node: &str, view: &View) -> Result<Vec<Pod>, Unread> {
     let pool = view.claims.values().find(|claim| claim.node() == Some(node)).and_then(|claim| claim.pool());
     let list = List::of("Pod", PODS).where_field(format!("spec.nodeName={node},status.phase!=Succeeded,status.phase!=Failed"));
@@ -220,17 +232,19 @@ async fn pods_on(api: &Api, node: &str, view: &View) -> Result<Vec<Pod>, Unread>
     all_of(&list, listed.await)
 }
 
+/// Lists the PodDisruptionBudgets of a namespace, within the size limits.
 async fn budgets_in(api: &Api, namespace: &str) -> Result<Vec<PodDisruptionBudget>, Unread> {
     let list = List::of("PodDisruptionBudget", budgets(namespace)).limited(format!("namespace {namespace}"), SMALL_PAGE);
     let read = |raw: &[u8]| json::direct::<Budget>(raw).map(PodDisruptionBudget::from);
     all_of(&list, list.read_weighed(api, read, |budget| Some((budget.metadata.namespace.as_deref()?, weight(budget)))).await)
 }
 
-/// Reads a list. One item that can't be read fails it.
+/// Reads all items of a list. Fails if any item can't be parsed.
 async fn whole<T>(api: &Api, list: &List, read: impl Fn(&[u8]) -> Result<T, Unreadable>) -> Result<Vec<T>, Unread> {
     all_of(list, list.read(api, read).await)
 }
 
+/// Returns the items of a list result. Fails if the request failed, or any item can't be parsed.
 fn all_of<T>(list: &List, listed: Result<Listed<T>, Failure>) -> Result<Vec<T>, Unread> {
     let listed = listed?;
     match listed.unreadable.first() {
@@ -241,7 +255,7 @@ fn all_of<T>(list: &List, listed: Result<Listed<T>, Failure>) -> Result<Vec<T>, 
     }
 }
 
-/// The newest Event of each reporter, by reporter. Events of the older API have their reporter and times in the
+/// Returns the newest Event of each reporting controller. Events from the core API have their reporter and times in the
 /// deprecated fields.
 fn newest(mut events: Vec<Event>) -> BTreeMap<String, PodEvent> {
     events.sort_by_key(last_seen);
@@ -253,6 +267,7 @@ fn newest(mut events: Vec<Event>) -> BTreeMap<String, PodEvent> {
     events.into_iter().map(said).collect()
 }
 
+/// Returns the latest of an Event's timestamps.
 fn last_seen(event: &Event) -> Option<Time> {
     let times = [
         event.series.as_ref().map(|series| from_micro(&series.last_observed_time)),

@@ -1,4 +1,4 @@
-//! Reads a cluster for a forecast. Nothing of this program need be installed there.
+//! Reads a cluster for a forecast. noderotation does not have to be installed in it.
 
 use kube::{api::ListParams, core::Request as Resource};
 
@@ -9,12 +9,12 @@ use crate::{
     view::{Unread, View},
 };
 
-/// NodePools, NodeClaims, and policies if the cluster has their CRD.
+/// Reads the NodePools and NodeClaims, and the RotationPolicies if their CRD is installed.
 pub async fn fleet(session: &Session) -> Result<View, Failure> {
     let api = &session.api;
     let mut view = load::karpenter(api).await?;
     let Err(failure) = load::policies(api).await.map(|policies| load::add_policies(&mut view, policies)) else { return Ok(view) };
-    // Everybody may ask which APIs there are. A list of a missing one is often forbidden instead.
+    // API discovery is open to everyone, whereas listing a missing resource often returns 403 instead of 404.
     let group = POLICIES.rsplit_once('/').map_or(POLICIES, |(group, _)| group);
     match api.read(Resource::new(group).list(&ListParams::default())).await {
         Err(error) if error.code() == Some(404) => Ok(view),
@@ -22,7 +22,7 @@ pub async fn fleet(session: &Session) -> Result<View, Failure> {
     }
 }
 
-/// There are none without the right to list them.
+/// Lists the Deployments of a namespace. Returns none without the permission to list them.
 pub async fn deployments(session: &Session, namespace: &str) -> Result<Vec<Deployment>, Unread> {
     let list = apps("Deployment", namespace).limited(format!("namespace {namespace}"), SMALL_PAGE);
     Ok(list.read_if_allowed(&session.api, json::direct).await?)

@@ -1,9 +1,10 @@
-//! The Lease: one pass writes at a time. A pass takes it before it reads the cluster, for as long as the pass may take
-//! and 10 s more, and gives it back at the end. Nobody renews it: if a pass is killed, its Lease ends before the pass
-//! of the next minute begins.
+//! Acquires and releases the Lease that lets only one pass write at a time. A pass acquires it before reading the
+//! cluster, for the pass's maximum duration plus 10 s, and releases it at the end. It is never renewed, so the Lease of
+//! a killed pass expires before the next minute's pass starts.
 //!
-//! Times are the server's. A pass stops writing 10 s before the end, since a write may take that long. Each write is
-//! conditional on its object's version, too. The known crates use the local clock, and renew for ever.
+//! All times are the API server's. A pass stops writing 10 s before the Lease expires, because a write can take that
+//! long. Each write is also conditional on its object's version. The known Lease crates don't fit: they use the local
+//! clock and renew indefinitely.
 
 use std::time::Duration;
 
@@ -31,48 +32,48 @@ mod setup;
 pub use record::{Held, LONGEST_HOLD, LastPass, Record};
 pub use setup::Setup;
 
-/// The pause before a waiting pass looks again.
+/// The interval at which a waiting pass checks the Lease again.
 const POLL: Duration = Duration::from_secs(1);
-/// The pause before another try, if others write the Lease at the same time.
+/// The delay before a retry, if another process writes the Lease at the same time.
 const TAKE_AGAIN: Duration = Duration::from_millis(200);
-/// How often a pass tries to take the Lease.
+/// The maximum number of attempts to acquire the Lease.
 const TRIES: u32 = 5;
-/// The time limit for giving it back.
+/// The timeout for releasing the Lease.
 const RELEASE_LIMIT: Duration = Duration::from_secs(4);
 
-/// One process's hold on the Lease.
+/// This process's handle on the Lease.
 pub struct Lease {
-    /// A name that no other process has.
+    /// The holder identity, which is unique to this process.
     pub identity: String,
-    /// The version that this process wrote. `None`: it doesn't hold the Lease.
+    /// The resource version that this process wrote; `None` if it doesn't hold the Lease.
     version: Option<String>,
 }
 
+/// The result of trying to acquire the Lease.
 pub enum Taken {
-    /// The pass must stop writing at `until`, by the server's clock. `found` is the Lease as the pass found it.
-    Ours {
-        until: Time,
-        found: Option<Box<Record>>,
-    },
+    /// This process holds it, and must stop writing at the server time `until`. `found` is the Lease as last read.
+    Ours { until: Time, found: Option<Box<Record>> },
+    /// Another process holds it.
     Theirs(Held),
 }
 
 impl Lease {
+    /// Creates a handle with a new unique identity, which does not hold the Lease yet.
     pub fn untaken() -> Self {
         let host = gethostname::gethostname().to_string_lossy().into_owned();
         let identity = format!("{host}_{}_{:08x}", std::process::id(), OsRng.unwrap_err().next_u32());
         Self { identity, version: None }
     }
 
-    /// Takes it for a pass of this length. Waits for `patience` while another process holds it. With any patience, the
-    /// first hold is awaited to its end, because its pass may have been killed.
+    /// Acquires the Lease for a pass of duration `length`, waiting up to `patience` while another process holds it.
+    /// With nonzero patience, it always outwaits the first holder, whose pass may have been killed.
     pub async fn take(&mut self, api: &Api, length: Duration, patience: Duration) -> Result<Taken, Failure> {
         let (patient_until, mut first, mut tries) = (after(patience), None, 1);
         let stop = |begin| later(begin, TimeDelta::from_std(length).unwrap_or(TimeDelta::MAX));
         loop {
             let (record, now) = (look(api).await?, api.clock.now());
             match record.as_ref().and_then(|record| record.held(now)) {
-                // An earlier write of ours is stored, although its answer was lost.
+                // An earlier write of this process was stored, although its response was lost.
                 Some(held) if held.by == self.identity => {
                     self.version = record.as_ref().map(|record| record.version.clone());
                     return Ok(Taken::Ours { until: stop(held.since.unwrap_or(now)), found: record.map(Box::new) });
@@ -99,12 +100,13 @@ impl Lease {
         }
     }
 
-    /// Gives it back, if it is ours, with word of how the pass ended. If that fails, the Lease ends by itself.
+    /// Releases the Lease if this process holds it, and stores `last` on it. If that fails, the Lease expires by
+    /// itself.
     pub async fn release(self, api: &Api, last: Option<LastPass>) {
         let Some(version) = &self.version else { return };
         let given = async {
             match self.free(api, version, last.as_ref()).await {
-                // An annotation has changed its version, or another process has taken it.
+                // An annotation has changed its version, or another process has acquired it.
                 Err(error) if error.code() == Some(409) => match record(&api.send(&get(api)?, RELEASE_LIMIT).await?)? {
                     stored if stored.holder == self.identity => self.free(api, &stored.version, last.as_ref()).await,
                     _ => Err(error),
@@ -117,6 +119,7 @@ impl Lease {
         }
     }
 
+    /// Sends the patch that clears the holder and stores `last`, conditional on `version`.
     async fn free(&self, api: &Api, version: &str, last: Option<&LastPass>) -> Result<(), CallError> {
         let now = to_micro(api.clock.now());
         let mut metadata = json!({"resourceVersion": version});
@@ -128,6 +131,7 @@ impl Lease {
         api.send(&request, RELEASE_LIMIT).await.map(drop)
     }
 
+    /// Builds the request that acquires the Lease: a patch of the `free` Lease, or a create if none exists.
     fn request(&self, api: &Api, free: Option<&Record>, now: Time, length: Duration) -> Built {
         // In whole seconds, rounded up.
         let seconds = (length + WRITE_LIMIT + Duration::from_millis(999)).as_secs();
@@ -145,7 +149,7 @@ impl Lease {
     }
 }
 
-/// Reads it. `None`: there is none.
+/// Reads the Lease; `None` if it does not exist.
 pub async fn look(api: &Api) -> Result<Option<Record>, Failure> {
     match api.read(get(api)).await.and_then(|body| record(&body)) {
         Err(error) if error.code() == Some(404) => Ok(None),
@@ -153,35 +157,40 @@ pub async fn look(api: &Api) -> Result<Option<Record>, Failure> {
     }
 }
 
-/// Sets an annotation (`None` removes it), also while another process holds the Lease. Returns the result.
+/// Sets an annotation on the Lease (`None` removes it), even while another process holds it. Returns the updated Lease.
 pub async fn annotate(api: &Api, key: &str, value: Option<&str>) -> Result<Record, Failure> {
     write(api, patch(api, &json!({"metadata": {"annotations": {key: value}}})))
         .await
         .map_err(|error| error.failure(&words(api, "annotate")))
 }
 
+/// Sends a write to the Lease, and parses the updated Lease from the response.
 async fn write(api: &Api, request: Built) -> Result<Record, CallError> {
     record(&api.write_without_lease(request).await?)
 }
 
+/// Builds the GET request for the Lease.
 fn get(api: &Api) -> Built {
     resource::get(&leases(&api.terms.namespace), PROGRAM)
 }
 
+/// Builds a merge patch request for the Lease.
 fn patch(api: &Api, patch: &Value) -> Built {
     merge(&leases(&api.terms.namespace), PROGRAM, patch)
 }
 
+/// Describes a request for error messages, such as `get Lease NAMESPACE/noderotation`.
 fn words(api: &Api, verb: &str) -> String {
     format!("{verb} Lease {}/{PROGRAM}", api.terms.namespace)
 }
 
-/// Whether to look again: somebody else was quicker, or the answer was lost. A namespace that is missing (404) stays
-/// missing.
+/// Returns whether acquiring the Lease should be retried: another process was faster, or the response was lost. A 404
+/// on create means that the namespace is missing, and is final.
 fn is_passing(error: &CallError, existed: bool) -> bool {
     error.is_unclear() || error.code() == Some(409) || existed && error.code() == Some(404)
 }
 
+/// Parses a Lease from a response body.
 fn record(body: &[u8]) -> Result<Record, CallError> {
     let lease: Value = serde_json::from_slice(body).map_err(|error| CallError::Broken(format!("the response can't be parsed: {error}")))?;
     Ok(Record::read(&lease))

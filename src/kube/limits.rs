@@ -1,5 +1,5 @@
-//! Limits on the lists that tenants fill: Pods, PodDisruptionBudgets and Events. Without them, one tenant could use up
-//! the memory or the time of every pass. `docs/security.md` states the numbers.
+//! Limits the size of lists that tenants control: Pods, PodDisruptionBudgets and Events. Without limits, one tenant
+//! could use up the memory or the time of every pass. `docs/security.md` states the numbers.
 
 use std::{
     collections::BTreeMap,
@@ -10,20 +10,21 @@ use std::{
 use serde::Serialize;
 
 const MIB: usize = 1 << 20;
-/// Bytes of one page. The largest object that etcd stores fits.
+/// The maximum size of one page. The largest object that etcd stores fits.
 pub const PAGE_BYTES: usize = 4 * MIB;
-/// Bytes that are received for one list, and for a pass. They cost time.
+/// The limit on received bytes, which cost time.
 pub const RECEIVED: Limit = Limit { of: "API responses", list: 16 * MIB, pass: 384 * MIB };
-/// Memory that the used fields take, by [`weight`].
+/// The limit on the memory of the retained fields, as estimated by [`weight`].
 pub const KEPT: Limit = Limit { of: "retained object data", list: 4 * MIB, pass: 64 * MIB };
 
+/// A limit in bytes for one list and for a whole pass. `of` describes what is counted.
 pub struct Limit {
     of: &'static str,
     list: usize,
     pass: usize,
 }
 
-/// The bytes of a pass under one limit, by owner: a namespace or a NodePool.
+/// Counts the bytes of a pass against one limit, by owner: a namespace or a NodePool.
 pub struct Ledger {
     limit: Limit,
     used: Mutex<BTreeMap<String, usize>>,
@@ -34,8 +35,8 @@ impl Ledger {
         Self { limit, used: Mutex::default() }
     }
 
-    /// Adds bytes to the count of a list, and to its owner. An owner gets no more than it leaves free, so there is
-    /// always room for the others.
+    /// Adds `bytes` to a list's counter and to its owner's. Fails if the list exceeds its limit, or the owner has
+    /// already used more than remains free, so there is always room for other owners.
     pub fn charge(&self, owner: &str, of_list: &mut usize, bytes: usize) -> Result<(), String> {
         let Limit { of, list, pass } = self.limit;
         let mut used = self.used.lock().unwrap_or_else(PoisonError::into_inner);
@@ -50,7 +51,7 @@ impl Ledger {
     }
 }
 
-/// An estimate of the memory that a value takes. A short field or an empty object takes much more than its JSON.
+/// Estimates the memory that a value takes, in bytes. A short field or an empty object takes much more than its JSON.
 pub fn weight(value: &impl Serialize) -> usize {
     struct Scale(usize);
     impl io::Write for Scale {

@@ -1,4 +1,4 @@
-//! Lists: page by page. Each item is read on its own, so that a broken one harms only itself.
+//! Lists objects page by page. Each item is parsed separately, so a malformed one does not affect the others.
 
 use bytes::Bytes;
 use kube::{api::ListParams, core::Request as Resource};
@@ -17,27 +17,28 @@ use crate::{
 };
 
 pub const PAGE: u32 = 500;
-/// Characters that are quoted of an answer that is no list.
+/// The number of characters quoted from a response that is not a list.
 const QUOTED: usize = 60;
 /// Enough turns of the runtime for a request to pass through the client's tasks. Too few only cost time.
 const TURNS: usize = 4;
-/// How often a list is begun at most if its continuation expires (410).
+/// The maximum number of times that a list is started, if its continue token expires (410).
 const STARTS: u32 = 4;
 
+/// A request to list the objects of one kind.
 #[derive(Debug, Clone)]
 pub struct List {
     kind: &'static str,
     path: String,
     params: ListParams,
     metadata_only: bool,
-    /// Of a list that tenants fill: the namespace or NodePool that its bytes count for.
+    /// For a list that tenants control, the namespace or NodePool against whose limit its bytes count.
     owner: Option<String>,
 }
 
-/// Tells the namespace and the bytes of an item.
+/// A function that returns the namespace and the estimated memory of an item.
 type Weigh<T> = fn(&T) -> Option<(&str, usize)>;
 
-/// A list as it was read.
+/// The result of a list request: the parsed items, and those that could not be parsed.
 #[derive(Debug, PartialEq)]
 pub struct Listed<T> {
     pub items: Vec<T>,
@@ -48,7 +49,7 @@ pub struct Listed<T> {
 struct Page<'a> {
     #[serde(default)]
     metadata: PageMeta,
-    /// May be `null`, but not absent: a body without it is no list.
+    /// May be `null`, but not absent: a body without it is not a list.
     #[serde(borrow, deserialize_with = "Option::deserialize")]
     items: Option<Vec<&'a RawValue>>,
 }
@@ -61,7 +62,7 @@ struct PageMeta {
 }
 
 impl<'a> Page<'a> {
-    /// A part of a page is an error, even if the connection ended properly.
+    /// Parses one page of a list. A truncated body is an error, even if the connection was closed properly.
     fn of(body: &'a [u8]) -> Result<Self, CallError> {
         serde_json::from_slice(body).map_err(|error| {
             let begin: String = String::from_utf8_lossy(body).chars().take(QUOTED).collect();
@@ -74,46 +75,48 @@ impl<'a> Page<'a> {
 }
 
 impl List {
+    /// Creates a request that lists all objects of `kind` at an API path.
     pub fn of(kind: &'static str, path: impl Into<String>) -> Self {
         Self { kind, path: path.into(), params: ListParams::default().limit(PAGE), metadata_only: false, owner: None }
     }
 
-    /// Only those with these labels.
+    /// Sets the label selector.
     pub fn labelled(mut self, selector: impl Into<String>) -> Self {
         self.params.label_selector = Some(selector.into());
         self
     }
 
-    /// Only those with these fields.
+    /// Sets the field selector.
     pub fn where_field(mut self, selector: impl Into<String>) -> Self {
         self.params.field_selector = Some(selector.into());
         self
     }
 
-    /// Only their metadata.
+    /// Requests only the metadata of the objects.
     pub fn metadata(mut self) -> Self {
         self.metadata_only = true;
         self
     }
 
-    /// Within [`super::limits`], beginning with pages of so many items.
+    /// Applies [`super::limits`] to the list, counted against `owner`. `page` is the initial page size.
     pub fn limited(mut self, owner: String, page: u32) -> Self {
         (self.params.limit, self.owner) = (Some(page), Some(owner));
         self
     }
 
+    /// Describes the request for error messages, such as `list Pods (SELECTOR)`.
     pub fn attempted(&self) -> String {
         let selector = self.params.label_selector.as_ref().or(self.params.field_selector.as_ref());
         let list = format!("list {}s", self.kind).replace("Policys", "Policies");
         selector.map(|selector| format!("{list} ({selector})")).unwrap_or(list)
     }
 
-    /// Reads it whole. If a continuation expires, the list begins again: pages of two lists are never mixed.
+    /// Reads all pages. If the continue token expires, the list restarts, so pages of two lists are never mixed.
     pub async fn read<T>(&self, api: &Api, parse: impl Fn(&[u8]) -> Result<T, json::Unreadable>) -> Result<Listed<T>, Failure> {
         self.read_weighed(api, parse, |_| None).await
     }
 
-    /// The same for a list that a pass can do without: it is empty if the right is missing, or the API.
+    /// Reads the items of an optional list. Returns none if the permission or the API is missing.
     pub async fn read_if_allowed<T>(&self, api: &Api, parse: impl Fn(&[u8]) -> Result<T, json::Unreadable>) -> Result<Vec<T>, Failure> {
         match self.pages(api, &parse, |_| None).await {
             Err(CallError::Status { code: 403 | 404, .. }) => Ok(Vec::new()),
@@ -121,7 +124,8 @@ impl List {
         }
     }
 
-    /// The same as [`Self::read`], if the items fit into memory.
+    /// Reads all pages like [`Self::read`], and fails if the items exceed the memory limit. `weigh` estimates each
+    /// item.
     pub async fn read_weighed<T>(
         &self,
         api: &Api,
@@ -140,6 +144,7 @@ impl List {
         }
     }
 
+    /// Fetches and parses all pages once, without restarting.
     async fn pages<T>(
         &self,
         api: &Api,
@@ -164,7 +169,7 @@ impl List {
         };
         let mut items = self.page(api, &mut params, &mut received).await?;
         while params.continue_token.is_some() {
-            // The server prepares the next page while this one is read. Its answer waits in the socket, not in our memory.
+            // The server prepares the next page while this one is parsed. Its response waits in the socket buffer.
             let meanwhile = async {
                 for _ in 0..TURNS {
                     tokio::task::yield_now().await;
@@ -177,13 +182,14 @@ impl List {
         Ok(listed)
     }
 
-    /// The items of one page. Afterwards, `params` ask for the next one.
+    /// Fetches the raw items of one page, and sets the continue token in `params`. A page that is too large is
+    /// requested again with fewer items.
     async fn page(&self, api: &Api, params: &mut ListParams, received: &mut usize) -> Result<Vec<Bytes>, CallError> {
         let resource = Resource::new(self.path.as_str());
         let mut charge =
             |bytes| self.owner.iter().try_for_each(|owner| api.received.charge(owner, received, bytes)).map_err(CallError::OverLimit);
         let page_bytes = if self.owner.is_some() { PAGE_BYTES } else { ANSWER_BYTES };
-        // An owner that has used its share gets no further request.
+        // An owner that has exhausted its limit gets no further request.
         charge(0)?;
         loop {
             let request = if self.metadata_only { resource.list_metadata(params) } else { resource.list(params) };
@@ -204,6 +210,7 @@ impl List {
         }
     }
 
+    /// Describes an item that could not be parsed, with its name and NodePool if they are recognizable.
     fn unreadable(&self, item: &[u8], why: String) -> Unreadable {
         let value: serde_json::Value = serde_json::from_slice(item).unwrap_or_default();
         let metadata = &value["metadata"];

@@ -1,4 +1,4 @@
-//! Reads the View: five lists, side by side. Of Pods and Nodes, only those with our labels are listed.
+//! Reads the View with five concurrent lists. Only Pods and Nodes with noderotation's labels are listed.
 
 use std::collections::BTreeMap;
 
@@ -21,9 +21,8 @@ use crate::{
     view::{Unreadable, View},
 };
 
-/// Reads the View. The failure is that of the first list that can't be read, in the order in which preflight asks. So
-/// the same trouble has the same words in every pass, whichever answer comes first. An object that can't be read is in
-/// `view.unreadable`.
+/// Reads the View. An object that can't be parsed is added to `view.unreadable`. If several lists fail, the error is
+/// that of the first in preflight order, so every pass reports the same problem with the same message.
 pub async fn load(api: &Api) -> Result<View, Failure> {
     let placeholders = List::of("Pod", pods(&api.terms.namespace)).labelled(keys::SURGE_FOR);
     let marked = List::of("Node", NODES).labelled(keys::MARKED).metadata();
@@ -40,7 +39,7 @@ pub async fn load(api: &Api) -> Result<View, Failure> {
     Ok(view)
 }
 
-/// A View of NodePools and NodeClaims alone.
+/// Reads a View that has only the NodePools and NodeClaims.
 pub async fn karpenter(api: &Api) -> Result<View, Failure> {
     let (pools, claims, slimmer) = (List::of("NodePool", NODEPOOLS), List::of("NodeClaim", NODECLAIMS), Slimmer::default());
     let claim = |raw: &[u8]| json::direct::<NodeClaim>(raw).map(|claim| Shared::from(slimmer.claim(claim)));
@@ -54,6 +53,7 @@ pub async fn karpenter(api: &Api) -> Result<View, Failure> {
     })
 }
 
+/// Lists and parses all RotationPolicies.
 pub async fn policies(api: &Api) -> Result<Listed<Policy>, Failure> {
     List::of("RotationPolicy", POLICIES).read(api, |raw| json::direct(raw).map(|object| read::policy(&object))).await
 }
@@ -62,6 +62,7 @@ pub fn add_policies(view: &mut View, policies: Listed<Policy>) {
     view.policies = by_name(policies, &mut view.unreadable, |policy| policy.name.clone());
 }
 
+/// Returns the listed items by name, and appends those that could not be parsed to `unreadable`.
 fn by_name<T>(listed: Listed<T>, unreadable: &mut Vec<Unreadable>, name: impl Fn(&T) -> String) -> BTreeMap<String, T> {
     unreadable.extend(listed.unreadable);
     listed.items.into_iter().map(|item| (name(&item), item)).collect()

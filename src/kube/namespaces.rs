@@ -15,7 +15,8 @@ struct Namespace {
     metadata: Meta,
 }
 
-/// Empty without the right to list them, so that annotations work with rights that know no label.
+/// Lists the namespaces that are labeled to opt in to rollouts. Returns none without the permission to list namespaces,
+/// so opting in by annotation still works.
 pub async fn opted_in(api: &Api) -> Result<BTreeSet<String>, Failure> {
     let list = List::of("Namespace", "/api/v1/namespaces").labelled(format!("{}={}", keys::MOVE, keys::BY_ROLLOUT)).metadata();
     let names = list.read_if_allowed(api, |raw| json::direct(raw).map(|namespace: Namespace| namespace.metadata.name)).await?;

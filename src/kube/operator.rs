@@ -1,5 +1,5 @@
-//! The operator's own writes: annotations that tell passes what to do. They are conditional on the version that was
-//! shown. They need no Lease, since passes only read them; so an operator can freeze a pool while a pass is at work.
+//! Writes the annotations with which an operator instructs passes. Each write is conditional on the version that the
+//! operator was shown. It needs no Lease, so a NodePool can be frozen while a pass is running.
 
 use serde_json::json;
 
@@ -9,6 +9,7 @@ use super::{
 };
 use crate::{api::meta::Meta, cluster::Failure, effect::Target};
 
+/// The result of an operator's write.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Written {
     Landed,
@@ -18,7 +19,7 @@ pub enum Written {
 }
 
 impl Session {
-    /// Sets an annotation (`None` removes it) of an object, if it is still the version that `seen` was.
+    /// Sets an annotation on an object (`None` removes it), if the object still has the UID and version of `seen`.
     pub async fn annotate(&self, target: &Target, seen: &Meta, key: &str, value: Option<&str>) -> Result<Written, Failure> {
         let metadata = json!({"resourceVersion": seen.resource_version, "uid": seen.uid, "annotations": {key: value}});
         match self.api.write_without_lease(merge(&collection(target), &target.name, &json!({"metadata": metadata}))).await {

@@ -1,5 +1,5 @@
-//! Credentials from the exec plugin of a kubeconfig's user (client-go's `ExecCredential` protocol). The client library
-//! would run it several times, and wait for it without end.
+//! Gets credentials from the exec plugin of a kubeconfig user (client-go's `ExecCredential` protocol). The client
+//! library would run the plugin several times, and without a timeout.
 
 use std::{
     io::IsTerminal,
@@ -18,26 +18,27 @@ use tokio::{
     sync::{Mutex, Semaphore},
 };
 
-/// The time limit of a plugin that can't ask anybody.
+/// The timeout of a plugin that has no terminal.
 const ALONE_LIMIT: Duration = Duration::from_secs(15);
-/// The time limit of a plugin at a terminal, where a person has to read and answer.
+/// The timeout of a plugin that has the terminal, where a user may have to answer a prompt.
 const TERMINAL_LIMIT: Duration = Duration::from_secs(60);
 
-/// `status` may ask many clusters, and the plugin of AWS takes a second of CPU.
+/// Limits concurrent plugins: `status` may query many clusters, and the AWS plugin takes a second of CPU time.
 static AT_A_TIME: Semaphore = Semaphore::const_new(4);
-/// One plugin at a time may ask the person.
+/// Lets only one plugin at a time prompt the user.
 static TERMINAL: Mutex<()> = Mutex::const_new(());
 static HAS_ASKED: AtomicBool = AtomicBool::new(false);
 
+/// Whether a plugin can use the terminal.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Terminal {
     Absent,
     Given,
-    /// Another plugin may need it.
+    /// There is a terminal, but another plugin may need it.
     Withheld,
 }
 
-/// The plugin gave no credentials. Its standard output is never quoted, since it may hold half of them.
+/// The plugin returned no credentials. Its standard output is never quoted, because it may contain part of them.
 #[derive(Debug, thiserror::Error)]
 #[error("the exec plugin {plugin:?} returned no credentials: {why}")]
 pub struct PluginError {
@@ -58,8 +59,8 @@ struct Credentials {
     client_key_data: Option<SecretString>,
 }
 
-/// Runs the user's exec plugin, and puts its credentials in its place. As in kubectl, a token, password or certificate
-/// of the user wins.
+/// Runs the user's exec plugin, and replaces it in `user` with the credentials that it returns. As in kubectl, a
+/// configured token, password or certificate takes precedence.
 pub async fn resolve(user: &mut AuthInfo) -> Result<(), PluginError> {
     let Some(exec) = user.exec.take() else { return Ok(()) };
     if user.token.is_some() || user.token_file.is_some() || user.username.is_some() || has_certificate(user) {
@@ -74,12 +75,14 @@ pub async fn resolve(user: &mut AuthInfo) -> Result<(), PluginError> {
     Ok(())
 }
 
+/// Returns whether the user has both a client certificate and its key.
 pub fn has_certificate(user: &AuthInfo) -> bool {
     let has_key = user.client_key.is_some() || user.client_key_data.is_some();
     has_key && [&user.client_certificate, &user.client_certificate_data].into_iter().flatten().any(|given| !given.is_empty())
 }
 
-/// The first plugin gets the terminal, and its login mostly serves the others. So these try without it, a few at a time.
+/// Runs a plugin, sharing the terminal with the plugins of other clusters. The first plugin gets the terminal. Its
+/// login usually serves the others, so they try without the terminal first.
 async fn in_turn(exec: &ExecConfig, plugin: &str) -> Result<Credentials, String> {
     let _place = AT_A_TIME.acquire().await;
     if exec.interactive_mode == Some(ExecInteractiveMode::Never) || !std::io::stdin().is_terminal() {
@@ -96,6 +99,7 @@ async fn in_turn(exec: &ExecConfig, plugin: &str) -> Result<Credentials, String>
     run(exec, plugin, Terminal::Given).await
 }
 
+/// Runs the plugin once with a timeout, and parses the credentials in its output.
 async fn run(exec: &ExecConfig, plugin: &str, terminal: Terminal) -> Result<Credentials, String> {
     let interactive = terminal == Terminal::Given;
     let spec = json!({"interactive": interactive, "cluster": exec.cluster});
@@ -108,7 +112,7 @@ async fn run(exec: &ExecConfig, plugin: &str, terminal: Terminal) -> Result<Cred
     let mut command = Command::new(plugin);
     command.args(exec.args.iter().flatten()).envs(variables).env("KUBERNETES_EXEC_INFO", info.to_string());
     if terminal == Terminal::Withheld {
-        // Some plugins open /dev/tty themselves. In the background, they get no key of the person.
+        // Some plugins open /dev/tty themselves. In a background process group, they can't read the user's input.
         command.process_group(0);
     }
     let child = command.stdin(stdin).stdout(Stdio::piped()).stderr(stderr).kill_on_drop(true).spawn();

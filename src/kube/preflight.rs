@@ -1,5 +1,5 @@
-//! Does the API server serve the resources that passes need, and may this user read them? In a pass, the lists
-//! themselves prove it. For an operator's command, one short list of each resource does.
+//! Checks that the API server serves the resources that passes need, and that this user can list them. In a pass, the
+//! lists themselves show that. For other commands, one short list of each resource does.
 
 use kube::{api::ListParams, core::Request as Resource};
 
@@ -9,14 +9,14 @@ use super::{
 };
 use crate::cluster::Failure;
 
-/// Path and name of each resource, and advice if it is missing.
+/// The path and name of each required resource, and the advice if it is missing.
 const NEEDED: [(&str, &str, &str); 3] = [
     (NODEPOOLS, "nodepools.karpenter.sh/v1", "is Karpenter v1 installed?"),
     (NODECLAIMS, "nodeclaims.karpenter.sh/v1", "is Karpenter v1 installed?"),
     (POLICIES, "rotationpolicies.noderotation.io/v1alpha1", "apply the CRD that `noderotation crd` prints"),
 ];
 
-/// Proves that a pass can begin, and sets the clock.
+/// Checks that NodePools, NodeClaims and RotationPolicies can be listed. The responses also set the clock.
 pub async fn preflight(api: &Api) -> Result<(), Failure> {
     let proofs = NEEDED.map(|(path, resource, _)| async move {
         let request = Resource::new(path).list_metadata(&ListParams::default().limit(1));
@@ -28,8 +28,8 @@ pub async fn preflight(api: &Api) -> Result<(), Failure> {
     Ok(())
 }
 
-/// The failure of a list that proves that no pass can begin. `None`: it may succeed later, or passes can do without
-/// this resource.
+/// Converts a list error into a preflight failure if a required resource is missing, forbidden or unauthorized. Returns
+/// `None` for other errors and for optional resources.
 pub fn verdict(path: &str, error: &CallError) -> Option<Failure> {
     let (_, resource, hint) = NEEDED.into_iter().find(|(needed, ..)| *needed == path)?;
     let CallError::Status { code, words, .. } = error else { return None };

@@ -1,5 +1,5 @@
-//! Asks Prometheus for the result of a policy's `pauseWhile`. Only an answer that is whole and understood counts as
-//! empty: everything else closes the gate.
+//! Runs a policy's `pauseWhile` query against Prometheus. Only a complete, valid response counts as empty. Anything
+//! else blocks rotations.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -27,12 +27,13 @@ use crate::{
 /// How long a query may take.
 pub const TIMEOUT: Duration = Duration::from_secs(5);
 const ANSWER_BYTES: usize = 1 << 20;
-/// Alerts or metrics that a result names.
+/// The maximum number of alert or metric names in a result.
 const NAMED: usize = 3;
-/// Characters of the server's words that are kept.
+/// The maximum number of characters quoted from the server.
 const QUOTED: usize = 300;
 
-/// The settings of a pass. A policy only has the query, so it can't choose the server that gets the token.
+/// The address and credentials of Prometheus. They are flags of the pass, so a policy can't choose which server
+/// receives the token.
 #[derive(Debug, Clone, Default)]
 pub struct Prometheus {
     address: Option<Address>,
@@ -42,9 +43,9 @@ pub struct Prometheus {
 #[derive(Debug, Clone, Default)]
 pub struct Credentials {
     pub token_file: Option<PathBuf>,
-    /// For the user in the address.
+    /// The password for the user name in the address.
     pub password: Option<String>,
-    /// One `Name: value` a line.
+    /// Additional HTTP headers, one `Name: value` per line.
     pub headers: Option<String>,
 }
 
@@ -55,7 +56,7 @@ enum Answer {
         data: Data,
         #[serde(default)]
         warnings: Vec<String>,
-        /// VictoriaMetrics says it in this way.
+        /// VictoriaMetrics reports a partial result with this field.
         #[serde(default, rename = "isPartial")]
         is_partial: bool,
     },
@@ -84,6 +85,7 @@ impl Prometheus {
         Ok(Self { address: address.map(read).transpose()?, credentials })
     }
 
+    /// Runs an instant query with the timeout `limit`. Any error is returned as [`QueryResult::Failed`].
     pub async fn ask(&self, query: &str, limit: Duration) -> QueryResult {
         let Some(address) = &self.address else {
             return QueryResult::Failed { why: "no Prometheus address is configured: set --prometheus for the passes".into() };
@@ -94,13 +96,14 @@ impl Prometheus {
         result.unwrap_or_else(|why| QueryResult::Failed { why: format!("{address}: {}", quoted(&why)) })
     }
 
+    /// Sends the query with the credentials, and returns the status and body of the response.
     async fn get(&self, address: &Address, query: &str, limit: Duration) -> Result<(StatusCode, Vec<u8>), String> {
         let failed = |error: reqwest::Error| chain(&error.without_url());
         if (address.has_credentials() || self.credentials.token_file.is_some()) && address.is_unencrypted() {
             tracing::warn!("the credentials for {address} are sent unencrypted: use https://");
         }
         let mut url = address.url();
-        // The server may give up when we have.
+        // The server can stop evaluating the query once the client has timed out.
         url.query_pairs_mut().append_pair("query", query).append_pair("timeout", &(limit.as_secs() + 1).to_string());
         if let Some(password) = &self.credentials.password {
             // It succeeds on every http address. A `%` would be read as an escape.
@@ -121,7 +124,8 @@ impl Prometheus {
 }
 
 impl Credentials {
-    /// A wrong Secret closes the gate, and stops no pass. Errors quote nothing of it.
+    /// Adds the bearer token and the headers to a request. An invalid Secret fails only the query, and errors never
+    /// quote its contents.
     fn add_to(&self, mut request: RequestBuilder) -> Result<RequestBuilder, String> {
         if let Some(file) = &self.token_file {
             let token = std::fs::read_to_string(file).map_err(|error| format!("reading the token in {}: {error}", file.display()))?;
@@ -133,11 +137,13 @@ impl Credentials {
     }
 }
 
+/// Parses a `Name: value` line as an HTTP header.
 fn header(line: &str) -> Option<(HeaderName, HeaderValue)> {
     let (name, value) = line.split_once(':')?;
     Some((name.trim().parse().ok()?, value.trim().parse().ok()?))
 }
 
+/// Parses a query response. Fails for errors, scalars, and empty results that may be partial.
 fn read(status: StatusCode, body: &[u8]) -> Result<QueryResult, String> {
     let (data, warnings) = match serde_json::from_slice(body) {
         Ok(Answer::Success { data, mut warnings, is_partial }) if status.is_success() => {
@@ -156,7 +162,8 @@ fn read(status: StatusCode, body: &[u8]) -> Result<QueryResult, String> {
         let names: BTreeSet<&str> = series.iter().filter_map(Series::name).collect();
         return Ok(QueryResult::Found { series: series.len(), names: quoted(&first_of(names, NAMED, [", "; 2])) });
     }
-    // Thanos and remote reads answer with a warning if a store is down. Remarks on the query itself lose no data.
+    // Thanos and remote reads return a warning if a store is down. Warnings about the PromQL itself don't mean missing
+    // data.
     match warnings.iter().find(|warning| !warning.starts_with("PromQL ")) {
         Some(warning) => Err(format!("the result is empty, but may be partial: {warning}")),
         None => Ok(QueryResult::Empty),
@@ -164,12 +171,14 @@ fn read(status: StatusCode, body: &[u8]) -> Result<QueryResult, String> {
 }
 
 impl Series {
-    /// Other labels stay out of Events, which more people may read than Prometheus.
+    /// Returns the series' alert name or metric name. Other labels are kept out of Events, which more people may be
+    /// able to read than Prometheus.
     fn name(&self) -> Option<&str> {
         ["alertname", "__name__"].into_iter().find_map(|label| self.metric.get(label)).map(String::as_str)
     }
 }
 
+/// Truncates the server's text and puts it on one line.
 fn quoted(words: &str) -> String {
     one_line(&words.chars().take(QUOTED).collect::<String>()).into_owned()
 }

@@ -1,9 +1,10 @@
-//! Rehearsals: a write is sent with `dryRun=All`. The API server checks it like the real one (rights, quota, limits,
-//! Pod Security, policies, webhooks) and stores nothing. So a rehearsal is a read: it needs no Lease, may be repeated,
-//! and ends with the deadline or a signal. It never fails a pool: if the answer is unknown, the real write will tell.
+//! Sends writes with `dryRun=All`. The API server checks a dry run like the real write (RBAC, quota, limits, Pod
+//! Security, policies, webhooks) and stores nothing. So it is treated as a read: it needs no Lease, can be retried, and
+//! is canceled by the deadline or a signal. It never fails a NodePool: if the result is unknown, the real write
+//! decides.
 //!
-//! A 4xx means that the real write would be refused, too. There is one exception: a webhook with side effects, an
-//! aggregated API or a proxy may refuse only the dry run. Their messages name it.
+//! A 4xx means that the real write would also be rejected, with one exception: a webhook with side effects, an
+//! aggregated API or a proxy may reject only the dry run. Their messages mention the dry run.
 
 use bytes::Bytes;
 use serde_json::Value;
@@ -17,11 +18,11 @@ use crate::{
     view::Answer,
 };
 
-/// How often a write is rehearsed at most if its object changes meanwhile.
+/// The maximum number of attempts if the object keeps changing.
 const TRIES: u32 = 3;
 
-/// Asks whether the API server would do this, for the pass with this id. The `known` copy of the object saves a read.
-/// If the object has changed since, the dry run conflicts, and the object is read again.
+/// Checks with a dry run whether the API server would accept an effect of the pass with ID `pass`. A `known` copy of
+/// the object saves a read. If that copy is stale, the dry run conflicts and the object is read again.
 pub async fn rehearse(api: &Api, pass: &str, effect: &Effect, mut known: Option<Fresh>) -> Answer {
     let target = effect.target();
     let mut last = String::new();
@@ -53,13 +54,13 @@ pub async fn rehearse(api: &Api, pass: &str, effect: &Effect, mut known: Option<
     Answer::Unknown(format!("{TRIES} conflicts in a row, the last: {last}"))
 }
 
-/// Sends the dry run; `Err` if the object has changed meanwhile.
+/// Sends one dry run, and classifies the response. Returns `Err` on a conflict.
 async fn ask(api: &Api, target: &Target, verdict: &Verdict) -> Result<Answer, String> {
     let (verb, request) = request(target, verdict, Mode::DryRun);
     let attempted = format!("{verb} {target} (dry run)");
     let creates = matches!(verdict, Verdict::Create(_));
     match api.read(request).await {
-        // A webhook may change a new object, so that one is looked at.
+        // A webhook may mutate a new object, so the result of a create is returned.
         Ok(body) => Ok(Answer::Agreed { after: if creates { after(target, &body) } else { None } }),
         Err(CallError::Status { code: 409, words, .. }) => Err(words),
         Err(CallError::Status { code: 404, words, .. }) if !creates => Ok(Answer::Unknown(format!("{attempted}: {words}"))),
@@ -70,7 +71,7 @@ async fn ask(api: &Api, target: &Target, verdict: &Verdict) -> Result<Answer, St
     }
 }
 
-/// The object as it would be. A proxy may answer with a `Status` instead.
+/// Parses the object that a dry run has returned; `None` if it is malformed, or a proxy returned a `Status` instead.
 fn after(target: &Target, body: &Bytes) -> Option<Box<Fresh>> {
     let answer: Value = serde_json::from_slice(body).ok()?;
     if answer["kind"] == "Status" {
@@ -79,9 +80,9 @@ fn after(target: &Target, body: &Bytes) -> Option<Box<Fresh>> {
     fresh(target.kind, body).ok().map(Box::new)
 }
 
-/// Whether the real write would be refused, too. Not if only the dry run is refused, nor if the credentials (401) or
-/// the server's load (408, 429) are the reason. If a required webhook doesn't answer, the API server says 500: that
-/// would stop the real write.
+/// Returns whether an error means that the real write would also be rejected. It doesn't if only the dry run is
+/// rejected, or the cause is the credentials (401) or the server's load (408, 429). It does for the 500 that the API
+/// server returns if a required webhook is unreachable.
 fn is_about_the_write(status: u16, words: &str) -> bool {
     let squeezed: String = words.to_lowercase().chars().filter(|character| character.is_alphanumeric()).collect();
     let is_of_a_webhook = squeezed.contains("failedcallingwebhook");

@@ -1,4 +1,4 @@
-//! Where things are on the API server, and requests that several files send.
+//! Provides the API paths of resources, and builds the requests that several modules send.
 
 use kube::{
     api::{GetParams, Patch, PatchParams, PostParams},
@@ -19,23 +19,27 @@ pub const NODES: &str = "/api/v1/nodes";
 /// Pods of all namespaces.
 pub const PODS: &str = "/api/v1/pods";
 
+/// Returns the API path of the Pods in a namespace.
 pub fn pods(namespace: &str) -> String {
     format!("/api/v1/namespaces/{namespace}/pods")
 }
 
+/// Returns the API path of the Leases in a namespace.
 pub fn leases(namespace: &str) -> String {
     format!("/apis/coordination.k8s.io/v1/namespaces/{namespace}/leases")
 }
 
+/// Returns the API path of the PodDisruptionBudgets in a namespace.
 pub fn budgets(namespace: &str) -> String {
     format!("/apis/policy/v1/namespaces/{namespace}/poddisruptionbudgets")
 }
 
+/// Returns the API path of the Events in a namespace.
 pub fn events(namespace: &str) -> String {
     format!("/apis/events.k8s.io/v1/namespaces/{namespace}/events")
 }
 
-/// The collection that an effect's object is in.
+/// Returns the API path of the collection that contains the target object.
 pub fn collection(target: &Target) -> String {
     match target.kind {
         Kind::NodePool => NODEPOOLS.into(),
@@ -46,22 +50,27 @@ pub fn collection(target: &Target) -> String {
     }
 }
 
+/// Builds a GET request for one object.
 pub fn get(collection: &str, name: &str) -> Built {
     Request::new(collection).get(name, &GetParams::default())
 }
 
+/// Builds a POST request that creates an object.
 pub fn create(collection: &str, object: &Value) -> Built {
     Request::new(collection).create(&post_params(false), object.to_string().into_bytes())
 }
 
+/// Builds a JSON merge patch request for one object.
 pub fn merge(collection: &str, name: &str, patch: &Value) -> Built {
     Request::new(collection).patch(name, &patch_params(false), &Patch::Merge(patch))
 }
 
+/// Returns the options for a create, with noderotation as the field manager.
 pub fn post_params(dry_run: bool) -> PostParams {
     PostParams { dry_run, field_manager: Some(PROGRAM.into()) }
 }
 
+/// Returns the options for a patch, with noderotation as the field manager.
 pub fn patch_params(dry_run: bool) -> PatchParams {
     PatchParams { dry_run, field_manager: Some(PROGRAM.into()), ..PatchParams::default() }
 }

@@ -1,4 +1,4 @@
-//! One process's use of a real API server: [`Cluster`] for a pass, and the Lease.
+//! Implements [`Cluster`] for one process's connection to a real API server, and manages its Lease.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -33,34 +33,36 @@ use crate::{
 
 pub use super::call::Terms;
 
-/// A pass takes no longer, since the Lease of a killed one stops all others.
+/// The maximum duration of a pass. It is short because the Lease of a killed pass blocks all others.
 const LONGEST_PASS: Duration = Duration::from_secs(120);
 
-/// A connection on which a pass can begin. It reads, and writes nothing until it holds the Lease.
+/// A connection to a cluster. The writes of a pass are rejected until it holds the Lease.
 pub struct Session {
     pub(super) api: Api,
     lease: Lease,
+    /// The Lease as this session first read it.
     found: OnceCell<Result<Option<Record>, Failure>>,
-    /// The id that signs this pass's writes.
+    /// The ID that signs this pass's writes.
     pub pass: String,
     teller: Teller,
-    /// `None` for commands of people. They get the results of the last pass.
+    /// `None` for interactive commands, which use the query results of the last pass.
     prometheus: Option<Prometheus>,
 }
 
 impl Session {
-    /// Begins, and proves that everything needed is served and readable. This sets the clock, too.
+    /// Creates a session, and checks that all required resources can be listed. This also sets the clock.
     pub async fn open(client: kube::Client, terms: Terms) -> Result<Self, Failure> {
         let session = Self::begin(client, terms);
         session.preflight().await?;
         Ok(session)
     }
 
+    /// Checks that NodePools, NodeClaims and RotationPolicies can be listed.
     pub async fn preflight(&self) -> Result<(), Failure> {
         preflight(&self.api).await
     }
 
-    /// Begins without a request. The first answer sets the clock.
+    /// Creates a session without sending a request. The first response sets the clock.
     pub fn begin(client: kube::Client, mut terms: Terms) -> Self {
         if terms.deadline > LONGEST_PASS {
             tracing::warn!("--deadline exceeds the maximum of 2 minutes: using 2m");
@@ -77,23 +79,24 @@ impl Session {
         }
     }
 
-    /// The same session, which evaluates queries itself.
+    /// Returns the session, set to run `pauseWhile` queries against this Prometheus.
     pub fn asking(self, prometheus: Prometheus) -> Self {
         Self { prometheus: Some(prometheus), ..self }
     }
 
-    /// The same session with a clock that other sessions share, so that a wrong local clock is reported once.
+    /// Returns the session with a clock that other sessions share, so that a wrong local clock is reported only once.
     pub fn with_clock(mut self, clock: Arc<Clock>) -> Self {
         self.api.clock = clock;
         self
     }
 
+    /// Returns the result of a `pauseWhile` query: from Prometheus in a pass, otherwise as the last pass stored it.
     async fn query(&self, query: &str) -> QueryResult {
         let Some(prometheus) = &self.prometheus else {
             let last = self.lease().await.ok().flatten().and_then(|record| record.last);
             return last.and_then(|mut last| last.pause_while.remove(query)).unwrap_or(QueryResult::NotAsked);
         };
-        // Other pools must keep time for their writes.
+        // Other NodePools need the remaining time for their writes.
         let limit = query::TIMEOUT.min(self.api.deadline.saturating_duration_since(Instant::now()) / 4);
         tokio::select! {
             result = prometheus.ask(query, limit) => result,
@@ -101,8 +104,8 @@ impl Session {
         }
     }
 
-    /// Takes the Lease, so that writes are allowed. Waits as [`Lease::take`] does while another process holds it; `Some`:
-    /// it still does. The deadline counts from now on.
+    /// Acquires the Lease, which allows writes, and restarts the deadline. Waits as [`Lease::take`] does, and returns
+    /// the holder if another process still has it.
     pub async fn take_lease(&mut self, patience: Duration) -> Result<Option<Held>, Failure> {
         let wait = if patience.is_zero() { patience } else { patience.max(LONGEST_HOLD) };
         self.api.deadline = after(wait.saturating_add(self.api.terms.deadline));
@@ -117,16 +120,17 @@ impl Session {
         }
     }
 
-    /// The Lease as this session found it. `None`: there was none.
+    /// Returns the Lease as this session first read it; `None` if it did not exist.
     pub async fn lease(&self) -> Result<Option<Record>, Failure> {
         self.found.get_or_init(|| lease::look(&self.api)).await.clone()
     }
 
+    /// Sets an annotation on the Lease (`None` removes it), and returns the updated Lease.
     pub async fn annotate_lease(&self, key: &str, value: Option<&str>) -> Result<Record, Failure> {
         lease::annotate(&self.api, key, value).await
     }
 
-    /// Notes freezes on the Lease. A failure costs only an Event, so it is only logged.
+    /// Stores the observed freezes on the Lease. A failure costs at most an Event, so it is only logged.
     pub async fn remember(&self, seen: &Seen) {
         let text = (!seen.0.is_empty()).then(|| json!(seen).to_string());
         if let Err(failure) = self.annotate_lease(FREEZES_SEEN, text.as_deref()).await {
@@ -134,22 +138,23 @@ impl Session {
         }
     }
 
-    /// The View without the freeze of all pools.
+    /// Reads the View without applying the freeze of all NodePools.
     pub async fn load_as_stored(&self) -> Result<View, Failure> {
         load::load(&self.api).await
     }
 
-    /// See [`Teller::refusal`].
+    /// Returns the API server's error if it forbids creating Events. If they were forbidden `before`, a dry run checks
+    /// again.
     pub async fn events_refused(&self, before: bool) -> Option<String> {
         self.teller.refusal(&self.api, before).await
     }
 
-    /// Gives the Lease back after the last write, with word of how the pass ended.
+    /// Releases the Lease, and stores the result of the pass on it.
     pub async fn close(self, last: Option<LastPass>) {
         self.lease.release(&self.api, last).await;
     }
 
-    /// The clock that the API server's answers set.
+    /// Returns the clock that follows the API server's time.
     pub fn clock(&self) -> Arc<Clock> {
         Arc::clone(&self.api.clock)
     }
@@ -163,7 +168,7 @@ impl Cluster for Session {
     async fn load(&self) -> Result<View, Failure> {
         let (view, lease) = futures::join!(self.load_as_stored(), self.lease());
         let mut view = view?;
-        // A pass has read the Lease when it took it. People who may not read it still get their plan.
+        // A pass read the Lease when it acquired it. Users who can't read the Lease still get their plan.
         if let Ok(Some(Record { freeze: Some(freeze), .. })) = lease {
             freeze_all(&mut view, &freeze);
         }
@@ -185,11 +190,11 @@ impl Cluster for Session {
         self.teller.tell(&self.api, notices).await;
     }
 
-    /// A merge patch: a field that must go stands in it as `null`.
+    /// Updates the status with a merge patch, so a field that must be removed has to be `null` in `status`.
     async fn write_status(&self, policy: &str, resource_version: &str, status: &Value) -> Result<(), Failure> {
         let patch = Patch::Merge(json!({"metadata": {"resourceVersion": resource_version}, "status": status}));
         match self.api.write(Resource::new(POLICIES).patch_subresource("status", policy, &patch_params(false), &patch)).await {
-            // Changed or deleted meanwhile: the next pass sees to it.
+            // The policy was changed or deleted meanwhile. The next pass handles it.
             Err(error) if !matches!(error.code(), Some(404 | 409)) => {
                 Err(error.failure(&format!("patch the status of RotationPolicy {policy}")))
             }

@@ -1,4 +1,4 @@
-//! SIGINT and SIGTERM. After a signal, a pass begins no write, gives its Lease back, and ends.
+//! Handles SIGINT and SIGTERM. After a signal, a pass starts no write, releases its Lease, and exits.
 
 use std::{future, io};
 
@@ -13,12 +13,12 @@ pub enum Signal {
     Terminate,
 }
 
-/// Tells whether a signal has come.
+/// Reports whether a signal was received.
 #[derive(Debug, Clone)]
 pub struct Stop(watch::Receiver<Option<Signal>>);
 
 impl Stop {
-    /// Listens for SIGINT and SIGTERM from now on. Needs a runtime.
+    /// Starts listening for SIGINT and SIGTERM. Requires a Tokio runtime.
     pub fn on_signals() -> io::Result<Self> {
         let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
         let (sender, stop) = Self::by_hand();
@@ -32,20 +32,23 @@ impl Stop {
         Ok(stop)
     }
 
-    /// Listens to the sender alone, for tests.
+    /// Returns a `Stop` that is triggered only through the returned sender, for tests.
     pub fn by_hand() -> (watch::Sender<Option<Signal>>, Self) {
         let (sender, receiver) = watch::channel(None);
         (sender, Self(receiver))
     }
 
+    /// Returns a `Stop` that is never triggered.
     pub fn never() -> Self {
         Self::by_hand().1
     }
 
+    /// Returns the signal that was received, if any.
     pub fn requested(&self) -> Option<Signal> {
         *self.0.borrow()
     }
 
+    /// Waits until a signal is received.
     pub async fn wait(&self) {
         // No signal comes once the sender is gone.
         if self.0.clone().wait_for(Option::is_some).await.is_err() {

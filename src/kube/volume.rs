@@ -14,6 +14,8 @@ struct Object {
     spec: Value,
 }
 
+/// Returns the volume that a PersistentVolumeClaim is bound to, with its node affinity. A missing permission or object
+/// is a result, not an error.
 pub async fn read(api: &Api, namespace: &str, claim: &str) -> Result<Volume, Unread> {
     match follow(api, namespace, claim).await {
         Ok(volume) => Ok(volume),
@@ -23,6 +25,7 @@ pub async fn read(api: &Api, namespace: &str, claim: &str) -> Result<Volume, Unr
     }
 }
 
+/// Reads a PersistentVolumeClaim, and then the node affinity of its PersistentVolume.
 async fn follow(api: &Api, namespace: &str, claim: &str) -> Result<Volume, CallError> {
     let claim = spec(api, namespace, &format!("/api/v1/namespaces/{namespace}/persistentvolumeclaims"), claim).await?;
     let Some(name) = claim["volumeName"].as_str() else { return Ok(Volume::Unbound) };
@@ -33,8 +36,9 @@ async fn follow(api: &Api, namespace: &str, claim: &str) -> Result<Volume, CallE
     })
 }
 
+/// Reads the `spec` of one object, counted against the namespace's size limit. Returns `null` for an invalid name.
 async fn spec(api: &Api, namespace: &str, collection: &str, name: &str) -> Result<Value, CallError> {
-    // The API server doesn't check these references, and they become a part of the path.
+    // The API server doesn't validate these references, and they become part of the URL path.
     if !name.starts_with(char::is_alphanumeric) || !name.chars().all(|letter| letter.is_ascii_alphanumeric() || "-._".contains(letter)) {
         return Ok(Value::Null);
     }

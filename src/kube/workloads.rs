@@ -1,4 +1,5 @@
-//! Reads the Pods of workloads, and how many are wanted. Those of one namespace share a list, so a node costs few requests.
+//! Reads the Pods and the desired replicas of workloads. Workloads in one namespace share a list, so a node costs few
+//! requests.
 
 use std::{
     cell::RefCell,
@@ -19,12 +20,12 @@ use crate::{
     view::Unread,
 };
 
-/// Values in one label selector.
+/// The maximum number of values in one label selector.
 const VALUES: usize = 50;
-/// Workloads of one list that are read alone at once.
+/// The number of workloads of a batch that are read concurrently if each needs its own list.
 const AT_ONCE: usize = 4;
 
-/// The workloads that one list serves: those of a namespace whose labels have the same key.
+/// Groups workloads into batches that one list request can serve: the same namespace, and the same label key.
 pub fn batches<'a>(workloads: impl Iterator<Item = &'a Workload>) -> Vec<Vec<&'a Workload>> {
     let mut alike: BTreeMap<_, Vec<&Workload>> = BTreeMap::new();
     for workload in workloads {
@@ -41,11 +42,12 @@ pub fn batches<'a>(workloads: impl Iterator<Item = &'a Workload>) -> Vec<Vec<&'a
 /// The Pods of one workload.
 pub enum Found {
     All(Replicas),
-    /// Those that were read before the list failed.
+    /// The Pods that were read before the list failed, and the error.
     Some(Replicas, Unread),
 }
 
-/// If their common list is over a limit, each is read by its own selector, so that a neighbour costs it nothing.
+/// Lists the Pods of a batch of workloads. If the shared list exceeds a limit, each workload is listed with its own
+/// selector, so that a large neighbor does not affect it.
 pub async fn read(api: &Api, batch: &[&Workload], page: u32) -> Vec<(Workload, Found)> {
     let Some(first) = batch.first() else { return Vec::new() };
     let values: BTreeSet<&str> = batch.iter().filter_map(|workload| Some(workload.label()?.1)).collect();
@@ -58,7 +60,7 @@ pub async fn read(api: &Api, batch: &[&Workload], page: u32) -> Vec<(Workload, F
     each.buffered(AT_ONCE).collect().await
 }
 
-/// `None` if nothing tells its Pods from those of its neighbours.
+/// Lists the Pods of one workload with its own selector; `None` if no selector is known for it.
 async fn read_alone(api: &Api, workload: &Workload, page: u32) -> Option<(Workload, Found)> {
     let of_controller = match controller(api, workload).await {
         Ok(controller) => controller.and_then(|controller| Selector::try_from(controller.selector()?.clone()).ok()),
@@ -69,14 +71,15 @@ async fn read_alone(api: &Api, workload: &Workload, page: u32) -> Option<(Worklo
     count(api, &[workload], Some(selector), own_share(workload), page).await.pop()
 }
 
-/// Pods are counted as they are read, and none is kept. One that can't be read is left out.
+/// Lists the Pods that match `selector`, and tallies them by workload. No Pod is retained, and one that can't be parsed
+/// is skipped.
 async fn count(api: &Api, batch: &[&Workload], selector: Option<String>, owner: String, page: u32) -> Vec<(Workload, Found)> {
     let Some(first) = batch.first() else { return Vec::new() };
     let list = List::of("Pod", pods(first.namespace())).where_field("status.phase!=Succeeded,status.phase!=Failed");
     let list = selector.into_iter().fold(list, List::labelled).limited(owner, page);
     let found: BTreeMap<Workload, Replicas> = batch.iter().map(|workload| ((*workload).clone(), Replicas::default())).collect();
     let found = RefCell::new(found);
-    // A list begins again if its continuation expires.
+    // A list restarts if its continue token expires, so a Pod may be seen twice.
     let seen = RefCell::new(BTreeSet::new());
     let add = |pod: Pod| {
         for workload in Workload::all_of(&pod) {
@@ -99,7 +102,8 @@ async fn count(api: &Api, batch: &[&Workload], selector: Option<String>, owner: 
     found.into_inner().into_iter().map(with_end).collect()
 }
 
-/// `None` for the kinds of operators, and without the right to list it.
+/// Reads the Deployment, ReplicaSet or StatefulSet of a workload. Returns `None` for other kinds, or if it is missing
+/// or can't be listed.
 pub async fn controller(api: &Api, workload: &Workload) -> Result<Option<Scalable>, Unread> {
     let Some(kind) = ["Deployment", "ReplicaSet", "StatefulSet"].into_iter().find(|kind| *kind == workload.kind()) else { return Ok(None) };
     api.has_time_for_tenants()?;
@@ -108,16 +112,19 @@ pub async fn controller(api: &Api, workload: &Workload) -> Result<Option<Scalabl
     Ok(list.limited(own_share(workload), 1).read_if_allowed(api, json::direct).await?.pop())
 }
 
-/// The common lists may have used up the share of the namespace.
+/// Returns the owner against whose size limit single workloads count. It is separate from the namespace's, which the
+/// shared lists may have exhausted.
 fn own_share(workload: &Workload) -> String {
     format!("the workloads of namespace {}", workload.namespace())
 }
 
+/// Returns a request that lists the objects of an `apps/v1` kind in a namespace.
 pub fn apps(kind: &'static str, namespace: &str) -> List {
     List::of(kind, format!("/apis/apps/v1/namespaces/{namespace}/{}s", kind.to_lowercase()))
 }
 
-/// The objects are counted as they are read, and none is kept.
+/// Lists one kind of controller in a namespace, and returns the desired replicas and `minReadySeconds` of its
+/// workloads. No object is retained.
 pub async fn scales(api: &Api, namespace: &str, controller: Controller, page: u32) -> Result<(Scales, MinReady), Unread> {
     let list = apps(controller.kind(), namespace);
     let (scales, min_ready) = (RefCell::new(Scales::new()), RefCell::new(MinReady::default()));

@@ -1,5 +1,5 @@
-//! Performs the effects of one step in order, tells what lands before the next one, and stops where the next pass has
-//! to look again.
+//! Applies the writes of one step in order. The Events of each write are published before the next write, and a
+//! sequence stops where the next pass has to reevaluate.
 
 use crate::{
     api::{anchors::Anchor, keys, totals::Totals},
@@ -11,23 +11,25 @@ use crate::{
     },
 };
 
+/// The accumulated result of a sequence of writes.
 #[derive(Debug, Default)]
 pub struct Performed {
     pub errors: Vec<String>,
     /// A failure that ends the whole pass.
     pub aborted: Option<Failure>,
-    /// Conditions that refusals brought, with the server's words.
+    /// The Events that report rejected writes, including the API server's message.
     pub conditions: Vec<Notice>,
-    /// The annotation with the pool's totals, if a write has changed them.
+    /// The value of the NodePool's totals annotation, if a write has changed it.
     counted: Option<String>,
-    /// The pool's anchors after the last write on it; `None` without such a write.
+    /// The NodePool's anchors after the last write to it; `None` without such a write.
     pub anchors: Option<Vec<Anchor>>,
-    /// Whether a write has kept later ones back.
+    /// Whether the result of a write has prevented the later writes of its sequence.
     is_cut_short: bool,
 }
 
 impl Performed {
-    /// The pool's totals after the last write; `None` if no write has changed them, or they can't be read.
+    /// Returns the NodePool's totals after the last write; `None` if no write has changed them, or they can't be
+    /// parsed.
     pub fn totals(&self) -> Option<Totals> {
         Totals::read(self.counted.as_deref()?).ok()
     }
@@ -37,16 +39,16 @@ impl Performed {
     }
 }
 
-/// The result of the write of a pool's history.
+/// The result of writing a NodePool's history.
 pub enum Recorded {
     Landed,
-    /// There was nothing to add, or the API server refuses it.
+    /// There was nothing to add, or the API server rejected the write.
     Nothing,
     Failed,
 }
 
-/// Writes the history of a pool, then takes its step. In the other order, the step's outcomes would change the history
-/// that was read. A history that can't be written keeps no rotation back.
+/// Writes the history of a NodePool, then applies its step. In the opposite order, the step's outcomes would change the
+/// history that was read. A failure to write the history does not block rotations.
 pub async fn record_and_take(cluster: &impl Cluster, step: &Step) -> (Recorded, Performed) {
     let Some((entry, write)) = step.history.as_ref().and_then(|entry| Some((entry, entry.write.as_ref()?))) else {
         return (Recorded::Nothing, take_step(cluster, step).await);
@@ -65,7 +67,7 @@ pub async fn record_and_take(cluster: &impl Cluster, step: &Step) -> (Recorded, 
     (recorded, written.then(take_step(cluster, step).await))
 }
 
-/// Takes a step of one pool: its writes in their order, then its Events.
+/// Applies the step of one NodePool: its writes in order, then its Events.
 pub async fn take_step(cluster: &impl Cluster, step: &Step) -> Performed {
     let mut performed = Performed::default();
     for planned in &step.before {
@@ -96,12 +98,13 @@ pub async fn take_step(cluster: &impl Cluster, step: &Step) -> Performed {
     performed
 }
 
-/// Performs a write on which nothing else depends. If it fails, the next pass finds the work again.
+/// Applies a single write on which no other write depends. If it fails, the next pass retries it.
 pub async fn alone(cluster: &impl Cluster, planned: &Planned) -> Performed {
     perform(cluster, [planned]).await
 }
 
-/// Performs effects in order, each on its object as it is then.
+/// Applies writes in order, and stops at the first that doesn't succeed. If that one was rejected, its fallback writes
+/// are applied.
 async fn perform<'a>(cluster: &impl Cluster, effects: impl IntoIterator<Item = &'a Planned>) -> Performed {
     let mut performed = Performed::default();
     let mut instead: &[Planned] = &[];
@@ -114,7 +117,7 @@ async fn perform<'a>(cluster: &impl Cluster, effects: impl IntoIterator<Item = &
         performed.is_cut_short = true;
         break;
     }
-    // One undo that is refused doesn't keep back the others: the anchor goes in any case.
+    // A rejected fallback write doesn't block the others, so the anchor is always removed.
     for planned in instead {
         if matches!(one(cluster, planned, &mut performed).await, After::Stop) {
             break;
@@ -123,12 +126,15 @@ async fn perform<'a>(cluster: &impl Cluster, effects: impl IntoIterator<Item = &
     performed
 }
 
+/// How a sequence of writes continues after one of them.
 enum After {
     Next,
     Stop,
+    /// Stop, and apply the fallback writes of the rejected one.
     Instead,
 }
 
+/// Applies one write, publishes its Events, and adds its result to `performed`. Returns how to continue.
 async fn one(cluster: &impl Cluster, planned: &Planned, performed: &mut Performed) -> After {
     let outcome = match cluster.apply(&planned.effect).await {
         Ok(outcome) => outcome,
@@ -164,7 +170,7 @@ async fn one(cluster: &impl Cluster, planned: &Planned, performed: &mut Performe
 }
 
 impl Performed {
-    /// Adds the result of later writes.
+    /// Returns this result combined with the result of later writes.
     pub fn then(mut self, later: Self) -> Self {
         self.errors.extend(later.errors);
         self.conditions.extend(later.conditions);
@@ -174,6 +180,7 @@ impl Performed {
         self
     }
 
+    /// Records the totals and anchors of the NodePool that a successful write has returned.
     fn see(&mut self, outcome: &Outcome) {
         if let Outcome::Landed { before, after: Some(Fresh::NodePool(pool)) } = outcome {
             let counted = pool.metadata.annotation(keys::TOTALS);
@@ -184,6 +191,7 @@ impl Performed {
         }
     }
 
+    /// Records the Event and the error for a write that the API server rejected. Returns how to continue.
     fn refused(&mut self, planned: &Planned, status: u16, words: &str) -> After {
         let (refusal, after) = match &planned.on_refused {
             OnRefused::GoOn(refusal) => (Some(refusal), After::Next),

@@ -1,5 +1,5 @@
-//! The grouping key of pushed metrics: `job="noderotation"` and the operator's labels. The gateway refuses a push if a
-//! series has one of these labels, too, so names of our own labels are refused at the start.
+//! Builds the Pushgateway grouping key: `job="noderotation"` and the user's labels. The Pushgateway rejects a push if a
+//! series also has one of these labels, so the label names of noderotation's metrics are rejected at startup.
 
 use std::{collections::BTreeSet, str::FromStr};
 
@@ -11,6 +11,7 @@ use super::metrics::reserved_labels;
 /// All characters but the unreserved ones of RFC 3986.
 const ENCODED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
+/// One `NAME=VALUE` label of the grouping key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Grouping {
     name: String,
@@ -35,12 +36,12 @@ impl FromStr for Grouping {
     }
 }
 
-/// The value of the label `cluster`.
+/// Returns the value of the label `cluster`.
 pub fn cluster(labels: &[Grouping]) -> Option<&str> {
     labels.iter().find(|label| label.name == "cluster").map(|label| label.value.as_str())
 }
 
-/// The path of the group below that of its job.
+/// Encodes the labels as the part of the push URL that follows the job. Fails if a label is repeated.
 pub fn path(labels: &[Grouping]) -> Result<String, String> {
     let (mut seen, reserved) = (BTreeSet::new(), reserved_labels().join(", "));
     let parts = labels.iter().map(|Grouping { name, value }| match value.as_str() {

@@ -1,4 +1,4 @@
-//! Log lines on standard error, as text or JSON. The core logs nothing: passes turn its notices into lines.
+//! Writes log lines to standard error, as text or JSON. The core logs nothing: passes turn its notices into log lines.
 
 use std::fmt;
 
@@ -19,8 +19,7 @@ use crate::api::{line::one_line, time::Time};
 
 /// The environment variable with `tracing` directives, such as `debug` or `noderotation=debug,kube=info`.
 pub const FILTER_VARIABLE: &str = "NODEROTATION_LOG";
-/// The filter of a pass without that variable. The client library would log each try that fails; the pass logs the
-/// result.
+/// The default log filter of a pass. The client library is silenced, because it would log every failed attempt.
 pub const DEFAULT_FILTER: &str = "warn,kube_client=off,noderotation=info";
 
 /// The format of log lines.
@@ -33,7 +32,7 @@ pub enum LogFormat {
     Json,
 }
 
-/// The clock of log lines is the pass's, so that the time of a line agrees with the times in it.
+/// Formats log timestamps from the pass's clock, so that they agree with the times inside the messages.
 struct Timer<N>(N);
 
 impl<N: Fn() -> Time> FormatTime for Timer<N> {
@@ -57,6 +56,7 @@ pub fn init(format: LogFormat, filter: &str, colour: bool, now: impl Fn() -> Tim
     Ok(())
 }
 
+/// Builds the `tracing` subscriber that writes filtered log lines in this format to `writer`.
 fn subscriber<N, W>(format: LogFormat, filter: Targets, colour: bool, now: N, writer: W) -> Box<dyn Subscriber + Send + Sync>
 where
     N: Fn() -> Time + Send + Sync + 'static,
@@ -70,7 +70,7 @@ where
     }
 }
 
-/// A field of a line, or its message.
+/// Writes one field of a text log line as `name=value`, or the bare message, without line breaks.
 fn field(writer: &mut Writer<'_>, field: &Field, value: &dyn fmt::Debug) -> fmt::Result {
     let value = format!("{value:?}");
     let value = one_line(&value);

@@ -1,8 +1,8 @@
-//! The metrics of a pass, in Prometheus' text format. Counters and histograms come from the totals on the NodePools, so
-//! a pass exports the counts of all passes before it.
+//! Renders the metrics of a pass in the Prometheus text format. Counters and histograms come from the totals stored on
+//! the NodePools, so they include all earlier passes.
 //!
 //! [`METRICS`] declares each metric together with the function that reads it, and `docs/metrics.md` is checked against
-//! that table. Samples have no timestamps: a Pushgateway refuses them.
+//! that table. Samples have no timestamps, because a Pushgateway rejects them.
 
 use std::collections::BTreeMap;
 
@@ -39,9 +39,9 @@ pub struct Metric {
 #[derive(Debug, Clone, Copy)]
 pub enum Source {
     PoolGauge(fn(&Assessment) -> f64),
-    /// Counters per pool, by the values of the second label, if there is one.
+    /// Counters per NodePool, by the values of the second label, if there is one.
     PoolCounters(fn(&Totals) -> Vec<(&'static str, u64)>),
-    /// Histograms per pool over [`BUCKETS`], by the values of the second label.
+    /// Histograms per NodePool over [`BUCKETS`], by the values of the second label.
     PoolHistograms(fn(&Totals) -> Vec<(&'static str, &Histogram)>),
     /// Gauges of the pass, by the values of the only label, if there is one.
     PassGauges(fn(&PassFacts) -> Vec<(&'static str, f64)>),
@@ -56,29 +56,32 @@ pub enum Kind {
     Histogram,
 }
 
-/// How far a pass came. It decides which series are exported, and how.
+/// How much of a pass succeeded. It decides which series are exported, and how they are pushed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Extent {
-    /// Every pool's step was done: all series. They replace the old ones, so that series of deleted pools disappear.
+    /// All steps succeeded. All series are exported and replace the old ones, so those of deleted NodePools disappear.
     Complete,
-    /// At least one pool failed: all series but the time of the last success, which keeps its value.
+    /// At least one NodePool failed. All series are exported except the time of the last success, which keeps its
+    /// value.
     PoolsFailed,
-    /// The cluster was not read completely, or the Lease was lost: only the series about the pass.
+    /// The cluster was not read completely, or the Lease was lost. Only the series about the pass are exported.
     NoView,
 }
 
+/// The values of the metrics about the pass itself.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PassFacts {
-    /// By the server's clock if it is known.
+    /// The end of the pass, by the server's clock if it is known.
     pub finished: Time,
     pub duration: TimeDelta,
-    /// Stages without errors are left out.
+    /// The number of errors by stage. Stages without errors are omitted.
     pub errors: BTreeMap<Stage, u64>,
     pub extent: Extent,
     pub version: &'static str,
 }
 
 impl Metric {
+    /// Returns the metric's Prometheus type.
     pub fn kind(&self) -> Kind {
         match self.source {
             Source::PoolGauge(_) if self.name.ends_with("_count") => Kind::Untyped,
@@ -88,6 +91,7 @@ impl Metric {
         }
     }
 
+    /// Collects all series of this metric, from the pass or from each governed NodePool.
     fn family(&self, pass: &PassFacts, pools: &[&PoolOutcome]) -> MetricFamily {
         let mut family = MetricFamily::default();
         family.set_name(self.name.into());
@@ -112,8 +116,7 @@ impl Metric {
     }
 }
 
-/// The names of labels on our own series, which a grouping label must not have: `job`, `le`, and the labels of
-/// [`METRICS`].
+/// Returns the label names that a grouping label must not use: `job`, `le`, and the labels of [`METRICS`].
 pub fn reserved_labels() -> Vec<&'static str> {
     let mut names: Vec<&str> = METRICS.iter().flat_map(|metric| metric.labels.iter().copied()).chain(["job", "le"]).collect();
     names.sort_unstable();
@@ -121,7 +124,7 @@ pub fn reserved_labels() -> Vec<&'static str> {
     names
 }
 
-/// The metrics of a pass in Prometheus' text format. Pools that no policy governs have no series.
+/// Renders the metrics of a pass in the Prometheus text format. NodePools that no policy governs have no series.
 pub fn text(pass: &PassFacts, pools: &[&PoolOutcome]) -> String {
     let encoded = |metric: &Metric| {
         // The encoder refuses only a family without series. It has no untyped metrics.
@@ -133,6 +136,7 @@ pub fn text(pass: &PassFacts, pools: &[&PoolOutcome]) -> String {
 
 type Series = (MetricType, proto::Metric);
 
+/// Builds a label pair.
 fn label(name: &str, value: &str) -> proto::LabelPair {
     let mut label = proto::LabelPair::default();
     label.set_name(name.into());
@@ -140,12 +144,14 @@ fn label(name: &str, value: &str) -> proto::LabelPair {
     label
 }
 
+/// Builds a gauge series with this value.
 fn gauge(value: f64) -> Series {
     let mut gauge = proto::Gauge::default();
     gauge.set_value(value);
     (MetricType::GAUGE, proto::Metric::from_gauge(gauge))
 }
 
+/// Builds a counter series with this value.
 fn counter(count: u64) -> Series {
     let (mut series, mut counter) = (proto::Metric::default(), proto::Counter::default());
     counter.set_value(count as f64);
@@ -153,7 +159,7 @@ fn counter(count: u64) -> Series {
     (MetricType::COUNTER, series)
 }
 
-/// A histogram with the stored numbers; the crate's own can only observe one sample after the other.
+/// Builds a histogram series from stored counts. The crate's own histogram can only observe single samples.
 fn histogram(stored: &Histogram) -> Series {
     let mut cumulative = 0_u64;
     let buckets = BUCKETS.iter().zip(stored.buckets).map(|(bound, samples)| {
@@ -165,7 +171,7 @@ fn histogram(stored: &Histogram) -> Series {
     });
     let (mut series, mut histogram) = (proto::Metric::default(), proto::Histogram::default());
     histogram.set_bucket(buckets.collect());
-    // Totals that somebody edited must not give a histogram that no server accepts.
+    // Manually edited totals must not produce an invalid histogram.
     histogram.set_sample_count(stored.count.max(cumulative));
     histogram.set_sample_sum(stored.sum as f64);
     series.set_histogram(histogram);

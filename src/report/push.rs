@@ -1,5 +1,6 @@
-//! Sends the metrics of a pass to a Pushgateway, and writes them to a file. Prometheus can't scrape a process that ends
-//! after a second. A lost push costs nothing: the counters are durable, and the next pass sends them again.
+//! Sends the metrics of a pass to a Pushgateway, or writes them to a file. Prometheus can't scrape a process that exits
+//! after a second. A lost push is harmless: the counters are stored on the NodePools, and the next pass sends them
+//! again.
 
 use std::{
     fs::File,
@@ -20,11 +21,12 @@ use crate::{address::Address, api::keys::PROGRAM, tls};
 /// How long a push may take.
 pub const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Bytes of an answer that an error quotes.
+/// The number of bytes that an error quotes from a response.
 const QUOTED: usize = 500;
 
 const REDIRECTS: usize = 3;
 
+/// One metrics group on a Pushgateway.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Gateway {
     group: Address,
@@ -41,7 +43,8 @@ pub enum Error {
 }
 
 impl Gateway {
-    /// The group with these labels on the gateway at this address, which may have a path and credentials.
+    /// Creates the push target for a grouping key on the Pushgateway at `address`, which may include a path and
+    /// credentials.
     pub fn new(address: &str, labels: &[Grouping]) -> Result<Self, String> {
         let path = format!("/metrics/job/{PROGRAM}{}", grouping::path(labels)?);
         let group = Address::new(address, &path, "a Pushgateway, such as http://pushgateway.monitoring:9091")?;
@@ -67,7 +70,7 @@ impl Gateway {
     }
 }
 
-/// The beginning of an answer.
+/// Returns the beginning of a response body, for an error message.
 async fn beginning(mut response: Response) -> String {
     let mut words = Vec::new();
     while words.len() < QUOTED
@@ -78,8 +81,8 @@ async fn beginning(mut response: Response) -> String {
     String::from_utf8_lossy(&words).trim().chars().take(QUOTED).collect()
 }
 
-/// Follows only redirects that keep method and body. Others turn the push into a GET, perhaps of a proxy's login page:
-/// that would look like a success.
+/// Returns a policy that follows only redirects that keep the method and body. Others would turn the push into a GET,
+/// perhaps of a proxy's login page, which would look like a success.
 fn redirects() -> Policy {
     Policy::custom(|attempt| {
         let keeps = matches!(attempt.status(), StatusCode::TEMPORARY_REDIRECT | StatusCode::PERMANENT_REDIRECT);
@@ -87,8 +90,8 @@ fn redirects() -> Policy {
     })
 }
 
-/// Writes the metrics for the textfile collector of node-exporter; `-` is standard output. A new file replaces the old
-/// one, so that a collector never reads half a file.
+/// Writes the metrics to a file for node-exporter's textfile collector; `-` is standard output. The file is replaced
+/// atomically, so a collector never reads half of it.
 pub fn write(path: &Path, text: &str) -> Result<(), Error> {
     let written = if path.as_os_str() == "-" {
         let mut stdout = io::stdout().lock();
@@ -99,11 +102,12 @@ pub fn write(path: &Path, text: &str) -> Result<(), Error> {
     written.map_err(|source| Error::Write { path: path.into(), source })
 }
 
+/// Replaces a file atomically, by writing a temporary file next to it and renaming that.
 fn replace(path: &Path, text: &str) -> io::Result<()> {
     let name = path.file_name().ok_or_else(|| io::Error::new(io::ErrorKind::InvalidInput, "the path has no file name"))?;
     let mut beside = std::ffi::OsString::from(".");
     beside.push(name);
-    // The textfile collector reads only `*.prom`. The process id keeps two passes apart.
+    // The textfile collector reads only `*.prom`. The process ID prevents collisions between two passes.
     beside.push(format!(".{}.tmp", std::process::id()));
     let beside = path.with_file_name(beside);
     // If this name is a link, its target must not be written.

@@ -1,4 +1,4 @@
-//! Posts a message to a webhook, once. Its address is a secret, so no error and no log line has any part of it.
+//! Posts messages to a webhook, without retries. Its URL is a secret, so no error or log line contains any part of it.
 
 use std::time::{Duration, Instant};
 
@@ -10,9 +10,9 @@ use crate::tls;
 
 /// How long one message may take.
 const TIMEOUT: Duration = Duration::from_secs(5);
-/// Slack and Google Chat take one message a second.
+/// The delay between messages. Slack and Google Chat accept one message per second.
 const PAUSE: Duration = Duration::from_secs(1);
-/// No message begins later than this after the first: the next pass waits for this one.
+/// No message is started later than this after the first, because the next pass waits for this one.
 const LAST_START: Duration = Duration::from_secs(25);
 
 pub struct Webhook(Url);
@@ -34,14 +34,15 @@ pub enum Error {
 }
 
 impl Webhook {
-    /// The value of a Secret often ends with a line break.
+    /// Parses the webhook's URL. Whitespace is trimmed, because the value of a Secret often ends with a line break.
     pub fn new(address: &str) -> Result<Self, Error> {
         Url::parse(address.trim()).ok().filter(|url| matches!(url.scheme(), "http" | "https")).map(Self).ok_or(Error::Address)
     }
 
-    /// Posts the messages one after the other. None is tried again: the first may have arrived.
+    /// Posts the messages in order, and returns the result of each. None is retried, because the first attempt may have
+    /// arrived.
     pub async fn post(&self, messages: &[Value]) -> Vec<Result<(), Error>> {
-        // The libraries name the host in their own log lines. The runtime has one thread, so this covers their tasks.
+        // The libraries would log the host. The runtime has one thread, so this also silences their tasks.
         let _silence = set_default(NoSubscriber::default());
         let Ok(client) = tls::client(Client::builder().timeout(TIMEOUT).redirect(Policy::none())) else { return vec![Err(Error::Client)] };
         let post = async |message: &Value| {

@@ -1,5 +1,5 @@
-//! Freezes on the Lease, which every pass reads and no GitOps tool owns: the freeze of all pools, and the memory by which
-//! a pass notices that a freeze was removed before its time.
+//! Handles the freezes stored on the Lease, which every pass reads and no GitOps tool owns: the freeze of all
+//! NodePools, and the record by which a pass notices that a freeze was removed early.
 
 use std::collections::BTreeMap;
 
@@ -17,21 +17,22 @@ use crate::{
     view::View,
 };
 
-/// How long `status` tells of a removed freeze.
+/// How long `status` reports a removed freeze.
 const TOLD: TimeDelta = TimeDelta::days(1);
-/// Pools that are remembered at most: the annotations of an object have 256 KiB.
+/// The maximum number of NodePools recorded, because an object's annotations are limited to 256 KiB.
 const POOLS: usize = 1000;
 
-/// Gives the freeze of all pools to each pool of the View whose own ends earlier, so that rules know one kind of freeze.
+/// Copies the cluster-wide freeze to each NodePool in the View whose own freeze is missing or ends earlier, so that
+/// rules see only one kind of freeze.
 pub fn freeze_all(view: &mut View, value: &str) {
-    // A freeze that can't be read has no end.
+    // A freeze that can't be parsed never ends.
     let end = |value: &str| parse_annotation(value).unwrap_or(Time::MAX_UTC);
     for pool in view.pools.values_mut().filter(|pool| pool.metadata.annotation(keys::FREEZE).map(end) < Some(end(value))) {
         pool.metadata.annotations.extend([(keys::FREEZE.into(), value.into()), (keys::FROZEN_BY_LEASE.into(), String::new())]);
     }
 }
 
-/// The freezes that a pass saw, by pool.
+/// The freezes that a pass has observed, by NodePool.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Seen(pub BTreeMap<String, Freeze>);
 
@@ -39,20 +40,20 @@ pub struct Seen(pub BTreeMap<String, Freeze>);
 #[serde(rename_all = "camelCase")]
 pub struct Freeze {
     pub until: Time,
-    /// Whether it is the freeze of all pools.
+    /// Whether it is the freeze of all NodePools.
     pub all: bool,
-    /// When it was first missed.
+    /// When a pass first found it removed.
     pub removed_at: Option<Time>,
 }
 
 impl Seen {
-    /// The freezes of the View, and those of ours that it should still have.
+    /// Returns the active freezes of the View, plus the recorded ones that were removed early, for up to a day.
     pub fn updated(&self, view: &View, now: Time) -> Self {
         let freezes = view.pools.iter().filter_map(|(name, pool)| {
             let all = pool.metadata.annotation(keys::FROZEN_BY_LEASE).is_some();
             let freeze = match pool.metadata.stamp(keys::FREEZE) {
                 Stamp::At(until) if now < until => Freeze { until, all, removed_at: None },
-                // It is still frozen, and has an Event of its own.
+                // The NodePool is still frozen, and a separate Event reports that.
                 Stamp::Unreadable => return None,
                 _ => {
                     let seen = self.0.get(name).filter(|seen| now < seen.until && seen.removed_at.is_none_or(|at| now - at < TOLD))?;
@@ -64,7 +65,7 @@ impl Seen {
         Self(freezes.take(POOLS).collect())
     }
 
-    /// An Event for each freeze that was removed since `before`.
+    /// Returns an Event for each freeze that was removed since `before`.
     pub fn removals(&self, before: &Self, view: &View) -> Vec<Notice> {
         let removed = self.0.iter().filter(|(pool, freeze)| freeze.removed_at.is_some() && before.0.get(*pool) != Some(freeze));
         let notice = |(pool, freeze): (&String, &Freeze)| {

@@ -1,4 +1,4 @@
-//! A Lease as it is stored, and whether it is free by the server's clock.
+//! Parses the stored Lease, including the result of the last pass, and determines whether it is held.
 
 use std::{collections::BTreeMap, fmt, time::Duration};
 
@@ -13,13 +13,12 @@ use crate::api::{
     time::{Time, later, parse_annotation, to_annotation},
 };
 
-/// The longest Lease of a pass, in seconds. Other tools may have written another length, or none: it counts as this
-/// one.
+/// The longest Lease duration of a pass, in seconds. It is also assumed if another tool wrote a longer one, or none.
 const LONGEST: i64 = 130;
-/// A hold that ends later than this comes from a clock that was wrong.
+/// A Lease that expires further in the future than this was written with a wrong clock, and counts as free.
 pub const LONGEST_HOLD: Duration = Duration::from_secs(2 * LONGEST.unsigned_abs());
 
-/// Somebody's hold.
+/// The current holder of the Lease, and the time for which it holds it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Held {
     pub by: String,
@@ -34,25 +33,26 @@ impl fmt::Display for Held {
     }
 }
 
+/// The stored state of the Lease.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Record {
     pub version: String,
     /// Empty if the Lease is free.
     pub holder: String,
-    /// The time at which it was taken, or given back.
+    /// When it was last acquired or released.
     pub since: Option<Time>,
-    /// The time at which it ends by itself.
+    /// When it expires.
     pub until: Option<Time>,
     /// How often it has changed hands.
     pub transitions: i64,
     pub last: Option<LastPass>,
-    /// The freeze of all pools.
+    /// The value of the freeze of all NodePools.
     pub freeze: Option<String>,
     pub freezes_seen: Seen,
 }
 
 impl Record {
-    /// Reads it. A field that makes no sense counts as missing.
+    /// Parses a Lease object. An invalid field counts as missing.
     pub fn read(lease: &Value) -> Self {
         let (metadata, spec) = (&lease["metadata"], &lease["spec"]);
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
@@ -71,53 +71,56 @@ impl Record {
         }
     }
 
+    /// Returns the flags of the last scheduled pass, if they are stored on the Lease.
     pub fn setup(&self) -> Option<Setup> {
         self.last.as_ref()?.setup
     }
 
-    /// The hold on it; `None` if it is free.
+    /// Returns the holder of the Lease at `now`; `None` if it is free or has expired.
     pub fn held(&self, now: Time) -> Option<Held> {
         let until = self.until.filter(|until| now < *until && (*until - now).to_std().is_ok_and(|left| left <= LONGEST_HOLD))?;
         (!self.holder.is_empty()).then(|| Held { by: self.holder.clone(), since: self.since, until })
     }
 }
 
-/// Pools, and queries, that are named at most.
+/// The maximum number of NodePools, and of queries, that are stored.
 const NAMED: usize = 20;
-/// Characters of a reason that are kept.
+/// The maximum number of characters of a stored reason.
 const WORDS: usize = 300;
 
-/// The end of the last pass. It is written on the Lease when that is given back, because the log is gone with the Pod.
+/// The result of the last pass. It is stored on the Lease at its release, because the log is deleted with the Pod.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct LastPass {
-    /// RFC 3339.
+    /// The end time, in RFC 3339.
     pub ended_at: String,
     pub exit_code: u8,
-    /// When this pass, or an earlier one, last brought the histories of the pools up to date.
+    /// When this pass, or an earlier one, last updated the histories of the NodePools.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub looked_at: Option<Time>,
+    /// The NodePools whose steps failed.
     #[serde(default)]
     pub failed: Vec<String>,
     /// The reason for an early end, or the stages with errors. Empty if nothing failed.
     #[serde(default)]
     pub why: String,
-    /// The answer of the API server, if it refuses our Events.
+    /// The API server's error, if it forbids creating Events.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub events_refused: Option<String>,
-    /// Set if the pass came much later than `--cadence` says.
+    /// A warning if the pass started much later than `--cadence` implies.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub late: Option<String>,
-    /// The results of the queries that it asked.
+    /// The results of its `pauseWhile` queries.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub pause_while: BTreeMap<String, QueryResult>,
-    /// The setup of the last scheduled pass. A pass by hand leaves it as it is.
+    /// The flags of the last scheduled pass. A manual pass leaves them unchanged.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub setup: Option<Setup>,
 }
 
 impl LastPass {
-    /// Long texts are cut, since an annotation has a limit.
+    /// Creates the result of a pass that ends `now`. `failed` and `why` are truncated, because annotations are limited
+    /// in size.
     pub fn new(now: Time, exit_code: u8, failed: impl Iterator<Item = String>, why: &str) -> Self {
         Self {
             ended_at: to_annotation(now),
@@ -128,7 +131,7 @@ impl LastPass {
         }
     }
 
-    /// Results that close a gate come first, if there are too many.
+    /// Adds the results of the `pauseWhile` queries. If there are too many, those that block rotations are kept first.
     pub fn with_queries(self, results: BTreeMap<String, QueryResult>) -> Self {
         let mut results = Vec::from_iter(results);
         results.sort_by_key(|(_, result)| *result == QueryResult::Empty);

@@ -1,5 +1,5 @@
-//! The flags of the scheduled passes that commands need in order to decide as those do. Everybody who may read the Lease
-//! sees them, so no address or secret belongs here.
+//! Stores the flags of the scheduled passes on the Lease, so that commands decide as those passes do. Anyone who can
+//! read the Lease sees them, so no address or secret belongs here.
 
 use std::num::{NonZeroU32, NonZeroUsize};
 
@@ -18,6 +18,8 @@ pub struct Setup {
 }
 
 impl Setup {
+    /// Extracts the flags to store from a pass's configuration; `None` if its cadence is below a second or out of
+    /// range.
     pub fn of(config: &Config) -> Option<Self> {
         Some(Self {
             cadence_seconds: NonZeroU32::new(config.cadence.num_seconds().try_into().ok()?)?,

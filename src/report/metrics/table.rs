@@ -1,4 +1,4 @@
-//! The table of all metrics.
+//! Declares every metric, with its help text and the function that reads its value.
 
 use chrono::TimeDelta;
 
@@ -51,7 +51,7 @@ pub const METRICS: &[Metric] = &[
         "Drifted NodeClaims that have waited for two windows in which no drifted node was replaced.",
         |pool| count(pool.drift_stalled),
     ),
-    // A label for the reason would take its name away from `--grouping`.
+    // These are separate metrics, because a label for the reason would reserve its name against `--grouping`.
     gauge("noderotation_due_by_age", "NodeClaims that are due because of their age.", |pool| due(pool, Due::Age)),
     gauge("noderotation_due_by_blackout", "NodeClaims that are due ahead of a blackout.", |pool| due(pool, Due::Blackout)),
     gauge("noderotation_due_by_request", "NodeClaims that are due because a user requested their rotation.", |pool| due(pool, Due::Asked)),
@@ -205,39 +205,47 @@ pub const METRICS: &[Metric] = &[
     },
 ];
 
+/// Declares a gauge with one series per NodePool.
 const fn gauge(name: &'static str, help: &'static str, read: fn(&Assessment) -> f64) -> Metric {
     Metric { name, labels: POOL, help, source: Source::PoolGauge(read) }
 }
 
+/// Returns the number of the NodePool's NodeClaims in a census bucket.
 fn bucket(pool: &Assessment, bucket: Bucket) -> f64 {
     count(pool.census.get(&bucket).copied().unwrap_or(0))
 }
 
+/// Returns the number of the NodePool's NodeClaims that are due for this reason.
 fn due(pool: &Assessment, reason: Due) -> f64 {
     count(pool.due.get(&reason).copied().unwrap_or(0))
 }
 
+/// Converts a count into a sample value.
 fn count(count: usize) -> f64 {
     count as f64
 }
 
+/// Returns 1 for true and 0 for false.
 fn flag(holds: bool) -> f64 {
     f64::from(u8::from(holds))
 }
 
+/// Returns the time in Unix seconds; 0 for `None`.
 fn instant(time: Option<Time>) -> f64 {
     time.map_or(0, |time| time.timestamp()) as f64
 }
 
-/// The derivation for the pool's template; `None` if its NodeClaims never become due.
+/// Returns the schedule figures for the NodePool's template; `None` if its NodeClaims never become due.
 fn derivation(pool: &Assessment) -> Option<&Derivation> {
     pool.derivation.as_ref().filter(|derived| derived.expire_after.is_some() || derived.age_threshold.is_some())
 }
 
+/// Returns one duration from the NodePool's schedule figures, in seconds; 0 if there is none.
 fn span(pool: &Assessment, read: impl Fn(&Derivation) -> Option<TimeDelta>) -> f64 {
     seconds(derivation(pool).and_then(read))
 }
 
+/// Returns the duration in whole seconds; 0 for `None`.
 fn seconds(span: Option<TimeDelta>) -> f64 {
     span.map_or(0, |span| span.num_seconds()) as f64
 }

@@ -1,7 +1,7 @@
-//! The simulated cluster: objects in memory and a virtual clock. Small models stand for Karpenter, the scheduler,
-//! kubelets and controllers; the passes are real ones. A seed decides how long everything takes.
+//! Simulates a cluster with in-memory objects and a virtual clock. Small models stand in for Karpenter, the scheduler,
+//! kubelets and controllers, while the passes run the real rules. A seed determines how long everything takes.
 //!
-//! The models keep the objects that they were given, and change only the fields that their originals would change.
+//! The models keep the input objects, and change only the fields that the real controllers would change.
 
 pub mod client;
 pub mod fleet;

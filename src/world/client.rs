@@ -1,4 +1,4 @@
-//! The simulated cluster as the cluster of a pass.
+//! Implements [`Cluster`] for the simulated cluster, so that real passes can run against it.
 
 use std::{cell::RefCell, collections::BTreeSet};
 

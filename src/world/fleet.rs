@@ -1,4 +1,5 @@
-//! The beginning of a simulated cluster: NodePools with their nodes and workloads, and how long things take there.
+//! Describes the initial state of a simulated cluster: NodePools with their nodes and workloads, and its timings and
+//! failure rates.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -31,61 +32,65 @@ use crate::{
     view::Volume,
 };
 
-/// The namespace of workloads that are made up.
+/// The namespace of synthetic workloads.
 pub const NAMESPACE: &str = "default";
-/// A Pod or a node that isn't Ready at this age is taken to stay so.
+/// A Pod or node that isn't Ready at this age is assumed never to become Ready.
 pub const STARTUP: TimeDelta = TimeDelta::minutes(15);
 /// The seconds that a moved Pod is assumed to need until it is Ready.
 pub const POD_START: RangeInclusive<i64> = 10..=40;
-/// The same if its volume has to move, too.
+/// The seconds that a moved Pod needs if its volume has to move, too.
 pub const POD_START_WITH_VOLUME: RangeInclusive<i64> = 30..=90;
 /// Kubernetes' default of `terminationGracePeriodSeconds`.
 pub const GRACE_PERIOD: i64 = 30;
 
+/// The initial state of one simulated NodePool.
 #[derive(Debug, Clone, Default)]
 pub struct PoolSpec {
     pub pool: Shared<NodePool>,
-    /// The NodePool before the changes that its policy needs. The side without noderotation has this one.
+    /// The NodePool before the changes that its policy requires. The run without noderotation uses this one.
     pub unchanged: Option<Shared<NodePool>>,
     /// The instances that Karpenter may launch, smallest first.
     pub instances: Vec<Size>,
-    /// The zones of made-up nodes. Karpenter takes any of them.
+    /// The zones of synthetic nodes. Karpenter picks any of them.
     pub zones: Vec<String>,
-    /// The requests of DaemonSets on a node of which none is known.
+    /// The requests of the DaemonSets on a node for which the input has no DaemonSet Pods.
     pub daemons: Size,
+    /// The nodes from the input.
     pub given: Vec<GivenNode>,
-    /// NodeClaims that expired long ago, and whose drain hangs, each with its creation. They are not played.
+    /// Expired NodeClaims whose drain is stuck, each with its creation time. They are not simulated.
     pub hanging: Vec<(String, Time)>,
+    /// The synthetic nodes.
     pub nodes: Vec<NodeSpec>,
     /// Workloads whose Pods run wherever there is room.
     pub workloads: Vec<WorkloadSpec>,
     /// Workloads whose Pods run on known Nodes.
     pub placed: Vec<Placed>,
-    /// How long its nodes took to be Ready; `None` if nothing shows it.
+    /// How long its nodes took to become Ready; `None` if the input doesn't show it.
     pub start: Option<TimeDelta>,
 }
 
 impl PoolSpec {
-    /// The names of its NodeClaims, each with the time of its creation.
+    /// Returns the names of its NodeClaims, each with its creation time.
     pub fn claims(&self) -> impl Iterator<Item = (&str, Time)> {
         let given = self.given.iter().map(|given| &given.claim.metadata);
         let given = given.map(|meta| (meta.name.as_str(), meta.creation_timestamp.unwrap_or_default()));
         given.chain(self.nodes.iter().map(|node| (node.claim.as_str(), node.created)))
     }
 
+    /// Returns the initial number of nodes.
     pub fn size(&self) -> usize {
         self.given.len() + self.nodes.len()
     }
 }
 
-/// The objects of a cluster that belong to no pool. All runs of a forecast share them.
+/// The input objects that belong to no NodePool. All runs of a forecast share them.
 #[derive(Debug, Clone, Default)]
 pub struct Given {
     pub pods: Arc<Vec<GivenPod>>,
     pub budgets: Vec<Shared<PodDisruptionBudget>>,
-    /// By namespace and name of the claim.
+    /// The volumes, by namespace and name of the PersistentVolumeClaim.
     pub volumes: Arc<BTreeMap<(String, String), Volume>>,
-    /// By namespace.
+    /// The desired replicas of workloads, by namespace.
     pub scales: BTreeMap<String, Scales>,
     pub min_ready: MinReady,
     pub deployments: Arc<Deployments>,
@@ -97,10 +102,10 @@ pub struct Given {
 /// Objects of the cluster that a forecast doesn't include.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum LeftOut {
-    /// NodeClaims that have expired before the forecast begins, as in an old dump.
+    /// NodeClaims that expired before the forecast starts, as in an old dump.
     Expired {
         claims: usize,
-        /// The creation of the newest NodeClaim, which is the earliest time at which the dump can have been taken.
+        /// The creation time of the newest NodeClaim, which is the earliest time at which the dump can have been taken.
         newest: Time,
     },
     /// An object or a list that can't be read, with the reason.
@@ -123,38 +128,41 @@ impl Serialize for LeftOut {
     }
 }
 
+/// A NodeClaim and its Node from the input.
 #[derive(Debug, Clone)]
 pub struct GivenNode {
     pub claim: Shared<NodeClaim>,
     pub node: Shared<Node>,
-    /// Its Pods that never move: those of DaemonSets, static ones, and those that are stuck in termination.
+    /// Its Pods that never move: DaemonSet Pods, static Pods, and Pods that are stuck terminating.
     pub residents: Vec<Shared<Pod>>,
     pub capacity: Size,
+    /// The allocatable resources.
     pub usable: Size,
 }
 
 impl GivenNode {
-    /// Whether it is not initialized, and young enough to become so.
+    /// Returns whether the NodeClaim is not initialized yet, and young enough to be expected to initialize.
     pub fn is_starting(&self, now: Time) -> bool {
         !self.claim.is("Initialized") && self.claim.metadata.creation_timestamp.is_some_and(|created| now - created < STARTUP)
     }
 }
 
+/// A Pod from the input, with its assumed behavior.
 #[derive(Debug, Clone)]
 pub struct GivenPod {
     pub object: Shared<Pod>,
     pub habits: Habits,
-    /// Seconds until it has done its work, if it runs to completion.
+    /// The seconds until it finishes, if it runs to completion.
     pub work_left: Option<i64>,
 }
 
-/// The behaviour of a Pod and of its successors, which no object tells. Times are seconds.
+/// The assumed behavior of a Pod and its replacements, which no object describes. Times are in seconds.
 #[derive(Debug, Clone)]
 pub struct Habits {
     pub ready_after: RangeInclusive<i64>,
-    /// From its eviction to its end.
+    /// The time from its eviction until it is gone.
     pub stop: i64,
-    /// After so long it has done its work, and the next one comes. `None` for a Pod that stays.
+    /// The time after which it completes and the next Pod is created; `None` for a long-running Pod.
     pub job: Option<i64>,
     pub health: Health,
 }
@@ -167,12 +175,13 @@ impl Default for Habits {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Health {
+    /// It becomes Ready after its startup time.
     Sound,
     /// It never becomes Ready.
     Unready,
 }
 
-/// A made-up node that is there at the beginning, Ready.
+/// A synthetic node that is Ready when the simulation starts.
 #[derive(Debug, Clone)]
 pub struct NodeSpec {
     pub claim: String,
@@ -181,11 +190,12 @@ pub struct NodeSpec {
     pub expire_after: Option<String>,
     pub grace: Option<String>,
     pub capacity: Size,
-    /// Index of the pool's zone.
+    /// The index into the NodePool's zones.
     pub zone: usize,
 }
 
-/// A made-up Deployment, StatefulSet or series of Jobs. Those of one name in several pools are one workload.
+/// A synthetic Deployment, StatefulSet or series of Jobs. Specs with the same name in several NodePools are one
+/// workload.
 #[derive(Debug, Clone)]
 pub struct WorkloadSpec {
     pub name: String,
@@ -195,35 +205,35 @@ pub struct WorkloadSpec {
     pub ready_after: RangeInclusive<i64>,
     /// Its `minReadySeconds`.
     pub min_ready: u32,
-    /// Seconds until an evicted Pod has ended.
+    /// Seconds until an evicted Pod is gone.
     pub grace: i64,
-    /// `terminationGracePeriodSeconds`: the seconds that it may take to end.
+    /// Its `terminationGracePeriodSeconds`.
     pub grace_period: i64,
-    /// Seconds after which a Job's Pod has done its work, and the next one comes. `None` for Pods that stay.
+    /// Seconds after which a Job's Pod completes and the next one is created; `None` for long-running Pods.
     pub job: Option<i64>,
-    /// `maxUnavailable` of the PodDisruptionBudget; `None` without a budget.
+    /// `maxUnavailable` of its PodDisruptionBudget; `None` if it has none.
     pub max_unavailable: Option<u32>,
-    /// Whether its Pods run in their own pool only.
+    /// Whether its Pods select their own NodePool.
     pub selects_pool: bool,
-    /// Whether it is a StatefulSet with zonal volumes: a Pod comes back under its name once the old one is gone, and
-    /// only in the zone of its volume.
+    /// Whether it is a StatefulSet with zonal volumes: a Pod is recreated under the same name once the old one is gone,
+    /// and only in the zone of its volume.
     pub sticky: bool,
-    /// Whether its Pods tolerate every taint. No drain evicts them, and they end with their instance.
+    /// Whether its Pods tolerate every taint. No drain evicts them, and they terminate with their instance.
     pub tolerates_all: bool,
-    /// The port that each Pod takes on its Node.
+    /// The `hostPort` of each Pod.
     pub host_port: Option<i32>,
     /// Whether no two of its Pods may share a Node: required anti-affinity on the hostname.
     pub apart: bool,
-    /// A label that its Pods select. Only the Nodes on which they begin have it, and Karpenter doesn't know it.
+    /// A label that its Pods select. Only their initial Nodes have it, and Karpenter doesn't know it.
     pub node_label: Option<String>,
-    /// Whether its Pods name a Deployment above their ReplicaSet.
+    /// Whether the ReplicaSet of its Pods belongs to a Deployment.
     pub is_deployment: bool,
     /// The value of `noderotation.io/move`. With `rollout` it is a Deployment, and with `drain` its Pods are protected.
     pub moves_by: Option<&'static str>,
 }
 
 impl Default for WorkloadSpec {
-    /// A Deployment of one Pod, without requests and without a budget.
+    /// Returns a workload with one replica, no requests and no PDB.
     fn default() -> Self {
         Self {
             name: String::new(),
@@ -247,6 +257,7 @@ impl Default for WorkloadSpec {
     }
 }
 
+/// A synthetic workload whose Pods start on specific Nodes.
 #[derive(Debug, Clone)]
 pub struct Placed {
     pub workload: WorkloadSpec,
@@ -254,7 +265,7 @@ pub struct Placed {
     pub nodes: Vec<String>,
 }
 
-/// A PodDisruptionBudget over the Pods with one label, without a status.
+/// Builds a PodDisruptionBudget, without a status, that selects the Pods with one label.
 pub(super) fn budget_of(namespace: &str, name: &str, (key, value): (&str, &str), max_unavailable: u32) -> PodDisruptionBudget {
     PodDisruptionBudget {
         metadata: ObjectMeta { name: Some(name.into()), namespace: Some(namespace.into()), ..ObjectMeta::default() },
@@ -267,13 +278,15 @@ pub(super) fn budget_of(namespace: &str, name: &str, (key, value): (&str, &str),
     }
 }
 
-/// Whether the status of a budget is the disruption controller's, and not the empty one of a manifest.
+/// Returns whether a PDB's status was computed by the disruption controller, rather than being the empty status of a
+/// manifest.
 pub(super) fn is_judged(budget: &PodDisruptionBudget) -> bool {
     let is_stored = budget.metadata.generation.is_some() || has_failed_to_sync(budget).is_some();
     budget.status.as_ref().is_some_and(|status| is_stored || status.expected_pods > 0)
 }
 
-/// How many of so many Pods must be healthy. Shares are rounded up, as the disruption controller does.
+/// Returns how many of `expected` Pods a PDB requires to be healthy. Percentages are rounded up, as in Kubernetes'
+/// `pkg/controller/disruption/disruption.go`.
 pub(super) fn desired_healthy(budget: &PodDisruptionBudget, expected: i32) -> i32 {
     let pods = |value: &IntOrString| match value {
         IntOrString::Int(count) => *count,
@@ -286,49 +299,50 @@ pub(super) fn desired_healthy(budget: &PodDisruptionBudget, expected: i32) -> i3
     }
 }
 
-/// How long things take, in seconds, and how often they go wrong. The seed decides each time.
+/// The timings, in seconds, and the failure rates of a simulated cluster. Each value is drawn using the seed.
 #[derive(Debug, Clone)]
 pub struct Model {
-    /// Karpenter gathers Pods for so long before it launches.
+    /// How long Karpenter batches Pods before it launches nodes.
     pub batch: i64,
-    /// From a NodeClaim to its instance.
+    /// The time from creating a NodeClaim to launching its instance.
     pub launch: RangeInclusive<i64>,
-    /// From the instance to its Node.
+    /// The time from launching an instance to registering its Node.
     pub register: RangeInclusive<i64>,
-    /// From the Node to a Ready one.
+    /// The time from registering a Node until it is Ready.
     pub initialize: RangeInclusive<i64>,
-    /// Until a placeholder runs, once it has a Node.
+    /// The time from scheduling a placeholder until it runs.
     pub pause: RangeInclusive<i64>,
-    /// From the end of the drain to the end of the instance.
+    /// The time from the end of a drain until the instance is terminated.
     pub terminate: RangeInclusive<i64>,
-    /// The least length of a drain: a what-if.
+    /// The minimum duration of a drain.
     pub drain: i64,
-    /// Karpenter removes a node that is empty for so long; `None` for never.
+    /// How long a node must be empty before Karpenter removes it; `None` for never.
     pub consolidate_after: Option<i64>,
-    /// When no instance is to be had: `[from, to)`.
+    /// The periods `[from, to)` in which the cloud has no capacity.
     pub no_capacity: Vec<(Time, Time)>,
-    /// A zone in which no instance is ever to be had.
+    /// A zone that never has capacity.
     pub short_zone: Option<String>,
-    /// One in so many launches fails, and the next may work at once; 0 for none.
+    /// One in this many launches fails, and an immediate retry may succeed; 0 for none.
     pub one_in_launches_fail: u32,
-    /// One in so many Nodes never becomes Ready; 0 for none.
+    /// One in this many Nodes never becomes Ready; 0 for none.
     pub one_in_never_ready: u32,
-    /// A kubelet refuses one in so many placeholders; 0 for none.
+    /// A kubelet rejects one in this many placeholders; 0 for none.
     pub one_in_refused: u32,
-    /// From then on no Node and no kubelet fails; `None` for never.
+    /// The time from which these random failures stop; `None` for never.
     pub sound_from: Option<Time>,
-    /// When the template of the pool changes.
+    /// When the NodePool's template changes.
     pub drift_at: Option<Time>,
-    /// No Pod of a workload becomes Ready on a node that is launched then. The corrected image changes the template.
+    /// Workload Pods never become Ready on nodes launched in this period. At its end, the fixed AMI changes the
+    /// template.
     pub bad_image: Option<Range<Time>>,
-    /// The same for the Pods of DaemonSets. The template stays.
+    /// DaemonSet Pods never become Ready on nodes launched in this period. The template does not change.
     pub bad_image_for_daemons: Option<Range<Time>>,
-    /// Whether Karpenter compares hashes. A managed one may not.
+    /// Whether Karpenter detects drift by comparing template hashes. A managed Karpenter may not.
     pub compares_hashes: bool,
 }
 
 impl Default for Model {
-    /// An ordinary cloud on an ordinary day.
+    /// Returns typical cloud timings, without failures.
     fn default() -> Self {
         Self {
             batch: 2,
@@ -354,9 +368,10 @@ impl Default for Model {
 }
 
 impl Model {
-    /// The same model, with these times on average: from a placeholder to its Ready node, and of the shortest drain.
+    /// Returns a copy of the model in which a new node is Ready after about `start`, and a drain takes at least
+    /// `drain`.
     pub fn expecting(&self, start: TimeDelta, drain: TimeDelta) -> Self {
-        // The rest passes until the instance is launched, and until its kubelet is Ready.
+        // Launching the instance and initializing the Node take the other 20 seconds.
         let register = (start.num_seconds() - 20).max(1);
         Self { register: register - register / 10..=register + register / 10, drain: self.drain.max(drain.num_seconds()), ..self.clone() }
     }

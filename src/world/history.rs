@@ -1,4 +1,4 @@
-//! The history of a simulated NodePool.
+//! Defines what a simulation records about a NodePool: events, conditions, moved Pods and outages.
 
 use std::fmt;
 
@@ -6,27 +6,28 @@ use serde::Serialize;
 
 use crate::{api::time::Time, pods::workload::Workload, schedule::window::Occurrence};
 
+/// One event in the timeline of a simulation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Entry {
     pub at: Time,
     pub pool: String,
-    /// The NodeClaim; empty if the event is the pool's own.
+    /// The name of the NodeClaim; empty if the event concerns the whole NodePool.
     pub claim: String,
     pub event: Event,
-    /// For people; may be empty.
+    /// A human-readable explanation, which may be empty.
     pub detail: String,
 }
 
-/// A condition that passes met, such as too little headroom.
+/// A lasting condition that passes reported, such as too little headroom.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Condition {
     pub reason: &'static str,
     pub first: Time,
-    /// With the numbers of then.
+    /// The message of its first report.
     pub message: String,
 }
 
-/// The most Pods at once that were wanted and not Ready.
+/// The highest number of Pods that were unavailable at the same time because they had to leave their nodes.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
 pub struct MostDown {
     /// Before the first window opened.
@@ -39,7 +40,7 @@ pub struct MostDown {
     pub inside: u32,
 }
 
-/// Pods that had to leave their node, inside windows and outside, counted when they went.
+/// The number of Pods that had to leave their node, inside and outside windows.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
 pub struct Moved {
     #[serde(rename = "podsMovedInside")]
@@ -48,7 +49,7 @@ pub struct Moved {
     pub outside: usize,
 }
 
-/// The beginning of a time in which a service has no Ready Pod.
+/// The start of an outage: a period in which a workload has no Ready Pod.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Gap {
     pub at: Time,
@@ -58,7 +59,7 @@ pub struct Gap {
     pub remedy: Remedy,
 }
 
-/// Gaps that began inside windows, and outside.
+/// The number of outages that started inside and outside windows.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
 pub struct Gaps {
     #[serde(rename = "gapsInside")]
@@ -68,73 +69,80 @@ pub struct Gaps {
 }
 
 impl Gaps {
+    /// Counts the outages that started inside and outside the windows.
     pub fn of(gaps: &[Gap], windows: &[Occurrence]) -> Self {
         let mut sum = Self::default();
         gaps.iter().for_each(|gap| sum.add(gap, windows));
         sum
     }
 
+    /// Returns the total number of outages.
     pub fn all(self) -> usize {
         self.inside + self.outside
     }
 
+    /// Counts one outage, as inside or outside the windows.
     pub fn add(&mut self, gap: &Gap, windows: &[Occurrence]) {
         *if is_open(windows, gap.at) { &mut self.inside } else { &mut self.outside } += 1;
     }
 }
 
-/// The change that ends the gaps of a workload.
+/// The change that would prevent the outages of a workload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Remedy {
+    /// Move it by a rollout.
     Rollout,
+    /// Add a second replica.
     Replica,
+    /// Spread its replicas over nodes.
     Spread,
 }
 
-/// Whether a moment lies in one of these occurrences, which are in order.
+/// Returns whether `at` is inside one of the windows, which must be sorted.
 pub fn is_open(windows: &[Occurrence], at: Time) -> bool {
     let after = windows.partition_point(|window| window.start <= at);
     after > 0 && at < windows[after - 1].end
 }
 
+/// What happened to a NodeClaim or a NodePool in a simulation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Event {
-    /// Karpenter made a NodeClaim.
+    /// Karpenter created a NodeClaim.
     Launched,
-    /// No instance was to be had, and the NodeClaim went.
+    /// There was no capacity, and the NodeClaim was removed.
     LaunchFailed,
     Ready,
-    /// Karpenter deleted it at its deadline: the forceful path that rotations avoid.
+    /// Karpenter deleted it because it expired, which is what rotations are meant to prevent.
     Expired,
-    /// Karpenter removed it, since it was empty.
+    /// Karpenter removed it because it was empty.
     Consolidated,
-    /// Pods were deleted by force, so that they end within its terminationGracePeriod.
+    /// Pods were forcibly deleted to meet its terminationGracePeriod.
     Forced,
     Gone,
-    /// Somebody else deleted it.
+    /// Another client deleted it.
     Deleted,
     Started,
-    /// Its surge was Ready, and it was deleted and drains.
+    /// Its replacement node was Ready, so it was deleted and is draining.
     Draining,
-    /// Karpenter deleted it for drift, without a mark of ours.
+    /// Karpenter deleted it for drift, without a mark from noderotation.
     Drifted,
-    /// It was deleted in the window without a surge.
+    /// It was deleted in the window without a replacement node.
     Fallback,
     Completed,
-    /// Its mark was taken back.
+    /// Its mark was removed.
     Unmarked,
-    /// An attempt was undone.
+    /// An attempt was rolled back.
     Failed,
-    /// Its rotation ended because somebody else, such as Karpenter at its deadline, deleted it.
+    /// Its rotation ended because something else deleted it, such as Karpenter at its expiration.
     Overtaken,
     /// A window closed with work left over.
     WindowMissed,
 }
 
 impl Event {
-    /// Whether the drain of its NodeClaim begins, unless it has begun already.
+    /// Returns whether this event starts the drain of its NodeClaim, if that has not started yet.
     pub fn begins_drain(self) -> bool {
         matches!(self, Self::Draining | Self::Drifted | Self::Expired | Self::Deleted)
     }

@@ -1,4 +1,5 @@
-//! The objects that a pass sees, and the models that change them, one in each file of the folder.
+//! Holds the state of the simulated cluster and runs its event queue. Each submodule models one controller or kind of
+//! object.
 
 use std::{
     cmp::Reverse,
@@ -56,6 +57,7 @@ use host::{Host, Hosts};
 use pods::{Pod, Workload};
 use pool::Pool;
 
+/// A simulated cluster.
 #[derive(Clone)]
 pub struct World {
     /// The time, in whole seconds.
@@ -64,44 +66,45 @@ pub struct World {
     pub view: View,
     pub pools: Vec<Pool>,
     pub history: Vec<Entry>,
-    /// Hosts by the names of their NodeClaims and of their Nodes.
+    /// The IDs of hosts, by the names of their NodeClaims and of their Nodes.
     pub host_of: FxHashMap<String, u32>,
     pub pods: ById<Pod>,
     /// Pods that wait for a Node.
     pub pending: Vec<u32>,
-    /// Pods that have waited for a Node in vain before the beginning. No model helps them.
+    /// Pods that were already unschedulable in the input. They stay pending.
     unschedulable: Vec<u32>,
     pub workloads: Vec<Workload>,
-    /// The index of each that passes know.
+    /// The index into `workloads` of each workload that passes recognize.
     workload_named: BTreeMap<workload::Workload, usize>,
     budgets: Budgets,
-    /// By namespace and name of the claim.
+    /// The volumes, by namespace and name of the PersistentVolumeClaim.
     volumes: Arc<BTreeMap<(String, String), Volume>>,
-    /// The zone of the first Node that has used a claim.
+    /// The zone of the first Node that has used each PersistentVolumeClaim.
     volume_zones: BTreeMap<(String, String), String>,
     hosts: Hosts,
-    /// The Nodes of no pool on which Pods were given.
+    /// The Nodes outside of NodePools on which input Pods run.
     other_nodes: Arc<BTreeMap<String, Shared<Node>>>,
-    /// Those that were given.
+    /// The Deployments from the input.
     deployments: Arc<Deployments>,
-    /// Whether passes may read how many Pods a workload wants.
+    /// Whether passes can read the desired replicas of workloads.
     pub shows_scales: bool,
     /// The namespaces whose label opts their Deployments in to rollouts.
     pub rollout_namespaces: BTreeSet<String>,
     drift: drift::Drift,
-    /// Pods of placeholders, by their names.
+    /// The Pod IDs of placeholders, by name.
     placeholders: BTreeMap<String, u32>,
-    /// Whether Karpenter is about to plan nodes.
+    /// Whether a run of Karpenter's provisioner is scheduled.
     provisioning: bool,
-    /// Whether the scheduler has something to look at.
+    /// Whether the scheduler must run again.
     room_changed: bool,
     /// Whether a pass could see something new since [`World::take_changed`].
     changed: bool,
+    /// The scheduled events, the earliest first.
     agenda: BinaryHeap<Reverse<(Time, u64, Due)>>,
     serial: u64,
 }
 
-/// An event that is due, with the number of its host, Pod or pool.
+/// A scheduled event, with the ID of its host or Pod, or the index of its NodePool.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Due {
     Launched(u32),
@@ -123,6 +126,7 @@ enum Due {
 }
 
 impl World {
+    /// Creates the simulated cluster in its initial state at the time `now`.
     pub fn new(pools: Vec<Pool>, given: &Given, policies: &BTreeMap<String, Policy>, now: Time) -> Self {
         let mut world = Self {
             now,
@@ -155,21 +159,22 @@ impl World {
         world
     }
 
-    /// The index of a pool.
+    /// Returns the index of the NodePool with this name.
     pub fn pool_named(&self, name: &str) -> Option<usize> {
         self.pools.iter().position(|pool| pool.name == name)
     }
 
-    /// The index of the pool of a NodeClaim or a Node.
+    /// Returns the index of the NodePool of the NodeClaim or Node with this name.
     pub fn pool_of(&self, name: &str) -> Option<usize> {
         self.host(name).map(|host| host.pool)
     }
 
+    /// Returns the Node with this name, if it belongs to a NodePool.
     pub fn node(&self, name: &str) -> Option<&Shared<Node>> {
         self.pools[self.pool_of(name)?].nodes.get(name)
     }
 
-    /// Gives an object a new version, and what else it lacks.
+    /// Gives an object a new resource version, and a UID and creation time if it lacks them.
     fn stamp(&mut self, meta: &mut Meta) {
         let serial = self.next();
         meta.resource_version = serial.to_string();
@@ -181,48 +186,51 @@ impl World {
         }
     }
 
-    /// The host of the NodeClaim or the Node with this name.
+    /// Returns the host of the NodeClaim or Node with this name.
     fn host(&self, name: &str) -> Option<&Host> {
         self.hosts.get(*self.host_of.get(name)?)
     }
 
+    /// Increments and returns the serial number, which is used for versions, names and the order of events.
     fn next(&mut self) -> u64 {
         self.serial += 1;
         self.serial
     }
 
+    /// Schedules an event `delay` seconds from now.
     fn after(&mut self, delay: i64, due: Due) {
         self.at(later(self.now, seconds(delay)), due);
     }
 
+    /// Schedules an event at `time`, or now if that is in the past.
     fn at(&mut self, time: Time, due: Due) {
         let serial = self.next();
         self.agenda.push(Reverse((time.max(self.now), serial, due)));
     }
 
-    /// Adds an event of the NodeClaim of a host to the history.
+    /// Adds an event about a host's NodeClaim to the history.
     pub fn tell(&mut self, host: u32, event: Event, detail: String) {
         let Some(host) = self.hosts.get(host) else { return };
         let pool = self.pools[host.pool].name.clone();
         self.history.push(Entry { at: self.now, pool, claim: host.claim.clone(), event, detail });
     }
 
-    /// Notes that a pass could see something new.
+    /// Records that a pass could see something new.
     pub fn note_change(&mut self) {
         self.changed = true;
     }
 
-    /// Whether a pass could see something new since the last call.
+    /// Returns whether a pass could see something new since the last call, and resets the flag.
     pub fn take_changed(&mut self) -> bool {
         std::mem::take(&mut self.changed)
     }
 
-    /// When the models act next; `None` for never.
+    /// Returns the time of the next scheduled event; `None` if there is none.
     pub fn next_due(&self) -> Option<Time> {
         self.agenda.peek().map(|Reverse((time, _, _))| *time)
     }
 
-    /// Lets the models act until then.
+    /// Advances the clock to `until`, and handles all events that are scheduled up to then.
     pub fn advance(&mut self, until: Time) {
         while self.next_due().is_some_and(|due| due <= until) {
             let Some(Reverse((time, _, due))) = self.agenda.pop() else { break };
@@ -233,6 +241,7 @@ impl World {
         self.now = self.now.max(until);
     }
 
+    /// Passes one scheduled event to the model that handles it.
     fn happen(&mut self, due: Due) {
         match due {
             Due::Launched(host) => self.launched(host),
@@ -254,7 +263,7 @@ impl World {
         }
     }
 
-    /// Changes a Node, and follows its labels and its cordon.
+    /// Changes a Node, and updates its host and the View to match its mark, taints and cordon.
     fn with_node(&mut self, name: &str, change: impl FnOnce(&mut Node)) {
         let serial = self.next();
         self.view.marked.remove(name);

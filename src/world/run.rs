@@ -1,4 +1,4 @@
-//! Time passes: the models act, and real passes run. A pass is left out while every step waits.
+//! Advances a simulation: the models act, and real passes run. Passes are skipped while every step is waiting.
 
 use std::{cell::RefCell, collections::BTreeMap};
 
@@ -20,14 +20,15 @@ use crate::{
     },
 };
 
+/// The configuration and the schedule of the passes in a simulation.
 #[derive(Debug)]
 pub struct Passes {
     pub config: Config,
-    /// When no pass runs: `[from, to)`.
+    /// The periods `[from, to)` in which no pass runs.
     pub outages: Vec<(Time, Time)>,
 }
 
-/// Lets time pass. Each pass reads its facts on demand, as a real one does.
+/// Runs the simulation up to `until`, with or without passes. Each pass reads its facts on demand, as a real one does.
 pub fn run(world: &RefCell<World>, passes: Option<&Passes>, until: Time) {
     if let Some(passes) = passes {
         passes.run(world, until, wait_after, None, |_| {});
@@ -35,7 +36,8 @@ pub fn run(world: &RefCell<World>, passes: Option<&Passes>, until: Time) {
     world.borrow_mut().advance(until);
 }
 
-/// The same for a forecast, which keeps the facts between passes. `reached` gets the time of each pass, and the end.
+/// Runs the simulation of a forecast up to `until`, caching facts between passes. If there are passes, `reached` is
+/// called with the time of each, and with the end.
 pub fn run_reporting(world: &RefCell<World>, passes: Option<&Passes>, until: Time, reached: impl FnMut(Time)) {
     if let Some(passes) = passes {
         note_pace_limits(world, &passes.config).now_or_never();
@@ -45,7 +47,8 @@ pub fn run_reporting(world: &RefCell<World>, passes: Option<&Passes>, until: Tim
     world.borrow_mut().advance(until);
 }
 
-/// Records what `plan` would report about the pace of each pool in which something other than the slots limits it.
+/// Records the findings that `plan` would report on the pace of each NodePool in which something other than the slots
+/// limits it.
 async fn note_pace_limits(world: &RefCell<World>, config: &Config) {
     let client = FakeClient(world);
     let Ok(view) = client.load().await else { return };
@@ -60,7 +63,8 @@ async fn note_pace_limits(world: &RefCell<World>, config: &Config) {
 }
 
 impl Passes {
-    /// `wait_after` says how long passes are left out after a step.
+    /// Runs a pass at each cadence up to `until`, skipping those that would only wait. `wait_after` returns what a step
+    /// waits for.
     pub(super) fn run(
         &self,
         world: &RefCell<World>,
@@ -86,7 +90,7 @@ impl Passes {
         reached(until);
     }
 
-    /// The first pass at or after this moment.
+    /// Returns the time of the first pass at or after `moment`, skipping the periods without passes.
     fn next(&self, moment: Time) -> Time {
         let mut next = tick(self.config.cadence, moment);
         for (from, to) in &self.outages {
@@ -97,7 +101,8 @@ impl Passes {
         next
     }
 
-    /// `calendar` keeps the schedules, which are the same for a whole day in UTC.
+    /// Runs one pass against the simulated cluster, and returns its steps. `calendar` caches the schedules for one UTC
+    /// day.
     async fn pass(
         &self,
         client: &FakeClient<'_>,
@@ -127,12 +132,12 @@ impl Passes {
     }
 }
 
-/// Bookkeeping may bring more of it, so any change ends the wait after it.
+/// Returns what a step waits for. Bookkeeping writes can lead to more of them, so after those any change ends the wait.
 pub(super) fn wait_after(step: Step) -> Wait {
     if step.before.is_empty() || step.wait.on == Awaited::Slot { step.wait } else { Wait::until(step.wait.until) }
 }
 
-/// The first moment at or after this one at which a pass starts: each cadence, in whole seconds, as a CronJob counts.
+/// Rounds `moment` up to the next multiple of the cadence since the Unix epoch, which is when a CronJob starts a pass.
 pub fn tick(cadence: TimeDelta, moment: Time) -> Time {
     let cadence = cadence.num_seconds().max(1);
     let behind = moment.timestamp().rem_euclid(cadence);

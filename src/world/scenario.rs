@@ -1,5 +1,4 @@
-//! The question of a forecast: the future of a fleet under some policies, with noderotation and without. The answer is
-//! a [`Forecast`].
+//! Simulates a fleet under some policies, with and without noderotation, and summarizes both runs as a [`Forecast`].
 
 use std::{
     cell::RefCell,
@@ -41,9 +40,10 @@ pub mod verdict;
 
 use forecast::{Daily, Drifted, Fate, Forecast, PoolForecast};
 
-/// Gets the number of days that are played, each time it grows.
+/// A progress callback. It receives the number of simulated days whenever that increases.
 pub type OnDay<'a> = &'a (dyn Fn(usize) + Sync);
 
+/// The complete input of a forecast.
 #[derive(Debug, Clone)]
 pub struct Scenario {
     /// The NodePools, sorted by name.
@@ -55,15 +55,15 @@ pub struct Scenario {
     pub config: Config,
     pub from: Time,
     pub until: Time,
-    /// Decides everything that is left to chance.
+    /// The seed of all random draws.
     pub seed: u64,
-    /// When no pass runs: `[from, to)`.
+    /// The periods `[from, to)` in which no pass runs.
     pub outages: Vec<(Time, Time)>,
     /// Assumptions, as sentences.
     pub assumed: Vec<String>,
 }
 
-/// The future of one pool, under passes or without them.
+/// The recorded results of one NodePool in one run, with or without passes.
 #[derive(Clone, Default)]
 pub struct Played {
     pub history: Vec<Entry>,
@@ -76,21 +76,22 @@ pub struct Played {
     pub gaps: Vec<Gap>,
 }
 
-/// A pool with its policy, and when something may start there.
+/// A NodePool with its policy and its schedule.
 pub struct Rule<'a> {
     pub pool: &'a PoolSpec,
+    /// The policies that match it with equal specificity, if there are several.
     pub tied: Vec<&'a Policy>,
-    /// The policy, if exactly one governs the pool.
+    /// The policy, if exactly one governs the NodePool.
     pub policy: Option<&'a Policy>,
     pub schedule: Arc<Schedule>,
-    /// When starts are allowed: windows without blackouts.
+    /// The periods in which rotations can start: windows minus blackouts.
     pub open: Arc<Vec<Occurrence>>,
-    /// It expects the times that the simulation uses.
+    /// The schedule figures, based on the launch and drain times that the simulation uses.
     pub derivation: Derivation,
 }
 
 impl Played {
-    /// One for each pool.
+    /// Splits the results of a finished simulation by NodePool.
     fn of(world: World) -> Vec<Self> {
         let mut histories: BTreeMap<String, Vec<Entry>> = BTreeMap::new();
         world.history.into_iter().for_each(|entry| histories.entry(entry.pool.clone()).or_default().push(entry));
@@ -109,27 +110,28 @@ impl Played {
 }
 
 impl Scenario {
-    /// Plays the pools with passes and without. The result depends only on the scenario.
+    /// Simulates the fleet with and without passes, and returns the forecast. The result depends only on the scenario.
     pub fn play(&self, on_day: OnDay<'_>) -> Forecast {
         self.forecast(self.play_with_passes(on_day), self.play_without_passes())
     }
 
-    /// Plays the side with noderotation, and returns one history for each pool.
+    /// Simulates the fleet with noderotation, and returns the results of each NodePool.
     pub fn play_with_passes(&self, on_day: OnDay<'_>) -> Vec<Played> {
         self.play_pools(&self.rules(), Some(&self.passes()), on_day)
     }
 
-    /// Plays the cluster as it is today, and returns one history for each pool.
+    /// Simulates the fleet without noderotation, and returns the results of each NodePool.
     pub fn play_without_passes(&self) -> Vec<Played> {
         self.play_pools(&self.rules(), None, &|_| ())
     }
 
-    /// Sums up the side with noderotation alone, which decides the verdicts. All figures of the other side are zero.
+    /// Builds a forecast from only the run with noderotation, which decides the verdicts. All figures of the other run
+    /// are zero.
     pub fn one_sided_forecast(&self, with: Vec<Played>) -> Forecast {
         self.forecast(with, vec![Played::default(); self.pools.len()])
     }
 
-    /// Sums up the histories of both sides.
+    /// Builds the forecast from the results of the runs with and without noderotation.
     pub fn forecast(&self, with: Vec<Played>, without: Vec<Played>) -> Forecast {
         let rules = self.rules();
         let drift = Vec::from_iter(self.count_drifted(&rules, &with));
@@ -138,7 +140,8 @@ impl Scenario {
         Forecast { drift, ..Forecast::of(self, forecasts.collect()) }
     }
 
-    /// The nodes that end with passes if each window opens every day; `None` if it does.
+    /// Simulates the scenario with each window open every day, and returns how many nodes are replaced and how many
+    /// expire; `None` if the windows are already daily.
     pub fn with_daily_windows(&self, on_day: OnDay<'_>) -> Option<Daily> {
         let mut daily = self.clone();
         let windows = daily.policies.values_mut().flat_map(|policy| &mut policy.settings.windows);
@@ -151,8 +154,9 @@ impl Scenario {
         Some(fates.fold(Daily::default(), |sum, fate| Daily { ended: sum.ended + fate.ended, expired: sum.expired + fate.expired }))
     }
 
-    /// The change of the templates: without `driftInWindows`, with it, and as the policies are if one has
-    /// `replaceDrifted`. `forecast` is that of this scenario.
+    /// Compares when nodes are replaced after a template change: without `driftInWindows`, with it, and with the actual
+    /// policies if one has `replaceDrifted`. `forecast` is that of this scenario. Returns nothing if no template
+    /// changes.
     pub fn drift(&self, forecast: &Forecast, on_day: OnDay<'_>) -> Vec<Drifted> {
         let Some(&as_they_are) = forecast.drift.first() else { return Vec::new() };
         let by_karpenter = [false, true].map(|drift_in_windows| {
@@ -169,7 +173,8 @@ impl Scenario {
         by_karpenter.into_iter().chain(by_placeholder).collect()
     }
 
-    /// `None` if the templates don't change.
+    /// Counts the nodes that were replaced for drift, inside and outside the windows; `None` if the templates don't
+    /// change.
     fn count_drifted(&self, rules: &[Rule<'_>], histories: &[Played]) -> Option<Drifted> {
         let changed_at = self.model.drift_at?;
         let mut sum = Drifted::default();
@@ -189,17 +194,19 @@ impl Scenario {
         Some(sum)
     }
 
-    /// The limit on rotations in flight, if it limits anything: by default, a pool has one at most.
+    /// Returns the cluster-wide limit on concurrent rotations, if it can have an effect. By default, a NodePool has at
+    /// most one.
     pub fn limit(&self) -> Option<usize> {
         let has_several = |policy: &Policy| policy.settings.uses_drift() || policy.settings.allows_several();
         self.config.max_in_flight.filter(|max| *max < self.pools.len() || self.policies.values().any(has_several))
     }
 
+    /// Returns the configuration and the schedule of this scenario's passes.
     fn passes(&self) -> Passes {
         Passes { config: self.config.clone(), outages: self.outages.clone() }
     }
 
-    /// The world at the beginning.
+    /// Creates the initial simulated cluster, for the run with or without passes.
     fn world(&self, rules: &[Rule<'_>], has_passes: bool) -> World {
         let pool = |Rule { pool, open, derivation, .. }: &Rule<'_>| {
             let model = self.model.expecting(pool.start.unwrap_or(derivation.provisioning_estimate()), derivation.drain_estimate);
@@ -207,7 +214,7 @@ impl Scenario {
             if let Some(unchanged) = spec.unchanged.take().filter(|_| !has_passes) {
                 spec.pool = unchanged;
             }
-            // Without noderotation the pool has none of its budgets.
+            // Without noderotation, the NodePool has none of noderotation's disruption budgets.
             if !has_passes && budget::has_ours(&spec.pool) {
                 spec.pool.spec.disruption["budgets"] = budget::of_others(&spec.pool).into();
             }
@@ -216,6 +223,7 @@ impl Scenario {
         World::new(rules.iter().map(pool).collect(), &self.given, &self.policies, self.from)
     }
 
+    /// Runs one simulation over the whole period, and returns the results of each NodePool.
     fn play_pools(&self, rules: &[Rule<'_>], passes: Option<&Passes>, on_day: OnDay<'_>) -> Vec<Played> {
         let world = RefCell::new(self.world(rules, passes.is_some()));
         let mut days = 0;
@@ -225,14 +233,14 @@ impl Scenario {
                 on_day(played);
             }
         };
-        // The forecast has all that passes would log.
+        // The forecast already contains everything that passes would log.
         tracing::subscriber::with_default(tracing::subscriber::NoSubscriber::default(), || {
             run_reporting(&world, passes, self.until, reached)
         });
         Played::of(world.into_inner())
     }
 
-    /// How long starts and drains take, as sentences. Pools with the same times share one.
+    /// Returns sentences that state the assumed launch and drain times. NodePools with the same times share one.
     pub fn expected_times(&self) -> Vec<String> {
         let mut pools: BTreeMap<String, Vec<&str>> = BTreeMap::new();
         for Rule { pool, derivation, .. } in self.rules() {
@@ -248,6 +256,7 @@ impl Scenario {
         pools.into_iter().map(|(times, pools)| if is_one { times } else { format!("{}: {times}", pools.join(", ")) }).collect()
     }
 
+    /// Returns each NodePool with its governing policy and its schedule.
     pub fn rules(&self) -> Vec<Rule<'_>> {
         let schedule = |policy: &Policy| Arc::new(Schedule::under(&policy.settings, self.from));
         let schedules: BTreeMap<&str, Arc<Schedule>> =
@@ -255,6 +264,7 @@ impl Scenario {
         self.pools.iter().map(|pool| self.rule(pool, &schedules)).collect()
     }
 
+    /// Resolves the policy, open periods and schedule figures of one NodePool. `schedules` are by policy name.
     fn rule<'a>(&'a self, pool: &'a PoolSpec, schedules: &BTreeMap<&str, Arc<Schedule>>) -> Rule<'a> {
         let governing = governing(&self.policies, &pool.pool.metadata.labels);
         let (policy, tied) = if let [policy] = governing[..] { (Some(policy), Vec::new()) } else { (None, governing) };
@@ -272,7 +282,7 @@ impl Scenario {
         Rule { pool, tied, policy, schedule, open: Arc::new(open), derivation }
     }
 
-    /// The zone of the first window of the first policy; UTC without a window.
+    /// Returns the time zone of the first window of the first policy that has one; UTC if none does.
     pub fn zone(&self) -> Zone {
         self.policies.values().find_map(|policy| policy.settings.windows.first()).map_or(Zone::UTC, |window| window.timezone)
     }

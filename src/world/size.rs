@@ -1,4 +1,4 @@
-//! Resources as the simulated scheduler counts them: three whole numbers.
+//! Represents resources as the simulated scheduler counts them: whole numbers for CPU, memory, Pods and devices.
 
 use std::{
     collections::BTreeMap,
@@ -19,9 +19,10 @@ use crate::{
 /// Devices that pods request and NodePools limit, as Karpenter knows them.
 pub const DEVICES: [&str; 5] = ["nvidia.com/gpu", "amd.com/gpu", "aws.amazon.com/neuron", "aws.amazon.com/neuroncore", "habana.ai/gaudi"];
 
+/// An amount of resources: a Pod's requests, a node's capacity, or a sum of those.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
 pub struct Size {
-    /// Thousandths of a cpu.
+    /// Millicores.
     pub cpu: i64,
     /// MiB.
     pub memory: i64,
@@ -31,39 +32,38 @@ pub struct Size {
 }
 
 impl Size {
-    /// The requests of a Pod: cpu in thousandths, memory in MiB.
+    /// Returns the requests of one Pod, from millicores and MiB.
     pub fn pod(cpu: i64, memory: i64) -> Self {
         Self { cpu, memory, pods: 1, ..Self::default() }
     }
 
-    /// An instance: whole cpus, memory in GiB, room for 110 Pods.
+    /// Returns the capacity of an instance with this many CPUs and GiB of memory, and room for 110 Pods.
     pub fn instance(cpus: i64, gib: i64) -> Self {
         Self { cpu: cpus * 1000, memory: gib * 1024, pods: 110, ..Self::default() }
     }
 
-    /// The part of an instance that Pods may use: the system keeps a fifteenth of its memory and 80 thousandths of a
-    /// cpu.
+    /// Returns the allocatable part of this capacity. The system reserves a fifteenth of the memory and 80 millicores.
     pub fn allocatable(self) -> Self {
         Self { cpu: self.cpu - 80, memory: self.memory - self.memory / 15, ..self }
     }
 
-    /// An instance of which Pods may use this much.
+    /// Estimates the capacity of an instance from its allocatable resources.
     pub fn with_allocatable(usable: Self) -> Self {
         Self { cpu: usable.cpu + 80, memory: usable.memory + usable.memory / 14 + 1, ..usable }
     }
 
-    /// The name of an instance type with this capacity.
+    /// Returns a synthetic name for the instance type with this capacity.
     pub fn type_name(self) -> String {
         format!("{}m-{}mi", self.cpu, self.memory)
     }
 
-    /// Whether it fits into this room.
+    /// Returns whether every resource fits into `room`.
     pub fn fits(self, room: Self) -> bool {
         let has_devices = || self.devices.iter().zip(room.devices).all(|(wanted, left)| *wanted <= left.max(0));
         self.cpu <= room.cpu && self.memory <= room.memory && self.pods <= room.pods && has_devices()
     }
 
-    /// Whether `spec.limits` of the pool allow so many nodes with this capacity in all.
+    /// Returns whether the NodePool's `spec.limits` allow this total capacity and number of nodes.
     pub fn is_within_limits(self, nodes: usize, pool: &NodePool) -> bool {
         let Some(limits) = &pool.spec.limits else { return true };
         let limit = Self::of_raw(limits);
@@ -77,13 +77,14 @@ impl Size {
                 .is_none_or(|most| i64::try_from(nodes).is_ok_and(|nodes| nodes <= most.value()))
     }
 
+    /// Converts the size into a Kubernetes resource list, including `pods`.
     pub fn raw(self) -> RawResources {
         let mut raw = self.requests(Value::String);
         raw.insert("pods".into(), Value::String(self.pods.to_string()));
         raw
     }
 
-    /// The size as the requests of a container.
+    /// Converts the size into the resource requests of a container. `quantity` wraps each amount.
     pub fn requests<T>(self, quantity: fn(String) -> T) -> BTreeMap<String, T> {
         let amounts = [("cpu", format!("{}m", self.cpu)), ("memory", format!("{}Mi", self.memory))];
         let devices =
@@ -91,11 +92,12 @@ impl Size {
         amounts.into_iter().chain(devices).map(|(resource, amount)| (resource.to_owned(), quantity(amount))).collect()
     }
 
-    /// The larger amount of each resource.
+    /// Returns the larger amount of each resource.
     pub fn max(self, other: Self) -> Self {
         self.with(other, i64::max)
     }
 
+    /// Combines two sizes by applying `amount` to each resource.
     fn with(self, other: Self, amount: impl Fn(i64, i64) -> i64) -> Self {
         Self {
             cpu: amount(self.cpu, other.cpu),
@@ -105,11 +107,12 @@ impl Size {
         }
     }
 
-    /// The size in a list of resources. A resource that is missing or can't be read is 0.
+    /// Parses a Kubernetes resource list. A resource that is missing or can't be parsed is 0.
     pub fn of_raw(raw: &RawResources) -> Self {
         Resources::from_raw(raw).map(|resources| Self::of(&resources)).unwrap_or_default()
     }
 
+    /// Converts parsed resources into a size.
     pub fn of(resources: &Resources) -> Self {
         let of = |resource: &str| resources.get(resource);
         let thousandths = Quantity(of("cpu").0.saturating_mul(1000)).value();
@@ -121,6 +124,7 @@ impl Size {
         }
     }
 
+    /// Returns the effective requests of a Pod, including its one Pod slot.
     pub fn requested_by(pod: &Pod) -> Self {
         Self { pods: 1, ..effective_requests(pod).map(|resources| Self::of(&resources)).unwrap_or_default() }
     }

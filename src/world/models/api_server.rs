@@ -1,4 +1,5 @@
-//! The reads and writes of a pass on the world. Writes are judged by the same [`apply`] as on a real cluster.
+//! Models the API server: serves the reads and writes of a pass. Writes are checked by the same [`apply`] as on a real
+//! cluster.
 
 use std::sync::Arc;
 
@@ -24,13 +25,14 @@ const TRANSITIONS: [(Reason, Event); 7] = [
     (Reason::MarkRemoved, Event::Unmarked),
 ];
 
-/// The Events about a NodeClaim that longer windows would not get replaced.
+/// The reasons of Events about a NodeClaim that longer windows would not get replaced.
 const HOLDS: [Reason; 4] = [Reason::NodeHeld, Reason::NodeUnjudged, Reason::PodFitsNoNewNode, Reason::SurgeRefused];
 
 impl World {
+    /// Returns the current version of an object; `None` if it does not exist.
     pub fn fresh(&self, target: &Target) -> Option<Fresh> {
         match target.kind {
-            // The View has only those that are marked, and of them the metadata.
+            // The View has only the marked Nodes.
             Kind::Node => self.node(&target.name).map(|node| Fresh::Node(node.clone())),
             Kind::Deployment => self.deployment(&target.namespace, &target.name).map(|deployment| Fresh::Deployment(deployment.into())),
             Kind::Pod => self.view.copy_of(target).or_else(|| Some(Fresh::Pod(self.pods[&self.pod_named(target)?].object.clone()))),
@@ -38,14 +40,15 @@ impl World {
         }
     }
 
-    /// Passes write only on the Pods of draining nodes.
+    /// Returns the ID of the target Pod. Only draining nodes are searched, because passes write to no other workload
+    /// Pods.
     fn pod_named(&self, target: &Target) -> Option<u32> {
         let is_it = |meta: &Meta| meta.name == target.name && meta.namespace == target.namespace;
         let mut on_leaving_hosts = self.hosts.leaving().flat_map(|host| &host.pods).copied();
         on_leaving_hosts.find(|id| self.pods.get(id).is_some_and(|pod| is_it(&pod.object.metadata)))
     }
 
-    /// Judges an effect on its object, and stores the write. `pass` signs it.
+    /// Checks an effect against its object, stores the write, and returns the outcome. `pass` is the ID that signs it.
     pub fn perform(&mut self, effect: &Effect, pass: &str) -> Outcome {
         let target = effect.target();
         let before = self.fresh(&target);
@@ -66,6 +69,7 @@ impl World {
         Outcome::landed(before, self.fresh(&target))
     }
 
+    /// Applies a merge patch to an object, and lets the affected controllers react.
     pub fn patch(&mut self, target: &Target, patch: Patch) {
         let version = self.next().to_string();
         let name = target.name.as_str();
@@ -95,6 +99,7 @@ impl World {
         self.note_change();
     }
 
+    /// Looks up the fact that `need` requests, and stores it in `facts`.
     pub fn answer(&self, need: &Need, facts: &mut Facts) {
         let nodes_of = |pool: &str| match self.pool_named(pool) {
             Some(pool) => Arc::clone(&self.pools[pool].nodes),
@@ -125,7 +130,7 @@ impl World {
                 let scales = shown.map(|(name, index)| ((name.kind().into(), name.name().into()), self.workloads[*index].wanted as usize));
                 facts.scales.insert((namespace.clone(), *controller), scales.collect());
             }
-            // No list of this cluster is over a limit.
+            // No list of a simulated cluster exceeds a limit.
             Need::Scale(workload) => drop(facts.scale.insert(workload.clone(), None)),
             Need::Deployment(namespace, name) => {
                 facts.deployments.insert((namespace.clone(), name.clone()), self.deployment(namespace, name).map(Into::into));
@@ -154,10 +159,12 @@ impl World {
         }
     }
 
+    /// Returns the PodDisruptionBudgets of a namespace.
     pub fn budgets(&self, namespace: &str) -> impl Iterator<Item = &Shared<PodDisruptionBudget>> {
         self.budgets.in_namespace(namespace)
     }
 
+    /// Returns copies of all Pods on a Node, or of the pending Pods for [`NO_NODE`].
     pub fn objects_on(&self, node: &str) -> Vec<Pod> {
         let object = |id: &u32| Some(Pod::clone(&self.pods.get(id)?.object));
         if node == NO_NODE {
@@ -166,7 +173,7 @@ impl World {
         self.host(node).map(|host| host.pods.iter().filter_map(object).chain(self.residents(host)).collect()).unwrap_or_default()
     }
 
-    /// The Pods of a host that never move.
+    /// Returns the Pods of a host that never move: those from the input, or else copies of its DaemonSet Pods.
     fn residents(&self, host: &Host) -> Vec<Pod> {
         let is_bad = self.has_failing_daemon_sets(&host.claim);
         let copy = |daemon: &Shared<Pod>| {
@@ -185,9 +192,9 @@ impl World {
         }
     }
 
-    /// Adds a notice to the history if it is about a transition, else to the conditions.
+    /// Records a pass's notice: in the history if it is about a transition, otherwise in the NodePool's conditions.
     pub fn hear(&mut self, notice: &Notice) {
-        // The model ends an instance a moment after the estimated drain.
+        // The model terminates an instance shortly after the estimated drain, which must not count as a blocked drain.
         let is_ending = || self.hosts.leaving().any(|host| host.ending && notice.subject.split(':').next() == Some(&host.claim));
         let Some(pool) = self.pool_named(&notice.pool) else { return };
         if HOLDS.iter().any(|reason| notice.is(*reason)) {

@@ -1,4 +1,4 @@
-//! Sets the world up: the nodes and Pods that were given, and those that are made up.
+//! Populates a new simulated cluster with the nodes and Pods from the input, and with synthetic ones.
 
 use std::{cmp::Reverse, sync::Arc};
 
@@ -19,6 +19,7 @@ use crate::{
 };
 
 impl World {
+    /// Adds all initial NodePools, nodes, PDBs and Pods, and schedules what is already in progress.
     pub(super) fn begin(&mut self, given: &Given) {
         for pool in 0..self.pools.len() {
             self.add_pool(pool);
@@ -31,7 +32,8 @@ impl World {
         given.pods.iter().for_each(|pod| self.add_given_pod(pod));
         for workload in &mut self.workloads {
             let scale = |name: &Workload| given.scales.get(name.namespace())?.get(&(name.kind().into(), name.name().into())).copied();
-            // Pods that their controller has not created stay missing, and the surge of a deploy that hangs is not wanted.
+            // Pods that their controller has not created stay missing, and the surge Pods of a stuck rollout don't
+            // count.
             workload.wanted = workload.name.as_ref().and_then(scale).and_then(|pods| pods.try_into().ok()).unwrap_or(workload.wanted);
             workload.min_ready = workload.name.as_ref().map_or(0, |name| given.min_ready.get(name.namespace(), name.kind(), name.name()));
         }
@@ -48,6 +50,7 @@ impl World {
         self.history.clear();
     }
 
+    /// Adds the NodePool with this index to the View, together with its initial nodes.
     fn add_pool(&mut self, pool: usize) {
         let mut object = self.pools[pool].spec.pool.clone();
         self.stamp(&mut object.metadata);
@@ -69,6 +72,7 @@ impl World {
         self.refresh_resources(pool);
     }
 
+    /// Adds a synthetic node that has been Ready since its creation.
     fn add_made_up_node(&mut self, pool: usize, spec: NodeSpec) {
         let created = spec.created;
         let shape = self.pools[pool].shapes.get(spec.zone).cloned().unwrap_or_default();
@@ -78,9 +82,10 @@ impl World {
         self.now = now;
     }
 
+    /// Adds a NodeClaim and its Node from the input, and learns its shape and instance type for later launches.
     fn add_given_node(&mut self, pool: usize, given: GivenNode) {
         let GivenNode { mut claim, mut node, residents, capacity, usable } = given;
-        // Karpenter gives each node these labels, so only a file that somebody wrote by hand lacks them.
+        // Karpenter sets these labels on every node, so only a manually written file lacks them.
         for (key, value) in Shape::made_up(&self.pools[pool].spec.pool, "zone-a").of_node.iter() {
             if WELL_KNOWN.contains(&key.as_ref()) && node.metadata.label(key).is_none() {
                 let value = claim.metadata.labels.entry(key.clone()).or_insert_with(|| value.clone());
@@ -127,7 +132,7 @@ impl World {
         self.add_host(host, claim);
     }
 
-    /// Lets Karpenter go on with a node that was given.
+    /// Resumes Karpenter's work on a node from the input: its drift check, launch, drain or consolidation.
     fn take_up(&mut self, given: &GivenNode) {
         let name = &given.claim.metadata.name;
         let Some(&id) = self.host_of.get(name) else { return };
@@ -140,6 +145,7 @@ impl World {
         }
     }
 
+    /// Adds a Pod from the input to its workload and host, and schedules its next change.
     fn add_given_pod(&mut self, given: &GivenPod) {
         let object = &given.object;
         let origin = self.origin(object.clone(), given.habits.clone());
@@ -185,6 +191,7 @@ impl World {
         }
     }
 
+    /// Adds the synthetic workloads of a NodePool, with their Pods already running.
     fn add_workloads(&mut self, pool: usize) {
         let hosts: Vec<u32> = self.hosts.iter().filter(|(_, host)| host.pool == pool).map(|(id, _)| id).collect();
         let first = self.pods.next_id();
@@ -199,8 +206,8 @@ impl World {
         self.agenda.retain(|Reverse((.., due))| !matches!(due, Due::PodUp(pod) if *pod >= first));
     }
 
-    /// Adds a workload whose Pods are Ready at once, as far as there is room. Its first Pods run on these Nodes, full
-    /// or not, and the others on these hosts.
+    /// Adds a synthetic workload whose Pods are Ready immediately, as far as there is room. Its first Pods run on
+    /// `nodes`, even if those are full, and the others are spread over `hosts`.
     fn add_workload(&mut self, pool: usize, spec: &WorkloadSpec, nodes: &[String], hosts: &[u32]) {
         if let Some(label) = &spec.node_label {
             nodes.iter().for_each(|node| self.label_node(node, label));
@@ -225,6 +232,7 @@ impl World {
         }
     }
 
+    /// Sets a label to `true` on a Node, but not on its NodeClaim.
     fn label_node(&mut self, node: &str, label: &str) {
         let Some(&id) = self.host_of.get(node) else { return };
         self.hosts.change(id, |host| host.labels.insert(label.to_owned().into(), "true".into()));
@@ -232,7 +240,7 @@ impl World {
     }
 }
 
-/// Gives a shape one Pod that stands for all DaemonSets, unless they request nothing.
+/// Returns the shape with one Pod that represents all DaemonSets, or with none if `requests` is zero.
 fn with_agent(shape: Shape, requests: Size) -> Shape {
     let daemons = (requests != Size::default()).then(|| agent(requests).into());
     Shape { daemons: daemons.into_iter().collect(), reserved: requests, ..shape }

@@ -1,4 +1,5 @@
-//! The disruption controller: the status of each PodDisruptionBudget follows the Pods that it selects.
+//! Models Kubernetes' disruption controller: keeps the status of each PodDisruptionBudget in line with the Pods that it
+//! selects.
 
 use std::collections::BTreeMap;
 
@@ -21,15 +22,17 @@ use crate::{
     world::fleet::{desired_healthy, is_judged},
 };
 
+/// All PodDisruptionBudgets of the simulated cluster.
 #[derive(Clone, Default)]
 pub(super) struct Budgets {
     all: Vec<Shared<PodDisruptionBudget>>,
-    /// By namespace: the selectors, and the index of each name.
+    /// For each namespace, the selectors of its PDBs, and the index into `all` of each name.
     namespaces: BTreeMap<String, (InNamespace, BTreeMap<String, usize>)>,
 }
 
 impl Budgets {
-    /// Budgets come before their Pods. One without a status counts them from 0 on.
+    /// Adds a PDB, unless one with its name exists. PDBs must be added before their Pods. One without a status starts
+    /// counting at 0.
     pub fn add(&mut self, mut budget: Shared<PodDisruptionBudget>) {
         let (selectors, indices) = self.namespaces.entry(budget.metadata.namespace.clone().unwrap_or_default()).or_default();
         let name = budget.metadata.name.clone().unwrap_or_default();
@@ -44,12 +47,14 @@ impl Budgets {
         self.all.push(budget);
     }
 
+    /// Returns the indices of the PDBs that select a Pod.
     pub fn selecting(&self, pod: &Pod) -> Vec<usize> {
         let Some((selectors, indices)) = self.namespaces.get(&pod.metadata.namespace) else { return Vec::new() };
         selectors.selecting(pod).filter_map(|budget| indices.get(budget.metadata.name.as_ref()?).copied()).collect()
     }
 
-    /// Puts back a budget whose status has counted its Pods already, also those that the model doesn't know.
+    /// Resets a PDB to its version from the input, whose status already counts its Pods, including those that the model
+    /// doesn't know.
     pub fn restore(&mut self, budget: &Shared<PodDisruptionBudget>) {
         let meta = &budget.metadata;
         if let Some(index) = self.index(meta.namespace.as_deref().unwrap_or_default(), meta.name.as_deref().unwrap_or_default()) {
@@ -57,6 +62,7 @@ impl Budgets {
         }
     }
 
+    /// Returns the index of the PDB with this namespace and name.
     pub fn index(&self, namespace: &str, name: &str) -> Option<usize> {
         self.namespaces.get(namespace)?.1.get(name).copied()
     }
@@ -65,7 +71,8 @@ impl Budgets {
         self.namespaces.get(namespace).into_iter().flat_map(|(_, indices)| indices.values()).map(|index| &self.all[*index])
     }
 
-    /// Adds to the numbers of expected and of healthy Pods. A status that can't be computed stays.
+    /// Adds to the expected and healthy Pod counts of these PDBs, and recomputes their status. A PDB that fails to sync
+    /// is skipped.
     pub fn count(&mut self, indices: &[usize], expected: i32, healthy: i32, now: Time) {
         for index in indices {
             let budget = &mut self.all[*index];
@@ -85,12 +92,13 @@ impl Budgets {
         }
     }
 
+    /// Changes `maxUnavailable` of a PDB, and recomputes its status.
     pub fn set_max_unavailable(&mut self, index: usize, pods: i32, now: Time) {
         self.all[index].spec.get_or_insert_default().max_unavailable = Some(IntOrString::Int(pods));
         self.count(&[index], 0, 0, now);
     }
 
-    /// Whether the eviction API refuses a Pod under these budgets.
+    /// Returns whether the eviction API rejects the eviction of a Pod that these PDBs select.
     pub fn refuse(&self, indices: &[usize], pod: &Pod) -> bool {
         match indices {
             _ if phase(pod) == "Pending" => false,
@@ -100,7 +108,8 @@ impl Budgets {
         }
     }
 
-    /// Whether Karpenter sees that these budgets never let their Pod go.
+    /// Returns whether Karpenter considers a Pod with these PDBs permanently blocked: it has several, or one that never
+    /// allows a disruption (Karpenter's `pkg/utils/pdb/pdb.go`).
     pub fn block_for_ever(&self, indices: &[usize]) -> bool {
         let [index] = indices else { return !indices.is_empty() };
         let Some(spec) = &self.all[*index].spec else { return false };
@@ -109,6 +118,7 @@ impl Budgets {
     }
 }
 
+/// Builds the `DisruptionAllowed` condition of a PDB.
 fn disruption_allowed(status: &str, since: Time) -> Condition {
     Condition {
         type_: "DisruptionAllowed".into(),

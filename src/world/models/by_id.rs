@@ -1,8 +1,8 @@
-//! Hosts and Pods by their numbers. A hash table would scatter the entries of one age, which are used together.
+//! Stores hosts and Pods by sequential ID. A hash table would scatter entries of the same age, which are used together.
 
 use std::{collections::BTreeSet, ops::Index};
 
-/// Numbers rise, and none is given twice.
+/// A collection whose objects get increasing IDs. An ID is never reused.
 #[derive(Debug, Clone)]
 pub struct ById<T> {
     objects: Vec<Option<Box<T>>>,
@@ -13,11 +13,12 @@ pub struct ById<T> {
 }
 
 impl<T> ById<T> {
-    /// The number that [`Self::push`] gives next.
+    /// Returns the ID that the next [`Self::push`] assigns.
     pub fn next_id(&self) -> u32 {
         u32::try_from(self.objects.len()).unwrap_or(u32::MAX)
     }
 
+    /// Adds an object, and returns its ID.
     pub fn push(&mut self, object: T) -> u32 {
         let id = self.next_id();
         self.objects.push(Some(Box::new(object)));
@@ -51,7 +52,7 @@ impl<T> ById<T> {
         }
     }
 
-    /// The oldest first. It passes over all that were removed, too.
+    /// Iterates over the objects with their IDs, the oldest first. Its cost includes the slots of removed objects.
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = (u32, &T)> {
         (0..self.next_id()).zip(&self.objects).filter_map(|(id, object)| Some((id, object.as_deref()?)))
     }

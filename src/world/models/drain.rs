@@ -1,4 +1,5 @@
-//! Karpenter's termination of a node: it evicts the Pods, ends them by force after the grace period, and ends the instance.
+//! Models Karpenter's termination of a node: it evicts the Pods, forcibly deletes them after the grace period, and
+//! terminates the instance.
 
 use super::{
     Due, World,
@@ -13,15 +14,16 @@ use crate::{
     },
 };
 
-/// Seconds that a drain takes at least (Karpenter's `MinDrainTime`).
+/// The minimum duration of a drain in seconds: `MinDrainTime` in Karpenter's
+/// `pkg/controllers/node/termination/controller.go`.
 const DRAIN: i64 = 5;
-/// Seconds between one refused eviction of a Pod and its next, and from then on. Karpenter begins with a tenth of a
-/// second, doubles it each time, and has no more than these ten; here they are counted in whole seconds from the first.
+/// The seconds between the first retries of a rejected eviction, and between all later ones. They approximate the
+/// exponential backoff from 100 ms to 10 s in Karpenter's `pkg/controllers/node/termination/terminator/eviction.go`.
 const EVICTIONS: [i64; 5] = [1, 1, 1, 3, 7];
 const EVICTION: i64 = 10;
 
 impl World {
-    /// Deletes a NodeClaim: it begins to drain.
+    /// Deletes the NodeClaim of a host, which starts its drain. Does nothing if it is already being deleted.
     pub fn delete(&mut self, id: u32) {
         if self.hosts.get(id).is_none_or(|host| host.deleting.is_some()) {
             return;
@@ -51,18 +53,18 @@ impl World {
         self.after(1, Due::Drain(id));
     }
 
-    /// The Pods of a host that a drain evicts. The others end with the instance.
+    /// Returns the Pods of a host that a drain evicts. The others terminate with the instance.
     pub(super) fn evicted_from(&self, host: u32) -> impl Iterator<Item = u32> {
         let pods = self.hosts.get(host).into_iter().flat_map(|host| &host.pods).copied();
         pods.filter(|id| self.pods.get(id).is_some_and(|pod| pod.is_placeholder() || !tolerates_disrupted(&pod.object)))
     }
 
-    /// Whether its budgets allow a Pod's eviction now.
+    /// Returns whether a Pod's PDBs allow its eviction now.
     pub(super) fn may_evict(&self, id: u32) -> bool {
         self.pods.get(&id).is_some_and(|pod| pod.phase == Phase::Ending || !self.budgets.refuse(&pod.origin.budgets, &pod.object))
     }
 
-    /// Evicts the Pods that may be evicted. The instance ends once none is left.
+    /// Evicts those Pods of a deleted host that can be evicted now, and terminates its instance once none is left.
     pub(super) fn drain(&mut self, id: u32) {
         let Some(host) = self.hosts.get(id).filter(|host| !host.ending) else { return };
         let Some(since) = host.deleting else { return };
@@ -89,8 +91,8 @@ impl World {
         self.end_instance(id);
     }
 
-    /// Plans the next try of a refused eviction. Karpenter isn't told when a budget allows more, and tries less and
-    /// less often.
+    /// Schedules the retry of a rejected eviction, with backoff. Karpenter is not notified when a PDB allows the
+    /// eviction again.
     fn refuse_eviction(&mut self, id: u32, pod: u32) {
         let now = self.now;
         let again = self.hosts.change(id, |host| {
@@ -100,19 +102,21 @@ impl World {
             host.refused.insert(pod, (tries + 1, again));
             is_new.then_some(again)
         });
-        // All that are tried in one second are tried together.
+        // All retries that fall into the same second share one event.
         if let Some(again) = again.flatten() {
             self.at(again, Due::Drain(id));
         }
     }
 
+    /// Starts terminating the instance of a host, and schedules its removal.
     fn end_instance(&mut self, id: u32) {
         let Some((false, pool)) = self.hosts.change(id, |host| (std::mem::replace(&mut host.ending, true), host.pool)) else { return };
         let delay = self.pools[pool].delay(|model| &model.terminate);
         self.after(delay, Due::Gone(id));
     }
 
-    /// Karpenter deletes each Pod so early that its own grace period is over at the `end` of the node's.
+    /// Schedules the forced deletion of a host's Pods. Karpenter deletes each Pod early enough that its own grace
+    /// period is over at the `end` of the node's.
     fn plan_force(&mut self, id: u32, end: Time) {
         let long = |pod: u32| Some((pod, self.pods.get(&pod)?.origin.grace_period())).filter(|(_, period)| *period > GRACE_PERIOD);
         let early: Vec<(u32, i64)> = self.evicted_from(id).filter_map(long).collect();
@@ -122,7 +126,7 @@ impl World {
         self.at(later(end, -seconds(GRACE_PERIOD)), Due::Force(id));
     }
 
-    /// Deletes a Pod with a long grace period. Neither its budget nor its protection counts.
+    /// Forcibly deletes a Pod with a long grace period, ignoring its PDB and `do-not-disrupt`.
     pub(super) fn force_pod(&mut self, id: u32) {
         let Some(&Pod { host: Some(host), phase: Phase::Starting | Phase::Ready, .. }) = self.pods.get(&id) else { return };
         self.tell_forced(
@@ -132,14 +136,15 @@ impl World {
         self.end_pod(id, false);
     }
 
-    /// Tells once for each node that its drain takes force.
+    /// Records in the history that a host's drain was forced, at most once per host.
     fn tell_forced(&mut self, id: u32, detail: String) {
         if self.hosts.change(id, |host| std::mem::replace(&mut host.forced, true)) == Some(false) {
             self.tell(id, Event::Forced, detail);
         }
     }
 
-    /// Ends the remaining Pods at the end of the terminationGracePeriod. Budgets don't count then.
+    /// Deletes the remaining Pods of a host at the end of its terminationGracePeriod, ignoring PDBs, and terminates the
+    /// instance.
     pub(super) fn force(&mut self, id: u32) {
         if self.hosts.get(id).is_none_or(|host| host.ending) {
             return;

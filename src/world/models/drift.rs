@@ -1,5 +1,5 @@
-//! Karpenter's replacement of drifted nodes: one command after another within the NodePool's budgets, each with its new
-//! nodes first.
+//! Models Karpenter's replacement of drifted nodes. It starts one disruption command at a time within the NodePool's
+//! disruption budgets, and each command launches its replacement nodes first.
 
 use std::{
     cmp::Reverse,
@@ -21,21 +21,24 @@ use crate::{
     world::{history::Event, size::Size},
 };
 
-/// Seconds between two looks that find nothing to do.
+/// The seconds between idle polls: `pollingPeriod` in Karpenter's `pkg/controllers/disruption/controller.go`.
 const POLL: i64 = 10;
-/// A command whose nodes aren't initialized by then is given up.
+/// A command is abandoned if its nodes aren't initialized by then: `minRetryDuration` in Karpenter's
+/// `pkg/controllers/disruption/queue.go`.
 const PATIENCE: TimeDelta = TimeDelta::minutes(10);
 /// The API server keeps Events for this long.
 const KEPT: TimeDelta = TimeDelta::hours(1);
 
 const UNINITIALIZED: &str = "a Pod would go to a node that is not initialized";
 
+/// The state of Karpenter's disruption controller.
 #[derive(Clone, Default)]
 pub(super) struct Drift {
-    /// By the index of the pool.
+    /// The drifted hosts, by the index of their NodePool.
     queues: BTreeMap<usize, Queue>,
+    /// The commands in progress, by the ID of the host that they replace.
     commands: BTreeMap<u32, Command>,
-    /// The words of the last Event `DisruptionBlocked` about a host.
+    /// The message of the last `DisruptionBlocked` Event about each host.
     blocked: BTreeMap<u32, &'static str>,
     /// The UIDs of NodeClaims that commands have deleted.
     terminated: VecDeque<(Time, String)>,
@@ -46,10 +49,11 @@ struct Queue {
     /// Drifted hosts, by the time of their drift.
     hosts: BTreeSet<(Time, u32)>,
     is_polling: bool,
-    /// The world's serial at the last look that found nothing to do.
+    /// The world's serial number at the last poll that found nothing to do.
     looked: u64,
 }
 
+/// A disruption command: the replacement of one drifted node.
 #[derive(Clone)]
 struct Command {
     pool: usize,
@@ -59,6 +63,7 @@ struct Command {
 }
 
 impl World {
+    /// Gives a NodePool its initial template hash if the simulation needs one, and schedules its template changes.
     pub(super) fn hash_template(&mut self, pool: usize) {
         let is_used = self.view.policies.values().any(|policy| policy.settings.uses_drift());
         let own = &self.pools[pool];
@@ -72,7 +77,7 @@ impl World {
         }
     }
 
-    /// Gives the pool a new hash.
+    /// Gives the NodePool a new template hash, which makes its NodeClaims drift.
     pub fn change_template(&mut self, pool: usize) {
         let pool = &mut self.pools[pool];
         pool.hash = [(keys::HASH.into(), self.serial.to_string()), (keys::HASH_VERSION.into(), "v3".to_owned())].into_iter().collect();
@@ -81,7 +86,8 @@ impl World {
         claims.iter().for_each(|claim| self.compare_hash(claim));
     }
 
-    /// Sets or removes the condition `Drifted`.
+    /// Compares a NodeClaim's hash with its NodePool's, and sets or removes the condition `Drifted`, as in Karpenter's
+    /// `pkg/controllers/nodeclaim/disruption/drift.go`.
     pub(super) fn compare_hash(&mut self, name: &str) {
         let Some(((claim, &id), pool)) = self.view.claims.get(name).zip(self.host_of.get(name)).zip(self.pool_of(name)) else { return };
         let Some(hash) = self.pools[pool].hash.get(keys::HASH).filter(|_| self.pools[pool].model.compares_hashes) else { return };
@@ -99,6 +105,7 @@ impl World {
         }
     }
 
+    /// Sets a condition of a host's NodeClaim to `True` with this reason, or removes it for `None`.
     fn set_condition(&mut self, id: u32, kind: &'static str, reason: Option<&str>) {
         let version = self.next().to_string();
         let Some(claim) = self.hosts.get(id).and_then(|host| self.view.claims.get_mut(&host.claim)) else { return };
@@ -109,7 +116,8 @@ impl World {
         self.note_change();
     }
 
-    /// Begins at most one command.
+    /// Runs one poll of the disruption controller for a NodePool: starts at most one command, and schedules the next
+    /// poll.
     pub(super) fn disrupt(&mut self, pool: usize) {
         self.follow_commands();
         let mut queue = self.drift.queues.remove(&pool).unwrap_or_default();
@@ -122,12 +130,13 @@ impl World {
         let allowed = || object.map_or(0, |object| budget::allowed(budget::all(object), budgeted.nodes, self.now));
         // Karpenter waits until each of its NodeClaims has an instance.
         let is_synced = self.hosts.iter().next_back().is_none_or(|(_, host)| host.stage > Stage::Claimed);
-        // Protections and shortages also end by time alone.
+        // Protections and capacity shortages can also end without any event.
         let may_differ = is_new || self.now.timestamp() % 60 < POLL;
         let has_begun = is_synced && may_differ && budgeted.unavailable < allowed() && self.command(pool, &queue);
         queue.is_polling = !queue.hosts.is_empty() || self.drift.commands.values().any(|command| command.pool == pool);
         if queue.is_polling {
-            // No new serial: a look that finds nothing is no news for the next one, of any pool.
+            // Don't increment the serial number: an idle poll must not look like a change to the next poll of any
+            // NodePool.
             let next = self.now + TimeDelta::seconds(if has_begun || !is_synced { 1 } else { POLL });
             self.agenda.push(Reverse((next, self.serial, Due::Disrupt(pool))));
         }
@@ -135,6 +144,8 @@ impl World {
         self.drift.queues.insert(pool, queue);
     }
 
+    /// Starts a command for the first drifted host that can be replaced, empty ones first. Returns whether it started
+    /// one.
     fn command(&mut self, pool: usize, queue: &Queue) -> bool {
         let waiting = queue.hosts.iter().filter_map(|(_, id)| Some((*id, self.hosts.get(*id)?)));
         let mut waiting: Vec<_> = waiting
@@ -148,7 +159,7 @@ impl World {
         let is_above_limits = !self.is_within_limits(pool, staying, count);
         let mut queued = 0;
         for (id, _) in waiting {
-            // Karpenter tries them all, mostly in vain.
+            // Karpenter tries them all, mostly without success.
             if queued == 2 {
                 self.drift.blocked.insert(id, UNINITIALIZED);
                 continue;
@@ -174,7 +185,8 @@ impl World {
         false
     }
 
-    /// The new nodes that a command needs. With a grace period, held Pods stop no command, and get no node.
+    /// Returns the new nodes that a command needs for the Pods of a host and the pending `others`, or why the host
+    /// can't be replaced. With a terminationGracePeriod, protected Pods don't block the command, and get no node.
     fn replacements(&self, id: u32, others: &[u32]) -> Result<Vec<Planned>, &'static str> {
         let host = self.hosts.get(id).ok_or("it is gone")?;
         let has_grace = self.view.claims.get(&host.claim).is_some_and(|claim| claim.spec.grace().is_some());
@@ -186,7 +198,7 @@ impl World {
         let mut wanted: Vec<u32> = host.pods.iter().filter(|pod| self.is_rescheduled(**pod)).chain(others).copied().collect();
         wanted.sort_by_cached_key(|id| (Reverse(self.pods.get(id).map(|pod| (pod.origin.request.cpu, pod.origin.request.memory))), *id));
         let (mut planned, placed) = self.plan(wanted);
-        // A Pod that waits for room in another pool stops no command.
+        // A Pod that waits for room in another NodePool doesn't block the command.
         let mut instances = self.instances_for(&planned).into_iter();
         planned.retain(|new| {
             instances.next().flatten().is_some() || new.pool == host.pool || new.pods.iter().any(|pod| host.pods.contains(pod))
@@ -199,13 +211,15 @@ impl World {
         }
     }
 
-    /// The instances for a command. Its old node isn't counted against the limits, unless the pool is above them.
+    /// Pairs each planned node of a command with an instance size, or fails if one exceeds the limits. The old node
+    /// doesn't count against them, unless the NodePool is already above them.
     fn with_instances(&self, planned: Vec<Planned>, is_above_limits: bool) -> Result<Vec<(Planned, Size)>, &'static str> {
         let instances = self.instances_for(&planned);
         let paired = planned.into_iter().zip(instances).map(|(new, instance)| Some((new, instance.filter(|_| !is_above_limits)?)));
         paired.collect::<Option<_>>().ok_or("no instance is to be had within the limits")
     }
 
+    /// Adds or removes the `disrupted` taint and the `DisruptionReason` condition of a host.
     fn set_disrupted(&mut self, id: u32, is_disrupted: bool) {
         self.set_condition(id, "DisruptionReason", is_disrupted.then_some(DRIFTED));
         self.hosts.change(id, |host| host.disrupted = is_disrupted);
@@ -221,7 +235,8 @@ impl World {
         });
     }
 
-    /// Deletes the NodeClaims whose replacements are initialized, and gives commands up.
+    /// Deletes the NodeClaims whose replacement nodes are initialized, and abandons commands that have failed or timed
+    /// out.
     pub(super) fn follow_commands(&mut self) {
         for (id, command) in std::mem::take(&mut self.drift.commands) {
             let Some(host) = self.hosts.get(id).filter(|host| host.deleting.is_none()) else { continue };
@@ -239,17 +254,18 @@ impl World {
         }
     }
 
+    /// Returns whether a host is the old node or a replacement node of a command in progress.
     pub(super) fn is_commanded(&self, id: u32) -> bool {
         self.drift.commands.iter().any(|(old, command)| *old == id || command.replacements.contains(&id))
     }
 
-    /// Loses Karpenter's Events about NodeClaims, as an API server does that keeps them in a store of their own.
+    /// Drops Karpenter's Events about NodeClaims, as when an API server loses its separate store for Events.
     pub fn forget_events(&mut self) {
         self.drift.terminated.clear();
         self.drift.blocked.clear();
     }
 
-    /// The messages of Karpenter's Events with this reason, by the UID of their NodeClaim.
+    /// Returns the messages of Karpenter's Events with this reason, each with the UID of its NodeClaim.
     pub fn claim_events(&self, reason: &str) -> Vec<(String, String)> {
         let uid = |id: &u32| Some(self.view.claims.get(&self.hosts.get(*id)?.claim)?.metadata.uid.clone());
         let kept = self.drift.terminated.iter().filter(|(at, _)| self.now - *at < KEPT);

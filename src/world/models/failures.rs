@@ -1,9 +1,9 @@
-//! Failures of single nodes, and their effect on a replacement. Tests cause them; no forecast has any.
+//! Injects failures of single nodes, and lets tests ask about their effects. Forecasts inject none of them.
 
 use super::{Due, World, host::Stage, pods::Phase};
 
 impl World {
-    /// Stops the kubelet of a Ready node. Its Pods come back elsewhere, and its NodeClaim stays `Ready`.
+    /// Stops the kubelet of a Ready node. Its Pods are recreated elsewhere, and its NodeClaim stays `Ready`.
     pub fn lose_node(&mut self, name: &str) {
         let Some(&id) = self.host_of.get(name) else { return };
         let Some(host) = self.hosts.get(id).filter(|host| host.stage == Stage::Ready) else { return };
@@ -14,7 +14,7 @@ impl World {
         pods.into_iter().for_each(|pod| self.end_pod(pod, true));
     }
 
-    /// Lets the drain of a node hang, as a volume does that stays attached, or lets it go on.
+    /// Makes the drain of a node get stuck, as with a volume that stays attached, or lets it continue.
     pub fn hang_drain(&mut self, name: &str, hangs: bool) {
         let Some(&id) = self.host_of.get(name) else { return };
         if self.hosts.change(id, |host| std::mem::replace(&mut host.hangs, hangs)) == Some(true) {
@@ -22,36 +22,36 @@ impl World {
         }
     }
 
-    /// Lets one launch find no instance of its kind.
+    /// Makes the next launch in a NodePool fail for lack of capacity.
     pub fn fail_next_launch(&mut self, pool: usize) {
         self.pools[pool].fails_next_launch = true;
     }
 
-    /// Whether the Pods of a node may be evicted now, and a new node could take them.
+    /// Returns whether all Pods of a node can be evicted now, and would fit a new node.
     pub fn can_move_pods_of(&self, name: &str) -> bool {
         let may_go = |id: &u32| self.may_evict(*id) && self.protection(*id).is_none();
         self.host(name).is_some_and(|host| host.pods.iter().all(may_go)) && !self.has_pinned_pod(name)
     }
 
-    /// Whether a node has a Pod that no new node could take.
+    /// Returns whether a node has a Pod that could not run on any new node.
     pub fn has_pinned_pod(&self, name: &str) -> bool {
         let mut pods = self.host(name).into_iter().flat_map(|host| &host.pods).filter_map(|id| self.pods.get(id));
         pods.any(|pod| pod.phase != Phase::Ending && self.fits_no_new_node(pod))
     }
 
-    /// Whether a NodeClaim was launched with the image that is bad for DaemonSets.
+    /// Returns whether a NodeClaim was launched with the AMI on which DaemonSets fail.
     pub fn has_failing_daemon_sets(&self, claim: &str) -> bool {
         let bad = self.host(claim).and_then(|host| self.pools[host.pool].model.bad_image_for_daemons.as_ref());
         let created = || self.view.claims.get(claim)?.metadata.creation_timestamp;
         bad.is_some_and(|bad| created().is_some_and(|created| bad.contains(&created)))
     }
 
-    /// Whether the drain of a node is over, and its instance ends.
+    /// Returns whether the drain of a node is over, and its instance is terminating.
     pub fn is_terminating(&self, name: &str) -> bool {
         self.host(name).is_some_and(|host| host.ending)
     }
 
-    /// Whether a new node or its placeholder may fail now.
+    /// Returns whether a launch or a placeholder can currently fail in a NodePool.
     pub fn may_launches_fail(&self, pool: usize) -> bool {
         let pool = &self.pools[pool];
         let model = &pool.model;
@@ -60,7 +60,7 @@ impl World {
         (is_flaky && !is_sound) || pool.lacks_capacity(self.now) || pool.unavailable_until.is_some_and(|until| self.now < until)
     }
 
-    /// Whether a Pod of this pool waits for a node in the zone of its volume.
+    /// Returns whether a stateful Pod that can run in this NodePool is pending.
     pub fn has_stranded_pod(&self, pool: usize) -> bool {
         self.pending.iter().filter_map(|id| self.pods.get(id)).any(|pod| pod.origin.keeps_name() && pod.origin.pools.contains(&pool))
     }

@@ -1,4 +1,5 @@
-//! Counts the times in which a service has no Ready Pod. DaemonSets, and Pods that run to completion, are no services.
+//! Records outages: periods in which a workload has no Ready Pod. DaemonSets and Pods that run to completion are not
+//! counted.
 
 use super::{
     World,
@@ -11,7 +12,7 @@ use crate::{
 };
 
 impl World {
-    /// This Pod was Ready, and has to leave its node.
+    /// Records an outage if this Pod, which is leaving its node, was the last Ready Pod of its workload.
     pub(super) fn count_gap(&mut self, id: u32) {
         let Some(pod) = self.pods.get(&id).filter(|pod| pod.is_replaced) else { return };
         let (Owner::Workload(index), Some(host)) = (&pod.owner, pod.host.and_then(|host| self.hosts.get(host))) else { return };
@@ -23,6 +24,7 @@ impl World {
         }
     }
 
+    /// Returns the change that would prevent the outages of a workload.
     fn remedy(&self, workload: &Workload) -> Remedy {
         let name = workload.name.as_ref().filter(|name| name.kind() == "Deployment");
         let deployment = name.and_then(|name| self.deployment(name.namespace(), name.name()));
@@ -37,8 +39,8 @@ impl World {
     }
 }
 
-/// Some programs have a StatefulSet for each zone, under one PodDisruptionBudget. A budget alone proves nothing: it may
-/// cover a whole namespace.
+/// Returns whether two workloads back each other up, like one StatefulSet per zone. They must have the same kind and
+/// identifying label, and share a PDB. The PDB alone proves nothing, because it may cover a whole namespace.
 fn are_one_service(one: &Workload, other: &Workload) -> bool {
     let Some((name, other_name)) = one.name.as_ref().zip(other.name.as_ref()) else { return false };
     let shares_budget = one.template.budgets.iter().any(|budget| other.template.budgets.contains(budget));

@@ -1,4 +1,4 @@
-//! Hosts: a NodeClaim with its Node, as the models know them.
+//! Stores hosts, each a NodeClaim with its Node, and indexes them by NodePool and free CPU.
 
 use std::collections::{BTreeMap, BTreeSet, btree_map::Entry};
 
@@ -13,10 +13,10 @@ use crate::{
     world::size::Size,
 };
 
-/// The stages of an instance.
+/// The stages of a node's launch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Stage {
-    /// Karpenter has made the NodeClaim.
+    /// Karpenter has created the NodeClaim.
     Claimed,
     Launched,
     Registered,
@@ -24,6 +24,7 @@ pub(super) enum Stage {
 }
 
 impl Stage {
+    /// Returns the launch stage that a NodeClaim's status shows.
     pub fn of(claim: &NodeClaim) -> Self {
         match claim.node() {
             Some(_) if claim.is("Initialized") => Self::Ready,
@@ -36,42 +37,42 @@ impl Stage {
 /// A NodeClaim and the Node it becomes.
 #[derive(Debug, Clone)]
 pub(super) struct Host {
-    /// The index of its pool.
+    /// The index of its NodePool.
     pub pool: usize,
     pub claim: String,
     pub node: String,
     pub shape: Shape,
     pub labels: Labels,
-    /// Without those of a disruption.
+    /// Its taints, except those that a disruption adds.
     pub taints: Vec<Taint>,
-    /// The Pods that were given with it and never move. `None`: it has copies of the DaemonSets' Pods of its shape.
+    /// Its Pods from the input that never move. If `None`, it runs copies of its shape's DaemonSet Pods.
     pub residents: Option<Vec<Shared<Pod>>>,
     pub capacity: Size,
-    /// The room for Pods beside the DaemonSets.
+    /// The allocatable resources minus the requests of the DaemonSets.
     pub room: Size,
     pub used: Size,
     pub stage: Stage,
     pub cordoned: bool,
-    /// Whether it has a `PreferNoSchedule` taint. Karpenter plans no Pod for it then.
+    /// Whether it has a `PreferNoSchedule` taint. Karpenter then plans no Pod for it.
     pub avoided: bool,
-    /// Whether Karpenter has begun to replace it.
+    /// Whether Karpenter has started to replace it.
     pub disrupted: bool,
     /// Whether its kubelet has stopped after the Node was Ready.
     pub lost: bool,
-    /// Whether only the grace period ends its drain.
+    /// Whether its drain is stuck until the grace period ends.
     pub hangs: bool,
     pub deleting: Option<Time>,
-    /// Whether its Pods are gone, and the instance ends.
+    /// Whether its Pods are gone, and the instance is terminating.
     pub ending: bool,
-    /// Whether a Pod of it was deleted by force.
+    /// Whether one of its Pods was forcibly deleted.
     pub forced: bool,
-    /// Pods whose eviction their budgets refused: how often, and when it is tried again.
+    /// The Pods whose eviction was rejected, each with the number of attempts and the time of the next.
     pub refused: BTreeMap<u32, (usize, Time)>,
     pub pods: BTreeSet<u32>,
 }
 
 impl Host {
-    /// One that has just been claimed.
+    /// Creates an empty host whose NodeClaim was just created.
     pub fn new(pool: usize, claim: &str, node: &str, shape: Shape, capacity: Size, usable: Size) -> Self {
         Self {
             pool,
@@ -98,37 +99,39 @@ impl Host {
         }
     }
 
+    /// Returns the resources that no Pod has requested yet.
     pub fn free(&self) -> Size {
         self.room - self.used
     }
 
-    /// Whether it is neither cordoned, lost nor leaving.
+    /// Returns whether it is not cordoned, lost or leaving. It may still be launching.
     pub fn is_open(&self) -> bool {
         !self.cordoned && !self.lost && !self.is_leaving()
     }
 
+    /// Returns whether Karpenter is replacing or deleting it.
     pub fn is_leaving(&self) -> bool {
         self.disrupted || self.deleting.is_some()
     }
 
-    /// Whether the scheduler may use it.
+    /// Returns whether the scheduler can place Pods on it.
     pub fn takes_pods(&self) -> bool {
         self.stage == Stage::Ready && self.is_open()
     }
 }
 
-/// The hosts by id, with sums for each pool.
+/// All hosts by ID, with totals for each NodePool.
 #[derive(Debug, Clone)]
 pub(super) struct Hosts {
     by_id: ById<Host>,
     pools: Vec<Sums>,
 }
 
-/// Sums over the hosts of a pool, and their order by free room.
+/// The totals of a NodePool's hosts, and their index by free CPU.
 #[derive(Debug, Clone, Default)]
 struct Sums {
     len: usize,
-    /// For each [`Offer`], those that are open, by the cpu that is left.
+    /// For each [`Offer`], the open hosts by their free CPU.
     open: [BTreeMap<i64, BTreeSet<u32>>; 3],
     leaving: BTreeSet<u32>,
     /// The capacity of those that are not leaving.
@@ -136,16 +139,17 @@ struct Sums {
     budgeted: Budgeted,
 }
 
-/// The hosts that the NodePool's budgets count: those that are initialized, until their instance ends.
+/// The numbers of hosts that count for a NodePool's disruption budgets: those that are initialized and not terminating.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Budgeted {
-    /// A share is taken of these.
+    /// The number on which percentages are based.
     pub nodes: usize,
     /// Those of them that are leaving or not Ready.
     pub unavailable: usize,
 }
 
 impl Hosts {
+    /// Creates an empty collection for this number of NodePools.
     pub fn in_pools(pools: usize) -> Self {
         Self { by_id: ById::default(), pools: vec![Sums::default(); pools] }
     }
@@ -154,38 +158,42 @@ impl Hosts {
         self.by_id.get(&id)
     }
 
-    /// The oldest first.
+    /// Iterates over the hosts with their IDs, the oldest first.
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = (u32, &Host)> {
         self.by_id.iter()
     }
 
+    /// Returns the number of hosts in a NodePool.
     pub fn len(&self, pool: usize) -> usize {
         self.pools[pool].len
     }
 
-    /// The capacity of those that are not leaving, and how many they are.
+    /// Returns the total capacity and the number of a NodePool's hosts that are not leaving.
     pub fn staying(&self, pool: usize) -> (Size, usize) {
         let sums = &self.pools[pool];
         (sums.staying, sums.len - sums.leaving.len())
     }
 
+    /// Returns the node counts for a NodePool's disruption budgets.
     pub fn budgeted(&self, pool: usize) -> Budgeted {
         self.pools[pool].budgeted
     }
 
+    /// Returns the hosts of all NodePools that Karpenter is replacing or deleting.
     pub fn leaving(&self) -> impl Iterator<Item = &Host> {
         self.pools.iter().flat_map(|sums| &sums.leaving).filter_map(|id| self.by_id.get(id))
     }
 
-    /// Those that take Pods and have so much cpu left: the one with the most first, then the oldest. Avoided ones
-    /// come last.
+    /// Returns the schedulable hosts of a NodePool with at least `cpu` free: the most free CPU first, then the oldest.
+    /// Hosts with a `PreferNoSchedule` taint come last.
     pub fn open(&self, pool: usize, cpu: i64) -> impl Iterator<Item = (u32, &Host)> {
         let open = &self.pools[pool].open;
         let rooms = [Offer::Ready, Offer::Avoided].into_iter().flat_map(move |offer| open[offer as usize].range(cpu..).rev());
         rooms.flat_map(|(_, alike)| alike).filter_map(|id| Some((*id, self.by_id.get(id)?)))
     }
 
-    /// The oldest one from `first` on that is open, has so much cpu left, and `fits`.
+    /// Returns the oldest open host of a NodePool, Ready or launching, whose ID is at least `first`, that has at least
+    /// `cpu` free and `fits`.
     pub fn oldest(&self, pool: usize, cpu: i64, first: u32, fits: impl Fn(u32, &Host) -> bool) -> Option<u32> {
         let mut oldest = None;
         for (_, alike) in [Offer::Ready, Offer::Coming].into_iter().flat_map(|offer| self.pools[pool].open[offer as usize].range(cpu..)) {
@@ -195,6 +203,7 @@ impl Hosts {
         oldest
     }
 
+    /// Adds a host, and returns its ID.
     pub fn push(&mut self, host: Host) -> u32 {
         self.pools[host.pool].count(self.by_id.next_id(), Counted::of(&host));
         self.by_id.push(host)
@@ -206,11 +215,13 @@ impl Hosts {
         Some(host)
     }
 
+    /// Returns the IDs of the hosts that may have changed since the last call.
     pub fn take_changed(&mut self) -> BTreeSet<u32> {
         self.by_id.take_changed()
     }
 
-    /// Changes a host; `None` if there is none.
+    /// Applies `change` to a host, updates the totals, and returns the closure's result; `None` if the host does not
+    /// exist.
     pub fn change<T>(&mut self, id: u32, change: impl FnOnce(&mut Host) -> T) -> Option<T> {
         let host = self.by_id.get_mut(&id)?;
         let before = Counted::of(host);
@@ -223,7 +234,7 @@ impl Hosts {
         Some(changed)
     }
 
-    /// Brings a host to a stage.
+    /// Sets the launch stage of a host, and returns the host.
     pub fn advance(&mut self, id: u32, stage: Stage) -> Option<&Host> {
         self.change(id, |host| host.stage = stage)?;
         self.get(id)
@@ -231,6 +242,7 @@ impl Hosts {
 }
 
 impl Sums {
+    /// Adds a host to the totals and indexes.
     fn count(&mut self, id: u32, host: Counted) {
         self.len += 1;
         self.budgeted.nodes += usize::from(host.budgeted);
@@ -245,6 +257,7 @@ impl Sums {
         }
     }
 
+    /// Removes a host from the totals and indexes.
     fn discount(&mut self, id: u32, host: Counted) {
         self.len -= 1;
         self.budgeted.nodes -= usize::from(host.budgeted);
@@ -265,7 +278,8 @@ impl Sums {
     }
 }
 
-/// Karpenter plans with ready and coming hosts. The scheduler uses ready ones, then avoided ones.
+/// How a host is available for Pods. Karpenter plans with Ready and launching hosts. The scheduler uses Ready ones,
+/// then avoided ones.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Offer {
     Ready,
@@ -273,7 +287,7 @@ enum Offer {
     Avoided,
 }
 
-/// The part of a host that sums and order depend on.
+/// The properties of a host that the totals and indexes depend on.
 #[derive(Clone, Copy, PartialEq, Eq)]
 struct Counted {
     capacity: Size,
@@ -281,11 +295,12 @@ struct Counted {
     lost: bool,
     budgeted: bool,
     offer: Offer,
-    /// The cpu that is left on one that is open.
+    /// The free CPU, if the host is open.
     free: Option<i64>,
 }
 
 impl Counted {
+    /// Extracts the counted properties of a host.
     fn of(host: &Host) -> Self {
         Self {
             capacity: host.capacity,
@@ -301,6 +316,7 @@ impl Counted {
         }
     }
 
+    /// Returns whether the host counts as disrupted in its NodePool's disruption budgets.
     fn uses_budget(self) -> bool {
         self.budgeted && (self.leaving || self.lost)
     }

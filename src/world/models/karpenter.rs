@@ -1,4 +1,4 @@
-//! Karpenter's nodes: how they come up and end, expire at their deadline, and are removed when they are empty.
+//! Models the lifecycle of Karpenter's nodes: launch, expiration, removal when empty, and termination.
 
 use std::sync::Arc;
 
@@ -23,15 +23,16 @@ use crate::{
     },
 };
 
-/// Seconds for which Karpenter plans nothing after no instance was to be had.
+/// The seconds for which Karpenter launches nothing after a capacity error.
 const UNAVAILABLE: i64 = 180;
 /// Seconds for which a Pod outlives its Node, with its status, until the garbage collector deletes it.
 const ORPHANED: i64 = 60;
 
-/// A NodeClaim's conditions, each with the stage from which on it holds.
+/// A NodeClaim's conditions, each with the stage from which it is true.
 const STAGES: [(&str, Stage); 4] =
     [("Launched", Stage::Launched), ("Registered", Stage::Registered), ("Initialized", Stage::Ready), ("Ready", Stage::Ready)];
 
+/// Sets the status and transition time of a condition, and adds the condition if it is missing.
 fn set(conditions: &mut Vec<Condition>, kind: &'static str, status: &'static str, since: Option<Time>) {
     match conditions.iter_mut().find(|condition| condition.kind == kind) {
         Some(condition) => {
@@ -45,7 +46,7 @@ fn set(conditions: &mut Vec<Condition>, kind: &'static str, status: &'static str
 }
 
 impl World {
-    /// Makes a NodeClaim.
+    /// Creates a NodeClaim and its host from the NodePool's template, and returns the host's ID.
     pub(super) fn claim(&mut self, pool: usize, new: NodeSpec, mut shape: Shape) -> u32 {
         let NodeSpec { claim, node, created, expire_after, grace, capacity, .. } = new;
         let own = &mut self.pools[pool];
@@ -70,6 +71,7 @@ impl World {
         id
     }
 
+    /// Registers a host and its NodeClaim, schedules its expiration, and returns its ID.
     pub(super) fn add_host(&mut self, host: Host, claim: Shared<NodeClaim>) -> u32 {
         let names = [host.claim.clone(), host.node.clone()];
         let id = self.hosts.push(host);
@@ -82,8 +84,8 @@ impl World {
         id
     }
 
-    /// Karpenter keeps the sum of its instances in the pool's status, without those that drain. No pass needs to look
-    /// at such a write.
+    /// Updates `status.resources` of a NodePool to the total of its nodes that are not leaving. This change does not
+    /// wake a pass.
     pub(super) fn refresh_resources(&mut self, pool: usize) {
         let (sum, count) = self.hosts.staying(pool);
         let serial = self.next();
@@ -95,7 +97,7 @@ impl World {
         pool.metadata.resource_version = serial.to_string();
     }
 
-    /// Brings a host, its NodeClaim and its Node to this stage.
+    /// Advances a host to a launch stage, and updates its NodeClaim and Node. The Node is created when it registers.
     pub(super) fn stage(&mut self, id: u32, stage: Stage) {
         let version = self.next();
         let now = self.now;
@@ -136,6 +138,7 @@ impl World {
         self.note_change();
     }
 
+    /// Handles the end of a launch request: the instance starts, or the launch fails and its NodeClaim is removed.
     pub(super) fn launched(&mut self, id: u32) {
         let Some(index) = self.hosts.get(id).map(|host| host.pool) else { return };
         let pool = &mut self.pools[index];
@@ -160,7 +163,7 @@ impl World {
             self.ask_karpenter();
             return;
         }
-        // Instances are to be had again.
+        // Capacity is available again.
         if pool.unavailable_until.take().is_some() {
             self.ask_karpenter();
         }
@@ -169,6 +172,7 @@ impl World {
         self.after(delay, Due::Registered(id));
     }
 
+    /// Registers the Node of a host, and schedules its initialization unless it is to never become Ready.
     pub(super) fn registered(&mut self, id: u32) {
         let Some(pool) = self.hosts.get(id).filter(|host| !host.ending).map(|host| host.pool) else { return };
         self.stage(id, Stage::Registered);
@@ -179,6 +183,7 @@ impl World {
         self.after(delay, Due::Initialized(id));
     }
 
+    /// Makes a host Ready, and continues the disruption commands that wait for it.
     pub(super) fn initialized(&mut self, id: u32) {
         if self.hosts.get(id).is_none_or(|host| host.ending) {
             return;
@@ -189,6 +194,7 @@ impl World {
         self.emptied(id);
     }
 
+    /// Deletes the NodeClaim of a host because it has expired, unless it is already being deleted.
     pub(super) fn expire(&mut self, id: u32) {
         if self.hosts.get(id).is_some_and(|host| host.deleting.is_none()) {
             self.tell(id, Event::Expired, String::new());
@@ -196,6 +202,7 @@ impl World {
         }
     }
 
+    /// Removes a host whose instance has terminated. A static NodePool gets a new node in its place.
     pub(super) fn terminated(&mut self, id: u32) {
         let Some((pool, shape)) = self.hosts.get(id).map(|host| (host.pool, host.shape.clone())) else { return };
         self.tell(id, Event::Gone, String::new());
@@ -212,6 +219,7 @@ impl World {
         }
     }
 
+    /// Removes a host with its NodeClaim and Node. Its running workload Pods are garbage collected later.
     fn forget(&mut self, id: u32) {
         let Some(host) = self.hosts.remove(id) else { return };
         for pod in host.pods {
@@ -231,7 +239,8 @@ impl World {
         self.note_change();
     }
 
-    /// Looks at a Node that may have become empty: if it drains, it ends; otherwise Karpenter removes it after a while.
+    /// Checks whether a host has become empty. If so, schedules the end of its drain, or its consolidation if it is not
+    /// draining.
     pub(super) fn emptied(&mut self, id: u32) {
         let Some(host) = self.hosts.get(id).filter(|host| !host.ending) else { return };
         if host.deleting.is_some() && self.evicted_from(id).next().is_none() {
@@ -241,6 +250,7 @@ impl World {
         }
     }
 
+    /// Deletes a host if it is still empty, no pending Pod fits it, and nothing else prevents its consolidation.
     pub(super) fn consolidate(&mut self, id: u32) {
         let Some(host) = self.hosts.get(id) else { return };
         let is_protected = || self.node(&host.node).is_some_and(|node| node.metadata.annotation(keys::DO_NOT_DISRUPT) == Some("true"));

@@ -1,7 +1,7 @@
-//! Keeps the facts of a forecast's passes up to date, so that a pass mostly decides only once.
+//! Caches the facts of a forecast between passes and keeps them up to date, so that a pass usually decides only once.
 //!
-//! A real pass begins without facts, and decides all NodePools again whenever one lacks some. That is cheap next to its
-//! requests, but it is most of the time of a simulated pass. A kind of fact that is not kept here is still read on demand.
+//! A real pass starts without facts, and decides all NodePools again whenever one lacks some. That is cheap next to its
+//! requests, but it is most of the time of a simulated pass. Facts that are not cached here are still read on demand.
 
 use std::collections::BTreeSet;
 
@@ -27,6 +27,7 @@ pub struct KeptFacts {
     patched: BTreeSet<Need>,
 }
 
+/// The workload and the host of a Pod.
 #[derive(Clone, Copy)]
 struct Place {
     workload: Option<usize>,
@@ -34,6 +35,7 @@ struct Place {
 }
 
 impl Place {
+    /// Returns the workload and the host that a Pod has now.
     fn of(pod: &Pod) -> Self {
         match pod.owner {
             Owner::Workload(index) => Self { workload: Some(index), host: pod.host },
@@ -43,13 +45,15 @@ impl Place {
 }
 
 impl KeptFacts {
+    /// Creates an empty cache for the current Pods and hosts of the world.
     pub fn new(world: &World) -> Self {
         let places = world.pods.iter().map(|(id, pod)| (id, Place::of(pod))).collect();
         let nodes = world.hosts.iter().map(|(id, host)| (id, host.node.clone())).collect();
         Self { facts: Facts::default(), places, nodes, patched: BTreeSet::new() }
     }
 
-    /// Returns the facts as they are now. Give them back by [`Self::keep`] after the pass has decided.
+    /// Refreshes the cached facts from the world's changes, and takes them out. Return them with [`Self::keep`] after
+    /// the pass has decided.
     pub fn take(&mut self, world: &mut World) -> Facts {
         let (mut hosts, mut workloads) = (world.hosts.take_changed(), BTreeSet::new());
         for id in world.pods.take_changed() {
@@ -99,7 +103,7 @@ impl KeptFacts {
             Facts { nodes, pods_on, pods_of, budgets, deployments, volumes, rollout_namespaces, scales, min_ready, ..Facts::default() };
     }
 
-    /// Returns the places of a Pod before its change and after it.
+    /// Updates the recorded place of a changed Pod, and returns its old and new place.
     fn follow_pod(&mut self, world: &World, id: u32) -> impl Iterator<Item = Place> + use<> {
         let now = world.pods.get(&id).map(Place::of);
         let before = match now {
@@ -109,6 +113,7 @@ impl KeptFacts {
         before.into_iter().chain(now)
     }
 
+    /// Adds the facts about a changed host to `outdated`, or drops them if the host is gone.
     fn follow_host(&mut self, world: &World, id: u32, outdated: &mut BTreeSet<Need>) {
         if let Some(host) = world.hosts.get(id) {
             self.nodes.entry(id).or_insert_with(|| host.node.clone());
@@ -119,13 +124,14 @@ impl KeptFacts {
         }
     }
 
+    /// Adds the facts about a changed workload to `outdated`: its Pods, its Deployment, and its namespace's PDBs.
     fn follow_workload(&mut self, world: &World, index: usize, outdated: &mut BTreeSet<Need>) {
         let workload = &world.workloads[index];
-        // Also the Pods of no workload count in PodDisruptionBudgets.
+        // Pods that belong to no workload also count in PodDisruptionBudgets.
         let namespace = &workload.template.object.metadata.namespace;
         outdated.insert(Need::BudgetsIn(namespace.clone()));
         let Some(name) = &workload.name else { return };
-        // An answer adds to the Pods that are known.
+        // Reading the fact adds to the known Pods, so those are cleared first.
         self.facts.pods_of.remove(name);
         outdated.insert(Need::PodsOf(name.clone()));
         if self.facts.deployments.contains_key(&(namespace.clone(), name.name().into())) {

@@ -1,4 +1,4 @@
-//! The objects of workloads that are made up.
+//! Builds the Pods and PDBs of synthetic workloads.
 
 use std::collections::BTreeMap;
 
@@ -28,7 +28,7 @@ use crate::{
 };
 
 impl WorkloadSpec {
-    /// Its Pod. Only those of a StatefulSet differ by their ordinal. They tolerate the taints of their pool's Nodes.
+    /// Builds the workload's Pod with this ordinal. It tolerates the taints of the NodePool's nodes.
     pub fn pod(&self, pool: &NodePool, ordinal: u32) -> Pod {
         let owner = match self.job {
             Some(_) => ("batch/v1", "Job"),
@@ -69,21 +69,24 @@ impl WorkloadSpec {
         pod
     }
 
+    /// Returns the simulated behavior of the workload's Pods.
     pub fn habits(&self) -> Habits {
         Habits { ready_after: self.ready_after.clone(), stop: self.grace, job: self.job, health: Health::Sound }
     }
 
+    /// Builds the workload's PodDisruptionBudget, if it has one.
     pub(super) fn budget(&self) -> Option<PodDisruptionBudget> {
         Some(budget_of(NAMESPACE, &self.name, ("app", &self.name), self.max_unavailable?))
     }
 }
 
-/// The DaemonSets' Pod on each Node.
+/// Builds the Pod that represents all DaemonSets on a Node.
 pub(super) fn agent(requests: Size) -> Pod {
     ready_pod(("apps/v1", "DaemonSet"), ("kube-system", "agent"), requests, [None])
 }
 
-/// A Pod of this owner. It tolerates taints by their key; `None` stands for all.
+/// Builds a Ready Pod with this owner and these requests. It tolerates the taints with the `tolerated` keys; `None`
+/// tolerates all.
 fn ready_pod(
     (version, kind): (&str, &str),
     (namespace, name): (&str, &str),

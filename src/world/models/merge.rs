@@ -1,4 +1,4 @@
-//! Applies a merge patch to an object, whatever its version, as the API server does.
+//! Applies merge patches to objects as the API server does, but without checking their resource version.
 
 use serde_json::json;
 
@@ -11,6 +11,7 @@ use crate::{
     effect::Patch,
 };
 
+/// Applies the annotation and label changes of a patch to an object's metadata.
 pub fn metadata(meta: &mut Meta, patch: Patch) {
     for (changes, list) in [(patch.annotations, &mut meta.annotations), (patch.labels, &mut meta.labels)] {
         for (key, value) in changes {
@@ -22,6 +23,7 @@ pub fn metadata(meta: &mut Meta, patch: Patch) {
     }
 }
 
+/// Applies a patch to a Node: its taints, cordon and metadata.
 pub fn node(node: &mut Node, mut patch: Patch) {
     if let Some(taints) = patch.taints.take() {
         node.spec.taints = taints;
@@ -30,6 +32,7 @@ pub fn node(node: &mut Node, mut patch: Patch) {
     metadata(&mut node.metadata, patch);
 }
 
+/// Applies a patch to a NodePool: its disruption budgets, their field manager, and its metadata.
 pub fn pool(pool: &mut NodePool, mut patch: Patch) {
     if let Some(budgets) = patch.budgets.take() {
         match pool.spec.disruption.as_object_mut() {

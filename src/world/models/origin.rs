@@ -1,4 +1,5 @@
-//! A Pod as it was given. Its successors are copies of it, so all that the models derive from it is derived once.
+//! Defines the template of a simulated Pod. Its replacements are copies of it, so everything that the models derive
+//! from it is computed once.
 
 use k8s_openapi::api::core::v1::{NodeSelectorTerm, PodCondition, Taint};
 
@@ -20,6 +21,7 @@ use crate::{
     },
 };
 
+/// A Pod as it was in the input, with its behavior and its scheduling constraints.
 #[derive(Debug)]
 pub struct Origin {
     pub object: Shared<Pod>,
@@ -27,15 +29,16 @@ pub struct Origin {
     pub(super) request: Size,
     /// The indices of the PodDisruptionBudgets that select it.
     pub(super) budgets: Vec<usize>,
-    /// The indices of the pools whose names it admits, in the order in which Karpenter tries them.
+    /// The indices of the NodePools that it can select, in the order in which Karpenter tries them.
     pub(super) pools: Vec<usize>,
     /// The node affinity of each volume that is known.
     pub(super) volumes: Vec<Vec<NodeSelectorTerm>>,
-    /// Whether it can't share a node with some others.
+    /// Whether it has a host port or anti-affinity, and so can't share a node with some other Pods.
     pub(super) is_exclusive: bool,
 }
 
 impl Origin {
+    /// Creates a template whose PDBs, NodePools and volumes are not resolved yet.
     pub(super) fn new(object: Shared<Pod>, habits: Habits) -> Self {
         Self {
             request: Size::requested_by(&object),
@@ -48,19 +51,20 @@ impl Origin {
         }
     }
 
-    /// Whether its successor has its name, and so comes only when it is gone.
+    /// Returns whether the Pod's replacement has the same name, as in a StatefulSet, and so is only created once the
+    /// Pod is gone.
     pub fn keeps_name(&self) -> bool {
         let has_own_volume = |kind: &str| has_volume(&self.object) && !["ReplicaSet", "Job"].contains(&kind);
         self.object.metadata.owner_references.iter().any(|owner| owner.kind == "StatefulSet" || has_own_volume(&owner.kind))
     }
 
-    /// `terminationGracePeriodSeconds`.
+    /// Returns the Pod's `terminationGracePeriodSeconds`, or the default.
     pub(super) fn grace_period(&self) -> i64 {
         let period = self.object.spec.as_ref().and_then(|spec| spec.termination_grace_period_seconds);
         period.unwrap_or(GRACE_PERIOD).clamp(0, i32::MAX.into())
     }
 
-    /// Whether the labels and taints of a node suit it and its volumes.
+    /// Returns whether the Pod and its volumes can run on a node with these labels and taints.
     pub(super) fn admits(&self, labels: &Labels, taints: &[Taint]) -> bool {
         let is_met = |term: &NodeSelectorTerm| {
             let mut wishes = term.match_expressions.iter().flatten();
@@ -70,11 +74,13 @@ impl Origin {
             && self.volumes.iter().all(|terms| terms.iter().any(is_met))
     }
 
+    /// Returns whether the Pod requires or prefers certain zones.
     pub(super) fn has_wish_for_zone(&self) -> bool {
         required(&self.object).chain(preferred(&self.object)).any(|wish| wish.key == keys::ZONE_LABEL)
     }
 
-    /// Whether each node that refuses one of the two refuses the other.
+    /// Returns whether two Pods have the same requests and constraints, so that any node that rejects one rejects the
+    /// other.
     pub(super) fn is_like(&self, other: &Self) -> bool {
         let is_plain = |origin: &Self| !origin.is_exclusive && !has_volume(&origin.object);
         let have_same_terms = |(one, other): (&PodSpec, &PodSpec)| {
@@ -87,7 +93,7 @@ impl Origin {
     }
 }
 
-/// A Pod's status, with the condition `Ready`.
+/// Builds a Pod status with this phase and `Ready` condition.
 pub(super) fn status(phase: &str, is_ready: bool, since: Time) -> PodStatus {
     let ready = PodCondition {
         type_: "Ready".into(),

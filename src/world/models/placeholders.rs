@@ -1,4 +1,4 @@
-//! Placeholders. They are scheduled like other Pods, but their objects are in the View.
+//! Models placeholder Pods. They are scheduled like other Pods, but their objects are also in the View.
 
 use super::{
     World,
@@ -17,6 +17,7 @@ use crate::{
 };
 
 impl World {
+    /// Creates a pending placeholder Pod, and triggers the scheduler and Karpenter.
     pub fn add_placeholder(&mut self, mut object: Shared<Object>) {
         let name = object.metadata.name.clone();
         let serial = self.next();
@@ -41,6 +42,7 @@ impl World {
         self.note_change();
     }
 
+    /// Deletes a placeholder Pod immediately.
     pub fn remove_placeholder(&mut self, name: &str) {
         self.view.placeholders.remove(name);
         if let Some(id) = self.placeholders.remove(name) {
@@ -49,6 +51,7 @@ impl World {
         }
     }
 
+    /// Makes a scheduled placeholder Running, or Failed if the kubelet rejects it.
     pub(super) fn placeholder_started(&mut self, id: u32) {
         let Some(pod) = self.pods.get_mut(&id) else { return };
         let (Owner::Placeholder(name), Some((pool, _))) = (pod.owner.clone(), &pod.home) else { return };
@@ -66,6 +69,7 @@ impl World {
         self.with_placeholder(&name, |pod| pod.status = Some(started));
     }
 
+    /// Applies `change` to the object of a placeholder, and gives it a new resource version.
     pub(super) fn with_placeholder(&mut self, name: &str, change: impl FnOnce(&mut Object)) {
         let serial = self.next();
         let Some(object) = self.view.placeholders.get_mut(name) else { return };

@@ -1,4 +1,5 @@
-//! Controllers and kubelets: Pods start, end, and get a successor. The volume of a Pod stays in the zone of its first Node.
+//! Models workload controllers and kubelets: Pods start, terminate and are replaced. A Pod's volume stays in the zone
+//! of its first Node.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -19,7 +20,7 @@ use crate::{
     world::fleet::{Habits, Health, seconds},
 };
 
-/// The Pods of one controller. Each Pod that passes take for no workload has one of its own.
+/// The Pods of one controller. A Pod that passes attribute to no workload gets an entry of its own.
 #[derive(Clone)]
 pub struct Workload {
     pub name: Option<workload::Workload>,
@@ -29,11 +30,11 @@ pub struct Workload {
     /// How many of its Pods are Ready.
     pub ready: u32,
     pub pods: BTreeSet<u32>,
-    /// The origin of its first Pod.
+    /// The template of its first Pod.
     pub template: Arc<Origin>,
-    /// Whether its new Pods are refused, as by a quota. Tests set it.
+    /// Whether its new Pods are rejected, as by a quota. Only tests set it.
     pub is_refused: bool,
-    /// The annotation of a rollout on its template.
+    /// The value of the annotation `noderotation.io/moved-at` in its Pod template.
     pub moved_at: Option<String>,
 }
 
@@ -54,22 +55,23 @@ pub enum Phase {
     Ending,
 }
 
+/// A simulated Pod.
 #[derive(Debug, Clone)]
 pub struct Pod {
-    /// As it is now.
+    /// The Pod's current object.
     pub object: Shared<Object>,
     pub origin: Arc<Origin>,
     pub owner: Owner,
-    /// `None` also on a Node of no pool.
+    /// The ID of its host; `None` if it is pending, or runs on a Node outside of NodePools.
     pub host: Option<u32>,
     pub phase: Phase,
-    /// Whether another Pod is still to take its place.
+    /// Whether a replacement Pod is still to be created for it.
     pub(super) is_replaced: bool,
     /// The zone of its volumes.
     pub(super) zone: Option<String>,
-    /// The pool and the shape of its node, or of that of the Pod before it.
+    /// The NodePool and the shape of its node, or of its predecessor's node.
     pub(super) home: Option<(usize, Shape)>,
-    /// The pool in which a Pod is down until this one is Ready.
+    /// The NodePool in which its predecessor counts as unavailable until this Pod is Ready.
     pub(super) down_in: Option<usize>,
     /// Whether Karpenter launches no node for it, whatever it requests.
     pub(super) ignored: bool,
@@ -78,7 +80,7 @@ pub struct Pod {
 }
 
 impl Pod {
-    /// A Pod that waits for a Node, with the object of its origin.
+    /// Creates a pending Pod from a template.
     pub(super) fn new(owner: Owner, origin: &Arc<Origin>) -> Self {
         Self {
             object: origin.object.clone(),
@@ -99,10 +101,12 @@ impl Pod {
         matches!(self.owner, Owner::Placeholder(_))
     }
 
+    /// Returns the namespace and name of the Pod's first PersistentVolumeClaim.
     fn volume(&self) -> Option<(String, String)> {
         Some((self.object.metadata.namespace.clone(), volume_claims(&self.object).next()?.to_owned()))
     }
 
+    /// Replaces the Pod's status, but keeps its start time.
     fn set_status(&mut self, status: PodStatus) {
         let start_time = self.object.status.as_ref().and_then(|status| status.start_time.clone());
         self.object.status = Some(PodStatus { start_time, ..status });
@@ -110,6 +114,7 @@ impl Pod {
 }
 
 impl World {
+    /// Creates the template for a Pod, with the PDBs, NodePools and volume affinities that apply to it.
     pub fn origin(&self, object: Shared<Object>, habits: Habits) -> Arc<Origin> {
         let admits = |pool: &usize| {
             let name = &self.pools[*pool].name;
@@ -126,7 +131,7 @@ impl World {
         Arc::new(Origin { budgets, pools, volumes, ..Origin::new(object, habits) })
     }
 
-    /// The index of the workload of a Pod. It is added if it is new.
+    /// Returns the index of a Pod's workload, and adds the workload if it is new.
     pub(super) fn workload_of(&mut self, origin: &Arc<Origin>) -> usize {
         let name = workload::Workload::of(&origin.object);
         let next = self.workloads.len();
@@ -147,26 +152,27 @@ impl World {
         index
     }
 
+    /// Changes the desired replicas of a workload by `change`, and the expected Pods of its PDBs.
     pub(super) fn want(&mut self, workload: usize, origin: &Origin, change: i32) {
         let wanted = &mut self.workloads[workload].wanted;
         *wanted = wanted.saturating_add_signed(change);
         self.budgets.count(&origin.budgets, change, 0, self.now);
     }
 
-    /// Scales a workload up by one Pod.
+    /// Scales a workload up by one Pod, and returns the Pod's ID.
     pub fn add_replica(&mut self, workload: usize, origin: &Arc<Origin>) -> u32 {
         self.want(workload, origin, 1);
         self.create(workload, origin)
     }
 
-    /// Scales a workload down by this Pod.
+    /// Scales a workload down by terminating this Pod.
     pub fn remove_replica(&mut self, id: u32) {
         let Some(Pod { owner: Owner::Workload(workload), origin, is_replaced: true, .. }) = self.pods.get(&id).cloned() else { return };
         self.want(workload, &origin, -1);
         self.dismiss(id);
     }
 
-    /// Ends a Pod that needs no successor.
+    /// Terminates a Pod without creating a replacement.
     pub(super) fn dismiss(&mut self, id: u32) {
         let Some(pod) = self.pods.get_mut(&id) else { return };
         pod.is_replaced = false;
@@ -176,7 +182,7 @@ impl World {
         self.end_pod(id, false);
     }
 
-    /// Creates a copy of the origin, which waits for a Node.
+    /// Creates a pending Pod of a workload from a template, and returns its ID.
     pub(super) fn create(&mut self, workload: usize, origin: &Arc<Origin>) -> u32 {
         let serial = self.next();
         let mut pod = Pod::new(Owner::Workload(workload), origin);
@@ -204,7 +210,7 @@ impl World {
         id
     }
 
-    /// Creates the successor of a Pod, if it is still to get one.
+    /// Creates the replacement of a Pod, unless it needs none, already has one, or new Pods are rejected.
     fn replace(&mut self, id: u32) {
         let Some(pod) = self.pods.get_mut(&id).filter(|pod| pod.is_replaced) else { return };
         let Owner::Workload(workload) = pod.owner else { return };
@@ -221,7 +227,7 @@ impl World {
         self.ask_karpenter();
     }
 
-    /// Gives a Pod its room on a host.
+    /// Assigns a Pod to a host and reserves its resources there. Does not change the Pod's object.
     pub(super) fn seat(&mut self, id: u32, host: u32) {
         let Some(pod) = self.pods.get_mut(&id) else { return };
         pod.home = self.hosts.change(host, |host| {
@@ -236,7 +242,7 @@ impl World {
         }
     }
 
-    /// Gives a pending Pod to a Node.
+    /// Binds a pending Pod to a host, and schedules its startup.
     pub(super) fn bind(&mut self, id: u32, host: u32) {
         self.seat(id, host);
         let Some((pod, host)) = self.pods.get_mut(&id).zip(self.hosts.get(host)) else { return };
@@ -256,7 +262,7 @@ impl World {
         }
     }
 
-    /// The containers of a Pod have had their time to start.
+    /// Handles the end of a Pod's startup time: it becomes Ready, unless it is unhealthy or its node has a bad AMI.
     pub(super) fn pod_started(&mut self, id: u32) {
         if self.is_on_bad_image(id) {
             return;
@@ -269,7 +275,7 @@ impl World {
         }
     }
 
-    /// Changes the condition `Ready` of a workload's Pod that has a Node.
+    /// Sets the `Ready` condition of a scheduled workload Pod, and updates its workload, PDBs and rollout.
     pub fn set_ready(&mut self, id: u32, is_ready: bool) {
         let (before, after) = if is_ready { (Phase::Starting, Phase::Ready) } else { (Phase::Ready, Phase::Starting) };
         let Some(pod) = self.pods.get_mut(&id).filter(|pod| pod.phase == before) else { return };
@@ -284,6 +290,7 @@ impl World {
         }
     }
 
+    /// Adds `change` to the Ready count of a Pod's workload, and to the healthy count of its PDBs.
     pub(super) fn count_ready(&mut self, id: u32, change: i32) {
         let Some(Pod { owner: Owner::Workload(workload), origin, .. }) = self.pods.get(&id) else { return };
         let ready = &mut self.workloads[*workload].ready;
@@ -291,7 +298,7 @@ impl World {
         self.budgets.count(&origin.budgets, 0, change, self.now);
     }
 
-    /// Ends a Pod that has done its work. The next one goes where the scheduler finds room.
+    /// Removes a Pod that has run to completion. Its replacement is scheduled wherever there is room.
     pub(super) fn job_done(&mut self, id: u32) {
         match self.pods.get(&id).map(|pod| pod.phase) {
             Some(Phase::Ready) => self.count_ready(id, -1),
@@ -303,7 +310,7 @@ impl World {
         self.note_change();
     }
 
-    /// Ends a Pod, with its grace or without.
+    /// Deletes a Pod, gracefully or `at_once`. Counts the move and any outage, and lets its controller replace it.
     pub fn end_pod(&mut self, id: u32, at_once: bool) {
         let Some(pod) = self.pods.get_mut(&id).filter(|pod| at_once || pod.phase != Phase::Ending) else { return };
         if let Owner::Placeholder(name) = pod.owner.clone() {
@@ -337,6 +344,7 @@ impl World {
         }
     }
 
+    /// Removes a terminated Pod from the world, and creates its replacement if that is still missing.
     pub(super) fn pod_gone(&mut self, id: u32) {
         self.free(id);
         self.replace(id);
@@ -346,6 +354,7 @@ impl World {
         }
     }
 
+    /// Removes a Pod from its host, and releases its resources there.
     pub(super) fn free(&mut self, id: u32) {
         let Some(pod) = self.pods.get_mut(&id) else { return };
         let Some(host) = pod.host.take() else { return };
@@ -360,7 +369,7 @@ impl World {
         self.emptied(host);
     }
 
-    /// Whether this Pod of a workload is on a node with the bad image.
+    /// Returns whether this workload Pod runs on a node that was launched with the bad AMI.
     pub fn is_on_bad_image(&self, id: u32) -> bool {
         let Some(host) = self.pods.get(&id).filter(|pod| !pod.is_placeholder()).and_then(|pod| self.hosts.get(pod.host?)) else {
             return false;

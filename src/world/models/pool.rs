@@ -1,4 +1,4 @@
-//! The state of one NodePool.
+//! Holds the state, statistics and random number generator of one simulated NodePool.
 
 use std::{collections::BTreeMap, ops::RangeInclusive, sync::Arc};
 
@@ -23,14 +23,14 @@ use crate::{
 #[derive(Clone)]
 pub struct Pool {
     pub name: String,
-    /// The rest of the beginning: its nodes and workloads are taken out.
+    /// Its initial state. The nodes and workloads are taken out when the world is created.
     pub spec: PoolSpec,
     pub nodes: Arc<BTreeMap<String, Shared<Node>>>,
-    /// Conditions that passes met, by reason.
+    /// The conditions that passes reported, by reason.
     pub conditions: BTreeMap<&'static str, Condition>,
-    /// The findings on its pace at the beginning, if something other than the slots limits it.
+    /// The initial findings on its pace, if something other than the slots limits it.
     pub pace: Vec<Finding>,
-    /// The first Event about each NodeClaim that was held.
+    /// The message of the first Event about each NodeClaim that was held.
     pub held: BTreeMap<String, String>,
     pub most_down: MostDown,
     pub moved: Moved,
@@ -38,21 +38,21 @@ pub struct Pool {
     pub(super) model: Arc<Model>,
     /// The annotations with the hash of the template. Empty if no rule could notice them.
     pub(super) hash: Labels,
-    /// One for each zone of its first nodes.
+    /// One shape for each zone of its initial nodes.
     pub(super) shapes: Vec<Shape>,
-    /// By capacity.
+    /// The known instance types, by capacity.
     pub(super) instance_types: FxHashMap<Size, InstanceType>,
-    /// No instance was to be had, and none is tried before then; `None` once one was.
+    /// After a capacity error, the time until which no launch is attempted; `None` once a launch has succeeded.
     pub(super) unavailable_until: Option<Time>,
     pub(super) fails_next_launch: bool,
     rng: Pcg64Mcg,
-    /// Pods that have left its nodes, and whose successors are not Ready.
+    /// The number of Pods that have left its nodes, and whose replacements are not Ready yet.
     down: u32,
     windows: Arc<Vec<Occurrence>>,
 }
 
 impl Pool {
-    /// The seed decides how long everything takes.
+    /// Creates the state of a NodePool. `seed` and the NodePool's name determine all of its random draws.
     pub fn new(spec: PoolSpec, model: Arc<Model>, seed: u64) -> Self {
         let name = spec.pool.metadata.name.clone();
         let digest = Sha256::digest(format!("{seed}/{name}"));
@@ -80,38 +80,41 @@ impl Pool {
         }
     }
 
-    /// The pool of a forecast: Pods that are down inside these windows are counted apart.
+    /// Returns the NodePool with the windows by which its statistics are split into inside and outside.
     pub fn under(mut self, windows: Arc<Vec<Occurrence>>) -> Self {
         self.windows = windows;
         self
     }
 
+    /// Draws a random number from the range.
     pub(super) fn between(&mut self, range: &RangeInclusive<i64>) -> i64 {
         self.rng.random_range(range.clone())
     }
 
-    /// Draws one of the times of its model.
+    /// Draws a random delay, in seconds, from one of the model's ranges.
     pub(super) fn delay(&mut self, range: fn(&Model) -> &RangeInclusive<i64>) -> i64 {
         self.rng.random_range(range(&self.model).clone())
     }
 
-    /// Whether this one fails, if one in so many does.
+    /// Draws whether an operation fails, using one of the model's failure rates.
     pub(super) fn fails(&mut self, one_in: fn(&Model) -> u32, now: Time) -> bool {
         let is_sound = self.model.sound_from.is_some_and(|from| from <= now);
         let count = one_in(&self.model);
         count > 0 && !is_sound && self.rng.random_ratio(1, count)
     }
 
+    /// Returns whether the cloud has no capacity at this time.
     pub(super) fn lacks_capacity(&self, now: Time) -> bool {
         self.model.no_capacity.iter().any(|(from, to)| *from <= now && now < *to)
     }
 
+    /// Returns the instance type with this capacity, and creates a synthetic one if none is known.
     pub(super) fn instance_type(&mut self, capacity: Size) -> &InstanceType {
         self.instance_types.entry(capacity).or_insert_with(|| InstanceType::made_up(capacity))
     }
 
-    /// Whether Karpenter launches no node for a Pod with this affinity. A preferred term counts like a required one, as
-    /// in the strictest versions, 1.0 to 1.4.
+    /// Returns whether Karpenter launches no node for a Pod with this affinity. A preferred term counts like a required
+    /// one, as in the strictest versions, 1.0 to 1.4.
     pub(super) fn ignores(&self, affinity: &NodeAffinity) -> bool {
         let template = &self.spec.pool.spec.template;
         let is_refused = |term: &NodeSelectorRequirement| {
@@ -129,11 +132,12 @@ impl Pool {
         required.chain(preferred).flat_map(|term| term.match_expressions.iter().flatten()).any(is_refused)
     }
 
-    /// Counts a Pod that has to leave its node.
+    /// Counts a Pod that has to leave its node, as inside or outside the windows.
     pub(super) fn count_move(&mut self, now: Time) {
         *if is_open(&self.windows, now) { &mut self.moved.inside } else { &mut self.moved.outside } += 1;
     }
 
+    /// Counts one more Pod as unavailable, and updates the peak for this part of the schedule.
     pub(super) fn count_down(&mut self, now: Time) {
         self.down += 1;
         let most = if is_open(&self.windows, now) {
@@ -146,6 +150,7 @@ impl Pool {
         *most = (*most).max(self.down);
     }
 
+    /// Counts one unavailable Pod as available again.
     pub(super) fn count_up(&mut self) {
         self.down = self.down.saturating_sub(1);
     }

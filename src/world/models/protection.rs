@@ -1,4 +1,4 @@
-//! `karpenter.sh/do-not-disrupt` on Pods, and other changes to their metadata with `kubectl`.
+//! Models `karpenter.sh/do-not-disrupt` on Pods, and changes that users make to Pod annotations.
 
 use chrono::TimeDelta;
 
@@ -11,7 +11,7 @@ use crate::{
     world::fleet::seconds,
 };
 
-/// The end of a Pod's protection from eviction.
+/// How long a Pod is protected from eviction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Protection {
     /// Until the annotation is changed.
@@ -20,8 +20,8 @@ pub(super) enum Protection {
 }
 
 impl World {
-    /// The protection of a Pod from eviction: its `do-not-disrupt` is `true`, or a duration since its start that has
-    /// not ended.
+    /// Returns how long `do-not-disrupt` protects a Pod from eviction; `None` if it doesn't. The value is `true`, or a
+    /// duration since the Pod's start, as in Karpenter's `pkg/utils/pod/scheduling.go`.
     pub(super) fn protection(&self, id: u32) -> Option<Protection> {
         let pod = self.pods.get(&id).filter(|pod| pod.phase != Phase::Ending)?;
         let value = pod.object.metadata.annotation(keys::DO_NOT_DISRUPT)?;
@@ -36,7 +36,7 @@ impl World {
         (self.now < until).then_some(Protection::Until(until))
     }
 
-    /// Tries a protected Pod again when its protection ends.
+    /// Schedules another eviction attempt for when a Pod's protection ends, if it has an end.
     pub(super) fn come_back_to(&mut self, host: u32, pod: u32, protection: Protection) {
         let Protection::Until(until) = protection else { return };
         let is_new = self.hosts.change(host, |host| {
@@ -49,7 +49,7 @@ impl World {
         }
     }
 
-    /// Sets an annotation of a workload's Pod (`None` removes it). Karpenter looks at it again.
+    /// Sets an annotation of a workload's Pod (`None` removes it), and lets Karpenter reevaluate the Pod.
     pub fn annotate_pod(&mut self, id: u32, key: &str, value: Option<&str>) {
         let Some(pod) = self.pods.get_mut(&id) else { return };
         match value {
@@ -60,7 +60,7 @@ impl World {
         self.note_change();
     }
 
-    /// Lets Karpenter look at a Pod again after a change.
+    /// Resets the eviction backoff of a changed Pod. If its node is draining, schedules another attempt.
     pub(super) fn look_again_at(&mut self, id: u32) {
         let Some(host) = self.pods.get(&id).and_then(|pod| pod.host) else { return };
         self.hosts.change(host, |host| host.refused.remove(&id));

@@ -1,4 +1,4 @@
-//! Karpenter's provisioning: which Pods get a new node, in which pool, of which size, and with which labels.
+//! Models Karpenter's provisioning: which Pods get a new node, in which NodePool, of which size, and with which labels.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,7 @@ use crate::{
     world::{fleet::NodeSpec, history::Event, size::Size},
 };
 
-/// Pods that Karpenter plans for one new node.
+/// A node that Karpenter plans to launch, with the Pods that it is for.
 #[derive(Clone)]
 pub(super) struct Planned {
     pub pool: usize,
@@ -28,15 +28,15 @@ pub(super) struct Planned {
 type Nomination = (u32, Option<u32>);
 
 impl World {
-    /// Lets Karpenter look at pending Pods in a moment.
+    /// Schedules a run of Karpenter's provisioner after its batching delay, unless one is already scheduled.
     pub fn ask_karpenter(&mut self) {
         if !std::mem::replace(&mut self.provisioning, true) {
             self.after(self.pools.first().map_or(0, |pool| pool.model.batch), Due::Provision);
         }
     }
 
-    /// Plans for pending Pods and for those of nodes that are going. A Pod without room on a node that stays, or comes,
-    /// gets a new node. Karpenter knows nothing of preemption.
+    /// Launches nodes for the pending Pods and the Pods of leaving nodes that fit no existing or launching node, and
+    /// records Karpenter's Event on each placeholder. Karpenter does not consider preemption.
     pub(super) fn provision(&mut self) {
         self.provisioning = false;
         let may_get_a_node = |id: &u32| self.pods.get(id).is_some_and(|pod| pod.origin.pools.iter().any(|pool| self.can_launch(*pool)));
@@ -55,18 +55,19 @@ impl World {
         }
     }
 
-    /// Pending Pods, and those of nodes that are going.
+    /// Returns the Pods that need a node: pending ones, and reschedulable ones on leaving nodes.
     pub(super) fn homeless(&self) -> impl Iterator<Item = u32> {
         let leaving = self.hosts.leaving().flat_map(|host| host.pods.iter().copied());
         self.pending.iter().copied().chain(leaving.filter(|id| self.is_rescheduled(*id)))
     }
 
-    /// The new nodes for these Pods, and the other Pods.
+    /// Simulates scheduling these Pods. Returns the new nodes that they need, and the other Pods with their existing
+    /// host, if any fits.
     pub(super) fn plan(&self, wanted: Vec<u32>) -> (Vec<Planned>, Vec<Nomination>) {
         let mut taken: BTreeMap<u32, (Size, Vec<u32>)> = BTreeMap::new();
         let mut planned: Vec<Planned> = Vec::new();
         let mut answered = Vec::new();
-        // Hosts that have refused a Pod refuse the next one of its kind.
+        // Hosts that have rejected a Pod also reject the next Pod with the same constraints.
         let mut last: Option<(&Pod, u32)> = None;
         for id in wanted {
             let Some(pod) = self.pods.get(&id).filter(|pod| !pod.ignored) else { continue };
@@ -95,7 +96,8 @@ impl World {
         (planned, answered)
     }
 
-    /// A Pod that has the choice of pools lets no planned node grow beyond the limits of its pool.
+    /// Tries to add a Pod to the planned node at `index`, and returns whether it did. A Pod that can choose among
+    /// NodePools is not added if that would exceed the NodePool's limits.
     fn join_within_limits(&self, planned: &mut [Planned], index: usize, id: u32, pod: &Pod) -> bool {
         let has_limits = self.pools[planned[index].pool].spec.pool.spec.limits.is_some();
         if !has_limits || pod.origin.pools.len() == 1 {
@@ -114,7 +116,7 @@ impl World {
         fits
     }
 
-    /// Adds a Pod to a planned node, if they suit each other.
+    /// Adds a Pod to a planned node if it fits there, and returns whether it did.
     fn join(&self, new: &mut Planned, id: u32, pod: &Pod) -> bool {
         let sum = new.sum + pod.origin.request;
         if !pod.origin.pools.contains(&new.pool) || !self.is_offered(new.pool, &new.shape, sum) || self.conflicts(pod, &new.pods) {
@@ -135,8 +137,8 @@ impl World {
         true
     }
 
-    /// A node in the heaviest pool that takes the Pod and has room beside the `planned` nodes. If none has room, it is
-    /// one in the heaviest pool, and gets no instance.
+    /// Plans a new node for a Pod in the highest-weight NodePool that accepts it and has room beside the `planned`
+    /// nodes. If none has room, returns one in the highest-weight NodePool, which will get no instance.
     fn new_node_for(&self, id: u32, pod: &Pod, planned: &mut Vec<Planned>) -> Option<Planned> {
         let sum = pod.origin.request;
         let mut heaviest = None;
@@ -153,7 +155,8 @@ impl World {
         heaviest
     }
 
-    /// The labels of a new node for a Pod: those of its last node, as far as the Pod and the pool allow them.
+    /// Returns the shape of a new node for a Pod in the NodePool `index`: that of its last node, adjusted to the Pod
+    /// and the NodePool. Returns `None` if no shape suits both.
     fn shape_for(&self, pod: &Pod, index: usize) -> Option<Shape> {
         let pool = &self.pools[index];
         let home = pod.home.as_ref().filter(|(home, _)| *home == index).map(|(_, shape)| shape);
@@ -169,18 +172,20 @@ impl World {
         self.suits(pod, index, &shape).then_some(shape)
     }
 
+    /// Returns whether a Pod can run on a new node of this NodePool and shape, by its labels, taints and zone.
     fn suits(&self, pod: &Pod, pool: usize, shape: &Shape) -> bool {
         pod.zone.as_ref().is_none_or(|zone| shape.zone() == Some(zone))
             && pod.origin.admits(&shape.of_node, &self.pools[pool].spec.pool.spec.template.spec.taints)
     }
 
-    /// The instances of a pool that have room for so much, the smallest first.
+    /// Returns the instance sizes of a NodePool that fit the requests `sum` plus the DaemonSets, the smallest first.
     fn holding(&self, pool: usize, shape: &Shape, sum: Size) -> impl Iterator<Item = Size> + Clone {
         let (pool, sum) = (&self.pools[pool], sum + shape.reserved);
         pool.spec.instances.iter().copied().filter(move |size| pool.instance_types.get(size).is_some_and(|known| sum.fits(known.usable)))
     }
 
-    /// Karpenter leaves out the instances that are too large for the limits, unless all are.
+    /// Returns whether a NodePool offers an instance for the requests `sum`. Karpenter excludes instances that are too
+    /// large for the limits, unless all are.
     fn is_offered(&self, pool: usize, shape: &Shape, sum: Size) -> bool {
         let (used, count) = self.hosts.staying(pool);
         let is_allowed = |size: Size| self.is_within_limits(pool, used + size, count + 1);
@@ -189,6 +194,7 @@ impl World {
         instances.len() == 1 || is_allowed(smallest) || !instances.iter().copied().any(is_allowed)
     }
 
+    /// Returns whether a NodePool is Ready, and is not backing off after a capacity error.
     fn can_launch(&self, pool: usize) -> bool {
         let pool = &self.pools[pool];
         let conditions = self.view.pools.get(&pool.name).map(|pool| pool.status.conditions.as_slice()).unwrap_or_default();
@@ -196,6 +202,7 @@ impl World {
         is_ready && pool.unavailable_until.is_none_or(|until| until <= self.now)
     }
 
+    /// Launches a planned node with this capacity, in a random zone if its Pods allow any, and returns the host's ID.
     pub(super) fn launch(&mut self, new: &Planned, capacity: Size) -> u32 {
         let mut shape = new.shape.clone();
         let is_free = self.planned_pods(new).all(|pod| pod.zone.is_none() && !pod.origin.has_wish_for_zone());
@@ -220,8 +227,9 @@ impl World {
         new.pods.iter().filter_map(|id| self.pods.get(id))
     }
 
-    /// The instance for each node of one batch; `None` if none fits, or its pool can launch none. Karpenter charges
-    /// whole instances, and leaves out nodes that are going. It counts the nodes only once, so a batch can exceed `nodes`.
+    /// Chooses the instance size for each node of one batch; `None` if none fits, or its NodePool can't launch one.
+    /// Karpenter counts whole instances against the limits, and excludes leaving nodes. It counts the nodes only once,
+    /// so a batch can exceed the limit on `nodes`.
     pub(super) fn instances_for(&self, batch: &[Planned]) -> Vec<Option<Size>> {
         let mut staying: Vec<(Size, usize)> = (0..self.pools.len()).map(|pool| self.hosts.staying(pool)).collect();
         let instance_for = |new: &Planned| {
@@ -240,6 +248,7 @@ impl World {
         batch.iter().map(instance_for).collect()
     }
 
+    /// Creates a NodeClaim with this capacity and shape, schedules its launch, and returns the host's ID.
     pub(super) fn launch_instance(&mut self, pool: usize, capacity: Size, shape: Shape) -> u32 {
         let serial = self.next();
         let own = &self.pools[pool];
@@ -260,17 +269,18 @@ impl World {
         id
     }
 
+    /// Returns whether a NodePool's `spec.limits` allow this total capacity and number of nodes.
     pub(super) fn is_within_limits(&self, pool: usize, capacity: Size, nodes: usize) -> bool {
         self.view.pools.get(&self.pools[pool].name).is_none_or(|pool| capacity.is_within_limits(nodes, pool))
     }
 
-    /// Whether no pool would launch a node with labels that suit this Pod.
+    /// Returns whether no NodePool would launch a node with labels that suit this Pod.
     pub(super) fn fits_no_new_node(&self, pod: &Pod) -> bool {
         pod.origin.pools.iter().all(|pool| self.shape_for(pod, *pool).is_none())
     }
 
-    /// Whether Karpenter plans a new place for a Pod of a node that is going: not if its budget never allows an
-    /// eviction, and not while it is protected.
+    /// Returns whether Karpenter plans capacity for this Pod if its node is leaving. It doesn't for a Pod that is
+    /// protected, or whose PDB never allows an eviction (Karpenter's `pkg/utils/pdb/pdb.go`).
     pub(super) fn is_rescheduled(&self, id: u32) -> bool {
         let Some(pod) = self.pods.get(&id).filter(|pod| !pod.is_placeholder()) else { return false };
         matches!(pod.phase, Phase::Starting | Phase::Ready)

@@ -1,4 +1,5 @@
-//! Deployments with a rolling update: a new template brings all new Pods at once, and each that is Ready ends an old one.
+//! Models rolling updates of Deployments. A new template creates all new Pods at once, and each one that becomes Ready
+//! terminates an old one.
 
 use std::sync::Arc;
 
@@ -16,12 +17,14 @@ use crate::api::{
 };
 
 impl World {
+    /// Returns the index of the workload that is the Deployment with this namespace and name.
     fn deployment_named(&self, namespace: &str, name: &str) -> Option<usize> {
         let mut all = self.workload_named.iter();
         all.find(|(known, _)| known.name() == name && known.namespace() == namespace && known.kind() == "Deployment")
             .map(|(_, index)| *index)
     }
 
+    /// Builds the Deployment object of a simulated workload, with a status that reflects its current Pods.
     pub(super) fn deployment(&self, namespace: &str, name: &str) -> Option<Deployment> {
         let index = self.deployment_named(namespace, name)?;
         let workload = &self.workloads[index];
@@ -30,7 +33,7 @@ impl World {
         let template = json!({"metadata": {"annotations": {keys::MOVE: pod.metadata.annotation(keys::MOVE)}}, "spec": pod.spec});
         let template = Template { moved_at: workload.moved_at.clone(), ..template.into() };
         let mut deployment = self.deployments.get(&(namespace.into(), name.into())).cloned().unwrap_or_else(|| made_up(namespace, name));
-        // The Pods of the model tell how far it is.
+        // The status is computed from the simulated Pods, so it is always current.
         deployment.metadata.generation = None;
         deployment.spec.replicas = Some(workload.wanted);
         deployment.spec.template = template;
@@ -39,6 +42,8 @@ impl World {
         Some(deployment)
     }
 
+    /// Sets the `moved-at` annotation in a Deployment's Pod template (`None` removes it), and starts the resulting
+    /// rollout.
     pub(super) fn change_deployment(&mut self, namespace: &str, name: &str, moved_at: Option<String>) {
         let Some(index) = self.deployment_named(namespace, name) else { return };
         self.workloads[index].moved_at = moved_at;
@@ -53,14 +58,15 @@ impl World {
         self.end_surplus(index);
     }
 
-    /// Goes on with the rollout of this Pod, which has become Ready.
+    /// Continues the rollout of a Pod's workload after the Pod has become Ready.
     pub(super) fn continue_rollout(&mut self, ready: u32) {
         if let Some(&Owner::Workload(index)) = self.pods.get(&ready).map(|pod| &pod.owner) {
             self.end_surplus(index);
         }
     }
 
-    /// Outdated Pods stay only in place of present ones that aren't Ready.
+    /// Terminates the surplus Pods of a rollout. Outdated Pods are kept only in place of up-to-date ones that aren't
+    /// Ready.
     fn end_surplus(&mut self, index: usize) {
         let wanted = self.workloads[index].wanted as usize;
         if (self.workloads[index].ready as usize) < wanted || self.workloads[index].pods.len() <= wanted {
@@ -71,7 +77,7 @@ impl World {
         present.into_iter().skip(wanted).chain(outdated.into_iter().skip(awaited)).for_each(|id| self.dismiss(id));
     }
 
-    /// The living Pods of the present template, and the others. The Ready ones come first.
+    /// Splits a workload's non-terminating Pods into up-to-date and outdated ones. In each list, Ready Pods come first.
     fn by_template(&self, index: usize) -> (Vec<u32>, Vec<u32>) {
         let mut living = self.living(index);
         living.sort_by_key(|id| self.pods[id].phase != Phase::Ready);
@@ -79,11 +85,13 @@ impl World {
         living.into_iter().partition(|id| self.pods[id].object.metadata.annotation(keys::MOVED_AT) == moved_at)
     }
 
+    /// Returns the Pods of a workload that are not terminating.
     fn living(&self, index: usize) -> Vec<u32> {
         self.workloads[index].pods.iter().copied().filter(|id| self.pods.get(id).is_some_and(|pod| pod.phase != Phase::Ending)).collect()
     }
 }
 
+/// Builds a synthetic Deployment with `maxSurge: 100%` and `maxUnavailable: 0`.
 fn made_up(namespace: &str, name: &str) -> Deployment {
     let rolling_update = RollingUpdate { max_surge: Some(IntOrString::String("100%".into())), max_unavailable: Some(IntOrString::Int(0)) };
     Deployment {

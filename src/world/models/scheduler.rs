@@ -1,4 +1,4 @@
-//! The scheduler: gives pending Pods to Nodes with room, and lets ordinary ones preempt placeholders.
+//! Models the scheduler: binds pending Pods to Nodes with room, and lets workload Pods preempt placeholders.
 
 use std::{cmp::Reverse, sync::Arc};
 
@@ -11,7 +11,7 @@ use super::{
 use crate::pods::fit::conflict;
 
 impl World {
-    /// Notes that there is new room, or a new Pod.
+    /// Requests another run of the scheduler, because there is new room or a new Pod.
     pub(super) fn look_for_room(&mut self) {
         self.room_changed = true;
     }
@@ -37,7 +37,7 @@ impl World {
         }
     }
 
-    /// The Node for a Pod: of those that take it, the one with the most room.
+    /// Returns the host for a Pod: of those where it fits, the one with the most free CPU. Avoided hosts come last.
     fn best_host(&self, id: u32) -> Option<u32> {
         let pod = self.pods.get(&id)?;
         let best_of = |pool: &usize| self.hosts.open(*pool, pod.origin.request.cpu).find(|(_, host)| self.is_room(host, pod));
@@ -45,11 +45,12 @@ impl World {
         best.map(|(id, _)| id)
     }
 
-    /// Whether a Pod could be given to this Node.
+    /// Returns whether the Pod `id` could be scheduled on this host.
     pub(super) fn is_room_on(&self, host: u32, id: u32) -> bool {
         self.pods.get(&id).zip(self.hosts.get(host)).is_some_and(|(pod, host)| self.is_room(host, pod))
     }
 
+    /// Deletes a placeholder to make room for a Pod, and returns its host; `None` if no preemption would help.
     fn preempt(&mut self, id: u32) -> Option<u32> {
         let pod = self.pods.get(&id)?;
         let victim = self.placeholders.values().find_map(|victim| {
@@ -63,18 +64,19 @@ impl World {
         Some(host)
     }
 
+    /// Returns whether a host is schedulable, has room for the Pod, and meets its constraints.
     fn is_room(&self, host: &Host, pod: &Pod) -> bool {
         host.takes_pods() && pod.origin.request.fits(host.free()) && self.may_run(pod, host)
     }
 
-    /// Whether a Node's labels, taints, zone and Pods suit a Pod and its volumes.
+    /// Returns whether a host's labels, taints, zone and Pods allow a Pod and its volumes. Resources are not checked.
     pub(super) fn may_run(&self, pod: &Pod, host: &Host) -> bool {
         pod.zone.as_ref().is_none_or(|zone| host.shape.zone() == Some(zone))
             && pod.origin.admits(&host.labels, &host.taints)
             && !self.conflicts(pod, &host.pods)
     }
 
-    /// Whether a Pod can't share a node with one of the others.
+    /// Returns whether a host port or anti-affinity keeps a Pod from sharing a node with one of the `others`.
     pub(super) fn conflicts<'p>(&self, pod: &Pod, others: impl IntoIterator<Item = &'p u32>) -> bool {
         let mut others = others.into_iter().filter_map(|other| self.pods.get(other));
         others.any(|other| (pod.origin.is_exclusive || other.origin.is_exclusive) && conflict(&pod.object, &other.object).is_some())

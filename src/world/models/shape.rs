@@ -1,4 +1,4 @@
-//! The parts of a node that its replacement inherits: labels, the Pods of DaemonSets, and the instance type.
+//! Describes what a replacement node inherits from the old node: its labels, DaemonSet Pods and instance type.
 
 use k8s_openapi::api::core::v1::NodeSelectorRequirement;
 
@@ -26,11 +26,12 @@ const ARCH_LABEL: &str = "kubernetes.io/arch";
 pub(super) const WELL_KNOWN: [&str; 5] =
     [keys::NODEPOOL_LABEL, keys::ZONE_LABEL, keys::CAPACITY_TYPE_LABEL, keys::INSTANCE_TYPE_LABEL, ARCH_LABEL];
 
+/// The labels and DaemonSet Pods of a node. Neither set of labels includes the hostname.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Shape {
-    /// Neither set of labels has the hostname.
+    /// The labels of the NodeClaim.
     pub of_claim: Labels,
-    /// Agents add labels that Karpenter doesn't know.
+    /// The labels of the Node. Agents add some that Karpenter doesn't know.
     pub of_node: Labels,
     pub daemons: Shared<Vec<Shared<Pod>>>,
     /// The requests of the `daemons`.
@@ -46,6 +47,7 @@ pub(super) struct InstanceType {
 }
 
 impl InstanceType {
+    /// Creates a synthetic instance type with this capacity.
     pub fn made_up(capacity: Size) -> Self {
         let usable = capacity.allocatable();
         Self { name: capacity.type_name(), usable, capacity: capacity.raw().into(), allocatable: usable.raw().into() }
@@ -53,7 +55,8 @@ impl InstanceType {
 }
 
 impl Shape {
-    /// The labels of a pool of which no node is known. Karpenter prefers spot wherever a pool names it.
+    /// Creates a synthetic shape for a NodePool of which no node is known. Karpenter prefers spot wherever a NodePool
+    /// lists it.
     pub fn made_up(pool: &NodePool, zone: &str) -> Self {
         let mut shape = Self::default();
         let names_spot = Rules::of(pool, keys::CAPACITY_TYPE_LABEL).choices().any(|value| value == keys::SPOT);
@@ -68,6 +71,7 @@ impl Shape {
         self.of_node.get(keys::ZONE_LABEL)
     }
 
+    /// Sets a label on both the NodeClaim and the Node.
     pub fn set(&mut self, key: &str, value: &str) {
         for labels in [&mut self.of_claim, &mut self.of_node] {
             if labels.get(key).is_none_or(|known| known != value) {
@@ -76,7 +80,7 @@ impl Shape {
         }
     }
 
-    /// Replaces the values that the pool's template doesn't allow.
+    /// Sets the labels that the NodePool's template requires, replacing values that it doesn't allow.
     pub fn conform_to(&mut self, pool: &NodePool) {
         let template = &pool.spec.template;
         self.set(keys::NODEPOOL_LABEL, &pool.metadata.name);
@@ -91,7 +95,8 @@ impl Shape {
         }
     }
 
-    /// Takes a value that the wish asks for, if Karpenter can choose it.
+    /// Changes a label to satisfy a Pod's requirement, if Karpenter controls that label and the NodePool allows a
+    /// matching value.
     pub fn grant(&mut self, wish: &Wish<'_>, pool: &NodePool) {
         let key = known_as(wish.key);
         if wish.admits(self.of_node.get(wish.key)) || key == keys::NODEPOOL_LABEL {
@@ -107,18 +112,20 @@ impl Shape {
     }
 }
 
+/// Converts a node selector requirement into a [`Wish`].
 pub(super) fn wish(term: &NodeSelectorRequirement) -> Wish<'_> {
     Wish { key: &term.key, operator: &term.operator, values: term.values.as_deref().unwrap_or_default() }
 }
 
-/// The entries of a Pod's node selector, and of the first term of its required affinity.
+/// Returns a Pod's label requirements: its node selector, and the first term of its required node affinity.
 pub(super) fn required(pod: &Pod) -> impl Iterator<Item = Wish<'_>> {
     let selector = pod.spec.iter().flat_map(|spec| &spec.node_selector).flat_map(|selector| selector.iter());
     let selected = selector.map(|(key, value)| Wish { key, operator: "In", values: std::slice::from_ref(value) });
     selected.chain(required_terms(pod).first().into_iter().flat_map(|term| term.match_expressions.iter().flatten()).map(wish))
 }
 
-/// The entries that Karpenter tries first: those of the heaviest preference.
+/// Returns the requirements of a Pod's highest-weight preferred node affinity term, which Karpenter tries first
+/// (Karpenter's `pkg/scheduling/requirements.go`).
 pub(super) fn preferred(pod: &Pod) -> impl Iterator<Item = Wish<'_>> {
     let affinity = pod.spec.as_ref().and_then(|spec| spec.affinity.as_ref()?.node_affinity.as_ref());
     let terms = affinity.into_iter().flat_map(|affinity| affinity.preferred_during_scheduling_ignored_during_execution.iter().flatten());

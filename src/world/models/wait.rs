@@ -1,4 +1,4 @@
-//! Looks at the object that a step waits for. Passes before the end of the wait are left out.
+//! Checks whether the steps of the last pass are still waiting, so that the simulation can skip passes.
 
 use std::collections::BTreeMap;
 
@@ -12,19 +12,23 @@ use crate::{
 };
 
 impl World {
-    /// Whether a pass would find the step of each pool waiting. `waits` are those of the last pass.
+    /// Returns whether a pass would find every NodePool still waiting, and resets the change flag. `waits` are from the
+    /// last pass.
     pub fn is_waiting(&mut self, waits: &BTreeMap<String, Wait>) -> bool {
         let has_changed = self.take_changed();
         self.pools.iter().all(|pool| waits.get(&pool.name).is_some_and(|wait| self.lasts(wait, has_changed)))
     }
 
+    /// Returns whether one step's wait is still in effect. `has_changed` says whether the cluster has changed since the
+    /// last check.
     fn lasts(&self, wait: &Wait, has_changed: bool) -> bool {
         let is_in_time = wait.until.is_none_or(|until| self.now < until);
         match &wait.on {
             Awaited::Nothing => is_in_time,
-            // Pools take turns.
+            // NodePools take turns.
             Awaited::Slot => false,
-            // The model ends an instance a moment after the estimated drain. No forecast calls that blocked.
+            // The model terminates an instance shortly after the estimated drain, which must not count as a blocked
+            // drain.
             Awaited::Drain { claim, hangs_at } if self.host(claim).is_some_and(|host| host.ending) => self.now < *hangs_at,
             Awaited::Drain { claim, .. } if self.host(claim).is_some_and(|host| host.deleting.is_some()) => is_in_time,
             Awaited::Launch { claim } if self.is_launching_for(claim) => is_in_time,
@@ -32,6 +36,8 @@ impl World {
         }
     }
 
+    /// Returns whether a NodeClaim's placeholder is pending and nominated for a node, while the NodeClaim itself is not
+    /// leaving.
     fn is_launching_for(&self, claim: &str) -> bool {
         let placeholder = self.placeholders.get(&placeholder_name(claim)).and_then(|id| self.pods.get(id));
         let answer = placeholder.filter(|pod| pod.phase == Phase::Pending).and_then(|pod| pod.answer.as_ref());

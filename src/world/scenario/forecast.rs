@@ -1,5 +1,5 @@
-//! The answer to a [`Scenario`]: the future of each pool with noderotation and without. `simulate -o json` prints it,
-//! and `docs/commands.md` describes it.
+//! Summarizes the runs of a [`Scenario`]: what happens to each NodePool with and without noderotation. `simulate -o
+//! json` prints the result, and `docs/commands.md` describes it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -34,31 +34,30 @@ use crate::{
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Forecast {
-    /// The seed: the same program and the same question give the same answer, byte for byte.
+    /// The seed. The same version and the same scenario produce the same forecast, byte for byte.
     pub seed: u64,
     pub from: Time,
     pub to: Time,
     pub assumed: Vec<String>,
     pub left_out: Vec<LeftOut>,
-    /// Whether the fleet is made up.
+    /// Whether the fleet is a synthetic example.
     #[serde(rename = "example")]
     pub is_example: bool,
     pub pools: Vec<PoolForecast>,
     /// The events with noderotation, in order.
     pub timeline: Vec<Entry>,
-    /// The events without it.
+    /// The events without noderotation, in order.
     pub timeline_without: Vec<Entry>,
-    /// The nodes that would end with noderotation if each window opened every day. `None` if it does, or if that wasn't
-    /// asked.
+    /// The result if each window opened every day; `None` if they already do, or if this was not requested.
     pub with_daily_windows: Option<Daily>,
-    /// A change of the templates, under each setting for drift. Empty unless that was asked.
+    /// The result of a template change under each drift setting. Empty unless this was requested.
     pub drift: Vec<Drifted>,
-    /// Each workload that has a gap, with noderotation or without.
+    /// Each workload that has an outage, with or without noderotation.
     pub gaps: Vec<WorkloadGaps>,
-    /// The zone for people: that of the first window.
+    /// The time zone for display, which is that of the first window.
     #[serde(skip)]
     pub zone: Zone,
-    /// The name of the cluster or of its files, for people.
+    /// The name of the cluster or of the input files, for display.
     #[serde(skip)]
     pub source: Option<String>,
     /// Whether its passes may move Deployments by rollouts.
@@ -72,7 +71,7 @@ pub struct Forecast {
     pub label_without_effect: Option<String>,
 }
 
-/// The nodes that are replaced for drift, in all pools together.
+/// The number of nodes that are replaced for drift, in all NodePools together.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Drifted {
@@ -84,13 +83,14 @@ pub struct Drifted {
 }
 
 impl Drifted {
+    /// Counts one node that is replaced at `at`, as inside or outside the windows.
     pub(super) fn add(&mut self, at: Time, windows: &[Occurrence]) {
         *if is_open(windows, at) { &mut self.in_window } else { &mut self.elsewhere } += 1;
         self.last = self.last.max(Some(at));
     }
 }
 
-/// The nodes that end if each window opens every day, in all pools together.
+/// The number of nodes that are replaced, and that expire, if each window opens every day, in all NodePools together.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
 pub struct Daily {
     pub ended: usize,
@@ -106,13 +106,13 @@ pub struct PoolForecast {
     pub conflict: Vec<String>,
     pub nodes: usize,
     pub outcomes: Outcomes,
-    /// Windows that closed with work left over, though nothing had been rotated in them.
+    /// The number of windows that closed with nodes due and none replaced.
     pub window_missed: u64,
-    /// Nodes that Karpenter expires without noderotation.
+    /// The number of nodes that expire without noderotation.
     pub forced_without: usize,
     pub with: Fate,
     pub without: Fate,
-    /// When starts are allowed: windows without blackouts.
+    /// The periods in which rotations can start: windows minus blackouts.
     pub windows: Vec<Occurrence>,
     pub blackouts: Vec<Closure>,
     pub findings: Vec<Finding>,
@@ -121,13 +121,13 @@ pub struct PoolForecast {
     pub node_limit: Option<i64>,
     /// Whether consolidation may move Pods outside the windows. No figure counts those moves.
     pub consolidates: bool,
-    /// These two only if its policy has `maxAge`.
+    /// The policy's `maxAge`, if it is set.
     #[serde(serialize_with = "duration", skip_serializing_if = "Option::is_none")]
     pub max_age: Option<TimeDelta>,
-    /// The greatest age of a node with noderotation.
+    /// The highest age that a node reaches with noderotation, if the policy has `maxAge`.
     #[serde(serialize_with = "duration", skip_serializing_if = "Option::is_none")]
     pub oldest: Option<TimeDelta>,
-    /// The change that would keep the new image of this forecast in the windows.
+    /// The change that would limit this forecast's AMI update to the windows.
     #[serde(skip)]
     pub drift_remedy: Option<String>,
     /// The NodeClaims that were held, each with the first Event about that.
@@ -137,35 +137,36 @@ pub struct PoolForecast {
     pub gaps: Vec<Gap>,
     #[serde(skip)]
     pub gaps_without: Vec<Gap>,
-    /// Whether no node of it ends for its age, and its own budgets keep a new image in the windows.
+    /// Whether its nodes have no maximum lifetime, and its own disruption budgets limit AMI updates to the windows.
     #[serde(skip)]
     pub needs_no_passes: bool,
-    /// Whether it has nodes that are being deleted at the beginning.
+    /// Whether it has nodes that are already being deleted at the start.
     #[serde(skip)]
     pub has_leaving_nodes: bool,
     #[serde(skip)]
     pub verdict: Verdict,
 }
 
+/// What happens to the nodes and Pods of one NodePool in one run.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Fate {
-    /// Nodes that ended, but for those that Karpenter removed since they were empty.
+    /// The number of nodes that were drained, except those that Karpenter removed because they were empty.
     pub ended: usize,
-    /// Of those, how many began to drain inside a window.
+    /// How many of those started to drain inside a window.
     pub in_window: usize,
-    /// How many began at another time.
+    /// How many started to drain outside the windows.
     pub elsewhere: usize,
     #[serde(flatten)]
     pub moved: Moved,
     #[serde(flatten)]
     pub gaps: Gaps,
     pub expired: usize,
-    /// Of the expired, how many before the first window opened: nothing can be done for them.
+    /// How many of the expired nodes expired before the first window opened, which no policy can prevent.
     pub expired_before_first_window: usize,
-    /// Nodes with Pods that were deleted by force, so that they end within terminationGracePeriod.
+    /// The number of nodes whose Pods were forcibly deleted to meet the terminationGracePeriod.
     pub forced: usize,
-    /// Nodes that Karpenter removed since they were empty: nobody notices.
+    /// The number of nodes that Karpenter removed because they were empty, which affects no workload.
     pub removed_empty: usize,
     #[serde(flatten)]
     pub most_down: MostDown,
@@ -173,6 +174,7 @@ pub struct Fate {
 }
 
 impl Forecast {
+    /// Combines the forecasts of all NodePools, each with its timelines with and without noderotation.
     pub fn of(scenario: &Scenario, pools: Vec<(PoolForecast, Vec<Entry>, Vec<Entry>)>) -> Self {
         let (mut forecasts, mut timeline, mut timeline_without) = (Vec::new(), Vec::new(), Vec::new());
         for (pool, with, without) in pools {
@@ -180,7 +182,7 @@ impl Forecast {
             timeline.extend(with);
             timeline_without.extend(without);
         }
-        // Stable: pools stay in their order, and what happens at one instant in its own.
+        // The sort is stable, so NodePools and simultaneous events keep their order.
         timeline.sort_by_key(|entry| entry.at);
         timeline_without.sort_by_key(|entry| entry.at);
         Self {
@@ -204,32 +206,35 @@ impl Forecast {
         }
     }
 
+    /// Returns whether no NodePool has an avoidable problem, and the forecast has not left out all nodes.
     pub fn is_safe(&self) -> bool {
         !self.has_left_out_all_nodes() && self.pools.iter().all(|pool| pool.verdict.trouble.is_none())
     }
 
-    /// Whether the forecast proves nothing, because no node of the cluster is in it.
+    /// Returns whether the forecast proves nothing, because all nodes of the cluster were left out.
     pub fn has_left_out_all_nodes(&self) -> bool {
         !self.left_out.is_empty() && self.sum(|pool| pool.nodes) == 0
     }
 
+    /// Returns whether no NodePool needs noderotation: nodes never expire, and budgets already limit drift to the
+    /// windows.
     pub fn needs_no_passes(&self) -> bool {
         self.pools.iter().all(|pool| pool.needs_no_passes)
     }
 
-    /// The sum of something over all pools.
+    /// Returns the sum of a value over all NodePools.
     pub fn sum(&self, of: impl Fn(&PoolForecast) -> usize) -> usize {
         self.pools.iter().map(of).sum()
     }
 
-    /// The most of something in any pool.
+    /// Returns the maximum of a value over all NodePools.
     pub fn most(&self, of: impl Fn(&PoolForecast) -> u32) -> u32 {
         self.pools.iter().map(of).max().unwrap_or_default()
     }
 }
 
 impl PoolForecast {
-    /// Sums up a pool's two histories, and returns them, too.
+    /// Summarizes a NodePool's runs with and without noderotation. Returns its forecast and both timelines.
     pub fn of(scenario: &Scenario, rule: &Rule<'_>, with: Played, without: Played) -> (Self, Vec<Entry>, Vec<Entry>) {
         let Rule { pool, tied, policy, schedule, open, derivation } = rule;
         let max_age = policy.and_then(|policy| policy.settings.max_age);
@@ -287,6 +292,7 @@ impl PoolForecast {
 }
 
 impl Fate {
+    /// Counts what happened in one run of a NodePool that starts at `from` with this number of `nodes`.
     pub(super) fn of(played: &Played, open: &[Occurrence], from: Time, nodes: usize) -> Self {
         let gaps = Gaps::of(&played.gaps, open);
         let mut fate = Self { moved: played.moved, gaps, most_down: played.most_down, most_nodes: nodes, ..Self::default() };

@@ -1,4 +1,4 @@
-//! The gaps of a forecast, summed up for each workload.
+//! Sums up the outages of a forecast for each workload.
 
 use std::collections::BTreeMap;
 
@@ -10,6 +10,7 @@ use crate::{
     world::history::{Gap, Gaps, Remedy},
 };
 
+/// The outages of one workload, with and without noderotation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct WorkloadGaps {
     pub kind: String,
@@ -20,7 +21,8 @@ pub struct WorkloadGaps {
     pub remedy: Remedy,
 }
 
-/// Sorted by namespace. Each pool comes with its windows, and its gaps with noderotation and without.
+/// Counts the outages of each workload, sorted by namespace. Each NodePool is given as its windows, and its outages
+/// with and without noderotation.
 pub fn by_workload<'a>(pools: impl Iterator<Item = (&'a [Occurrence], [&'a [Gap]; 2])>) -> Vec<WorkloadGaps> {
     let mut all: BTreeMap<&Workload, WorkloadGaps> = BTreeMap::new();
     let none = |Gap { workload, remedy, .. }: &Gap| WorkloadGaps {

@@ -1,4 +1,4 @@
-//! Plausible pools, nodes and workloads, made up from a few numbers.
+//! Generates plausible synthetic NodePools, nodes and workloads from a few parameters.
 
 use std::collections::BTreeMap;
 
@@ -23,40 +23,42 @@ use crate::{
     },
 };
 
+/// The parameters of a synthetic fleet.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Numbers {
-    /// Nodes in all pools together.
+    /// The number of nodes in all NodePools together.
     pub nodes: usize,
     pub pools: usize,
-    /// `expireAfter`, as Karpenter takes it.
+    /// `expireAfter`, in Karpenter's format.
     pub expire_after: String,
-    /// `terminationGracePeriod`, as Karpenter takes it; `None` for unset.
+    /// `terminationGracePeriod`, in Karpenter's format; `None` for unset.
     pub grace: Option<String>,
     pub pods_per_node: u32,
-    /// `maxUnavailable` of each workload's budget.
+    /// `maxUnavailable` of each workload's PDB.
     pub max_unavailable: u32,
 }
 
 impl Default for Numbers {
-    /// An ordinary cluster: four pools as EKS Auto Mode sets them up.
+    /// Returns a typical cluster: four NodePools as EKS Auto Mode sets them up.
     fn default() -> Self {
         Self { nodes: 56, pools: 4, expire_after: "336h".into(), grace: Some("1h".into()), pods_per_node: 8, max_unavailable: 1 }
     }
 }
 
 const NAMES: [&str; 4] = ["api", "data", "jobs", "web"];
-/// The pool whose Pods are a StatefulSet's.
+/// The NodePool that runs StatefulSets.
 const STATEFUL: &str = "data";
-/// Workloads are about so large.
+/// The approximate number of replicas per workload.
 const REPLICAS: u32 = 14;
-/// An instance of unknown size: cpus and GiB.
+/// The CPUs and GiB of memory assumed for an instance of unknown size.
 pub const INSTANCE: (i64, i64) = (8, 32);
-/// Other numbers of cpus, in the order in which they are tried.
+/// The CPU counts of instances, in the order in which they are tried.
 const CPUS: [i64; 9] = [INSTANCE.0, 4, 2, 1, 16, 32, 48, 64, 96];
 /// The requests of DaemonSets on each node.
 pub const DAEMONS: Size = Size { cpu: 200, memory: 512, pods: 4, devices: [0; DEVICES.len()] };
 
 impl Numbers {
+    /// Generates the NodePools with their nodes and workloads, sorted by name.
     pub fn fleet(&self, from: Time) -> Vec<PoolSpec> {
         let share = |index: usize| self.nodes / self.pools + usize::from(index < self.nodes % self.pools);
         let mut pools: Vec<PoolSpec> = (0..self.pools).map(|index| self.pool(index, share(index), from)).collect();
@@ -64,6 +66,7 @@ impl Numbers {
         pools
     }
 
+    /// Generates the NodePool with this index, with its nodes and workloads.
     fn pool(&self, index: usize, nodes: usize, from: Time) -> PoolSpec {
         let name = &name(index);
         let object = json!({
@@ -78,7 +81,8 @@ impl Numbers {
         PoolSpec { pool: pool.into(), instances: vec![capacity], zones, daemons: DAEMONS, nodes, workloads, ..PoolSpec::default() }
     }
 
-    /// Nodes of all ages for a pool, which has this place among so many pools.
+    /// Generates `count` nodes whose ages are spread evenly over their lifetime. The NodePool is number `place` of
+    /// `of`, which staggers the ages between NodePools.
     pub fn nodes(
         &self,
         pool: &NodePool,
@@ -94,7 +98,7 @@ impl Numbers {
         let parts = whole(count.max(1)).saturating_mul(whole(of.max(1)));
         (0..count)
             .map(|index| {
-                // Pools take turns, so that not all of them lose a node at the same moment.
+                // NodePools take turns, so that they don't all lose a node at the same moment.
                 let part = whole(index * of + place);
                 let age = lifetime.saturating_mul(2 * part + 1) / (2 * parts);
                 NodeSpec {
@@ -110,9 +114,11 @@ impl Numbers {
             .collect()
     }
 
-    /// Workloads that fill these nodes, as consolidation leaves them: each has room for only half a Pod more.
+    /// Generates workloads that fill these nodes as consolidation would leave them: each node has room for only half a
+    /// Pod more.
     ///
-    /// With more room, the side without noderotation would never replace some expired nodes, and so seem to need fewer drains.
+    /// With more room, the run without noderotation would never replace some expired nodes, and so seem to need fewer
+    /// drains.
     pub fn workloads(&self, pool: &str, nodes: usize, capacity: Size, sticky: bool) -> Vec<WorkloadSpec> {
         let pods = self.pods_per_node.saturating_mul(u32::try_from(nodes).unwrap_or(u32::MAX));
         if pods == 0 {
@@ -136,8 +142,11 @@ impl Numbers {
     }
 }
 
-/// The number and the size of nodes for a pool of which none is known, with a sentence if the pool doesn't allow the
-/// wanted ones. Its limits have room for one more, the replacement, unless Pods `overflow` to a lighter pool: then Karpenter fills it.
+/// Chooses the number and size of synthetic nodes that a NodePool's limits and requirements allow. Also returns an
+/// explanation if `spec.replicas` or the limits decide the number.
+///
+/// The limits keep room for one replacement node, unless Pods `overflow` to a lower-weight NodePool: then Karpenter
+/// fills this one.
 pub fn fitting(pool: &NodePool, wanted: usize, overflow: Option<&NodePool>) -> (usize, Size, Option<String>) {
     let name = &pool.metadata.name;
     let sizes = allowed_sizes(pool);
@@ -172,7 +181,8 @@ pub fn fitting(pool: &NodePool, wanted: usize, overflow: Option<&NodePool>) -> (
     (count, size, Some(format!("spec.limits of {name} allow {why}")))
 }
 
-/// The instances that the pool's requirements allow, the ordinary one first. Each cloud has its own labels for sizes.
+/// Returns the instance sizes that the NodePool's requirements allow, the default one first. Each cloud has its own
+/// labels for sizes.
 fn allowed_sizes(pool: &NodePool) -> Vec<Size> {
     let allows = |endings: &[&str], value: i64| {
         let keys = pool.spec.template.spec.requirements.iter().map(|requirement| &requirement.key);
@@ -183,7 +193,7 @@ fn allowed_sizes(pool: &NodePool) -> Vec<Size> {
         named.into_iter().any(|requirement| matches!(requirement.operator.as_str(), "In" | "Exists"))
     };
     let limit = |device: &str| pool.spec.limits.as_ref().and_then(|limits| Quantity::parse_value(limits.get(device)?));
-    // Nobody limits a device in a pool whose nodes lack it, unless the limit keeps it out.
+    // A positive limit on a device implies that the NodePool's nodes have it.
     let limited = DEVICES.iter().position(|device| limit(device).is_some_and(Quantity::is_positive));
     let has_gpu = limited.is_some() || ["gpu-name", "gpu-manufacturer", "gpu-count"].into_iter().any(needs);
     let gpus = (i64::from(has_gpu)..=16).find(|gpus| allows(&["gpu-count"], *gpus)).unwrap_or_default();
@@ -195,8 +205,9 @@ fn allowed_sizes(pool: &NodePool) -> Vec<Size> {
     sizes.filter(is_allowed).collect()
 }
 
-/// Makes policies govern pools whose labels are unknown. If a policy governs none of them, or a pool has no policy, the
-/// pools get the labels that the policies select, in turn. Returns whether they do.
+/// Relabels NodePools whose labels are unknown, so that the policies govern them. If a policy governs none of them, or
+/// a NodePool has no policy, the NodePools get the labels that the policies select, in turn. Returns whether any got
+/// labels.
 pub fn put_under<'a>(policies: &BTreeMap<String, Policy>, pools: impl IntoIterator<Item = &'a mut PoolSpec>) -> bool {
     let pools: Vec<&mut PoolSpec> = pools.into_iter().collect();
     let governing: Vec<Option<&str>> = pools
@@ -216,7 +227,8 @@ pub fn put_under<'a>(policies: &BTreeMap<String, Policy>, pools: impl IntoIterat
     selected.iter().any(|labels| !labels.is_empty())
 }
 
-/// Gives made-up pools the budget that `replaceDrifted` needs. Returns whether any needs it.
+/// Adds the disruption budget that `replaceDrifted` requires to the synthetic NodePools whose policy has it. Returns
+/// whether any was changed.
 pub fn forbid_drift(policies: &BTreeMap<String, Policy>, pools: &mut [PoolSpec]) -> bool {
     for spec in &mut *pools {
         if governing(policies, &spec.pool.metadata.labels).iter().any(|policy| policy.settings.replace_drifted) {
@@ -227,6 +239,7 @@ pub fn forbid_drift(policies: &BTreeMap<String, Policy>, pools: &mut [PoolSpec])
     pools.iter().any(|spec| spec.unchanged.is_some())
 }
 
+/// Returns a set of labels that matches a selector.
 fn labels(selector: &LabelSelector) -> StringMap {
     let mut labels: StringMap = selector.match_labels.iter().flatten().map(|(key, value)| (key.clone().into(), value.clone())).collect();
     for LabelSelectorRequirement { key, operator, values } in selector.match_expressions.iter().flatten() {
@@ -246,10 +259,12 @@ fn labels(selector: &LabelSelector) -> StringMap {
     labels
 }
 
+/// Returns the name of the synthetic NodePool with this index.
 fn name(index: usize) -> String {
     NAMES.get(index).map_or_else(|| format!("pool-{:02}", index + 1), |name| (*name).to_owned())
 }
 
+/// Converts a count to `i64`, saturating at its maximum.
 fn whole(count: usize) -> i64 {
     i64::try_from(count).unwrap_or(i64::MAX)
 }

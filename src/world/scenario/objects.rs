@@ -1,5 +1,5 @@
-//! A fleet from the objects of a cluster. Missing objects and fields are made up plausibly, and each assumption is
-//! told.
+//! Builds the fleet of a forecast from the objects of a cluster. Missing objects and fields are filled in with
+//! plausible values, and each assumption is reported.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -36,15 +36,16 @@ mod workloads;
 use nodes::is_ours;
 use workloads::naming;
 
+/// The objects that were read from a cluster or from files.
 #[derive(Debug, Clone, Default)]
 pub struct Objects {
     pub pools: BTreeMap<String, Shared<NodePool>>,
     pub claims: BTreeMap<String, Shared<NodeClaim>>,
     pub nodes: BTreeMap<String, Shared<Node>>,
     pub pods: Vec<Shared<Pod>>,
-    /// By namespace and name of the claim.
+    /// The volumes, by namespace and name of the PersistentVolumeClaim.
     pub volumes: BTreeMap<(String, String), Volume>,
-    /// By namespace.
+    /// The desired replicas of workloads, by namespace.
     pub scales: BTreeMap<String, Scales>,
     pub min_ready: MinReady,
     pub deployments: Deployments,
@@ -58,17 +59,17 @@ pub struct Objects {
     pub left_out: Vec<String>,
 }
 
-/// The beginning of a forecast.
+/// The initial state of a forecast.
 #[derive(Debug)]
 pub struct Fleet {
-    /// Sorted by name.
+    /// The NodePools, sorted by name.
     pub pools: Vec<PoolSpec>,
     pub given: Given,
     /// Assumptions, as sentences.
     pub assumed: Vec<String>,
 }
 
-/// Lifetimes to try instead of those that the objects have.
+/// What-if values that override `expireAfter` and `terminationGracePeriod` of all objects.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Instead {
     pub expire_after: Option<String>,
@@ -76,18 +77,20 @@ pub struct Instead {
 }
 
 impl Objects {
-    /// Whether no NodePool, NodeClaim or node of a NodePool is among them.
+    /// Returns whether there is no NodePool, NodeClaim, or Node of a NodePool.
     pub fn is_empty(&self) -> bool {
         self.pools.is_empty()
             && self.claims.is_empty()
             && !self.nodes.values().any(|node| node.metadata.label(keys::NODEPOOL_LABEL).is_some())
     }
 
+    /// Converts the objects into the initial state of a forecast that starts at `from`. `numbers` fills in missing
+    /// nodes and Pods.
     pub fn fleet(mut self, numbers: &Numbers, instead: &Instead, from: Time) -> Fleet {
         let mut assumed = Vec::new();
         self.normalize();
         self.complete(&mut assumed);
-        // The ages show nothing about a lifetime that is only tried.
+        // The current ages say nothing about a what-if lifetime.
         if instead.expire_after.is_none() {
             assumed.splice(..0, self.pools.values().filter_map(|pool| self.stays_young(pool, from)));
         }
@@ -129,12 +132,14 @@ impl Objects {
         }
     }
 
+    /// Counts the NodeClaims that are left out because they expired before `from`; `None` if there are none.
     fn expired_claims(&self, from: Time) -> Option<LeftOut> {
         let claims = self.claims.values().filter(|claim| claim.pool().is_some() && is_late(claim, from) && !hangs(claim, from)).count();
         let newest = self.claims.values().filter_map(|claim| claim.metadata.creation_timestamp).max()?;
         (claims > 0).then_some(LeftOut::Expired { claims, newest })
     }
 
+    /// Returns the assumption that lists the expired NodeClaims whose drain is stuck; `None` if there are none.
     fn on_hanging(&self, from: Time) -> Option<String> {
         let words = |claim: &Shared<NodeClaim>| {
             let on_node = self.pods.iter().filter(|pod| node_of(pod).is_some() && node_of(pod) == claim.node());
@@ -151,7 +156,7 @@ impl Objects {
         self.pools.values().map(Deref::deref).collect()
     }
 
-    /// Returns the assumptions.
+    /// Gives each NodePool synthetic nodes, and returns the assumptions that this makes.
     fn make_up_nodes(&self, pools: &mut [PoolSpec], numbers: &Numbers, from: Time) -> Vec<String> {
         let (all, mut assumed) = (self.all_pools(), Vec::new());
         for (index, pool) in pools.iter_mut().enumerate() {
@@ -166,7 +171,8 @@ impl Objects {
         assumed
     }
 
-    /// Pods stay in their pool, unless its weight or that of another says that they choose.
+    /// Fills a NodePool with synthetic workloads. Their Pods select this NodePool, unless weights let Pods overflow
+    /// between it and another.
     fn make_up_pods(&self, pool: &mut PoolSpec, numbers: &Numbers) {
         let shares_pods = |other: &Shared<NodePool>| other.takes_overflow_of(&pool.pool) || pool.pool.takes_overflow_of(other);
         let selects_pool = !self.pools.values().any(shares_pods);
@@ -176,8 +182,9 @@ impl Objects {
         pool.daemons = DAEMONS;
     }
 
-    /// Tells of a pool whose nodes are all young, though the pool is not. Consolidation, drift or spot interruptions end
-    /// them early, and the forecast plays none of these.
+    /// Returns a caveat if all nodes of a NodePool are much younger than `expireAfter`, although the NodePool is not
+    /// new. Consolidation, drift or spot interruptions then replace them early, and the forecast simulates none of
+    /// these.
     fn stays_young(&self, pool: &NodePool, from: Time) -> Option<String> {
         let (name, life) = (&pool.metadata.name, pool.spec.template.spec.expire_after()?);
         let claims = self.claims.values().filter(|claim| claim.pool() == Some(name));
@@ -185,7 +192,7 @@ impl Objects {
         let oldest = *ages.iter().max()?;
         let is_new = pool.metadata.creation_timestamp.is_some_and(|created| from - created < oldest * 2);
         let is_rotated = pool.metadata.stamp(keys::LAST_ROTATION_AT).time().is_some_and(|last| from - last < life);
-        // Nodes of all ages are this young in fewer than one of a hundred pools.
+        // With evenly spread ages, fewer than one in a hundred NodePools would be this young.
         let share = oldest.as_seconds_f64() / life.as_seconds_f64();
         let is_young = (0.0..0.5).contains(&share) && share.powi(i32::try_from(ages.len()).ok()?) < 0.01;
         (is_young && !is_new && !is_rotated).then(|| {
@@ -201,7 +208,7 @@ impl Objects {
         })
     }
 
-    /// Makes up missing NodeClaims from Nodes, and missing NodePools from NodeClaims.
+    /// Synthesizes missing NodeClaims from Nodes and missing NodePools from NodeClaims, and adds these assumptions.
     fn complete(&mut self, assumed: &mut Vec<String>) {
         if self.claims.is_empty() {
             let of_pools = self.nodes.values().filter(|node| node.metadata.label(keys::NODEPOOL_LABEL).is_some());
@@ -227,6 +234,7 @@ impl Objects {
         }
     }
 
+    /// Synthesizes a NodeClaim for a Node, with the spec of its NodePool's template.
     fn claim_of(&self, node: &Node) -> NodeClaim {
         let mut claim = NodeClaim::default();
         claim.metadata.name.clone_from(&node.metadata.name);
@@ -241,10 +249,12 @@ impl Objects {
         claim
     }
 
+    /// Builds the initial state of a NodePool from its object and its unexpired NodeClaims, without noderotation's own
+    /// state.
     fn pool(&self, given: &Shared<NodePool>, from: Time) -> PoolSpec {
         let mut pool = given.clone();
         if budget::has_ours(&pool) {
-            // Drift that is held back stays so until the first pass.
+            // Drift that is currently blocked stays blocked until the first pass.
             let budgets = budget::of_others(&pool).into_iter().chain([budget::for_drift(Nodes::Count(0))]).collect();
             pool.spec.disruption["budgets"] = budgets;
         }
@@ -267,15 +277,17 @@ impl Objects {
     }
 }
 
+/// Returns whether a NodeClaim has expired at `from`.
 fn is_late(claim: &NodeClaim, from: Time) -> bool {
     claim.deadline().is_some_and(|deadline| deadline <= from)
 }
 
+/// Returns whether a NodeClaim has expired, and has been terminating for more than an hour at `from`.
 fn hangs(claim: &NodeClaim, from: Time) -> bool {
     is_late(claim, from) && claim.metadata.deletion_timestamp.is_some_and(|deleted| from - deleted > TimeDelta::hours(1))
 }
 
-/// The median time from a NodeClaim to its Ready node, in whole half minutes.
+/// Returns the median time from the creation of a NodeClaim to its initialization, rounded up to half minutes.
 fn usual_start(claims: &[&Shared<NodeClaim>]) -> Option<TimeDelta> {
     let start = |claim: &&Shared<NodeClaim>| {
         let initialized = claim.condition("Initialized")?;

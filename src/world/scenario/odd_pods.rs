@@ -1,4 +1,4 @@
-//! Seeded clusters of odd Pods. The model must show a pass what the cluster would have shown it.
+//! Tests with seeded clusters of unusual Pods that the models show a pass what a real cluster would show it.
 
 use std::{cell::RefCell, collections::BTreeSet};
 

@@ -1,4 +1,4 @@
-//! A forecast day by day, or week by week if it is long, for people.
+//! Groups the events of a forecast by day for display, or by week if the forecast is long.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,7 +14,7 @@ use crate::{
 /// Longer forecasts are summed up by the week.
 const DAILY: TimeDelta = TimeDelta::days(45);
 
-/// The events that are counted, in words.
+/// The events that are counted, with their labels.
 const COUNTED: [(Event, &str); 8] = [
     (Event::Draining, "rotated"),
     (Event::Drifted, "replaced for drift"),
@@ -26,9 +26,10 @@ const COUNTED: [(Event, &str); 8] = [
     (Event::Forced, "with Pods forcibly deleted"),
 ];
 
+/// The events of one day or week.
 #[derive(Debug, Default)]
 pub struct Stretch {
-    /// Its first day, in the forecast's zone.
+    /// Its first day, in the forecast's time zone.
     pub day: NaiveDate,
     /// With noderotation, inside windows.
     pub inside: Tally,
@@ -37,6 +38,7 @@ pub struct Stretch {
     pub without: Tally,
 }
 
+/// The number of events of each kind.
 #[derive(Debug, Default)]
 pub struct Tally(BTreeMap<Event, usize>);
 
@@ -45,28 +47,30 @@ impl Tally {
         self.0.is_empty()
     }
 
+    /// Returns how often this event occurred.
     pub fn of(&self, event: Event) -> usize {
         self.0.get(&event).copied().unwrap_or_default()
     }
 
-    /// As words: `10 rotated, 1 failed`.
+    /// Formats the counts as text, such as `10 rotated, 1 failed`.
     pub fn words(&self) -> String {
         let counted = COUNTED.iter().filter_map(|(event, word)| Some(format!("{} {word}", self.0.get(event)?)));
         counted.collect::<Vec<_>>().join(", ")
     }
 
+    /// Counts one occurrence of an event.
     fn count(&mut self, event: Event) {
         *self.0.entry(event).or_default() += 1;
     }
 }
 
 impl Forecast {
-    /// How many days a [`Stretch`] has.
+    /// Returns the number of days in a [`Stretch`]: 1, or 7 for a long forecast.
     pub fn step(&self) -> i64 {
         if self.to - self.from > DAILY { 7 } else { 1 }
     }
 
-    /// All stretches in which something happens, in order: of one pool, or of all.
+    /// Returns the event counts of each day or week in which something happens, in order, for one NodePool or for all.
     pub fn stretches(&self, pool: Option<&str>) -> Vec<Stretch> {
         let pools: BTreeMap<&str, &Vec<Occurrence>> = self.pools.iter().map(|pool| (pool.name.as_str(), &pool.windows)).collect();
         let is_counted = |entry: &&Entry| COUNTED.iter().any(|(event, _)| *event == entry.event);
@@ -91,12 +95,13 @@ impl Forecast {
         stretches.into_values().collect()
     }
 
+    /// Returns the entry for the day or week that contains `at`, and adds it if it is missing.
     fn stretch<'a>(&self, stretches: &'a mut BTreeMap<NaiveDate, Stretch>, at: Time) -> &'a mut Stretch {
         let day = self.day(at);
         stretches.entry(day).or_insert(Stretch { day, ..Stretch::default() })
     }
 
-    /// The first day of the stretch with this instant.
+    /// Returns the local date of `at`, or the Monday of its week if the forecast is grouped by week.
     pub fn day(&self, at: Time) -> NaiveDate {
         let day = self.zone.local(at).date_naive();
         let back = if self.step() == 7 { i64::from(day.weekday().num_days_from_monday()) } else { 0 };

@@ -1,4 +1,5 @@
-//! Whether a pool is safe. This one verdict gives the first line of `simulate` and of `init`, and the exit code of `init`.
+//! Decides whether the forecast of a NodePool is safe. This verdict determines the first line of `simulate` and of
+//! `init`, and the exit code of `init`.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -24,22 +25,23 @@ use crate::{
     world::history::{Entry, Event},
 };
 
-/// Karpenter may begin to replace a drifted node in the last minute of a window, and drains it when the new one is Ready.
+/// How long after a window a drain for drift still counts as inside it. Karpenter may start a replacement in the
+/// window's last minute, and drains once the new node is Ready.
 pub const AFTER_WINDOW: TimeDelta = TimeDelta::minutes(30);
-/// Only so much of the first window excuses an expiry. A window of several days would excuse too many.
+/// An expiration is excused only within this much of the first window. A window of several days would excuse too many.
 const LONGEST_FIRST_WINDOW: TimeDelta = TimeDelta::days(1);
-/// NodeClaims that a sentence names.
+/// The maximum number of NodeClaims that a message lists.
 const NAMED: usize = 3;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Verdict {
-    /// `None` if the pool is safe.
+    /// The avoidable problem; `None` if the NodePool is safe.
     pub trouble: Option<Trouble>,
-    /// Each with its sentences.
+    /// The unavoidable problems, each with its message.
     pub exceptions: BTreeMap<Exception, String>,
 }
 
-/// Trouble that other settings or other windows could end.
+/// A problem that other settings or windows could solve.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Trouble {
     DriftOutside(usize),
@@ -48,7 +50,7 @@ pub enum Trouble {
     TooOld(usize),
 }
 
-/// Trouble that no policy can help.
+/// A problem that no policy can solve.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Exception {
@@ -59,7 +61,7 @@ pub enum Exception {
     OldAlready,
     StaticPool,
     BuiltInDrift,
-    /// Only `init` has it: it keeps `suspend`, and proves the policy without.
+    /// The policy is suspended. Only `init` reports this: it keeps `suspend`, and forecasts the policy without it.
     Suspended,
 }
 
@@ -80,7 +82,7 @@ impl fmt::Display for Trouble {
 }
 
 impl Verdict {
-    /// Adds the verdict of another forecast for the same pool.
+    /// Merges in the verdict of another forecast for the same NodePool. Existing entries take precedence.
     pub fn add(&mut self, other: &Self) {
         self.trouble = self.trouble.or(other.trouble);
         for (kind, words) in &other.exceptions {
@@ -89,14 +91,15 @@ impl Verdict {
     }
 }
 
+/// Returns the verdict on a NodePool, from its findings and its run with noderotation.
 pub(super) fn of(scenario: &Scenario, rule: &Rule<'_>, played: &Played, findings: &[Finding]) -> Verdict {
     let case = Case { scenario, rule, played, held: held(rule, played) };
     let trouble = case.trouble(findings);
     Verdict { trouble, exceptions: case.exceptions(trouble) }
 }
 
-/// Whether the forecast shows that this finding's fear doesn't come true. The proof takes a whole life of the nodes. Only a new
-/// image gives all of them one age.
+/// Returns whether the forecast disproves a finding about throughput: it is safe over a whole node lifetime. For a
+/// burst, that lifetime must follow an AMI update, which gives all nodes the same age.
 pub(super) fn disproves(scenario: &Scenario, rule: &Rule<'_>, verdict: &Verdict, finding: &str) -> bool {
     let life = rule.derivation.expire_after.into_iter().chain(rule.derivation.max_age).min();
     let lasts_a_life = |since: Time| life.is_some_and(|life| later(since, life) <= scenario.until);
@@ -105,7 +108,7 @@ pub(super) fn disproves(scenario: &Scenario, rule: &Rule<'_>, verdict: &Verdict,
     is_tried && verdict.trouble.is_none()
 }
 
-/// The life of each NodeClaim, up to the end of the forecast.
+/// Returns the period in which each NodeClaim existed, up to the end of the forecast.
 pub(super) fn lives<'a>(rule: &Rule<'a>, history: &'a [Entry], until: Time) -> BTreeMap<&'a str, Range<Time>> {
     let mut lives: BTreeMap<&str, Range<Time>> = rule.pool.claims().map(|(claim, created)| (claim, created..until)).collect();
     lives.extend(rule.pool.hanging.iter().map(|(claim, created)| (claim.as_str(), *created..until)));
@@ -119,6 +122,8 @@ pub(super) fn lives<'a>(rule: &Rule<'a>, history: &'a [Entry], until: Time) -> B
     lives
 }
 
+/// Returns the NodeClaims that no policy can get replaced: those that are held, opted out, not Ready, or stuck
+/// draining.
 fn held<'a>(rule: &Rule<'a>, played: &'a Played) -> BTreeSet<&'a str> {
     let is_unready = |claim: &NodeClaim| claim.is("Initialized") && !claim.is("Ready");
     let left_alone = rule.pool.given.iter().filter(|given| is_opted_out(&given.node) || is_unready(&given.claim));
@@ -126,6 +131,7 @@ fn held<'a>(rule: &Rule<'a>, played: &'a Played) -> BTreeSet<&'a str> {
     left_alone.map(|given| &given.claim.metadata.name).chain(hanging).chain(played.held.keys()).map(String::as_str).collect()
 }
 
+/// Everything that the verdict on one NodePool is based on.
 struct Case<'a> {
     scenario: &'a Scenario,
     rule: &'a Rule<'a>,
@@ -134,13 +140,14 @@ struct Case<'a> {
 }
 
 impl Case<'_> {
+    /// Returns the NodePool's most important avoidable problem; `None` if it is safe.
     fn trouble(&self, findings: &[Finding]) -> Option<Trouble> {
         let pool = &self.rule.pool.pool;
         let is_near_window = |at: Time| self.rule.open.iter().any(|window| (window.start..later(window.end, AFTER_WINDOW)).contains(&at));
         let strays = self.events(Event::Drifted).filter(|entry| !is_near_window(entry.at) && !is_built_in(pool)).count();
         let is_fatal = |code: &Code| match code {
             Code::MaxAgeNotKept => true,
-            // Each new image gives all its nodes one age, so a forecast without an expiry was only lucky.
+            // Each AMI update gives all its nodes the same age, so a forecast without an expiration was only lucky.
             Code::ThroughputBelowArrival | Code::ThroughputBurstShortfall => is_built_in(pool),
             _ => code.level() == Level::Fatal,
         };
@@ -160,6 +167,7 @@ impl Case<'_> {
         }
     }
 
+    /// Returns the NodePool's unavoidable problems, each with its message.
     fn exceptions(&self, trouble: Option<Trouble>) -> BTreeMap<Exception, String> {
         let pool = &self.rule.pool.pool;
         let mut found = BTreeMap::new();
@@ -173,7 +181,7 @@ impl Case<'_> {
         if let Some(met) = self.played.conditions.get(Reason::WorkloadNotBack.about().name) {
             add(Exception::WorkloadNotBack, &met.message);
         }
-        // Other trouble may be their cause.
+        // An avoidable problem may be the cause of forced drains.
         if let (forced @ 1.., None) = (self.events(Event::Forced).count(), trouble) {
             add(
                 Exception::ForcedDrains,
@@ -208,25 +216,27 @@ impl Case<'_> {
         found
     }
 
+    /// Returns the history entries of one kind of event.
     fn events(&self, event: Event) -> impl Iterator<Item = &Entry> {
         self.played.history.iter().filter(move |entry| entry.event == event)
     }
 
-    /// Whether this happens before the first window closes. No setting gives such a node a whole window.
+    /// Returns whether an event happens before the first window closes. No setting can give its node a whole window.
     fn is_before_first_window_closes(&self, entry: &Entry) -> bool {
         let Some(first) = self.rule.open.first() else { return false };
         let longest = if self.rule.schedule.always_open { TimeDelta::zero() } else { LONGEST_FIRST_WINDOW };
         entry.at < first.end.min(later(first.start, longest))
     }
 
-    /// The creation of each free node that passes `maxAge`.
+    /// Returns the creation time of each node that exceeds `maxAge` and is not held.
     fn too_old(&self) -> impl Iterator<Item = Time> {
         let lives = self.rule.derivation.max_age.map(|most| (most, lives(self.rule, &self.played.history, self.scenario.until)));
         let too_old = lives.into_iter().flat_map(|(most, lives)| lives.into_iter().filter(move |(_, life)| life.end - life.start > most));
         too_old.filter(|(claim, _)| !self.held.contains(claim)).map(|(_, life)| life.start)
     }
 
-    /// Such a node hasn't had the windows that the policy gives each node.
+    /// Returns whether a node created at this time was already due when the forecast started. It has not had the
+    /// windows that the policy gives each node.
     fn is_due_at_first(&self, created: Time) -> bool {
         self.rule.derivation.age_threshold.is_some_and(|age| later(created, age) < self.scenario.from)
     }

@@ -1,4 +1,4 @@
-//! A NodeClaim and its Node at the beginning of a forecast, which has no rotation in flight.
+//! Prepares a NodeClaim and its Node for the start of a forecast, at which no rotation is in progress.
 
 use crate::{
     api::{
@@ -9,10 +9,12 @@ use crate::{
     world::{fleet::GivenNode, scenario::invent::INSTANCE, size::Size},
 };
 
+/// Prepares a NodeClaim and its Node for the simulation: fills in a missing Node, conditions and sizes, and removes any
+/// rotation state.
 pub(super) fn given(claim: &Shared<NodeClaim>, node: Option<&Shared<Node>>) -> GivenNode {
     let mut claim = claim.clone();
     let mut node = node.cloned().unwrap_or_else(|| node_of(&claim).into());
-    // Only a file that somebody wrote by hand has no conditions. A list of metadata has none, either.
+    // Conditions are missing only in a manually written file, or in a list of metadata.
     if claim.status.conditions.iter().all(|condition| condition.kind != "Initialized") {
         claim.status.node_name = Some(node.metadata.name.clone());
         claim.status.conditions.extend(["Launched", "Registered", "Initialized", "Ready"].map(holding));
@@ -37,10 +39,12 @@ pub(super) fn given(claim: &Shared<NodeClaim>, node: Option<&Shared<Node>>) -> G
     GivenNode { claim, node, residents: Vec::new(), capacity, usable }
 }
 
+/// Builds a condition of this type with the status `True`.
 fn holding(kind: &'static str) -> Condition {
     Condition { kind: kind.into(), status: "True".into(), ..Condition::default() }
 }
 
+/// Synthesizes a Node for a NodeClaim, with its labels and creation time.
 fn node_of(claim: &NodeClaim) -> Node {
     let mut node = Node::default();
     node.metadata.name = claim.node().unwrap_or(&claim.metadata.name).into();
@@ -50,7 +54,8 @@ fn node_of(claim: &NodeClaim) -> Node {
     node
 }
 
-/// Takes off all that passes wrote, and Karpenter's attempt. An operator's changes stay.
+/// Removes the state that passes wrote, and that of Karpenter's disruption, from a NodeClaim and its Node. An
+/// operator's changes are kept.
 fn end_rotation(claim: &mut NodeClaim, node: &mut Node) {
     let is_marked = claim.is_marked();
     claim.status.conditions.retain(|condition| condition.kind != "DisruptionReason" && !(is_marked && condition.kind == DRIFTED));
@@ -65,7 +70,7 @@ fn end_rotation(claim: &mut NodeClaim, node: &mut Node) {
     }
 }
 
-/// The capacity, and the part of it that Pods may use.
+/// Returns the capacity and the allocatable resources of a node, estimating what the objects don't state.
 fn sizes(claim: &NodeClaim, node: &Node) -> (Size, Size) {
     let known = |raw| Some(Size::of_raw(raw)).filter(|size| size.cpu > 0 && size.memory > 0);
     let with_slots = |size: Size| if size.pods > 0 { size } else { Size { pods: Size::instance(1, 1).pods, ..size } };
@@ -75,7 +80,8 @@ fn sizes(claim: &NodeClaim, node: &Node) -> (Size, Size) {
     (capacity, usable.unwrap_or(capacity.allocatable()))
 }
 
-/// Whether a forecast begins without this key. An operator's requests stay, and so do rejected dry runs: no forecast can repeat those.
+/// Returns whether a label or annotation key is noderotation's state, which a forecast removes. An operator's requests
+/// are kept, and so are rejected dry runs, which a forecast can't repeat.
 pub(super) fn is_ours(key: &str) -> bool {
     key.starts_with(keys::PREFIX) && ![keys::FREEZE, keys::ROTATE_REQUESTED, keys::RESTART_REQUESTED, keys::REJECTIONS].contains(&key)
 }

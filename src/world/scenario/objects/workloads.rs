@@ -1,4 +1,4 @@
-//! The Pods and budgets at the beginning of a forecast, and the assumptions about them.
+//! Prepares the Pods and PDBs for the start of a forecast, and reports the assumptions about them.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -32,16 +32,17 @@ use crate::{
     },
 };
 
-/// No object says how long a Job takes. One that is seen at a random moment is half done on average, so it is taken to
-/// run twice its age, within these bounds in hours.
+/// The bounds, in hours, of a Job's assumed run time. No object states it, but a Job seen at a random moment is half
+/// done on average, so it is assumed to run for twice its age.
 const JOB_HOURS: (i64, i64) = (1, 24);
-/// Objects that a sentence names.
+/// The maximum number of objects that an assumption lists.
 const NAMED: usize = 3;
-/// The label by which an assumed budget selects its Pods.
+/// The label by which an assumed PDB selects its Pods.
 const ASSUMED_BUDGET: &str = "assumed-budget";
 
 impl Objects {
-    /// Gives each node the Pods that never move, and returns the others.
+    /// Assigns the Pods that never move to their nodes in `pools`, and returns the other Pods with their PDBs and
+    /// volumes. Adds its assumptions to `assumed`.
     pub(super) fn give_pods(mut self, pools: &mut [PoolSpec], numbers: &Numbers, from: Time, assumed: &mut Vec<String>) -> Given {
         // A manifest of a Pod has neither a node nor a status.
         self.pods.retain(|pod| !is_placeholder(pod, keys::DEFAULT_NAMESPACE) && (node_of(pod).is_some() || !phase(pod).is_empty()));
@@ -84,6 +85,8 @@ impl Objects {
         }
     }
 
+    /// Returns the assumption about Deployments that have opted in to rollouts but are missing from the input, if there
+    /// are any.
     fn on_rollouts(&self, pods: &[GivenPod], in_pools: impl Fn(&Pod) -> bool) -> Option<String> {
         let has_opted_in = |pod: &Pod| match pod.metadata.annotation(keys::MOVE) {
             Some(way) => way == keys::BY_ROLLOUT,
@@ -96,6 +99,8 @@ impl Objects {
         naming(sentence, unread.map(|workload| workload.to_string()).collect())
     }
 
+    /// Returns the assumptions about special Pods: protected ones, Jobs, unready ones, and those with unknown devices
+    /// or volumes.
     fn on_pods(&self, pods: &[GivenPod], in_pools: impl Fn(&Pod) -> bool, is_unfit: impl Fn(&Pod) -> bool) -> Vec<String> {
         let named = |is_meant: &dyn Fn(&GivenPod) -> bool| pods.iter().filter(|pod| is_meant(pod)).map(|pod| name(&pod.object)).collect();
         let is_waited_for = |pod: &GivenPod| !is_ready(&pod.object) && !pod.object.metadata.is_deleting();
@@ -126,6 +131,7 @@ impl Objects {
     }
 }
 
+/// Returns the assumptions about PDBs that allow no disruption at the current replica count, or that fail to sync.
 fn on_budgets(pods: &[GivenPod], budgets: &[PodDisruptionBudget], in_pools: impl Fn(&Pod) -> bool) -> impl Iterator<Item = String> {
     let mut namespaces: BTreeMap<&str, Budgets> = BTreeMap::new();
     for budget in budgets {
@@ -154,7 +160,7 @@ fn on_budgets(pods: &[GivenPod], budgets: &[PodDisruptionBudget], in_pools: impl
     naming(stays_tight, tight).into_iter().chain(naming("a PodDisruptionBudget that fails to sync keeps failing", failed))
 }
 
-/// Only a file that somebody wrote by hand has a running Pod without conditions.
+/// Makes a running Pod without conditions Ready. Only a manually written file has such a Pod.
 fn assume_ready(pod: &mut Shared<Pod>) {
     if matches!(phase(pod), "" | "Running") && pod.status.as_ref().is_none_or(|status| status.conditions.is_none()) {
         let ready = PodCondition { type_: "Ready".into(), status: "True".into(), ..PodCondition::default() };
@@ -164,6 +170,8 @@ fn assume_ready(pod: &mut Shared<Pod>) {
     }
 }
 
+/// Pairs a Pod from the input with the behavior that is assumed for it: its startup and shutdown times, health and run
+/// time.
 fn given_pod(object: Shared<Pod>, from: Time) -> GivenPod {
     let started = object.status.as_ref().and_then(|status| status.start_time.as_ref()).map(from_api);
     let is_young = object.metadata.creation_timestamp.is_some_and(|created| from - created < STARTUP);
@@ -181,7 +189,8 @@ fn given_pod(object: Shared<Pod>, from: Time) -> GivenPod {
     GivenPod { object, habits, work_left: job.map(|work| (work - age).max(work / 2)) }
 }
 
-/// A budget for each workload whose Pods all come back. Over others it would hold every drain but the first.
+/// Creates a PDB for each workload whose Pods can all become Ready again, and labels its Pods to match. For other
+/// workloads, a PDB would block every drain after the first.
 fn assume_budgets(pods: &mut [GivenPod], max_unavailable: u32, is_unfit: impl Fn(&Pod) -> bool) -> Vec<PodDisruptionBudget> {
     let mut workloads: BTreeMap<Workload, Vec<&mut GivenPod>> = BTreeMap::new();
     for pod in pods {
@@ -198,12 +207,12 @@ fn assume_budgets(pods: &mut [GivenPod], max_unavailable: u32, is_unfit: impl Fn
     workloads.into_iter().enumerate().map(budget).collect()
 }
 
-/// The workload of a Pod, or else the Pod.
+/// Returns the name of a Pod's workload, or of the Pod if it has none.
 fn name(pod: &Pod) -> String {
     Workload::of(pod).map_or_else(|| format!("Pod {}", pod_name(pod)), |workload| workload.to_string())
 }
 
-/// An assumption with the objects that it concerns; `None` if there is none.
+/// Formats an assumption with the first few objects that it concerns; `None` if there are none.
 pub(super) fn naming(sentence: &str, names: BTreeSet<String>) -> Option<String> {
     (!names.is_empty()).then(|| format!("{sentence} ({})", first_of(names, NAMED, [", "; 2])))
 }

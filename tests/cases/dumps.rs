@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use crate::{
     program::fed,
     reading::{node, pool},
-    server::Server,
+    server::{Reply, Server},
 };
 
 const SIMULATE: &str = "simulate --from 2026-12-01 --days 1";
@@ -75,6 +75,14 @@ fn the_size_limit_applies_to_the_pods_of_each_node_and_the_verdict_mentions_a_no
         .prints("Yes, except for objects that were left out")
         .prints("Left out: the Pods on Node ip-web-5: ")
         .prints("simulated as empty (ip-web-5)");
+}
+
+#[test]
+fn pods_that_cannot_be_listed_give_the_exit_code_for_an_unreadable_cluster() {
+    let forbidden = |head: &str, _: &str| head.contains("/pods").then(|| Reply::Text("403", "{}".into()));
+    let server = Server::start(forbidden).with(fleet(2));
+    server.run(&format!("{SIMULATE} --from-cluster")).exits(3).logs("403");
+    server.run("init --window 'daily 01:00-05:00'").exits(3).logs("403");
 }
 
 #[test]

@@ -149,7 +149,7 @@ impl Reader<'_> {
     fn leave_out(&mut self, list: &str, why: &Unread) -> Result<(), Ended> {
         match why {
             Unread::OverLimit(why) => self.objects.left_out.push(format!("{list}: {why}")),
-            Unread::Failed(why) => return Err(fail(ExitCode::Failed, why)),
+            Unread::Failed(why) => return Err(fail(ExitCode::NotConnected, why)),
         }
         Ok(())
     }

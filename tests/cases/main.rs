@@ -18,6 +18,7 @@ mod neighbours;
 mod open;
 mod policy_status;
 mod program;
+mod prompts;
 mod pushgateway;
 mod reading;
 mod replaced_nodes;

@@ -19,13 +19,15 @@ struct Documented {
     held_drift: String,
     rest: String,
     clean_up: String,
+    /// Commands that list the NodePool disruption budgets, and remove the Namespace label.
+    own_changes: String,
 }
 
 fn documented() -> Documented {
-    let all: [String; 6] = blocks(&root().join("docs/uninstall.md"), "sh").try_into().expect("six blocks: a new one has to be run here");
-    let [policies, left, held_drift, rest, _by_helm, clean_up] = all;
+    let all: [String; 7] = blocks(&root().join("docs/uninstall.md"), "sh").try_into().expect("seven blocks: a new one has to be run here");
+    let [policies, left, held_drift, rest, _by_helm, clean_up, own_changes] = all;
     let left: Vec<String> = left.lines().map(str::to_owned).collect();
-    Documented { policies, left: left.try_into().expect("two lines"), held_drift, rest, clean_up }
+    Documented { policies, left: left.try_into().expect("two lines"), held_drift, rest, clean_up, own_changes }
 }
 
 /// Runs a command as a person would, in the folder of their kustomization.
@@ -139,6 +141,20 @@ async fn pools_that_would_never_get_a_new_ami_are_reported_with_a_command_that_w
     shell(&passes, &commands);
     let nodes = passes.kubectl("get nodepools -o jsonpath={.items[*].spec.disruption.budgets[*].nodes}").await;
     assert_eq!((nodes.trim(), shell(&passes, &held_drift).as_str()), ("10% 0 20% 0", ""));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn the_last_step_lists_the_budgets_and_removes_the_namespace_label() {
+    let passes = Passes::quick().await;
+    passes.install(&pool("web").budget("7")).await;
+    passes.kubectl("label namespace default noderotation.io/move=rollout").await;
+    let own_changes = documented().own_changes;
+    let listed = shell(&passes, &own_changes);
+    assert!(listed.lines().any(|line| line.starts_with("web ") && line.contains("nodes:7")), "{listed}");
+    assert_eq!(list(&passes.plane, &["namespaces", "--selector=noderotation.io/move"]).await, Vec::<Value>::new());
+    // The commands also succeed if no Namespace has the label.
+    shell(&passes, &own_changes);
 }
 
 /// No keys, cordons and Events are left, and the operator's own annotations are back.

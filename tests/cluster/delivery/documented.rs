@@ -114,6 +114,9 @@ impl Terminal {
         if command.text.starts_with("noderotation open") {
             self.run("noderotation close --all --yes").succeeded();
         }
+        if command.text.contains(" freeze --all") {
+            self.run("noderotation unfreeze --all --yes").succeeded();
+        }
         if command.text.contains("freeze") || command.text.contains("cordon") {
             self.run("kubectl annotate nodepools --all noderotation.io/freeze- && kubectl uncordon --selector karpenter.sh/nodepool")
                 .succeeded();
@@ -142,9 +145,19 @@ impl Terminal {
     }
 
     fn run(&self, text: &str) -> Pass {
-        let named = self.names.iter().fold(text.to_owned(), |text, (open, name)| text.replace(open, name));
+        let named = self.fill_in_names(text);
         println!("$ {named}");
         bash(&self.plane, self.folder.path(), &self.ready_to_run(&named))
+    }
+
+    /// Replaces the open names with their values. Only whole words count, because `NODEROTATION_LOG` begins with `NODE`.
+    fn fill_in_names(&self, text: &str) -> String {
+        let is_separator = |letter: char| !letter.is_ascii_alphanumeric() && letter != '_';
+        let fill_in = |part: &str| match self.names.iter().find(|(open, _)| *open == part.trim_end_matches(is_separator)) {
+            Some((open, name)) => part.replace(open, name),
+            None => part.to_owned(),
+        };
+        text.split_inclusive(is_separator).map(fill_in).collect()
     }
 
     /// Adds the actions of a person: says yes on the terminal, and ends commands that would go on. Also uses a free

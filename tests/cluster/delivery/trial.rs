@@ -11,6 +11,7 @@ use super::{
     list, readers_folder, root,
 };
 use crate::{
+    admission::{forbid_if, rule},
     passes::LIMIT,
     policy::policy,
     pools::{large, name},
@@ -153,6 +154,54 @@ pub async fn assert_bears_interruptions(user: &User<'_>) {
     user.types(&user.clean_up).succeeded();
     user.assert_untouched().await;
     user.wait_for_the_garbage_collector().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn the_trial_reports_why_its_pods_are_rejected() {
+    let plane = cluster().await;
+    let denial = forbid_if("request.namespace == 'noderotation-trial'", "no-pods", rule("CREATE", "", "pods"), "false");
+    plane.apply_objects(&denial).await.unwrap();
+    let user = User::of(&plane);
+    let assert_reports_the_cause = |said: &str| {
+        let (_, report) = said.split_once("For a bug report:").expect(said);
+        assert!(report.contains("The API server rejects the Pods: ") && report.contains("kept by its owner"), "{said}");
+    };
+
+    let failed = user.types(&format!("{} --yes", user.trial));
+    assert!(failed.code == Some(1) && failed.stdout.ends_with("The trial failed, and only its Events remain.\n"), "{failed:?}");
+    assert_reports_the_cause(&failed.stdout);
+
+    let (code, said) = user.signals("INT", "The API server rejects the Pods: ").await;
+    assert_eq!(code, Some(130), "{said}");
+    assert_reports_the_cause(&said);
+    user.assert_untouched().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "make verify"]
+async fn the_trial_ends_although_an_unavailable_api_service_keeps_its_namespace_terminating() {
+    let plane = cluster().await;
+    let user = User::of(&plane);
+    let stale = json!({
+        "apiVersion": "apiregistration.k8s.io/v1", "kind": "APIService", "metadata": {"name": "v1.stale.example.com"},
+        "spec": {
+            "group": "stale.example.com", "version": "v1", "groupPriorityMinimum": 100, "versionPriority": 1,
+            "service": {"namespace": "kube-system", "name": "missing"},
+        },
+    });
+    plane.apply_objects(&[stale]).await.unwrap();
+
+    let (code, said) = user.signals("INT", "Replacing both nodes").await;
+    assert!(code == Some(130) && said.ends_with("only its Events and its empty namespace remain.\n"), "{code:?}\n{said}");
+    assert!(said.contains("stays Terminating") && !said.contains("cost money"), "{said}");
+    let cleaned = user.types(&user.clean_up).succeeded().stdout;
+    assert!(cleaned.contains("stays Terminating"), "{cleaned}");
+
+    user.types("kubectl delete apiservice v1.stale.example.com").succeeded();
+    let is_gone = async || Ok(user.types("kubectl get namespace noderotation-trial --ignore-not-found").succeeded().stdout.is_empty());
+    plane.wait_for("the trial's namespace is gone", LIMIT, is_gone).await.unwrap();
+    user.assert_untouched().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,4 +1,4 @@
-//! The table "Deploy tools" of `docs/by-karpenter.md`: each tool with each way to hold drift back, on real
+//! The table "Deployment tools" of `docs/by-karpenter.md`: each tool with each way to hold drift back, on real
 //! Karpenter.
 
 use std::{collections::BTreeMap, time::Duration};

@@ -82,7 +82,7 @@ fn completions_are_printed_for_the_usual_shells() {
 
 #[test]
 fn check_ends_with_0_1_or_2() {
-    fed("check -", POLICY).exits(0).prints("Fit to apply: 1 policy");
+    fed("check -", POLICY).exits(0).prints("Ready to apply: 1 policy");
     fed("check -", POLICY.replace("01:00", "1:00"))
         .exits(1)
         .prints("-:6:90: error: RotationPolicy nights: spec.maintenanceWindows[0].start: ");
@@ -91,7 +91,7 @@ fn check_ends_with_0_1_or_2() {
         run(line).fails(2, "standard input is empty: did kubectl fail?");
     }
     let empty = tempfile::tempdir().unwrap();
-    ended(noderotation("check .").current_dir(empty.path())).fails(2, "there is no .yaml, .yml or .json file in . and");
+    ended(noderotation("check .").current_dir(empty.path())).fails(2, "there is no .yaml, .yml or .json file in . or its subdirectories");
     run("check missing.yaml").fails(2, "reading missing.yaml: No such file");
 }
 

@@ -254,7 +254,7 @@ fn the_pool_of_ones_own_needs_no_change_under_the_recommended_policy() {
         .unwrap();
     let output = std::process::Command::new(env!("CARGO_BIN_EXE_noderotation")).env_clear().arg("check").arg(pool.path()).output().unwrap();
     let told = String::from_utf8(output.stdout).unwrap();
-    assert!(told.starts_with("Fit to apply: ") && told.contains("apps: "), "{told}");
+    assert!(told.starts_with("Ready to apply: ") && told.contains("apps: "), "{told}");
 }
 
 /// The guide's NodePool has a higher weight than the built-in one, so it gets the new Pods of all workloads. The limits of

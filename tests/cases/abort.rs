@@ -26,7 +26,7 @@ fn it_succeeds_if_a_pass_obeys_its_request_first() {
     let waiting = Arc::clone(&pass);
     let server = Server::start(move |head, _| {
         let pass = waiting.lock().unwrap().take_if(|_| head.starts_with("PATCH"));
-        ended(&mut pass?).exits(0).logs("aborted by the operator");
+        ended(&mut pass?).exits(0).logs("aborted by a user");
         None
     });
     let server = server.with([pool("web"), serde_yaml_ng::from_str(POLICY).unwrap()]).with(node("web-1", wall() - TimeDelta::days(29)));
@@ -36,7 +36,7 @@ fn it_succeeds_if_a_pass_obeys_its_request_first() {
     change(&server, CLAIM, json!({"metadata": {"annotations": attempt}}));
     *pass.lock().unwrap() = Some(server.command("run"));
 
-    server.run("abort web --yes").exits(0).prints("The rotation on NodePool web is ended and undone.");
+    server.run("abort web --yes").exits(0).prints("Rolled back the rotation in NodePool web.");
     assert!(pass.lock().unwrap().is_none());
     server.run("abort web --yes").exits(1).logs("no rotation is in flight");
 }
@@ -66,7 +66,7 @@ fn assert_four_failures_and_no_anchor(server: &Server) {
 #[test]
 fn one_call_undoes_all_rotations_while_no_passes_run() {
     let server = four_in_flight(wall());
-    server.run("abort web --yes").exits(0).prints("4 rotations on NodePool web are ended and undone.");
+    server.run("abort web --yes").exits(0).prints("Rolled back 4 rotations in NodePool web.");
     assert_four_failures_and_no_anchor(&server);
 }
 

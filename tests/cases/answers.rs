@@ -27,6 +27,6 @@ fn a_built_in_pool_is_an_exception_also_in_a_month_without_a_new_ami() {
 #[test]
 fn days_may_have_their_unit_and_check_takes_files_as_kubectl_does() {
     fed("simulate --nodes 4 --days 2d", "").exits(0).prints(", 2 days from ");
-    fed("simulate --days 36h", "").exits(2).logs("write whole days from 1 to 366, such as 30 or 30d");
+    fed("simulate --days 36h", "").exits(2).logs("must be a number of days from 1 to 366, such as 30 or 30d");
     assert_eq!(fed("check --at 2026-12-01 -f -", POLICY), fed("check --at 2026-12-01 -", POLICY).exits(0));
 }

@@ -50,7 +50,7 @@ fn assert_whole(server: &Server) {
 
 #[track_caller]
 fn assert_unread(server: &Server, kinds: &str) {
-    server.run("run").exits(1).logs("the cluster can't be read").logs(&format!("list {kinds}: "));
+    server.run("run").exits(1).logs("failed to read the cluster").logs(&format!("list {kinds}: "));
     server.assert_only_the_lease_was_written();
     assert_eq!(server.cluster.get(LEASE).unwrap()["spec"]["holderIdentity"], "");
 }
@@ -90,7 +90,7 @@ fn an_incomplete_list_is_read_again_once_and_then_the_pass_fails() {
 #[test]
 fn a_list_that_never_ends_is_reported_after_its_time_limit() {
     let server = serving("/nodeclaims", |body| Some(Reply::Raw(chunked(body, 1), Duration::from_millis(50))));
-    taking(2..8, || server.run("run --request-timeout 2s")).exits(1).logs("list NodeClaims: no complete answer within 2s");
+    taking(2..8, || server.run("run --request-timeout 2s")).exits(1).logs("list NodeClaims: timed out after 2s");
 }
 
 /// A login page, or `{}` from a proxy, comes with status 200 instead of a list. If it counted as an empty list of

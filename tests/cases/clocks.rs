@@ -77,6 +77,6 @@ fn windows_follow_unusual_clock_changes() {
 #[test]
 fn a_window_that_never_closes_is_reported_without_an_end() {
     let server = with_pool(Server::healthy()).with(serde_yaml_ng::from_str(&POLICY.replace("01:00", "00:00").replace("05:00", "24:00")));
-    server.run("rotate node-1 --yes").exits(0).logs("node-1 goes now.\n");
+    server.run("rotate node-1 --yes").exits(0).logs("node-1 will be replaced now.\n");
     server.run("plan -o wide").prints("always open");
 }

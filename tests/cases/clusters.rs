@@ -63,13 +63,14 @@ fn forty_clusters_have_a_line_each_and_the_worst_come_first() {
     servers.push(("private".into(), fine()));
     let all = Contexts::of(servers);
 
-    let told = all.status("--context 'prod-*' --request-timeout 9s").exits(3).prints("Of 40 clusters, 1 needs you, and 2 don't answer.");
+    let told =
+        all.status("--context 'prod-*' --request-timeout 9s").exits(3).prints("Of 40 clusters, 1 needs action, and 2 don't respond.");
     let rows =
         Vec::from_iter(told.stdout.lines().filter(|line| line.starts_with("prod-")).map(|line| Vec::from_iter(line.split_whitespace())));
     let firsts = rows[..4].iter().map(|row| row[..2].join(" "));
     assert_eq!(
         (rows.len(), Vec::from_iter(firsts).join(", ")),
-        (40, "prod-refuses no, prod-stalls no, prod-needy needs, prod-00 fine".into())
+        (40, "prod-refuses no, prod-stalls no, prod-needy action, prod-00 OK".into())
     );
     assert_eq!(all.servers.last().unwrap().1.heard("/"), 0, "nobody has named it");
 }
@@ -85,7 +86,7 @@ fn json_names_each_context_and_a_flag_makes_trouble_an_exit_code() {
     );
     all.status("--context '*' --exit-code").exits(1);
     all.status("--context green --exit-code").exits(1);
-    all.status("--context green").exits(0).prints("in flight in green on");
+    all.status("--context green").exits(0).prints("in flight in green as of");
     all.status("--context blue --exit-code").exits(0);
     all.status("--context blue --context 'red-*'").exits(3).logs("red-*");
 }
@@ -121,11 +122,11 @@ fn a_freeze_a_missing_budget_and_a_missing_installation_are_reported_by_name() {
         Value::from_iter(states),
         json!([["bare", "not-installed"], ["for-good", "frozen"], ["unguarded", "needs-you"], ["for-a-day", "frozen"], ["calm", "fine"]])
     );
-    all.status("--context '*'").prints("Of 5 clusters, 2 need you, and 0 don't answer. noderotation is not installed in 1.");
+    all.status("--context '*'").prints("Of 5 clusters, 2 need action, and 0 don't respond. noderotation is not installed in 1.");
     all.status("--context bare").exits(3).logs("noderotation is not installed");
     all.status("--context for-a-day --exit-code").exits(0);
-    all.status("--context for-good --exit-code").exits(1).prints("Needs you: All NodePools are frozen without an end.");
-    all.status("--context unguarded --exit-code").exits(1).prints("Needs you: web: the budget for drift is missing");
+    all.status("--context for-good --exit-code").exits(1).prints("Action needed: All NodePools are frozen indefinitely.");
+    all.status("--context unguarded --exit-code").exits(1).prints("Action needed: web: the disruption budget for drift is missing");
 }
 
 /// Notes how many plugins are at this line.

@@ -16,7 +16,7 @@ const WEB: &str = "/apis/karpenter.sh/v1/nodepools/web";
 const IN_WINDOWS: &str = "driftInWindows: true";
 const REPLACE: &str = "replaceDrifted: true";
 const BY_KARPENTER: &str = "driftInWindows: true\n  surge: {by: Karpenter}";
-const ADD_BUDGET: &str = r#"add {nodes: "0", reasons: [Drifted]} to spec.disruption.budgets, beside"#;
+const ADD_BUDGET: &str = r#"add {nodes: "0", reasons: [Drifted]} to spec.disruption.budgets, next to"#;
 
 fn stop() -> Value {
     json!({"nodes": "0", "reasons": ["Drifted"]})
@@ -50,10 +50,10 @@ fn simulate(arguments: &str, pool: &Value, setting: &str) -> Value {
 #[test]
 fn a_manifest_with_budgets_owns_them_and_the_remedy_works() {
     let in_git = pool(json!([{"nodes": "10%"}]));
-    let remedy = format!("{ADD_BUDGET} its other entries, and set replaceDrifted: true in the policy, in place of driftInWindows");
+    let remedy = format!("{ADD_BUDGET} its other entries, and set replaceDrifted: true in the policy, instead of driftInWindows");
     check(4, &in_git, IN_WINDOWS).exits(0).prints("the NodePool's manifest owns spec.disruption.budgets").prints(&remedy);
     check(4, &in_git, BY_KARPENTER)
-        .prints("leave budgets out of the NodePool's manifest. Or add these entries")
+        .prints("remove spec.disruption.budgets from the NodePool's manifest. Or add these entries")
         .prints("0 5 * * 0,1,2,3,4,5,6");
     check(4, &pool(Value::Null), IN_WINDOWS).never_says("warning:");
     let mut printed = in_git.clone();
@@ -73,7 +73,7 @@ fn a_manifest_with_budgets_owns_them_and_the_remedy_works() {
 
 #[test]
 fn our_entries_in_a_manifest_are_reported() {
-    check(4, &pool(json!([closed()])), IN_WINDOWS).exits(0).prints("it has entries that passes wrote");
+    check(4, &pool(json!([closed()])), IN_WINDOWS).exits(0).prints("contains entries that noderotation manages");
 }
 
 #[test]
@@ -86,11 +86,12 @@ fn findings_report_the_needs_of_replace_drifted() {
 
     let mut ready = pool(json!([stop()]));
     check(10, &ready, REPLACE).never_says("warning:");
-    check(11, &ready, REPLACE).prints("a new image or template takes 2 windows, because about 10 of the 11 nodes go in a window of 4h");
+    check(11, &ready, REPLACE)
+        .prints("a new node image (AMI) or template takes 2 windows, because about 10 of the 11 nodes are replaced in a window of 4h");
     ready["spec"]["replicas"] = json!(4);
-    check(4, &ready, REPLACE).prints("DriftInStaticPool").prints("set driftInWindows: true in the policy, in place of replaceDrifted");
+    check(4, &ready, REPLACE).prints("DriftInStaticPool").prints("set driftInWindows: true in the policy, instead of replaceDrifted");
 
-    for (other, words) in [(IN_WINDOWS, "exclude each other"), ("surge: {by: Karpenter}", "doesn't apply with surge.by: Karpenter")] {
+    for (other, words) in [(IN_WINDOWS, "are mutually exclusive"), ("surge: {by: Karpenter}", "doesn't apply with surge.by: Karpenter")] {
         check(4, &ready, &format!("{REPLACE}\n  {other}")).exits(1).prints(words);
     }
 }
@@ -100,11 +101,11 @@ fn advice_to_change_a_template_names_the_setting_that_works_for_this_pool() {
     let own = json!([{"nodes": "5"}]);
     for (budgets, setting, words) in [
         (Value::Null, "", &*format!("first {ADD_BUDGET} the default {{nodes: 10%}}, and set replaceDrifted: true")),
-        (Value::Null, IN_WINDOWS, "every node of the pool is replaced, in the windows"),
+        (Value::Null, IN_WINDOWS, "every node of the NodePool drifts, and is replaced in the windows"),
         (own.clone(), "", &format!("first {ADD_BUDGET} its other entries, and set replaceDrifted: true")),
-        (own, "surge: {by: Karpenter}", "first leave budgets out of the NodePool's manifest, and set driftInWindows: true"),
-        (json!([stop()]), "", "keep each node until it is due. To replace them all in the windows, set replaceDrifted: true"),
-        (json!([stop()]), REPLACE, "every node of the pool is replaced, in the windows"),
+        (own, "surge: {by: Karpenter}", "first remove spec.disruption.budgets from the NodePool's manifest, and set driftInWindows: true"),
+        (json!([stop()]), "", "keep each node until it is due. To replace all in the windows, set replaceDrifted: true"),
+        (json!([stop()]), REPLACE, "every node of the NodePool drifts, and is replaced in the windows"),
     ] {
         let mut pool = pool(budgets);
         pool["spec"]["template"]["spec"]["terminationGracePeriod"] = Value::Null;
@@ -115,7 +116,10 @@ fn advice_to_change_a_template_names_the_setting_that_works_for_this_pool() {
 #[test]
 fn a_schedule_that_karpenter_cannot_read_allows_nothing() {
     let pool = pool(json!([{"nodes": "0", "schedule": "0 22-4 * * *", "duration": "1h", "reasons": ["Underutilized"]}]));
-    check(4, &pool, "").exits(1).prints("spec.disruption.budgets[0].schedule").prints("Karpenter allows no disruption");
+    check(4, &pool, "")
+        .exits(1)
+        .prints("spec.disruption.budgets[0].schedule")
+        .prints("If Karpenter can't parse a schedule, it allows no disruption");
     let forecast = simulate("--nodes 4 --days 1 --drift-at 2026-12-01T12:00:00Z", &pool, "");
     assert_eq!(forecast["pools"][0]["findings"][0]["code"], "BudgetUnreadable");
     assert_eq!(forecast["drift"][0]["last"], Value::Null);
@@ -127,7 +131,7 @@ fn a_budget_that_shortens_the_window_lowers_the_capacity() {
     let [whole, short] = [json!([{"nodes": "10%"}]), json!([{"nodes": "10%"}, twenty_minutes])].map(pool);
     let by_karpenter = "surge: {by: Karpenter}";
     check(56, &whole, by_karpenter).never_says("warning:").prints("about 73 nodes");
-    check(56, &short, by_karpenter).prints("in only 20m of a window of 4h").prints("about 12 nodes");
+    check(56, &short, by_karpenter).prints("for only 20m of a window of 4h").prints("about 12 nodes");
 }
 
 #[test]
@@ -163,9 +167,9 @@ fn a_freeze_names_the_pools_in_which_karpenter_goes_on() {
     server.run("run").exits(0);
     let server = server.with(pools);
     for which in ["--all", "free"] {
-        server.run(&format!("freeze --yes {which}")).exits(0).logs("Karpenter goes on replacing drifted nodes in: free. ");
+        server.run(&format!("freeze --yes {which}")).exits(0).logs("Karpenter still replaces drifted nodes in: free. ");
     }
-    server.run("freeze --yes held").exits(0).never_says("Karpenter goes on");
+    server.run("freeze --yes held").exits(0).never_says("Karpenter still replaces");
 }
 
 #[test]

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::program::{Ended, POLICY, fed, noderotation};
 
-const TEMPLATE_DRIFT: &str = "After a change of spec.template, Karpenter replaces every node of the pool, at any hour.";
+const TEMPLATE_DRIFT: &str = "After a change of spec.template, Karpenter replaces every node of the NodePool, at any hour.";
 const AUTO_MODE: &str = "nodeClassRef: {group: eks.amazonaws.com}";
 
 /// A NodePool whose template has these fields in line 5, and the policy.
@@ -35,7 +35,7 @@ pub fn utf16(text: &str) -> Vec<u8> {
 #[test]
 fn absent_and_null_fields_have_their_defaults() {
     let both = |fields: &str| [check, simulate].map(|command| command(&pool(fields)));
-    check(&pool("")).exits(0).prints("Nodes live 30 days");
+    check(&pool("")).exits(0).prints("Nodes expire after 30 days");
     assert_eq!(both(""), both("expireAfter: 720h"));
     assert_eq!(both("expireAfter: null, taints: ~, requirements: , nodeClassRef: null"), both(""));
     assert_eq!(both(AUTO_MODE), both(&format!("{AUTO_MODE}, expireAfter: 336h, terminationGracePeriod: 24h")));
@@ -45,11 +45,11 @@ fn absent_and_null_fields_have_their_defaults() {
 fn a_dropped_field_is_reported_with_its_place_and_the_value_that_counts() {
     let moved = pool("").replace("  template", "  disruption: {expireAfter: 336h}\n  template");
     for text in [moved.replace("sh/v1", "sh/v1beta1"), moved, pool("expiresAfter: 336h"), pool("expire_after: 336h")] {
-        let words = "the API server drops this field, and 720h counts: write it as spec.template.spec.expireAfter. After a change";
+        let words = "the API server drops this field, so 720h applies: write it as spec.template.spec.expireAfter. After a change";
         check(&text).exits(1).prints(words);
         simulate(&text).exits(0).prints(words);
     }
-    check(&pool("").replace("kind: NodePool", "kind: Nodepool")).exits(0).prints("is NodePool meant?");
+    check(&pool("").replace("kind: NodePool", "kind: Nodepool")).exits(0).prints("did you mean NodePool?");
     check(&pool("kubelet: {}")).exits(0).prints("warning: NodePool web: spec.template.spec.kubelet: {}: no such field");
 }
 
@@ -58,13 +58,14 @@ fn advice_warns_of_drift_and_stays_within_the_cap_of_auto_mode() {
     let over = check(&pool(&format!("{AUTO_MODE}, expireAfter: 490h")));
     over.exits(1).prints(&format!("= 514h, over the 504h that EKS Auto Mode allows: set expireAfter to 480h. {TEMPLATE_DRIFT}"));
     let until = |day| check(&format!("{}  blackouts: [{{timezone: UTC, from: 2026-12-19, to: {day}}}]\n", pool(AUTO_MODE)));
-    until("2027-01-07").exits(0).prints("EKS Auto Mode allows no expireAfter above 480h: shorten the blackout");
+    until("2027-01-07").exits(0).prints("EKS Auto Mode limits expireAfter to 480h: shorten the blackout");
     until("2027-01-02").exits(0).prints(&format!("h avoids it. {TEMPLATE_DRIFT}"));
 }
 
 #[test]
 fn a_wrong_duration_is_refused_with_the_right_form() {
-    for (wrong, right) in [("30d", "write 720h"), ("1.5h", "write 1h30m"), ("336hr", "such as 336h"), ("${x}", "fill in the template")] {
+    for (wrong, right) in [("30d", "write 720h"), ("1.5h", "write 1h30m"), ("336hr", "such as 336h"), ("${x}", "render the template first")]
+    {
         let text = pool(&format!("expireAfter: {wrong:?}"));
         for words in ["-:5:34: ", right] {
             check(&text).exits(1).prints(words);
@@ -78,9 +79,9 @@ fn glued_and_pasted_documents_get_the_remedy() {
     check(&pool("").replace("---\n", ""))
         .exits(1)
         .prints("-:6:1: error: duplicate mapping key `apiVersion`: is a `---` missing before this line?");
-    simulate(&pool("").replace("\n---", "---")).exits(2).logs("a `---` must have a line of its own");
+    simulate(&pool("").replace("\n---", "---")).exits(2).logs("a `---` must be on its own line");
     check(&format!("```yaml\n{POLICY}```\n")).exits(1).prints("line 1: this is neither YAML nor JSON");
-    check(&POLICY.replacen(' ', "\u{a0}", 1)).exits(1).prints("line 1: replace the no-break space");
+    check(&POLICY.replacen(' ', "\u{a0}", 1)).exits(1).prints("line 1: replace the non-breaking space");
 }
 
 #[test]
@@ -176,7 +177,7 @@ fn ambiguous_yaml_is_refused_with_its_place() {
         (POLICY.replace("nights", "no"), "metadata.name: false"),
         (POLICY.replace("\"01:00\"", "\u{201c}01:00\u{201d}"), "spec.maintenanceWindows[0].start"),
         (POLICY.replace(" UTC", "\u{a0}UTC"), "spec.maintenanceWindows[0].timezone: missing"),
-        (POLICY.replace("nights", "{{ .Values.name }}"), "-:3:19: error: a key must be text: if this is a template, render it first"),
+        (POLICY.replace("nights", "{{ .Values.name }}"), "-:3:19: error: a key must be a string: if this is a template, render it first"),
         (POLICY.replace("nodePoolSelector: {}", "nodePoolSelector:"), "spec.nodePoolSelector"),
         (format!("a: {}", "[".repeat(20_000)), "recursion limit exceeded"),
         ("[".repeat(100_000), "recursion limit exceeded"),
@@ -186,5 +187,5 @@ fn ambiguous_yaml_is_refused_with_its_place() {
         check(&broken).exits(1).prints(told);
     }
     assert_eq!(fed(CHECK, utf16(POLICY)), check(POLICY));
-    fed(CHECK, &utf16(POLICY)[2..]).exits(2).logs("it is not UTF-8 text: save it as UTF-8");
+    fed(CHECK, &utf16(POLICY)[2..]).exits(2).logs("the file is not UTF-8 text: save it as UTF-8");
 }

@@ -19,7 +19,7 @@ fn stalling_at_pools(beginning: &'static str) -> Server {
 #[track_caller]
 fn assert_silence_is_reported(url: &str) {
     let ended = Server::healthy().reached_by(json!({"server": url, "insecure-skip-tls-verify": true})).run("run --request-timeout 2s");
-    ended.exits(3).logs("get Lease node-rotation-system/noderotation: no complete answer within 2s");
+    ended.exits(3).logs("get Lease node-rotation-system/noderotation: timed out after 2s");
 }
 
 #[test]
@@ -36,7 +36,7 @@ fn a_request_without_an_answer_is_reported_also_with_tls() {
 #[test]
 fn a_list_that_stalls_is_reported_in_the_log_and_on_the_released_lease() {
     let server = stalling_at_pools("HTTP/1.1 200 OK\r\ncontent-length: 1000\r\n\r\n{\"items\": [");
-    let words = "list NodePools: no complete answer within 2s";
+    let words = "list NodePools: timed out after 2s";
     server.run("run --request-timeout 2s").exits(1).logs(words);
     let lease = server.cluster.get(LEASE).unwrap();
     assert_eq!(lease["spec"]["holderIdentity"], "");
@@ -46,7 +46,7 @@ fn a_list_that_stalls_is_reported_in_the_log_and_on_the_released_lease() {
 #[test]
 fn the_pass_ends_at_its_deadline_and_names_the_request_it_waited_for() {
     let server = stalling_at_pools("");
-    taking(0..14, || server.run("run --deadline 3s")).exits(1).logs("deadline has passed, before list NodePools");
+    taking(0..14, || server.run("run --deadline 3s")).exits(1).logs("list NodePools: the deadline of the pass was exceeded");
     server.assert_only_the_lease_was_written();
 }
 
@@ -61,7 +61,7 @@ fn a_silent_pushgateway_delays_the_end_by_5s_and_costs_no_exit_code() {
 fn a_signal_while_a_list_is_pending_ends_it_with_143_and_nothing_written() {
     let server = stalling_at_pools("");
     let ended = signalled(server.command("run"), Signal::TERM, || server.heard("/nodepools") > 0);
-    ended.exits(143).logs("interrupted by a signal, before list NodePools");
+    ended.exits(143).logs("list NodePools: interrupted by a signal");
     server.assert_only_the_lease_was_written();
     assert_eq!(server.cluster.get(LEASE).unwrap()["spec"]["holderIdentity"], "", "it is released all the same");
 }

@@ -36,7 +36,7 @@ fn giving(token: &str, year: u32) -> Value {
 fn a_plugin_that_prompts_gets_no_input_and_its_message_is_in_the_error() {
     for mode in ["Never", "IfAvailable", "Always"] {
         let ended = as_user(plugin("printf 'Password: ' >&2; read answer || { echo 'no answer' >&2; exit 7; }", mode));
-        ended.fails(3, "the exec plugin \"/bin/sh\" gave no credentials: exit status: 7: Password: no answer");
+        ended.fails(3, "the exec plugin \"/bin/sh\" returned no credentials: exit status: 7: Password: no answer");
     }
 }
 
@@ -51,14 +51,14 @@ fn only_commands_with_a_cluster_start_the_plugin_and_a_signal_ends_both() {
 
 #[test]
 fn an_expired_token_is_reported() {
-    as_user(giving("old", 2020)).exits(3).logs("the API server does not accept the credentials (it says: Unauthorized)");
+    as_user(giving("old", 2020)).exits(3).logs("the API server rejected the credentials: Unauthorized");
 }
 
 #[test]
 fn a_missing_plugin_is_reported_with_its_install_hint() {
     let mut user = plugin("", "Never");
     user["exec"]["command"] = json!("no-such-plugin");
-    as_user(user).fails(3, "the exec plugin \"no-such-plugin\" gave no credentials: No such file").logs("; install it");
+    as_user(user).fails(3, "the exec plugin \"no-such-plugin\" returned no credentials: No such file").logs("; install it");
 }
 
 #[test]
@@ -177,7 +177,7 @@ fn the_certificate_must_have_the_server_name_of_the_kubeconfig() {
 #[test]
 fn a_server_certificate_as_authority_is_refused_with_advice() {
     let chain = Chain::new("127.0.0.1", 2000);
-    chain.trusting(&chain.leaf, None).exits(3).logs("check certificate-authority in the kubeconfig");
+    chain.trusting(&chain.leaf, None).exits(3).logs("check that certificate-authority in the kubeconfig");
     chain.trusting(&format!("{}{}", chain.leaf, chain.authority), None).exits(0);
 }
 
@@ -190,5 +190,5 @@ fn a_self_signed_server_certificate_is_its_own_authority() {
 #[test]
 fn an_error_about_a_future_certificate_names_the_clock() {
     let chain = Chain::new("127.0.0.1", 3000);
-    chain.trusting(&chain.authority, None).exits(3).logs("certificate not valid yet").logs("this machine's clock");
+    chain.trusting(&chain.authority, None).exits(3).logs("certificate not valid yet").logs("the local clock is correct");
 }

@@ -13,7 +13,7 @@ use crate::{
 };
 
 const IN_A_WINDOW: &str = "2026-12-26T02:00:00Z";
-const STARTS: &str = "1 node goes from now on";
+const STARTS: &str = "1 node will be replaced starting now";
 /// So many objects with a ballast are more than a list may have.
 const TOO_MANY: usize = 350;
 
@@ -67,7 +67,7 @@ fn shop(server: Server, replicas: usize) -> Server {
 #[test]
 fn a_large_neighbour_neither_frees_nor_holds_a_node() {
     let beside = |ready| shop(Server::healthy(), 2).with(large_pods("batch", "True")).with([pod("cart", 1, "elsewhere", ready)]);
-    beside("False").run("run --dry-run").exits(0).never_says(STARTS).prints("Deployment shop/cart would have 0 of 2 Pods left");
+    beside("False").run("run --dry-run").exits(0).never_says(STARTS).prints("Deployment shop/cart would be left with 0 of 2 Pods Ready");
     beside("True").run("run --dry-run").exits(0).prints(STARTS);
 }
 
@@ -84,10 +84,10 @@ fn status_names_the_node_and_the_safeguard_that_was_overridden_for_it() {
     let server = shop(Server::healthy(), 2).with([by_marks, hashed(pool("web")), hashed(claim), pod("cart", 1, "elsewhere", "False")]);
     server.cluster.store(|store| store.now = Some(wall()));
     server.run("run").exits(0);
-    server.run("status").never_says("yielded");
+    server.run("status").never_says("overridden");
     server.run("rotate web-1 --yes").exits(0);
     server.run("run").exits(0);
-    server.run("status").prints("a safeguard yielded for web-1 (");
+    server.run("status").prints("a safeguard was overridden for web-1 (");
 }
 
 #[test]
@@ -153,5 +153,5 @@ fn a_deploy_that_hangs_holds_no_node_in_a_pass_or_in_a_forecast() {
     let pods = [pod("cart", 1, "elsewhere", "True"), pod("cart", 2, "elsewhere", "False")];
     let server = shop(Server::healthy(), 2).with([replica_set()]).with(pods);
     server.run("run --dry-run").exits(0).prints(STARTS);
-    server.run("simulate --from-cluster --days 3").never_says("would have 1 of 3 Pods left");
+    server.run("simulate --from-cluster --days 3").never_says("would be left with 1 of 3 Pods Ready");
 }

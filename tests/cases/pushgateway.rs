@@ -33,7 +33,7 @@ async fn a_complete_pass_replaces_the_group_and_others_add_to_it() {
 #[test]
 fn a_push_to_a_login_page_is_an_error() {
     let login = gateway("302\r\nlocation: /login", "");
-    push_to(&login).logs("the Pushgateway answers 302");
+    push_to(&login).logs("the Pushgateway returned 302");
     assert_eq!(login.heard("/login"), 0);
     // An ingress that redirects http to https with status 308 keeps method and body.
     let moved = gateway("308\r\nlocation: /moved", "");
@@ -45,7 +45,7 @@ fn a_push_to_a_login_page_is_an_error() {
 #[test]
 fn a_refusal_and_a_broken_connection_are_reported_without_credentials() {
     let gateway = gateway("400", "inconsistent\n");
-    push_to(&gateway).logs(&format!("{}/metrics/job/noderotation: the Pushgateway answers 400 Bad Request: inconsistent\n", gateway.url));
+    push_to(&gateway).logs(&format!("{}/metrics/job/noderotation: the Pushgateway returned 400 Bad Request: inconsistent\n", gateway.url));
     push_to(&Server::start(|_, _| Some(Reply::Raw(Vec::new(), Duration::ZERO)))).logs("not pushed: pushing metrics to http://127.0.0.1:");
 }
 
@@ -53,6 +53,6 @@ fn a_refusal_and_a_broken_connection_are_reported_without_credentials() {
 fn a_password_for_a_pushgateway_without_tls_is_sent_with_a_warning() {
     let (cluster, proxy) = (Server::healthy(), gateway("200", ""));
     let (mut command, host) = (cluster.command("run --pushgateway http://user:secret@$(HOST)"), format!("0.0.0.0:{}", proxy.port));
-    ended(command.env("HOST", &host).env("http_proxy", &proxy.url)).exits(0).logs("travel unencrypted").never_says("secret");
+    ended(command.env("HOST", &host).env("http_proxy", &proxy.url)).exits(0).logs("are sent unencrypted").never_says("secret");
     assert_eq!([&format!("PUT http://{host}/metrics/job/noderotation "), "Basic dXNlcjpzZWNyZXQ="].map(|part| proxy.heard(part)), [1; 2]);
 }

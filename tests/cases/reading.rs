@@ -87,7 +87,7 @@ fn expiries_are_predicted() {
     insta::assert_snapshot!("plan", server.run("plan").exits(0).stdout);
     assert_eq!(json_of(&server, "plan jobs")["pools"][0]["expiring"][1], json!({"claim": "jobs-2", "at": "2026-12-25T23:00:00Z"}));
     server.run("plan jobs -o wide").prints("before these");
-    server.run("status").prints("Needs you: jobs: 2 nodes expire, the first on Fri 25 Dec 23:00: no window opens in time\n");
+    server.run("status").prints("Action needed: jobs: 2 nodes expire, the first on Fri 25 Dec 23:00: no window opens in time\n");
 }
 
 #[test]
@@ -106,7 +106,7 @@ fn expiries_are_counted_once_and_reported() {
         server.run("run --metrics-file -").exits(0).prints("noderotation_nodes_expired_total{nodepool=\"jobs\"} 2\n");
     }
     assert_eq!(server.cluster.store(|store| store.objects.values().filter(|event| event["reason"] == "NodeExpired").count()), 2);
-    server.run("status").prints(": 2 nodes expired (jobs). The last expiry was on ");
+    server.run("status").prints(": 2 nodes expired (jobs). The last expiration was on ");
     server.cluster.log();
     server.run("run").exits(0);
     server.assert_only_the_lease_was_written();
@@ -116,7 +116,7 @@ fn expiries_are_counted_once_and_reported() {
 fn rotate_reports_a_hold_before_it_asks_and_a_request_can_be_withdrawn() {
     let server = evening();
     let asked = ["--pool db", "--pool web", "ip-db-1", "web-2", "web-3"].map(|words| server.run(&format!("rotate {words}")).exits(2).log);
-    let asked = asked.join("\n");
+    let asked = asked.join("\n").replace(&format!(":{}/", server.port), ":PORT/");
     let but_for_the_clock: Vec<&str> = asked.lines().filter(|line| !line.contains("the local clock")).collect();
     insta::assert_snapshot!("rotate", but_for_the_clock.join("\n"));
 
@@ -124,7 +124,7 @@ fn rotate_reports_a_hold_before_it_asks_and_a_request_can_be_withdrawn() {
     let request = || server.cluster.get("/apis/karpenter.sh/v1/nodeclaims/db-1").unwrap()["metadata"]["annotations"].to_string();
     server.run("rotate ip-db-1 --yes").exits(0);
     assert!(request().contains("rotate-requested"));
-    server.run("rotate ip-db-1 --cancel --yes").exits(0).prints("withdrawn");
+    server.run("rotate ip-db-1 --cancel --yes").exits(0).prints("Canceled the rotation request");
     assert!(!request().contains("rotate-requested"));
 }
 
@@ -132,14 +132,11 @@ fn rotate_reports_a_hold_before_it_asks_and_a_request_can_be_withdrawn() {
 fn a_freeze_is_the_first_line_and_no_node_behind_it_gets_a_day() {
     let server = evening();
     change(&server, LEASE, json!({"metadata": {"annotations": {"noderotation.io/freeze": "9999-12-31T23:59:59Z"}}}));
-    assert!(
-        server
-            .run("plan")
-            .stdout
-            .starts_with("FROZEN: nothing starts until `unfreeze --all`.\nFri 25 Dec 22:00 UTC. Karpenter will expire 7 of")
-    );
+    assert!(server.run("plan").stdout.starts_with(
+        "FROZEN: no rotation starts until you run `noderotation unfreeze --all`.\nFri 25 Dec 22:00 UTC. Karpenter will expire 7 of"
+    ));
     assert!(json_of(&server, "nodes")["nodes"].as_array().unwrap().iter().all(|node| node["fate"] == "expires"));
-    governed(wall()).run("freeze --all --yes").exits(0).prints("All NodePools are frozen until `unfreeze --all`.");
+    governed(wall()).run("freeze --all --yes").exits(0).prints("All NodePools are frozen until you run `noderotation unfreeze --all`.");
 }
 
 #[test]
@@ -168,9 +165,9 @@ fn nodes_reports_age_ami_and_end_and_max_age_sets_the_exit_code() {
     let server = evening();
     insta::assert_snapshot!("nodes", server.run("nodes --max-age 21d").exits(1).stdout);
     server.run("nodes").exits(0);
-    server.run("nodes db --max-age 21d").exits(0).prints("2 will pass the limit, from Tue 12 Jan on.");
+    server.run("nodes db --max-age 21d").exits(0).prints("2 will exceed the limit, the first on Tue 12 Jan.");
     assert_eq!(server.run("nodes ip-web-2 -o name").stdout, "nodeclaim.karpenter.sh/web-2\n");
-    server.run("nodes nobody").exits(1).logs("there is no NodePool, no NodeClaim and no Node of one named nobody");
+    server.run("nodes nobody").exits(1).logs("there is no NodePool, NodeClaim or Karpenter node named nobody");
     change(&server, "/apis/karpenter.sh/v1/nodeclaims/web-2", json!({"spec": {"expireAfter": 3}}));
     server.run("nodes --max-age 90d").exits(1).prints("NodeClaim web-2 can't be read");
 }
@@ -193,7 +190,7 @@ fn nodes_needs_nothing_of_this_program_and_says_so_if_it_may_not_read_pods() {
     let missing =
         |head: &str, _: &str| (head.contains("noderotation.io/") || head.contains("/leases")).then(|| Reply::Text("404", "{}".into()));
     let server = fleet(Server::start(missing), parse_annotation(EVENING).unwrap());
-    server.run("nodes --max-age 31d").exits(0).prints("expires Fri 25 Dec 23:00  no policy selects the pool").never_says("No pass");
+    server.run("nodes --max-age 31d").exits(0).prints("expires Fri 25 Dec 23:00  no policy selects the NodePool").never_says("No pass");
 
     let forbidden = |head: &str, _: &str| head.contains("/pods").then(|| Reply::Text("403", "{}".into()));
     let server = fleet(Server::start(forbidden), parse_annotation(EVENING).unwrap()).with(serde_yaml_ng::from_str(POLICY));
@@ -205,7 +202,8 @@ fn a_forecast_without_passes_says_that_nobody_carries_it_out() {
     let server = evening();
     change(&server, LEASE, json!({"spec": {"renewTime": "2026-12-25T20:00:00Z"}}));
     for command in ["plan", "nodes"] {
-        ended(&mut server.command(command)).prints("No pass has run since Fri 25 Dec 20:00. Without passes, no node is replaced.");
+        ended(&mut server.command(command))
+            .prints("No pass has run since Fri 25 Dec 20:00. Until the CronJob runs, noderotation replaces no nodes.");
     }
 }
 
@@ -216,14 +214,16 @@ fn check_proves_a_maximum_age_or_fails() {
         fed(&format!("check --at 2026-12-01 {flags} -"), format!("{policy}  {setting}\n"))
     };
     let never = "--expire-after Never --tgp 1h";
-    check("ageThreshold: 21d", never).exits(0).prints("until they are 26 days old, or longer in a queue: maxAge sets a limit.");
+    check("ageThreshold: 21d", never)
+        .exits(0)
+        .prints("A node can be 26 days old before a window opens, or older if it has to queue. Set maxAge to limit its age.");
     insta::assert_snapshot!("check", check("maxAge: 21d", never).exits(0).stdout);
-    check("maxAge: 21d", "").exits(0).prints("No free node gets older than 21 days, in a pool of up to 48 nodes.");
-    check("maxAge: 21d", "--nodes 49").exits(1).prints("MaxAgeNotKept").never_says("No free node");
-    check("maxAge: 6d", never).exits(1).prints("need a maxAge of 6 days 6 hours");
+    check("maxAge: 21d", "").exits(0).prints("In a NodePool of up to 48 nodes, no node exceeds the maxAge of 21 days unless it is held.");
+    check("maxAge: 21d", "--nodes 49").exits(1).prints("MaxAgeNotKept").never_says("no node exceeds the maxAge");
+    check("maxAge: 6d", never).exits(1).prints("requires a maxAge of 6 days 6 hours");
     check("maxAge: 6d6h", never).exits(0);
     let holidays = "maxAge: 21d\n  blackouts: [{timezone: UTC, from: 2026-12-10, to: 2027-01-10}]";
-    check(holidays, never).exits(1).prints("in the blackout from 10 December on");
+    check(holidays, never).exits(1).prints("because of the blackout from 10 December");
 }
 
 #[test]

@@ -19,7 +19,7 @@ fn now(server: &Server) -> Time {
 fn without_jobs() -> Server {
     let server = evening();
     server.cluster.store(|store| store.objects.retain(|path, _| !path.contains("jobs") && !path.contains("web-1")));
-    server.run("status").prints("Nothing needs you");
+    server.run("status").prints("No action needed");
     server
 }
 
@@ -36,15 +36,15 @@ fn drifted(server: &Server, claim: &str) {
 fn policies_that_do_nothing_need_you() {
     let server = without_jobs();
     change(&server, NIGHTS, json!({"spec": {"suspend": true}}));
-    server.run("status").prints("Needs you: db: 2 nodes expire").prints("spec.suspend");
+    server.run("status").prints("Action needed: db: 2 nodes expire").prints("spec.suspend");
     change(&server, NIGHTS, json!({"spec": {"suspend": null, "nodePoolSelector": {"matchLabels": {"workload": "api"}}}}));
-    server.run("status").prints("Needs you: RotationPolicy nights governs no NodePool, and nothing rotates db, web.");
+    server.run("status").prints("Action needed: RotationPolicy nights governs no NodePool, and these NodePools have no policy: db, web.");
     change(&server, &format!("{POOLS}/db"), json!({"metadata": {"labels": {"workload": "api"}}}));
-    server
-        .run("plan")
-        .prints("No node with a policy will expire. 2 held nodes go by force. 2 more have no policy, and Karpenter will expire 2");
+    server.run("plan").prints(
+        "No node with a policy will expire. 2 held nodes are drained by force. 2 other nodes have no policy, and Karpenter will expire 2",
+    );
     server.cluster.store(|store| store.objects.remove(NIGHTS));
-    server.run("status").prints("Needs you: There is no RotationPolicy");
+    server.run("status").prints("Action needed: There is no RotationPolicy");
 }
 
 #[test]
@@ -91,8 +91,8 @@ fn a_budget_that_no_policy_makes_up_for_is_a_finding() {
 fn a_forecast_with_a_new_ami_advises_the_setting_that_fits() {
     let advice =
         |flags: &str| fed(&format!("simulate --pools 1 --nodes 3 --from 2026-12-01 --days 4 --drift-at 2026-12-02T12:00:00Z {flags}"), "");
-    advice("").prints("To keep a new node image in the windows of api, add").prints("set replaceDrifted: true");
-    advice("--at-once 2").prints("To keep a new node image in the windows of api, set driftInWindows: true");
+    advice("").prints("To restrict node image updates in api to the windows, add").prints("set replaceDrifted: true");
+    advice("--at-once 2").prints("To restrict node image updates in api to the windows, set driftInWindows: true");
 }
 
 #[test]
@@ -108,7 +108,7 @@ fn status_names_an_instance_that_does_not_register_in_the_zone_of_the_windows() 
     let server = server.with([claim]);
     let later = now(&server) + TimeDelta::minutes(9);
     server.cluster.store(|store| store.now = Some(later));
-    server.run("status").prints("NodeClaim web-2 was launched, and its Node has not registered");
+    server.run("status").prints("NodeClaim web-2 was launched, but its Node has not registered");
     server.run("status -o wide").prints(&(later + TimeDelta::hours(9) + TimeDelta::minutes(6)).format("%a %H:%M").to_string());
     evening().run("status web").never_says("NodeClaim");
 }
@@ -117,7 +117,7 @@ fn status_names_an_instance_that_does_not_register_in_the_zone_of_the_windows() 
 fn the_night_of_the_clock_change_is_reported() {
     let pace = |zone| fed("check --expire-after 336h --tgp 1h -", POLICY.replace("UTC", zone));
     pace("UTC").prints("about 10 nodes.");
-    pace("Europe/Berlin").prints("about 10 nodes, and 8 when the");
+    pace("Europe/Berlin").prints("About 10 nodes fit in one window, or 8 on a daylight saving time change");
 }
 
 #[test]
@@ -125,7 +125,7 @@ fn a_node_that_anybody_deleted_and_whose_drain_hangs_is_reported_with_its_pod() 
     let server = without_jobs();
     let deleted = |ago| json!({"metadata": {"deletionTimestamp": now(&server) - ago}, "spec": {"terminationGracePeriod": null}});
     change(&server, &format!("{CLAIMS}/db-1"), deleted(TimeDelta::minutes(5)));
-    server.run("status").prints("Nothing needs you");
+    server.run("status").prints("No action needed");
 
     change(&server, &format!("{CLAIMS}/db-1"), deleted(TimeDelta::days(2)));
     let since = now(&server) - TimeDelta::hours(1);
@@ -136,10 +136,10 @@ fn a_node_that_anybody_deleted_and_whose_drain_hangs_is_reported_with_its_pod() 
     server
         .run("status --exit-code")
         .exits(1)
-        .prints("Needs you: db: Node ip-db-1 was deleted on Wed 23 Dec 22:00, and its drain hangs: ")
+        .prints("Action needed: db: Node ip-db-1 was deleted on Wed 23 Dec 22:00, and its drain is stuck: ")
         .prints("shop/db-1")
-        .prints("1 without a day");
-    server.run("nodes db-1").prints("its drain hangs").prints("shop/db-1");
+        .prints("1 not scheduled");
+    server.run("nodes db-1").prints("its drain is stuck").prints("shop/db-1");
 }
 
 #[test]
@@ -160,7 +160,7 @@ fn the_cause_of_a_failed_attempt_outlasts_its_rollback() {
     );
     server.run("run").exits(0).logs("rolled back");
     server.cluster.store(|store| store.objects.retain(|path, _| !path.contains("web-9") && !path.contains("/events/")));
-    server.run("status web").prints("The attempt on ip-web-1 failed on ").prints("web-9 was launched, and its Node has not registered");
+    server.run("status web").prints("The attempt on ip-web-1 failed on ").prints("web-9 was launched, but its Node has not registered");
 }
 
 #[test]
@@ -177,6 +177,6 @@ fn a_pod_that_somebody_else_has_just_moved_needs_nobody() {
         change(&server, "/apis/policy/v1/namespaces/shop/poddisruptionbudgets/db", json!({"status": status}));
         server.run("status db")
     };
-    used_up_since(1).prints("Nothing needs you");
-    used_up_since(6).prints("Needs you").prints("Repair the unready Pods");
+    used_up_since(1).prints("No action needed");
+    used_up_since(6).prints("Action needed").prints("Fix the unready Pods");
 }

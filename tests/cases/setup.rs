@@ -43,7 +43,7 @@ fn a_pod_that_has_opted_in_holds_no_node_if_passes_have_the_component() {
         server.run("rotate --pool db --yes").exits(0);
         server.run("open db --for 1h --yes").exits(0);
         assert_eq!(json_of(&server, "nodes db-1")["nodes"][0]["fate"], fate);
-        assert_eq!(server.run("status db").stdout.contains("add the component `drains`"), !drains);
+        assert_eq!(server.run("status db").stdout.contains("add the `drains` component"), !drains);
     }
 }
 
@@ -51,14 +51,14 @@ fn a_pod_that_has_opted_in_holds_no_node_if_passes_have_the_component() {
 fn passes_are_overdue_by_their_own_cadence_unless_a_flag_says_otherwise() {
     let server = with_setup(&json!({"cadenceSeconds": 600, "rollouts": false, "drains": false}));
     server.cluster.store(|store| store.now = store.now.map(|now| now + TimeDelta::minutes(9)));
-    server.run("status").never_says("One should begin");
+    server.run("status").never_says("A pass should start");
     server.run("plan").never_says("No pass has run");
-    server.run("status --cadence 1m").prints("One should begin every 1m");
+    server.run("status --cadence 1m").prints("A pass should start every 1m");
 }
 
 #[test]
 fn a_forecast_of_the_cluster_plays_the_setup_of_its_passes() {
     let server = with_setup(&json!({"cadenceSeconds": 60, "rollouts": false, "drains": false, "maxInFlight": 2}));
-    server.run("simulate --from-cluster --days 1").prints("no more than 2 rotations are in flight");
-    server.run("simulate --from-cluster --days 1 --max-in-flight 3").never_says("rotations are in flight");
+    server.run("simulate --from-cluster --days 1").prints("no more than 2 rotations are in progress");
+    server.run("simulate --from-cluster --days 1 --max-in-flight 3").never_says("rotations are in progress");
 }

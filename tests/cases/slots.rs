@@ -114,5 +114,5 @@ fn status_begins_with_the_halt_and_not_with_its_symptoms() {
     let record = json!({"drains": {"one": lost, "two": lost}}).to_string();
     change(&server, &format!("{POOLS}/web"), json!({"metadata": {"annotations": {"noderotation.io/moved-workloads": record}}}));
     let status = server.run("status").stdout;
-    assert!(status.find("New nodes seem bad").unwrap() < status.find("is not back").unwrap(), "{status}");
+    assert!(status.find("New nodes appear to be unhealthy").unwrap() < status.find("has not recovered from").unwrap(), "{status}");
 }

@@ -80,13 +80,13 @@ fn rejecting(request: &'static str) -> Server {
 #[track_caller]
 fn assert_needs_you(server: &Server, words: &[&str]) {
     let status = server.run("status --exit-code").exits(1);
-    let needs = Vec::from_iter(status.stdout.lines().filter(|line| line.starts_with("Needs you: web: ")));
+    let needs = Vec::from_iter(status.stdout.lines().filter(|line| line.starts_with("Action needed: web: ")));
     assert!(matches!(needs[..], [line] if words.iter().all(|words| line.contains(words))), "{words:?}: {status}");
 }
 
 #[track_caller]
 fn assert_nothing_is_promised(server: &Server) {
-    server.run("plan").never_says("No node will expire").never_says("node goes").never_says("is leaving");
+    server.run("plan").never_says("No node will expire").never_says("will be replaced").never_says("is being replaced");
     assert_eq!(json_of(server, "nodes")["nodes"][0]["fate"], "expires");
 }
 
@@ -116,7 +116,7 @@ fn a_rejected_rollout_that_holds_the_node_is_reported() {
         "status": {"currentHealthy": 1, "desiredHealthy": 1, "disruptionsAllowed": 0, "expectedPods": 1},
     });
     let labeled = with_labeled_namespace(rejecting("PATCH /apis/apps/v1")).with([pdb]);
-    for (server, remedy) in [(annotated, "noderotation.io/move: evict"), (labeled, "another replica")] {
+    for (server, remedy) in [(annotated, "noderotation.io/move: evict"), (labeled, "Add a replica")] {
         for window in [Window::Open, Window::Closed] {
             pass(&server, window);
             assert_needs_you(&server, &["ip-web-1", "denied by the webhook", remedy]);
@@ -131,7 +131,7 @@ fn a_node_whose_replacement_exceeds_the_limits_is_reported_outside_the_window_to
     change(&server, &format!("{POOLS}/web"), json!({"spec": {"limits": {"cpu": "5"}}, "status": {"resources": {"cpu": "4"}}}));
     for window in [Window::Open, Window::Closed] {
         pass(&server, window);
-        assert_needs_you(&server, &["does not fit spec.limits"]);
+        assert_needs_you(&server, &["would exceed spec.limits"]);
         assert_nothing_is_promised(&server);
     }
 }
@@ -150,7 +150,7 @@ fn two_failed_attempts_in_a_row_are_reported_with_their_cause_and_a_remedy() {
         assert_eq!(server.cluster.get(CLAIM).unwrap()["metadata"]["annotations"]["noderotation.io/state"], "pending");
     };
     let assert_is_reported = || {
-        assert_needs_you(&server, &["ip-web-1", "2 attempts in a row have failed", "no Ready surge", "surge.by: Karpenter"]);
+        assert_needs_you(&server, &["ip-web-1", "2 attempts in a row have failed", "no replacement node was Ready", "surge.by: Karpenter"]);
         assert_nothing_is_promised(&server);
     };
     // No node ever comes for the placeholder.
@@ -175,7 +175,7 @@ fn a_failed_rollout_is_reported_during_the_backoff_and_until_its_owner_opts_out(
     });
     change(&server, CLAIM, json!({"metadata": {"annotations": annotations}}));
     pass(&server, Window::Open);
-    assert_needs_you(&server, &["brought no Ready Pod", "noderotation.io/move: evict", "Recreate", "kubectl label namespace shop"]);
+    assert_needs_you(&server, &["produced no Ready Pod", "noderotation.io/move: evict", "Recreate", "kubectl label namespace shop"]);
     change(&server, DEPLOYMENT, json!({"spec": {"strategy": {"type": "Recreate"}}}));
     server.run("status --exit-code").exits(0);
 }

@@ -77,9 +77,9 @@ fn a_message_mentions_nobody_and_links_to_nothing() {
 fn a_receiver_in_trouble_gets_no_second_message_and_keeps_no_pass_back() {
     type Answer = fn() -> Reply;
     let troubles: [(Answer, &str); 3] = [
-        (|| Reply::Text("500", PATH.into()), "the webhook answers 500"),
-        (|| Reply::Text("307\r\nlocation: /elsewhere", String::new()), "the webhook answers 307"),
-        (|| Reply::Raw(Vec::new(), Duration::ZERO), "no connection to the webhook"),
+        (|| Reply::Text("500", PATH.into()), "the webhook returned 500"),
+        (|| Reply::Text("307\r\nlocation: /elsewhere", String::new()), "the webhook returned 307"),
+        (|| Reply::Raw(Vec::new(), Duration::ZERO), "failed to connect to the webhook"),
     ];
     for (reply, words) in troubles {
         let (cluster, receiver) = (after_a_window(), Server::start(move |_, _| Some(reply())));
@@ -87,7 +87,7 @@ fn a_receiver_in_trouble_gets_no_second_message_and_keeps_no_pass_back() {
         pass(&cluster, &receiver.url).never_says(words);
         assert_eq!(receiver.heard("POST"), 1);
     }
-    pass(&after_a_window(), "hooks.example.com").logs("--webhook is no address");
+    pass(&after_a_window(), "hooks.example.com").logs("--webhook is not a valid URL");
 }
 
 #[test]
@@ -96,7 +96,7 @@ fn the_lease_is_free_before_a_slow_receiver_is_waited_for() {
     let api = cluster.cluster.clone();
     let is_free = move || api.get(LEASE).unwrap()["spec"]["holderIdentity"] == "";
     let receiver = Server::start(move |_, _| Some(if is_free() { Reply::Stall("") } else { Reply::Text("423", String::new()) }));
-    pass(&cluster, &receiver.url).logs("the webhook doesn't answer within 5 seconds");
+    pass(&cluster, &receiver.url).logs("the webhook did not respond within 5 seconds");
 }
 
 #[test]
@@ -104,13 +104,13 @@ fn https_needs_no_file_of_certificates_and_a_private_authority_can_be_added() {
     let chain = Chain::new("127.0.0.1", 2000);
     let receiver = Server::serve(Some(chain.config.clone()), Arc::new(|_, _| Some(Reply::Text("200", "ok".into()))));
     // The public authorities are there, and none of them has signed this certificate.
-    pass(&after_a_window(), &receiver.url).logs("no connection to the webhook");
+    pass(&after_a_window(), &receiver.url).logs("failed to connect to the webhook");
     assert_eq!(receiver.heard("POST"), 0);
 
     let folder = tempfile::tempdir().unwrap();
     std::fs::write(folder.path().join("ca.crt"), &chain.authority).unwrap();
     let folders = format!("{0}/missing:{0}", folder.path().display());
-    pass_with(&after_a_window(), &receiver.url, &[("SSL_CERT_DIR", &folders)]).logs("the message about the last window was sent");
+    pass_with(&after_a_window(), &receiver.url, &[("SSL_CERT_DIR", &folders)]).logs("sent the summary of the last window");
 }
 
 #[test]
@@ -125,7 +125,7 @@ fn a_strict_receiver_gets_plain_messages_one_a_second() {
         let is_early = last.lock().unwrap().replace(Instant::now()).is_some_and(|last| last.elapsed() < Duration::from_secs(1));
         Some(Reply::Text(if is_early { "429" } else { "200" }, String::new()))
     });
-    pass_with(&cluster.with([policy]), &receiver.url, &[("NODEROTATION_WEBHOOK_FORMAT", "plain\n")]).never_says("may be lost");
+    pass_with(&cluster.with([policy]), &receiver.url, &[("NODEROTATION_WEBHOOK_FORMAT", "plain\n")]).never_says("may not have received");
     let fields = |body: &String| Vec::from_iter(body.parse::<Value>().unwrap().as_object().unwrap().keys().cloned());
     assert_eq!(Vec::from_iter(receiver.bodies().iter().map(fields)), [["text"]; 2]);
     pass_with(&after_a_window(), &receiver.url, &[("NODEROTATION_WEBHOOK_FORMAT", "xml")]).logs("must be slack or plain");
@@ -149,5 +149,5 @@ fn the_message_names_the_cluster_of_the_metrics_and_a_workload_that_has_not_reco
     pass_with(&cluster.with([pod]), &receiver.url, &[("NODEROTATION_GROUPING", "cluster=blue")]);
     let message: Value = receiver.bodies()[0].parse().unwrap();
     let text = message["text"].as_str().unwrap();
-    assert!(text.starts_with("blue, nights, ") && text.contains(" Not back after a drain: StatefulSet shop/db. "), "{text}");
+    assert!(text.starts_with("blue, nights, ") && text.contains(" Not recovered after a drain: StatefulSet shop/db. "), "{text}");
 }

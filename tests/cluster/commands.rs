@@ -110,7 +110,7 @@ pub async fn only_a_pending_rotation_can_be_aborted(passes: &Passes) {
 
     let refused = passes.operator("abort held --yes").await;
     assert_eq!(refused.code, Some(1), "{}", refused.log);
-    assert!(refused.log.contains("that can't be taken back"), "{}", refused.log);
+    assert!(refused.log.contains("which can't be aborted"), "{}", refused.log);
 
     passes.operator("freeze stuck --for 1h --yes").await.succeeded();
     let unasked = passes.operator("abort stuck").await;

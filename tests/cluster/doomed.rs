@@ -30,7 +30,7 @@ async fn a_rotation_that_cannot_end_well_buys_no_node_and_fails_no_pool() {
 
     for (claim, reason, words) in [
         (tainted, "PodFitsNoNewNode", "doesn't tolerate the taint team:NoSchedule"),
-        (local, "NodeHeld", "PersistentVolume local can't follow"),
+        (local, "NodeHeld", "PersistentVolume local is local to the node"),
         (worker, "NodeHeld", "terminating since"),
     ] {
         assert!(passes.told(reason, claim).await.concat().contains(words), "{claim}: {:?}", passes.events().await);
@@ -146,5 +146,5 @@ async fn without_the_right_to_read_volumes(passes: &Passes) {
     passes.apply(&[hasty("local").with("surge.readyTimeout", "3m").with("surge.settleTimeout", "0s")]).await;
     passes.until_totals(&[("local", json!({"success": 1}))]).await;
     let log = passes.pass().await.log;
-    assert!(log.contains("no start (pod-stranded): Pod default/local-special"), "{log}");
+    assert!(log.contains("no rotation can start (pod-stranded): Pod default/local-special"), "{log}");
 }

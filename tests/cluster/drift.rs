@@ -112,7 +112,7 @@ async fn nodes_that_are_drifted_from_birth_stop_after_the_second() {
         .await;
     passes.wait_for_karpenter().await;
     assert_eq!((chronicle.history().await.claims("web").len(), passes.outcomes("web").await), (6, json!({"success": 2})));
-    assert!(passes.says("status").await.contains("two new nodes in a row drifted"));
+    assert!(passes.says("status").await.contains("two new nodes in a row also drifted"));
     assert!(passes.says("run --metrics-file -").await.contains(r#"noderotation_drift_endless{nodepool="web"} 1"#));
 
     let oldest = passes.claims("web").await.into_iter().min_by_key(|claim| claim["metadata"]["creationTimestamp"].to_string()).unwrap();
@@ -154,7 +154,7 @@ async fn a_placeholder_follows_new_requirements_and_a_held_node_is_reported() {
     assert!(passes.says("run --metrics-file -").await.contains(r#"noderotation_drift_stalled{nodepool="held"} 1"#));
     let told = passes.told_once("DriftStalled", &name(&claim)).await;
     assert!(told.contains("Pod default/held-") && told.contains("do-not-disrupt"), "{told}");
-    assert!(passes.says("status").await.contains("is not replaced"));
+    assert!(passes.says("status").await.contains("has not been replaced"));
 }
 
 /// A foreign hash on every NodeClaim stands for a new image.

@@ -107,9 +107,9 @@ async fn rolled_back(passes: &Passes, pool: &str, claim: &str, before: &Value) {
     assert!(pause.is_some(), "{pool}");
     assert_eq!(passes.anchor(pool).await, None, "{pool}");
     let told = passes.told_once("RotationFailed", claim).await;
-    assert!(
-        told.starts_with(&format!("Attempt 1 on NodeClaim {claim} failed and was rolled back: no Ready surge within readyTimeout 30s"))
-    );
+    assert!(told.starts_with(&format!(
+        "Attempt 1 to replace NodeClaim {claim} failed and was rolled back: no replacement node was Ready within readyTimeout 30s"
+    )));
 }
 
 async fn status_tells_of_the_backoff(passes: &Passes, old: &[String]) {

@@ -222,14 +222,20 @@ async fn placeholder_runs(passes: &Passes, claim: &str) -> bool {
 async fn every_gate_names_its_reason(passes: &Passes) {
     let pass = passes.good_pass().await;
     let why = BTreeMap::from([
-        ("closed", "no start (window-closed): the next maintenance window opens at 20"),
-        ("frozen", "no start (frozen): frozen by the operator, until 20"),
-        ("unreadable", "no start (frozen): noderotation.io/freeze: \"tomorrow\" is not an RFC 3339 time, and counts as frozen"),
-        ("static", "no start (static-pool): StaticNodePool: spec.replicas is 1: Karpenter launches no node for a Pod in a static pool"),
-        ("doubted", "no start (finding): OverrideGBelowOne: nodes live 33 minutes"),
-        ("full", "no start (headroom): the surge for full-"),
-        ("held", "no start (cooldown): cooldownAfter 1h after the last rotation, until 20"),
-        ("outlast", "no start (failure-pause): failurePause 1h after the last failure, until 20"),
+        ("closed", "no rotation can start (window-closed): the next maintenance window opens at 20"),
+        ("frozen", "no rotation can start (frozen): the NodePool is paused (freeze), until 20"),
+        (
+            "unreadable",
+            "no rotation can start (frozen): noderotation.io/freeze: \"tomorrow\" is not an RFC 3339 timestamp, so rotations stay paused",
+        ),
+        (
+            "static",
+            "no rotation can start (static-pool): StaticNodePool: spec.replicas is 1, and Karpenter doesn't launch nodes for Pods in a static NodePool",
+        ),
+        ("doubted", "no rotation can start (finding): OverrideGBelowOne: nodes expire after 33 minutes"),
+        ("full", "no rotation can start (headroom): the replacement node for full-"),
+        ("held", "no rotation can start (cooldown): cooldownAfter 1h after the last rotation, until 20"),
+        ("outlast", "no rotation can start (failure-pause): failurePause 1h after the last failure, until 20"),
     ]);
     for (pool, why) in why {
         let summary = gated(&pass, pool, why);
@@ -257,8 +263,8 @@ async fn policies_that_stop_a_pool_say_so(passes: &Passes) {
     let open = || policy("closed");
     let holidays = json!([{"timezone": "UTC", "from": in_hours(-24)[..10], "to": in_hours(24)[..10], "reason": "Holidays"}]);
     for (policy, why, suspended) in [
-        (open().with("suspend", true), "no start (suspended): suspended: spec.suspend of RotationPolicy closed is true", 1.0),
-        (open().with("blackouts", holidays), "no start (blackout): blackout (Holidays), until 20", 0.0),
+        (open().with("suspend", true), "no rotation can start (suspended): suspended: spec.suspend of RotationPolicy closed is true", 1.0),
+        (open().with("blackouts", holidays), "no rotation can start (blackout): blackout (Holidays), until 20", 0.0),
     ] {
         passes.apply(&[policy]).await;
         let pass = passes.good_pass().await;
@@ -269,14 +275,14 @@ async fn policies_that_stop_a_pool_say_so(passes: &Passes) {
     let (mut broken, mut rival) = (open(), open());
     broken["spec"]["maintenanceWindows"][0]["timezone"] = json!("PST");
     rival["metadata"]["name"] = json!("rival");
-    let zone = r#"spec.maintenanceWindows[0].timezone: "PST": must be an IANA zone name"#;
+    let zone = r#"spec.maintenanceWindows[0].timezone: "PST": must be an IANA time zone"#;
     for (policies, gate, reason, in_status, in_event) in [
         (vec![broken], "invalid-policy", "Invalid", zone, zone),
         (vec![open(), rival], "conflict", "Conflict", "another policy is equally specific for closed", "closed, rival"),
     ] {
         passes.apply(&policies).await;
         for pass in passes.idle(2).await {
-            pass.assert_step("closed", "gated", &format!("no start ({gate})"));
+            pass.assert_step("closed", "gated", &format!("no rotation can start ({gate})"));
         }
         for policy in &policies {
             let ready = &passes.status(&name(policy)).await["conditions"][0];
@@ -355,8 +361,8 @@ async fn opened_gates_let_pools_start(passes: &Passes, outlast: &str) {
     passes.install(&pool("full").limits(json!({"nodes": 2}))).await;
     // The earliest deadline goes first, though the name of its pool is later.
     let limited = passes.command().arg("--max-in-flight=1").finish().await.succeeded();
-    limited.assert_step("doubted", "start", "starts the rotation");
-    gated(&limited, "closed", "no start (max-in-flight): at most 1 rotations may be in flight in the cluster (--max-in-flight)");
+    limited.assert_step("doubted", "start", "starting the rotation");
+    gated(&limited, "closed", "no rotation can start (max-in-flight): the cluster's limit on concurrent rotations is 1 (--max-in-flight)");
 
     let pass = passes.good_pass().await;
     let started: Vec<&str> = POOLS.into_iter().filter(|pool| pass.summary(pool)["action"] == "start").collect();

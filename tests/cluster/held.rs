@@ -38,7 +38,7 @@ async fn held_nodes_and_those_that_karpenter_replaces_let_the_others_go_first() 
     for claim in timed.iter().chain(&endless) {
         assert!(!is_deleting(&passes.claim(claim).await.unwrap()), "{claim}");
         let told = passes.told_once("NodeHeld", claim).await;
-        assert_eq!(told.contains("as soon as nothing holds it"), endless.contains(claim), "{told:?}");
+        assert_eq!(told.contains("as soon as nothing blocks the drain"), endless.contains(claim), "{told:?}");
     }
 
     left_to_karpenter(&passes, done.last().unwrap(), &leaving).await;

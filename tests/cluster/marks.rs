@@ -80,7 +80,7 @@ async fn karpenter_replaces_marked_nodes_behind_our_budget() {
     fill(&passes.plane, &pool("web"), 2, 5).await;
     let chronicle = Chronicle::begin(&passes.plane);
     let shown = passes.restart(by_karpenter("web", 1).with("driftInWindows", true)).await;
-    assert!(shown.contains("2 of 2 nodes can go") && shown.contains("up to 1 at a time"), "{shown}");
+    assert!(shown.contains("2 of 2 nodes can be replaced") && shown.contains("up to 1 at a time"), "{shown}");
     // Otherwise the first node may be gone before anybody has looked.
     passes.plane.stop_karpenter();
     passes.idle(1).await;
@@ -203,7 +203,7 @@ async fn a_restart_stops_at_the_end_of_a_window_and_in_a_freeze() {
     passes.says("freeze web --for 1h --yes").await;
     let before = rest().await.len();
     assert!(passes.says("status").await.contains(&format!("{before} of 20 nodes done")));
-    assert!(passes.restart(by_karpenter("web", 8)).await.contains("replaced once more"));
+    assert!(passes.restart(by_karpenter("web", 8)).await.contains("will be replaced again"));
     passes.says("unfreeze web --yes").await;
     passes.until_restarted("web").await;
     passes.assert_settled(&[("web", json!({"success": 20 + before}))]).await;

@@ -26,7 +26,7 @@ async fn assert_closed(passes: &Passes, gate: &str, words: &str) {
     let pass = passes.good_pass().await;
     for name in POOLS {
         let summary = pass.summary(name).to_string();
-        assert!(summary.contains(&format!("no start ({gate})")) && summary.contains(words), "{summary}");
+        assert!(summary.contains(&format!("no rotation can start ({gate})")) && summary.contains(words), "{summary}");
     }
     let plan = passes.told_as_json("plan marks").await;
     assert_eq!(plan["pools"][0]["gates"][0]["code"], gate);
@@ -59,11 +59,11 @@ async fn nothing_starts_until_prometheus_answers_without_a_result() {
 
     pause_while(&passes, SILENT).await;
     prometheus.stall().unwrap();
-    assert_closed(&passes, "query-failed", "no complete answer within").await;
+    assert_closed(&passes, "query-failed", "timed out after").await;
     prometheus.stop();
     assert_closed(&passes, "query-failed", "Connection refused").await;
     let without_address = passes.with_its_rights("run --metrics-file -").finish().await.succeeded().said();
-    assert!(without_address.contains("no address of Prometheus"), "{without_address}");
+    assert!(without_address.contains("no Prometheus address is configured"), "{without_address}");
     assert!(without_address.contains(r#"noderotation_needs_repair{nodepool="drift"} 1"#), "{without_address}");
     let history = chronicle.history().await;
     assert_eq!(POOLS.map(|name| history.claims(name).len()), [1; 3]);
@@ -72,7 +72,7 @@ async fn nothing_starts_until_prometheus_answers_without_a_result() {
     let replaced = POOLS.map(|name| (name, json!({"success": 1})));
     passes.until_totals(&replaced).await;
     assert!(passes.says("plan drift").await.contains("pauseWhile has no result"));
-    assert!(passes.says("status").await.contains("no result of pauseWhile"));
+    assert!(passes.says("status").await.contains("pauseWhile queries returned no series"));
     passes.assert_rights_sufficed();
 }
 

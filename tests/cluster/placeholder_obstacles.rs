@@ -108,7 +108,7 @@ async fn refuses_the_placeholder(passes: &Passes, claim: &str, mut narrow: Value
     let before = passes.marks(claim).await;
     let written = passes.writes().len();
     for pass in passes.idle(2).await {
-        pass.assert_step("quota", "gated", &format!("no start (refused): No rotation of NodeClaim {claim} starts, "));
+        pass.assert_step("quota", "gated", &format!("no rotation can start (refused): The rotation of NodeClaim {claim} can't start, "));
         pass.assert_step("quota", "gated", words);
     }
     untouched(passes, written, &[claim]).await;
@@ -177,10 +177,13 @@ async fn one_pass_tells_all(passes: &Passes, kept: &str, first: &str) {
     untouched(passes, written, &[kept, first]).await;
     assert_eq!(passes.marks(kept).await, before);
     let told = passes.told_once("DeleteRefused", kept).await;
-    assert!(told.contains("delete, so that it drains: ") && told.contains("kept by its owner"), "{told:?}");
+    assert!(told.contains("delete, so that Karpenter drains the node: ") && told.contains("kept by its owner"), "{told:?}");
 
     let grown = passes.told_once("SurgeMutated", "").await;
-    assert!(grown.ends_with("would not be created as it was sent: cpu: 5 sent, 5500m returned"), "{grown:?}");
+    assert!(
+        grown.starts_with("An admission controller changes the placeholder") && grown.ends_with(": cpu: 5 sent, 5500m returned"),
+        "{grown:?}"
+    );
 }
 
 /// A kubelet refuses the placeholder, and then a Pod of somebody else preempts it. Each time it is created again, in

@@ -62,7 +62,7 @@ async fn they_move_after_the_new_node_is_ready_and_their_successors_are_protecte
     let policy = |name: &str| if name == "stateful" { by_karpenter(name, 2) } else { by_placeholder(name) };
     join_all(all.iter().map(|name| passes.restart(policy(name)))).await;
 
-    let are_held = async || passes.told("NodeHeld", "the API server refuses to remove").await.len() == moving.len();
+    let are_held = async || passes.told("NodeHeld", "the API server rejects the removal").await.len() == moving.len();
     passes.until("without the role all are held", are_held).await;
     assert_eq!(passes.count("RotationStarted").await, 0);
     install_component(&passes).await;
@@ -151,7 +151,7 @@ async fn the_token_can_only_remove_the_protection_of_pods_that_opted_in() {
         json!({"spec": {"activeDeadlineSeconds": 1}}),
     ] {
         let log = tries("in", strategic, more.clone()).log;
-        assert!(log.contains("must stay as it is"), "{more}: {log}");
+        assert!(log.contains("must not be changed"), "{more}: {log}");
     }
     for subresource in ["status", "resize"] {
         assert_ne!(tries("in", &format!("--subresource={subresource}"), json!({})).code, Some(0), "{subresource}");

@@ -28,7 +28,7 @@ fn bad_fields() -> Vec<(&'static str, Value, &'static str)> {
         (windows, Value::Null, "spec.maintenanceWindows: Required value"),
         (windows, json!([]), "spec.maintenanceWindows in body should have at least 1 items"),
         (windows, window("timezone", Value::Null), "spec.maintenanceWindows[0].timezone: Required value"),
-        (windows, window("timezone", json!("+02:00")), "must be an IANA zone name"),
+        (windows, window("timezone", json!("+02:00")), "must be an IANA time zone"),
         (windows, window("days", Value::Null), "spec.maintenanceWindows[0].days: Required value"),
         (windows, window("days", json!([])), "spec.maintenanceWindows[0].days"),
         (windows, window("days", json!(["Funday"])), "list the days"),
@@ -37,18 +37,22 @@ fn bad_fields() -> Vec<(&'static str, Value, &'static str)> {
         (windows, window("start", json!("2:00")), "must be \"HH:MM\" with two digits each, from \"00:00\" to \"23:59\""),
         (windows, window("start", json!("24:00")), "must be \"HH:MM\" with two digits each, from \"00:00\" to \"23:59\""),
         (windows, window("end", json!("24:01")), "must be \"HH:MM\" with two digits each, from \"00:00\" to \"24:00\""),
-        (windows, window("end", json!("02:00")), "end must be another time than start"),
-        ("ageThreshold", json!("2w"), "must be auto, or days, hours, minutes and seconds"),
+        (windows, window("end", json!("02:00")), "end must differ from start"),
+        ("ageThreshold", json!("2w"), "must be auto, or a duration in days, hours, minutes and seconds"),
         ("ageThreshold", json!(240), "spec.ageThreshold"),
         ("minRotationChances", json!(0), "spec.minRotationChances in body should be greater than or equal to 1"),
         ("surge.maxUnavailable", json!(2), "must be 1"),
         ("surge.readyTimeout", json!("0s"), "must be longer than 0"),
-        ("surge.readyTimeout", json!("1,5h"), "must be days, hours, minutes and seconds"),
+        ("surge.readyTimeout", json!("1,5h"), "must be a duration in days, hours, minutes and seconds"),
         ("surge.retryBackoff", json!("0h0m"), "must be longer than 0"),
-        ("surge.cooldownAfter", json!("1w"), "must be days, hours, minutes and seconds"),
-        ("surge.failurePause", json!("-1m"), "must be days, hours, minutes and seconds"),
-        ("surge.drainTimeout", json!("soon"), "must be days, hours, minutes and seconds"),
-        ("surge.matchNodeRequirements", json!({"required": ["kubernetes.io/hostname"]}), "names the very node that is to be replaced"),
+        ("surge.cooldownAfter", json!("1w"), "must be a duration in days, hours, minutes and seconds"),
+        ("surge.failurePause", json!("-1m"), "must be a duration in days, hours, minutes and seconds"),
+        ("surge.drainTimeout", json!("soon"), "must be a duration in days, hours, minutes and seconds"),
+        (
+            "surge.matchNodeRequirements",
+            json!({"required": ["kubernetes.io/hostname"]}),
+            "no replacement node can have the same kubernetes.io/hostname",
+        ),
         ("surge.forcefulFallback", json!({"enabled": "yes"}), "spec.surge.forcefulFallback.enabled"),
         ("prePull.enabled", json!(true), "must be false"),
     ]
@@ -75,7 +79,7 @@ async fn wrong_policies_and_incomplete_clusters_are_refused_with_a_helpful_messa
 
     let nobody = plane.kubeconfig_for("default", "default").await.unwrap();
     let words = "User \"system:serviceaccount:default:default\" cannot list resource \"nodepools\" in API group \"karpenter.sh\"";
-    refuses(&program(&nobody, "run").finish().await, &["`list` on nodepools.karpenter.sh/v1", words]);
+    refuses(&program(&nobody, "run").finish().await, &["no permission to list nodepools.karpenter.sh/v1", words]);
 
     assert_eq!(passes.status("good").await, Value::Null, "no pass wrote a status");
 

@@ -146,7 +146,7 @@ async fn whatever_happens_during_a_rollout_the_old_pod_serves_until_a_new_one_do
     };
     passes.until("the healthy ones have moved", both_have_moved).await;
     passes.until_totals(&["never", "broken", "frozen", "aborted"].map(|name| (name, json!({"failure": 1})))).await;
-    let are_held = async || passes.told("NodeHeld", "brought no Ready Pod").await.len() == 2;
+    let are_held = async || passes.told("NodeHeld", "produced no Ready Pod").await.len() == 2;
     passes.until("the retries leave both nodes alone", are_held).await;
 
     assert_eq!(gaps.end(), [""; 0]);
@@ -154,7 +154,9 @@ async fn whatever_happens_during_a_rollout_the_old_pod_serves_until_a_new_one_do
     assert_eq!(are_restored, [true, true, true, false]);
     let failed = passes.told_about("never").await;
     assert!(failed.contains(&"RolloutFailed".into()), "{failed:?}");
-    passes.told_once("RotationFailed", "Deployment default/never keeps its Pod and its node, because its new Pod never-").await;
+    passes
+        .told_once("RotationFailed", "Deployment default/never keeps its old Pod, and its node is not drained, because its new Pod never-")
+        .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -239,7 +241,7 @@ async fn the_token_can_change_only_our_annotation_on_deployments_that_opted_in_u
         tries("in", &stamp()).succeeded();
         for patch in &others {
             let log = tries("in", patch).log;
-            assert!(log.contains("must stay as it is"), "{account}, {patch}: {log}");
+            assert!(log.contains("must not be changed"), "{account}, {patch}: {log}");
         }
     }
     passes.kubectl("scale deployment out --replicas=0").await;
@@ -272,7 +274,7 @@ async fn a_label_gives_the_token_only_the_rolling_deployments_of_its_namespace_t
     let opting_in = json!({"spec": {"template": {"metadata": {"annotations": {keys::MOVE: keys::BY_ROLLOUT}}}}});
     assert!(tries(keys::BY_EVICTION, &opting_in).contains("must have opted in"));
     for patch in [opting_in, json!({"spec": {"replicas": 0}})] {
-        assert!(tries("plain", &patch).contains("must stay as it is"), "{patch}");
+        assert!(tries("plain", &patch).contains("must not be changed"), "{patch}");
     }
 }
 
@@ -302,7 +304,7 @@ async fn in_a_labelled_namespace_one_rollout_of_ten_fails_and_the_rest_goes_on()
     let policy = by_placeholder("web").with("surge.readyTimeout", "60s").with("surge.failurePause", "0s").with("surge.retryBackoff", "1s");
     passes.restart(policy).await;
     passes.until_totals(&[("web", json!({"success": 1, "failure": 1}))]).await;
-    passes.until("the node is held", async || !passes.told("NodeHeld", "brought no Ready Pod").await.is_empty()).await;
+    passes.until("the node is held", async || !passes.told("NodeHeld", "produced no Ready Pod").await.is_empty()).await;
 
     assert_eq!(gaps.end(), ["evicted"]);
     assert_eq!((broken_pods().await, moved_at(&passes, "broken").await), (old_pod, None));

@@ -62,7 +62,13 @@ impl Pass {
 
     /// Whether it failed because the API server was slow, as it is on a busy machine.
     pub fn was_late(&self) -> bool {
-        let signs = ["no complete answer within", "deadline has passed", "it ends in less than", "--deadline have passed"];
+        let signs = [
+            "timed out after",
+            "deadline was exceeded",
+            "deadline of the pass was exceeded",
+            "it expires in less than",
+            "two thirds of --deadline",
+        ];
         self.code != Some(0) && signs.iter().any(|words| self.log.contains(words))
     }
 

@@ -42,15 +42,15 @@ async fn broken_or_strict_admission_changes_no_node() {
 
     passes.apply(&[once("hook"), once("bare")]).await;
     foretold(&passes, "failed calling webhook").await;
-    foretold(&passes, "without its label noderotation.io/surge-for").await;
+    foretold(&passes, "removes or changes the label noderotation.io/surge-for").await;
     passes.apply(&[once("owned"), once("mute")]).await;
     let written = passes.writes().len();
     let pass = passes.pass().await;
     assert_eq!(pass.code, Some(1), "the pool whose anchor is refused has failed: {}", pass.log);
     pass.assert_step("hook", "gated", "failed calling webhook");
-    pass.assert_step("bare", "gated", "by which passes find it again");
-    pass.assert_step("owned", "start", "starts the rotation");
-    pass.assert_step("mute", "start", "starts the rotation");
+    pass.assert_step("bare", "gated", "which noderotation needs to find the Pod again");
+    pass.assert_step("owned", "start", "starting the rotation");
+    pass.assert_step("mute", "start", "starting the rotation");
     untouched(&passes, written, &claims.iter().map(String::as_str).collect::<Vec<_>>()).await;
     for claim in &claims[..2] {
         passes.told_once("SurgeRefused", claim).await;

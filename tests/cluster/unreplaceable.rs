@@ -44,7 +44,7 @@ async fn a_node_that_is_larger_than_all_allowed_types_needs_you_and_by_karpenter
 
     let status = passes.operator("status --exit-code").await;
     println!("{}", status.stdout);
-    let needs = Vec::from_iter(status.stdout.lines().filter(|line| line.starts_with("Needs you: ")));
+    let needs = Vec::from_iter(status.stdout.lines().filter(|line| line.starts_with("Action needed: ")));
     let has_cause_and_remedy = |need: &str| need.contains("no instance type") && need.contains("surge.by: Karpenter");
     assert!(status.code == Some(1) && matches!(needs[..], [need] if has_cause_and_remedy(need)), "{}", status.stdout);
     let plan = passes.operator("plan").await.stdout;

@@ -14,13 +14,13 @@ fn events(cluster: &Recorded, reason: &str) -> usize {
 fn a_freeze_of_all_pools_stops_starts_and_drains_until_it_is_ended() {
     let cluster = Recorded::now(VERSIONS[1]);
     assert_eq!((cluster.run("freeze --all").code, cluster.annotation(LEASE, "freeze")), (2, None));
-    cluster.run("freeze --all --yes -n typo").logs("there is no Lease in typo");
+    cluster.run("freeze --all --yes -n typo").logs("there is no Lease in namespace typo");
     cluster.ok("freeze --all --yes");
-    cluster.ok("unfreeze frozen --yes").prints("But all NodePools are frozen");
-    cluster.ok("status").prints("All NodePools: frozen until `unfreeze`");
-    cluster.ok("run").logs("frozen with all pools");
+    cluster.ok("unfreeze frozen --yes").prints("The freeze of all NodePools still applies");
+    cluster.ok("status").prints("All NodePools: frozen until further notice");
+    cluster.ok("run").logs("all NodePools are paused (freeze --all)");
     cluster.annotate(LEASE, "freeze", Some("true"));
-    cluster.ok("run").logs("freeze on the Lease: \"true\" is not an RFC 3339 time");
+    cluster.ok("run").logs("freeze on the Lease: \"true\" is not an RFC 3339 timestamp");
     assert_eq!((cluster.in_flight("frozen"), cluster.drains("ready"), cluster.annotation(&pool("ready"), "freeze")), (None, false, None));
 
     for line in ["freeze --all --for 2h --yes", "run", "unfreeze --all --yes", "run"] {
@@ -42,7 +42,7 @@ fn a_freeze_that_is_removed_before_its_time_is_reported_once() {
         cluster.ok("run");
         let status = cluster.ok("status").stdout;
         assert!(status.contains("\nfrozen: the freeze until"), "{status}");
-        assert_eq!((status.matches("removed before its time").count(), events(&cluster, "FreezeRemoved")), (1, 1));
+        assert_eq!((status.matches("was removed early").count(), events(&cluster, "FreezeRemoved")), (1, 1));
     }
 }
 
@@ -52,7 +52,7 @@ fn a_pass_that_comes_late_says_so() {
         let cluster = Recorded::now(VERSIONS[1]);
         cluster.server().store(|store| store.now = store.now.map(|now| now + TimeDelta::minutes(4)));
         for told in [cluster.ok(line).log, cluster.ok("status").stdout] {
-            assert_eq!(told.contains("passed between two passes, but --cadence is"), is_late, "{told}");
+            assert_eq!(told.contains("elapsed between two passes, but --cadence is"), is_late, "{told}");
         }
     }
 }

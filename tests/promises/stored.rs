@@ -11,6 +11,10 @@ fn of<'a>(list: &'a Value, pool: &str) -> &'a Value {
     list.as_array().unwrap().iter().find(|one| one["pool"] == pool || one["name"] == pool).unwrap_or(&Value::Null)
 }
 
+fn reports_unreadable(log: &str) -> bool {
+    ["can't be read", "failed to read", "failed to parse"].iter().any(|words| log.contains(words))
+}
+
 #[test]
 fn policies_states_requests_and_the_last_pass_are_read() {
     for version in VERSIONS {
@@ -28,7 +32,7 @@ fn policies_states_requests_and_the_last_pass_are_read() {
         assert_eq!(of(&plan["pools"], "asked")["candidates"][0]["askedFor"], true);
         assert_eq!(plan["sweep"], json!([]));
         let claim = of(&status["inFlight"], "pending")["claim"].as_str().unwrap();
-        cluster.run(&format!("rotate {claim} --yes")).exits(1).logs("is being rotated already; nothing was changed");
+        cluster.run(&format!("rotate {claim} --yes")).exits(1).logs("is already being rotated; nothing was changed");
     }
 }
 
@@ -60,12 +64,12 @@ fn rotations_go_on_to_their_end_and_leave_no_mark() {
 fn marks_moved_workloads_rollouts_histories_and_a_one_off_window_are_taken_up() {
     let cluster = Recorded::now(LATER);
     let log = cluster.ok("run --rollouts").log;
-    assert!(!log.contains("can't be read") && !cluster.drains("rolling"), "{log}");
+    assert!(!reports_unreadable(&log) && !cluster.drains("rolling"), "{log}");
     let status: Value = serde_json::from_str(&cluster.ok("status --rollouts -o json").stdout).unwrap();
     let flights = ["marked", "rolling"].map(|pool| &of(&status["inFlight"], pool)["by"]);
     assert_eq!(flights, ["Karpenter", "Placeholder"], "{status:#}");
     assert!(of(&status["inFlight"], "rolling")["waitingFor"].as_str().unwrap().contains("default/rolling"), "{status:#}");
-    assert!(status["notes"].to_string().contains("A window is open for once"), "{status:#}");
+    assert!(status["notes"].to_string().contains("A one-off window is open"), "{status:#}");
     assert_eq!(of(&status["rollouts"], "moved")["done"], 1, "{status:#}");
     let plan: Value = serde_json::from_str(&cluster.ok("plan --rollouts -o json").stdout).unwrap();
     assert_eq!(of(&plan["pools"], "moved")["gates"][0]["code"], "settling", "{plan:#}");
@@ -77,10 +81,7 @@ fn a_halted_pool_stays_halted_and_several_rotations_continue() {
     // The second pass reads what the first one has converted.
     for _ in 0..2 {
         let pass = cluster.ok("run --metrics-file -");
-        assert!(
-            pass.stdout.contains("noderotation_new_nodes_bad{nodepool=\"halted\"} 1") && !pass.log.contains("can't be read"),
-            "{pass:?}"
-        );
+        assert!(pass.stdout.contains("noderotation_new_nodes_bad{nodepool=\"halted\"} 1") && !reports_unreadable(&pass.log), "{pass:?}");
         assert_eq!((cluster.in_flight("halted"), cluster.drains("several")), (None, true), "{}", pass.log);
     }
     let status: Value = serde_json::from_str(&cluster.ok("status -o json").stdout).unwrap();
@@ -119,7 +120,7 @@ fn while_the_clocks_are_apart_rotations_in_flight_go_on_and_none_starts() {
     for (freeze, drains) in [(Some("2020-01-01T00:00:00Z"), false), (None, true)] {
         cluster.annotate(&pool("ready"), "freeze", freeze);
         let ended = cluster.run("run");
-        assert!(ended.code == 1 && ended.log.contains("apart: set the wrong one right"), "{ended:?}");
+        assert!(ended.code == 1 && ended.log.contains("correct the one that is wrong"), "{ended:?}");
         assert_eq!((cluster.drains("ready"), cluster.in_flight("frozen")), (drains, None), "{ended:?}");
     }
 }

@@ -16,15 +16,15 @@ use noderotation::{
 
 /// The last write before each state.
 const STATES: [(Trouble, &str); 9] = [
-    (Trouble::None, "windows are judged"),
-    (Trouble::None, "anchor the rotation"),
+    (Trouble::None, "record the closed windows"),
+    (Trouble::None, "record the start of the rotation"),
     (Trouble::None, "create the placeholder"),
-    (Trouble::None, ": draining"),
-    (Trouble::None, "so that it drains"),
-    (Trouble::NeverReady, "one retry more"),
-    (Trouble::NeverReady, "release the anchor"),
-    (Trouble::Deleted, ": expired"),
-    (Trouble::Late, ": draining"),
+    (Trouble::None, "set the state to draining"),
+    (Trouble::None, "so that Karpenter drains"),
+    (Trouble::NeverReady, "and count the attempt"),
+    (Trouble::NeverReady, "and count the outcome"),
+    (Trouble::Deleted, "set the state to expired"),
+    (Trouble::Late, "set the state to draining"),
 ];
 
 fn faulty_cluster(trouble: Trouble, fault: Option<(u64, Fault)>) -> FaultyCluster {
@@ -63,7 +63,7 @@ fn no_broken_value_blocks_a_pool_for_good() {
             let cluster = faulty_cluster(trouble, Some((write, Fault::DieAfter)));
             until(&cluster, words);
             cluster.world.borrow_mut().annotate(kind, name, key, Some(value));
-            let next = until(&cluster, "anchor the rotation of web-1");
+            let next = until(&cluster, "record the start of the rotation of web-1");
             assert!(next.is_some(), "after {words:?}, {key} of {name} is {value:.40}: {:#?}", cluster.ledger.borrow().log);
         }
     }
@@ -71,7 +71,7 @@ fn no_broken_value_blocks_a_pool_for_good() {
 
 #[test]
 fn a_start_that_is_refused_anywhere_fails_the_pool_leaves_no_mark_and_says_so() {
-    let anchor = until(&faulty_cluster(Trouble::None, None), "anchor the rotation").unwrap();
+    let anchor = until(&faulty_cluster(Trouble::None, None), "record the start of the rotation").unwrap();
     for write in anchor..anchor + 4 {
         let cluster = faulty_cluster(Trouble::None, Some((write, Fault::Refuse)));
         let report = cluster.pass();

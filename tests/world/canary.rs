@@ -101,7 +101,7 @@ fn stuck_drains_do_not_pile_up_with_one_slot() {
     });
     night.until("04:00");
     assert_eq!((night.count(Event::Draining), night.most_claims()), (1, NODES + 1));
-    assert!(night.told("DrainStuck", "It keeps its slot") > 0);
+    assert!(night.told("DrainStuck", "It keeps its rotation slot") > 0);
 }
 
 #[test]

@@ -230,7 +230,7 @@ fn a_hung_drain_that_uses_up_the_budget_is_reported() {
         Night::new(3, &by_karpenter(1), |scenario| (scenario.pools[0].pool.spec.disruption, scenario.model.drain) = (Value::Null, 3000));
     night.pool().delete_claim("web-2");
     night.until("02:20");
-    assert!(night.marked().is_empty() && night.told("DisruptionBlocked", "such as NodeClaim web-2") > 0);
+    assert!(night.marked().is_empty() && night.told("DisruptionBlocked", "including NodeClaim web-2") > 0);
 }
 
 #[test]

@@ -139,7 +139,9 @@ fn a_write_that_is_refused_for_ever_stops_no_other_node() {
             let is_quoted = |notice: &&Notice| notice.message.contains(&format!("({status}): ")) && notice.message.ends_with(WORDS);
             let told: BTreeSet<&str> = notices.iter().filter(is_quoted).map(|notice| notice.reason).collect();
             assert!(told.contains(reason.about().name), "{write}, {status}: {told:?}");
-            let is_replaced = |claim: &str| log.iter().any(|line| line.ends_with(&format!("NodeClaim {claim}: delete, so that it drains")));
+            let is_replaced = |claim: &str| {
+                log.iter().any(|line| line.ends_with(&format!("NodeClaim {claim}: delete, so that Karpenter drains the node")))
+            };
             assert_eq!(OTHERS.map(is_replaced), [index >= STOPS; 2], "{write}, {status}: {log:#?}");
         }
     }

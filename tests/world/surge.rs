@@ -221,7 +221,7 @@ fn nodes_that_share_a_tight_budget_go_together_only_at_the_last_moment() {
     });
     assert_eq!((night.most_in_flight_until("02:20"), night.told("ForceExpected", "")), (1, 0));
     night.until("04:30");
-    assert!(night.told("ForceExpected", "shares a PodDisruptionBudget with nodes in flight") > 0);
+    assert!(night.told("ForceExpected", "shares a PDB with nodes that are being replaced") > 0);
     assert_eq!(night.at_rest(), [18, 0, 0]);
 }
 

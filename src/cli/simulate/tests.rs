@@ -109,9 +109,12 @@ fn windows_and_times_are_read_as_people_write_them() {
     assert_eq!(days("Fri-Mon 02:00-06:00").unwrap(), r#"["Fri-Mon"]"#);
     assert_eq!(days("daily 22:00-04:00 UTC").unwrap(), r#"["Mon-Sun"]"#);
     for (text, why) in [
-        ("Wed 02:00-06:00 CEST", r#"timezone: "CEST": must be an IANA zone name, such as Europe/Berlin or UTC"#),
+        ("Wed 02:00-06:00 CEST", r#"timezone: "CEST": must be an IANA time zone, such as Europe/Berlin or UTC"#),
         ("Wed 2-06:00", r#"start: "2": must be "HH:MM" with two digits each, from "00:00" to "23:59""#),
-        ("02:00-06:00", r#"write days, hours and a zone, such as "Wed,Sat 02:00-06:00 Europe/Berlin"; without a zone it is UTC"#),
+        (
+            "02:00-06:00",
+            r#"specify days, hours and a time zone, such as "Wed,Sat 02:00-06:00 Europe/Berlin". The default time zone is UTC"#,
+        ),
     ] {
         assert_eq!(days(text).unwrap_err(), why);
     }
@@ -293,7 +296,7 @@ fn no_replacement_starts_if_the_only_gpu_of_a_pool_is_in_use() {
 fn starts_are_as_long_as_those_that_nodeclaims_show() {
     let started = r#"status: {conditions: [{type: Initialized, status: "True", lastTransitionTime: "2026-11-25T00:03:10Z"}], "#;
     let forecast = of_yaml(&FLEET.replace("status: {", started), "--window Wed,Sat 02:00-06:00").unwrap();
-    let expected = "a new node is Ready after about 3m30s (as its NodeClaims show), and a drain takes at least 10m (drainEstimate)";
+    let expected = "a new node is Ready after about 3m30s (measured from its NodeClaims), and a drain takes at least 10m (drainEstimate)";
     assert!(forecast.assumed.contains(&expected.into()), "{:?}", forecast.assumed);
     let at = |event| forecast.timeline.iter().find(|entry| entry.event == event).unwrap().at;
     let start = at(Event::Ready) - at(Event::Launched);
@@ -322,7 +325,7 @@ fn before_a_blackout_that_nodes_cannot_outlive_their_ends_stay_spread() {
     };
     let (most, finding) = told("336h");
     assert!(most <= 5, "{most} nodes end in one night");
-    let message = "All 14 nodes of this pool end between 19 December and 4 January: they live 14 days, and no window opens for 19 days. \
+    let message = "All 14 nodes of this NodePool expire between 19 December and 4 January: they live 14 days, and no window opens for 19 days. \
                    expireAfter: 480h avoids it.";
     let warning = crate::policy::drift::template_warning(&Default::default(), &Default::default());
     assert_eq!(finding, Some(("2026-12-08T00:00:00Z".into(), format!("{message} {warning}."))));
@@ -337,7 +340,7 @@ fn an_empty_list_of_budgets_says_that_no_workload_has_one() {
     let pod = "---\napiVersion: v1\nkind: Pod\nmetadata: {name: cart, namespace: shop}\nspec: {nodeName: node-1}\n";
     let is_assumed = |budgets: &str| {
         let forecast = of_yaml(&format!("{fleet}{pod}{budgets}"), "").unwrap();
-        forecast.assumed.iter().any(|line| line.starts_with("there is no PodDisruptionBudget in what was given"))
+        forecast.assumed.iter().any(|line| line.starts_with("the input has no PodDisruptionBudgets"))
     };
     assert!(is_assumed("") && is_assumed("---\napiVersion: v1\nkind: List\nitems: []\n"));
     assert!(!is_assumed("---\napiVersion: policy/v1\nkind: PodDisruptionBudgetList\nitems: []\n"));
@@ -396,7 +399,7 @@ fn a_finding_that_the_forecast_has_disproved_is_left_out() {
 #[test]
 fn a_night_with_a_bad_image_is_told() {
     let text = |flags| summary(&small(flags));
-    assert!(text("--days 2 --bad-image-at 2026-12-01").contains("is not back since the drain"));
-    assert!(!text("--days 2").contains("is not back"));
+    assert!(text("--days 2 --bad-image-at 2026-12-01").contains("has not recovered from the drain"));
+    assert!(!text("--days 2").contains("has not recovered"));
     assert!(told("--bad-image-at 2001-01-01").unwrap_err().contains("must be within the forecast"));
 }

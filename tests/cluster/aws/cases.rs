@@ -156,7 +156,7 @@ async fn short_zone(cloud: &Cloud) -> Mistakes {
     fleet.deploy(&pods).await;
     shortage(&fleet, "r5", &[label(&fleet.claims().await[0], ZONE_LABEL)], "on-demand");
     let rotation = fleet.rotate(impatient("short-zone"), &pods, 3).await;
-    let is_told = cloud.passes.told("RequirementRelaxed", "NodeClaim a06-").await.iter().any(|told| told.contains(ZONE_LABEL));
+    let is_told = cloud.passes.told("RequirementRelaxed", "NodeClaim short-zone-").await.iter().any(|told| told.contains(ZONE_LABEL));
     unless(rotation.is_smooth() && rotation.is_no_dearer() && is_told, &rotation)
 }
 

@@ -118,6 +118,6 @@ async fn the_hold_of_a_killed_pass_runs_out(passes: &Passes, proxy: &FaultyProxy
 
 /// The holder of the Lease, from the log of a pass that did nothing.
 fn holder(pass: &Pass) -> Option<String> {
-    let (_, told) = pass.log.split_once("nothing is done by this run: the Lease is held by ")?;
+    let (_, told) = pass.log.split_once("skipping this pass: the Lease is held by ")?;
     told.split_whitespace().next().map(|holder| holder.trim_end_matches(',').to_owned())
 }

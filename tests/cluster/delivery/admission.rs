@@ -11,9 +11,9 @@ use serde_json::{Value, json};
 
 use super::kustomizations::{over, with_lines, without_karpenter};
 
-const SPEC: &str = "spec must stay as it is";
-const METADATA: &str = "metadata.finalizers and metadata.ownerReferences must stay as they are";
-const KEYS: &str = "metadata.annotations and metadata.labels must stay as they are";
+const SPEC: &str = "spec must not be changed";
+const METADATA: &str = "metadata.finalizers and metadata.ownerReferences must not be changed";
+const KEYS: &str = "metadata.annotations and metadata.labels must not be changed";
 
 /// The kind of an object, a patch, and a part of the answer. Changes of a NodeClaim's spec are missing, because
 /// Karpenter's CRD refuses them for everybody.
@@ -27,7 +27,7 @@ fn patches() -> [(&'static str, Value, &'static str); 17] {
         (
             "nodepools",
             json!({"metadata": {"annotations": {keys::DRIFT_BUDGETS: r#"[{"nodes":"0","reasons":["Drifted"]}]"#}}}),
-            "budgets of others",
+            "disruption budgets that noderotation does not manage",
         ),
         ("nodeclaims", json!({"metadata": {"annotations": {keys::HASH: null}}}), "must not be removed"),
         ("nodes", json!({"spec": {"taints": [{"key": "a", "effect": "NoExecute"}]}}), SPEC),

@@ -165,7 +165,7 @@ async fn conflict(passes: &Passes, webhook: &Webhook) {
     let told = webhook.last(CONFLICT).unwrap();
     let labels = json!({"alertname": CONFLICT, "cluster": "blue", "job": "noderotation", "nodepool": "web", "severity": "warning"});
     assert_eq!(told["labels"], labels);
-    assert_eq!(told["annotations"]["summary"], "Several policies match NodePool web equally well");
+    assert_eq!(told["annotations"]["summary"], "Several RotationPolicies match NodePool web with equal specificity");
     passes.kubectl("delete rotationpolicy twin").await;
     webhook.until("the conflict's end is told", pass, |webhook| webhook.is(CONFLICT, "resolved")).await;
 }

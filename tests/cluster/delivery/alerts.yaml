@@ -23,8 +23,8 @@ tests:
         cluster: blue
         severity: critical
       exp_annotations:
-        summary: No pass of noderotation has succeeded for 15 minutes
-        description: The last success was 29m 0s ago. Until a pass succeeds, nodes may expire outside the windows.
+        summary: No noderotation pass has succeeded for 15 minutes
+        description: The last successful pass was 29m 0s ago. Until a pass succeeds, nodes may expire outside the windows.
         runbook_url: docs/runbook.md#noderotationnosuccessfulpass
 - name: passes succeed once a minute
   interval: 1m
@@ -60,8 +60,8 @@ tests:
         cluster: blue
         severity: critical
       exp_annotations:
-        summary: No pass of noderotation has succeeded for 15 minutes
-        description: The last success was 29m 0s ago. Until a pass succeeds, nodes may expire outside the windows.
+        summary: No noderotation pass has succeeded for 15 minutes
+        description: The last successful pass was 29m 0s ago. Until a pass succeeds, nodes may expire outside the windows.
         runbook_url: docs/runbook.md#noderotationnosuccessfulpass
   - eval_time: 200m
     alertname: NoderotationNoSuccessfulPass
@@ -71,8 +71,8 @@ tests:
         cluster: blue
         severity: critical
       exp_annotations:
-        summary: No pass of noderotation has succeeded for 15 minutes
-        description: The last success was 3h 9m 0s ago. Until a pass succeeds, nodes may expire outside the windows.
+        summary: No noderotation pass has succeeded for 15 minutes
+        description: The last successful pass was 3h 9m 0s ago. Until a pass succeeds, nodes may expire outside the windows.
         runbook_url: docs/runbook.md#noderotationnosuccessfulpass
 - name: passes stop, and somebody pushes a time in the future
   interval: 1m
@@ -88,8 +88,8 @@ tests:
         cluster: blue
         severity: critical
       exp_annotations:
-        summary: No pass of noderotation has succeeded for 15 minutes
-        description: The last success was 29m 0s ago. Until a pass succeeds, nodes may expire outside the windows.
+        summary: No noderotation pass has succeeded for 15 minutes
+        description: The last successful pass was 29m 0s ago. Until a pass succeeds, nodes may expire outside the windows.
         runbook_url: docs/runbook.md#noderotationnosuccessfulpass
   - eval_time: 40m
     alertname: NoderotationPassAbsent
@@ -97,8 +97,8 @@ tests:
     - exp_labels:
         severity: critical
       exp_annotations:
-        summary: Prometheus has no metric of a successful pass of noderotation
-        description: Either no pass has ever succeeded, or its metrics don't reach the Pushgateway, or Prometheus doesn't scrape it.
+        summary: Prometheus has no metrics from a successful noderotation pass
+        description: Either no pass has ever succeeded, or its metrics don't reach the Pushgateway, or Prometheus doesn't scrape the Pushgateway.
         runbook_url: docs/runbook.md#noderotationpassabsent
 - name: the cluster's clock is four minutes ahead of Prometheus'
   interval: 1m
@@ -128,8 +128,8 @@ tests:
         cluster: green
         severity: critical
       exp_annotations:
-        summary: No pass of noderotation has succeeded for 15 minutes
-        description: The last success was 29m 0s ago. Until a pass succeeds, nodes may expire outside the windows.
+        summary: No noderotation pass has succeeded for 15 minutes
+        description: The last successful pass was 29m 0s ago. Until a pass succeeds, nodes may expire outside the windows.
         runbook_url: docs/runbook.md#noderotationnosuccessfulpass
 - name: nothing was ever pushed
   interval: 1m
@@ -146,8 +146,8 @@ tests:
     - exp_labels:
         severity: critical
       exp_annotations:
-        summary: Prometheus has no metric of a successful pass of noderotation
-        description: Either no pass has ever succeeded, or its metrics don't reach the Pushgateway, or Prometheus doesn't scrape it.
+        summary: Prometheus has no metrics from a successful noderotation pass
+        description: Either no pass has ever succeeded, or its metrics don't reach the Pushgateway, or Prometheus doesn't scrape the Pushgateway.
         runbook_url: docs/runbook.md#noderotationpassabsent
 - name: a Pushgateway restarts, and the next pass pushes again
   interval: 1m
@@ -180,8 +180,8 @@ tests:
         outcome: failure
         severity: warning
       exp_annotations:
-        summary: A rotation of web was rolled back
-        description: No replacement was Ready in time, or an operator aborted the rotation. All changes were undone, and the program tries again after a pause.
+        summary: A rotation in NodePool web failed and was rolled back
+        description: No replacement node became Ready in time, or a user aborted the rotation. All changes were reverted, and noderotation retries after a backoff.
         runbook_url: docs/runbook.md#noderotationrotationfailed
   - eval_time: 90m
     alertname: NoderotationRotationFailed
@@ -228,8 +228,8 @@ tests:
         outcome: expired
         severity: warning
       exp_annotations:
-        summary: A node of web was deleted before its replacement was Ready
-        description: Karpenter or a person deleted the NodeClaim. Are there enough windows?
+        summary: A node in NodePool web was deleted before its replacement node was Ready
+        description: Karpenter or a user deleted the NodeClaim during its rotation. If it expired, add maintenance windows.
         runbook_url: docs/runbook.md#noderotationrotationexpired
   - eval_time: 90m
     alertname: NoderotationRotationExpired
@@ -275,8 +275,8 @@ tests:
         cluster: blue
         severity: warning
       exp_annotations:
-        summary: Karpenter has expired a node of web
-        description: It was not replaced in a window before its deadline. The Event NodeExpired names it.
+        summary: A node in NodePool web expired
+        description: It was not replaced in a maintenance window before it expired, so Karpenter deleted it. The Event NodeExpired identifies the node.
         runbook_url: docs/runbook.md#noderotationnodeexpired
   - eval_time: 90m
     alertname: NoderotationNodeExpired
@@ -299,8 +299,8 @@ tests:
         cluster: blue
         severity: warning
       exp_annotations:
-        summary: A drain of web has ended Pods by force
-        description: Its grace period was over before a PodDisruptionBudget or a protection let them go. The Event DrainForced names them.
+        summary: Pods were forcibly deleted during a drain in NodePool web
+        description: The node's terminationGracePeriod ran out while a PodDisruptionBudget or karpenter.sh/do-not-disrupt still blocked their eviction. The Event DrainForced lists the Pods.
         runbook_url: docs/runbook.md#noderotationdrainforced
   - eval_time: 90m
     alertname: NoderotationDrainForced
@@ -325,8 +325,8 @@ tests:
         cluster: blue
         severity: warning
       exp_annotations:
-        summary: A node of web is older than maxAge
-        description: It has 1h 10m 0s. The Event NodeTooOld names it.
+        summary: A node in NodePool web is older than maxAge
+        description: Its age is 1h 10m 0s. The Event NodeTooOld identifies the node.
         runbook_url: docs/runbook.md#noderotationnodetooold
   - eval_time: 30m
     alertname: NoderotationNodeTooOld
@@ -360,8 +360,8 @@ tests:
         cluster: blue
         severity: warning
       exp_annotations:
-        summary: A maintenance window of web closed, and no node was replaced
-        description: At least one node was old enough. Each node has only a few windows before Karpenter expires it.
+        summary: A maintenance window of NodePool web closed without any node being replaced
+        description: At least one node was due for replacement. Each node has only a few windows before it expires.
         runbook_url: docs/runbook.md#noderotationwindowmissed
   - eval_time: 90m
     alertname: NoderotationWindowMissed
@@ -384,8 +384,8 @@ tests:
         cluster: blue
         severity: warning
       exp_annotations:
-        summary: 2 due nodes of web can't be drained
-        description: The Event NodeHeld, PodFitsNoNewNode or NodeUnjudged names the cause. Other nodes are replaced first.
+        summary: 2 nodes in NodePool web are due for replacement but can't be drained
+        description: The Event NodeHeld, PodFitsNoNewNode or NodeUnjudged reports the cause. Other nodes are replaced first.
         runbook_url: docs/runbook.md#noderotationnodesheld
   - eval_time: 27h
     alertname: NoderotationNodesHeld
@@ -420,8 +420,8 @@ tests:
         cluster: blue
         severity: warning
       exp_annotations:
-        summary: A node of web was drained without a replacement
-        description: Karpenter was about to expire it, and the policy allows this (forcefulFallback).
+        summary: A node in NodePool web was drained without a replacement node
+        description: The node was about to expire, and the policy allows this fallback (forcefulFallback).
         runbook_url: docs/runbook.md#noderotationforcefulfallback
   - eval_time: 90m
     alertname: NoderotationForcefulFallback
@@ -459,8 +459,8 @@ tests:
         cluster: blue
         severity: warning
       exp_annotations:
-        summary: A drain of web takes longer than estimated
-        description: A Pod or a PodDisruptionBudget blocks it, and the Event DrainBlocked names it. Other nodes of the pool may have to wait until the drain ends.
+        summary: A drain in NodePool web is taking longer than estimated
+        description: A Pod or a PodDisruptionBudget blocks the drain. The Event DrainBlocked identifies it. Other nodes in the NodePool may have to wait until the drain finishes.
         runbook_url: docs/runbook.md#noderotationdrainblocked
   - eval_time: 62m
     alertname: NoderotationDrainBlocked
@@ -471,8 +471,8 @@ tests:
         cluster: blue
         severity: warning
       exp_annotations:
-        summary: A drain of web takes longer than estimated
-        description: A Pod or a PodDisruptionBudget blocks it, and the Event DrainBlocked names it. Other nodes of the pool may have to wait until the drain ends.
+        summary: A drain in NodePool web is taking longer than estimated
+        description: A Pod or a PodDisruptionBudget blocks the drain. The Event DrainBlocked identifies it. Other nodes in the NodePool may have to wait until the drain finishes.
         runbook_url: docs/runbook.md#noderotationdrainblocked
   - eval_time: 70m
     alertname: NoderotationDrainBlocked
@@ -492,8 +492,8 @@ tests:
         cluster: blue
         severity: warning
       exp_annotations:
-        summary: A drain of web takes longer than estimated
-        description: A Pod or a PodDisruptionBudget blocks it, and the Event DrainBlocked names it. Other nodes of the pool may have to wait until the drain ends.
+        summary: A drain in NodePool web is taking longer than estimated
+        description: A Pod or a PodDisruptionBudget blocks the drain. The Event DrainBlocked identifies it. Other nodes in the NodePool may have to wait until the drain finishes.
         runbook_url: docs/runbook.md#noderotationdrainblocked
   - eval_time: 41m
     alertname: NoderotationDrainBlocked
@@ -504,8 +504,8 @@ tests:
         cluster: blue
         severity: warning
       exp_annotations:
-        summary: A drain of web takes longer than estimated
-        description: A Pod or a PodDisruptionBudget blocks it, and the Event DrainBlocked names it. Other nodes of the pool may have to wait until the drain ends.
+        summary: A drain in NodePool web is taking longer than estimated
+        description: A Pod or a PodDisruptionBudget blocks the drain. The Event DrainBlocked identifies it. Other nodes in the NodePool may have to wait until the drain finishes.
         runbook_url: docs/runbook.md#noderotationdrainblocked
   - eval_time: 42m
     alertname: NoderotationDrainBlocked
@@ -516,8 +516,8 @@ tests:
         cluster: blue
         severity: warning
       exp_annotations:
-        summary: A drain of web takes longer than estimated
-        description: A Pod or a PodDisruptionBudget blocks it, and the Event DrainBlocked names it. Other nodes of the pool may have to wait until the drain ends.
+        summary: A drain in NodePool web is taking longer than estimated
+        description: A Pod or a PodDisruptionBudget blocks the drain. The Event DrainBlocked identifies it. Other nodes in the NodePool may have to wait until the drain finishes.
         runbook_url: docs/runbook.md#noderotationdrainblocked
   - eval_time: 43m
     alertname: NoderotationDrainBlocked
@@ -528,8 +528,8 @@ tests:
         cluster: blue
         severity: warning
       exp_annotations:
-        summary: A drain of web takes longer than estimated
-        description: A Pod or a PodDisruptionBudget blocks it, and the Event DrainBlocked names it. Other nodes of the pool may have to wait until the drain ends.
+        summary: A drain in NodePool web is taking longer than estimated
+        description: A Pod or a PodDisruptionBudget blocks the drain. The Event DrainBlocked identifies it. Other nodes in the NodePool may have to wait until the drain finishes.
         runbook_url: docs/runbook.md#noderotationdrainblocked
   - eval_time: 44m
     alertname: NoderotationDrainBlocked
@@ -540,8 +540,8 @@ tests:
         cluster: blue
         severity: warning
       exp_annotations:
-        summary: A drain of web takes longer than estimated
-        description: A Pod or a PodDisruptionBudget blocks it, and the Event DrainBlocked names it. Other nodes of the pool may have to wait until the drain ends.
+        summary: A drain in NodePool web is taking longer than estimated
+        description: A Pod or a PodDisruptionBudget blocks the drain. The Event DrainBlocked identifies it. Other nodes in the NodePool may have to wait until the drain finishes.
         runbook_url: docs/runbook.md#noderotationdrainblocked
 - name: 'NoderotationDrainBlocked: all is well'
   interval: 1m
@@ -570,8 +570,8 @@ tests:
         cluster: blue
         severity: critical
       exp_annotations:
-        summary: A drain of web hangs
-        description: It takes longer than terminationGracePeriod or drainTimeout. Look at the instance, its volumes and finalizers. Other nodes of the pool may have to wait until the drain ends.
+        summary: A drain in NodePool web is stuck
+        description: It has taken longer than terminationGracePeriod or drainTimeout. Check the instance, its volumes and finalizers. Other nodes in the NodePool may have to wait until the drain finishes.
         runbook_url: docs/runbook.md#noderotationdrainstuck
   - eval_time: 62m
     alertname: NoderotationDrainStuck
@@ -582,8 +582,8 @@ tests:
         cluster: blue
         severity: critical
       exp_annotations:
-        summary: A drain of web hangs
-        description: It takes longer than terminationGracePeriod or drainTimeout. Look at the instance, its volumes and finalizers. Other nodes of the pool may have to wait until the drain ends.
+        summary: A drain in NodePool web is stuck
+        description: It has taken longer than terminationGracePeriod or drainTimeout. Check the instance, its volumes and finalizers. Other nodes in the NodePool may have to wait until the drain finishes.
         runbook_url: docs/runbook.md#noderotationdrainstuck
   - eval_time: 70m
     alertname: NoderotationDrainStuck
@@ -603,8 +603,8 @@ tests:
         cluster: blue
         severity: critical
       exp_annotations:
-        summary: A drain of web hangs
-        description: It takes longer than terminationGracePeriod or drainTimeout. Look at the instance, its volumes and finalizers. Other nodes of the pool may have to wait until the drain ends.
+        summary: A drain in NodePool web is stuck
+        description: It has taken longer than terminationGracePeriod or drainTimeout. Check the instance, its volumes and finalizers. Other nodes in the NodePool may have to wait until the drain finishes.
         runbook_url: docs/runbook.md#noderotationdrainstuck
   - eval_time: 41m
     alertname: NoderotationDrainStuck
@@ -615,8 +615,8 @@ tests:
         cluster: blue
         severity: critical
       exp_annotations:
-        summary: A drain of web hangs
-        description: It takes longer than terminationGracePeriod or drainTimeout. Look at the instance, its volumes and finalizers. Other nodes of the pool may have to wait until the drain ends.
+        summary: A drain in NodePool web is stuck
+        description: It has taken longer than terminationGracePeriod or drainTimeout. Check the instance, its volumes and finalizers. Other nodes in the NodePool may have to wait until the drain finishes.
         runbook_url: docs/runbook.md#noderotationdrainstuck
   - eval_time: 42m
     alertname: NoderotationDrainStuck
@@ -627,8 +627,8 @@ tests:
         cluster: blue
         severity: critical
       exp_annotations:
-        summary: A drain of web hangs
-        description: It takes longer than terminationGracePeriod or drainTimeout. Look at the instance, its volumes and finalizers. Other nodes of the pool may have to wait until the drain ends.
+        summary: A drain in NodePool web is stuck
+        description: It has taken longer than terminationGracePeriod or drainTimeout. Check the instance, its volumes and finalizers. Other nodes in the NodePool may have to wait until the drain finishes.
         runbook_url: docs/runbook.md#noderotationdrainstuck
   - eval_time: 43m
     alertname: NoderotationDrainStuck
@@ -639,8 +639,8 @@ tests:
         cluster: blue
         severity: critical
       exp_annotations:
-        summary: A drain of web hangs
-        description: It takes longer than terminationGracePeriod or drainTimeout. Look at the instance, its volumes and finalizers. Other nodes of the pool may have to wait until the drain ends.
+        summary: A drain in NodePool web is stuck
+        description: It has taken longer than terminationGracePeriod or drainTimeout. Check the instance, its volumes and finalizers. Other nodes in the NodePool may have to wait until the drain finishes.
         runbook_url: docs/runbook.md#noderotationdrainstuck
   - eval_time: 44m
     alertname: NoderotationDrainStuck
@@ -651,8 +651,8 @@ tests:
         cluster: blue
         severity: critical
       exp_annotations:
-        summary: A drain of web hangs
-        description: It takes longer than terminationGracePeriod or drainTimeout. Look at the instance, its volumes and finalizers. Other nodes of the pool may have to wait until the drain ends.
+        summary: A drain in NodePool web is stuck
+        description: It has taken longer than terminationGracePeriod or drainTimeout. Check the instance, its volumes and finalizers. Other nodes in the NodePool may have to wait until the drain finishes.
         runbook_url: docs/runbook.md#noderotationdrainstuck
 - name: 'NoderotationDrainStuck: all is well'
   interval: 1m
@@ -684,8 +684,8 @@ tests:
         cluster: blue
         severity: warning
       exp_annotations:
-        summary: 2 nodes of web live too short for their policy
-        description: "They can't get the windows that the policy promises. Add windows, or lower minRotationChances. If you raise expireAfter instead, Karpenter replaces every node of the pool at any hour, unless replaceDrifted or driftInWindows holds it back."
+        summary: 2 nodes in NodePool web expire too soon for their policy
+        description: "They can't get the number of windows that the policy requires. Add windows, or lower minRotationChances. If you raise expireAfter instead, all nodes in the NodePool drift, and Karpenter replaces them at any hour unless replaceDrifted or driftInWindows prevents that."
         runbook_url: docs/runbook.md#noderotationshortlead
   - eval_time: 62m
     alertname: NoderotationShortLead
@@ -696,8 +696,8 @@ tests:
         cluster: blue
         severity: warning
       exp_annotations:
-        summary: 2 nodes of web live too short for their policy
-        description: "They can't get the windows that the policy promises. Add windows, or lower minRotationChances. If you raise expireAfter instead, Karpenter replaces every node of the pool at any hour, unless replaceDrifted or driftInWindows holds it back."
+        summary: 2 nodes in NodePool web expire too soon for their policy
+        description: "They can't get the number of windows that the policy requires. Add windows, or lower minRotationChances. If you raise expireAfter instead, all nodes in the NodePool drift, and Karpenter replaces them at any hour unless replaceDrifted or driftInWindows prevents that."
         runbook_url: docs/runbook.md#noderotationshortlead
   - eval_time: 70m
     alertname: NoderotationShortLead
@@ -717,8 +717,8 @@ tests:
         cluster: blue
         severity: warning
       exp_annotations:
-        summary: 2 nodes of web live too short for their policy
-        description: "They can't get the windows that the policy promises. Add windows, or lower minRotationChances. If you raise expireAfter instead, Karpenter replaces every node of the pool at any hour, unless replaceDrifted or driftInWindows holds it back."
+        summary: 2 nodes in NodePool web expire too soon for their policy
+        description: "They can't get the number of windows that the policy requires. Add windows, or lower minRotationChances. If you raise expireAfter instead, all nodes in the NodePool drift, and Karpenter replaces them at any hour unless replaceDrifted or driftInWindows prevents that."
         runbook_url: docs/runbook.md#noderotationshortlead
   - eval_time: 41m
     alertname: NoderotationShortLead
@@ -729,8 +729,8 @@ tests:
         cluster: blue
         severity: warning
       exp_annotations:
-        summary: 2 nodes of web live too short for their policy
-        description: "They can't get the windows that the policy promises. Add windows, or lower minRotationChances. If you raise expireAfter instead, Karpenter replaces every node of the pool at any hour, unless replaceDrifted or driftInWindows holds it back."
+        summary: 2 nodes in NodePool web expire too soon for their policy
+        description: "They can't get the number of windows that the policy requires. Add windows, or lower minRotationChances. If you raise expireAfter instead, all nodes in the NodePool drift, and Karpenter replaces them at any hour unless replaceDrifted or driftInWindows prevents that."
         runbook_url: docs/runbook.md#noderotationshortlead
   - eval_time: 42m
     alertname: NoderotationShortLead
@@ -741,8 +741,8 @@ tests:
         cluster: blue
         severity: warning
       exp_annotations:
-        summary: 2 nodes of web live too short for their policy
-        description: "They can't get the windows that the policy promises. Add windows, or lower minRotationChances. If you raise expireAfter instead, Karpenter replaces every node of the pool at any hour, unless replaceDrifted or driftInWindows holds it back."
+        summary: 2 nodes in NodePool web expire too soon for their policy
+        description: "They can't get the number of windows that the policy requires. Add windows, or lower minRotationChances. If you raise expireAfter instead, all nodes in the NodePool drift, and Karpenter replaces them at any hour unless replaceDrifted or driftInWindows prevents that."
         runbook_url: docs/runbook.md#noderotationshortlead
   - eval_time: 43m
     alertname: NoderotationShortLead
@@ -753,8 +753,8 @@ tests:
         cluster: blue
         severity: warning
       exp_annotations:
-        summary: 2 nodes of web live too short for their policy
-        description: "They can't get the windows that the policy promises. Add windows, or lower minRotationChances. If you raise expireAfter instead, Karpenter replaces every node of the pool at any hour, unless replaceDrifted or driftInWindows holds it back."
+        summary: 2 nodes in NodePool web expire too soon for their policy
+        description: "They can't get the number of windows that the policy requires. Add windows, or lower minRotationChances. If you raise expireAfter instead, all nodes in the NodePool drift, and Karpenter replaces them at any hour unless replaceDrifted or driftInWindows prevents that."
         runbook_url: docs/runbook.md#noderotationshortlead
   - eval_time: 44m
     alertname: NoderotationShortLead
@@ -765,8 +765,8 @@ tests:
         cluster: blue
         severity: warning
       exp_annotations:
-        summary: 2 nodes of web live too short for their policy
-        description: "They can't get the windows that the policy promises. Add windows, or lower minRotationChances. If you raise expireAfter instead, Karpenter replaces every node of the pool at any hour, unless replaceDrifted or driftInWindows holds it back."
+        summary: 2 nodes in NodePool web expire too soon for their policy
+        description: "They can't get the number of windows that the policy requires. Add windows, or lower minRotationChances. If you raise expireAfter instead, all nodes in the NodePool drift, and Karpenter replaces them at any hour unless replaceDrifted or driftInWindows prevents that."
         runbook_url: docs/runbook.md#noderotationshortlead
 - name: 'NoderotationShortLead: all is well'
   interval: 1m
@@ -795,8 +795,8 @@ tests:
         cluster: blue
         severity: warning
       exp_annotations:
-        summary: 3 attempts to replace a node of web have failed
-        description: Its replacement never becomes Ready. The program waits longer after each attempt.
+        summary: 3 attempts to replace a node in NodePool web have failed
+        description: Its replacement node never becomes Ready. noderotation waits longer after each attempt.
         runbook_url: docs/runbook.md#noderotationretries
   - eval_time: 62m
     alertname: NoderotationRetries
@@ -807,8 +807,8 @@ tests:
         cluster: blue
         severity: warning
       exp_annotations:
-        summary: 3 attempts to replace a node of web have failed
-        description: Its replacement never becomes Ready. The program waits longer after each attempt.
+        summary: 3 attempts to replace a node in NodePool web have failed
+        description: Its replacement node never becomes Ready. noderotation waits longer after each attempt.
         runbook_url: docs/runbook.md#noderotationretries
   - eval_time: 70m
     alertname: NoderotationRetries
@@ -828,8 +828,8 @@ tests:
         cluster: blue
         severity: warning
       exp_annotations:
-        summary: 3 attempts to replace a node of web have failed
-        description: Its replacement never becomes Ready. The program waits longer after each attempt.
+        summary: 3 attempts to replace a node in NodePool web have failed
+        description: Its replacement node never becomes Ready. noderotation waits longer after each attempt.
         runbook_url: docs/runbook.md#noderotationretries
   - eval_time: 41m
     alertname: NoderotationRetries
@@ -840,8 +840,8 @@ tests:
         cluster: blue
         severity: warning
       exp_annotations:
-        summary: 3 attempts to replace a node of web have failed
-        description: Its replacement never becomes Ready. The program waits longer after each attempt.
+        summary: 3 attempts to replace a node in NodePool web have failed
+        description: Its replacement node never becomes Ready. noderotation waits longer after each attempt.
         runbook_url: docs/runbook.md#noderotationretries
   - eval_time: 42m
     alertname: NoderotationRetries
@@ -852,8 +852,8 @@ tests:
         cluster: blue
         severity: warning
       exp_annotations:
-        summary: 3 attempts to replace a node of web have failed
-        description: Its replacement never becomes Ready. The program waits longer after each attempt.
+        summary: 3 attempts to replace a node in NodePool web have failed
+        description: Its replacement node never becomes Ready. noderotation waits longer after each attempt.
         runbook_url: docs/runbook.md#noderotationretries
   - eval_time: 43m
     alertname: NoderotationRetries
@@ -864,8 +864,8 @@ tests:
         cluster: blue
         severity: warning
       exp_annotations:
-        summary: 3 attempts to replace a node of web have failed
-        description: Its replacement never becomes Ready. The program waits longer after each attempt.
+        summary: 3 attempts to replace a node in NodePool web have failed
+        description: Its replacement node never becomes Ready. noderotation waits longer after each attempt.
         runbook_url: docs/runbook.md#noderotationretries
   - eval_time: 44m
     alertname: NoderotationRetries
@@ -876,8 +876,8 @@ tests:
         cluster: blue
         severity: warning
       exp_annotations:
-        summary: 3 attempts to replace a node of web have failed
-        description: Its replacement never becomes Ready. The program waits longer after each attempt.
+        summary: 3 attempts to replace a node in NodePool web have failed
+        description: Its replacement node never becomes Ready. noderotation waits longer after each attempt.
         runbook_url: docs/runbook.md#noderotationretries
 - name: 'NoderotationRetries: all is well'
   interval: 1m
@@ -909,8 +909,8 @@ tests:
         cluster: blue
         severity: warning
       exp_annotations:
-        summary: Several policies match NodePool web equally well
-        description: Nothing starts on this pool until one policy is more specific.
+        summary: Several RotationPolicies match NodePool web with equal specificity
+        description: No rotation starts in this NodePool until you delete one of the policies or make its selector more specific.
         runbook_url: docs/runbook.md#noderotationpolicyconflict
   - eval_time: 62m
     alertname: NoderotationPolicyConflict
@@ -921,8 +921,8 @@ tests:
         cluster: blue
         severity: warning
       exp_annotations:
-        summary: Several policies match NodePool web equally well
-        description: Nothing starts on this pool until one policy is more specific.
+        summary: Several RotationPolicies match NodePool web with equal specificity
+        description: No rotation starts in this NodePool until you delete one of the policies or make its selector more specific.
         runbook_url: docs/runbook.md#noderotationpolicyconflict
   - eval_time: 70m
     alertname: NoderotationPolicyConflict
@@ -942,8 +942,8 @@ tests:
         cluster: blue
         severity: warning
       exp_annotations:
-        summary: Several policies match NodePool web equally well
-        description: Nothing starts on this pool until one policy is more specific.
+        summary: Several RotationPolicies match NodePool web with equal specificity
+        description: No rotation starts in this NodePool until you delete one of the policies or make its selector more specific.
         runbook_url: docs/runbook.md#noderotationpolicyconflict
   - eval_time: 41m
     alertname: NoderotationPolicyConflict
@@ -954,8 +954,8 @@ tests:
         cluster: blue
         severity: warning
       exp_annotations:
-        summary: Several policies match NodePool web equally well
-        description: Nothing starts on this pool until one policy is more specific.
+        summary: Several RotationPolicies match NodePool web with equal specificity
+        description: No rotation starts in this NodePool until you delete one of the policies or make its selector more specific.
         runbook_url: docs/runbook.md#noderotationpolicyconflict
   - eval_time: 42m
     alertname: NoderotationPolicyConflict
@@ -966,8 +966,8 @@ tests:
         cluster: blue
         severity: warning
       exp_annotations:
-        summary: Several policies match NodePool web equally well
-        description: Nothing starts on this pool until one policy is more specific.
+        summary: Several RotationPolicies match NodePool web with equal specificity
+        description: No rotation starts in this NodePool until you delete one of the policies or make its selector more specific.
         runbook_url: docs/runbook.md#noderotationpolicyconflict
   - eval_time: 43m
     alertname: NoderotationPolicyConflict
@@ -978,8 +978,8 @@ tests:
         cluster: blue
         severity: warning
       exp_annotations:
-        summary: Several policies match NodePool web equally well
-        description: Nothing starts on this pool until one policy is more specific.
+        summary: Several RotationPolicies match NodePool web with equal specificity
+        description: No rotation starts in this NodePool until you delete one of the policies or make its selector more specific.
         runbook_url: docs/runbook.md#noderotationpolicyconflict
   - eval_time: 44m
     alertname: NoderotationPolicyConflict
@@ -990,8 +990,8 @@ tests:
         cluster: blue
         severity: warning
       exp_annotations:
-        summary: Several policies match NodePool web equally well
-        description: Nothing starts on this pool until one policy is more specific.
+        summary: Several RotationPolicies match NodePool web with equal specificity
+        description: No rotation starts in this NodePool until you delete one of the policies or make its selector more specific.
         runbook_url: docs/runbook.md#noderotationpolicyconflict
 - name: 'NoderotationPolicyConflict: all is well'
   interval: 1m
@@ -1023,8 +1023,8 @@ tests:
         cluster: blue
         severity: warning
       exp_annotations:
-        summary: A fatal finding stops all new rotations of web
-        description: The windows don't fit the lifetime of its nodes. The Event on the NodePool says what to change.
+        summary: A fatal finding blocks all new rotations in NodePool web
+        description: The maintenance windows don't fit the lifetime of its nodes. The Event on the NodePool says what to change.
         runbook_url: docs/runbook.md#noderotationblocked
   - eval_time: 62m
     alertname: NoderotationBlocked
@@ -1035,8 +1035,8 @@ tests:
         cluster: blue
         severity: warning
       exp_annotations:
-        summary: A fatal finding stops all new rotations of web
-        description: The windows don't fit the lifetime of its nodes. The Event on the NodePool says what to change.
+        summary: A fatal finding blocks all new rotations in NodePool web
+        description: The maintenance windows don't fit the lifetime of its nodes. The Event on the NodePool says what to change.
         runbook_url: docs/runbook.md#noderotationblocked
   - eval_time: 70m
     alertname: NoderotationBlocked
@@ -1056,8 +1056,8 @@ tests:
         cluster: blue
         severity: warning
       exp_annotations:
-        summary: A fatal finding stops all new rotations of web
-        description: The windows don't fit the lifetime of its nodes. The Event on the NodePool says what to change.
+        summary: A fatal finding blocks all new rotations in NodePool web
+        description: The maintenance windows don't fit the lifetime of its nodes. The Event on the NodePool says what to change.
         runbook_url: docs/runbook.md#noderotationblocked
   - eval_time: 41m
     alertname: NoderotationBlocked
@@ -1068,8 +1068,8 @@ tests:
         cluster: blue
         severity: warning
       exp_annotations:
-        summary: A fatal finding stops all new rotations of web
-        description: The windows don't fit the lifetime of its nodes. The Event on the NodePool says what to change.
+        summary: A fatal finding blocks all new rotations in NodePool web
+        description: The maintenance windows don't fit the lifetime of its nodes. The Event on the NodePool says what to change.
         runbook_url: docs/runbook.md#noderotationblocked
   - eval_time: 42m
     alertname: NoderotationBlocked
@@ -1080,8 +1080,8 @@ tests:
         cluster: blue
         severity: warning
       exp_annotations:
-        summary: A fatal finding stops all new rotations of web
-        description: The windows don't fit the lifetime of its nodes. The Event on the NodePool says what to change.
+        summary: A fatal finding blocks all new rotations in NodePool web
+        description: The maintenance windows don't fit the lifetime of its nodes. The Event on the NodePool says what to change.
         runbook_url: docs/runbook.md#noderotationblocked
   - eval_time: 43m
     alertname: NoderotationBlocked
@@ -1092,8 +1092,8 @@ tests:
         cluster: blue
         severity: warning
       exp_annotations:
-        summary: A fatal finding stops all new rotations of web
-        description: The windows don't fit the lifetime of its nodes. The Event on the NodePool says what to change.
+        summary: A fatal finding blocks all new rotations in NodePool web
+        description: The maintenance windows don't fit the lifetime of its nodes. The Event on the NodePool says what to change.
         runbook_url: docs/runbook.md#noderotationblocked
   - eval_time: 44m
     alertname: NoderotationBlocked
@@ -1104,8 +1104,8 @@ tests:
         cluster: blue
         severity: warning
       exp_annotations:
-        summary: A fatal finding stops all new rotations of web
-        description: The windows don't fit the lifetime of its nodes. The Event on the NodePool says what to change.
+        summary: A fatal finding blocks all new rotations in NodePool web
+        description: The maintenance windows don't fit the lifetime of its nodes. The Event on the NodePool says what to change.
         runbook_url: docs/runbook.md#noderotationblocked
 - name: 'NoderotationBlocked: all is well'
   interval: 1m
@@ -1139,8 +1139,8 @@ tests:
         cluster: blue
         severity: critical
       exp_annotations:
-        summary: A rotation of web has taken 1h 30m 0s, longer than any should
-        description: It neither succeeds nor fails. Other nodes of the pool may have to wait until it ends.
+        summary: A rotation in NodePool web has been running for 1h 30m 0s, longer than its expected maximum
+        description: It has neither succeeded nor failed. Other nodes in the NodePool may have to wait until it finishes.
         runbook_url: docs/runbook.md#noderotationstalled
   - eval_time: 130m
     alertname: NoderotationStalled
@@ -1151,8 +1151,8 @@ tests:
         cluster: blue
         severity: critical
       exp_annotations:
-        summary: A rotation of web has taken 2h 5m 0s, longer than any should
-        description: It neither succeeds nor fails. Other nodes of the pool may have to wait until it ends.
+        summary: A rotation in NodePool web has been running for 2h 5m 0s, longer than its expected maximum
+        description: It has neither succeeded nor failed. Other nodes in the NodePool may have to wait until it finishes.
         runbook_url: docs/runbook.md#noderotationstalled
 - name: it has ended
   interval: 1m
@@ -1171,8 +1171,8 @@ tests:
         cluster: blue
         severity: critical
       exp_annotations:
-        summary: A rotation of web has taken 1h 34m 0s, longer than any should
-        description: It neither succeeds nor fails. Other nodes of the pool may have to wait until it ends.
+        summary: A rotation in NodePool web has been running for 1h 34m 0s, longer than its expected maximum
+        description: It has neither succeeded nor failed. Other nodes in the NodePool may have to wait until it finishes.
         runbook_url: docs/runbook.md#noderotationstalled
   - eval_time: 110m
     alertname: NoderotationStalled
@@ -1211,8 +1211,8 @@ tests:
         cluster: blue
         severity: critical
       exp_annotations:
-        summary: A rotation of web has taken 1h 32m 0s, longer than any should
-        description: It neither succeeds nor fails. Other nodes of the pool may have to wait until it ends.
+        summary: A rotation in NodePool web has been running for 1h 32m 0s, longer than its expected maximum
+        description: It has neither succeeded nor failed. Other nodes in the NodePool may have to wait until it finishes.
         runbook_url: docs/runbook.md#noderotationstalled
   - eval_time: 120m
     alertname: NoderotationStalled
@@ -1223,8 +1223,8 @@ tests:
         cluster: blue
         severity: critical
       exp_annotations:
-        summary: A rotation of web has taken 1h 55m 0s, longer than any should
-        description: It neither succeeds nor fails. Other nodes of the pool may have to wait until it ends.
+        summary: A rotation in NodePool web has been running for 1h 55m 0s, longer than its expected maximum
+        description: It has neither succeeded nor failed. Other nodes in the NodePool may have to wait until it finishes.
         runbook_url: docs/runbook.md#noderotationstalled
 - name: somebody pushes a time in the future while a rotation is stalled
   interval: 1m
@@ -1243,8 +1243,8 @@ tests:
         cluster: blue
         severity: critical
       exp_annotations:
-        summary: A rotation of web has taken 1h 37m 0s, longer than any should
-        description: It neither succeeds nor fails. Other nodes of the pool may have to wait until it ends.
+        summary: A rotation in NodePool web has been running for 1h 37m 0s, longer than its expected maximum
+        description: It has neither succeeded nor failed. Other nodes in the NodePool may have to wait until it finishes.
         runbook_url: docs/runbook.md#noderotationstalled
 - name: a pool that never expires has no bound, and a day is taken
   interval: 1m
@@ -1266,8 +1266,8 @@ tests:
         cluster: blue
         severity: critical
       exp_annotations:
-        summary: A rotation of web has taken 1d 0h 15m 0s, longer than any should
-        description: It neither succeeds nor fails. Other nodes of the pool may have to wait until it ends.
+        summary: A rotation in NodePool web has been running for 1d 0h 15m 0s, longer than its expected maximum
+        description: It has neither succeeded nor failed. Other nodes in the NodePool may have to wait until it finishes.
         runbook_url: docs/runbook.md#noderotationstalled
 - name: the deadline comes nearer than a rotation
   interval: 1m
@@ -1292,8 +1292,8 @@ tests:
         cluster: blue
         severity: critical
       exp_annotations:
-        summary: Karpenter will expire a node of web in 1h 10m 0s
-        description: A rotation may take longer than that. So the node may end outside the windows, before its replacement is Ready.
+        summary: A node in NodePool web expires in 1h 10m 0s
+        description: A rotation can take longer than that, so Karpenter may delete the node outside the windows, before a replacement node is Ready.
         runbook_url: docs/runbook.md#noderotationdeadlinenear
   - eval_time: 150m
     alertname: NoderotationDeadlineNear
@@ -1304,8 +1304,8 @@ tests:
         cluster: blue
         severity: critical
       exp_annotations:
-        summary: Karpenter will expire a node of web in 50m 0s
-        description: A rotation may take longer than that. So the node may end outside the windows, before its replacement is Ready.
+        summary: A node in NodePool web expires in 50m 0s
+        description: A rotation can take longer than that, so Karpenter may delete the node outside the windows, before a replacement node is Ready.
         runbook_url: docs/runbook.md#noderotationdeadlinenear
 - name: no deadline, or one that is far
   interval: 1m
@@ -1347,8 +1347,8 @@ tests:
         nodepool: web
         severity: warning
       exp_annotations:
-        summary: No rotation of web starts until somebody repairs it
-        description: A gate is closed, such as for an invalid policy, a NodePool that is not Ready, or full limits. The log of a pass names the cause.
+        summary: Rotations in NodePool web are blocked by a problem that must be fixed manually
+        description: Typical causes are an invalid policy, a NodePool that is not Ready, or a NodePool at its limits. The log of a pass reports the cause.
         runbook_url: docs/runbook.md#noderotationneedsrepair
 - name: 'NoderotationNeedsRepair: not beside the alert for its cause'
   interval: 1m
@@ -1369,8 +1369,8 @@ tests:
     exp_alerts:
     - exp_labels: {nodepool: web, severity: warning}
       exp_annotations:
-        summary: Karpenter ignores the marks on web
-        description: The pool goes on by placeholder, one node at a time.
+        summary: Karpenter is not replacing the marked nodes in NodePool web
+        description: The NodePool falls back to rotation with a placeholder Pod, one node at a time.
         runbook_url: docs/runbook.md#noderotationmarkignored
 - name: 'NoderotationDriftNotHeld: from minute 10 on'
   interval: 1m
@@ -1382,8 +1382,8 @@ tests:
     exp_alerts:
     - exp_labels: {nodepool: web, severity: warning}
       exp_annotations:
-        summary: driftInWindows has no effect on web
-        description: Passes can't write its budgets, so drifted nodes go at any hour, or never. The Event DriftNotHeld has the cause and the remedy.
+        summary: driftInWindows has no effect on NodePool web
+        description: noderotation can't write the NodePool's disruption budgets, so drifted nodes are replaced at any hour, or never. The Event DriftNotHeld reports the cause and the fix.
         runbook_url: docs/runbook.md#noderotationdriftnotheld
 - name: 'NoderotationEndlessDrift: from minute 10 on'
   interval: 1m
@@ -1395,8 +1395,8 @@ tests:
     exp_alerts:
     - exp_labels: {nodepool: web, severity: warning}
       exp_annotations:
-        summary: New nodes of web drift, too
-        description: Drifted nodes are not replaced until a new node stays without drift.
+        summary: New nodes in NodePool web are also drifted
+        description: Drifted nodes are not replaced until a new node remains free of drift.
         runbook_url: docs/runbook.md#noderotationendlessdrift
 - name: 'NoderotationWorkloadNotBack: from minute 10 to minute 39'
   interval: 1m
@@ -1408,8 +1408,8 @@ tests:
     exp_alerts:
     - exp_labels: {nodepool: web, severity: critical}
       exp_annotations:
-        summary: 2 workloads aren't back after a drain in web
-        description: They have fewer Ready Pods than before. The Event WorkloadNotBack names a Pod and its reason.
+        summary: 2 workloads have not recovered after a drain in NodePool web
+        description: They have fewer Ready Pods than before the drain. The Event WorkloadNotBack shows an affected Pod and why it is not Ready.
         runbook_url: docs/runbook.md#noderotationworkloadnotback
   - {eval_time: 46m, alertname: NoderotationWorkloadNotBack, exp_alerts: []}
 - name: 'NoderotationDriftStalled: from minute 10 to minute 39'
@@ -1422,7 +1422,7 @@ tests:
     exp_alerts:
     - exp_labels: {nodepool: web, severity: warning}
       exp_annotations:
-        summary: 2 drifted nodes of web have stayed through two windows
-        description: They keep their old image or template, and no other drifted node goes. The Event DriftStalled names the cause.
+        summary: 2 drifted nodes in NodePool web were not replaced in two windows
+        description: They still have their old AMI or template, and no other drifted node is being replaced. The Event DriftStalled reports the cause.
         runbook_url: docs/runbook.md#noderotationdriftstalled
   - {eval_time: 46m, alertname: NoderotationDriftStalled, exp_alerts: []}

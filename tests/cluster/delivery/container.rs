@@ -49,7 +49,7 @@ async fn the_readme_installs_passes_that_replace_a_node_and_are_watched() {
     let front = TlsFront::start(NODE, prometheus.url().replace("http://", ""));
     site.add_https(&front);
 
-    site.on_call(&format!("rotate {node} --yes"), "is asked for");
+    site.on_call(&format!("rotate {node} --yes"), "Requested the rotation of NodeClaim");
     site.replace_the_node(&prometheus).await;
     // The user `reader` with the password `word`.
     assert!(front.has_heard(&["GET /api/v1/query?query=ALERTS", "x-scope-orgid: team-a", "Basic cmVhZGVyOndvcmQ="]));

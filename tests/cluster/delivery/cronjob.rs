@@ -61,7 +61,8 @@ async fn with_a_prefix_in_another_namespace(passes: &Passes, gateway: &Pushgatew
     assert_eq!(pushgateway(&environment(&pod)).unwrap(), "http://eu-noderotation-pushgateway.ops.svc:9091");
     played(passes, gateway, &pod).await;
     assert_eq!(passes.count("RotationCompleted").await, told + 1);
-    refused_as(plane, &["--as=system:serviceaccount:ops:eu-noderotation"], &["label", "nodepool", "web", "a=b"], "", "must stay").await;
+    refused_as(plane, &["--as=system:serviceaccount:ops:eu-noderotation"], &["label", "nodepool", "web", "a=b"], "", "must not be changed")
+        .await;
     // A GitOps tool with a similar name is no pass.
     let tool = ["label", "nodepool", "web", "a=b", "--as=system:serviceaccount:ops:deploy-noderotation", "--as-group=system:masters"];
     plane.run_kubectl(&tool, "").await.unwrap();

@@ -133,7 +133,13 @@ impl Terminal {
         let page = root().join("docs/runbook.md");
         let function = blocks(&page, "bash")[0].replace("--rm --attach", "--dry-run=server --output=json");
         let lines = blocks(&page, "sh").into_iter().find(|block| block.starts_with("oncall ")).unwrap();
-        let answers = ["1 node is leaving", "All NodePools are frozen", "NodePool web is frozen", "ended and undone", "is asked for"];
+        let answers = [
+            "1 node is being replaced or deleted",
+            "All NodePools are frozen",
+            "NodePool web is frozen",
+            "Rolled back the rotation",
+            "Requested the rotation of NodeClaim",
+        ];
         assert_eq!(lines.lines().count(), answers.len());
         for (line, answer) in lines.lines().zip(answers) {
             let judged = self.run(&format!("{function}\n{line}"));

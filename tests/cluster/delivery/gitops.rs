@@ -37,7 +37,7 @@ pub async fn stops_survive_as_documented(plane: &ControlPlane, pool: &Pool, oper
     assert_eq!(kept().await, [true, true]);
     flux().await;
     assert_eq!(kept().await, [true, false]);
-    assert!(program("status").await.contains("1 Jan 2099 00:00 was removed before its time"));
+    assert!(program("status").await.contains("until further notice was removed early"));
     program("run").await;
     assert_eq!(kubectl("get events -n default --field-selector reason=FreezeRemoved -o name").await.lines().count(), 1);
 
@@ -55,6 +55,6 @@ pub async fn stops_survive_as_documented(plane: &ControlPlane, pool: &Pool, oper
     plane.stop_karpenter();
     kubectl("replace -f -").await;
     assert_eq!(kept().await, [false, false]);
-    assert!(program("run").await.contains("frozen with all pools"));
+    assert!(program("run").await.contains("all NodePools are paused"));
     assert_eq!(kubectl("get nodes -l noderotation.io/marked -o name").await, "");
 }

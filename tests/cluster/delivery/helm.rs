@@ -131,7 +131,7 @@ impl Release {
     async fn limits_the_token(&self) {
         let Names { namespace, account, .. } = self.names;
         let pass = format!("--as=system:serviceaccount:{namespace}:{account}");
-        refused_as(&self.plane, &[&pass], &["label", "nodepool", "web", "a=b"], "", "must stay as they are").await;
+        refused_as(&self.plane, &[&pass], &["label", "nodepool", "web", "a=b"], "", "must not be changed").await;
         let operator = ["--as=somebody", "--as-group=noderotation:operators"];
         let privileged = json!({"containers": [{"name": "a", "image": "a", "securityContext": {"capabilities": {"add": ["SYS_ADMIN"]}}}]});
         for (user, spec, words) in [
@@ -153,7 +153,8 @@ impl Release {
         assert!(["unschedulable", "Drifted"].iter().all(|word| traces().contains(word)), "{}", traces());
 
         self.type_in("kubectl delete rotationpolicies --all").succeeded();
-        let is_told = async || Ok(self.type_in(uninstall).log.contains("NodePool web still has a rotation or budgets"));
+        let is_told =
+            async || Ok(self.type_in(uninstall).log.contains("NodePool web still has a rotation in progress or disruption budgets"));
         self.plane.wait_for("the uninstall names the pool", Duration::from_secs(30), is_told).await.unwrap();
         self.passes_until(pod, async || self.type_in(uninstall).code == Some(0)).await;
         assert!(!["unschedulable", "Drifted"].iter().any(|word| traces().contains(word)), "{}", traces());

@@ -65,7 +65,7 @@ async fn entries_of_an_earlier_version_are_taken_up(passes: &Passes) {
     let without_stop = json!({"spec": {"disruption": {"budgets": [default()]}}}).to_string();
     let token = "--as=system:serviceaccount:node-rotation-system:noderotation";
     let refusal = passes.plane.run_kubectl(&["patch", "nodepool", "earlier", "--type=merge", "-p", &without_stop, token], "").await;
-    assert!(refusal.unwrap_err().0.contains("except for the budgets of noderotation"));
+    assert!(refusal.unwrap_err().0.contains("except for the disruption budgets that noderotation manages"));
 
     passes.delete_policy("earlier").await;
     assert_eq!(passes.budgets("earlier").await, json!([default(), stop()]));
@@ -96,5 +96,5 @@ async fn passes_give_way_to_a_tool(passes: &Passes) {
         stayed.push(passes.budgets("synced").await == budgets);
     }
     assert_eq!(stayed, [false, false, true, true]);
-    passes.told_once("DriftNotHeld", "control-plane keeps putting entries of noderotation back").await;
+    passes.told_once("DriftNotHeld", "control-plane keeps restoring noderotation's old entries").await;
 }

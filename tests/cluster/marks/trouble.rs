@@ -90,9 +90,9 @@ async fn without_launches_no_node_is_cordoned_and_karpenter_does_not_try_all_nig
     passes.install(&pool("web").limits(json!({"cpu": "1"}))).await;
     passes.restart(by_karpenter("web", 1).with("surge.failurePause", "5s").with("surge.retryBackoff", "5s")).await;
     passes.until("Karpenter's reason is told", async || passes.count("DisruptionBlocked").await > 0).await;
-    assert!(passes.says("status").await.contains("Karpenter has not begun"));
+    assert!(passes.says("status").await.contains("Karpenter has not started"));
     assert_eq!((passes.marks(&old).await["unschedulable"].clone(), passes.outcomes("web").await), (Value::Null, json!({})));
-    assert!(passes.says("abort web --yes").await.contains("are taken back"));
+    assert!(passes.says("abort web --yes").await.contains("Removed the marks"));
     assert_eq!(passes.outcomes("web").await, json!({"failure": 1}));
 
     passes.plane.hold_new_nodes().unwrap();
@@ -132,6 +132,6 @@ async fn a_pool_whose_mark_is_ignored_goes_on_by_placeholder() {
     passes.restart(by_karpenter("web", 1)).await;
     passes.until_restarted("web").await;
     assert_eq!((passes.told("RotationCompleted", "surge").await.len(), passes.count("MarkIgnored").await), (2, 1));
-    assert!(passes.says("status").await.contains("did not become Drifted"));
+    assert!(passes.says("status").await.contains("had not set the Drifted condition"));
     assert!(passes.says("run --metrics-file -").await.contains(r#"noderotation_mark_ignored{nodepool="web"} 1"#));
 }

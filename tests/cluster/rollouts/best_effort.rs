@@ -71,10 +71,10 @@ async fn a_webhook_that_adds_to_the_template_holds_only_a_deployment_with_the_an
     rotate(&passes, &cases).await;
     until_replaced_without_a_failure(&passes, &["labeled", "unlabeled"]).await;
 
-    assert!(why_abandoned(&passes, "labeled").await.contains("spec must stay as it is"));
+    assert!(why_abandoned(&passes, "labeled").await.contains("spec must not be changed"));
     assert_eq!(passes.outcomes("annotated").await, json!({}));
     let needs = needs_you(&passes).await;
-    assert!(matches!(&needs[..], [need] if need.starts_with("\"annotated\"") && need.contains("spec must stay as it is")), "{needs:?}");
+    assert!(matches!(&needs[..], [need] if need.starts_with("\"annotated\"") && need.contains("spec must not be changed")), "{needs:?}");
     assert_eq!(passes.told_as_json("nodes annotated --rollouts").await["nodes"][0]["obstacle"], "held");
 }
 
@@ -97,7 +97,7 @@ async fn a_reverted_write_fails_only_the_attempt_on_a_deployment_with_the_annota
     passes.until("both attempts have ended", self_heal).await;
     until_replaced_without_a_failure(&passes, &["labeled", "untouched", "unlabeled"]).await;
 
-    assert!(why_abandoned(&passes, "labeled").await.contains("a tool reverts it"));
+    assert!(why_abandoned(&passes, "labeled").await.contains("a tool reverts the annotation"));
     assert_eq!((why_abandoned(&passes, "untouched").await.as_str(), stamp_of(&passes, "untouched").await.is_some()), ("", true));
 }
 

@@ -117,7 +117,7 @@ fn a_pool_stops_when_two_drains_lose_one_database_each() {
         });
         night.until("04:05");
         assert_eq!(night.old_claims().len(), 2, "{policy}");
-        assert!(night.told("NewNodesBad", "have lost workloads that were whole before") > 0, "{policy}");
+        assert!(night.told("NewNodesBad", "previously healthy workloads have not recovered") > 0, "{policy}");
     }
 }
 
@@ -131,7 +131,7 @@ fn the_last_pod_of_a_workload_that_we_harmed_is_left_to_the_expiry() {
             scenario.pools[0].workloads[0].max_unavailable = Some(1);
         });
         assert_eq!(fewest_ready(&night, "05:30", |_| ()), 1, "{policy}");
-        assert!(night.told("NodeHeld", "it is left to its expiry") > 0 && night.pass().not_back == 1, "{policy}");
+        assert!(night.told("NodeHeld", "this one is left to expire") > 0 && night.pass().not_back == 1, "{policy}");
     }
 }
 

@@ -65,7 +65,7 @@ fn a_made_up_fleet_fits_its_pool_and_leaves_room_for_a_replacement() {
         forecast(&[web], "3")
     };
     let small = under("limits", json!({"cpu": 192, "memory": "768Gi"}));
-    assert!(assumes(&small, "spec.limits of web allow 24 nodes of 8 cpu and 32 GiB: it is taken to have 23"), "{:?}", small.assumed);
+    assert!(assumes(&small, "spec.limits of web allow 24 nodes of 8 cpu and 32 GiB: it is assumed to have 23"), "{:?}", small.assumed);
     assert_eq!((small.pools[0].nodes, small.pools[0].with.expired, small.pools[0].without.expired), (23, 0, 5));
     let limits =
         [json!({"memory": "100Gi"}), json!({"nodes": 5}), json!({"cpu": 8}), json!({"nodes": 1}), json!({"cpu": 0}), json!({"cpu": "1k"})];
@@ -113,7 +113,7 @@ fn the_first_line_says_if_nodes_never_grow_old() {
     };
     let (young, created) = ([5, 20, 40, 71], "creationTimestamp");
     let told = first(&young, created, json!(ago(9000)));
-    assert!(told.starts_with("no node of web is older than 3 days, though they may live for 25 days."), "{told}");
+    assert!(told.starts_with("no node of NodePool web is older than 3 days, although nodes expire after 25 days."), "{told}");
     for (why, told) in [
         ("one is old", first(&[5, 20, 40, 400], created, json!(ago(9000)))),
         ("one node proves nothing", first(&[71], created, json!(ago(9000)))),
@@ -136,7 +136,7 @@ fn a_budget_counts_its_pods_in_all_pools_and_outside_of_them() {
     assert_eq!(forced(&beside(Vec::new(), counted)), (0, 0));
     let tight = beside(five("steady"), budget("minAvailable", 10));
     assert_eq!(forced(&tight), (2, 2));
-    assert!(assumes(&tight, "in a cluster, more replicas end that (shop/api)"), "{:?}", tight.assumed);
+    assert!(assumes(&tight, "in a real cluster, more replicas would resolve that (shop/api)"), "{:?}", tight.assumed);
 }
 
 #[test]
@@ -217,7 +217,7 @@ fn a_node_that_expired_weeks_ago_and_still_drains_is_no_yes() {
     let mut web = pool("web", &json!({"expireAfter": "336h"}), [900, 10]);
     web[1]["metadata"]["deletionTimestamp"] = json!(ago(564));
     let forecast = forecast(&[web, pods("api", "web", [0], |_| ())], "1 --max-age 21d");
-    assert!(assumes(&forecast, "whose drain hangs, stay as they are (web-0 with Pod shop/api-web-0)"), "{:?}", forecast.assumed);
+    assert!(assumes(&forecast, "whose drain is stuck remain stuck (web-0 with Pod shop/api-web-0)"), "{:?}", forecast.assumed);
     let summary = super::summary(&forecast);
     assert!(summary.contains("safe? Yes, except for held nodes (web).") && summary.contains("Some nodes exceed maxAge"), "{summary}");
 }

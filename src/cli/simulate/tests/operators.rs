@@ -43,7 +43,7 @@ fn a_pod_that_is_not_ready_keeps_its_budget_used_up_unless_it_is_young() {
     };
     let (old, young) = (with_age(5), with_age(0));
     assert_eq!((expired(&old), expired(&young)), (1, 0));
-    assert!(assumes(&old, "stay so, and so do their successors (ReplicaSet shop/api)"), "{:?}", old.assumed);
+    assert!(assumes(&old, "never become Ready, and neither do their replacement Pods (ReplicaSet shop/api)"), "{:?}", old.assumed);
     assert!(assumes(&young, "become Ready (ReplicaSet shop/api)"), "{:?}", young.assumed);
 }
 
@@ -57,9 +57,9 @@ fn a_local_volume_holds_its_node_and_one_that_was_not_read_is_named() {
     ];
     let [read, unread] =
         [volumes, Vec::new()].map(|volumes| forecast(&[pool("web", &without_grace(), [280]), database.clone(), volumes], "3"));
-    assert!(remark(&read, "NodeHeld").unwrap().contains("PersistentVolume disk can't follow it"));
+    assert!(remark(&read, "NodeHeld").unwrap().contains("PersistentVolume disk is local to the node"));
     assert_eq!((expired(&read), expired(&unread)), (1, 0));
-    assert_eq!([&read, &unread].map(|forecast| assumes(forecast, "volumes that were not read")), [false, true]);
+    assert_eq!([&read, &unread].map(|forecast| assumes(forecast, "volumes missing from the input")), [false, true]);
 }
 
 fn allowing(mut pool: Vec<Value>, key: &str, values: &[&str]) -> Vec<Value> {

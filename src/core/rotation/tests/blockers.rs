@@ -97,7 +97,7 @@ fn then(code: BlockerCode, urgency: Urgency) -> Then {
     if starts_a(&step(hashed(due()).hashed("free", |claim| claim.age(days(6) - mins(1))))) {
         return Then::Lifted;
     }
-    if step(by_karpenter().hashed("a", |claim| claim)).detail.starts_with("marks a") {
+    if step(by_karpenter().hashed("a", |claim| claim)).detail.starts_with("marking a") {
         return Then::GoesLast;
     }
     let without_grace = step(hashed(due()).old_claim(|claim| claim.spec("terminationGracePeriod", Value::Null)));

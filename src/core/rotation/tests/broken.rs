@@ -4,7 +4,7 @@ use super::*;
 
 #[test]
 fn every_broken_value_is_reported_with_what_becomes_of_it() {
-    let (far, future, no_time) = ("2036-01-01T00:00:00Z", "it lies in the future", "it is not an RFC 3339 time");
+    let (far, future, no_time) = ("2036-01-01T00:00:00Z", "it is in the future", "it is not an RFC 3339 timestamp");
     let mut fleet = due().anchored("gone");
     let mut expected = check(&fleet);
     for (name, key, value, why) in [
@@ -12,14 +12,16 @@ fn every_broken_value_is_reported_with_what_becomes_of_it() {
         ("web", keys::LAST_FAILURE_AT, far, future),
         ("web", keys::LAST_ROTATION_AT, "never", no_time),
         ("web", keys::TOTALS, "{", "the totals restart at zero"),
-        ("web", keys::SURGE_WAIT, "long", "the histogram loses this sample"),
+        ("web", keys::SURGE_WAIT, "long", "this sample is left out of the histogram"),
         ("a", keys::STARTED_AT, far, future),
         ("a", keys::FAILED_AT, "x", no_time),
-        ("a", keys::RETRY_COUNT, "-1", "it counts as 0"),
-        ("a", keys::STATE, "odd", "the claim counts as not in rotation"),
+        ("a", keys::RETRY_COUNT, "-1", "it is treated as 0"),
+        ("a", keys::STATE, "odd", "the NodeClaim is treated as not being rotated"),
     ] {
         fleet = if name == "web" { fleet.note(key, value) } else { fleet.old_claim(|claim| claim.note(key, value)) };
-        expected += &format!("\n  ! Warning StateUnreadable on NodePool web ({name}/{key}): {name}: {key}: {value:?} can't be used: {why}");
+        expected += &format!(
+            "\n  ! Warning StateUnreadable on NodePool web ({name}/{key}): {name}: annotation {key} has the invalid value {value:?}: {why}"
+        );
     }
     assert_eq!(check(&fleet), expected);
 }
@@ -27,7 +29,7 @@ fn every_broken_value_is_reported_with_what_becomes_of_it() {
 #[test]
 fn a_stamp_from_a_wrong_clock_holds_nothing_back() {
     let paused = |span: TimeDelta| action(&due().note(keys::LAST_FAILURE_AT, ago(-span)));
-    assert_snapshot!(paused(mins(1)), @"gated: no start (failure-pause): failurePause 10m after the last failure, until 2026-12-02T03:11:00Z");
+    assert_snapshot!(paused(mins(1)), @"gated: no rotation can start (failure-pause): failurePause 10m after the last failure, until 2026-12-02T03:11:00Z");
     assert_eq!(paused(mins(1) + secs(1)), STARTS);
     let failed = |span: TimeDelta| action(&fleet().claim("a", |claim| claim.state("failed").note(keys::FAILED_AT, ago(-span))));
     assert_eq!(failed(mins(1)), IDLE);

@@ -139,8 +139,11 @@ fn a_rotation_in_flight_waits_for_the_canary_and_does_not_fail_for_that() {
             .running("cart", "node-x", |pod| pod.age(mins(3)).condition("Ready", "False"))
             .canary(json!({"run": run("old", "workloads")}))
     };
-    assert_tells(&beside(mins(5)), &["the drain of a is held", "another node is the canary"]);
-    assert_tells(&beside(mins(16)), &["web: release: leaves NodeClaim a alone: its replacement is Ready, but another node is the canary"]);
+    assert_tells(&beside(mins(5)), &["the drain of a is blocked", "another node is the canary"]);
+    assert_tells(
+        &beside(mins(16)),
+        &["web: release: canceling the rotation of NodeClaim a: its replacement node is Ready, but another node is the canary"],
+    );
 }
 
 #[test]
@@ -200,7 +203,7 @@ fn a_halt_holds_rotations_in_flight_whatever_max_surge_says_and_also_after_the_w
     let closed = json!([{"timezone": "UTC", "days": ["Wed", "Sat"], "start": "00:00", "end": "02:59"}]);
     let in_flight = halted(surged(mins(20)).surge("readyTimeout", json!("30m")));
     for fleet in [in_flight.clone().surge("maxSurge", json!(3)), in_flight.clone(), in_flight.setting("maintenanceWindows", closed)] {
-        assert_tells(&fleet, &["the drain of a is held (new-nodes-bad)"]);
+        assert_tells(&fleet, &["the drain of a is blocked (new-nodes-bad)"]);
     }
 }
 

@@ -43,7 +43,8 @@ fn after_shortage() -> Fleet {
 #[test]
 fn a_rollback_notes_a_shortage_and_no_other_cause() {
     let timed_out = || fleet().awaiting(mins(16)).placeholder("a", |pod| pod);
-    let is_noted = |fleet: Fleet, reason, message| check(&fleet.event("karpenter", reason, message)).contains("note the lack of capacity");
+    let is_noted =
+        |fleet: Fleet, reason, message| check(&fleet.event("karpenter", reason, message)).contains("record the capacity shortage");
     assert!(is_noted(timed_out(), "InsufficientCapacityError", ""));
     assert!(is_noted(timed_out(), "FailedScheduling", "Failed to schedule pod, no instance type has the required offering"));
     assert!(is_noted(timed_out(), "Nominated", "Pod should schedule on: nodeclaim/b"), "its launch has failed");
@@ -55,7 +56,10 @@ fn a_rollback_notes_a_shortage_and_no_other_cause() {
 #[test]
 fn after_a_shortage_zone_and_capacity_type_are_preferences_unless_the_policy_names_them() {
     assert_snapshot!(asked(&after_shortage()), @"arch arm64; then capacity-type spot, zone a; then capacity-type spot; then zone a");
-    assert_tells(&after_shortage(), &["RequirementRelaxed", "may have another topology.kubernetes.io/zone or karpenter.sh/capacity-type."]);
+    assert_tells(
+        &after_shortage(),
+        &["RequirementRelaxed", "may have a different topology.kubernetes.io/zone or karpenter.sh/capacity-type."],
+    );
     let insisting = after_shortage().surge("matchNodeRequirements", json!({"required": [keys::ZONE_LABEL, CAPACITY]}));
     assert_snapshot!(asked(&insisting), @"zone a, capacity-type spot");
     assert!(!check(&insisting).contains("RequirementRelaxed"));
@@ -73,14 +77,14 @@ fn pods_that_depend_on_their_zone_keep_it() {
     ] {
         let fleet = after_shortage().change(Kind::Pod, "app-a", |pod| pod.spec(field, value.clone()));
         assert_eq!(asked(&fleet), "arch arm64, zone a; then capacity-type spot", "{value}");
-        assert_tells(&fleet, &["Its Pods still need their topology.kubernetes.io/zone."]);
+        assert_tells(&fleet, &["Its Pods still require the same topology.kubernetes.io/zone."]);
         assert_eq!(asked(&fleet.surge("matchNodeRequirements", json!({"required": [], "preferred": [keys::ZONE_LABEL]}))), "zone a");
     }
 }
 
 #[test]
 fn the_next_rotation_tries_the_original_capacity_type_first() {
-    let note = "NodeClaim b: note that its successor should be spot";
+    let note = "NodeClaim b: record that its replacement should be spot";
     assert!(!check(&surged(mins(5))).contains(note));
     assert_tells(&paid(surged(mins(5)), "b", "on-demand"), &[note]);
     assert_tells(&paid(surged(mins(5)), "b", "reserved"), &[note]);

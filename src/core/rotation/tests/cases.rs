@@ -36,7 +36,10 @@ fn a_rollback_names_the_image_that_cannot_be_pulled() {
 fn a_zone_that_the_pool_no_longer_allows_is_reported_if_the_policy_asks_for_it() {
     let spec = json!({"requirements": [{"key": keys::ZONE_LABEL, "operator": "In", "values": ["b"]}]});
     let fleet = requesting("1").template(spec);
-    assert_tells(&fleet, &["web: start", "RequirementDropped", "zone a: not asked of the replacement, since NodePool web allows"]);
+    assert_tells(
+        &fleet,
+        &["web: start", "RequirementDropped", "zone a: not requested for the replacement node, because NodePool web allows"],
+    );
     assert_eq!(only_step(&fleet.surge("matchNodeRequirements", json!({"required": []}))).events().cloned().collect::<Vec<_>>(), []);
 }
 
@@ -44,7 +47,7 @@ fn a_zone_that_the_pool_no_longer_allows_is_reported_if_the_policy_asks_for_it()
 fn a_cordoned_or_tainted_node_is_no_replacement() {
     let with = |spec: Value| surged(mins(5)).patch(Kind::Node, "node-b", json!({"spec": spec}));
     let tainted = |effect| with(json!({"taints": [{"key": "disk", "effect": effect}]}));
-    assert_tells(&with(json!({"unschedulable": true})), &["web: await-surge", "takes no other Pods: it is cordoned"]);
+    assert_tells(&with(json!({"unschedulable": true})), &["web: await-surge", "can't accept other Pods: it is cordoned"]);
     for effect in ["NoSchedule", "NoExecute"] {
         assert_tells(&tainted(effect), &["web: await-surge", &format!("it has the taint disk:{effect}")]);
     }
@@ -56,13 +59,16 @@ fn a_cordoned_or_tainted_node_is_no_replacement() {
 fn a_placeholder_on_a_node_that_is_being_deleted_is_created_again() {
     for phase in ["Pending", "Running"] {
         let fleet = placed(|pod| pod.on("node-b").phase(phase)).host("b", |claim| claim.deleting(secs(1)));
-        assert_tells(&fleet, &["node-b is being removed itself", "[delete the placeholder]", "\n  create the placeholder"]);
+        assert_tells(&fleet, &["node-b is being deleted", "[delete the placeholder]", "\n  create the placeholder"]);
     }
 }
 
 #[test]
 fn after_an_unreadable_candidate_the_next_one_is_tried() {
-    assert_tells(&requesting("1 Gi").claim("b", |claim| claim), &["anchor web on b", "error: pool web: Pod shop/app-a"]);
+    assert_tells(
+        &requesting("1 Gi").claim("b", |claim| claim),
+        &["anchor web on b", "error: can't size a placeholder in NodePool web: Pod shop/app-a"],
+    );
 }
 
 #[test]

@@ -133,8 +133,8 @@ const NAMES: [(&str, &str); 6] = [
 ];
 
 /// The action on [`super::due`].
-pub const STARTS: &str = "start: starts the rotation of NodeClaim a on Node node-a, age 144h, deadline 2026-12-10T03:00:00Z";
-pub const IDLE: &str = "idle: no eligible candidate";
+pub const STARTS: &str = "start: starting the rotation of NodeClaim a on Node node-a, age 144h, deadline 2026-12-10T03:00:00Z";
+pub const IDLE: &str = "idle: no node is eligible for replacement";
 
 fn effect(planned: &Planned) -> String {
     let mut text = words(&planned.effect);
@@ -149,7 +149,7 @@ fn effect(planned: &Planned) -> String {
     if !planned.instead().is_empty() {
         let writes = planned.instead().iter().map(|planned| words(&planned.effect)).collect::<Vec<_>>().join(", ");
         // In other words than the write itself, which tests search for.
-        text += &format!(" | instead: {}", writes.replace("take our rollout back", "undo the rollout"));
+        text += &format!(" | instead: {}", writes.replace("revert the rollout", "undo the rollout"));
     }
     if let Some(say) = &planned.on_landed {
         text += &format!(" | says {}", says(say));

@@ -30,7 +30,7 @@ fn a_delete_that_was_lost_is_issued_again() {
     asks budgets in shop
     asks node-b
     asks node-a, pods on node-b
-    web: drain: deletes NodeClaim a, whose surge was Ready
+    web: drain: deleting NodeClaim a, whose replacement node is Ready
       NodePool web: write noderotation.io/moved-workloads
       mirror draining of a on web now
       [delete the placeholder]
@@ -47,7 +47,7 @@ fn annotations_alone_delete_no_node() {
     asks nodes of web
     asks pods on node-a
     asks budgets in shop
-    web: release: does not delete NodeClaim a: no other Ready node of the pool is marked as its replacement
+    web: release: canceling the rotation of NodeClaim a: no other Ready node in the NodePool is annotated as its replacement
       restore node-a from a | gone is fine
       clear a | gone is fine
       release web from a now: WithoutOutcome | says RotationReleased
@@ -57,20 +57,20 @@ fn annotations_alone_delete_no_node() {
         let fleet = forged.clone().host("b", |claim| claim).change(Kind::Node, "node-b", |node| change(node.frozen("a")));
         action(&fleet)
     };
-    assert_snapshot!(marked(|node| node), @"drain: deletes NodeClaim a, whose surge was Ready");
+    assert_snapshot!(marked(|node| node), @"drain: deleting NodeClaim a, whose replacement node is Ready");
     let own = action(&forged.clone().change(Kind::Node, "node-a", |node| node.held("a")));
     for told in [marked(|node| node.condition("Ready", "False")), marked(|node| node.label(keys::NODEPOOL_LABEL, "other")), own] {
         assert_eq!(told, action(&forged));
     }
     let by_mode = forged.note(keys::ROTATION_MODE, "forceful-fallback");
-    assert_snapshot!(action(&by_mode), @"release: does not delete NodeClaim a: no policy allows a deletion without a replacement, or the deadline isn't near");
+    assert_snapshot!(action(&by_mode), @"release: canceling the rotation of NodeClaim a: no policy enables forcefulFallback, or the node is not close to its expiration");
 }
 
 #[test]
 fn a_drain_within_its_estimate_is_awaited_without_a_placeholder() {
-    assert_snapshot!(check(&drains(mins(10)).placeholder("a", |pod| pod)), @r"
+    assert_snapshot!(check(&drains(mins(10)).placeholder("a", |pod| pod)), @"
     asks nodes of web
-    web: await-drain: NodeClaim a drains since 2026-12-02T02:50:00Z
+    web: await-drain: NodeClaim a has been draining since 2026-12-02T02:50:00Z
       mirror draining of a on web now
       [delete the placeholder]
       wakes 2026-12-02T03:00:01Z
@@ -84,24 +84,24 @@ fn a_drain_over_its_estimate_names_what_blocks() {
     asks nodes of web
     asks pods on node-a
     asks budgets in shop
-    web: await-drain: NodeClaim a drains for 10m1s (estimate 10m): Pod shop/app-a: PodDisruptionBudget app allows no disruption (1 healthy, 1 wanted). Karpenter ends it by force at 2026-12-02T03:49:59Z.
+    web: await-drain: NodeClaim a has been draining for 10m1s (expected 10m): Pod shop/app-a: PodDisruptionBudget app allows no disruption (1 healthy, 1 desired). Karpenter will force the drain at 2026-12-02T03:49:59Z.
       mirror draining of a on web now
-      ! Warning DrainBlocked on NodePool web (a: Pod shop/app-a: PodDisruptionBudget app allows no disruption (1 healthy, 1 wanted)): [the words of the action]
+      ! Warning DrainBlocked on NodePool web (a: Pod shop/app-a: PodDisruptionBudget app allows no disruption (1 healthy, 1 desired)): [the words of the action]
       wakes 2026-12-02T03:01:00Z
     ");
 }
 
 #[test]
 fn a_drain_over_its_bound_is_stuck() {
-    assert_snapshot!(action(&drains(mins(64))), @"await-drain: NodeClaim a drains for 1h4m (estimate 10m): Pod shop/app-a: waits for its eviction. Karpenter ends it by force at 2026-12-02T02:56:00Z.");
+    assert_snapshot!(action(&drains(mins(64))), @"await-drain: NodeClaim a has been draining for 1h4m (expected 10m): Pod shop/app-a: waiting for eviction. Karpenter will force the drain at 2026-12-02T02:56:00Z.");
     assert_snapshot!(check(&drains(mins(64) + secs(1))), @"
     asks nodes of web
     asks pods on node-a
     asks budgets in shop
-    web: await-drain: NodeClaim a drains for 1h4m1s (estimate 10m): Pod shop/app-a: waits for its eviction. Karpenter ends it by force at 2026-12-02T02:55:59Z.
+    web: await-drain: NodeClaim a has been draining for 1h4m1s (expected 10m): Pod shop/app-a: waiting for eviction. Karpenter will force the drain at 2026-12-02T02:55:59Z.
       mirror draining of a on web now
-      ! Warning DrainBlocked on NodePool web (a: Pod shop/app-a: waits for its eviction): [the words of the action]
-      ! Warning DrainStuck on NodePool web (a: Pod shop/app-a: waits for its eviction): NodeClaim a drains for 1h4m1s, past its bound 1h4m: Pod shop/app-a: waits for its eviction. It keeps its slot, unless other nodes would expire; nothing is forced.
+      ! Warning DrainBlocked on NodePool web (a: Pod shop/app-a: waiting for eviction): [the words of the action]
+      ! Warning DrainStuck on NodePool web (a: Pod shop/app-a: waiting for eviction): NodeClaim a has been draining for 1h4m1s, longer than its limit of 1h4m: Pod shop/app-a: waiting for eviction. It keeps its rotation slot, unless other nodes would expire. noderotation does not force drains.
       wakes 2026-12-02T03:01:00Z
     ");
 }
@@ -149,14 +149,14 @@ fn a_stuck_drain_by_placeholder_takes_no_slot_of_a_mark() {
 #[test]
 fn a_stuck_drain_without_a_slot_promises_no_start_under_a_limit_of_the_cluster() {
     let decision = decided(&marks::draining(hours(2)), &Config { max_in_flight: Some(1), ..config() });
-    assert!(decision.steps["web"].events().any(|event| event.message.contains("keeps its place of --max-in-flight")));
+    assert!(decision.steps["web"].events().any(|event| event.message.contains("still counts toward --max-in-flight")));
 }
 
 #[test]
 fn without_a_grace_period_the_drain_timeout_bounds() {
     let stuck = drains(mins(64) + secs(1));
     let endless = stuck.clone().old_claim(|claim| claim.spec("terminationGracePeriod", Value::Null));
-    let end = ("ends it by force at 2026-12-02T02:55:59Z", "never ends it by force, since terminationGracePeriod is unset");
+    let end = ("will force the drain at 2026-12-02T02:55:59Z", "will never force the drain, because terminationGracePeriod is not set");
     assert_like(&endless, &stuck, &[end]);
 }
 
@@ -167,7 +167,7 @@ fn gone(fleet: Fleet) -> Fleet {
 #[test]
 fn a_drained_claim_completes_and_the_surge_node_is_restored() {
     assert_snapshot!(check(&gone(drains(mins(3)))), @"
-    web: complete: NodeClaim a is gone
+    web: complete: NodeClaim a no longer exists
       restore node-b from a | gone is fine
       release web from a now: Gone | says the outcome
       unsign web | gone is fine

@@ -14,7 +14,7 @@ fn the_placeholder_takes_over_while_an_unready_node_uses_up_the_budget() {
         let fleet = drifted(way, json!([{"nodes": "1"}, ours])).hashed("b", |claim| claim.age(days(1)));
         assert!(only_step(&fleet).start.is_none());
         let unready = fleet.change(Kind::Node, "node-b", |node| node.condition("Ready", "False"));
-        assert_tells(&unready, &["create the placeholder of a", "goes on by placeholder"]);
+        assert_tells(&unready, &["create the placeholder of a", "Nodes are replaced with a placeholder"]);
     }
 }
 
@@ -23,7 +23,10 @@ fn budgets_that_somebody_has_edited_get_advice_with_the_name_of_their_owner() {
     let edited = json!([{"manager": "kubectl-edit", "operation": "Update", "fieldsV1": {"f:spec": {"f:disruption": {"f:budgets": {}}}}}]);
     let fleet = drifted(by_karpenter(), json!([{"nodes": "30%"}, {"nodes": "0", "reasons": ["Drifted"]}]));
     let told = check(&fleet.patch(Kind::NodePool, "web", json!({"metadata": {"managedFields": edited}})));
-    assert!(told.contains("take the list from kubectl-edit by `kubectl patch nodepool web") && !told.contains("BudgetKept"), "{told}");
+    assert!(
+        told.contains("remove the budgets that kubectl-edit owns with `kubectl patch nodepool web") && !told.contains("BudgetKept"),
+        "{told}"
+    );
 }
 
 #[test]

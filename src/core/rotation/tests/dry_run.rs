@@ -30,7 +30,7 @@ fn a_start_is_asked_for_in_full_within_the_rounds() {
     asks node-a, pods on node-a
     asks budgets in shop
     asks rehearsal: begin a from [None, Failed] at 2026-12-02T03:00:00Z, rehearsal: create the placeholder of a (cpu 1), rehearsal: delete claim a (uid-a), rehearsal: hold node-a for a
-    start: starts the rotation of NodeClaim a on Node node-a, age 168h, deadline 2026-12-09T03:00:00Z
+    start: starting the rotation of NodeClaim a on Node node-a, age 168h, deadline 2026-12-09T03:00:00Z
     eligible 4
     4 writes
     ");
@@ -43,7 +43,7 @@ fn the_twentieth_candidate_gets_its_turn_in_the_same_pass() {
     names[..19].iter().for_each(|name| drop(fleet.answers.insert(("stamp", name.clone()), refused())));
     let told = rehearsed(&fleet);
     assert!(
-        told.contains("start: starts the rotation of NodeClaim t on Node node-t") && told.contains("unwritable 19, eligible 1"),
+        told.contains("start: starting the rotation of NodeClaim t on Node node-t") && told.contains("unwritable 19, eligible 1"),
         "{told}"
     );
 }
@@ -51,20 +51,25 @@ fn the_twentieth_candidate_gets_its_turn_in_the_same_pass() {
 #[test]
 fn a_refused_write_gives_the_turn_to_the_next_and_is_reported_with_the_servers_words() {
     for (kind, name, reason, write) in [
-        ("stamp", "a", "SurgeRefused", "NodeClaim a: pending, with the start of the attempt"),
-        ("hold", "node-a", "SurgeRefused", "Node node-a: protect from voluntary disruption, and cordon unless it is cordoned"),
+        ("stamp", "a", "SurgeRefused", "NodeClaim a: set the state to pending, and record the start time"),
+        ("hold", "node-a", "SurgeRefused", "Node node-a: protect from voluntary disruption, and cordon"),
         ("create", "noderotation-surge-a", "SurgeRefused", "Pod: create the placeholder for a"),
-        ("delete", "a", "DeleteRefused", "NodeClaim a: delete, so that it drains"),
+        ("delete", "a", "DeleteRefused", "NodeClaim a: delete, so that Karpenter drains the node"),
     ] {
         let mut fleet = four();
         fleet.answers.insert((kind, name.into()), refused());
-        let words = format!("No rotation of NodeClaim a starts, since the API server would refuse it (403): {write}: no, says the policy");
+        let words = format!(
+            "The rotation of NodeClaim a can't start, because the API server rejected a dry run (403): {write}: no, says the policy"
+        );
         let told = rehearsed(&fleet);
-        assert!(told.contains("start: starts the rotation of NodeClaim b"), "{told}");
+        assert!(told.contains("start: starting the rotation of NodeClaim b"), "{told}");
         assert!(told.ends_with(&format!("unwritable 1, eligible 3\n! {reason} {words}\n4 writes")), "{told}");
         fleet.objects.retain(|(kind, name), _| *kind != Kind::NodeClaim || name == "a");
         let told = rehearsed(&fleet);
-        assert!(told.ends_with(&format!("gated: no start (refused): {words}\nunwritable 1\n! {reason} {words}\n0 writes")), "{told}");
+        assert!(
+            told.ends_with(&format!("gated: no rotation can start (refused): {words}\nunwritable 1\n! {reason} {words}\n0 writes")),
+            "{told}"
+        );
     }
 }
 
@@ -99,7 +104,7 @@ fn a_placeholder_that_would_be_changed_is_reported_with_both_numbers() {
     ]}});
     let told = returning(&pod);
     assert!(
-        told.contains("! SurgeMutated The placeholder for NodeClaim a would not be created as it was sent: cpu: 1 sent, 1100m returned"),
+        told.contains("! SurgeMutated An admission controller changes the placeholder for NodeClaim a: cpu: 1 sent, 1100m returned"),
         "{told}"
     );
     assert!(told.ends_with("4 writes"));
@@ -107,8 +112,8 @@ fn a_placeholder_that_would_be_changed_is_reported_with_both_numbers() {
     // Without its label no pass would ever find it again.
     pod["metadata"]["labels"] = json!({});
     let told = returning(&pod);
-    assert!(told.contains("! SurgeRefused ") && told.contains("without its label noderotation.io/surge-for"), "{told}");
-    assert!(told.contains("start: starts the rotation of NodeClaim b"), "{told}");
+    assert!(told.contains("! SurgeRefused ") && told.contains("removes or changes the label noderotation.io/surge-for"), "{told}");
+    assert!(told.contains("start: starting the rotation of NodeClaim b"), "{told}");
 }
 
 #[test]
@@ -132,6 +137,6 @@ fn a_placeholder_stays_until_its_claim_can_be_deleted() {
     assert!(rehearsed(&fleet).contains("drain: Node node-b (provisioned) is Ready after 5m"));
     fleet.answers.insert(("delete", "a".into()), refused());
     let told = rehearsed(&fleet);
-    let words = "NodeClaim a is not drained, since the API server would refuse its deletion (403): no, says the policy";
+    let words = "NodeClaim a can't be drained, because the API server rejected a dry run of its deletion (403): no, says the policy";
     assert!(told.contains(&format!("await-surge: {words}")) && told.contains(&format!("! DeleteRefused {words}")), "{told}");
 }

@@ -9,13 +9,13 @@ fn deleted(state: &str) -> Fleet {
 
 #[test]
 fn a_pending_claim_that_is_deleted_expires_before_anything_else() {
-    assert_snapshot!(check(&deleted("pending")), @r"
+    assert_snapshot!(check(&deleted("pending")), @"
     asks nodes of web
-    web: expire: NodeClaim a was deleted by someone else before its rotation could finish
+    web: expire: NodeClaim a expired or was deleted by someone else before its rotation finished
       mark a expired from [None, Pending] | says RotationExpired
       [delete the placeholder]
       restore node-a from a | gone is fine
-      release web from a now: Expired | says log: released the anchor on NodeClaim a
+      release web from a now: Expired | says log: removed the rotation of NodeClaim a from the NodePool's annotations
       unsign web | gone is fine
     ");
 }
@@ -29,12 +29,12 @@ fn so_does_one_that_is_anchored_and_not_begun_and_one_past_its_timeout() {
 
 #[test]
 fn an_expired_claim_is_cleaned_up_after_and_not_announced_again() {
-    assert_snapshot!(check(&deleted("expired")), @r"
+    assert_snapshot!(check(&deleted("expired")), @"
     asks nodes of web
-    web: expire: cleans up after NodeClaim a, which was deleted by someone else
+    web: expire: cleaning up after NodeClaim a, which expired or was deleted by someone else
       [delete the placeholder]
       restore node-a from a | gone is fine
-      release web from a now: Expired | says log: released the anchor on NodeClaim a
+      release web from a now: Expired | says log: removed the rotation of NodeClaim a from the NodePool's annotations
       unsign web | gone is fine
     ");
 }

@@ -12,10 +12,10 @@ fn accounted(since: TimeDelta) -> Fleet {
 
 #[test]
 fn an_unaccounted_failure_is_counted_first_whatever_else_is_true() {
-    assert_snapshot!(check(&failed(mins(45))), @r"
+    assert_snapshot!(check(&failed(mins(45))), @"
     asks nodes of web
-    web: account: counts the failed attempt on NodeClaim a
-      release web from a now: Failed at 2026-12-02T02:15:00Z | says log: released the anchor on NodeClaim a
+    web: account: counting the failed attempt to replace NodeClaim a
+      release web from a now: Failed at 2026-12-02T02:15:00Z | says log: removed the rotation of NodeClaim a from the NodePool's annotations
       unsign web | gone is fine
     ");
     for fleet in [failed(mins(45)).note(keys::LAST_FAILURE_AT, ago(mins(46))), failed(mins(45)).old_claim(|claim| claim.deleting(mins(1)))]
@@ -26,11 +26,11 @@ fn an_unaccounted_failure_is_counted_first_whatever_else_is_true() {
 
 #[test]
 fn an_accounted_failure_that_is_being_deleted_expires() {
-    assert_snapshot!(check(&accounted(mins(45)).old_claim(|claim| claim.deleting(mins(1)))), @r"
+    assert_snapshot!(check(&accounted(mins(45)).old_claim(|claim| claim.deleting(mins(1)))), @"
     asks nodes of web
-    web: expire: NodeClaim a was deleted by someone else before its rotation could finish
+    web: expire: NodeClaim a expired or was deleted by someone else before its rotation finished
       mark a expired from [Failed] | says RotationExpired
-      release web from a now: Expired | says log: released the anchor on NodeClaim a
+      release web from a now: Expired | says log: removed the rotation of NodeClaim a from the NodePool's annotations
       unsign web | gone is fine
     ");
 }
@@ -42,7 +42,7 @@ fn an_accounted_failure_past_its_backoff_is_tried_again() {
     asks pods on node-a
     asks budgets in shop
     asks node-a
-    web: retry: tries NodeClaim a again
+    web: retry: retrying the rotation of NodeClaim a
       begin a from [Failed] now | refused: SurgeRefused | instead: give up
       [hold node-a] | instead: step aside
       create the placeholder of a (cpu 1) | refused: SurgeRefused | instead: clean up
@@ -52,10 +52,10 @@ fn an_accounted_failure_past_its_backoff_is_tried_again() {
 
 #[test]
 fn an_accounted_failure_within_its_backoff_is_released() {
-    assert_snapshot!(check(&accounted(mins(29))), @r"
+    assert_snapshot!(check(&accounted(mins(29))), @"
     asks nodes of web
-    web: release: releases the anchor on the failed NodeClaim a: no retry is due
-      release web from a now: NoRetry | says log: released the anchor on NodeClaim a without an outcome
+    web: release: ending the failed rotation of NodeClaim a: it can't be retried now
+      release web from a now: NoRetry | says log: removed the rotation of NodeClaim a from the NodePool's annotations without an outcome
       unsign web | gone is fine
     ");
 }

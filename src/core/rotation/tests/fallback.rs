@@ -17,20 +17,20 @@ fn less_than_t_rot_before_the_deadline_it_starts() {
     asks nodes of web
     asks node-a, pods on node-a
     asks budgets in shop
-    web: forceful-fallback: deletes NodeClaim a on Node node-a, age 334h41m1s, deadline 2026-12-02T04:18:59Z: less than t_rot 1h19m is left, and forcefulFallback is enabled
+    web: forceful-fallback: deleting NodeClaim a on Node node-a, age 334h41m1s, deadline 2026-12-02T04:18:59Z: less time is left than a rotation can take (t_rot 1h19m), and forcefulFallback is enabled
       NodePool web: write noderotation.io/moved-workloads
       anchor web on a as fallback now | says ForcefulFallback
       mark a draining from [None, Pending, Failed, Expired] | refused: SurgeRefused | instead: step aside
       delete claim a (uid-a) | gone is fine | refused: DeleteRefused | instead: step aside
     ");
-    assert_snapshot!(action(&near(mins(79))), @"start: starts the rotation of NodeClaim a on Node node-a, age 334h41m, deadline 2026-12-02T04:19:00Z");
-    assert_snapshot!(action(&near(mins(-1))), @"forceful-fallback: deletes NodeClaim a on Node node-a, age 336h1m, deadline 2026-12-02T02:59:00Z: less than t_rot 1h19m is left, and forcefulFallback is enabled");
+    assert_snapshot!(action(&near(mins(79))), @"start: starting the rotation of NodeClaim a on Node node-a, age 334h41m, deadline 2026-12-02T04:19:00Z");
+    assert_snapshot!(action(&near(mins(-1))), @"forceful-fallback: deleting NodeClaim a on Node node-a, age 336h1m, deadline 2026-12-02T02:59:00Z: less time is left than a rotation can take (t_rot 1h19m), and forcefulFallback is enabled");
 }
 
 #[test]
 fn it_is_off_by_default_gated_like_any_start_and_never_without_a_deadline() {
-    assert_snapshot!(action(&near(mins(5)).surge("forcefulFallback", json!({}))), @"start: starts the rotation of NodeClaim a on Node node-a, age 335h55m, deadline 2026-12-02T03:05:00Z");
-    assert_snapshot!(action(&near(mins(5)).note(keys::FREEZE, "2027-01-01T00:00:00Z")), @"gated: no start (frozen): frozen by the operator, until 2027-01-01T00:00:00Z");
+    assert_snapshot!(action(&near(mins(5)).surge("forcefulFallback", json!({}))), @"start: starting the rotation of NodeClaim a on Node node-a, age 335h55m, deadline 2026-12-02T03:05:00Z");
+    assert_snapshot!(action(&near(mins(5)).note(keys::FREEZE, "2027-01-01T00:00:00Z")), @"gated: no rotation can start (frozen): the NodePool is paused (freeze), until 2027-01-01T00:00:00Z");
     let never = near(mins(5)).with_derived_age().old_claim(|claim| claim.spec("expireAfter", json!("Never")));
     assert_eq!(action(&never), IDLE);
 }
@@ -41,7 +41,7 @@ fn once_begun_it_is_resumed_whatever_the_state() {
     asks nodes of web
     asks pods on node-a
     asks budgets in shop
-    web: forceful-fallback: deletes NodeClaim a without a surge
+    web: forceful-fallback: deleting NodeClaim a without a replacement node
       NodePool web: write noderotation.io/moved-workloads
       mirror draining of a on web now
       mark a draining from [None, Pending, Failed, Expired] | refused: SurgeRefused | instead: step aside
@@ -49,16 +49,20 @@ fn once_begun_it_is_resumed_whatever_the_state() {
       wakes 2026-12-02T03:01:00Z
     ");
     for state in ["pending", "draining", "failed", "expired", "garbage"] {
-        assert_eq!(action(&begun(|claim| claim.state(state))), "forceful-fallback: deletes NodeClaim a without a surge", "{state}");
+        assert_eq!(
+            action(&begun(|claim| claim.state(state))),
+            "forceful-fallback: deleting NodeClaim a without a replacement node",
+            "{state}"
+        );
     }
 }
 
 #[test]
 fn windows_and_freezes_do_not_stop_it_and_a_lost_policy_does() {
-    assert_snapshot!(action(&begun(|claim| claim).note(keys::FREEZE, "2027-01-01T00:00:00Z").when(at("2026-12-03T00:00:00Z"))), @"forceful-fallback: deletes NodeClaim a without a surge");
+    assert_snapshot!(action(&begun(|claim| claim).note(keys::FREEZE, "2027-01-01T00:00:00Z").when(at("2026-12-03T00:00:00Z"))), @"forceful-fallback: deleting NodeClaim a without a replacement node");
     assert_snapshot!(check(&begun(|claim| claim).ungoverned()), @"
     asks nodes of web
-    web: release: does not delete NodeClaim a: no policy allows a deletion without a replacement, or the deadline isn't near
+    web: release: canceling the rotation of NodeClaim a: no policy enables forcefulFallback, or the node is not close to its expiration
       restore node-a from a | gone is fine
       clear a | gone is fine
       release web from a now: WithoutOutcome | says RotationReleased
@@ -66,7 +70,7 @@ fn windows_and_freezes_do_not_stop_it_and_a_lost_policy_does() {
     ");
     assert_snapshot!(check(&begun(|claim| claim.state("draining").deleting(hours(3))).ungoverned()), @"
     asks nodes of web
-    web: await-drain: NodeClaim a drains
+    web: await-drain: NodeClaim a is draining
       mirror draining of a on web now
     ");
 }

@@ -8,8 +8,8 @@ fn left(state: &str) -> Fleet {
 
 #[test]
 fn a_pending_rotation_is_rolled_back() {
-    assert_snapshot!(check(&left("pending")), @r"
-    web: governance-lost: no RotationPolicy matches this pool any more: the rotation of NodeClaim a is rolled back
+    assert_snapshot!(check(&left("pending")), @"
+    web: governance-lost: no RotationPolicy matches this NodePool anymore: the rotation of NodeClaim a is rolled back
       [delete the placeholder]
       restore node-a from a | gone is fine
       clear a | gone is fine
@@ -28,7 +28,7 @@ fn so_is_one_without_a_state_and_a_failed_one() {
 #[test]
 fn a_drain_is_left_to_its_end() {
     for state in ["draining", "expired"] {
-        let told = ("the rotation of NodeClaim a is rolled back", "the drain of NodeClaim a goes on to its end, and is not counted");
+        let told = ("the rotation of NodeClaim a is rolled back", "the drain of NodeClaim a continues, but its outcome is not counted");
         assert_like(&left(state).old_claim(|claim| claim.deleting(mins(1))), &left("pending"), &[told, ("  clear a | gone is fine\n", "")]);
     }
 }
@@ -47,7 +47,7 @@ fn a_claim_that_is_gone_leaves_only_the_anchor() {
     let fleet = fleet().mirrored("a", mins(5)).ungoverned();
     assert_snapshot!(check(&fleet), @"
     asks nodes of web
-    web: governance-lost: no RotationPolicy matches this pool any more: NodeClaim a is gone, and its rotation is not counted
+    web: governance-lost: no RotationPolicy matches this NodePool anymore: NodeClaim a no longer exists, and its rotation is not counted
       release web from a now: WithoutOutcome | says GovernanceLost
       unsign web | gone is fine
     ");
@@ -57,7 +57,7 @@ fn a_claim_that_is_gone_leaves_only_the_anchor() {
 fn an_anchor_on_another_pools_claim_is_released_and_nothing_of_that_pool_touched() {
     let other = placed(|pod| pod).pool("other", |pool| pool.note(keys::ACTIVE_ROTATION, "a"));
     let other = other.old_claim(|claim| claim.label(keys::NODEPOOL_LABEL, "other"));
-    let released = "web: release: the anchor names NodeClaim a, which belongs to other: released without outcome
+    let released = "web: release: the NodePool's annotations list a rotation of NodeClaim a, which belongs to other: the entry is removed, and no outcome is counted
   release web from a now: WithoutOutcome | says StateUnreadable
   unsign web | gone is fine";
     for fleet in [other.clone(), other.clone().ungoverned(), other.note(keys::ROTATION_MODE, "forceful-fallback")] {
@@ -76,7 +76,7 @@ fn invalid(fleet: Fleet) -> Fleet {
 
 #[test]
 fn a_tie_or_an_invalid_policy_rolls_back_a_rotation_that_is_not_draining() {
-    assert_snapshot!(action(&tied(surged(mins(5)))), @"governance-lost: the policies also, weekly match with equal specificity: the rotation of NodeClaim a is rolled back");
+    assert_snapshot!(action(&tied(surged(mins(5)))), @"governance-lost: RotationPolicies also, weekly select the NodePool with equal specificity: the rotation of NodeClaim a is rolled back");
     for fleet in [tied, invalid].map(|change| change(surged(mins(5)))) {
         assert_tells(&fleet, &["[delete the placeholder]", "restore node-a from a", "WithoutOutcome | says GovernanceLost"]);
     }
@@ -97,7 +97,7 @@ fn when_it_comes_back_nothing_starts_beside_a_drain_that_was_left_to_its_end() {
         let drains = |claim: Object| if deleting { claim.state("draining").deleting(mins(1)) } else { claim };
         fleet().claim("a", drains).claim("b", |claim| claim)
     };
-    assert_snapshot!(action(&back(true)), @r"gated: no start (still-draining): NodeClaim a still drains, from an earlier rotation that nothing refers to any more");
+    assert_snapshot!(action(&back(true)), @"gated: no rotation can start (still-draining): NodeClaim a is still draining, from a rotation that the NodePool no longer tracks");
     assert!(action(&back(false)).starts_with("start:"));
     let others = back(true).note(keys::FREEZE, "soon").patch(Kind::NodePool, "web", json!({"spec": {"replicas": 2}}));
     let gates: Vec<String> = only_step(&others).assessment.gates.iter().map(|gate| gate.code.to_string()).collect();

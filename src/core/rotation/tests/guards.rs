@@ -23,24 +23,31 @@ fn affinity(terms: &[Value]) -> Value {
     json!({"spec": {"affinity": requiring(terms)}})
 }
 
-const A: &str = "starts the rotation of NodeClaim a";
-const B: &str = "starts the rotation of NodeClaim b";
+const A: &str = "starting the rotation of NodeClaim a";
+const B: &str = "starting the rotation of NodeClaim b";
 
 #[test]
 fn a_node_whose_pod_fits_no_new_node_steps_aside() {
     let tainted = two().template(json!({"taints": [{"key": "team", "effect": "NoSchedule"}]}));
     let tainted = tainted.patch(Kind::Pod, "app-b", json!({"spec": {"tolerations": [{"key": "team", "operator": "Exists"}]}}));
-    assert_tells(&tainted, &[B, "PodFitsNoNewNode", "Pod shop/app-a: it doesn't tolerate the taint team:NoSchedule"]);
+    assert_tells(
+        &tainted,
+        &[
+            B,
+            "PodFitsNoNewNode",
+            "Pod shop/app-a can't be scheduled on any new node of the NodePool: it doesn't tolerate the taint team:NoSchedule",
+        ],
+    );
 
     let moved = two().template(json!({"requirements": [{"key": keys::ZONE_LABEL, "operator": "In", "values": ["b"]}]}));
     let zone = |operator, value| term(keys::ZONE_LABEL, operator, &[value]);
-    assert_tells(&app(moved.clone(), affinity(&[zone("In", "a")])), &[B, "selects another value of topology.kubernetes.io/zone"]);
+    assert_tells(&app(moved.clone(), affinity(&[zone("In", "a")])), &[B, "requires a different value of topology.kubernetes.io/zone"]);
     assert_tells(&app(moved.clone(), affinity(&[zone("NotIn", "b")])), &[B]);
     assert_tells(&app(moved, affinity(&[zone("In", "a"), zone("In", "b")])), &[A]);
 
     let drifted = two().old_claim(|claim| claim.label("team", "x").condition("Drifted", "True"));
     let drifted = drifted.change(Kind::Node, "node-a", |node| node.label("team", "x"));
-    assert_tells(&app(drifted.clone(), json!({"spec": {"nodeSelector": {"team": "x"}}})), &[B, "selects another value of team"]);
+    assert_tells(&app(drifted.clone(), json!({"spec": {"nodeSelector": {"team": "x"}}})), &[B, "requires a different value of team"]);
     assert_tells(&app(drifted, affinity(&[zone("In", "a")])), &[A]);
 }
 
@@ -50,7 +57,10 @@ fn no_room_is_ordered_for_needs_that_nobody_has() {
     assert_tells(&app(two(), device), &["placeholder of a (cpu 1)"]);
     let empty = "placeholder of a ()";
     assert_tells(&app(two(), json!({"spec": {"nodeSelector": {"disk": "none"}}})), &[empty]);
-    assert_tells(&app(two(), json!({"metadata": {"ownerReferences": null}})), &[empty, "PodNotRecreated", "anew: shop/app-a."]);
+    assert_tells(
+        &app(two(), json!({"metadata": {"ownerReferences": null}})),
+        &[empty, "PodNotRecreated", "won't be recreated: shop/app-a."],
+    );
     assert_tells(&app(two(), json!({"metadata": {"deletionTimestamp": ago(secs(-20)), "deletionGracePeriodSeconds": 30}})), &[empty]);
 }
 
@@ -76,7 +86,7 @@ fn a_volume_on_the_node_holds_it() {
     let mount = json!({"spec": {"volumes": [{"persistentVolumeClaim": {"claimName": "data"}}]}});
     let with =
         |term: Value| Fleet { volume: Some(Volume::Bound { name: "disk".into(), terms: vec![typed(&term)] }), ..app(two(), mount.clone()) };
-    assert_tells(&with(term(keys::HOSTNAME_LABEL, "In", &["host"])), &[B, "Pod shop/app-a: PersistentVolume disk can't follow"]);
+    assert_tells(&with(term(keys::HOSTNAME_LABEL, "In", &["host"])), &[B, "Pod shop/app-a: PersistentVolume disk is local to the node"]);
     assert_tells(&with(term("driver.example.com/node", "In", &["node-a"])), &[B]);
     assert_tells(&with(term(keys::ZONE_LABEL, "In", &["a"])), &[A]);
 
@@ -84,7 +94,7 @@ fn a_volume_on_the_node_holds_it() {
         let fleet = two().note(keys::LAST_ROTATION_AT, ago(mins(11))).pod("db", "", |pod| pod.age(age));
         Fleet { volume: Some(volume), ..fleet.patch(Kind::Pod, "db", mount.clone()) }
     };
-    assert_tells(&waiting(mins(12), Volume::Forbidden), &["no start (pod-stranded)", "PodStranded on NodePool web (shop/db)"]);
+    assert_tells(&waiting(mins(12), Volume::Forbidden), &["no rotation can start (pod-stranded)", "PodStranded on NodePool web (shop/db)"]);
     assert_tells(&waiting(days(1), Volume::Forbidden), &[A]);
     assert_tells(&waiting(mins(12), Volume::Unbound), &[A]);
 }
@@ -104,7 +114,7 @@ fn a_node_behind_a_limit_lets_the_others_go_first() {
     }
 
     let unread = |fleet| Fleet { failing: [(Need::PodsOn("node-a".into()), "too large".into())].into(), ..fleet };
-    assert_tells(&unread(two()), &[B, "can't be judged: the Pods on Node node-a: too large"]);
+    assert_tells(&unread(two()), &[B, "can't check whether it is safe to drain: the Pods on Node node-a: too large"]);
     assert_tells(&unread(surged(mins(16))), &["rollback: ", "restore node-a"]);
 }
 
@@ -139,7 +149,7 @@ fn without_a_grace_period_a_held_node_is_cordoned_first_and_given_up_without_a_f
     assert_tells(&last_chance(fleet().awaiting(mins(5))), &["create the placeholder"]);
     assert_tells(
         &held(fleet().awaiting(mins(16))),
-        &["release: leaves NodeClaim a alone: its node is still held", "back off a", "WithoutOutcome"],
+        &["release: canceling the rotation of NodeClaim a: its node is still held", "back off a", "WithoutOutcome"],
     );
     let again = alone.clone().old_claim(|claim| claim.state("failed").note(keys::FAILED_AT, ago(mins(40))));
     assert_tells(&again, &["anchor web on a |"]);
@@ -197,7 +207,8 @@ fn a_rollback_deletes_only_the_node_that_came_for_its_placeholder() {
 #[test]
 fn an_anchor_opens_no_gate_and_an_empty_one_is_none() {
     assert!(
-        action(&two().anchored("a").when(now() + hours(5))).starts_with("release: leaves NodeClaim a alone: the next maintenance window")
+        action(&two().anchored("a").when(now() + hours(5)))
+            .starts_with("release: canceling the rotation of NodeClaim a: the next maintenance window")
     );
     assert_tells(&two().anchored(""), &["sweep: drop orphans of web", A]);
 }
@@ -209,7 +220,7 @@ fn pools(count: usize) -> Fleet {
 
 #[test]
 fn many_pools_begin_a_window_in_groups() {
-    let starts = |minute| action(&pools(25).when(at("2026-12-02T02:00:00Z") + mins(minute))).matches("starts the rotation").count();
+    let starts = |minute| action(&pools(25).when(at("2026-12-02T02:00:00Z") + mins(minute))).matches("starting the rotation").count();
     assert_eq!([0, 1, 2, 3, 4].map(starts), [5, 10, 15, 20, 25]);
 }
 
@@ -222,13 +233,13 @@ fn while_no_node_comes_one_pool_tries_for_all() {
             })
         })
     };
-    let starts = |fleet: Fleet| action(&fleet).matches("starts the rotation").count();
+    let starts = |fleet: Fleet| action(&fleet).matches("starting the rotation").count();
     assert_eq!(
         [failed(2), failed(3), failed(3).awaiting(mins(1)).placeholder("a", |pod| pod), failed(3).host("new", |claim| claim)].map(starts),
         [5, 1, 0, 5]
     );
     assert_eq!(starts(protected(failed(3).awaiting(mins(1)))), 1, "a node that is only cordoned tries for nobody");
-    assert_tells(&failed(3), &["NoLaunches on NodePool p00", "NodePool p03 tries for all"]);
+    assert_tells(&failed(3), &["NoLaunches on NodePool p00", "only NodePool p03 keeps retrying"]);
 }
 
 #[test]

@@ -10,8 +10,8 @@ fn held() -> Fleet {
 #[test]
 fn a_held_node_lets_the_others_go_first_and_is_reported() {
     let words = "NodeHeld on NodePool web (a): The node of NodeClaim a can't be drained now: Pod shop/app-a: PodDisruptionBudget app allows \
-                 no disruption (1 healthy, 1 wanted). Other nodes go first; it is replaced from ";
-    assert_tells(&held(), &["web: start: starts the rotation of NodeClaim b on Node node-b", words]);
+                 no disruption (1 healthy, 1 desired). Other nodes are replaced first; this one can be replaced anyway from ";
+    assert_tells(&held(), &["web: start: starting the rotation of NodeClaim b on Node node-b", words]);
     assert_eq!(buckets(&only_step(&held())), "held 1, eligible 1");
 }
 
@@ -22,14 +22,14 @@ fn many_held_nodes_do_not_hide_a_free_one() {
         let name = format!("held-{index}");
         fleet = fleet.claim(&name, |claim| claim.age(days(8))).change(Kind::Pod, &format!("app-{name}"), |pod| pod.label("app", "a"));
     }
-    assert_tells(&fleet, &["start: starts the rotation of NodeClaim b"]);
+    assert_tells(&fleet, &["start: starting the rotation of NodeClaim b"]);
 }
 
 #[test]
 fn a_held_node_is_drained_at_its_last_chance_if_that_ends() {
     assert_tells(&due().budgeted().old_claim(|claim| claim.age(days(14) - hours(3))), &["create the placeholder of a"]);
     let told = check(&held().old_claim(|claim| claim.spec("terminationGracePeriod", Value::Null)));
-    assert!(told.contains("It is drained as soon as nothing holds it. Let the budget allow") && !told.contains("never"), "{told}");
+    assert!(told.contains("It is drained as soon as nothing blocks the drain. Relax the PDB") && !told.contains("never"), "{told}");
 }
 
 #[test]
@@ -40,7 +40,10 @@ fn a_node_that_karpenter_replaces_itself_is_left_alone() {
     };
     assert_eq!(disrupted(due()).map(|fleet| action(&fleet)), [IDLE; 2]);
     for fleet in disrupted(surged(mins(5))) {
-        assert_tells(&fleet, &["release: leaves NodeClaim a alone: Karpenter replaces its node itself\n", "WithoutOutcome"]);
+        assert_tells(
+            &fleet,
+            &["release: canceling the rotation of NodeClaim a: Karpenter is already replacing its node\n", "WithoutOutcome"],
+        );
     }
 }
 
@@ -64,7 +67,7 @@ fn a_host_that_cannot_take_the_pods_gets_a_larger_successor() {
     let spread = |when| json!({"topologySpreadConstraints": [merged(json!({"maxSkew": 1, "whenUnsatisfiable": when}), &term)]});
     let [must_spread, may_spread] = ["DoNotSchedule", "ScheduleAnyway"].map(|when| hosted(&spread(when), &plain, "9"));
     for (fleet, why) in [
-        (hosted(&plain, &plain, "1"), "1 Pods move, and 0 of its 1 Pod slots are free"),
+        (hosted(&plain, &plain, "1"), "1 Pods must move, but only 0 of its 1 Pod slots are free"),
         (hosted(&port, &port, "9"), "Pod shop/app-a needs the host port 9100, which Pod shop/there uses"),
         (hosted(&sidecar, &port, "9"), "Pod shop/app-a needs the host port 9100"),
         (
@@ -72,10 +75,10 @@ fn a_host_that_cannot_take_the_pods_gets_a_larger_successor() {
             "Pod shop/app-a and Pod shop/there must not share a node",
         ),
         (must_spread.clone(), "Pod shop/app-a must spread over nodes (maxSkew 1)"),
-        (hosted(&json!({"nodeSelector": {"disk": "fast"}}), &plain, "9"), "Pod shop/app-a selects another value of disk"),
+        (hosted(&json!({"nodeSelector": {"disk": "fast"}}), &plain, "9"), "Pod shop/app-a requires a different value of disk"),
     ] {
-        let why = format!("await-surge: the placeholder's node node-b can't take the Pods of the old one: {why}");
-        assert_tells(&fleet, &[&why, "so one as large as a whole node takes its place\n"]);
+        let why = format!("await-surge: the placeholder's node node-b can't run the Pods of the old node: {why}");
+        assert_tells(&fleet, &[&why, "so the placeholder is recreated with the size of a whole node\n"]);
     }
     for fleet in [hosted(&plain, &plain, "2"), may_spread, must_spread.change(Kind::Pod, "there", |pod| pod.unlabel("app"))] {
         assert_tells(&fleet, &["drain: Node node-b (provisioned) is Ready"]);

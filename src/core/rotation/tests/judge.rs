@@ -194,5 +194,5 @@ fn effects_on_a_placeholder() {
 fn an_effect_on_an_object_of_another_kind_does_nothing() {
     let claim = fresh(Kind::NodeClaim, &due().get(Kind::NodeClaim, "a"));
     let verdict = apply(&Effect::Pool("a".into(), PoolWrite::ForgetWriter), Some(&claim), PASS);
-    assert_eq!(verdict, Verdict::NotMine("NodePool a: remove the signature of the last pass: the object has another kind".into()));
+    assert_eq!(verdict, Verdict::NotMine("NodePool a: remove noderotation.io/written-by: the object has a different kind".into()));
 }

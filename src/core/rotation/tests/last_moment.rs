@@ -45,20 +45,26 @@ fn only_the_node_that_is_out_of_time_is_marked_and_an_event_names_it() {
     for (safeguard, reason) in OF_A_POOL.into_iter().zip(["PauseOverridden", "PauseOverridden", "SafeguardYielded"]) {
         let fleet = troubles::add(fleet.clone(), safeguard);
         assert_eq!(starts(&fleet), "a", "{safeguard}");
-        assert_tells(&fleet, &[reason, &format!("NodeClaim a goes in spite of a safeguard ({safeguard}), because the windows")]);
+        assert_tells(
+            &fleet,
+            &[
+                reason,
+                &format!("NodeClaim a is replaced although a safeguard ({safeguard}) applies, because it would otherwise risk expiring"),
+            ],
+        );
     }
 }
 
 #[test]
 fn the_mark_of_a_node_that_has_time_is_taken_back_while_another_one_has_none() {
     let fleet = troubles::add(waiting(mins(1)).hashed("late", |claim| claim.age(LAST_MOMENT)), Paused);
-    assert_tells(&fleet, &["NodeClaim a: take the mark back"]);
+    assert_tells(&fleet, &["NodeClaim a: remove the mark"]);
 }
 
 #[test]
 fn the_drain_of_a_node_that_has_time_waits_while_another_one_has_none() {
     let fleet = troubles::add(surged(mins(5)).claim("late", |claim| claim.age(LAST_MOMENT)), Paused);
-    assert_tells(&fleet, &["is held (paused)"]);
+    assert_tells(&fleet, &["is blocked (paused)"]);
     assert_tells(&out_of_time(fleet), &["delete claim a", "PauseOverridden"]);
 }
 
@@ -84,6 +90,9 @@ fn a_long_grace_period_leaves_the_nodes_their_last_windows() {
 #[test]
 fn an_overridden_hold_is_reported_at_the_drain() {
     let ill = troubles::add(surged(mins(5)), WorkloadDown);
-    assert_tells(&out_of_time(ill.clone()), &["delete claim a", "Warning SafeguardYielded", "shop/db would have 0 of 2 Pods left"]);
-    assert_tells(&ill.old_claim(|claim| claim.note(keys::ROTATE_REQUESTED, ago(mins(1)))), &["SafeguardYielded", "it was asked for"]);
+    assert_tells(
+        &out_of_time(ill.clone()),
+        &["delete claim a", "Warning SafeguardYielded", "shop/db would be left with 0 of 2 Pods Ready"],
+    );
+    assert_tells(&ill.old_claim(|claim| claim.note(keys::ROTATE_REQUESTED, ago(mins(1)))), &["SafeguardYielded", "a user requested it"]);
 }

@@ -48,12 +48,17 @@ fn many_small_pods_and_whole_nodes_prefer_the_old_type() {
 fn a_node_that_is_too_small_goes_when_the_placeholder_grows() {
     let unbound = launched(of_type(placed(|pod| pod.requesting(json!({"cpu": "5"}))), "a", "large"), "b", |claim| claim);
     let unbound = launched(unbound, "c", starting);
-    assert_tells(&unbound, &["the new node node-b has less room than Karpenter planned with, so one as large as a whole node"]);
+    assert_tells(
+        &unbound,
+        &[
+            "the new node node-b has less allocatable capacity than Karpenter expected, so the placeholder is recreated with the size of a whole node",
+        ],
+    );
     assert_eq!(reaped(&unbound), ["b", "c"]);
     assert_eq!(reaped(&of_type(unbound.clone(), "c", "large")), ["b"], "the larger placeholder can use it");
 
     let whole = unbound.change(Kind::Pod, "noderotation-surge-a", |pod| pod.note(keys::RESERVATION, "whole-node"));
-    assert_tells(&whole, &["web: rollback", "was rolled back: the new node node-b has less room"]);
+    assert_tells(&whole, &["web: rollback", "was rolled back: the new node node-b has less allocatable capacity"]);
     assert_eq!(reaped(&whole), ["b", "c"]);
 
     let no_slots =
@@ -66,7 +71,7 @@ fn the_fourth_node_that_does_not_take_the_placeholder_ends_the_attempt() {
     let with = |names: &[&str]| names.iter().fold(placed(|pod| pod), |fleet, name| launched(fleet, name, |claim| claim));
     assert_eq!(only_step(&with(&["b", "c", "d"])).action, Action::AwaitSurge);
     let four = with(&["b", "c", "d", "e"]);
-    assert_tells(&four, &["was rolled back: none of 4 new nodes takes the placeholder"]);
+    assert_tells(&four, &["was rolled back: the placeholder was not scheduled on any of 4 new nodes"]);
     assert_eq!(reaped(&four), ["b", "c", "d", "e"]);
     assert_eq!(only_step(&four.pod("work", "node-b", |pod| pod)).action, Action::AwaitSurge, "others have taken one");
 }
@@ -120,7 +125,7 @@ fn only_the_reason_of_this_pool_is_quoted_and_none_while_a_node_starts() {
         assert_eq!(told(&format!("{others}; {own}")), own);
     }
     assert_eq!(told(&others), "the NodePool has no available offering, or is not Ready");
-    assert_snapshot!(action(&launched(said(&others), "b", starting)), @"await-surge: Karpenter brings a node for the placeholder noderotation-surge-a: NodeClaim b");
+    assert_snapshot!(action(&launched(said(&others), "b", starting)), @"await-surge: Karpenter is launching a node for the placeholder noderotation-surge-a: NodeClaim b");
 }
 
 #[test]
@@ -140,8 +145,8 @@ fn a_placeholder_that_fits_no_node_leaves_room_for_a_daemon_set_that_is_pending_
     };
     let declined = || placed(|pod| pod).event("karpenter", "FailedScheduling", "no instance type has enough resources");
     let told = with_agent_for(declined(), "node-a");
-    assert!(told.contains("DaemonSets that are Pending") && told.contains("500m"), "{told}");
+    assert!(told.contains("DaemonSet Pods that are Pending") && told.contains("500m"), "{told}");
     for told in [with_agent_for(declined(), "node-x"), with_agent_for(placed(|pod| pod), "node-a")] {
-        assert!(!told.contains("DaemonSets that are Pending"), "{told}");
+        assert!(!told.contains("DaemonSet Pods that are Pending"), "{told}");
     }
 }

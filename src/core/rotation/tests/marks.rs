@@ -319,7 +319,7 @@ fn without_record(fleet: Fleet) -> Fleet {
 #[test]
 fn a_mark_and_a_record_each_go_alone_after_a_change_to_the_placeholder() {
     let changed = |fleet: Fleet| fleet.surge("by", json!("Placeholder")).surge("atOnce", Value::Null);
-    assert_tells(&changed(without_record(waiting(mins(1)))), &["NodeClaim a: take the mark back"]);
+    assert_tells(&changed(without_record(waiting(mins(1)))), &["NodeClaim a: remove the mark"]);
     assert_tells(&changed(by_karpenter().recorded("gone", json!({"at": ago(hours(2))}))), &["record 0 NodeClaims"]);
 }
 
@@ -337,7 +337,7 @@ fn a_record_that_only_notes_an_ignored_mark_is_not_written_again() {
 #[test]
 fn a_mark_without_a_record_is_taken_back_before_another_is_set() {
     let fleet = without_record(waiting(mins(1))).with("b").proven();
-    assert_tells(&fleet, &["NodeClaim a: take the mark back", "MarkRemoved"]);
+    assert_tells(&fleet, &["NodeClaim a: remove the mark", "MarkRemoved"]);
     assert_eq!(starts(&fleet), "");
 }
 

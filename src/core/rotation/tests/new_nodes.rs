@@ -85,7 +85,7 @@ fn the_canary_tests_the_ami_although_it_is_out_of_time() {
 fn at_the_last_attempt_a_daemon_set_gets_all_time_that_is_left() {
     let last = |since| failing(since).old_claim(|claim| claim.age(LAST_MOMENT));
     assert!(!check(&last(mins(11))).contains(DRAINS));
-    assert_tells(&last(mins(13)), &[DRAINS, "SafeguardYielded", "no later attempt is in time"]);
+    assert_tells(&last(mins(13)), &[DRAINS, "SafeguardYielded", "a retry would be too late"]);
 }
 
 #[test]
@@ -120,5 +120,5 @@ fn a_halt_ends_when_the_daemon_set_recovers() {
 #[test]
 fn a_failure_that_an_earlier_version_stored_still_halts_the_pool() {
     let trial = json!({"since": ago(mins(40)), "daemonSets": ["shop/agent"], "hasWorkload": false, "failure": "it fails"});
-    assert_tells(&due().moved("web", "trial", trial), &["no start (new-nodes-bad): it fails"]);
+    assert_tells(&due().moved("web", "trial", trial), &["no rotation can start (new-nodes-bad): it fails"]);
 }

@@ -14,10 +14,10 @@ fn a_requested_claim_goes_first_whatever_its_age_and_lifetime() {
             .claim("old", |claim| claim)
             .claim("young", |claim| claim.age(mins(5)).note(keys::ROTATE_REQUESTED, at).spec("expireAfter", json!("Never")))
     };
-    assert!(action(&asked(ago(mins(0)))).starts_with("start: starts the rotation of NodeClaim young"));
-    assert!(action(&asked(ago(-mins(1)))).starts_with("start: starts the rotation of NodeClaim old"));
+    assert!(action(&asked(ago(mins(0)))).starts_with("start: starting the rotation of NodeClaim young"));
+    assert!(action(&asked(ago(-mins(1)))).starts_with("start: starting the rotation of NodeClaim old"));
     let unreadable = check(&asked("soon".into()));
-    assert!(unreadable.contains("starts the rotation of NodeClaim old"));
+    assert!(unreadable.contains("starting the rotation of NodeClaim old"));
     assert_eq!(unreadable.matches("StateUnreadable").count(), 1, "{unreadable}");
 }
 
@@ -33,7 +33,7 @@ fn a_candidate_keeps_the_first_reason_that_holds() {
 #[test]
 fn a_request_opens_no_gate() {
     let fleet = fleet().claim("a", |claim| claim.age(mins(5)).note(keys::ROTATE_REQUESTED, ago(days(1))));
-    assert!(action(&fleet.when(at("2026-12-02T01:59:59Z"))).starts_with("gated: no start (window-closed)"));
+    assert!(action(&fleet.when(at("2026-12-02T01:59:59Z"))).starts_with("gated: no rotation can start (window-closed)"));
 }
 
 /// Three pools with a due claim each: `b`'s deadline is nearest, then `c`'s, then `a`'s.
@@ -67,7 +67,7 @@ fn what_is_in_flight_takes_its_place_and_is_never_held() {
 #[test]
 fn a_suspended_policy_starts_nothing_and_finishes_what_is_in_flight() {
     let suspended = |fleet: Fleet| fleet.setting("suspend", json!(true));
-    assert_snapshot!(action(&suspended(due())), @"gated: no start (suspended): suspended: spec.suspend of RotationPolicy weekly is true");
+    assert_snapshot!(action(&suspended(due())), @"gated: no rotation can start (suspended): suspended: spec.suspend of RotationPolicy weekly is true");
     assert!(action(&suspended(fleet().awaiting(mins(5)))).starts_with("await-surge"));
 }
 

@@ -23,8 +23,11 @@ fn failing(fleet: Fleet) -> Fleet {
 #[test]
 fn a_result_or_a_failure_stops_a_start_and_is_reported() {
     assert_eq!(action(&seeing(due(), QueryResult::Empty)), STARTS);
-    assert_tells(&firing(due()), &["no start (paused): pauseWhile finds 2 series (Outage)", "Normal PausedByQuery"]);
-    assert_tells(&failing(due()), &["no start (query-failed): pauseWhile can't be evaluated: no answer", "Warning QueryFailed"]);
+    assert_tells(&firing(due()), &["no rotation can start (paused): pauseWhile finds 2 series (Outage)", "Normal PausedByQuery"]);
+    assert_tells(
+        &failing(due()),
+        &["no rotation can start (query-failed): pauseWhile can't be evaluated: no answer", "Warning QueryFailed"],
+    );
 }
 
 #[test]
@@ -49,7 +52,7 @@ fn the_budget_for_drift_stays_closed() {
 #[test]
 fn drifted_nodes_that_are_replaced_by_placeholder_wait_too() {
     let fleet = fleet().setting("replaceDrifted", json!(true)).host("x", Object::drifted);
-    assert_tells(&firing(fleet), &["no start (paused)"]);
+    assert_tells(&firing(fleet), &["no rotation can start (paused)"]);
 }
 
 #[test]
@@ -75,14 +78,14 @@ fn the_gate_is_overridden_only_when_the_time_that_is_left_is_just_enough() {
     let never_closing =
         |age| fleet().claim("a", |claim| claim.age(age)).setting("maintenanceWindows", always.clone()).setting("ageThreshold", json!("1h"));
     for closed in [firing, failing] {
-        assert_tells(&closed(one_chance()), &["no start ("]);
+        assert_tells(&closed(one_chance()), &["no rotation can start ("]);
         assert_tells(&closed(one_chance()).when(now() + mins(160)), &["web: start:"]);
-        assert_tells(&closed(never_closing(days(14) - mins(70))), &["no start ("]);
+        assert_tells(&closed(never_closing(days(14) - mins(70))), &["no rotation can start ("]);
         assert_tells(&closed(never_closing(days(14) - mins(30))), &["web: start:"]);
     }
 }
 
 #[test]
 fn the_gate_holds_a_drain_whose_replacement_is_ready() {
-    assert_tells(&firing(surged(mins(5))), &["is held (paused): pauseWhile finds 2 series"]);
+    assert_tells(&firing(surged(mins(5))), &["is blocked (paused): pauseWhile finds 2 series"]);
 }

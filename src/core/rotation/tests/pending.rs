@@ -4,7 +4,7 @@ use super::*;
 
 /// The action on a surge that came in this way.
 fn drains(path: &str) -> String {
-    format!("drain: Node node-b ({path}) is Ready after 5m: NodeClaim a is deleted and drains")
+    format!("drain: Node node-b ({path}) is Ready after 5m: deleting and draining NodeClaim a")
 }
 
 #[test]
@@ -19,7 +19,7 @@ fn a_missing_placeholder_is_created_and_everything_re_asserted() {
     asks pods on node-a
     asks budgets in shop
     asks node-a
-    web: await-surge: its placeholder is created
+    web: await-surge: creating its placeholder
       [begin a]
       [hold node-a] | instead: step aside
       create the placeholder of a (cpu 1) | refused: SurgeRefused | instead: clean up
@@ -30,30 +30,33 @@ fn a_missing_placeholder_is_created_and_everything_re_asserted() {
 #[test]
 fn a_freeze_holds_what_escalates_and_nothing_else() {
     let until = "2026-12-02T04:00:00Z";
-    assert_snapshot!(check(&fleet().awaiting(mins(5)).note(keys::FREEZE, until)), @r"
+    assert_snapshot!(check(&fleet().awaiting(mins(5)).note(keys::FREEZE, until)), @"
     asks nodes of web
-    web: await-surge: the drain of a is held (frozen): frozen by the operator, until 2026-12-02T04:00:00Z; the attempt times out at 2026-12-02T03:10:00Z
+    web: await-surge: the drain of a is blocked (frozen): the NodePool is paused (freeze), until 2026-12-02T04:00:00Z; the attempt times out at 2026-12-02T03:10:00Z
       [begin a]
       [hold node-a] | instead: step aside
       wakes 2026-12-02T03:10:01Z
     ");
-    assert_snapshot!(action(&surged(mins(5)).note(keys::FREEZE, "some day")), @r#"await-surge: the drain of a is held (frozen): noderotation.io/freeze: "some day" is not an RFC 3339 time, and counts as frozen; the attempt times out at 2026-12-02T03:10:00Z"#);
+    assert_snapshot!(action(&surged(mins(5)).note(keys::FREEZE, "some day")), @r#"await-surge: the drain of a is blocked (frozen): noderotation.io/freeze: "some day" is not an RFC 3339 timestamp, so rotations stay paused; the attempt times out at 2026-12-02T03:10:00Z"#);
     assert_eq!(action(&surged(mins(5)).note(keys::FREEZE, ago(secs(0)))), drains("provisioned"));
 }
 
 #[test]
 fn a_suspended_policy_holds_a_drain_that_has_not_begun() {
     let suspended = surged(mins(5)).setting("suspend", json!(true));
-    assert_snapshot!(action(&suspended), @"await-surge: the drain of a is held (suspended): suspended: spec.suspend of RotationPolicy weekly is true; the attempt times out at 2026-12-02T03:10:00Z");
+    assert_snapshot!(action(&suspended), @"await-surge: the drain of a is blocked (suspended): suspended: spec.suspend of RotationPolicy weekly is true; the attempt times out at 2026-12-02T03:10:00Z");
 }
 
 #[test]
 fn a_timeout_behind_a_gate_names_the_gate_unless_the_replacement_is_missing_too() {
     let frozen = |fleet: Fleet| fleet.note(keys::FREEZE, "2026-12-02T04:00:00Z");
-    let held = "rolled back: its drain was still held (frozen) after readyTimeout 15m: frozen by the operator";
+    let held = "rolled back: its drain was still blocked (frozen) after readyTimeout 15m: the NodePool is paused (freeze)";
     assert_tells(&frozen(surged(mins(16))), &[held]);
     assert_tells(&frozen(fleet().awaiting(mins(16))), &[held]);
-    assert_tells(&frozen(fleet().awaiting(mins(16)).placeholder("a", |pod| pod)), &["rolled back: no Ready surge within readyTimeout"]);
+    assert_tells(
+        &frozen(fleet().awaiting(mins(16)).placeholder("a", |pod| pod)),
+        &["rolled back: no replacement node was Ready within readyTimeout"],
+    );
 }
 
 #[test]
@@ -63,7 +66,7 @@ fn other_gates_hold_no_rotation_that_is_in_flight() {
         "web",
         |pool| pool.spec("replicas", json!(3)).deleting(mins(1)),
     );
-    assert_snapshot!(action(&fleet.when(at("2026-12-02T03:09:00Z"))), @r"drain: Node node-b (provisioned) is Ready after 14m: NodeClaim a is deleted and drains");
+    assert_snapshot!(action(&fleet.when(at("2026-12-02T03:09:00Z"))), @"drain: Node node-b (provisioned) is Ready after 14m: deleting and draining NodeClaim a");
 }
 
 #[test]
@@ -75,7 +78,7 @@ fn an_ended_placeholder_is_replaced_in_the_same_attempt() {
     assert_snapshot!(check(&fleet), @"
     asks nodes of web
     asks node-a, pods on node-a
-    web: await-surge: its placeholder ended (Failed: Evicted: low on memory), so it is created anew
+    web: await-surge: its placeholder terminated (Failed: Evicted: low on memory), so the placeholder is recreated
       [begin a]
       [hold node-a] | instead: clean up
       [delete the placeholder]
@@ -86,9 +89,9 @@ fn an_ended_placeholder_is_replaced_in_the_same_attempt() {
 
 #[test]
 fn a_terminating_placeholder_holds_the_name() {
-    assert_snapshot!(check(&placed(|pod| pod.deleting(secs(5)))), @r"
+    assert_snapshot!(check(&placed(|pod| pod.deleting(secs(5)))), @"
     asks nodes of web
-    web: await-surge: the earlier placeholder noderotation-surge-a is terminating
+    web: await-surge: the previous placeholder noderotation-surge-a is terminating
       [begin a]
       [hold node-a] | instead: clean up
       wakes 2026-12-02T03:10:01Z
@@ -105,8 +108,8 @@ fn unbound(age: TimeDelta, said: &[(&str, &str, &str)]) -> String {
 #[test]
 fn a_node_that_is_on_its_way_is_no_warning() {
     let scheduler = ("default-scheduler", "FailedScheduling", "0/4 nodes are available.");
-    assert_snapshot!(unbound(secs(5), &[scheduler]), @"web: await-surge: the placeholder noderotation-surge-a has no Node yet");
-    assert_snapshot!(unbound(mins(9), &[scheduler, ("karpenter", "Nominated", "Pod should schedule on: nodeclaim/web-x")]), @"web: await-surge: Karpenter brings a node for the placeholder noderotation-surge-a: Pod should schedule on: nodeclaim/web-x");
+    assert_snapshot!(unbound(secs(5), &[scheduler]), @"web: await-surge: the placeholder noderotation-surge-a is not scheduled yet");
+    assert_snapshot!(unbound(mins(9), &[scheduler, ("karpenter", "Nominated", "Pod should schedule on: nodeclaim/web-x")]), @"web: await-surge: Karpenter is launching a node for the placeholder noderotation-surge-a: Pod should schedule on: nodeclaim/web-x");
     let assigned = ("default-scheduler", "Scheduled", "Successfully assigned rotation/noderotation-surge-a to node-b");
     assert_snapshot!(unbound(secs(5), &[assigned, ("karpenter", "FailedScheduling", "no instance type fits")]), @"web: await-surge: Successfully assigned rotation/noderotation-surge-a to node-b");
 }
@@ -115,11 +118,11 @@ fn a_node_that_is_on_its_way_is_no_warning() {
 fn a_placeholder_that_karpenter_cannot_or_will_not_place_is_reported() {
     let scheduler = ("default-scheduler", "FailedScheduling", "0/4 nodes are available.");
     assert_snapshot!(unbound(secs(5), &[scheduler, ("karpenter", "FailedScheduling", "no instance type fits")]), @"
-    web: await-surge: The placeholder noderotation-surge-a has no Node yet. karpenter: no instance type fits; default-scheduler: 0/4 nodes are available.
+    web: await-surge: The placeholder noderotation-surge-a is not scheduled yet. karpenter: no instance type fits; default-scheduler: 0/4 nodes are available.
       ! Warning SurgeUnschedulable on NodeClaim a: [the words of the action]
     ");
     assert_snapshot!(unbound(mins(2), &[scheduler]), @"
-    web: await-surge: Karpenter has not taken up the placeholder noderotation-surge-a in 2m. Is Karpenter running? Its log names Pods that it ignores, such as one to which an admission controller has added a node selector. It is also silent if a capacity reservation is full. default-scheduler: 0/4 nodes are available.
+    web: await-surge: Karpenter has not reacted to the placeholder noderotation-surge-a for 2m. Check that Karpenter is running. Its log lists the Pods that it ignores, for example because an admission controller added a node selector. It also reports nothing if a capacity reservation is full. default-scheduler: 0/4 nodes are available.
       ! Warning SurgeIgnored on NodeClaim a: [the words of the action]
     ");
     // Another autoscaler's words are not Karpenter's.
@@ -134,7 +137,7 @@ fn a_placeholder_on_a_node_that_is_due_makes_way_for_one_as_large_as_a_node() {
     asks nodes of web
     asks node-a, pods on node-a
     asks pods without a node
-    web: await-surge: the placeholder's node node-b is due itself, so one as large as a whole node takes its place
+    web: await-surge: the placeholder's node node-b is also due for replacement, so the placeholder is recreated with the size of a whole node
       [begin a]
       [hold node-a] | instead: clean up
       note that b came for a
@@ -152,10 +155,10 @@ fn a_placeholder_on_a_node_that_is_due_makes_way_for_one_as_large_as_a_node() {
 fn a_bound_placeholder_that_does_not_run_is_reported_with_the_reason_and_its_claim_noted() {
     let pulling = json!([{"name": "pause", "image": "pause", "state": {"waiting": {"reason": "ErrImagePull", "message": "no such host"}}}]);
     let fleet = placed(|pod| pod.on("node-b").status("containerStatuses", pulling));
-    assert_snapshot!(check(&fleet.host("b", |claim| claim)), @r"
+    assert_snapshot!(check(&fleet.host("b", |claim| claim)), @"
     asks nodes of web
     asks pods on node-a
-    web: await-surge: the placeholder is bound to Node node-b and not Running: image pause: ErrImagePull: no such host
+    web: await-surge: the placeholder is scheduled on Node node-b but is not Running: image pause: ErrImagePull: no such host
       [begin a]
       [hold node-a] | instead: clean up
       note that b came for a
@@ -179,7 +182,7 @@ fn a_running_placeholder_on_a_node_that_is_not_ready_waits() {
     let gone = placed(|pod| pod.on("node-x").phase("Running"));
     assert_snapshot!(action(&gone), @r"await-surge: the placeholder's node node-x does not exist");
     let own = placed(|pod| pod.on("node-a").phase("Running"));
-    assert_snapshot!(action(&own), @"await-surge: the placeholder runs on the old node node-a itself, so it is created anew");
+    assert_snapshot!(action(&own), @"await-surge: the placeholder is running on the old node node-a, so the placeholder is recreated");
 }
 
 #[test]
@@ -190,14 +193,14 @@ fn a_ready_surge_drains_the_old_node() {
     asks node-b
     asks node-a, pods on node-b
     asks budgets in shop
-    web: drain: Node node-b (provisioned) is Ready after 5m: NodeClaim a is deleted and drains
+    web: drain: Node node-b (provisioned) is Ready after 5m: deleting and draining NodeClaim a
       NodePool web: write noderotation.io/moved-workloads
       [begin a]
       [hold node-a] | instead: clean up
       note that b came for a
       freeze node-b for a
       mirror draining of a on web now, surge provisioned 5m
-      mark a draining from [Pending] | refused: SurgeRefused | instead: clean up | says log: the surge for NodeClaim a is Ready on Node node-b after 5m: draining
+      mark a draining from [Pending] | refused: SurgeRefused | instead: clean up | says log: the replacement for NodeClaim a, Node node-b, is Ready after 5m: draining
       [delete the placeholder]
       delete claim a (uid-a) | gone is fine | refused: DeleteRefused | instead: clean up
       wakes 2026-12-02T03:01:00Z
@@ -213,16 +216,16 @@ fn a_node_that_was_there_before_may_take_the_placeholder_too() {
 fn a_start_that_cannot_be_used_is_stamped_again() {
     for stamp in ["yesterday", "2026-12-02T03:00:01Z", ""] {
         let fleet = fleet().awaiting(mins(5)).old_claim(|claim| claim.note(keys::STARTED_AT, stamp));
-        assert!(check(&fleet).contains("web: await-surge: its placeholder is created"), "{stamp:?}");
+        assert!(check(&fleet).contains("web: await-surge: creating its placeholder"), "{stamp:?}");
     }
 }
 
 #[test]
 fn the_start_of_an_earlier_attempt_does_not_end_this_one() {
     let old = |state: &'static str| fleet().anchored("a").claim("a", move |claim| claim.state(state).note(keys::STARTED_AT, ago(days(2))));
-    assert_snapshot!(action(&old("")), @r"await-surge: its placeholder is created");
-    assert_snapshot!(action(&old("unheard-of")), @r"await-surge: its placeholder is created");
-    assert_snapshot!(action(&old("pending")), @r"rollback: readyTimeout 15m has passed without a Ready surge for NodeClaim a");
+    assert_snapshot!(action(&old("")), @"await-surge: creating its placeholder");
+    assert_snapshot!(action(&old("unheard-of")), @"await-surge: creating its placeholder");
+    assert_snapshot!(action(&old("pending")), @"rollback: no replacement node for NodeClaim a was Ready within readyTimeout 15m");
 }
 
 #[test]
@@ -233,10 +236,10 @@ fn a_node_that_is_gone_waits_for_the_timeout_and_is_reported() {
     asks pods on node-a
     asks budgets in shop
     asks node-a
-    web: await-surge: Node node-a of NodeClaim a is gone
+    web: await-surge: Node node-a of NodeClaim a no longer exists
       [begin a]
       [hold node-a] | instead: step aside
-      error: Node node-a of NodeClaim a is gone
+      error: Node node-a of NodeClaim a no longer exists
       wakes 2026-12-02T03:10:01Z
     ");
 }

@@ -97,8 +97,11 @@ fn they_are_counted_again_until_karpenter_drains_the_node() {
 fn the_next_node_waits_until_the_pods_have_recovered_or_their_time_is_over() {
     let after = |entry| due().unready("node-x", mins(3)).drained("web", 1, entry);
     let is_over = due().unready("node-x", mins(10)).drained("web", 1, json!({"ended": ago(mins(10))}));
-    assert_tells(&after(just_gone()), &["no start (settling): StatefulSet shop/db is not back", "0 of 1 Pods are Ready", "on Node node-x"]);
-    assert_tells(&after(json!({"ended": ago(mins(10))})), &["no start (settling)"]);
+    assert_tells(
+        &after(just_gone()),
+        &["no rotation can start (settling): StatefulSet shop/db has not recovered", "0 of 1 Pods are Ready", "on Node node-x"],
+    );
+    assert_tells(&after(json!({"ended": ago(mins(10))})), &["no rotation can start (settling)"]);
     assert_tells(&is_over, &["web: start:", "Warning WorkloadNotBack"]);
     assert_eq!(action(&after(just_gone()).surge("settleTimeout", json!("0s"))), STARTS);
 }
@@ -113,12 +116,12 @@ fn a_scale_down_and_a_pod_that_was_unready_before_are_not_waited_for() {
 fn a_workload_whose_pods_cannot_be_read_is_not_reported_as_recovered() {
     let mut fleet = due().drained("web", 1, just_gone());
     fleet.failing.insert(Need::PodsOf(typed(&json!(["shop", "StatefulSet", "db", [1, ""]]))), "HTTP 500".into());
-    assert_tells(&fleet, &["no start (settling)", "HTTP 500"]);
+    assert_tells(&fleet, &["no rotation can start (settling)", "HTTP 500"]);
 }
 
 #[test]
 fn a_ready_pod_holds_its_node_in_every_pool_until_the_last_moment() {
-    assert_tells(&due().half_down(), &["web: idle:", "NodeHeld", "StatefulSet shop/db is not back"]);
+    assert_tells(&due().half_down(), &["web: idle:", "NodeHeld", "StatefulSet shop/db has not recovered"]);
     assert_tells(&by_karpenter().hashed("a", |claim| claim).half_down(), &["web: idle:", "NodeHeld"]);
     for grace in [json!("1h"), Value::Null] {
         let aged = |fleet: Fleet, age| fleet.old_claim(|claim| claim.age(age).spec("terminationGracePeriod", grace.clone()));
@@ -136,7 +139,7 @@ fn each_of_many_workloads_of_a_drain_holds_its_nodes() {
         let names = (0..others).map(|other| format!("other-{other}")).chain(["db".into()]);
         let workloads = Vec::from_iter(names.map(|name| json!([["shop", "StatefulSet", name, [1, ""]], 2])));
         let fleet = due().half_down().drained("other", 2, merged(overdue(), &json!({"workloads": workloads})));
-        assert_tells(&fleet, &["web: idle:", "StatefulSet shop/db is not back"]);
+        assert_tells(&fleet, &["web: idle:", "StatefulSet shop/db has not recovered"]);
     }
 }
 
@@ -191,7 +194,7 @@ fn a_pass_looks_past_many_nodes_of_one_age_that_share_a_budget() {
 #[test]
 fn of_two_pools_under_one_tight_budget_the_more_urgent_starts() {
     let fleet = due().other_pool("other", days(7)).serving("node-a").serving("node-other").mostly_elsewhere();
-    assert_tells(&fleet.clone().allowing(1), &["other: start:", "no start (shared-budget)"]);
+    assert_tells(&fleet.clone().allowing(1), &["other: start:", "no rotation can start (shared-budget)"]);
     assert_tells(&fleet.allowing(2), &["other: start:", "web: start:"]);
 }
 

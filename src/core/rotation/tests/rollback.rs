@@ -8,7 +8,7 @@ fn timed_out() -> Fleet {
 
 #[test]
 fn ready_timeout_is_inclusive() {
-    assert_snapshot!(action(&fleet().awaiting(mins(15))), @"await-surge: its placeholder is created");
+    assert_snapshot!(action(&fleet().awaiting(mins(15))), @"await-surge: creating its placeholder");
 }
 
 #[test]
@@ -16,28 +16,28 @@ fn without_any_surge_the_node_is_restored_and_the_attempt_failed() {
     assert_snapshot!(check(&timed_out().placeholder("a", |pod| pod)), @"
     asks nodes of web
     asks events about noderotation-surge-a
-    web: rollback: readyTimeout 15m has passed without a Ready surge for NodeClaim a
+    web: rollback: no replacement node for NodeClaim a was Ready within readyTimeout 15m
       begin a from [Pending] now | refused: SurgeRefused | instead: give up
       NodePool web: write noderotation.io/last-failure
       note on web that no node came
       [delete the placeholder]
       restore node-a from a | gone is fine
-      mark a failed now | refused: SurgeRefused | instead: give up | says RotationFailed: Attempt 1 on NodeClaim a failed and was rolled back: no Ready surge within readyTimeout 15m: the placeholder has no node yet
-      release web from a now: Failed now | says log: released the anchor on NodeClaim a
+      mark a failed now | refused: SurgeRefused | instead: give up | says RotationFailed: Attempt 1 to replace NodeClaim a failed and was rolled back: no replacement node was Ready within readyTimeout 15m: the placeholder is not scheduled yet
+      release web from a now: Failed now | says log: removed the rotation of NodeClaim a from the NodePool's annotations
       unsign web | gone is fine
     ");
 }
 
 #[test]
 fn the_induced_claim_is_reaped_where_its_node_is_empty() {
-    let reap = "reap claim b (uid-b) | gone is fine | says log: reaped NodeClaim b, which the attempt on a brought up in vain";
+    let reap = "reap claim b (uid-b) | gone is fine | says log: deleted the unused NodeClaim b, which was launched for the rotation of a";
     assert_like(
         &timed_out().placeholder("a", |pod| pod.on("node-b")).host("b", |claim| claim),
         &timed_out().placeholder("a", |pod| pod),
         &[
             ("events about noderotation-surge-a", "pods on node-b"),
             ("note on web that no node came", reap),
-            ("has no node yet", "is bound to node node-b and doesn't run yet"),
+            ("is not scheduled yet", "is scheduled on node node-b but is not Running yet"),
         ],
     );
 }
@@ -56,5 +56,5 @@ fn only_a_new_and_empty_node_of_the_placeholder_is_reaped() {
 fn a_full_reservation_is_reported() {
     let reserved = requiring(&[term(keys::CAPACITY_TYPE_LABEL, "In", &["reserved"])]);
     let fleet = timed_out().placeholder("a", |pod| pod.spec("affinity", reserved));
-    assert_tells(&fleet, &["the placeholder has no node yet. A full capacity reservation has no room for a replacement"]);
+    assert_tells(&fleet, &["the placeholder is not scheduled yet. A full capacity reservation has no room for a replacement"]);
 }

@@ -107,10 +107,10 @@ fn each_obstacle_is_reported_to_the_owner_and_the_budget_holds_again() {
     let with_spec = |field, value| opted().change(Kind::Pod, "app-a", |pod| pod.spec(field, value));
     let together = json!({"requiredDuringSchedulingIgnoredDuringExecution": [{"topologyKey": keys::HOSTNAME_LABEL}]});
     let others = [
-        (of_pod(keys::MOVE, "yes"), r#"is "yes", and must be "rollout", "drain" or "evict""#),
+        (of_pod(keys::MOVE, "yes"), r#"is "yes", but must be "rollout", "drain" or "evict""#),
         (of_pod(keys::DO_NOT_DISRUPT, "1s"), "do-not-disrupt"),
-        (with_spec("tolerations", json!([{"key": "node.kubernetes.io/unschedulable", "operator": "Exists"}])), "tolerates a cordon"),
-        (with_spec("affinity", json!({"podAffinity": together})), "needs a neighbour"),
+        (with_spec("tolerations", json!([{"key": "node.kubernetes.io/unschedulable", "operator": "Exists"}])), "tolerates cordons"),
+        (with_spec("affinity", json!({"podAffinity": together})), "has a required affinity to another Pod"),
     ];
     for (fleet, why) in obstacles.map(|(patch, why)| (opted().deployment(patch), why)).into_iter().chain(others) {
         let fleet = fleet.change(Kind::Pod, "app-a", |pod| pod.status("startTime", json!(ago(hours(1)))));
@@ -125,7 +125,7 @@ fn each_obstacle_is_reported_to_the_owner_and_the_budget_holds_again() {
 fn a_pod_that_is_not_ready_in_time_is_rolled_back_and_holds_its_node_until_the_next_window() {
     assert_snapshot!(check(&rolling(mins(16))));
     let failed = due().opting_in("a").old_claim(|claim| claim.failed(mins(45)).note(keys::ROLLOUTS_FAILED, "shop/a"));
-    assert_tells(&failed, &["web: idle:", "the rollout of Deployment shop/a brought no Ready Pod"]);
+    assert_tells(&failed, &["web: idle:", "the rollout of Deployment shop/a produced no Ready Pod"]);
     assert_tells(&failed.clone().old_claim(|claim| claim.note(keys::ROTATE_REQUESTED, ago(mins(1)))), &["web: idle:"]);
     for tried_again in [failed.clone().old_claim(|claim| claim.failed(days(3))), failed.old_claim(|claim| claim.age(days(13)))] {
         assert_tells(&tried_again, &["web: start:"]);
@@ -138,13 +138,16 @@ fn the_pod_is_evicted_only_when_no_time_is_left_for_another_rollout() {
     let last_chance = rolling(mins(16)).old_claim(|claim| claim.age(days(13)));
     assert_tells(&last_chance, &["web: rollback:"]);
     let last_attempt = last_chance.surge("retryBackoff", json!("5h"));
-    assert_tells(&last_attempt, &["web: await-surge:", "take our rollout back", "by an eviction", "no time is left, and its new Pod"]);
+    assert_tells(
+        &last_attempt,
+        &["web: await-surge:", "revert the rollout", "instead of being moved by a rollout", "the node is about to expire, and its new Pod"],
+    );
 }
 
 #[test]
 fn the_node_waits_for_the_deploy_of_the_owner_and_for_an_api_server_that_refuses() {
     for under_way in [json!({"metadata": {"generation": 3}}), json!({"status": {"replicas": 2}})] {
-        assert_tells(&due().opting_in("a").deployment(under_way), &["web: idle:", "NodeHeld", "a rollout is under way"]);
+        assert_tells(&due().opting_in("a").deployment(under_way), &["web: idle:", "NodeHeld", "another rollout is in progress"]);
     }
     let answers = [(("patch", "a".into()), Answer::Refused { status: 422, words: "only by Git".into() })].into();
     let step = decided(&Fleet { answers, ..due().opting_in("a") }, &Config { rehearse: true, ..config() }).steps.remove("web").unwrap();
@@ -158,7 +161,7 @@ fn a_template_that_is_reverted_is_reported_and_a_pod_that_stops_slowly_is_no_fai
         recorded(since).old_claim(|claim| claim.note(keys::ROLLOUTS, record.to_string()))
     };
     assert_silent_about(&tried_twice(mins(3)), &["start a rollout"]);
-    assert_tells(&tried_twice(mins(16)), &["a tool reverts it"]);
+    assert_tells(&tried_twice(mins(16)), &["a tool reverts the annotation"]);
     let stopping = json!({"metadata": {"deletionTimestamp": ago(mins(-30)), "deletionGracePeriodSeconds": 1860}});
     assert_tells(&rolling(mins(2)).patch(Kind::Pod, "app-a", stopping), &["delete claim a"]);
 }
@@ -167,16 +170,16 @@ fn a_template_that_is_reverted_is_reported_and_a_pod_that_stops_slowly_is_no_fai
 fn an_abort_a_freeze_or_a_lost_policy_takes_the_rollout_back_and_blames_nobody() {
     let frozen = rolling(mins(16)).note(keys::FREEZE, ago(hours(-1)));
     for fleet in [rolling(mins(1)).note(keys::ABORT, "a"), frozen, rolling(mins(1)).ungoverned()] {
-        assert_tells(&fleet, &["take our rollout back"]);
-        assert_silent_about(&fleet, &["RolloutFailed", "note that the rollouts"]);
-        assert_tells(&Fleet { rollouts: false, ..fleet }, &["note that the rollouts of shop/a failed"]);
+        assert_tells(&fleet, &["revert the rollout"]);
+        assert_silent_about(&fleet, &["RolloutFailed", "record that the rollouts"]);
+        assert_tells(&Fleet { rollouts: false, ..fleet }, &["record that the rollouts of shop/a failed"]);
     }
 }
 
 #[test]
 fn a_rollout_is_taken_back_before_the_sweep_ends_an_attempt_without_an_anchor() {
     let replaced = rolling(mins(1)).change(Kind::NodePool, "web", |pool| pool.unnote(keys::ACTIVE_ROTATION));
-    assert_in_order(&replaced, "take our rollout back", "RotationSwept");
+    assert_in_order(&replaced, "revert the rollout", "RotationSwept");
 }
 
 #[test]
@@ -312,7 +315,7 @@ fn a_rollout_by_the_label_is_awaited_and_taken_back_like_any_other() {
     assert_tells(&rolling(mins(1)), &["waits for the rollouts of Deployment shop/a"]);
     let stopping = json!({"metadata": {"deletionTimestamp": ago(mins(-30)), "deletionGracePeriodSeconds": 1860}});
     assert_tells(&rolling(mins(2)).patch(Kind::Pod, "app-a", stopping), &["delete claim a"]);
-    assert_tells(&rolling(mins(16)), &["take our rollout back", "RolloutFailed"]);
+    assert_tells(&rolling(mins(16)), &["revert the rollout", "RolloutFailed"]);
 
     let write = DeploymentWrite::Restore { at: now() - mins(16), to: None };
     let effect = Effect::Deployment { namespace: "shop".into(), name: "a".into(), write };
@@ -348,7 +351,7 @@ fn the_strategy_must_keep_a_ready_pod_and_as_many_as_the_budget_demands() {
     };
     let update =
         |surge: Value, unavailable: Value| json!({"strategy": {"rollingUpdate": {"maxSurge": surge, "maxUnavailable": unavailable}}});
-    let broken = "its strategy ends 2 of 4 Pods early, which may break PodDisruptionBudget app.";
+    let broken = "its strategy allows 2 of 4 Pods to be unavailable, which may violate PodDisruptionBudget app.";
     let cases = [
         (3, json!({}), Some((2, 3)), ""),
         (4, json!({}), Some((3, 4)), ""),

@@ -8,7 +8,7 @@ fn a_due_claim_and_open_gates_start_a_rotation() {
     asks nodes of web
     asks node-a, pods on node-a
     asks budgets in shop
-    web: start: starts the rotation of NodeClaim a on Node node-a, age 144h, deadline 2026-12-10T03:00:00Z
+    web: start: starting the rotation of NodeClaim a on Node node-a, age 144h, deadline 2026-12-10T03:00:00Z
       anchor web on a | says RotationStarted
       begin a from [None, Failed] now | refused: SurgeRefused | instead: give up
       [hold node-a] | instead: step aside
@@ -32,8 +32,8 @@ fn no_headroom_no_start_and_the_numbers_are_reported() {
     asks nodes of web
     asks node-a, pods on node-a
     asks budgets in shop
-    web: gated: no start (headroom): the surge for a does not fit spec.limits: cpu: 1 requested, 500m remaining of limit 4500m
-      ! Warning InsufficientHeadroom on NodePool web: No rotation starts: the surge for a does not fit spec.limits: cpu: 1 requested, 500m remaining of limit 4500m. Raise the limits of NodePool web by at least one node.
+    web: gated: no rotation can start (headroom): the replacement node for a would exceed spec.limits: cpu: 1 requested, 500m remaining of limit 4500m
+      ! Warning InsufficientHeadroom on NodePool web: Rotations are blocked: the replacement node for a would exceed spec.limits: cpu: 1 requested, 500m remaining of limit 4500m. Raise the limits of NodePool web by at least one node.
       wakes 2026-12-02T06:00:00Z
     ");
     assert_eq!(action(&limited("5")), STARTS);
@@ -42,8 +42,8 @@ fn no_headroom_no_start_and_the_numbers_are_reported() {
 #[test]
 fn the_clamp_is_reported_with_the_start() {
     let fleet = due().old_claim(|claim| claim.status("allocatable", json!({"cpu": "900m"})));
-    let told = "\n  ! Normal SurgeClamped on NodeClaim a (cpu): cpu: the Pods request 1, Karpenter plans with 900m beside the DaemonSets: \
-                the placeholder requests that much";
+    let told = "\n  ! Normal SurgeClamped on NodeClaim a (cpu): cpu: the Pods request 1, but Karpenter expects only 900m to be left after DaemonSets: \
+                the placeholder requests the lower amount";
     assert_eq!(check(&fleet), check(&due()).replace("(cpu 1)", "(cpu 900m)").replace("\n  wakes", &format!("{told}\n  wakes")));
 }
 
@@ -57,10 +57,10 @@ fn a_quantity_that_cannot_be_read_fails_the_pool_and_no_other() {
     asks nodes of web
     asks node-a, pods on node-a
     asks budgets in shop
-    other: idle: no eligible candidate
+    other: idle: no node is eligible for replacement
       wakes 2026-12-02T06:00:00Z
-    web: hold: pool web: NodePool web: spec.limits.cpu: "many" is no quantity
-      error: pool web: NodePool web: spec.limits.cpu: "many" is no quantity
+    web: hold: can't size a placeholder in NodePool web: NodePool web: spec.limits.cpu: "many" is not a valid quantity
+      error: can't size a placeholder in NodePool web: NodePool web: spec.limits.cpu: "many" is not a valid quantity
       wakes 2026-12-02T06:00:00Z
     "#);
 }
@@ -72,9 +72,9 @@ fn a_fact_that_cannot_be_read_fails_the_pool_alone() {
     assert_snapshot!(check(&fleet), @"
     asks nodes of web
     asks node-a, pods on node-a
-    other: idle: no eligible candidate
+    other: idle: no node is eligible for replacement
       wakes 2026-12-02T06:00:00Z
-    web: idle: The node of NodeClaim a can't be judged: the Pods on Node node-a: timeout. It is not replaced until that changes. Other nodes go first.
+    web: idle: The node of NodeClaim a is skipped, because noderotation can't check whether it is safe to drain: the Pods on Node node-a: timeout.
       ! Warning NodeUnjudged on NodePool web (a): [the words of the action]
       error: the Pods on Node node-a: timeout
       wakes 2026-12-02T06:00:00Z
@@ -97,21 +97,21 @@ fn a_claim_that_lives_no_longer_than_its_lead_is_reported_and_due_at_once() {
 #[test]
 fn an_idle_pool_wakes_when_the_next_claim_is_due_or_the_window_ends() {
     let due_in = |span| fleet().claim("a", |claim| claim.age(days(5) + hours(22) + mins(41) - span));
-    assert_snapshot!(check(&due_in(mins(5))), @r"
-    web: idle: no eligible candidate
+    assert_snapshot!(check(&due_in(mins(5))), @"
+    web: idle: no node is eligible for replacement
       wakes 2026-12-02T03:05:01Z
     ");
     assert_eq!(action(&due_in(secs(0))), IDLE);
-    assert_snapshot!(action(&due_in(secs(-1))), @r"start: starts the rotation of NodeClaim a on Node node-a, age 142h41m1s, deadline 2026-12-10T04:18:59Z");
-    assert_snapshot!(check(&fleet()), @r"
-    web: idle: no eligible candidate
+    assert_snapshot!(action(&due_in(secs(-1))), @"start: starting the rotation of NodeClaim a on Node node-a, age 142h41m1s, deadline 2026-12-10T04:18:59Z");
+    assert_snapshot!(check(&fleet()), @"
+    web: idle: no node is eligible for replacement
       wakes 2026-12-02T06:00:00Z
     ");
 }
 
 #[test]
 fn an_ungoverned_pool_has_nothing_to_do() {
-    assert_snapshot!(check(&fleet().ungoverned().claim("a", |claim| claim)), @r"web: ungoverned: no RotationPolicy matches this pool");
+    assert_snapshot!(check(&fleet().ungoverned().claim("a", |claim| claim)), @"web: ungoverned: no RotationPolicy matches this NodePool");
 }
 
 #[test]

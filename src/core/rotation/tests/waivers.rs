@@ -44,7 +44,7 @@ fn a_successor_of_the_same_name_keeps_its_protection() {
 #[test]
 fn without_the_permission_the_node_stays_held_and_says_why() {
     let fleet = due().opting_in_to_drains("a");
-    assert_tells(&Fleet { drains: false, ..fleet.clone() }, &["web: idle:", "add the component `drains`"]);
+    assert_tells(&Fleet { drains: false, ..fleet.clone() }, &["web: idle:", "add the `drains` component"]);
     let answers = [(("patch", "app-a".into()), Answer::Refused { status: 403, words: "no role".into() })].into();
     let step = decided(&Fleet { answers, ..fleet }, &Config { rehearse: true, ..config() }).steps.remove("web").unwrap();
     assert!(step.start.is_none() && step.detail.contains("(403): no role"), "{}", step.detail);
@@ -55,12 +55,12 @@ fn a_budget_that_allows_nothing_is_waived_while_its_pods_are_healthy_and_no_such
     assert_eq!(action(&under_a_budget()), STARTS);
     let mut ill = under_a_budget();
     ill.budgets[0]["status"] = json!({"currentHealthy": 2, "desiredHealthy": 3, "disruptionsAllowed": 0, "expectedPods": 3});
-    assert_tells(&ill, &["web: idle:", "Repair the unready Pods of the budget"]);
+    assert_tells(&ill, &["web: idle:", "Fix the unready Pods that the PDB selects"]);
     let other =
         under_a_budget().other_pool("other", days(1)).change(Kind::NodeClaim, "other", |claim| claim.state("draining").deleting(mins(11)));
     assert_tells(&other, &["web: start:"]);
     let hanging = other.change(Kind::Pod, "app-other", |pod| pod.note(keys::MOVE, keys::BY_DRAIN));
-    assert_tells(&hanging, &["web: idle:", "the drain of NodeClaim other hangs"]);
+    assert_tells(&hanging, &["web: idle:", "the drain of NodeClaim other is stuck"]);
 }
 
 #[test]
@@ -71,16 +71,16 @@ fn each_held_node_has_the_remedy_for_its_pod() {
     for (fleet, remedy) in [
         (
             protected("true"),
-            "If the Pod may move in a window, annotate it with noderotation.io/move: drain, and add the component `drains`.",
+            "To allow the Pod's eviction during a window, annotate it with noderotation.io/move: drain, and add the `drains` component.",
         ),
         (protected("9h"), "Wait until the protection ends."),
-        (protected("true").patch(Kind::Pod, "app-a", owned("batch/v1", "Job")), "Wait until the Pod has ended."),
-        (due().budgeted(), "when its eviction is tried, annotate it with noderotation.io/move: drain."),
+        (protected("true").patch(Kind::Pod, "app-a", owned("batch/v1", "Job")), "Wait until the Pod completes."),
+        (due().budgeted(), "when its eviction is attempted, annotate it with noderotation.io/move: drain."),
         (
             due().opting_in("a").budgeted().change(Kind::Pod, "app-a", |pod| pod.unnote(keys::MOVE)),
-            "can move by noderotation.io/move: rollout.",
+            "annotate its Pod template with noderotation.io/move: rollout.",
         ),
-        (twice, "Let only one budget select the Pod."),
+        (twice, "so that only one PDB selects the Pod."),
     ] {
         assert_tells(&fleet, &["NodeHeld", remedy]);
     }

@@ -26,7 +26,10 @@ fn a_node_waits_if_a_pod_is_missing_and_half_or_fewer_would_be_left() {
 
 #[test]
 fn the_hold_names_the_workload_and_its_missing_pod() {
-    assert_tells(&with_pods(due(), 1, 1), &["NodeHeld", "StatefulSet shop/db would have 1 of 3 Pods left. Pod db-", "is on Node node-y"]);
+    assert_tells(
+        &with_pods(due(), 1, 1),
+        &["NodeHeld", "StatefulSet shop/db would be left with 1 of 3 Pods Ready. Pod db-", "is on Node node-y"],
+    );
 }
 
 #[test]
@@ -71,7 +74,10 @@ fn a_running_standby_counts_as_ready_unless_it_crashes() {
 #[test]
 fn a_pod_on_a_node_that_is_gone_is_missing() {
     assert_eq!(starts(&due().serving("node-a").serving("gone")), "");
-    assert_tells(&due().serving("gone").drained("web", 1, just_gone()), &["no start (settling)", "is on Node gone, which is gone"]);
+    assert_tells(
+        &due().serving("gone").drained("web", 1, just_gone()),
+        &["no rotation can start (settling)", "is on Node gone, which no longer exists"],
+    );
 }
 
 #[test]
@@ -79,7 +85,7 @@ fn a_pod_that_was_not_created_is_missing() {
     assert_tells(&wanting(with_pods(due(), 1, 0), 3), &["NodeHeld", "A Pod has not been created"]);
     assert_tells(
         &wanting(due().serving("node-x"), 2).drained("web", 2, just_gone()),
-        &["no start (settling)", "A Pod has not been created"],
+        &["no rotation can start (settling)", "A Pod has not been created"],
     );
 }
 
@@ -111,7 +117,7 @@ fn of_two_nodes_in_flight_the_one_that_began_first_goes() {
 #[test]
 fn the_wait_for_a_workload_until_ready_timeout_is_no_failure() {
     let told = check(&surged(mins(16)).serving("node-a").unready("node-x", mins(1)));
-    assert!(told.contains("its replacement is Ready, but") && !told.contains("RotationFailed"), "{told}");
+    assert!(told.contains("its replacement node is Ready, but") && !told.contains("RotationFailed"), "{told}");
 }
 
 #[test]
@@ -119,7 +125,7 @@ fn the_hold_of_a_workload_is_overridden_at_the_last_moment_only_if_it_was_unheal
     let ill = |age| with_pods(due().old_claim(|claim| claim.age(age)), 0, 1);
     assert_eq!([days(13), LAST_MOMENT].map(|age| starts(&ill(age))), ["", "placeholder a"]);
     let harmed = ill(LAST_MOMENT).in_doubt("web", hours(30));
-    assert_tells(&harmed, &["web: idle:", "it is left to its expiry", "Warning WorkloadNotBack", "has not stayed whole"]);
+    assert_tells(&harmed, &["web: idle:", "this one is left to expire", "Warning WorkloadNotBack", "became unhealthy again"]);
     assert_eq!(starts(&harmed.old_claim(|claim| claim.note(keys::ROTATE_REQUESTED, ago(mins(1))))), "placeholder a");
 }
 
@@ -140,12 +146,15 @@ fn a_node_whose_workloads_cannot_be_read_is_not_marked() {
 #[test]
 fn two_replicas_are_not_put_on_one_node_unless_no_other_is_to_be_had() {
     let beside = || surged(mins(5)).serving("node-a").serving("node-b");
-    assert_tells(&beside(), &["Node node-b would have all Ready Pods of StatefulSet shop/db, so one as large as a whole node"]);
+    assert_tells(
+        &beside(),
+        &["Node node-b would have all Ready Pods of StatefulSet shop/db, so the placeholder is recreated with the size of a whole node"],
+    );
     assert_eq!(action(&beside().serving("node-x")), action(&surged(mins(5))));
     let in_shortage = beside().old_claim(|claim| claim.note(keys::SHORTAGE, "true"));
     let at_limit = beside().limits(json!({"nodes": "2"}), json!({"nodes": "2"}));
     for fleet in [in_shortage, at_limit] {
-        assert_tells(&fleet, &["delete claim a", "SafeguardYielded", "no other node is to be had"]);
+        assert_tells(&fleet, &["delete claim a", "SafeguardYielded", "no other node is available"]);
     }
 }
 
@@ -187,7 +196,7 @@ fn preview_pods_do_not_stand_in_for_the_active_ones_of_an_argo_rollout() {
 fn a_stored_drain_that_names_a_whole_argo_rollout_is_followed() {
     let entry = merged(just_gone(), &json!({"workloads": [[["shop", "Rollout", "cart", null], 1]]}));
     let fleet = Fleet { scales: [(("Rollout".into(), "cart".into()), 1)].into(), ..due().drained("web", 1, entry) };
-    assert_tells(&fleet, &["no start (settling)"]);
+    assert_tells(&fleet, &["no rotation can start (settling)"]);
     assert_eq!(starts(&of_rollout(fleet, "blue", "node-x")), "placeholder a");
 }
 
@@ -210,7 +219,7 @@ fn a_workload_over_a_limit_holds_its_node_unless_many_pods_are_ready_elsewhere()
 #[test]
 fn without_a_deadline_it_holds_the_node_for_two_windows() {
     let after = |due_for| over_limit(with_pods(without_deadline(due().with_derived_age(), due_for), 0, 0));
-    assert_tells(&after(days(5)), &["web: idle:", "it goes when it has been due for two windows"]);
+    assert_tells(&after(days(5)), &["web: idle:", "is replaced once it has been due for two windows"]);
     assert_eq!(starts(&after(days(8))), "placeholder a");
 }
 

@@ -95,7 +95,7 @@ fn passes_give_way_to_a_tool_that_keeps_putting_an_entry_back() {
             night.write_budgets("argocd", in_git.clone());
         });
         assert_eq!((undone, night.budgets(), night.pass().drift), (3, in_git, Drift::NotHeld));
-        assert!(night.told("DriftNotHeld", "argocd keeps putting entries of noderotation back") > 0);
+        assert!(night.told("DriftNotHeld", "argocd keeps restoring noderotation's old entries") > 0);
 
         night.write_budgets("argocd", json!([{"nodes": "10%"}]));
         assert_eq!(night.pass().drift, if has_policy { Drift::Open } else { Drift::Off });

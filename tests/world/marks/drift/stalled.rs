@@ -47,11 +47,11 @@ fn a_node_that_is_not_replaced_is_reported_with_its_cause_and_counted_after_two_
         (drifted(1, immortal), protect_pod as Cause, "Pod "),
         (in_git(1, immortal), protect_pod, "Pod "),
         (in_git(1, immortal), protect_node, "its Node has the annotation"),
-        (in_git(1, immortal), freeze, "frozen by the operator"),
-        (drifted(1, immortal), freeze, "frozen by the operator"),
-        (drifted(1, immortal), garble, "the NodePool's budget {\"duration\""),
-        (drifted(1, immortal), fill, "Karpenter says: no instance"),
-        (in_git(1, immortal), fill, "spec.limits may have no room"),
+        (in_git(1, immortal), freeze, "the NodePool is paused (freeze)"),
+        (drifted(1, immortal), freeze, "the NodePool is paused (freeze)"),
+        (drifted(1, immortal), garble, "the NodePool disruption budget {\"duration\""),
+        (drifted(1, immortal), fill, "Karpenter reports: no instance"),
+        (in_git(1, immortal), fill, "spec.limits may have no headroom"),
     ];
     for (night, cause, words) in cases.into_iter().step_by(one_in(3)) {
         night.pass();
@@ -59,7 +59,8 @@ fn a_node_that_is_not_replaced_is_reported_with_its_cause_and_counted_after_two_
         night.until("01:59");
         assert_eq!(night.told("DriftStalled", ""), 0, "{words}");
         assert_eq!(window(&night, 0), 0, "{words}");
-        let told = format!("NodeClaim web-0 on Node node-web-0 has been drifted since 2026-12-01T01:55:00Z, and is not replaced: {words}");
+        let told =
+            format!("NodeClaim web-0 on Node node-web-0 has been drifted since 2026-12-01T01:55:00Z, but has not been replaced: {words}");
         assert!(night.told("DriftStalled", &told) > 0, "{words}: {:?}", night.notices.borrow().last());
         assert_eq!((window(&night, 1), night.count(Event::Gone)), (1, 0), "{words}");
     }
@@ -97,5 +98,5 @@ fn without_a_setting_for_drift_each_window_needs_a_whole_day() {
     night.write_budgets("helm", json!([stop()]));
     assert_eq!((window(&night, 0), night.told("DriftStalled", "")), (0, 0));
     assert_eq!([1, 2].map(|day| window(&night, day)), [0, 1]);
-    assert!(night.told("DriftStalled", r#"{"nodes":"0","reasons":["Drifted"]} allows no drift; set replaceDrifted: true"#) > 0);
+    assert!(night.told("DriftStalled", r#"{"nodes":"0","reasons":["Drifted"]} blocks drift; set replaceDrifted: true"#) > 0);
 }

@@ -4,7 +4,7 @@ use super::*;
 use crate::rotation::step::Step;
 
 const ABANDONED: &str = "Normal RolloutAbandoned on Deployment a";
-const RESTORES: &str = "take our rollout back";
+const RESTORES: &str = "revert the rollout";
 const FULL_QUOTA: &str = r#"pods "a-7f-x" is forbidden: exceeded quota: team, requested: pods=1, used: pods=4, limited: pods=4"#;
 
 fn due_by_label() -> Fleet {
@@ -21,7 +21,7 @@ fn without_pdb(fleet: Fleet) -> Fleet {
 
 /// Returns the step of a pass in which the API server rejects the write on the Deployment.
 fn step_with_rejected_write(fleet: Fleet) -> Step {
-    let answers = [(("patch", "a".into()), Answer::Refused { status: 422, words: "spec must stay as it is".into() })].into();
+    let answers = [(("patch", "a".into()), Answer::Refused { status: 422, words: "spec must not be changed".into() })].into();
     decided(&Fleet { answers, ..fleet }, &Config { rehearse: true, ..config() }).steps.remove("web").unwrap()
 }
 
@@ -75,7 +75,7 @@ fn a_rejected_write_does_not_hold_the_node() {
     let step = step_with_rejected_write(due_by_label());
     assert!(step.start.is_some(), "{}", step.detail);
     let event = step.events().find(|event| event.reason == "RolloutAbandoned").unwrap();
-    assert!(event.message.contains("(422): spec must stay as it is"), "{}", event.message);
+    assert!(event.message.contains("(422): spec must not be changed"), "{}", event.message);
     assert_eq!(step_with_rejected_write(labelled()).action, Action::Drain);
 }
 
@@ -83,7 +83,7 @@ fn a_rejected_write_does_not_hold_the_node() {
 fn after_a_rejected_write_the_pdb_holds_the_node_and_no_rollout_is_advised() {
     let step = step_with_rejected_write(due_by_label().budgeted());
     assert!(step.start.is_none() && step.detail.contains("PodDisruptionBudget app allows no disruption"), "{}", step.detail);
-    assert!(step.detail.contains("spec must stay as it is") && !step.detail.contains("can move by"), "{}", step.detail);
+    assert!(step.detail.contains("spec must not be changed") && !step.detail.contains("To move a single replica"), "{}", step.detail);
 }
 
 #[test]
@@ -97,7 +97,7 @@ fn a_deployment_with_any_owner_is_evicted_unless_it_has_the_annotation() {
 #[test]
 fn a_reverted_write_is_followed_by_the_drain_in_the_same_attempt() {
     let fleet = without_pdb(reverted(Fleet::opting_in_by_label));
-    assert_tells(&fleet, &[ABANDONED, "a tool reverts it"]);
+    assert_tells(&fleet, &[ABANDONED, "a tool reverts the annotation"]);
     assert_evicted_quietly(&after_pass(fleet));
     assert_silent_about(&after_pass(without_pdb(reverted(Fleet::opting_in))), &["delete claim", "RolloutAbandoned"]);
 }
@@ -138,7 +138,7 @@ fn a_pod_that_would_not_be_created_after_the_eviction_either_holds_the_node() {
     for message in [&over_quota, "failed quota: team: must specify limits.cpu", r#"violates PodSecurity "restricted:latest""#] {
         let rejected = |since| pod_rejected(rolling_by_label(since), since, message);
         assert_silent_about(&rejected(mins(10)), &[RESTORES, ABANDONED]);
-        assert_tells(&rejected(mins(16)), &["web: rollback:", "note that the rollouts of shop/a failed", message]);
+        assert_tells(&rejected(mins(16)), &["web: rollback:", "record that the rollouts of shop/a failed", message]);
     }
 }
 
@@ -153,7 +153,7 @@ fn each_deployment_is_judged_separately() {
     let waiting = after_pass(with_other(mins(5)));
     assert_tells(&waiting, &["waits for the rollouts of Deployment shop/a"]);
     assert_silent_about(&waiting, &["delete claim", RESTORES]);
-    assert_tells(&with_other(mins(16)), &["web: rollback:", "note that the rollouts of shop/a failed"]);
+    assert_tells(&with_other(mins(16)), &["web: rollback:", "record that the rollouts of shop/a failed"]);
 }
 
 #[test]
@@ -161,7 +161,7 @@ fn a_new_pod_that_is_not_ready_holds_the_node_until_somebody_opts_out() {
     let ways_out = ["noderotation.io/move: evict", "Recreate", "kubectl label namespace shop noderotation.io/move-"];
     assert_tells(&rolling_by_label(mins(16)), &ways_out);
     let failed = due_by_label().old_claim(|claim| claim.failed(mins(45)).note(keys::ROLLOUTS_FAILED, "shop/a"));
-    assert_tells(&failed, &["web: idle:", "brought no Ready Pod"]);
+    assert_tells(&failed, &["web: idle:", "produced no Ready Pod"]);
     assert_tells(&failed, &ways_out);
     assert_tells(&failed.clone().deployment(json!({"spec": {"paused": true}})), &["web: idle:"]);
     for opted_out in opting_out(&failed) {
@@ -189,7 +189,7 @@ fn a_healthy_deploy_of_the_owner_delays_the_node_silently() {
     for (fleet, action) in cases {
         let fleet = deploying(fleet);
         assert_tells(&fleet, &[action]);
-        assert_silent_about(&fleet, &["NodeHeld", "Repair", "mark a failed", "RolloutFailed", "delete claim"]);
+        assert_silent_about(&fleet, &["NodeHeld", "Fix the", "mark a failed", "RolloutFailed", "delete claim"]);
     }
 }
 

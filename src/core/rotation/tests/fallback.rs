@@ -17,14 +17,14 @@ fn less_than_t_rot_before_the_deadline_it_starts() {
     asks nodes of web
     asks node-a, pods on node-a
     asks budgets in shop
-    web: forceful-fallback: deleting NodeClaim a on Node node-a, age 334h41m1s, deadline 2026-12-02T04:18:59Z: less time is left than a rotation can take (t_rot 1h19m), and forcefulFallback is enabled
+    web: forceful-fallback: deleting NodeClaim a on Node node-a, age 334h41m1s, deadline 2026-12-02T04:18:59Z: less time is left than a rotation can take (1h19m), and forcefulFallback is enabled
       NodePool web: write noderotation.io/moved-workloads
       anchor web on a as fallback now | says ForcefulFallback
       mark a draining from [None, Pending, Failed, Expired] | refused: SurgeRefused | instead: step aside
       delete claim a (uid-a) | gone is fine | refused: DeleteRefused | instead: step aside
     ");
     assert_snapshot!(action(&near(mins(79))), @"start: starting the rotation of NodeClaim a on Node node-a, age 334h41m, deadline 2026-12-02T04:19:00Z");
-    assert_snapshot!(action(&near(mins(-1))), @"forceful-fallback: deleting NodeClaim a on Node node-a, age 336h1m, deadline 2026-12-02T02:59:00Z: less time is left than a rotation can take (t_rot 1h19m), and forcefulFallback is enabled");
+    assert_snapshot!(action(&near(mins(-1))), @"forceful-fallback: deleting NodeClaim a on Node node-a, age 336h1m, deadline 2026-12-02T02:59:00Z: less time is left than a rotation can take (1h19m), and forcefulFallback is enabled");
 }
 
 #[test]

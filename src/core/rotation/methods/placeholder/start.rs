@@ -37,7 +37,7 @@ pub fn start(context: &PoolContext<'_>, candidate: &Candidate, claim: &NodeClaim
     let why = candidate.describe(context.now);
     if veto.is_none() && context.may_fall_back(claim) {
         let bound = format_duration(context.rules().derivation(claim).t_rot);
-        let why = format!("{why}: less time is left than a rotation can take (t_rot {bound}), and forcefulFallback is enabled");
+        let why = format!("{why}: less time is left than a rotation can take ({bound}), and forcefulFallback is enabled");
         return tried(context, claim, start_fallback(context, claim, &why));
     }
     let surge = match replacement::surge(context, claim)? {

@@ -142,15 +142,16 @@ fn blockers_are_documented() {
             None => rows.push([name].into_iter().chain(cells).collect()),
         }
     }
-    check("runbook.md", &table(&["Blocker", "Ends", "Do"], rows));
+    check("runbook.md", &table(&["Blocker", "When it ends", "What to do"], rows));
 }
 
 fn ends(ends: Ends) -> &'static str {
     match ends {
-        Ends::Routinely | Ends::AtItsTime | Ends::Soon => "by itself",
-        Ends::ByItself => "perhaps by itself",
-        Ends::ByChoice => "by choice",
-        Ends::ByRepair => "by repair",
+        Ends::Routinely | Ends::Soon => "Automatically",
+        Ends::AtItsTime => "At its end time, if it has one",
+        Ends::ByItself => "When the cause is gone",
+        Ends::ByChoice => "When you change the setting",
+        Ends::ByRepair => "When you fix the cause",
     }
 }
 

@@ -14,20 +14,20 @@
 //!
 //! | The rotation | The NodeClaim | Function |
 //! |---|---|---|
-//! | | belongs to another NodePool | [`gone::foreign`]: the anchor is removed, and that NodePool is not touched |
-//! | the policies tie, or the policy is invalid | isn't being deleted, and hasn't failed | [`ungoverned::undo`] |
+//! | | belongs to another NodePool | [`gone::release_foreign_anchor`]: the anchor is removed, and that NodePool is not touched |
+//! | the policies tie, or the policy is invalid | isn't being deleted, and hasn't failed | [`ungoverned::end_without_policy`] |
 //! | without a surge | exists | [`fallback::resume`]: deleted, if that is still allowed |
-//! | no policy governs the NodePool | | [`ungoverned::undo`] |
+//! | no policy governs the NodePool | | [`ungoverned::end_without_policy`] |
 //! | | is gone | [`gone::complete`]: a success if it was draining, else expired |
 //! | | `pending` or without a state, and someone else deletes it | [`expired::expire`] |
 //! | | the same, and a user aborts it | [`rollback::abort`] |
 //! | | without a state, and a gate is closed | [`ending::cancel`] |
 //! | | `pending` or without a state | [`pending::pending`]: waits for the replacement and for the [`rolling_out`] of Deployments that opted in, then drains. Rolls back at `readyTimeout` or after useless launches |
 //! | | `draining` | [`draining::draining`]: monitors the drain, repeats a lost deletion if the replacement exists, and removes the anchor once the drain has released its slot |
-//! | | `failed`, and not counted yet | [`failed::count`] |
+//! | | `failed`, and not counted yet | [`failed::count_failure`] |
 //! | | `failed`, and someone else deletes it | [`expired::expire`] |
 //! | | `failed`, and no gate stops a retry | [`failed::retry`]: tried again, or released |
-//! | | `failed` | [`failed::release`] |
+//! | | `failed` | [`failed::end_without_retry`] |
 //! | | `expired` | [`expired::clean_up`] |
 //!
 //! Leftovers of interrupted passes have no anchor. The sweep removes them before anything else.
@@ -92,12 +92,12 @@ fn next(context: &PoolContext<'_>, state: &PoolState, anchor: &Anchor) -> Result
     let is_fallback = anchor.is_fallback();
     let is_ungoverned = context.policy.is_none() && !is_fallback;
     let claim = match context.view.claims.get(name) {
-        Some(claim) if claim.pool() != Some(context.name()) => return Ok(gone::foreign(context, claim)),
+        Some(claim) if claim.pool() != Some(context.name()) => return Ok(gone::release_foreign_anchor(context, claim)),
         Some(claim) if let Some(gate) = state.stopping(Act::KeepRotation).next().filter(|_| is_reversible(claim)) => {
-            return ungoverned::undo(context, name, &gate.detail);
+            return ungoverned::end_without_policy(context, name, &gate.detail);
         }
         Some(claim) if is_fallback => return fallback::resume(context, claim),
-        _ if is_ungoverned => return ungoverned::undo(context, name, "no RotationPolicy matches this NodePool anymore"),
+        _ if is_ungoverned => return ungoverned::end_without_policy(context, name, "no RotationPolicy matches this NodePool anymore"),
         None => return Ok(gone::complete(context, anchor)),
         Some(claim) => claim,
     };
@@ -115,10 +115,12 @@ fn next(context: &PoolContext<'_>, state: &PoolState, anchor: &Anchor) -> Result
             pending::pending(context, &state.recovery.canary.verdict, claim, against_drain)?
         }
         State::Draining => draining::draining(context, claim)?,
-        State::Failed if let Some(failed_at) = failed::uncounted(context, anchor, claim) => failed::count(context, claim, failed_at),
+        State::Failed if let Some(failed_at) = failed::uncounted_failure_time(context, anchor, claim) => {
+            failed::count_failure(context, claim, failed_at)
+        }
         State::Failed if is_deleting => expired::expire(context, claim),
         State::Failed if gate.is_none() => failed::retry(context, claim)?,
-        State::Failed => failed::release(context, claim),
+        State::Failed => failed::end_without_retry(context, claim),
         State::Expired => expired::clean_up(context, claim),
     })
 }

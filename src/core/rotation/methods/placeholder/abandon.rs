@@ -30,7 +30,7 @@ use crate::{
 
 /// Returns the command that abandons the impossible rollouts among `staying` and leaves their Pods to the drain; `None`
 /// if there are none.
-pub fn impossible_rollouts(
+pub fn abandon_impossible_rollouts(
     context: &PoolContext<'_>,
     claim: &NodeClaim,
     record: &Record,
@@ -66,17 +66,17 @@ pub fn impossible_rollouts(
 
 /// Returns the command for an attempt whose rollouts have timed out although none has failed; `None` if the attempt
 /// must be rolled back.
-pub fn at_timeout(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record) -> Result<Option<Command>, Missing> {
+pub fn step_at_timeout(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record) -> Result<Option<Command>, Missing> {
     let staying = context.view.or_default(record.staying(context, claim))?;
     if staying.is_empty() {
-        return release_if(context, claim, |_| true);
+        return cancel_if(context, claim, |_| true);
     }
     let progress = rolling_out::progress_of_all(context, claim, record, &staying)?;
     if progress.contains(&Progress::Awaited) {
         return Ok(None);
     }
     if !progress.contains(&Progress::OwnerDeploys) {
-        return impossible_rollouts(context, claim, record, &staying);
+        return abandon_impossible_rollouts(context, claim, record, &staying);
     }
     let mut next = cancel(context, claim, Cancellation::OwnerDeploying);
     next.effects.splice(..0, rolling_out::restore(context, claim)?);
@@ -85,15 +85,15 @@ pub fn at_timeout(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record)
 
 /// Returns the command that cancels the rotation if Pods hold the node now that their rollout was abandoned. Without
 /// the Namespace label, the attempt would not have started.
-pub fn release_if_held(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Command>, Missing> {
-    release_if(context, claim, |hold| {
+pub fn cancel_if_held(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Command>, Missing> {
+    cancel_if(context, claim, |hold| {
         hold.code.row().check == Some(Check::Pods) && !hold.fails_pass() && !node::is_brief(context, claim, hold)
     })
 }
 
 /// Returns the command that cancels the rotation if it has abandoned a rollout, and the node has a hold that
 /// `ends_attempt` accepts.
-fn release_if(context: &PoolContext<'_>, claim: &NodeClaim, ends_attempt: impl Fn(&Blocker) -> bool) -> Result<Option<Command>, Missing> {
+fn cancel_if(context: &PoolContext<'_>, claim: &NodeClaim, ends_attempt: impl Fn(&Blocker) -> bool) -> Result<Option<Command>, Missing> {
     if abandoned_in_this_attempt(context, claim).is_none() {
         return Ok(None);
     }

@@ -5,7 +5,7 @@ use chrono::TimeDelta;
 use serde::Serialize;
 
 use super::{
-    ending::{self, Cancellation, given_up, needed, refusal},
+    ending::{self, Cancellation, rejection_event, release_anchor_as_canceled, required_write},
     neighbours,
 };
 use crate::{
@@ -30,8 +30,8 @@ use crate::{
 /// only the anchor is released.
 pub fn begin(context: &PoolContext<'_>, claim: &NodeClaim, from: &'static [State]) -> Planned {
     let begin = ClaimWrite::BeginAttempt { from, at: context.now };
-    let if_rejected = given_up(context, claim, Cancellation::WriteRejected);
-    Planned::new(Effect::Claim(claim.metadata.name.clone(), begin)).refused(refusal(context, claim), if_rejected)
+    let if_rejected = release_anchor_as_canceled(context, claim, Cancellation::WriteRejected);
+    Planned::new(Effect::Claim(claim.metadata.name.clone(), begin)).refused(rejection_event(context, claim), if_rejected)
 }
 
 /// Returns the writes that set the NodeClaim to `pending`, and protect and cordon its Node. They also cordon nodes that
@@ -39,7 +39,7 @@ pub fn begin(context: &PoolContext<'_>, claim: &NodeClaim, from: &'static [State
 pub fn cordon(context: &PoolContext<'_>, claim: &NodeClaim, from: &'static [State]) -> Vec<Planned> {
     let cordon = |node: &str| Effect::Node(node.to_owned(), NodeWrite::Cordon { claim: claim.metadata.name.clone() });
     // A Node that is gone needs no protection.
-    let own = |node| needed(context, claim, cordon(node)).gone_is_fine();
+    let own = |node| required_write(context, claim, cordon(node)).gone_is_fine();
     let latest = later(context.now, -context.settings().ready_timeout);
     let is_dead = |came: &&&NodeClaim| {
         let is_late = came.metadata.creation_timestamp.is_some_and(|created| created < latest);
@@ -57,8 +57,8 @@ pub fn create_placeholder(context: &PoolContext<'_>, claim: &NodeClaim, surge: &
     let create = surge::create(claim, surge);
     let is_new = placeholder_of(context.view, name).is_none();
     let created = is_new.then(|| surge::delete(context, &placeholder_name(name), name));
-    let undo = created.into_iter().chain(ending::undo(context, claim, Cancellation::WriteRejected));
-    Planned::new(create).refused(refusal(context, claim), undo.collect())
+    let undo = created.into_iter().chain(ending::cancellation_writes(context, claim, Cancellation::WriteRejected));
+    Planned::new(create).refused(rejection_event(context, claim), undo.collect())
 }
 
 /// Returns an optional write that stores `value` as JSON in an annotation of the NodeClaim, where it outlasts the

@@ -2,7 +2,7 @@
 //! slot, unless other nodes would expire meanwhile.
 
 use super::{
-    ending::{Cancellation, cancel, delete_claim, end},
+    ending::{Cancellation, cancel, clean_up_and_release_anchor, delete_claim},
     replacement,
 };
 use crate::{
@@ -64,7 +64,11 @@ pub fn drain(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command, Mi
     let name = &claim.metadata.name;
     let (mut next, unprotect) = Missing::both(watch(context, claim), drain::unprotect(context, claim))?;
     if drain::has_given_up_turn(context, name) {
-        return Ok(Command { effects: end(context, claim, End::WithoutOutcome), wait: Wait::until(context.horizon()), ..next });
+        return Ok(Command {
+            effects: clean_up_and_release_anchor(context, claim, End::WithoutOutcome),
+            wait: Wait::until(context.horizon()),
+            ..next
+        });
     }
     next.effects.extend(placeholders_of(context.view, name).map(|pod| surge::delete(context, pod, name)));
     next.effects.extend(unprotect);

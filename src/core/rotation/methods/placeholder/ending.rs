@@ -16,7 +16,7 @@
 //! | A pass died before it counted a failure | `failed::count_failure` | Cleanup | Failure | As for that failure |
 //! | A pass died and left an anchor on a `failed` NodeClaim that can't be retried now | `failed::end_without_retry` | Cleanup | Nothing | When it is possible |
 //! | The rotation can't continue, but no attempt has failed | [`Cancellation`] | Cleanup, and what the variant says | Nothing | See [`Cancellation::backs_off`] |
-//! | The API server rejects the state `pending` or `failed` | [`given_up`] | The sweep of the next pass does the rest | Nothing | After backoff if it was `pending`, otherwise at once |
+//! | The API server rejects the state `pending` or `failed` | [`release_anchor_as_canceled`] | The sweep of the next pass does the rest | Nothing | After backoff if it was `pending`, otherwise at once |
 //! | The NodePool has no policy, an invalid one, or a tie | `ungoverned::end_without_policy` | Cleanup, rollouts. A drain continues | Nothing | When one valid policy applies |
 //! | A long drain releases its slot | `draining::watch_drain` | Cleanup. The drain continues | Success, by the record of marks, once it is gone | |
 //! | The anchor is lost before the drain | `stages::sweep` | Cleanup, rollouts | Nothing | After backoff |
@@ -113,19 +113,19 @@ impl Cancellation<'_> {
 pub fn cancel(context: &PoolContext<'_>, claim: &NodeClaim, cause: Cancellation<'_>) -> Command {
     let action = if matches!(cause, Cancellation::Aborted) { Action::Rollback } else { Action::Release };
     let detail = format!("canceling the rotation of NodeClaim {}: {}", claim.metadata.name, cause.reason());
-    Command { effects: undo(context, claim, cause), ..Command::new(action, detail) }
+    Command { effects: cancellation_writes(context, claim, cause), ..Command::new(action, detail) }
 }
 
 /// Returns the writes that cancel a rotation: the cleanup, the NodeClaim's new state, and the removal of the anchor.
-pub fn undo(context: &PoolContext<'_>, claim: &NodeClaim, cause: Cancellation<'_>) -> Vec<Planned> {
+pub fn cancellation_writes(context: &PoolContext<'_>, claim: &NodeClaim, cause: Cancellation<'_>) -> Vec<Planned> {
     let name = &claim.metadata.name;
     let from = &[State::None, State::Pending, State::Draining, State::Failed];
     let new_state = if cause.backs_off() { ClaimWrite::BackOff { from, at: context.now } } else { ClaimWrite::Clear };
     let mut undo = if matches!(cause, Cancellation::WriteRejected) { revert_started_rollouts(context, claim) } else { Vec::new() };
-    undo.extend(cleanup(context, name));
-    undo.extend(claim.node().filter(|node| !context.nodes_for(name).contains(node)).map(|node| restore(context, node, name)));
+    undo.extend(cleanup_writes(context, name));
+    undo.extend(claim.node().filter(|node| !context.nodes_for(name).contains(node)).map(|node| restore_node(context, node, name)));
     undo.push(context.dispensable(Effect::Claim(name.clone(), new_state)).gone_is_fine());
-    undo.extend(given_up(context, claim, cause));
+    undo.extend(release_anchor_as_canceled(context, claim, cause));
     undo
 }
 
@@ -146,30 +146,30 @@ pub fn delete_claim(context: &PoolContext<'_>, claim: &NodeClaim) -> Planned {
     let message = format!("The API server rejected the deletion of NodeClaim {}", meta.name);
     let notice = context.notice(Reason::DeleteRefused, message).on(meta.name.clone());
     let delete = Effect::Claim(meta.name.clone(), ClaimWrite::Delete { uid: meta.uid.clone() });
-    Planned::new(delete).gone_is_fine().refused(notice, undo(context, claim, Cancellation::WriteRejected))
+    Planned::new(delete).gone_is_fine().refused(notice, cancellation_writes(context, claim, Cancellation::WriteRejected))
 }
 
 /// Returns the Event for a rejected write of this rotation. The API server's error is appended later.
-pub fn refusal(context: &PoolContext<'_>, claim: &NodeClaim) -> Notice {
+pub fn rejection_event(context: &PoolContext<'_>, claim: &NodeClaim) -> Notice {
     let name = &claim.metadata.name;
     let message = format!("The API server rejected a write that the rotation of NodeClaim {name} requires");
     context.notice(Reason::SurgeRefused, message).on(name.clone())
 }
 
 /// Returns the write that removes this rotation's cordon and protection from a Node.
-pub fn restore(context: &PoolContext<'_>, node: &str, claim: &str) -> Planned {
+pub fn restore_node(context: &PoolContext<'_>, node: &str, claim: &str) -> Planned {
     context.dispensable(Effect::Node(node.into(), NodeWrite::Restore { owner: Owner::Claim(claim.into()) })).gone_is_fine()
 }
 
 /// Returns the writes that delete the rotation's placeholders, and restore the Nodes that are annotated for it.
-pub fn cleanup(context: &PoolContext<'_>, claim: &str) -> Vec<Planned> {
+pub fn cleanup_writes(context: &PoolContext<'_>, claim: &str) -> Vec<Planned> {
     let placeholders = placeholders_of(context.view, claim).map(|name| surge::delete(context, name, claim));
-    placeholders.chain(context.nodes_for(claim).into_iter().map(|node| restore(context, node, claim))).collect()
+    placeholders.chain(context.nodes_for(claim).into_iter().map(|node| restore_node(context, node, claim))).collect()
 }
 
 /// Returns the write that removes the anchor and counts the outcome `end`. After the last anchor, a second write
 /// removes the pass's `written-by` annotation.
-pub fn release(context: &PoolContext<'_>, claim: &str, end: End, say: impl Into<OnLanded>) -> Vec<Planned> {
+pub fn release_anchor(context: &PoolContext<'_>, claim: &str, end: End, say: impl Into<OnLanded>) -> Vec<Planned> {
     let cooldown = if context.max_surge() > 1 { context.settings().cooldown_after } else { TimeDelta::zero() };
     let release = Planned::on_pool(context.pool, PoolWrite::Release { claim: claim.into(), end, at: context.now, cooldown }).on_landed(say);
     let is_last = context.anchors.iter().all(|anchor| anchor.claim == claim);
@@ -177,26 +177,31 @@ pub fn release(context: &PoolContext<'_>, claim: &str, end: End, say: impl Into<
 }
 
 /// Returns the writes that remove the anchor and count the outcome, with a log line instead of an Event.
-pub fn released(context: &PoolContext<'_>, claim: &NodeClaim, end: End) -> Vec<Planned> {
+pub fn release_anchor_and_log(context: &PoolContext<'_>, claim: &NodeClaim, end: End) -> Vec<Planned> {
     let (name, how) = (&claim.metadata.name, if end == End::NoRetry { " without an outcome" } else { "" });
-    release(context, name, end, OnLanded::Log(format!("removed the rotation of NodeClaim {name} from the NodePool's annotations{how}")))
+    release_anchor(
+        context,
+        name,
+        end,
+        OnLanded::Log(format!("removed the rotation of NodeClaim {name} from the NodePool's annotations{how}")),
+    )
 }
 
 /// Returns the writes that clean up after a rotation, then remove its anchor and count the outcome.
-pub fn end(context: &PoolContext<'_>, claim: &NodeClaim, end: End) -> Vec<Planned> {
-    cleanup(context, &claim.metadata.name).into_iter().chain(released(context, claim, end)).collect()
+pub fn clean_up_and_release_anchor(context: &PoolContext<'_>, claim: &NodeClaim, end: End) -> Vec<Planned> {
+    cleanup_writes(context, &claim.metadata.name).into_iter().chain(release_anchor_and_log(context, claim, end)).collect()
 }
 
 /// Plans a write that the rotation requires. If it is rejected, the rotation is canceled and the NodeClaim backs off,
 /// because the API server may keep rejecting it.
-pub fn needed(context: &PoolContext<'_>, claim: &NodeClaim, effect: Effect) -> Planned {
-    Planned::new(effect).refused(refusal(context, claim), undo(context, claim, Cancellation::WriteRejected))
+pub fn required_write(context: &PoolContext<'_>, claim: &NodeClaim, effect: Effect) -> Planned {
+    Planned::new(effect).refused(rejection_event(context, claim), cancellation_writes(context, claim, Cancellation::WriteRejected))
 }
 
 /// Returns the writes that remove the anchor without an outcome, with an Event that the rotation was canceled.
-pub fn given_up(context: &PoolContext<'_>, claim: &NodeClaim, cause: Cancellation<'_>) -> Vec<Planned> {
+pub fn release_anchor_as_canceled(context: &PoolContext<'_>, claim: &NodeClaim, cause: Cancellation<'_>) -> Vec<Planned> {
     let name = &claim.metadata.name;
     let message = format!("The rotation of NodeClaim {name} was canceled: {}.", cause.reason());
     let notice = context.notice(Reason::RotationReleased, message);
-    release(context, name, End::WithoutOutcome, notice)
+    release_anchor(context, name, End::WithoutOutcome, notice)
 }

@@ -1,6 +1,6 @@
 //! Handles the state `expired`: the NodeClaim expired or was deleted by someone else before its rotation finished.
 
-use super::ending::end;
+use super::ending::clean_up_and_release_anchor;
 use crate::{
     api::{events::Reason, karpenter::NodeClaim, state::State},
     effect::{ClaimWrite, Effect, End},
@@ -19,7 +19,7 @@ pub fn expire(context: &PoolContext<'_>, claim: &NodeClaim) -> Command {
     let message = format!("NodeClaim {name} expired or was deleted by someone else while its rotation was in progress");
     let say = context.notice_on(claim, Reason::RotationExpired, message);
     let mark = context.dispensable(Effect::Claim(name.clone(), ClaimWrite::SetExpired { from })).on_landed(say);
-    let effects = std::iter::once(mark).chain(end(context, claim, End::Expired)).collect();
+    let effects = std::iter::once(mark).chain(clean_up_and_release_anchor(context, claim, End::Expired)).collect();
     Command {
         effects,
         ..Command::new(Action::Expire, format!("NodeClaim {name} expired or was deleted by someone else before its rotation finished"))
@@ -29,5 +29,5 @@ pub fn expire(context: &PoolContext<'_>, claim: &NodeClaim) -> Command {
 /// Returns the command that finishes an interrupted cleanup of an `expired` NodeClaim, and counts the expiration.
 pub fn clean_up(context: &PoolContext<'_>, claim: &NodeClaim) -> Command {
     let detail = format!("cleaning up after NodeClaim {}, which expired or was deleted by someone else", claim.metadata.name);
-    Command { effects: end(context, claim, End::Expired), ..Command::new(Action::Expire, detail) }
+    Command { effects: clean_up_and_release_anchor(context, claim, End::Expired), ..Command::new(Action::Expire, detail) }
 }

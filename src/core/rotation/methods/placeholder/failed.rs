@@ -1,7 +1,7 @@
 //! Handles a `failed` NodeClaim that still has an anchor. Only an interrupted pass leaves that: between a failure and
 //! its count, or between the anchor of a retry and its attempt.
 
-use super::{attempt, ending::end, shortage};
+use super::{attempt, ending::clean_up_and_release_anchor, shortage};
 use crate::{
     api::{
         anchors::Anchor,
@@ -21,9 +21,10 @@ use crate::{
 };
 
 /// Returns the command that cleans up, releases the anchor, and counts the failure.
-pub fn count(context: &PoolContext<'_>, claim: &NodeClaim, failed_at: Time) -> Command {
+pub fn count_failure(context: &PoolContext<'_>, claim: &NodeClaim, failed_at: Time) -> Command {
     let is_shortage = shortage::caused_last_failure(context, claim).is_some();
-    let effects = end(context, claim, if is_shortage { End::Shortage { failed_at } } else { End::Failed { failed_at } });
+    let effects =
+        clean_up_and_release_anchor(context, claim, if is_shortage { End::Shortage { failed_at } } else { End::Failed { failed_at } });
     Command {
         effects,
         ..Command::new(Action::Account, format!("counting the failed attempt to replace NodeClaim {}", claim.metadata.name))
@@ -32,7 +33,7 @@ pub fn count(context: &PoolContext<'_>, claim: &NodeClaim, failed_at: Time) -> C
 
 /// Returns the time of the NodeClaim's failure if it has not been counted, that is, if it is later than all failures
 /// counted before this rotation. A counted time in the future only covers a failure that is also in the future.
-pub fn uncounted(context: &PoolContext<'_>, anchor: &Anchor, claim: &NodeClaim) -> Option<Time> {
+pub fn uncounted_failure_time(context: &PoolContext<'_>, anchor: &Anchor, claim: &NodeClaim) -> Option<Time> {
     // A NodeClaim that only backed off after a cancellation has no retry count.
     let failed_at = claim.metadata.stamp(keys::FAILED_AT).time().filter(|_| retry_count(&claim.metadata) > 0)?;
     let is_to_come = |time: Time| time > context.horizon();
@@ -52,12 +53,12 @@ pub fn retry(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command, Mi
         attempt::attempt(context, claim, &[State::Failed], surge, &mut next);
         return Ok(next);
     }
-    Ok(release(context, claim))
+    Ok(end_without_retry(context, claim))
 }
 
 /// Returns the command that cleans up and releases the anchor of a failed NodeClaim, without counting the failure
 /// again.
-pub fn release(context: &PoolContext<'_>, claim: &NodeClaim) -> Command {
+pub fn end_without_retry(context: &PoolContext<'_>, claim: &NodeClaim) -> Command {
     let detail = format!("ending the failed rotation of NodeClaim {}: it can't be retried now", claim.metadata.name);
-    Command { effects: end(context, claim, End::NoRetry), ..Command::new(Action::Release, detail) }
+    Command { effects: clean_up_and_release_anchor(context, claim, End::NoRetry), ..Command::new(Action::Release, detail) }
 }

@@ -19,7 +19,7 @@ use crate::{
 
 /// Returns the write that stores why this attempt failed; `None` for a NodeClaim's first failure, or if the cause is
 /// already stored.
-pub fn note(context: &PoolContext<'_>, claim: &NodeClaim, why: &str) -> Result<Option<Planned>, Missing> {
+pub fn store_cause(context: &PoolContext<'_>, claim: &NodeClaim, why: &str) -> Result<Option<Planned>, Missing> {
     let attempt = next_retry_count(&claim.metadata);
     // A repeated rollback has already removed the evidence, so the first cause is kept.
     let is_noted = FailedAttempt::read(&claim.metadata).is_some_and(|stored| stored.attempt == attempt);

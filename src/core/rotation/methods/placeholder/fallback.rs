@@ -3,7 +3,7 @@
 
 use super::{
     draining::{drain, mirror},
-    ending::{Cancellation, cancel, delete_claim, needed},
+    ending::{Cancellation, cancel, delete_claim, required_write},
 };
 use crate::{
     api::{karpenter::NodeClaim, state::State},
@@ -39,5 +39,5 @@ pub fn resume(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command, M
 pub fn delete(context: &PoolContext<'_>, claim: &NodeClaim) -> Vec<Planned> {
     let from = &[State::None, State::Pending, State::Failed, State::Expired];
     let mark = Effect::Claim(claim.metadata.name.clone(), ClaimWrite::SetDraining { from });
-    vec![needed(context, claim, mark), delete_claim(context, claim)]
+    vec![required_write(context, claim, mark), delete_claim(context, claim)]
 }

@@ -1,6 +1,6 @@
 //! Ends a rotation whose anchor names no NodeClaim of this NodePool.
 
-use super::ending::{cleanup, release};
+use super::ending::{cleanup_writes, release_anchor};
 use crate::{
     api::{
         anchors::Anchor,
@@ -30,13 +30,18 @@ pub fn complete(context: &PoolContext<'_>, anchor: &Anchor) -> Command {
         let waiting = Command { wait: Wait::until(context.horizon()), ..Command::new(Action::AwaitDrain, "") };
         return waiting.waiting(format!("NodeClaim {name} no longer exists; the next pass counts the outcome"));
     }
-    let effects = cleanup(context, name).into_iter().chain(release(context, name, End::Gone, OnLanded::Found(outcome))).collect();
-    Command { effects, wait: cooldown(context, anchor), ..Command::new(Action::Complete, format!("NodeClaim {name} no longer exists")) }
+    let effects =
+        cleanup_writes(context, name).into_iter().chain(release_anchor(context, name, End::Gone, OnLanded::Found(outcome_event))).collect();
+    Command {
+        effects,
+        wait: cooldown_wait(context, anchor),
+        ..Command::new(Action::Complete, format!("NodeClaim {name} no longer exists"))
+    }
 }
 
 /// Returns the wait after a rotation. After a success in an open window, nothing happens until the cooldown or the
 /// window ends.
-fn cooldown(context: &PoolContext<'_>, anchor: &Anchor) -> Wait {
+fn cooldown_wait(context: &PoolContext<'_>, anchor: &Anchor) -> Wait {
     let length = context.settings().cooldown_after;
     let pauses = End::Gone.counts(anchor) == Ended::Success && !length.is_zero();
     match context.window() {
@@ -46,7 +51,7 @@ fn cooldown(context: &PoolContext<'_>, anchor: &Anchor) -> Wait {
 }
 
 /// Returns the Event about the outcome that `release` has counted on this copy of the NodePool.
-fn outcome(pool: &NodePool, release: &Effect) -> Option<Notice> {
+fn outcome_event(pool: &NodePool, release: &Effect) -> Option<Notice> {
     let Effect::Pool(name, PoolWrite::Release { claim, end, at, .. }) = release else { return None };
     let anchor = Anchor::of(&pool.metadata, claim)?;
     if end.counts(&anchor) == Ended::Expired {
@@ -61,7 +66,7 @@ fn outcome(pool: &NodePool, release: &Effect) -> Option<Notice> {
 }
 
 /// Returns the command that only removes the anchor, because its NodeClaim belongs to another NodePool.
-pub fn foreign(context: &PoolContext<'_>, claim: &NodeClaim) -> Command {
+pub fn release_foreign_anchor(context: &PoolContext<'_>, claim: &NodeClaim) -> Command {
     let name = &claim.metadata.name;
     let of = claim.pool().unwrap_or("no NodePool");
     let detail = format!(
@@ -69,6 +74,6 @@ pub fn foreign(context: &PoolContext<'_>, claim: &NodeClaim) -> Command {
          is counted"
     );
     let notice = context.notice(Reason::StateUnreadable, detail.clone()).on(keys::ACTIVE_ROTATION);
-    let effects = release(context, name, End::WithoutOutcome, notice);
+    let effects = release_anchor(context, name, End::WithoutOutcome, notice);
     Command { effects, ..Command::new(Action::Release, detail) }
 }

@@ -5,7 +5,7 @@ use chrono::TimeDelta;
 
 use super::{
     abandon, apart, attempt,
-    ending::{Cancellation, cancel, delete_claim, needed},
+    ending::{Cancellation, cancel, delete_claim, required_write},
     launches::{self, InVain},
     preferences, ready,
     replacement::{self, Replacement, started},
@@ -168,11 +168,11 @@ fn await_rollouts(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record,
         Err(missing) => return Ok(next.waiting(context.view.failure(missing)?)),
     };
     let is_marked = replacement::marked(context, claim).any(|node| node == record.node);
-    if let Some(abandon) = abandon::impossible_rollouts(context, claim, record, &staying)? {
+    if let Some(abandon) = abandon::abandon_impossible_rollouts(context, claim, record, &staying)? {
         Ok(abandon)
     } else if !staying.is_empty() {
         rolling_out::wait(context, claim, record, &staying, next)
-    } else if let Some(release) = abandon::release_if_held(context, claim)? {
+    } else if let Some(release) = abandon::cancel_if_held(context, claim)? {
         Ok(release)
     } else if is_disrupted(context, claim)? {
         Ok(cancel(context, claim, Cancellation::DisruptedByKarpenter))
@@ -186,7 +186,7 @@ fn await_rollouts(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record,
 /// Returns the command for rollouts that have timed out; `None` if the attempt must be rolled back.
 fn end_rollouts(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record) -> Result<Option<Command>, Missing> {
     match rolling_out::give_up(context, claim, record)? {
-        None => abandon::at_timeout(context, claim, record),
+        None => abandon::step_at_timeout(context, claim, record),
         eviction => Ok(eviction),
     }
 }
@@ -361,7 +361,7 @@ fn to_draining(
     let log = format!("the replacement for NodeClaim {name}, Node {host}, is Ready after {}: draining", format_duration(wait));
     next.effects.extend([
         Planned::on_pool(context.pool, PoolWrite::MirrorDraining { claim: name.clone(), at: context.now, surge: Some((wait, path)) }),
-        needed(context, claim, set_draining).on_landed(OnLanded::Log(log)),
+        required_write(context, claim, set_draining).on_landed(OnLanded::Log(log)),
         surge::delete(context, &placeholder_name(&name), &name),
         delete_claim(context, claim),
     ]);

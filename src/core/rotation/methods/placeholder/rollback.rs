@@ -4,7 +4,7 @@ use chrono::TimeDelta;
 
 use super::{
     attempt::begin,
-    ending::{Cancellation, cancel, cleanup, given_up, refusal, released},
+    ending::{Cancellation, cancel, cleanup_writes, rejection_event, release_anchor_and_log, release_anchor_as_canceled},
     failed_attempt, launches, ready,
     replacement::{self, Replacement, started},
     rolling_out, shortage, unbound,
@@ -71,7 +71,7 @@ pub fn rollback(context: &PoolContext<'_>, claim: &NodeClaim, cause: Cause<'_>) 
     }
     if let Cause::Timeout { gate, .. } = cause
         && record.is_none()
-        && let Some(hold) = wait_for_workload(context, claim, gate)?
+        && let Some(hold) = awaited_workload(context, claim, gate)?
     {
         // The new node is kept for the next attempt, which starts as soon as the wait is over.
         return Ok(cancel(context, claim, Cancellation::WaitingForWorkload(&hold)));
@@ -81,15 +81,15 @@ pub fn rollback(context: &PoolContext<'_>, claim: &NodeClaim, cause: Cause<'_>) 
     let failure = record.filter(|_| has_had_its_time).map_or(Ok(None), |record| rolling_out::failure(context, claim, &record))?;
     let (detail, why) = match &failure {
         Some(failure) => (format!("the rollouts from NodeClaim {name} did not finish within readyTimeout"), failure.why.clone()),
-        None => words(context, claim, &cause)?,
+        None => failure_messages(context, claim, &cause)?,
     };
     let mut next = Command::new(Action::Rollback, detail);
     // If the NodeClaim is being deleted or has left `pending`, this write fails and nothing is changed.
     next.effects.push(begin(context, claim, &[State::Pending]));
     next.effects.extend(failure.map(|failure| failure.note));
     next.effects.extend(rolling_out::restore(context, claim)?);
-    next.effects.extend(note_cause(context, claim, &why));
-    next.effects.extend(failed_attempt::note(context, claim, &why)?);
+    next.effects.extend(store_cause(context, claim, &why));
+    next.effects.extend(failed_attempt::store_cause(context, claim, &why)?);
     let has_node_come = context.claims.iter().any(|came| ready::came_after(came, started) && came.node().is_some());
     // A rollback that is repeated must get further than this write.
     let is_noted = context.pool.metadata.stamp(keys::NO_NODE_AT).time().is_some_and(|noted| started < noted && noted <= context.now);
@@ -111,15 +111,15 @@ pub fn rollback(context: &PoolContext<'_>, claim: &NodeClaim, cause: Cause<'_>) 
     let say = context.notice_on(claim, Reason::RotationFailed, message);
     // A failure is only counted once it is stored on the NodeClaim.
     let mark = Effect::Claim(name.clone(), ClaimWrite::SetFailed { at: context.now });
-    let if_rejected = given_up(context, claim, Cancellation::WriteRejected);
-    next.effects.push(Planned::new(mark).on_landed(say).refused(refusal(context, claim), if_rejected));
-    next.effects.extend(released(context, claim, end));
+    let if_rejected = release_anchor_as_canceled(context, claim, Cancellation::WriteRejected);
+    next.effects.push(Planned::new(mark).on_landed(say).refused(rejection_event(context, claim), if_rejected));
+    next.effects.extend(release_anchor_and_log(context, claim, end));
     Ok(next)
 }
 
 /// Returns the write that stores the cause of the failure on the NodePool; `None` if this attempt has stored one. A
 /// repeated rollback has already removed the evidence.
-fn note_cause(context: &PoolContext<'_>, claim: &NodeClaim, why: &str) -> Option<Planned> {
+fn store_cause(context: &PoolContext<'_>, claim: &NodeClaim, why: &str) -> Option<Planned> {
     let (pool, name) = (&context.pool.metadata, &claim.metadata.name);
     let attempt = started(context.now, &claim.metadata)..=context.now;
     if LastFailure::of(pool).is_some_and(|noted| noted.claim == *name && attempt.contains(&noted.at)) {
@@ -131,7 +131,7 @@ fn note_cause(context: &PoolContext<'_>, claim: &NodeClaim, why: &str) -> Option
 
 /// Returns the blocker if the replacement is Ready, and the drain only waits for Pods elsewhere or for something brief.
 /// The attempt itself has not failed then.
-fn wait_for_workload(context: &PoolContext<'_>, claim: &NodeClaim, gate: Option<&Blocker>) -> Result<Option<Blocker>, Missing> {
+fn awaited_workload(context: &PoolContext<'_>, claim: &NodeClaim, gate: Option<&Blocker>) -> Result<Option<Blocker>, Missing> {
     if !matches!(replacement::of(context, claim)?, Replacement::Ready(_)) {
         return Ok(None);
     }
@@ -143,7 +143,7 @@ fn wait_for_workload(context: &PoolContext<'_>, claim: &NodeClaim, gate: Option<
 }
 
 /// Returns two messages for a rollback: the description of the action, and the reason for the failure.
-fn words(context: &PoolContext<'_>, claim: &NodeClaim, cause: &Cause<'_>) -> Result<(String, String), Missing> {
+fn failure_messages(context: &PoolContext<'_>, claim: &NodeClaim, cause: &Cause<'_>) -> Result<(String, String), Missing> {
     let name = &claim.metadata.name;
     let pod = placeholder_of(context.view, name);
     let state = PlaceholderState::of(pod);
@@ -193,10 +193,10 @@ fn clean_up_and_reap(context: &PoolContext<'_>, claim: &NodeClaim, state: &Place
         if context.view.or_default(is_own_and_empty(context, claim, came, state))? {
             next.effects.push(launches::reap(context, claim, came));
         } else {
-            next.events.extend(not_ready(context, came));
+            next.events.extend(not_ready_event(context, came));
         }
     }
-    next.effects.extend(cleanup(context, &claim.metadata.name));
+    next.effects.extend(cleanup_writes(context, &claim.metadata.name));
     next.effects.extend(unused.iter().map(|came| launches::reap(context, claim, came)));
     Ok(())
 }
@@ -215,7 +215,7 @@ fn is_own_and_empty(context: &PoolContext<'_>, claim: &NodeClaim, came: &NodeCla
 
 /// Returns an Event about a registered node that has not become Ready within half of `readyTimeout`. Every healthy node
 /// is NotReady for a while.
-fn not_ready(context: &PoolContext<'_>, came: &NodeClaim) -> Option<Notice> {
+fn not_ready_event(context: &PoolContext<'_>, came: &NodeClaim) -> Option<Notice> {
     let (claim, node) = (&came.metadata.name, came.node()?);
     let is_late = context.now - came.metadata.creation_timestamp? > context.settings().ready_timeout / 2;
     let message = format!(

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use chrono::SubsecRound;
 
-use super::{ending::needed, replacement::started};
+use super::{ending::required_write, replacement::started};
 use crate::{
     api::{
         deployment::{Deployment, OptIn},
@@ -46,7 +46,7 @@ pub fn begin(context: &PoolContext<'_>, claim: &NodeClaim, node: &str, pods: &[O
 pub fn store(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record) -> Planned {
     let record = serde_json::to_string(record).unwrap_or_default();
     let write = Effect::Claim(claim.metadata.name.clone(), ClaimWrite::NoteRollouts { record });
-    needed(context, claim, write)
+    required_write(context, claim, write)
 }
 
 /// Makes `next` wait for the recorded rollouts. It deletes the placeholder to make room, and starts the rollouts that

@@ -2,7 +2,7 @@
 //! the anchor leads a later pass here again.
 
 use super::{
-    ending::{cleanup, release, restore},
+    ending::{cleanup_writes, release_anchor, restore_node},
     rolling_out,
 };
 use crate::{
@@ -17,7 +17,7 @@ use crate::{
 
 /// Returns the command that undoes a rotation without counting it. A drain that has started continues, and the
 /// NodeClaim may already be gone.
-pub fn undo(context: &PoolContext<'_>, name: &str, why: &str) -> Result<Command, Missing> {
+pub fn end_without_policy(context: &PoolContext<'_>, name: &str, why: &str) -> Result<Command, Missing> {
     let end = match context.claim(name) {
         Some(claim) if !claim.metadata.is_deleting() => format!("the rotation of NodeClaim {name} is rolled back"),
         Some(_) => format!("the drain of NodeClaim {name} continues, but its outcome is not counted"),
@@ -27,9 +27,9 @@ pub fn undo(context: &PoolContext<'_>, name: &str, why: &str) -> Result<Command,
     let mut next = Command::new(Action::GovernanceLost, detail.clone());
     let claim = context.claim(name);
     next.effects = claim.map_or(Ok(Vec::new()), |claim| rolling_out::restore(context, claim))?;
-    next.effects.extend(cleanup(context, name));
+    next.effects.extend(cleanup_writes(context, name));
     let unlabelled = |node: &&str| context.view.marked.get(*node).is_some_and(|node| node.metadata.annotation(keys::SURGE_FOR).is_none());
-    next.effects.extend(claim.and_then(NodeClaim::node).filter(unlabelled).map(|node| restore(context, node, name)));
+    next.effects.extend(claim.and_then(NodeClaim::node).filter(unlabelled).map(|node| restore_node(context, node, name)));
     // A drain is irreversible.
     let is_leaving = |claim: &NodeClaim| match State::of(&claim.metadata) {
         State::Draining => claim.metadata.is_deleting(),
@@ -40,6 +40,6 @@ pub fn undo(context: &PoolContext<'_>, name: &str, why: &str) -> Result<Command,
         next.effects.push(context.dispensable(Effect::Claim(name.into(), ClaimWrite::Clear)).gone_is_fine());
     }
     let notice = context.notice(Reason::GovernanceLost, detail);
-    next.effects.extend(release(context, name, End::WithoutOutcome, notice));
+    next.effects.extend(release_anchor(context, name, End::WithoutOutcome, notice));
     Ok(next)
 }

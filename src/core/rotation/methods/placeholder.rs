@@ -10,7 +10,7 @@
 //! ```
 //!
 //! An anchor on the NodePool names a NodeClaim whose rotation is in flight. The NodeClaim's annotations hold the state
-//! ([`crate::api::keys`]). [`next`] picks the first row that applies:
+//! ([`crate::api::keys`]). [`next_command`] picks the first row that applies:
 //!
 //! | The rotation | The NodeClaim | Function |
 //! |---|---|---|
@@ -47,7 +47,6 @@ use crate::{
 };
 
 mod abandon;
-mod apart;
 mod attempt;
 mod draining;
 mod ending;
@@ -58,7 +57,7 @@ mod fallback;
 pub mod flight;
 mod gone;
 mod launches;
-mod neighbours;
+mod other_rotations;
 mod pending;
 mod preferences;
 pub mod ready;
@@ -66,18 +65,19 @@ mod replacement;
 mod rollback;
 mod rolling_out;
 pub(in crate::rotation) mod shortage;
+mod spread;
 mod start;
 mod turns;
-mod unbound;
 mod ungoverned;
+mod unscheduled;
 
 pub(in crate::rotation) use rolling_out::restore as restore_rollouts;
 pub(in crate::rotation) use start::{must_queue, start};
 
 /// Returns the next command for each anchor of the NodePool. Only the oldest ready rotation starts its drain in a pass,
 /// so that each drain is checked against those that have already started.
-pub(in crate::rotation) fn of_pool(context: &PoolContext<'_>, state: &PoolState) -> Result<Vec<Command>, Missing> {
-    let mut commands = Missing::all(context.anchors.iter().map(|anchor| next(context, state, anchor)))?;
+pub(in crate::rotation) fn next_commands(context: &PoolContext<'_>, state: &PoolState) -> Result<Vec<Command>, Missing> {
+    let mut commands = Missing::all(context.anchors.iter().map(|anchor| next_command(context, state, anchor)))?;
     for later in commands.iter_mut().filter(|command| command.action.deletes()).skip(1) {
         let waiting = Command { wait: Wait::until(context.horizon()), ..Command::new(Action::AwaitSurge, "") };
         *later = waiting.waiting("an older rotation starts its drain in this pass".into());
@@ -86,7 +86,7 @@ pub(in crate::rotation) fn of_pool(context: &PoolContext<'_>, state: &PoolState)
 }
 
 /// Returns the next command of one rotation, according to the table in the module comment.
-fn next(context: &PoolContext<'_>, state: &PoolState, anchor: &Anchor) -> Result<Command, Missing> {
+fn next_command(context: &PoolContext<'_>, state: &PoolState, anchor: &Anchor) -> Result<Command, Missing> {
     let name = anchor.claim.as_str();
     // A drain without a surge is irreversible, so it continues without a policy.
     let is_fallback = anchor.is_fallback();

@@ -35,7 +35,7 @@ use start::Planning;
 
 /// Returns the step of one NodePool: all its writes in order, its Events, and the report about it.
 pub fn plan(context: PoolContext<'_>, state: PoolState) -> Result<Step, Missing> {
-    let running = placeholder::of_pool(&context, &state);
+    let running = placeholder::next_commands(&context, &state);
     let taints = taints::plan(&context, &state);
     let followed = karpenter::follow(&context, &state, taints.as_ref().is_ok_and(|taints| taints.is_any_left));
     let (mut running, (followed, taints)) = Missing::both(running, Missing::both(followed, taints))?;

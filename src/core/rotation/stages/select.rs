@@ -141,7 +141,7 @@ pub fn choose(
     if let Some(stop) = pool::against(context, state, claim, state.stopping(Act::Start))? {
         return Ok(Choice::Skip(stop.clone()));
     }
-    if let Some(wait) = placeholder::shortage::wait(context, &state.shortages, claim)? {
+    if let Some(wait) = placeholder::shortage::blocker_for(context, &state.shortages, claim)? {
         return Ok(Choice::Skip(wait));
     }
     if context.has_several() && (!slots.admit_beside_placeholders(claim) || placeholder::must_queue(context, claim)) {

@@ -7,7 +7,7 @@ use super::{
     attempt,
     ending::{Cancellation, cancel},
     launches,
-    replacement::started,
+    replacement::attempt_start,
     rolling_out::{self, Progress},
 };
 use crate::{
@@ -99,11 +99,11 @@ fn cancel_if(context: &PoolContext<'_>, claim: &NodeClaim, ends_attempt: impl Fn
     }
     let Some(hold) = node::veto(context, claim, Act::Drain)?.filter(ends_attempt) else { return Ok(None) };
     let mut next = cancel(context, claim, Cancellation::HeldWithoutRollout(&hold));
-    next.effects.splice(..0, launches::unused(context, claim)?.into_iter().map(|unused| launches::reap(context, claim, unused)));
+    next.effects.splice(..0, launches::unused(context, claim)?.into_iter().map(|unused| launches::delete_unused(context, claim, unused)));
     Ok(Some(next))
 }
 
 /// Returns the stored abandoned rollouts, unless they belong to an earlier attempt.
 fn abandoned_in_this_attempt(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Abandoned> {
-    Abandoned::read(context, claim).filter(|abandoned| abandoned.at >= started(context.now, &claim.metadata))
+    Abandoned::read(context, claim).filter(|abandoned| abandoned.at >= attempt_start(context.now, &claim.metadata))
 }

@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use super::{
     ending::{self, Cancellation, rejection_event, release_anchor_as_canceled, required_write},
-    neighbours,
+    other_rotations,
 };
 use crate::{
     api::{
@@ -46,7 +46,7 @@ pub fn cordon(context: &PoolContext<'_>, claim: &NodeClaim, from: &'static [Stat
         is_late && came.is("Registered") && !came.is("Initialized") && !came.metadata.is_deleting()
     };
     let dead = context.claims.iter().filter(is_dead).filter_map(|came| came.node());
-    let dead = dead.filter(|node| neighbours::on(context, claim, node).is_none());
+    let dead = dead.filter(|node| other_rotations::using_node(context, claim, node).is_none());
     let dead = dead.map(|node| context.dispensable(cordon(node)).gone_is_fine());
     std::iter::once(begin(context, claim, from)).chain(claim.node().map(own)).chain(dead).collect()
 }
@@ -69,16 +69,16 @@ pub fn annotate(context: &PoolContext<'_>, claim: &NodeClaim, key: &'static str,
 }
 
 /// Adds all writes, the Events and the wait of a new attempt to `next`.
-pub fn attempt(context: &PoolContext<'_>, claim: &NodeClaim, from: &'static [State], surge: Surge, next: &mut Command) {
+pub fn add_attempt(context: &PoolContext<'_>, claim: &NodeClaim, from: &'static [State], surge: Surge, next: &mut Command) {
     next.effects.extend(cordon(context, claim, from));
     next.effects.push(create_placeholder(context, claim, &surge));
     next.events.extend(surge.notices);
-    next.wait = wait(context, claim, context.now);
+    next.wait = launch_wait(context, claim, context.now);
 }
 
 /// Returns the wait of an attempt for its node, until `readyTimeout` after `started`. Any change ends it while an older
 /// node is still starting, because that node may have to be cordoned.
-pub fn wait(context: &PoolContext<'_>, claim: &NodeClaim, started: Time) -> Wait {
+pub fn launch_wait(context: &PoolContext<'_>, claim: &NodeClaim, started: Time) -> Wait {
     let until = later(started, context.settings().ready_timeout + TimeDelta::seconds(1));
     let mut starting = context.claims.iter().filter(|other| other.is("Registered") && !other.is("Initialized"));
     if starting.any(|other| other.metadata.creation_timestamp < Some(started)) {

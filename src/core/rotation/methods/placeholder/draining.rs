@@ -25,27 +25,27 @@ use crate::{
 pub fn draining(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command, Missing> {
     let name = &claim.metadata.name;
     let mut next = if claim.metadata.is_deleting() {
-        drain(context, claim)?
+        watch_drain(context, claim)?
     } else if let Some(hold) = node::veto(context, claim, Act::Drain)? {
-        return Ok(postponed(context, claim, &hold.detail));
-    } else if replacement::is_proven(context, claim)? {
+        return Ok(postpone_deletion(context, claim, &hold.detail));
+    } else if replacement::has_usable_reserved_node(context, claim)? {
         let mut next = Command::new(Action::Drain, format!("deleting NodeClaim {name}, whose replacement node is Ready"));
         next.effects.extend(placeholders_of(context.view, name).map(|pod| surge::delete(context, pod, name)));
         next.effects.push(delete_claim(context, claim));
         next
     } else {
-        return Ok(postponed(context, claim, "no other Ready node in the NodePool is annotated as its replacement"));
+        return Ok(postpone_deletion(context, claim, "no other Ready node in the NodePool is annotated as its replacement"));
     };
-    next.effects.insert(0, mirror(context, name));
+    next.effects.insert(0, mirror_draining(context, name));
     Ok(next)
 }
 
 /// Returns the command that postpones an interrupted deletion until `readyTimeout`. It cancels the rotation after that
 /// time, or if no node is reserved as the replacement.
-fn postponed(context: &PoolContext<'_>, claim: &NodeClaim, why: &str) -> Command {
+fn postpone_deletion(context: &PoolContext<'_>, claim: &NodeClaim, why: &str) -> Command {
     let running = later(context.now, -context.settings().ready_timeout)..=context.now;
     let is_in_time = claim.metadata.stamp(keys::STARTED_AT).time().is_some_and(|started| running.contains(&started));
-    if !is_in_time || replacement::marked(context, claim).next().is_none() {
+    if !is_in_time || replacement::reserved_nodes(context, claim).next().is_none() {
         return cancel(context, claim, Cancellation::UnsafeDeletion(why));
     }
     let next = Command { wait: Wait::until(context.horizon()), ..Command::new(Action::AwaitSurge, "") };
@@ -54,13 +54,13 @@ fn postponed(context: &PoolContext<'_>, claim: &NodeClaim, why: &str) -> Command
 
 /// Returns the write that copies the state `draining` to the anchor. Once the NodeClaim is gone, only that
 /// distinguishes a completed rotation from an expiration.
-pub fn mirror(context: &PoolContext<'_>, claim: &str) -> Planned {
+pub fn mirror_draining(context: &PoolContext<'_>, claim: &str) -> Planned {
     Planned::on_pool(context.pool, PoolWrite::MirrorDraining { claim: claim.into(), at: context.now, surge: None })
 }
 
 /// Returns the command that monitors a drain and deletes leftover placeholders. It releases the anchor once the drain
 /// has released its slot.
-pub fn drain(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command, Missing> {
+pub fn watch_drain(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command, Missing> {
     let name = &claim.metadata.name;
     let (mut next, unprotect) = Missing::both(watch(context, claim), drain::unprotect(context, claim))?;
     if drain::has_given_up_turn(context, name) {

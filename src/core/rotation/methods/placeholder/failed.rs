@@ -22,7 +22,7 @@ use crate::{
 
 /// Returns the command that cleans up, releases the anchor, and counts the failure.
 pub fn count_failure(context: &PoolContext<'_>, claim: &NodeClaim, failed_at: Time) -> Command {
-    let is_shortage = shortage::caused_last_failure(context, claim).is_some();
+    let is_shortage = shortage::record_of_last_failure(context, claim).is_some();
     let effects =
         clean_up_and_release_anchor(context, claim, if is_shortage { End::Shortage { failed_at } } else { End::Failed { failed_at } });
     Command {
@@ -50,7 +50,7 @@ pub fn retry(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command, Mi
         && let Ok(surge) = replacement::surge(context, claim)?
     {
         let mut next = Command::new(Action::Retry, format!("retrying the rotation of NodeClaim {}", claim.metadata.name));
-        attempt::attempt(context, claim, &[State::Failed], surge, &mut next);
+        attempt::add_attempt(context, claim, &[State::Failed], surge, &mut next);
         return Ok(next);
     }
     Ok(end_without_retry(context, claim))

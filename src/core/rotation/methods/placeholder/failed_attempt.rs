@@ -1,6 +1,6 @@
 //! Stores on a NodeClaim why its attempts keep failing, for `status`.
 
-use super::{attempt::annotate, launches, replacement::started, unbound};
+use super::{attempt::annotate, launches, replacement::attempt_start, unscheduled};
 use crate::{
     api::{
         failed_attempt::{FailedAttempt, FailureKind, REPEATED},
@@ -27,10 +27,10 @@ pub fn store_cause(context: &PoolContext<'_>, claim: &NodeClaim, why: &str) -> R
         return Ok(None);
     }
     let placeholder = placeholder_of(context.view, &claim.metadata.name);
-    let is_launched = launches::after(context, claim, started(context.now, &claim.metadata)).any(|new| new.is("Launched"));
+    let is_launched = launches::launched_after(context, claim, attempt_start(context.now, &claim.metadata)).any(|new| new.is("Launched"));
     let failed = match placeholder {
         Some(pod) if PlaceholderState::of(placeholder) == PlaceholderState::Unbound && !is_launched => {
-            let error = context.view.or_default(unbound::karpenters_error(context, pod))?;
+            let error = context.view.or_default(unscheduled::karpenters_error(context, pod))?;
             FailedAttempt::new(
                 attempt,
                 FailureKind::NoNode,

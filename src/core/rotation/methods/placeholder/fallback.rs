@@ -2,7 +2,7 @@
 //! it continues, even if the window closes or the NodePool is frozen.
 
 use super::{
-    draining::{drain, mirror},
+    draining::{mirror_draining, watch_drain},
     ending::{Cancellation, cancel, delete_claim, required_write},
 };
 use crate::{
@@ -20,7 +20,7 @@ use crate::{
 /// the deletion is no longer allowed.
 pub fn resume(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command, Missing> {
     let mut next = if claim.metadata.is_deleting() {
-        drain(context, claim)?
+        watch_drain(context, claim)?
     } else if context.may_fall_back(claim) {
         if let Some(hold) = node::veto(context, claim, Act::Drain)? {
             return Ok(cancel(context, claim, Cancellation::UnsafeDeletion(&hold.detail)));
@@ -31,7 +31,7 @@ pub fn resume(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command, M
         let why = "no policy enables forcefulFallback, or the node is not close to its expiration";
         return Ok(cancel(context, claim, Cancellation::UnsafeDeletion(why)));
     };
-    next.effects.insert(0, mirror(context, &claim.metadata.name));
+    next.effects.insert(0, mirror_draining(context, &claim.metadata.name));
     Ok(next)
 }
 

@@ -3,7 +3,7 @@
 
 use chrono::TimeDelta;
 
-use super::{neighbours, ready, replacement::started};
+use super::{other_rotations, ready, replacement::attempt_start};
 use crate::{
     api::{
         karpenter::NodeClaim,
@@ -31,7 +31,7 @@ use crate::{
 const MOST: usize = 4;
 
 /// The reason why further launches for a placeholder are useless.
-pub enum InVain {
+pub enum UselessLaunches {
     /// This Node has no room for the placeholder, although Karpenter planned it for that.
     TooSmall(String),
     /// This many new nodes are empty, and the placeholder was scheduled on none.
@@ -39,30 +39,31 @@ pub enum InVain {
 }
 
 /// Returns the NodeClaims that were launched for any placeholder after `time`, and that no other rotation uses.
-fn untaken<'a>(context: &PoolContext<'a>, claim: &NodeClaim, time: Time) -> impl Iterator<Item = &'a NodeClaim> {
+fn unassigned_claims<'a>(context: &PoolContext<'a>, claim: &NodeClaim, time: Time) -> impl Iterator<Item = &'a NodeClaim> {
     let claims = context.claims.iter().copied();
     let new = claims.filter(move |came| came.is_for_placeholder() && ready::came_after(came, time) && !came.metadata.is_deleting());
-    new.filter(|came| came.node().is_none_or(|node| neighbours::on(context, claim, node).is_none()))
+    new.filter(|came| came.node().is_none_or(|node| other_rotations::using_node(context, claim, node).is_none()))
 }
 
 /// Returns the NodeClaims that may have been launched after `time` for this rotation's placeholder, and that no other
 /// rotation uses.
-pub fn after<'a>(context: &PoolContext<'a>, claim: &NodeClaim, time: Time) -> impl Iterator<Item = &'a NodeClaim> {
+pub fn launched_after<'a>(context: &PoolContext<'a>, claim: &NodeClaim, time: Time) -> impl Iterator<Item = &'a NodeClaim> {
     let placeholder = placeholder_of(context.view, &claim.metadata.name).filter(|_| context.has_several());
-    untaken(context, claim, time).filter(move |came| placeholder.is_none_or(|placeholder| neighbours::suits(came, placeholder)))
+    unassigned_claims(context, claim, time)
+        .filter(move |came| placeholder.is_none_or(|placeholder| other_rotations::may_fit(came, placeholder)))
 }
 
 /// Returns the time after which a node launched for a placeholder counts as new to this attempt. With several slots it
 /// is earlier than the attempt, which may get an older attempt's node or delete those that others left.
-fn since(context: &PoolContext<'_>, claim: &NodeClaim) -> Time {
-    let started = started(context.now, &claim.metadata);
+fn new_since(context: &PoolContext<'_>, claim: &NodeClaim) -> Time {
+    let started = attempt_start(context.now, &claim.metadata);
     if context.has_several() { later(started, -context.settings().ready_timeout) } else { started }
 }
 
 /// Returns whether `came` was launched during this attempt, and no other rotation uses it.
 pub fn is_new(context: &PoolContext<'_>, claim: &NodeClaim, came: &NodeClaim) -> bool {
-    let since = if came.is_for_placeholder() { since(context, claim) } else { started(context.now, &claim.metadata) };
-    ready::came_after(came, since) && came.node().is_none_or(|node| neighbours::on(context, claim, node).is_none())
+    let since = if came.is_for_placeholder() { new_since(context, claim) } else { attempt_start(context.now, &claim.metadata) };
+    ready::came_after(came, since) && came.node().is_none_or(|node| other_rotations::using_node(context, claim, node).is_none())
 }
 
 /// Returns whether a node is still starting, or became initialized so recently that the scheduler may not have seen it.
@@ -74,15 +75,15 @@ pub fn is_on_its_way(context: &PoolContext<'_>, came: &NodeClaim) -> bool {
 }
 
 /// Returns why further launches for this unscheduled placeholder are useless; `None` if they may still succeed.
-pub fn in_vain(context: &PoolContext<'_>, claim: &NodeClaim, placeholder: &Pod) -> Result<Option<InVain>, Missing> {
+pub fn find_useless(context: &PoolContext<'_>, claim: &NodeClaim, placeholder: &Pod) -> Result<Option<UselessLaunches>, Missing> {
     let created = placeholder.metadata.creation_timestamp.unwrap_or(context.now);
-    let is_for_another = |came: &NodeClaim| is_on_its_way(context, came) && neighbours::may_await(context, claim, came);
-    let initialized = after(context, claim, created).filter(|came| came.is("Initialized") && !is_for_another(came));
-    let empty = keep(initialized, |came| is_empty(context, claim, came))?;
-    let too_small = keep(empty.iter().copied(), |came| is_too_small(context, came, placeholder))?;
+    let is_for_another = |came: &NodeClaim| is_on_its_way(context, came) && other_rotations::may_await(context, claim, came);
+    let initialized = launched_after(context, claim, created).filter(|came| came.is("Initialized") && !is_for_another(came));
+    let empty = filter_claims(initialized, |came| is_empty(context, claim, came))?;
+    let too_small = filter_claims(empty.iter().copied(), |came| is_too_small(context, came, placeholder))?;
     Ok(match too_small.first().and_then(|came| came.node()) {
-        Some(node) => Some(InVain::TooSmall(node.into())),
-        None => (empty.len() >= MOST).then_some(InVain::TooMany(empty.len())),
+        Some(node) => Some(UselessLaunches::TooSmall(node.into())),
+        None => (empty.len() >= MOST).then_some(UselessLaunches::TooMany(empty.len())),
     })
 }
 
@@ -97,8 +98,8 @@ pub fn unused<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Vec<&'
         return Ok(Vec::new());
     }
     let is_draining = leaving().next().is_some();
-    let is_wanted = |came: &NodeClaim| (is_draining && came.is("Initialized")) || neighbours::may_await(context, claim, came);
-    keep(untaken(context, claim, since(context, claim)).filter(|came| !is_wanted(came)), |came| {
+    let is_wanted = |came: &NodeClaim| (is_draining && came.is("Initialized")) || other_rotations::may_await(context, claim, came);
+    filter_claims(unassigned_claims(context, claim, new_since(context, claim)).filter(|came| !is_wanted(came)), |came| {
         let is_awaited = !came.is("Initialized") && may_be_awaited(context)?;
         Ok(!is_awaited && (came.node().is_none() || is_empty(context, claim, came)?))
     })
@@ -112,7 +113,7 @@ pub fn is_of_same_type(one: &NodeClaim, other: &NodeClaim) -> bool {
 }
 
 /// Returns the write that deletes `came`, an unused NodeClaim that was launched for the rotation of `claim`.
-pub fn reap(context: &PoolContext<'_>, claim: &NodeClaim, came: &NodeClaim) -> Planned {
+pub fn delete_unused(context: &PoolContext<'_>, claim: &NodeClaim, came: &NodeClaim) -> Planned {
     let reap = Effect::Claim(came.metadata.name.clone(), ClaimWrite::Reap { uid: came.metadata.uid.clone() });
     let log =
         format!("deleted the unused NodeClaim {}, which was launched for the rotation of {}", came.metadata.name, claim.metadata.name);
@@ -125,7 +126,7 @@ pub fn is_empty(context: &PoolContext<'_>, claim: &NodeClaim, came: &NodeClaim) 
     let Some(node) = came.node() else { return Ok(false) };
     Ok(ready::reapable(
         came,
-        since(context, claim),
+        new_since(context, claim),
         &claim.metadata.name,
         context.view.pods_on(node)?,
         &context.config.placeholder.namespace,
@@ -156,7 +157,7 @@ fn is_too_small(context: &PoolContext<'_>, came: &NodeClaim, placeholder: &Pod) 
 }
 
 /// Returns the NodeClaims for which `holds` is true. The missing facts of all of them are requested together.
-fn keep<'a>(
+fn filter_claims<'a>(
     claims: impl Iterator<Item = &'a NodeClaim>,
     holds: impl Fn(&NodeClaim) -> Result<bool, Missing>,
 ) -> Result<Vec<&'a NodeClaim>, Missing> {

@@ -4,13 +4,13 @@
 use chrono::TimeDelta;
 
 use super::{
-    abandon, apart, attempt,
+    abandon, attempt,
     ending::{Cancellation, cancel, delete_claim, required_write},
-    launches::{self, InVain},
+    launches::{self, UselessLaunches},
     preferences, ready,
-    replacement::{self, Replacement, started},
+    replacement::{self, Replacement, attempt_start},
     rollback::{Cause, rollback},
-    rolling_out, turns, unbound,
+    rolling_out, spread, turns, unscheduled,
 };
 use crate::{
     api::{
@@ -46,18 +46,18 @@ pub fn pending(context: &PoolContext<'_>, verdict: &Verdict, claim: &NodeClaim, 
         return Ok(cancel(context, claim, Cancellation::DisruptedByKarpenter));
     }
     let record = Record::of(context, claim);
-    let started = record.as_ref().map_or_else(|| started(context.now, &claim.metadata), |record| record.since);
+    let started = record.as_ref().map_or_else(|| attempt_start(context.now, &claim.metadata), |record| record.since);
     let timeout = context.settings().ready_timeout;
     if context.now - started > timeout {
-        let eviction = record.filter(|_| gate.is_none()).map_or(Ok(None), |record| end_rollouts(context, claim, &record))?;
+        let eviction = record.filter(|_| gate.is_none()).map_or(Ok(None), |record| step_after_rollout_timeout(context, claim, &record))?;
         return eviction.map_or_else(|| rollback(context, claim, Cause::Timeout { after: timeout, gate }), Ok);
     }
     let name = &claim.metadata.name;
     let (pod_name, pod) = (placeholder_name(name), placeholder_of(context.view, name));
-    let (state, size) = (PlaceholderState::of(pod), size(context, pod));
+    let (state, size) = (PlaceholderState::of(pod), next_reservation(context, pod));
     let host = state.node().and_then(|node| context.claim_on(node));
     let mut next = Command::new(Action::AwaitSurge, "");
-    next.wait = attempt::wait(context, claim, started);
+    next.wait = attempt::launch_wait(context, claim, started);
     next.effects = attempt::cordon(context, claim, &[State::None, State::Pending]);
     let note = |host: &NodeClaim| {
         context.dispensable(Effect::Claim(name.clone(), ClaimWrite::NoteSurgeClaim { induced: host.metadata.name.clone() }))
@@ -73,17 +73,19 @@ pub fn pending(context: &PoolContext<'_>, verdict: &Verdict, claim: &NodeClaim, 
         return await_rollouts(context, claim, &record, next);
     }
     if let Some(node) = state.node()
-        && let Some(anew) = misplaced(context, claim, size, node, host)?
+        && let Some(anew) = reason_to_recreate(context, claim, size, node, host)?
     {
-        return create(context, claim, Some(anew), next);
+        return add_placeholder(context, claim, Some(anew), next);
     }
     match state {
         PlaceholderState::Missing => match node::veto(context, claim, Act::Drain)? {
-            Some(hold) => Ok(await_release(context, claim, &hold, next)),
-            None => create(context, claim, None, next),
+            Some(hold) => Ok(await_end_of_hold(context, claim, &hold, next)),
+            None => add_placeholder(context, claim, None, next),
         },
         // A placeholder that was evicted, preempted or rejected by a kubelet is recreated.
-        PlaceholderState::Terminal { why } => create(context, claim, Some((format!("its placeholder terminated ({why})"), size)), next),
+        PlaceholderState::Terminal { why } => {
+            add_placeholder(context, claim, Some((format!("its placeholder terminated ({why})"), size)), next)
+        }
         PlaceholderState::Terminating => Ok(next.waiting(format!("the previous placeholder {pod_name} is terminating"))),
         PlaceholderState::Unbound => match pod {
             Some(pod) => await_node(context, claim, pod, next),
@@ -105,55 +107,55 @@ fn await_replacement(
     size: Reservation,
     next: Command,
 ) -> Result<Command, Missing> {
-    let (node, yielded) = match replacement::of(context, claim)? {
+    let (node, yielded) = match replacement::find_state(context, claim)? {
         Replacement::Ready(node) => (node, None),
-        Replacement::Unproven(node, hold) => {
-            let attempt = (node.as_str(), started(context.now, &claim.metadata));
+        Replacement::AwaitingDaemonSets(node, hold) => {
+            let attempt = (node.as_str(), attempt_start(context.now, &claim.metadata));
             match daemon_sets::yields_to(context, verdict, claim, attempt)? {
                 Some(urgency) => (node, Some(yielding::event(context, claim, &hold, urgency))),
                 None => return Ok(Command { wait: Wait::until(context.horizon()), ..next }.waiting(hold.detail)),
             }
         }
         Replacement::Misfit(why) if whole_node_fits(context, claim, size)? => {
-            return create(context, claim, Some((why, Reservation::WholeNode)), next);
+            return add_placeholder(context, claim, Some((why, Reservation::WholeNode)), next);
         }
         Replacement::Misfit(why) | Replacement::Awaited(why) => return Ok(next.waiting(why)),
     };
     if is_disrupted(context, claim)? {
         return Ok(cancel(context, claim, Cancellation::DisruptedByKarpenter));
     }
-    if let Some(why) = preferences::objection(context, claim, &node)?
+    if let Some(why) = preferences::reason_to_reject_host(context, claim, &node)?
         && whole_node_fits(context, claim, size)?
     {
-        return create(context, claim, Some((why, Reservation::WholeNode)), next);
+        return add_placeholder(context, claim, Some((why, Reservation::WholeNode)), next);
     }
-    let (veto, turn) = Missing::both(node::veto(context, claim, Act::Drain), turns::wait(context, claim))
+    let (veto, turn) = Missing::both(node::veto(context, claim, Act::Drain), turns::reason_to_wait(context, claim))
         .map_err(|missing| missing.and(dry_run::drain(context, claim)))?;
     if let (None, Some(why)) = (&veto, turn) {
         return Ok(Command { wait: Wait::until(context.horizon()), ..next }.waiting(format!("Node {node} is Ready, and {why}")));
     }
-    let mut next = leave_for(context, claim, &node, context.now, next)?;
+    let mut next = move_pods(context, claim, &node, context.now, next)?;
     if veto.is_none() {
-        next.events.extend(yielded.into_iter().chain(apart::given_up(context, claim, &node)?));
+        next.events.extend(yielded.into_iter().chain(spread::override_event(context, claim, &node)?));
     }
     Ok(next)
 }
 
 /// Returns the command that moves the Pods to `node`, which has been Ready since `ready`: first by their rollouts, then
 /// by the drain. It waits if the old node is held, or if the dry run of its deletion fails.
-fn leave_for(context: &PoolContext<'_>, claim: &NodeClaim, node: &str, ready: Time, mut next: Command) -> Result<Command, Missing> {
+fn move_pods(context: &PoolContext<'_>, claim: &NodeClaim, node: &str, ready: Time, mut next: Command) -> Result<Command, Missing> {
     match Missing::both(node::veto(context, claim, Act::Drain), dry_run::drain(context, claim))? {
-        (Some(hold), _) => return Ok(await_release(context, claim, &hold, next)),
+        (Some(hold), _) => return Ok(await_end_of_hold(context, claim, &hold, next)),
         (None, Some(refusal)) => return Ok(next.waiting_on(refusal)),
         (None, None) => {}
     }
-    let path = take_over(context, claim, node, &mut next)?;
+    let path = adopt_replacement(context, claim, node, &mut next)?;
     let moving = rollouts::moving(context, claim)?;
     if !moving.is_empty() {
         return rolling_out::begin(context, claim, node, &moving, next);
     }
-    let wait = (ready - started(context.now, &claim.metadata)).max(TimeDelta::zero());
-    let mut next = to_draining(context, claim, node, (wait, path), next);
+    let wait = (ready - attempt_start(context.now, &claim.metadata)).max(TimeDelta::zero());
+    let mut next = start_drain(context, claim, node, (wait, path), next);
     next.effects.extend(drain::unprotect(context, claim)?);
     Ok(next)
 }
@@ -167,7 +169,7 @@ fn await_rollouts(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record,
         // The attempt must still reach its rollback.
         Err(missing) => return Ok(next.waiting(context.view.failure(missing)?)),
     };
-    let is_marked = replacement::marked(context, claim).any(|node| node == record.node);
+    let is_marked = replacement::reserved_nodes(context, claim).any(|node| node == record.node);
     if let Some(abandon) = abandon::abandon_impossible_rollouts(context, claim, record, &staying)? {
         Ok(abandon)
     } else if !staying.is_empty() {
@@ -176,15 +178,15 @@ fn await_rollouts(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record,
         Ok(release)
     } else if is_disrupted(context, claim)? {
         Ok(cancel(context, claim, Cancellation::DisruptedByKarpenter))
-    } else if is_marked && replacement::is_proven(context, claim)? {
-        leave_for(context, claim, &record.node, record.since, next)
+    } else if is_marked && replacement::has_usable_reserved_node(context, claim)? {
+        move_pods(context, claim, &record.node, record.since, next)
     } else {
         Ok(next.waiting(format!("Node {} can no longer run the Pods of the old node", record.node)))
     }
 }
 
 /// Returns the command for rollouts that have timed out; `None` if the attempt must be rolled back.
-fn end_rollouts(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record) -> Result<Option<Command>, Missing> {
+fn step_after_rollout_timeout(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record) -> Result<Option<Command>, Missing> {
     match rolling_out::give_up(context, claim, record)? {
         None => abandon::step_at_timeout(context, claim, record),
         eviction => Ok(eviction),
@@ -192,7 +194,7 @@ fn end_rollouts(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record) -
 }
 
 /// Makes `next` wait for a hold to end while the node stays cordoned, with a `NodeHeld` Event unless the hold is brief.
-fn await_release(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker, next: Command) -> Command {
+fn await_end_of_hold(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker, next: Command) -> Command {
     let (name, why) = (&claim.metadata.name, &hold.detail);
     let message = format!(
         "{NODE_OF_CLAIM} {name} is cordoned, but can't be drained now: {why}. The attempt is rolled back if this lasts until \
@@ -208,13 +210,13 @@ fn await_release(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker, n
 
 /// Returns the size of the next placeholder: the policy's, or a whole node if the present placeholder already has that
 /// size.
-fn size(context: &PoolContext<'_>, pod: Option<&Pod>) -> Reservation {
+fn next_reservation(context: &PoolContext<'_>, pod: Option<&Pod>) -> Reservation {
     let is_whole = pod.is_some_and(|pod| pod.metadata.annotation(keys::RESERVATION).is_some());
     if is_whole { Reservation::WholeNode } else { size::reservation(context) }
 }
 
 /// Returns why the placeholder can't stay on this node, and the size with which to recreate it; `None` if it can stay.
-fn misplaced(
+fn reason_to_recreate(
     context: &PoolContext<'_>,
     claim: &NodeClaim,
     size: Reservation,
@@ -235,13 +237,13 @@ fn misplaced(
         return Ok(Some((format!("the placeholder's node {node} is being deleted"), size)));
     }
     // With a short lifetime, a node launched for this attempt may be due from its first second.
-    let is_due = !ready::came_after(host, started(context.now, &claim.metadata)) && context.is_due(&host.metadata.name);
+    let is_due = !ready::came_after(host, attempt_start(context.now, &claim.metadata)) && context.is_due(&host.metadata.name);
     // The Pods would move twice. Not every version of Karpenter accepts a term that keeps a Pod off one node, but a Pod
     // of the size of a whole node fits on no node that is in use.
     let objection = if is_due {
         Some(format!("the placeholder's node {node} is also due for replacement"))
     } else {
-        apart::objection(context, claim, node)?
+        spread::reason_to_reject_host(context, claim, node)?
     };
     match objection {
         Some(why) if whole_node_fits(context, claim, size)? => Ok(Some((why, Reservation::WholeNode))),
@@ -263,7 +265,7 @@ fn is_disrupted(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, Mi
 
 /// Adds the creation of the placeholder to `next`. With `anew`, a reason and a size, it replaces a useless placeholder
 /// within the same attempt and its timeout.
-fn create(
+fn add_placeholder(
     context: &PoolContext<'_>,
     claim: &NodeClaim,
     anew: Option<(String, Reservation)>,
@@ -281,10 +283,11 @@ fn create(
     if anew.is_some() {
         next.effects.push(surge::delete(context, &placeholder_name(name), name));
     }
-    if anew.is_some() && reservation != size(context, placeholder_of(context.view, name)) {
+    if anew.is_some() && reservation != next_reservation(context, placeholder_of(context.view, name)) {
         let is_outgrown = |came: &&NodeClaim| !launches::is_of_same_type(came, claim);
-        next.effects
-            .extend(launches::unused(context, claim)?.into_iter().filter(is_outgrown).map(|came| launches::reap(context, claim, came)));
+        next.effects.extend(
+            launches::unused(context, claim)?.into_iter().filter(is_outgrown).map(|came| launches::delete_unused(context, claim, came)),
+        );
     }
     next.effects.push(attempt::create_placeholder(context, claim, &surge));
     next.events.extend(surge.notices);
@@ -298,21 +301,21 @@ fn create(
 /// Returns the next command while the placeholder is not scheduled: wait, enlarge it, or roll back. If Karpenter
 /// overestimates an instance type, it launches one useless node after the other.
 fn await_node(context: &PoolContext<'_>, claim: &NodeClaim, pod: &Pod, next: Command) -> Result<Command, Missing> {
-    match context.view.or_default(launches::in_vain(context, claim, pod))? {
+    match context.view.or_default(launches::find_useless(context, claim, pod))? {
         None if is_crowded_out(context, claim, pod)? => {
             let why = "no node can fit both the placeholder and the DaemonSet Pods that are Pending on the old node".into();
-            create(context, claim, Some((why, Reservation::WholeNode)), next)
+            add_placeholder(context, claim, Some((why, Reservation::WholeNode)), next)
         }
-        None => unbound::wait(context, claim, pod, next),
-        Some(InVain::TooSmall(node)) => {
+        None => unscheduled::wait(context, claim, pod, next),
+        Some(UselessLaunches::TooSmall(node)) => {
             let why = format!("the new node {node} has less allocatable capacity than Karpenter expected");
-            if size(context, Some(pod)) == Reservation::WholeNode {
+            if next_reservation(context, Some(pod)) == Reservation::WholeNode {
                 return rollback(context, claim, Cause::InVain(why));
             }
             // The useless nodes count toward the limits, so they are deleted now.
-            create(context, claim, Some((why, Reservation::WholeNode)), next)
+            add_placeholder(context, claim, Some((why, Reservation::WholeNode)), next)
         }
-        Some(InVain::TooMany(count)) => {
+        Some(UselessLaunches::TooMany(count)) => {
             rollback(context, claim, Cause::InVain(format!("the placeholder was not scheduled on any of {count} new nodes")))
         }
     }
@@ -321,31 +324,33 @@ fn await_node(context: &PoolContext<'_>, claim: &NodeClaim, pod: &Pod, next: Com
 /// Returns whether Karpenter found no node for the placeholder while DaemonSet Pods are Pending on the old node. A
 /// larger instance would fit both, so Karpenter is asked first; a whole-node request then leaves room for them.
 fn is_crowded_out(context: &PoolContext<'_>, claim: &NodeClaim, pod: &Pod) -> Result<bool, Missing> {
-    let is_declined = size(context, Some(pod)) == Reservation::Pods && context.view.or_default(unbound::is_declined(context, pod))?;
+    let is_declined =
+        next_reservation(context, Some(pod)) == Reservation::Pods && context.view.or_default(unscheduled::is_declined(context, pod))?;
     Ok(is_declined && !size::pending_daemons(context, claim)?.is_empty())
 }
 
 /// Adds the writes that protect the replacement node and delete surplus new nodes. Returns whether the replacement is
 /// new or already existed.
-fn take_over(context: &PoolContext<'_>, claim: &NodeClaim, host: &str, next: &mut Command) -> Result<SurgePath, Missing> {
+fn adopt_replacement(context: &PoolContext<'_>, claim: &NodeClaim, host: &str, next: &mut Command) -> Result<SurgePath, Missing> {
     let its_claim = context.claim_on(host);
-    let started = started(context.now, &claim.metadata);
+    let started = attempt_start(context.now, &claim.metadata);
     // Karpenter may not have recorded the Node in its NodeClaim yet; until then the Node's own age counts. Timestamps
     // have whole seconds, so a node created in the same second is new.
     let of_node = || context.view.node(host).ok().flatten().and_then(|node| node.metadata.creation_timestamp);
     let came = its_claim.map_or_else(of_node, |claim| claim.metadata.creation_timestamp).is_some_and(|created| created >= started);
     let came = came || its_claim.is_some_and(|new| launches::is_new(context, claim, new));
     let is_surplus = |other: &&NodeClaim| its_claim.is_some_and(|host| host.metadata.name != other.metadata.name);
-    next.effects
-        .extend(launches::unused(context, claim)?.into_iter().filter(is_surplus).map(|other| launches::reap(context, claim, other)));
-    next.effects.extend(its_claim.filter(|_| came).and_then(|new| note_way_back(context, claim, new)));
+    next.effects.extend(
+        launches::unused(context, claim)?.into_iter().filter(is_surplus).map(|other| launches::delete_unused(context, claim, other)),
+    );
+    next.effects.extend(its_claim.filter(|_| came).and_then(|new| store_original_capacity_type(context, claim, new)));
     next.effects.push(context.dispensable(Effect::Node(host.into(), NodeWrite::Protect { claim: claim.metadata.name.clone() })));
     Ok(if came { SurgePath::Provisioned } else { SurgePath::Absorbed })
 }
 
 /// Turns `next` into the command that drains the old node. The placeholder is deleted just before the old NodeClaim;
 /// otherwise Karpenter would find no room for the evicted Pods, and launch a third node.
-fn to_draining(
+fn start_drain(
     context: &PoolContext<'_>,
     claim: &NodeClaim,
     host: &str,
@@ -369,7 +374,7 @@ fn to_draining(
 }
 
 /// Returns the write that stores the original capacity type on a replacement that got a different one.
-fn note_way_back(context: &PoolContext<'_>, old: &NodeClaim, new: &NodeClaim) -> Option<Planned> {
+fn store_original_capacity_type(context: &PoolContext<'_>, old: &NodeClaim, new: &NodeClaim) -> Option<Planned> {
     let capacity_type = labels::way_back(context.settings(), old, new)?.into();
     Some(context.dispensable(Effect::Claim(new.metadata.name.clone(), ClaimWrite::NoteOriginal { capacity_type })).gone_is_fine())
 }

@@ -19,7 +19,7 @@ use crate::{
 /// Returns why this existing node should not be the replacement: it lacks a label that a moving Pod prefers. A node
 /// that Karpenter launched for the placeholder is accepted, because Karpenter dropped the preference for lack of
 /// capacity.
-pub fn objection(context: &PoolContext<'_>, claim: &NodeClaim, host_name: &str) -> Result<Option<String>, Missing> {
+pub fn reason_to_reject_host(context: &PoolContext<'_>, claim: &NodeClaim, host_name: &str) -> Result<Option<String>, Missing> {
     let can_get_other_node = claim.metadata.annotation(keys::SHORTAGE).is_none() && Spare::of(context.pool, context.claims).holds(claim);
     if !can_get_other_node || context.claim_on(host_name).is_none_or(|host| launches::is_new(context, claim, host)) {
         return Ok(None);

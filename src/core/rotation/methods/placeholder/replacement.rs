@@ -20,7 +20,7 @@ use crate::{
 
 /// Returns when the NodeClaim's attempt started. It returns `now` if the NodeClaim is not `pending` or has no valid
 /// start time, because this pass then stores a new one.
-pub fn started(now: Time, claim: &Meta) -> Time {
+pub fn attempt_start(now: Time, claim: &Meta) -> Time {
     let stamped = claim.stamp(keys::STARTED_AT).time().filter(|started| *started <= now);
     stamped.filter(|_| State::of(claim) == State::Pending).unwrap_or(now)
 }
@@ -30,7 +30,7 @@ pub enum Replacement {
     /// This Node can take over.
     Ready(String),
     /// This Node can take over once its DaemonSet Pods are Ready.
-    Unproven(String, Blocker),
+    AwaitingDaemonSets(String, Blocker),
     /// The placeholder's node is Ready, but can't run the Pods that must move, for this reason.
     Misfit(String),
     /// There is no usable node yet, for this reason.
@@ -38,7 +38,7 @@ pub enum Replacement {
 }
 
 /// Returns the state of the replacement, which is the node that the placeholder runs on.
-pub fn of(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Replacement, Missing> {
+pub fn find_state(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Replacement, Missing> {
     let placeholder = placeholder_of(context.view, &claim.metadata.name);
     let host = match PlaceholderState::of(placeholder) {
         PlaceholderState::Running { node } => context.view.node(&node)?,
@@ -49,9 +49,9 @@ pub fn of(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Replacement, M
         Err(words) => return Ok(Replacement::Awaited(words)),
     };
     let Some(host) = host else { return Ok(Replacement::Ready(node)) };
-    Ok(match Missing::both(misfit(context, claim, host), daemon_sets::hold(context, claim, &node)) {
+    Ok(match Missing::both(reason_pods_do_not_fit(context, claim, host), daemon_sets::hold(context, claim, &node)) {
         Ok((None, None)) => Replacement::Ready(node),
-        Ok((None, Some(hold))) => Replacement::Unproven(node, hold),
+        Ok((None, Some(hold))) => Replacement::AwaitingDaemonSets(node, hold),
         Ok((Some(why), _)) => Replacement::Misfit(format!("the placeholder's node {node} can't run the Pods of the old node: {why}")),
         // The attempt must still reach its rollback.
         Err(missing) => Replacement::Awaited(context.view.failure(missing)?),
@@ -62,12 +62,12 @@ pub fn of(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Replacement, M
 ///
 /// Permission to annotate NodePools and NodeClaims is not enough to forge that. Nodes that never became usable have the
 /// annotation too.
-pub fn is_proven(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, Missing> {
-    for name in marked(context, claim) {
+pub fn has_usable_reserved_node(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, Missing> {
+    for name in reserved_nodes(context, claim) {
         if context.claim_on(name).is_some_and(|host| host.is("Initialized") && !host.metadata.is_deleting())
             && let Some(host) = context.view.node(name)?
             && ready::unusable(host, context.name()).is_none()
-            && misfit(context, claim, host).or_else(|missing| context.view.failure(missing).map(Some))?.is_none()
+            && reason_pods_do_not_fit(context, claim, host).or_else(|missing| context.view.failure(missing).map(Some))?.is_none()
         {
             return Ok(true);
         }
@@ -76,12 +76,12 @@ pub fn is_proven(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, M
 }
 
 /// Returns the Nodes other than the old one whose `surge-for` annotation names this rotation.
-pub fn marked<'a>(context: &PoolContext<'a>, claim: &'a NodeClaim) -> impl Iterator<Item = &'a str> {
+pub fn reserved_nodes<'a>(context: &PoolContext<'a>, claim: &'a NodeClaim) -> impl Iterator<Item = &'a str> {
     context.nodes_for(&claim.metadata.name).into_iter().filter(|name| claim.node() != Some(name))
 }
 
 /// Returns why the old node's Pods can't run on `host`; `None` if they can.
-fn misfit(context: &PoolContext<'_>, claim: &NodeClaim, host: &Node) -> Result<Option<String>, Missing> {
+fn reason_pods_do_not_fit(context: &PoolContext<'_>, claim: &NodeClaim, host: &Node) -> Result<Option<String>, Missing> {
     let Some(old) = claim.node() else { return Ok(None) };
     let pods = Missing::both(context.view.pods_on(old), context.view.pods_on(&host.metadata.name));
     let (old, (pods, there)) = Missing::both(context.view.node(old), pods)?;

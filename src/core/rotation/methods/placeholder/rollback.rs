@@ -6,8 +6,8 @@ use super::{
     attempt::begin,
     ending::{Cancellation, cancel, cleanup_writes, rejection_event, release_anchor_and_log, release_anchor_as_canceled},
     failed_attempt, launches, ready,
-    replacement::{self, Replacement, started},
-    rolling_out, shortage, unbound,
+    replacement::{self, Replacement, attempt_start},
+    rolling_out, shortage, unscheduled,
 };
 use crate::{
     api::{
@@ -60,7 +60,7 @@ pub enum Cause<'a> {
 /// Returns the command that rolls back an attempt: it reverts the rollouts, cleans up, deletes unused new nodes, sets
 /// the NodeClaim to `failed`, and counts the failure. An attempt that only waited for a hold is canceled instead.
 pub fn rollback(context: &PoolContext<'_>, claim: &NodeClaim, cause: Cause<'_>) -> Result<Command, Missing> {
-    let (name, started) = (&claim.metadata.name, started(context.now, &claim.metadata));
+    let (name, started) = (&claim.metadata.name, attempt_start(context.now, &claim.metadata));
     let pod = placeholder_of(context.view, name);
     let state = PlaceholderState::of(pod);
     let record = Record::of(context, claim);
@@ -99,11 +99,11 @@ pub fn rollback(context: &PoolContext<'_>, claim: &NodeClaim, cause: Cause<'_>) 
     }
     let has_timed_out = matches!(cause, Cause::Timeout { .. });
     if let Some(pod) = pod.filter(|_| has_timed_out && state == PlaceholderState::Unbound)
-        && context.view.or_default(unbound::lacks_capacity(context, claim, pod))?
+        && context.view.or_default(unscheduled::lacks_capacity(context, claim, pod))?
     {
         next.effects.push(context.dispensable(Effect::Claim(name.clone(), ClaimWrite::NoteShortage)));
     }
-    let shortage = if has_timed_out { shortage::note(context, claim)? } else { None };
+    let shortage = if has_timed_out { shortage::store_shortage(context, claim)? } else { None };
     let end = if shortage.is_some() { End::Shortage { failed_at: context.now } } else { End::Failed { failed_at: context.now } };
     next.effects.extend(shortage);
     clean_up_and_reap(context, claim, &state, &mut next)?;
@@ -121,7 +121,7 @@ pub fn rollback(context: &PoolContext<'_>, claim: &NodeClaim, cause: Cause<'_>) 
 /// repeated rollback has already removed the evidence.
 fn store_cause(context: &PoolContext<'_>, claim: &NodeClaim, why: &str) -> Option<Planned> {
     let (pool, name) = (&context.pool.metadata, &claim.metadata.name);
-    let attempt = started(context.now, &claim.metadata)..=context.now;
+    let attempt = attempt_start(context.now, &claim.metadata)..=context.now;
     if LastFailure::of(pool).is_some_and(|noted| noted.claim == *name && attempt.contains(&noted.at)) {
         return None;
     }
@@ -132,7 +132,7 @@ fn store_cause(context: &PoolContext<'_>, claim: &NodeClaim, why: &str) -> Optio
 /// Returns the blocker if the replacement is Ready, and the drain only waits for Pods elsewhere or for something brief.
 /// The attempt itself has not failed then.
 fn awaited_workload(context: &PoolContext<'_>, claim: &NodeClaim, gate: Option<&Blocker>) -> Result<Option<Blocker>, Missing> {
-    if !matches!(replacement::of(context, claim)?, Replacement::Ready(_)) {
+    if !matches!(replacement::find_state(context, claim)?, Replacement::Ready(_)) {
         return Ok(None);
     }
     if let Some(brief) = gate.filter(|gate| node::is_brief(context, claim, gate)) {
@@ -150,14 +150,14 @@ fn failure_messages(context: &PoolContext<'_>, claim: &NodeClaim, cause: &Cause<
     let is_full = state == PlaceholderState::Unbound && pod.is_some_and(affinity::is_reserved);
     let hint =
         if is_full { ". A full capacity reservation has no room for a replacement node: allow on-demand in the NodePool too" } else { "" };
-    let replacement = replacement::of(context, claim)?;
+    let replacement = replacement::find_state(context, claim)?;
     let is_rolling_out = Record::of(context, claim).is_some();
     let waits_only_for_gate = is_rolling_out || pod.is_none() || matches!(replacement, Replacement::Ready(_));
     let missing = match replacement {
         _ if is_rolling_out => "its rollouts had started, but its drain had not".into(),
-        _ if let Some(words) = unbound::unregistered(context, claim) => words,
+        _ if let Some(words) = unscheduled::unregistered_node_message(context, claim) => words,
         Replacement::Misfit(why) | Replacement::Awaited(why) => why,
-        Replacement::Unproven(_, hold) => hold.detail,
+        Replacement::AwaitingDaemonSets(_, hold) => hold.detail,
         Replacement::Ready(_) => node::veto(context, claim, Act::Drain)?
             .map_or_else(|| state.to_string(), |hold| format!("the old node is held: {}", hold.detail)),
     };
@@ -191,13 +191,13 @@ fn clean_up_and_reap(context: &PoolContext<'_>, claim: &NodeClaim, state: &Place
     let new = context.claims.iter().filter(|came| launches::is_new(context, claim, came) && !came.metadata.is_deleting());
     for came in new.filter(|came| !unused.contains(came)) {
         if context.view.or_default(is_own_and_empty(context, claim, came, state))? {
-            next.effects.push(launches::reap(context, claim, came));
+            next.effects.push(launches::delete_unused(context, claim, came));
         } else {
             next.events.extend(not_ready_event(context, came));
         }
     }
     next.effects.extend(cleanup_writes(context, &claim.metadata.name));
-    next.effects.extend(unused.iter().map(|came| launches::reap(context, claim, came)));
+    next.effects.extend(unused.iter().map(|came| launches::delete_unused(context, claim, came)));
     Ok(())
 }
 
@@ -205,7 +205,7 @@ fn clean_up_and_reap(context: &PoolContext<'_>, claim: &NodeClaim, state: &Place
 /// Karpenter's Event nominates it.
 fn is_own_and_empty(context: &PoolContext<'_>, claim: &NodeClaim, came: &NodeClaim, state: &PlaceholderState) -> Result<bool, Missing> {
     let Some(node) = came.node() else { return Ok(false) };
-    let nominates = |said: &PodEvent| said.reason == NOMINATED && unbound::names(said, came);
+    let nominates = |said: &PodEvent| said.reason == NOMINATED && unscheduled::nominates_claim(said, came);
     let is_own = claim.metadata.annotation(keys::SURGE_CLAIM) == Some(&came.metadata.name)
         || state.node() == Some(node)
         || (*state == PlaceholderState::Unbound

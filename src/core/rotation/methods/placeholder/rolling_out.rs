@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use chrono::SubsecRound;
 
-use super::{ending::required_write, replacement::started};
+use super::{ending::required_write, replacement::attempt_start};
 use crate::{
     api::{
         deployment::{Deployment, OptIn},
@@ -165,7 +165,7 @@ fn progress(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record, pod: 
     if may_abandon && let Some(error) = best_effort::quota_error(context, pod, deployment, record.since)? {
         return Ok(Progress::Impossible(Abandonment::QuotaFull, format!("{} ({error})", Abandonment::QuotaFull.describe())));
     }
-    let deploy = best_effort::judge_deploy(context, pod, deployment, started(context.now, &claim.metadata))?;
+    let deploy = best_effort::judge_deploy(context, pod, deployment, attempt_start(context.now, &claim.metadata))?;
     Ok(if deployment.is_rolling_out() && deploy == Deploy::Progressing { Progress::OwnerDeploys } else { Progress::Awaited })
 }
 

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use chrono::{SubsecRound, TimeDelta};
 use serde::{Deserialize, Serialize};
 
-use super::{attempt, launches, neighbours, replacement::started, unbound};
+use super::{attempt, launches, other_rotations, replacement::attempt_start, unscheduled};
 use crate::{
     api::{
         events::Reason,
@@ -38,12 +38,12 @@ type Labels = BTreeMap<String, Vec<String>>;
 
 /// The value of [`keys::SHORTAGE_OF`].
 #[derive(Serialize, Deserialize)]
-pub struct Record {
+pub struct ShortageRecord {
     at: Time,
     labels: Labels,
 }
 
-impl Record {
+impl ShortageRecord {
     fn read(claim: &NodeClaim) -> Option<Self> {
         serde_json::from_str(claim.metadata.annotation(keys::SHORTAGE_OF)?).ok()
     }
@@ -56,12 +56,12 @@ pub fn find(context: &PoolContext<'_>) -> Result<Vec<Shortage>, Missing> {
     }
     let present = context.anchored().map(|claim| {
         let Some(placeholder) = unbound_placeholder(context, claim) else { return Ok(None) };
-        let times_out = later(started(context.now, &claim.metadata), context.settings().ready_timeout);
+        let times_out = later(attempt_start(context.now, &claim.metadata), context.settings().ready_timeout);
         let shortage = || Shortage { claim: claim.metadata.name.clone(), labels: required_labels(placeholder), until: Some(times_out) };
-        Ok(is_met_by(context, claim, placeholder)?.then(shortage))
+        Ok(is_launch_missing(context, claim, placeholder)?.then(shortage))
     });
     let earlier = context.claims.iter().filter(|claim| !claim.metadata.is_deleting()).filter_map(|claim| {
-        let Record { at, labels } = caused_last_failure(context, claim)?;
+        let ShortageRecord { at, labels } = record_of_last_failure(context, claim)?;
         let shortage = Shortage { claim: claim.metadata.name.clone(), labels, until: context.rules().backoff_until(claim) };
         let ends_it = |new: &&NodeClaim| new.is("Launched") && new.metadata.creation_timestamp > Some(at) && shortage.affects(new);
         (!context.claims.iter().any(ends_it)).then_some(shortage)
@@ -71,23 +71,24 @@ pub fn find(context: &PoolContext<'_>) -> Result<Vec<Shortage>, Missing> {
 
 /// Returns whether no node is being launched for this placeholder. Karpenter reports nothing if its NodeClaims are
 /// rejected or a capacity reservation is full, so its silence counts after a while.
-fn is_met_by(context: &PoolContext<'_>, claim: &NodeClaim, placeholder: &Pod) -> Result<bool, Missing> {
-    let started = started(context.now, &claim.metadata);
+fn is_launch_missing(context: &PoolContext<'_>, claim: &NodeClaim, placeholder: &Pod) -> Result<bool, Missing> {
+    let started = attempt_start(context.now, &claim.metadata);
     match context.now - started {
-        waited if waited >= unbound::SILENCE.min(context.settings().ready_timeout / 2) => {
-            Ok(!launches::after(context, claim, started).any(|new| new.is("Launched")))
+        waited if waited >= unscheduled::SILENCE.min(context.settings().ready_timeout / 2) => {
+            Ok(!launches::launched_after(context, claim, started).any(|new| new.is("Launched")))
         }
-        waited if waited >= LAUNCH => context.view.or_default(unbound::lacks_capacity(context, claim, placeholder)),
+        waited if waited >= LAUNCH => context.view.or_default(unscheduled::lacks_capacity(context, claim, placeholder)),
         _ => Ok(false),
     }
 }
 
 /// Returns the blocker of a node that a shortage affects, while another such node retries or backs off.
-pub fn wait(context: &PoolContext<'_>, shortages: &[Shortage], claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
+pub fn blocker_for(context: &PoolContext<'_>, shortages: &[Shortage], claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
     let mut own = shortages.iter().filter(|shortage| shortage.affects(claim)).peekable();
     let Some(first) = own.peek().copied() else { return Ok(None) };
-    let mut retrying =
-        neighbours::unbound(context, claim).into_iter().filter(|(_, placeholder)| neighbours::has_labels(claim, placeholder));
+    let mut retrying = other_rotations::with_unscheduled_placeholder(context, claim)
+        .into_iter()
+        .filter(|(_, placeholder)| other_rotations::has_labels(claim, placeholder));
     if let Some((other, _)) = retrying.next() {
         let detail = format!("{}, and NodeClaim {} is waiting for one", describe(first), other.metadata.name);
         return Ok(Some(Blocker::new(BlockerCode::ShortageRetry, detail)));
@@ -113,20 +114,23 @@ pub fn events(context: &PoolContext<'_>, shortages: &[Shortage]) -> Vec<Notice> 
 }
 
 /// Returns the write that records the shortage in which an attempt has timed out; `None` if there was none.
-pub fn note(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Planned>, Missing> {
+pub fn store_shortage(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Planned>, Missing> {
     let labels = match unbound_placeholder(context, claim) {
         _ if context.max_surge() == 1 => None,
-        Some(placeholder) => is_met_by(context, claim, placeholder)?.then(|| required_labels(placeholder)),
+        Some(placeholder) => is_launch_missing(context, claim, placeholder)?.then(|| required_labels(placeholder)),
         // An earlier pass may have died after it deleted the placeholder.
-        None => Record::read(claim).filter(|record| record.at >= started(context.now, &claim.metadata)).map(|record| record.labels),
+        None => ShortageRecord::read(claim)
+            .filter(|record| record.at >= attempt_start(context.now, &claim.metadata))
+            .map(|record| record.labels),
     };
-    Ok(labels.map(|labels| attempt::annotate(context, claim, keys::SHORTAGE_OF, &Record { at: context.now.trunc_subsecs(0), labels })))
+    Ok(labels
+        .map(|labels| attempt::annotate(context, claim, keys::SHORTAGE_OF, &ShortageRecord { at: context.now.trunc_subsecs(0), labels })))
 }
 
 /// Returns the record of the shortage if the last failure of this NodeClaim was one, and its NodePool has several
 /// slots.
-pub fn caused_last_failure(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Record> {
-    Record::read(claim).filter(|record| claim.metadata.stamp(keys::FAILED_AT).time() == Some(record.at) && context.max_surge() > 1)
+pub fn record_of_last_failure(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<ShortageRecord> {
+    ShortageRecord::read(claim).filter(|record| claim.metadata.stamp(keys::FAILED_AT).time() == Some(record.at) && context.max_surge() > 1)
 }
 
 /// Returns the rotation's placeholder if it is not scheduled.

@@ -1,7 +1,7 @@
 //! Starts the rotation of one candidate: checks the limits, does a dry run, writes the anchor, and starts the first
 //! attempt.
 
-use super::{attempt, fallback, neighbours, replacement::started, shortage};
+use super::{attempt, fallback, other_rotations, replacement::attempt_start, shortage};
 use crate::{
     api::{
         events::Reason,
@@ -24,11 +24,13 @@ use crate::{
 /// Returns whether this node must wait for another rotation in the NodePool. Either that rotation uses this node, or it
 /// has long been waiting for a node with the same labels, which another placeholder could take from it.
 pub fn must_queue(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
-    if claim.node().is_some_and(|node| neighbours::on(context, claim, node).is_some()) {
+    if claim.node().is_some_and(|node| other_rotations::using_node(context, claim, node).is_some()) {
         return true;
     }
-    let is_late = |other: &NodeClaim| context.now - started(context.now, &other.metadata) > context.settings().ready_timeout / 2;
-    neighbours::unbound(context, claim).into_iter().any(|(other, placeholder)| neighbours::has_labels(claim, placeholder) && is_late(other))
+    let is_late = |other: &NodeClaim| context.now - attempt_start(context.now, &other.metadata) > context.settings().ready_timeout / 2;
+    other_rotations::with_unscheduled_placeholder(context, claim)
+        .into_iter()
+        .any(|(other, placeholder)| other_rotations::has_labels(claim, placeholder) && is_late(other))
 }
 
 /// Returns the command that starts a rotation by placeholder or a forceful fallback, or the blocker that prevents it.
@@ -38,7 +40,7 @@ pub fn start(context: &PoolContext<'_>, candidate: &Candidate, claim: &NodeClaim
     if veto.is_none() && context.may_fall_back(claim) {
         let bound = format_duration(context.rules().derivation(claim).t_rot);
         let why = format!("{why}: less time is left than a rotation can take ({bound}), and forcefulFallback is enabled");
-        return tried(context, claim, start_fallback(context, claim, &why));
+        return check_by_dry_run(context, claim, start_fallback(context, claim, &why));
     }
     let surge = match replacement::surge(context, claim)? {
         Ok(surge) => surge,
@@ -48,18 +50,18 @@ pub fn start(context: &PoolContext<'_>, candidate: &Candidate, claim: &NodeClaim
         return Ok(Err(replacement::disrupting(claim)));
     }
     let mut next = Command::new(Action::Start, format!("starting the rotation of {why}"));
-    next.effects.push(anchored(context, claim, false, format!("Started the rotation of {why}; reason: {}", candidate.due)));
+    next.effects.push(write_anchor(context, claim, false, format!("Started the rotation of {why}; reason: {}", candidate.due)));
     let from = &[State::None, State::Failed];
     match veto {
-        None => attempt::attempt(context, claim, from, surge, &mut next),
+        None => attempt::add_attempt(context, claim, from, surge, &mut next),
         // The cordon may end the hold, as when a database operator moves its primary. No node is launched before that.
         Some(_) => next.effects.extend(attempt::cordon(context, claim, from)),
     }
-    tried(context, claim, next)
+    check_by_dry_run(context, claim, next)
 }
 
 /// Returns `start` if a dry run of its required writes succeeds, and otherwise the blocker with the rejection.
-fn tried(context: &PoolContext<'_>, claim: &NodeClaim, mut start: Command) -> Result<Result<Command, Blocker>, Missing> {
+fn check_by_dry_run(context: &PoolContext<'_>, claim: &NodeClaim, mut start: Command) -> Result<Result<Command, Blocker>, Missing> {
     // The anchor is written first, so its rejection leaves nothing to undo.
     let needed = start.effects.iter().filter(|planned| !planned.instead().is_empty());
     let answer = dry_run::rotation(context, claim, needed.map(|planned| &planned.effect))?;
@@ -72,17 +74,17 @@ fn tried(context: &PoolContext<'_>, claim: &NodeClaim, mut start: Command) -> Re
 /// Returns the command that starts a forceful fallback: one write anchors and counts it, then the NodeClaim is deleted.
 fn start_fallback(context: &PoolContext<'_>, claim: &NodeClaim, why: &str) -> Command {
     let mut next = Command::new(Action::ForcefulFallback, format!("deleting {why}"));
-    next.effects.push(anchored(context, claim, true, format!("Deleted without a replacement node: {why}")));
+    next.effects.push(write_anchor(context, claim, true, format!("Deleted without a replacement node: {why}")));
     next.effects.extend(fallback::delete(context, claim));
     next
 }
 
 /// Returns the first write of a rotation, which adds its anchor to the NodePool. It preserves the pause after an
 /// earlier failure. If it is rejected, as by a policy that reserves NodePools for one tool, nothing else is changed.
-fn anchored(context: &PoolContext<'_>, claim: &NodeClaim, is_fallback: bool, message: String) -> Planned {
+fn write_anchor(context: &PoolContext<'_>, claim: &NodeClaim, is_fallback: bool, message: String) -> Planned {
     let (name, has_failed) = (&claim.metadata.name, State::of(&claim.metadata) == State::Failed && retry_count(&claim.metadata) > 0);
     let failed_at =
-        claim.metadata.stamp(keys::FAILED_AT).time().filter(|_| has_failed && shortage::caused_last_failure(context, claim).is_none());
+        claim.metadata.stamp(keys::FAILED_AT).time().filter(|_| has_failed && shortage::record_of_last_failure(context, claim).is_none());
     let beside = context.anchors.iter().map(|anchor| anchor.claim.clone()).collect();
     let anchor = PoolWrite::Anchor { claim: name.clone(), at: context.now, failed_at, is_fallback, beside };
     let reason = if is_fallback { Reason::ForcefulFallback } else { Reason::RotationStarted };

@@ -1,7 +1,7 @@
 //! Makes drains take turns if their Pods differ in size. The scheduler spreads small Pods over all nodes with room, so
 //! a Pod larger than half a node would lose the room launched for it, and wait for another node.
 
-use super::replacement::started;
+use super::replacement::attempt_start;
 use crate::{
     api::{
         karpenter::NodeClaim,
@@ -34,7 +34,7 @@ struct Unplaced<'a> {
 
 /// Returns why this drain must wait for a drain in any NodePool, so that a large Pod keeps its room; `None` if it
 /// needn't.
-pub fn wait(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<String>, Missing> {
+pub fn reason_to_wait(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<String>, Missing> {
     if context.settings().settle_timeout.is_zero() || !has_time(context, claim) {
         return Ok(None);
     }
@@ -42,7 +42,7 @@ pub fn wait(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Strin
     let draining = others.filter(|other| other.metadata.deletion_timestamp.is_some_and(|deleted| is_recent(context, deleted)));
     let (own, others) = Missing::both(unplaced(context, claim), Missing::all(draining.map(|other| unplaced(context, other))))?;
     Ok(others.iter().find_map(|other| {
-        let large = pod_name(at_risk(context, other, &own).or_else(|| at_risk(context, &own, other))?);
+        let large = pod_name(large_pod_at_risk(context, other, &own).or_else(|| large_pod_at_risk(context, &own, other))?);
         Some(format!(
             "its drain waits for the drain of NodeClaim {}, so that Pod {large} still fits on its replacement node",
             other.claim.metadata.name
@@ -52,7 +52,7 @@ pub fn wait(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Strin
 
 /// Returns whether this drain can keep waiting without causing a rollback or an expiration.
 fn has_time(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
-    let timeout = later(started(context.now, &claim.metadata), context.settings().ready_timeout);
+    let timeout = later(attempt_start(context.now, &claim.metadata), context.settings().ready_timeout);
     let end = claim.deadline().into_iter().fold(timeout, Time::min);
     let running = placeholder_of(context.view, &claim.metadata.name).and_then(|pod| pod.status.as_ref()?.start_time.as_ref());
     later(context.now, context.config.cadence * LAST_PASSES) < end && running.is_none_or(|since| is_recent(context, from_api(since)))
@@ -81,7 +81,7 @@ fn unplaced<'a>(context: &PoolContext<'a>, claim: &'a NodeClaim) -> Result<Unpla
 }
 
 /// Returns a large Pod of `one` whose replacement node the small Pods of `other` could fill.
-fn at_risk<'a>(context: &PoolContext<'_>, one: &Unplaced<'a>, other: &Unplaced<'_>) -> Option<&'a Pod> {
+fn large_pod_at_risk<'a>(context: &PoolContext<'_>, one: &Unplaced<'a>, other: &Unplaced<'_>) -> Option<&'a Pod> {
     let large = one.large.iter().copied().min_by_key(|pod| pod_name(pod))?;
     let pool = context.view.pools.get(one.claim.pool()?)?;
     other.small.iter().any(|pod| template::refusal(pod, pool, None).is_none()).then_some(large)

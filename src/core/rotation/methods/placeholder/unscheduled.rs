@@ -2,7 +2,7 @@
 
 use chrono::TimeDelta;
 
-use super::{launches, ready, replacement::started};
+use super::{launches, ready, replacement::attempt_start};
 use crate::{
     api::{events::Reason, karpenter::NodeClaim, keys, pod::Pod, time::format_duration},
     rotation::{
@@ -26,13 +26,13 @@ const NO_OFFERING: &str = "the NodePool has no available offering, or is not Rea
 /// wrong, not while Karpenter is launching a node.
 pub fn wait(context: &PoolContext<'_>, claim: &NodeClaim, placeholder: &Pod, next: Command) -> Result<Command, Missing> {
     let pod = &placeholder.metadata.name;
-    let started = started(context.now, &claim.metadata);
+    let started = attempt_start(context.now, &claim.metadata);
     let new = context.claims.iter().filter(|came| ready::came_after(came, started)).filter_map(|came| came.node());
     if let Some(unlisted) = unlisted_taint(context, new)? {
         // Karpenter's own message is about the next node, which may exceed the limits.
         return Ok(next.waiting_on(unlisted));
     }
-    if let Some(words) = unregistered(context, claim) {
+    if let Some(words) = unregistered_node_message(context, claim) {
         return Ok(next.waiting_on(context.notice_on(
             claim,
             Reason::SurgeUnschedulable,
@@ -47,13 +47,13 @@ pub fn wait(context: &PoolContext<'_>, claim: &NodeClaim, placeholder: &Pod, nex
     if let Some(assigned) = said.get(SCHEDULER).filter(|said| said.reason == "Scheduled") {
         return Ok(next.waiting(assigned.message.clone()));
     }
-    if let Some(came) = launches::after(context, claim, started).find(|came| launches::is_on_its_way(context, came)) {
+    if let Some(came) = launches::launched_after(context, claim, started).find(|came| launches::is_on_its_way(context, came)) {
         return Ok(next.waiting(format!("Karpenter is launching a node for the placeholder {pod}: NodeClaim {}", came.metadata.name)));
     }
     // The scheduler's message is long and the least useful, so it comes last.
     let (scheduler, others): (Vec<_>, Vec<_>) = said.iter().partition(|(reporter, _)| *reporter == SCHEDULER);
     let has_failed = others.iter().any(|(_, said)| [FAILED_SCHEDULING, NO_CAPACITY].contains(&said.reason.as_str()));
-    let words = others.iter().chain(&scheduler).map(|(reporter, said)| format!("{reporter}: {}", about(context.name(), said)));
+    let words = others.iter().chain(&scheduler).map(|(reporter, said)| format!("{reporter}: {}", message_for_pool(context.name(), said)));
     let words = words.collect::<Vec<_>>().join("; ");
     // Karpenter drops Events when it has many, so a new NodeClaim also counts as a reaction.
     let is_silent = placeholder
@@ -78,10 +78,11 @@ pub fn wait(context: &PoolContext<'_>, claim: &NodeClaim, placeholder: &Pod, nex
 
 /// Returns a message about an instance of this attempt that has not joined the cluster within half of `readyTimeout`.
 /// Karpenter reports nothing about it.
-pub fn unregistered(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<String> {
+pub fn unregistered_node_message(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<String> {
     let patience = context.settings().ready_timeout / 2;
     let is_late = |came: &&NodeClaim| came.metadata.creation_timestamp.is_some_and(|created| context.now - created > patience);
-    let mut launched = launches::after(context, claim, started(context.now, &claim.metadata)).filter(|came| came.is("Launched"));
+    let mut launched =
+        launches::launched_after(context, claim, attempt_start(context.now, &claim.metadata)).filter(|came| came.is("Launched"));
     let name = &launched.find(|came| !came.is("Registered") && came.node().is_none() && is_late(came))?.metadata.name;
     Some(format!("NodeClaim {name} was launched, but its Node has not registered. Check the instance's boot log, IAM role and network"))
 }
@@ -89,13 +90,13 @@ pub fn unregistered(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Stri
 /// Returns whether the cloud has no capacity for this placeholder. In a shortage Karpenter's latest Event changes every
 /// few minutes: it nominates a NodeClaim, fails to launch it, deletes it, and then has no offering for a while.
 pub fn lacks_capacity(context: &PoolContext<'_>, claim: &NodeClaim, placeholder: &Pod) -> Result<bool, Missing> {
-    if launches::after(context, claim, started(context.now, &claim.metadata)).any(|came| came.is("Launched")) {
+    if launches::launched_after(context, claim, attempt_start(context.now, &claim.metadata)).any(|came| came.is("Launched")) {
         return Ok(false);
     }
     let tells_it = |said: &PodEvent| match said.reason.as_str() {
         NO_CAPACITY => true,
-        NOMINATED => !context.claims.iter().any(|came| came.is("Launched") && names(said, came)),
-        FAILED_SCHEDULING => ["offering", "filtered out all"].iter().any(|words| about(context.name(), said).contains(words)),
+        NOMINATED => !context.claims.iter().any(|came| came.is("Launched") && nominates_claim(said, came)),
+        FAILED_SCHEDULING => ["offering", "filtered out all"].iter().any(|words| message_for_pool(context.name(), said).contains(words)),
         _ => false,
     };
     Ok(affinity::is_reserved(placeholder) || context.view.events_about(&placeholder.metadata.name)?.values().any(tells_it))
@@ -110,11 +111,11 @@ pub fn is_declined(context: &PoolContext<'_>, placeholder: &Pod) -> Result<bool,
 pub fn karpenters_error(context: &PoolContext<'_>, placeholder: &Pod) -> Result<Option<String>, Missing> {
     let mut said = context.view.events_about(&placeholder.metadata.name)?.iter();
     let error = said.find(|(reporter, said)| *reporter != SCHEDULER && said.reason == FAILED_SCHEDULING);
-    Ok(error.map(|(_, said)| about(context.name(), said)))
+    Ok(error.map(|(_, said)| message_for_pool(context.name(), said)))
 }
 
 /// Returns whether a nomination Event names this NodeClaim or its Node.
-pub fn names(said: &PodEvent, came: &NodeClaim) -> bool {
+pub fn nominates_claim(said: &PodEvent, came: &NodeClaim) -> bool {
     let names_it = |word: &str| match word.split_once('/') {
         Some(("nodeclaim", name)) => name == came.metadata.name,
         Some(("node", name)) => came.node() == Some(name),
@@ -125,7 +126,7 @@ pub fn names(said: &PodEvent, came: &NodeClaim) -> bool {
 
 /// Returns an Event's message. If Karpenter lists why each NodePool can't run the Pod, only the reasons of `pool` are
 /// kept.
-fn about(pool: &str, said: &PodEvent) -> String {
+fn message_for_pool(pool: &str, said: &PodEvent) -> String {
     let Some(reasons) = said.message.strip_prefix("Failed to schedule pod, ") else { return said.message.clone() };
     let parts: Vec<&str> = reasons.split("; ").collect();
     // One NodePool may have several mismatches. All but the first begin with their key or label.

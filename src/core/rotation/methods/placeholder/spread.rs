@@ -14,14 +14,14 @@ use crate::{
 
 /// Returns why `host` should not be the replacement: it would run all Ready Pods of a workload, and another node can be
 /// launched.
-pub fn objection(context: &PoolContext<'_>, claim: &NodeClaim, host: &str) -> Result<Option<String>, Missing> {
+pub fn reason_to_reject_host(context: &PoolContext<'_>, claim: &NodeClaim, host: &str) -> Result<Option<String>, Missing> {
     let Some(gathering) = services::gathering(context, claim, host)? else { return Ok(None) };
     let is_to_be_had = claim.metadata.annotation(keys::SHORTAGE).is_none() && Spare::of(context.pool, context.claims).holds(claim);
     Ok((is_to_be_had && yielding::to(context, claim, gathering.code)?.is_none()).then_some(gathering.detail))
 }
 
 /// Returns the Event that a drain goes ahead although `host` will then run all Ready Pods of a workload.
-pub fn given_up(context: &PoolContext<'_>, claim: &NodeClaim, host: &str) -> Result<Option<Notice>, Missing> {
+pub fn override_event(context: &PoolContext<'_>, claim: &NodeClaim, host: &str) -> Result<Option<Notice>, Missing> {
     let Some(gathering) = services::gathering(context, claim, host)? else { return Ok(None) };
     Ok(Some(match yielding::to(context, claim, gathering.code)? {
         Some(urgency) => yielding::event(context, claim, &gathering, urgency),

@@ -1,7 +1,7 @@
 //! Answers questions about the NodePool's other rotations. Karpenter launches nodes for all their placeholders
 //! together, and the scheduler gives a new node to any placeholder that fits.
 
-use super::replacement::started;
+use super::replacement::attempt_start;
 use crate::{
     api::{karpenter::NodeClaim, pod::Pod, quantity::Resources},
     pods::{fit::holds, node_of, requests::effective_requests, required_terms},
@@ -9,7 +9,7 @@ use crate::{
 };
 
 /// Returns the NodeClaim of another rotation that uses this Node, as its old node or as its replacement.
-pub fn on<'a>(context: &PoolContext<'a>, claim: &NodeClaim, node: &str) -> Option<&'a str> {
+pub fn using_node<'a>(context: &PoolContext<'a>, claim: &NodeClaim, node: &str) -> Option<&'a str> {
     // An old node is only annotated a few writes after its anchor.
     let is_old_node = |name: &str| context.claim(name).and_then(NodeClaim::node) == Some(node);
     let is_host = |name: &str| placeholder_of(context.view, name).and_then(node_of) == Some(node);
@@ -19,9 +19,9 @@ pub fn on<'a>(context: &PoolContext<'a>, claim: &NodeClaim, node: &str) -> Optio
 
 /// Returns the other rotations whose placeholders are not scheduled, each with its placeholder. Rollbacks run in the
 /// order of their anchors, so earlier rotations that are aborted or have timed out are left out.
-pub fn unbound<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Vec<(&'a NodeClaim, &'a Pod)> {
+pub fn with_unscheduled_placeholder<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Vec<(&'a NodeClaim, &'a Pod)> {
     let is_other = |other: &&NodeClaim| other.metadata.name != claim.metadata.name;
-    let has_timed_out = |other: &NodeClaim| context.now - started(context.now, &other.metadata) > context.settings().ready_timeout;
+    let has_timed_out = |other: &NodeClaim| context.now - attempt_start(context.now, &other.metadata) > context.settings().ready_timeout;
     let continues = |other: &&NodeClaim| !context.is_aborted(&other.metadata.name) && !has_timed_out(other);
     let earlier = context.anchored().take_while(is_other).filter(continues);
     let later = context.anchored().skip_while(is_other).skip(1);
@@ -31,12 +31,12 @@ pub fn unbound<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Vec<(&'a Nod
 
 /// Returns whether another rotation's placeholder may be scheduled on this new node.
 pub fn may_await(context: &PoolContext<'_>, claim: &NodeClaim, came: &NodeClaim) -> bool {
-    unbound(context, claim).into_iter().any(|(_, placeholder)| suits(came, placeholder))
+    with_unscheduled_placeholder(context, claim).into_iter().any(|(_, placeholder)| may_fit(came, placeholder))
 }
 
 /// Returns whether a new node could run this placeholder. That is assumed until it is launched, when its labels and
 /// capacity become known.
-pub fn suits(came: &NodeClaim, placeholder: &Pod) -> bool {
+pub fn may_fit(came: &NodeClaim, placeholder: &Pod) -> bool {
     let room = Resources::from_raw(&came.status.allocatable).unwrap_or_default();
     let request = effective_requests(placeholder).unwrap_or_default();
     let has_room = room.0.iter().all(|(resource, room)| request.get(resource) <= *room);

@@ -71,7 +71,7 @@ impl Record {
 
     /// Returns the recorded Deployments that still have Ready Pods on the old node.
     pub fn staying<'a>(&self, context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Vec<OptedIn<'a>>, Missing> {
-        opted_in::named(context, claim, |name| self.deployments.contains(name))
+        opted_in::named_deployments(context, claim, |name| self.deployments.contains(name))
     }
 
     /// Returns the write that reverts this attempt's rollout of a Deployment. It changes nothing if the owner has
@@ -88,7 +88,7 @@ pub fn moving<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Vec<Op
     if let Some(record) = Record::of(context, claim) {
         return record.staying(context, claim);
     }
-    Ok(judged(context, claim)?.into_iter().filter_map(|(pod, obstacle)| obstacle.is_none().then_some(pod)).collect())
+    Ok(opted_in_with_obstacles(context, claim)?.into_iter().filter_map(|(pod, obstacle)| obstacle.is_none().then_some(pod)).collect())
 }
 
 /// Returns the node's Pods that need no eviction: those that move by a rollout, are terminating after one, or are being
@@ -102,7 +102,8 @@ pub fn not_evicted<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<V
             |pod: &&Pod| pod.metadata.annotation(keys::MOVE) == Some(keys::BY_ROLLOUT) || Workload::of(pod).is_some_and(is_recorded);
         pods.extend(context.view.pods_of_claim(claim)?.iter().filter(|pod| pod.metadata.is_deleting()).filter(has_moved));
     } else {
-        let deployed = judged(context, claim)?.into_iter().filter(|(_, obstacle)| *obstacle == Some(Obstacle::OwnerDeploys));
+        let deployed =
+            opted_in_with_obstacles(context, claim)?.into_iter().filter(|(_, obstacle)| *obstacle == Some(Obstacle::OwnerDeploys));
         pods.extend(deployed.flat_map(|(opted, _)| opted.pods));
     }
     Ok(pods)
@@ -123,15 +124,15 @@ enum Obstacle {
 }
 
 /// Returns each opted-in workload on the node, with the obstacle to its rollout if there is one.
-fn judged<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Vec<(OptedIn<'a>, Option<Obstacle>)>, Missing> {
+fn opted_in_with_obstacles<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Vec<(OptedIn<'a>, Option<Obstacle>)>, Missing> {
     if !context.config.rollouts {
         return Ok(Vec::new());
     }
-    Missing::all(opted_in::all(context, claim)?.into_iter().map(|pod| obstacle(context, claim, &pod).map(|obstacle| (pod, obstacle))))
+    Missing::all(opted_in::all(context, claim)?.into_iter().map(|pod| find_obstacle(context, claim, &pod).map(|obstacle| (pod, obstacle))))
 }
 
 /// Returns why this workload can't move by a rollout now; `None` if it can.
-fn obstacle(context: &PoolContext<'_>, claim: &NodeClaim, opted: &OptedIn<'_>) -> Result<Option<Obstacle>, Missing> {
+fn find_obstacle(context: &PoolContext<'_>, claim: &NodeClaim, opted: &OptedIn<'_>) -> Result<Option<Obstacle>, Missing> {
     let lasting = |why: &str| Ok(Some(Obstacle::Lasting(why.into())));
     let passing = |why: &str| Ok(Some(Obstacle::Passing(why.into())));
     let abandoned = |why: &str| Ok(Some(Obstacle::Abandoned(why.into())));
@@ -156,8 +157,8 @@ fn obstacle(context: &PoolContext<'_>, claim: &NodeClaim, opted: &OptedIn<'_>) -
         let deploy = is_by_label.then(|| best_effort::judge_deploy(context, opted, deployment, attempt_start(context, claim)));
         return match deploy.transpose()? {
             Some(Deploy::Progressing) => Ok(Some(Obstacle::OwnerDeploys)),
-            Some(Deploy::Forgotten) if may_abandon => abandoned("its last deploy has exceeded its progress deadline"),
-            Some(Deploy::Forgotten | Deploy::Unfinished) | None => passing("another rollout is in progress"),
+            Some(Deploy::FailedEarlier) if may_abandon => abandoned("its last deploy has exceeded its progress deadline"),
+            Some(Deploy::FailedEarlier | Deploy::Unfinished) | None => passing("another rollout is in progress"),
         };
     }
     if let Some(abandonment) = recently_abandoned(context, claim, opted).filter(|_| may_abandon) {
@@ -294,7 +295,7 @@ pub fn hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Block
     if Record::of(context, claim).is_some() {
         return Ok(None);
     }
-    let holds = judged(context, claim)?.into_iter().filter_map(|(opted, obstacle)| match obstacle? {
+    let holds = opted_in_with_obstacles(context, claim)?.into_iter().filter_map(|(opted, obstacle)| match obstacle? {
         Obstacle::Passing(why) => Some(no_rollout(&opted, format!("{} can't move by a rollout now, because {why}", opted.workload))),
         Obstacle::OwnerDeploys => Some(Blocker::new(BlockerCode::OwnerDeploys, format!("{} is in the middle of a deploy", opted.workload))),
         Obstacle::Lasting(_) | Obstacle::Abandoned(_) => None,
@@ -310,7 +311,7 @@ fn remedy(context: &PoolContext<'_>, opted: &OptedIn<'_>) -> Option<String> {
 
 /// Returns whether this pass has seen the API server reject the dry run of a rollout on this node.
 pub fn is_any_rejected(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
-    opted_in::named(context, claim, |_| true).unwrap_or_default().iter().any(|opted| is_rejected(context, opted))
+    opted_in::named_deployments(context, claim, |_| true).unwrap_or_default().iter().any(|opted| is_rejected(context, opted))
 }
 
 /// Returns whether this pass has seen the API server reject the dry run of this rollout.
@@ -329,14 +330,14 @@ fn first_failed<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Opti
     if failed.is_empty() {
         return Ok(None);
     }
-    let on_node = opted_in::named(context, claim, |name| failed.contains(name))?;
+    let on_node = opted_in::named_deployments(context, claim, |name| failed.contains(name))?;
     let opted_out = Missing::all(on_node.iter().map(|opted| context.view.or_default(best_effort::has_opted_out(context, opted))))?;
     Ok(on_node.into_iter().zip(opted_out).find_map(|(opted, has_opted_out)| (!has_opted_out).then_some(opted)))
 }
 
 /// Returns why the rollout that would move this Pod past its PodDisruptionBudget was abandoned.
 pub fn why_abandoned(context: &PoolContext<'_>, claim: &NodeClaim, pod: &Pod) -> Option<String> {
-    let mut judged = judged(context, claim).unwrap_or_default().into_iter();
+    let mut judged = opted_in_with_obstacles(context, claim).unwrap_or_default().into_iter();
     match judged.find(|(opted, _)| Workload::of(pod).as_ref() == Some(&opted.workload))? {
         (opted, Some(Obstacle::Abandoned(why))) => Some(format!("{} can't move by a rollout, because {why}", opted.workload)),
         _ => None,
@@ -351,7 +352,7 @@ pub fn notices(context: &PoolContext<'_>, claim: &NodeClaim) -> Vec<Notice> {
         Obstacle::Abandoned(why) => Some(best_effort::abandoned_event(context, claim, &opted, &why)),
         Obstacle::OwnerDeploys => None,
     };
-    judged(context, claim).unwrap_or_default().into_iter().filter_map(notice).collect()
+    opted_in_with_obstacles(context, claim).unwrap_or_default().into_iter().filter_map(notice).collect()
 }
 
 /// Returns the Event that a workload is evicted instead of rolled out, if it opted in by annotation. A label covers all

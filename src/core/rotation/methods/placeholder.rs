@@ -71,7 +71,7 @@ mod turns;
 mod ungoverned;
 mod unscheduled;
 
-pub(in crate::rotation) use rolling_out::restore as restore_rollouts;
+pub(in crate::rotation) use rolling_out::revert_rollouts as restore_rollouts;
 pub(in crate::rotation) use start::{must_queue, start};
 
 /// Returns the next command for each anchor of the NodePool. Only the oldest ready rotation starts its drain in a pass,

@@ -109,7 +109,7 @@ pub enum Deploy {
     /// The owner's deploy is healthy so far.
     Progressing,
     /// The owner's deploy had exceeded its progress deadline before our attempt, so we are not the cause.
-    Forgotten,
+    FailedEarlier,
     /// Our own rollout, or a deploy whose trouble we may have caused.
     Unfinished,
 }
@@ -131,7 +131,7 @@ pub fn judge_deploy(
     let replicas = context.view.within_limits(context.view.pods_of(&opted.workload))?;
     let is_stuck = replicas.is_some_and(|replicas| replicas.unready.iter().any(|pod| context.now - pod.created > STUCK_AFTER));
     Ok(match deployment.deadline_exceeded_at() {
-        Some(at) if at <= attempt_start && !includes_our_rollout => Deploy::Forgotten,
+        Some(at) if at <= attempt_start && !includes_our_rollout => Deploy::FailedEarlier,
         Some(_) => Deploy::Unfinished,
         None if is_stuck => Deploy::Unfinished,
         None => Deploy::Progressing,

@@ -94,7 +94,11 @@ pub fn name_of(workload: &Workload) -> String {
 
 /// Returns the Deployments on the node whose names `is_named` accepts. The names come from stored records of
 /// Deployments that had opted in, so the Namespace label isn't read again.
-pub fn named<'a>(context: &PoolContext<'a>, claim: &NodeClaim, is_named: impl Fn(&str) -> bool) -> Result<Vec<OptedIn<'a>>, Missing> {
+pub fn named_deployments<'a>(
+    context: &PoolContext<'a>,
+    claim: &NodeClaim,
+    is_named: impl Fn(&str) -> bool,
+) -> Result<Vec<OptedIn<'a>>, Missing> {
     let mut all = not_opted_out(context, claim)?;
     all.retain(|opted| opted.workload.kind() == "Deployment" && is_named(&opted.name()));
     Ok(all)
@@ -104,7 +108,7 @@ pub fn named<'a>(context: &PoolContext<'a>, claim: &NodeClaim, is_named: impl Fn
 /// Event.
 pub fn all<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Vec<OptedIn<'a>>, Missing> {
     let counted = not_opted_out(context, claim)?.into_iter().map(|opted| {
-        let counts = opted.opt_in() == OptIn::Annotation || is_meant_by_label(context, &opted.workload)?;
+        let counts = opted.opt_in() == OptIn::Annotation || is_covered_by_label(context, &opted.workload)?;
         Ok(counts.then_some(opted))
     });
     Ok(Missing::all(counted)?.into_iter().flatten().collect())
@@ -112,7 +116,7 @@ pub fn all<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Vec<Opted
 
 /// Returns whether the Namespace label applies: the workload is a Deployment in a labeled Namespace, with Ready Pods on
 /// at most one node. Other rules read these Pods anyway, while each Deployment would cost a request.
-fn is_meant_by_label(context: &PoolContext<'_>, workload: &Workload) -> Result<bool, Missing> {
+fn is_covered_by_label(context: &PoolContext<'_>, workload: &Workload) -> Result<bool, Missing> {
     let view = context.view;
     Ok(workload.kind() == "Deployment"
         && view.rollout_namespaces()?.contains(workload.namespace())

@@ -58,7 +58,7 @@ pub fn abandon_impossible_rollouts(
         rest.since = now;
     }
     next.effects.push(attempt::annotate(context, claim, keys::ROLLOUTS_ABANDONED, &Abandoned { at: now, deployments: abandoned }));
-    next.effects.push(rolling_out::store(context, claim, &rest));
+    next.effects.push(rolling_out::store_record(context, claim, &rest));
     Ok(Some(
         next.waiting(format!("some rollouts from NodeClaim {} are not possible, so the drain will evict those Pods", claim.metadata.name)),
     ))
@@ -79,7 +79,7 @@ pub fn step_at_timeout(context: &PoolContext<'_>, claim: &NodeClaim, record: &Re
         return abandon_impossible_rollouts(context, claim, record, &staying);
     }
     let mut next = cancel(context, claim, Cancellation::OwnerDeploying);
-    next.effects.splice(..0, rolling_out::restore(context, claim)?);
+    next.effects.splice(..0, rolling_out::revert_rollouts(context, claim)?);
     Ok(Some(next))
 }
 

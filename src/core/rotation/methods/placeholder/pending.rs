@@ -187,7 +187,7 @@ fn await_rollouts(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record,
 
 /// Returns the command for rollouts that have timed out; `None` if the attempt must be rolled back.
 fn step_after_rollout_timeout(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record) -> Result<Option<Command>, Missing> {
-    match rolling_out::give_up(context, claim, record)? {
+    match rolling_out::evict_if_out_of_time(context, claim, record)? {
         None => abandon::step_at_timeout(context, claim, record),
         eviction => Ok(eviction),
     }

@@ -78,7 +78,7 @@ pub fn rollback(context: &PoolContext<'_>, claim: &NodeClaim, cause: Cause<'_>) 
     }
     // A gate keeps rollouts from beginning, so no Deployment is blamed while it is closed.
     let has_had_its_time = matches!(cause, Cause::Timeout { gate: None, .. });
-    let failure = record.filter(|_| has_had_its_time).map_or(Ok(None), |record| rolling_out::failure(context, claim, &record))?;
+    let failure = record.filter(|_| has_had_its_time).map_or(Ok(None), |record| rolling_out::find_failure(context, claim, &record))?;
     let (detail, why) = match &failure {
         Some(failure) => (format!("the rollouts from NodeClaim {name} did not finish within readyTimeout"), failure.why.clone()),
         None => failure_messages(context, claim, &cause)?,
@@ -87,7 +87,7 @@ pub fn rollback(context: &PoolContext<'_>, claim: &NodeClaim, cause: Cause<'_>) 
     // If the NodeClaim is being deleted or has left `pending`, this write fails and nothing is changed.
     next.effects.push(begin(context, claim, &[State::Pending]));
     next.effects.extend(failure.map(|failure| failure.note));
-    next.effects.extend(rolling_out::restore(context, claim)?);
+    next.effects.extend(rolling_out::revert_rollouts(context, claim)?);
     next.effects.extend(store_cause(context, claim, &why));
     next.effects.extend(failed_attempt::store_cause(context, claim, &why)?);
     let has_node_come = context.claims.iter().any(|came| ready::came_after(came, started) && came.node().is_some());

@@ -43,7 +43,7 @@ pub fn begin(context: &PoolContext<'_>, claim: &NodeClaim, node: &str, pods: &[O
 }
 
 /// Returns the write that stores the record of rollouts on the NodeClaim.
-pub fn store(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record) -> Planned {
+pub fn store_record(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record) -> Planned {
     let record = serde_json::to_string(record).unwrap_or_default();
     let write = Effect::Claim(claim.metadata.name.clone(), ClaimWrite::NoteRollouts { record });
     required_write(context, claim, write)
@@ -80,7 +80,7 @@ pub fn wait(
         }
     }
     rest.tries += u8::from(!writes.is_empty());
-    next.effects.extend((Record::of(context, claim).as_ref() != Some(&rest)).then(|| store(context, claim, &rest)));
+    next.effects.extend((Record::of(context, claim).as_ref() != Some(&rest)).then(|| store_record(context, claim, &rest)));
     next.effects.extend(placeholders_of(context.view, name).map(|pod| surge::delete(context, pod, name)));
     next.effects.extend(writes);
     next.wait = Wait::until(context.horizon());
@@ -104,20 +104,20 @@ fn roll_out(context: &PoolContext<'_>, claim: &NodeClaim, pod: &OptedIn<'_>, at:
 ///
 /// Without the permission for that, the rollouts continue and are stored as failed, so that they hold the node. A retry
 /// would otherwise evict the Pod of one that is stuck.
-pub fn restore(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Vec<Planned>, Missing> {
+pub fn revert_rollouts(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Vec<Planned>, Missing> {
     let Some(record) = Record::of(context, claim) else { return Ok(Vec::new()) };
-    let continuing = || Ok(vec![hold(context, claim, &record.deployments)]);
+    let continuing = || Ok(vec![store_as_failed(context, claim, &record.deployments)]);
     if !context.config.rollouts {
         return continuing();
     }
     let staying = context.view.or_default(record.staying(context, claim))?;
     let writes = Vec::from_iter(staying.iter().map(|pod| record.revert(context, pod)));
-    if is_refused_to_operator(context, claim, &writes)? { continuing() } else { Ok(writes) }
+    if is_rejected_for_abort(context, claim, &writes)? { continuing() } else { Ok(writes) }
 }
 
 /// Returns whether the rotation is aborted, and a dry run of these writes is rejected. `abort` sends them with its
 /// user's permissions.
-fn is_refused_to_operator(context: &PoolContext<'_>, claim: &NodeClaim, writes: &[Planned]) -> Result<bool, Missing> {
+fn is_rejected_for_abort(context: &PoolContext<'_>, claim: &NodeClaim, writes: &[Planned]) -> Result<bool, Missing> {
     if !context.config.rehearse || !context.is_aborted(&claim.metadata.name) {
         return Ok(false);
     }
@@ -175,25 +175,30 @@ fn is_reverted(deployment: &Deployment, record: &Record) -> bool {
 }
 
 /// Returns the write that stores these Deployments' rollouts as failed, which makes them hold the node.
-fn hold(context: &PoolContext<'_>, claim: &NodeClaim, names: &BTreeSet<String>) -> Planned {
+fn store_as_failed(context: &PoolContext<'_>, claim: &NodeClaim, names: &BTreeSet<String>) -> Planned {
     let all: BTreeSet<&str> = rollouts::failed(claim).into_iter().chain(names.iter().map(String::as_str)).collect();
     let write = ClaimWrite::NoteFailedRollouts { deployments: Vec::from_iter(all).join(",") };
     context.dispensable(Effect::Claim(claim.metadata.name.clone(), write))
 }
 
 /// The rollouts that did not finish in time: the write that records them, and the message.
-pub struct Failure {
+pub struct FailedRollouts {
     pub note: Planned,
     pub why: String,
 }
 
 /// Returns the rollouts that have failed by their timeout; `None` if all their Pods have left, or stay for another
 /// reason.
-pub fn failure(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record) -> Result<Option<Failure>, Missing> {
+pub fn find_failure(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record) -> Result<Option<FailedRollouts>, Missing> {
     let pods = match record.staying(context, claim) {
         Ok(pods) if pods.is_empty() => return Ok(None),
         Ok(pods) => pods,
-        Err(missing) => return Ok(Some(Failure { note: hold(context, claim, &record.deployments), why: context.view.failure(missing)? })),
+        Err(missing) => {
+            return Ok(Some(FailedRollouts {
+                note: store_as_failed(context, claim, &record.deployments),
+                why: context.view.failure(missing)?,
+            }));
+        }
     };
     let progress = progress_of_all(context, claim, record, &pods)?;
     let pods = Vec::from_iter(pods.into_iter().zip(progress).filter_map(|(pod, progress)| (progress == Progress::Awaited).then_some(pod)));
@@ -202,29 +207,36 @@ pub fn failure(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record) ->
     }
     let event = |pod: &OptedIn<'_>| {
         let remedy = best_effort::ways_to_opt_out(pod).map(|remedy| format!(". {remedy}")).unwrap_or_default();
-        let message =
-            format!("{} keeps its old Pod, and its node is not drained, because {}{remedy}", pod.workload, cause(context, pod, record)?);
+        let message = format!(
+            "{} keeps its old Pod, and its node is not drained, because {}{remedy}",
+            pod.workload,
+            why_unfinished(context, pod, record)?
+        );
         Ok(pod.notice(context, Reason::RolloutFailed, message))
     };
     let events = Missing::all(pods.iter().map(event))?;
     let why = first_of(BTreeSet::from_iter(events.iter().map(|event| &event.message)), NAMED, ["; "; 2]);
-    Ok(Some(Failure { note: hold(context, claim, &pods.iter().map(OptedIn::name).collect()).on_landed(OnLanded::Events(events)), why }))
+    Ok(Some(FailedRollouts {
+        note: store_as_failed(context, claim, &pods.iter().map(OptedIn::name).collect()).on_landed(OnLanded::Events(events)),
+        why,
+    }))
 }
 
 /// Returns the command that reverts timed-out rollouts and leaves their Pods to the drain, if the node has no time for
 /// another attempt.
-pub fn give_up(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record) -> Result<Option<Command>, Missing> {
+pub fn evict_if_out_of_time(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record) -> Result<Option<Command>, Missing> {
     let pods = context.view.or_default(record.staying(context, claim))?;
     if pods.is_empty() || yielding::to(context, claim, BlockerCode::NoRollout)?.is_none() {
         return Ok(None);
     }
     let mut next = Command::new(Action::AwaitSurge, "");
-    let event =
-        |pod| Ok(rollouts::evicted(context, claim, pod, &format!("the node is about to expire, and {}", cause(context, pod, record)?)));
+    let event = |pod| {
+        Ok(rollouts::evicted(context, claim, pod, &format!("the node is about to expire, and {}", why_unfinished(context, pod, record)?)))
+    };
     next.events = Missing::all(pods.iter().map(event))?;
-    next.effects = restore(context, claim)?;
+    next.effects = revert_rollouts(context, claim)?;
     let nothing_left = Record { since: context.now.trunc_subsecs(0), deployments: BTreeSet::new(), ..record.clone() };
-    next.effects.push(store(context, claim, &nothing_left));
+    next.effects.push(store_record(context, claim, &nothing_left));
     next.wait = Wait::until(context.horizon());
     Ok(Some(next.waiting(format!(
         "the rollouts from NodeClaim {} failed, and there is no time for a retry before it expires",
@@ -233,7 +245,7 @@ pub fn give_up(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record) ->
 }
 
 /// Returns why a rollout has not finished.
-fn cause(context: &PoolContext<'_>, pod: &OptedIn<'_>, record: &Record) -> Result<String, Missing> {
+fn why_unfinished(context: &PoolContext<'_>, pod: &OptedIn<'_>, record: &Record) -> Result<String, Missing> {
     let deployment = if context.config.rollouts { context.view.or_default(pod.deployment(context)) } else { Ok(None) };
     let (replicas, deployment) = Missing::both(context.view.or_default(context.view.pods_of(&pod.workload).map(Some)), deployment)?;
     if deployment.is_some_and(|found| is_reverted(found, record)) {

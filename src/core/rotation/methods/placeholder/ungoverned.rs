@@ -26,7 +26,7 @@ pub fn end_without_policy(context: &PoolContext<'_>, name: &str, why: &str) -> R
     let detail = format!("{why}: {end}");
     let mut next = Command::new(Action::GovernanceLost, detail.clone());
     let claim = context.claim(name);
-    next.effects = claim.map_or(Ok(Vec::new()), |claim| rolling_out::restore(context, claim))?;
+    next.effects = claim.map_or(Ok(Vec::new()), |claim| rolling_out::revert_rollouts(context, claim))?;
     next.effects.extend(cleanup_writes(context, name));
     let unlabelled = |node: &&str| context.view.marked.get(*node).is_some_and(|node| node.metadata.annotation(keys::SURGE_FOR).is_none());
     next.effects.extend(claim.and_then(NodeClaim::node).filter(unlabelled).map(|node| restore_node(context, node, name)));

@@ -147,20 +147,20 @@ pub struct Transition {
 pub enum Change {
     /// Karpenter has begun to replace a drifted node.
     Started,
-    Failed(Failure),
+    Failed(MarkFailure),
     /// The NodeClaim is gone.
     Ended(Ended),
 }
 
 /// The reason why a rotation by Karpenter failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Failure {
+pub enum MarkFailure {
     /// A user aborted it.
     Aborted,
     /// Karpenter abandoned its attempt.
-    GivenUp,
+    Abandoned,
     /// Karpenter abandoned its attempt, and has started another one.
-    BegunAnew,
+    Restarted,
 }
 
 /// The result of the check for endless drift, in which new nodes drift too.

@@ -28,7 +28,7 @@ use crate::{
         context::PoolContext,
         drain,
         notice::{Notice, Regarding},
-        state::{Change, Failure, PoolState, Transition},
+        state::{Change, MarkFailure, PoolState, Transition},
         step::{Action, Bookkeeping, Drain, InFlight, OnLanded, Planned, Wait},
         surge::startup,
     },
@@ -50,14 +50,14 @@ pub fn follow(context: &PoolContext<'_>, state: &PoolState, has_tainted_nodes: b
     let Prelaunch { marks, creations, bookkeeping: of_placeholders } = prelaunch::plan(context, state)?;
     let mut marks = Marks { tainted: has_tainted_nodes, ..marks };
     let mut bookkeeping = Bookkeeping::default();
-    bookkeeping.writes.extend(state.transitions.iter().filter_map(|transition| back_off(context, transition)));
+    bookkeeping.writes.extend(state.transitions.iter().filter_map(|transition| unmark_after_failure(context, transition)));
     let unrecorded = context.unrecorded_marks();
-    bookkeeping.writes.extend(unrecorded.map(|claim| take_back(context, claim, None, "the NodePool has no record of it").0));
+    bookkeeping.writes.extend(unrecorded.map(|claim| unmark_with_event(context, claim, None, "the NodePool has no record of it").0));
 
     let is_busy = is_karpenter_busy(context, &marks);
     let in_flight = marks.claims.iter().filter(|(name, mark)| mark.is_in_flight() && !context.is_anchored(name));
     let in_flight = in_flight.filter_map(|(name, mark)| Some((context.claim(name)?, mark)));
-    let watched = Missing::all(in_flight.map(|(claim, mark)| watch(context, state, claim, mark, is_busy)));
+    let watched = Missing::all(in_flight.map(|(claim, mark)| track_rotation(context, state, claim, mark, is_busy)));
     let (unlisted_taint, watched) = Missing::both(unlisted_taint(context), watched)?;
     bookkeeping.events.extend(unlisted_taint);
     let mut flights = Vec::new();
@@ -72,9 +72,9 @@ pub fn follow(context: &PoolContext<'_>, state: &PoolState, has_tainted_nodes: b
     }
     let is_leftover = marks == Marks::default() && context.stored.marks.text().is_some();
     let changed = if is_leftover { Some(marks.into()) } else { context.stored.marks.changed_to(&marks) };
-    bookkeeping.writes.extend(changed.clone().map(|marks| record(context, state, marks)));
+    bookkeeping.writes.extend(changed.clone().map(|marks| store_record(context, state, marks)));
     let marks = changed.unwrap_or_else(|| context.stored.marks.clone());
-    bookkeeping.events.extend(obstacles(context, state));
+    bookkeeping.events.extend(fallback_events(context, state));
     bookkeeping.append(of_placeholders);
     bookkeeping.wait = bookkeeping.wait.and(wait(context, state, &marks));
     Ok(Followed { marks, flights, bookkeeping, prelaunch: creations })
@@ -105,7 +105,7 @@ fn is_karpenter_busy(context: &PoolContext<'_>, marks: &Marks) -> bool {
 }
 
 /// Returns the write that removes a mark and reports why, together with that Event's message.
-fn take_back(context: &PoolContext<'_>, claim: &NodeClaim, retries: Option<u32>, why: &str) -> (Planned, String) {
+fn unmark_with_event(context: &PoolContext<'_>, claim: &NodeClaim, retries: Option<u32>, why: &str) -> (Planned, String) {
     let name = &claim.metadata.name;
     let message = format!("Removed the mark from NodeClaim {name}: {why}");
     let event = context.notice(Reason::MarkRemoved, message.clone()).on(name);
@@ -113,7 +113,7 @@ fn take_back(context: &PoolContext<'_>, claim: &NodeClaim, retries: Option<u32>,
 }
 
 /// Returns the status of one recorded rotation, with the writes and Events for its phase, such as removing its mark.
-fn watch(
+fn track_rotation(
     context: &PoolContext<'_>,
     state: &PoolState,
     claim: &NodeClaim,
@@ -149,19 +149,19 @@ fn watch(
         }
         Phase::Launching(_) => {
             // Karpenter finishes its attempt without the mark, but starts no other.
-            if claim.is_marked() && (is_late(context, mark) || against_mark(context, state, claim)?.is_some()) {
+            if claim.is_marked() && (is_late(context, mark) || blocker_of_mark(context, state, claim)?.is_some()) {
                 bookkeeping.writes.push(unmark(context, claim, None));
             }
             format!("Karpenter is launching the replacement for NodeClaim {name}")
         }
         Phase::Marked | Phase::Drifted => {
-            if let Some(why) = objection(context, state, claim, is_busy)? {
-                let (write, message) = take_back(context, claim, None, &why);
+            if let Some(why) = reason_to_unmark(context, state, claim, is_busy)? {
+                let (write, message) = unmark_with_event(context, claim, None, &why);
                 bookkeeping.writes.push(write);
                 message
             } else if !is_busy && is_blocked(context, claim, mark) {
-                let event = blocked(context, claim, mark)?;
-                bookkeeping.writes.extend(is_late(context, mark).then(|| time_out(context, claim)));
+                let event = blocked_event(context, claim, mark)?;
+                bookkeeping.writes.extend(is_late(context, mark).then(|| unmark_after_timeout(context, claim)));
                 bookkeeping.events.push(event.clone());
                 event.message
             } else {
@@ -173,8 +173,8 @@ fn watch(
 }
 
 /// Returns why a mark that is still waiting for Karpenter must be removed; `None` if it can stay.
-fn objection(context: &PoolContext<'_>, state: &PoolState, claim: &NodeClaim, is_busy: bool) -> Result<Option<String>, Missing> {
-    if let Some(blocker) = against_mark(context, state, claim)? {
+fn reason_to_unmark(context: &PoolContext<'_>, state: &PoolState, claim: &NodeClaim, is_busy: bool) -> Result<Option<String>, Missing> {
+    if let Some(blocker) = blocker_of_mark(context, state, claim)? {
         return Ok(Some(blocker.detail.clone()));
     }
     if !context.is_due(&claim.metadata.name) {
@@ -186,7 +186,7 @@ fn objection(context: &PoolContext<'_>, state: &PoolState, claim: &NodeClaim, is
 }
 
 /// Returns the blocker of the NodePool that forbids keeping this mark.
-fn against_mark<'a>(context: &PoolContext<'_>, state: &'a PoolState, claim: &NodeClaim) -> Result<Option<&'a Blocker>, Missing> {
+fn blocker_of_mark<'a>(context: &PoolContext<'_>, state: &'a PoolState, claim: &NodeClaim) -> Result<Option<&'a Blocker>, Missing> {
     Ok(state.blockers.against_marks().or(pool::against(context, state, claim, state.of_each_node.stopping(Act::KeepMark))?))
 }
 
@@ -202,7 +202,7 @@ fn is_blocked(context: &PoolContext<'_>, claim: &NodeClaim, mark: &Mark) -> bool
 }
 
 /// Returns the Event that Karpenter has not started on a marked NodeClaim, with Karpenter's own reason if there is one.
-fn blocked(context: &PoolContext<'_>, claim: &NodeClaim, mark: &Mark) -> Result<Notice, Missing> {
+fn blocked_event(context: &PoolContext<'_>, claim: &NodeClaim, mark: &Mark) -> Result<Notice, Missing> {
     let name = &claim.metadata.name;
     let said = context.view.or_default(context.view.claim_events(BLOCKED).map(|said| said.get(&mark.uid)))?;
     let message = format!(
@@ -215,40 +215,40 @@ fn blocked(context: &PoolContext<'_>, claim: &NodeClaim, mark: &Mark) -> Result<
 
 /// Returns the write that removes a timed-out mark and puts its NodeClaim into backoff. Nothing was attempted, so the
 /// NodePool doesn't pause.
-fn time_out(context: &PoolContext<'_>, claim: &NodeClaim) -> Planned {
+fn unmark_after_timeout(context: &PoolContext<'_>, claim: &NodeClaim) -> Planned {
     let retries = next_retry_count(&claim.metadata);
-    take_back(context, claim, Some(retries), "Karpenter did not start to replace it within readyTimeout").0
+    unmark_with_event(context, claim, Some(retries), "Karpenter did not start to replace it within readyTimeout").0
 }
 
 /// Returns the write that removes the mark and starts the NodeClaim's backoff, if this transition is a failure.
-fn back_off(context: &PoolContext<'_>, transition: &Transition) -> Option<Planned> {
+fn unmark_after_failure(context: &PoolContext<'_>, transition: &Transition) -> Option<Planned> {
     let Change::Failed(_) = transition.change else { return None };
     let claim = context.claim(&transition.claim)?;
-    Some(unmark(context, claim, Some(retries(claim, &transition.mark))))
+    Some(unmark(context, claim, Some(retry_count_with_failure(claim, &transition.mark))))
 }
 
 /// Returns the NodeClaim's retry count including this failure. An interrupted pass may already have stored it there,
 /// without updating the record.
-fn retries(claim: &NodeClaim, mark: &Mark) -> u32 {
+fn retry_count_with_failure(claim: &NodeClaim, mark: &Mark) -> u32 {
     let is_noted = claim.metadata.stamp(keys::FAILED_AT).time().is_some_and(|failed| failed > mark.since());
     if is_noted { retry_count(&claim.metadata) } else { next_retry_count(&claim.metadata) }
 }
 
 /// Returns the single write that stores the record of marks and counts the outcomes.
-fn record(context: &PoolContext<'_>, state: &PoolState, to: Encoded<Marks>) -> Planned {
+fn store_record(context: &PoolContext<'_>, state: &PoolState, to: Encoded<Marks>) -> Planned {
     let outcome = |transition: &Transition| match transition.change {
         Change::Started => None,
         Change::Failed(_) => Some((transition.claim.clone(), Ended::Failure, transition.mark.clone())),
         Change::Ended(ended) => Some((transition.claim.clone(), ended, transition.mark.clone())),
     };
     let outcomes = state.transitions.iter().filter_map(outcome).collect();
-    let events = state.transitions.iter().filter_map(|transition| event(context, transition)).collect();
+    let events = state.transitions.iter().filter_map(|transition| transition_event(context, transition)).collect();
     let record = Record { from: context.stored.marks.clone(), to, outcomes, at: context.now };
     Planned::on_pool(context.pool, PoolWrite::Record(record.into())).on_landed(OnLanded::Events(events))
 }
 
 /// Returns the Event that reports a transition.
-fn event(context: &PoolContext<'_>, Transition { claim: name, mark, change }: &Transition) -> Option<Notice> {
+fn transition_event(context: &PoolContext<'_>, Transition { claim: name, mark, change }: &Transition) -> Option<Notice> {
     Some(match change {
         Change::Started => {
             let message = format!("Karpenter started to replace NodeClaim {name}; reason: {}", mark.due);
@@ -257,11 +257,13 @@ fn event(context: &PoolContext<'_>, Transition { claim: name, mark, change }: &T
         Change::Failed(failure) => {
             let claim = context.claim(name)?;
             let why = match failure {
-                Failure::Aborted => "aborted by a user",
-                Failure::GivenUp => "Karpenter abandoned the replacement. See Karpenter's log for why the new node was not initialized",
-                Failure::BegunAnew => "Karpenter abandoned the replacement and started another one",
+                MarkFailure::Aborted => "aborted by a user",
+                MarkFailure::Abandoned => {
+                    "Karpenter abandoned the replacement. See Karpenter's log for why the new node was not initialized"
+                }
+                MarkFailure::Restarted => "Karpenter abandoned the replacement and started another one",
             };
-            let message = format!("Attempt {} to replace NodeClaim {name} failed: {why}", retries(claim, mark));
+            let message = format!("Attempt {} to replace NodeClaim {name} failed: {why}", retry_count_with_failure(claim, mark));
             context.notice_on(claim, Reason::RotationFailed, message)
         }
         Change::Ended(Ended::Success) => {
@@ -292,7 +294,7 @@ fn unlisted_taint(context: &PoolContext<'_>) -> Result<Option<Notice>, Missing> 
 }
 
 /// Returns the Events that explain why placeholders are used instead of marks.
-fn obstacles(context: &PoolContext<'_>, state: &PoolState) -> Vec<Notice> {
+fn fallback_events(context: &PoolContext<'_>, state: &PoolState) -> Vec<Notice> {
     let mut events = Vec::new();
     if let Some(at) = state.marks.ignored_at {
         let message = format!(

@@ -32,10 +32,10 @@ pub fn start<'a>(
     }
     let ignored = Marks { ignored_at: Some(context.now.trunc_subsecs(0)), ..to.clone() };
     let to = Encoded::from(to);
-    let if_refused = record(context, to.clone(), ignored.into());
+    let if_refused = store_record(context, to.clone(), ignored.into());
     let names: Vec<&str> = selected.clone().map(|(candidate, _)| candidate.claim.as_str()).collect();
     let mut command = Command::new(Action::Start, format!("marking {} for replacement by Karpenter", names.join(", ")));
-    command.effects.push(record(context, from.clone(), to));
+    command.effects.push(store_record(context, from.clone(), to));
     for (candidate, claim) in selected {
         command.effects.push(mark(context, candidate, claim, if_refused.clone()));
         command.events.extend(losses::notices(context, claim));
@@ -44,7 +44,7 @@ pub fn start<'a>(
 }
 
 /// Returns the write that replaces the NodePool's record of marks without counting an outcome.
-fn record(context: &PoolContext<'_>, from: Encoded<Marks>, to: Encoded<Marks>) -> Planned {
+fn store_record(context: &PoolContext<'_>, from: Encoded<Marks>, to: Encoded<Marks>) -> Planned {
     let record = Record { from, to, outcomes: Vec::new(), at: context.now };
     Planned::on_pool(context.pool, PoolWrite::Record(record.into()))
 }

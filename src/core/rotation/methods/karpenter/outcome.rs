@@ -21,7 +21,7 @@ const POD_START: TimeDelta = TimeDelta::seconds(30);
 
 /// Returns Karpenter's reason for deleting the NodeClaim, from the record or from an Event such as `Disrupting
 /// NodeClaim: Drifted/Replace` (`pkg/controllers/disruption/events/events.go`).
-pub fn reason(context: &PoolContext<'_>, mark: &Mark) -> Result<Option<String>, Missing> {
+pub fn deletion_reason(context: &PoolContext<'_>, mark: &Mark) -> Result<Option<String>, Missing> {
     if let Phase::Draining { attempt, .. } = &mark.phase
         && attempt.reason.is_some()
     {
@@ -42,9 +42,9 @@ pub enum Outcome {
 }
 
 /// Determines how a recorded NodeClaim that is gone has ended, from its entry and Karpenter's Events.
-pub fn of(context: &PoolContext<'_>, mark: &Mark) -> Result<Outcome, Missing> {
+pub fn determine(context: &PoolContext<'_>, mark: &Mark) -> Result<Outcome, Missing> {
     let are_events_kept = (context.now - mark.since()).abs() < KEPT;
-    let reason = match reason(context, mark) {
+    let reason = match deletion_reason(context, mark) {
         Err(missing) if are_events_kept => return context.view.failure(missing).map(|_| Outcome::EventsUnreadable),
         reason => context.view.or_default(reason)?,
     };

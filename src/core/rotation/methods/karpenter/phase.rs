@@ -12,7 +12,7 @@
 //! |---|---|---|
 //! | any | is anchored | leaves the record: the placeholder counts its own outcomes |
 //! | any | can't be read | stays |
-//! | any | is gone | [`outcome::of`]; `Draining` for a while, if no Event has named the reason yet |
+//! | any | is gone | [`outcome::determine`]; `Draining` for a while, if no Event has named the reason yet |
 //! | any | is being deleted | `Draining` |
 //! | `Marked`, `Drifted` | is being disrupted | `Launching` |
 //! | `Launching` | is being disrupted in the same attempt | stays |
@@ -46,7 +46,7 @@ use crate::{
     rotation::{
         context::PoolContext,
         drain,
-        state::{Change, Failure, Transition},
+        state::{Change, MarkFailure, Transition},
     },
     view::Missing,
 };
@@ -58,13 +58,13 @@ pub const SILENCE: TimeDelta = TimeDelta::minutes(2);
 const RELAUNCHES: TimeDelta = TimeDelta::minutes(2);
 
 /// The state in which this pass finds a NodeClaim of the record.
-enum Sighting<'a> {
+enum ObservedClaim<'a> {
     Anchored,
     Unreadable,
     Gone,
     Deleting { at: Time, attempt: Attempt },
     Disrupting(Attempt),
-    LeftAlone(&'a NodeClaim),
+    NotDisrupted(&'a NodeClaim),
 }
 
 /// The next entry of a NodeClaim, and the change to report. Without an entry it leaves the record.
@@ -76,11 +76,11 @@ pub fn advance(context: &PoolContext<'_>) -> Result<(Marks, Vec<Transition>), Mi
     let ignored_at = stored.ignored_at.filter(|_| context.settings().by == Way::Karpenter);
     let mut marks = Marks { ignored_at, tainted: stored.tainted, ..Marks::default() };
     let mut transitions = Vec::new();
-    let mut new = adopted(context);
-    new.extend(hanging(context, stored.claims.len() + new.len()));
-    new.extend(newly_drifted(context, stored.claims.len() + new.len()));
+    let mut new = adopted_entries(context);
+    new.extend(overlong_drain_entries(context, stored.claims.len() + new.len()));
+    new.extend(newly_drifted_entries(context, stored.claims.len() + new.len()));
     let entries = stored.claims.iter().chain(new.iter().map(|(name, mark)| (*name, mark)));
-    let advanced = Missing::all(entries.map(|(name, mark)| Ok((name, mark, next(context, name, mark)?))))?;
+    let advanced = Missing::all(entries.map(|(name, mark)| Ok((name, mark, next_entry(context, name, mark)?))))?;
     for (name, before, Next(after, change)) in advanced {
         let has_begun = after.as_ref().is_some_and(Mark::is_in_flight) || change == Some(Change::Ended(Ended::Success));
         let is_first_start = has_begun && !before.is_in_flight() && before.launch_failed.is_none();
@@ -99,7 +99,7 @@ pub fn advance(context: &PoolContext<'_>) -> Result<(Marks, Vec<Transition>), Mi
 }
 
 /// Returns the next entry of one NodeClaim, according to the table in the module comment.
-fn next(context: &PoolContext<'_>, name: &str, mark: &Mark) -> Result<Next, Missing> {
+fn next_entry(context: &PoolContext<'_>, name: &str, mark: &Mark) -> Result<Next, Missing> {
     let stay = || Next(Some(mark.clone()), None);
     let enter = |phase: Phase| Next(Some(mark.entering(phase)), None);
     let fail = |failure| Next(None, Some(Change::Failed(failure)));
@@ -107,49 +107,49 @@ fn next(context: &PoolContext<'_>, name: &str, mark: &Mark) -> Result<Next, Miss
         let launch_failed = mark.launch_failed.or(Some(context.now.trunc_subsecs(0)));
         Next(Some(Mark { launch_failed, ..mark.entering(phase) }), None)
     };
-    Ok(match (&mark.phase, sight(context, name, mark)?) {
-        (_, Sighting::Anchored) => Next(None, None),
-        (_, Sighting::Unreadable) => stay(),
+    Ok(match (&mark.phase, observe_claim(context, name, mark)?) {
+        (_, ObservedClaim::Anchored) => Next(None, None),
+        (_, ObservedClaim::Unreadable) => stay(),
         _ if mark.is_by_placeholder() && context.policy.is_none() => Next(None, None),
-        (_, Sighting::Gone) if mark.is_by_placeholder() => Next(None, Some(Change::Ended(Ended::Success))),
-        (_, Sighting::Deleting { .. }) if mark.is_by_placeholder() => stay(),
-        (_, Sighting::Gone) => match outcome::of(context, mark)? {
+        (_, ObservedClaim::Gone) if mark.is_by_placeholder() => Next(None, Some(Change::Ended(Ended::Success))),
+        (_, ObservedClaim::Deleting { .. }) if mark.is_by_placeholder() => stay(),
+        (_, ObservedClaim::Gone) => match outcome::determine(context, mark)? {
             Outcome::Final(Ended::Nothing) if !mark.is_in_flight() => Next(None, None),
             Outcome::Final(ended) => Next(None, Some(Change::Ended(ended))),
             Outcome::AwaitingEvent(entry) => Next(Some(entry), None),
             Outcome::EventsUnreadable => stay(),
         },
-        (_, Sighting::Deleting { at, attempt }) => enter(Phase::Draining { attempt, deleted: at }),
-        (Phase::Launching(earlier), Sighting::Disrupting(attempt)) if earlier.is_for_drift() && earlier.begun < attempt.begun => {
+        (_, ObservedClaim::Deleting { at, attempt }) => enter(Phase::Draining { attempt, deleted: at }),
+        (Phase::Launching(earlier), ObservedClaim::Disrupting(attempt)) if earlier.is_for_drift() && earlier.begun < attempt.begun => {
             if is_failed_launch(context, mark, attempt.begun - earlier.begun) {
                 after_failed_launch(Phase::Launching(attempt))
             } else {
-                Next(Some(mark.entering(Phase::Launching(attempt))), Some(Change::Failed(Failure::BegunAnew)))
+                Next(Some(mark.entering(Phase::Launching(attempt))), Some(Change::Failed(MarkFailure::Restarted)))
             }
         }
-        (_, Sighting::Disrupting(attempt)) => enter(Phase::Launching(attempt)),
-        (Phase::Launching(attempt), Sighting::LeftAlone(claim)) if attempt.may_be_for_drift() => {
+        (_, ObservedClaim::Disrupting(attempt)) => enter(Phase::Launching(attempt)),
+        (Phase::Launching(attempt), ObservedClaim::NotDisrupted(claim)) if attempt.may_be_for_drift() => {
             if claim.is(DRIFTED) && is_failed_launch(context, mark, context.now - attempt.begun) {
                 after_failed_launch(mark.waiting())
             } else {
-                fail(Failure::GivenUp)
+                fail(MarkFailure::Abandoned)
             }
         }
-        (_, Sighting::LeftAlone(_)) if mark.due != Due::Drift && context.is_aborted(name) => fail(Failure::Aborted),
-        (_, Sighting::LeftAlone(claim)) if is_still_wanted(context, claim, mark) => enter(mark.waiting()),
-        (_, Sighting::LeftAlone(_)) => Next(None, None),
+        (_, ObservedClaim::NotDisrupted(_)) if mark.due != Due::Drift && context.is_aborted(name) => fail(MarkFailure::Aborted),
+        (_, ObservedClaim::NotDisrupted(claim)) if is_still_wanted(context, claim, mark) => enter(mark.waiting()),
+        (_, ObservedClaim::NotDisrupted(_)) => Next(None, None),
     })
 }
 
 /// Classifies a recorded NodeClaim by its present state in the cluster.
-fn sight<'a>(context: &PoolContext<'a>, name: &str, mark: &Mark) -> Result<Sighting<'a>, Missing> {
+fn observe_claim<'a>(context: &PoolContext<'a>, name: &str, mark: &Mark) -> Result<ObservedClaim<'a>, Missing> {
     let gives_up_turn = mark.is_by_placeholder() && context.claim(name).is_some_and(|claim| claim.metadata.is_deleting());
     if context.is_anchored(name) && !gives_up_turn {
-        return Ok(Sighting::Anchored);
+        return Ok(ObservedClaim::Anchored);
     }
     let Some(claim) = context.claim(name).filter(|claim| claim.metadata.uid == mark.uid) else {
         let is_unreadable = context.view.why_unreadable("NodeClaim", name).is_some();
-        return Ok(if is_unreadable { Sighting::Unreadable } else { Sighting::Gone });
+        return Ok(if is_unreadable { ObservedClaim::Unreadable } else { ObservedClaim::Gone });
     };
     let deleted = claim.metadata.deletion_timestamp;
     let known = mark.phase.attempt().map(|attempt| attempt.begun);
@@ -158,17 +158,17 @@ fn sight<'a>(context: &PoolContext<'a>, name: &str, mark: &Mark) -> Result<Sight
         .condition("DisruptionReason")
         .map(|condition| Attempt { begun: condition.last_transition_time.unwrap_or(begun), reason: Some(condition.reason.clone()) });
     Ok(match (deleted, attempt) {
-        (Some(at), Some(attempt)) => Sighting::Deleting { at, attempt },
+        (Some(at), Some(attempt)) => ObservedClaim::Deleting { at, attempt },
         (Some(at), None) => {
-            let reason = context.view.or_default(outcome::reason(context, mark))?;
-            Sighting::Deleting { at, attempt: Attempt { begun, reason } }
+            let reason = context.view.or_default(outcome::deletion_reason(context, mark))?;
+            ObservedClaim::Deleting { at, attempt: Attempt { begun, reason } }
         }
-        (None, Some(attempt)) => Sighting::Disrupting(attempt),
+        (None, Some(attempt)) => ObservedClaim::Disrupting(attempt),
         (None, None) if is_tainted(context, claim, mark)? => {
             let unnamed = Attempt { begun, reason: None };
-            Sighting::Disrupting(mark.phase.attempt().cloned().unwrap_or(unnamed))
+            ObservedClaim::Disrupting(mark.phase.attempt().cloned().unwrap_or(unnamed))
         }
-        (None, None) => Sighting::LeftAlone(claim),
+        (None, None) => ObservedClaim::NotDisrupted(claim),
     })
 }
 
@@ -202,7 +202,7 @@ fn is_ignored(context: &PoolContext<'_>, name: &str, mark: &Mark) -> bool {
 
 /// Returns entries for marked NodeClaims that the record lacks and that Karpenter is already replacing. It is too late
 /// to remove their marks.
-fn adopted<'a>(context: &PoolContext<'a>) -> Vec<(&'a String, Encoded<Mark>)> {
+fn adopted_entries<'a>(context: &PoolContext<'a>) -> Vec<(&'a String, Encoded<Mark>)> {
     let recorded = &context.marks.claims;
     let begun = context.claims.iter().copied().filter(|claim| claim.is_marked() && claim.is_leaving());
     let lost = begun.filter(|claim| !recorded.contains_key(&claim.metadata.name));
@@ -213,29 +213,29 @@ fn adopted<'a>(context: &PoolContext<'a>) -> Vec<(&'a String, Encoded<Mark>)> {
 /// Builds the entry of a marked NodeClaim that the record lacks.
 pub fn lost_entry(context: &PoolContext<'_>, claim: &NodeClaim) -> Encoded<Mark> {
     let marked_at = claim.condition(DRIFTED).and_then(|drifted| drifted.last_transition_time);
-    Mark::new(claim, due(context, claim), marked_at.unwrap_or(context.now)).into()
+    Mark::new(claim, due_reason(context, claim), marked_at.unwrap_or(context.now)).into()
 }
 
 /// Returns the reason why the NodeClaim is or will be due, by default its age.
-fn due(context: &PoolContext<'_>, claim: &NodeClaim) -> Due {
+fn due_reason(context: &PoolContext<'_>, claim: &NodeClaim) -> Due {
     context.rules().upcoming(&[claim]).first().map_or(Due::Age, |candidate| candidate.due)
 }
 
 /// Returns entries for the overlong drains by placeholder that release their slots now. The record tracks them from
 /// then on.
-fn hanging<'a>(context: &PoolContext<'a>, places_taken: usize) -> Vec<(&'a String, Encoded<Mark>)> {
+fn overlong_drain_entries<'a>(context: &PoolContext<'a>, places_taken: usize) -> Vec<(&'a String, Encoded<Mark>)> {
     let entry = |claim: &&'a NodeClaim| {
         let (name, deleted) = (&claim.metadata.name, claim.metadata.deletion_timestamp?);
         let is_ours = context.policy.is_some() && State::of(&claim.metadata) == State::Draining && !claim.is_marked();
         let is_new = is_ours && !context.marks.claims.contains_key(name) && drain::gives_up_turn(context, claim);
-        is_new.then(|| (name, Mark::of_drain(claim, due(context, claim), deleted).into()))
+        is_new.then(|| (name, Mark::of_drain(claim, due_reason(context, claim), deleted).into()))
     };
     context.claims.iter().filter_map(entry).take(marks::MOST.saturating_sub(places_taken)).collect()
 }
 
 /// Returns entries for drifted NodeClaims that the record lacks, in Karpenter's order. Those that are still waiting
 /// fill at most half of the record.
-fn newly_drifted<'a>(context: &PoolContext<'a>, places_taken: usize) -> Vec<(&'a String, Encoded<Mark>)> {
+fn newly_drifted_entries<'a>(context: &PoolContext<'a>, places_taken: usize) -> Vec<(&'a String, Encoded<Mark>)> {
     if !context.settings().drift_in_windows {
         return Vec::new();
     }

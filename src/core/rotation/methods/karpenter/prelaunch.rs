@@ -43,19 +43,20 @@ pub struct Prelaunch {
 
 /// Plans the placeholders for marks that queue, and the deletion of those that have got a node.
 pub fn plan(context: &PoolContext<'_>, state: &PoolState) -> Result<Prelaunch, Missing> {
-    let queue = queue(context, state);
+    let queue = queued_claims(context, state);
     let mut marks = state.marks.clone();
     for claim in &queue {
         let Some(mark) = marks.claims.get_mut(&claim.metadata.name) else { continue };
         *mark = Mark { is_prelaunched: true, ..Mark::clone(mark) }.into();
     }
     let (creations, refusal) = context.view.or_default(create(context, &queue))?;
-    let bookkeeping = Bookkeeping { writes: make_room(context, &marks), events: Vec::from_iter(refusal), ..Bookkeeping::default() };
+    let bookkeeping =
+        Bookkeeping { writes: delete_scheduled_placeholders(context, &marks), events: Vec::from_iter(refusal), ..Bookkeeping::default() };
     Ok(Prelaunch { marks, creations, bookkeeping })
 }
 
 /// Returns the marked NodeClaims that get a placeholder in this pass.
-fn queue<'a>(context: &PoolContext<'a>, state: &PoolState) -> Vec<&'a NodeClaim> {
+fn queued_claims<'a>(context: &PoolContext<'a>, state: &PoolState) -> Vec<&'a NodeClaim> {
     let (true, Some(until)) = (state.blockers.allow(Act::KeepMark), last_mark(context)) else { return Vec::new() };
     let launched = later(context.now, context.derivation.provisioning_estimate() + context.config.cadence * 2);
     let is_passed_over = |mark: &Mark| mark.phase == Phase::Marked && !mark.is_prelaunched && context.now - mark.at >= LOOKED;
@@ -97,7 +98,7 @@ fn create(context: &PoolContext<'_>, queue: &[&NodeClaim]) -> Result<(Vec<Planne
 }
 
 /// Returns the writes that delete the scheduled placeholders of marks, and protect their nodes from consolidation.
-fn make_room(context: &PoolContext<'_>, marks: &Marks) -> Vec<Planned> {
+fn delete_scheduled_placeholders(context: &PoolContext<'_>, marks: &Marks) -> Vec<Planned> {
     let mut writes = Vec::new();
     for name in marks.prelaunched() {
         let Some(pod) = placeholder_of(context.view, name) else { continue };

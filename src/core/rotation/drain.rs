@@ -40,7 +40,7 @@ pub fn watch(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command, Mi
         next.wait = wait_by(context, &derivation, claim, since);
         return Ok(next.waiting(format!("NodeClaim {name} has been draining since {}", to_annotation(since))));
     }
-    let found = left_on(context, claim)?;
+    let found = pods_left_on(context, claim)?;
     let blockers = &found.summary;
     // The blockers are part of the subject, so that a change is reported in a new Event.
     let subject = format!("{name}: {blockers}");
@@ -66,7 +66,7 @@ pub fn watch(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command, Mi
         next.events.push(context.notice(Reason::DrainStuck, stuck).on(&subject));
         next.drain = Drain::Stuck;
     } else {
-        next.wait = Wait::until(past(since, bound));
+        next.wait = Wait::until(first_second_after(since, bound));
     }
     Ok(next.waiting(drains.replace(blockers, &found.all())))
 }
@@ -87,17 +87,20 @@ pub fn wait(context: &PoolContext<'_>, claim: &NodeClaim, since: Time) -> Wait {
 
 /// Returns the same wait as [`wait`], from timings that are already derived.
 fn wait_by(context: &PoolContext<'_>, derivation: &Derivation, claim: &NodeClaim, since: Time) -> Wait {
-    let on = Awaited::Drain { claim: claim.metadata.name.clone(), hangs_at: past(since, patience(context).min(derivation.drain_bound)) };
-    Wait { until: Some(past(since, derivation.drain_estimate)), on }
+    let on = Awaited::Drain {
+        claim: claim.metadata.name.clone(),
+        hangs_at: first_second_after(since, hanging_threshold(context).min(derivation.drain_bound)),
+    };
+    Wait { until: Some(first_second_after(since, derivation.drain_estimate)), on }
 }
 
 /// Returns whether a drain that started at `deleted` has taken about twice as long as expected.
 pub fn is_hanging(context: &PoolContext<'_>, deleted: Option<Time>) -> bool {
-    deleted.is_some_and(|deleted| context.now - deleted > patience(context))
+    deleted.is_some_and(|deleted| context.now - deleted > hanging_threshold(context))
 }
 
 /// Returns how long a drain may take before it counts as hanging.
-fn patience(context: &PoolContext<'_>) -> TimeDelta {
+fn hanging_threshold(context: &PoolContext<'_>) -> TimeDelta {
     let derivation = &context.derivation;
     (derivation.drain_estimate * 2 + context.config.cadence * 4).min(derivation.drain_bound)
 }
@@ -114,7 +117,7 @@ pub fn is_overlong(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
 
 /// Returns whether an overlong drain by placeholder should release its slot now, because other nodes would otherwise
 /// expire.
-pub fn gives_up_turn(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
+pub fn should_release_slot(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
     let is_in_the_way = context.backlog.nodes > 0 && context.schedule.open_part(context.now).is_some();
     is_in_the_way && is_overlong(context, claim)
 }
@@ -122,11 +125,11 @@ pub fn gives_up_turn(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
 /// Returns the drains by placeholder that occupy a slot, including those that have lost their anchor.
 pub fn in_slots<'a>(context: &PoolContext<'a>) -> impl Iterator<Item = &'a NodeClaim> {
     let is_draining = |claim: &&NodeClaim| claim.metadata.is_deleting() && State::of(&claim.metadata) == State::Draining;
-    context.claims.iter().copied().filter(is_draining).filter(|claim| !has_given_up_turn(context, &claim.metadata.name))
+    context.claims.iter().copied().filter(is_draining).filter(|claim| !has_released_slot(context, &claim.metadata.name))
 }
 
 /// Returns whether a drain by placeholder has released its slot. The record of marks tracks it from then on.
-pub fn has_given_up_turn(context: &PoolContext<'_>, claim: &str) -> bool {
+pub fn has_released_slot(context: &PoolContext<'_>, claim: &str) -> bool {
     context.policy.is_some() && context.marks.claims.get(claim).is_some_and(|mark| mark.is_by_placeholder())
 }
 
@@ -156,13 +159,13 @@ pub fn unprotect(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Vec<Pla
 }
 
 /// Returns the first second after `span` has passed.
-fn past(since: Time, span: TimeDelta) -> Time {
+fn first_second_after(since: Time, span: TimeDelta) -> Time {
     later(since, span + TimeDelta::seconds(1))
 }
 
 /// Returns the Pods that remain on a draining node, or a summary of why they can't be read.
-pub fn left_on(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Remaining, Missing> {
-    remaining(context, claim).or_else(|missing| context.view.failure(missing).map(unjudged))
+pub fn pods_left_on(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Remaining, Missing> {
+    remaining(context, claim).or_else(|missing| context.view.failure(missing).map(unknown_pods))
 }
 
 /// Returns the Pods that remain on a draining node, with what blocks their eviction.
@@ -171,10 +174,10 @@ fn remaining(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Remaining, 
     context.view.budgets_of(eviction::first_tier(pods, context.now))?;
     let budgets = &context.view.facts.budgets;
     let excess = limits::of_budgets(pods, budgets);
-    Ok(excess.map_or_else(|| eviction::remaining(pods, budgets, claim, context.now), unjudged))
+    Ok(excess.map_or_else(|| eviction::remaining(pods, budgets, claim, context.now), unknown_pods))
 }
 
 /// Returns an empty list of remaining Pods whose summary says why the node can't be evaluated.
-fn unjudged(why: String) -> Remaining {
+fn unknown_pods(why: String) -> Remaining {
     Remaining { pods: Vec::new(), summary: format!("the Pods on the node can't be evaluated: {why}") }
 }

@@ -53,13 +53,13 @@ enum Wanted {
 }
 
 /// Plans the writes that open, close or remove our NodePool disruption budget for drift.
-pub fn budget(context: &PoolContext<'_>, state: &PoolState, numbers: DriftBudget) -> Budget {
-    let wanted = wanted(context, state);
-    let mut next = Budget { state: report(context, state, wanted), ..Budget::default() };
+pub fn plan_budget(context: &PoolContext<'_>, state: &PoolState, numbers: DriftBudget) -> Budget {
+    let wanted = wanted_entries(context, state);
+    let mut next = Budget { state: drift_state(context, state, wanted), ..Budget::default() };
     if wanted != Wanted::NoEntries {
         let closing = if let Wanted::Open { until } = wanted { Wait::until(until) } else { Wait::NOTHING };
         next.bookkeeping.wait = state.wait().and(closing);
-        next.bookkeeping.events.extend(kept(context).into_iter().chain(unreadable_policy(context)));
+        next.bookkeeping.events.extend(kept_entries_event(context).into_iter().chain(unreadable_policy_event(context)));
     } else if !has_traces(context) {
         return next;
     }
@@ -67,7 +67,7 @@ pub fn budget(context: &PoolContext<'_>, state: &PoolState, numbers: DriftBudget
         (None | Some(Obstacle::Owned(_) | Obstacle::Full), Wanted::NoEntries) => remove(context, &mut next),
         (Some(obstacle), _) => {
             next.state = Drift::NotHeld;
-            next.bookkeeping.events.push(not_held(context, &obstacle));
+            next.bookkeeping.events.push(not_held_event(context, &obstacle));
             // A full list has no room for the entry that closes the window.
             if budget::has_ours(context.pool) { close(context, &mut next) } else { remove(context, &mut next) }
         }
@@ -78,7 +78,7 @@ pub fn budget(context: &PoolContext<'_>, state: &PoolState, numbers: DriftBudget
 }
 
 /// Returns whether our entries should be absent, closed, or open until the end of the window.
-fn wanted(context: &PoolContext<'_>, state: &PoolState) -> Wanted {
+fn wanted_entries(context: &PoolContext<'_>, state: &PoolState) -> Wanted {
     let settings = context.settings();
     let has_ours = || budget::has_ours(context.pool);
     if doubt(context).is_some_and(|doubt| doubt.stops(Act::OpenDrift)) {
@@ -97,7 +97,7 @@ fn wanted(context: &PoolContext<'_>, state: &PoolState) -> Wanted {
 }
 
 /// Returns the state of drift handling that `status` and metrics show.
-fn report(context: &PoolContext<'_>, state: &PoolState, wanted: Wanted) -> Drift {
+fn drift_state(context: &PoolContext<'_>, state: &PoolState, wanted: Wanted) -> Drift {
     match wanted {
         _ if state.drift_watch.is_endless => Drift::Endless,
         Wanted::Open { .. } => Drift::Open,
@@ -116,7 +116,7 @@ fn has_traces(context: &PoolContext<'_>) -> bool {
 
 /// Adds the writes that remove our entries and give up our ownership of the list.
 fn remove(context: &PoolContext<'_>, next: &mut Budget) {
-    next.bookkeeping.writes.extend(change(context, Vec::new()));
+    next.bookkeeping.writes.extend(write_if_changed(context, Vec::new()));
     if budget::has_ours(context.pool) || context.pool.shares_budgets() {
         next.bookkeeping.writes.push(context.dispensable(Effect::Pool(context.name().into(), PoolWrite::DisownBudgets)));
     }
@@ -124,7 +124,7 @@ fn remove(context: &PoolContext<'_>, next: &mut Budget) {
 
 /// Adds the write that replaces our entries with one that allows no drift.
 fn close(context: &PoolContext<'_>, next: &mut Budget) {
-    next.bookkeeping.writes.extend(change(context, vec![budget::for_drift(Nodes::Count(0))]));
+    next.bookkeeping.writes.extend(write_if_changed(context, vec![budget::for_drift(Nodes::Count(0))]));
 }
 
 /// Adds the writes that allow drift until `end`. Narrowing is bookkeeping, while widening becomes the step's opening.
@@ -138,9 +138,13 @@ fn open_until(context: &PoolContext<'_>, end: Time, numbers: DriftBudget, next: 
     let DriftBudget { kept, opened, slots } = numbers;
     let present = budget::allowed(budget::all(context.pool), context.size.max(1), context.now);
     if kept <= present {
-        next.bookkeeping.writes.extend(change(context, entries(kept)));
+        next.bookkeeping.writes.extend(write_if_changed(context, entries(kept)));
     }
-    let write = if slots > 0 { Some(write(context, entries(opened))) } else { change(context, entries(kept)).filter(|_| kept > present) };
+    let write = if slots > 0 {
+        Some(write_entries(context, entries(opened)))
+    } else {
+        write_if_changed(context, entries(kept)).filter(|_| kept > present)
+    };
     next.opening = write.map(|write| Opening { slots, write });
     if context.config.max_in_flight.is_some() && context.claims.iter().any(|claim| claim.drifted_at().is_some()) {
         next.bookkeeping.wait.on = Awaited::Slot;
@@ -148,18 +152,18 @@ fn open_until(context: &PoolContext<'_>, end: Time, numbers: DriftBudget, next: 
 }
 
 /// Returns the write that sets our budget entries; `None` if the NodePool already has them.
-fn change(context: &PoolContext<'_>, entries: Vec<Value>) -> Option<Planned> {
-    PoolWrite::Budgets { entries: entries.clone() }.changes(context.pool).then(|| write(context, entries))
+fn write_if_changed(context: &PoolContext<'_>, entries: Vec<Value>) -> Option<Planned> {
+    PoolWrite::Budgets { entries: entries.clone() }.changes(context.pool).then(|| write_entries(context, entries))
 }
 
 /// Returns the write that sets our budget entries.
-fn write(context: &PoolContext<'_>, entries: Vec<Value>) -> Planned {
+fn write_entries(context: &PoolContext<'_>, entries: Vec<Value>) -> Planned {
     let refusal = context.notice(Reason::DriftNotHeld, "The API server rejected the update of spec.disruption.budgets".into());
     Planned::new(Effect::Pool(context.name().into(), PoolWrite::Budgets { entries })).refused(refusal, Vec::new())
 }
 
 /// Returns the Event that explains why our entries can't be written.
-fn not_held(context: &PoolContext<'_>, obstacle: &Obstacle) -> Notice {
+fn not_held_event(context: &PoolContext<'_>, obstacle: &Obstacle) -> Notice {
     let message = if context.settings().drift_in_windows {
         drift_not_held(context.pool, context.settings(), context.schedule, context.now, obstacle)
     } else if let Obstacle::PutBack(_) = obstacle {
@@ -174,7 +178,7 @@ fn not_held(context: &PoolContext<'_>, obstacle: &Obstacle) -> Notice {
 }
 
 /// Returns an Event about budget entries that look like ours but are kept, because no record lists them.
-fn kept(context: &PoolContext<'_>) -> Option<Notice> {
+fn kept_entries_event(context: &PoolContext<'_>) -> Option<Notice> {
     let entries: Vec<Value> = budget::lookalikes(context.pool).into_iter().cloned().collect();
     let is_of_others = matches!(budget::obstacle(context.pool), Some(Obstacle::Owned(_)));
     (!entries.is_empty() && !is_of_others).then(|| {
@@ -188,7 +192,7 @@ fn kept(context: &PoolContext<'_>) -> Option<Notice> {
 }
 
 /// Returns an Event if an unreadable policy blocks drift. Other problems with policies have Events of their own.
-fn unreadable_policy(context: &PoolContext<'_>) -> Option<Notice> {
+fn unreadable_policy_event(context: &PoolContext<'_>) -> Option<Notice> {
     let doubt = doubt(context).filter(|doubt| doubt.code == BlockerCode::PolicyUnreadable)?;
     Some(context.notice(Reason::PolicyInvalid, format!("Drifted nodes are not replaced, because {}", doubt.detail)).on("drift"))
 }

@@ -41,7 +41,8 @@ pub fn plan(context: PoolContext<'_>, state: PoolState) -> Result<Step, Missing>
     let (mut running, (followed, taints)) = Missing::both(running, Missing::both(followed, taints))?;
     let Followed { marks, flights, bookkeeping: of_marks, prelaunch } = followed;
     let mut planning = search_beside(&context, &state, &marks, &running)?;
-    let (guard, for_drift) = Missing::both(drift::guard::guard(&context, &state), count::free(&context, &state, Method::Drift))?;
+    let (guard, for_drift) =
+        Missing::both(drift::guard::protect_held_nodes(&context, &state), count::free(&context, &state, Method::Drift))?;
     let moved = Moved { protected: guard.protected, ..state.recovery.moved.clone() };
     let changed = context.stored.moved.changed_to(&moved);
     let of_recovery = recovery::bookkeeping::plan(&context, &state.recovery, changed.as_ref());
@@ -53,7 +54,7 @@ pub fn plan(context: PoolContext<'_>, state: PoolState) -> Result<Step, Missing>
     let by_placeholder = placeholder::surging(&context).max(usize::from(planning.wants_placeholder));
     let for_drift = if guard.closes_budget { 0 } else { for_drift.saturating_sub(by_placeholder) };
     let started = planning.start.as_ref().map_or(0, |start| start.slots);
-    let budget = drift::budget(&context, &state, cluster::drift_budget(&context, &state.marks, for_drift, started));
+    let budget = drift::plan_budget(&context, &state, cluster::drift_budget(&context, &state.marks, for_drift, started));
     let stalled = stalled::watch(&context, &state)?;
 
     // The budget closes before marks are removed. Otherwise Karpenter could disrupt a drifted node in their place.

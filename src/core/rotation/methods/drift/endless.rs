@@ -64,7 +64,7 @@ pub fn watch(context: &PoolContext<'_>) -> DriftWatch {
              changes. Nodes that are due by age are still replaced, using a placeholder.",
             to_annotation(*at),
             why.unwrap_or_default(),
-            format_duration(watch.proof()),
+            format_duration(watch.age_that_ends_drift()),
         );
         next.events.push(context.notice(Reason::EndlessDrift, message));
         next.wait = Wait::until(later(context.now, STAYS));
@@ -91,7 +91,7 @@ impl Watch {
         let new = present.filter(|(created, drifted, _)| watch.since <= *created && *drifted - *created <= YOUNG);
         watch.drifted.extend(new.map(|(created, drifted, name)| (created, name.clone(), drifted)));
         let sound = context.claims.iter().filter(|claim| claim.is("Launched") && !claim.is(DRIFTED)).filter_map(|claim| created(claim));
-        let proof = watch.proof();
+        let proof = watch.age_that_ends_drift();
         let sound = sound.filter(|created| now - *created >= proof).max();
         watch.drifted.retain(|(created, ..)| Some(*created) > sound);
         watch.drifted.sort_by_key(|(created, _, drifted)| (*drifted, *created));
@@ -104,7 +104,7 @@ impl Watch {
 
     /// Returns the age that a new node must reach without drifting to end endless drift. It is well past the age at
     /// which the others drifted.
-    fn proof(&self) -> TimeDelta {
+    fn age_that_ends_drift(&self) -> TimeDelta {
         let ages = self.drifted.iter().map(|(created, _, drifted)| (*drifted - *created).clamp(TimeDelta::zero(), YOUNG));
         (ages.max().unwrap_or_default() * 2 + STAYS).min(YOUNG)
     }

@@ -39,7 +39,7 @@ pub struct Guard {
 
 /// Finds the drifted nodes that are held, and decides whether to protect each of them or to close the NodePool
 /// disruption budget.
-pub fn guard(context: &PoolContext<'_>, state: &PoolState) -> Result<Guard, Missing> {
+pub fn protect_held_nodes(context: &PoolContext<'_>, state: &PoolState) -> Result<Guard, Missing> {
     let mut guard = Guard::default();
     let is_waiting = |claim: &&NodeClaim| !claim.is_leaving() && !context.is_anchored(&claim.metadata.name);
     let waiting: Vec<&NodeClaim> = context.drifted().filter(is_waiting).collect();

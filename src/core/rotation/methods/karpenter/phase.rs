@@ -227,7 +227,7 @@ fn overlong_drain_entries<'a>(context: &PoolContext<'a>, places_taken: usize) ->
     let entry = |claim: &&'a NodeClaim| {
         let (name, deleted) = (&claim.metadata.name, claim.metadata.deletion_timestamp?);
         let is_ours = context.policy.is_some() && State::of(&claim.metadata) == State::Draining && !claim.is_marked();
-        let is_new = is_ours && !context.marks.claims.contains_key(name) && drain::gives_up_turn(context, claim);
+        let is_new = is_ours && !context.marks.claims.contains_key(name) && drain::should_release_slot(context, claim);
         is_new.then(|| (name, Mark::of_drain(claim, due_reason(context, claim), deleted).into()))
     };
     context.claims.iter().filter_map(entry).take(marks::MOST.saturating_sub(places_taken)).collect()

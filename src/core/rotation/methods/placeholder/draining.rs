@@ -63,7 +63,7 @@ pub fn mirror_draining(context: &PoolContext<'_>, claim: &str) -> Planned {
 pub fn watch_drain(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command, Missing> {
     let name = &claim.metadata.name;
     let (mut next, unprotect) = Missing::both(watch(context, claim), drain::unprotect(context, claim))?;
-    if drain::has_given_up_turn(context, name) {
+    if drain::has_released_slot(context, name) {
         return Ok(Command {
             effects: clean_up_and_release_anchor(context, claim, End::WithoutOutcome),
             wait: Wait::until(context.horizon()),

@@ -25,7 +25,7 @@ impl Basis<'_> {
             let hanging =
                 claims.filter(|(claim, _)| context.policy.is_some() && drain::is_hanging(context, claim.metadata.deletion_timestamp));
             for (index, (claim, node)) in hanging.enumerate() {
-                let why = match (index < READ).then(|| drain::left_on(context, claim)) {
+                let why = match (index < READ).then(|| drain::pods_left_on(context, claim)) {
                     Some(Ok(left)) => left.summary,
                     Some(Err(Missing(missing))) => {
                         needs.extend(missing);

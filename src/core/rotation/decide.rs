@@ -64,7 +64,7 @@ pub fn decide_with(records: &Records, view: &View, now: Time, config: &Config, s
         let step = || {
             let context = PoolContext::new((view, now, config), (pool, claims), records, schedules, in_flight);
             let state = observe(&context)?;
-            Missing::both(sweep::rollouts(&context), plan(context, state))
+            Missing::both(sweep::revert_orphaned_rollouts(&context), plan(context, state))
         };
         // A panic in one NodePool must not stop the others.
         match catch_unwind(AssertUnwindSafe(step)) {
@@ -72,7 +72,7 @@ pub fn decide_with(records: &Records, view: &View, now: Time, config: &Config, s
                 decision.sweep.extend(restores);
                 decision.steps.insert(name.clone(), step);
             }
-            Ok(Err(missing)) => decision.ask(view, name, missing),
+            Ok(Err(missing)) => decision.request_facts(view, name, missing),
             Err(panic) => decision.report_bug(name, panic.as_ref()),
         }
     }
@@ -95,7 +95,7 @@ fn claims_by_pool(view: &View) -> BTreeMap<&str, Vec<&NodeClaim>> {
 
 impl Decision {
     /// Records an error for a NodePool whose facts are missing, and requests those facts whose read has not failed yet.
-    fn ask(&mut self, view: &View, pool: &str, Missing(missing): Missing) {
+    fn request_facts(&mut self, view: &View, pool: &str, Missing(missing): Missing) {
         let failed = &view.facts.failed;
         let why = |need: &Need| match failed.get(need) {
             Some(why) => format!("{need}: {why}"),
@@ -107,13 +107,13 @@ impl Decision {
     }
 
     fn report_bug(&mut self, pool: &str, panic: &(dyn Any + Send)) {
-        let error = format!("this is a bug in noderotation, please report it: {}", words(panic));
+        let error = format!("this is a bug in noderotation, please report it: {}", panic_message(panic));
         self.errors.insert(pool.into(), error);
     }
 }
 
 /// Returns the text of a panic's payload.
-fn words(panic: &(dyn Any + Send)) -> &str {
+fn panic_message(panic: &(dyn Any + Send)) -> &str {
     let text = panic.downcast_ref::<String>().map(String::as_str).or(panic.downcast_ref::<&str>().copied());
     text.unwrap_or("no panic message")
 }
@@ -124,7 +124,7 @@ mod tests {
 
     #[test]
     fn the_words_of_a_panic_are_told() {
-        let told = |panics: fn()| words(std::panic::catch_unwind(panics).unwrap_err().as_ref()).to_owned();
+        let told = |panics: fn()| panic_message(std::panic::catch_unwind(panics).unwrap_err().as_ref()).to_owned();
         assert_eq!(told(|| panic!("it is broken")), "it is broken");
         assert_eq!(told(|| panic!("it is broken {} times", 7)), "it is broken 7 times");
     }

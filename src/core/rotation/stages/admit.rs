@@ -21,13 +21,13 @@ type Steps = BTreeMap<String, Step>;
 /// Removes the starts and budget openings from `steps` that the limits of the whole cluster don't allow.
 pub fn admit(steps: &mut Steps, view: &View, now: Time, config: &Config, in_flight: usize) {
     circuit_breaker(steps, view, now);
-    shared_budgets(steps);
-    max_in_flight(steps, now, config, in_flight);
+    enforce_shared_pdbs(steps);
+    enforce_max_in_flight(steps, now, config, in_flight);
 }
 
 /// Enforces `--max-in-flight`: the free slots go to the most urgent starts, and the rest to drift, which has no
 /// deadline.
-fn max_in_flight(steps: &mut Steps, now: Time, config: &Config, in_flight: usize) {
+fn enforce_max_in_flight(steps: &mut Steps, now: Time, config: &Config, in_flight: usize) {
     let Some(max) = config.max_in_flight else { return };
     let mut free = max.saturating_sub(in_flight);
     let mut take = |slots: usize| free.checked_sub(slots).map(|rest| free = rest).is_some();
@@ -53,7 +53,7 @@ fn max_in_flight(steps: &mut Steps, now: Time, config: &Config, in_flight: usize
 
 /// Drops each start that would exceed a PDB or a workload's allowance together with a more urgent start. NodePools that
 /// start in the same pass know nothing of each other.
-fn shared_budgets(steps: &mut Steps) {
+fn enforce_shared_pdbs(steps: &mut Steps) {
     let mut taken = Shares::default();
     for step in by_urgency(steps) {
         let Some(Start { shares, candidate, .. }) = &step.start else { continue };

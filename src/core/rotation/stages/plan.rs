@@ -40,14 +40,14 @@ pub fn plan(context: PoolContext<'_>, state: PoolState) -> Result<Step, Missing>
     let followed = karpenter::follow(&context, &state, taints.as_ref().is_ok_and(|taints| taints.is_any_left));
     let (mut running, (followed, taints)) = Missing::both(running, Missing::both(followed, taints))?;
     let Followed { marks, flights, bookkeeping: of_marks, prelaunch } = followed;
-    let mut planning = search_beside(&context, &state, &marks, &running)?;
+    let mut planning = search_if_room(&context, &state, &marks, &running)?;
     let (guard, for_drift) =
         Missing::both(drift::guard::protect_held_nodes(&context, &state), count::free(&context, &state, Method::Drift))?;
     let moved = Moved { protected: guard.protected, ..state.recovery.moved.clone() };
     let changed = context.stored.moved.changed_to(&moved);
     let of_recovery = recovery::bookkeeping::plan(&context, &state.recovery, changed.as_ref());
     let mut moved = changed.unwrap_or_else(|| context.stored.moved.clone());
-    before_drains(&context, &state, &mut moved, &mut running, &mut planning)?;
+    prepare_drains(&context, &state, &mut moved, &mut running, &mut planning)?;
     let preview = preview::of_pool(&context)?;
     let settlement = windows::settlement(&context, &state)?;
     // Karpenter only counts a rotation by placeholder once its node is draining.
@@ -74,11 +74,11 @@ pub fn plan(context: PoolContext<'_>, state: PoolState) -> Result<Step, Missing>
     bookkeeping.writes.extend(rejections::update(&context, &planning)?);
     bookkeeping.append(restart::progress(&context));
     bookkeeping.append(once::bookkeeping(&context));
-    bookkeeping.wait = bookkeeping.wait.and(next_slot(&context, &state, &planning));
+    bookkeeping.wait = bookkeeping.wait.and(wait_for_slot(&context, &state, &planning));
 
     let error = planning.skipped.iter().find(|blocker| blocker.fails_pass()).map(|blocker| blocker.detail.clone());
     planning.add_preview(preview.skipped);
-    let command = summary(&context, &running, &mut planning);
+    let command = merge_commands(&context, &running, &mut planning);
     let mut events = command.events.clone();
     planning.add_events(&mut events, preview.events);
     events.extend(pool_events(&context, &state, &planning));
@@ -116,7 +116,7 @@ fn pool_events(context: &PoolContext<'_>, state: &PoolState, planning: &Planning
 
 /// Extends the command that lets drains start in this pass: it first records the workloads of those nodes, and reports
 /// the safeguards that are overridden.
-fn before_drains(
+fn prepare_drains(
     context: &PoolContext<'_>,
     state: &PoolState,
     moved: &mut Encoded<Moved>,
@@ -136,19 +136,19 @@ fn before_drains(
 }
 
 /// Searches for a rotation to start, if the running rotations leave room for one.
-fn search_beside(context: &PoolContext<'_>, state: &PoolState, marks: &Encoded<Marks>, running: &[Command]) -> Result<Planning, Missing> {
-    if !running.is_empty() && !leave_room(context, state, running) {
-        return Ok(Planning::beside_placeholder(context));
+fn search_if_room(context: &PoolContext<'_>, state: &PoolState, marks: &Encoded<Marks>, running: &[Command]) -> Result<Planning, Missing> {
+    if !running.is_empty() && !has_room_for_start(context, state, running) {
+        return Ok(Planning::without_start(context));
     }
     let planning = start::search(context, state, marks)?;
     // A forceful fallback starts with a drain, and a pass starts only one drain.
     let is_second_drain =
         running.iter().any(|next| next.action.deletes()) && planning.start.iter().any(|start| start.command.action.deletes());
-    Ok(if is_second_drain { Planning::beside_placeholder(context) } else { planning })
+    Ok(if is_second_drain { Planning::without_start(context) } else { planning })
 }
 
 /// Returns whether another rotation may start in addition to the running ones.
-fn leave_room(context: &PoolContext<'_>, state: &PoolState, running: &[Command]) -> bool {
+fn has_room_for_start(context: &PoolContext<'_>, state: &PoolState, running: &[Command]) -> bool {
     // The gates know nothing yet of a failure in this pass, and a retry is a start itself.
     let goes_well = |next: &Command| matches!(next.action, Action::AwaitSurge | Action::Drain | Action::AwaitDrain | Action::Complete);
     // The search would assume that a node which this step deletes is staying.
@@ -165,7 +165,7 @@ fn leave_room(context: &PoolContext<'_>, state: &PoolState, running: &[Command])
 }
 
 /// Returns the wait of a NodePool with several slots until its next start is possible.
-fn next_slot(context: &PoolContext<'_>, state: &PoolState, planning: &Planning) -> Wait {
+fn wait_for_slot(context: &PoolContext<'_>, state: &PoolState, planning: &Planning) -> Wait {
     if context.max_surge() == 1 || (context.anchors.is_empty() && planning.start.is_none()) {
         return Wait::NOTHING;
     }
@@ -176,7 +176,7 @@ fn next_slot(context: &PoolContext<'_>, state: &PoolState, planning: &Planning) 
 
 /// Merges the commands of a NodePool into one, without writes. Its action is that of the first rotation that does more
 /// than wait.
-fn summary(context: &PoolContext<'_>, running: &[Command], planning: &mut Planning) -> Command {
+fn merge_commands(context: &PoolContext<'_>, running: &[Command], planning: &mut Planning) -> Command {
     let Some(first) = running.first() else { return std::mem::take(&mut planning.command) };
     let start = planning.start.iter().map(|start| &start.command).filter(|_| context.has_several());
     let acts = |command: &&Command| !matches!(command.action, Action::AwaitSurge | Action::AwaitDrain);

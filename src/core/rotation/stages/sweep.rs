@@ -27,26 +27,26 @@ use crate::{
 
 /// Returns the writes that remove leftover placeholders, and leftover state on Nodes, NodeClaims and NodePools.
 pub fn sweep(view: &View, records: &Records, now: Time) -> Vec<Planned> {
-    let anchored = owned(records);
-    let pods = leftovers(view, &anchored).filter(|(pod, ..)| !is_of_unreadable_pool(view, &pod.metadata));
+    let anchored = claims_in_use(records);
+    let pods = leftover_placeholders(view, &anchored).filter(|(pod, ..)| !is_of_unreadable_pool(view, &pod.metadata));
     let mut effects =
-        pods.map(|(pod, effect, say)| swept_away(view, effect, pod.metadata.label(keys::NODEPOOL_LABEL)).on_landed(say)).collect();
-    nodes(view, &anchored, &mut effects);
-    claims(view, &anchored, now, &mut effects);
-    pools(view, records, &mut effects);
+        pods.map(|(pod, effect, say)| sweep_write(view, effect, pod.metadata.label(keys::NODEPOOL_LABEL)).on_landed(say)).collect();
+    sweep_nodes(view, &anchored, &mut effects);
+    sweep_claims(view, &anchored, now, &mut effects);
+    sweep_pools(view, records, &mut effects);
     effects
 }
 
 /// Returns the writes that revert the rollouts of attempts that have lost their anchor, as by `kubectl replace` of the
 /// NodePool. They are sent first, because [`sweep`] ends such attempts and removes their records.
-pub fn rollouts(context: &PoolContext<'_>) -> Result<Vec<Planned>, Missing> {
+pub fn revert_orphaned_rollouts(context: &PoolContext<'_>) -> Result<Vec<Planned>, Missing> {
     let annotated = context.claims.iter().filter(|claim| claim.metadata.is_annotated());
     let unanchored = annotated.filter(|claim| !context.is_anchored(&claim.metadata.name) && !claim.metadata.is_deleting());
     Ok(Missing::all(unanchored.map(|claim| placeholder::restore_rollouts(context, claim)))?.into_iter().flatten().collect())
 }
 
 /// Returns the NodeClaims that are allowed to have a placeholder or protected Nodes.
-fn owned(records: &Records) -> BTreeSet<String> {
+fn claims_in_use(records: &Records) -> BTreeSet<String> {
     let mut owned = BTreeSet::new();
     owned.extend(records.anchored().map(str::to_owned));
     for OfPool { marks, moved, .. } in records.pools.values() {
@@ -57,7 +57,7 @@ fn owned(records: &Records) -> BTreeSet<String> {
 }
 
 /// Returns the placeholders that belong to no rotation in flight, each with its deletion and the log line for it.
-fn leftovers<'a>(view: &'a View, anchored: &BTreeSet<String>) -> impl Iterator<Item = (&'a Pod, Effect, OnLanded)> {
+fn leftover_placeholders<'a>(view: &'a View, anchored: &BTreeSet<String>) -> impl Iterator<Item = (&'a Pod, Effect, OnLanded)> {
     view.placeholders.iter().filter_map(|(name, pod)| {
         let meta = &pod.metadata;
         // The annotation decides. If someone removed it, the label has the name.
@@ -76,7 +76,7 @@ fn is_of_unreadable_pool(view: &View, meta: &Meta) -> bool {
 
 /// Adds the writes that restore Nodes whose rotation is not in flight. A Node belongs to the rotation that its
 /// `surge-for` annotation names, or else to that of its own NodeClaim.
-fn nodes(view: &View, anchored: &BTreeSet<String>, effects: &mut Vec<Planned>) {
+fn sweep_nodes(view: &View, anchored: &BTreeSet<String>, effects: &mut Vec<Planned>) {
     // Our Nodes are listed by a label. If someone removed it, the metadata that was read for a step still shows our
     // annotations.
     let known = view.facts.nodes_of_pool.values().flat_map(|nodes| nodes.values().map(Deref::deref));
@@ -96,13 +96,13 @@ fn nodes(view: &View, anchored: &BTreeSet<String>, effects: &mut Vec<Planned>) {
             |claim| format!("restored Node {name}, which was reserved for {claim}, whose rotation is no longer in progress"),
         );
         let effect = Effect::Node(name.clone(), NodeWrite::Restore { owner: Owner::NoneOf(anchored.clone()) });
-        effects.push(swept_away(view, effect, node.metadata.label(keys::NODEPOOL_LABEL)).on_landed(OnLanded::Log(frozen)));
+        effects.push(sweep_write(view, effect, node.metadata.label(keys::NODEPOOL_LABEL)).on_landed(OnLanded::Log(frozen)));
     }
 }
 
 /// Adds the writes that put NodeClaims into backoff whose attempts have lost their anchor, and that clear leftover
 /// annotations.
-fn claims(view: &View, anchored: &BTreeSet<String>, now: Time, effects: &mut Vec<Planned>) {
+fn sweep_claims(view: &View, anchored: &BTreeSet<String>, now: Time, effects: &mut Vec<Planned>) {
     for claim in view.claims.values().filter(|claim| claim.metadata.is_annotated()) {
         let name = &claim.metadata.name;
         let Some(pool) = claim.pool().filter(|_| !anchored.contains(name)) else { continue };
@@ -114,10 +114,10 @@ fn claims(view: &View, anchored: &BTreeSet<String>, now: Time, effects: &mut Vec
                 );
                 let say = Notice::new(Reason::RotationSwept, Regarding::claim(&claim.metadata), pool, message);
                 let back_off = ClaimWrite::BackOff { from: &[State::Pending, State::Draining], at: now };
-                effects.push(swept_away(view, Effect::Claim(name.clone(), back_off), Some(pool)).on_landed(say));
+                effects.push(sweep_write(view, Effect::Claim(name.clone(), back_off), Some(pool)).on_landed(say));
             }
             State::None if is_stateless_leftover(claim) => {
-                effects.push(swept_away(view, Effect::Claim(name.clone(), ClaimWrite::Clear), Some(pool)));
+                effects.push(sweep_write(view, Effect::Claim(name.clone(), ClaimWrite::Clear), Some(pool)));
             }
             _ => {}
         }
@@ -125,7 +125,7 @@ fn claims(view: &View, anchored: &BTreeSet<String>, now: Time, effects: &mut Vec
 }
 
 /// Plans a write of the sweep. If it is rejected, the NodePool gets an Event and continues without it.
-fn swept_away(view: &View, effect: Effect, pool: Option<&str>) -> Planned {
+fn sweep_write(view: &View, effect: Effect, pool: Option<&str>) -> Planned {
     let target = effect.target();
     let message = format!("{target} was not cleaned up after a rotation, because the API server rejected the write");
     let pool = pool.unwrap_or_default();
@@ -142,7 +142,7 @@ fn is_stateless_leftover(claim: &NodeClaim) -> bool {
 }
 
 /// Adds the writes that remove a rotation's annotations from NodePools without an anchor.
-fn pools(view: &View, records: &Records, effects: &mut Vec<Planned>) {
+fn sweep_pools(view: &View, records: &Records, effects: &mut Vec<Planned>) {
     for pool in view.pools.values().filter(|pool| anchor(&pool.metadata).is_none()) {
         let is_marked = |claim| records.pools[pool.metadata.name.as_str()].marks.claims.contains_key(claim);
         if keys::ROTATION_SCOPED.iter().any(|key| pool.metadata.annotation(key).is_some())

@@ -56,7 +56,7 @@ pub struct Planning {
 impl Planning {
     /// Returns an empty result, for when rotations by placeholder leave no room for a start. No mark is added while a
     /// placeholder launches a node, because Karpenter would count on the same node.
-    pub fn beside_placeholder(context: &PoolContext<'_>) -> Self {
+    pub fn without_start(context: &PoolContext<'_>) -> Self {
         let wait = match context.settings().by {
             Way::Placeholder => Wait::NOTHING,
             Way::Karpenter => Wait::until(None),
@@ -92,13 +92,13 @@ impl Planning {
 /// Searches for one rotation by placeholder or several marks to start. `marks` is the record after this pass's
 /// bookkeeping.
 pub fn search(context: &PoolContext<'_>, state: &PoolState, marks: &Encoded<Marks>) -> Result<Planning, Missing> {
-    if let Some(closed) = closed(context, state)? {
+    if let Some(closed) = result_if_gated(context, state)? {
         return Ok(closed);
     }
     let mut search = Search::new(context, state)?;
-    search.free_nodes()?;
-    let finding = search.crowded_nodes()?;
-    search.held_nodes()?;
+    search.try_free_nodes()?;
+    let finding = search.try_crowded_nodes()?;
+    search.try_held_nodes()?;
     let Search { by_placeholder, to_mark, skipped, slots, .. } = search;
     let wants_placeholder = by_placeholder.is_some();
     let start = match by_placeholder {
@@ -114,13 +114,13 @@ pub fn search(context: &PoolContext<'_>, state: &PoolState, marks: &Encoded<Mark
         Some(Start { command, .. }) => {
             planning.command = Command { wait: command.wait.clone(), ..Command::new(command.action, &command.detail) };
         }
-        None => (planning.command, planning.gate) = idle(context, state, &planning, slots.used_up),
+        None => (planning.command, planning.gate) = explain_idle(context, state, &planning, slots.used_up),
     }
     Ok(planning)
 }
 
 /// Returns the result for a NodePool that has no policy or a closed gate; `None` if the search can go ahead.
-fn closed(context: &PoolContext<'_>, state: &PoolState) -> Result<Option<Planning>, Missing> {
+fn result_if_gated(context: &PoolContext<'_>, state: &PoolState) -> Result<Option<Planning>, Missing> {
     let closed = |command, gate| {
         let command = Command { wait: wait_behind_gates(context, state), ..command };
         Ok(Some(Planning { command, gate, ..Planning::default() }))
@@ -190,19 +190,19 @@ impl<'a> Search<'a> {
     }
 
     /// Tries to start each candidate in order, and sets aside those that are held or crowded.
-    fn free_nodes(&mut self) -> Result<(), Missing> {
-        self.take_turns(select::candidates(self.context, self.state), |search, selected| search.try_either_way(selected, Turn::Free))
+    fn try_free_nodes(&mut self) -> Result<(), Missing> {
+        self.try_each(select::candidates(self.context, self.state), |search, selected| search.try_either_way(selected, Turn::Free))
     }
 
     /// Tries to start the crowded nodes, and returns the finding about them. Only as many get a mark as placeholders
     /// couldn't replace in time.
-    fn crowded_nodes(&mut self) -> Result<Option<Finding>, Missing> {
+    fn try_crowded_nodes(&mut self) -> Result<Option<Finding>, Missing> {
         let crowded = std::mem::take(&mut self.crowded);
         if crowded.is_empty() {
             return Ok(None);
         }
-        self.take_turns(crowded, |search, selected| {
-            let needs_mark = search.undrained() < search.context.backlog.beyond_placeholder;
+        self.try_each(crowded, |search, selected| {
+            let needs_mark = search.count_undrained_marks() < search.context.backlog.beyond_placeholder;
             let is_free = || Ok(pods::hold(search.context, selected.claim, Drainer::Karpenter)?.is_none());
             if needs_mark && is_free()? {
                 search.try_either_way(selected, Turn::Eviction)
@@ -221,26 +221,26 @@ impl<'a> Search<'a> {
     }
 
     /// Counts the marked nodes that are not draining yet, including those marked in this pass.
-    fn undrained(&self) -> usize {
+    fn count_undrained_marks(&self) -> usize {
         self.to_mark.len() + self.state.marks.marked().filter(|mark| !matches!(mark.phase, Phase::Draining { .. })).count()
     }
 
     /// Tries to start the nodes whose holds are overridden. A large NodePool always has free nodes in flight, so held
     /// ones only wait until a slot is left over.
-    fn held_nodes(&mut self) -> Result<(), Missing> {
+    fn try_held_nodes(&mut self) -> Result<(), Missing> {
         if !self.to_mark.is_empty() && self.slots.free_marks() == 0 {
             return Ok(());
         }
         let mut held = std::mem::take(&mut self.held);
-        held.sort_by_key(|(selected, hold)| HeldOrder::of(*selected, hold));
-        self.take_turns(held, |search, (selected, hold)| search.try_held(selected, &hold))
+        held.sort_by_key(|(selected, hold)| HeldOrder::new(*selected, hold));
+        self.try_each(held, |search, (selected, hold)| search.try_held(selected, &hold))
     }
 
     /// Tries to start one node despite its hold, by a method that the hold allows.
     fn try_held(&mut self, selected: Selected<'a>, hold: &Blocker) -> Result<(), Missing> {
         let is_for_backlog = yielding::to(self.context, selected.claim, hold.code)? == Some(Urgency::Backlog);
         // No more held nodes start than the remaining time requires.
-        if is_for_backlog && self.undrained() >= last_moment::of_pool(self.context)?.nodes {
+        if is_for_backlog && self.count_undrained_marks() >= last_moment::of_pool(self.context)?.nodes {
             return Ok(());
         }
         match hold.code.then() {
@@ -252,7 +252,7 @@ impl<'a> Search<'a> {
 
     /// Calls `turn` for each candidate until a placeholder starts or enough facts are requested. Returns the missing
     /// facts of all of them together.
-    fn take_turns<T>(
+    fn try_each<T>(
         &mut self,
         candidates: impl IntoIterator<Item = T>,
         turn: fn(&mut Self, T) -> Result<(), Missing>,
@@ -327,7 +327,7 @@ enum HeldOrder {
 
 impl HeldOrder {
     /// Returns the sort key of a held node.
-    fn of(Selected { claim, .. }: Selected<'_>, hold: &Blocker) -> Self {
+    fn new(Selected { claim, .. }: Selected<'_>, hold: &Blocker) -> Self {
         if node::drain_ends(claim, hold) {
             return Self::DrainEnds;
         }
@@ -337,7 +337,12 @@ impl HeldOrder {
 
 /// Returns the command, and the gate if there is one, that explain why nothing starts although the NodePool's gates are
 /// open.
-fn idle(context: &PoolContext<'_>, state: &PoolState, planning: &Planning, budget_event: Option<Notice>) -> (Command, Option<Blocker>) {
+fn explain_idle(
+    context: &PoolContext<'_>,
+    state: &PoolState,
+    planning: &Planning,
+    budget_event: Option<Notice>,
+) -> (Command, Option<Blocker>) {
     let in_flight = state.marks.in_flight();
     // Pods, PDBs and time end such a wait, without a change to any object of the NodePool.
     let ends_unseen = |skip: &Blocker| skip.code.row().shown == Shown::Quiet || skip.code.row().check == Some(Check::Services);
@@ -352,7 +357,7 @@ fn idle(context: &PoolContext<'_>, state: &PoolState, planning: &Planning, budge
     };
     let weightiest = planning.skipped.iter().min_by_key(weight);
     let gate = weightiest.filter(|blocker| blocker.code.row().shown == Shown::Gate).cloned();
-    let mut command = weightiest.and_then(action_behind).unwrap_or_else(|| {
+    let mut command = weightiest.and_then(command_for_blocker).unwrap_or_else(|| {
         let drifted = context.census.as_ref().and_then(|census| census.reasons.get(&Due::Drift));
         let detail = match (&budget_event, drifted.filter(|_| context.settings().drift_in_windows)) {
             (Some(event), _) => event.message.clone(),
@@ -368,7 +373,7 @@ fn idle(context: &PoolContext<'_>, state: &PoolState, planning: &Planning, budge
 }
 
 /// Returns the command that shows this blocker as the reason why nothing starts; `None` if it isn't shown.
-fn action_behind(blocker: &Blocker) -> Option<Command> {
+fn command_for_blocker(blocker: &Blocker) -> Option<Command> {
     match blocker.code.row().shown {
         Shown::Error => Some(Command::new(Action::Undecided, &blocker.detail)),
         Shown::Gate => Some(Command::gated(blocker)),

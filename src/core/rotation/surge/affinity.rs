@@ -63,7 +63,7 @@ impl std::fmt::Display for Dropped {
 /// Labels that these Pods select are required too. So is the zone if one of them has a PersistentVolumeClaim, or if the
 /// zone is preferred and one of them depends on it.
 pub fn affinity(pool: &NodePool, claim: &NodeClaim, node: &Node, wanted: &Wanted<'_>, pods: &[Pod]) -> Affinity {
-    let old = Old { pool, claim, node };
+    let old = OldNode { pool, claim, node };
     let moving: Vec<&Pod> = pods.iter().filter(|pod| moves(pod)).collect();
     let needs_zone = moving.iter().any(|pod| has_volume(pod));
     let prefers_zone = wanted.ranked.contains(&keys::ZONE_LABEL) || wanted.preferred.contains(&keys::ZONE_LABEL);
@@ -72,14 +72,14 @@ pub fn affinity(pool: &NodePool, claim: &NodeClaim, node: &Node, wanted: &Wanted
     let mut seen = BTreeSet::from([keys::NODEPOOL_LABEL]);
     let mut dropped = Vec::new();
     let mut terms = vec![expression(keys::NODEPOOL_LABEL, "In", vec![pool.metadata.name.clone()])];
-    terms.extend(old.replicate(required.filter(|key| seen.insert(key)), &mut dropped));
-    old.select(&moving, &mut terms, &mut dropped);
+    terms.extend(old.require_labels(required.filter(|key| seen.insert(key)), &mut dropped));
+    old.add_pod_requirements(&moving, &mut terms, &mut dropped);
     // No Node has this label. The term shows in each NodeClaim that is launched for the placeholder.
     terms.push(NodeSelectorRequirement { key: keys::SURGE_FOR.into(), operator: "DoesNotExist".into(), values: None });
     let of_pods = old.preferences_of(&moving);
     let ours = wanted.ranked.iter().filter(|key| of_pods.iter().all(|term| term.key != **key)).filter_map(|key| old.first_choice(key));
     let ranked = of_pods.iter().cloned().chain(ours).filter(|term| !terms.contains(term)).take(RANKED).collect();
-    let preferred = old.replicate(wanted.preferred.iter().copied().filter(|key| seen.insert(key)), &mut dropped);
+    let preferred = old.require_labels(wanted.preferred.iter().copied().filter(|key| seen.insert(key)), &mut dropped);
     let node_affinity = NodeAffinity {
         required_during_scheduling_ignored_during_execution: Some(NodeSelector { node_selector_terms: vec![selector_term(terms)] }),
         preferred_during_scheduling_ignored_during_execution: Some(preferences(ranked, preferred)).filter(|terms| !terms.is_empty()),
@@ -98,7 +98,7 @@ pub fn affinity(pool: &NodePool, claim: &NodeClaim, node: &Node, wanted: &Wanted
 /// Returns a label of the old node that the moving Pods prefer or spread over, that a new node could have, and that
 /// `host` lacks.
 pub fn unmet_preference(pool: &NodePool, claim: &NodeClaim, node: &Node, moving: &[&Pod], host: &Node) -> Option<String> {
-    let preferences = Old { pool, claim, node }.preferences_of(moving);
+    let preferences = OldNode { pool, claim, node }.preferences_of(moving);
     let unmet = preferences.into_iter().find(|term| !holds(term, &host.metadata.labels))?;
     Some(format!("{}={}", unmet.key, node.metadata.label(&unmet.key)?))
 }
@@ -136,25 +136,25 @@ fn selector_term(expressions: Vec<NodeSelectorRequirement>) -> NodeSelectorTerm 
 }
 
 /// Appends a value unless the list already has it.
-fn add(values: &mut Vec<String>, value: &str) {
+fn add_unique(values: &mut Vec<String>, value: &str) {
     if !values.iter().any(|known| known == value) {
         values.push(value.into());
     }
 }
 
 /// The node that is being replaced.
-struct Old<'a> {
+struct OldNode<'a> {
     pool: &'a NodePool,
     claim: &'a NodeClaim,
     node: &'a Node,
 }
 
-impl Old<'_> {
+impl OldNode<'_> {
     /// Returns a requirement for the old node's value of each key. Keys that can't have one are added to `dropped`.
-    fn replicate<'k>(&self, keys: impl Iterator<Item = &'k str>, dropped: &mut Vec<Dropped>) -> Vec<NodeSelectorRequirement> {
+    fn require_labels<'k>(&self, keys: impl Iterator<Item = &'k str>, dropped: &mut Vec<Dropped>) -> Vec<NodeSelectorRequirement> {
         let mut terms = Vec::new();
         for key in keys {
-            match self.replicate_key(key) {
+            match self.require_label(key) {
                 Ok(term) => terms.extend(term),
                 Err(drop) => dropped.push(drop),
             }
@@ -164,20 +164,20 @@ impl Old<'_> {
 
     /// Returns the requirement for the old node's values of one key, as far as the NodePool still allows them. It is
     /// `None` if the NodePool requires more values (`minValues`), which a finding reports.
-    fn replicate_key(&self, key: &str) -> Result<Option<NodeSelectorRequirement>, Dropped> {
+    fn require_label(&self, key: &str) -> Result<Option<NodeSelectorRequirement>, Dropped> {
         let mut values = self.values(key);
         let drop = |why: String| Dropped { key: key.into(), values: self.values(key), why };
         if values.is_empty() {
             return Err(drop("neither the Node's labels nor the NodeClaim's requirements have a value for it".into()));
         }
-        if let Some(why) = self.unknown(key) {
+        if let Some(why) = self.why_label_is_unknown(key) {
             return Err(drop(why));
         }
         if key == keys::CAPACITY_TYPE_LABEL {
             // The old node keeps its place in the reservation until it is gone, so the reservation may be full.
             let beside_reservation = (values == [keys::RESERVED]).then_some(keys::ON_DEMAND);
             for other in beside_reservation.into_iter().chain(self.claim.original_capacity_type()) {
-                add(&mut values, other);
+                add_unique(&mut values, other);
             }
         }
         let rules = Rules::of(self.pool, key);
@@ -193,7 +193,7 @@ impl Old<'_> {
     fn first_choice(&self, key: &str) -> Option<NodeSelectorRequirement> {
         match self.claim.original_capacity_type().filter(|_| key == keys::CAPACITY_TYPE_LABEL).map(str::to_owned) {
             Some(original) if Rules::of(self.pool, key).allow(&original) => self.term(key, vec![original]),
-            Some(_) | None => self.replicate_key(key).ok()?,
+            Some(_) | None => self.require_label(key).ok()?,
         }
     }
 
@@ -204,11 +204,12 @@ impl Old<'_> {
             let mut values = self.values(key);
             // The old node keeps its place in the reservation until it is gone.
             if key == keys::CAPACITY_TYPE_LABEL && values == [keys::RESERVED] {
-                add(&mut values, keys::ON_DEMAND);
+                add_unique(&mut values, keys::ON_DEMAND);
             }
             let rules = Rules::of(self.pool, known_as(key));
             values.retain(|value| rules.allow(value));
-            let can_be_chosen = self.unknown(key).is_none() && !values.is_empty() && values.len() >= self.pool.choice(known_as(key));
+            let can_be_chosen =
+                self.why_label_is_unknown(key).is_none() && !values.is_empty() && values.len() >= self.pool.choice(known_as(key));
             can_be_chosen.then(|| expression(key, "In", values))
         };
         labels_to_keep(pods, self.node).into_iter().filter_map(term).take(RANKED).collect()
@@ -222,16 +223,16 @@ impl Old<'_> {
         }
         // A reservation is paid for, whether it is used or not.
         if key == keys::CAPACITY_TYPE_LABEL && Rules::of(self.pool, key).allow(&keys::RESERVED.into()) {
-            add(&mut values, keys::RESERVED);
+            add_unique(&mut values, keys::RESERVED);
         }
         Some(expression(key, "In", values))
     }
 
     /// Adds requirements for the labels that the Pods select, unless one already allows only a single value. Labels
     /// that can't be requested are added to `dropped`.
-    fn select(&self, pods: &[&Pod], terms: &mut Vec<NodeSelectorRequirement>, dropped: &mut Vec<Dropped>) {
+    fn add_pod_requirements(&self, pods: &[&Pod], terms: &mut Vec<NodeSelectorRequirement>, dropped: &mut Vec<Dropped>) {
         let mut seen = BTreeSet::new();
-        let wishes = pods.chunk_by(|one, other| select_alike(one, other)).flat_map(|alike| self.selected(alike[0]));
+        let wishes = pods.chunk_by(|one, other| select_alike(one, other)).flat_map(|alike| self.requirements_of_pod(alike[0]));
         for wish in wishes.filter(|wish| seen.insert((wish.key.clone(), wish.operator.clone(), wish.values.clone()))).take(WISHES) {
             let is_pinned = |term: &NodeSelectorRequirement| {
                 term.key == wish.key && term.operator == "In" && term.values.as_ref().is_some_and(|values| values.len() == 1)
@@ -242,7 +243,7 @@ impl Old<'_> {
             let is_absence = matches!(wish.operator.as_str(), "NotIn" | "DoesNotExist");
             let rules = Rules::of(self.pool, &wish.key);
             let values = wish.values.as_deref().unwrap_or_default();
-            let why = if let Some(why) = self.unknown(&wish.key) {
+            let why = if let Some(why) = self.why_label_is_unknown(&wish.key) {
                 // Karpenter gives no new node a label that it doesn't know.
                 if is_absence {
                     continue;
@@ -262,7 +263,7 @@ impl Old<'_> {
 
     /// Returns a Pod's node selector as requirements, with the term of its required node affinity that the old node
     /// satisfies.
-    fn selected(&self, pod: &Pod) -> Vec<NodeSelectorRequirement> {
+    fn requirements_of_pod(&self, pod: &Pod) -> Vec<NodeSelectorRequirement> {
         let Some(spec) = &pod.spec else { return Vec::new() };
         let selector = spec.node_selector.iter().flat_map(|selector| selector.iter());
         let selector = selector.map(|(key, value)| expression(key, "In", vec![value.clone()]));
@@ -293,7 +294,7 @@ impl Old<'_> {
 
     /// Returns why Karpenter would ignore a Pod that selects this label; `None` if it knows the label. Karpenter writes
     /// each label that it knows to the NodeClaim, while other tools only label the Node.
-    fn unknown(&self, key: &str) -> Option<String> {
+    fn why_label_is_unknown(&self, key: &str) -> Option<String> {
         if key == keys::HOSTNAME_LABEL {
             return Some("a new node has a different hostname, and Karpenter launches no node for a Pod that selects one".into());
         }

@@ -14,7 +14,7 @@ use crate::{
 
 /// Checks these writes and the NodeClaim's deletion by dry run. Returns Events about admission changes to the
 /// placeholder, or the blocker if a write is rejected. With dry runs disabled, it uses the stored rejection.
-pub fn rotation<'a>(
+pub fn check_rotation<'a>(
     context: &PoolContext<'_>,
     claim: &NodeClaim,
     writes: impl IntoIterator<Item = &'a Effect>,
@@ -29,13 +29,13 @@ pub fn rotation<'a>(
     let refused = |event| Ok(Err(Blocker::of_event(BlockerCode::Refused, event)));
     for (answer, write) in answers {
         if let Answer::Refused { status, words } = answer {
-            return refused(refusal(context, name, &write, *status, words));
+            return refused(rejection_event(context, name, &write, *status, words));
         }
         if let (Effect::Placeholder(PlaceholderWrite::Create { pod, .. }), Answer::Agreed { after: Some(after) }) = (&write, answer)
             && let Fresh::Pod(created) = after.as_ref()
         {
             if let Some(lost) = mutation::disowned(pod, created) {
-                return refused(disowned(context, claim, lost));
+                return refused(lost_identity_event(context, claim, lost));
             }
             if let Some(how) = mutation::mutated(pod, created) {
                 let message = format!("An admission controller changes the placeholder for NodeClaim {name}: {how}");
@@ -48,7 +48,7 @@ pub fn rotation<'a>(
 
 /// Returns the Event that admission removes the placeholder's label or annotation. No later pass would find such a Pod
 /// to delete it.
-fn disowned(context: &PoolContext<'_>, claim: &NodeClaim, lost: &str) -> Notice {
+fn lost_identity_event(context: &PoolContext<'_>, claim: &NodeClaim, lost: &str) -> Notice {
     let message = format!(
         "The rotation of NodeClaim {} can't start: an admission webhook or policy removes or changes the {lost} of its placeholder, \
          which noderotation needs to find the Pod again. Exclude the Pods in namespace {} from that webhook or policy.",
@@ -59,8 +59,8 @@ fn disowned(context: &PoolContext<'_>, claim: &NodeClaim, lost: &str) -> Notice 
 
 /// Returns an Event if a dry run of the NodeClaim's deletion is rejected. It is repeated when the replacement is Ready,
 /// because the placeholder is deleted first.
-pub fn drain(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Notice>, Missing> {
-    Ok(deletion(context, claim)?.map(|(status, words)| {
+pub fn check_deletion(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Notice>, Missing> {
+    Ok(deletion_rejection(context, claim)?.map(|(status, words)| {
         let message = format!(
             "NodeClaim {} can't be drained, because the API server rejected a dry run of its deletion ({status}): {words}",
             claim.metadata.name
@@ -70,7 +70,7 @@ pub fn drain(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Noti
 }
 
 /// Returns the status and error with which the API server rejects a dry run of the NodeClaim's deletion.
-fn deletion<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Option<(u16, &'a String)>, Missing> {
+fn deletion_rejection<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Option<(u16, &'a String)>, Missing> {
     if !context.config.rehearse {
         return Ok(None);
     }
@@ -86,7 +86,7 @@ fn delete(claim: &NodeClaim) -> Effect {
 }
 
 /// Returns the Event that a rotation can't start because the dry run of `write` was rejected.
-fn refusal(context: &PoolContext<'_>, claim: &str, write: &Effect, status: u16, words: &str) -> Notice {
+fn rejection_event(context: &PoolContext<'_>, claim: &str, write: &Effect, status: u16, words: &str) -> Notice {
     let reason = if matches!(write, Effect::Claim(_, ClaimWrite::Delete { .. })) { Reason::DeleteRefused } else { Reason::SurgeRefused };
     let message =
         format!("The rotation of NodeClaim {claim} can't start, because the API server rejected a dry run ({status}): {write}: {words}");

@@ -33,7 +33,7 @@ pub struct Wanted<'a> {
 
 /// The instance type to ask for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Machine {
+pub enum InstanceChoice {
     /// Any type that fits the request.
     Cheapest,
     /// The old type if it is available, because it is known to fit the Pods.
@@ -50,16 +50,16 @@ pub enum Zone {
 
 /// Returns whether the zone must be kept because a moving Pod spreads across zones. It is not kept after a shortage,
 /// which may be limited to this zone, or if the node is out of time.
-pub fn zone(context: &PoolContext<'_>, claim: &NodeClaim, pods: &[Pod]) -> Result<Zone, Missing> {
+pub fn zone_requirement(context: &PoolContext<'_>, claim: &NodeClaim, pods: &[Pod]) -> Result<Zone, Missing> {
     let is_on = !context.settings().settle_timeout.is_zero() && claim.metadata.annotation(keys::SHORTAGE).is_none();
     let is_asked_for = is_on && pods.iter().any(|pod| moves(pod) && spreads_over_zones(pod));
     Ok(if is_asked_for && !yielding::has(context, claim, Urgency::Backlog)? { Zone::Kept } else { Zone::ByPolicy })
 }
 
 /// Returns the label keys to require and to prefer for the replacement of this NodeClaim.
-pub fn wanted<'a>(settings: &'a Settings, claim: &NodeClaim, machine: Machine, zone: Zone) -> Wanted<'a> {
+pub fn wanted_labels<'a>(settings: &'a Settings, claim: &NodeClaim, machine: InstanceChoice, zone: Zone) -> Wanted<'a> {
     let is_relaxed = is_relaxed(settings, claim);
-    let keeps_type = machine == Machine::SameType;
+    let keeps_type = machine == InstanceChoice::SameType;
     // Another type on spot is cheaper than the same type on demand.
     let keeps_spot = keeps_type && claim.metadata.label(CAPACITY_TYPE_LABEL) == Some(keys::SPOT);
     let ranked = [
@@ -76,7 +76,7 @@ pub fn wanted<'a>(settings: &'a Settings, claim: &NodeClaim, machine: Machine, z
 }
 
 /// Returns an Event if this placeholder no longer requires the zone or capacity type because of a shortage.
-pub fn relaxed(context: &PoolContext<'_>, claim: &NodeClaim, placeholder: &Pod) -> Option<Notice> {
+pub fn relaxed_event(context: &PoolContext<'_>, claim: &NodeClaim, placeholder: &Pod) -> Option<Notice> {
     if !is_relaxed(context.settings(), claim) {
         return None;
     }
@@ -94,7 +94,7 @@ pub fn relaxed(context: &PoolContext<'_>, claim: &NodeClaim, placeholder: &Pod) 
 
 /// Returns the original capacity type if the replacement got a different one. Its own rotation must try that type
 /// first, or the policy would keep the new type forever.
-pub fn way_back<'a>(settings: &Settings, old: &'a NodeClaim, new: &NodeClaim) -> Option<&'a str> {
+pub fn original_capacity_type<'a>(settings: &Settings, old: &'a NodeClaim, new: &NodeClaim) -> Option<&'a str> {
     let original = old.original_capacity_type().or(old.metadata.label(CAPACITY_TYPE_LABEL))?;
     let is_kept = settings.required.iter().any(|key| key == CAPACITY_TYPE_LABEL);
     let has_changed = new.metadata.label(CAPACITY_TYPE_LABEL).is_some_and(|now| now != original);

@@ -16,7 +16,7 @@ pub fn mutated(sent_pod: &Pod, returned_pod: &Pod) -> Option<String> {
         (Ok(sent), Ok(returned)) => (sent, returned),
         (Err(unreadable), _) | (_, Err(unreadable)) => return Some(unreadable.to_string()),
     };
-    let mut changed = placed(sent_pod, returned_pod);
+    let mut changed = placement_changes(sent_pod, returned_pod);
     let resources: BTreeSet<&String> = sent.0.keys().chain(returned.0.keys()).collect();
     let resized = resources.into_iter().filter(|resource| sent.get(resource) != returned.get(resource)).map(|resource| {
         let (sent, returned) = (sent.get(resource).canonical(resource), returned.get(resource).canonical(resource));
@@ -28,7 +28,7 @@ pub fn mutated(sent_pod: &Pod, returned_pod: &Pod) -> Option<String> {
 
 /// Describes changes to the node selector and priority class. An added selector may match no node of the NodePool, and
 /// another priority may preempt Pods.
-fn placed(sent: &Pod, returned: &Pod) -> Vec<String> {
+fn placement_changes(sent: &Pod, returned: &Pod) -> Vec<String> {
     let selector = |pod: &Pod| pod.spec.as_ref().and_then(|spec| spec.node_selector.clone()).unwrap_or_default();
     let class = |pod: &Pod| pod.spec.as_ref().and_then(|spec| spec.priority_class_name.clone()).unwrap_or_default();
     let (known, returned_with) = (selector(sent), selector(returned));

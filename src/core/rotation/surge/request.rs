@@ -10,7 +10,7 @@ use crate::{
 };
 
 mod clamp;
-mod plan;
+mod memory_estimate;
 
 pub use clamp::{BeyondBand, Limited, SurgeRequest};
 
@@ -41,7 +41,7 @@ pub fn request(
     // A Pod with `spec.nodeName` may request anything. It runs without a device that its node doesn't have.
     let is_offered = |resource: &str| [&allocatable, &reported].iter().any(|list| list.get(resource).is_positive());
     wanted.0.retain(|resource, _| reported.0.is_empty() || matches!(resource.as_str(), "cpu" | "memory") || is_offered(resource));
-    let allocatable = plan::allocatable(claim, allocatable, &reported, claims);
+    let allocatable = memory_estimate::allocatable(claim, allocatable, &reported, claims);
     let request = clamp::clamp(wanted, &allocatable, &daemonsets).judge_band(&reported, &allocatable);
     Ok(match reservation {
         Reservation::Pods => request,

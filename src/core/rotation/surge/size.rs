@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use super::{
     affinity::{Dropped, affinity},
-    labels::{self, Machine, Zone},
+    labels::{self, InstanceChoice, Zone},
     pod::{keep_apart, placeholder},
     request::{self, BeyondBand, Limited, Reservation, SurgeRequest},
 };
@@ -44,7 +44,7 @@ pub enum Sizing {
 
 /// Builds the placeholder for a NodeClaim, with the size that the policy asks for.
 pub fn surge(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Sizing, Missing> {
-    surge_of(reservation(context), context, claim)
+    surge_with_size(reservation(context), context, claim)
 }
 
 /// Returns the size of placeholders that the policy asks for.
@@ -53,26 +53,26 @@ pub fn reservation(context: &PoolContext<'_>) -> Reservation {
 }
 
 /// Builds the placeholder for a NodeClaim, with this size.
-pub fn surge_of(reservation: Reservation, context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Sizing, Missing> {
+pub fn surge_with_size(reservation: Reservation, context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Sizing, Missing> {
     let Some(name) = claim.node() else { return Ok(Sizing::Failed(format!("NodeClaim {} has no Node", claim.metadata.name))) };
     let (node, pods) = Missing::both(context.view.node(name), context.view.pods_on(name))?;
     let Some(node) = node else { return Ok(Sizing::Failed(format!("Node {name} of NodeClaim {} no longer exists", claim.metadata.name))) };
     if let Some(why) = pods.excess() {
         return Ok(Sizing::Failed(format!("Node {name} can't be evaluated: {why}")));
     }
-    let pending = if reservation == Reservation::WholeNode { pending_daemons(context, claim)? } else { Vec::new() };
+    let pending = if reservation == Reservation::WholeNode { pending_daemonset_pods(context, claim)? } else { Vec::new() };
     let daemons = pods.iter().filter(|pod| is_daemonset(pod)).chain(pending.iter().copied());
     let counted: Vec<&Pod> = moving(pods, claim, node).into_iter().chain(daemons).collect();
     let pods: Cow<'_, [Pod]> =
         if pending.is_empty() && counted.len() == pods.len() { pods[..].into() } else { counted.into_iter().cloned().collect() };
-    let zone = labels::zone(context, claim, &pods)?;
-    Ok(fit(reservation, zone, context, claim, node, &pods)
+    let zone = labels::zone_requirement(context, claim, &pods)?;
+    Ok(build_surge(reservation, zone, context, claim, node, &pods)
         .map_or_else(|error| Sizing::Failed(format!("can't size a placeholder in NodePool {}: {error}", context.name())), Sizing::Done))
 }
 
 /// Returns the DaemonSet Pods that are Pending because the old node has no room. On a new node they are scheduled
 /// first.
-pub fn pending_daemons<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Vec<&'a Pod>, Missing> {
+pub fn pending_daemonset_pods<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Vec<&'a Pod>, Missing> {
     let is_for_it = |pod: &Pod| {
         let fields = required_terms(pod).iter().flat_map(|term| term.match_fields.iter().flatten());
         fields.flat_map(|field| field.values.iter().flatten()).any(|node| claim.node() == Some(node))
@@ -82,7 +82,7 @@ pub fn pending_daemons<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Resu
 }
 
 /// Builds the placeholder for these Pods, checks it against the NodePool's limits, and collects the Events about it.
-fn fit(
+fn build_surge(
     reservation: Reservation,
     zone: Zone,
     context: &PoolContext<'_>,
@@ -96,8 +96,8 @@ fn fit(
     let shortfall: Vec<String> = headroom(context.pool, &clamp.request, claims.len())?.iter().map(ToString::to_string).collect();
     // The request alone doesn't describe an instance that fits these Pods.
     let is_vague = reservation == Reservation::WholeNode || !clamp.clamped.is_empty() || request::is_crowded(&clamp.request, pods.len());
-    let machine = if is_vague { Machine::SameType } else { Machine::Cheapest };
-    let affinity = affinity(context.pool, claim, node, &labels::wanted(context.settings(), claim, machine, zone), pods);
+    let machine = if is_vague { InstanceChoice::SameType } else { InstanceChoice::Cheapest };
+    let affinity = affinity(context.pool, claim, node, &labels::wanted_labels(context.settings(), claim, machine, zone), pods);
     let mut pod = placeholder(&context.config.placeholder, context.pool, &claim.metadata.name, &clamp.request, affinity.node_affinity);
     if context.has_several() {
         keep_apart(&mut pod);
@@ -107,7 +107,7 @@ fn fit(
     }
     let mut notices = clamp_notices(context, claim, &clamp);
     notices.extend(affinity.dropped.iter().map(|dropped| requirement_dropped(context, claim, dropped)));
-    notices.extend(labels::relaxed(context, claim, &pod));
+    notices.extend(labels::relaxed_event(context, claim, &pod));
     if shortfall.is_empty() {
         let doubts = doubts(context.pool, &clamp.request, claims)?;
         notices.extend(headroom_doubtful(context, &doubts));

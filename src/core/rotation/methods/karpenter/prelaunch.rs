@@ -86,7 +86,7 @@ fn create(context: &PoolContext<'_>, queue: &[&NodeClaim]) -> Result<(Vec<Planne
         let create = surge::create(claim, &surge);
         // One dry run covers all placeholders. One that lost its label would never be deleted.
         if creations.is_empty()
-            && let Err(refusal) = dry_run::rotation(context, claim, [&create])?
+            && let Err(refusal) = dry_run::check_rotation(context, claim, [&create])?
         {
             let message =
                 format!("Karpenter continues without placeholders, which is slower, because their dry run failed: {}", refusal.detail);

@@ -130,7 +130,7 @@ fn await_replacement(
         return add_placeholder(context, claim, Some((why, Reservation::WholeNode)), next);
     }
     let (veto, turn) = Missing::both(node::veto(context, claim, Act::Drain), turns::reason_to_wait(context, claim))
-        .map_err(|missing| missing.and(dry_run::drain(context, claim)))?;
+        .map_err(|missing| missing.and(dry_run::check_deletion(context, claim)))?;
     if let (None, Some(why)) = (&veto, turn) {
         return Ok(Command { wait: Wait::until(context.horizon()), ..next }.waiting(format!("Node {node} is Ready, and {why}")));
     }
@@ -144,7 +144,7 @@ fn await_replacement(
 /// Returns the command that moves the Pods to `node`, which has been Ready since `ready`: first by their rollouts, then
 /// by the drain. It waits if the old node is held, or if the dry run of its deletion fails.
 fn move_pods(context: &PoolContext<'_>, claim: &NodeClaim, node: &str, ready: Time, mut next: Command) -> Result<Command, Missing> {
-    match Missing::both(node::veto(context, claim, Act::Drain), dry_run::drain(context, claim))? {
+    match Missing::both(node::veto(context, claim, Act::Drain), dry_run::check_deletion(context, claim))? {
         (Some(hold), _) => return Ok(await_end_of_hold(context, claim, &hold, next)),
         (None, Some(refusal)) => return Ok(next.waiting_on(refusal)),
         (None, None) => {}
@@ -254,7 +254,7 @@ fn reason_to_recreate(
 /// Returns whether a placeholder of this size can be enlarged to a whole node within the NodePool's limits.
 fn whole_node_fits(context: &PoolContext<'_>, claim: &NodeClaim, size: Reservation) -> Result<bool, Missing> {
     Ok(size == Reservation::Pods
-        && matches!(size::surge_of(Reservation::WholeNode, context, claim)?, Sizing::Done(surge) if surge.shortfall.is_none()))
+        && matches!(size::surge_with_size(Reservation::WholeNode, context, claim)?, Sizing::Done(surge) if surge.shortfall.is_none()))
 }
 
 /// Returns whether the old Node has Karpenter's disruption taint. Old versions of Karpenter show an attempt only by
@@ -273,7 +273,7 @@ fn add_placeholder(
 ) -> Result<Command, Missing> {
     let name = &claim.metadata.name;
     let reservation = anew.as_ref().map_or_else(|| size::reservation(context), |(_, reservation)| *reservation);
-    let surge = match size::surge_of(reservation, context, claim)? {
+    let surge = match size::surge_with_size(reservation, context, claim)? {
         Sizing::Done(surge) => surge,
         Sizing::Failed(error) => {
             next.error = Some(error.clone());
@@ -326,7 +326,7 @@ fn await_node(context: &PoolContext<'_>, claim: &NodeClaim, pod: &Pod, next: Com
 fn is_crowded_out(context: &PoolContext<'_>, claim: &NodeClaim, pod: &Pod) -> Result<bool, Missing> {
     let is_declined =
         next_reservation(context, Some(pod)) == Reservation::Pods && context.view.or_default(unscheduled::is_declined(context, pod))?;
-    Ok(is_declined && !size::pending_daemons(context, claim)?.is_empty())
+    Ok(is_declined && !size::pending_daemonset_pods(context, claim)?.is_empty())
 }
 
 /// Adds the writes that protect the replacement node and delete surplus new nodes. Returns whether the replacement is
@@ -375,6 +375,6 @@ fn start_drain(
 
 /// Returns the write that stores the original capacity type on a replacement that got a different one.
 fn store_original_capacity_type(context: &PoolContext<'_>, old: &NodeClaim, new: &NodeClaim) -> Option<Planned> {
-    let capacity_type = labels::way_back(context.settings(), old, new)?.into();
+    let capacity_type = labels::original_capacity_type(context.settings(), old, new)?.into();
     Some(context.dispensable(Effect::Claim(new.metadata.name.clone(), ClaimWrite::NoteOriginal { capacity_type })).gone_is_fine())
 }

@@ -64,7 +64,7 @@ pub fn start(context: &PoolContext<'_>, candidate: &Candidate, claim: &NodeClaim
 fn check_by_dry_run(context: &PoolContext<'_>, claim: &NodeClaim, mut start: Command) -> Result<Result<Command, Blocker>, Missing> {
     // The anchor is written first, so its rejection leaves nothing to undo.
     let needed = start.effects.iter().filter(|planned| !planned.instead().is_empty());
-    let answer = dry_run::rotation(context, claim, needed.map(|planned| &planned.effect))?;
+    let answer = dry_run::check_rotation(context, claim, needed.map(|planned| &planned.effect))?;
     Ok(answer.map(|events| {
         start.events.extend(events);
         start

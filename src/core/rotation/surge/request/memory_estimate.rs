@@ -23,7 +23,7 @@ const ARM_RESERVE: i64 = 64;
 pub fn allocatable(claim: &NodeClaim, at_launch: Resources, reported: &Resources, claims: &[&NodeClaim]) -> Resources {
     let mut allocatable = at_launch;
     if let Some(memory) = allocatable.0.get_mut(MEMORY) {
-        let others = [truth(claim, reported), latest_plan(claim, claims), estimate(claim, *memory)];
+        let others = [reported_memory(claim, reported), newest_claim_memory(claim, claims), provider_estimate(claim, *memory)];
         *memory = others.into_iter().flatten().filter(|other| other.is_positive()).fold(*memory, Quantity::min);
     }
     allocatable
@@ -31,14 +31,14 @@ pub fn allocatable(claim: &NodeClaim, at_launch: Resources, reported: &Resources
 
 /// Returns the allocatable memory that the kubelet reports, less 1% after AMI drift, because the new AMI may leave
 /// less.
-fn truth(claim: &NodeClaim, reported: &Resources) -> Option<Quantity> {
+fn reported_memory(claim: &NodeClaim, reported: &Resources) -> Option<Quantity> {
     let memory = *reported.0.get(MEMORY)?;
     let has_new_image = claim.condition(DRIFTED).is_some_and(|drift| drift.reason == "AMIDrift");
     Some(if has_new_image { mib((memory.value() >> 20) / 100 * 99) } else { memory })
 }
 
 /// Returns the allocatable memory of the newest NodeClaim with the same instance type.
-fn latest_plan(claim: &NodeClaim, claims: &[&NodeClaim]) -> Option<Quantity> {
+fn newest_claim_memory(claim: &NodeClaim, claims: &[&NodeClaim]) -> Option<Quantity> {
     let kind = claim.metadata.label(keys::INSTANCE_TYPE_LABEL)?;
     let alike = claims.iter().filter(|other| other.metadata.label(keys::INSTANCE_TYPE_LABEL) == Some(kind));
     let newest = alike.max_by_key(|other| other.metadata.creation_timestamp)?;
@@ -47,7 +47,7 @@ fn latest_plan(claim: &NodeClaim, claims: &[&NodeClaim]) -> Option<Quantity> {
 
 /// Returns the allocatable memory that the AWS provider assumes for an instance type that it has not seen with the
 /// present AMI.
-fn estimate(claim: &NodeClaim, at_launch: Quantity) -> Option<Quantity> {
+fn provider_estimate(claim: &NodeClaim, at_launch: Quantity) -> Option<Quantity> {
     let group = AWS.into_iter().find(|group| *group == claim.spec.node_class_ref.group)?;
     let nominal = i64::from(claim.metadata.label(&format!("{group}/instance-memory"))?.parse::<u32>().ok()?);
     let is_arm = claim.metadata.label("kubernetes.io/arch") == Some("arm64");

@@ -66,7 +66,7 @@ impl Blocker {
 
     /// Whether the blocker applies to every node of the NodePool, even to one that a user requested by name.
     pub fn closes_pool(&self) -> bool {
-        !self.code.yields_to().contains(&Urgency::Requested)
+        !self.code.overridden_by().contains(&Urgency::Requested)
     }
 
     /// Whether the blocker has no known end time, and doesn't end with a rotation in flight.

@@ -2,8 +2,8 @@
 
 use super::{
     blocker::Blocker,
+    overrides,
     table::{BlockerCode, Urgency},
-    yielding,
 };
 use crate::{
     api::{
@@ -29,7 +29,7 @@ pub fn hold(context: &PoolContext<'_>, claim: &NodeClaim, new: &str) -> Result<O
 
 /// Returns the urgency that overrides the wait for DaemonSets on the Node `new`, in an attempt that began at `started`.
 /// A slow DaemonSet first gets as much time as the attempt can spare.
-pub fn yields_to(
+pub fn override_reason(
     context: &PoolContext<'_>,
     verdict: &Verdict,
     claim: &NodeClaim,
@@ -38,16 +38,26 @@ pub fn yields_to(
     let settings = context.settings();
     let end = claim.deadline().into_iter().fold(later(started, settings.ready_timeout), Time::min);
     let is_ending = later(context.now, context.config.cadence * LAST_PASSES) >= end;
-    for &urgency in BlockerCode::DaemonSetNotReady.yields_to() {
+    for &urgency in BlockerCode::DaemonSetNotReady.overridden_by() {
         let has_waited = match urgency {
             Urgency::Requested | Urgency::TwoWindows | Urgency::OnlyUnreadyPods => true,
             // The canary tests the AMI for all other nodes.
             Urgency::Backlog => !verdict.needs_canary() && context.now - started >= context.derivation.provisioning_estimate(),
             Urgency::LastChance | Urgency::LastAttempt => is_ending || new_nodes::is_ready_for(context, new, settings.settle_timeout),
         };
-        if has_waited && yielding::has(context, claim, urgency)? {
+        if has_waited && overrides::has_urgency(context, claim, urgency)? {
             return Ok(Some(urgency));
         }
     }
     Ok(None)
+}
+
+#[deprecated = "renamed to `override_reason`"]
+pub fn yields_to(
+    context: &PoolContext<'_>,
+    verdict: &Verdict,
+    claim: &NodeClaim,
+    (new, started): (&str, Time),
+) -> Result<Option<Urgency>, Missing> {
+    override_reason(context, verdict, claim, (new, started))
 }

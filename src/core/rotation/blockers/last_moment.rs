@@ -51,10 +51,10 @@ fn reckon(context: &PoolContext<'_>) -> Result<Excess, Missing> {
 fn is_stuck(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, Missing> {
     let of_pods = Missing::both(pods::irreplaceable(context, claim), pods::hold(context, claim, Drainer::Pass));
     let ((irreplaceable, hold), of_services) = Missing::both(of_pods, services::holds(context, claim))?;
-    let stays = |hold: &Blocker| match hold.code.then() {
+    let stays = |hold: &Blocker| match hold.code.override_effect() {
         None => true,
         Some(Then::NeedsGrace) => claim.spec.grace().is_none() && !pods::is_by_moved_pods(context, claim, hold),
-        Some(Then::Lifted | Then::GoesLast | Then::AwaitsPods) => hold.code.yields_to() == [Urgency::Requested],
+        Some(Then::Lifted | Then::GoesLast | Then::AwaitsPods) => hold.code.overridden_by() == [Urgency::Requested],
     };
     let mut lasting = irreplaceable.iter().chain(&hold).chain(&of_services).filter(|hold| hold.code.row().shown == Shown::Held);
     Ok(lasting.any(stays))

@@ -3,10 +3,11 @@
 
 use super::{
     blocker::Blocker,
+    overrides,
     pods::{self, Drainer},
     rejected, services,
     table::{Act, BlockerCode, Check, Shown, Then, Urgency},
-    urgency, workloads, yielding,
+    urgency, workloads,
 };
 use crate::{
     api::{events::Reason, karpenter::NodeClaim, keys, time::to_annotation},
@@ -26,7 +27,7 @@ pub const TOGETHER: usize = 20;
 const CHECKS: [Check; 4] = [Check::Rollouts, Check::Pods, Check::Workloads, Check::Services];
 
 /// A hold, and whether it is overridden now.
-struct Judged {
+struct EvaluatedHold {
     hold: Blocker,
     yields: bool,
 }
@@ -41,15 +42,15 @@ pub fn hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Block
 /// finish. Every deletion of an old NodeClaim checks this.
 pub fn veto(context: &PoolContext<'_>, claim: &NodeClaim, act: Act) -> Result<Option<Blocker>, Missing> {
     let mut holds = holds(context, claim, act)?;
-    holds.retain(|Judged { hold, yields }| !(*yields && drain_ends(claim, hold)));
+    holds.retain(|EvaluatedHold { hold, yields }| !(*yields && drain_ends(claim, hold)));
     Ok(gravest(context, claim, holds))
 }
 
 /// Picks the hold to report. Holds that are not overridden come first, then lasting ones, then those with the fewest
 /// possible overrides. If all are overridden, it picks the first.
-fn gravest(context: &PoolContext<'_>, claim: &NodeClaim, holds: Vec<Judged>) -> Option<Blocker> {
-    let gravest = holds.into_iter().min_by_key(|Judged { hold, yields }| match yields {
-        false => (false, is_brief(context, claim, hold), hold.code.yields_to().len()),
+fn gravest(context: &PoolContext<'_>, claim: &NodeClaim, holds: Vec<EvaluatedHold>) -> Option<Blocker> {
+    let gravest = holds.into_iter().min_by_key(|EvaluatedHold { hold, yields }| match yields {
+        false => (false, is_brief(context, claim, hold), hold.code.overridden_by().len()),
         true => (true, false, 0),
     });
     gravest.map(|judged| judged.hold)
@@ -58,7 +59,7 @@ fn gravest(context: &PoolContext<'_>, claim: &NodeClaim, holds: Vec<Judged>) -> 
 /// Returns the hold for which a waiting mark must be removed. Later checks take precedence, because Karpenter doesn't
 /// know about their holds.
 pub fn against_mark(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
-    let gives_way = |Judged { hold, yields }: &Judged| *yields && hold.code.then() == Some(Then::GoesLast);
+    let gives_way = |EvaluatedHold { hold, yields }: &EvaluatedHold| *yields && hold.code.override_effect() == Some(Then::GoesLast);
     Ok(holds(context, claim, Act::KeepMark)?.into_iter().rfind(|judged| !gives_way(judged)).map(|judged| judged.hold))
 }
 
@@ -80,9 +81,10 @@ pub fn against_drift<'a>(
 
 /// Returns the holds against this action, each with whether it is overridden. Holds that an override lifts entirely are
 /// left out.
-fn holds(context: &PoolContext<'_>, claim: &NodeClaim, act: Act) -> Result<Vec<Judged>, Missing> {
-    let judged = all(context, claim, act)?.into_iter().map(|hold| Ok(Judged { yields: yields(context, claim, &hold)?, hold }));
-    let is_lifted = |Judged { hold, yields }: &Judged| *yields && hold.code.then() == Some(Then::Lifted);
+fn holds(context: &PoolContext<'_>, claim: &NodeClaim, act: Act) -> Result<Vec<EvaluatedHold>, Missing> {
+    let judged =
+        all(context, claim, act)?.into_iter().map(|hold| Ok(EvaluatedHold { yields: is_overridden(context, claim, &hold)?, hold }));
+    let is_lifted = |EvaluatedHold { hold, yields }: &EvaluatedHold| *yields && hold.code.override_effect() == Some(Then::Lifted);
     Ok(Missing::all(judged)?.into_iter().filter(|judged| !is_lifted(judged)).collect())
 }
 
@@ -106,14 +108,14 @@ fn run(context: &PoolContext<'_>, claim: &NodeClaim, check: Check, act: Act) -> 
 }
 
 /// Whether the node is urgent enough to override this hold now.
-pub fn yields(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> Result<bool, Missing> {
-    Ok(yielding::to(context, claim, hold.code)?.is_some())
+pub fn is_overridden(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> Result<bool, Missing> {
+    Ok(overrides::reason_for(context, claim, hold.code)?.is_some())
 }
 
 /// Whether a drain would finish even if the hold remains. A hold that blocks eviction needs a `terminationGracePeriod`
 /// for that.
 pub fn drain_ends(claim: &NodeClaim, hold: &Blocker) -> bool {
-    hold.code.then() != Some(Then::NeedsGrace) || claim.spec.grace().is_some()
+    hold.code.override_effect() != Some(Then::NeedsGrace) || claim.spec.grace().is_some()
 }
 
 /// Whether the hold is expected to end soon by itself, for example when moved Pods become Ready. Such a hold needs no
@@ -145,14 +147,14 @@ pub fn reported(context: &PoolContext<'_>, claim: &NodeClaim, hold: Blocker) -> 
 /// Builds the `NodeHeld` Event, which says why the node is held, when it is replaced anyway, and what to do.
 fn node_held(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> Notice {
     let (name, why) = (&claim.metadata.name, &hold.detail);
-    let (then, afterwards) = match (claim.spec.grace(), hold.code.then()) {
+    let (then, afterwards) = match (claim.spec.grace(), hold.code.override_effect()) {
         (Some(_), _) | (None, None | Some(Then::Lifted | Then::GoesLast)) => ("replaced anyway", ""),
         (None, Some(Then::AwaitsPods)) => ("cordoned", " It is removed when these Pods have finished."),
         (None, Some(Then::NeedsGrace)) => ("cordoned", " It is drained as soon as nothing blocks the drain."),
     };
     let last = urgency::last_chance(context, claim).filter(|last| *last > context.now);
     let last = last.map(|last| format!("; this one can be {then} from {}", to_annotation(last))).unwrap_or_default();
-    let last = match hold.code.yields_to() {
+    let last = match hold.code.overridden_by() {
         [Urgency::Requested] => format!("; this one is left to expire, unless you run `noderotation rotate {name}`"),
         [.., Urgency::TwoWindows] if claim.deadline().is_none() => "; this one is replaced once it has been due for two windows".into(),
         urgencies if urgencies.contains(&Urgency::Backlog) => "; this one is replaced at the last moment before it expires".into(),

@@ -2,9 +2,9 @@
 
 use super::{
     blocker::{Blocker, Blockers},
-    canary, gates, marks, node, pause,
+    canary, gates, marks, node, overrides, pause,
     table::{Act, BlockerCode, Urgency},
-    workloads, yielding,
+    workloads,
 };
 use crate::{
     api::{budget, karpenter::NodeClaim},
@@ -25,7 +25,7 @@ pub fn collect(context: &PoolContext<'_>, state: PoolState) -> Result<PoolState,
     let pause_event = paused.as_ref().and_then(Blocker::event);
     let mut bad_nodes = canary::halt(&state.recovery);
     let mut of_each_node = Blockers::default();
-    if (paused.is_some() || bad_nodes.is_some()) && yielding::is_any_out_of_time(context)? {
+    if (paused.is_some() || bad_nodes.is_some()) && overrides::is_any_out_of_time(context)? {
         of_each_node.0.extend(paused.take().into_iter().chain(bad_nodes.take()));
     }
     all.0.extend(paused);
@@ -59,8 +59,8 @@ pub fn against<'a>(
 ) -> Result<Option<&'a Blocker>, Missing> {
     for blocker in blockers {
         let has_only_unready_pods = || claim.node().is_some_and(|node| state.recovery.is_broken(node));
-        let may_heal = blocker.code.yields_to().contains(&Urgency::OnlyUnreadyPods) && has_only_unready_pods();
-        if !may_heal && !node::yields(context, claim, blocker)? {
+        let may_heal = blocker.code.overridden_by().contains(&Urgency::OnlyUnreadyPods) && has_only_unready_pods();
+        if !may_heal && !node::is_overridden(context, claim, blocker)? {
             return Ok(Some(blocker));
         }
     }

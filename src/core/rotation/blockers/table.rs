@@ -274,7 +274,7 @@ impl BlockerCode {
     }
 
     /// Returns the urgencies that override this kind of blocker.
-    pub fn yields_to(self) -> &'static [Urgency] {
+    pub fn overridden_by(self) -> &'static [Urgency] {
         match self.row().yields {
             Yields::Never => &[],
             Yields::To(urgencies, _) => urgencies,
@@ -284,11 +284,11 @@ impl BlockerCode {
     /// Whether this blocker is a safeguard against outages: it can be overridden, but not merely by a node's last
     /// chance.
     pub fn is_safeguard(self) -> bool {
-        self.then().is_some() && !self.yields_to().contains(&Urgency::LastChance)
+        self.override_effect().is_some() && !self.overridden_by().contains(&Urgency::LastChance)
     }
 
     /// Returns what happens when this blocker is overridden, or `None` if it never is.
-    pub fn then(self) -> Option<Then> {
+    pub fn override_effect(self) -> Option<Then> {
         match self.row().yields {
             Yields::Never => None,
             Yields::To(_, then) => Some(then),
@@ -300,5 +300,17 @@ impl Check {
     /// Whether this check can find a hold that prevents the action.
     pub fn may_stop(self, act: Act) -> bool {
         BlockerCode::ALL.iter().any(|code| code.row().check == Some(self) && code.stops(act))
+    }
+}
+
+impl BlockerCode {
+    #[deprecated = "renamed to `overridden_by`"]
+    pub fn yields_to(self) -> &'static [Urgency] {
+        self.overridden_by()
+    }
+
+    #[deprecated = "renamed to `override_effect`"]
+    pub fn then(self) -> Option<Then> {
+        self.override_effect()
     }
 }

@@ -20,7 +20,7 @@ use crate::{
     pods::node_of,
     policy::Way,
     rotation::{
-        blockers::yielding,
+        blockers::overrides,
         context::PoolContext,
         drain,
         records::{
@@ -239,7 +239,7 @@ fn workloads_lost(&Seen { context, recovery, .. }: &Seen<'_>) -> Found {
     let halts = match recovery.canary.verdict.halt() {
         Some(halt) => row().any(|(drained, overdue)| halt.at <= drained.since && halt.at < overdue.at),
         // A second canary would cost the nodes that are out of time their last window.
-        None => why.is_some() || (at >= recent(context) && yielding::is_any_out_of_time(context)?),
+        None => why.is_some() || (at >= recent(context) && overrides::is_any_out_of_time(context)?),
     };
     let why = why.unwrap_or_else(|| "moved workloads have not recovered after the last drain".into());
     Ok(halts.then_some(Event::Failed(Halt { at, why, cause: Cause::Workloads })))

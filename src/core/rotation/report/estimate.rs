@@ -210,8 +210,8 @@ fn hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Check, Missing> 
     if hold.code == BlockerCode::Unreadable {
         return Ok(Check::Unread);
     }
-    let last_resort = match (hold.code.then(), claim.spec.grace()) {
-        _ if hold.code.yields_to() == [Urgency::Requested] => LastResort::OnRequest,
+    let last_resort = match (hold.code.override_effect(), claim.spec.grace()) {
+        _ if hold.code.overridden_by() == [Urgency::Requested] => LastResort::OnRequest,
         (None, _) | (Some(Then::NeedsGrace), None) => LastResort::None,
         (Some(Then::AwaitsPods | Then::NeedsGrace), Some(grace)) => LastResort::Forced(grace),
         (Some(Then::AwaitsPods | Then::GoesLast | Then::Lifted), _) => LastResort::Drained,
@@ -253,7 +253,7 @@ fn forecast(context: &PoolContext<'_>, seen: &Assessment, holds: &Holds) -> Fore
         let stops_only_placeholders = |gate: &Blocker| matches!(gate.code, BlockerCode::StaticPool | BlockerCode::StuckDrains);
         let gate = gate.as_ref().filter(|gate| !(is_left_to_karpenter && stops_only_placeholders(gate)));
         let node = unreplaced(context, seen, claim, candidate.as_ref(), holds, gate);
-        queue.extend(candidate.filter(|_| gate.is_none_or(yields_in_the_end)).and_then(|candidate| {
+        queue.extend(candidate.filter(|_| gate.is_none_or(is_overridden_before_expiration)).and_then(|candidate| {
             let slot_is_free = if is_left_to_karpenter { context.now } else { slot_is_free? };
             let from = earliest_start(context, claim, &node)?.max(slot_is_free);
             Some(Queued { index, from, is_held: node.obstacle.is_some(), candidate })
@@ -281,8 +281,12 @@ fn forecast(context: &PoolContext<'_>, seen: &Assessment, holds: &Holds) -> Fore
 
 /// Returns the gate that blocks the NodePool for an unknown time, preferring one that needs a user's action.
 fn gate(context: &PoolContext<'_>, seen: &Assessment) -> Option<Blocker> {
-    let closed =
-        seen.gates.iter().filter(|gate| gate.is_open_ended()).min_by_key(|gate| (!gate.is_lasting(), yields_in_the_end(gate))).cloned();
+    let closed = seen
+        .gates
+        .iter()
+        .filter(|gate| gate.is_open_ended())
+        .min_by_key(|gate| (!gate.is_lasting(), is_overridden_before_expiration(gate)))
+        .cloned();
     if context.settings().by == Way::Karpenter {
         return closed;
     }
@@ -294,8 +298,8 @@ fn gate(context: &PoolContext<'_>, seen: &Assessment) -> Option<Blocker> {
 }
 
 /// Whether a gate that doesn't open by itself is overridden before the nodes expire.
-fn yields_in_the_end(gate: &Blocker) -> bool {
-    gate.code == BlockerCode::StuckDrains || (gate.is_lasting() && gate.code.yields_to().contains(&Urgency::Backlog))
+fn is_overridden_before_expiration(gate: &Blocker) -> bool {
+    gate.code == BlockerCode::StuckDrains || (gate.is_lasting() && gate.code.overridden_by().contains(&Urgency::Backlog))
 }
 
 /// Returns the estimate for a node if no new rotation replaces it, including any obstacle to a rotation.
@@ -356,7 +360,7 @@ fn earliest_start(context: &PoolContext<'_>, claim: &NodeClaim, node: &Node) -> 
         None => return Some(from),
         Some(Obstacle::Held(held)) => held.last_resort,
         Some(Obstacle::Gate(gate)) if gate.code == BlockerCode::StuckDrains => return Some(from),
-        Some(Obstacle::Gate(gate)) if yields_in_the_end(gate) => return Some(from.max(last_chance(context, claim)?)),
+        Some(Obstacle::Gate(gate)) if is_overridden_before_expiration(gate) => return Some(from.max(last_chance(context, claim)?)),
         Some(_) => return None,
     };
     let is_left_to_karpenter = due == Due::Drift && context.settings().drift_in_windows;

@@ -15,7 +15,7 @@ use crate::{
     candidates::Bucket,
     effect::{Effect, PoolWrite},
     rotation::{
-        blockers::{blocker::Blocker, yielding},
+        blockers::{blocker::Blocker, overrides},
         context::{PoolContext, Recording},
         notice::Notice,
         report::force,
@@ -65,7 +65,7 @@ pub fn update<'a>(
     let forced = stored(of_force.len());
     of_force.iter().for_each(|event| history.current.forced.add(&event.subject, now));
     events.extend(of_force);
-    told.filter_map(yielding::told_by).for_each(|new| history.current.add_yield(new));
+    told.filter_map(overrides::parse_override_event).for_each(|new| history.current.add_yield(new));
     history.held = held(context, &history, skipped);
     rollouts::follow(context, &mut history);
     let closed = close_windows(context, state, &mut history);

@@ -16,9 +16,8 @@ use crate::{
         blockers::{
             self,
             blocker::Blocker,
-            services,
+            overrides, services,
             table::{Act, BlockerCode},
-            yielding,
         },
         context::PoolContext,
         notice::Notice,
@@ -115,7 +114,7 @@ impl<'a> Slots<'a> {
     /// Returns a blocker if this node has a workload and must wait for the canary, after a canary without one has
     /// opened the slots.
     pub fn behind_canary(&self, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
-        if !self.is_canary_taken || yielding::to(self.context, claim, BlockerCode::CanaryPending)?.is_some() {
+        if !self.is_canary_taken || overrides::reason_for(self.context, claim, BlockerCode::CanaryPending)?.is_some() {
             return Ok(None);
         }
         blockers::canary::wait(self.context, &self.state.recovery, claim)
@@ -159,7 +158,7 @@ impl<'a> Slots<'a> {
     /// instead of `code` while other slots are in use.
     fn can_wait(&self, claim: &NodeClaim, code: BlockerCode) -> Result<bool, Missing> {
         let code = if self.is_beside_placeholders() { BlockerCode::OtherSlots } else { code };
-        Ok(yielding::to(self.context, claim, code)?.is_none())
+        Ok(overrides::reason_for(self.context, claim, code)?.is_none())
     }
 
     /// Whether the record of moved workloads has room for this node and all rotations that have yet to drain. A

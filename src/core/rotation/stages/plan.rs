@@ -15,7 +15,7 @@ use crate::{
         notice::Notice,
         records::moved::Moved,
         recovery,
-        report::{assessment, events, history, once, preview, restart, stalled, windows, yields},
+        report::{assessment, events, history, once, override_events, preview, restart, stalled, windows},
         slots::{
             cluster,
             count::{self, Method},
@@ -131,7 +131,7 @@ fn prepare_drains(
         (_, None) => return Ok(()),
     };
     let claims = Vec::from_iter(names.into_iter().filter_map(|name| context.claim(name)));
-    command.events.extend(Missing::all(claims.iter().map(|claim| yields::of_node(context, state, claim)))?.into_iter().flatten());
+    command.events.extend(Missing::all(claims.iter().map(|claim| override_events::for_node(context, state, claim)))?.into_iter().flatten());
     recovery::bookkeeping::count_first(context, &state.recovery, moved, &claims, command)
 }
 

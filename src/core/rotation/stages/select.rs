@@ -41,9 +41,9 @@ use crate::{
         blockers::{
             blocker::Blocker,
             node::{self, TOGETHER},
-            pods, pool, replacement,
+            overrides, pods, pool, replacement,
             table::{Act, BlockerCode},
-            urgency, yielding,
+            urgency,
         },
         context::PoolContext,
         methods::placeholder,
@@ -194,7 +194,7 @@ pub fn choose(
 /// Returns `Held` if the candidate's hold is overridden, and otherwise skips it.
 fn choose_held(context: &PoolContext<'_>, claim: &NodeClaim, hold: Blocker) -> Result<Choice, Missing> {
     let wait = node::row_of_wait(context, claim, &hold);
-    if node::yields(context, claim, &hold)? && yielding::to(context, claim, wait)?.is_some() {
+    if node::is_overridden(context, claim, &hold)? && overrides::reason_for(context, claim, wait)?.is_some() {
         return Ok(Choice::Held(hold));
     }
     Ok(Choice::Skip(node::reported(context, claim, hold)))

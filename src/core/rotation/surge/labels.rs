@@ -11,7 +11,7 @@ use crate::{
     pods::{fit::spreads_over_zones, requests::moves, required_terms},
     policy::Settings,
     rotation::{
-        blockers::{table::Urgency, yielding},
+        blockers::{overrides, table::Urgency},
         context::PoolContext,
         notice::Notice,
     },
@@ -53,7 +53,7 @@ pub enum Zone {
 pub fn zone_requirement(context: &PoolContext<'_>, claim: &NodeClaim, pods: &[Pod]) -> Result<Zone, Missing> {
     let is_on = !context.settings().settle_timeout.is_zero() && claim.metadata.annotation(keys::SHORTAGE).is_none();
     let is_asked_for = is_on && pods.iter().any(|pod| moves(pod) && spreads_over_zones(pod));
-    Ok(if is_asked_for && !yielding::has(context, claim, Urgency::Backlog)? { Zone::Kept } else { Zone::ByPolicy })
+    Ok(if is_asked_for && !overrides::has_urgency(context, claim, Urgency::Backlog)? { Zone::Kept } else { Zone::ByPolicy })
 }
 
 /// Returns the label keys to require and to prefer for the replacement of this NodeClaim.

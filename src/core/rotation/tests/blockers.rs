@@ -142,10 +142,10 @@ fn each_blocker_does_what_its_row_says() {
         let row = code.row();
         // A node at its last moment, or in its last attempt, is at its last chance, too.
         let is_implied = |urgency: &Urgency| {
-            matches!(urgency, Urgency::Backlog | Urgency::LastAttempt) && code.yields_to().contains(&Urgency::LastChance)
+            matches!(urgency, Urgency::Backlog | Urgency::LastAttempt) && code.overridden_by().contains(&Urgency::LastChance)
         };
-        let said = Vec::from_iter(URGENCIES.into_iter().filter(|urgency| code.yields_to().contains(urgency) || is_implied(urgency)));
-        let of_row = format!("{code:?}: {:?}, stops {:?}, yields to {said:?}, {:?}", row.shown, row.stops, code.then());
+        let said = Vec::from_iter(URGENCIES.into_iter().filter(|urgency| code.overridden_by().contains(urgency) || is_implied(urgency)));
+        let of_row = format!("{code:?}: {:?}, stops {:?}, yields to {said:?}, {:?}", row.shown, row.stops, code.override_effect());
         wrong.extend((line != of_row).then(|| format!("seen {line}\nsaid {of_row}")));
         seen.push(line);
     }

@@ -13,7 +13,7 @@ use crate::{
         },
         context::PoolContext,
         notice::Notice,
-        report::yields,
+        report::override_events,
         state::PoolState,
         step::Planned,
     },
@@ -51,7 +51,7 @@ pub fn protect_held_nodes(context: &PoolContext<'_>, state: &PoolState) -> Resul
         match pool::against(context, state, claim, state.of_each_node.stopping(Act::OpenDrift))? {
             _ if held.iter().any(|(other, _)| other.metadata.name == claim.metadata.name) => {}
             Some(safeguard) => held.push((claim, safeguard.clone())),
-            None => guard.events.extend(yields::of_pool(context, state, claim)?),
+            None => guard.events.extend(override_events::for_pool_safeguards(context, state, claim)?),
         }
     }
     for (claim, hold) in held {

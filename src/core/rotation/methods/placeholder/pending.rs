@@ -23,7 +23,7 @@ use crate::{
     },
     effect::{ClaimWrite, Effect, NodeWrite, PoolWrite, SurgePath},
     rotation::{
-        blockers::{blocker::Blocker, daemon_sets, node, table::Act, yielding},
+        blockers::{blocker::Blocker, daemon_sets, node, overrides, table::Act},
         context::PoolContext,
         drain,
         notice::NODE_OF_CLAIM,
@@ -111,8 +111,8 @@ fn await_replacement(
         Replacement::Ready(node) => (node, None),
         Replacement::AwaitingDaemonSets(node, hold) => {
             let attempt = (node.as_str(), attempt_start(context.now, &claim.metadata));
-            match daemon_sets::yields_to(context, verdict, claim, attempt)? {
-                Some(urgency) => (node, Some(yielding::event(context, claim, &hold, urgency))),
+            match daemon_sets::override_reason(context, verdict, claim, attempt)? {
+                Some(urgency) => (node, Some(overrides::override_event(context, claim, &hold, urgency))),
                 None => return Ok(Command { wait: Wait::until(context.horizon()), ..next }.waiting(hold.detail)),
             }
         }

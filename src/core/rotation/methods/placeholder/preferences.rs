@@ -9,7 +9,7 @@ use crate::{
     headroom::Spare,
     pods::fit,
     rotation::{
-        blockers::{table::Urgency, yielding},
+        blockers::{overrides, table::Urgency},
         context::PoolContext,
         surge::affinity,
     },
@@ -28,7 +28,8 @@ pub fn reason_to_reject_host(context: &PoolContext<'_>, claim: &NodeClaim, host_
     let nodes = Missing::both(context.view.node(old_name), context.view.node(host_name));
     let ((Some(old), Some(host)), pods) = Missing::both(nodes, context.view.pods_on(old_name))? else { return Ok(None) };
     let Some(label) = affinity::unmet_preference(context.pool, claim, old, &fit::moving(pods, claim, old), host) else { return Ok(None) };
-    let is_out_of_time = yielding::has(context, claim, Urgency::Backlog)? || yielding::has(context, claim, Urgency::LastAttempt)?;
+    let is_out_of_time =
+        overrides::has_urgency(context, claim, Urgency::Backlog)? || overrides::has_urgency(context, claim, Urgency::LastAttempt)?;
     Ok((!is_out_of_time)
         .then(|| format!("Node {host_name} lacks the label {label}, which a Pod's preferred affinity or topology spread uses")))
 }

@@ -16,7 +16,7 @@ use crate::{
     },
     effect::{ClaimWrite, Effect},
     rotation::{
-        blockers::{table::BlockerCode, yielding},
+        blockers::{overrides, table::BlockerCode},
         context::PoolContext,
         rollouts::{
             self, OptedIn, Record,
@@ -226,7 +226,7 @@ pub fn find_failure(context: &PoolContext<'_>, claim: &NodeClaim, record: &Recor
 /// another attempt.
 pub fn evict_if_out_of_time(context: &PoolContext<'_>, claim: &NodeClaim, record: &Record) -> Result<Option<Command>, Missing> {
     let pods = context.view.or_default(record.staying(context, claim))?;
-    if pods.is_empty() || yielding::to(context, claim, BlockerCode::NoRollout)?.is_none() {
+    if pods.is_empty() || overrides::reason_for(context, claim, BlockerCode::NoRollout)?.is_none() {
         return Ok(None);
     }
     let mut next = Command::new(Action::AwaitSurge, "");

@@ -18,7 +18,7 @@ use crate::{
     },
     pods::{node_of, required_terms},
     rotation::{
-        blockers::{blocker::Blocker, table::BlockerCode, yielding},
+        blockers::{blocker::Blocker, overrides, table::BlockerCode},
         context::PoolContext,
         notice::Notice,
         state::Shortage,
@@ -94,7 +94,7 @@ pub fn blocker_for(context: &PoolContext<'_>, shortages: &[Shortage], claim: &No
         return Ok(Some(Blocker::new(BlockerCode::ShortageRetry, detail)));
     }
     let Some(until) = own.filter_map(|shortage| shortage.until).max() else { return Ok(None) };
-    let waits = yielding::to(context, claim, BlockerCode::NoCapacity)?.is_none();
+    let waits = overrides::reason_for(context, claim, BlockerCode::NoCapacity)?.is_none();
     Ok(waits.then(|| Blocker::until(BlockerCode::NoCapacity, &describe(first), until)))
 }
 

@@ -15,9 +15,10 @@ use crate::{
             blocker::Blocker,
             last_moment,
             node::{self, TOGETHER},
+            overrides,
             pods::{self, Drainer},
             table::{Act, BlockerCode, Check, Shown, Then, Urgency},
-            volumes, yielding,
+            volumes,
         },
         context::PoolContext,
         methods::{karpenter, placeholder},
@@ -238,12 +239,12 @@ impl<'a> Search<'a> {
 
     /// Tries to start one node despite its hold, by a method that the hold allows.
     fn try_held(&mut self, selected: Selected<'a>, hold: &Blocker) -> Result<(), Missing> {
-        let is_for_backlog = yielding::to(self.context, selected.claim, hold.code)? == Some(Urgency::Backlog);
+        let is_for_backlog = overrides::reason_for(self.context, selected.claim, hold.code)? == Some(Urgency::Backlog);
         // No more held nodes start than the remaining time requires.
         if is_for_backlog && self.count_undrained_marks() >= last_moment::of_pool(self.context)?.nodes {
             return Ok(());
         }
-        match hold.code.then() {
+        match hold.code.override_effect() {
             Some(Then::Lifted | Then::GoesLast) => self.try_either_way(selected, Turn::Held),
             Some(Then::AwaitsPods | Then::NeedsGrace) => self.try_placeholder(selected),
             None => Ok(()),
@@ -346,7 +347,7 @@ fn explain_idle(
     let in_flight = state.marks.in_flight();
     // Pods, PDBs and time end such a wait, without a change to any object of the NodePool.
     let ends_unseen = |skip: &Blocker| skip.code.row().shown == Shown::Quiet || skip.code.row().check == Some(Check::Services);
-    let may_end_unseen = planning.skipped.iter().any(|skip| ends_unseen(skip) || skip.code.yields_to().contains(&Urgency::Backlog));
+    let may_end_unseen = planning.skipped.iter().any(|skip| ends_unseen(skip) || skip.code.overridden_by().contains(&Urgency::Backlog));
     if planning.wants_placeholder || (state.blockers.allow(Act::GoByMarks) && in_flight > 0) {
         let command = Command::new(Action::AwaitKarpenter, format!("NodeClaims that Karpenter is replacing: {in_flight}"));
         return (Command { wait: state.wait().and(Wait::until(may_end_unseen.then(|| context.horizon()))), ..command }, None);

@@ -3,7 +3,7 @@
 use crate::{
     api::karpenter::NodeClaim,
     rotation::{
-        blockers::{blocker::Blocker, canary, node, table::Act, yielding},
+        blockers::{blocker::Blocker, canary, node, overrides, table::Act},
         context::PoolContext,
         notice::Notice,
         state::PoolState,
@@ -12,21 +12,26 @@ use crate::{
 };
 
 /// Returns an Event for each safeguard of the node or its NodePool that is overridden to delete or mark this node now.
-pub fn of_node(context: &PoolContext<'_>, state: &PoolState, claim: &NodeClaim) -> Result<Vec<Notice>, Missing> {
+pub fn for_node(context: &PoolContext<'_>, state: &PoolState, claim: &NodeClaim) -> Result<Vec<Notice>, Missing> {
     let mut holds = node::all(context, claim, Act::Drain)?;
     holds.extend(canary::against_drain(context, &state.recovery, claim)?);
-    events(context, claim, state.stopping(Act::Start).chain(&holds))
+    for_safeguards(context, claim, state.stopping(Act::Start).chain(&holds))
 }
 
 /// Returns an Event for each safeguard of the NodePool that is overridden for this node.
-pub fn of_pool(context: &PoolContext<'_>, state: &PoolState, claim: &NodeClaim) -> Result<Vec<Notice>, Missing> {
-    events(context, claim, state.stopping(Act::Start))
+pub fn for_pool_safeguards(context: &PoolContext<'_>, state: &PoolState, claim: &NodeClaim) -> Result<Vec<Notice>, Missing> {
+    for_safeguards(context, claim, state.stopping(Act::Start))
 }
 
 /// Returns an Event for each of these blockers that is a safeguard and is overridden for this node.
-fn events<'a>(context: &PoolContext<'_>, claim: &NodeClaim, blockers: impl Iterator<Item = &'a Blocker>) -> Result<Vec<Notice>, Missing> {
+fn for_safeguards<'a>(
+    context: &PoolContext<'_>,
+    claim: &NodeClaim,
+    blockers: impl Iterator<Item = &'a Blocker>,
+) -> Result<Vec<Notice>, Missing> {
     let event = |safeguard: &Blocker| {
-        Ok(yielding::to(context, claim, safeguard.code)?.map(|urgency| yielding::event(context, claim, safeguard, urgency)))
+        Ok(overrides::reason_for(context, claim, safeguard.code)?
+            .map(|urgency| overrides::override_event(context, claim, safeguard, urgency)))
     };
     Ok(Missing::all(blockers.filter(|blocker| blocker.code.is_safeguard()).map(event))?.into_iter().flatten().collect())
 }

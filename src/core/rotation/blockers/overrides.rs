@@ -13,9 +13,9 @@ use crate::{
 };
 
 /// Returns the urgency that overrides this blocker for this node, or `None` if the blocker still applies.
-pub fn to(context: &PoolContext<'_>, claim: &NodeClaim, code: BlockerCode) -> Result<Option<Urgency>, Missing> {
-    for &urgency in code.yields_to() {
-        if has(context, claim, urgency)? {
+pub fn reason_for(context: &PoolContext<'_>, claim: &NodeClaim, code: BlockerCode) -> Result<Option<Urgency>, Missing> {
+    for &urgency in code.overridden_by() {
+        if has_urgency(context, claim, urgency)? {
             return Ok(Some(urgency));
         }
     }
@@ -23,12 +23,12 @@ pub fn to(context: &PoolContext<'_>, claim: &NodeClaim, code: BlockerCode) -> Re
 }
 
 /// Whether this urgency applies to the node now.
-pub fn has(context: &PoolContext<'_>, claim: &NodeClaim, urgency: Urgency) -> Result<bool, Missing> {
+pub fn has_urgency(context: &PoolContext<'_>, claim: &NodeClaim, urgency: Urgency) -> Result<bool, Missing> {
     Ok(match urgency {
         Urgency::Requested => context.rules().is_asked_for(claim),
         // It depends on the state of the NodePool, so `pool::first_blocking` checks it.
         Urgency::OnlyUnreadyPods => false,
-        _ if is_in_window_for_once(context) && !has_begun_before(context, claim) => false,
+        _ if is_in_one_off_window(context) && !started_in_regular_window(context, claim) => false,
         Urgency::LastChance => urgency::is_last_chance(context, claim),
         Urgency::Backlog => last_moment::has_come(context, claim)?,
         Urgency::TwoWindows => urgency::has_waited_two_windows(context, claim),
@@ -38,21 +38,21 @@ pub fn has(context: &PoolContext<'_>, claim: &NodeClaim, urgency: Urgency) -> Re
 
 /// Whether any node of the NodePool is at its last moment, and can therefore override safeguards.
 pub fn is_any_out_of_time(context: &PoolContext<'_>) -> Result<bool, Missing> {
-    Ok(!is_in_window_for_once(context) && last_moment::of_pool(context)?.nodes > 0)
+    Ok(!is_in_one_off_window(context) && last_moment::of_pool(context)?.nodes > 0)
 }
 
 /// Whether only a one-off window is open. Deadlines override nothing then: the user asked for more time, not for force.
-fn is_in_window_for_once(context: &PoolContext<'_>) -> bool {
+fn is_in_one_off_window(context: &PoolContext<'_>) -> bool {
     context.window().is_some() && context.schedule.open_at(context.now).is_none()
 }
 
 /// Whether the node's rotation started inside one of the policy's windows.
-fn has_begun_before(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
+fn started_in_regular_window(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
     claim.metadata.stamp(keys::STARTED_AT).time().is_some_and(|started| context.schedule.open_at(started).is_some())
 }
 
 /// Builds the Event that reports that this urgency overrides a safeguard for the node.
-pub fn event(context: &PoolContext<'_>, claim: &NodeClaim, safeguard: &Blocker, urgency: Urgency) -> Notice {
+pub fn override_event(context: &PoolContext<'_>, claim: &NodeClaim, safeguard: &Blocker, urgency: Urgency) -> Notice {
     let why = match urgency {
         Urgency::Requested => "a user requested it",
         Urgency::LastChance | Urgency::Backlog => "it would otherwise risk expiring",
@@ -60,11 +60,11 @@ pub fn event(context: &PoolContext<'_>, claim: &NodeClaim, safeguard: &Blocker, 
         Urgency::OnlyUnreadyPods => "it runs only unready Pods of the affected workloads",
         Urgency::LastAttempt => "a retry would be too late for its expiration",
     };
-    event_because(context, claim, safeguard, why)
+    override_event_because(context, claim, safeguard, why)
 }
 
 /// Builds the Event that reports an overridden safeguard, with `why` as the explanation.
-pub fn event_because(context: &PoolContext<'_>, claim: &NodeClaim, safeguard: &Blocker, why: &str) -> Notice {
+pub fn override_event_because(context: &PoolContext<'_>, claim: &NodeClaim, safeguard: &Blocker, why: &str) -> Notice {
     let Blocker { code, detail, .. } = safeguard;
     let is_pause = matches!(code, BlockerCode::Paused | BlockerCode::QueryFailed);
     let reason = if is_pause { Reason::PauseOverridden } else { Reason::SafeguardYielded };
@@ -74,7 +74,7 @@ pub fn event_because(context: &PoolContext<'_>, claim: &NodeClaim, safeguard: &B
 }
 
 /// Extracts the NodeClaim and the safeguard from an Event about an override. Returns `None` for other Events.
-pub fn told_by(event: &Notice) -> Option<Yield> {
+pub fn parse_override_event(event: &Notice) -> Option<Yield> {
     let is_of_a_yield = event.is(Reason::PauseOverridden) || event.is(Reason::SafeguardYielded);
     let (claim, safeguard) = event.subject.split_once(": ").filter(|_| is_of_a_yield)?;
     Some(Yield { claim: claim.into(), safeguard: safeguard.into() })

@@ -15,12 +15,17 @@ pub(super) mod pause;
 pub(super) mod pods;
 pub(super) mod policy;
 pub(super) mod pool;
+pub mod ready_replicas;
 pub(super) mod rejected;
 mod remedy;
 pub(super) mod replacement;
-pub mod services;
 pub mod table;
+pub(super) mod unrecovered_workloads;
 pub(super) mod urgency;
 pub(super) mod volumes;
 mod waiver;
-pub(super) mod workloads;
+
+#[deprecated = "renamed to `ready_replicas`"]
+pub mod services {
+    pub use crate::rotation::blockers::ready_replicas::*;
+}

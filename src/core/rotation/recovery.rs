@@ -15,7 +15,7 @@
 //! | [`verdict`] | Follows each drain until its workloads have recovered or are overdue |
 //! | [`losses`] | Counts consecutive drains whose workloads did not recover |
 //! | [`canary`] | Finds the events that let a canary pass, or halt the NodePool |
-//! | [`service`] | Compares a workload's desired and Ready Pods |
+//! | [`workload_status`] | Compares a workload's desired and Ready Pods |
 //! | [`earlier`] | Checks recovered workloads once more, because their Pods may crash later |
 //! | [`new_nodes`] | Checks that workloads and DaemonSets run on new nodes |
 //! | [`protection`] | Finds the workloads that have not recovered, and the nodes with their Ready Pods |
@@ -28,5 +28,5 @@ pub mod earlier;
 pub mod losses;
 pub mod new_nodes;
 pub mod protection;
-pub mod service;
 pub mod verdict;
+pub mod workload_status;

@@ -3,11 +3,11 @@
 
 use chrono::TimeDelta;
 
-use super::{blocker::Blocker, services, table::BlockerCode};
+use super::{blocker::Blocker, ready_replicas, table::BlockerCode};
 use crate::{
     api::time::{later, to_annotation},
     pods::workload::Workload,
-    rotation::{context::PoolContext, drain, records::Baseline, recovery::service::Service},
+    rotation::{context::PoolContext, drain, records::Baseline, recovery::workload_status::WorkloadStatus},
     view::Missing,
 };
 
@@ -23,10 +23,10 @@ pub fn hold(context: &PoolContext<'_>, workload: &Workload, own: &str) -> Result
     if delay.is_zero() {
         return Ok(None);
     }
-    let Some(service) = context.view.or_default(Service::of(context, workload))? else { return Ok(None) };
+    let Some(service) = context.view.or_default(WorkloadStatus::read(context, workload))? else { return Ok(None) };
     let held = |why: String| Ok(Some(Blocker::new(BlockerCode::NotAvailable, format!("{workload} has minReadySeconds, and {why}"))));
     let elsewhere = || service.serving.iter().filter(|(node, _)| *node != own);
-    if let Some((node, _)) = elsewhere().find(|(node, _)| services::is_being_rotated(context, node, own)) {
+    if let Some((node, _)) = elsewhere().find(|(node, _)| ready_replicas::is_being_rotated(context, node, own)) {
         return held(format!("its Pod on Node {node} is moved first"));
     }
     let drains = || context.baselines_of(workload).filter(|baseline| is_on_time(context, baseline));
@@ -48,7 +48,7 @@ pub fn holds_by_node<'a>(context: &PoolContext<'a>) -> Result<Vec<(&'a str, Bloc
     let moved = context.moved_workloads().chain(context.records.earlier.keys().filter(is_recent));
     let holds = moved.map(|workload| {
         let Some(hold) = hold(context, workload, "")? else { return Ok(Vec::new()) };
-        let serving = Service::of(context, workload)?.into_iter().flat_map(|service| service.serving);
+        let serving = WorkloadStatus::read(context, workload)?.into_iter().flat_map(|service| service.serving);
         Ok(serving.map(|(node, _)| (node, hold.clone())).collect())
     });
     Ok(Missing::all(holds)?.into_iter().flatten().collect())

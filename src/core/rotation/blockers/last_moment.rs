@@ -4,7 +4,7 @@
 use super::{
     blocker::Blocker,
     pods::{self, Drainer},
-    services,
+    ready_replicas,
     table::{Shown, Then, Urgency},
 };
 use crate::{
@@ -50,7 +50,7 @@ fn reckon(context: &PoolContext<'_>) -> Result<Excess, Missing> {
 /// Whether the node has a hold that even its last moment would not override.
 fn is_stuck(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, Missing> {
     let of_pods = Missing::both(pods::irreplaceable(context, claim), pods::hold(context, claim, Drainer::Pass));
-    let ((irreplaceable, hold), of_services) = Missing::both(of_pods, services::holds(context, claim))?;
+    let ((irreplaceable, hold), of_services) = Missing::both(of_pods, ready_replicas::holds(context, claim))?;
     let stays = |hold: &Blocker| match hold.code.override_effect() {
         None => true,
         Some(Then::NeedsGrace) => claim.spec.grace().is_none() && !pods::is_by_moved_pods(context, claim, hold),

@@ -5,9 +5,9 @@ use super::{
     blocker::Blocker,
     overrides,
     pods::{self, Drainer},
-    rejected, services,
+    ready_replicas, rejected,
     table::{Act, BlockerCode, Check, Shown, Then, Urgency},
-    urgency, workloads,
+    unrecovered_workloads, urgency,
 };
 use crate::{
     api::{events::Reason, karpenter::NodeClaim, keys, time::to_annotation},
@@ -73,7 +73,7 @@ pub fn against_drift<'a>(
     let checks = CHECKS.into_iter().filter(|check| check.may_stop(Act::OpenDrift));
     let found = Missing::all(checks.map(|check| match check {
         Check::Rollouts | Check::Pods | Check::Services => each(check),
-        Check::Workloads => workloads::holds_of_all(context, recovery, drifted),
+        Check::Workloads => unrecovered_workloads::holds_of_all(context, recovery, drifted),
     }))?;
     let first = |index: usize| found.iter().filter_map(|holds| holds[index].clone()).find(|hold| hold.stops(Act::OpenDrift));
     Ok(drifted.iter().enumerate().filter_map(|(index, claim)| Some((*claim, first(index)?))).collect())
@@ -98,8 +98,8 @@ pub fn all(context: &PoolContext<'_>, claim: &NodeClaim, act: Act) -> Result<Vec
 /// Runs one check on the node, and returns the holds that it finds.
 fn run(context: &PoolContext<'_>, claim: &NodeClaim, check: Check, act: Act) -> Result<Vec<Blocker>, Missing> {
     let hold = match check {
-        Check::Services => return services::holds(context, claim),
-        Check::Workloads => return workloads::holds(context, claim),
+        Check::Services => return ready_replicas::holds(context, claim),
+        Check::Workloads => return unrecovered_workloads::holds(context, claim),
         Check::Rollouts => Ok(context.view.or_default(rollouts::hold(context, claim))?.or_else(|| rejected::stored_hold(context, claim))),
         Check::Pods if matches!(act, Act::KeepMark | Act::OpenDrift) => pods::hold(context, claim, Drainer::Karpenter),
         Check::Pods => pods::hold(context, claim, Drainer::Pass),

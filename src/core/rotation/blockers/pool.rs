@@ -4,7 +4,7 @@ use super::{
     blocker::{Blocker, Blockers},
     canary, gates, marks, node, overrides, pause,
     table::{Act, BlockerCode, Urgency},
-    workloads,
+    unrecovered_workloads,
 };
 use crate::{
     api::{budget, karpenter::NodeClaim},
@@ -45,7 +45,7 @@ pub fn collect(context: &PoolContext<'_>, state: PoolState) -> Result<PoolState,
         all.0.extend(marks::window_closes(context));
     } else if surge::do_rests_close_pool(context, &state.recovery) {
         // With marks, a drain that is recovering occupies only its own slot.
-        all.0.extend(workloads::settling(&state.recovery));
+        all.0.extend(unrecovered_workloads::settling_gate(&state.recovery));
     }
     Ok(PoolState { blockers: all, of_each_node, pause_event, ..state })
 }

@@ -4,7 +4,7 @@ use std::{cmp::Reverse, collections::BTreeSet};
 
 use chrono::{SubsecRound, TimeDelta};
 
-use super::service::Service;
+use super::workload_status::WorkloadStatus;
 use crate::{
     api::{
         karpenter::{DRIFTED, NodeClaim},
@@ -85,7 +85,7 @@ pub fn add_afterwards(context: &PoolContext<'_>, moved: &mut Moved, name: &str, 
 /// count too, or one of them would hide the loss of a Pod from this node.
 fn count(context: &PoolContext<'_>, workloads: &BTreeSet<Workload>, since: Time) -> Result<Counts, Missing> {
     Missing::all(workloads.iter().map(|workload| {
-        let Some(service) = Service::of(context, workload)? else { return Ok((workload.clone(), None)) };
+        let Some(service) = WorkloadStatus::read(context, workload)? else { return Ok((workload.clone(), None)) };
         let ready = service.ready() + service.replicas.unready_since(since).count();
         let is_ill = ready < service.wanted && !context.records.in_doubt.contains(workload);
         let earlier = context.baselines_of(workload).filter(|earlier| !earlier.is_overdue);

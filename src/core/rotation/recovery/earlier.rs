@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use chrono::SubsecRound;
 
-use super::service::{REMEMBERED, Service};
+use super::workload_status::{REMEMBERED, WorkloadStatus};
 use crate::{
     api::time::later,
     candidates::soonest,
@@ -45,14 +45,14 @@ pub fn review(context: &PoolContext<'_>, recovery: &mut Recovery) -> Result<(), 
     let entries = std::mem::take(&mut recovery.moved.earlier).into_iter().map(|earlier| {
         // If a later drain tracks the workload, that drain creates a new entry.
         let is_due = earlier.in_doubt && context.now - earlier.at >= timeout && context.baselines_of(&earlier.workload).next().is_none();
-        let service = if is_due { context.view.or_default(Service::of(context, &earlier.workload).map(Some))? } else { None };
+        let service = if is_due { context.view.or_default(WorkloadStatus::read(context, &earlier.workload).map(Some))? } else { None };
         Ok((earlier, service))
     });
     for (mut earlier, service) in Missing::all(entries)? {
         earlier.at = earlier.at.min(context.horizon());
         match service {
             None => {}
-            Some(Some(service)) if !service.is_whole() => recovery.absent.extend(harm(context, &earlier.workload, &service)),
+            Some(Some(service)) if !service.is_fully_ready() => recovery.absent.extend(harm(context, &earlier.workload, &service)),
             Some(_) if is_scale_known(context, &earlier.workload) => continue,
             Some(_) => earlier.in_doubt = false,
         }
@@ -68,9 +68,9 @@ pub fn review(context: &PoolContext<'_>, recovery: &mut Recovery) -> Result<(), 
 
 /// Describes a workload that became unhealthy after it had recovered. Returns `None` while its missing Pods are young,
 /// or could be due to a scale-down.
-fn harm(context: &PoolContext<'_>, workload: &Workload, service: &Service<'_>) -> Option<Absence> {
+fn harm(context: &PoolContext<'_>, workload: &Workload, service: &WorkloadStatus<'_>) -> Option<Absence> {
     let late = || service.replicas.unready.iter().filter(|pod| context.now - pod.created >= context.settings().settle_timeout);
-    let pod = late().min().map(ToString::to_string).or_else(|| service.lost_pod().filter(|_| service.orphans.is_empty()))?;
+    let pod = late().min().map(ToString::to_string).or_else(|| service.describe_lost_pod().filter(|_| service.orphans.is_empty()))?;
     let (ready, wanted) = (service.ready(), service.wanted);
     Some(Absence {
         workload: workload.clone(),

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use chrono::TimeDelta;
 
-use super::service::Service;
+use super::workload_status::WorkloadStatus;
 use crate::{
     api::time::Time,
     pods::{on_node::OnNode, workload::Workload},
@@ -31,7 +31,7 @@ pub fn absence(context: &PoolContext<'_>, baseline: &Baseline) -> Result<Option<
         ready_nodes: BTreeSet::new(),
         unready_nodes: BTreeSet::new(),
     };
-    let service = match Service::of(context, workload) {
+    let service = match WorkloadStatus::read(context, workload) {
         Ok(Some(service)) if service.ready() < *before => service,
         Ok(_) => return Ok(None),
         Err(missing) => return Ok(Some(absent(context.view.failure(missing)?))),
@@ -39,7 +39,7 @@ pub fn absence(context: &PoolContext<'_>, baseline: &Baseline) -> Result<Option<
     let ready = service.ready();
     let ended = || (!context.view.claims.contains_key(&**claim)).then(|| baseline.ended.unwrap_or(context.now));
     let unready = service.replicas.unready_since(*since).min().map(|pod| (pod.created, pod.to_string()));
-    let Some((missing_since, pod)) = unready.or_else(|| ended().zip(service.lost_pod())) else { return Ok(None) };
+    let Some((missing_since, pod)) = unready.or_else(|| ended().zip(service.describe_lost_pod())) else { return Ok(None) };
     let is_starting = is_starting(context, baseline, ready, missing_since);
     if is_starting && is_left_to_another_drain(context, baseline, ready, missing_since) {
         return Ok(None);
@@ -56,7 +56,7 @@ pub fn absence(context: &PoolContext<'_>, baseline: &Baseline) -> Result<Option<
 
 /// Whether a drain has moved the Ready Pods of this workload, and their successors are Ready.
 pub fn has_moved(context: &PoolContext<'_>, baseline: &Baseline) -> Result<bool, Missing> {
-    let Some(service) = Service::of(context, &baseline.workload)? else { return Ok(true) };
+    let Some(service) = WorkloadStatus::read(context, &baseline.workload)? else { return Ok(true) };
     let old_node = context.view.claims.get(&*baseline.claim).and_then(|claim| claim.node());
     let has_left = service.serving.iter().all(|(node, _)| Some(*node) != old_node);
     Ok(has_left && service.ready() >= baseline.ready.min(service.wanted))

@@ -12,7 +12,7 @@ use crate::{
     },
     rotation::{
         context::PoolContext,
-        recovery::service::majority_of,
+        recovery::workload_status::majority_of,
         step::{Share, Shares},
     },
     view::Missing,

@@ -16,7 +16,7 @@ use crate::{
         blockers::{
             self,
             blocker::Blocker,
-            overrides, services,
+            overrides, ready_replicas,
             table::{Act, BlockerCode},
         },
         context::PoolContext,
@@ -42,7 +42,7 @@ pub struct Slots<'a> {
     beside_placeholders: Option<Spare>,
     pdbs: PdbUse,
     /// The Pods that the starts of this pass take from each workload.
-    services: Shares,
+    workload_shares: Shares,
     /// The bytes that are left in the record of moved workloads.
     room: usize,
     /// The Event to report if other disruptions leave no slot for a mark.
@@ -63,7 +63,7 @@ impl<'a> Slots<'a> {
             spare: limits::spare(context, &state.marks),
             beside_placeholders: (!context.anchors.is_empty()).then(|| limits::beside_placeholders(context)),
             pdbs: PdbUse::default(),
-            services: Shares::default(),
+            workload_shares: Shares::default(),
             room: state.recovery.moved.room(),
             used_up: if would_mark { nodepool_budget::used_up(context, &state.marks) } else { None },
         })
@@ -126,11 +126,11 @@ impl<'a> Slots<'a> {
         let pods = self.context.view.pods_of_claim(claim)?;
         let bytes: usize = pods.ready_workloads().iter().map(Workload::bytes).sum();
         let fits_record = bytes <= self.room || self.is_first_mark();
-        let shares = services::shares(self.context, claim)?;
-        if !fits_record || !self.services.admit(&shares) || !self.pdbs.take(self.context, &self.state.marks, claim)? {
+        let shares = ready_replicas::shares(self.context, claim)?;
+        if !fits_record || !self.workload_shares.admit(&shares) || !self.pdbs.take(self.context, &self.state.marks, claim)? {
             return Ok(Err(own_drains()));
         }
-        self.services.extend(shares);
+        self.workload_shares.extend(shares);
         self.room = self.room.saturating_sub(bytes);
         self.spare.take(claim);
         self.marked += 1;
@@ -149,7 +149,7 @@ impl<'a> Slots<'a> {
             return Ok(Err(own_drains()));
         }
         let queues = !can_wait && self.is_beside_placeholders() && pdbs.fitting(context, marks, claim)?.is_none();
-        self.services = services::shares(context, claim)?;
+        self.workload_shares = ready_replicas::shares(context, claim)?;
         self.pdbs = pdbs;
         Ok(Ok(queues.then(|| force_expected(context, claim))))
     }
@@ -181,7 +181,7 @@ impl<'a> Slots<'a> {
     /// Returns the disruptions of PDBs and workloads that this pass's starts have reserved.
     pub fn shares(&self) -> Shares {
         let mut shares = self.pdbs.started.clone();
-        shares.extend(self.services.clone());
+        shares.extend(self.workload_shares.clone());
         shares
     }
 

@@ -5,7 +5,7 @@ use crate::{
     api::{karpenter::NodeClaim, keys},
     headroom::Spare,
     rotation::{
-        blockers::{overrides, services},
+        blockers::{overrides, ready_replicas},
         context::PoolContext,
         notice::Notice,
     },
@@ -15,14 +15,14 @@ use crate::{
 /// Returns why `host` should not be the replacement: it would run all Ready Pods of a workload, and another node can be
 /// launched.
 pub fn reason_to_reject_host(context: &PoolContext<'_>, claim: &NodeClaim, host: &str) -> Result<Option<String>, Missing> {
-    let Some(gathering) = services::gathering(context, claim, host)? else { return Ok(None) };
+    let Some(gathering) = ready_replicas::colocation_blocker(context, claim, host)? else { return Ok(None) };
     let is_to_be_had = claim.metadata.annotation(keys::SHORTAGE).is_none() && Spare::of(context.pool, context.claims).holds(claim);
     Ok((is_to_be_had && overrides::reason_for(context, claim, gathering.code)?.is_none()).then_some(gathering.detail))
 }
 
 /// Returns the Event that a drain goes ahead although `host` will then run all Ready Pods of a workload.
 pub fn override_event(context: &PoolContext<'_>, claim: &NodeClaim, host: &str) -> Result<Option<Notice>, Missing> {
-    let Some(gathering) = services::gathering(context, claim, host)? else { return Ok(None) };
+    let Some(gathering) = ready_replicas::colocation_blocker(context, claim, host)? else { return Ok(None) };
     Ok(Some(match overrides::reason_for(context, claim, gathering.code)? {
         Some(urgency) => overrides::override_event(context, claim, &gathering, urgency),
         None => overrides::override_event_because(context, claim, &gathering, "no other node is available"),

@@ -19,7 +19,7 @@ pub fn holds(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Vec<Blocker
     let pods = context.view.or_default(context.view.pods_on(node))?;
     let unavailable = Missing::all(pods.ready_workloads().iter().map(|workload| availability::hold(context, workload, node)));
     let (absence, unavailable) = Missing::both(protection::among(context, pods), unavailable)?;
-    Ok(absence.as_ref().map(of_absence).into_iter().chain(unavailable.into_iter().flatten().take(1)).collect())
+    Ok(absence.as_ref().map(hold_for_absence).into_iter().chain(unavailable.into_iter().flatten().take(1)).collect())
 }
 
 /// Returns the first such hold for each of these nodes, in the same order, without listing the Pods of each node.
@@ -32,20 +32,20 @@ pub fn holds_of_all(context: &PoolContext<'_>, recovery: &Recovery, claims: &[&N
     let absent: Vec<&Absence> = recovery.absent.iter().chain(&elsewhere).filter(|absence| absence.stage != Stage::Starting).collect();
     let hold = |claim: &&NodeClaim| {
         let served = absent.iter().copied().filter(|absence| absence.ready_nodes.contains(claim.node().unwrap_or_default()));
-        served.max_by_key(|absence| absence.stage).map(of_absence).or_else(|| unavailable.get(claim.node()?).cloned())
+        served.max_by_key(|absence| absence.stage).map(hold_for_absence).or_else(|| unavailable.get(claim.node()?).cloned())
     };
     Ok(claims.iter().map(hold).collect())
 }
 
 /// Converts a workload that has not recovered into a hold for the nodes that run its Ready Pods.
-fn of_absence(absence: &Absence) -> Blocker {
+fn hold_for_absence(absence: &Absence) -> Blocker {
     let code = if absence.is_overdue() { BlockerCode::WorkloadNotBack } else { BlockerCode::WorkloadLate };
     Blocker::new(code, &absence.message)
 }
 
 /// Returns the gate that delays the next rotation until the last drain's workloads recover, for at most
 /// `settleTimeout`.
-pub fn settling(recovery: &Recovery) -> Option<Blocker> {
+pub fn settling_gate(recovery: &Recovery) -> Option<Blocker> {
     let until = recovery.settles_at?;
     let absent = recovery.absent.iter().find(|absence| !absence.is_overdue())?;
     let detail = format!("{}; the next rotation waits until {} at the latest (settleTimeout)", absent.message, to_annotation(until));

@@ -11,20 +11,20 @@ use crate::{
         context::PoolContext,
         drain,
         records::flights::{By, Flight, Stage},
-        recovery::service::{NOT_CREATED, Service, majority_of, on_lost_node},
+        recovery::workload_status::{NOT_CREATED, WorkloadStatus, describe_orphaned_pod, majority_of},
         step::{Share, Shares},
     },
     view::{Missing, Need},
 };
 
 /// A workload with this many Ready Pods on other nodes is assumed to tolerate the drain of one node.
-const MANY: usize = 10;
+const ENOUGH_READY_PODS: usize = 10;
 
 /// The reason why a desired Pod is missing, from least to most severe.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Cause {
+enum MissingCause {
     /// The Pod is younger than `settleTimeout`, or something other than a rotation is moving it.
-    Passing,
+    Temporary,
     /// A rotation is moving the Pod.
     OwnDrain,
     /// The Pod is not expected to recover soon.
@@ -32,60 +32,63 @@ enum Cause {
 }
 
 /// A number of missing Pods with the same cause.
-struct Gap<'a> {
-    cause: Cause,
+struct MissingPods<'a> {
+    cause: MissingCause,
     pods: usize,
-    example: Example<'a>,
+    example: ExamplePod<'a>,
 }
 
 /// One missing Pod, to be mentioned in the message.
-enum Example<'a> {
+enum ExamplePod<'a> {
     Unready(&'a Unready),
     /// A Ready Pod, and its node, which is being replaced or deleted.
-    Going(&'a str, &'a str),
+    OnDepartingNode(&'a str, &'a str),
     /// A Ready Pod, and its node, which no longer exists.
     Orphan(&'a str, &'a str),
     Uncreated,
 }
 
 /// What the drain of one node would do to a workload.
-struct Sight<'a> {
+struct DrainImpact<'a> {
     /// The number of Ready Pods on this node.
     here: usize,
     /// The number of Ready Pods on other nodes that are not being replaced.
     left: usize,
-    gaps: Vec<Gap<'a>>,
+    gaps: Vec<MissingPods<'a>>,
 }
 
 /// Returns the holds of a node whose drain would leave a workload with too few Ready Pods, or whose workloads can't be
 /// checked.
 pub fn holds(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Vec<Blocker>, Missing> {
-    let services = match services(context, claim) {
+    let services = match statuses_on_node(context, claim) {
         Ok(services) => services,
         Err(missing) => return Ok(vec![unread(context, claim, missing)?]),
     };
-    let of_known = services.iter().flat_map(|(workload, service)| judge(context, claim, workload, service));
-    Ok(of_known.chain(workloads(context, claim)?.find_map(|workload| unknown(context, claim, workload))).collect())
+    let of_known = services.iter().flat_map(|(workload, service)| holds_for_workload(context, claim, workload, service));
+    Ok(of_known
+        .chain(workloads_on_node(context, claim)?.find_map(|workload| hold_for_oversized_workload(context, claim, workload)))
+        .collect())
 }
 
 /// Returns a hold if the workload has too many Pods to read, and too few of those that were read are Ready on other
 /// nodes.
-fn unknown(context: &PoolContext<'_>, claim: &NodeClaim, workload: &Workload) -> Option<Blocker> {
+fn hold_for_oversized_workload(context: &PoolContext<'_>, claim: &NodeClaim, workload: &Workload) -> Option<Blocker> {
     let (facts, own) = (&context.view.facts, claim.node()?);
     let why = facts.failed.get(&Need::PodsOf(workload.clone()))?;
     let read = facts.some_pods_of.get(workload).into_iter().flat_map(|replicas| &replicas.ready);
-    let left: usize = read.filter(|(node, _)| *node != own && going(context, node, own).is_none()).map(|(_, ready)| ready.pods).sum();
+    let left: usize =
+        read.filter(|(node, _)| *node != own && departure_cause(context, node, own).is_none()).map(|(_, ready)| ready.pods).sum();
     let detail = format!("only {left} Pods of {workload} are known to be Ready on other nodes: {why}");
     let remedy = format!("Check that the workload is healthy, then replace the node with `noderotation rotate {}`", claim.metadata.name);
-    (left < MANY).then(|| Blocker { remedy: Some(remedy), ..Blocker::new(BlockerCode::WorkloadUnknown, detail) })
+    (left < ENOUGH_READY_PODS).then(|| Blocker { remedy: Some(remedy), ..Blocker::new(BlockerCode::WorkloadUnknown, detail) })
 }
 
 /// Returns, for each workload, how many Ready Pods this node's drain evicts, and how many can be evicted in total by
 /// the nodes that start in the same pass.
 pub fn shares(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Shares, Missing> {
     let mut shares = Shares::default();
-    for (workload, service) in context.view.or_default(services(context, claim))? {
-        let Sight { here, left, .. } = sight(context, claim, workload, &service);
+    for (workload, service) in context.view.or_default(statuses_on_node(context, claim))? {
+        let DrainImpact { here, left, .. } = drain_impact(context, claim, workload, &service);
         // With `minReadySeconds`, its nodes are drained one after the other.
         let is_available_at_once = context.view.min_ready(workload)? == 0;
         let allowed = if is_available_at_once { (here + left).saturating_sub(majority_of(service.wanted)) } else { 0 };
@@ -95,63 +98,64 @@ pub fn shares(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Shares, Mi
 }
 
 /// Returns a blocker if moving this node's Pods to `host` would co-locate all Ready Pods of a workload there.
-pub fn gathering(context: &PoolContext<'_>, claim: &NodeClaim, host: &str) -> Result<Option<Blocker>, Missing> {
-    let is_gathered = |(workload, service): &(&Workload, Service<'_>)| {
+pub fn colocation_blocker(context: &PoolContext<'_>, claim: &NodeClaim, host: &str) -> Result<Option<Blocker>, Missing> {
+    let is_gathered = |(workload, service): &(&Workload, WorkloadStatus<'_>)| {
         let on_host = service.serving.iter().find(|(node, _)| *node == host);
-        on_host.is_some_and(|(_, ready)| ready.pods == sight(context, claim, workload, service).left)
+        on_host.is_some_and(|(_, ready)| ready.pods == drain_impact(context, claim, workload, service).left)
     };
-    let gathered = context.view.or_default(services(context, claim))?.into_iter().find(is_gathered);
+    let gathered = context.view.or_default(statuses_on_node(context, claim))?.into_iter().find(is_gathered);
     Ok(gathered.map(|(workload, _)| Blocker::new(BlockerCode::Gathering, format!("Node {host} would have all Ready Pods of {workload}"))))
 }
 
 /// Returns the workloads with a Ready Pod on the node. There are none with `settleTimeout: 0s`, which disables this
 /// check.
-fn workloads<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<impl Iterator<Item = &'a Workload> + use<'a>, Missing> {
+fn workloads_on_node<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<impl Iterator<Item = &'a Workload> + use<'a>, Missing> {
     let is_off = context.settings().settle_timeout.is_zero();
     let pods = if is_off { Default::default() } else { context.view.or_default(context.view.pods_of_claim(claim))? };
     Ok(pods.ready_workloads().iter())
 }
 
 /// Returns the status of each workload with a Ready Pod on the node, except for those that exceed a size limit.
-fn services<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Vec<(&'a Workload, Service<'a>)>, Missing> {
-    let found = workloads(context, claim)?.map(|workload| Ok(Service::of(context, workload)?.map(|service| (workload, service))));
+fn statuses_on_node<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> Result<Vec<(&'a Workload, WorkloadStatus<'a>)>, Missing> {
+    let found =
+        workloads_on_node(context, claim)?.map(|workload| Ok(WorkloadStatus::read(context, workload)?.map(|service| (workload, service))));
     Ok(Missing::all(found)?.into_iter().flatten().collect())
 }
 
 /// Returns the holds that one workload puts on this node: at most one for a lasting cause, and one for a temporary
 /// cause.
-fn judge(context: &PoolContext<'_>, claim: &NodeClaim, workload: &Workload, service: &Service<'_>) -> Vec<Blocker> {
-    let Sight { here, left, gaps } = sight(context, claim, workload, service);
+fn holds_for_workload(context: &PoolContext<'_>, claim: &NodeClaim, workload: &Workload, service: &WorkloadStatus<'_>) -> Vec<Blocker> {
+    let DrainImpact { here, left, gaps } = drain_impact(context, claim, workload, service);
     let is_too_few = |left: usize| left + here < service.wanted && left < majority_of(service.wanted);
     if here == 0 || !is_too_few(left) {
         return Vec::new();
     }
-    let first = |cause: Cause| gaps.iter().find(|gap| gap.cause == cause);
-    let coming: usize = gaps.iter().filter(|gap| gap.cause != Cause::Lasting).map(|gap| gap.pods).sum();
-    let has_last_pods = left == 0 && (service.is_whole() || context.records.in_doubt.contains(workload));
-    let lasting = first(Cause::Lasting).filter(|_| is_too_few(left + coming));
+    let first = |cause: MissingCause| gaps.iter().find(|gap| gap.cause == cause);
+    let coming: usize = gaps.iter().filter(|gap| gap.cause != MissingCause::Lasting).map(|gap| gap.pods).sum();
+    let has_last_pods = left == 0 && (service.is_fully_ready() || context.records.in_doubt.contains(workload));
+    let lasting = first(MissingCause::Lasting).filter(|_| is_too_few(left + coming));
     let lasting = lasting.map(|gap| (if has_last_pods { BlockerCode::LastPods } else { BlockerCode::WorkloadDown }, gap));
-    let brief = match (first(Cause::OwnDrain), first(Cause::Passing)) {
+    let brief = match (first(MissingCause::OwnDrain), first(MissingCause::Temporary)) {
         (Some(gap), _) => Some((BlockerCode::WorkloadMoving, gap)),
         (None, Some(gap)) if has_last_pods => Some((BlockerCode::WorkloadMoving, gap)),
         (None, Some(gap)) => Some((BlockerCode::WorkloadStarting, gap)),
         (None, None) => None,
     };
-    let blocker = |(code, gap): (BlockerCode, &Gap<'_>)| {
-        Blocker::new(code, format!("{workload} would be left with {left} of {} Pods Ready. {}", service.wanted, gap.example.words()))
+    let blocker = |(code, gap): (BlockerCode, &MissingPods<'_>)| {
+        Blocker::new(code, format!("{workload} would be left with {left} of {} Pods Ready. {}", service.wanted, gap.example.describe()))
     };
     lasting.into_iter().chain(brief).map(blocker).collect()
 }
 
 /// Counts a workload's Ready Pods on this node and on others, and classifies its missing Pods by cause.
-fn sight<'a>(context: &PoolContext<'_>, claim: &NodeClaim, workload: &Workload, service: &Service<'a>) -> Sight<'a> {
+fn drain_impact<'a>(context: &PoolContext<'_>, claim: &NodeClaim, workload: &Workload, service: &WorkloadStatus<'a>) -> DrainImpact<'a> {
     let own = claim.node().unwrap_or_default();
-    let mut sight = Sight { here: 0, left: 0, gaps: Vec::new() };
+    let mut sight = DrainImpact { here: 0, left: 0, gaps: Vec::new() };
     for &(node, ready) in &service.serving {
-        match going(context, node, own) {
+        match departure_cause(context, node, own) {
             _ if node == own => sight.here += ready.pods,
             None => sight.left += ready.pods,
-            Some(cause) => sight.gaps.push(Gap { cause, pods: ready.pods, example: Example::Going(&ready.pod, node) }),
+            Some(cause) => sight.gaps.push(MissingPods { cause, pods: ready.pods, example: ExamplePod::OnDepartingNode(&ready.pod, node) }),
         }
     }
     let drains = || context.baselines_of(workload).filter(|baseline| !baseline.is_overdue);
@@ -159,52 +163,57 @@ fn sight<'a>(context: &PoolContext<'_>, claim: &NodeClaim, workload: &Workload, 
     let unready = service.replicas.unready.iter().filter(|pod| pod.node.as_deref() != Some(own));
     sight.gaps.extend(unready.map(|pod| {
         let cause = match drains().any(|drain| drain.since <= pod.created) {
-            _ if !is_young(pod) => Cause::Lasting,
-            true => Cause::OwnDrain,
-            false => Cause::Passing,
+            _ if !is_young(pod) => MissingCause::Lasting,
+            true => MissingCause::OwnDrain,
+            false => MissingCause::Temporary,
         };
-        Gap { cause, pods: 1, example: Example::Unready(pod) }
+        MissingPods { cause, pods: 1, example: ExamplePod::Unready(pod) }
     }));
-    let or_own = |cause: Cause| if drains().next().is_some() { Cause::OwnDrain } else { cause };
-    let terminating = service.replicas.terminating.iter().take(service.lacking());
-    let cause_of = |pod: &Unready| if is_young(pod) { or_own(Cause::Passing) } else { Cause::Lasting };
-    sight.gaps.extend(terminating.map(|pod| Gap { cause: cause_of(pod), pods: 1, example: Example::Unready(pod) }));
+    let or_own = |cause: MissingCause| if drains().next().is_some() { MissingCause::OwnDrain } else { cause };
+    let terminating = service.replicas.terminating.iter().take(service.missing_or_terminating());
+    let cause_of = |pod: &Unready| if is_young(pod) { or_own(MissingCause::Temporary) } else { MissingCause::Lasting };
+    sight.gaps.extend(terminating.map(|pod| MissingPods { cause: cause_of(pod), pods: 1, example: ExamplePod::Unready(pod) }));
     let orphans = service.orphans.iter();
-    sight.gaps.extend(orphans.map(|(node, ready)| Gap {
-        cause: or_own(Cause::Passing),
+    sight.gaps.extend(orphans.map(|(node, ready)| MissingPods {
+        cause: or_own(MissingCause::Temporary),
         pods: ready.pods,
-        example: Example::Orphan(&ready.pod, node),
+        example: ExamplePod::Orphan(&ready.pod, node),
     }));
     let pods = service.uncreated();
-    sight.gaps.extend((pods > 0).then(|| Gap { cause: or_own(Cause::Lasting), pods, example: Example::Uncreated }));
+    sight.gaps.extend((pods > 0).then(|| MissingPods { cause: or_own(MissingCause::Lasting), pods, example: ExamplePod::Uncreated }));
     sight
 }
 
 /// Whether a rotation moves the Pods of `node` before those of the node `own`.
 pub fn is_being_rotated(context: &PoolContext<'_>, node: &str, own: &str) -> bool {
-    going(context, node, own) == Some(Cause::OwnDrain)
+    departure_cause(context, node, own) == Some(MissingCause::OwnDrain)
 }
 
 /// Returns why the Pods on `node` count as missing for a drain of `own`, or `None` if they stay. If both nodes are only
 /// planned for replacement, the earlier one ignores the later one.
-fn going(context: &PoolContext<'_>, node: &str, own: &str) -> Option<Cause> {
+fn departure_cause(context: &PoolContext<'_>, node: &str, own: &str) -> Option<MissingCause> {
     let flight = |node: &str| context.records.nodes.get(node).copied().flatten();
     let Flight { stage, by } = flight(node)?;
     match (stage, flight(own).map(|own| own.stage), by) {
         (Stage::Planned(theirs), Some(Stage::Planned(ours)), _) if (ours, own) < (theirs, node) => None,
-        (Stage::Deleted(at), ..) if drain::is_hanging(context, Some(at)) => Some(Cause::Lasting),
-        (.., By::Rotation) => Some(Cause::OwnDrain),
-        (.., By::Others) => Some(Cause::Passing),
+        (Stage::Deleted(at), ..) if drain::is_hanging(context, Some(at)) => Some(MissingCause::Lasting),
+        (.., By::Rotation) => Some(MissingCause::OwnDrain),
+        (.., By::Others) => Some(MissingCause::Temporary),
     }
 }
 
-impl Example<'_> {
-    fn words(&self) -> String {
+impl ExamplePod<'_> {
+    fn describe(&self) -> String {
         match self {
             Self::Unready(pod) => pod.to_string(),
-            Self::Going(pod, node) => format!("Pod {pod} is on Node {node}, which is being replaced or deleted"),
-            Self::Orphan(pod, node) => on_lost_node(pod, node),
+            Self::OnDepartingNode(pod, node) => format!("Pod {pod} is on Node {node}, which is being replaced or deleted"),
+            Self::Orphan(pod, node) => describe_orphaned_pod(pod, node),
             Self::Uncreated => NOT_CREATED.into(),
         }
     }
+}
+
+#[deprecated = "renamed to `colocation_blocker`"]
+pub fn gathering(context: &PoolContext<'_>, claim: &NodeClaim, host: &str) -> Result<Option<Blocker>, Missing> {
+    colocation_blocker(context, claim, host)
 }

@@ -13,7 +13,7 @@ use crate::{
 pub const REMEMBERED: TimeDelta = TimeDelta::hours(24);
 
 /// The current Pods of a workload, and how many it should have.
-pub struct Service<'a> {
+pub struct WorkloadStatus<'a> {
     pub replicas: &'a Replicas,
     /// The Ready Pods on nodes that exist, by node.
     pub serving: Vec<(&'a str, &'a Ready)>,
@@ -27,18 +27,18 @@ pub struct Service<'a> {
     pub is_scale_known: bool,
 }
 
-impl<'a> Service<'a> {
+impl<'a> WorkloadStatus<'a> {
     /// Reads the status of a workload. Returns `None` if its Pods exceed a size limit.
-    pub fn of(context: &PoolContext<'a>, workload: &Workload) -> Result<Option<Self>, Missing> {
+    pub fn read(context: &PoolContext<'a>, workload: &Workload) -> Result<Option<Self>, Missing> {
         let view = context.view;
         let (replicas, scale) = Missing::both(view.within_limits(view.pods_of(workload)), view.within_limits(view.scale(workload)))?;
         let Some(replicas) = replicas else { return Ok(None) };
         let (mut serving, mut orphans) = (Vec::new(), Vec::new());
         for (node, ready) in &replicas.ready {
-            if exists(context, node)? { &mut serving } else { &mut orphans }.push((node.as_str(), ready));
+            if node_exists(context, node)? { &mut serving } else { &mut orphans }.push((node.as_str(), ready));
         }
         let scale = scale.flatten();
-        let wanted = scale.unwrap_or_else(|| stand_in(context, workload, replicas));
+        let wanted = scale.unwrap_or_else(|| estimate_desired_pods(context, workload, replicas));
         Ok(Some(Self { replicas, serving, orphans, wanted, is_scale_known: scale.is_some() }))
     }
 
@@ -48,12 +48,12 @@ impl<'a> Service<'a> {
     }
 
     /// Whether at least the desired number of Pods is Ready.
-    pub fn is_whole(&self) -> bool {
+    pub fn is_fully_ready(&self) -> bool {
         self.ready() >= self.wanted
     }
 
     /// Returns how many desired Pods don't exist or are terminating.
-    pub fn lacking(&self) -> usize {
+    pub fn missing_or_terminating(&self) -> usize {
         self.wanted.saturating_sub(self.replicas.ready_pods() + self.replicas.unready.len())
     }
 
@@ -64,8 +64,8 @@ impl<'a> Service<'a> {
 
     /// Describes a Pod whose node no longer exists, or else one that its controller has not created. Returns `None` if
     /// there is neither.
-    pub fn lost_pod(&self) -> Option<String> {
-        let orphan = self.orphans.first().map(|(node, ready)| on_lost_node(&ready.pod, node));
+    pub fn describe_lost_pod(&self) -> Option<String> {
+        let orphan = self.orphans.first().map(|(node, ready)| describe_orphaned_pod(&ready.pod, node));
         orphan.or_else(|| (self.is_scale_known && self.uncreated() > 0).then(|| NOT_CREATED.into()))
     }
 }
@@ -78,12 +78,12 @@ pub fn majority_of(wanted: usize) -> usize {
 pub const NOT_CREATED: &str = "A Pod has not been created: check the Events of its controller";
 
 /// Describes a Pod that is bound to a deleted Node.
-pub fn on_lost_node(pod: &str, node: &str) -> String {
+pub fn describe_orphaned_pod(pod: &str, node: &str) -> String {
     format!("Pod {pod} is on Node {node}, which no longer exists")
 }
 
 /// Whether this Node exists. If the Nodes outside of NodePools can't be listed, it is assumed to exist.
-fn exists(context: &PoolContext<'_>, node: &str) -> Result<bool, Missing> {
+fn node_exists(context: &PoolContext<'_>, node: &str) -> Result<bool, Missing> {
     if context.records.nodes.contains_key(node) {
         return Ok(true);
     }
@@ -93,7 +93,7 @@ fn exists(context: &PoolContext<'_>, node: &str) -> Result<bool, Missing> {
 
 /// Estimates the desired Pods of a workload without a known scale: the number that exist, or the highest count before a
 /// recent drain if that is larger.
-fn stand_in(context: &PoolContext<'_>, workload: &Workload, replicas: &Replicas) -> usize {
+fn estimate_desired_pods(context: &PoolContext<'_>, workload: &Workload, replicas: &Replicas) -> usize {
     // A ReplicaSet creates the successor at once.
     let unreplaced = if Controller::of(workload.kind()) == Some(Controller::ReplicaSet) { 0 } else { replicas.terminating.len() };
     let is_recent = |at: Time| context.now - at < REMEMBERED;

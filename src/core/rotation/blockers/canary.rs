@@ -13,7 +13,7 @@ use crate::{
 };
 
 /// Returns the gate of a halted NodePool.
-pub fn halt(recovery: &Recovery) -> Option<Blocker> {
+pub fn halt_gate(recovery: &Recovery) -> Option<Blocker> {
     let Verdict::Halted(halt) = &recovery.canary.verdict else { return None };
     Some(Blocker::new(BlockerCode::NewNodesBad, &halt.why))
 }
@@ -27,7 +27,7 @@ pub fn against_drain(context: &PoolContext<'_>, recovery: &Recovery, claim: &Nod
         Verdict::Retrying(halt) if started.is_some_and(|started| started < halt.at) => {
             Ok(Some(Blocker::new(BlockerCode::NewNodesBad, &halt.why)))
         }
-        _ if context.has_several() && is_running(recovery) && !is_own_run => wait(context, recovery, claim),
+        _ if context.has_several() && is_running(recovery) && !is_own_run => pending_blocker(context, recovery, claim),
         _ => Ok(None),
     }
 }
@@ -39,7 +39,7 @@ pub fn is_running(recovery: &Recovery) -> bool {
 
 /// Returns the blocker that makes this node wait for another node's canary. Returns `None` if the node needs no canary,
 /// or if the NodePool is halted.
-pub fn wait(context: &PoolContext<'_>, recovery: &Recovery, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
+pub fn pending_blocker(context: &PoolContext<'_>, recovery: &Recovery, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
     let must_wait = match &recovery.canary.verdict {
         Verdict::Untested | Verdict::Retrying(_) => true,
         Verdict::Passed(pass) => pass.scope == Scope::DaemonSets && new_nodes::scope_of(context, claim)? == Scope::Workloads,

@@ -25,7 +25,7 @@ use crate::{
 const NAMED: usize = 5;
 
 /// Returns all such gates that currently block the NodePool, not just the first.
-pub fn closed(context: &PoolContext<'_>, policy: &Policy, state: &PoolState) -> Vec<Blocker> {
+pub fn find_all(context: &PoolContext<'_>, policy: &Policy, state: &PoolState) -> Vec<Blocker> {
     let mut gates = Vec::new();
     if !context.tied.is_empty() {
         let names: Vec<&str> = context.tied.iter().map(|policy| policy.name.as_str()).collect();
@@ -61,15 +61,16 @@ pub fn closed(context: &PoolContext<'_>, policy: &Policy, state: &PoolState) -> 
     gates.extend(orphaned_drain(context));
     gates.extend(stuck_drains(context));
     if let Some(max) = context.config.max_in_flight.filter(|max| context.in_flight >= *max) {
-        gates.push(Blocker::new(BlockerCode::MaxInFlight, format!("{}, with {} in flight", at_most(max), context.in_flight)));
+        gates
+            .push(Blocker::new(BlockerCode::MaxInFlight, format!("{}, with {} in flight", describe_max_in_flight(max), context.in_flight)));
     }
-    gates.extend(timed(context, policy, &state.recovery).into_iter().chain(staggered(context)));
+    gates.extend(timed_gates(context, policy, &state.recovery).into_iter().chain(stagger_gate(context)));
     gates.extend(fresh_failure(context, &state.transitions));
     gates
 }
 
 /// Returns the gates that depend on the time: a closed window, a blackout, a freeze, a cooldown and a failure pause.
-fn timed(context: &PoolContext<'_>, policy: &Policy, recovery: &Recovery) -> Vec<Blocker> {
+fn timed_gates(context: &PoolContext<'_>, policy: &Policy, recovery: &Recovery) -> Vec<Blocker> {
     let settings = &policy.settings;
     let mut gates = Vec::new();
     if context.window().is_none() {
@@ -151,7 +152,7 @@ const STAGGER: usize = 5;
 ///
 /// NodePools start in groups, in name order, so that they don't all request instances and container images in the same
 /// second. This is skipped in short windows, and with `--max-in-flight`, which already orders starts by urgency.
-fn staggered(context: &PoolContext<'_>) -> Option<Blocker> {
+fn stagger_gate(context: &PoolContext<'_>) -> Option<Blocker> {
     let window =
         context.schedule.open_at(context.now).filter(|_| !context.schedule.always_open && context.config.max_in_flight.is_none())?;
     let step = context.config.cadence.min(TimeDelta::minutes(1));
@@ -166,6 +167,6 @@ fn staggered(context: &PoolContext<'_>) -> Option<Blocker> {
 }
 
 /// Describes the `--max-in-flight` limit for a message.
-pub fn at_most(max: usize) -> String {
+pub fn describe_max_in_flight(max: usize) -> String {
     format!("the cluster's limit on concurrent rotations is {max} (--max-in-flight)")
 }

@@ -15,22 +15,22 @@ use crate::{
 };
 
 /// The maximum number of competing nodes whose Pods are read. The others are assumed to be replaceable.
-const LOOKED_AT: usize = 100;
+const MAX_NODES_CHECKED: usize = 100;
 
 /// Whether this node is at its last moment.
 pub fn has_come(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, Missing> {
     let Some(start) = context.rules().start_before_expiry(claim) else { return Ok(false) };
-    Ok(Some(start) <= of_pool(context)?.until)
+    Ok(Some(start) <= excess_nodes(context)?.until)
 }
 
 /// Returns how many nodes would expire if the NodePool waited any longer, and the start deadline up to which nodes are
 /// at their last moment. The result is cached in the context.
-pub fn of_pool(context: &PoolContext<'_>) -> Result<Excess, Missing> {
-    context.out_of_time.get_or_init(|| reckon(context)).clone()
+pub fn excess_nodes(context: &PoolContext<'_>) -> Result<Excess, Missing> {
+    context.out_of_time.get_or_init(|| compute_excess(context)).clone()
 }
 
 /// Computes which waiting nodes don't fit in the remaining windows. Nodes that stay held anyway don't compete for time.
-fn reckon(context: &PoolContext<'_>) -> Result<Excess, Missing> {
+fn compute_excess(context: &PoolContext<'_>) -> Result<Excess, Missing> {
     let Some(census) = &context.census else { return Ok(Excess::default()) };
     let rules = context.rules();
     let excess = |queue: &[(Time, &NodeClaim)]| {
@@ -41,19 +41,19 @@ fn reckon(context: &PoolContext<'_>) -> Result<Excess, Missing> {
     queue.sort_by_key(|(start, _)| *start);
     let until = excess(&queue).until;
     queue.retain(|(start, _)| Some(*start) <= until);
-    let stuck = queue.iter().take(LOOKED_AT).map(|(_, claim)| context.view.or_default(is_stuck(context, claim)));
+    let stuck = queue.iter().take(MAX_NODES_CHECKED).map(|(_, claim)| context.view.or_default(stays_held(context, claim)));
     let mut stuck = Missing::all(stuck)?.into_iter();
     queue.retain(|_| stuck.next() != Some(true));
     Ok(excess(&queue))
 }
 
 /// Whether the node has a hold that even its last moment would not override.
-fn is_stuck(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, Missing> {
-    let of_pods = Missing::both(pods::irreplaceable(context, claim), pods::hold(context, claim, Drainer::Pass));
+fn stays_held(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool, Missing> {
+    let of_pods = Missing::both(pods::unschedulable_pod_blocker(context, claim), pods::hold(context, claim, Drainer::Pass));
     let ((irreplaceable, hold), of_services) = Missing::both(of_pods, ready_replicas::holds(context, claim))?;
     let stays = |hold: &Blocker| match hold.code.override_effect() {
         None => true,
-        Some(Then::NeedsGrace) => claim.spec.grace().is_none() && !pods::is_by_moved_pods(context, claim, hold),
+        Some(Then::NeedsGrace) => claim.spec.grace().is_none() && !pods::is_held_by_moved_pods(context, claim, hold),
         Some(Then::Lifted | Then::GoesLast | Then::AwaitsPods) => hold.code.overridden_by() == [Urgency::Requested],
     };
     let mut lasting = irreplaceable.iter().chain(&hold).chain(&of_services).filter(|hold| hold.code.row().shown == Shown::Held);

@@ -16,13 +16,13 @@ use crate::{
 };
 
 /// How long placeholders are used after Karpenter has ignored a mark. Karpenter may only have been down.
-pub const BY_PLACEHOLDER: TimeDelta = TimeDelta::hours(1);
+pub const PLACEHOLDER_FALLBACK_PERIOD: TimeDelta = TimeDelta::hours(1);
 /// The maximum number of nodes that one Event lists.
 const NAMED: usize = 5;
 
 /// Returns a blocker if Karpenter has ignored a mark within the last hour.
 pub fn ignored(context: &PoolContext<'_>, marks: &Marks) -> Option<Blocker> {
-    let recently = later(context.now, -BY_PLACEHOLDER)..=context.horizon();
+    let recently = later(context.now, -PLACEHOLDER_FALLBACK_PERIOD)..=context.horizon();
     let is_ignored = marks.ignored_at.is_some_and(|at| recently.contains(&at));
     is_ignored.then(|| Blocker::new(BlockerCode::MarksIgnored, "Karpenter is not replacing marked nodes"))
 }
@@ -53,12 +53,12 @@ pub fn by_nodepool_budget(context: &PoolContext<'_>, marks: &Marks) -> Result<Op
 
 /// Returns a blocker if it is too late in the window to mark a node, or no window is open.
 pub fn window_closes(context: &PoolContext<'_>) -> Option<Blocker> {
-    let is_over = last_mark(context).is_none_or(|last| last <= context.now);
+    let is_over = latest_mark_time(context).is_none_or(|last| last <= context.now);
     is_over.then(|| Blocker::new(BlockerCode::WindowCloses, "the maintenance window is about to close"))
 }
 
 /// Returns the latest time at which a node can be marked so that its drain still begins inside the open window.
-pub fn last_mark(context: &PoolContext<'_>) -> Option<Time> {
+pub fn latest_mark_time(context: &PoolContext<'_>) -> Option<Time> {
     let open = context.open_part()?;
     let lead = context.derivation.provisioning_estimate() + context.config.cadence;
     Some(later(open.end, -lead.min((open.end - open.start) / 2)))

@@ -22,7 +22,7 @@ use crate::{
 };
 
 /// The number of candidates whose facts are read in one round.
-pub const TOGETHER: usize = 20;
+pub const BATCH_SIZE: usize = 20;
 
 const CHECKS: [Check; 4] = [Check::Rollouts, Check::Pods, Check::Workloads, Check::Services];
 
@@ -35,20 +35,20 @@ struct EvaluatedHold {
 /// Returns the most severe hold against starting this node's rotation. The hold may be overridden: the caller checks
 /// that, because nodes without holds are replaced first.
 pub fn hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
-    Ok(gravest(context, claim, holds(context, claim, Act::Start)?))
+    Ok(most_severe(context, claim, evaluated_holds(context, claim, Act::Start)?))
 }
 
 /// Returns the hold that forbids a retry or a drain now, ignoring those that are overridden if the drain would still
 /// finish. Every deletion of an old NodeClaim checks this.
 pub fn veto(context: &PoolContext<'_>, claim: &NodeClaim, act: Act) -> Result<Option<Blocker>, Missing> {
-    let mut holds = holds(context, claim, act)?;
+    let mut holds = evaluated_holds(context, claim, act)?;
     holds.retain(|EvaluatedHold { hold, yields }| !(*yields && drain_ends(claim, hold)));
-    Ok(gravest(context, claim, holds))
+    Ok(most_severe(context, claim, holds))
 }
 
 /// Picks the hold to report. Holds that are not overridden come first, then lasting ones, then those with the fewest
 /// possible overrides. If all are overridden, it picks the first.
-fn gravest(context: &PoolContext<'_>, claim: &NodeClaim, holds: Vec<EvaluatedHold>) -> Option<Blocker> {
+fn most_severe(context: &PoolContext<'_>, claim: &NodeClaim, holds: Vec<EvaluatedHold>) -> Option<Blocker> {
     let gravest = holds.into_iter().min_by_key(|EvaluatedHold { hold, yields }| match yields {
         false => (false, is_brief(context, claim, hold), hold.code.overridden_by().len()),
         true => (true, false, 0),
@@ -60,7 +60,7 @@ fn gravest(context: &PoolContext<'_>, claim: &NodeClaim, holds: Vec<EvaluatedHol
 /// know about their holds.
 pub fn against_mark(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
     let gives_way = |EvaluatedHold { hold, yields }: &EvaluatedHold| *yields && hold.code.override_effect() == Some(Then::GoesLast);
-    Ok(holds(context, claim, Act::KeepMark)?.into_iter().rfind(|judged| !gives_way(judged)).map(|judged| judged.hold))
+    Ok(evaluated_holds(context, claim, Act::KeepMark)?.into_iter().rfind(|judged| !gives_way(judged)).map(|judged| judged.hold))
 }
 
 /// Returns the drifted nodes that Karpenter must not replace now, each with its hold.
@@ -69,7 +69,7 @@ pub fn against_drift<'a>(
     recovery: &Recovery,
     drifted: &[&'a NodeClaim],
 ) -> Result<Vec<(&'a NodeClaim, Blocker)>, Missing> {
-    let each = |check| Missing::all(drifted.iter().map(|claim| Ok(run(context, claim, check, Act::OpenDrift)?.pop())));
+    let each = |check| Missing::all(drifted.iter().map(|claim| Ok(run_check(context, claim, check, Act::OpenDrift)?.pop())));
     let checks = CHECKS.into_iter().filter(|check| check.may_stop(Act::OpenDrift));
     let found = Missing::all(checks.map(|check| match check {
         Check::Rollouts | Check::Pods | Check::Services => each(check),
@@ -81,22 +81,22 @@ pub fn against_drift<'a>(
 
 /// Returns the holds against this action, each with whether it is overridden. Holds that an override lifts entirely are
 /// left out.
-fn holds(context: &PoolContext<'_>, claim: &NodeClaim, act: Act) -> Result<Vec<EvaluatedHold>, Missing> {
+fn evaluated_holds(context: &PoolContext<'_>, claim: &NodeClaim, act: Act) -> Result<Vec<EvaluatedHold>, Missing> {
     let judged =
-        all(context, claim, act)?.into_iter().map(|hold| Ok(EvaluatedHold { yields: is_overridden(context, claim, &hold)?, hold }));
+        all_holds(context, claim, act)?.into_iter().map(|hold| Ok(EvaluatedHold { yields: is_overridden(context, claim, &hold)?, hold }));
     let is_lifted = |EvaluatedHold { hold, yields }: &EvaluatedHold| *yields && hold.code.override_effect() == Some(Then::Lifted);
     Ok(Missing::all(judged)?.into_iter().filter(|judged| !is_lifted(judged)).collect())
 }
 
 /// Returns all holds of the node against this action, including overridden ones.
-pub fn all(context: &PoolContext<'_>, claim: &NodeClaim, act: Act) -> Result<Vec<Blocker>, Missing> {
+pub fn all_holds(context: &PoolContext<'_>, claim: &NodeClaim, act: Act) -> Result<Vec<Blocker>, Missing> {
     let checks = CHECKS.into_iter().filter(|check| check.may_stop(act));
-    let found = Missing::all(checks.map(|check| run(context, claim, check, act)))?;
+    let found = Missing::all(checks.map(|check| run_check(context, claim, check, act)))?;
     Ok(found.into_iter().flatten().filter(|hold| hold.stops(act)).collect())
 }
 
 /// Runs one check on the node, and returns the holds that it finds.
-fn run(context: &PoolContext<'_>, claim: &NodeClaim, check: Check, act: Act) -> Result<Vec<Blocker>, Missing> {
+fn run_check(context: &PoolContext<'_>, claim: &NodeClaim, check: Check, act: Act) -> Result<Vec<Blocker>, Missing> {
     let hold = match check {
         Check::Services => return ready_replicas::holds(context, claim),
         Check::Workloads => return unrecovered_workloads::holds(context, claim),
@@ -121,12 +121,12 @@ pub fn drain_ends(claim: &NodeClaim, hold: &Blocker) -> bool {
 /// Whether the hold is expected to end soon by itself, for example when moved Pods become Ready. Such a hold needs no
 /// warning.
 pub fn is_brief(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> bool {
-    hold.code.row().shown == Shown::Quiet || pods::is_by_moved_pods(context, claim, hold)
+    hold.code.row().shown == Shown::Quiet || pods::is_held_by_moved_pods(context, claim, hold)
 }
 
 /// Returns the blocker code whose overrides decide how long a start waits for this hold. For a brief hold this can be a
 /// stricter code than its own.
-pub fn row_of_wait(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> BlockerCode {
+pub fn code_for_wait(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> BlockerCode {
     match context.settings().by {
         _ if !is_brief(context, claim, hold) => hold.code,
         Way::Karpenter => BlockerCode::MovedByMarks,
@@ -136,16 +136,16 @@ pub fn row_of_wait(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker)
 }
 
 /// Returns the hold as it is reported to users: a lasting one with an Event, and a brief one as the quiet `OwnDrains`.
-pub fn reported(context: &PoolContext<'_>, claim: &NodeClaim, hold: Blocker) -> Blocker {
+pub fn for_report(context: &PoolContext<'_>, claim: &NodeClaim, hold: Blocker) -> Blocker {
     if is_brief(context, claim, &hold) {
         return Blocker::new(BlockerCode::OwnDrains, hold.detail);
     }
-    let event = hold.event().unwrap_or_else(|| node_held(context, claim, &hold));
+    let event = hold.event().unwrap_or_else(|| node_held_event(context, claim, &hold));
     hold.with_event(event)
 }
 
 /// Builds the `NodeHeld` Event, which says why the node is held, when it is replaced anyway, and what to do.
-fn node_held(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> Notice {
+fn node_held_event(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> Notice {
     let (name, why) = (&claim.metadata.name, &hold.detail);
     let (then, afterwards) = match (claim.spec.grace(), hold.code.override_effect()) {
         (Some(_), _) | (None, None | Some(Then::Lifted | Then::GoesLast)) => ("replaced anyway", ""),

@@ -30,7 +30,7 @@ pub enum Drainer {
 
 /// Returns the hold of a node whose Pods can't all be evicted now, or whose Pods or PDBs can't be read.
 pub fn hold(context: &PoolContext<'_>, claim: &NodeClaim, drainer: Drainer) -> Result<Option<Blocker>, Missing> {
-    judge(context, claim, drainer).or_else(|missing| unread(context, claim, missing).map(Some))
+    eviction_hold(context, claim, drainer).or_else(|missing| hold_for_unreadable_fact(context, claim, missing).map(Some))
 }
 
 /// Whether only a pass can drain the node: it is held for Karpenter, and has a Pod with `noderotation.io/move: drain`.
@@ -40,7 +40,7 @@ pub fn needs_waiver(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<bool
 }
 
 /// Returns a blocker if one of the node's Pods could not be scheduled on any new node of the NodePool.
-pub fn irreplaceable(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
+pub fn unschedulable_pod_blocker(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
     let (name, node) = (&claim.metadata.name, claim.node().unwrap_or_default());
     let (Some(node), pods) = Missing::both(context.view.node(node), context.view.pods_on(node))? else { return Ok(None) };
     let moving = fit::moving(pods, claim, node).into_iter();
@@ -56,27 +56,27 @@ pub fn irreplaceable(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Opt
 
 /// Converts a fact that failed to load, or exceeds a size limit, into a hold. Returns `Err` if the fact can still be
 /// read.
-pub(super) fn unread(context: &PoolContext<'_>, claim: &NodeClaim, missing: Missing) -> Result<Blocker, Missing> {
+pub(super) fn hold_for_unreadable_fact(context: &PoolContext<'_>, claim: &NodeClaim, missing: Missing) -> Result<Blocker, Missing> {
     let (need, unread) = context.view.unread(missing)?;
     let code = match unread {
         Unread::OverLimit(_) => BlockerCode::OverLimit,
         Unread::Failed(_) => BlockerCode::Unreadable,
     };
-    Ok(unjudged(context, claim, code, &format!("{need}: {unread}")))
+    Ok(unchecked_node_hold(context, claim, code, &format!("{need}: {unread}")))
 }
 
 /// Returns the hold caused by the Pods that this drainer would have to evict, with a remedy.
-fn judge(context: &PoolContext<'_>, claim: &NodeClaim, drainer: Drainer) -> Result<Option<Blocker>, Missing> {
+fn eviction_hold(context: &PoolContext<'_>, claim: &NodeClaim, drainer: Drainer) -> Result<Option<Blocker>, Missing> {
     let not_evicted = match drainer {
         Drainer::Karpenter => Vec::new(),
         Drainer::Pass => rollouts::not_evicted(context, claim)?,
     };
     let (pods, all) = (context.view.pods_of_claim(claim)?, &context.view.facts.budgets);
-    let over_limit = |why: &str| Ok(Some(unjudged(context, claim, BlockerCode::OverLimit, why)));
+    let over_limit = |why: &str| Ok(Some(unchecked_node_hold(context, claim, BlockerCode::OverLimit, why)));
     if let Some(why) = pods.excess() {
         return over_limit(why);
     }
-    let volumes = Missing::all(pods.iter().map(|pod| Ok((pod, volumes::local(context, pod)?))));
+    let volumes = Missing::all(pods.iter().map(|pod| Ok((pod, volumes::describe_local_volume(context, pod)?))));
     let ((), volumes) = Missing::both(context.view.budgets_of(pods), volumes)?;
     if let Some(why) = limits::of_budgets(pods, all) {
         return over_limit(&why);
@@ -90,27 +90,28 @@ fn judge(context: &PoolContext<'_>, claim: &NodeClaim, drainer: Drainer) -> Resu
         return Ok(None);
     }
     let code = if held.iter().all(eviction::HeldPod::ends_by_itself) { BlockerCode::Work } else { BlockerCode::Protection };
-    Ok(Some(Blocker { remedy: obstacle.or_else(|| remedy::of(context, claim, &held)), ..Blocker::new(code, eviction::describe(&held)) }))
+    Ok(Some(Blocker {
+        remedy: obstacle.or_else(|| remedy::for_held_pods(context, claim, &held)),
+        ..Blocker::new(code, eviction::describe(&held))
+    }))
 }
 
 /// Builds the hold and the `NodeUnjudged` Event for a node whose Pods or PDBs can't be checked.
-fn unjudged(context: &PoolContext<'_>, claim: &NodeClaim, code: BlockerCode, why: &str) -> Blocker {
+fn unchecked_node_hold(context: &PoolContext<'_>, claim: &NodeClaim, code: BlockerCode, why: &str) -> Blocker {
     let name = &claim.metadata.name;
     let message = format!("{NODE_OF_CLAIM} {name} is skipped, because noderotation can't check whether it is safe to drain: {why}.");
     Blocker::new(code, why).with_event(context.notice(Reason::NodeUnjudged, message).on(name))
 }
 
 /// Whether the node is held only by PDBs that will allow a disruption once their Pods are healthy again.
-pub fn is_passing(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> bool {
+pub fn is_held_only_by_recovering_pdbs(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> bool {
     let pods = context.view.pods_on(claim.node().unwrap_or_default()).unwrap_or_default();
     let can_allow = |budget: &PodDisruptionBudget| {
         budget.status.as_ref().is_some_and(|status| status.expected_pods > status.desired_healthy) || awaits_a_successor(context, budget)
     };
-    let volumes = pods.iter().map(|pod| (pod, volumes::local(context, pod).unwrap_or_default()));
+    let volumes = pods.iter().map(|pod| (pod, volumes::describe_local_volume(context, pod).unwrap_or_default()));
     let other_holds = || eviction::holding(volumes, &Default::default(), context.now);
-    matches!(hold.code, BlockerCode::Work | BlockerCode::Protection)
-        && budgets_of(context, claim).all(can_allow)
-        && other_holds().is_empty()
+    matches!(hold.code, BlockerCode::Work | BlockerCode::Protection) && pdbs_of(context, claim).all(can_allow) && other_holds().is_empty()
 }
 
 /// Whether a `minAvailable` PDB has only just stopped allowing disruptions, so that it is probably waiting for the
@@ -119,13 +120,15 @@ pub fn is_passing(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) 
 /// With an integer `minAvailable`, `expectedPods` counts only existing Pods, so it drops by one until the successor is
 /// created. See `getExpectedPodCount` in Kubernetes' `pkg/controller/disruption/disruption.go`.
 fn awaits_a_successor(context: &PoolContext<'_>, budget: &PodDisruptionBudget) -> bool {
-    let Some((created, used_up)) = budget.metadata.creation_timestamp.as_ref().map(from_api).zip(used_up_at(budget)) else { return false };
+    let Some((created, used_up)) = budget.metadata.creation_timestamp.as_ref().map(from_api).zip(exhausted_at(budget)) else {
+        return false;
+    };
     let counts_pods = budget.spec.as_ref().is_some_and(|spec| spec.min_available.is_some());
     counts_pods && used_up - created > STARTING && context.now - used_up < STARTING
 }
 
 /// Returns when the PDB stopped allowing disruptions, or `None` if it allows them.
-fn used_up_at(budget: &PodDisruptionBudget) -> Option<Time> {
+fn exhausted_at(budget: &PodDisruptionBudget) -> Option<Time> {
     let mut conditions = budget.status.iter().flat_map(|status| status.conditions.iter().flatten());
     let used_up = conditions.find(|condition| condition.type_ == "DisruptionAllowed" && condition.status == "False");
     used_up.map(|condition| from_api(&condition.last_transition_time))
@@ -133,11 +136,11 @@ fn used_up_at(budget: &PodDisruptionBudget) -> Option<Time> {
 
 /// Whether the node is held only because recently moved Pods exhaust its PDBs. That applies for five minutes after any
 /// disruption, and up to `readyTimeout` while rotations in any NodePool are moving Pods.
-pub fn is_by_moved_pods(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> bool {
-    if !is_passing(context, claim, hold) {
+pub fn is_held_by_moved_pods(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> bool {
+    if !is_held_only_by_recovering_pdbs(context, claim, hold) {
         return false;
     }
-    let longest = budgets_of(context, claim).filter_map(used_up_at).min().map(|since| context.now - since);
+    let longest = pdbs_of(context, claim).filter_map(exhausted_at).min().map(|since| context.now - since);
     let is_ours = || context.view.pools.values().any(|pool| has_moved_pods(context, pool));
     longest.is_none_or(|longest| longest <= context.settings().ready_timeout)
         && (longest.is_some_and(|longest| longest < STARTING) || is_ours())
@@ -155,7 +158,7 @@ fn has_moved_pods(context: &PoolContext<'_>, pool: &NodePool) -> bool {
 }
 
 /// Returns the PDBs that select the node's Pods. The Pods and PDBs must have been read already.
-fn budgets_of<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> impl Iterator<Item = &'a PodDisruptionBudget> {
+fn pdbs_of<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> impl Iterator<Item = &'a PodDisruptionBudget> {
     let view = context.view;
     let pods = view.pods_on(claim.node().unwrap_or_default()).unwrap_or_default();
     pods.iter().flat_map(|pod| beside(pod, &view.facts.budgets).selecting(pod))

@@ -6,7 +6,7 @@ use crate::rotation::context::PoolContext;
 
 /// Returns a blocker if several policies tie for the NodePool, its policy is invalid, or any policy or selector is
 /// unreadable.
-pub fn doubt(context: &PoolContext<'_>) -> Option<Blocker> {
+pub fn unclear_policy_blocker(context: &PoolContext<'_>) -> Option<Blocker> {
     if !context.tied.is_empty() {
         return Some(Blocker::new(BlockerCode::Conflict, "several RotationPolicies select the NodePool with equal specificity"));
     }

@@ -19,11 +19,11 @@ pub fn collect(context: &PoolContext<'_>, state: PoolState) -> Result<PoolState,
     let mut all = Blockers::default();
     let mut paused = None;
     if let Some(policy) = context.policy {
-        all.0 = gates::closed(context, policy, &state);
-        paused = pause::observe(context, &all, &state.marks)?;
+        all.0 = gates::find_all(context, policy, &state);
+        paused = pause::find_blocker(context, &all, &state.marks)?;
     }
     let pause_event = paused.as_ref().and_then(Blocker::event);
-    let mut bad_nodes = canary::halt(&state.recovery);
+    let mut bad_nodes = canary::halt_gate(&state.recovery);
     let mut of_each_node = Blockers::default();
     if (paused.is_some() || bad_nodes.is_some()) && overrides::is_any_out_of_time(context)? {
         of_each_node.0.extend(paused.take().into_iter().chain(bad_nodes.take()));
@@ -51,7 +51,7 @@ pub fn collect(context: &PoolContext<'_>, state: PoolState) -> Result<PoolState,
 }
 
 /// Returns the first of these NodePool blockers that is not overridden for this node.
-pub fn against<'a>(
+pub fn first_blocking<'a>(
     context: &PoolContext<'_>,
     state: &PoolState,
     claim: &NodeClaim,

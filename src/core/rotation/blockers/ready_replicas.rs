@@ -3,7 +3,7 @@
 //! A node is held if it runs a Ready Pod of a workload that is already missing a Pod elsewhere, for whatever reason,
 //! and at most half of the desired Pods would remain.
 
-use super::{blocker::Blocker, pods::unread, table::BlockerCode};
+use super::{blocker::Blocker, pods::hold_for_unreadable_fact, table::BlockerCode};
 use crate::{
     api::karpenter::NodeClaim,
     pods::workload::{Unready, Workload},
@@ -62,7 +62,7 @@ struct DrainImpact<'a> {
 pub fn holds(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Vec<Blocker>, Missing> {
     let services = match statuses_on_node(context, claim) {
         Ok(services) => services,
-        Err(missing) => return Ok(vec![unread(context, claim, missing)?]),
+        Err(missing) => return Ok(vec![hold_for_unreadable_fact(context, claim, missing)?]),
     };
     let of_known = services.iter().flat_map(|(workload, service)| holds_for_workload(context, claim, workload, service));
     Ok(of_known

@@ -12,7 +12,7 @@ use crate::{
 
 /// Returns advice on how to release a held node. It is about the first held Pod that doesn't end by itself, or else the
 /// first held Pod.
-pub fn of(context: &PoolContext<'_>, claim: &NodeClaim, held: &[HeldPod<'_>]) -> Option<String> {
+pub fn for_held_pods(context: &PoolContext<'_>, claim: &NodeClaim, held: &[HeldPod<'_>]) -> Option<String> {
     let config = context.config;
     let HeldPod { pod, holds } = held.iter().find(|held| !held.ends_by_itself()).or(held.first())?;
     let needs = |is_there: bool, component: &str| if is_there { String::new() } else { format!(", and add the `{component}` component") };

@@ -1,6 +1,6 @@
 //! Finds the reasons why no replacement node can be launched for a node.
 
-use super::{blocker::Blocker, pods::irreplaceable, table::BlockerCode};
+use super::{blocker::Blocker, pods::unschedulable_pod_blocker, table::BlockerCode};
 use crate::{
     api::{events::Reason, karpenter::NodeClaim},
     headroom,
@@ -12,8 +12,8 @@ use crate::{
 };
 
 /// Returns the placeholder for a start or a retry, or the blocker that explains why it would not get a node.
-pub fn surge(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Result<Surge, Blocker>, Missing> {
-    if let Some(blocker) = irreplaceable(context, claim)? {
+pub fn plan_surge(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Result<Surge, Blocker>, Missing> {
+    if let Some(blocker) = unschedulable_pod_blocker(context, claim)? {
         return Ok(Err(blocker));
     }
     let name = &claim.metadata.name;
@@ -34,6 +34,6 @@ pub fn surge(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Result<Surg
 }
 
 /// Returns the blocker for a node that Karpenter is already replacing.
-pub fn disrupting(claim: &NodeClaim) -> Blocker {
+pub fn already_disrupting(claim: &NodeClaim) -> Blocker {
     Blocker::new(BlockerCode::Disrupting, format!("Karpenter is replacing NodeClaim {}", claim.metadata.name))
 }

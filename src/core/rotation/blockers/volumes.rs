@@ -21,7 +21,7 @@ use crate::{
 const STRANDED_AFTER: TimeDelta = TimeDelta::minutes(5);
 
 /// Describes the local volume that binds this Pod to its node, including the remedy. Returns `None` if there is none.
-pub fn local(context: &PoolContext<'_>, pod: &Pod) -> Result<Option<String>, Missing> {
+pub fn describe_local_volume(context: &PoolContext<'_>, pod: &Pod) -> Result<Option<String>, Missing> {
     if !has_volume(pod) || is_daemonset(pod) {
         return Ok(None);
     }
@@ -39,7 +39,7 @@ pub fn local(context: &PoolContext<'_>, pod: &Pod) -> Result<Option<String>, Mis
 ///
 /// Without that permission, such a Pod is the only sign of a local volume. The next drain could lose the next replica's
 /// volume, so nothing starts.
-pub fn stranded(context: &PoolContext<'_>) -> Result<Option<Blocker>, Missing> {
+pub fn stranded_pod_gate(context: &PoolContext<'_>) -> Result<Option<Blocker>, Missing> {
     let Some(ended) = context.pool.metadata.stamp(keys::LAST_ROTATION_AT).time() else { return Ok(None) };
     let drain = later(ended, -context.derivation.drain_bound)..=later(ended, STRANDED_AFTER);
     let suspects = context.view.pods_on(NO_NODE)?.iter().filter_map(|pod| {

@@ -14,19 +14,19 @@ enum Waiver {
     None,
     Given,
     /// The Pod has opted in, but the hold remains for this reason.
-    InVain(String),
+    Ineffective(String),
 }
 
 /// Removes the holds of Pods that have opted in from `held`. Returns the first reason why a hold remains despite an
 /// opt-in.
 pub fn apply(context: &PoolContext<'_>, held: &mut Vec<HeldPod<'_>>) -> Result<Option<String>, Missing> {
-    let waivers = held.iter().map(|one| Missing::all(one.holds.iter().map(|hold| waiver(context, held, one.pod, hold.cause))));
+    let waivers = held.iter().map(|one| Missing::all(one.holds.iter().map(|hold| evaluate_waiver(context, held, one.pod, hold.cause))));
     let mut waivers = Missing::all(waivers)?.into_iter().flatten();
     let mut obstacle = None;
     for one in held.iter_mut() {
         one.holds.retain(|_| match waivers.next() {
             Some(Waiver::Given) => false,
-            Some(Waiver::InVain(why)) => {
+            Some(Waiver::Ineffective(why)) => {
                 obstacle.get_or_insert(why);
                 true
             }
@@ -38,18 +38,18 @@ pub fn apply(context: &PoolContext<'_>, held: &mut Vec<HeldPod<'_>>) -> Result<O
 }
 
 /// Decides whether this Pod's opt-in waives its hold with this cause.
-fn waiver(context: &PoolContext<'_>, held: &[HeldPod<'_>], pod: &Pod, cause: Cause) -> Result<Waiver, Missing> {
+fn evaluate_waiver(context: &PoolContext<'_>, held: &[HeldPod<'_>], pod: &Pod, cause: Cause) -> Result<Waiver, Missing> {
     let obstacle = match cause {
-        Cause::Protected | Cause::ProtectedForAWhile if has_opted_in(pod) => lack_of_right(context, held, pod)?,
+        Cause::Protected | Cause::ProtectedForAWhile if has_opted_in(pod) => missing_permission(context, held, pod)?,
         Cause::BudgetAllowsNothing if has_opted_in(pod) => hanging_drain(context)?,
         _ => return Ok(Waiver::None),
     };
-    Ok(obstacle.map_or(Waiver::Given, Waiver::InVain))
+    Ok(obstacle.map_or(Waiver::Given, Waiver::Ineffective))
 }
 
 /// Returns why a pass can't remove the Pod's `do-not-disrupt` annotation, or `None` if it can. A drain can't be undone,
 /// so the write is tested first, with one dry run for each namespace.
-fn lack_of_right(context: &PoolContext<'_>, held: &[HeldPod<'_>], pod: &Pod) -> Result<Option<String>, Missing> {
+fn missing_permission(context: &PoolContext<'_>, held: &[HeldPod<'_>], pod: &Pod) -> Result<Option<String>, Missing> {
     if !context.config.drains {
         let why = "The Pod has opted in, but noderotation isn't allowed to remove its protection: add the `drains` component (--drains)";
         return Ok(Some(why.into()));

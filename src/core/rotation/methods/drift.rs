@@ -20,7 +20,7 @@ use crate::{
     rotation::{
         blockers::{
             blocker::Blocker,
-            policy::doubt,
+            policy::unclear_policy_blocker,
             table::{Act, BlockerCode},
         },
         context::PoolContext,
@@ -81,7 +81,7 @@ pub fn plan_budget(context: &PoolContext<'_>, state: &PoolState, numbers: DriftB
 fn wanted_entries(context: &PoolContext<'_>, state: &PoolState) -> Wanted {
     let settings = context.settings();
     let has_ours = || budget::has_ours(context.pool);
-    if doubt(context).is_some_and(|doubt| doubt.stops(Act::OpenDrift)) {
+    if unclear_policy_blocker(context).is_some_and(|doubt| doubt.stops(Act::OpenDrift)) {
         let is_asked = settings.drift_in_windows || context.tied.iter().any(|policy| policy.settings.drift_in_windows);
         return if has_ours() || is_asked { Wanted::Closed } else { Wanted::NoEntries };
     }
@@ -193,6 +193,6 @@ fn kept_entries_event(context: &PoolContext<'_>) -> Option<Notice> {
 
 /// Returns an Event if an unreadable policy blocks drift. Other problems with policies have Events of their own.
 fn unreadable_policy_event(context: &PoolContext<'_>) -> Option<Notice> {
-    let doubt = doubt(context).filter(|doubt| doubt.code == BlockerCode::PolicyUnreadable)?;
+    let doubt = unclear_policy_blocker(context).filter(|doubt| doubt.code == BlockerCode::PolicyUnreadable)?;
     Some(context.notice(Reason::PolicyInvalid, format!("Drifted nodes are not replaced, because {}", doubt.detail)).on("drift"))
 }

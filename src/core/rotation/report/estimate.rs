@@ -201,7 +201,7 @@ fn hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Check, Missing> 
     if claim.node().is_none() {
         return Ok(Check::Free);
     }
-    let (hold, irreplaceable) = Missing::both(node::hold(context, claim), pods::irreplaceable(context, claim))?;
+    let (hold, irreplaceable) = Missing::both(node::hold(context, claim), pods::unschedulable_pod_blocker(context, claim))?;
     let hold = hold.filter(|hold| !node::is_brief(context, claim, hold));
     // A full NodePool is a gate for all its nodes.
     let is_full = headroom::full(context.pool, context.claims.len()).is_some();

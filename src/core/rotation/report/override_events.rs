@@ -13,7 +13,7 @@ use crate::{
 
 /// Returns an Event for each safeguard of the node or its NodePool that is overridden to delete or mark this node now.
 pub fn for_node(context: &PoolContext<'_>, state: &PoolState, claim: &NodeClaim) -> Result<Vec<Notice>, Missing> {
-    let mut holds = node::all(context, claim, Act::Drain)?;
+    let mut holds = node::all_holds(context, claim, Act::Drain)?;
     holds.extend(canary::against_drain(context, &state.recovery, claim)?);
     for_safeguards(context, claim, state.stopping(Act::Start).chain(&holds))
 }

@@ -7,7 +7,7 @@ use crate::{
     rotation::{
         blockers::{
             blocker::Blocker,
-            node::{self, TOGETHER},
+            node::{self, BATCH_SIZE},
             pods,
         },
         context::{LookAhead, PoolContext},
@@ -19,13 +19,13 @@ use crate::{
 
 /// Returns the next candidates, each with its hold if it has one.
 fn holds<'a>(context: &PoolContext<'a>) -> Result<Vec<(&'a NodeClaim, Option<Blocker>)>, Missing> {
-    let claims = context.candidates().iter().take(TOGETHER).filter_map(|candidate| context.claim(&candidate.claim));
+    let claims = context.candidates().iter().take(BATCH_SIZE).filter_map(|candidate| context.claim(&candidate.claim));
     Missing::all(claims.map(|claim| node::hold(context, claim).map(|hold| (claim, hold))))
 }
 
 /// Whether every due NodeClaim is held. Returns false if there are too many to check.
 pub fn are_all_held(context: &PoolContext<'_>, census: &Census) -> Result<bool, Missing> {
-    if census.outstanding.len() > census.candidates.len() || census.candidates.len() > TOGETHER {
+    if census.outstanding.len() > census.candidates.len() || census.candidates.len() > BATCH_SIZE {
         return Ok(false);
     }
     Ok(holds(context)?.iter().all(|(_, hold)| hold.is_some()))
@@ -54,8 +54,8 @@ pub fn of_pool(context: &PoolContext<'_>) -> Result<Preview, Missing> {
         return Ok(preview);
     }
     let judged = holds(context)?.into_iter().map(|(claim, hold)| match hold {
-        Some(hold) => Ok((claim, Some(node::reported(context, claim, hold)))),
-        None => Ok((claim, pods::irreplaceable(context, claim)?)),
+        Some(hold) => Ok((claim, Some(node::for_report(context, claim, hold)))),
+        None => Ok((claim, pods::unschedulable_pod_blocker(context, claim)?)),
     });
     for (claim, skip) in Missing::all(judged)? {
         match skip {

@@ -17,7 +17,7 @@ use crate::{
     rotation::{
         blockers::{
             blocker::Blocker,
-            node::{self, TOGETHER},
+            node::{self, BATCH_SIZE},
             rejected, replacement,
             table::BlockerCode,
         },
@@ -78,7 +78,7 @@ pub fn placeholder_obstacle(context: &PoolContext<'_>, claim: &NodeClaim) -> Res
     }
     // Pods that are over a limit, or that fit no new node, are reported as holds.
     let is_over_limit = context.view.or_default(context.view.pods_of_claim(claim))?.excess().is_some();
-    let blocker = context.view.or_default(replacement::surge(context, claim).map(Result::err))?;
+    let blocker = context.view.or_default(replacement::plan_surge(context, claim).map(Result::err))?;
     // Karpenter removes a NodeClaim without a Node by itself.
     let has_node = claim.node().is_some_and(|node| matches!(context.view.node(node), Ok(Some(_))));
     Ok(blocker.filter(|blocker| has_node && !is_over_limit && blocker.code != BlockerCode::FitsNoNewNode))
@@ -87,7 +87,7 @@ pub fn placeholder_obstacle(context: &PoolContext<'_>, claim: &NodeClaim) -> Res
 /// Returns the Events about all nodes of the NodePool that need a user's action. Nodes with the same remedy share one
 /// Event.
 pub fn events(context: &PoolContext<'_>) -> Result<Vec<Notice>, Missing> {
-    let next = context.candidates().iter().take(TOGETHER).filter_map(|candidate| context.claim(&candidate.claim));
+    let next = context.candidates().iter().take(BATCH_SIZE).filter_map(|candidate| context.claim(&candidate.claim));
     let obstacles = Missing::all(next.map(|claim| Ok(placeholder_obstacle(context, claim)?.map(|blocker| (claim, blocker)))))?;
     let obstacles = obstacles.into_iter().flatten().map(|(claim, blocker)| (claim, repair_of(context, blocker)));
     let stored = context.claims.iter().filter_map(|claim| Some((*claim, from_stored_state(context, claim)?)));
@@ -130,9 +130,9 @@ fn failed_rollouts_in_backoff(context: &PoolContext<'_>) -> Result<Vec<Notice>, 
     let has_failed_rollout = |claim: &&&NodeClaim| State::of(&claim.metadata) == State::Failed && !rollouts::failed(claim).is_empty();
     let is_in_backoff =
         |claim: &&&NodeClaim| context.is_due(&claim.metadata.name) && !claim.is_leaving() && context.rules().backoff_until(claim).is_some();
-    let holds = context.claims.iter().filter(has_failed_rollout).filter(is_in_backoff).take(TOGETHER).map(|claim| {
+    let holds = context.claims.iter().filter(has_failed_rollout).filter(is_in_backoff).take(BATCH_SIZE).map(|claim| {
         let hold = context.view.or_default(rollouts::hold(context, claim))?.filter(|hold| hold.code == BlockerCode::NoRollout);
-        Ok(hold.and_then(|hold| node::reported(context, claim, hold).event()))
+        Ok(hold.and_then(|hold| node::for_report(context, claim, hold).event()))
     });
     Ok(Missing::all(holds)?.into_iter().flatten().collect())
 }

@@ -22,7 +22,7 @@ use crate::{
         blockers::{
             blocker::Blocker,
             node, pods,
-            policy::doubt,
+            policy::unclear_policy_blocker,
             table::{Act, BlockerCode, Ends},
         },
         context::PoolContext,
@@ -173,7 +173,7 @@ fn of_pool(context: &PoolContext<'_>, state: &PoolState) -> Option<String> {
     if let Some(obstacle) = budget::obstacle(context.pool).filter(|_| has_ours) {
         return Some(obstacle.to_string());
     }
-    doubt(context).filter(|_| has_ours).map(|doubt| doubt.detail)
+    unclear_policy_blocker(context).filter(|_| has_ours).map(|doubt| doubt.detail)
 }
 
 /// Returns the first gate that keeps drifted nodes from being replaced, other than routine ones like a closed window.
@@ -197,7 +197,7 @@ fn of_node(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<String
     if let Some(hold) = node::hold(context, claim)? {
         return Ok(Some(hold.detail));
     }
-    Ok(pods::irreplaceable(context, claim)?.map(|blocker| blocker.detail))
+    Ok(pods::unschedulable_pod_blocker(context, claim)?.map(|blocker| blocker.detail))
 }
 
 /// Returns the most likely cause of a stall when no certain one was found.

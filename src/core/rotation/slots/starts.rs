@@ -117,7 +117,7 @@ impl<'a> Slots<'a> {
         if !self.is_canary_taken || overrides::reason_for(self.context, claim, BlockerCode::CanaryPending)?.is_some() {
             return Ok(None);
         }
-        blockers::canary::wait(self.context, &self.state.recovery, claim)
+        blockers::canary::pending_blocker(self.context, &self.state.recovery, claim)
     }
 
     /// Reserves a slot for marking this node, or returns the blocker if its PDBs, its workloads or the record have no

@@ -8,7 +8,7 @@ use crate::{
     candidates::urgency,
     effect::Effect,
     rotation::{
-        blockers::{blocker::Blocker, gates::at_most, launches, table::BlockerCode},
+        blockers::{blocker::Blocker, gates::describe_max_in_flight, launches, table::BlockerCode},
         context::Config,
         notice::{Notice, Regarding},
         step::{Awaited, Command, Shares, Start, Step, Wait},
@@ -37,7 +37,8 @@ fn enforce_max_in_flight(steps: &mut Steps, now: Time, config: &Config, in_fligh
             && !take(*slots)
         {
             let claim = &candidate.claim;
-            let detail = format!("{}: more urgent nodes in other NodePools take the remaining slots before {claim}", at_most(max));
+            let detail =
+                format!("{}: more urgent nodes in other NodePools take the remaining slots before {claim}", describe_max_in_flight(max));
             drop_start(step, Blocker::new(BlockerCode::MaxInFlight, detail));
         }
     }

@@ -40,7 +40,7 @@ use crate::{
     rotation::{
         blockers::{
             blocker::Blocker,
-            node::{self, TOGETHER},
+            node::{self, BATCH_SIZE},
             overrides, pods, pool, replacement,
             table::{Act, BlockerCode},
             urgency,
@@ -55,9 +55,9 @@ use crate::{
 };
 
 /// The number of most urgent candidates that every pass considers.
-const URGENT: usize = 4 * TOGETHER;
+const URGENT: usize = 4 * BATCH_SIZE;
 /// The maximum number of candidates that one pass considers.
-pub const IN_A_PASS: usize = URGENT + TOGETHER;
+pub const IN_A_PASS: usize = URGENT + BATCH_SIZE;
 
 /// A candidate together with its NodeClaim.
 #[derive(Clone, Copy)]
@@ -111,7 +111,7 @@ pub fn candidates<'a>(context: &'a PoolContext<'_>, state: &PoolState) -> Vec<Se
 /// free one forever. A batch is spread over the whole queue, because nodes of one age have the same workloads and would
 /// wait for one PDB.
 fn in_this_pass<T>(queue: &[T], now: Time, cadence: TimeDelta) -> impl Iterator<Item = &T> {
-    let batches = queue.len().saturating_sub(URGENT).div_ceil(TOGETHER).max(1);
+    let batches = queue.len().saturating_sub(URGENT).div_ceil(BATCH_SIZE).max(1);
     let pass = usize::try_from(now.timestamp() / cadence.num_seconds().max(60)).unwrap_or_default();
     let batch = queue.iter().skip(URGENT + pass % batches).step_by(batches);
     queue.iter().take(URGENT).chain(batch)
@@ -138,7 +138,7 @@ pub fn choose(
     Selected { candidate, claim }: Selected<'_>,
     turn: Turn,
 ) -> Result<Choice, Missing> {
-    if let Some(stop) = pool::against(context, state, claim, state.stopping(Act::Start))? {
+    if let Some(stop) = pool::first_blocking(context, state, claim, state.stopping(Act::Start))? {
         return Ok(Choice::Skip(stop.clone()));
     }
     if let Some(wait) = placeholder::shortage::blocker_for(context, &state.shortages, claim)? {
@@ -175,14 +175,16 @@ pub fn choose(
         let is_crowded = context.backlog.beyond_placeholder > 0 && urgency::is_last_chance(context, claim);
         return Ok(if is_crowded { Choice::Crowded } else { Choice::Placeholder });
     }
-    if let Some(blocker) = pods::irreplaceable(context, claim)? {
+    if let Some(blocker) = pods::unschedulable_pod_blocker(context, claim)? {
         return Ok(Choice::Skip(blocker));
     }
     if is_drifted(context, claim) {
         let detail = format!("NodeClaim {} is drifted, so Karpenter replaces it without a mark", candidate.claim);
         return Ok(Choice::Skip(Blocker::new(BlockerCode::AlreadyDrifted, detail)));
     }
-    let Some(object) = object()?.filter(|node| !node.is_disrupted()) else { return Ok(Choice::Skip(replacement::disrupting(claim))) };
+    let Some(object) = object()?.filter(|node| !node.is_disrupted()) else {
+        return Ok(Choice::Skip(replacement::already_disrupting(claim)));
+    };
     // No object shows Karpenter's version, so an empty node gets a mark first.
     let pods = context.view.pods_on(&candidate.node)?;
     if has_failed(claim) && fit::moving(pods, claim, object).is_empty() {
@@ -193,11 +195,11 @@ pub fn choose(
 
 /// Returns `Held` if the candidate's hold is overridden, and otherwise skips it.
 fn choose_held(context: &PoolContext<'_>, claim: &NodeClaim, hold: Blocker) -> Result<Choice, Missing> {
-    let wait = node::row_of_wait(context, claim, &hold);
+    let wait = node::code_for_wait(context, claim, &hold);
     if node::is_overridden(context, claim, &hold)? && overrides::reason_for(context, claim, wait)?.is_some() {
         return Ok(Choice::Held(hold));
     }
-    Ok(Choice::Skip(node::reported(context, claim, hold)))
+    Ok(Choice::Skip(node::for_report(context, claim, hold)))
 }
 
 fn has_hash_of_same_version(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {

@@ -12,7 +12,7 @@ use crate::{
     },
     effect::PoolWrite,
     rotation::{
-        blockers::policy::doubt,
+        blockers::policy::unclear_policy_blocker,
         context::PoolContext,
         state::DriftWatch,
         step::{Bookkeeping, Planned, Wait},
@@ -48,7 +48,7 @@ struct Watch {
 pub fn watch(context: &PoolContext<'_>) -> DriftWatch {
     let from = context.pool.metadata.annotation(keys::DRIFT_WATCH);
     // Dropping the record during a policy conflict would open the NodePool disruption budget afterwards.
-    let is_wanted = context.settings().holds_drift() || (from.is_some() && doubt(context).is_some());
+    let is_wanted = context.settings().holds_drift() || (from.is_some() && unclear_policy_blocker(context).is_some());
     let watch = is_wanted.then(|| Watch::updated(context, from)).flatten();
     let (mut next, to) = (Bookkeeping::default(), watch.as_ref().and_then(|watch| serde_json::to_string(watch).ok()));
     if to.as_deref() != from {

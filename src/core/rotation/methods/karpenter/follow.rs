@@ -21,7 +21,7 @@ use crate::{
     rotation::{
         blockers::{
             blocker::Blocker,
-            marks::{BY_PLACEHOLDER, last_mark},
+            marks::{PLACEHOLDER_FALLBACK_PERIOD, latest_mark_time},
             node, pods, pool,
             table::{Act, BlockerCode},
         },
@@ -86,8 +86,8 @@ fn wait(context: &PoolContext<'_>, state: &PoolState, marks: &Marks) -> Wait {
     if *marks == Marks::default() {
         return Wait::NOTHING;
     }
-    let next_try = marks.ignored_at.map(|at| later(at, BY_PLACEHOLDER)).filter(|at| context.now <= *at);
-    let last_mark = if state.blockers.allow(Act::KeepMark) { last_mark(context) } else { None };
+    let next_try = marks.ignored_at.map(|at| later(at, PLACEHOLDER_FALLBACK_PERIOD)).filter(|at| context.now <= *at);
+    let last_mark = if state.blockers.allow(Act::KeepMark) { latest_mark_time(context) } else { None };
     let is_gone = |name: &String| context.claim(name).is_none() && context.view.why_unreadable("NodeClaim", name).is_none();
     let next_look_for_event = marks.claims.keys().any(is_gone).then(|| context.horizon());
     state.wait().and(Wait::until(last_mark)).and(Wait::until(next_try)).and(Wait::until(next_look_for_event))
@@ -181,13 +181,13 @@ fn reason_to_unmark(context: &PoolContext<'_>, state: &PoolState, claim: &NodeCl
         return Ok(Some("it is no longer due".into()));
     }
     let hold = node::against_mark(context, claim)?;
-    let hold = hold.filter(|hold| !(is_busy && pods::is_passing(context, claim, hold)));
+    let hold = hold.filter(|hold| !(is_busy && pods::is_held_only_by_recovering_pdbs(context, claim, hold)));
     Ok(hold.map(|hold| format!("its node is held: {}", hold.detail)))
 }
 
 /// Returns the blocker of the NodePool that forbids keeping this mark.
 fn blocker_of_mark<'a>(context: &PoolContext<'_>, state: &'a PoolState, claim: &NodeClaim) -> Result<Option<&'a Blocker>, Missing> {
-    Ok(state.blockers.against_marks().or(pool::against(context, state, claim, state.of_each_node.stopping(Act::KeepMark))?))
+    Ok(state.blockers.against_marks().or(pool::first_blocking(context, state, claim, state.of_each_node.stopping(Act::KeepMark))?))
 }
 
 /// Returns whether the mark has been in its present phase for longer than `readyTimeout`.
@@ -302,7 +302,7 @@ fn fallback_events(context: &PoolContext<'_>, state: &PoolState) -> Vec<Notice> 
              at a time, using a placeholder. Marking is retried after {}. Check that Karpenter is running. If it never reacts to \
              marks, set surge.by to Placeholder.",
             to_annotation(at),
-            format_duration(BY_PLACEHOLDER)
+            format_duration(PLACEHOLDER_FALLBACK_PERIOD)
         );
         events.push(context.notice(Reason::MarkIgnored, message));
     }

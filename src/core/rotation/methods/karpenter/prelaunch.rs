@@ -16,7 +16,7 @@ use crate::{
     effect::{Effect, NodeWrite},
     pods::node_of,
     rotation::{
-        blockers::{marks::last_mark, table::Act},
+        blockers::{marks::latest_mark_time, table::Act},
         context::PoolContext,
         notice::Notice,
         slots::{count::MARKS_IN_A_PASS, limits},
@@ -57,7 +57,7 @@ pub fn plan(context: &PoolContext<'_>, state: &PoolState) -> Result<Prelaunch, M
 
 /// Returns the marked NodeClaims that get a placeholder in this pass.
 fn queued_claims<'a>(context: &PoolContext<'a>, state: &PoolState) -> Vec<&'a NodeClaim> {
-    let (true, Some(until)) = (state.blockers.allow(Act::KeepMark), last_mark(context)) else { return Vec::new() };
+    let (true, Some(until)) = (state.blockers.allow(Act::KeepMark), latest_mark_time(context)) else { return Vec::new() };
     let launched = later(context.now, context.derivation.provisioning_estimate() + context.config.cadence * 2);
     let is_passed_over = |mark: &Mark| mark.phase == Phase::Marked && !mark.is_prelaunched && context.now - mark.at >= LOOKED;
     let waiting = state.marks.claims.iter().filter(|(_, mark)| is_passed_over(mark));

@@ -47,7 +47,7 @@ pub fn uncounted_failure_time(context: &PoolContext<'_>, anchor: &Anchor, claim:
 pub fn retry(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Command, Missing> {
     if context.rules().backoff_until(claim).is_none()
         && node::veto(context, claim, Act::Retry)?.is_none()
-        && let Ok(surge) = replacement::surge(context, claim)?
+        && let Ok(surge) = replacement::plan_surge(context, claim)?
     {
         let mut next = Command::new(Action::Retry, format!("retrying the rotation of NodeClaim {}", claim.metadata.name));
         attempt::add_attempt(context, claim, &[State::Failed], surge, &mut next);

@@ -42,12 +42,12 @@ pub fn start(context: &PoolContext<'_>, candidate: &Candidate, claim: &NodeClaim
         let why = format!("{why}: less time is left than a rotation can take ({bound}), and forcefulFallback is enabled");
         return check_by_dry_run(context, claim, start_fallback(context, claim, &why));
     }
-    let surge = match replacement::surge(context, claim)? {
+    let surge = match replacement::plan_surge(context, claim)? {
         Ok(surge) => surge,
         Err(blocker) => return Ok(Err(blocker)),
     };
     if context.view.node(&candidate.node)?.is_some_and(Node::is_disrupted) {
-        return Ok(Err(replacement::disrupting(claim)));
+        return Ok(Err(replacement::already_disrupting(claim)));
     }
     let mut next = Command::new(Action::Start, format!("starting the rotation of {why}"));
     next.effects.push(write_anchor(context, claim, false, format!("Started the rotation of {why}; reason: {}", candidate.due)));

@@ -14,7 +14,7 @@ use crate::{
         blockers::{
             blocker::Blocker,
             last_moment,
-            node::{self, TOGETHER},
+            node::{self, BATCH_SIZE},
             overrides,
             pods::{self, Drainer},
             table::{Act, BlockerCode, Check, Shown, Then, Urgency},
@@ -137,7 +137,7 @@ fn result_if_gated(context: &PoolContext<'_>, state: &PoolState) -> Result<Optio
         return Ok(None);
     }
     // Anyone may create unscheduled Pods, so a list that can't be read blocks nothing.
-    match context.view.or_default(volumes::stranded(context))? {
+    match context.view.or_default(volumes::stranded_pod_gate(context))? {
         Some(gate) => closed(Command { events: Vec::from_iter(gate.event()), ..Command::gated(&gate) }, Some(gate)),
         None => Ok(None),
     }
@@ -241,7 +241,7 @@ impl<'a> Search<'a> {
     fn try_held(&mut self, selected: Selected<'a>, hold: &Blocker) -> Result<(), Missing> {
         let is_for_backlog = overrides::reason_for(self.context, selected.claim, hold.code)? == Some(Urgency::Backlog);
         // No more held nodes start than the remaining time requires.
-        if is_for_backlog && self.count_undrained_marks() >= last_moment::of_pool(self.context)?.nodes {
+        if is_for_backlog && self.count_undrained_marks() >= last_moment::excess_nodes(self.context)?.nodes {
             return Ok(());
         }
         match hold.code.override_effect() {
@@ -274,7 +274,7 @@ impl<'a> Search<'a> {
     /// Returns whether this round has requested enough facts. The first candidates usually start, so only they request
     /// facts; after a skip, whole batches do.
     fn has_asked_enough(&self) -> bool {
-        let least = if self.skipped.is_empty() { 1 } else { TOGETHER };
+        let least = if self.skipped.is_empty() { 1 } else { BATCH_SIZE };
         self.unknown >= self.slots.free_marks().max(least) || self.dry_runs == DRY_RUNS
     }
 
@@ -287,7 +287,7 @@ impl<'a> Search<'a> {
                 Err(blocker) => self.skipped.push(blocker),
             },
             Choice::Held(hold) => {
-                self.skipped.push(node::reported(self.context, selected.claim, hold.clone()));
+                self.skipped.push(node::for_report(self.context, selected.claim, hold.clone()));
                 self.held.push((selected, hold));
             }
             Choice::Crowded => self.crowded.push(selected),

@@ -12,21 +12,21 @@
 //! | Module | Job |
 //! |---|---|
 //! | [`baseline`] | Counts the Ready Pods of a node's workloads before its drain |
-//! | [`verdict`] | Follows each drain until its workloads have recovered or are overdue |
+//! | [`progress`] | Follows each drain until its workloads have recovered or are overdue |
 //! | [`losses`] | Counts consecutive drains whose workloads did not recover |
 //! | [`canary`] | Finds the events that let a canary pass, or halt the NodePool |
 //! | [`workload_status`] | Compares a workload's desired and Ready Pods |
-//! | [`earlier`] | Checks recovered workloads once more, because their Pods may crash later |
+//! | [`recheck`] | Checks recovered workloads once more, because their Pods may crash later |
 //! | [`new_nodes`] | Checks that workloads and DaemonSets run on new nodes |
-//! | [`protection`] | Finds the workloads that have not recovered, and the nodes with their Ready Pods |
+//! | [`unrecovered`] | Finds the workloads that have not recovered, and the nodes with their Ready Pods |
 //! | [`bookkeeping`] | Plans the writes of the record, and the Events |
 
 pub mod baseline;
 pub mod bookkeeping;
 pub mod canary;
-pub mod earlier;
 pub mod losses;
 pub mod new_nodes;
-pub mod protection;
-pub mod verdict;
+pub mod progress;
+pub mod recheck;
+pub mod unrecovered;
 pub mod workload_status;

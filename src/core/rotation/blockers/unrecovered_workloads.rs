@@ -7,7 +7,7 @@ use crate::{
     api::{karpenter::NodeClaim, time::to_annotation},
     rotation::{
         context::PoolContext,
-        recovery::protection,
+        recovery::unrecovered,
         state::{Absence, Recovery, Stage},
     },
     view::Missing,
@@ -18,7 +18,7 @@ pub fn holds(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Vec<Blocker
     let Some(node) = claim.node().filter(|_| !context.settings().settle_timeout.is_zero()) else { return Ok(Vec::new()) };
     let pods = context.view.or_default(context.view.pods_on(node))?;
     let unavailable = Missing::all(pods.ready_workloads().iter().map(|workload| availability::hold(context, workload, node)));
-    let (absence, unavailable) = Missing::both(protection::among(context, pods), unavailable)?;
+    let (absence, unavailable) = Missing::both(unrecovered::worst_among(context, pods), unavailable)?;
     Ok(absence.as_ref().map(hold_for_absence).into_iter().chain(unavailable.into_iter().flatten().take(1)).collect())
 }
 
@@ -27,7 +27,7 @@ pub fn holds_of_all(context: &PoolContext<'_>, recovery: &Recovery, claims: &[&N
     if context.settings().settle_timeout.is_zero() {
         return Ok(vec![None; claims.len()]);
     }
-    let (elsewhere, unavailable) = Missing::both(protection::everywhere(context), availability::holds_by_node(context))?;
+    let (elsewhere, unavailable) = Missing::both(unrecovered::in_all_pools(context), availability::holds_by_node(context))?;
     let unavailable = BTreeMap::from_iter(unavailable);
     let absent: Vec<&Absence> = recovery.absent.iter().chain(&elsewhere).filter(|absence| absence.stage != Stage::Starting).collect();
     let hold = |claim: &&NodeClaim| {

@@ -37,7 +37,7 @@ pub struct Moved {
     pub canary: Canary,
     /// The canary as earlier versions stored it. The next pass converts it.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub trial: Option<Trial>,
+    pub trial: Option<LegacyCanary>,
 }
 
 /// A workload that has recovered from a drain.
@@ -57,7 +57,7 @@ pub struct Earlier {
 /// The earlier format of [`Canary`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Trial {
+pub struct LegacyCanary {
     /// The earliest creation time of a new node.
     pub since: Time,
     /// The DaemonSets that were Ready on the old node, by `namespace/name`.
@@ -173,3 +173,6 @@ impl Drained {
         self.workloads.iter().map(|(workload, _)| workload).chain(&self.ill).map(Workload::bytes).sum()
     }
 }
+
+#[deprecated = "renamed to `LegacyCanary`"]
+pub type Trial = LegacyCanary;

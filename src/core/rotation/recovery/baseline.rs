@@ -30,12 +30,12 @@ type Counts = Vec<(Workload, Option<Count>)>;
 struct Count {
     ready: usize,
     /// Whether the workload already lacks a Ready Pod, for a reason other than a rotation.
-    is_ill: bool,
+    is_degraded: bool,
 }
 
 /// Records the current Ready Pod counts of these nodes' workloads in `moved`, replacing earlier counts. Returns the
 /// workloads that can't be tracked because of a size limit.
-pub fn add<'a>(
+pub fn record_counts<'a>(
     context: &PoolContext<'_>,
     moved: &mut Moved,
     claims: impl IntoIterator<Item = &'a NodeClaim>,
@@ -44,9 +44,9 @@ pub fn add<'a>(
     let since = context.now.trunc_subsecs(0);
     let counted = claims.into_iter().map(|claim| {
         let pods = context.view.pods_of_claim(claim)?;
-        Ok((claim.metadata.name.as_str(), count(context, pods.ready_workloads(), since)?))
+        Ok((claim.metadata.name.as_str(), count_ready_pods(context, pods.ready_workloads(), since)?))
     });
-    Ok(enter(moved, Missing::all(counted)?, since, is_canary))
+    Ok(store_counts(moved, Missing::all(counted)?, since, is_canary))
 }
 
 /// Returns the earliest time at which a replacement can have begun if this pass is the first to see it.
@@ -58,7 +58,7 @@ pub fn earliest_unseen(context: &PoolContext<'_>) -> Time {
 ///
 /// Karpenter can drain a drifted node between two passes. Its workloads are then assumed to be those with a Pod that is
 /// still on the node, has just been created on a new node of the NodePool, or is waiting for one.
-pub fn add_afterwards(context: &PoolContext<'_>, moved: &mut Moved, name: &str, is_canary: bool) -> Result<(), Missing> {
+pub fn record_estimated_counts(context: &PoolContext<'_>, moved: &mut Moved, name: &str, is_canary: bool) -> Result<(), Missing> {
     let since = earliest_unseen(context);
     let mut new: Vec<&NodeClaim> = context.claims.iter().copied().filter(|claim| !claim.is(DRIFTED)).collect();
     new.sort_by_key(|claim| Reverse(claim.metadata.creation_timestamp));
@@ -69,13 +69,13 @@ pub fn add_afterwards(context: &PoolContext<'_>, moved: &mut Moved, name: &str, 
     let came = came.into_iter().flatten().filter(|pod| pod.metadata.creation_timestamp >= Some(since));
     let came = came.filter(|pod| template::refusal(pod, context.pool, None).is_none());
     let left = left.into_iter().flatten();
-    let mut counts = count(context, &left.clone().chain(came).filter_map(Workload::of).collect(), since)?;
+    let mut counts = count_ready_pods(context, &left.clone().chain(came).filter_map(Workload::of).collect(), since)?;
     // A StatefulSet creates the next Pod only when the old one is gone.
     let ending = left.filter(|pod| pod.metadata.is_deleting()).filter_map(Workload::of);
     for ending in ending.filter(|workload| workload.kind() == "StatefulSet") {
         counts.iter_mut().filter(|(workload, _)| *workload == ending).flat_map(|(_, count)| count).for_each(|count| count.ready += 1);
     }
-    enter(moved, vec![(name, counts)], since, is_canary);
+    store_counts(moved, vec![(name, counts)], since, is_canary);
     Ok(())
 }
 
@@ -83,19 +83,19 @@ pub fn add_afterwards(context: &PoolContext<'_>, moved: &mut Moved, name: &str, 
 ///
 /// Each unready Pod created since then stands for one that was Ready. Pods that are still starting after another drain
 /// count too, or one of them would hide the loss of a Pod from this node.
-fn count(context: &PoolContext<'_>, workloads: &BTreeSet<Workload>, since: Time) -> Result<Counts, Missing> {
+fn count_ready_pods(context: &PoolContext<'_>, workloads: &BTreeSet<Workload>, since: Time) -> Result<Counts, Missing> {
     Missing::all(workloads.iter().map(|workload| {
         let Some(service) = WorkloadStatus::read(context, workload)? else { return Ok((workload.clone(), None)) };
         let ready = service.ready() + service.replicas.unready_since(since).count();
         let is_ill = ready < service.wanted && !context.records.in_doubt.contains(workload);
         let earlier = context.baselines_of(workload).filter(|earlier| !earlier.is_overdue);
-        Ok((workload.clone(), Some(Count { ready: earlier.map(|earlier| earlier.ready).fold(ready, usize::max), is_ill })))
+        Ok((workload.clone(), Some(Count { ready: earlier.map(|earlier| earlier.ready).fold(ready, usize::max), is_degraded: is_ill })))
     }))
 }
 
 /// Stores the counts of each NodeClaim in the record. Returns the workloads that have no count, or don't fit in the
 /// record.
-fn enter(moved: &mut Moved, counted: Vec<(&str, Counts)>, since: Time, is_canary: bool) -> Vec<Workload> {
+fn store_counts(moved: &mut Moved, counted: Vec<(&str, Counts)>, since: Time, is_canary: bool) -> Vec<Workload> {
     let mut used = moved.bytes();
     let mut unwatched = Vec::new();
     for (claim, counts) in counted {
@@ -105,9 +105,9 @@ fn enter(moved: &mut Moved, counted: Vec<(&str, Counts)>, since: Time, is_canary
         let mut workloads = Vec::new();
         let mut ill = BTreeSet::new();
         for (workload, count) in counts {
-            let with_it = used + workload.bytes() * (1 + usize::from(count.is_some_and(|count| count.is_ill)));
+            let with_it = used + workload.bytes() * (1 + usize::from(count.is_some_and(|count| count.is_degraded)));
             match count.filter(|_| with_it <= BYTES) {
-                Some(Count { ready, is_ill }) => {
+                Some(Count { ready, is_degraded: is_ill }) => {
                     used = with_it;
                     ill.extend(is_ill.then(|| workload.clone()));
                     workloads.push((workload, ready));

@@ -20,13 +20,13 @@ use crate::{
 };
 
 /// The maximum number of workloads that are reported in one pass. The gauge counts all of them.
-const TOLD: usize = 10;
+const MAX_REPORTED: usize = 10;
 
 /// Returns the write of the record, the Events about overdue workloads and a halt, and when to check again. `changed`
 /// is the new record, if it differs from the stored one.
 pub fn plan(context: &PoolContext<'_>, recovery: &Recovery, changed: Option<&Encoded<Moved>>) -> Bookkeeping {
     let mut bookkeeping = Bookkeeping::default();
-    bookkeeping.writes.extend(changed.map(|moved| write(context, &context.stored.moved, moved)));
+    bookkeeping.writes.extend(changed.map(|moved| record_write(context, &context.stored.moved, moved)));
     // No object of the pool changes when a Pod becomes Ready.
     let holds_nodes = recovery.overdue().next().is_some() && context.window().is_some();
     if recovery.settling > 0 || recovery.canary.run.is_some() || holds_nodes {
@@ -34,16 +34,16 @@ pub fn plan(context: &PoolContext<'_>, recovery: &Recovery, changed: Option<&Enc
     } else if let Some(next) = recovery.next_look.filter(|next| context.now < *next || recovery.overdue().next().is_none()) {
         bookkeeping.wait = Wait::until(next.max(context.horizon()));
     }
-    for absence in recovery.overdue().take(TOLD) {
+    for absence in recovery.overdue().take(MAX_REPORTED) {
         let message = format!("{}. Nodes that run its Ready Pods are held until they are about to expire.", absence.message);
         bookkeeping.events.push(context.notice(Reason::WorkloadNotBack, message).on(absence.workload.to_string()));
     }
-    bookkeeping.events.extend(recovery.canary.verdict.halt().map(|halt| bad_nodes(context, recovery, &halt.why)));
+    bookkeeping.events.extend(recovery.canary.verdict.halt().map(|halt| halt_event(context, recovery, &halt.why)));
     bookkeeping
 }
 
 /// Builds the `NewNodesBad` Event of a halted NodePool.
-fn bad_nodes(context: &PoolContext<'_>, recovery: &Recovery, why: &str) -> Notice {
+fn halt_event(context: &PoolContext<'_>, recovery: &Recovery, why: &str) -> Notice {
     let consequence = if matches!(recovery.canary.verdict, Verdict::Halted(_)) {
         "Only nodes about to expire are replaced, until the failing Pods recover or a new canary passes in the next window"
     } else {
@@ -55,7 +55,7 @@ fn bad_nodes(context: &PoolContext<'_>, recovery: &Recovery, why: &str) -> Notic
 
 /// Prepends a write to `command` that records the workload counts of the nodes it is about to mark or drain, and starts
 /// the canary if one is needed. `moved` is updated to the new record.
-pub fn count_first(
+pub fn record_before_drain(
     context: &PoolContext<'_>,
     recovery: &Recovery,
     moved: &mut Encoded<Moved>,
@@ -67,16 +67,16 @@ pub fn count_first(
     }
     let mut counted = Moved::clone(moved);
     let is_canary = !recovery.canary.verdict.covers(Scope::Workloads);
-    let unwatched = baseline::add(context, &mut counted, claims.iter().copied(), is_canary)?;
+    let unwatched = baseline::record_counts(context, &mut counted, claims.iter().copied(), is_canary)?;
     if is_canary {
         canary::start(context, &mut counted, claims)?;
     }
     if counted.canary.run.is_some() {
         command.wait = std::mem::take(&mut command.wait).and(Wait::until(context.horizon()));
     }
-    write_first(context, moved, counted, command);
+    prepend_write(context, moved, counted, command);
     if !unwatched.is_empty() {
-        let workloads = first_of(BTreeSet::from_iter(unwatched), TOLD, [", "; 2]);
+        let workloads = first_of(BTreeSet::from_iter(unwatched), MAX_REPORTED, [", "; 2]);
         let message = format!("Rotations don't wait for these workloads to recover, because they exceed a size limit: {workloads}");
         command.events.push(context.notice(Reason::WorkloadUnwatched, message));
     }
@@ -84,15 +84,15 @@ pub fn count_first(
 }
 
 /// If the record has changed, stores it in `moved` and makes its write the first effect of `command`.
-fn write_first(context: &PoolContext<'_>, moved: &mut Encoded<Moved>, changed: Moved, command: &mut Command) {
+fn prepend_write(context: &PoolContext<'_>, moved: &mut Encoded<Moved>, changed: Moved, command: &mut Command) {
     if changed != **moved {
         let before = std::mem::replace(moved, changed.into());
-        command.effects.insert(0, write(context, &before, moved));
+        command.effects.insert(0, record_write(context, &before, moved));
     }
 }
 
 /// Returns the write that changes the NodePool's annotation of moved workloads from one value to the other.
-fn write(context: &PoolContext<'_>, from: &Encoded<Moved>, to: &Encoded<Moved>) -> Planned {
+fn record_write(context: &PoolContext<'_>, from: &Encoded<Moved>, to: &Encoded<Moved>) -> Planned {
     let [from, to] = [from, to].map(|moved| moved.text().map(str::to_owned));
     Planned::on_pool(context.pool, PoolWrite::Note { key: keys::MOVED, from, to })
 }

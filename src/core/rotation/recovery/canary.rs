@@ -6,7 +6,7 @@ use chrono::{SubsecRound, TimeDelta};
 use super::{
     baseline, losses,
     new_nodes::{self, Health},
-    protection,
+    unrecovered,
 };
 use crate::{
     api::{
@@ -40,7 +40,7 @@ const VALID_FOR: TimeDelta = TimeDelta::hours(6);
 type Found = Result<Option<Event>, Missing>;
 
 /// The inputs for finding an event. The canary in `recovery` reflects the events found so far in this pass.
-struct Seen<'a> {
+struct Observation<'a> {
     context: &'a PoolContext<'a>,
     marks: &'a Marks,
     transitions: &'a [Transition],
@@ -55,7 +55,7 @@ pub fn stored(context: &PoolContext<'_>) -> Canary {
     if let Some(trial) = &moved.trial
         && let Some(why) = trial.failure.clone()
     {
-        let at = stamp(context, keys::LAST_ROTATION_AT).into_iter().fold(trial.since, Time::max);
+        let at = past_timestamp(context, keys::LAST_ROTATION_AT).into_iter().fold(trial.since, Time::max);
         let cause = Cause::DaemonSet(NewNodes { since: trial.since, daemon_sets: trial.daemon_sets.clone() });
         canary = canary.after(Event::Failed(Halt { at, why, cause }));
     }
@@ -70,9 +70,10 @@ pub fn stored(context: &PoolContext<'_>) -> Canary {
 
 /// Returns the state of the canary with `settleTimeout: 0s`. Nothing is checked or stored, so any recent success in
 /// this window counts as a passed canary.
-pub fn unchecked(context: &PoolContext<'_>, transitions: &[Transition]) -> Canary {
+pub fn without_checks(context: &PoolContext<'_>, transitions: &[Transition]) -> Canary {
     let has_just_succeeded = transitions.iter().any(|transition| transition.change == Change::Ended(Ended::Success));
-    let has_succeeded = stamp(context, keys::LAST_ROTATION_AT) > stamp(context, keys::LAST_FAILURE_AT).max(Some(recent(context)));
+    let has_succeeded =
+        past_timestamp(context, keys::LAST_ROTATION_AT) > past_timestamp(context, keys::LAST_FAILURE_AT).max(Some(valid_since(context)));
     let nodes = NewNodes { since: context.now, daemon_sets: [].into() };
     let passed = Verdict::Passed(Pass { at: context.now, scope: Scope::Workloads, nodes });
     Canary { verdict: if has_just_succeeded || has_succeeded { passed } else { Verdict::Untested }, run: None }
@@ -82,9 +83,9 @@ pub fn unchecked(context: &PoolContext<'_>, transitions: &[Transition]) -> Canar
 pub fn advance(context: &PoolContext<'_>, marks: &Marks, transitions: &[Transition], recovery: &mut Recovery) -> Result<(), Missing> {
     let in_order = [drift_started, run_ended, recovered, attempt_failed, later_node_failed, workloads_lost, doubted, retry_due];
     for find in in_order {
-        let Some(event) = context.view.or_default(find(&Seen { context, marks, transitions, recovery }))? else { continue };
+        let Some(event) = context.view.or_default(find(&Observation { context, marks, transitions, recovery }))? else { continue };
         if let (Event::Passed { scope: Scope::Workloads, .. }, Some(run)) = (&event, &recovery.canary.run) {
-            acquit_drains(&mut recovery.moved, run);
+            clear_evidence(&mut recovery.moved, run);
         }
         recovery.canary = std::mem::take(&mut recovery.canary).after(event);
     }
@@ -97,7 +98,7 @@ pub fn advance(context: &PoolContext<'_>, marks: &Marks, transitions: &[Transiti
 pub fn start(context: &PoolContext<'_>, moved: &mut Moved, claims: &[&NodeClaim]) -> Result<(), Missing> {
     for old in claims {
         let attempt = old.metadata.stamp(keys::STARTED_AT).time().filter(|_| context.is_anchored(&old.metadata.name));
-        let nodes = new_nodes::replacing(context, old, attempt.unwrap_or(context.now.trunc_subsecs(0)))?;
+        let nodes = new_nodes::expectations_for(context, old, attempt.unwrap_or(context.now.trunc_subsecs(0)))?;
         let run = Run { claim: old.metadata.name.clone(), scope: new_nodes::scope_of(context, old)?, nodes };
         moved.canary = std::mem::take(&mut moved.canary).after(Event::Started(run));
     }
@@ -106,18 +107,18 @@ pub fn start(context: &PoolContext<'_>, moved: &mut Moved, claims: &[&NodeClaim]
 
 /// Returns the earliest time at which a drain still counts as a test of the current AMI: the start of the open window,
 /// but at most six hours ago.
-pub fn recent(context: &PoolContext<'_>) -> Time {
+pub fn valid_since(context: &PoolContext<'_>) -> Time {
     context.window().map_or(context.now, |window| window.start.max(later(context.now, -VALID_FOR)))
 }
 
 /// Returns the timestamp in this annotation of the NodePool, unless it is in the future.
-fn stamp(context: &PoolContext<'_>, key: &str) -> Option<Time> {
+fn past_timestamp(context: &PoolContext<'_>, key: &str) -> Option<Time> {
     context.pool.metadata.stamp(key).time().filter(|at| *at <= context.horizon())
 }
 
 /// Updates the drains after a canary has passed: earlier failures no longer count against the AMI, and moved Pods get
 /// their usual time to start.
-fn acquit_drains(moved: &mut Moved, run: &Run) {
+fn clear_evidence(moved: &mut Moved, run: &Run) {
     for drained in moved.drains.values_mut() {
         drained.is_canary = false;
         if let Some(overdue) = drained.overdue.as_mut().filter(|_| drained.since <= run.nodes.since) {
@@ -129,7 +130,7 @@ fn acquit_drains(moved: &mut Moved, run: &Run) {
 
 /// Returns `Started` if a canary is needed and Karpenter has begun to replace a drifted node. The launch may be a few
 /// passes old. If the old node is already being deleted, another drifted node provides the list of DaemonSets.
-fn drift_started(&Seen { context, transitions, recovery, .. }: &Seen<'_>) -> Found {
+fn drift_started(&Observation { context, transitions, recovery, .. }: &Observation<'_>) -> Found {
     let is_start = |transition: &&Transition| transition.change == Change::Started && transition.mark.due == Due::Drift;
     let is_needed = recovery.canary.run.is_none() && !recovery.canary.verdict.covers(Scope::Workloads);
     let Some(Transition { claim, .. }) = transitions.iter().find(is_start).filter(|_| is_needed) else { return Ok(None) };
@@ -137,7 +138,7 @@ fn drift_started(&Seen { context, transitions, recovery, .. }: &Seen<'_>) -> Fou
         return Ok(None);
     };
     let scope = if recovery.moved.drains.contains_key(claim) { Scope::Workloads } else { new_nodes::scope_of(context, old)? };
-    let nodes = new_nodes::replacing(context, old, baseline::earliest_unseen(context).max(recent(context)))?;
+    let nodes = new_nodes::expectations_for(context, old, baseline::earliest_unseen(context).max(valid_since(context)))?;
     Ok(Some(Event::Started(Run { claim: claim.clone(), scope, nodes })))
 }
 
@@ -151,8 +152,8 @@ enum Progress {
 
 /// Returns the event that ends the running canary (passed, failed, inconclusive or abandoned), or `None` if it
 /// continues.
-fn run_ended(seen: &Seen<'_>) -> Found {
-    let Seen { context, marks, recovery, .. } = seen;
+fn run_ended(seen: &Observation<'_>) -> Found {
+    let Observation { context, marks, recovery, .. } = seen;
     let Some(run) = &recovery.canary.run else { return Ok(None) };
     let at = context.now.trunc_subsecs(0);
     let health = new_nodes::health(context, &run.nodes, run.scope)?;
@@ -172,7 +173,7 @@ fn run_ended(seen: &Seen<'_>) -> Found {
 
 /// Returns whether the workloads moved from this NodeClaim have recovered. The old node need not be gone: its Pods may
 /// take an hour to terminate.
-fn progress(&Seen { context, recovery, .. }: &Seen<'_>, claim: &str) -> Result<Progress, Missing> {
+fn progress(&Observation { context, recovery, .. }: &Observation<'_>, claim: &str) -> Result<Progress, Missing> {
     let Some(drained) = recovery.moved.drains.get(claim) else { return Ok(Progress::Recovered) };
     if let Some(overdue) = drained.overdue {
         return Ok(if overdue.is_evidence() { Progress::Unknown } else { Progress::Recovered });
@@ -183,7 +184,7 @@ fn progress(&Seen { context, recovery, .. }: &Seen<'_>, claim: &str) -> Result<P
     if baselines.iter().any(is_absent) {
         return Ok(Progress::Recovering);
     }
-    let moved = Missing::all(baselines.iter().map(|baseline| context.view.or_default(protection::has_moved(context, baseline))))?;
+    let moved = Missing::all(baselines.iter().map(|baseline| context.view.or_default(unrecovered::has_moved(context, baseline))))?;
     Ok(match context.claim(claim) {
         _ if !moved.contains(&false) => Progress::Recovered,
         Some(old) if !drain::is_overlong(context, old) => Progress::Recovering,
@@ -192,10 +193,10 @@ fn progress(&Seen { context, recovery, .. }: &Seen<'_>, claim: &str) -> Result<P
 }
 
 /// Returns `Recovered` if the workloads or the DaemonSet that caused the halt are healthy again.
-fn recovered(&Seen { context, recovery, .. }: &Seen<'_>) -> Found {
+fn recovered(&Observation { context, recovery, .. }: &Observation<'_>) -> Found {
     let has_recovered = match recovery.canary.verdict.halt().map(|halt| &halt.cause) {
         None => false,
-        Some(Cause::Workloads) => losses::in_a_row(&recovery.moved).next().is_none(),
+        Some(Cause::Workloads) => losses::consecutive_failures(&recovery.moved).next().is_none(),
         Some(Cause::DaemonSet(nodes)) => matches!(new_nodes::health(context, nodes, Scope::DaemonSets)?, Health::Healthy(_)),
     };
     Ok(has_recovered.then_some(Event::Recovered))
@@ -203,7 +204,7 @@ fn recovered(&Seen { context, recovery, .. }: &Seen<'_>) -> Found {
 
 /// Returns `Failed` if a rotation has reached `readyTimeout` with a DaemonSet not Ready on its placeholder's node. The
 /// rollback deletes that node, so the failure must be recorded now.
-fn attempt_failed(&Seen { context, .. }: &Seen<'_>) -> Found {
+fn attempt_failed(&Observation { context, .. }: &Observation<'_>) -> Found {
     let timeout = context.settings().ready_timeout;
     let timed_out = context.anchored().filter(|old| State::of(&old.metadata) == State::Pending).find_map(|old| {
         let started = old.metadata.stamp(keys::STARTED_AT).time().filter(|started| context.now - *started > timeout)?;
@@ -213,13 +214,14 @@ fn attempt_failed(&Seen { context, .. }: &Seen<'_>) -> Found {
         new_nodes::is_ready_for(context, node, context.settings().settle_timeout.min(timeout / 3)).then_some((old, new, node))
     });
     let Some((old, new, node)) = timed_out else { return Ok(None) };
-    let nodes = new_nodes::replacing(context, old, context.now)?;
-    Ok(new_nodes::unready(context, &nodes, node)?.map(|daemon_set| Event::Failed(new_nodes::halt(context, &nodes, daemon_set, new))))
+    let nodes = new_nodes::expectations_for(context, old, context.now)?;
+    Ok(new_nodes::unready_daemon_set(context, &nodes, node)?
+        .map(|daemon_set| Event::Failed(new_nodes::daemon_set_halt(context, &nodes, daemon_set, new))))
 }
 
 /// Returns `Failed` if a DaemonSet fails on a new node after the canary has passed, because the AMI can change during a
 /// window. A NodePool with a single placeholder skips this: each rotation checks its own node.
-fn later_node_failed(&Seen { context, recovery, .. }: &Seen<'_>) -> Found {
+fn later_node_failed(&Observation { context, recovery, .. }: &Observation<'_>) -> Found {
     let Verdict::Passed(pass) = &recovery.canary.verdict else { return Ok(None) };
     let settings = context.settings();
     let replaces_several = context.max_surge() > 1 || settings.by == Way::Karpenter || settings.drift_in_windows;
@@ -232,14 +234,14 @@ fn later_node_failed(&Seen { context, recovery, .. }: &Seen<'_>) -> Found {
 
 /// Returns `Failed` if enough consecutive drains have left workloads unrecovered. One drain is enough after a halt, or
 /// if nodes are at their last moment.
-fn workloads_lost(&Seen { context, recovery, .. }: &Seen<'_>) -> Found {
-    let row = || losses::in_a_row(&recovery.moved);
+fn workloads_lost(&Observation { context, recovery, .. }: &Observation<'_>) -> Found {
+    let row = || losses::consecutive_failures(&recovery.moved);
     let Some(at) = row().map(|(_, overdue)| overdue.at).max() else { return Ok(None) };
     let why = losses::reason_to_halt(recovery);
     let halts = match recovery.canary.verdict.halt() {
         Some(halt) => row().any(|(drained, overdue)| halt.at <= drained.since && halt.at < overdue.at),
         // A second canary would cost the nodes that are out of time their last window.
-        None => why.is_some() || (at >= recent(context) && overrides::is_any_out_of_time(context)?),
+        None => why.is_some() || (at >= valid_since(context) && overrides::is_any_out_of_time(context)?),
     };
     let why = why.unwrap_or_else(|| "moved workloads have not recovered after the last drain".into());
     Ok(halts.then_some(Event::Failed(Halt { at, why, cause: Cause::Workloads })))
@@ -247,25 +249,25 @@ fn workloads_lost(&Seen { context, recovery, .. }: &Seen<'_>) -> Found {
 
 /// Returns `Doubted` if a passed canary no longer counts: it is too old, an attempt has failed, or workloads did not
 /// recover.
-fn doubted(&Seen { context, transitions, recovery, .. }: &Seen<'_>) -> Found {
+fn doubted(&Observation { context, transitions, recovery, .. }: &Observation<'_>) -> Found {
     let Verdict::Passed(pass) = &recovery.canary.verdict else { return Ok(None) };
     let has_just_failed = transitions.iter().any(|transition| matches!(transition.change, Change::Failed(_)));
-    let has_failed = has_just_failed || stamp(context, keys::LAST_FAILURE_AT) >= Some(pass.at);
-    let has_lost_workloads = losses::in_a_row(&recovery.moved).next().is_some();
+    let has_failed = has_just_failed || past_timestamp(context, keys::LAST_FAILURE_AT) >= Some(pass.at);
+    let has_lost_workloads = losses::consecutive_failures(&recovery.moved).next().is_some();
     Ok((has_failed || has_lost_workloads || is_outdated(context, pass)).then_some(Event::Doubted))
 }
 
 /// Whether a passed canary is too old to count. It stays valid for rotations that are in flight when its window closes.
 fn is_outdated(context: &PoolContext<'_>, pass: &Pass) -> bool {
-    let last_confirmed = stamp(context, keys::LAST_ROTATION_AT).into_iter().fold(pass.nodes.since, Time::max);
+    let last_confirmed = past_timestamp(context, keys::LAST_ROTATION_AT).into_iter().fold(pass.nodes.since, Time::max);
     let is_finishing = context.window().is_none() && context.anchored().any(|claim| !claim.metadata.is_deleting());
-    pass.at > context.horizon() || (last_confirmed < recent(context) && !is_finishing)
+    pass.at > context.horizon() || (last_confirmed < valid_since(context) && !is_finishing)
 }
 
 /// Returns `RetryDue` if a halted NodePool can try a new canary: the halt is from an earlier window or six hours old,
 /// or a node has drifted since.
-fn retry_due(&Seen { context, recovery, .. }: &Seen<'_>) -> Found {
+fn retry_due(&Observation { context, recovery, .. }: &Observation<'_>) -> Found {
     let Verdict::Halted(halt) = &recovery.canary.verdict else { return Ok(None) };
     let has_ami_changed = context.drifted().any(|claim| claim.drifted_at() > Some(halt.at));
-    Ok((halt.at < recent(context) || has_ami_changed).then_some(Event::RetryDue))
+    Ok((halt.at < valid_since(context) || has_ami_changed).then_some(Event::RetryDue))
 }

@@ -13,24 +13,24 @@ use crate::{
 };
 
 /// The number of consecutive failed drains that halts the NodePool.
-const IN_A_ROW: usize = 2;
+const FAILURES_TO_HALT: usize = 2;
 
 /// Returns the drains that count as evidence against new nodes.
-pub fn in_a_row(moved: &Moved) -> impl Iterator<Item = (&Drained, Overdue)> {
+pub fn consecutive_failures(moved: &Moved) -> impl Iterator<Item = (&Drained, Overdue)> {
     moved.drains.values().filter_map(|drained| Some((drained, drained.overdue.filter(Overdue::is_evidence)?)))
 }
 
 /// Returns the message for a halt if enough consecutive drains have failed, and otherwise `None`.
 pub fn reason_to_halt(recovery: &Recovery) -> Option<String> {
     let is_lost = |workload: &&Workload| recovery.overdue().any(|absence| absence.workload == **workload);
-    let losing = || in_a_row(&recovery.moved).filter(|(_, overdue)| overdue.is_losing);
+    let losing = || consecutive_failures(&recovery.moved).filter(|(_, overdue)| overdue.is_losing);
     let lost: BTreeSet<&Workload> = losing().flat_map(|(drained, _)| drained.whole_before()).filter(is_lost).collect();
-    if in_a_row(&recovery.moved).filter(|(_, overdue)| overdue.in_a_row).count() >= IN_A_ROW {
+    if consecutive_failures(&recovery.moved).filter(|(_, overdue)| overdue.in_a_row).count() >= FAILURES_TO_HALT {
         Some("most moved workloads have not recovered after two consecutive drains".to_owned())
-    } else if losing().count() >= IN_A_ROW && lost.len() >= IN_A_ROW {
+    } else if losing().count() >= FAILURES_TO_HALT && lost.len() >= FAILURES_TO_HALT {
         Some(format!(
             "previously healthy workloads have not recovered after two consecutive drains: {}",
-            first_of(lost, IN_A_ROW, [", "; 2])
+            first_of(lost, FAILURES_TO_HALT, [", "; 2])
         ))
     } else {
         None
@@ -46,7 +46,7 @@ pub struct Finished {
 
 /// Stops counting failed drains toward a halt if a drain that began no earlier has now succeeded. The success of an
 /// older drain proves nothing, because it may have had an older AMI.
-pub fn end_row(moved: &mut Moved, finished: &[Finished]) {
+pub fn end_failure_streak(moved: &mut Moved, finished: &[Finished]) {
     // Drains that finish in the same pass begin a new streak.
     let earlier = moved.drains.iter_mut().filter(|(claim, _)| finished.iter().all(|other| other.claim != **claim));
     for (_, Drained { since, overdue, .. }) in earlier {

@@ -22,7 +22,7 @@ const DAEMON_SETS: usize = 30;
 /// How long the DaemonSet controller gets to create a Pod on a new node. After that, the DaemonSet is assumed not to
 /// select the node. Its Pod on the old node doesn't show this, because the controller replaces the node affinity
 /// (Kubernetes' `pkg/controller/daemon/util/daemonset_util.go`).
-const CONTROLLER: TimeDelta = TimeDelta::minutes(1);
+const POD_CREATION_DELAY: TimeDelta = TimeDelta::minutes(1);
 
 /// The result of checking new nodes.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -37,7 +37,7 @@ pub enum Health {
 
 /// Returns what to check for the replacement of `old`: the DaemonSets that are Ready on it, on nodes created from
 /// `since` on.
-pub fn replacing(context: &PoolContext<'_>, old: &NodeClaim, since: Time) -> Result<NewNodes, Missing> {
+pub fn expectations_for(context: &PoolContext<'_>, old: &NodeClaim, since: Time) -> Result<NewNodes, Missing> {
     // Any user can make Pods look like DaemonSet Pods, so the limit is shared among namespaces in turns.
     let ready = Vec::from_iter(daemons::ready(context.view.pods_of_claim(old)?));
     let namespaces = ready.chunk_by(|(_, one), (_, other)| one.metadata.namespace == other.metadata.namespace);
@@ -53,9 +53,9 @@ pub fn scope_of(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Scope, M
 
 /// Returns the first expected DaemonSet that is not Ready on this Node. One without a Pod there counts only during the
 /// Node's first minute.
-pub fn unready<'a>(context: &PoolContext<'_>, nodes: &'a NewNodes, node: &str) -> Result<Option<&'a String>, Missing> {
+pub fn unready_daemon_set<'a>(context: &PoolContext<'_>, nodes: &'a NewNodes, node: &str) -> Result<Option<&'a String>, Missing> {
     let there = daemons::by_name(context.view.pods_on(node)?);
-    let may_still_come = !is_ready_for(context, node, CONTROLLER);
+    let may_still_come = !is_ready_for(context, node, POD_CREATION_DELAY);
     Ok(nodes.daemon_sets.iter().find(|name| there.get(*name).map_or(may_still_come, |pod| !is_serving(pod))))
 }
 
@@ -72,13 +72,13 @@ fn has_been_ready_for(context: &PoolContext<'_>, claim: &NodeClaim, span: TimeDe
 }
 
 /// Whether Karpenter initialized this NodeClaim at least `settleTimeout` ago.
-fn has_had_its_time(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
+fn is_past_settle_timeout(context: &PoolContext<'_>, claim: &NodeClaim) -> bool {
     has_been_ready_for(context, claim, context.settings().settle_timeout)
 }
 
 /// Builds the halt for a DaemonSet that did not become Ready in time on the node `new`. Older nodes can't lift that
 /// halt.
-pub fn halt(context: &PoolContext<'_>, nodes: &NewNodes, daemon_set: &str, new: &NodeClaim) -> Halt {
+pub fn daemon_set_halt(context: &PoolContext<'_>, nodes: &NewNodes, daemon_set: &str, new: &NodeClaim) -> Halt {
     let node = new.node().unwrap_or_default();
     let since = new.metadata.creation_timestamp.unwrap_or(nodes.since);
     Halt {
@@ -91,9 +91,9 @@ pub fn halt(context: &PoolContext<'_>, nodes: &NewNodes, daemon_set: &str, new: 
 /// Checks the new nodes, newest first, until one is healthy in the `wanted` scope or has a failed DaemonSet.
 pub fn health(context: &PoolContext<'_>, nodes: &NewNodes, wanted: Scope) -> Result<Health, Missing> {
     let new = created_since(context, nodes.since);
-    let settled = new.iter().copied().find(|claim| has_had_its_time(context, claim));
+    let settled = new.iter().copied().find(|claim| is_past_settle_timeout(context, claim));
     let read = new.iter().copied().take(NODES).chain(settled).map(|claim| {
-        let unready = context.view.or_default(unready(context, nodes, claim.node().unwrap_or_default()))?;
+        let unready = context.view.or_default(unready_daemon_set(context, nodes, claim.node().unwrap_or_default()))?;
         Ok((claim, unready, scope_of(context, claim)?))
     });
     let mut health = Health::NoNewNode;
@@ -102,8 +102,8 @@ pub fn health(context: &PoolContext<'_>, nodes: &NewNodes, wanted: Scope) -> Res
             None if wanted <= shown => return Ok(Health::Healthy(wanted)),
             None if health == Health::Starting => {}
             None => health = Health::Healthy(shown),
-            Some(_) if !has_had_its_time(context, claim) => health = Health::Starting,
-            Some(daemon_set) => return Ok(Health::Failed(halt(context, nodes, daemon_set, claim))),
+            Some(_) if !is_past_settle_timeout(context, claim) => health = Health::Starting,
+            Some(daemon_set) => return Ok(Health::Failed(daemon_set_halt(context, nodes, daemon_set, claim))),
         }
     }
     Ok(health)
@@ -112,9 +112,9 @@ pub fn health(context: &PoolContext<'_>, nodes: &NewNodes, wanted: Scope) -> Res
 /// Returns a halt if a DaemonSet has failed on a node that was launched after the canary. While all is well, this reads
 /// only one node.
 pub fn later_failure(context: &PoolContext<'_>, nodes: &NewNodes) -> Result<Option<Halt>, Missing> {
-    let settled = created_since(context, nodes.since).into_iter().find(|claim| has_had_its_time(context, claim));
+    let settled = created_since(context, nodes.since).into_iter().find(|claim| is_past_settle_timeout(context, claim));
     let Some(node) = settled.and_then(NodeClaim::node) else { return Ok(None) };
-    if context.view.or_default(unready(context, nodes, node))?.is_none() {
+    if context.view.or_default(unready_daemon_set(context, nodes, node))?.is_none() {
         return Ok(None);
     }
     Ok(match health(context, nodes, Scope::DaemonSets)? {

@@ -108,5 +108,5 @@ fn lacks_capacity(context: &PoolContext<'_>, state: &PoolState, claim: &str) -> 
 
 /// Whether this mark counts as the canary: it began recently enough to test the current AMI, and its drain isn't stuck.
 fn takes_turn(context: &PoolContext<'_>, mark: &Mark, begun: Time) -> bool {
-    begun >= canary::recent(context) && !drain::is_hanging(context, mark.phase.deleted())
+    begun >= canary::valid_since(context) && !drain::is_hanging(context, mark.phase.deleted())
 }

@@ -10,7 +10,7 @@ use crate::{
             karpenter::phase,
             placeholder::{flight, shortage},
         },
-        recovery::verdict,
+        recovery::progress,
         report::pace,
         state::PoolState,
     },
@@ -35,7 +35,7 @@ pub fn observe(context: &PoolContext<'_>) -> Result<PoolState, Missing> {
         let population = Population::Claims { claims: context.claims, census, size: context.size };
         state.findings = context.rules().findings(policy, &context.derivation, population, &context.view.all_pools());
         state.pace_limit = pace::correct(context, policy, population, &mut state.findings)?;
-        state.recovery = verdict::observe(context, &state.marks, &state.transitions)?;
+        state.recovery = progress::observe(context, &state.marks, &state.transitions)?;
         state.shortages = shortage::find(context)?;
         state.window = context.window();
         state.next_window = context.schedule.next_start(context.now);

@@ -132,7 +132,7 @@ fn prepare_drains(
     };
     let claims = Vec::from_iter(names.into_iter().filter_map(|name| context.claim(name)));
     command.events.extend(Missing::all(claims.iter().map(|claim| override_events::for_node(context, state, claim)))?.into_iter().flatten());
-    recovery::bookkeeping::count_first(context, &state.recovery, moved, &claims, command)
+    recovery::bookkeeping::record_before_drain(context, &state.recovery, moved, &claims, command)
 }
 
 /// Searches for a rotation to start, if the running rotations leave room for one.

@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use chrono::SubsecRound;
 
 use super::{
-    baseline, canary, earlier,
+    baseline, canary,
     losses::{self, Finished},
-    protection,
+    recheck, unrecovered,
 };
 use crate::{
     api::{
@@ -31,16 +31,16 @@ use crate::{
 /// state of the canary.
 pub fn observe(context: &PoolContext<'_>, marks: &Marks, transitions: &[Transition]) -> Result<Recovery, Missing> {
     if context.settings().settle_timeout.is_zero() {
-        return Ok(Recovery { canary: canary::unchecked(context, transitions), ..Recovery::default() });
+        return Ok(Recovery { canary: canary::without_checks(context, transitions), ..Recovery::default() });
     }
     let mut recovery = Recovery { canary: canary::stored(context), ..Recovery::default() };
-    recovery.moved = counted(context, marks, transitions, !recovery.canary.verdict.covers(Scope::Workloads))?;
+    recovery.moved = record_with_new_counts(context, marks, transitions, !recovery.canary.verdict.covers(Scope::Workloads))?;
     let drains = std::mem::take(&mut recovery.moved.drains);
     let judged = drains.into_iter().map(|(claim, drained)| Ok((absences(context, &claim, &drained)?, claim, drained)));
     let mut finished = Vec::new();
     for (absent, claim, before) in Missing::all(judged)? {
-        let after = follow(context, &claim, before.clone(), absent, &mut recovery);
-        earlier::add(context, &mut recovery.moved, &before, after.as_ref());
+        let after = update_drain(context, &claim, before.clone(), absent, &mut recovery);
+        recheck::remember_recovered(context, &mut recovery.moved, &before, after.as_ref());
         if before.overdue.is_none() && after.as_ref().is_none_or(|after| after.overdue.is_some()) {
             finished.push(Finished { claim: claim.clone(), since: before.since, overdue: after.as_ref().and_then(|after| after.overdue) });
         }
@@ -48,17 +48,17 @@ pub fn observe(context: &PoolContext<'_>, marks: &Marks, transitions: &[Transiti
     }
     // Only a canary that passes clears the evidence for a halt.
     if recovery.canary.verdict.halt().is_none() {
-        losses::end_row(&mut recovery.moved, &finished);
+        losses::end_failure_streak(&mut recovery.moved, &finished);
     }
-    keep_small(&mut recovery.moved);
-    earlier::review(context, &mut recovery)?;
+    trim_overdue_workloads(&mut recovery.moved);
+    recheck::recheck_recovered(context, &mut recovery)?;
     canary::advance(context, marks, transitions, &mut recovery)?;
     Ok(recovery)
 }
 
 /// Returns the stored record without the rotations that ended before their drain, and with counts for the replacements
 /// that Karpenter has just begun.
-fn counted(context: &PoolContext<'_>, marks: &Marks, transitions: &[Transition], is_canary: bool) -> Result<Moved, Missing> {
+fn record_with_new_counts(context: &PoolContext<'_>, marks: &Marks, transitions: &[Transition], is_canary: bool) -> Result<Moved, Missing> {
     let mut moved = Moved::clone(&context.stored.moved);
     let is_in_flight = |name: &str| context.is_anchored(name) || marks.has_in_flight(name);
     moved.drains.retain(|name, _| context.view.has_drain_begun(name) || is_in_flight(name));
@@ -67,13 +67,13 @@ fn counted(context: &PoolContext<'_>, marks: &Marks, transitions: &[Transition],
     let begun = marks.claims.iter().filter(|(_, mark)| matches!(mark.phase, Phase::Launching(_)));
     let begun = begun.filter_map(|(name, _)| context.claim(name));
     // Karpenter proceeds regardless, so a count that can't be read must not block the pass's other writes.
-    context.view.or_default(baseline::add(context, &mut moved, begun, is_canary))?;
+    context.view.or_default(baseline::record_counts(context, &mut moved, begun, is_canary))?;
 
     let started = transitions.iter().filter(|transition| transition.change == Change::Started);
     let unseen: Vec<&str> = started.map(|transition| transition.claim.as_str()).filter(|name| context.view.has_drain_begun(name)).collect();
     for name in unseen {
         if !moved.drains.contains_key(name) {
-            context.view.or_default(baseline::add_afterwards(context, &mut moved, name, is_canary))?;
+            context.view.or_default(baseline::record_estimated_counts(context, &mut moved, name, is_canary))?;
         }
     }
     Ok(moved)
@@ -84,13 +84,19 @@ fn absences(context: &PoolContext<'_>, claim: &str, drained: &Drained) -> Result
     if !context.view.has_drain_begun(claim) {
         return Ok(Vec::new());
     }
-    let absent = Baseline::all_of(claim, drained).map(|baseline| protection::absence(context, &baseline));
+    let absent = Baseline::all_of(claim, drained).map(|baseline| unrecovered::check_workload(context, &baseline));
     Ok(Missing::all(absent)?.into_iter().flatten().collect())
 }
 
 /// Updates one drain's entry, marks it overdue after `settleTimeout`, and adds its missing workloads to `recovery`.
 /// Returns `None` if the node is gone and all workloads have recovered.
-fn follow(context: &PoolContext<'_>, claim: &str, mut drained: Drained, absent: Vec<Absence>, recovery: &mut Recovery) -> Option<Drained> {
+fn update_drain(
+    context: &PoolContext<'_>,
+    claim: &str,
+    mut drained: Drained,
+    absent: Vec<Absence>,
+    recovery: &mut Recovery,
+) -> Option<Drained> {
     let now = context.now.trunc_subsecs(0);
     let deleted = context.claim(claim).and_then(|claim| claim.metadata.deletion_timestamp);
     if context.view.has_drain_begun(claim) && deleted.is_none() {
@@ -130,7 +136,7 @@ fn follow(context: &PoolContext<'_>, claim: &str, mut drained: Drained, absent: 
 
 /// Trims the overdue workloads of finished drains to half of the record's size limit, because they may never recover.
 /// It removes duplicates first, and then the namespaces that take the most space.
-fn keep_small(moved: &mut Moved) {
+fn trim_overdue_workloads(moved: &mut Moved) {
     let is_left_behind = |drained: &Drained| drained.overdue.is_some() && drained.ended.is_some();
     let mut known = BTreeSet::new();
     let mut left: Vec<&mut Drained> = moved.drains.values_mut().filter(|drained| is_left_behind(drained)).collect();

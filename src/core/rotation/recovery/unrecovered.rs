@@ -21,7 +21,7 @@ const PATIENCE: TimeDelta = TimeDelta::minutes(2);
 
 /// Compares a workload with its count before a drain, and describes what is missing. Returns `None` if it has
 /// recovered. A workload whose Pods can't be read counts as not recovered.
-pub fn absence(context: &PoolContext<'_>, baseline: &Baseline) -> Result<Option<Absence>, Missing> {
+pub fn check_workload(context: &PoolContext<'_>, baseline: &Baseline) -> Result<Option<Absence>, Missing> {
     let Baseline { workload, claim, ready: before, since, is_overdue, .. } = baseline;
     let absent = |why: String| Absence {
         workload: workload.clone(),
@@ -81,20 +81,20 @@ fn is_left_to_another_drain(context: &PoolContext<'_>, own: &Baseline, ready: us
 }
 
 /// Returns a late or overdue workload that has a Ready Pod among these Pods, preferring an overdue one.
-pub fn among(context: &PoolContext<'_>, pods: &OnNode) -> Result<Option<Absence>, Missing> {
+pub fn worst_among(context: &PoolContext<'_>, pods: &OnNode) -> Result<Option<Absence>, Missing> {
     let absent = absences(context, pods.ready_workloads().iter())?;
     Ok(absent.into_iter().filter(|absence| absence.stage != Stage::Starting).max_by_key(|absence| absence.stage))
 }
 
 /// Returns the workloads that have not recovered from a drain in any NodePool.
-pub fn everywhere(context: &PoolContext<'_>) -> Result<Vec<Absence>, Missing> {
+pub fn in_all_pools(context: &PoolContext<'_>) -> Result<Vec<Absence>, Missing> {
     absences(context, context.moved_workloads())
 }
 
 /// Returns one entry for each of these workloads that has not recovered, with its most severe stage over all drains.
 fn absences<'a>(context: &PoolContext<'_>, workloads: impl Iterator<Item = &'a Workload>) -> Result<Vec<Absence>, Missing> {
     let absent = workloads.map(|workload| {
-        let found = Missing::all(context.baselines_of(workload).map(|baseline| absence(context, baseline)))?;
+        let found = Missing::all(context.baselines_of(workload).map(|baseline| check_workload(context, baseline)))?;
         Ok(found.into_iter().flatten().max_by_key(|absence| absence.stage))
     });
     Ok(Missing::all(absent)?.into_iter().flatten().collect())

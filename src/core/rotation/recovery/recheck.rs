@@ -20,7 +20,7 @@ use crate::{
 
 /// Remembers the workloads that have left a drain's entry between `before` and `after`, if they need another check or
 /// their count is still needed.
-pub fn add(context: &PoolContext<'_>, moved: &mut Moved, before: &Drained, after: Option<&Drained>) {
+pub fn remember_recovered(context: &PoolContext<'_>, moved: &mut Moved, before: &Drained, after: Option<&Drained>) {
     let stays = |workload: &Workload| after.is_some_and(|after| after.workloads.iter().any(|(other, _)| other == workload));
     for (workload, pods) in before.workloads.iter().filter(|(workload, _)| !stays(workload)) {
         let last = moved.earlier.iter().position(|earlier| earlier.workload == *workload).map(|index| moved.earlier.remove(index));
@@ -40,7 +40,7 @@ fn is_scale_known(context: &PoolContext<'_>, workload: &Workload) -> bool {
 
 /// Rechecks the workloads that recovered at least `settleTimeout` ago. Unhealthy ones are added to `recovery` as
 /// overdue, and entries that are no longer needed are removed.
-pub fn review(context: &PoolContext<'_>, recovery: &mut Recovery) -> Result<(), Missing> {
+pub fn recheck_recovered(context: &PoolContext<'_>, recovery: &mut Recovery) -> Result<(), Missing> {
     let timeout = context.settings().settle_timeout;
     let entries = std::mem::take(&mut recovery.moved.earlier).into_iter().map(|earlier| {
         // If a later drain tracks the workload, that drain creates a new entry.
@@ -52,7 +52,7 @@ pub fn review(context: &PoolContext<'_>, recovery: &mut Recovery) -> Result<(), 
         earlier.at = earlier.at.min(context.horizon());
         match service {
             None => {}
-            Some(Some(service)) if !service.is_fully_ready() => recovery.absent.extend(harm(context, &earlier.workload, &service)),
+            Some(Some(service)) if !service.is_fully_ready() => recovery.absent.extend(relapse(context, &earlier.workload, &service)),
             Some(_) if is_scale_known(context, &earlier.workload) => continue,
             Some(_) => earlier.in_doubt = false,
         }
@@ -68,7 +68,7 @@ pub fn review(context: &PoolContext<'_>, recovery: &mut Recovery) -> Result<(), 
 
 /// Describes a workload that became unhealthy after it had recovered. Returns `None` while its missing Pods are young,
 /// or could be due to a scale-down.
-fn harm(context: &PoolContext<'_>, workload: &Workload, service: &WorkloadStatus<'_>) -> Option<Absence> {
+fn relapse(context: &PoolContext<'_>, workload: &Workload, service: &WorkloadStatus<'_>) -> Option<Absence> {
     let late = || service.replicas.unready.iter().filter(|pod| context.now - pod.created >= context.settings().settle_timeout);
     let pod = late().min().map(ToString::to_string).or_else(|| service.describe_lost_pod().filter(|_| service.orphans.is_empty()))?;
     let (ready, wanted) = (service.ready(), service.wanted);

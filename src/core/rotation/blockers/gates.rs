@@ -97,7 +97,7 @@ fn timed_gates(context: &PoolContext<'_>, policy: &Policy, recovery: &Recovery) 
             gates.push(Blocker::new(BlockerCode::Frozen, detail));
         }
     }
-    if let Some(until) = surge::cooldown(context, recovery) {
+    if let Some(until) = surge::blocking_cooldown_end(context, recovery) {
         let why = format!("cooldownAfter {} after the last rotation", format_duration(settings.cooldown_after));
         gates.push(Blocker::until(BlockerCode::Cooldown, &why, until));
     }

@@ -30,7 +30,7 @@ pub fn ignored(context: &PoolContext<'_>, marks: &Marks) -> Option<Blocker> {
 /// Returns a blocker if the NodePool disruption budgets forbid drift, or are exhausted by unready nodes and stuck
 /// drains.
 pub fn by_nodepool_budget(context: &PoolContext<'_>, marks: &Marks) -> Result<Option<Blocker>, Missing> {
-    if nodepool_budget::of_others(context) == 0 {
+    if nodepool_budget::allowed_by_user_entries(context) == 0 {
         return Ok(Some(Blocker::new(BlockerCode::DriftForbidden, "the NodePool disruption budgets currently block drift")));
     }
     let is_advancing = |mark: &Mark| mark.phase.attempt().is_some() && !drain::is_hanging(context, mark.phase.deleted());
@@ -38,8 +38,8 @@ pub fn by_nodepool_budget(context: &PoolContext<'_>, marks: &Marks) -> Result<Op
     if !has_work || marks.claims.values().any(|mark| is_advancing(mark)) {
         return Ok(None);
     }
-    let users = nodepool_budget::lasting_users(context)?;
-    if users.len() < nodepool_budget::for_first_mark(context) {
+    let users = nodepool_budget::lasting_consumers(context)?;
+    if users.len() < nodepool_budget::allowed_for_first_mark(context) {
         return Ok(None);
     }
     let message = format!(

@@ -43,7 +43,7 @@ pub fn collect(context: &PoolContext<'_>, state: PoolState) -> Result<PoolState,
     }
     if all.allow(Act::GoByMarks) {
         all.0.extend(marks::window_closes(context));
-    } else if surge::do_rests_close_pool(context, &state.recovery) {
+    } else if surge::do_finished_rotations_block_pool(context, &state.recovery) {
         // With marks, a drain that is recovering occupies only its own slot.
         all.0.extend(unrecovered_workloads::settling_gate(&state.recovery));
     }

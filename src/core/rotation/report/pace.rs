@@ -30,7 +30,7 @@ pub fn correct(
     if !is_asked || (slots == 1 && !advises_speed) {
         return Ok(None);
     }
-    let Some(Limit { nodes, cause }) = pace::limit(context, slots)?.filter(|limit| limit.nodes < slots || advises_speed) else {
+    let Some(Limit { nodes, cause }) = pace::strictest_limit(context, slots)?.filter(|limit| limit.nodes < slots || advises_speed) else {
         return Ok(None);
     };
     let mut limited = policy.clone();

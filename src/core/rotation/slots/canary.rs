@@ -27,7 +27,7 @@ const DRIFTED: usize = 100;
 
 /// Returns how many rotations by placeholder the canary lets start: 1 if a canary is needed, 0 while one is in
 /// progress, and otherwise no limit.
-pub fn for_placeholders(context: &PoolContext<'_>, state: &PoolState) -> usize {
+pub fn placeholder_limit(context: &PoolContext<'_>, state: &PoolState) -> usize {
     if !state.recovery.canary.verdict.needs_canary() || context.max_surge() == 1 {
         return ANY;
     }
@@ -39,21 +39,21 @@ pub fn for_placeholders(context: &PoolContext<'_>, state: &PoolState) -> usize {
 
 /// Returns how many marks the canary allows: 1 if a canary is needed, 0 while one is in progress, and otherwise no
 /// limit.
-pub fn for_marks(context: &PoolContext<'_>, state: &PoolState) -> usize {
+pub fn mark_limit(context: &PoolContext<'_>, state: &PoolState) -> usize {
     if !state.recovery.canary.verdict.needs_canary() {
         return ANY;
     }
-    let is_taken = is_running(&state.recovery) || state.marks.marked().any(|mark| takes_turn(context, mark, mark.at));
+    let is_taken = is_running(&state.recovery) || state.marks.marked().any(|mark| counts_as_canary(context, mark, mark.at));
     usize::from(!is_taken)
 }
 
 /// Returns how many nodes the canary allows in noderotation's NodePool disruption budget. It is 0 once the canary has
 /// begun, or Karpenter would replace the next node as soon as the canary is gone.
-pub fn for_drift(context: &PoolContext<'_>, state: &PoolState) -> Result<usize, Missing> {
+pub fn drift_limit(context: &PoolContext<'_>, state: &PoolState) -> Result<usize, Missing> {
     if context.settings().settle_timeout.is_zero() || !does_drift_need_canary(context, &state.recovery.canary.verdict)? {
         return Ok(ANY);
     }
-    let has_begun = |mark: &Mark| mark.phase.attempt().is_some_and(|attempt| takes_turn(context, mark, attempt.begun));
+    let has_begun = |mark: &Mark| mark.phase.attempt().is_some_and(|attempt| counts_as_canary(context, mark, attempt.begun));
     let is_waiting = |claim: &str| state.marks.claims.get(claim).is_some_and(|mark| mark.phase == Phase::Marked);
     // A canary that is only marked needs the budget itself.
     let needs_budget = state.recovery.canary.run.as_ref().is_some_and(|run| is_waiting(&run.claim));
@@ -67,7 +67,7 @@ pub fn for_drift(context: &PoolContext<'_>, state: &PoolState) -> Result<usize, 
     // Other nodes use the budget, too. Drift can wait for the end of their drains, but a mark would time out.
     let deleted = context.claims.iter().filter_map(|claim| claim.metadata.deletion_timestamp);
     let draining = if has_waiting_mark { deleted.filter(|at| !drain::is_hanging(context, Some(*at))).count() } else { 0 };
-    Ok(1 + draining + nodepool_budget::lasting_users(context)?.len())
+    Ok(1 + draining + nodepool_budget::lasting_consumers(context)?.len())
 }
 
 /// Whether a node with a workload is the canary or about to become it, while nodes without one can use all slots.
@@ -107,6 +107,6 @@ fn lacks_capacity(context: &PoolContext<'_>, state: &PoolState, claim: &str) -> 
 }
 
 /// Whether this mark counts as the canary: it began recently enough to test the current AMI, and its drain isn't stuck.
-fn takes_turn(context: &PoolContext<'_>, mark: &Mark, begun: Time) -> bool {
+fn counts_as_canary(context: &PoolContext<'_>, mark: &Mark, begun: Time) -> bool {
     begun >= canary::valid_since(context) && !drain::is_hanging(context, mark.phase.deleted())
 }

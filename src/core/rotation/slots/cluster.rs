@@ -22,14 +22,14 @@ pub struct DriftBudget {
 }
 
 /// Returns how many more rotations `--max-in-flight` allows, or `None` if the flag is not set.
-pub fn free(context: &PoolContext<'_>) -> Option<usize> {
+pub fn free_slots(context: &PoolContext<'_>) -> Option<usize> {
     context.config.max_in_flight.map(|max| max.saturating_sub(context.in_flight))
 }
 
 /// Returns the node counts for the drift budget under `--max-in-flight`. `at_once` is what the NodePool's own limits
 /// allow, and `started` is the number of rotations that it starts in this pass.
 pub fn drift_budget(context: &PoolContext<'_>, marks: &Marks, at_once: usize, started: usize) -> DriftBudget {
-    let Some(free) = free(context) else { return DriftBudget { kept: at_once, opened: at_once, slots: 0 } };
+    let Some(free) = free_slots(context) else { return DriftBudget { kept: at_once, opened: at_once, slots: 0 } };
     let count = |phase: Phase| marks.claims.values().filter(|mark| mark.phase == phase).count();
     let waiting_marks = count(Phase::Marked);
     let in_flight = context.claims.iter().filter(|claim| claim.is_leaving()).count() + waiting_marks;
@@ -46,20 +46,20 @@ pub fn in_flight(view: &View, records: &Records, config: &Config) -> usize {
     if config.max_in_flight.is_none() {
         return 0;
     }
-    let recorded: usize = records.pools.values().map(|stored| named(view, stored)).sum();
-    recorded + unrecorded(view, records)
+    let recorded: usize = records.pools.values().map(|stored| count_recorded(view, stored)).sum();
+    recorded + count_unrecorded(view, records)
 }
 
 /// Counts the rotations in flight that a NodePool's annotations list. This includes drifted nodes that Karpenter has
 /// begun to replace since the last write.
-fn named(view: &View, OfPool { anchors, marks, .. }: &OfPool) -> usize {
+fn count_recorded(view: &View, OfPool { anchors, marks, .. }: &OfPool) -> usize {
     let has_begun = |name: &String| view.claims.get(name).is_some_and(|claim| claim.is_disrupted_for_drift());
     let by_karpenter = marks.claims.iter().filter(|(name, mark)| mark.is_in_flight() || has_begun(name)).count();
     anchors.len() + by_karpenter
 }
 
 /// Counts the rotations that only their NodeClaims show, for example after `kubectl replace` of the NodePool.
-fn unrecorded(view: &View, records: &Records) -> usize {
+fn count_unrecorded(view: &View, records: &Records) -> usize {
     let mut count = 0;
     for claim in view.claims.values().filter(|claim| claim.is_marked() || claim.is_disrupted_for_drift()) {
         let Some(pool) = claim.pool().and_then(|name| view.pools.get(name)) else { continue };

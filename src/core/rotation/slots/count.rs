@@ -24,7 +24,7 @@ pub enum Method {
 }
 
 /// Returns how many nodes this method can start replacing in this pass, under the strictest of all limits.
-pub fn free(context: &PoolContext<'_>, state: &PoolState, method: Method) -> Result<usize, Missing> {
+pub fn free_slots(context: &PoolContext<'_>, state: &PoolState, method: Method) -> Result<usize, Missing> {
     if is_blocked(context, state, method) {
         return Ok(0);
     }
@@ -45,7 +45,7 @@ pub fn free(context: &PoolContext<'_>, state: &PoolState, method: Method) -> Res
         Method::Mark => least,
         Method::Drift if context.drifted().all(NodeClaim::is_leaving) => least,
         // A drain occupies its slot until its Pods have recovered, but Karpenter frees the slot when the node is gone.
-        Method::Drift => pdb::for_drift(context, least)?.saturating_sub(state.recovery.settling + state.recovery.late),
+        Method::Drift => pdb::drift_limit(context, least)?.saturating_sub(state.recovery.settling + state.recovery.late),
     })
 }
 
@@ -69,7 +69,7 @@ fn by_at_once(context: &PoolContext<'_>, state: &PoolState, method: Method) -> u
     let taken = match method {
         Method::Placeholder if context.max_surge() > 1 => in_flight,
         Method::Placeholder => recorded,
-        Method::Mark => recorded + surge::advancing(context) + context.claims.iter().filter(is_unrecorded).count(),
+        Method::Mark => recorded + surge::count_advancing(context) + context.claims.iter().filter(is_unrecorded).count(),
         Method::Drift => 0,
     };
     context.at_once().saturating_sub(taken)
@@ -78,7 +78,7 @@ fn by_at_once(context: &PoolContext<'_>, state: &PoolState, method: Method) -> u
 /// Returns the slots that `maxSurge` leaves. It only limits placeholders.
 fn by_max_surge(context: &PoolContext<'_>, state: &PoolState, method: Method) -> usize {
     match method {
-        Method::Placeholder => surge::free(context, state),
+        Method::Placeholder => surge::free_slots(context, state),
         Method::Mark | Method::Drift => ANY,
     }
 }
@@ -88,8 +88,8 @@ fn by_canary(context: &PoolContext<'_>, state: &PoolState, method: Method) -> Re
     match method {
         // `surge::free_slots` already applies the canary's limit.
         Method::Placeholder => Ok(ANY),
-        Method::Mark => Ok(canary::for_marks(context, state)),
-        Method::Drift => canary::for_drift(context, state),
+        Method::Mark => Ok(canary::mark_limit(context, state)),
+        Method::Drift => canary::drift_limit(context, state),
     }
 }
 
@@ -99,7 +99,7 @@ fn by_nodepool_budget(context: &PoolContext<'_>, state: &PoolState, method: Meth
     let taken = || state.marks.marked().count() + nodepool_budget::disrupted_by_others(context, &state.marks).len();
     match method {
         Method::Placeholder | Method::Drift => ANY,
-        Method::Mark => nodepool_budget::of_others(context).saturating_sub(taken()),
+        Method::Mark => nodepool_budget::allowed_by_user_entries(context).saturating_sub(taken()),
     }
 }
 
@@ -132,7 +132,7 @@ fn by_record(state: &PoolState, method: Method) -> usize {
 /// [`cluster::drift_budget`].
 fn by_cluster(context: &PoolContext<'_>, method: Method) -> usize {
     match method {
-        Method::Placeholder | Method::Mark => cluster::free(context).unwrap_or(ANY),
+        Method::Placeholder | Method::Mark => cluster::free_slots(context).unwrap_or(ANY),
         Method::Drift => ANY,
     }
 }

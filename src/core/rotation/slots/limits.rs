@@ -12,7 +12,7 @@ use crate::{
 };
 
 /// Returns the headroom that remains once each waiting mark has its replacement node.
-pub fn spare(context: &PoolContext<'_>, marks: &Marks) -> Spare {
+pub fn headroom_after_marks(context: &PoolContext<'_>, marks: &Marks) -> Spare {
     let mut spare = Spare::of(context.pool, context.claims);
     // A pass lists the NodeClaims before it sees an attempt begin, so the list may lack that replacement.
     let was_waiting = |name: &String| context.marks.claims.get(name).is_some_and(|mark| mark.phase == Phase::Marked);
@@ -24,7 +24,7 @@ pub fn spare(context: &PoolContext<'_>, marks: &Marks) -> Spare {
 
 /// Returns the headroom that remains once each placeholder and each waiting mark has its node. Karpenter alone would
 /// not enforce this, because it counts the nodes of one batch only once.
-pub fn beside_placeholders(context: &PoolContext<'_>) -> Spare {
+pub fn headroom_after_placeholders(context: &PoolContext<'_>) -> Spare {
     let has_host = |claim: &NodeClaim| {
         let is_bound = placeholder_of(context.view, &claim.metadata.name).and_then(node_of).is_some();
         is_bound || claim.metadata.is_deleting() || claim.metadata.annotation(keys::ROLLOUTS).is_some()
@@ -33,7 +33,7 @@ pub fn beside_placeholders(context: &PoolContext<'_>) -> Spare {
     let first = waiting.iter().filter_map(|claim| claim.metadata.stamp(keys::STARTED_AT).time()).min().unwrap_or(context.now);
     let new = context.claims.iter().filter(|new| new.is_for_placeholder() && new.metadata.creation_timestamp >= Some(first));
     let starting = new.filter(|new| !new.is("Initialized") && !new.metadata.is_deleting()).count();
-    let mut spare = spare(context, context.marks);
+    let mut spare = headroom_after_marks(context, context.marks);
     waiting.into_iter().skip(starting).for_each(|claim| spare.take(claim));
     spare
 }

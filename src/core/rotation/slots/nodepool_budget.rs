@@ -7,19 +7,19 @@ use crate::{
 };
 
 /// Returns how many nodes can be disrupted at a time under the budget entries that noderotation doesn't manage.
-pub fn of_others(context: &PoolContext<'_>) -> usize {
+pub fn allowed_by_user_entries(context: &PoolContext<'_>) -> usize {
     budget::allowed(&budget::of_others(context.pool), context.size.max(1), context.now)
 }
 
 /// Returns how many nodes can be disrupted at a time when the first mark is set. This includes noderotation's own entry
 /// for `driftInWindows`, which also limits marks.
-pub fn for_first_mark(context: &PoolContext<'_>) -> usize {
+pub fn allowed_for_first_mark(context: &PoolContext<'_>) -> usize {
     let ours = match context.config.max_in_flight {
         _ if !context.settings().drift_in_windows => usize::MAX,
         Some(_) => 1,
         None => context.at_once(),
     };
-    of_others(context).min(ours)
+    allowed_by_user_entries(context).min(ours)
 }
 
 /// Returns the NodeClaims that are being disrupted or deleted for a reason other than a recorded mark.
@@ -31,10 +31,10 @@ pub fn disrupted_by_others<'a>(context: &PoolContext<'a>, marks: &Marks) -> Vec<
 
 /// Returns a `DisruptionBlocked` Event if nodes are due, but other disruptions exhaust the NodePool disruption budgets.
 /// Karpenter doesn't report that.
-pub fn used_up(context: &PoolContext<'_>, marks: &Marks) -> Option<Notice> {
+pub fn exhausted_event(context: &PoolContext<'_>, marks: &Marks) -> Option<Notice> {
     let others = disrupted_by_others(context, marks);
     let first = &others.first()?.metadata.name;
-    let budget = of_others(context);
+    let budget = allowed_by_user_entries(context);
     if others.len() < budget || context.candidates().is_empty() {
         return None;
     }
@@ -51,7 +51,7 @@ pub fn used_up(context: &PoolContext<'_>, marks: &Marks) -> Option<Notice> {
 /// Karpenter counts such nodes without reporting them (`NodePoolStatsFromNodes` in its
 /// `pkg/controllers/disruption/helpers.go`). A NodeClaim stays Ready when its Node is not, so this reads full Node
 /// objects.
-pub fn lasting_users(context: &PoolContext<'_>) -> Result<Vec<String>, Missing> {
+pub fn lasting_consumers(context: &PoolContext<'_>) -> Result<Vec<String>, Missing> {
     let unready = context.view.or_default(context.view.unready_nodes(context.name()).map(Some))?;
     let user = |claim: &&NodeClaim| {
         if !claim.is("Initialized") || claim.is("InstanceTerminating") {

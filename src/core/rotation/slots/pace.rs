@@ -34,7 +34,7 @@ pub struct Limit {
 
 /// Returns the strictest limit from PDBs, workloads, `spec.limits` and `--max-in-flight`, if it allows at most `slots`
 /// nodes at a time.
-pub fn limit(context: &PoolContext<'_>, slots: usize) -> Result<Option<Limit>, Missing> {
+pub fn strictest_limit(context: &PoolContext<'_>, slots: usize) -> Result<Option<Limit>, Missing> {
     let by_cluster = context.config.max_in_flight.map(|nodes| Limit { nodes, cause: "--max-in-flight".into() });
     let limits = [by_workloads(context, slots)?, by_nodepool_limits(context, slots), by_cluster];
     Ok(limits.into_iter().flatten().filter(|limit| limit.nodes <= slots).min_by_key(|limit| limit.nodes))
@@ -61,7 +61,7 @@ fn by_workloads(context: &PoolContext<'_>, slots: usize) -> Result<Option<Limit>
     staying.sort_by_key(|claim| claim.metadata.creation_timestamp);
     // Nodes of one age have the same workloads, so the sample is spread over all ages.
     let step = staying.len().div_ceil((slots * ROUNDS).clamp(SAMPLE.0, SAMPLE.1)).max(1);
-    let sample = Missing::all(staying.iter().step_by(step).map(|claim| context.view.or_default(needs_of(context, claim))))?;
+    let sample = Missing::all(staying.iter().step_by(step).map(|claim| context.view.or_default(shares_when_healthy(context, claim))))?;
     let mut rounds: Vec<Shares> = Vec::new();
     let mut conflicts: BTreeMap<&str, usize> = BTreeMap::new();
     for needs in &sample {
@@ -77,7 +77,7 @@ fn by_workloads(context: &PoolContext<'_>, slots: usize) -> Result<Option<Limit>
 
 /// Returns how many Pods this node's drain evicts from each PDB and workload, and how many disruptions those allow
 /// while all their Pods are Ready.
-fn needs_of(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Shares, Missing> {
+fn shares_when_healthy(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Shares, Missing> {
     let view = context.view;
     let pods = view.pods_of_claim(claim)?;
     Missing::both(

@@ -31,30 +31,30 @@ pub struct PdbUse {
 impl PdbUse {
     /// Reserves the PDB disruptions that this node needs. Returns false, and reserves nothing, if other nodes leave too
     /// few.
-    pub fn take(&mut self, context: &PoolContext<'_>, marks: &Marks, claim: &NodeClaim) -> Result<bool, Missing> {
-        let Some(own) = self.fitting(context, marks, claim)? else { return Ok(false) };
+    pub fn try_reserve(&mut self, context: &PoolContext<'_>, marks: &Marks, claim: &NodeClaim) -> Result<bool, Missing> {
+        let Some(own) = self.shares_if_allowed(context, marks, claim)? else { return Ok(false) };
         self.started.extend(own);
         Ok(true)
     }
 
     /// Returns the PDB disruptions that this node needs, or `None` if the nodes in flight or starting leave too few.
-    pub fn fitting(&mut self, context: &PoolContext<'_>, marks: &Marks, claim: &NodeClaim) -> Result<Option<Shares>, Missing> {
+    pub fn shares_if_allowed(&mut self, context: &PoolContext<'_>, marks: &Marks, claim: &NodeClaim) -> Result<Option<Shares>, Missing> {
         let own = shares(context, claim)?;
         if !own.0.is_empty() && self.in_flight.is_none() {
-            self.in_flight = Some(in_flight(context, marks)?);
+            self.in_flight = Some(shares_in_flight(context, marks)?);
         }
         Ok(own.beside(self.in_flight.as_ref().unwrap_or(&Shares::default())).filter(|own| self.started.admit(own)))
     }
 }
 
 /// Returns `at_once` if the PDBs allow any `at_once` drifted nodes to be drained together, and otherwise 1.
-pub fn for_drift(context: &PoolContext<'_>, at_once: usize) -> Result<usize, Missing> {
+pub fn drift_limit(context: &PoolContext<'_>, at_once: usize) -> Result<usize, Missing> {
     let mut next: Vec<&NodeClaim> = context.drifted().collect();
     if at_once < 2 || next.iter().all(|claim| claim.spec.grace().is_none()) {
         return Ok(at_once);
     }
     next.sort_by_key(|claim| (!claim.is_leaving(), claim.drifted_at()));
-    let allow = |count: usize| allow_any(context, next.iter().copied().take(count), at_once);
+    let allow = |count: usize| allow_every_combination(context, next.iter().copied().take(count), at_once);
     // If any nodes share a PDB, the first few usually do. The Pods of the others then don't need to be listed.
     let is_safe = allow(FIRST_DRIFTED)? && allow(DRIFTED.max(2 * at_once))?;
     Ok(if is_safe { at_once } else { 1 })
@@ -62,7 +62,7 @@ pub fn for_drift(context: &PoolContext<'_>, at_once: usize) -> Result<usize, Mis
 
 /// Returns the PDB disruptions needed by the nodes in flight in all NodePools. `marks` is this NodePool's updated
 /// record.
-fn in_flight(context: &PoolContext<'_>, marks: &Marks) -> Result<Shares, Missing> {
+fn shares_in_flight(context: &PoolContext<'_>, marks: &Marks) -> Result<Shares, Missing> {
     let others = context.records.pools.iter().filter(|(pool, _)| **pool != context.name()).map(|(_, other)| &*other.marks);
     let by_karpenter = others.chain([marks]).flat_map(|marks| &marks.claims).filter(|(_, mark)| mark.is_in_flight());
     let names: BTreeSet<&str> = by_karpenter.map(|(name, _)| name.as_str()).chain(context.records.anchored()).collect();
@@ -74,7 +74,11 @@ fn in_flight(context: &PoolContext<'_>, marks: &Marks) -> Result<Shares, Missing
 
 /// Whether the PDBs allow every combination of `at_once` of these nodes to be drained together. Karpenter chooses which
 /// drifted nodes it replaces.
-fn allow_any<'a>(context: &PoolContext<'_>, claims: impl Iterator<Item = &'a NodeClaim>, at_once: usize) -> Result<bool, Missing> {
+fn allow_every_combination<'a>(
+    context: &PoolContext<'_>,
+    claims: impl Iterator<Item = &'a NodeClaim>,
+    at_once: usize,
+) -> Result<bool, Missing> {
     let mut by_budget: BTreeMap<_, Vec<Share>> = BTreeMap::new();
     for (budget, share) in Missing::all(claims.map(|claim| shares(context, claim)))?.into_iter().flat_map(|own| own.0) {
         by_budget.entry(budget).or_default().push(share);

@@ -51,21 +51,21 @@ pub struct Slots<'a> {
 
 impl<'a> Slots<'a> {
     /// Computes the NodePool's free slots and headroom before this pass starts anything.
-    pub fn of(context: &'a PoolContext<'a>, state: &'a PoolState) -> Result<Self, Missing> {
-        let would_mark = state.marks.in_flight() == 0 && surge::advancing(context) == 0 && state.blockers.allow(Act::GoByMarks);
+    pub fn new(context: &'a PoolContext<'a>, state: &'a PoolState) -> Result<Self, Missing> {
+        let would_mark = state.marks.in_flight() == 0 && surge::count_advancing(context) == 0 && state.blockers.allow(Act::GoByMarks);
         Ok(Self {
             context,
             state,
-            placeholders: count::free(context, state, Method::Placeholder)?,
-            marks: count::free(context, state, Method::Mark)?,
+            placeholders: count::free_slots(context, state, Method::Placeholder)?,
+            marks: count::free_slots(context, state, Method::Mark)?,
             marked: 0,
             is_canary_taken: canary::is_taken_for_workloads(context, state)?,
-            spare: limits::spare(context, &state.marks),
-            beside_placeholders: (!context.anchors.is_empty()).then(|| limits::beside_placeholders(context)),
+            spare: limits::headroom_after_marks(context, &state.marks),
+            beside_placeholders: (!context.anchors.is_empty()).then(|| limits::headroom_after_placeholders(context)),
             pdbs: PdbUse::default(),
             workload_shares: Shares::default(),
             room: state.recovery.moved.room(),
-            used_up: if would_mark { nodepool_budget::used_up(context, &state.marks) } else { None },
+            used_up: if would_mark { nodepool_budget::exhausted_event(context, &state.marks) } else { None },
         })
     }
 
@@ -77,7 +77,7 @@ impl<'a> Slots<'a> {
     /// Whether a slot and headroom are available for marking this node. An idle NodePool gets one mark even without
     /// headroom: its Pods may fit on the other nodes, and only Karpenter knows that.
     pub fn admit_mark(&self, claim: &NodeClaim) -> bool {
-        let is_idle = self.is_first_mark() && surge::advancing(self.context) == 0;
+        let is_idle = self.is_first_mark() && surge::count_advancing(self.context) == 0;
         self.free_marks() > 0 && (is_idle || self.spare.holds(claim))
     }
 
@@ -85,7 +85,7 @@ impl<'a> Slots<'a> {
     /// The placeholder's own check of `spec.limits` doesn't count those.
     pub fn admit_placeholder(&self, claim: &NodeClaim) -> bool {
         let stored = self.context.marks;
-        self.placeholders > 0 && (stored.in_flight() == 0 || limits::spare(self.context, stored).holds(claim))
+        self.placeholders > 0 && (stored.in_flight() == 0 || limits::headroom_after_marks(self.context, stored).holds(claim))
     }
 
     /// Whether the rotations by placeholder in flight leave a slot and headroom for this node.
@@ -101,19 +101,19 @@ impl<'a> Slots<'a> {
     }
 
     /// Returns a blocker if the node must wait for a PDB that it shares with nodes in flight.
-    pub fn behind_own_drains(&mut self, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
+    pub fn shared_pdb_blocker(&mut self, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
         let is_beside_marks = self.state.marks.in_flight() > 0 && self.admit_mark(claim);
         if !is_beside_marks && !self.is_beside_placeholders() {
             return Ok(None);
         }
-        let fits = self.pdbs.fitting(self.context, &self.state.marks, claim)?.is_some();
+        let fits = self.pdbs.shares_if_allowed(self.context, &self.state.marks, claim)?.is_some();
         let waits = !fits && self.can_wait(claim, BlockerCode::OwnDrains)?;
-        Ok(waits.then(own_drains))
+        Ok(waits.then(own_drains_blocker))
     }
 
     /// Returns a blocker if this node has a workload and must wait for the canary, after a canary without one has
     /// opened the slots.
-    pub fn behind_canary(&self, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
+    pub fn canary_blocker(&self, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
         if !self.is_canary_taken || overrides::reason_for(self.context, claim, BlockerCode::CanaryPending)?.is_some() {
             return Ok(None);
         }
@@ -122,13 +122,13 @@ impl<'a> Slots<'a> {
 
     /// Reserves a slot for marking this node, or returns the blocker if its PDBs, its workloads or the record have no
     /// room.
-    pub fn take_mark(&mut self, claim: &NodeClaim) -> Result<Result<(), Blocker>, Missing> {
+    pub fn reserve_mark(&mut self, claim: &NodeClaim) -> Result<Result<(), Blocker>, Missing> {
         let pods = self.context.view.pods_of_claim(claim)?;
         let bytes: usize = pods.ready_workloads().iter().map(Workload::bytes).sum();
         let fits_record = bytes <= self.room || self.is_first_mark();
         let shares = ready_replicas::shares(self.context, claim)?;
-        if !fits_record || !self.workload_shares.admit(&shares) || !self.pdbs.take(self.context, &self.state.marks, claim)? {
-            return Ok(Err(own_drains()));
+        if !fits_record || !self.workload_shares.admit(&shares) || !self.pdbs.try_reserve(self.context, &self.state.marks, claim)? {
+            return Ok(Err(own_drains_blocker()));
         }
         self.workload_shares.extend(shares);
         self.room = self.room.saturating_sub(bytes);
@@ -141,14 +141,14 @@ impl<'a> Slots<'a> {
 
     /// Reserves the slot for this node's placeholder, in place of all marks of this pass, or returns the blocker that
     /// makes it wait. On success, it returns a warning if the drain will queue behind other drains for a PDB.
-    pub fn take_placeholder(&mut self, claim: &NodeClaim) -> Result<Result<Option<Notice>, Blocker>, Missing> {
+    pub fn reserve_placeholder(&mut self, claim: &NodeClaim) -> Result<Result<Option<Notice>, Blocker>, Missing> {
         let (context, marks) = (self.context, &self.state.marks);
         let mut pdbs = PdbUse::default();
         let can_wait = self.can_wait(claim, BlockerCode::SharedBudget)?;
-        if (can_wait && !pdbs.take(context, marks, claim)?) || !self.fits_record_beside_placeholders(claim)? {
-            return Ok(Err(own_drains()));
+        if (can_wait && !pdbs.try_reserve(context, marks, claim)?) || !self.fits_record_beside_placeholders(claim)? {
+            return Ok(Err(own_drains_blocker()));
         }
-        let queues = !can_wait && self.is_beside_placeholders() && pdbs.fitting(context, marks, claim)?.is_none();
+        let queues = !can_wait && self.is_beside_placeholders() && pdbs.shares_if_allowed(context, marks, claim)?.is_none();
         self.workload_shares = ready_replicas::shares(context, claim)?;
         self.pdbs = pdbs;
         Ok(Ok(queues.then(|| force_expected(context, claim))))
@@ -192,7 +192,7 @@ impl<'a> Slots<'a> {
 }
 
 /// Returns the quiet blocker for a node that waits for other rotations.
-fn own_drains() -> Blocker {
+fn own_drains_blocker() -> Blocker {
     Blocker::new(BlockerCode::OwnDrains, "other nodes are being replaced")
 }
 

@@ -42,7 +42,7 @@ pub fn plan(context: PoolContext<'_>, state: PoolState) -> Result<Step, Missing>
     let Followed { marks, flights, bookkeeping: of_marks, prelaunch } = followed;
     let mut planning = search_if_room(&context, &state, &marks, &running)?;
     let (guard, for_drift) =
-        Missing::both(drift::guard::protect_held_nodes(&context, &state), count::free(&context, &state, Method::Drift))?;
+        Missing::both(drift::guard::protect_held_nodes(&context, &state), count::free_slots(&context, &state, Method::Drift))?;
     let moved = Moved { protected: guard.protected, ..state.recovery.moved.clone() };
     let changed = context.stored.moved.changed_to(&moved);
     let of_recovery = recovery::bookkeeping::plan(&context, &state.recovery, changed.as_ref());
@@ -157,7 +157,7 @@ fn has_room_for_start(context: &PoolContext<'_>, state: &PoolState, running: &[C
         return false;
     }
     match (context.settings().by, context.anchors, running) {
-        (Way::Placeholder, ..) => surge::free(context, state) > 0 && running.iter().all(goes_well),
+        (Way::Placeholder, ..) => surge::free_slots(context, state) > 0 && running.iter().all(goes_well),
         // The wait for a held node may take days, and must not stop a large NodePool.
         (Way::Karpenter, [anchor], [next]) => placeholder::needs_no_node(context, anchor, next),
         (Way::Karpenter, ..) => false,
@@ -170,8 +170,8 @@ fn wait_for_slot(context: &PoolContext<'_>, state: &PoolState, planning: &Planni
         return Wait::NOTHING;
     }
     let has_work = !context.candidates().is_empty() && state.blockers.gates().next().is_none();
-    let is_free = has_work && surge::free(context, state) > 0;
-    state.wait().and(Wait::until(if is_free { Some(context.horizon()) } else { surge::first_cooled(context) }))
+    let is_free = has_work && surge::free_slots(context, state) > 0;
+    state.wait().and(Wait::until(if is_free { Some(context.horizon()) } else { surge::next_cooldown_end(context) }))
 }
 
 /// Merges the commands of a NodePool into one, without writes. Its action is that of the first rotation that does more

@@ -149,7 +149,7 @@ pub fn choose(
     }
     // Both methods need the Node, so it is read in the same round.
     let object = || context.view.node(&candidate.node);
-    if let Some(wait) = slots.behind_own_drains(claim).map_err(|missing| missing.and(object()))? {
+    if let Some(wait) = slots.shared_pdb_blocker(claim).map_err(|missing| missing.and(object()))? {
         return Ok(Choice::Skip(wait));
     }
     let needs_placeholder = candidate.due == Due::Drift
@@ -161,7 +161,7 @@ pub fn choose(
     if !needs_placeholder && !slots.admit_mark(claim) {
         return Ok(Choice::Queued);
     }
-    if let Some(wait) = slots.behind_canary(claim).map_err(|missing| missing.and(object()))? {
+    if let Some(wait) = slots.canary_blocker(claim).map_err(|missing| missing.and(object()))? {
         return Ok(Choice::Skip(wait));
     }
     let hold = node::hold(context, claim).map_err(|missing| missing.and(object()))?;

@@ -68,7 +68,7 @@ fn queued_claims<'a>(context: &PoolContext<'a>, state: &PoolState) -> Vec<&'a No
         return Vec::new();
     }
     // Karpenter may still launch a node for the mark, so each placeholder needs its own room within the limits.
-    let mut spare = limits::spare(context, &state.marks);
+    let mut spare = limits::headroom_after_marks(context, &state.marks);
     queue.retain(|claim| {
         let fits = spare.holds(claim);
         spare.take(claim);

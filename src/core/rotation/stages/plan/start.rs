@@ -178,7 +178,7 @@ impl<'a> Search<'a> {
         Ok(Self {
             context,
             state,
-            slots: Slots::of(context, state)?,
+            slots: Slots::new(context, state)?,
             by_placeholder: None,
             to_mark: Vec::new(),
             held: Vec::new(),
@@ -282,7 +282,7 @@ impl<'a> Search<'a> {
     fn try_either_way(&mut self, selected: Selected<'a>, turn: Turn) -> Result<(), Missing> {
         match select::choose(self.context, self.state, &mut self.slots, selected, turn)? {
             Choice::Placeholder => self.try_placeholder(selected)?,
-            Choice::Karpenter => match self.slots.take_mark(selected.claim)? {
+            Choice::Karpenter => match self.slots.reserve_mark(selected.claim)? {
                 Ok(()) => self.to_mark.push(selected),
                 Err(blocker) => self.skipped.push(blocker),
             },
@@ -303,7 +303,7 @@ impl<'a> Search<'a> {
             return Ok(());
         }
         let started = match placeholder::start(self.context, candidate, claim)? {
-            Ok(command) => self.slots.take_placeholder(claim)?.map(|warning| (command, warning)),
+            Ok(command) => self.slots.reserve_placeholder(claim)?.map(|warning| (command, warning)),
             Err(blocker) => Err(blocker),
         };
         match started {

@@ -1,17 +1,17 @@
 //! Describes NodePools through Events, the history and estimates. Nothing here replaces a node.
 
 pub(super) mod assessment;
+pub(super) mod drain_warnings;
 pub mod estimate;
 pub(super) mod events;
 pub mod force;
 pub mod history;
-pub(super) mod losses;
-pub(super) mod once;
+pub(super) mod missed_windows;
+pub(super) mod one_off_window;
 pub(super) mod override_events;
 pub(super) mod pace;
 pub(super) mod preview;
 mod repairs;
 pub(super) mod restart;
-pub(super) mod stalled;
+pub(super) mod stalled_drift;
 mod unreadable;
-pub(super) mod windows;

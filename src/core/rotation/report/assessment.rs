@@ -14,7 +14,7 @@ use crate::{
 };
 
 /// Builds the NodePool's [`Assessment`]. The caller fills in the counts of drifted and held nodes.
-pub fn of_pool(
+pub fn build(
     mut context: PoolContext<'_>,
     state: PoolState,
     skipped: &[Blocker],
@@ -23,7 +23,7 @@ pub fn of_pool(
     drift: Drift,
 ) -> Assessment {
     let mut census = context.census.take().unwrap_or_default();
-    leave_out(&mut census, skipped);
+    reclassify_skipped(&mut census, skipped);
     let describe = |(flight, command): (InFlight, &Command)| InFlight {
         waiting_for: command.waiting_for.clone(),
         next: command.action,
@@ -78,7 +78,7 @@ fn down_by_force(context: &PoolContext<'_>, recovery: &Recovery) -> Vec<String> 
 }
 
 /// Removes held and rejected nodes from the census's candidates, and counts them in their own buckets instead.
-fn leave_out(census: &mut Census, skipped: &[Blocker]) {
+fn reclassify_skipped(census: &mut Census, skipped: &[Blocker]) {
     let moved: BTreeMap<&str, Bucket> = skipped.iter().filter_map(Blocker::bucket).collect();
     census.candidates.retain(|candidate| !moved.contains_key(candidate.claim.as_str()));
     for bucket in moved.values() {

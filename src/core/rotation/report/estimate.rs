@@ -164,10 +164,10 @@ impl Basis<'_> {
         let mut needs = BTreeSet::new();
         self.in_pool(pool, |context| {
             for claim in claims.iter().filter_map(|name| context.claim(name)) {
-                match hold(context, claim) {
-                    Ok(Check::Free) => drop(holds.insert(claim.metadata.name.clone(), None)),
-                    Ok(Check::Held(held)) => drop(holds.insert(claim.metadata.name.clone(), Some(held))),
-                    Ok(Check::Unread) => {}
+                match check_hold(context, claim) {
+                    Ok(HoldCheck::Free) => drop(holds.insert(claim.metadata.name.clone(), None)),
+                    Ok(HoldCheck::Held(held)) => drop(holds.insert(claim.metadata.name.clone(), Some(held))),
+                    Ok(HoldCheck::Unread) => {}
                     Err(Missing(missing)) => needs.extend(missing.into_iter().filter(|need| !self.view.facts.failed.contains_key(need))),
                 }
             }
@@ -190,25 +190,25 @@ impl Basis<'_> {
 }
 
 /// The result of checking one node for a lasting hold.
-enum Check {
+enum HoldCheck {
     Free,
     Held(Held),
     Unread,
 }
 
 /// Checks whether something lasting keeps this node from being replaced, and what happens at its last chance.
-fn hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Check, Missing> {
+fn check_hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<HoldCheck, Missing> {
     if claim.node().is_none() {
-        return Ok(Check::Free);
+        return Ok(HoldCheck::Free);
     }
     let (hold, irreplaceable) = Missing::both(node::hold(context, claim), pods::unschedulable_pod_blocker(context, claim))?;
     let hold = hold.filter(|hold| !node::is_brief(context, claim, hold));
     // A full NodePool is a gate for all its nodes.
     let is_full = headroom::full(context.pool, context.claims.len()).is_some();
     let no_placeholder = repairs::placeholder_obstacle(context, claim)?.filter(|_| !is_full);
-    let Some(hold) = irreplaceable.or(no_placeholder).or(hold) else { return Ok(Check::Free) };
+    let Some(hold) = irreplaceable.or(no_placeholder).or(hold) else { return Ok(HoldCheck::Free) };
     if hold.code == BlockerCode::Unreadable {
-        return Ok(Check::Unread);
+        return Ok(HoldCheck::Unread);
     }
     let last_resort = match (hold.code.override_effect(), claim.spec.grace()) {
         _ if hold.code.overridden_by() == [Urgency::Requested] => LastResort::OnRequest,
@@ -216,7 +216,7 @@ fn hold(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Check, Missing> 
         (Some(Then::AwaitsPods | Then::NeedsGrace), Some(grace)) => LastResort::Forced(grace),
         (Some(Then::AwaitsPods | Then::GoesLast | Then::Lifted), _) => LastResort::Drained,
     };
-    Ok(Check::Held(Held { why: hold.detail, last_resort }))
+    Ok(HoldCheck::Held(Held { why: hold.detail, last_resort }))
 }
 
 /// A node that gets a rotation if a window has time for it.
@@ -241,7 +241,7 @@ fn forecast(context: &PoolContext<'_>, seen: &Assessment, holds: &Holds) -> Fore
     let upcoming = if context.policy.is_some() { rules.upcoming(context.claims) } else { Vec::new() };
     let mut upcoming: BTreeMap<String, Candidate> = upcoming.into_iter().map(|candidate| (candidate.claim.clone(), candidate)).collect();
     let has_drift = upcoming.values().any(|candidate| candidate.due == Due::Drift);
-    let gate = gate(context, seen);
+    let gate = open_ended_gate(context, seen);
     let is_stuck = seen.gates.iter().any(|gate| gate.code == BlockerCode::StuckDrains);
     let slot_is_free = if is_stuck { hanging::first_release(context) } else { Some(context.now) };
 
@@ -252,7 +252,7 @@ fn forecast(context: &PoolContext<'_>, seen: &Assessment, holds: &Holds) -> Fore
         let is_left_to_karpenter = settings.drift_in_windows && claim.drifted_at().is_some();
         let stops_only_placeholders = |gate: &Blocker| matches!(gate.code, BlockerCode::StaticPool | BlockerCode::StuckDrains);
         let gate = gate.as_ref().filter(|gate| !(is_left_to_karpenter && stops_only_placeholders(gate)));
-        let node = unreplaced(context, seen, claim, candidate.as_ref(), holds, gate);
+        let node = estimate_without_rotation(context, seen, claim, candidate.as_ref(), holds, gate);
         queue.extend(candidate.filter(|_| gate.is_none_or(is_overridden_before_expiration)).and_then(|candidate| {
             let slot_is_free = if is_left_to_karpenter { context.now } else { slot_is_free? };
             let from = earliest_start(context, claim, &node)?.max(slot_is_free);
@@ -265,7 +265,7 @@ fn forecast(context: &PoolContext<'_>, seen: &Assessment, holds: &Holds) -> Fore
     let limit = seen.derivation.filter(|seen| seen.is_pace_limited).and_then(|seen| usize::try_from(seen.at_once).ok());
     let derivation = limit.map_or(derivation, |nodes| derivation.limited_to(nodes, &settings, context.schedule));
     let from = first_start(context, seen, derivation.t_rot_est + settings.cooldown_after);
-    let starts = starts(context, &settings, &derivation, from, &queue);
+    let starts = assign_starts(context, &settings, &derivation, from, &queue);
     for queued in &queue {
         let node = &mut nodes[queued.index];
         match starts.get(&queued.index) {
@@ -280,7 +280,7 @@ fn forecast(context: &PoolContext<'_>, seen: &Assessment, holds: &Holds) -> Fore
 }
 
 /// Returns the gate that blocks the NodePool for an unknown time, preferring one that needs a user's action.
-fn gate(context: &PoolContext<'_>, seen: &Assessment) -> Option<Blocker> {
+fn open_ended_gate(context: &PoolContext<'_>, seen: &Assessment) -> Option<Blocker> {
     let closed = seen
         .gates
         .iter()
@@ -303,7 +303,7 @@ fn is_overridden_before_expiration(gate: &Blocker) -> bool {
 }
 
 /// Returns the estimate for a node if no new rotation replaces it, including any obstacle to a rotation.
-fn unreplaced(
+fn estimate_without_rotation(
     context: &PoolContext<'_>,
     seen: &Assessment,
     claim: &NodeClaim,
@@ -382,7 +382,13 @@ fn first_start(context: &PoolContext<'_>, seen: &Assessment, service: TimeDelta)
 
 /// Assigns start times in the coming windows to the queued nodes, and returns them by node index. Each start goes to
 /// the most urgent node that is due by then.
-fn starts(context: &PoolContext<'_>, settings: &Settings, derivation: &Derivation, from: Time, queue: &[Queued]) -> BTreeMap<usize, Time> {
+fn assign_starts(
+    context: &PoolContext<'_>,
+    settings: &Settings,
+    derivation: &Derivation,
+    from: Time,
+    queue: &[Queued],
+) -> BTreeMap<usize, Time> {
     let mut coming: Vec<&Queued> = queue.iter().collect();
     coming.sort_by_key(|queued| std::cmp::Reverse(queued.from));
     let mut due = BTreeSet::new();

@@ -13,7 +13,7 @@ use crate::{
 
 /// Returns the Events about the NodePool's condition: findings, policy problems, pauses, invalid annotations, and nodes
 /// that are too old or too short-lived.
-pub fn of_pool(context: &PoolContext<'_>, state: &PoolState) -> Vec<Notice> {
+pub fn pool_events(context: &PoolContext<'_>, state: &PoolState) -> Vec<Notice> {
     let pool = &context.pool.metadata;
     let mut events: Vec<Notice> = state.findings.iter().map(|finding| Notice::of_finding(finding, pool)).collect();
     for gate in state.blockers.gates() {

@@ -41,11 +41,11 @@ pub fn expected(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Notice> 
     }
     queues.into_iter().find_map(|((namespace, budget, allowed), pods)| {
         if allowed == 0 {
-            return never_allowed(context, claim, &format!("{namespace}/{}", budget.unwrap_or_default()), &pods);
+            return blocking_pdb_warning(context, claim, &format!("{namespace}/{}", budget.unwrap_or_default()), &pods);
         }
         let start = pods.iter().filter_map(|pod| time_to_start(pod)).min()?;
         let waits = (i32::try_from(pods.len()).ok()? - 1).checked_div(allowed).filter(|waits| *waits > 0)?;
-        let needed = start * waits + pods.iter().map(|pod| own_grace(pod)).max()?;
+        let needed = start * waits + pods.iter().map(|pod| pod_grace_period(pod)).max()?;
         (needed >= grace).then(|| {
             let (name, count, budget) = (&claim.metadata.name, pods.len(), budget.unwrap_or_default());
             let [start, needed, grace] = [start, needed, grace].map(format_duration);
@@ -61,7 +61,7 @@ pub fn expected(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Notice> 
 
 /// Returns the `ForceExpected` warning for Pods whose PDB allows no disruptions. Pods that have opted in are left out:
 /// they are meant to be deleted at the end of the grace period.
-fn never_allowed(context: &PoolContext<'_>, claim: &NodeClaim, budget: &str, pods: &[&Pod]) -> Option<Notice> {
+fn blocking_pdb_warning(context: &PoolContext<'_>, claim: &NodeClaim, budget: &str, pods: &[&Pod]) -> Option<Notice> {
     let (name, grace) = (&claim.metadata.name, format_duration(claim.spec.grace()?));
     let held = Vec::from_iter(pods.iter().filter(|pod| !eviction::has_opted_in(pod)).map(|pod| pod_name(pod)));
     (!held.is_empty()).then(|| {
@@ -82,7 +82,7 @@ fn time_to_start(pod: &Pod) -> Option<TimeDelta> {
 
 /// Returns the Pod's `terminationGracePeriodSeconds`. Karpenter deletes a Pod that long before its node's grace period
 /// ends (its `pkg/controllers/node/termination/terminator/eviction.go`).
-fn own_grace(pod: &Pod) -> TimeDelta {
+fn pod_grace_period(pod: &Pod) -> TimeDelta {
     let seconds = pod.spec.as_ref().and_then(|spec| spec.termination_grace_period_seconds).unwrap_or(30);
     TimeDelta::seconds(seconds.clamp(0, i32::MAX.into()))
 }
@@ -94,7 +94,7 @@ pub fn count(context: &PoolContext<'_>, counted: &mut BTreeSet<String>) -> Resul
     counted.retain(|name| context.claim(name).is_some());
     let draining = context.claims.iter().filter(|claim| claim.metadata.is_deleting() && context.is_in_flight(&claim.metadata.name));
     let uncounted = draining.filter(|claim| !counted.contains(&claim.metadata.name));
-    let found = Missing::all(uncounted.map(|claim| context.view.or_default(forced(context, claim))))?;
+    let found = Missing::all(uncounted.map(|claim| context.view.or_default(forced_drain_event(context, claim))))?;
     let events: Vec<Notice> = found.into_iter().flatten().collect();
     counted.extend(events.iter().map(|event| event.subject.clone()));
     Ok(events)
@@ -102,7 +102,7 @@ pub fn count(context: &PoolContext<'_>, counted: &mut BTreeSet<String>) -> Resul
 
 /// Returns a `DrainForced` Event if Karpenter is about to delete Pods of this draining node despite their PDBs or
 /// protection.
-fn forced(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Notice>, Missing> {
+fn forced_drain_event(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Notice>, Missing> {
     let Some((deleted, grace)) = claim.metadata.deletion_timestamp.zip(claim.spec.grace()) else { return Ok(None) };
     // A node that expired during its rotation is counted as an expiration instead.
     if claim.deadline().is_some_and(|deadline| deadline <= deleted) {
@@ -111,14 +111,14 @@ fn forced(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Notice>
     let end: Time = later(deleted, grace);
     let pods = context.view.pods_of_claim(claim)?;
     let is_evicted = |pod: &&Pod| eviction::is_waited_for(pod, context.now) && !is_placeholder(pod, &context.config.placeholder.namespace);
-    let due: Vec<&Pod> = pods.iter().filter(is_evicted).filter(|pod| later(end, -own_grace(pod)) <= context.horizon()).collect();
+    let due: Vec<&Pod> = pods.iter().filter(is_evicted).filter(|pod| later(end, -pod_grace_period(pod)) <= context.horizon()).collect();
     context.view.budgets_of(due.iter().copied())?;
     let budgets = &context.view.facts.budgets;
     if limits::of_budgets(pods, budgets).is_some() {
         return Ok(None);
     }
     let is_held = |pod: &Pod| !pod.metadata.is_deleting() && !eviction::holding([(pod, None)].into_iter(), budgets, context.now).is_empty();
-    let is_never_asked = |pod: &Pod| own_grace(pod) >= grace && beside(pod, budgets).selecting(pod).next().is_some();
+    let is_never_asked = |pod: &Pod| pod_grace_period(pod) >= grace && beside(pod, budgets).selecting(pod).next().is_some();
     let ended: BTreeSet<String> = due.into_iter().filter(|pod| is_held(pod) || is_never_asked(pod)).map(pod_name).collect();
     Ok((!ended.is_empty()).then(|| {
         let (name, pods) = (&claim.metadata.name, first_of(ended, NAMED, [", "; 2]));

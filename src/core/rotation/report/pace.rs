@@ -18,7 +18,7 @@ const OF_PACE: [Code; 4] = [Code::ThroughputBelowArrival, Code::ThroughputBurstS
 
 /// Returns how many nodes can be replaced at a time if something other than the slots limits that, and recomputes the
 /// throughput findings for that number. It only does so for commands, not in passes.
-pub fn correct(
+pub fn correct_findings(
     context: &PoolContext<'_>,
     policy: &Policy,
     population: Population<'_>,

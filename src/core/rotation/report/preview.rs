@@ -1,6 +1,6 @@
 //! Previews what blocks the next candidates, even while no rotation can start.
 
-use super::{losses, repairs};
+use super::{drain_warnings, repairs};
 use crate::{
     api::karpenter::NodeClaim,
     candidates::Census,
@@ -18,7 +18,7 @@ use crate::{
 };
 
 /// Returns the next candidates, each with its hold if it has one.
-fn holds<'a>(context: &PoolContext<'a>) -> Result<Vec<(&'a NodeClaim, Option<Blocker>)>, Missing> {
+fn next_candidates_with_holds<'a>(context: &PoolContext<'a>) -> Result<Vec<(&'a NodeClaim, Option<Blocker>)>, Missing> {
     let claims = context.candidates().iter().take(BATCH_SIZE).filter_map(|candidate| context.claim(&candidate.claim));
     Missing::all(claims.map(|claim| node::hold(context, claim).map(|hold| (claim, hold))))
 }
@@ -28,7 +28,7 @@ pub fn are_all_held(context: &PoolContext<'_>, census: &Census) -> Result<bool, 
     if census.outstanding.len() > census.candidates.len() || census.candidates.len() > BATCH_SIZE {
         return Ok(false);
     }
-    Ok(holds(context)?.iter().all(|(_, hold)| hold.is_some()))
+    Ok(next_candidates_with_holds(context)?.iter().all(|(_, hold)| hold.is_some()))
 }
 
 /// The blockers and warnings for the next candidates, which commands show.
@@ -48,24 +48,26 @@ pub fn is_requested(context: &PoolContext<'_>) -> bool {
 }
 
 /// Returns the blockers and warnings for the NodePool's next candidates. It is empty unless a command has requested it.
-pub fn of_pool(context: &PoolContext<'_>) -> Result<Preview, Missing> {
+pub fn build(context: &PoolContext<'_>) -> Result<Preview, Missing> {
     let mut preview = Preview::default();
     if !is_requested(context) {
         return Ok(preview);
     }
-    let judged = holds(context)?.into_iter().map(|(claim, hold)| match hold {
+    let judged = next_candidates_with_holds(context)?.into_iter().map(|(claim, hold)| match hold {
         Some(hold) => Ok((claim, Some(node::for_report(context, claim, hold)))),
         None => Ok((claim, pods::unschedulable_pod_blocker(context, claim)?)),
     });
     for (claim, skip) in Missing::all(judged)? {
         match skip {
             Some(skip) => preview.skipped.push(skip),
-            None => preview.events.extend(losses::notices(context, claim)),
+            None => preview.events.extend(drain_warnings::notices(context, claim)),
         }
     }
     preview.events.extend(repairs::events(context)?);
     if context.config.look_ahead != LookAhead::Everywhere {
-        let gaps = Missing::all(holds(context)?.into_iter().map(|(claim, _)| context.view.or_default(rollouts::gaps(context, claim))))?;
+        let gaps = Missing::all(
+            next_candidates_with_holds(context)?.into_iter().map(|(claim, _)| context.view.or_default(rollouts::gaps(context, claim))),
+        )?;
         preview.events.extend(gaps.into_iter().flatten());
     }
     Ok(preview)

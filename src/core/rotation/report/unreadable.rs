@@ -22,7 +22,7 @@ pub fn notices(context: &PoolContext<'_>) -> Vec<Notice> {
         return Vec::new();
     }
     let pool = &context.pool.metadata;
-    let mut broken: Vec<(&Meta, &str, &str)> = stamps(context, pool, &POOL_STAMPS);
+    let mut broken: Vec<(&Meta, &str, &str)> = invalid_timestamps(context, pool, &POOL_STAMPS);
     // Unreadable totals restart at zero.
     if context.stored.totals.is_none() {
         broken.push((pool, keys::TOTALS, "the totals restart at zero"));
@@ -44,7 +44,7 @@ pub fn notices(context: &PoolContext<'_>) -> Vec<Notice> {
     }
     for claim in context.claims.iter().filter(|claim| claim.metadata.is_annotated()) {
         let meta = &claim.metadata;
-        broken.extend(stamps(context, meta, &CLAIM_STAMPS));
+        broken.extend(invalid_timestamps(context, meta, &CLAIM_STAMPS));
         if meta.stamp(keys::ROTATE_REQUESTED) == Stamp::Unreadable {
             broken.push((meta, keys::ROTATE_REQUESTED, "it is not an RFC 3339 timestamp, so the request is ignored"));
         }
@@ -65,7 +65,7 @@ pub fn notices(context: &PoolContext<'_>) -> Vec<Notice> {
 
 /// Returns the object, the key and the problem for each of these timestamp annotations that is malformed or in the
 /// future.
-fn stamps<'a>(context: &PoolContext<'_>, meta: &'a Meta, keys: &[&'a str]) -> Vec<(&'a Meta, &'a str, &'a str)> {
+fn invalid_timestamps<'a>(context: &PoolContext<'_>, meta: &'a Meta, keys: &[&'a str]) -> Vec<(&'a Meta, &'a str, &'a str)> {
     let horizon = context.horizon();
     let broken = keys.iter().filter_map(|key| match meta.stamp(key) {
         Stamp::Absent => None,

@@ -34,7 +34,7 @@ pub fn observe(context: &PoolContext<'_>) -> Result<PoolState, Missing> {
     if let Some((policy, census)) = governed {
         let population = Population::Claims { claims: context.claims, census, size: context.size };
         state.findings = context.rules().findings(policy, &context.derivation, population, &context.view.all_pools());
-        state.pace_limit = pace::correct(context, policy, population, &mut state.findings)?;
+        state.pace_limit = pace::correct_findings(context, policy, population, &mut state.findings)?;
         state.recovery = progress::observe(context, &state.marks, &state.transitions)?;
         state.shortages = shortage::find(context)?;
         state.window = context.window();

@@ -15,7 +15,7 @@ use crate::{
         notice::Notice,
         records::moved::Moved,
         recovery,
-        report::{assessment, events, history, once, override_events, preview, restart, stalled, windows},
+        report::{assessment, events, history, missed_windows, one_off_window, override_events, preview, restart, stalled_drift},
         slots::{
             cluster,
             count::{self, Method},
@@ -48,14 +48,14 @@ pub fn plan(context: PoolContext<'_>, state: PoolState) -> Result<Step, Missing>
     let of_recovery = recovery::bookkeeping::plan(&context, &state.recovery, changed.as_ref());
     let mut moved = changed.unwrap_or_else(|| context.stored.moved.clone());
     prepare_drains(&context, &state, &mut moved, &mut running, &mut planning)?;
-    let preview = preview::of_pool(&context)?;
-    let settlement = windows::settlement(&context, &state)?;
+    let preview = preview::build(&context)?;
+    let settlement = missed_windows::plan_write(&context, &state)?;
     // Karpenter only counts a rotation by placeholder once its node is draining.
     let by_placeholder = placeholder::surging(&context).max(usize::from(planning.wants_placeholder));
     let for_drift = if guard.closes_budget { 0 } else { for_drift.saturating_sub(by_placeholder) };
     let started = planning.start.as_ref().map_or(0, |start| start.slots);
     let budget = drift::plan_budget(&context, &state, cluster::drift_budget(&context, &state.marks, for_drift, started));
-    let stalled = stalled::watch(&context, &state)?;
+    let stalled = stalled_drift::watch(&context, &state)?;
 
     // The budget closes before marks are removed. Otherwise Karpenter could disrupt a drifted node in their place.
     let mut bookkeeping = Bookkeeping { writes: Vec::from_iter(settlement), ..Bookkeeping::default() };
@@ -73,7 +73,7 @@ pub fn plan(context: PoolContext<'_>, state: PoolState) -> Result<Step, Missing>
     bookkeeping.append(stalled.bookkeeping);
     bookkeeping.writes.extend(rejections::update(&context, &planning)?);
     bookkeeping.append(restart::progress(&context));
-    bookkeeping.append(once::bookkeeping(&context));
+    bookkeeping.append(one_off_window::bookkeeping(&context));
     bookkeeping.wait = bookkeeping.wait.and(wait_for_slot(&context, &state, &planning));
 
     let error = planning.skipped.iter().find(|blocker| blocker.fails_pass()).map(|blocker| blocker.detail.clone());
@@ -87,7 +87,7 @@ pub fn plan(context: PoolContext<'_>, state: PoolState) -> Result<Step, Missing>
     let commands = Vec::from_iter(running.iter().chain(planning.start.iter().map(|start| &start.command)));
     let history = history::update(&context, &state, &planning.skipped, &commands, events.iter().chain(of_start))?;
     let held = history.as_ref().map_or(0, |entry| history::count_held(&context, &entry.history));
-    let mut assessment = assessment::of_pool(context, state, &planning.skipped, &running, flights, budget.state);
+    let mut assessment = assessment::build(context, state, &planning.skipped, &running, flights, budget.state);
     assessment.gates.extend(planning.gate);
     assessment.findings.extend(planning.finding);
     Ok(Step {
@@ -108,7 +108,7 @@ pub fn plan(context: PoolContext<'_>, state: PoolState) -> Result<Step, Missing>
 
 /// Returns the Events about the NodePool as a whole: its conditions, capacity shortages, and the finding of the search.
 fn pool_events(context: &PoolContext<'_>, state: &PoolState, planning: &Planning) -> Vec<Notice> {
-    let mut events = events::of_pool(context, state);
+    let mut events = events::pool_events(context, state);
     events.extend(placeholder::shortage::events(context, &state.shortages));
     events.extend(planning.finding.iter().map(|finding| Notice::of_finding(finding, &context.pool.metadata)));
     events

@@ -23,7 +23,7 @@ use crate::{
         context::PoolContext,
         methods::{karpenter, placeholder},
         notice::Notice,
-        report::losses,
+        report::drain_warnings,
         slots::starts::Slots,
         stages::select::{self, Choice, Selected, Turn},
         state::PoolState,
@@ -308,7 +308,7 @@ impl<'a> Search<'a> {
         };
         match started {
             Ok((mut command, warning)) => {
-                command.events.extend(losses::notices(self.context, claim).into_iter().chain(warning));
+                command.events.extend(drain_warnings::notices(self.context, claim).into_iter().chain(warning));
                 self.by_placeholder = Some(Start { candidate: candidate.clone(), slots: 1, shares: Shares::default(), command });
             }
             Err(blocker) => self.skipped.push(blocker),

@@ -18,7 +18,7 @@ use crate::{
 
 /// Returns the write that counts newly missed windows and records up to when windows have been checked. Returns `None`
 /// during a rotation, if the schedule is always open, or if there is nothing to record.
-pub fn settlement(context: &PoolContext<'_>, state: &PoolState) -> Result<Option<Planned>, Missing> {
+pub fn plan_write(context: &PoolContext<'_>, state: &PoolState) -> Result<Option<Planned>, Missing> {
     let Some((policy, census)) = context.policy.zip(context.census.as_ref()) else { return Ok(None) };
     if context.schedule.always_open || !context.anchors.is_empty() || context.marks.in_flight() > 0 {
         return Ok(None);
@@ -44,12 +44,12 @@ pub fn settlement(context: &PoolContext<'_>, state: &PoolState) -> Result<Option
     let missed = if missed.is_empty() || preview::are_all_held(context, census)? { Vec::new() } else { missed };
     let count = u64::try_from(missed.len()).unwrap_or(u64::MAX);
     let note = Planned::on_pool(context.pool, PoolWrite::SettleWindows { from: stamp.map(str::to_owned), to, missed: count });
-    let on_landed = missed.last().map(|last| told(context, census.outstanding.len(), missed.len(), last).into());
+    let on_landed = missed.last().map(|last| missed_event(context, census.outstanding.len(), missed.len(), last).into());
     Ok(Some(Planned { on_landed, ..note.gone_is_fine() }))
 }
 
 /// Builds the `WindowMissed` Event.
-fn told(context: &PoolContext<'_>, due: usize, missed: usize, last: &Occurrence) -> Notice {
+fn missed_event(context: &PoolContext<'_>, due: usize, missed: usize, last: &Occurrence) -> Notice {
     let message = format!(
         "Maintenance windows that closed without a rotation although a node was due: {missed}, most recently from {} to {}. NodeClaims \
          due now: {due}. Check that the CronJob runs during the windows, and read its logs.",

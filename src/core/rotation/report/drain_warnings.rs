@@ -21,7 +21,7 @@ pub fn notices(context: &PoolContext<'_>, claim: &NodeClaim) -> Vec<Notice> {
     let evicted = pods.filter(|pod| {
         is_waited_for(pod, context.now) && !pod.metadata.is_deleting() && !is_placeholder(pod, &context.config.placeholder.namespace)
     });
-    let lost = list(evicted.clone().filter(|pod| is_ownerless(pod)).map(pod_name)).map(|pods| {
+    let lost = list_pods(evicted.clone().filter(|pod| is_ownerless(pod)).map(pod_name)).map(|pods| {
         let message = format!(
             "Draining NodeClaim {name} evicts Pods that have no controller and won't be recreated: {pods}. Run them in a \
              Deployment or a Job."
@@ -33,7 +33,7 @@ pub fn notices(context: &PoolContext<'_>, claim: &NodeClaim) -> Vec<Notice> {
             let own = TimeDelta::try_seconds(pod.spec.as_ref()?.termination_grace_period_seconds?)?;
             (own >= grace).then(|| format!("{} ({})", pod_name(pod), format_duration(own)))
         };
-        let (pods, grace) = (list(evicted.filter_map(slow))?, format_duration(grace));
+        let (pods, grace) = (list_pods(evicted.filter_map(slow))?, format_duration(grace));
         let message = format!(
             "NodeClaim {name} has terminationGracePeriod {grace}, and these Pods may take at least that long to stop: {pods}. Karpenter \
              deletes them all as soon as the drain begins, bypassing their PDBs. Set their terminationGracePeriodSeconds well \
@@ -45,7 +45,7 @@ pub fn notices(context: &PoolContext<'_>, claim: &NodeClaim) -> Vec<Notice> {
 }
 
 /// Joins the first few Pod names in sorted order, or returns `None` if there are none.
-fn list(pods: impl Iterator<Item = String>) -> Option<String> {
+fn list_pods(pods: impl Iterator<Item = String>) -> Option<String> {
     let mut pods: Vec<String> = pods.collect();
     pods.sort();
     (!pods.is_empty()).then(|| first_of(pods, NAMED, [", "; 2]))

@@ -82,7 +82,7 @@ pub fn watch(context: &PoolContext<'_>, state: &PoolState) -> Result<Stalled, Mi
     };
     next.nodes = stayed_through(2);
     let stalled = &drifted[..stayed_through(1)];
-    let causes = Missing::all(stalled.iter().take(NAMED).map(|(_, claim)| cause(context, state, claim)))?;
+    let causes = Missing::all(stalled.iter().take(NAMED).map(|(_, claim)| explain_stall(context, state, claim)))?;
     for ((since, claim), Cause { detail: cause, gate }) in stalled.iter().zip(causes) {
         let name = &claim.metadata.name;
         let message = format!(
@@ -133,8 +133,8 @@ struct Cause {
 }
 
 /// Explains why this drifted node is not replaced. Causes in the NodePool and its gates come before those on the node.
-fn cause(context: &PoolContext<'_>, state: &PoolState, claim: &NodeClaim) -> Result<Cause, Missing> {
-    if let Some(detail) = of_pool(context, state) {
+fn explain_stall(context: &PoolContext<'_>, state: &PoolState, claim: &NodeClaim) -> Result<Cause, Missing> {
+    if let Some(detail) = cause_in_pool(context, state) {
         return Ok(Cause { detail, gate: None });
     }
     match gate_against_drift(context, state) {
@@ -145,7 +145,7 @@ fn cause(context: &PoolContext<'_>, state: &PoolState, claim: &NodeClaim) -> Res
 
 /// Explains the stall from the node itself, or else from Karpenter's Events, or else with a guess.
 fn cause_on_node(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<String, Missing> {
-    if let Some(cause) = context.view.or_default(of_node(context, claim))? {
+    if let Some(cause) = context.view.or_default(node_obstacle(context, claim))? {
         return Ok(cause);
     }
     // With `replaceDrifted`, Karpenter's Event is only about the budget that is meant to block it.
@@ -155,11 +155,11 @@ fn cause_on_node(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<String,
             return Ok(format!("Karpenter reports: {said}"));
         }
     }
-    Ok(guess(context, claim))
+    Ok(guess_cause(context, claim))
 }
 
 /// Returns a cause other than a gate that keeps all drifted nodes of the NodePool from being replaced.
-fn of_pool(context: &PoolContext<'_>, state: &PoolState) -> Option<String> {
+fn cause_in_pool(context: &PoolContext<'_>, state: &PoolState) -> Option<String> {
     let settings = context.settings();
     if state.drift_watch.is_endless {
         return Some("replacement nodes also drift (see the EndlessDrift Event)".into());
@@ -187,7 +187,7 @@ fn gate_against_drift<'a>(context: &PoolContext<'_>, state: &'a PoolState) -> Op
 }
 
 /// Returns the cause that keeps this drifted node from being replaced: an unready or protected Node, or a hold.
-fn of_node(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<String>, Missing> {
+fn node_obstacle(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<String>, Missing> {
     let object = context.view.node(claim.node().unwrap_or_default());
     let Some(object) = object?.filter(|node| node.is_ready()) else { return Ok(Some("its Node is missing or not Ready".into())) };
     let notes = &object.metadata;
@@ -201,7 +201,7 @@ fn of_node(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<String
 }
 
 /// Returns the most likely cause of a stall when no certain one was found.
-fn guess(context: &PoolContext<'_>, claim: &NodeClaim) -> String {
+fn guess_cause(context: &PoolContext<'_>, claim: &NodeClaim) -> String {
     let failures = retry_count(&claim.metadata);
     let short = Resources::from_raw(&claim.status.allocatable).and_then(|size| headroom(context.pool, &size, context.claims.len()));
     let leaving = context.claims.iter().find(|other| other.metadata.is_deleting());

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use clap::Args;
 
 use crate::{
-    api::{karpenter::NodePool, line::first_of, shared::Shared},
+    api::{karpenter::NodePool, safe_text::first_of, shared::Shared},
     pass::Look,
     policy::resolve::governing,
     view::View,

@@ -16,13 +16,13 @@ use crate::{
     api::{
         karpenter::NodePool,
         keys,
-        line::first_of,
+        safe_text::first_of,
         time::{Time, later},
     },
     cluster::Cluster,
     effect::Kind,
     policy::resolve::governing,
-    schedule::{once, window::Occurrence},
+    schedule::{one_off_window, window::Occurrence},
     view::View,
 };
 
@@ -90,7 +90,9 @@ struct Pools {
 
 /// Parses the duration of a one-off window, and rejects one that is longer than 24 hours.
 fn span(text: &str) -> Result<TimeDelta, &'static str> {
-    Some(typed::span(text)?).filter(|span| *span <= once::LONGEST).ok_or("use 24h at most, or add a longer window to the RotationPolicy")
+    Some(typed::span(text)?)
+        .filter(|span| *span <= one_off_window::LONGEST)
+        .ok_or("use 24h at most, or add a longer window to the RotationPolicy")
 }
 
 impl Pools {
@@ -121,7 +123,7 @@ pub async fn open(args: &OpenArgs, reached: &Reached) -> Result<String, Ended> {
     let end = later(now, args.span);
     let until = Calendar::of_pool(&view, &first.metadata.name, now).in_zone(end);
     // A window that is already open keeps its start, so it remains one entry in the history.
-    let start = |pool| open_now(pool, now).map(|open| open.start).filter(|start| end - *start <= once::LONGEST).unwrap_or(now);
+    let start = |pool| open_now(pool, now).map(|open| open.start).filter(|start| end - *start <= one_off_window::LONGEST).unwrap_or(now);
     let windows = Vec::from_iter(pools.iter().map(|pool| (*pool, Occurrence { start: start(pool), end })));
     let Outlook { going, obstacles } = outlook::of(reached, &session, view.clone(), &windows).await;
     let going = if going == 0 { "No node".into() } else { counted(going, "node", "nodes") };
@@ -156,12 +158,12 @@ pub async fn close(args: &CloseArgs, reached: &Reached) -> Result<String, Ended>
 
 /// Returns the NodePool's one-off window if it is open at `now`.
 fn open_now(pool: &NodePool, now: Time) -> Option<Occurrence> {
-    once::of(&pool.metadata).filter(|window| (window.start..window.end).contains(&now))
+    one_off_window::of(&pool.metadata).filter(|window| (window.start..window.end).contains(&now))
 }
 
 /// Stores a one-off window in the NodePool's annotation.
 async fn write(reached: &Reached, pool: &NodePool, window: Occurrence) -> Result<(), Ended> {
-    write_without_asking(reached, (Kind::NodePool, &pool.metadata), (keys::OPEN, Some(&once::annotation(window)))).await.map(drop)
+    write_without_asking(reached, (Kind::NodePool, &pool.metadata), (keys::OPEN, Some(&one_off_window::annotation(window)))).await.map(drop)
 }
 
 /// Lists the NodePools for a message, such as `NodePool web` or `NodePools api, web`.

@@ -3,7 +3,7 @@
 use crate::{
     api::{
         history::{Nodes, Tally, Yield},
-        line::first_of,
+        safe_text::first_of,
     },
     cli::screen::counted,
 };

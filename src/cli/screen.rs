@@ -10,7 +10,7 @@ use textwrap::{
     core::{Word, display_width},
 };
 
-use crate::api::{line::for_screen, time::Time, zone::Zone};
+use crate::api::{safe_text::for_screen, time::Time, zone::Zone};
 
 /// Spaces between two columns.
 const GAP: u16 = 2;

@@ -14,7 +14,6 @@ pub mod karpenter;
 pub mod keys;
 pub mod labels;
 pub mod last_failure;
-pub mod line;
 pub mod marks;
 pub mod meta;
 pub mod pod;
@@ -22,9 +21,15 @@ pub mod quantity;
 pub mod query;
 pub mod quota;
 pub mod rejections;
+pub mod safe_text;
 pub mod scale;
 pub mod shared;
 pub mod state;
 pub mod time;
 pub mod totals;
 pub mod zone;
+
+#[deprecated = "renamed to `safe_text`"]
+pub mod line {
+    pub use crate::api::safe_text::*;
+}

@@ -4,6 +4,16 @@ pub mod allowance;
 pub mod chances;
 pub mod derive;
 pub mod findings;
-pub mod once;
-pub mod settle;
+pub mod missed_windows;
+pub mod one_off_window;
 pub mod window;
+
+#[deprecated = "renamed to `one_off_window`"]
+pub mod once {
+    pub use crate::schedule::one_off_window::*;
+}
+
+#[deprecated = "renamed to `missed_windows`"]
+pub mod settle {
+    pub use crate::schedule::missed_windows::*;
+}

@@ -22,7 +22,7 @@ use super::{
 };
 use crate::{
     api::{
-        line::one_line,
+        safe_text::one_line,
         time::{Time, format_duration},
     },
     cluster::Failure,

@@ -18,8 +18,8 @@ use super::call::chain;
 use crate::{
     address::Address,
     api::{
-        line::{first_of, one_line},
         query::QueryResult,
+        safe_text::{first_of, one_line},
     },
     tls,
 };

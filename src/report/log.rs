@@ -15,7 +15,7 @@ use tracing_subscriber::{
     layer::SubscriberExt,
 };
 
-use crate::api::{line::one_line, time::Time};
+use crate::api::{safe_text::one_line, time::Time};
 
 /// The environment variable with `tracing` directives, such as `debug` or `noderotation=debug,kube=info`.
 pub const FILTER_VARIABLE: &str = "NODEROTATION_LOG";

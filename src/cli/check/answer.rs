@@ -7,7 +7,7 @@ use super::{
     show,
 };
 use crate::{
-    api::{line::first_of, time::words},
+    api::{safe_text::first_of, time::words},
     cli::{
         calendar::Calendar,
         lifetime,

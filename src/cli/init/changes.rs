@@ -11,7 +11,7 @@ use crate::{
         budget::{self, Nodes, Obstacle},
         karpenter::{DRIFTED, NodePool},
         keys,
-        line::one_line,
+        safe_text::one_line,
         time::Time,
     },
     policy::{

@@ -12,7 +12,7 @@ use super::{
     kept::{self, Kept, in_days},
 };
 use crate::{
-    api::{karpenter::NodePool, keys, line::first_of},
+    api::{karpenter::NodePool, keys, safe_text::first_of},
     cli::objects::envelope::is_subdomain,
     policy::{Policy, Settings, Way, drift::Setting, read::is_label_key},
     schedule::findings::Chances,

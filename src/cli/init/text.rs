@@ -2,7 +2,7 @@
 
 use super::{answer::Answer, steps};
 use crate::{
-    api::line::first_of,
+    api::safe_text::first_of,
     cli::simulate::{
         command_line::CommandLine,
         report::{Parts, Report, calendar},

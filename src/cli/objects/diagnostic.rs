@@ -5,7 +5,7 @@ use std::fmt;
 use serde::Serialize;
 
 use super::tree::{Node, Place};
-use crate::api::line::{one_line, with_colons};
+use crate::api::safe_text::{one_line, with_colons};
 
 /// A Kubernetes object from a file, with the position of each field.
 #[derive(Debug, Clone)]

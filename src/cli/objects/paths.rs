@@ -7,7 +7,7 @@ use std::{
 };
 
 use super::text::{BYTES, Text, too_large};
-use crate::api::line::one_line;
+use crate::api::safe_text::one_line;
 
 /// The extensions of the files that are read from a directory.
 const ENDINGS: [&str; 3] = ["yaml", "yml", "json"];

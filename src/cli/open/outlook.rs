@@ -16,7 +16,7 @@ use crate::{
         report::estimate::{Fate, Node},
         step::Assessment,
     },
-    schedule::{once, window::Occurrence},
+    schedule::{one_off_window, window::Occurrence},
     view::View,
 };
 
@@ -37,7 +37,7 @@ pub async fn of(reached: &Reached, session: &Session, mut view: View, windows: &
     let window_of = |name: &str| windows.iter().find(|(pool, _)| pool.metadata.name == name).map(|(_, window)| *window);
     // Apply the annotations to the local copy only.
     for (name, pool) in &mut view.pools {
-        pool.metadata.annotations.extend(window_of(name).map(|window| (keys::OPEN.into(), once::annotation(window))));
+        pool.metadata.annotations.extend(window_of(name).map(|window| (keys::OPEN.into(), one_off_window::annotation(window))));
     }
     let config = reached.config(session).await;
     let schedules = schedules(&view, session.clock().now());

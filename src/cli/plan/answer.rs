@@ -7,7 +7,7 @@ use super::{
     table,
 };
 use crate::{
-    api::{events::Reason, line::first_of, time::Time},
+    api::{events::Reason, safe_text::first_of, time::Time},
     cli::{
         calendar::{Calendar, is_endless},
         forecast::words,

@@ -8,7 +8,7 @@ use super::{
 };
 use crate::{
     api::{
-        line::first_of,
+        safe_text::first_of,
         time::{Time, format_duration},
     },
     cli::{

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::ReportingArgs;
 use crate::{
-    api::line::{first_of, for_chat},
+    api::safe_text::{first_of, for_chat},
     cli::{
         calendar::Calendar,
         outcomes::{self, OfPool},

@@ -9,7 +9,7 @@ use super::{
     step::{Detail, Priority, Step},
 };
 use crate::{
-    api::{keys, line::first_of, time::to_annotation},
+    api::{keys, safe_text::first_of, time::to_annotation},
     cli::screen::counted,
     schedule::findings::{Code, Finding, Level},
     world::{

@@ -10,7 +10,7 @@ use chrono::{NaiveDate, NaiveTime, TimeDelta, Timelike};
 use super::report::calendar;
 use crate::{
     api::{
-        line::first_of,
+        safe_text::first_of,
         time::{Time, later},
     },
     cli::screen::counted,

@@ -15,7 +15,7 @@ use crate::{
         events::Reason,
         history::{Gap, RolloutKind},
         last_failure::LastFailure,
-        line::first_of,
+        safe_text::first_of,
         state::State,
         time::Time,
     },

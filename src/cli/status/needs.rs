@@ -9,7 +9,7 @@ use crate::{
     api::{
         events::Reason,
         keys,
-        line::first_of,
+        safe_text::first_of,
         time::{Time, later, to_annotation},
     },
     cli::{

@@ -10,8 +10,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::api::{
     keys,
-    line::one_line,
     meta::Meta,
+    safe_text::one_line,
     state::{State, anchor},
     time::{Time, parse_annotation},
 };

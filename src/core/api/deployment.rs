@@ -8,8 +8,9 @@ use serde_json::Value;
 use sha2::{Digest, Sha256};
 
 use super::{
-    keys, line,
+    keys,
     meta::{Meta, null_is_empty},
+    safe_text,
     time::{Time, to_annotation},
 };
 
@@ -70,7 +71,7 @@ pub struct Status {
 #[serde(rename_all = "camelCase", default)]
 pub struct Condition {
     pub reason: String,
-    #[serde(deserialize_with = "line::read")]
+    #[serde(deserialize_with = "safe_text::read")]
     pub message: String,
     pub last_transition_time: Option<Time>,
 }

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::api::{keys, line, meta::Meta, state::retry_count};
+use crate::api::{keys, meta::Meta, safe_text, state::retry_count};
 
 /// The number of failed attempts from which the next one is not expected to succeed.
 pub const REPEATED: u32 = 2;
@@ -14,7 +14,7 @@ pub struct FailedAttempt {
     /// The number of the attempt, starting at 1.
     pub attempt: u32,
     pub kind: FailureKind,
-    #[serde(deserialize_with = "line::read")]
+    #[serde(deserialize_with = "safe_text::read")]
     pub why: String,
 }
 

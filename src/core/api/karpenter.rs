@@ -10,8 +10,9 @@ use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 
 use super::{
-    keys, line,
+    keys,
     meta::{Key, Meta},
+    safe_text,
     shared::Shared,
     time::{Time, later, parse_duration},
 };
@@ -162,7 +163,7 @@ fn claim_spec<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Shared<NodeC
 #[serde(rename_all = "camelCase", default)]
 pub struct NodeClaimStatus {
     pub node_name: Option<String>,
-    #[serde(rename = "imageID", deserialize_with = "line::read_some", skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "imageID", deserialize_with = "safe_text::read_some", skip_serializing_if = "Option::is_none")]
     pub image: Option<String>,
     /// `Launched`, `Registered`, `Initialized`, `Ready`, `Drained`, `VolumesDetached`, …
     pub conditions: Vec<Condition>,
@@ -178,9 +179,9 @@ pub struct Condition {
     #[serde(rename = "type")]
     pub kind: Key,
     pub status: Key,
-    #[serde(deserialize_with = "line::read")]
+    #[serde(deserialize_with = "safe_text::read")]
     pub reason: String,
-    #[serde(deserialize_with = "line::read")]
+    #[serde(deserialize_with = "safe_text::read")]
     pub message: String,
     pub last_transition_time: Option<Time>,
 }

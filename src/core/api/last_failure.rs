@@ -4,7 +4,7 @@
 use chrono::SubsecRound;
 use serde::{Deserialize, Serialize};
 
-use crate::api::{keys, line, meta::Meta, time::Time};
+use crate::api::{keys, meta::Meta, safe_text, time::Time};
 
 /// The most characters that are kept of a cause. The scheduler's messages can fill pages.
 const WORDS: usize = 500;
@@ -12,9 +12,9 @@ const WORDS: usize = 500;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LastFailure {
     pub at: Time,
-    #[serde(deserialize_with = "line::read")]
+    #[serde(deserialize_with = "safe_text::read")]
     pub claim: String,
-    #[serde(deserialize_with = "line::read")]
+    #[serde(deserialize_with = "safe_text::read")]
     pub why: String,
 }
 

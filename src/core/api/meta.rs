@@ -7,7 +7,7 @@ use litemap::LiteMap;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::{
-    keys, line,
+    keys, safe_text,
     shared::Shared,
     time::{Time, parse_annotation},
 };
@@ -20,7 +20,7 @@ pub type StringMap = LiteMap<Key, String>;
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Meta {
-    #[serde(deserialize_with = "line::read")]
+    #[serde(deserialize_with = "safe_text::read")]
     pub name: String,
     pub namespace: String,
     /// The UID, which a delete uses as a precondition.
@@ -56,7 +56,7 @@ fn read_map<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Shared<StringM
 fn read_annotations<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Shared<StringMap>, D::Error> {
     let mut annotations = read_map(deserializer)?;
     for (_, value) in annotations.iter_mut().filter(|(key, _)| key.starts_with(keys::PREFIX) && *key != keys::DO_NOT_DISRUPT_WAS) {
-        line::clean(value);
+        safe_text::clean(value);
     }
     Ok(annotations)
 }
@@ -64,14 +64,14 @@ fn read_annotations<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Shared
 /// Deserializes finalizers, and sanitizes them for messages.
 fn read_finalizers<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<String>, D::Error> {
     let mut finalizers: Vec<String> = null_is_empty(deserializer)?;
-    finalizers.iter_mut().for_each(line::clean);
+    finalizers.iter_mut().for_each(safe_text::clean);
     Ok(finalizers)
 }
 
 /// Deserializes owner references, and sanitizes their kinds and names. The API server accepts any text there.
 fn read_owners<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Shared<Vec<OwnerReference>>, D::Error> {
     let mut owners: Vec<OwnerReference> = null_is_empty(deserializer)?;
-    owners.iter_mut().flat_map(|owner| [&mut owner.kind, &mut owner.name]).for_each(line::clean);
+    owners.iter_mut().flat_map(|owner| [&mut owner.kind, &mut owner.name]).for_each(safe_text::clean);
     Ok(owners.into())
 }
 

@@ -15,8 +15,8 @@ use serde::{Deserialize, Serialize, Serializer};
 use serde_json::{Value, json};
 
 use super::{
-    line,
     meta::{Meta, null_is_empty},
+    safe_text,
     shared::Shared,
 };
 
@@ -96,10 +96,10 @@ pub struct PodStatus {
     pub conditions: Option<Shared<Vec<PodCondition>>>,
     pub container_statuses: Option<Vec<ContainerStatus>>,
     pub init_container_statuses: Option<Vec<ContainerStatus>>,
-    #[serde(deserialize_with = "line::read_some")]
+    #[serde(deserialize_with = "safe_text::read_some")]
     pub message: Option<String>,
     pub phase: Option<String>,
-    #[serde(deserialize_with = "line::read_some")]
+    #[serde(deserialize_with = "safe_text::read_some")]
     pub reason: Option<String>,
     pub start_time: Option<Time>,
 }
@@ -123,9 +123,9 @@ pub struct ContainerState {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ContainerStateWaiting {
-    #[serde(deserialize_with = "line::read_some")]
+    #[serde(deserialize_with = "safe_text::read_some")]
     pub message: Option<String>,
-    #[serde(deserialize_with = "line::read_some")]
+    #[serde(deserialize_with = "safe_text::read_some")]
     pub reason: Option<String>,
 }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::api::{keys, line, meta::Meta};
+use crate::api::{keys, meta::Meta, safe_text};
 
 /// The size limit of the annotation.
 const MOST_BYTES: usize = 16 * 1024;
@@ -21,9 +21,9 @@ pub struct Rejections(pub BTreeMap<String, Rejection>);
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Rejection {
     pub kind: RejectionKind,
-    #[serde(default, deserialize_with = "line::read_some", skip_serializing_if = "Option::is_none")]
+    #[serde(default, deserialize_with = "safe_text::read_some", skip_serializing_if = "Option::is_none")]
     pub why: Option<String>,
-    #[serde(default, deserialize_with = "line::read_some", skip_serializing_if = "Option::is_none")]
+    #[serde(default, deserialize_with = "safe_text::read_some", skip_serializing_if = "Option::is_none")]
     pub remedy: Option<String>,
 }
 

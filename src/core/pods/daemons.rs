@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::{is_daemonset, workload::is_serving};
-use crate::api::{line::one_line, pod::Pod};
+use crate::api::{pod::Pod, safe_text::one_line};
 
 /// Returns the DaemonSet Pods among `pods`, keyed by the DaemonSet's `namespace/name`.
 pub fn by_name(pods: &[Pod]) -> BTreeMap<String, &Pod> {

@@ -14,8 +14,8 @@ use super::{
 use crate::api::{
     karpenter::{Condition, NodeClaim},
     keys,
-    line::{first_of, one_line},
     pod::Pod,
+    safe_text::{first_of, one_line},
     time::{Time, from_api, later, parse_duration, to_annotation},
 };
 

@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize, Serializer};
 use super::{is_completed, is_daemonset, is_mirror, is_ready, node_of, phase, runs_to_completion};
 use crate::api::{
     keys,
-    line::{one_line, with_colons},
     pod::Pod,
+    safe_text::{one_line, with_colons},
     time::Time,
 };
 

@@ -4,7 +4,7 @@ use super::{Settings, Way};
 use crate::api::{
     budget::{self, NO_DRIFT, Obstacle},
     karpenter::NodePool,
-    line::shell_word,
+    safe_text::shell_word,
 };
 
 /// The merge patch that resets a NodePool's disruption budgets to Karpenter's default.

@@ -15,7 +15,7 @@ use self::kinds::{
     READY_TIMEOUT, REASON, RETRY_BACKOFF, START, ZONE,
 };
 use super::{Blackout, Policy, Problem, Settings, Window};
-use crate::{api::line::one_line, policy::Way};
+use crate::{api::safe_text::one_line, policy::Way};
 
 mod fields;
 mod kinds;

@@ -4,7 +4,7 @@ use serde_json::{Map, Value, json};
 
 use super::Policy;
 use crate::api::{
-    line::first_of,
+    safe_text::first_of,
     time::{Time, to_annotation},
 };
 

@@ -29,7 +29,7 @@ use crate::{
     },
     schedule::{
         derive::Derivation,
-        once,
+        one_off_window,
         window::{Occurrence, Schedule},
     },
     view::{Missing, View},
@@ -163,7 +163,7 @@ impl<'a> PoolContext<'a> {
             tied,
             policy,
             schedule,
-            once: once::of(&pool.metadata),
+            once: one_off_window::of(&pool.metadata),
             census,
             in_flight,
             anchors,

@@ -16,7 +16,7 @@ use crate::{
         events::Reason,
         karpenter::NodeClaim,
         keys,
-        line::first_of,
+        safe_text::first_of,
         time::{Time, later},
     },
     candidates::is_opted_out,

@@ -12,7 +12,7 @@ use noderotation::{
         meta::Stamp,
         time::{Time, later},
     },
-    schedule::once,
+    schedule::one_off_window,
 };
 
 pub fn nothing_starts_behind_a_closed_gate(history: &History) -> Ruling {
@@ -79,7 +79,8 @@ pub fn closed_gate(history: &History, pool: &Pool, at: Time) -> Option<&'static 
         ("static-pool", object.spec.replicas.is_some()),
         (
             "window-closed",
-            schedule.open_at(at).is_none() && !once::of(&object.metadata).is_some_and(|once| (once.start..once.end).contains(&at)),
+            schedule.open_at(at).is_none()
+                && !one_off_window::of(&object.metadata).is_some_and(|once| (once.start..once.end).contains(&at)),
         ),
         ("blackout", schedule.blackouts.covering(at).is_some()),
         ("frozen", is_frozen),

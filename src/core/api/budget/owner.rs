@@ -10,7 +10,7 @@ use super::{
     ENTRIES, all, is_default,
     ours::{has_ours, of_others, ours},
 };
-use crate::api::{karpenter::NodePool, keys, line::one_line};
+use crate::api::{karpenter::NodePool, keys, safe_text::one_line};
 
 /// How many times in a row passes overwrite the same restored entries before they give up.
 const OVERWRITES: u32 = 2;

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, ops::RangeInclusive};
 
 use serde_json::{Map, Value};
 
-use crate::{api::line::one_line, policy::Problem};
+use crate::{api::safe_text::one_line, policy::Problem};
 
 /// The most characters of an invalid value that a message quotes.
 const QUOTED: usize = 200;

@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use super::fields::{Kind, List, Rule};
 use crate::{
-    api::{budget::Nodes, keys, line::one_line, time::parse_duration, zone::Zone},
+    api::{budget::Nodes, keys, safe_text::one_line, time::parse_duration, zone::Zone},
     policy::{AgeThreshold, Way},
 };
 

@@ -6,8 +6,8 @@ use crate::{
     api::{
         karpenter::NodeClaim,
         keys,
-        line::{first_of, with_colons},
         meta::Stamp,
+        safe_text::{first_of, with_colons},
         time::{format_duration, later, to_annotation},
     },
     policy::{Policy, Way},

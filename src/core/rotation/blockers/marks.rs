@@ -7,8 +7,8 @@ use super::{blocker::Blocker, table::BlockerCode};
 use crate::{
     api::{
         events::Reason,
-        line::first_of,
         marks::{Mark, Marks, Phase},
+        safe_text::first_of,
         time::{Time, later},
     },
     rotation::{context::PoolContext, drain, slots::nodepool_budget},

@@ -12,7 +12,7 @@ use crate::{
         budget::{self, Nodes, Obstacle},
         events::Reason,
         keys,
-        line::one_line,
+        safe_text::one_line,
         time::Time,
     },
     effect::{Effect, PoolWrite},

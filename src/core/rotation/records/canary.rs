@@ -14,7 +14,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use crate::api::{line, time::Time};
+use crate::api::{safe_text, time::Time};
 
 /// The stored state of a NodePool's canary.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -64,7 +64,7 @@ pub struct NewNodes {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Run {
     /// The NodeClaim that is being replaced.
-    #[serde(deserialize_with = "line::read")]
+    #[serde(deserialize_with = "safe_text::read")]
     pub claim: String,
     pub scope: Scope,
     pub nodes: NewNodes,
@@ -83,7 +83,7 @@ pub struct Pass {
 pub struct Halt {
     pub at: Time,
     /// The explanation for users.
-    #[serde(deserialize_with = "line::read")]
+    #[serde(deserialize_with = "safe_text::read")]
     pub why: String,
     pub cause: Cause,
 }

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    api::{encoded::Encoded, keys, line::one_line, meta::Meta, time::Time},
+    api::{encoded::Encoded, keys, meta::Meta, safe_text::one_line, time::Time},
     pods::workload::Workload,
     rotation::records::canary::Canary,
 };

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::{baseline, canary};
 use crate::{
-    api::{encoded::Encoded, events::Reason, karpenter::NodeClaim, keys, line::first_of},
+    api::{encoded::Encoded, events::Reason, karpenter::NodeClaim, keys, safe_text::first_of},
     effect::PoolWrite,
     rotation::{
         context::PoolContext,

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use crate::{
-    api::{line::first_of, time::Time},
+    api::{safe_text::first_of, time::Time},
     pods::workload::Workload,
     rotation::{
         records::moved::{Drained, Moved, Overdue},

@@ -6,7 +6,7 @@ use std::{cmp::Reverse, collections::BTreeSet};
 use chrono::{SubsecRound, TimeDelta};
 
 use crate::{
-    api::{karpenter::NodeClaim, line::one_line, time::Time},
+    api::{karpenter::NodeClaim, safe_text::one_line, time::Time},
     pods::{daemons, workload::is_serving},
     rotation::{
         context::PoolContext,

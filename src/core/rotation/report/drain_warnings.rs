@@ -5,7 +5,7 @@ use chrono::TimeDelta;
 
 use super::force;
 use crate::{
-    api::{events::Reason, karpenter::NodeClaim, line::first_of, pod::Pod, time::format_duration},
+    api::{events::Reason, karpenter::NodeClaim, pod::Pod, safe_text::first_of, time::format_duration},
     pods::{eviction::is_waited_for, is_ownerless, is_placeholder, pod_name},
     rotation::{context::PoolContext, notice::Notice, rollouts},
 };

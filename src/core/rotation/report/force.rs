@@ -8,8 +8,8 @@ use crate::{
     api::{
         events::Reason,
         karpenter::NodeClaim,
-        line::first_of,
         pod::Pod,
+        safe_text::first_of,
         time::{Time, format_duration, from_api, later, to_annotation},
     },
     pods::{budgets::beside, eviction, is_placeholder, limits, pod_name, workload::is_serving},

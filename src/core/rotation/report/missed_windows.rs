@@ -10,7 +10,7 @@ use crate::{
     effect::PoolWrite,
     rotation::{blockers::blocker::Blocker, context::PoolContext, notice::Notice, report::preview, state::PoolState, step::Planned},
     schedule::{
-        settle::{Pool, settle},
+        missed_windows::{Pool, settle},
         window::Occurrence,
     },
     view::Missing,

@@ -9,7 +9,7 @@ use crate::{
         failed_attempt::{FailedAttempt, FailureKind, REPEATED},
         karpenter::NodeClaim,
         last_failure::LastFailure,
-        line::first_of,
+        safe_text::first_of,
         state::{State, retry_count},
     },
     headroom,

@@ -16,10 +16,10 @@ use crate::{
     api::{
         karpenter::NodePool,
         keys,
-        line::with_colons,
         meta::Meta,
         pod::{Affinity, Container, Pod, PodSpec},
         quantity::{Quantity, Resources},
+        safe_text::with_colons,
     },
     pods::{is_completed, node_of, phase},
     rotation::context::PlaceholderSettings,

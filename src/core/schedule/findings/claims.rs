@@ -9,7 +9,7 @@ use crate::{
     api::{
         karpenter::{NodeClaim, NodePool},
         keys,
-        line::first_of,
+        safe_text::first_of,
         state::anchor,
         time::{Time, format_duration, later, to_annotation},
     },

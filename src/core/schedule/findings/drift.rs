@@ -10,7 +10,7 @@ use crate::{
     api::{
         budget::{self, Obstacle},
         karpenter::{DRIFTED, NodePool},
-        line::one_line,
+        safe_text::one_line,
         time::{Time, later, show},
     },
     policy::{

@@ -7,8 +7,8 @@ use crate::{
     api::{
         budget::{self, Nodes},
         karpenter::{NodeClaim, PATIENCE},
-        line::one_line,
         marks,
+        safe_text::one_line,
         time::{format_duration, show},
     },
     policy::{

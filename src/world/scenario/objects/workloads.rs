@@ -11,8 +11,8 @@ use super::{Numbers, Objects};
 use crate::{
     api::{
         keys,
-        line::first_of,
         pod::Pod,
+        safe_text::first_of,
         shared::Shared,
         time::{Time, from_api},
     },

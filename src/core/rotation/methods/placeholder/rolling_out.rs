@@ -11,7 +11,7 @@ use crate::{
         deployment::{Deployment, OptIn},
         events::Reason,
         karpenter::NodeClaim,
-        line::first_of,
+        safe_text::first_of,
         time::{Time, later, to_annotation},
     },
     effect::{ClaimWrite, Effect},

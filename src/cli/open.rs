@@ -158,7 +158,7 @@ pub async fn close(args: &CloseArgs, reached: &Reached) -> Result<String, Ended>
 
 /// Returns the NodePool's one-off window if it is open at `now`.
 fn open_now(pool: &NodePool, now: Time) -> Option<Occurrence> {
-    one_off_window::of(&pool.metadata).filter(|window| (window.start..window.end).contains(&now))
+    one_off_window::read(&pool.metadata).filter(|window| (window.start..window.end).contains(&now))
 }
 
 /// Stores a one-off window in the NodePool's annotation.

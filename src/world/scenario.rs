@@ -258,7 +258,7 @@ impl Scenario {
 
     /// Returns each NodePool with its governing policy and its schedule.
     pub fn rules(&self) -> Vec<Rule<'_>> {
-        let schedule = |policy: &Policy| Arc::new(Schedule::under(&policy.settings, self.from));
+        let schedule = |policy: &Policy| Arc::new(Schedule::from_settings(&policy.settings, self.from));
         let schedules: BTreeMap<&str, Arc<Schedule>> =
             self.policies.values().map(|policy| (policy.name.as_str(), schedule(policy))).collect();
         self.pools.iter().map(|pool| self.rule(pool, &schedules)).collect()

@@ -84,7 +84,8 @@ impl Verdict {
 /// Validates each policy on its own and on the NodePools that it selects, and collects all diagnostics.
 pub fn judge(input: Input, terms: &Terms) -> Verdict {
     let Input { first_file, policies, pools, errors: mut told, flaws, .. } = input;
-    let judged = |(policy, object): (Policy, Object)| Judged { schedule: Schedule::under(&policy.settings, terms.now), policy, object };
+    let judged =
+        |(policy, object): (Policy, Object)| Judged { schedule: Schedule::from_settings(&policy.settings, terms.now), policy, object };
     let policies: Vec<Judged> = policies.into_iter().map(judged).collect();
     if policies.is_empty() && told.is_empty() {
         let file = first_file.as_deref().unwrap_or("-");

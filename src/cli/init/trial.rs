@@ -172,7 +172,7 @@ fn change_pools(scenario: &mut Scenario, policies: &[Written]) -> Vec<Change> {
     let mut all = Vec::new();
     for written in policies {
         let policy = &scenario.policies[&written.name];
-        let schedule = Schedule::under(&policy.settings, scenario.from);
+        let schedule = Schedule::from_settings(&policy.settings, scenario.from);
         for spec in scenario.pools.iter_mut().filter(|spec| written.pools.contains(&spec.pool.metadata.name)) {
             spec.unchanged = Some(spec.pool.clone());
             if governing(&scenario.policies, &spec.pool.metadata.labels) != [policy] {

@@ -208,7 +208,7 @@ impl Pool {
         let seen = &*step.assessment;
         let policy = seen.policy.as_ref().and_then(|policy| view.policies.get(policy));
         let query = policy.and_then(|policy| policy.settings.pause_while.as_ref());
-        let schedule = policy.map(|policy| Schedule::under(&policy.settings, now)).unwrap_or_default();
+        let schedule = policy.map(|policy| Schedule::from_settings(&policy.settings, now)).unwrap_or_default();
         let expiring = ends.nodes.iter().filter_map(|node| match node.fate {
             Fate::Expires(at) => Some(Expiring { claim: node.claim.clone(), at }),
             _ => None,

@@ -361,7 +361,7 @@ impl Failed {
             return None;
         }
         let backoff_until = policy.filter(|_| state == State::Failed).and_then(|policy| {
-            let schedule = Schedule::under(&policy.settings, now);
+            let schedule = Schedule::from_settings(&policy.settings, now);
             Rules::new(pool, &policy.settings, &schedule, config.cadence, now).backoff_until(claim)
         });
         Some(Self {

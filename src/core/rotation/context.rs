@@ -163,7 +163,7 @@ impl<'a> PoolContext<'a> {
             tied,
             policy,
             schedule,
-            once: one_off_window::of(&pool.metadata),
+            once: one_off_window::read(&pool.metadata),
             census,
             in_flight,
             anchors,

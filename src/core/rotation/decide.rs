@@ -43,7 +43,7 @@ pub struct Decision {
 
 /// Computes the schedule of each policy in the View.
 pub fn schedules(view: &View, now: Time) -> Schedules {
-    view.policies.values().map(|policy| (policy.name.clone(), Arc::new(Schedule::under(&policy.settings, now)))).collect()
+    view.policies.values().map(|policy| (policy.name.clone(), Arc::new(Schedule::from_settings(&policy.settings, now)))).collect()
 }
 
 /// The maximum number of rounds in which a pass reads missing facts and decides again.

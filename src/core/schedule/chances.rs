@@ -39,11 +39,11 @@ impl Schedule {
     /// Returns `None` if there is no current or future blackout, or if `latest` is beyond the end of the schedule.
     pub fn chances(&self, now: Time, latest: Time, cadence: TimeDelta) -> Option<i64> {
         let Blackouts { chances, until, .. } = &self.blackouts;
-        if !self.blackouts.matter(now) || latest > *until {
+        if !self.blackouts.has_upcoming(now) || latest > *until {
             return None;
         }
         if self.always_open {
-            return Some(passes(chances.iter().flatten(), now, latest, cadence));
+            return Some(count_passes(chances.iter().flatten(), now, latest, cadence));
         }
         let over = chances.partition_point(|left| left.last().is_none_or(|part| part.end <= now));
         let in_time = chances.partition_point(|left| left.first().is_some_and(|part| part.start <= latest));
@@ -69,7 +69,7 @@ impl Schedule {
     /// Returns the number of windows from `now` until `latest`, like [`Schedule::chances`] but ignoring blackouts.
     pub fn regular_chances(&self, now: Time, latest: Time, cadence: TimeDelta) -> i64 {
         if self.always_open {
-            return passes(self.occurrences.iter(), now, latest, cadence);
+            return count_passes(self.occurrences.iter(), now, latest, cadence);
         }
         let over = self.occurrences.partition_point(|occurrence| occurrence.end <= now);
         let in_time = self.occurrences.partition_point(|occurrence| occurrence.start <= latest);
@@ -125,7 +125,7 @@ impl Schedule {
     }
 
     /// Returns the creation times that leave a node the fewest windows: `now`, and the end of each later open period.
-    pub fn unlucky_births(&self, now: Time) -> impl Iterator<Item = Time> {
+    pub fn worst_creation_times(&self, now: Time) -> impl Iterator<Item = Time> {
         let ends = self.blackouts.chances.iter().flatten().map(|part| part.end);
         std::iter::once(now).chain(ends.filter(move |end| now < *end))
     }
@@ -134,7 +134,7 @@ impl Schedule {
     /// Returns [`Time::MIN_UTC`] if that is before the schedule begins, and `None` where [`Schedule::chances`] does.
     pub fn chances_run_low(&self, now: Time, latest: Time, k: i64, cadence: TimeDelta) -> Option<Time> {
         let Blackouts { chances, until, .. } = &self.blackouts;
-        if !self.blackouts.matter(now) || latest > *until {
+        if !self.blackouts.has_upcoming(now) || latest > *until {
             return None;
         }
         let k = k.max(0);
@@ -186,10 +186,17 @@ fn count(number: usize) -> i64 {
 }
 
 /// Returns the number of passes that run in the open time between `now` and `latest`.
-fn passes<'a>(open: impl Iterator<Item = &'a Occurrence>, now: Time, latest: Time, cadence: TimeDelta) -> i64 {
+fn count_passes<'a>(open: impl Iterator<Item = &'a Occurrence>, now: Time, latest: Time, cadence: TimeDelta) -> i64 {
     let within = |part: &Occurrence| (part.end.min(latest) - part.start.max(now)).max(TimeDelta::zero()).num_milliseconds();
     let open: i64 = open.map(within).fold(0, i64::saturating_add);
     open / cadence.num_milliseconds().max(1)
+}
+
+impl Schedule {
+    #[deprecated = "renamed to `worst_creation_times`"]
+    pub fn unlucky_births(&self, now: Time) -> impl Iterator<Item = Time> {
+        self.worst_creation_times(now)
+    }
 }
 
 #[cfg(test)]

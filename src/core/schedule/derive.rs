@@ -99,7 +99,7 @@ impl Derivation {
         };
         let t_rot_est = provisioning + drain_estimate;
         let known = Self { t_rot, t_rot_est, drain_estimate, drain_bound, at_once: 1, cadence, ..Self::default() };
-        known.under(settings, schedule, lifetime.expire_after)
+        known.recompute(settings, schedule, lifetime.expire_after)
     }
 
     /// Derives the values for a NodePool with `nodes` nodes, using the lifetime in its template.
@@ -113,7 +113,7 @@ impl Derivation {
     pub fn in_pool(self, settings: &Settings, schedule: &Schedule, pool: &NodePool, nodes: usize) -> Self {
         if settings.allows_several() {
             let at_once = i64::try_from(settings.max_surge.of(nodes).clamp(1, anchors::MOST)).unwrap_or(1);
-            return Self { at_once, ..self }.under(settings, schedule, self.expire_after);
+            return Self { at_once, ..self }.recompute(settings, schedule, self.expire_after);
         }
         if settings.by == Way::Placeholder {
             return self;
@@ -122,18 +122,18 @@ impl Derivation {
         let allowed = allowance.as_ref().map_or(usize::MAX, |allowance| allowance.nodes);
         let at_once = i64::try_from(settings.at_once.of(nodes).min(allowed).clamp(1, marks::MOST)).unwrap_or(1);
         let budget_time = allowance.and_then(|allowance| allowance.shortened).map(|window| window.left);
-        Self { at_once, budget_time, ..self }.under(settings, schedule, self.expire_after)
+        Self { at_once, budget_time, ..self }.recompute(settings, schedule, self.expire_after)
     }
 
     /// Returns a copy whose capacity is limited to `nodes` parallel replacements. The age thresholds don't change.
     pub fn limited_to(self, nodes: usize, settings: &Settings, schedule: &Schedule) -> Self {
         let limited = Self { at_once: self.at_once.min(nodes.try_into().unwrap_or(i64::MAX)), is_pace_limited: true, ..self };
-        let Self { capacity, usual_capacity, .. } = limited.under(settings, schedule, self.expire_after);
+        let Self { capacity, usual_capacity, .. } = limited.recompute(settings, schedule, self.expire_after);
         Self { capacity, usual_capacity, ..limited }
     }
 
     /// Recomputes the thresholds and capacity for other settings, windows or `expireAfter`. Rotation times are kept.
-    pub(super) fn under(&self, settings: &Settings, schedule: &Schedule, expire_after: Option<TimeDelta>) -> Self {
+    pub(super) fn recompute(&self, settings: &Settings, schedule: &Schedule, expire_after: Option<TimeDelta>) -> Self {
         let (t_rot, min_rotation_chances, max_age) = (self.t_rot, settings.min_rotation_chances, settings.max_age);
         let period = if schedule.always_open { Some(self.cadence) } else { schedule.period };
         let cautious_lead = period.map(|period| lead_at_longest_wait(period, min_rotation_chances, t_rot));

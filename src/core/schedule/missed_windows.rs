@@ -70,7 +70,7 @@ mod tests {
     /// Wed and Sat 02:00-06:00 UTC; Wednesday 2 December 2026, and the two before.
     fn schedule(now: &str, blackouts: &[Blackout]) -> Schedule {
         let window = Window { timezone: Zone::UTC, days: WeekdaySet::from_array([Wed, Sat]), start: 120, end: 360 };
-        Schedule::of(&[window], at(now)).without(blackouts, at(now))
+        Schedule::of(&[window], at(now)).with_blackouts(blackouts, at(now))
     }
 
     type Settled = Option<(String, Vec<Occurrence>)>;

@@ -14,7 +14,7 @@ use crate::api::{
 pub const LONGEST: TimeDelta = TimeDelta::hours(24);
 
 /// Returns the NodePool's one-off window, or `None` if the annotation is absent, invalid or too long.
-pub fn of(pool: &Meta) -> Option<Occurrence> {
+pub fn read(pool: &Meta) -> Option<Occurrence> {
     let (start, end) = pool.annotation(keys::OPEN)?.split_once('/')?;
     let window = Occurrence { start: parse_annotation(start)?, end: parse_annotation(end)? };
     (window.start <= window.end && window.end - window.start <= LONGEST).then_some(window)
@@ -23,4 +23,9 @@ pub fn of(pool: &Meta) -> Option<Occurrence> {
 /// Formats a one-off window as the value of its annotation.
 pub fn annotation(window: Occurrence) -> String {
     format!("{}/{}", to_annotation(window.start), to_annotation(window.end))
+}
+
+#[deprecated = "renamed to `read`"]
+pub fn of(pool: &Meta) -> Option<Occurrence> {
+    read(pool)
 }

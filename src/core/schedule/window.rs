@@ -65,7 +65,7 @@ pub struct Blackouts {
 
 impl Closure {
     /// Converts a blackout to absolute time, from the midnight that begins its first day to the one that ends its last.
-    pub(super) fn of(blackout: &Blackout) -> Option<Self> {
+    pub(super) fn from_blackout(blackout: &Blackout) -> Option<Self> {
         let midnight = |day: NaiveDate| blackout.timezone.instants(day.and_hms_opt(0, 0, 0)?);
         let start = midnight(blackout.from)?.0;
         let end = blackout.to.succ_opt().and_then(midnight).map_or(Time::MAX_UTC, |(_, last)| last);
@@ -114,7 +114,7 @@ impl Blackouts {
     }
 
     /// Returns whether the schedule contains a current or future blackout. Only then can blackouts make a node due.
-    pub(super) fn matter(&self, now: Time) -> bool {
+    pub(super) fn has_upcoming(&self, now: Time) -> bool {
         self.closures.iter().any(|closure| now < closure.end && closure.start < self.until)
     }
 }
@@ -164,24 +164,24 @@ impl Schedule {
     /// Builds the schedule of these windows around `now`, without blackouts. It converts each day of 13 months, so
     /// callers do it once per policy, not per NodePool. The result is the same throughout a UTC day.
     pub fn of(windows: &[Window], now: Time) -> Self {
-        let (from, to) = known(now);
+        let (from, to) = covered_period(now);
         let alternatives = Alternatives { windows: windows.to_vec(), schedules: OnceLock::new() };
         Self { alternatives, ..Self::between(windows, from, to) }
     }
 
     /// Builds the schedule of a policy's windows and blackouts around `now`.
-    pub fn under(settings: &Settings, now: Time) -> Self {
-        Self::of(&settings.windows, now).without(&settings.blackouts, now)
+    pub fn from_settings(settings: &Settings, now: Time) -> Self {
+        Self::of(&settings.windows, now).with_blackouts(&settings.blackouts, now)
     }
 
     /// Adds blackouts to the schedule. `now` must be the time that was passed to [`Schedule::of`].
-    pub fn without(mut self, blackouts: &[Blackout], now: Time) -> Self {
+    pub fn with_blackouts(mut self, blackouts: &[Blackout], now: Time) -> Self {
         if blackouts.is_empty() {
             return self;
         }
-        let mut closures: Vec<Closure> = blackouts.iter().filter_map(Closure::of).collect();
+        let mut closures: Vec<Closure> = blackouts.iter().filter_map(Closure::from_blackout).collect();
         closures.sort_unstable();
-        self.blackouts = Blackouts { closures, chances: Vec::new(), until: known(now).1 };
+        self.blackouts = Blackouts { closures, chances: Vec::new(), until: covered_period(now).1 };
         let left = self.occurrences.iter().map(|occurrence| self.blackouts.left_of(*occurrence));
         self.blackouts.chances = left.filter(|left| !left.is_empty()).collect();
         self
@@ -189,7 +189,7 @@ impl Schedule {
 
     /// Builds the schedule of these windows for the period from `from` to `to`.
     fn between(windows: &[Window], from: Time, to: Time) -> Self {
-        let mut raw: Vec<Occurrence> = windows.iter().flat_map(|window| days_of(window, from, to)).collect();
+        let mut raw: Vec<Occurrence> = windows.iter().flat_map(|window| occurrences_between(window, from, to)).collect();
         raw.sort_unstable();
         let mut occurrences = merge(&raw);
         occurrences.retain(|occurrence| occurrence.end > from && occurrence.start < to);
@@ -199,7 +199,7 @@ impl Schedule {
         {
             return Self { occurrences, always_open: true, ..Self::default() };
         }
-        let whole = whole(&occurrences, from, to);
+        let whole = complete_occurrences(&occurrences, from, to);
         let starts = whole.windows(2).map(|pair| (pair[0].start, pair[1].start));
         // The first of several that are as long.
         let between = starts.rev().max_by_key(|(first, second)| *second - *first);
@@ -212,7 +212,7 @@ impl Schedule {
             shortest: lengths.iter().copied().min(),
             usually_shortest: lengths.iter().copied().filter(is_usual).min(),
             gap: whole.windows(2).map(|pair| pair[1].start - pair[0].end).min(),
-            rhythm: Rhythm::of(whole),
+            rhythm: Rhythm::measure(whole),
             occurrences,
             ..Self::default()
         }
@@ -265,24 +265,24 @@ impl Schedule {
 }
 
 /// Returns the period that a schedule built at `now` covers, in whole UTC days.
-fn known(now: Time) -> (Time, Time) {
+fn covered_period(now: Time) -> (Time, Time) {
     let midnight = now.date_naive().and_time(NaiveTime::MIN).and_utc();
     (later(midnight, -BEHIND), later(midnight, AHEAD))
 }
 
 /// Returns the occurrences of a window on every day that may overlap `[from, to)`.
-fn days_of(window: &Window, from: Time, to: Time) -> impl Iterator<Item = Occurrence> + '_ {
+fn occurrences_between(window: &Window, from: Time, to: Time) -> impl Iterator<Item = Occurrence> + '_ {
     let last = to.date_naive().checked_add_signed(TimeDelta::days(MARGIN)).unwrap_or(NaiveDate::MAX);
     let first = from.date_naive().checked_sub_signed(TimeDelta::days(MARGIN)).unwrap_or(NaiveDate::MIN);
     first
         .iter_days()
         .take_while(move |day| *day <= last)
         .filter(|day| window.days.contains(day.weekday()))
-        .filter_map(|day| on(window, day))
+        .filter_map(|day| occurrence_on(window, day))
 }
 
 /// Returns the occurrence of a window that begins on this day, or `None` if a daylight saving change skips it.
-fn on(window: &Window, day: NaiveDate) -> Option<Occurrence> {
+fn occurrence_on(window: &Window, day: NaiveDate) -> Option<Occurrence> {
     let midnight = day.and_hms_opt(0, 0, 0)?;
     let at = |minutes: i64| midnight.checked_add_signed(TimeDelta::try_minutes(minutes)?);
     let start = window.timezone.instants(at(i64::from(window.start))?)?.0;
@@ -304,12 +304,24 @@ fn merge(sorted: &[Occurrence]) -> Vec<Occurrence> {
 
 /// Returns the occurrences that lie completely between `from` and `to`, because the length of the others is unknown. If
 /// fewer than two do, it returns all: a period that is too short would promise windows that don't come.
-fn whole(occurrences: &[Occurrence], from: Time, to: Time) -> &[Occurrence] {
+fn complete_occurrences(occurrences: &[Occurrence], from: Time, to: Time) -> &[Occurrence] {
     let first = occurrences.partition_point(|occurrence| occurrence.start < from);
     let last = occurrences.partition_point(|occurrence| occurrence.end <= to);
     match occurrences.get(first..last) {
         Some(inside) if inside.len() > 1 => inside,
         _ => occurrences,
+    }
+}
+
+impl Schedule {
+    #[deprecated = "renamed to `from_settings`"]
+    pub fn under(settings: &Settings, now: Time) -> Self {
+        Self::from_settings(settings, now)
+    }
+
+    #[deprecated = "renamed to `with_blackouts`"]
+    pub fn without(self, blackouts: &[Blackout], now: Time) -> Self {
+        self.with_blackouts(blackouts, now)
     }
 }
 

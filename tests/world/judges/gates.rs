@@ -80,7 +80,7 @@ pub fn closed_gate(history: &History, pool: &Pool, at: Time) -> Option<&'static 
         (
             "window-closed",
             schedule.open_at(at).is_none()
-                && !one_off_window::of(&object.metadata).is_some_and(|once| (once.start..once.end).contains(&at)),
+                && !one_off_window::read(&object.metadata).is_some_and(|once| (once.start..once.end).contains(&at)),
         ),
         ("blackout", schedule.blackouts.covering(at).is_some()),
         ("frozen", is_frozen),

@@ -180,7 +180,7 @@ impl History {
         if let Some((.., schedule)) = known.iter().find(|(day, other, _)| *day == at.date_naive() && is_same(other)) {
             return Arc::clone(schedule);
         }
-        let schedule = Arc::new(Schedule::under(settings, at));
+        let schedule = Arc::new(Schedule::from_settings(settings, at));
         known.push((at.date_naive(), settings.clone(), Arc::clone(&schedule)));
         schedule
     }

@@ -26,7 +26,7 @@ fn window(days: &[Weekday], start: u16, end: u16) -> Window {
 
 /// Saturdays and Wednesdays 02:00-06:00 UTC, seen from Tuesday 2026-12-01.
 fn twice_a_week(blackouts: &[Blackout]) -> Schedule {
-    Schedule::of(&[window(&[Wed, Sat], 2, 6)], now()).without(blackouts, now())
+    Schedule::of(&[window(&[Wed, Sat], 2, 6)], now()).with_blackouts(blackouts, now())
 }
 
 fn now() -> Time {
@@ -48,11 +48,11 @@ fn a_blackout_lasts_from_its_first_midnight_to_the_last_one_after_it() {
         ("America/Havana", "2025-11-02", "2025-11-02", "2025-11-02T00:00:00-04:00", "2025-11-03T00:00:00-05:00"),
         ("America/Havana", "2025-11-01", "2025-11-01", "2025-11-01T00:00:00-04:00", "2025-11-02T00:00:00-05:00"),
     ] {
-        let closure = Closure::of(&blackout(zone, from, to)).unwrap();
+        let closure = Closure::from_blackout(&blackout(zone, from, to)).unwrap();
         assert_eq!((closure.start, closure.end), (at(start), at(end)), "{zone} {from}");
     }
     // A whole day that a zone skipped has no length.
-    assert_eq!(Closure::of(&blackout("Pacific/Apia", "2011-12-30", "2011-12-30")), None);
+    assert_eq!(Closure::from_blackout(&blackout("Pacific/Apia", "2011-12-30", "2011-12-30")), None);
 }
 
 #[test]
@@ -92,13 +92,14 @@ fn a_holiday_takes_the_chances_inside_and_makes_due_before() {
 #[test]
 fn a_part_of_an_occurrence_is_a_chance_and_what_begins_too_late_is_none() {
     // Tokyo's Saturday 5 December ends at 15:00Z, in the middle of a long window.
-    let schedule = Schedule::of(&[window(&[Sat], 2, 22)], now()).without(&[blackout("Asia/Tokyo", "2026-12-05", "2026-12-05")], now());
+    let schedule =
+        Schedule::of(&[window(&[Sat], 2, 22)], now()).with_blackouts(&[blackout("Asia/Tokyo", "2026-12-05", "2026-12-05")], now());
     let left = |now, latest| schedule.chances(at(now), at(latest), CADENCE);
     assert_eq!(left("2026-12-05T03:00:00Z", "2026-12-05T15:00:00Z"), Some(1));
     assert_eq!(left("2026-12-05T03:00:00Z", "2026-12-05T14:59:59Z"), Some(0));
     // A gap in the middle: its second part begins after the latest start.
     let schedule =
-        Schedule::of(&[window(&[Fri], 2, 1)], now()).without(&[blackout("Pacific/Kiritimati", "2026-12-05", "2026-12-05")], now());
+        Schedule::of(&[window(&[Fri], 2, 1)], now()).with_blackouts(&[blackout("Pacific/Kiritimati", "2026-12-05", "2026-12-05")], now());
     let left = |now, latest| schedule.chances(at(now), at(latest), CADENCE);
     assert_eq!(left("2026-12-04T09:59:59Z", "2026-12-05T00:00:00Z"), Some(1));
     assert_eq!(left("2026-12-04T10:00:00Z", "2026-12-05T00:00:00Z"), Some(0));
@@ -106,7 +107,7 @@ fn a_part_of_an_occurrence_is_a_chance_and_what_begins_too_late_is_none() {
 
 #[test]
 fn where_windows_never_close_chances_are_passes() {
-    let always = Schedule::of(&[window(&EVERY_DAY, 0, 24)], now()).without(&[year_end()], now());
+    let always = Schedule::of(&[window(&EVERY_DAY, 0, 24)], now()).with_blackouts(&[year_end()], now());
     assert!(always.always_open);
     let latest = at("2026-12-30T00:00:00Z");
     assert_eq!(always.chances(at("2026-12-18T23:58:00Z"), latest, CADENCE), Some(2));
@@ -119,7 +120,7 @@ fn where_windows_never_close_chances_are_passes() {
 #[test]
 fn the_opening_after_a_blackout_is_known_within_the_schedule() {
     let holiday = [year_end()];
-    let (windows, always) = (twice_a_week(&holiday), Schedule::of(&[window(&EVERY_DAY, 0, 24)], now()).without(&holiday, now()));
+    let (windows, always) = (twice_a_week(&holiday), Schedule::of(&[window(&EVERY_DAY, 0, 24)], now()).with_blackouts(&holiday, now()));
     let after = |latest| (windows.opening_after(at(latest)), always.opening_after(at(latest)));
     let both = |windows, always| (Some(at(windows)), Some(at(always)));
     assert_eq!(after("2026-12-16T01:59:59Z"), both("2026-12-16T02:00:00Z", "2026-12-16T01:59:59Z"));
@@ -163,14 +164,14 @@ proptest! {
         let blackouts: Vec<Blackout> = closed.iter()
             .map(|(from, length, zone)| Blackout { timezone: zones[*zone], from: day(*from), to: day(from + length), reason: String::new() })
             .collect();
-        let schedule = Schedule::of(&windows, base).without(&blackouts, base);
+        let schedule = Schedule::of(&windows, base).with_blackouts(&blackouts, base);
         prop_assume!(!schedule.always_open);
         let now = base + TimeDelta::minutes(now_minutes);
         let latest = now + TimeDelta::minutes(ahead);
         let may_start = |instant: Time| schedule.open_at(instant).filter(|_| schedule.blackouts.covering(instant).is_none());
         let starts = (0..=ahead).filter_map(|minute| may_start(now + TimeDelta::minutes(minute)));
         let expected = starts.collect::<std::collections::BTreeSet<_>>().len();
-        let matters = schedule.blackouts.matter(now);
+        let matters = schedule.blackouts.has_upcoming(now);
         prop_assert_eq!(schedule.chances(now, latest, CADENCE), matters.then_some(expected as i64));
         if let Some(low) = schedule.chances_run_low(now, latest, k, CADENCE) {
             let few = schedule.chances(now, latest, CADENCE).is_some_and(|chances| chances <= k);

@@ -173,7 +173,7 @@ impl On<'_> {
         let is_costly =
             |age: TimeDelta| changes.iter().any(|change| matches!(change, Change::Chances(3..))) && Some(age * 2) < expire_after;
         let schedule = Schedule { always_open, period, shortest, gap, rhythm, ..Schedule::default() };
-        let derivation = self.derivation.under(&settings, &schedule, expire_after);
+        let derivation = self.derivation.recompute(&settings, &schedule, expire_after);
         // Each additional chance shortens the life of nodes.
         if derivation.age_threshold.is_some_and(is_costly) {
             return false;

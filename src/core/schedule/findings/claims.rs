@@ -147,7 +147,7 @@ pub fn blackout_cuts_lives(
         let latest = later(created, life);
         cut(schedule, k, created, latest, cadence).map(|(left, regular)| (left, created, latest, regular))
     };
-    let (left, created, latest, regular) = schedule.unlucky_births(now).filter_map(chances).min()?;
+    let (left, created, latest, regular) = schedule.worst_creation_times(now).filter_map(chances).min()?;
     let [created, latest] = [created, latest].map(to_annotation);
     let advice = "end the blackout sooner, or exclude a day that has a window";
     let message = format!(
@@ -183,7 +183,7 @@ mod tests {
             "blackouts": [{"timezone": "UTC", "from": "2026-12-19", "to": "2027-01-04"}],
         }}))
         .settings;
-        Schedule::of(&settings.windows, now).without(&settings.blackouts, now)
+        Schedule::of(&settings.windows, now).with_blackouts(&settings.blackouts, now)
     }
 
     fn cut(now: &str, claims: &[(&str, &str)]) -> Option<String> {

@@ -114,7 +114,7 @@ impl On<'_> {
         let mut settings = self.settings.clone();
         settings.by_karpenter(Nodes::DEFAULT);
         let (enough, _) = (1..=marks::MOST.min(self.nodes())).zip(1..).find(|&(_, at_once)| {
-            let derivation = Derivation { at_once, ..*self.derivation }.under(&settings, self.schedule, self.derivation.expire_after);
+            let derivation = Derivation { at_once, ..*self.derivation }.recompute(&settings, self.schedule, self.derivation.expire_after);
             let after = On { settings: &settings, derivation: &derivation, ..*self };
             THROUGHPUT.iter().all(|code| after.check(*code).is_none())
         })?;

@@ -77,5 +77,5 @@ pub fn max_age_kept_for(
     let pace = derivation.throughput(settings, settings.by).turn(schedule);
     let regular = schedule.fewest_starts(schedule.occurrences.iter(), now, life - earliest, pace);
     let in_blackouts = schedule.fewest_starts(schedule.blackouts.chances.iter().flatten(), now, life, pace);
-    Some(Ok(if schedule.blackouts.matter(now) { regular.min(in_blackouts) } else { regular }))
+    Some(Ok(if schedule.blackouts.has_upcoming(now) { regular.min(in_blackouts) } else { regular }))
 }

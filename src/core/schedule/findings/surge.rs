@@ -69,7 +69,7 @@ impl On<'_> {
     fn under(&self, slots: u32, chances: i64, holds: impl Fn(&On<'_>) -> bool) -> bool {
         let settings = Settings { max_surge: Nodes::Count(slots), min_rotation_chances: chances, ..self.settings.clone() };
         let derivation = Derivation { at_once: slots.into(), ..*self.derivation };
-        let derivation = derivation.under(&settings, self.schedule, self.derivation.expire_after);
+        let derivation = derivation.recompute(&settings, self.schedule, self.derivation.expire_after);
         holds(&On { settings: &settings, derivation: &derivation, ..*self })
     }
 }

@@ -23,7 +23,7 @@ pub struct Rhythm {
 
 impl Rhythm {
     /// Measures the spacing and lengths of these windows, which must be in order.
-    pub(super) fn of(windows: &[Occurrence]) -> Self {
+    pub(super) fn measure(windows: &[Occurrence]) -> Self {
         let starts = Vec::from_iter(windows.iter().map(|window| window.start.timestamp()));
         let distances = |count: usize| starts.windows(count + 1).map(move |run| run[count] - run[0]);
         let longest = (1..=COUNTED.min(starts.len() / 2)).filter_map(|count| distances(count).max());

@@ -57,7 +57,7 @@ fn digest(view: &View, policy: &Policy, closed: &Closed, outages: &[Notice], now
     }
     let entry = |history: &History| history.windows.iter().rfind(|entry| entry.closes_at == window.end).cloned();
     let gaps = histories.values().flat_map(|history| history.gaps.iter().copied());
-    let schedule = Schedule::under(&policy.settings, now);
+    let schedule = Schedule::from_settings(&policy.settings, now);
     Some(Digest {
         policy: policy.name.clone(),
         zone: policy.settings.zone(),

@@ -15,7 +15,7 @@ use crate::{
         Settings, Way,
         drift::{self, Setting},
     },
-    schedule::findings::{self, Chances, MAX_SURGES, On},
+    schedule::findings::{self, Chances, MAX_SURGES, PoolCheck},
     world::scenario::Rule,
 };
 
@@ -66,7 +66,7 @@ pub fn tries(rule: &Rule<'_>, pools: &[&NodePool]) -> Vec<Chosen> {
         return vec![Chosen { choice: Choice { drift, pace: Pace::MaxSurge(1) }, why: None, chances: None }];
     };
     let settings = Settings { replace_drifted: drift == Setting::ReplaceDrifted, ..policy.settings.clone() };
-    let on = On::of(&settings, schedule, pool, nodes, derivation);
+    let on = PoolCheck::of(&settings, schedule, pool, nodes, derivation);
     let is_too_slow_for_karpenter = spec.start.is_some_and(|start| start > PATIENCE);
     if let Some(why) = why_no_placeholder(pool, nodes, &policy.settings, pools).filter(|_| !is_too_slow_for_karpenter) {
         return by_karpenter(pool, nodes, on.needed_at_once().unwrap_or(0), why);

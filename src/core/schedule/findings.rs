@@ -19,7 +19,7 @@ mod max_age;
 mod surge;
 mod weight;
 
-use advice::{RHYTHM, THROUGHPUT};
+use advice::{THROUGHPUT, WINDOW_FIT};
 pub use claims::{all_opted_out, blackout_cuts_chances, blackout_cuts_lives, blackout_outlasts_nodes, dearer_capacity_kept};
 pub use drift::{drift_not_held, weekly};
 pub use karpenter::add_slow_launches;
@@ -53,7 +53,7 @@ macro_rules! findings {
         /// All findings: code, name, level and meaning, in the order of the docs' table.
         pub const FINDINGS: &[(Code, &str, Level, &str)] = &[$((Code::$name, stringify!($name), Level::$level, $meaning)),*];
 
-        impl On<'_> {
+        impl PoolCheck<'_> {
             /// Returns the message of the finding with this code, or `None` if it doesn't apply.
             fn check(&self, code: Code) -> Option<String> {
                 match code { $(Code::$name => self.$check(),)* }
@@ -90,14 +90,14 @@ findings! {
     DrainEstimateAboveTGP, Warn, drain_estimate_clamped, "drainEstimate is above terminationGracePeriod and is clamped to it.";
     RequirementDropped, Warn, requirement_dropped, "The NodePool requires several values (minValues) for a label that the replacement node should copy from the old node.";
     StaticNodePool, Warn, static_pool, "spec.replicas is set. Karpenter doesn't launch nodes for Pods in a static NodePool, so no rotation starts.";
-    AllOptedOut, Warn, of_claims, "Every due node has a karpenter.sh/do-not-disrupt annotation that noderotation didn't set, so none is replaced.";
-    DearerCapacityKept, Warn, of_claims, "The NodePool allows spot, but the default of matchNodeRequirements replaces on-demand nodes with more expensive on-demand nodes.";
-    CheaperPoolHasRoom, Warn, of_claims, "A NodePool with a higher weight and spot or reserved capacity has room, but placeholders keep launching on-demand nodes in this one.";
-    FullPoolOverflows, Warn, of_claims, "The NodePool is at its spec.limits and Pods overflow to a NodePool with a lower weight, so no replacement node can launch.";
-    BlackoutCutsChances, Warn, of_claims, "A blackout leaves nodes fewer than minRotationChances windows before they expire.";
-    MaxAgeNotKept, Warn, of_claims, "The windows are too rare or too short to keep every node younger than maxAge.";
-    PaceLimited, Warn, of_claims, "A PDB, a workload, spec.limits or --max-in-flight limits how many nodes are replaced at a time, so raising maxSurge or atOnce wouldn't help. Commands report this, but passes create no Event.";
-    RolloutsDoNotFit, Warn, of_claims, "With by: Karpenter, nodes whose Pods move by a rollout need a placeholder, and the last window is too short for all of them.";
+    AllOptedOut, Warn, checked_elsewhere, "Every due node has a karpenter.sh/do-not-disrupt annotation that noderotation didn't set, so none is replaced.";
+    DearerCapacityKept, Warn, checked_elsewhere, "The NodePool allows spot, but the default of matchNodeRequirements replaces on-demand nodes with more expensive on-demand nodes.";
+    CheaperPoolHasRoom, Warn, checked_elsewhere, "A NodePool with a higher weight and spot or reserved capacity has room, but placeholders keep launching on-demand nodes in this one.";
+    FullPoolOverflows, Warn, checked_elsewhere, "The NodePool is at its spec.limits and Pods overflow to a NodePool with a lower weight, so no replacement node can launch.";
+    BlackoutCutsChances, Warn, checked_elsewhere, "A blackout leaves nodes fewer than minRotationChances windows before they expire.";
+    MaxAgeNotKept, Warn, checked_elsewhere, "The windows are too rare or too short to keep every node younger than maxAge.";
+    PaceLimited, Warn, checked_elsewhere, "A PDB, a workload, spec.limits or --max-in-flight limits how many nodes are replaced at a time, so raising maxSurge or atOnce wouldn't help. Commands report this, but passes create no Event.";
+    RolloutsDoNotFit, Warn, checked_elsewhere, "With by: Karpenter, nodes whose Pods move by a rollout need a placeholder, and the last window is too short for all of them.";
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -135,14 +135,14 @@ impl Code {
 /// Of the findings about windows, lifetime and size, only the worst is returned, with advice. Findings that need
 /// individual NodeClaims have their own functions, such as [`all_opted_out`] and [`blackout_cuts_chances`].
 pub fn findings(policy: &Policy, schedule: &Schedule, pool: &NodePool, claims: usize, derivation: &Derivation) -> Vec<Finding> {
-    let on = On::of(&policy.settings, schedule, pool, claims, derivation);
+    let on = PoolCheck::of(&policy.settings, schedule, pool, claims, derivation);
     let mut found: Vec<Finding> =
         FINDINGS.iter().filter_map(|(code, ..)| on.check(*code).map(|message| Finding { code: *code, message })).collect();
     // Nothing starts in a static pool, whatever its windows are.
-    found.retain(|finding| pool.spec.replicas.is_none() || finding.code == Code::HardCapExceeded || !RHYTHM.contains(&finding.code));
-    let worst = RHYTHM.into_iter().find(|code| found.iter().any(|finding| finding.code == *code));
+    found.retain(|finding| pool.spec.replicas.is_none() || finding.code == Code::HardCapExceeded || !WINDOW_FIT.contains(&finding.code));
+    let worst = WINDOW_FIT.into_iter().find(|code| found.iter().any(|finding| finding.code == *code));
     // EKS refuses such a NodePool, so no other finding may hide this one.
-    found.retain(|finding| finding.code == Code::HardCapExceeded || !RHYTHM.contains(&finding.code) || Some(finding.code) == worst);
+    found.retain(|finding| finding.code == Code::HardCapExceeded || !WINDOW_FIT.contains(&finding.code) || Some(finding.code) == worst);
     if let Some(finding) = found.iter_mut().find(|finding| Some(finding.code) == worst) {
         let faster = match policy.settings.by {
             _ if !THROUGHPUT.contains(&finding.code) || derivation.is_pace_limited => None,
@@ -150,13 +150,13 @@ pub fn findings(policy: &Policy, schedule: &Schedule, pool: &NodePool, claims: u
             Way::Karpenter => on.needed_at_once().map(|enough| format!("set {}", on.at_once_in_words(enough))),
         };
         let advice = faster.unwrap_or_else(|| on.advice(finding.code));
-        finding.message = format!("{}: {advice}{}", finding.message, on.one_chance(finding.code));
+        finding.message = format!("{}: {advice}{}", finding.message, on.single_chance_advice(finding.code));
     }
     found
 }
 
 /// A NodePool with its settings and schedule, on which findings are checked and changes are tried.
-pub struct On<'a> {
+pub struct PoolCheck<'a> {
     settings: &'a Settings,
     schedule: &'a Schedule,
     pool: &'a NodePool,
@@ -164,11 +164,14 @@ pub struct On<'a> {
     derivation: &'a Derivation,
 }
 
-impl<'a> On<'a> {
+impl<'a> PoolCheck<'a> {
     pub fn of(settings: &'a Settings, schedule: &'a Schedule, pool: &'a NodePool, claims: usize, derivation: &'a Derivation) -> Self {
         Self { settings, schedule, pool, claims: i64::try_from(claims).unwrap_or(i64::MAX), derivation }
     }
 }
+
+#[deprecated = "renamed to `PoolCheck`"]
+pub type On<'a> = PoolCheck<'a>;
 
 #[cfg(test)]
 mod tests;

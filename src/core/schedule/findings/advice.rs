@@ -3,7 +3,7 @@
 
 use chrono::{TimeDelta, WeekdaySet};
 
-use super::{Code, FINDINGS, Level, On};
+use super::{Code, FINDINGS, Level, PoolCheck};
 use crate::{
     api::time::show,
     policy::{AgeThreshold, Window, drift::template_warning},
@@ -12,7 +12,7 @@ use crate::{
 
 /// The findings which say that windows, lifetime and number of nodes don't fit together, worst first. Only the worst
 /// one that applies is reported, with advice that resolves all of them.
-pub(super) const RHYTHM: [Code; 8] = [
+pub(super) const WINDOW_FIT: [Code; 8] = [
     Code::ANonPositive,
     Code::OverrideGBelowOne,
     Code::OverrideGBelowK,
@@ -69,19 +69,21 @@ impl std::fmt::Display for Change {
     }
 }
 
-impl On<'_> {
-    /// Describes the smallest change that resolves every finding of [`RHYTHM`], or at least those up to `worst`,
+impl PoolCheck<'_> {
+    /// Describes the smallest change that resolves every finding of [`WINDOW_FIT`], or at least those up to `worst`,
     /// without causing a new finding.
     pub(super) fn advice(&self, worst: Code) -> String {
-        let up_to_worst = RHYTHM.iter().take_while(|code| **code != worst).count() + 1;
+        let up_to_worst = WINDOW_FIT.iter().take_while(|code| **code != worst).count() + 1;
         // Splitting a NodePool is the last resort.
-        let rounds = [(RHYTHM.len(), false), (up_to_worst, false), (RHYTHM.len(), true), (up_to_worst, true)];
-        let (old, more_days) = (self.holding(), self.schedule.with_more_days());
+        let rounds = [(WINDOW_FIT.len(), false), (up_to_worst, false), (WINDOW_FIT.len(), true), (up_to_worst, true)];
+        let (old, more_days) = (self.current_codes(), self.schedule.with_more_days());
         let works = rounds.into_iter().find_map(|(count, may_divide)| {
-            let changes = self.tries().filter(|tried| may_divide || !matches!(tried.last(), Some(Change::Pools(_))));
+            let changes = self.change_combinations().filter(|tried| may_divide || !matches!(tried.last(), Some(Change::Pools(_))));
             let days = std::iter::once(None).chain(more_days.iter().map(Some));
             let mut tries = changes.flat_map(|tried| days.clone().map(move |days| (days, tried.clone())));
-            tries.find(|(days, tried)| self.ends(days.map_or(self.schedule, |(_, schedule)| schedule), tried, &RHYTHM[..count], &old))
+            tries.find(|(days, tried)| {
+                self.resolves(days.map_or(self.schedule, |(_, schedule)| schedule), tried, &WINDOW_FIT[..count], &old)
+            })
         });
         match works {
             Some((days, works)) => {
@@ -99,10 +101,10 @@ impl On<'_> {
 
     /// Returns a sentence that offers `minRotationChances: 1` if that alone would let rotations start, or an empty
     /// string. It is for users who can't add a window.
-    pub(super) fn one_chance(&self, worst: Code) -> &'static str {
+    pub(super) fn single_chance_advice(&self, worst: Code) -> &'static str {
         let ended = [Code::ANonPositive, Code::ThroughputBelowArrival, Code::ThroughputBurstShortfall];
         let is_next_step = worst == Code::ANonPositive && self.settings.min_rotation_chances == 2;
-        if is_next_step && self.ends(self.schedule, &[Change::Chances(1)], &ended, &self.holding()) {
+        if is_next_step && self.resolves(self.schedule, &[Change::Chances(1)], &ended, &self.current_codes()) {
             ". Or set minRotationChances to 1, but then a node that misses its only window expires at any hour"
         } else {
             ""
@@ -110,28 +112,28 @@ impl On<'_> {
     }
 
     /// Returns the codes of all findings that currently apply.
-    fn holding(&self) -> Vec<Code> {
+    fn current_codes(&self) -> Vec<Code> {
         FINDINGS.iter().map(|(code, ..)| *code).filter(|code| self.check(*code).is_some()).collect()
     }
 
     /// Returns the combinations of changes to try, least intrusive first.
-    fn tries(&self) -> impl Iterator<Item = Vec<Change>> {
+    fn change_combinations(&self) -> impl Iterator<Item = Vec<Change>> {
         // These two are wrong whatever else is changed.
         let chances = (self.settings.min_rotation_chances == 1).then_some(Change::Chances(2));
         let life = self.hard_cap_exceeded().and(self.pool.spec.template.spec.longest_life()).map(Change::Life);
         let auto = (self.settings.age_threshold != AgeThreshold::Auto).then_some(Some(Change::Auto));
-        let singles = auto.into_iter().chain([None]).chain(self.others().map(Some));
+        let singles = auto.into_iter().chain([None]).chain(self.single_changes().map(Some));
         singles.map(move |single| [chances, life, single].into_iter().flatten().collect())
     }
 
     /// Returns the single changes to cooldown, window length, chances, lifetime and NodePool size, in order of
     /// preference.
-    fn others(&self) -> impl Iterator<Item = Change> {
+    fn single_changes(&self) -> impl Iterator<Item = Change> {
         let cooldown = (self.settings.cooldown_after > COOLDOWN).then_some(Change::Cooldown(COOLDOWN));
         // If windows never close, each pass is a chance: a minute more for each.
         let pass = self.derivation.period.filter(|_| self.schedule.always_open).map(|pass| pass.num_seconds().max(1));
-        let chances = pass.map(|pass| Change::Chances(self.service().num_seconds() * self.claims / pass));
-        let length = if self.schedule.always_open { LONGEST } else { self.length().num_hours() };
+        let chances = pass.map(|pass| Change::Chances(self.rotation_with_cooldown().num_seconds() * self.claims / pass));
+        let length = if self.schedule.always_open { LONGEST } else { self.shortest_window().num_hours() };
         let more_chances = if self.schedule.always_open { 0 } else { CHANCES };
         let days = self.derivation.expire_after.map_or(DAYS, |lifetime| lifetime.num_days());
         cooldown
@@ -144,21 +146,21 @@ impl On<'_> {
     }
 
     /// Returns the length of the shortest window as the policy states it, ignoring daylight saving changes.
-    fn length(&self) -> TimeDelta {
+    fn shortest_window(&self) -> TimeDelta {
         let minutes = |window: &Window| window.end_minutes() - i64::from(window.start);
         TimeDelta::minutes(self.settings.windows.iter().map(minutes).min().unwrap_or_default())
     }
 
     /// Returns whether these windows and changes resolve the findings in `ended`, without causing one that isn't in
     /// `old`.
-    fn ends(&self, windows: &Schedule, changes: &[Change], ended: &[Code], old: &[Code]) -> bool {
+    fn resolves(&self, windows: &Schedule, changes: &[Change], ended: &[Code], old: &[Code]) -> bool {
         let (mut settings, mut claims, mut expire_after) = (self.settings.clone(), self.claims, self.derivation.expire_after);
         let Schedule { always_open, period, mut shortest, mut gap, .. } = *windows;
         let mut rhythm = windows.rhythm.clone();
         for change in changes {
             match change {
                 Change::Hours(hours) => {
-                    let more = TimeDelta::hours(*hours) - self.length();
+                    let more = TimeDelta::hours(*hours) - self.shortest_window();
                     gap = gap.map(|gap| gap - more);
                     shortest = shortest.map(|shortest| shortest + more);
                     rhythm.week.iter_mut().for_each(|length| *length = (*length + more).min(TimeDelta::hours(*hours)));
@@ -178,9 +180,9 @@ impl On<'_> {
         if derivation.age_threshold.is_some_and(is_costly) {
             return false;
         }
-        let after = On { settings: &settings, schedule: &schedule, pool: self.pool, claims, derivation: &derivation };
+        let after = PoolCheck { settings: &settings, schedule: &schedule, pool: self.pool, claims, derivation: &derivation };
         // A less severe finding of this group gets its own advice later.
-        let is_lesser = |code: Code| code != Code::HardCapExceeded && RHYTHM.contains(&code) && !ended.contains(&code);
+        let is_lesser = |code: Code| code != Code::HardCapExceeded && WINDOW_FIT.contains(&code) && !ended.contains(&code);
         let is_old = |code: Code| code != Code::HardCapExceeded && !ended.contains(&code) && old.contains(&code);
         let is_harmless = |code: Code| code == Code::DriftSpansWindows;
         let is_fine = |code: Code, level: Level| level == Level::Warn && (is_lesser(code) || is_old(code) || is_harmless(code));

@@ -1,9 +1,9 @@
 //! Checks the basic findings. Each check returns the finding's message if it applies, and `None` otherwise. The
-//! messages of [`RHYTHM`](super::advice::RHYTHM) get their advice later.
+//! messages of [`WINDOW_FIT`](super::advice::WINDOW_FIT) get their advice later.
 
 use chrono::TimeDelta;
 
-use super::On;
+use super::PoolCheck;
 use crate::{
     api::{
         karpenter::AUTO_MODE_CAP,
@@ -14,7 +14,7 @@ use crate::{
     schedule::derive::Derivation,
 };
 
-impl On<'_> {
+impl PoolCheck<'_> {
     /// Returns a message if no maintenance window ever opens.
     pub(super) fn no_windows(&self) -> Option<String> {
         let entries = self.settings.windows.len();
@@ -25,13 +25,13 @@ impl On<'_> {
 
     /// Returns a message if `minRotationChances` is below 1.
     pub(super) fn k_below_one(&self) -> Option<String> {
-        let k = self.k();
+        let k = self.min_chances();
         (k < 1).then(|| format!("minRotationChances is {k}: set it to at least 1, preferably 2"))
     }
 
     /// Returns a message if `minRotationChances` is 1.
     pub(super) fn k_below_two(&self) -> Option<String> {
-        (self.k() == 1).then(|| "minRotationChances is 1, so a node that misses its only window expires at any hour".to_owned())
+        (self.min_chances() == 1).then(|| "minRotationChances is 1, so a node that misses its only window expires at any hour".to_owned())
     }
 
     /// Returns a message if `expireAfter` is so short that the derived age threshold is zero or negative.
@@ -41,7 +41,7 @@ impl On<'_> {
             return None;
         }
         let [lifetime, lead, wait, rotation] = [expire_after?, lead_time?, lead_time? - t_rot, t_rot].map(words);
-        let k = self.k();
+        let k = self.min_chances();
         Some(format!(
             "nodes expire after {lifetime}, but must live longer than {lead} (up to {wait} for {k} windows, plus up to {rotation} for a \
              rotation)"
@@ -63,7 +63,7 @@ impl On<'_> {
     /// Returns a message if an explicit `ageThreshold` guarantees some windows, but fewer than `minRotationChances`.
     pub(super) fn override_g_below_k(&self) -> Option<String> {
         let (chances, message) = self.override_chances()?;
-        (1 <= chances && chances < self.k()).then_some(message)
+        (1 <= chances && chances < self.min_chances()).then_some(message)
     }
 
     /// Returns a message if the age threshold is shorter than the time between any two windows.
@@ -135,7 +135,7 @@ impl On<'_> {
         let age = self.derivation.age_threshold.filter(|age| *age > TimeDelta::zero())?;
         let (period, capacity) = if self.schedule.always_open {
             // One rotation follows the other.
-            (self.service(), self.derivation.capacity)
+            (self.rotation_with_cooldown(), self.derivation.capacity)
         } else {
             (TimeDelta::weeks(1), self.derivation.throughput(self.settings, self.settings.by).in_a_week(self.schedule)?)
         };
@@ -153,7 +153,7 @@ impl On<'_> {
         let period = self.derivation.period?;
         // Nodes that never expire can wait for their turn.
         self.derivation.expire_after?;
-        let (claims, k, capacity) = (self.claims, self.k(), self.derivation.capacity);
+        let (claims, k, capacity) = (self.claims, self.min_chances(), self.derivation.capacity);
         // If drift is limited to the windows, the first of these nodes become due before their age threshold.
         let age = self.derivation.age_threshold.filter(|_| self.settings.holds_drift() && !self.schedule.always_open);
         let ahead = age.map_or(TimeDelta::zero(), |age| age - self.schedule.earliest_turn(age, self.settings.max_age));
@@ -165,7 +165,7 @@ impl On<'_> {
 
     /// Returns a message if a rotation and its cooldown take longer than the time between two windows.
     pub(super) fn rotation_spans_next_window(&self) -> Option<String> {
-        let (gap, service) = (self.schedule.gap?, self.service());
+        let (gap, service) = (self.schedule.gap?, self.rotation_with_cooldown());
         let [rotation, cooldown, sum, between] = [self.derivation.t_rot_est, self.settings.cooldown_after, service, gap].map(show);
         (service > gap).then(|| {
             format!(
@@ -218,11 +218,11 @@ impl On<'_> {
 
     /// Returns `None`. It stands in the table for findings that other functions create, such as those of
     /// [`super::claims`].
-    pub(super) fn of_claims(&self) -> Option<String> {
+    pub(super) fn checked_elsewhere(&self) -> Option<String> {
         None
     }
 
-    pub(super) fn k(&self) -> i64 {
+    pub(super) fn min_chances(&self) -> i64 {
         self.settings.min_rotation_chances
     }
 
@@ -241,13 +241,13 @@ impl On<'_> {
             "nodes expire after {lifetime}, windows are up to {period} apart{between}, and a rotation can take {rotation}, so an \
              ageThreshold of {age} guarantees {} of the {} windows in minRotationChances",
             chances.max(0),
-            self.k()
+            self.min_chances()
         );
         Some((chances, message))
     }
 
     /// Returns the expected duration of a rotation plus its cooldown.
-    pub(super) fn service(&self) -> TimeDelta {
+    pub(super) fn rotation_with_cooldown(&self) -> TimeDelta {
         self.derivation.t_rot_est + self.settings.cooldown_after
     }
 

@@ -109,7 +109,9 @@ pub fn blackout_cuts_chances<'a>(
     cadence: TimeDelta,
     claims: impl IntoIterator<Item = (&'a str, Time)>,
 ) -> Option<Finding> {
-    let cut = claims.into_iter().filter_map(|(claim, latest)| Some((latest, claim, cut(schedule, k, now, latest, cadence)?)));
+    let cut = claims
+        .into_iter()
+        .filter_map(|(claim, latest)| Some((latest, claim, windows_left_by_blackouts(schedule, k, now, latest, cadence)?)));
     let mut cut: Vec<(Time, &str, (i64, i64))> = cut.collect();
     cut.sort_unstable();
     let number = cut.len();
@@ -145,7 +147,7 @@ pub fn blackout_cuts_lives(
     let k = settings.min_rotation_chances;
     let chances = |created: Time| {
         let latest = later(created, life);
-        cut(schedule, k, created, latest, cadence).map(|(left, regular)| (left, created, latest, regular))
+        windows_left_by_blackouts(schedule, k, created, latest, cadence).map(|(left, regular)| (left, created, latest, regular))
     };
     let (left, created, latest, regular) = schedule.worst_creation_times(now).filter_map(chances).min()?;
     let [created, latest] = [created, latest].map(to_annotation);
@@ -159,7 +161,7 @@ pub fn blackout_cuts_lives(
 
 /// Returns the number of windows until `latest` with and without blackouts, if blackouts reduce it to fewer than `k`.
 /// Windows that have already passed are not blamed on a blackout.
-fn cut(schedule: &Schedule, k: i64, now: Time, latest: Time, cadence: TimeDelta) -> Option<(i64, i64)> {
+fn windows_left_by_blackouts(schedule: &Schedule, k: i64, now: Time, latest: Time, cadence: TimeDelta) -> Option<(i64, i64)> {
     let (left, regular) = (schedule.chances(now, latest, cadence)?, schedule.regular_chances(now, latest, cadence));
     (left < k && left < regular).then_some((left, regular))
 }

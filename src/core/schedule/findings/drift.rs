@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use chrono::{Datelike, TimeDelta};
 use serde_json::{Value, json};
 
-use super::On;
+use super::PoolCheck;
 use crate::{
     api::{
         budget::{self, Obstacle},
@@ -25,7 +25,7 @@ use crate::{
 
 const UNLESS_LIMITED: &str = "(unless `noderotation plan` reports a PDB or another limit on the pace)";
 
-impl On<'_> {
+impl PoolCheck<'_> {
     /// Returns a message if Karpenter can't parse one of the NodePool's disruption budgets.
     pub(super) fn budget_unreadable(&self) -> Option<String> {
         let entry = budget::unreadable(budget::all(self.pool))?;

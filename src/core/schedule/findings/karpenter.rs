@@ -2,7 +2,7 @@
 
 use chrono::TimeDelta;
 
-use super::{Code, Finding, On, advice::THROUGHPUT};
+use super::{Code, Finding, PoolCheck, advice::THROUGHPUT};
 use crate::{
     api::{
         budget::{self, Nodes},
@@ -44,7 +44,7 @@ fn too_slow(evidence: &str) -> String {
     format!("Karpenter abandons a replacement node after {patience}, and {evidence}: set surge.by to Placeholder")
 }
 
-impl On<'_> {
+impl PoolCheck<'_> {
     /// Returns a message if the NodePool's disruption budgets allow fewer nodes at a time than `atOnce`.
     pub(super) fn at_once_above_budget(&self) -> Option<String> {
         let Allowance { nodes: allowed, entry, .. } = self.allowance()?;
@@ -115,7 +115,7 @@ impl On<'_> {
         settings.by_karpenter(Nodes::DEFAULT);
         let (enough, _) = (1..=marks::MOST.min(self.nodes())).zip(1..).find(|&(_, at_once)| {
             let derivation = Derivation { at_once, ..*self.derivation }.recompute(&settings, self.schedule, self.derivation.expire_after);
-            let after = On { settings: &settings, derivation: &derivation, ..*self };
+            let after = PoolCheck { settings: &settings, derivation: &derivation, ..*self };
             THROUGHPUT.iter().all(|code| after.check(*code).is_none())
         })?;
         Some(enough)

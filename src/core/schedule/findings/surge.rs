@@ -3,7 +3,7 @@
 use chrono::TimeDelta;
 
 use super::{
-    Code, On,
+    Code, PoolCheck,
     advice::{CHANCES, THROUGHPUT},
 };
 use crate::{
@@ -25,23 +25,24 @@ pub struct Chances {
     pub bearable: i64,
 }
 
-impl On<'_> {
+impl PoolCheck<'_> {
     /// Returns the smallest `maxSurge` that resolves the throughput findings with an acceptable `minRotationChances`,
     /// and rolls out a new AMI in time.
     pub fn needed_surge(&self) -> Option<u32> {
-        let is_quick = |slots| !self.settings.replace_drifted || self.under(slots, self.k(), |after| after.brings_image_in_time());
+        let is_quick =
+            |slots| !self.settings.replace_drifted || self.holds_with(slots, self.min_chances(), |after| after.brings_image_in_time());
         MAX_SURGES.into_iter().find(|slots| is_quick(*slots) && self.chances(*slots).needed.is_some())
     }
 
     /// Returns the needed and the highest acceptable `minRotationChances` for a `maxSurge` of `slots`.
     pub fn chances(&self, slots: u32) -> Chances {
         let life = self.derivation.expire_after.or(self.derivation.max_age);
-        let keeps_half = |after: &On<'_>| life.is_none_or(|life| after.derivation.age_threshold.is_some_and(|age| age * 2 >= life));
+        let keeps_half = |after: &PoolCheck<'_>| life.is_none_or(|life| after.derivation.age_threshold.is_some_and(|age| age * 2 >= life));
         let may_rise = self.settings.age_threshold == AgeThreshold::Auto && !self.schedule.always_open;
-        let more = (self.k() + 1..=CHANCES).take_while(|chances| may_rise && self.under(slots, *chances, keeps_half));
-        let bearable = more.last().unwrap_or(self.k());
-        let is_enough = |after: &On<'_>| THROUGHPUT.iter().all(|code| after.check(*code).is_none());
-        Chances { needed: (self.k()..=bearable).find(|chances| self.under(slots, *chances, is_enough)), bearable }
+        let more = (self.min_chances() + 1..=CHANCES).take_while(|chances| may_rise && self.holds_with(slots, *chances, keeps_half));
+        let bearable = more.last().unwrap_or(self.min_chances());
+        let is_enough = |after: &PoolCheck<'_>| THROUGHPUT.iter().all(|code| after.check(*code).is_none());
+        Chances { needed: (self.min_chances()..=bearable).find(|chances| self.holds_with(slots, *chances, is_enough)), bearable }
     }
 
     /// Returns the advice to raise `maxSurge`, if the NodePool needs more slots than it has.
@@ -49,7 +50,7 @@ impl On<'_> {
         // If windows never close, a chance is one more minute, which is the milder change.
         let is_burst = self.schedule.always_open && self.check(Code::ThroughputBelowArrival).is_none();
         let slots = self.needed_surge().filter(|slots| i64::from(*slots) > self.derivation.at_once && !is_burst)?;
-        let chances = self.chances(slots).needed.filter(|chances| *chances > self.k());
+        let chances = self.chances(slots).needed.filter(|chances| *chances > self.min_chances());
         let chances = chances.map(|chances| format!(", and set minRotationChances to {chances}")).unwrap_or_default();
         Some(format!("set surge.maxSurge to {slots}{chances}"))
     }
@@ -66,10 +67,10 @@ impl On<'_> {
     }
 
     /// Evaluates `holds` for this NodePool with `maxSurge` set to `slots` and `minRotationChances` to `chances`.
-    fn under(&self, slots: u32, chances: i64, holds: impl Fn(&On<'_>) -> bool) -> bool {
+    fn holds_with(&self, slots: u32, chances: i64, holds: impl Fn(&PoolCheck<'_>) -> bool) -> bool {
         let settings = Settings { max_surge: Nodes::Count(slots), min_rotation_chances: chances, ..self.settings.clone() };
         let derivation = Derivation { at_once: slots.into(), ..*self.derivation };
         let derivation = derivation.recompute(&settings, self.schedule, self.derivation.expire_after);
-        holds(&On { settings: &settings, derivation: &derivation, ..*self })
+        holds(&PoolCheck { settings: &settings, derivation: &derivation, ..*self })
     }
 }

@@ -247,7 +247,7 @@ fn whoever_follows_the_advice_has_no_finding_left() {
                 let (mut left, mut last) = (claims, None);
                 let has_advice = |finding: &String| !finding.ends_with("EKS Auto Mode allows");
                 while let Some(finding) = found(spec.clone(), pool.clone(), left).into_iter().find(has_advice) {
-                    let rank = advice::RHYTHM.iter().position(|code| finding.starts_with(code.name()));
+                    let rank = advice::WINDOW_FIT.iter().position(|code| finding.starts_with(code.name()));
                     assert!(last < Some(rank), "one step back: {finding}");
                     last = Some(rank);
                     let advice = finding.rsplit_once(": ").unwrap().1.rsplit(". Otherwise, ").next().unwrap();

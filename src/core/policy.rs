@@ -39,7 +39,7 @@ pub struct Problem {
 
 /// The replacement method: `spec.surge.by`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize)]
-pub enum Way {
+pub enum ReplacementMethod {
     Placeholder,
     Karpenter,
 }
@@ -69,7 +69,7 @@ pub struct Settings {
     pub pause_while: Option<String>,
     pub drift_in_windows: bool,
     pub replace_drifted: bool,
-    pub by: Way,
+    pub by: ReplacementMethod,
     pub at_once: Nodes,
     /// The number of rotations by placeholder that a NodePool can have in flight.
     pub max_surge: Nodes,
@@ -141,12 +141,12 @@ impl Settings {
 
     /// Returns whether any setting makes passes watch the condition `Drifted` of the NodeClaims.
     pub fn uses_drift(&self) -> bool {
-        self.by == Way::Karpenter || self.holds_drift()
+        self.by == ReplacementMethod::Karpenter || self.holds_drift()
     }
 
     /// Returns whether `maxSurge` can allow more than one rotation by placeholder at a time.
     pub fn allows_several(&self) -> bool {
-        self.by == Way::Placeholder && self.max_surge != Nodes::Count(1)
+        self.by == ReplacementMethod::Placeholder && self.max_surge != Nodes::Count(1)
     }
 
     /// Returns whether drifted nodes are replaced only in the windows, by `driftInWindows` or `replaceDrifted`.
@@ -167,7 +167,7 @@ impl Settings {
 
     /// Switches the settings to replacement by Karpenter, `at_once` nodes at a time and without a cooldown.
     pub fn by_karpenter(&mut self, at_once: Nodes) {
-        (self.by, self.at_once, self.cooldown_after) = (Way::Karpenter, at_once, TimeDelta::zero());
+        (self.by, self.at_once, self.cooldown_after) = (ReplacementMethod::Karpenter, at_once, TimeDelta::zero());
     }
 
     /// Returns the default of `failurePause`: the cooldown, but at least ten minutes.
@@ -191,7 +191,7 @@ impl Default for Settings {
             pause_while: None,
             drift_in_windows: false,
             replace_drifted: false,
-            by: Way::Placeholder,
+            by: ReplacementMethod::Placeholder,
             at_once: Nodes::DEFAULT,
             max_surge: Nodes::Count(1),
             ready_timeout: TimeDelta::minutes(15),
@@ -222,3 +222,6 @@ impl Policy {
         self.problems.is_empty()
     }
 }
+
+#[deprecated = "renamed to `ReplacementMethod`"]
+pub use ReplacementMethod as Way;

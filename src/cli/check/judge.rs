@@ -16,7 +16,7 @@ use crate::{
     },
     headroom,
     policy::{
-        Policy, Way,
+        Policy, ReplacementMethod,
         resolve::{Constraint, constraints, governing},
     },
     schedule::{
@@ -210,7 +210,7 @@ fn together(policies: &[Judged], pools: &[(NodePool, Object)], terms: &Terms, to
 fn on_limits(judged: &Judged, pool: &NodePool, pools: &[&NodePool], object: &Object, nodes: usize) -> Option<Diagnostic> {
     let remedy = headroom::remedy(pool, pools);
     let (severity, code, message) = match (headroom::full(pool, nodes), headroom::overflow(pool, pools)) {
-        (_, Some(_)) if judged.policy.settings.by != Way::Placeholder => return None,
+        (_, Some(_)) if judged.policy.settings.by != ReplacementMethod::Placeholder => return None,
         (Some(short), _) => (
             Severity::Warning,
             "InsufficientHeadroom",

@@ -12,7 +12,7 @@ use crate::{
     },
     headroom,
     policy::{
-        Settings, Way,
+        ReplacementMethod, Settings,
         drift::{self, Setting},
     },
     schedule::findings::{self, Chances, MAX_SURGES, PoolCheck},
@@ -61,7 +61,7 @@ pub struct Chosen {
 pub fn tries(rule: &Rule<'_>, pools: &[&NodePool]) -> Vec<Chosen> {
     let Rule { pool: spec, policy, schedule, derivation, .. } = rule;
     let (pool, nodes) = (&*spec.pool, spec.size());
-    let drift = drift::choice(pool, Way::Placeholder);
+    let drift = drift::recommended_setting(pool, ReplacementMethod::Placeholder);
     let Some(policy) = policy.filter(|_| pool.spec.replicas.is_none()) else {
         return vec![Chosen { choice: Choice { drift, pace: Pace::MaxSurge(1) }, why: None, chances: None }];
     };
@@ -111,16 +111,16 @@ fn by_karpenter(pool: &NodePool, nodes: usize, needed: usize, why: Why) -> Vec<C
     // Users can't raise the budgets of a built-in NodePool.
     let shares = if drift::is_built_in(pool) { &SHARES[..1] } else { &SHARES };
     let first = shares.iter().position(|share| Nodes::Percent(*share).of(nodes) >= needed).unwrap_or(shares.len() - 1);
-    let choice = |share: &u8| Choice { drift: drift::choice(pool, Way::Karpenter), pace: Pace::AtOnce(*share) };
+    let choice = |share: &u8| Choice { drift: drift::recommended_setting(pool, ReplacementMethod::Karpenter), pace: Pace::AtOnce(*share) };
     shares[first..].iter().map(|share| Chosen { choice: choice(share), why: Some(why), chances: None }).collect()
 }
 
 impl Choice {
     /// Returns whether placeholders or Karpenter replace the nodes.
-    pub fn way(self) -> Way {
+    pub fn way(self) -> ReplacementMethod {
         match self.pace {
-            Pace::MaxSurge(_) => Way::Placeholder,
-            Pace::AtOnce(_) => Way::Karpenter,
+            Pace::MaxSurge(_) => ReplacementMethod::Placeholder,
+            Pace::AtOnce(_) => ReplacementMethod::Karpenter,
         }
     }
 

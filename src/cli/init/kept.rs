@@ -8,7 +8,7 @@ use serde_json::json;
 
 use crate::{
     api::{budget::Nodes, karpenter::NodePool, time::format_duration},
-    policy::{AgeThreshold, Blackout, Policy, Settings, Way, resolve::governing},
+    policy::{AgeThreshold, Blackout, Policy, ReplacementMethod, Settings, resolve::governing},
 };
 
 /// The non-default fields of an existing policy.
@@ -36,7 +36,7 @@ pub fn earlier<'a>(existing: &'a BTreeMap<String, Policy>, name: &str, pools: &[
 
 impl Kept {
     /// Collects the non-default fields of `settings` that are valid for `way`, the new policy's replacement method.
-    pub fn of(settings: &Settings, way: Way) -> Self {
+    pub fn of(settings: &Settings, way: ReplacementMethod) -> Self {
         // All fields are listed, so that a new one doesn't compile until it is handled here.
         #[rustfmt::skip]
         let Settings {
@@ -55,7 +55,7 @@ impl Kept {
             (!blackouts.is_empty()).then(|| "blackouts:".into()),
         ];
         // `surge.by: Karpenter` doesn't allow the placeholder's fields.
-        let stays_by_placeholder = *by == Way::Placeholder && way == Way::Placeholder;
+        let stays_by_placeholder = *by == ReplacementMethod::Placeholder && way == ReplacementMethod::Placeholder;
         let cooldown = if stays_by_placeholder { *cooldown_after } else { default.cooldown_after };
         let surge = [
             (stays_by_placeholder && *at_once != default.at_once).then(|| format!("atOnce: {at_once}")),

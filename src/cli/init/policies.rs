@@ -14,7 +14,7 @@ use super::{
 use crate::{
     api::{karpenter::NodePool, keys, safe_text::first_of},
     cli::objects::envelope::is_subdomain,
-    policy::{Policy, Settings, Way, drift::Setting, read::is_label_key},
+    policy::{Policy, ReplacementMethod, Settings, drift::Setting, read::is_label_key},
     schedule::findings::Chances,
 };
 
@@ -70,7 +70,7 @@ pub fn write(pools: &[&NodePool], chosen: &[Chosen], wish: &Wish) -> Vec<Written
         let kept = earlier.map(|policy| Kept::of(&policy.settings, choice.way())).unwrap_or_default();
         let yaml = [
             head(&name, &names, &selector, wish, &kept),
-            more_chances(chances.filter(|_| choice.way() == Way::Placeholder), &kept),
+            more_chances(chances.filter(|_| choice.way() == ReplacementMethod::Placeholder), &kept),
             drift(choice.drift).into(),
             surge(*choice, &reasons, &kept),
         ]

@@ -1,7 +1,7 @@
 //! Describes the safeguards that a NodePool gives up under its generated policy.
 
 use super::choice::general_budget;
-use crate::{policy::Way, world::scenario::Rule};
+use crate::{policy::ReplacementMethod, world::scenario::Rule};
 
 /// Returns sentences about the safeguards and disruption budgets that the policy bypasses, or `None` if there are none.
 pub fn of(Rule { pool: spec, policy, .. }: &Rule<'_>) -> Option<String> {
@@ -17,7 +17,7 @@ pub fn of(Rule { pool: spec, policy, .. }: &Rule<'_>) -> Option<String> {
                     workload without one can have an outage.";
     let sentences = [
         (at_a_time > budget).then_some(above_budget.as_str()),
-        (settings.by == Way::Karpenter).then_some(by_karpenter),
+        (settings.by == ReplacementMethod::Karpenter).then_some(by_karpenter),
         settings.drift_in_windows.then_some(by_drift),
     ];
     Some(Vec::from_iter(sentences.into_iter().flatten()).join(" ")).filter(|all| !all.is_empty())

@@ -15,7 +15,7 @@ use crate::{
         screen::{Screen, Styled, Tone},
         when::{Reader, short},
     },
-    policy::Way,
+    policy::ReplacementMethod,
     rotation::step::Drift,
     schedule::findings::Level,
 };
@@ -52,7 +52,7 @@ fn one(pool: &Pool, screen: Screen, reader: Reader) -> String {
     }
     let census = pool.census.iter().map(|(bucket, count)| format!("{count} {bucket}")).collect::<Vec<_>>().join(", ");
     field("NodeClaims", if census.is_empty() { "none" } else { &census });
-    if let Some(derived) = pool.derivation.as_ref().filter(|_| pool.by == Some(Way::Karpenter)) {
+    if let Some(derived) = pool.derivation.as_ref().filter(|_| pool.by == Some(ReplacementMethod::Karpenter)) {
         field("Method", &format!("Karpenter, up to {} at a time", derived.derivation.at_once));
     }
     match pool.drift {
@@ -61,7 +61,7 @@ fn one(pool: &Pool, screen: Screen, reader: Reader) -> String {
         Drift::Closed | Drift::Endless => field("Drift", "drifted nodes are not replaced now"),
         Drift::Off | Drift::NotHeld => {}
     }
-    let first = pool.in_flight.iter().filter(|flight| flight.by == Way::Placeholder);
+    let first = pool.in_flight.iter().filter(|flight| flight.by == ReplacementMethod::Placeholder);
     for flight in first.chain(&pool.further_in_flight).chain(&pool.marked).take(LISTED) {
         let node = flight.node.as_deref().unwrap_or("no Node");
         field("In flight", &format!("{} on {node}, {}: {}", flight.claim, flight.state.name(), flight.waiting_for));

@@ -21,7 +21,7 @@ use crate::{
         forecast::{Forecasts, calendar},
     },
     pass::Look,
-    policy::{Policy, Way},
+    policy::{Policy, ReplacementMethod},
     rotation::{
         blockers::blocker::Blocker,
         notice::Notice,
@@ -83,7 +83,7 @@ pub struct Pool {
     pub further_in_flight: Vec<InFlight>,
     /// The rotations that Karpenter carries out for marked NodeClaims.
     pub marked: Vec<InFlight>,
-    pub by: Option<Way>,
+    pub by: Option<ReplacementMethod>,
     pub drift: Drift,
     pub next_deadline: Option<Time>,
     pub findings: Vec<Finding>,

@@ -20,7 +20,7 @@ use crate::{
     },
     cli::{calendar::Calendar, objects::names, screen::counted},
     clock::wall,
-    policy::{Policy, Way, resolve::governing},
+    policy::{Policy, ReplacementMethod, resolve::governing},
     rotation::context::Config,
     world::{
         fleet::{Given, Model, POD_START, POD_START_WITH_VOLUME},
@@ -51,7 +51,7 @@ pub fn scenario(args: &Question<'_>, found: Found) -> Result<Scenario, String> {
     let pausing = policies.values().filter(|policy| policy.settings.pause_while.is_some());
     assumed
         .extend(pausing.map(|policy| format!("pauseWhile of the policy {} is not evaluated, so it never pauses rotations", policy.name)));
-    let marking = policies.values().filter(|policy| policy.settings.by == Way::Karpenter);
+    let marking = policies.values().filter(|policy| policy.settings.by == ReplacementMethod::Karpenter);
     assumed.extend(
         marking
             .map(|policy| format!("under the policy {}, Karpenter replaces the nodes (atOnce {})", policy.name, policy.settings.at_once)),

@@ -27,7 +27,7 @@ use crate::{
     },
     kube::lease::{LastPass, Record, freezes::Freeze},
     pass::Look,
-    policy::{Policy, Way},
+    policy::{Policy, ReplacementMethod},
     rotation::{
         context::Config,
         notice::NODE_OF_CLAIM,
@@ -136,7 +136,7 @@ pub struct Flight {
     /// The NodeClaim is being deleted, so its drain has begun.
     #[serde(skip)]
     pub is_deleting: bool,
-    pub by: Way,
+    pub by: ReplacementMethod,
     /// Why the node is due.
     pub reason: Option<Due>,
     /// The drain has finished, and the next pass records the success.
@@ -319,7 +319,7 @@ impl Flight {
         let claim = view.claims.get(&flight.claim);
         let settings = seen.policy.as_ref().and_then(|policy| view.policies.get(policy)).map(|policy| &policy.settings);
         let until = match flight.state {
-            State::Pending if flight.by == Way::Karpenter => None,
+            State::Pending if flight.by == ReplacementMethod::Karpenter => None,
             State::None | State::Pending => {
                 flight.since.zip(settings).map(|(since, settings)| later(since.min(now), settings.ready_timeout))
             }
@@ -336,9 +336,9 @@ impl Flight {
             since: flight.since,
             attempt: claim.map_or(0, |claim| retry_count(&claim.metadata)).saturating_add(1),
             next: match flight.by {
-                Way::Placeholder if anchor.is_some() => flight.next,
-                Way::Placeholder => Action::AwaitDrain,
-                Way::Karpenter => step.action,
+                ReplacementMethod::Placeholder if anchor.is_some() => flight.next,
+                ReplacementMethod::Placeholder => Action::AwaitDrain,
+                ReplacementMethod::Karpenter => step.action,
             },
             waiting_for: Some(flight.waiting_for).filter(|waits| !waits.is_empty()).unwrap_or_else(next),
             until,

@@ -8,7 +8,7 @@ use crate::{
         karpenter::NodeClaim,
         time::{Time, later},
     },
-    policy::Way,
+    policy::ReplacementMethod,
     schedule::{
         derive::{Case, Derivation},
         window::Occurrence,
@@ -79,7 +79,7 @@ fn beyond_placeholder(rules: &Rules<'_>, derivation: &Derivation, latest_starts:
     let next = later_windows(rules).next().map(|window| window.start);
     let queued = latest_starts.iter().filter(|latest| next.is_none_or(|next| **latest < next)).count();
     let open = rules.schedule.open_part(rules.now).map_or(TimeDelta::zero(), |open| open.end - rules.now);
-    queued.saturating_sub(starts_in(rules, derivation, Way::Placeholder, open))
+    queued.saturating_sub(starts_in(rules, derivation, ReplacementMethod::Placeholder, open))
 }
 
 /// Returns the open periods after the current window.
@@ -94,6 +94,6 @@ fn later_windows<'a>(rules: &Rules<'a>) -> impl Iterator<Item = Occurrence> + 'a
 }
 
 /// Returns the number of rotations that this method can start in `open` time, in the worst case.
-fn starts_in(rules: &Rules<'_>, derivation: &Derivation, way: Way, open: TimeDelta) -> usize {
+fn starts_in(rules: &Rules<'_>, derivation: &Derivation, way: ReplacementMethod, open: TimeDelta) -> usize {
     usize::try_from(derivation.throughput(rules.settings, way).starts_in(open, Case::Worst)).unwrap_or_default()
 }

@@ -108,8 +108,9 @@ impl Rules<'_> {
         let mut left = share.saturating_sub(claims.iter().filter(created).count());
         let all = census.candidates.len();
         census.candidates.retain(|candidate| {
-            let goes =
-                !matches!(candidate.due, Due::Age | Due::Blackout) || left > 0 || self.saves_an_end(candidate, longest.t_rot, gap.to);
+            let goes = !matches!(candidate.due, Due::Age | Due::Blackout)
+                || left > 0
+                || self.avoids_an_expiration(candidate, longest.t_rot, gap.to);
             left = left.saturating_sub(usize::from(goes));
             goes
         });
@@ -125,7 +126,7 @@ impl Rules<'_> {
 
     /// Returns whether replacing the candidate now avoids one expiration before `until`, and few windows are left to do
     /// so.
-    fn saves_an_end(&self, candidate: &Candidate, t_rot: TimeDelta, until: Time) -> bool {
+    fn avoids_an_expiration(&self, candidate: &Candidate, t_rot: TimeDelta, until: Time) -> bool {
         let Some(deadline) = candidate.deadline else { return false };
         let chances = self.schedule.chances(self.now, later(deadline, -t_rot), self.cadence);
         // Without noderotation a node of this life ends every so many seconds, until then.

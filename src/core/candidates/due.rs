@@ -161,8 +161,8 @@ impl Rules<'_> {
                 }
             }));
         }
-        self.queue(&mut lives, end);
-        self.queue_by_age(&mut lives, end);
+        self.assign_blackout_turns(&mut lives, end);
+        self.assign_age_turns(&mut lives, end);
         for life in &mut lives {
             life.trigger = self.trigger(life);
         }
@@ -181,7 +181,7 @@ impl Rules<'_> {
 
     /// Assigns each NodeClaim a start time (`turn`) if a blackout lies ahead. All NodeClaims that would expire during
     /// it need the windows before it, so the times are counted back from the one with the last deadline.
-    fn queue(&self, lives: &mut [Life<'_>], end: End) -> Option<()> {
+    fn assign_blackout_turns(&self, lives: &mut [Life<'_>], end: End) -> Option<()> {
         let blackout = self.schedule.blackouts.ahead(self.now).next()?;
         let queue = by_latest_start(lives);
         let (last, youngest) = queue.last().filter(|(latest, _)| blackout.start < *latest)?;
@@ -203,7 +203,7 @@ impl Rules<'_> {
     ///
     /// This applies in three cases: if drift is limited to the windows, because a new AMI gives all nodes the same age;
     /// under uneven windows, where a long wait follows the last one; and for `maxAge`, which no expiration enforces.
-    fn queue_by_age(&self, lives: &mut [Life<'_>], end: End) -> Option<()> {
+    fn assign_age_turns(&self, lives: &mut [Life<'_>], end: End) -> Option<()> {
         let Self { settings, schedule, cadence, .. } = *self;
         let is_uneven = schedule.rhythm.is_uneven();
         if end == End::Expiry && !settings.holds_drift() && !(is_uneven && settings.age_threshold == AgeThreshold::Auto) {

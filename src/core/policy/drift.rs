@@ -1,6 +1,6 @@
 //! Writes the advice on how to limit drift to the windows in a given NodePool. All advice about drift comes from here.
 
-use super::{Settings, Way};
+use super::{ReplacementMethod, Settings};
 use crate::api::{
     budget::{self, NO_DRIFT, Obstacle},
     karpenter::NodePool,
@@ -33,11 +33,11 @@ pub enum Setting {
 }
 
 /// Returns the drift setting that suits this NodePool and replacement method.
-pub fn choice(pool: &NodePool, by: Way) -> Setting {
+pub fn recommended_setting(pool: &NodePool, by: ReplacementMethod) -> Setting {
     match by {
         _ if is_built_in(pool) => Setting::None,
-        Way::Placeholder if pool.spec.replicas.is_none() => Setting::ReplaceDrifted,
-        Way::Placeholder | Way::Karpenter => Setting::DriftInWindows,
+        ReplacementMethod::Placeholder if pool.spec.replicas.is_none() => Setting::ReplaceDrifted,
+        ReplacementMethod::Placeholder | ReplacementMethod::Karpenter => Setting::DriftInWindows,
     }
 }
 
@@ -60,12 +60,14 @@ pub fn remedy(pool: &NodePool, settings: &Settings) -> Option<String> {
         changes.push("remove these entries from the NodePool's manifest".into());
     }
     let works_already = settings.drift_in_windows && obstacle.is_none() && !is_forbidden(pool);
-    if !works_already && choice(pool, settings.by) == Setting::ReplaceDrifted {
-        changes.extend((!is_forbidden(pool)).then(|| format!("add {NO_DRIFT} to spec.disruption.budgets, next to {}", others(pool))));
-        changes.extend((!settings.replace_drifted).then(|| set("replaceDrifted", settings)));
+    if !works_already && recommended_setting(pool, settings.by) == Setting::ReplaceDrifted {
+        changes.extend(
+            (!is_forbidden(pool)).then(|| format!("add {NO_DRIFT} to spec.disruption.budgets, next to {}", describe_other_budgets(pool))),
+        );
+        changes.extend((!settings.replace_drifted).then(|| advise_setting("replaceDrifted", settings)));
     } else {
         match obstacle {
-            Some(Obstacle::Owned(owner)) if is_by_hand(&owner) => changes.push(format!(
+            Some(Obstacle::Owned(owner)) if is_manual_edit(&owner) => changes.push(format!(
                 "remove the budgets that {owner} owns with `kubectl patch nodepool {} --type=merge -p '{WITHOUT_BUDGETS}'`, and add \
                  yours again after a pass has added its entries",
                 shell_word(&pool.metadata.name)
@@ -77,14 +79,14 @@ pub fn remedy(pool: &NodePool, settings: &Settings) -> Option<String> {
             }
             Some(Obstacle::PutBack(_)) | None => {}
         }
-        changes.extend((!settings.drift_in_windows).then(|| set("driftInWindows", settings)));
+        changes.extend((!settings.drift_in_windows).then(|| advise_setting("driftInWindows", settings)));
     }
     (!changes.is_empty()).then(|| changes.join(", and "))
 }
 
 /// Returns whether `replaceDrifted` can work: it needs placeholders, which get no node in a static NodePool.
 pub fn can_replace(pool: &NodePool, settings: &Settings) -> bool {
-    settings.by == Way::Placeholder && pool.spec.replicas.is_none()
+    settings.by == ReplacementMethod::Placeholder && pool.spec.replicas.is_none()
 }
 
 /// Returns whether the user's disruption budgets block drift at all times.
@@ -93,12 +95,12 @@ pub fn is_forbidden(pool: &NodePool) -> bool {
 }
 
 /// Returns whether the field manager stands for a manual edit, which has no manifest behind it.
-fn is_by_hand(manager: &str) -> bool {
+fn is_manual_edit(manager: &str) -> bool {
     ["kubectl-edit", "kubectl-patch", "k9s"].contains(&manager)
 }
 
 /// Formats the advice to enable a drift setting, in place of the one that is enabled now.
-fn set(field: &str, settings: &Settings) -> String {
+fn advise_setting(field: &str, settings: &Settings) -> String {
     let other = match (settings.drift_in_windows, settings.replace_drifted) {
         (true, _) => ", instead of driftInWindows",
         (_, true) => ", instead of replaceDrifted",
@@ -109,6 +111,11 @@ fn set(field: &str, settings: &Settings) -> String {
 
 /// Describes the disruption budgets to keep next to a new entry. A list in a manifest replaces Karpenter's default, so
 /// the advice mentions that default.
-fn others(pool: &NodePool) -> &'static str {
+fn describe_other_budgets(pool: &NodePool) -> &'static str {
     if budget::obstacle(pool).is_some() { "its other entries" } else { "the default {nodes: 10%}" }
+}
+
+#[deprecated = "renamed to `recommended_setting`"]
+pub fn choice(pool: &NodePool, by: ReplacementMethod) -> Setting {
+    recommended_setting(pool, by)
 }

@@ -15,7 +15,7 @@ use self::kinds::{
     READY_TIMEOUT, REASON, RETRY_BACKOFF, START, ZONE,
 };
 use super::{Blackout, Policy, Problem, Settings, Window};
-use crate::{api::safe_text::one_line, policy::Way};
+use crate::{api::safe_text::one_line, policy::ReplacementMethod};
 
 mod fields;
 mod kinds;
@@ -105,16 +105,16 @@ fn spec(spec: &mut impl Fields, chosen: &mut Option<LabelSelector>, settings: &m
     spec.set(&mut settings.replace_drifted, "replaceDrifted", help, &BOOLEAN);
     spec.object("surge", "Configures how nodes are replaced.", |fields| {
         surge(fields, settings);
-        way(fields, settings);
+        replacement_method(fields, settings);
     });
     spec.object("prePull", "Reserved. Pre-pulling container images is not supported.", |fields| {
         fields.value("enabled", "Must be false. Default: false.", &NEVER);
     });
-    one_way_for_drift(spec, settings);
+    exclusive_drift_settings(spec, settings);
 }
 
 /// Declares the rules that `replaceDrifted` excludes `driftInWindows` and `surge.by: Karpenter`.
-fn one_way_for_drift(spec: &mut impl Fields, settings: &Settings) {
+fn exclusive_drift_settings(spec: &mut impl Fields, settings: &Settings) {
     spec.rule(
         "replaceDrifted",
         "!(has(self.replaceDrifted) && self.replaceDrifted && has(self.driftInWindows) && self.driftInWindows)",
@@ -125,7 +125,7 @@ fn one_way_for_drift(spec: &mut impl Fields, settings: &Settings) {
         "replaceDrifted",
         "!(has(self.replaceDrifted) && self.replaceDrifted && has(self.surge) && has(self.surge.by) && self.surge.by == 'Karpenter')",
         "replaceDrifted doesn't apply with surge.by: Karpenter: use driftInWindows, or by: Placeholder",
-        !(settings.replace_drifted && settings.by == Way::Karpenter),
+        !(settings.replace_drifted && settings.by == ReplacementMethod::Karpenter),
     );
 }
 
@@ -277,7 +277,7 @@ fn replacement(surge: &mut impl Fields, settings: &mut Settings) {
 }
 
 /// Declares and reads `surge.by` and `surge.atOnce`, and rejects fields that don't apply with `by: Karpenter`.
-fn way(surge: &mut impl Fields, settings: &mut Settings) {
+fn replacement_method(surge: &mut impl Fields, settings: &mut Settings) {
     let help = "The replacement method. Placeholder launches each replacement node through a placeholder Pod, maxSurge nodes at a time. \
                 Karpenter marks nodes as drifted, so that Karpenter replaces them, atOnce nodes at a time. Default: Placeholder.";
     surge.set(&mut settings.by, "by", help, &kinds::WAY);
@@ -290,10 +290,10 @@ fn way(surge: &mut impl Fields, settings: &mut Settings) {
             name,
             &cel,
             &format!("{name} doesn't apply with by: Karpenter: remove it"),
-            !(surge.has(name) && settings.by == Way::Karpenter),
+            !(surge.has(name) && settings.by == ReplacementMethod::Karpenter),
         );
     }
-    if settings.by == Way::Karpenter {
+    if settings.by == ReplacementMethod::Karpenter {
         settings.by_karpenter(settings.at_once);
     }
 }

@@ -25,7 +25,7 @@ pub struct Numbers {
 /// Builds a policy's `status`. `tied_pools` are the NodePools for which another policy is equally specific. Conditions
 /// of other controllers are kept, and `lastTransitionTime` changes only when `Ready` does.
 pub fn status(policy: &Policy, numbers: Numbers, tied_pools: &[String], now: Time) -> Value {
-    let (ready, reason, message) = verdict(policy, tied_pools);
+    let (ready, reason, message) = ready_condition(policy, tied_pools);
     let stored = policy.status["conditions"].as_array().map(Vec::as_slice).unwrap_or_default();
     let mut condition = json!({
         "type": "Ready",
@@ -62,7 +62,7 @@ pub fn changed(policy: &Policy, status: &Value) -> bool {
 }
 
 /// Returns the status, reason and message of the condition `Ready`.
-fn verdict(policy: &Policy, tied_pools: &[String]) -> (&'static str, &'static str, String) {
+fn ready_condition(policy: &Policy, tied_pools: &[String]) -> (&'static str, &'static str, String) {
     if !policy.is_valid() {
         return ("False", "Invalid", first_of(&policy.problems, NAMED, ["; "; 2]));
     }

@@ -21,7 +21,7 @@ use crate::{
     candidates::{Around, Backlog, Candidate, Census, Excess, Rules},
     effect::Effect,
     pods::workload::Workload,
-    policy::{Policy, Settings, Way, resolve::governing},
+    policy::{Policy, ReplacementMethod, Settings, resolve::governing},
     rotation::{
         notice::{Notice, Regarding},
         records::{Baseline, OfPool, Records},
@@ -211,8 +211,8 @@ impl<'a> PoolContext<'a> {
     /// Returns how many rotations by placeholder may run at the same time.
     pub fn max_surge(&self) -> usize {
         match self.settings().by {
-            Way::Placeholder => usize::try_from(self.derivation.at_once).unwrap_or(1),
-            Way::Karpenter => 1,
+            ReplacementMethod::Placeholder => usize::try_from(self.derivation.at_once).unwrap_or(1),
+            ReplacementMethod::Karpenter => 1,
         }
     }
 

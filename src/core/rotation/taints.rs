@@ -8,7 +8,7 @@ use crate::{
     candidates::Candidate,
     effect::{Effect, NodeWrite, is_tainted},
     headroom::{Spare, headroom},
-    policy::Way,
+    policy::ReplacementMethod,
     rotation::{
         blockers::table::{Act, BlockerCode},
         context::PoolContext,
@@ -32,7 +32,7 @@ pub struct Taints {
 /// Plans the writes that taint the due nodes of the open window, and that remove taints which are no longer needed.
 pub fn plan(context: &PoolContext<'_>, state: &PoolState) -> Result<Taints, Missing> {
     let has_due_nodes = context.census.as_ref().is_some_and(|census| !census.reasons.is_empty());
-    let may_need_some = has_due_nodes && (context.settings().by == Way::Karpenter || context.max_surge() > 1);
+    let may_need_some = has_due_nodes && (context.settings().by == ReplacementMethod::Karpenter || context.max_surge() > 1);
     if !may_need_some && !may_have_some(context) {
         return Ok(Taints::default());
     }

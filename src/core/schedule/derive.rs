@@ -7,7 +7,7 @@ use serde::Serialize;
 use super::{allowance::allowance, window::Schedule};
 use crate::{
     api::{anchors, karpenter::NodePool, marks, time::duration},
-    policy::{AgeThreshold, Settings, Way},
+    policy::{AgeThreshold, ReplacementMethod, Settings},
 };
 
 mod throughput;
@@ -115,7 +115,7 @@ impl Derivation {
             let at_once = i64::try_from(settings.max_surge.of(nodes).clamp(1, anchors::MOST)).unwrap_or(1);
             return Self { at_once, ..self }.recompute(settings, schedule, self.expire_after);
         }
-        if settings.by == Way::Placeholder {
+        if settings.by == ReplacementMethod::Placeholder {
             return self;
         }
         let allowance = allowance(schedule, pool, nodes);

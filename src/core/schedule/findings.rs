@@ -7,7 +7,7 @@ use serde_json::json;
 use super::{derive::Derivation, window::Schedule};
 use crate::{
     api::karpenter::NodePool,
-    policy::{Policy, Settings, Way},
+    policy::{Policy, ReplacementMethod, Settings},
 };
 
 mod advice;
@@ -146,8 +146,8 @@ pub fn findings(policy: &Policy, schedule: &Schedule, pool: &NodePool, claims: u
     if let Some(finding) = found.iter_mut().find(|finding| Some(finding.code) == worst) {
         let faster = match policy.settings.by {
             _ if !THROUGHPUT.contains(&finding.code) || derivation.is_pace_limited => None,
-            Way::Placeholder => on.more_surge().map(|more| format!("{more}. Otherwise, {}", on.advice(finding.code))),
-            Way::Karpenter => on.needed_at_once().map(|enough| format!("set {}", on.at_once_in_words(enough))),
+            ReplacementMethod::Placeholder => on.more_surge().map(|more| format!("{more}. Otherwise, {}", on.advice(finding.code))),
+            ReplacementMethod::Karpenter => on.needed_at_once().map(|enough| format!("set {}", on.at_once_in_words(enough))),
         };
         let advice = faster.unwrap_or_else(|| on.advice(finding.code));
         finding.message = format!("{}: {advice}{}", finding.message, on.single_chance_advice(finding.code));

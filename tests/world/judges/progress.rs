@@ -10,7 +10,7 @@ use noderotation::{
         keys,
         time::{Time, later},
     },
-    policy::{AgeThreshold, Settings, Way},
+    policy::{AgeThreshold, ReplacementMethod, Settings},
 };
 
 use super::{
@@ -121,7 +121,7 @@ impl Wait {
         self.length += step;
         let unsound = i32::try_from(staying().filter(|claim| !is_sound(pool, claim)).count()).unwrap();
         let one_attempt = settings.ready_timeout + settings.failure_pause;
-        let is_beside_a_drain = settings.by == Way::Placeholder && pool.anchored().any(drains_by_placeholder);
+        let is_beside_a_drain = settings.by == ReplacementMethod::Placeholder && pool.anchored().any(drains_by_placeholder);
         if self.length > if is_beside_a_drain { BESIDE_A_DRAIN } else { PATIENCE } + one_attempt * unsound {
             let minutes = self.length.num_minutes();
             return Err(format!("{at}: {} is due, and no node was drained in {minutes} minutes of open gates", waiting.metadata.name));
@@ -186,7 +186,7 @@ fn drains_take_all_places(cluster: &Snapshot, pool: &Pool, settings: &Settings, 
     let (mut flights, recorded) = (pool.flights_by_karpenter(), recorded(pool));
     flights.extend(recorded.iter().map(String::as_str).filter(|name| !pool.claim(name).is_some_and(drains_by_placeholder)));
     let draining = flights.into_iter().filter(is_draining).count();
-    let is_full = settings.by == Way::Karpenter && draining >= settings.at_once.of(pool.size());
+    let is_full = settings.by == ReplacementMethod::Karpenter && draining >= settings.at_once.of(pool.size());
     let in_slots = Vec::from_iter(pool.claims().filter(|claim| claim.metadata.is_deleting() && has_slot(pool, claim)));
     let is_orphaned = |claim: &NodeClaim| !pool.is_anchored(&claim.metadata.name);
     let has_unmoved_pods = |claim: &NodeClaim| {
@@ -194,8 +194,8 @@ fn drains_take_all_places(cluster: &Snapshot, pool: &Pool, settings: &Settings, 
             |service: &Service| service.serving().count() < service.wanted || service.serving().any(|pod| pod.node() == claim.node());
         cluster.services.iter().any(|service| service.pods.iter().any(|pod| pod.node() == claim.node()) && is_unmoved(service))
     };
-    let holds_others = |claim: &&NodeClaim| settings.by == Way::Karpenter || is_orphaned(claim) || has_unmoved_pods(claim);
-    let has_no_free_slot = settings.by == Way::Placeholder && in_slots.len() >= pool.max_surge();
+    let holds_others = |claim: &&NodeClaim| settings.by == ReplacementMethod::Karpenter || is_orphaned(claim) || has_unmoved_pods(claim);
+    let has_no_free_slot = settings.by == ReplacementMethod::Placeholder && in_slots.len() >= pool.max_surge();
     is_full || has_no_free_slot || in_slots.into_iter().filter(holds_others).any(|claim| drains_within_bound(claim, at))
 }
 

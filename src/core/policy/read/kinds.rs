@@ -6,7 +6,7 @@ use serde_json::Value;
 use super::fields::{Kind, List, Rule};
 use crate::{
     api::{budget::Nodes, keys, safe_text::one_line, time::parse_duration, zone::Zone},
-    policy::{AgeThreshold, Way},
+    policy::{AgeThreshold, ReplacementMethod},
 };
 
 pub const BOOLEAN: Kind<bool> =
@@ -34,10 +34,10 @@ pub const CHANCES: Kind<i64> = Kind {
     rule: None,
 };
 
-pub const WAY: Kind<Way> = Kind {
+pub const WAY: Kind<ReplacementMethod> = Kind {
     schema: r#"{"type": "string", "enum": ["Placeholder", "Karpenter"]}"#,
     message: "must be Placeholder or Karpenter",
-    read: |value| [Way::Placeholder, Way::Karpenter].into_iter().find(|way| *value == serde_json::json!(way)),
+    read: |value| [ReplacementMethod::Placeholder, ReplacementMethod::Karpenter].into_iter().find(|way| *value == serde_json::json!(way)),
     rule: None,
 };
 

@@ -99,7 +99,7 @@ fn a_policy_with_many_fields_is_read_whole() {
         })),
         settings: Settings {
             max_age: None,
-            by: crate::policy::Way::Placeholder,
+            by: crate::policy::ReplacementMethod::Placeholder,
             at_once: crate::api::budget::Nodes::Percent(10),
             max_surge: crate::api::budget::Nodes::Count(1),
             drift_in_windows: false,

@@ -10,7 +10,7 @@ use crate::{
         safe_text::{first_of, with_colons},
         time::{format_duration, later, to_annotation},
     },
-    policy::{Policy, Way},
+    policy::{Policy, ReplacementMethod},
     rotation::{
         blockers::{blocker::Blocker, table::BlockerCode},
         context::PoolContext,
@@ -124,7 +124,7 @@ fn orphaned_drain(context: &PoolContext<'_>) -> Option<Blocker> {
 fn stuck_drains(context: &PoolContext<'_>) -> Option<Blocker> {
     let stuck = drain::in_slots(context).filter(|claim| drain::is_overlong(context, claim));
     let names = Vec::from_iter(stuck.map(|claim| &claim.metadata.name));
-    if context.settings().by != Way::Placeholder || names.len() < context.max_surge() {
+    if context.settings().by != ReplacementMethod::Placeholder || names.len() < context.max_surge() {
         return None;
     }
     let drains = first_of(names, NAMED, [", "; 2]);

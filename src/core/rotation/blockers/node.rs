@@ -11,7 +11,7 @@ use super::{
 };
 use crate::{
     api::{events::Reason, karpenter::NodeClaim, keys, time::to_annotation},
-    policy::Way,
+    policy::ReplacementMethod,
     rotation::{
         context::PoolContext,
         notice::{NODE_OF_CLAIM, Notice},
@@ -129,9 +129,9 @@ pub fn is_brief(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) ->
 pub fn code_for_wait(context: &PoolContext<'_>, claim: &NodeClaim, hold: &Blocker) -> BlockerCode {
     match context.settings().by {
         _ if !is_brief(context, claim, hold) => hold.code,
-        Way::Karpenter => BlockerCode::MovedByMarks,
-        Way::Placeholder if context.has_several() && !context.anchors.is_empty() => BlockerCode::OtherSlots,
-        Way::Placeholder => hold.code,
+        ReplacementMethod::Karpenter => BlockerCode::MovedByMarks,
+        ReplacementMethod::Placeholder if context.has_several() && !context.anchors.is_empty() => BlockerCode::OtherSlots,
+        ReplacementMethod::Placeholder => hold.code,
     }
 }
 

@@ -8,7 +8,7 @@ use crate::{
         query::QueryResult,
         state::{Due, State},
     },
-    policy::Way,
+    policy::ReplacementMethod,
     rotation::{
         blockers::{
             blocker::{Blocker, Blockers},
@@ -54,9 +54,9 @@ fn could_start(context: &PoolContext<'_>, gates: &Blockers, marks: &Marks) -> bo
         return true;
     }
     match settings.by {
-        Way::Placeholder => has_candidate && context.anchors.len() < context.max_surge() && gates.allow(Act::Start),
-        Way::Karpenter if context.anchored().any(|claim| next_act(claim).is_some()) => false,
-        Way::Karpenter => {
+        ReplacementMethod::Placeholder => has_candidate && context.anchors.len() < context.max_surge() && gates.allow(Act::Start),
+        ReplacementMethod::Karpenter if context.anchored().any(|claim| next_act(claim).is_some()) => false,
+        ReplacementMethod::Karpenter => {
             // Karpenter would try again after a launch that fails.
             let has_mark = marks.marked().any(|mark| matches!(mark.phase, Phase::Marked | Phase::Launching(_)));
             (has_candidate || has_mark) && gates.allow(Act::KeepMark)

@@ -8,7 +8,7 @@ use super::{
 };
 use crate::{
     api::{budget, karpenter::NodeClaim},
-    policy::Way,
+    policy::ReplacementMethod,
     rotation::{context::PoolContext, slots::surge, state::PoolState},
     view::Missing,
 };
@@ -75,6 +75,6 @@ fn waits_for_drift(context: &PoolContext<'_>) -> bool {
 
 /// Returns the blocker that rules out marks, unless the policy has `surge.by: Karpenter`.
 fn not_by_karpenter(context: &PoolContext<'_>) -> Option<Blocker> {
-    let is_off = context.settings().by != Way::Karpenter;
+    let is_off = context.settings().by != ReplacementMethod::Karpenter;
     is_off.then(|| Blocker::new(BlockerCode::NotByKarpenter, "the NodePool has no policy with surge.by: Karpenter"))
 }

@@ -16,7 +16,7 @@ use crate::{
         time::Time,
     },
     effect::{Effect, PoolWrite},
-    policy::Way,
+    policy::ReplacementMethod,
     rotation::{
         blockers::{
             blocker::Blocker,
@@ -91,7 +91,7 @@ fn wanted_entries(context: &PoolContext<'_>, state: &PoolState) -> Wanted {
         return open.map_or(Wanted::Closed, |open| Wanted::Open { until: open.end });
     }
     // Marks must be removed before our entries are. Otherwise Karpenter would replace the marked nodes at once.
-    let marks_must_go = settings.by != Way::Karpenter || is_stopped;
+    let marks_must_go = settings.by != ReplacementMethod::Karpenter || is_stopped;
     let has_marks = || context.claims.iter().any(|claim| claim.is_marked() && !claim.metadata.is_deleting());
     if marks_must_go && has_marks() && has_ours() { Wanted::Closed } else { Wanted::NoEntries }
 }

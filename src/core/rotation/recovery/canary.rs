@@ -18,7 +18,7 @@ use crate::{
     },
     effect::Ended,
     pods::node_of,
-    policy::Way,
+    policy::ReplacementMethod,
     rotation::{
         blockers::overrides,
         context::PoolContext,
@@ -224,7 +224,7 @@ fn attempt_failed(&Observation { context, .. }: &Observation<'_>) -> Found {
 fn later_node_failed(&Observation { context, recovery, .. }: &Observation<'_>) -> Found {
     let Verdict::Passed(pass) = &recovery.canary.verdict else { return Ok(None) };
     let settings = context.settings();
-    let replaces_several = context.max_surge() > 1 || settings.by == Way::Karpenter || settings.drift_in_windows;
+    let replaces_several = context.max_surge() > 1 || settings.by == ReplacementMethod::Karpenter || settings.drift_in_windows;
     let has_work = context.census.as_ref().is_some_and(|census| census.due > 0);
     if !replaces_several || !has_work || is_outdated(context, pass) {
         return Ok(None);

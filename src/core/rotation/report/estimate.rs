@@ -16,7 +16,7 @@ use crate::{
     },
     candidates::{Candidate, Rules, is_opted_out, urgency},
     headroom,
-    policy::{Settings, Way, drift::is_forbidden},
+    policy::{ReplacementMethod, Settings, drift::is_forbidden},
     rotation::{
         blockers::{
             blocker::Blocker,
@@ -287,7 +287,7 @@ fn open_ended_gate(context: &PoolContext<'_>, seen: &Assessment) -> Option<Block
         .filter(|gate| gate.is_open_ended())
         .min_by_key(|gate| (!gate.is_lasting(), is_overridden_before_expiration(gate)))
         .cloned();
-    if context.settings().by == Way::Karpenter {
+    if context.settings().by == ReplacementMethod::Karpenter {
         return closed;
     }
     // Passes find this one only while a window is open.

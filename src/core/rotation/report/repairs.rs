@@ -13,7 +13,7 @@ use crate::{
         state::{State, retry_count},
     },
     headroom,
-    policy::Way,
+    policy::ReplacementMethod,
     rotation::{
         blockers::{
             blocker::Blocker,
@@ -73,7 +73,7 @@ fn repeated_failures(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Rep
 pub fn placeholder_obstacle(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Option<Blocker>, Missing> {
     // The room that other rotations take comes back by itself.
     let is_pool_busy = !context.anchors.is_empty() || context.claims.iter().any(|claim| claim.is_leaving());
-    if context.settings().by == Way::Karpenter || is_pool_busy || !context.is_due(&claim.metadata.name) {
+    if context.settings().by == ReplacementMethod::Karpenter || is_pool_busy || !context.is_due(&claim.metadata.name) {
         return Ok(None);
     }
     // Pods that are over a limit, or that fit no new node, are reported as holds.

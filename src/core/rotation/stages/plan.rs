@@ -4,7 +4,7 @@
 use crate::{
     api::{encoded::Encoded, marks::Marks},
     effect::{ClaimWrite, Effect},
-    policy::Way,
+    policy::ReplacementMethod,
     rotation::{
         context::PoolContext,
         methods::{
@@ -157,10 +157,10 @@ fn has_room_for_start(context: &PoolContext<'_>, state: &PoolState, running: &[C
         return false;
     }
     match (context.settings().by, context.anchors, running) {
-        (Way::Placeholder, ..) => surge::free_slots(context, state) > 0 && running.iter().all(goes_well),
+        (ReplacementMethod::Placeholder, ..) => surge::free_slots(context, state) > 0 && running.iter().all(goes_well),
         // The wait for a held node may take days, and must not stop a large NodePool.
-        (Way::Karpenter, [anchor], [next]) => placeholder::needs_no_node(context, anchor, next),
-        (Way::Karpenter, ..) => false,
+        (ReplacementMethod::Karpenter, [anchor], [next]) => placeholder::needs_no_node(context, anchor, next),
+        (ReplacementMethod::Karpenter, ..) => false,
     }
 }
 

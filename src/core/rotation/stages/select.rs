@@ -36,7 +36,7 @@ use crate::{
     },
     candidates::Candidate,
     pods::{fit, template},
-    policy::Way,
+    policy::ReplacementMethod,
     rotation::{
         blockers::{
             blocker::Blocker,
@@ -122,8 +122,8 @@ fn in_this_pass<T>(queue: &[T], now: Time, cadence: TimeDelta) -> impl Iterator<
 fn setbacks(context: &PoolContext<'_>, Selected { candidate, claim }: Selected<'_>) -> u32 {
     let forgiven = match context.settings().by {
         // The first failure is usually a capacity shortage. Karpenter gets past those within one mark.
-        Way::Placeholder => 1,
-        Way::Karpenter => 0,
+        ReplacementMethod::Placeholder => 1,
+        ReplacementMethod::Karpenter => 0,
     };
     let setbacks = retry_count(&claim.metadata).saturating_sub(forgiven);
     let keeps_its_turn = || candidate.due == Due::Asked || urgency::is_last_chance(context, claim);

@@ -13,7 +13,7 @@ use crate::{
         totals::Totals,
     },
     candidates::{Bucket, Candidate},
-    policy::Way,
+    policy::ReplacementMethod,
     rotation::blockers::blocker::Blocker,
     schedule::{derive::Derivation, findings::Finding, window::Occurrence},
 };
@@ -90,7 +90,7 @@ pub struct InFlight {
     #[serde(skip)]
     pub begun: Option<Time>,
     pub waiting_for: String,
-    pub by: Way,
+    pub by: ReplacementMethod,
     #[serde(rename = "reason")]
     pub due: Option<Due>,
     /// The action of this rotation in this pass.

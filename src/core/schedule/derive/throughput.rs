@@ -5,7 +5,7 @@ use chrono::TimeDelta;
 use super::Derivation;
 use crate::{
     api::marks,
-    policy::{Settings, Way},
+    policy::{ReplacementMethod, Settings},
     schedule::window::Schedule,
 };
 
@@ -27,12 +27,12 @@ pub enum Case {
 pub struct Throughput<'a> {
     derivation: &'a Derivation,
     settings: &'a Settings,
-    way: Way,
+    way: ReplacementMethod,
 }
 
 impl Derivation {
     /// Returns the throughput estimator for a replacement method.
-    pub fn throughput<'a>(&'a self, settings: &'a Settings, way: Way) -> Throughput<'a> {
+    pub fn throughput<'a>(&'a self, settings: &'a Settings, way: ReplacementMethod) -> Throughput<'a> {
         Throughput { derivation: self, settings, way }
     }
 }
@@ -46,11 +46,11 @@ impl Throughput<'_> {
         let Derivation { at_once, cadence, budget_time, .. } = *self.derivation;
         let round = self.round(case);
         match (self.way, case) {
-            (Way::Placeholder, Case::Expected) => {
+            (ReplacementMethod::Placeholder, Case::Expected) => {
                 floor_ratio(open - TimeDelta::milliseconds(1), round) + 1 + self.further_starts(open, case)
             }
-            (Way::Placeholder, Case::Worst) => floor_ratio(open, round) + 1 + self.further_starts(open, case),
-            (Way::Karpenter, Case::Expected) => {
+            (ReplacementMethod::Placeholder, Case::Worst) => floor_ratio(open, round) + 1 + self.further_starts(open, case),
+            (ReplacementMethod::Karpenter, Case::Expected) => {
                 let open = budget_time.map_or(open, |allowed| allowed.min(open));
                 let launch = self.derivation.provisioning_estimate();
                 // One node goes first, and the last drain begins inside the window.
@@ -59,7 +59,7 @@ impl Throughput<'_> {
                 let launches = if is_in_series { floor_ratio(open, launch + POLL) } else { i64::MAX };
                 (1 + rounds * at_once).min(launches).max(1)
             }
-            (Way::Karpenter, Case::Worst) => {
+            (ReplacementMethod::Karpenter, Case::Worst) => {
                 // No mark is set in the last `provisioningEstimate` of a window.
                 let rounds_after_the_first = floor_ratio(open - self.derivation.provisioning_estimate(), round).max(0);
                 (1 + rounds_after_the_first * at_once).min(self.starts_in(open, Case::Expected))
@@ -71,7 +71,7 @@ impl Throughput<'_> {
     /// each pass starts at most one rotation.
     fn further_starts(self, open: TimeDelta, case: Case) -> i64 {
         let Derivation { at_once, cadence, t_rot_est, .. } = *self.derivation;
-        if self.settings.by != Way::Placeholder || at_once == 1 {
+        if self.settings.by != ReplacementMethod::Placeholder || at_once == 1 {
             return 0;
         }
         let (first, round) = match case {
@@ -88,8 +88,8 @@ impl Throughput<'_> {
     pub fn busy_slots(self) -> i64 {
         let Derivation { at_once, cadence, .. } = *self.derivation;
         match self.way {
-            Way::Placeholder => at_once.min(floor_ratio(self.round(Case::Expected), cadence).max(1)),
-            Way::Karpenter => at_once,
+            ReplacementMethod::Placeholder => at_once.min(floor_ratio(self.round(Case::Expected), cadence).max(1)),
+            ReplacementMethod::Karpenter => at_once,
         }
     }
 
@@ -108,8 +108,8 @@ impl Throughput<'_> {
     /// Returns the expected average time between two starts in this much open time.
     pub fn interval(self, open: TimeDelta) -> TimeDelta {
         match self.way {
-            Way::Placeholder if self.derivation.at_once == 1 => self.round(Case::Expected),
-            Way::Placeholder | Way::Karpenter => {
+            ReplacementMethod::Placeholder if self.derivation.at_once == 1 => self.round(Case::Expected),
+            ReplacementMethod::Placeholder | ReplacementMethod::Karpenter => {
                 TimeDelta::milliseconds(open.num_milliseconds() / self.starts_in(open, Case::Expected).max(1))
             }
         }
@@ -117,7 +117,7 @@ impl Throughput<'_> {
 
     /// Returns the open time to reserve for each node in a queue of due nodes, assuming that passes are late.
     pub fn turn(self, schedule: &Schedule) -> TimeDelta {
-        let alone = Self { way: Way::Placeholder, ..self }.round(Case::Expected) + self.late_passes();
+        let alone = Self { way: ReplacementMethod::Placeholder, ..self }.round(Case::Expected) + self.late_passes();
         if self.derivation.at_once == 1 {
             return alone;
         }
@@ -128,8 +128,8 @@ impl Throughput<'_> {
     pub fn round(self, case: Case) -> TimeDelta {
         let Settings { cooldown_after, settle_timeout, .. } = *self.settings;
         let pause = match (self.way, case) {
-            (Way::Placeholder, Case::Expected) => cooldown_after,
-            (Way::Karpenter, Case::Expected) => self.late_passes(),
+            (ReplacementMethod::Placeholder, Case::Expected) => cooldown_after,
+            (ReplacementMethod::Karpenter, Case::Expected) => self.late_passes(),
             (_, Case::Worst) => cooldown_after.max(settle_timeout) + self.late_passes(),
         };
         self.derivation.t_rot_est + pause

@@ -10,7 +10,7 @@ use crate::{
         keys,
         time::{show, to_annotation, words},
     },
-    policy::{AgeThreshold, Way, drift::template_warning},
+    policy::{AgeThreshold, ReplacementMethod, drift::template_warning},
     schedule::derive::Derivation,
 };
 
@@ -191,7 +191,7 @@ impl PoolCheck<'_> {
         let told = required.chain([keys::ZONE_LABEL]).filter_map(|key| {
             let choice = self.pool.choice(key);
             let volumes = if key == keys::ZONE_LABEL { ", and nodes with PersistentVolumes are not replaced" } else { "" };
-            (choice > 1 && self.settings.by == Way::Placeholder).then(|| {
+            (choice > 1 && self.settings.by == ReplacementMethod::Placeholder).then(|| {
                 format!(
                     "minValues of {key} is {choice}, so the replacement node can't be required to keep the old value{volumes}: set it \
                      to 1, or remove it"

@@ -12,7 +12,7 @@ use crate::{
         time::{format_duration, show},
     },
     policy::{
-        Settings, Way,
+        ReplacementMethod, Settings,
         drift::{is_forbidden, remedy},
     },
     schedule::{
@@ -27,7 +27,7 @@ const USUAL_TIMEOUT: TimeDelta = TimeDelta::minutes(20);
 /// Adds [`Code::LaunchesTooSlow`] under `by: Karpenter` if most NodeClaims took longer to initialize than Karpenter
 /// waits, unless `found` already has it.
 pub fn add_slow_launches(found: &mut Vec<Finding>, settings: &Settings, claims: &[&NodeClaim]) {
-    if settings.by != Way::Karpenter || found.iter().any(|finding| finding.code == Code::LaunchesTooSlow) {
+    if settings.by != ReplacementMethod::Karpenter || found.iter().any(|finding| finding.code == Code::LaunchesTooSlow) {
         return;
     }
     let took = |claim: &&NodeClaim| Some(claim.condition("Initialized")?.last_transition_time? - claim.metadata.creation_timestamp?);
@@ -97,7 +97,7 @@ impl PoolCheck<'_> {
     pub(super) fn launches_too_slow(&self) -> Option<String> {
         let timeout = self.settings.ready_timeout;
         let estimate = self.derivation.provisioning_estimate();
-        if self.settings.by != Way::Karpenter {
+        if self.settings.by != ReplacementMethod::Karpenter {
             None
         } else if estimate > PATIENCE {
             Some(too_slow(&format!("a new node is expected to take {}", format_duration(estimate))))
@@ -129,7 +129,7 @@ impl PoolCheck<'_> {
 
     /// Returns the drift that the disruption budgets allow, or `None` unless the policy lets Karpenter replace nodes.
     fn allowance(&self) -> Option<Allowance> {
-        let is_used = self.settings.by == Way::Karpenter || self.settings.drift_in_windows;
+        let is_used = self.settings.by == ReplacementMethod::Karpenter || self.settings.drift_in_windows;
         is_used.then(|| allowance(self.schedule, self.pool, self.nodes()))?
     }
 

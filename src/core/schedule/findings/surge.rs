@@ -8,7 +8,7 @@ use super::{
 };
 use crate::{
     api::budget::Nodes,
-    policy::{AgeThreshold, Settings, Way},
+    policy::{AgeThreshold, ReplacementMethod, Settings},
     schedule::derive::{Case, Derivation},
 };
 
@@ -57,7 +57,7 @@ impl PoolCheck<'_> {
 
     /// Returns whether all nodes can be replaced within a week, or within two windows if those are rarer.
     fn brings_image_in_time(&self) -> bool {
-        let throughput = self.derivation.throughput(self.settings, Way::Placeholder);
+        let throughput = self.derivation.throughput(self.settings, ReplacementMethod::Placeholder);
         let in_a_week = if self.schedule.always_open {
             throughput.starts_in(TimeDelta::weeks(1), Case::Expected)
         } else {

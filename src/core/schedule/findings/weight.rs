@@ -10,13 +10,13 @@ use crate::{
     },
     headroom::{Spare, full, overflow, remedy},
     pods::template::Rules,
-    policy::{Settings, Way},
+    policy::{ReplacementMethod, Settings},
 };
 
 /// Returns the findings `FullPoolOverflows` and `CheaperPoolHasRoom`, if they apply. `claims` is empty if only the
 /// number of `nodes` is known.
 pub fn of_weights(pool: &NodePool, settings: &Settings, pools: &[&NodePool], nodes: usize, claims: &[&NodeClaim]) -> Vec<Finding> {
-    if settings.by != Way::Placeholder || pool.spec.replicas.is_some() {
+    if settings.by != ReplacementMethod::Placeholder || pool.spec.replicas.is_some() {
         return Vec::new();
     }
     let found = [(Code::FullPoolOverflows, overflows(pool, pools, nodes, claims)), (Code::CheaperPoolHasRoom, cheaper(pool, pools, nodes))];

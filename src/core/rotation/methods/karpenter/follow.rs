@@ -17,7 +17,7 @@ use crate::{
         time::{format_duration, later, to_annotation},
     },
     effect::{Ended, PoolWrite, Record},
-    policy::Way,
+    policy::ReplacementMethod,
     rotation::{
         blockers::{
             blocker::Blocker,
@@ -129,7 +129,7 @@ fn track_rotation(
         since: Some(mark.since()),
         begun: mark.phase.attempt().map(|attempt| attempt.begun),
         waiting_for: String::new(),
-        by: if mark.is_by_placeholder() { Way::Placeholder } else { Way::Karpenter },
+        by: if mark.is_by_placeholder() { ReplacementMethod::Placeholder } else { ReplacementMethod::Karpenter },
         due: Some(mark.due),
         next: Action::AwaitKarpenter,
         drain: Drain::AsExpected,

@@ -42,7 +42,7 @@ use crate::{
         time::Time,
     },
     effect::Ended,
-    policy::Way,
+    policy::ReplacementMethod,
     rotation::{
         context::PoolContext,
         drain,
@@ -73,7 +73,7 @@ struct Next(Option<Mark>, Option<Change>);
 /// Returns the record with each NodeClaim in its present phase, and the transitions from the stored record.
 pub fn advance(context: &PoolContext<'_>) -> Result<(Marks, Vec<Transition>), Missing> {
     let stored = context.marks;
-    let ignored_at = stored.ignored_at.filter(|_| context.settings().by == Way::Karpenter);
+    let ignored_at = stored.ignored_at.filter(|_| context.settings().by == ReplacementMethod::Karpenter);
     let mut marks = Marks { ignored_at, tainted: stored.tainted, ..Marks::default() };
     let mut transitions = Vec::new();
     let mut new = adopted_entries(context);

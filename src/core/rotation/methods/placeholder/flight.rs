@@ -2,7 +2,7 @@
 
 use crate::{
     api::{anchors::Anchor, keys, state::State},
-    policy::Way,
+    policy::ReplacementMethod,
     rotation::{
         context::PoolContext,
         step::{Action, Drain, InFlight},
@@ -16,7 +16,7 @@ pub fn anchored(context: &PoolContext<'_>) -> Vec<InFlight> {
 
 /// Returns the status of a rotation that starts in this pass.
 pub fn begun(claim: &str) -> InFlight {
-    let (state, by, drain) = (State::Pending, Way::Placeholder, Drain::AsExpected);
+    let (state, by, drain) = (State::Pending, ReplacementMethod::Placeholder, Drain::AsExpected);
     let waiting_for = "its replacement node was requested in this pass".into();
     InFlight {
         claim: claim.into(),
@@ -56,7 +56,7 @@ fn in_flight(context: &PoolContext<'_>, anchor: &Anchor) -> InFlight {
         since,
         begun,
         waiting_for: String::new(),
-        by: Way::Placeholder,
+        by: ReplacementMethod::Placeholder,
         due,
         next: Action::Idle,
         drain: Drain::AsExpected,

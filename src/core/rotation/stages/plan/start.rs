@@ -9,7 +9,7 @@ use crate::{
         state::Due,
         time::Time,
     },
-    policy::Way,
+    policy::ReplacementMethod,
     rotation::{
         blockers::{
             blocker::Blocker,
@@ -59,8 +59,8 @@ impl Planning {
     /// placeholder launches a node, because Karpenter would count on the same node.
     pub fn without_start(context: &PoolContext<'_>) -> Self {
         let wait = match context.settings().by {
-            Way::Placeholder => Wait::NOTHING,
-            Way::Karpenter => Wait::until(None),
+            ReplacementMethod::Placeholder => Wait::NOTHING,
+            ReplacementMethod::Karpenter => Wait::until(None),
         };
         Self { command: Command { wait, ..Command::default() }, ..Self::default() }
     }

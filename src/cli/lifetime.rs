@@ -3,11 +3,12 @@
 use chrono::TimeDelta;
 
 use super::screen::counted;
-use crate::{api::time::words, schedule::derive::Derivation};
+use crate::{api::time::duration_in_words, schedule::derive::Derivation};
 
 /// Returns sentences that state the nodes' lifetime, the age at which they are replaced, and how many fit in a window.
 pub fn sentences(derivation: &Derivation, is_always_open: bool) -> String {
-    let life = derivation.expire_after.map_or("Nodes never expire".into(), |life| format!("Nodes expire after {}", words(life)));
+    let life =
+        derivation.expire_after.map_or("Nodes never expire".into(), |life| format!("Nodes expire after {}", duration_in_words(life)));
     let Some(age) = derivation.age_threshold else { return format!("{life}, and are not replaced because of their age.") };
     if age <= TimeDelta::zero() {
         return format!("{life}, which is too soon for these windows.");
@@ -21,8 +22,8 @@ pub fn sentences(derivation: &Derivation, is_always_open: bool) -> String {
     let oldest = derivation.period.filter(|_| is_unlimited).map(|period| {
         format!(
             " A node can be {} old before a window opens, or older if it has to queue. Set maxAge to limit its age.",
-            words(age + period)
+            duration_in_words(age + period)
         )
     });
-    format!("{life}, and are replaced after {}. {pace}{}", words(age), oldest.unwrap_or_default())
+    format!("{life}, and are replaced after {}. {pace}{}", duration_in_words(age), oldest.unwrap_or_default())
 }

@@ -177,7 +177,7 @@ fn last_resort(last_resort: LastResort) -> String {
     match last_resort {
         LastResort::Forced(grace) => format!(
             "This request overrides the hold: Karpenter deletes any remaining Pods within {}, regardless of PodDisruptionBudgets and do-not-disrupt.",
-            time::words(grace)
+            time::duration_in_words(grace)
         ),
         LastResort::Drained | LastResort::OnRequest => "This request overrides the hold: the node will be drained.".into(),
         LastResort::None => "The node is not drained until the hold ends.".into(),

@@ -104,7 +104,7 @@ pub fn tgp(text: &str) -> Result<String, &'static str> {
 mod tests {
     use super::*;
     use crate::{
-        api::time::words,
+        api::time::duration_in_words,
         cli::{calendar::Calendar, when::short},
         fixture::{NOW, at},
     };
@@ -143,7 +143,7 @@ mod tests {
     #[test]
     fn the_durations_and_times_that_screens_print_are_read() {
         for printed in [45, 61, 4740, 86400, 1_022_400].map(TimeDelta::seconds) {
-            for text in [format_duration(printed), short(printed), words(printed).to_string()] {
+            for text in [format_duration(printed), short(printed), duration_in_words(printed).to_string()] {
                 assert_eq!(span(&text), Ok(printed), "{text}");
             }
         }

@@ -159,7 +159,7 @@ impl Settings {
     pub fn for_drift(&self, nodes: usize) -> Self {
         let mut settings = self.clone();
         if self.drift_in_windows {
-            let at_once = self.at_once.of(nodes).min(marks::QUEUE + 1);
+            let at_once = self.at_once.count_in(nodes).min(marks::QUEUE + 1);
             settings.by_karpenter(Nodes::Count(u32::try_from(at_once).unwrap_or(1)));
         }
         settings

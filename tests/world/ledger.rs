@@ -88,7 +88,7 @@ fn anchored(world: &World, pool: &str) -> Vec<String> {
 
 /// The most rotations by placeholder that a policy allows a pool of so many nodes.
 fn max_surge(world: &World, nodes: usize) -> usize {
-    world.view.policies.values().map(|policy| policy.settings.max_surge.of(nodes)).fold(1, usize::max)
+    world.view.policies.values().map(|policy| policy.settings.max_surge.count_in(nodes)).fold(1, usize::max)
 }
 
 /// The claims in the record of Karpenter's way.

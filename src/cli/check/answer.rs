@@ -7,7 +7,7 @@ use super::{
     show,
 };
 use crate::{
-    api::{safe_text::first_of, time::words},
+    api::{safe_text::first_of, time::duration_in_words},
     cli::{
         calendar::Calendar,
         lifetime,
@@ -79,7 +79,7 @@ fn window(window: &Window) -> String {
 /// Returns a sentence that says up to which NodePool size `maxAge` is met. Returns `None` if it is unset or can't be
 /// met, which a diagnostic reports.
 fn max_age(on: &OnPool) -> Option<String> {
-    let limit = words(on.derivation.max_age?);
+    let limit = duration_in_words(on.derivation.max_age?);
     let most = on.max_age_kept_for.filter(|_| on.findings.iter().all(|finding| finding.code != Code::MaxAgeNotKept))?;
     Some(match most {
         usize::MAX => format!("No node exceeds the maxAge of {limit}, because Karpenter expires it earlier."),

@@ -107,7 +107,7 @@ pub fn budgets(pool: &mut NodePool, nodes: usize, settings: &Settings, schedule:
     if settings.replace_drifted {
         return (!is_forbidden(pool)).then(|| forbid_drift(pool));
     }
-    let needed = if settings.by == ReplacementMethod::Karpenter { settings.at_once.of(nodes).max(1) } else { 1 };
+    let needed = if settings.by == ReplacementMethod::Karpenter { settings.at_once.count_in(nodes).max(1) } else { 1 };
     let is_too_strict = |entry: &Value| {
         let mut alone = NodePool::default();
         alone.spec.disruption = json!({"budgets": [entry]});

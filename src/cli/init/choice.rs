@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use crate::{
     api::{
         budget::{self, Nodes},
-        karpenter::{NodePool, PATIENCE},
+        karpenter::{NodePool, REPLACEMENT_TIMEOUT},
         time::Time,
     },
     headroom,
@@ -67,7 +67,7 @@ pub fn tries(rule: &Rule<'_>, pools: &[&NodePool]) -> Vec<Chosen> {
     };
     let settings = Settings { replace_drifted: drift == Setting::ReplaceDrifted, ..policy.settings.clone() };
     let on = PoolCheck::of(&settings, schedule, pool, nodes, derivation);
-    let is_too_slow_for_karpenter = spec.start.is_some_and(|start| start > PATIENCE);
+    let is_too_slow_for_karpenter = spec.start.is_some_and(|start| start > REPLACEMENT_TIMEOUT);
     if let Some(why) = why_no_placeholder(pool, nodes, &policy.settings, pools).filter(|_| !is_too_slow_for_karpenter) {
         return by_karpenter(pool, nodes, on.needed_at_once().unwrap_or(0), why);
     }
@@ -110,7 +110,7 @@ fn why_no_placeholder(pool: &NodePool, nodes: usize, settings: &Settings, pools:
 fn by_karpenter(pool: &NodePool, nodes: usize, needed: usize, why: Why) -> Vec<Chosen> {
     // Users can't raise the budgets of a built-in NodePool.
     let shares = if drift::is_built_in(pool) { &SHARES[..1] } else { &SHARES };
-    let first = shares.iter().position(|share| Nodes::Percent(*share).of(nodes) >= needed).unwrap_or(shares.len() - 1);
+    let first = shares.iter().position(|share| Nodes::Percent(*share).count_in(nodes) >= needed).unwrap_or(shares.len() - 1);
     let choice = |share: &u8| Choice { drift: drift::recommended_setting(pool, ReplacementMethod::Karpenter), pace: Pace::AtOnce(*share) };
     shares[first..].iter().map(|share| Chosen { choice: choice(share), why: Some(why), chances: None }).collect()
 }

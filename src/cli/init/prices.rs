@@ -6,7 +6,7 @@ use crate::{policy::ReplacementMethod, world::scenario::Rule};
 /// Returns sentences about the safeguards and disruption budgets that the policy bypasses, or `None` if there are none.
 pub fn of(Rule { pool: spec, policy, .. }: &Rule<'_>) -> Option<String> {
     let (settings, nodes) = (&(*policy)?.settings, spec.size());
-    let (at_a_time, budget) = (settings.max_surge.of(nodes).min(nodes), general_budget(&spec.pool, nodes));
+    let (at_a_time, budget) = (settings.max_surge.count_in(nodes).min(nodes), general_budget(&spec.pool, nodes));
     let above_budget = format!(
         "Up to {at_a_time} of its nodes are replaced at a time, although its disruption budget allows {budget}: noderotation's deletions \
          ignore NodePool disruption budgets. With fewer, nodes would expire."

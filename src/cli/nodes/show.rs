@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::model::{Nodes, Row};
 use crate::{
-    api::time::words,
+    api::time::duration_in_words,
     cli::{
         forecast::words::{goes, name},
         screen::{Screen, Styled, Tone, counted, or_dash},
@@ -77,11 +77,11 @@ fn answer(nodes: &Nodes) -> Vec<Styled> {
         return lines;
     };
     let all = counted(nodes.nodes.len(), "node", "nodes");
-    let fleet = format!("Karpenter has {all}, up to {} old.", words(nodes.now - oldest));
+    let fleet = format!("Karpenter has {all}, up to {} old.", duration_in_words(nodes.now - oldest));
     let limits: BTreeSet<Option<TimeDelta>> = nodes.nodes.iter().map(|row| row.max_age).collect();
     let limit = match Vec::from_iter(limits)[..] {
         [None] => None,
-        [Some(limit)] => Some(words(limit).to_string()),
+        [Some(limit)] => Some(duration_in_words(limit).to_string()),
         _ => Some("their maxAge".into()),
     };
     let Styled(mut answer, tone) = match (limit, nodes.nodes.iter().filter(|row| row.too_old).count()) {

@@ -1,7 +1,7 @@
 //! Builds the table that compares the cluster today, with noderotation, and with rollouts.
 
 use crate::{
-    api::time::words,
+    api::time::duration_in_words,
     cli::{calendar::Calendar, screen::counted},
     world::{
         history::Event,
@@ -76,7 +76,7 @@ fn oldest_node(forecast: &Forecast) -> Option<String> {
     let oldest = forecast.pools.iter().filter_map(|pool| pool.oldest).max()?;
     let is_too_old = forecast.pools.iter().any(|pool| pool.oldest > pool.max_age);
     let limit = if is_too_old { "Some nodes exceed maxAge" } else { "No node exceeds maxAge" };
-    Some(format!("{limit}: the oldest reaches {}.", words(oldest)))
+    Some(format!("{limit}: the oldest reaches {}.", duration_in_words(oldest)))
 }
 
 /// Returns a note that says how many drifted nodes are replaced inside and outside windows under one drift setting.

@@ -37,7 +37,7 @@ impl Nodes {
 
     /// Returns the number of nodes that this stands for in a NodePool of size `pool`. Percentages round up, as in
     /// Karpenter.
-    pub fn of(self, pool: usize) -> usize {
+    pub fn count_in(self, pool: usize) -> usize {
         match self {
             Self::Count(count) => count as usize,
             Self::Percent(share) => pool.saturating_mul(share.into()).div_ceil(100),
@@ -132,7 +132,7 @@ pub fn unreadable(entries: &[Value]) -> Option<&Value> {
 
 /// Returns the first entry that blocks drift at all times.
 pub fn forbidding(entries: &[Value]) -> Option<&Value> {
-    let forbids = |budget: Budget| budget.limits_drift && budget.schedule.is_none() && budget.nodes.of(1) == 0;
+    let forbids = |budget: Budget| budget.limits_drift && budget.schedule.is_none() && budget.nodes.count_in(1) == 0;
     entries.iter().find(|entry| Budget::read(entry).is_some_and(forbids))
 }
 
@@ -140,7 +140,7 @@ pub fn forbidding(entries: &[Value]) -> Option<&Value> {
 /// `nodes` is the size of the NodePool. Returns `None` if no entry applies.
 pub fn strictest(entries: &[Value], nodes: usize, at: Time) -> Option<(usize, &Value)> {
     let limit = |entry| match Budget::read(entry) {
-        Some(budget) => (budget.limits_drift && budget.holds(at)).then(|| (budget.nodes.of(nodes), entry)),
+        Some(budget) => (budget.limits_drift && budget.holds(at)).then(|| (budget.nodes.count_in(nodes), entry)),
         None => Some((0, entry)),
     };
     entries.iter().filter_map(limit).min_by_key(|(allowed, _)| *allowed)
@@ -162,4 +162,11 @@ pub fn stretches(entries: &[Value], span: Range<Time>) -> Vec<Range<Time>> {
         start = end;
     }
     stretches
+}
+
+impl Nodes {
+    #[deprecated = "renamed to `count_in`"]
+    pub fn of(self, pool: usize) -> usize {
+        self.count_in(pool)
+    }
 }

@@ -87,7 +87,7 @@ pub enum OptIn {
 
 /// The value of the annotation [`keys::MOVE`] in a Pod template.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub enum Wish {
+pub enum MoveAnnotation {
     #[default]
     None,
     Rollout,
@@ -98,7 +98,7 @@ pub enum Wish {
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
 #[serde(from = "Value")]
 pub struct Template {
-    pub wish: Wish,
+    pub wish: MoveAnnotation,
     /// The value of [`keys::MOVED_AT`].
     pub moved_at: Option<String>,
     /// A hash of the template without that annotation.
@@ -118,9 +118,9 @@ impl From<Value> for Template {
         template.sort_all_objects();
         Self {
             wish: match &template["metadata"]["annotations"][keys::MOVE] {
-                Value::Null => Wish::None,
-                way if way == keys::BY_ROLLOUT => Wish::Rollout,
-                _ => Wish::Other,
+                Value::Null => MoveAnnotation::None,
+                way if way == keys::BY_ROLLOUT => MoveAnnotation::Rollout,
+                _ => MoveAnnotation::Other,
             },
             moved_at: moved_at.as_ref().and_then(Value::as_str).map(str::to_owned),
             digest: format!("{:.12x}", Sha256::digest(template.to_string())),
@@ -176,7 +176,7 @@ impl Deployment {
     pub fn obstacle(&self, opt_in: OptIn) -> Option<String> {
         let Spec { paused, template, .. } = &self.spec;
         let owner = self.metadata.owner_references.iter().find(|owner| owner.controller == Some(true));
-        let has_opted_in = template.wish == Wish::Rollout || (template.wish == Wish::None && opt_in == OptIn::Label);
+        let has_opted_in = template.wish == MoveAnnotation::Rollout || (template.wish == MoveAnnotation::None && opt_in == OptIn::Label);
         let (replicas, takes_all) = (self.replicas(), self.unavailable() >= self.replicas());
         Some(if !has_opted_in {
             format!("its template no longer has {}: {}", keys::MOVE, keys::BY_ROLLOUT)
@@ -266,3 +266,6 @@ impl Deployment {
         }
     }
 }
+
+#[deprecated = "renamed to `MoveAnnotation`"]
+pub use MoveAnnotation as Wish;

@@ -22,7 +22,7 @@ pub const DRIFTED: &str = "Drifted";
 
 /// How long Karpenter waits for a replacement node to initialize: `minRetryDuration` in its
 /// `pkg/controllers/disruption/queue.go`. No setting changes it, but a very long queue of disruptions extends it.
-pub const PATIENCE: TimeDelta = TimeDelta::minutes(10);
+pub const REPLACEMENT_TIMEOUT: TimeDelta = TimeDelta::minutes(10);
 
 /// The longest life of a node in EKS Auto Mode, including its drain.
 pub const AUTO_MODE_CAP: TimeDelta = TimeDelta::days(21);
@@ -210,14 +210,14 @@ pub struct NodeStatus {
 }
 
 /// Returns the condition of this type if its status is `True`.
-fn holding<'a>(conditions: &'a [Condition], kind: &str) -> Option<&'a Condition> {
+fn true_condition<'a>(conditions: &'a [Condition], kind: &str) -> Option<&'a Condition> {
     conditions.iter().find(|condition| condition.kind == kind && condition.status == "True")
 }
 
 impl Node {
     /// Returns whether the Node has the condition `Ready=True`.
     pub fn is_ready(&self) -> bool {
-        holding(&self.status.conditions, "Ready").is_some()
+        true_condition(&self.status.conditions, "Ready").is_some()
     }
 
     /// Returns whether the Node has Karpenter's taint `karpenter.sh/disrupted`, so is being replaced or terminated.
@@ -256,7 +256,7 @@ impl NodePool {
     }
 
     /// Returns the highest `minValues` that the NodePool requires for a label, or 0 if it has none.
-    pub fn choice(&self, key: &str) -> usize {
+    pub fn min_values(&self, key: &str) -> usize {
         let requirements = self.spec.template.spec.requirements.iter().filter(|requirement| requirement.key == key);
         requirements.filter_map(|requirement| requirement.min_values).max().unwrap_or_default()
     }
@@ -280,7 +280,7 @@ impl NodeClaim {
 
     /// Returns the condition of this type if it is `True`.
     pub fn condition(&self, kind: &str) -> Option<&Condition> {
-        holding(&self.status.conditions, kind)
+        true_condition(&self.status.conditions, kind)
     }
 
     /// Returns whether the NodeClaim is being deleted, or Karpenter has begun to disrupt it.
@@ -347,6 +347,16 @@ impl NodeClaimSpec {
 
     fn is_auto_mode(&self) -> bool {
         self.node_class_ref.group == "eks.amazonaws.com"
+    }
+}
+
+#[deprecated = "renamed to `REPLACEMENT_TIMEOUT`"]
+pub const PATIENCE: TimeDelta = REPLACEMENT_TIMEOUT;
+
+impl NodePool {
+    #[deprecated = "renamed to `min_values`"]
+    pub fn choice(&self, key: &str) -> usize {
+        self.min_values(key)
     }
 }
 

@@ -172,7 +172,7 @@ impl Resources {
             Some(quantity) => Ok((resource.clone(), quantity)),
             None => Err(unreadable(resource, value.to_string())),
         };
-        Self::of(raw.iter().map(read))
+        Self::try_collect(raw.iter().map(read))
     }
 
     /// Parses a Pod's resource list. A negative value is an error, because it would cancel the requests of other Pods.
@@ -182,11 +182,11 @@ impl Resources {
             Some(quantity) => Ok((resource.clone(), quantity)),
             None => Err(unreadable(resource, format!("{text:?}"))),
         };
-        Self::of(list.iter().map(read))
+        Self::try_collect(list.iter().map(read))
     }
 
     /// Collects parsed entries, and stops at the first error. `collect` would first copy them into a list and sort it.
-    fn of(entries: impl Iterator<Item = Result<(String, Quantity), UnreadableQuantity>>) -> Result<Self, UnreadableQuantity> {
+    fn try_collect(entries: impl Iterator<Item = Result<(String, Quantity), UnreadableQuantity>>) -> Result<Self, UnreadableQuantity> {
         let mut resources = Self::default();
         for entry in entries {
             let (resource, quantity) = entry?;

@@ -126,7 +126,7 @@ pub fn show(span: TimeDelta) -> impl fmt::Display {
 }
 
 /// Formats a duration in words, with its two largest units: `21 days`, `11 days 20 hours`, `1 hour 19 minutes`.
-pub fn words(span: TimeDelta) -> impl fmt::Display {
+pub fn duration_in_words(span: TimeDelta) -> impl fmt::Display {
     fmt::from_fn(move |formatter| {
         let seconds = span.num_seconds().abs();
         let parts = [(seconds / 86400, "day"), (seconds / 3600 % 24, "hour"), (seconds / 60 % 60, "minute"), (seconds % 60, "second")];
@@ -149,6 +149,11 @@ pub fn duration<S: Serializer>(span: &(impl Into<Option<TimeDelta>> + Copy), ser
 /// Adds a span, which may be negative, to a time. The result saturates instead of overflowing.
 pub fn later(instant: Time, span: TimeDelta) -> Time {
     instant.checked_add_signed(span).unwrap_or(if span < TimeDelta::zero() { Time::MIN_UTC } else { Time::MAX_UTC })
+}
+
+#[deprecated = "renamed to `duration_in_words`"]
+pub fn words(span: TimeDelta) -> impl fmt::Display {
+    duration_in_words(span)
 }
 
 #[cfg(test)]
@@ -191,9 +196,12 @@ mod tests {
     #[test]
     fn a_sentence_has_the_two_largest_units() {
         for (text, told) in [("504h", "21 days"), ("284h36m", "11 days 20 hours"), ("24h5m", "1 day"), ("61m", "1 hour 1 minute")] {
-            assert_eq!(words(parse_duration(text).unwrap()).to_string(), told);
+            assert_eq!(duration_in_words(parse_duration(text).unwrap()).to_string(), told);
         }
-        assert_eq!([0, -90].map(|seconds| words(TimeDelta::seconds(seconds)).to_string()), ["0 seconds", "-1 minute 30 seconds"]);
+        assert_eq!(
+            [0, -90].map(|seconds| duration_in_words(TimeDelta::seconds(seconds)).to_string()),
+            ["0 seconds", "-1 minute 30 seconds"]
+        );
     }
 
     #[test]

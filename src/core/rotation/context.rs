@@ -205,7 +205,7 @@ impl<'a> PoolContext<'a> {
 
     /// Returns how many nodes `atOnce` allows to be replaced at the same time.
     pub fn at_once(&self) -> usize {
-        self.settings().at_once.of(self.size.max(1))
+        self.settings().at_once.count_in(self.size.max(1))
     }
 
     /// Returns how many rotations by placeholder may run at the same time.

@@ -112,7 +112,7 @@ impl Derivation {
     /// Recomputes the values for the number of parallel replacements that the policy and this NodePool allow.
     pub fn in_pool(self, settings: &Settings, schedule: &Schedule, pool: &NodePool, nodes: usize) -> Self {
         if settings.allows_several() {
-            let at_once = i64::try_from(settings.max_surge.of(nodes).clamp(1, anchors::MOST)).unwrap_or(1);
+            let at_once = i64::try_from(settings.max_surge.count_in(nodes).clamp(1, anchors::MOST)).unwrap_or(1);
             return Self { at_once, ..self }.recompute(settings, schedule, self.expire_after);
         }
         if settings.by == ReplacementMethod::Placeholder {
@@ -120,7 +120,7 @@ impl Derivation {
         }
         let allowance = allowance(schedule, pool, nodes);
         let allowed = allowance.as_ref().map_or(usize::MAX, |allowance| allowance.nodes);
-        let at_once = i64::try_from(settings.at_once.of(nodes).min(allowed).clamp(1, marks::MOST)).unwrap_or(1);
+        let at_once = i64::try_from(settings.at_once.count_in(nodes).min(allowed).clamp(1, marks::MOST)).unwrap_or(1);
         let budget_time = allowance.and_then(|allowance| allowance.shortened).map(|window| window.left);
         Self { at_once, budget_time, ..self }.recompute(settings, schedule, self.expire_after)
     }

@@ -124,7 +124,7 @@ impl Pool {
                 || self.shapes.iter().any(|shape| shape.of_claim.contains_key(key))
                 || template.metadata.labels.contains_key(key)
                 || template.spec.requirements.iter().any(|requirement| requirement.key == key);
-            !is_known || (term.operator == "In" && values.len() < self.spec.pool.choice(key))
+            !is_known || (term.operator == "In" && values.len() < self.spec.pool.min_values(key))
         };
         let required =
             affinity.required_during_scheduling_ignored_during_execution.iter().flat_map(|required| &required.node_selector_terms);

@@ -22,7 +22,7 @@ pub fn no_more_is_in_flight_than_allowed(history: &History) -> Ruling {
 }
 
 fn at_once(pool: &Pool) -> usize {
-    pool.settings().map_or(0, |settings| settings.at_once.of(pool.size()))
+    pool.settings().map_or(0, |settings| settings.at_once.count_in(pool.size()))
 }
 
 /// Such a drain gives up its place.

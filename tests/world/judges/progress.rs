@@ -186,7 +186,7 @@ fn drains_take_all_places(cluster: &Snapshot, pool: &Pool, settings: &Settings, 
     let (mut flights, recorded) = (pool.flights_by_karpenter(), recorded(pool));
     flights.extend(recorded.iter().map(String::as_str).filter(|name| !pool.claim(name).is_some_and(drains_by_placeholder)));
     let draining = flights.into_iter().filter(is_draining).count();
-    let is_full = settings.by == ReplacementMethod::Karpenter && draining >= settings.at_once.of(pool.size());
+    let is_full = settings.by == ReplacementMethod::Karpenter && draining >= settings.at_once.count_in(pool.size());
     let in_slots = Vec::from_iter(pool.claims().filter(|claim| claim.metadata.is_deleting() && has_slot(pool, claim)));
     let is_orphaned = |claim: &NodeClaim| !pool.is_anchored(&claim.metadata.name);
     let has_unmoved_pods = |claim: &NodeClaim| {

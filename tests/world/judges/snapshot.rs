@@ -186,7 +186,7 @@ impl Pool {
 
     /// The rotations by placeholder that the policy allows.
     pub fn max_surge(&self) -> usize {
-        self.settings().map_or(1, |settings| settings.max_surge.of(self.size()).max(1))
+        self.settings().map_or(1, |settings| settings.max_surge.count_in(self.size()).max(1))
     }
 
     /// The NodeClaims that are marked, or that Karpenter replaces for us.

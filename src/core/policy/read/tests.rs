@@ -418,7 +418,7 @@ fn days_may_be_ranges_also_over_the_weekend() {
 #[test]
 fn karpenter_takes_a_number_or_a_share_and_no_field_of_the_placeholder() {
     let of = |at_once: Value| with(json!({"surge": {"by": "Karpenter", "atOnce": at_once}}));
-    assert_eq!([json!(4), json!("4"), json!("25%"), Value::Null].map(|right| of(right).settings.at_once.of(13)), [4, 4, 4, 2]);
+    assert_eq!([json!(4), json!("4"), json!("25%"), Value::Null].map(|right| of(right).settings.at_once.count_in(13)), [4, 4, 4, 2]);
     for wrong in [json!(0), json!("0%"), json!("101%"), json!(1.5), json!("+4"), json!(-1)] {
         assert_eq!(problems(&of(wrong.clone())), [format!("spec.surge.atOnce: {wrong}: {}", AT_ONCE.message)]);
     }

@@ -6,7 +6,7 @@ use crate::{
         karpenter::NodeClaim,
         keys,
         meta::Stamp,
-        time::{format_duration, words},
+        time::{duration_in_words, format_duration},
     },
     rotation::{blockers::table::BlockerCode, context::PoolContext, notice::Notice, report::unreadable, state::PoolState},
 };
@@ -46,7 +46,8 @@ fn too_old(context: &PoolContext<'_>) -> Option<Notice> {
     let max_age = context.settings().max_age?;
     let created = context.census.as_ref()?.oldest.filter(|created| context.now - *created > max_age)?;
     let name = &context.claims.iter().find(|claim| claim.metadata.creation_timestamp == Some(created))?.metadata.name;
-    let message = format!("NodeClaim {name} is older than maxAge {}. Run `noderotation nodes {name}` to see why", words(max_age));
+    let message =
+        format!("NodeClaim {name} is older than maxAge {}. Run `noderotation nodes {name}` to see why", duration_in_words(max_age));
     Some(context.notice(Reason::NodeTooOld, message).on(name))
 }
 

@@ -84,7 +84,7 @@ pub fn affinity(pool: &NodePool, claim: &NodeClaim, node: &Node, wanted: &Wanted
         required_during_scheduling_ignored_during_execution: Some(NodeSelector { node_selector_terms: vec![selector_term(terms)] }),
         preferred_during_scheduling_ignored_during_execution: Some(preferences(ranked, preferred)).filter(|terms| !terms.is_empty()),
     };
-    let choice = pool.choice(keys::ZONE_LABEL);
+    let choice = pool.min_values(keys::ZONE_LABEL);
     let obstacle = (needs_zone && choice > 1).then(|| {
         format!(
             "its Pods have PersistentVolumes in one zone, but NodePool {} requires at least {choice} values of {} (minValues)",
@@ -209,7 +209,7 @@ impl OldNode<'_> {
             let rules = Rules::of(self.pool, known_as(key));
             values.retain(|value| rules.allow(value));
             let can_be_chosen =
-                self.why_label_is_unknown(key).is_none() && !values.is_empty() && values.len() >= self.pool.choice(known_as(key));
+                self.why_label_is_unknown(key).is_none() && !values.is_empty() && values.len() >= self.pool.min_values(known_as(key));
             can_be_chosen.then(|| expression(key, "In", values))
         };
         labels_to_keep(pods, self.node).into_iter().filter_map(term).take(RANKED).collect()
@@ -218,7 +218,7 @@ impl OldNode<'_> {
     /// Returns an `In` requirement for these values; `None` if they are fewer than `minValues`. It adds reserved
     /// capacity where the NodePool allows that.
     fn term(&self, key: &str, mut values: Vec<String>) -> Option<NodeSelectorRequirement> {
-        if values.len() < self.pool.choice(key) {
+        if values.len() < self.pool.min_values(key) {
             return None;
         }
         // A reservation is paid for, whether it is used or not.
@@ -251,8 +251,8 @@ impl OldNode<'_> {
                 why
             } else if wish.operator == "In" && !values.iter().any(|value| rules.allow(value)) {
                 format!("NodePool {} allows only: {rules}", self.pool.metadata.name)
-            } else if wish.operator == "In" && values.len() < self.pool.choice(&wish.key) {
-                format!("NodePool {} requires at least {} values (minValues)", self.pool.metadata.name, self.pool.choice(&wish.key))
+            } else if wish.operator == "In" && values.len() < self.pool.min_values(&wish.key) {
+                format!("NodePool {} requires at least {} values (minValues)", self.pool.metadata.name, self.pool.min_values(&wish.key))
             } else {
                 terms.push(wish);
                 continue;

@@ -8,7 +8,7 @@ use crate::{
     api::{
         karpenter::AUTO_MODE_CAP,
         keys,
-        time::{show, to_annotation, words},
+        time::{duration_in_words, show, to_annotation},
     },
     policy::{AgeThreshold, ReplacementMethod, drift::template_warning},
     schedule::derive::Derivation,
@@ -40,7 +40,7 @@ impl PoolCheck<'_> {
         if self.settings.age_threshold != AgeThreshold::Auto || age_threshold? > TimeDelta::zero() {
             return None;
         }
-        let [lifetime, lead, wait, rotation] = [expire_after?, lead_time?, lead_time? - t_rot, t_rot].map(words);
+        let [lifetime, lead, wait, rotation] = [expire_after?, lead_time?, lead_time? - t_rot, t_rot].map(duration_in_words);
         let k = self.min_chances();
         Some(format!(
             "nodes expire after {lifetime}, but must live longer than {lead} (up to {wait} for {k} windows, plus up to {rotation} for a \
@@ -69,7 +69,7 @@ impl PoolCheck<'_> {
     /// Returns a message if the age threshold is shorter than the time between any two windows.
     pub(super) fn a_very_aggressive(&self) -> Option<String> {
         let (age, closest) = (self.derivation.age_threshold?, self.schedule.rhythm.closest.or(self.derivation.period)?);
-        let [young, apart] = [age, closest].map(words);
+        let [young, apart] = [age, closest].map(duration_in_words);
         (TimeDelta::zero() < age && age < closest)
             .then(|| format!("nodes are replaced after {young}, in nearly every window, because windows are at least {apart} apart"))
     }
@@ -142,7 +142,7 @@ impl PoolCheck<'_> {
         let claims = self.claims;
         // The product may be too long for a `TimeDelta`.
         let product = |span: TimeDelta, count: i64| i128::from(span.num_milliseconds()) * i128::from(count);
-        let [within, each] = [age, period].map(words);
+        let [within, each] = [age, period].map(duration_in_words);
         let nodes = if claims == 1 { "node becomes" } else { "nodes become" };
         (product(age, capacity) < product(period, claims))
             .then(|| format!("{claims} {nodes} due within {within}, but the windows can replace only {capacity} in {each}"))
@@ -189,7 +189,7 @@ impl PoolCheck<'_> {
     pub(super) fn requirement_dropped(&self) -> Option<String> {
         let required = self.settings.required.iter().map(String::as_str).filter(|key| *key != keys::ZONE_LABEL);
         let told = required.chain([keys::ZONE_LABEL]).filter_map(|key| {
-            let choice = self.pool.choice(key);
+            let choice = self.pool.min_values(key);
             let volumes = if key == keys::ZONE_LABEL { ", and nodes with PersistentVolumes are not replaced" } else { "" };
             (choice > 1 && self.settings.by == ReplacementMethod::Placeholder).then(|| {
                 format!(
@@ -235,7 +235,7 @@ impl PoolCheck<'_> {
     /// Returns `None` for `auto`, for nodes that never expire, and without windows.
     fn override_chances(&self) -> Option<(i64, String)> {
         let Derivation { expire_after, period, chances, t_rot, .. } = *self.derivation;
-        let [age, lifetime, period, rotation] = [self.override_age()?, expire_after?, period?, t_rot].map(words);
+        let [age, lifetime, period, rotation] = [self.override_age()?, expire_after?, period?, t_rot].map(duration_in_words);
         let (chances, between) = (chances?, self.longest_wait());
         let message = format!(
             "nodes expire after {lifetime}, windows are up to {period} apart{between}, and a rotation can take {rotation}, so an \

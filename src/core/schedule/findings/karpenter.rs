@@ -6,7 +6,7 @@ use super::{Code, Finding, PoolCheck, advice::THROUGHPUT};
 use crate::{
     api::{
         budget::{self, Nodes},
-        karpenter::{NodeClaim, PATIENCE},
+        karpenter::{NodeClaim, REPLACEMENT_TIMEOUT},
         marks,
         safe_text::one_line,
         time::{format_duration, show},
@@ -31,7 +31,7 @@ pub fn add_slow_launches(found: &mut Vec<Finding>, settings: &Settings, claims: 
         return;
     }
     let took = |claim: &&NodeClaim| Some(claim.condition("Initialized")?.last_transition_time? - claim.metadata.creation_timestamp?);
-    let slow = claims.iter().filter_map(took).filter(|took| *took > PATIENCE).count();
+    let slow = claims.iter().filter_map(took).filter(|took| *took > REPLACEMENT_TIMEOUT).count();
     if slow * 2 > claims.len() {
         let message = too_slow(&format!("{slow} of {} nodes took longer to initialize", claims.len()));
         found.push(Finding { code: Code::LaunchesTooSlow, message });
@@ -40,7 +40,7 @@ pub fn add_slow_launches(found: &mut Vec<Finding>, settings: &Settings, claims: 
 
 /// Formats the message of `LaunchesTooSlow` around its evidence.
 fn too_slow(evidence: &str) -> String {
-    let patience = format_duration(PATIENCE);
+    let patience = format_duration(REPLACEMENT_TIMEOUT);
     format!("Karpenter abandons a replacement node after {patience}, and {evidence}: set surge.by to Placeholder")
 }
 
@@ -49,7 +49,7 @@ impl PoolCheck<'_> {
     pub(super) fn at_once_above_budget(&self) -> Option<String> {
         let Allowance { nodes: allowed, entry, .. } = self.allowance()?;
         let at_once = self.settings.at_once;
-        (self.claims > 0 && 0 < allowed && allowed < at_once.of(self.nodes()).min(self.nodes())).then(|| {
+        (self.claims > 0 && 0 < allowed && allowed < at_once.count_in(self.nodes()).min(self.nodes())).then(|| {
             format!(
                 "atOnce is {at_once}, but the NodePool's disruption budget {} allows {allowed} of {} nodes: raise it, or lower atOnce",
                 one_line(&entry.to_string()),
@@ -99,7 +99,7 @@ impl PoolCheck<'_> {
         let estimate = self.derivation.provisioning_estimate();
         if self.settings.by != ReplacementMethod::Karpenter {
             None
-        } else if estimate > PATIENCE {
+        } else if estimate > REPLACEMENT_TIMEOUT {
             Some(too_slow(&format!("a new node is expected to take {}", format_duration(estimate))))
         } else if timeout > USUAL_TIMEOUT && self.settings.provisioning_estimate.is_none() {
             let finding = too_slow(&format!("readyTimeout {} doesn't change that", format_duration(timeout)));

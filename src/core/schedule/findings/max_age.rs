@@ -6,7 +6,7 @@ use super::{Code, Finding};
 use crate::{
     api::{
         karpenter::NodePool,
-        time::{Time, words},
+        time::{Time, duration_in_words},
     },
     policy::Settings,
     schedule::{derive::Derivation, window::Schedule},
@@ -36,7 +36,7 @@ pub fn max_age_not_kept(
         }
         Err(why) => why,
     };
-    Some(Finding { code: Code::MaxAgeNotKept, message: format!("nodes may get older than maxAge {}: {why}", words(max_age)) })
+    Some(Finding { code: Code::MaxAgeNotKept, message: format!("nodes may get older than maxAge {}: {why}", duration_in_words(max_age)) })
 }
 
 /// Returns the largest NodePool size for which no unblocked node gets older than `maxAge`, even if all have the same
@@ -60,16 +60,19 @@ pub fn max_age_kept_for(
         let least = lead + schedule.shortest.unwrap_or(lead).min(lead);
         return Some(Err(format!(
             "up to {} for {} windows, plus up to {} for a rotation, requires a maxAge of {}. Add windows, or lower minRotationChances",
-            words(lead - derivation.t_rot),
+            duration_in_words(lead - derivation.t_rot),
             settings.min_rotation_chances,
-            words(derivation.t_rot),
-            words(TimeDelta::hours(least.num_hours() + 1)),
+            duration_in_words(derivation.t_rot),
+            duration_in_words(TimeDelta::hours(least.num_hours() + 1)),
         )));
     }
     let life = max_age - derivation.t_rot;
     if let Some(gap) = schedule.outlasting_gap(now, life) {
         let first = gap.days.0.format("%-d %B");
-        return Some(Err(format!("no window opens for {} because of the blackout from {first}. Shorten it", words(gap.to - gap.from))));
+        return Some(Err(format!(
+            "no window opens for {} because of the blackout from {first}. Shorten it",
+            duration_in_words(gap.to - gap.from)
+        )));
     }
     let turn_lead = if schedule.rhythm.is_uneven() { derivation.cautious_lead()? } else { lead };
     // Before a blackout, a turn may come at any age.

@@ -36,7 +36,7 @@ use super::outcome::{self, Outcome};
 use crate::{
     api::{
         encoded::Encoded,
-        karpenter::{DRIFTED, Node, NodeClaim, PATIENCE},
+        karpenter::{DRIFTED, Node, NodeClaim, REPLACEMENT_TIMEOUT},
         marks::{self, Attempt, Mark, Marks, Phase},
         state::{Due, State},
         time::Time,
@@ -182,7 +182,7 @@ fn is_tainted(context: &PoolContext<'_>, claim: &NodeClaim, mark: &Mark) -> Resu
 /// Returns whether an attempt that ended after `lasted` only failed to get an instance, so that the next may succeed.
 fn is_failed_launch(context: &PoolContext<'_>, mark: &Mark, lasted: TimeDelta) -> bool {
     let is_in_time = |first: Time| (context.now - first).abs() <= RELAUNCHES;
-    lasted < PATIENCE && mark.launch_failed.is_none_or(is_in_time)
+    lasted < REPLACEMENT_TIMEOUT && mark.launch_failed.is_none_or(is_in_time)
 }
 
 /// Returns whether a waiting entry stays in the record: its NodeClaim is still marked, or still drifted under

@@ -145,13 +145,13 @@ impl Fresh {
 /// itself. `fresh` is `None` if the object doesn't exist, and `pass` is the ID of this pass.
 pub fn apply(effect: &Effect, fresh: Option<&Fresh>, pass: &str) -> Verdict {
     match (effect, fresh) {
-        (Effect::Pool(_, write), Some(Fresh::NodePool(pool))) => write.judge(pool, pass),
-        (Effect::Claim(_, write), Some(Fresh::NodeClaim(claim))) => write.judge(&claim.metadata, pass),
-        (Effect::Node(_, write), Some(Fresh::Node(node))) => write.judge(node),
-        (Effect::Placeholder(write), Some(Fresh::Pod(pod))) => write.judge(pod),
+        (Effect::Pool(_, write), Some(Fresh::NodePool(pool))) => write.evaluate(pool, pass),
+        (Effect::Claim(_, write), Some(Fresh::NodeClaim(claim))) => write.evaluate(&claim.metadata, pass),
+        (Effect::Node(_, write), Some(Fresh::Node(node))) => write.evaluate(node),
+        (Effect::Placeholder(write), Some(Fresh::Pod(pod))) => write.evaluate(pod),
         (Effect::Placeholder(PlaceholderWrite::Create { pod, .. }), None) => Verdict::Create(pod.clone()),
-        (Effect::Deployment { write, .. }, Some(Fresh::Deployment(deployment))) => write.judge(deployment),
-        (Effect::Unprotect { uid, .. }, Some(Fresh::Pod(found))) => pod::judge(uid, found),
+        (Effect::Deployment { write, .. }, Some(Fresh::Deployment(deployment))) => write.evaluate(deployment),
+        (Effect::Unprotect { uid, .. }, Some(Fresh::Pod(found))) => pod::evaluate(uid, found),
         (_, None) => Verdict::Gone,
         (_, Some(_)) => Verdict::NotMine(format!("{effect}: the object has a different kind")),
     }
@@ -192,18 +192,18 @@ impl Effect {
 
     /// Describes the write's precondition for users.
     pub fn condition(&self) -> String {
-        self.words().1
+        self.describe().1
     }
 
     /// Returns the descriptions of the write and of its precondition.
-    fn words(&self) -> (String, String) {
+    fn describe(&self) -> (String, String) {
         match self {
-            Self::Pool(name, write) => write.words(name),
-            Self::Claim(name, write) => write.words(name),
-            Self::Node(name, write) => write.words(name),
-            Self::Placeholder(write) => write.words(),
-            Self::Deployment { namespace, name, write } => write.words(namespace, name),
-            Self::Unprotect { namespace, name, .. } => pod::words(namespace, name),
+            Self::Pool(name, write) => write.describe(name),
+            Self::Claim(name, write) => write.describe(name),
+            Self::Node(name, write) => write.describe(name),
+            Self::Placeholder(write) => write.describe(),
+            Self::Deployment { namespace, name, write } => write.describe(namespace, name),
+            Self::Unprotect { namespace, name, .. } => pod::describe(namespace, name),
         }
     }
 }
@@ -211,6 +211,6 @@ impl Effect {
 impl fmt::Display for Effect {
     /// Describes the write in one line.
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str(&self.words().0)
+        formatter.write_str(&self.describe().0)
     }
 }

@@ -80,7 +80,7 @@ pub enum ClaimWrite {
 
 impl ClaimWrite {
     /// Returns the descriptions of the write and of its precondition.
-    pub(super) fn words(&self, claim: &str) -> (String, String) {
+    pub(super) fn describe(&self, claim: &str) -> (String, String) {
         let words = match self {
             Self::BeginAttempt { .. } => "set the state to pending, and record the start time",
             Self::NoteSurgeClaim { induced } => &format!("record {induced} as its replacement"),
@@ -99,24 +99,26 @@ impl ClaimWrite {
             Self::Mark { .. } => "mark, so that Karpenter replaces it",
             Self::Unmark { .. } => "remove the mark",
         };
-        (format!("NodeClaim {claim}: {words}"), guard::words(&self.guards()))
+        (format!("NodeClaim {claim}: {words}"), guard::describe_all(&self.guards()))
     }
 
     /// Returns the preconditions of the write.
     fn guards(&self) -> Vec<Guard<'_>> {
         match self {
-            Self::BeginAttempt { from, .. } | Self::BackOff { from, .. } => vec![Guard::In(from), Guard::Staying],
+            Self::BeginAttempt { from, .. } | Self::BackOff { from, .. } => vec![Guard::In(from), Guard::NotDeleting],
             Self::NoteSurgeClaim { .. } | Self::NoteShortage | Self::Note { .. } | Self::SetFailed { .. } => {
                 vec![Guard::In(&[State::Pending])]
             }
-            Self::NoteRollouts { .. } | Self::NoteFailedRollouts { .. } => vec![Guard::In(&[State::Pending]), Guard::Staying],
+            Self::NoteRollouts { .. } | Self::NoteFailedRollouts { .. } => vec![Guard::In(&[State::Pending]), Guard::NotDeleting],
             Self::SetDraining { from } => vec![Guard::In(from)],
             Self::SetExpired { from } => vec![Guard::In(from), Guard::Deleting],
             Self::Clear => vec![Guard::Reversible],
             Self::Delete { uid } => vec![Guard::In(&[State::Draining]), Guard::Uid(uid)],
             Self::Reap { uid } => vec![Guard::Uid(uid)],
-            Self::Mark { hash } => vec![Guard::In(&[State::None, State::Failed]), Guard::Staying, Guard::Unchanged(keys::HASH, Some(hash))],
-            Self::Unmark { .. } => vec![Guard::Staying],
+            Self::Mark { hash } => {
+                vec![Guard::In(&[State::None, State::Failed]), Guard::NotDeleting, Guard::Unchanged(keys::HASH, Some(hash))]
+            }
+            Self::Unmark { .. } => vec![Guard::NotDeleting],
             Self::NoteOriginal { .. } => vec![Guard::In(&[State::None])],
         }
     }
@@ -139,7 +141,7 @@ impl ClaimWrite {
     }
 
     /// Checks the preconditions against the NodeClaim, and returns the request to send.
-    pub(super) fn judge(&self, claim: &Meta, pass: &str) -> Verdict {
+    pub(super) fn evaluate(&self, claim: &Meta, pass: &str) -> Verdict {
         if self.is_done(claim, pass) {
             return Verdict::Already;
         }

@@ -16,7 +16,7 @@ pub enum DeploymentWrite {
 
 impl DeploymentWrite {
     /// Returns the descriptions of the write and of its precondition.
-    pub(super) fn words(&self, namespace: &str, name: &str) -> (String, String) {
+    pub(super) fn describe(&self, namespace: &str, name: &str) -> (String, String) {
         let (words, condition) = match self {
             Self::RollOut { .. } => ("start a rollout", "it has opted in, and a rollout keeps a Ready Pod"),
             Self::Restore { .. } => ("revert the rollout", "its template has not changed since"),
@@ -25,7 +25,7 @@ impl DeploymentWrite {
     }
 
     /// Checks the preconditions against the Deployment, and returns the request to send.
-    pub(super) fn judge(&self, deployment: &Deployment) -> Verdict {
+    pub(super) fn evaluate(&self, deployment: &Deployment) -> Verdict {
         let template = &deployment.spec.template;
         let write = |value| Verdict::Patch(Patch::of(&deployment.metadata).template(value));
         match self {

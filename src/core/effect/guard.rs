@@ -29,7 +29,7 @@ pub enum Guard<'a> {
     In(&'a [State]),
     Deleting,
     /// The object is not being deleted.
-    Staying,
+    NotDeleting,
     /// The NodeClaim is neither expired nor already deleted for its drain.
     Reversible,
     Uid(&'a str),
@@ -41,7 +41,7 @@ pub enum Guard<'a> {
 
 impl Guard<'_> {
     /// Describes the precondition for users.
-    fn words(&self) -> String {
+    fn describe(&self) -> String {
         match self {
             Self::Unanchored | Self::OnlyBeside([]) => "no rotation is in flight".into(),
             Self::OnlyBeside(_) => "no other rotation has started".into(),
@@ -50,7 +50,7 @@ impl Guard<'_> {
             Self::Settled(_) => "no other pass has counted the windows".into(),
             Self::In(states) => format!("its state is {}", states.iter().map(|state| state.name()).collect::<Vec<_>>().join(" or ")),
             Self::Deleting => "it is being deleted".into(),
-            Self::Staying => "it is not being deleted".into(),
+            Self::NotDeleting => "it is not being deleted".into(),
             Self::Reversible => "it is neither draining nor expired".into(),
             Self::Uid(_) => "it is the same object".into(),
             Self::Unchanged(key, _) => format!("{key} is unchanged"),
@@ -59,7 +59,7 @@ impl Guard<'_> {
     }
 
     /// Returns why the object doesn't meet the precondition, or `None` if it does.
-    fn objection(self, meta: &Meta) -> Option<String> {
+    fn violation(self, meta: &Meta) -> Option<String> {
         let is_deleting = meta.is_deleting();
         let found = || {
             let state = State::of(meta);
@@ -90,7 +90,7 @@ impl Guard<'_> {
             Self::Recorded(marks) => (Marks::of(meta).unwrap_or_default() != **marks).then(|| format!("{} has changed", keys::MARKS)),
             Self::In(states) => (!states.contains(&State::of(meta))).then(found),
             Self::Deleting => (!is_deleting).then(found),
-            Self::Staying => is_deleting.then(found),
+            Self::NotDeleting => is_deleting.then(found),
             // The drain begins with the deletion, not with the state.
             Self::Reversible => matches!((State::of(meta), is_deleting), (State::Expired, _) | (State::Draining, true)).then(found),
             Self::Uid(uid) => (meta.uid != uid).then(|| format!("another NodeClaim now has this name (UID {}, not {uid})", meta.uid)),
@@ -99,14 +99,14 @@ impl Guard<'_> {
 }
 
 /// Describes a list of preconditions in one phrase.
-pub fn words(guards: &[Guard<'_>]) -> String {
+pub fn describe_all(guards: &[Guard<'_>]) -> String {
     if guards.is_empty() {
         return "it exists".into();
     }
-    guards.iter().map(Guard::words).collect::<Vec<_>>().join(", and ")
+    guards.iter().map(Guard::describe).collect::<Vec<_>>().join(", and ")
 }
 
 /// Returns [`Verdict::NotMine`] for the first precondition that the object doesn't meet, or `None` if it meets all.
 pub fn check(guards: &[Guard<'_>], meta: &Meta) -> Option<Verdict> {
-    guards.iter().find_map(|guard| guard.objection(meta)).map(Verdict::NotMine)
+    guards.iter().find_map(|guard| guard.violation(meta)).map(Verdict::NotMine)
 }

@@ -36,7 +36,7 @@ const MARKS: [&str; 4] = [keys::SURGE_FOR, keys::DO_NOT_DISRUPT_OWNED, keys::DO_
 
 impl NodeWrite {
     /// Returns the descriptions of the write and of its precondition.
-    pub(super) fn words(&self, node: &str) -> (String, String) {
+    pub(super) fn describe(&self, node: &str) -> (String, String) {
         let (words, condition) = match self {
             Self::Protect { claim } => ("protect from voluntary disruption", format!("only the rotation of {claim} uses it")),
             Self::Cordon { claim } => ("protect from voluntary disruption, and cordon", format!("only the rotation of {claim} uses it")),
@@ -48,10 +48,10 @@ impl NodeWrite {
     }
 
     /// Checks the preconditions against the Node, and returns the request to send.
-    pub(super) fn judge(&self, node: &Node) -> Verdict {
+    pub(super) fn evaluate(&self, node: &Node) -> Verdict {
         match self {
-            Self::Protect { claim } => belongs_to(&node.metadata, claim).unwrap_or_else(|| protect(node, claim).into()),
-            Self::Cordon { claim } => belongs_to(&node.metadata, claim).unwrap_or_else(|| cordon(node, claim).into()),
+            Self::Protect { claim } => foreign_rotation(&node.metadata, claim).unwrap_or_else(|| protect(node, claim).into()),
+            Self::Cordon { claim } => foreign_rotation(&node.metadata, claim).unwrap_or_else(|| cordon(node, claim).into()),
             Self::Restore { owner } => restore(node, owner),
             Self::Taint { is_due } => taint(node, *is_due),
         }
@@ -69,7 +69,7 @@ pub fn is_tainted(node: &Meta) -> bool {
 }
 
 /// Returns [`Verdict::NotMine`] if the Node belongs to the rotation of another NodeClaim than `claim`.
-fn belongs_to(meta: &Meta, claim: &str) -> Option<Verdict> {
+fn foreign_rotation(meta: &Meta, claim: &str) -> Option<Verdict> {
     match meta.annotation(keys::SURGE_FOR) {
         Some(other) if other != claim => Some(Verdict::NotMine(format!("the Node belongs to the rotation of {other}"))),
         _ => None,

@@ -26,7 +26,7 @@ impl PlaceholderWrite {
     }
 
     /// Returns the descriptions of the write and of its precondition.
-    pub(super) fn words(&self) -> (String, String) {
+    pub(super) fn describe(&self) -> (String, String) {
         match self {
             Self::Create { claim, .. } => (format!("Pod: create the placeholder for {claim}"), "there is no Pod of this name".into()),
             Self::Delete { name, claim, .. } => {
@@ -36,7 +36,7 @@ impl PlaceholderWrite {
     }
 
     /// Checks the write against an existing Pod with the placeholder's name, and returns the request to send.
-    pub(super) fn judge(&self, pod: &Pod) -> Verdict {
+    pub(super) fn evaluate(&self, pod: &Pod) -> Verdict {
         let meta = &pod.metadata;
         let (Self::Create { claim, .. } | Self::Delete { claim, .. }) = self;
         // The annotation has the full name and decides. A Pod without the label is never a placeholder.

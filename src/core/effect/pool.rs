@@ -96,12 +96,12 @@ impl Record {
             let deleted = mark.phase.deleted();
             let started = if mark.due == Due::Drift { mark.phase.attempt().map(|attempt| attempt.begun) } else { Some(mark.at) };
             let wait = deleted.zip(started).map(|(deleted, started)| deleted - started);
-            patch = count(meta, patch, &mut totals, *ended, (wait, deleted), self.at);
+            patch = count_outcome(meta, patch, &mut totals, *ended, (wait, deleted), self.at);
             if *ended == Ended::Failure {
                 patch = patch.set(keys::LAST_FAILURE_AT, to_annotation(self.at));
             }
         }
-        remember(meta, patch, self.outcomes.iter().map(|(claim, ended, _)| (claim.as_str(), *ended)), self.at)
+        add_outcomes_to_history(meta, patch, self.outcomes.iter().map(|(claim, ended, _)| (claim.as_str(), *ended)), self.at)
     }
 }
 
@@ -171,7 +171,7 @@ impl End {
 
 impl PoolWrite {
     /// Returns the descriptions of the write and of its precondition.
-    pub(super) fn words(&self, pool: &str) -> (String, String) {
+    pub(super) fn describe(&self, pool: &str) -> (String, String) {
         let words = match self {
             Self::Anchor { claim, is_fallback, beside, .. } => {
                 let kind = if *is_fallback { "forceful fallback" } else { "rotation" };
@@ -195,7 +195,7 @@ impl PoolWrite {
             Self::History { expired, .. } => format!("add to the history, and count {expired} expired nodes"),
             Self::Note { key, to, .. } => format!("{} {key}", if to.is_some() { "write" } else { "remove" }),
         };
-        (format!("NodePool {pool}: {words}"), guard::words(&self.guards()))
+        (format!("NodePool {pool}: {words}"), guard::describe_all(&self.guards()))
     }
 
     /// Returns the preconditions of the write.
@@ -236,11 +236,11 @@ impl PoolWrite {
 
     /// Returns whether the write would change this NodePool.
     pub fn changes(&self, pool: &NodePool) -> bool {
-        matches!(self.judge(pool, ""), Verdict::Patch(_))
+        matches!(self.evaluate(pool, ""), Verdict::Patch(_))
     }
 
     /// Checks the preconditions against the NodePool, and returns the request to send.
-    pub(super) fn judge(&self, pool: &NodePool, pass: &str) -> Verdict {
+    pub(super) fn evaluate(&self, pool: &NodePool, pass: &str) -> Verdict {
         let meta = &pool.metadata;
         if self.is_done(meta, pass) {
             return Verdict::Already;
@@ -257,7 +257,7 @@ impl PoolWrite {
                 };
                 keep_pause(meta, patch, *failed_at, *at)
             }
-            Self::MirrorDraining { claim, at, surge } => mirror(meta, claim, *at, *surge, pass),
+            Self::MirrorDraining { claim, at, surge } => record_draining(meta, claim, *at, *surge, pass),
             Self::Release { claim, end, at, cooldown } => release(meta, claim, *end, (*at, *cooldown), pass),
             Self::SettleWindows { to, missed, .. } => settle_windows(meta, to, *missed),
             Self::NoteNoNode { at, .. } => Patch::of(meta).set(keys::NO_NODE_AT, to_annotation(*at)),
@@ -322,7 +322,7 @@ fn last_failure(meta: &Meta, failed_at: Time, at: Time) -> Time {
 }
 
 /// Builds the patch that records on a NodeClaim's anchor that it is draining, since when, and how long the surge took.
-fn mirror(meta: &Meta, claim: &str, at: Time, surge: Option<(TimeDelta, SurgePath)>, pass: &str) -> Patch {
+fn record_draining(meta: &Meta, claim: &str, at: Time, surge: Option<(TimeDelta, SurgePath)>, pass: &str) -> Patch {
     let mut anchors = Anchor::all(meta);
     let Some(anchor) = anchors.iter_mut().find(|anchor| anchor.claim == claim) else { return Patch::of(meta) };
     let is_dated = anchor.drains_since().is_some_and(|since| since <= at);
@@ -363,8 +363,8 @@ fn release(meta: &Meta, claim: &str, end: End, (at, cooldown): (Time, TimeDelta)
         patch = patch.note(meta, keys::COOLDOWNS, cooldowns_with(meta, claim, at, cooldown));
     }
     let times = (released.surge_wait.as_deref().and_then(parse_duration), released.drains_since());
-    let patch = count(meta, patch, &mut Totals::of(meta).unwrap_or_default(), ended, times, at);
-    remember(meta, patch, [(claim, ended)], at)
+    let patch = count_outcome(meta, patch, &mut Totals::of(meta).unwrap_or_default(), ended, times, at);
+    add_outcomes_to_history(meta, patch, [(claim, ended)], at)
 }
 
 /// Returns the annotation `cooldowns` with this success added, and with those whose cooldown has ended removed.
@@ -377,7 +377,7 @@ fn cooldowns_with(meta: &Meta, claim: &str, at: Time, cooldown: TimeDelta) -> Op
 
 /// Adds an outcome to `totals` and to the patch. For a success, the wait for the replacement and the start of the drain
 /// feed the histograms.
-fn count(
+fn count_outcome(
     meta: &Meta,
     mut patch: Patch,
     totals: &mut Totals,
@@ -403,7 +403,7 @@ fn count(
 }
 
 /// Adds outcomes to the NodePool's history in the patch, if it has a history.
-fn remember<'a>(meta: &Meta, patch: Patch, outcomes: impl IntoIterator<Item = (&'a str, Ended)>, at: Time) -> Patch {
+fn add_outcomes_to_history<'a>(meta: &Meta, patch: Patch, outcomes: impl IntoIterator<Item = (&'a str, Ended)>, at: Time) -> Patch {
     let Some(mut history) = History::of(meta) else { return patch };
     for (claim, ended) in outcomes {
         match ended {

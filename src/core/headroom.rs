@@ -112,8 +112,8 @@ impl Spare {
     pub fn of(pool: &NodePool, claims: &[&NodeClaim]) -> Self {
         let spare = pool.spec.limits.iter().flatten().map(|(resource, limit)| {
             // A NodeClaim has its capacity only when it is launched.
-            let largest = claims.iter().filter_map(|claim| share(claim, resource)).max().unwrap_or_default();
-            let add = |sum: Quantity, claim: &&NodeClaim| sum.saturating_add(share(claim, resource).unwrap_or(largest));
+            let largest = claims.iter().filter_map(|claim| usage(claim, resource)).max().unwrap_or_default();
+            let add = |sum: Quantity, claim: &&NodeClaim| sum.saturating_add(usage(claim, resource).unwrap_or(largest));
             let used = if resource == NODES {
                 Quantity::units(i64::try_from(claims.len()).unwrap_or(i64::MAX))
             } else {
@@ -126,19 +126,19 @@ impl Spare {
 
     /// Returns whether one more node like this one fits.
     pub fn holds(&self, claim: &NodeClaim) -> bool {
-        self.0.0.iter().all(|(resource, spare)| share(claim, resource).unwrap_or_default() <= *spare)
+        self.0.0.iter().all(|(resource, spare)| usage(claim, resource).unwrap_or_default() <= *spare)
     }
 
     /// Subtracts the capacity of one more node like this one.
     pub fn take(&mut self, claim: &NodeClaim) {
         for (resource, spare) in &mut self.0.0 {
-            *spare = spare.saturating_sub(share(claim, resource).unwrap_or_default());
+            *spare = spare.saturating_sub(usage(claim, resource).unwrap_or_default());
         }
     }
 }
 
 /// Returns how much of a resource a NodeClaim counts against the limits, or `None` if its capacity isn't known yet.
-fn share(claim: &NodeClaim, resource: &str) -> Option<Quantity> {
+fn usage(claim: &NodeClaim, resource: &str) -> Option<Quantity> {
     if resource == NODES {
         return Some(Quantity::units(1));
     }

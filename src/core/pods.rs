@@ -86,7 +86,7 @@ pub fn is_ownerless(pod: &Pod) -> bool {
 
 /// Returns whether a controller will create a new Pod when this one is gone. A terminating Pod already has its
 /// successor or gets none, except in a StatefulSet.
-pub fn comes_back(pod: &Pod) -> bool {
+pub fn will_be_recreated(pod: &Pod) -> bool {
     !is_ownerless(pod) && (!pod.metadata.is_deleting() || is_owned_by(pod, "apps/v1", "StatefulSet"))
 }
 
@@ -94,4 +94,9 @@ pub fn comes_back(pod: &Pod) -> bool {
 pub fn runs_to_completion(pod: &Pod) -> bool {
     let policy = pod.spec.as_ref().and_then(|spec| spec.restart_policy.as_deref());
     is_owned_by(pod, "batch/v1", "Job") || matches!(policy, Some("Never" | "OnFailure"))
+}
+
+#[deprecated = "renamed to `will_be_recreated`"]
+pub fn comes_back(pod: &Pod) -> bool {
+    will_be_recreated(pod)
 }

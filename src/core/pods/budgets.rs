@@ -69,7 +69,7 @@ impl FromIterator<PodDisruptionBudget> for Budgets {
 }
 
 /// Returns the PDBs in the Pod's namespace.
-pub fn beside<'a>(pod: &Pod, by_namespace: &'a BTreeMap<String, Budgets>) -> &'a Budgets {
+pub fn in_namespace_of<'a>(pod: &Pod, by_namespace: &'a BTreeMap<String, Budgets>) -> &'a Budgets {
     static NONE: Budgets = Budgets { all: Vec::new(), by_label: BTreeSet::new(), others: Vec::new(), entries: 0 };
     by_namespace.get(&pod.metadata.namespace).unwrap_or(&NONE)
 }
@@ -103,4 +103,9 @@ pub(super) fn size(selector: &LabelSelector) -> usize {
     let expressions =
         selector.match_expressions.iter().flatten().map(|expression| expression.values.as_ref().map_or(1, |values| values.len().max(1)));
     expressions.sum::<usize>() + selector.match_labels.iter().flatten().count()
+}
+
+#[deprecated = "renamed to `in_namespace_of`"]
+pub fn beside<'a>(pod: &Pod, by_namespace: &'a BTreeMap<String, Budgets>) -> &'a Budgets {
+    in_namespace_of(pod, by_namespace)
 }

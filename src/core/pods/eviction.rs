@@ -7,7 +7,7 @@ use chrono::TimeDelta;
 use k8s_openapi::api::{core::v1::Taint, policy::v1::PodDisruptionBudget};
 
 use super::{
-    budgets::{Budgets, beside},
+    budgets::{Budgets, in_namespace_of},
     fit::untolerated,
     is_completed, is_daemonset, is_mirror, is_ready, phase, pod_name, runs_to_completion,
 };
@@ -45,7 +45,7 @@ pub struct RemainingPod {
 
 impl RemainingPod {
     /// Pairs a Pod's name with the messages of its holds.
-    fn of(pod: &Pod, holds: &[Hold]) -> Self {
+    fn new(pod: &Pod, holds: &[Hold]) -> Self {
         Self { pod: pod_name(pod), held_by: holds.iter().map(|hold| hold.words.clone()).collect() }
     }
 }
@@ -69,7 +69,7 @@ impl Remaining {
 /// PDBs of their [`first_tier`].
 pub fn remaining(pods: &[Pod], budgets: &BTreeMap<String, Budgets>, claim: &NodeClaim, now: Time) -> Remaining {
     let mut blocking: Vec<RemainingPod> =
-        first_tier(pods, now).into_iter().map(|pod| RemainingPod::of(pod, &holds(pod, beside(pod, budgets), now))).collect();
+        first_tier(pods, now).into_iter().map(|pod| RemainingPod::new(pod, &holds(pod, in_namespace_of(pod, budgets), now))).collect();
     blocking.sort_by_key(|pod| (pod.held_by.is_empty(), pod.pod.clone()));
     if blocking.is_empty() {
         let summary = format!("no Pod is left to evict; {}", claim_waits(claim, pods, now).join("; "));
@@ -146,7 +146,7 @@ pub fn holding<'a>(
     let is_leaving = |pod: &Pod| pod.metadata.is_deleting() && pod.metadata.deletion_grace_period_seconds <= Some(SLOW_STOP_SECONDS);
     let mut held = Vec::new();
     for (pod, volume) in pods.filter(|(pod, _)| is_waited_for(pod, now)) {
-        let mut holds = if is_leaving(pod) { Vec::new() } else { holds(pod, beside(pod, budgets), now) };
+        let mut holds = if is_leaving(pod) { Vec::new() } else { holds(pod, in_namespace_of(pod, budgets), now) };
         holds.extend(volume.map(|words| Hold::new(Cause::LocalVolume, words)));
         held.extend((!holds.is_empty()).then_some(HeldPod { pod, holds }));
     }
@@ -156,7 +156,7 @@ pub fn holding<'a>(
 
 /// Summarizes the blocking Pods and their reasons for a message.
 pub fn describe(held: &[HeldPod<'_>]) -> String {
-    summary(&Vec::from_iter(held.iter().map(|held| RemainingPod::of(held.pod, &held.holds))))
+    summary(&Vec::from_iter(held.iter().map(|held| RemainingPod::new(held.pod, &held.holds))))
 }
 
 /// Returns whether the Pod has `noderotation.io/move: drain`, which lets a rotation evict it despite its protection and
@@ -205,7 +205,7 @@ fn holds(pod: &Pod, budgets: &Budgets, now: Time) -> Vec<Hold> {
     if pod.metadata.is_deleting() {
         return vec![Hold::new(Cause::Terminating, terminating_since(pod))];
     }
-    do_not_disrupt(pod, now).into_iter().chain(budget(pod, budgets)).collect()
+    do_not_disrupt(pod, now).into_iter().chain(pdb_hold(pod, budgets)).collect()
 }
 
 /// Describes since when a Pod has been terminating, with its finalizers.
@@ -233,7 +233,7 @@ fn do_not_disrupt(pod: &Pod, now: Time) -> Option<Hold> {
 }
 
 /// Returns a hold if the Pod's PDBs would make the Eviction API reject its eviction.
-fn budget(pod: &Pod, budgets: &Budgets) -> Option<Hold> {
+fn pdb_hold(pod: &Pod, budgets: &Budgets) -> Option<Hold> {
     if phase(pod) == "Pending" {
         return None;
     }
@@ -294,7 +294,7 @@ fn claim_waits(claim: &NodeClaim, pods: &[Pod], now: Time) -> Vec<String> {
         let found = claim.status.conditions.iter().find(|condition| condition.kind == kind);
         // With this reason Karpenter has stopped waiting.
         let found = found.filter(|condition| condition.reason != "TerminationGracePeriodElapsed");
-        found.filter(|condition| (condition.status == "True") == wanted).map(|condition| said(claim, condition))
+        found.filter(|condition| (condition.status == "True") == wanted).map(|condition| describe_condition(claim, condition))
     };
     let mut waits: Vec<String> =
         condition("VolumesDetached", false).or_else(|| condition("InstanceTerminating", true)).into_iter().collect();
@@ -310,7 +310,7 @@ fn claim_waits(claim: &NodeClaim, pods: &[Pod], now: Time) -> Vec<String> {
 }
 
 /// Formats a NodeClaim's condition with its status, time, reason and message.
-fn said(claim: &NodeClaim, condition: &Condition) -> String {
+fn describe_condition(claim: &NodeClaim, condition: &Condition) -> String {
     let since = condition.last_transition_time.map(|since| format!(" since {}", to_annotation(since))).unwrap_or_default();
     let mut words: Vec<&str> =
         [condition.reason.as_str(), condition.message.as_str()].into_iter().filter(|word| !word.is_empty()).collect();

@@ -6,7 +6,7 @@ use k8s_openapi::{
     apimachinery::pkg::apis::meta::v1::LabelSelector,
 };
 
-use super::{comes_back, is_completed, is_daemonset, is_placeholder, pod_name, requests::moves, required_terms};
+use super::{is_completed, is_daemonset, is_placeholder, pod_name, requests::moves, required_terms, will_be_recreated};
 use crate::api::{
     karpenter::{Node, NodeClaim},
     keys, labels,
@@ -32,7 +32,7 @@ pub fn misfit(moving: &[&Pod], host: &Node, there: &[Pod], namespace: &str) -> O
 
 /// Returns why a Pod can't run on `host`: a taint, a label, or a conflict with a Pod that is already `there`.
 fn refusal(pod: &Pod, host: &Node, taints: &[Taint], there: &[&Pod]) -> Option<String> {
-    let on_node = unwelcome(pod, taints, |wish| wish.admits(host.metadata.labels.get(wish.key)));
+    let on_node = placement_obstacle(pod, taints, |wish| wish.admits(host.metadata.labels.get(wish.key)));
     on_node.or_else(|| there.iter().find_map(|other| conflict(pod, other)))
 }
 
@@ -40,7 +40,7 @@ fn refusal(pod: &Pod, host: &Node, taints: &[Taint], there: &[&Pod]) -> Option<S
 /// scheduler, and is left out.
 pub fn moving<'a>(pods: &'a [Pod], claim: &NodeClaim, node: &Node) -> Vec<&'a Pod> {
     let daemons: Vec<&Pod> = pods.iter().filter(|pod| is_daemonset(pod)).collect();
-    pods.iter().filter(|pod| moves(pod) && comes_back(pod) && refusal(pod, node, &claim.spec.taints, &daemons).is_none()).collect()
+    pods.iter().filter(|pod| moves(pod) && will_be_recreated(pod) && refusal(pod, node, &claim.spec.taints, &daemons).is_none()).collect()
 }
 
 /// Returns why two Pods can't share a node (a host port or anti-affinity), or `None` if they can.
@@ -53,13 +53,13 @@ pub fn conflict(pod: &Pod, other: &Pod) -> Option<String> {
 }
 
 /// One entry of a node selector, or of a required node affinity.
-pub struct Wish<'a> {
+pub struct LabelRequirement<'a> {
     pub key: &'a str,
     pub operator: &'a str,
     pub values: &'a [String],
 }
 
-impl Wish<'_> {
+impl LabelRequirement<'_> {
     /// Returns whether a node with this value of the label meets the requirement.
     pub fn admits(&self, value: Option<&String>) -> bool {
         admits(self.operator, self.values, value)
@@ -68,16 +68,18 @@ impl Wish<'_> {
 
 /// Describes the taint or node requirement that keeps a Pod off a node, or returns `None`. `is_met` says whether the
 /// node, or a NodePool's template, meets one requirement.
-pub fn unwelcome(pod: &Pod, taints: &[Taint], is_met: impl Fn(&Wish<'_>) -> bool) -> Option<String> {
+pub fn placement_obstacle(pod: &Pod, taints: &[Taint], is_met: impl Fn(&LabelRequirement<'_>) -> bool) -> Option<String> {
     if let Some(taint) = untolerated(taints, Some(pod)) {
         return Some(format!("doesn't tolerate the taint {}:{}", taint.key, taint.effect));
     }
-    let unmet = |wish: Wish<'_>| (!is_met(&wish)).then(|| format!("requires a different value of {}", wish.key));
+    let unmet = |wish: LabelRequirement<'_>| (!is_met(&wish)).then(|| format!("requires a different value of {}", wish.key));
     let mut selector = pod.spec.as_ref()?.node_selector.iter().flat_map(|selector| selector.iter());
-    let selected = selector.find_map(|(key, value)| unmet(Wish { key, operator: "In", values: std::slice::from_ref(value) }));
+    let selected = selector.find_map(|(key, value)| unmet(LabelRequirement { key, operator: "In", values: std::slice::from_ref(value) }));
     let of_term = |term: &NodeSelectorTerm| {
         let mut wishes = term.match_expressions.iter().flatten();
-        wishes.find_map(|wish| unmet(Wish { key: &wish.key, operator: &wish.operator, values: wish.values.as_deref().unwrap_or_default() }))
+        wishes.find_map(|wish| {
+            unmet(LabelRequirement { key: &wish.key, operator: &wish.operator, values: wish.values.as_deref().unwrap_or_default() })
+        })
     };
     // One of the terms suffices.
     selected.or_else(|| required_terms(pod).iter().map(of_term).reduce(|first, other| other.and(first))?)
@@ -198,4 +200,12 @@ pub fn holds(wish: &NodeSelectorRequirement, labels: &StringMap) -> bool {
 /// placeholder that asks for too much only times out, while one in the wrong zone strands Pods with volumes.
 pub fn admits(operator: &str, values: &[String], value: Option<&String>) -> bool {
     labels::admits(operator, values, value).unwrap_or(true)
+}
+
+#[deprecated = "renamed to `LabelRequirement`"]
+pub type Wish<'a> = LabelRequirement<'a>;
+
+#[deprecated = "renamed to `placement_obstacle`"]
+pub fn unwelcome(pod: &Pod, taints: &[Taint], is_met: impl Fn(&LabelRequirement<'_>) -> bool) -> Option<String> {
+    placement_obstacle(pod, taints, is_met)
 }

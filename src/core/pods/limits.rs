@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use super::{
-    budgets::{Budgets, beside, size},
+    budgets::{Budgets, in_namespace_of, size},
     fit::{anti_affinity, host_ports},
     pod_name, required_terms, volume_claims,
 };
@@ -18,7 +18,7 @@ const ENTRIES_OF_A_NODE: usize = 10_000;
 pub(super) const COMPARISONS: usize = 500_000;
 
 /// Describes the size limit that the Pods of a node exceed, or returns `None` if they are within the limits.
-pub fn of_pods(pods: &[Pod]) -> Option<String> {
+pub fn exceeded_by_pods(pods: &[Pod]) -> Option<String> {
     if let Some(pod) = pods.iter().find(|pod| terms(pod) > TERMS_OF_A_POD) {
         return Some(format!("Pod {} has {} scheduling terms, and the limit is {TERMS_OF_A_POD}", pod_name(pod), terms(pod)));
     }
@@ -28,10 +28,10 @@ pub fn of_pods(pods: &[Pod]) -> Option<String> {
 }
 
 /// Returns a message if matching these Pods against their namespaces' PDBs would take too many comparisons.
-pub fn of_budgets(pods: &[Pod], budgets: &BTreeMap<String, Budgets>) -> Option<String> {
+pub fn exceeded_by_pdbs(pods: &[Pod], budgets: &BTreeMap<String, Budgets>) -> Option<String> {
     let mut comparisons = 0;
     let last = pods.iter().find(|pod| {
-        comparisons += beside(pod, budgets).entries();
+        comparisons += in_namespace_of(pod, budgets).entries();
         comparisons > COMPARISONS
     })?;
     Some(format!("its Pods and the PodDisruptionBudgets in namespace {} need more than {COMPARISONS} comparisons", last.metadata.namespace))
@@ -58,4 +58,14 @@ fn entries(pod: &Pod) -> usize {
     let tolerations = spec.tolerations.as_ref().map_or(0, |tolerations| tolerations.len());
     let lists = [terms(pod), tolerations, spec.containers.len(), length(&spec.init_containers), host_ports(pod).count()];
     values.chain(apart).chain(spread).chain(lists).sum()
+}
+
+#[deprecated = "renamed to `exceeded_by_pods`"]
+pub fn of_pods(pods: &[Pod]) -> Option<String> {
+    exceeded_by_pods(pods)
+}
+
+#[deprecated = "renamed to `exceeded_by_pdbs`"]
+pub fn of_budgets(pods: &[Pod], budgets: &BTreeMap<String, Budgets>) -> Option<String> {
+    exceeded_by_pdbs(pods, budgets)
 }

@@ -23,7 +23,7 @@ impl OnNode {
 
     /// Describes the size limit that the Pods exceed, or returns `None` if they are within the limits.
     pub fn excess(&self) -> Option<&str> {
-        self.excess.get_or_init(|| limits::of_pods(&self.pods)).as_deref()
+        self.excess.get_or_init(|| limits::exceeded_by_pods(&self.pods)).as_deref()
     }
 }
 

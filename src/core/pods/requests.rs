@@ -121,7 +121,8 @@ impl Reader<'_> {
 /// Returns whether a Pod can only run on nodes that it names, so that it can't move to a replacement.
 fn is_pinned(pod: &Pod) -> bool {
     let Some(spec) = &pod.spec else { return false };
-    spec.node_selector.as_ref().is_some_and(|selector| selector.contains_key(keys::HOSTNAME_LABEL)) || name_nodes(required_terms(pod), None)
+    spec.node_selector.as_ref().is_some_and(|selector| selector.contains_key(keys::HOSTNAME_LABEL))
+        || pins_to_nodes(required_terms(pod), None)
 }
 
 fn is_empty(term: &NodeSelectorTerm) -> bool {
@@ -130,7 +131,7 @@ fn is_empty(term: &NodeSelectorTerm) -> bool {
 
 /// Returns whether every term of a node affinity requires specific nodes by name. Storage drivers use their own keys,
 /// so a requirement whose only value is `node` counts too.
-pub fn name_nodes(terms: &[NodeSelectorTerm], node: Option<&str>) -> bool {
+pub fn pins_to_nodes(terms: &[NodeSelectorTerm], node: Option<&str>) -> bool {
     let names = |wish: &NodeSelectorRequirement| {
         let is_this_node = node.is_some_and(|node| wish.values.as_deref().unwrap_or_default() == [node]);
         wish.operator == "In" && (is_this_node || [keys::HOSTNAME_LABEL, "metadata.name"].contains(&wish.key.as_str()))
@@ -138,6 +139,11 @@ pub fn name_nodes(terms: &[NodeSelectorTerm], node: Option<&str>) -> bool {
     // A term without any requirement matches no node at all.
     let mut terms = terms.iter().filter(|term| !is_empty(term)).peekable();
     terms.peek().is_some() && terms.all(|term| term.match_fields.iter().chain(&term.match_expressions).flatten().any(names))
+}
+
+#[deprecated = "renamed to `pins_to_nodes`"]
+pub fn name_nodes(terms: &[NodeSelectorTerm], node: Option<&str>) -> bool {
+    pins_to_nodes(terms, node)
 }
 
 #[cfg(test)]

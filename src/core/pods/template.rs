@@ -1,6 +1,6 @@
 //! Checks whether a new node of a NodePool could take a Pod, judging by the NodePool's template.
 
-use super::fit::{Wish, admits, unwelcome};
+use super::fit::{LabelRequirement, admits, placement_obstacle};
 use crate::api::{
     karpenter::{NodeClaim, NodePool, Requirement},
     keys,
@@ -17,17 +17,17 @@ const ALIASES: [(&str, &str); 5] = [
 ];
 
 /// Translates a deprecated label key to the one that Karpenter uses. Other keys are returned unchanged.
-pub fn known_as(key: &str) -> &str {
+pub fn normalized_label(key: &str) -> &str {
     ALIASES.iter().find(|(alias, _)| *alias == key).map_or(key, |(_, name)| *name)
 }
 
 /// Returns why no new node of the NodePool could take the Pod, or `None` if one could. `old` is its current NodeClaim.
 pub fn refusal(pod: &Pod, pool: &NodePool, old: Option<&NodeClaim>) -> Option<String> {
-    unwelcome(pod, &pool.spec.template.spec.taints, |wish| {
+    placement_obstacle(pod, &pool.spec.template.spec.taints, |wish| {
         if wish.key == keys::NODEPOOL_LABEL {
             return wish.admits(Some(&pool.metadata.name));
         }
-        let rules = Rules::of(pool, known_as(wish.key));
+        let rules = Rules::of(pool, normalized_label(wish.key));
         if rules.label.is_none() && rules.requirements.is_empty() && old.is_some_and(|old| is_of_old_template(wish.key, old)) {
             wish.admits(None)
         } else {
@@ -75,7 +75,7 @@ impl<'a> Rules<'a> {
 
     /// Returns whether a new node could meet the requirement. A label without constraints is assumed to come from the
     /// cloud provider, and may have any value.
-    fn may_meet(&self, wish: &Wish<'_>) -> bool {
+    fn may_meet(&self, wish: &LabelRequirement<'_>) -> bool {
         let listed = self.requirements.iter().find(|rule| rule.operator == "In").map(|rule| rule.values.as_slice());
         let choice = self.label.map(std::slice::from_ref).or(listed).or((wish.operator == "In").then_some(wish.values));
         choice.is_none_or(|values| values.iter().any(|value| self.allow(value) && wish.admits(Some(value))))
@@ -91,4 +91,9 @@ impl std::fmt::Display for Rules<'_> {
         let label = self.label.map(|label| format!("the template's label {label}"));
         write!(formatter, "{}", requirements.chain(label).collect::<Vec<_>>().join(" and "))
     }
+}
+
+#[deprecated = "renamed to `normalized_label`"]
+pub fn known_as(key: &str) -> &str {
+    normalized_label(key)
 }

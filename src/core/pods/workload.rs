@@ -48,18 +48,18 @@ struct Stored<'a>(
 impl Workload {
     /// Returns the workload that a Pod belongs to, or `None` for DaemonSet, mirror, run-to-completion and unowned Pods.
     pub fn of(pod: &Pod) -> Option<Self> {
-        Self::below(DEPLOYMENT, pod)
+        Self::from_controller(DEPLOYMENT, pod)
     }
 
     /// Returns the Pod's workload, followed by its whole Argo Rollout if it has one. Stored records may name either.
     pub fn all_of(pod: &Pod) -> impl Iterator<Item = Self> {
-        let rollout = pod.metadata.label(ARGO_ROLLOUT.1).and_then(|_| Self::below(ARGO_ROLLOUT, pod));
+        let rollout = pod.metadata.label(ARGO_ROLLOUT.1).and_then(|_| Self::from_controller(ARGO_ROLLOUT, pod));
         Self::of(pod).into_iter().chain(rollout.filter(|rollout| rollout.kind() == ARGO_ROLLOUT.0))
     }
 
     /// Returns the Pod's controller as a workload. A ReplicaSet whose name ends in the value of the label `hash`
     /// resolves to its parent, of the kind `above`.
-    fn below((above, hash): (&str, &str), pod: &Pod) -> Option<Self> {
+    fn from_controller((above, hash): (&str, &str), pod: &Pod) -> Option<Self> {
         if is_daemonset(pod) || is_mirror(pod) || runs_to_completion(pod) {
             return None;
         }

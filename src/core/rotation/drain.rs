@@ -173,7 +173,7 @@ fn remaining(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Remaining, 
     let pods = context.view.pods_of_claim(claim)?;
     context.view.budgets_of(eviction::first_tier(pods, context.now))?;
     let budgets = &context.view.facts.budgets;
-    let excess = limits::of_budgets(pods, budgets);
+    let excess = limits::exceeded_by_pdbs(pods, budgets);
     Ok(excess.map_or_else(|| eviction::remaining(pods, budgets, claim, context.now), unknown_pods))
 }
 

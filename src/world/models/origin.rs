@@ -12,7 +12,7 @@ use crate::{
         time::{Time, to_api},
     },
     pods::{
-        fit::{anti_affinity, holds, host_ports, unwelcome},
+        fit::{anti_affinity, holds, host_ports, placement_obstacle},
         has_volume,
     },
     world::{
@@ -70,7 +70,7 @@ impl Origin {
             let mut wishes = term.match_expressions.iter().flatten();
             term.match_fields.is_none() && wishes.all(|wish| holds(wish, labels))
         };
-        unwelcome(&self.object, taints, |wish| wish.admits(labels.get(wish.key))).is_none()
+        placement_obstacle(&self.object, taints, |wish| wish.admits(labels.get(wish.key))).is_none()
             && self.volumes.iter().all(|terms| terms.iter().any(is_met))
     }
 

@@ -15,7 +15,7 @@ use crate::{
         shared::Shared,
         time::{later, to_api},
     },
-    pods::{fit::unwelcome, is_ownerless, volume_claims, workload},
+    pods::{fit::placement_obstacle, is_ownerless, volume_claims, workload},
     view::{PodEvent, Volume},
     world::fleet::{Habits, Health, seconds},
 };
@@ -118,7 +118,7 @@ impl World {
     pub fn origin(&self, object: Shared<Object>, habits: Habits) -> Arc<Origin> {
         let admits = |pool: &usize| {
             let name = &self.pools[*pool].name;
-            unwelcome(&object, &[], |wish| wish.key != keys::NODEPOOL_LABEL || wish.admits(Some(name))).is_none()
+            placement_obstacle(&object, &[], |wish| wish.key != keys::NODEPOOL_LABEL || wish.admits(Some(name))).is_none()
         };
         let mut pools: Vec<usize> = (0..self.pools.len()).filter(admits).collect();
         pools.sort_by(|one, other| self.pools[*one].spec.pool.cmp_by_weight(&self.pools[*other].spec.pool));

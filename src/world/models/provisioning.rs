@@ -10,7 +10,7 @@ use super::{
 };
 use crate::{
     api::{karpenter::Requirement, keys},
-    pods::fit::Wish,
+    pods::fit::LabelRequirement,
     view::{FAILED_SCHEDULING, NOMINATED, PodEvent},
     world::{fleet::NodeSpec, history::Event, size::Size},
 };
@@ -163,7 +163,8 @@ impl World {
         let in_zone = home.into_iter().chain(&pool.shapes).find(|shape| pod.zone.is_none() || shape.zone() == pod.zone.as_ref());
         let mut shape = in_zone.or(pool.shapes.first())?.clone();
         shape.conform_to(&pool.spec.pool);
-        let zone = pod.zone.iter().map(|zone| Wish { key: keys::ZONE_LABEL, operator: "In", values: std::slice::from_ref(zone) });
+        let zone =
+            pod.zone.iter().map(|zone| LabelRequirement { key: keys::ZONE_LABEL, operator: "In", values: std::slice::from_ref(zone) });
         let terms = pod.origin.volumes.iter().filter_map(|terms| terms.first());
         let of_volumes = terms.flat_map(|term| term.match_expressions.iter().flatten()).map(wish);
         for wish in preferred(&pod.object).chain(required(&pod.object)).chain(of_volumes).chain(zone) {
@@ -235,7 +236,7 @@ impl World {
         let instance_for = |new: &Planned| {
             let (used, count) = &mut staying[new.pool];
             let name = |size: &Size| self.pools[new.pool].instance_types.get(size).map(|known| &known.name);
-            let admits = |wish: Wish<'_>, size: &Size| wish.key != keys::INSTANCE_TYPE_LABEL || wish.admits(name(size));
+            let admits = |wish: LabelRequirement<'_>, size: &Size| wish.key != keys::INSTANCE_TYPE_LABEL || wish.admits(name(size));
             let is_wanted = |size: &Size| self.planned_pods(new).flat_map(|pod| required(&pod.object)).all(|wish| admits(wish, size));
             let is_liked = |size: &Size| self.planned_pods(new).flat_map(|pod| preferred(&pod.object)).all(|wish| admits(wish, size));
             let allowed =

@@ -11,9 +11,9 @@ use crate::{
         shared::Shared,
     },
     pods::{
-        fit::Wish,
+        fit::LabelRequirement,
         required_terms,
-        template::{Rules, known_as},
+        template::{Rules, normalized_label},
     },
     world::size::Size,
 };
@@ -97,8 +97,8 @@ impl Shape {
 
     /// Changes a label to satisfy a Pod's requirement, if Karpenter controls that label and the NodePool allows a
     /// matching value.
-    pub fn grant(&mut self, wish: &Wish<'_>, pool: &NodePool) {
-        let key = known_as(wish.key);
+    pub fn grant(&mut self, wish: &LabelRequirement<'_>, pool: &NodePool) {
+        let key = normalized_label(wish.key);
         if wish.admits(self.of_node.get(wish.key)) || key == keys::NODEPOOL_LABEL {
             return;
         }
@@ -112,21 +112,21 @@ impl Shape {
     }
 }
 
-/// Converts a node selector requirement into a [`Wish`].
-pub(super) fn wish(term: &NodeSelectorRequirement) -> Wish<'_> {
-    Wish { key: &term.key, operator: &term.operator, values: term.values.as_deref().unwrap_or_default() }
+/// Converts a node selector requirement into a [`LabelRequirement`].
+pub(super) fn wish(term: &NodeSelectorRequirement) -> LabelRequirement<'_> {
+    LabelRequirement { key: &term.key, operator: &term.operator, values: term.values.as_deref().unwrap_or_default() }
 }
 
 /// Returns a Pod's label requirements: its node selector, and the first term of its required node affinity.
-pub(super) fn required(pod: &Pod) -> impl Iterator<Item = Wish<'_>> {
+pub(super) fn required(pod: &Pod) -> impl Iterator<Item = LabelRequirement<'_>> {
     let selector = pod.spec.iter().flat_map(|spec| &spec.node_selector).flat_map(|selector| selector.iter());
-    let selected = selector.map(|(key, value)| Wish { key, operator: "In", values: std::slice::from_ref(value) });
+    let selected = selector.map(|(key, value)| LabelRequirement { key, operator: "In", values: std::slice::from_ref(value) });
     selected.chain(required_terms(pod).first().into_iter().flat_map(|term| term.match_expressions.iter().flatten()).map(wish))
 }
 
 /// Returns the requirements of a Pod's highest-weight preferred node affinity term, which Karpenter tries first
 /// (Karpenter's `pkg/scheduling/requirements.go`).
-pub(super) fn preferred(pod: &Pod) -> impl Iterator<Item = Wish<'_>> {
+pub(super) fn preferred(pod: &Pod) -> impl Iterator<Item = LabelRequirement<'_>> {
     let affinity = pod.spec.as_ref().and_then(|spec| spec.affinity.as_ref()?.node_affinity.as_ref());
     let terms = affinity.into_iter().flat_map(|affinity| affinity.preferred_during_scheduling_ignored_during_execution.iter().flatten());
     terms.max_by_key(|term| term.weight).into_iter().flat_map(|term| term.preference.match_expressions.iter().flatten()).map(wish)

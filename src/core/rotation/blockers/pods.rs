@@ -11,7 +11,7 @@ use crate::{
         keys,
         time::{Time, from_api, later},
     },
-    pods::{budgets::beside, eviction, fit, is_placeholder, limits, pod_name, template},
+    pods::{budgets::in_namespace_of, eviction, fit, is_placeholder, limits, pod_name, template},
     rotation::{context::PoolContext, notice::NODE_OF_CLAIM, rollouts},
     view::{Missing, Unread},
 };
@@ -78,7 +78,7 @@ fn eviction_hold(context: &PoolContext<'_>, claim: &NodeClaim, drainer: Drainer)
     }
     let volumes = Missing::all(pods.iter().map(|pod| Ok((pod, volumes::describe_local_volume(context, pod)?))));
     let ((), volumes) = Missing::both(context.view.budgets_of(pods), volumes)?;
-    if let Some(why) = limits::of_budgets(pods, all) {
+    if let Some(why) = limits::exceeded_by_pdbs(pods, all) {
         return over_limit(&why);
     }
     // A placeholder also has `do-not-disrupt`, but its rotation deletes it.
@@ -161,5 +161,5 @@ fn has_moved_pods(context: &PoolContext<'_>, pool: &NodePool) -> bool {
 fn pdbs_of<'a>(context: &PoolContext<'a>, claim: &NodeClaim) -> impl Iterator<Item = &'a PodDisruptionBudget> {
     let view = context.view;
     let pods = view.pods_on(claim.node().unwrap_or_default()).unwrap_or_default();
-    pods.iter().flat_map(|pod| beside(pod, &view.facts.budgets).selecting(pod))
+    pods.iter().flat_map(|pod| in_namespace_of(pod, &view.facts.budgets).selecting(pod))
 }

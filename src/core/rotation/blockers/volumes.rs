@@ -9,7 +9,7 @@ use crate::{
         pod::Pod,
         time::{later, to_annotation},
     },
-    pods::{has_volume, is_daemonset, limits, node_of, pod_name, requests::name_nodes, template, volume_claims},
+    pods::{has_volume, is_daemonset, limits, node_of, pod_name, requests::pins_to_nodes, template, volume_claims},
     rotation::{
         blockers::{blocker::Blocker, table::BlockerCode},
         context::PoolContext,
@@ -27,7 +27,7 @@ pub fn describe_local_volume(context: &PoolContext<'_>, pod: &Pod) -> Result<Opt
     }
     let volumes = Missing::all(volume_claims(pod).map(|claim| Ok((claim, context.view.volume(&pod.metadata.namespace, claim)?))))?;
     Ok(volumes.into_iter().find_map(|(claim, volume)| match volume {
-        Volume::Bound { name, terms } if name_nodes(terms, node_of(pod)) => Some(format!(
+        Volume::Bound { name, terms } if pins_to_nodes(terms, node_of(pod)) => Some(format!(
             "PersistentVolume {name} is local to the node (migrate the data, then delete PersistentVolumeClaim {claim} and the Pod)"
         )),
         Volume::Bound { .. } | Volume::Unbound | Volume::Forbidden => None,
@@ -44,7 +44,8 @@ pub fn stranded_pod_gate(context: &PoolContext<'_>) -> Result<Option<Blocker>, M
     let drain = later(ended, -context.derivation.drain_bound)..=later(ended, STRANDED_AFTER);
     let suspects = context.view.pods_on(NO_NODE)?.iter().filter_map(|pod| {
         let (since, claim) = (pod.metadata.creation_timestamp.filter(|created| drain.contains(created))?, volume_claims(pod).next()?);
-        let is_of_pool = limits::of_pods(std::slice::from_ref(pod)).is_none() && template::refusal(pod, context.pool, None).is_none();
+        let is_of_pool =
+            limits::exceeded_by_pods(std::slice::from_ref(pod)).is_none() && template::refusal(pod, context.pool, None).is_none();
         is_of_pool.then(|| (since, pod_name(pod), &pod.metadata.namespace, claim))
     });
     let Some((since, pod, namespace, claim)) = suspects.min() else { return Ok(None) };

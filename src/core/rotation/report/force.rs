@@ -12,7 +12,7 @@ use crate::{
         safe_text::first_of,
         time::{Time, format_duration, from_api, later, to_annotation},
     },
-    pods::{budgets::beside, eviction, is_placeholder, limits, pod_name, workload::is_serving},
+    pods::{budgets::in_namespace_of, eviction, is_placeholder, limits, pod_name, workload::is_serving},
     rotation::{context::PoolContext, notice::Notice, rollouts},
     view::Missing,
 };
@@ -29,12 +29,12 @@ const LONGEST_START: TimeDelta = TimeDelta::hours(1);
 /// current Pod did. The node's Pods and PDBs must have been read already.
 pub fn expected(context: &PoolContext<'_>, claim: &NodeClaim) -> Option<Notice> {
     let (grace, pods) = (claim.spec.grace()?, context.view.pods_of_claim(claim).ok()?);
-    let budgets = Some(&context.view.facts.budgets).filter(|budgets| limits::of_budgets(pods, budgets).is_none())?;
+    let budgets = Some(&context.view.facts.budgets).filter(|budgets| limits::exceeded_by_pdbs(pods, budgets).is_none())?;
     let mut queues: BTreeMap<_, Vec<&Pod>> = BTreeMap::new();
     let by_rollout = rollouts::not_evicted(context, claim).unwrap_or_default();
     let is_evicted = |pod: &Pod| eviction::is_waited_for(pod, context.now) && !by_rollout.iter().any(|other| std::ptr::eq(*other, pod));
     for pod in pods.iter().filter(|pod| is_serving(pod) && is_evicted(pod)) {
-        for budget in beside(pod, budgets).selecting(pod) {
+        for budget in in_namespace_of(pod, budgets).selecting(pod) {
             let allowed = budget.status.as_ref().map_or(0, |status| status.disruptions_allowed);
             queues.entry((&pod.metadata.namespace, budget.metadata.name.as_deref(), allowed)).or_default().push(pod);
         }
@@ -114,11 +114,11 @@ fn forced_drain_event(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Op
     let due: Vec<&Pod> = pods.iter().filter(is_evicted).filter(|pod| later(end, -pod_grace_period(pod)) <= context.horizon()).collect();
     context.view.budgets_of(due.iter().copied())?;
     let budgets = &context.view.facts.budgets;
-    if limits::of_budgets(pods, budgets).is_some() {
+    if limits::exceeded_by_pdbs(pods, budgets).is_some() {
         return Ok(None);
     }
     let is_held = |pod: &Pod| !pod.metadata.is_deleting() && !eviction::holding([(pod, None)].into_iter(), budgets, context.now).is_empty();
-    let is_never_asked = |pod: &Pod| pod_grace_period(pod) >= grace && beside(pod, budgets).selecting(pod).next().is_some();
+    let is_never_asked = |pod: &Pod| pod_grace_period(pod) >= grace && in_namespace_of(pod, budgets).selecting(pod).next().is_some();
     let ended: BTreeSet<String> = due.into_iter().filter(|pod| is_held(pod) || is_never_asked(pod)).map(pod_name).collect();
     Ok((!ended.is_empty()).then(|| {
         let (name, pods) = (&claim.metadata.name, first_of(ended, NAMED, [", "; 2]));

@@ -7,7 +7,7 @@ use crate::{
     api::karpenter::NodeClaim,
     headroom::Spare,
     pods::{
-        budgets::beside,
+        budgets::in_namespace_of,
         workload::{Workload, is_serving},
     },
     rotation::{
@@ -86,7 +86,7 @@ fn shares_when_healthy(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<S
     )?;
     let mut needs = Shares::default();
     for pod in pods.iter().filter(|pod| is_serving(pod)) {
-        for budget in beside(pod, &view.facts.budgets).selecting(pod) {
+        for budget in in_namespace_of(pod, &view.facts.budgets).selecting(pod) {
             let allowed = budget.status.as_ref().map_or(0, |status| status.expected_pods.saturating_sub(status.desired_healthy));
             let name = format!("PodDisruptionBudget {}/{}", pod.metadata.namespace, budget.metadata.name.as_deref().unwrap_or_default());
             // Without a grace period, drains can queue behind it.

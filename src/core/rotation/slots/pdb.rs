@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
     api::{karpenter::NodeClaim, marks::Marks},
-    pods::{budgets::beside, eviction, limits, workload::is_serving},
+    pods::{budgets::in_namespace_of, eviction, limits, workload::is_serving},
     rotation::{
         context::PoolContext,
         step::{Share, Shares},
@@ -97,11 +97,11 @@ fn shares(context: &PoolContext<'_>, claim: &NodeClaim) -> Result<Shares, Missin
     let budgets = &context.view.facts.budgets;
     let mut shares = Shares::default();
     let are_read = context.view.or_default(context.view.budgets_of(pods).map(|()| true))?;
-    if !are_read || limits::of_budgets(pods, budgets).is_some() {
+    if !are_read || limits::exceeded_by_pdbs(pods, budgets).is_some() {
         return Ok(shares);
     }
     for pod in pods.iter().filter(|pod| is_serving(pod) && eviction::is_waited_for(pod, context.now)) {
-        for budget in beside(pod, budgets).selecting(pod) {
+        for budget in in_namespace_of(pod, budgets).selecting(pod) {
             let allowed = budget.status.as_ref().map_or(0, |status| status.disruptions_allowed);
             let share = Share { pods: 1, allowed: usize::try_from(allowed).unwrap_or_default(), is_strict: claim.spec.grace().is_some() };
             shares.add(

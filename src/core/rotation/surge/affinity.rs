@@ -21,7 +21,7 @@ use crate::{
         preferences::labels_to_keep,
         requests::moves,
         required_terms,
-        template::{Rules, known_as},
+        template::{Rules, normalized_label},
     },
 };
 
@@ -206,10 +206,11 @@ impl OldNode<'_> {
             if key == keys::CAPACITY_TYPE_LABEL && values == [keys::RESERVED] {
                 add_unique(&mut values, keys::ON_DEMAND);
             }
-            let rules = Rules::of(self.pool, known_as(key));
+            let rules = Rules::of(self.pool, normalized_label(key));
             values.retain(|value| rules.allow(value));
-            let can_be_chosen =
-                self.why_label_is_unknown(key).is_none() && !values.is_empty() && values.len() >= self.pool.min_values(known_as(key));
+            let can_be_chosen = self.why_label_is_unknown(key).is_none()
+                && !values.is_empty()
+                && values.len() >= self.pool.min_values(normalized_label(key));
             can_be_chosen.then(|| expression(key, "In", values))
         };
         labels_to_keep(pods, self.node).into_iter().filter_map(term).take(RANKED).collect()
@@ -298,7 +299,7 @@ impl OldNode<'_> {
         if key == keys::HOSTNAME_LABEL {
             return Some("a new node has a different hostname, and Karpenter launches no node for a Pod that selects one".into());
         }
-        let known_as = known_as(key);
+        let known_as = normalized_label(key);
         let names = |requirements: &[Requirement]| requirements.iter().any(|requirement| requirement.key == known_as);
         let template = &self.pool.spec.template;
         let is_known = self.claim.metadata.labels.contains_key(known_as)

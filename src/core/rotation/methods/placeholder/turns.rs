@@ -10,11 +10,10 @@ use crate::{
         time::{Time, from_api, later},
     },
     pods::{
-        comes_back,
         eviction::is_waited_for,
         is_placeholder, pod_name,
         requests::{effective_requests, moves},
-        template,
+        template, will_be_recreated,
         workload::Workload,
     },
     rotation::{context::PoolContext, surge::pod::placeholder_of},
@@ -76,7 +75,7 @@ fn unplaced<'a>(context: &PoolContext<'a>, claim: &'a NodeClaim) -> Result<Unpla
             |resource| room.0.get(resource).is_some_and(|room| request.get(resource) > room.saturating_sub(request.get(resource)));
         ["cpu", "memory"].into_iter().any(is_over_half)
     };
-    let (large, small) = evicted.filter(|pod| moves(pod) && comes_back(pod) && lacks_successor(pod)).partition(is_large);
+    let (large, small) = evicted.filter(|pod| moves(pod) && will_be_recreated(pod) && lacks_successor(pod)).partition(is_large);
     Ok(Unplaced { claim, large, small })
 }
 

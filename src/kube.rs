@@ -12,6 +12,7 @@
 pub mod call;
 pub mod clock;
 pub mod connect;
+mod dry_run;
 pub mod events;
 mod execute;
 mod facts;
@@ -24,8 +25,7 @@ mod namespaces;
 pub mod operator;
 mod plugin;
 pub mod preflight;
-pub mod query;
-mod rehearse;
+pub mod prometheus;
 mod resource;
 pub mod session;
 pub mod stop;
@@ -38,5 +38,10 @@ pub use list::PAGE;
 #[cfg(test)]
 #[path = "../tests/fuzz/cases.rs"]
 mod fuzz;
+#[deprecated = "renamed to `prometheus`"]
+pub mod query {
+    pub use crate::kube::prometheus::*;
+}
+
 #[cfg(test)]
 mod tests;

@@ -22,6 +22,7 @@ mod address;
 pub mod cli;
 pub mod clock;
 pub mod cluster;
+mod compact;
 #[cfg(test)]
 mod fixture;
 #[cfg(test)]
@@ -32,7 +33,6 @@ mod fleet;
 pub mod kube;
 pub mod pass;
 pub mod report;
-mod slim;
 #[cfg(feature = "cluster")]
 mod tls;
 pub mod world;

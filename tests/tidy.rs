@@ -121,7 +121,7 @@ fn the_core_is_pure_and_exact() {
 /// Modules from the lowest layer to the highest. docs/architecture.md has the same table.
 const LAYERS: [&[&str]; 9] = [
     &["api", "tls"],
-    &["address", "clock", "effect", "headroom", "pods", "policy", "slim"],
+    &["address", "clock", "compact", "effect", "headroom", "pods", "policy"],
     &["schedule", "view"],
     &["candidates"],
     &["rotation"],

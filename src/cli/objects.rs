@@ -21,8 +21,8 @@ use crate::{
         scale::{Controller, Scalable},
         time::format_duration,
     },
+    compact::{Budget, Slimmer},
     policy::{Policy, Problem, Settings, drift::template_warning, read},
-    slim::{Budget, Slimmer},
     view::Volume,
     world::scenario::objects::Objects,
 };

@@ -15,7 +15,7 @@ use crate::{
     kube::{
         connect::of_own_pod,
         lease::Setup,
-        query::{Credentials, Prometheus},
+        prometheus::{Credentials, Prometheus},
     },
     report::{grouping::Grouping, log::LogFormat, push::Gateway},
     rotation::context::Config,

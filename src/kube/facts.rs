@@ -12,10 +12,10 @@ use k8s_openapi::api::{events::v1::Event, policy::v1::PodDisruptionBudget};
 
 use super::{
     call::Api,
+    dry_run::rehearse,
     execute,
     limits::weight,
     list::{List, Listed},
-    rehearse::rehearse,
     resource::{NODES, PODS, budgets, events},
     workloads::{self, Found},
 };
@@ -31,9 +31,9 @@ use crate::{
         time::{Time, from_api, from_micro},
     },
     cluster::Failure,
+    compact::{Budget, Slimmer},
     effect::{Fresh, Kind, Target},
     pods::workload::Workload,
-    slim::{Budget, Slimmer},
     view::{Facts, NO_POOL, Need, PodEvent, Unread, View},
 };
 

@@ -16,8 +16,8 @@ use crate::{
         shared::Shared,
     },
     cluster::Failure,
+    compact::Slimmer,
     policy::{Policy, read},
-    slim::Slimmer,
     view::{Unreadable, View},
 };
 

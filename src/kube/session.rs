@@ -20,7 +20,7 @@ use super::{
     },
     load,
     preflight::preflight,
-    query::{self, Prometheus},
+    prometheus::{self, Prometheus},
     resource::{POLICIES, patch_params},
 };
 use crate::{
@@ -97,7 +97,7 @@ impl Session {
             return last.and_then(|mut last| last.pause_while.remove(query)).unwrap_or(QueryResult::NotAsked);
         };
         // Other NodePools need the remaining time for their writes.
-        let limit = query::TIMEOUT.min(self.api.deadline.saturating_duration_since(Instant::now()) / 4);
+        let limit = prometheus::TIMEOUT.min(self.api.deadline.saturating_duration_since(Instant::now()) / 4);
         tokio::select! {
             result = prometheus.ask(query, limit) => result,
             () = self.api.terms.stop.wait() => QueryResult::Failed { why: CallError::Interrupted.to_string() },

@@ -28,27 +28,27 @@ use crate::{
 };
 
 mod api_server;
-mod beginning;
 mod budgets;
 mod by_id;
 mod drain;
 mod drift;
+pub(super) mod fact_cache;
 mod failures;
 mod gaps;
 mod host;
 mod karpenter;
-pub(super) mod kept_facts;
-mod made_up;
 mod merge;
-pub mod origin;
 mod placeholders;
+pub mod pod_template;
 pub mod pods;
 pub mod pool;
 mod protection;
 mod provisioning;
 mod rollout;
 mod scheduler;
+mod setup;
 mod shape;
+mod synthetic;
 mod wait;
 
 use budgets::Budgets;
@@ -287,6 +287,11 @@ impl World {
         self.look_for_room();
         self.note_change();
     }
+}
+
+#[deprecated = "renamed to `pod_template`"]
+pub mod origin {
+    pub use crate::world::models::pod_template::*;
 }
 
 #[cfg(test)]

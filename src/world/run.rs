@@ -7,7 +7,7 @@ use futures::FutureExt;
 
 use super::{
     client::FakeClient,
-    models::{World, kept_facts::KeptFacts},
+    models::{World, fact_cache::FactCache},
 };
 use crate::{
     api::time::{Time, later},
@@ -41,7 +41,7 @@ pub fn run(world: &RefCell<World>, passes: Option<&Passes>, until: Time) {
 pub fn run_reporting(world: &RefCell<World>, passes: Option<&Passes>, until: Time, reached: impl FnMut(Time)) {
     if let Some(passes) = passes {
         note_pace_limits(world, &passes.config).now_or_never();
-        let kept = KeptFacts::new(&world.borrow());
+        let kept = FactCache::new(&world.borrow());
         passes.run(world, until, wait_after, Some(kept), reached);
     }
     world.borrow_mut().advance(until);
@@ -70,7 +70,7 @@ impl Passes {
         world: &RefCell<World>,
         until: Time,
         wait_after: fn(Step) -> Wait,
-        mut kept: Option<KeptFacts>,
+        mut kept: Option<FactCache>,
         mut reached: impl FnMut(Time),
     ) {
         let client = FakeClient(world);
@@ -107,7 +107,7 @@ impl Passes {
         &self,
         client: &FakeClient<'_>,
         calendar: &mut Option<(NaiveDate, Schedules)>,
-        mut kept: Option<&mut KeptFacts>,
+        mut kept: Option<&mut FactCache>,
     ) -> Option<BTreeMap<String, Step>> {
         let (mut view, now) = (client.load().await.ok()?, client.now());
         if let Some(kept) = &mut kept {

@@ -35,7 +35,7 @@ pub mod forecast;
 pub mod gaps;
 pub mod invent;
 pub mod objects;
-pub mod sum;
+pub mod periods;
 pub mod verdict;
 
 use forecast::{Daily, Drifted, Fate, Forecast, PoolForecast};
@@ -290,5 +290,10 @@ impl Scenario {
 
 #[cfg(test)]
 mod odd_pods;
+#[deprecated = "renamed to `periods`"]
+pub mod sum {
+    pub use crate::world::scenario::periods::*;
+}
+
 #[cfg(test)]
 mod tests;

@@ -17,7 +17,7 @@ use rand::{Rng, SeedableRng, rngs::StdRng};
 use serde_json::{Value, json};
 
 use super::{
-    query::Prometheus,
+    prometheus::Prometheus,
     resource::{NODECLAIMS, POLICIES, collection},
     session::{Session, Terms},
     tests::{server, terms},

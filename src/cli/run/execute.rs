@@ -23,7 +23,7 @@ use crate::{
         call::chain,
         clock::Clock,
         lease::{LastPass, Record, freezes::Seen},
-        query::Prometheus,
+        prometheus::Prometheus,
         session::{Session, Terms},
         stop::Stop,
     },

@@ -13,7 +13,7 @@ use crate::{
         history::Entry,
         scenario::{
             forecast::{Forecast, PoolForecast},
-            sum::Stretch,
+            periods::Stretch,
         },
     },
 };

@@ -9,7 +9,7 @@ use crate::{
     cli::screen::{Screen, Styled, Tone},
     world::scenario::{
         forecast::{Forecast, PoolForecast},
-        sum::Stretch,
+        periods::Stretch,
     },
 };
 

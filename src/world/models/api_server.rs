@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 
-use super::{World, host::Host, merge, origin::status};
+use super::{World, host::Host, merge, pod_template::status};
 use crate::{
     api::{events::Reason, meta::Meta, pod::Pod, query::QueryResult, shared::Shared},
     effect::{ClaimWrite, Effect, Fresh, Kind, Outcome, Patch, Target, Verdict, apply},

@@ -2,7 +2,7 @@
 
 use super::{
     World,
-    origin::status,
+    pod_template::status,
     pods::{Owner, Phase, Pod},
 };
 use crate::{

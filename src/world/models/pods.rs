@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use super::{
     Due, World,
-    origin::{Origin, status},
+    pod_template::{Origin, status},
     shape::Shape,
 };
 use crate::{

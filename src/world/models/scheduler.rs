@@ -5,7 +5,7 @@ use std::{cmp::Reverse, sync::Arc};
 use super::{
     World,
     host::Host,
-    origin::Origin,
+    pod_template::Origin,
     pods::{Phase, Pod},
 };
 use crate::pods::fit::conflict;

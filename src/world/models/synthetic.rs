@@ -11,7 +11,7 @@ use k8s_openapi::{
 };
 use serde_json::json;
 
-use super::origin::status;
+use super::pod_template::status;
 use crate::{
     api::{
         json,

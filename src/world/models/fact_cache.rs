@@ -17,7 +17,7 @@ use crate::{
     view::{Facts, NO_NODE, NO_POOL, Need, View},
 };
 
-pub struct KeptFacts {
+pub struct FactCache {
     facts: Facts,
     /// Where each Pod was at the last pass.
     places: FxHashMap<u32, Place>,
@@ -44,7 +44,7 @@ impl Place {
     }
 }
 
-impl KeptFacts {
+impl FactCache {
     /// Creates an empty cache for the current Pods and hosts of the world.
     pub fn new(world: &World) -> Self {
         let places = world.pods.iter().map(|(id, pod)| (id, Place::of(pod))).collect();

@@ -5,9 +5,9 @@ use std::{cmp::Reverse, sync::Arc};
 use super::{
     Due, World,
     host::{Host, Stage},
-    made_up::agent,
     pods::{Owner, Phase, Pod},
     shape::{InstanceType, Shape, WELL_KNOWN},
+    synthetic::agent,
 };
 use crate::{
     api::{keys, shared::Shared, time::later},

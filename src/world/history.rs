@@ -51,7 +51,7 @@ pub struct Moved {
 
 /// The start of an outage: a period in which a workload has no Ready Pod.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Gap {
+pub struct WorkloadOutage {
     pub at: Time,
     /// The NodeClaim that its last Ready Pod has left.
     pub claim: String,
@@ -61,16 +61,16 @@ pub struct Gap {
 
 /// The number of outages that started inside and outside windows.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
-pub struct Gaps {
+pub struct OutageCounts {
     #[serde(rename = "gapsInside")]
     pub inside: usize,
     #[serde(rename = "gapsOutside")]
     pub outside: usize,
 }
 
-impl Gaps {
+impl OutageCounts {
     /// Counts the outages that started inside and outside the windows.
-    pub fn of(gaps: &[Gap], windows: &[Occurrence]) -> Self {
+    pub fn of(gaps: &[WorkloadOutage], windows: &[Occurrence]) -> Self {
         let mut sum = Self::default();
         gaps.iter().for_each(|gap| sum.add(gap, windows));
         sum
@@ -82,7 +82,7 @@ impl Gaps {
     }
 
     /// Counts one outage, as inside or outside the windows.
-    pub fn add(&mut self, gap: &Gap, windows: &[Occurrence]) {
+    pub fn add(&mut self, gap: &WorkloadOutage, windows: &[Occurrence]) {
         *if is_open(windows, gap.at) { &mut self.inside } else { &mut self.outside } += 1;
     }
 }
@@ -153,3 +153,9 @@ impl fmt::Display for Event {
         self.serialize(formatter)
     }
 }
+
+#[deprecated = "renamed to `WorkloadOutage`"]
+pub type Gap = WorkloadOutage;
+
+#[deprecated = "renamed to `OutageCounts`"]
+pub type Gaps = OutageCounts;

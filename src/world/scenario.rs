@@ -10,7 +10,7 @@ use chrono::WeekdaySet;
 
 use super::{
     fleet::{Given, Model, PoolSpec, seconds},
-    history::{Condition, Entry, Event, Gap, MostDown, Moved},
+    history::{Condition, Entry, Event, MostDown, Moved, WorkloadOutage},
     models::{World, pool::Pool},
     run::{Passes, run_reporting},
 };
@@ -32,9 +32,9 @@ use crate::{
 
 pub mod budgets;
 pub mod forecast;
-pub mod gaps;
 pub mod invent;
 pub mod objects;
+pub mod outages;
 pub mod periods;
 pub mod verdict;
 
@@ -73,7 +73,7 @@ pub struct Played {
     pub totals: Totals,
     pub most_down: MostDown,
     pub moved: Moved,
-    pub gaps: Vec<Gap>,
+    pub gaps: Vec<WorkloadOutage>,
 }
 
 /// A NodePool with its policy and its schedule.
@@ -293,6 +293,11 @@ mod odd_pods;
 #[deprecated = "renamed to `periods`"]
 pub mod sum {
     pub use crate::world::scenario::periods::*;
+}
+
+#[deprecated = "renamed to `outages`"]
+pub mod gaps {
+    pub use crate::world::scenario::outages::*;
 }
 
 #[cfg(test)]

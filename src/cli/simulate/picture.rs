@@ -15,7 +15,7 @@ use crate::{
     },
     cli::screen::counted,
     world::{
-        history::{Entry, Event, Gap, is_open},
+        history::{Entry, Event, WorkloadOutage, is_open},
         scenario::forecast::{Forecast, PoolForecast},
     },
 };
@@ -191,7 +191,7 @@ impl<'a> Plot<'a> {
     }
 
     /// Builds the panel for one timeline, with a summary line and a marker for each group of drains.
-    fn panel(&self, name: &'static str, forecast: &Forecast, timeline: &[Entry], gaps: fn(&PoolForecast) -> &Vec<Gap>) -> Panel {
+    fn panel(&self, name: &'static str, forecast: &Forecast, timeline: &[Entry], gaps: fn(&PoolForecast) -> &Vec<WorkloadOutage>) -> Panel {
         let drains = drains(&forecast.pools, timeline, gaps);
         Panel { name, summary: summary(&drains, most_at_once(timeline)), markers: self.markers(&drains) }
     }
@@ -236,7 +236,7 @@ impl<'a> Plot<'a> {
 
 /// Returns the first drain of each NodeClaim in the timeline, with its outages and whether it was in a window or
 /// forced.
-fn drains<'a>(pools: &[PoolForecast], timeline: &'a [Entry], gaps: fn(&PoolForecast) -> &Vec<Gap>) -> Vec<Drain<'a>> {
+fn drains<'a>(pools: &[PoolForecast], timeline: &'a [Entry], gaps: fn(&PoolForecast) -> &Vec<WorkloadOutage>) -> Vec<Drain<'a>> {
     let forced = BTreeSet::from_iter(timeline.iter().filter(|entry| entry.event == Event::Forced).map(|entry| &entry.claim));
     let mut outages: BTreeMap<&String, usize> = BTreeMap::new();
     pools.iter().flat_map(gaps).for_each(|gap| *outages.entry(&gap.claim).or_default() += 1);

@@ -17,7 +17,7 @@ use crate::{
     },
     world::{
         history::Remedy,
-        scenario::{forecast::Forecast, gaps::WorkloadGaps},
+        scenario::{forecast::Forecast, outages::WorkloadOutages},
     },
 };
 
@@ -98,7 +98,7 @@ impl<'a> Report<'a> {
 
     /// Returns a row for each workload that has an outage, today or with noderotation.
     pub fn workloads(&self) -> Vec<[String; 5]> {
-        let row = |gaps @ WorkloadGaps { kind, namespace, name, with, without, .. }: &WorkloadGaps| {
+        let row = |gaps @ WorkloadOutages { kind, namespace, name, with, without, .. }: &WorkloadOutages| {
             let [today, inside, outside] = [without.all(), with.inside, with.outside].map(|count| count.to_string());
             [format!("{kind} {namespace}/{name}"), today, inside, outside, self.remedy(gaps)]
         };
@@ -106,7 +106,7 @@ impl<'a> Report<'a> {
     }
 
     /// Returns the advice that would prevent a workload's outages, or `-` if it has none with noderotation.
-    fn remedy(&self, gaps: &WorkloadGaps) -> String {
+    fn remedy(&self, gaps: &WorkloadOutages) -> String {
         match gaps.remedy {
             _ if gaps.with.all() == 0 => "-".into(),
             Remedy::Rollout if !self.forecast.rollout_namespaces.contains(&gaps.namespace) => {

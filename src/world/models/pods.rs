@@ -332,7 +332,7 @@ impl World {
         }
         if was == Phase::Ready {
             self.count_ready(id, -1);
-            self.count_gap(id);
+            self.record_outage(id);
         }
         if !origin.keeps_name() {
             self.replace(id);

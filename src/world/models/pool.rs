@@ -15,7 +15,7 @@ use crate::{
     schedule::window::Occurrence,
     world::{
         fleet::{Model, PoolSpec},
-        history::{Condition, Gap, MostDown, Moved, is_open},
+        history::{Condition, MostDown, Moved, WorkloadOutage, is_open},
         size::Size,
     },
 };
@@ -34,7 +34,7 @@ pub struct Pool {
     pub held: BTreeMap<String, String>,
     pub most_down: MostDown,
     pub moved: Moved,
-    pub gaps: Vec<Gap>,
+    pub gaps: Vec<WorkloadOutage>,
     pub(super) model: Arc<Model>,
     /// The annotations with the hash of the template. Empty if no rule could notice them.
     pub(super) hash: Labels,

@@ -8,7 +8,7 @@ use serde::Serialize;
 
 use super::{
     Played, Rule, Scenario, budgets,
-    gaps::{self, WorkloadGaps},
+    outages::{self, WorkloadOutages},
     verdict::{self, Verdict},
 };
 use crate::{
@@ -27,7 +27,7 @@ use crate::{
     },
     world::{
         fleet::LeftOut,
-        history::{Condition, Entry, Event, Gap, Gaps, MostDown, Moved, is_open},
+        history::{Condition, Entry, Event, MostDown, Moved, OutageCounts, WorkloadOutage, is_open},
     },
 };
 
@@ -53,7 +53,7 @@ pub struct Forecast {
     /// The result of a template change under each drift setting. Empty unless this was requested.
     pub drift: Vec<Drifted>,
     /// Each workload that has an outage, with or without noderotation.
-    pub gaps: Vec<WorkloadGaps>,
+    pub gaps: Vec<WorkloadOutages>,
     /// The time zone for display, which is that of the first window.
     #[serde(skip)]
     pub zone: Zone,
@@ -134,9 +134,9 @@ pub struct PoolForecast {
     #[serde(skip)]
     pub held: BTreeMap<String, String>,
     #[serde(skip)]
-    pub gaps: Vec<Gap>,
+    pub gaps: Vec<WorkloadOutage>,
     #[serde(skip)]
-    pub gaps_without: Vec<Gap>,
+    pub gaps_without: Vec<WorkloadOutage>,
     /// Whether its nodes have no maximum lifetime, and its own disruption budgets limit AMI updates to the windows.
     #[serde(skip)]
     pub needs_no_passes: bool,
@@ -160,7 +160,7 @@ pub struct Fate {
     #[serde(flatten)]
     pub moved: Moved,
     #[serde(flatten)]
-    pub gaps: Gaps,
+    pub gaps: OutageCounts,
     pub expired: usize,
     /// How many of the expired nodes expired before the first window opened, which no policy can prevent.
     pub expired_before_first_window: usize,
@@ -192,7 +192,7 @@ impl Forecast {
             assumed: scenario.assumed.clone(),
             left_out: scenario.given.left_out.clone(),
             is_example: false,
-            gaps: gaps::by_workload(forecasts.iter().map(|pool| (&pool.windows[..], [&pool.gaps[..], &pool.gaps_without]))),
+            gaps: outages::by_workload(forecasts.iter().map(|pool| (&pool.windows[..], [&pool.gaps[..], &pool.gaps_without]))),
             pools: forecasts,
             timeline,
             timeline_without,
@@ -294,7 +294,7 @@ impl PoolForecast {
 impl Fate {
     /// Counts what happened in one run of a NodePool that starts at `from` with this number of `nodes`.
     pub(super) fn of(played: &Played, open: &[Occurrence], from: Time, nodes: usize) -> Self {
-        let gaps = Gaps::of(&played.gaps, open);
+        let gaps = OutageCounts::of(&played.gaps, open);
         let mut fate = Self { moved: played.moved, gaps, most_down: played.most_down, most_nodes: nodes, ..Self::default() };
         let first = open.first().map(|first| first.start).filter(|first| *first > from);
         let mut count = nodes;

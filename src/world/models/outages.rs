@@ -8,18 +8,18 @@ use super::{
 use crate::{
     api::deployment::OptIn,
     rotation::rollouts::obstacle_of_pod,
-    world::history::{Gap, Remedy},
+    world::history::{Remedy, WorkloadOutage},
 };
 
 impl World {
     /// Records an outage if this Pod, which is leaving its node, was the last Ready Pod of its workload.
-    pub(super) fn count_gap(&mut self, id: u32) {
+    pub(super) fn record_outage(&mut self, id: u32) {
         let Some(pod) = self.pods.get(&id).filter(|pod| pod.is_replaced) else { return };
         let (Owner::Workload(index), Some(host)) = (&pod.owner, pod.host.and_then(|host| self.hosts.get(host))) else { return };
         let workload = &self.workloads[*index];
-        let is_served = || workload.ready > 0 || self.workloads.iter().any(|other| other.ready > 0 && are_one_service(workload, other));
+        let is_served = || workload.ready > 0 || self.workloads.iter().any(|other| other.ready > 0 && back_each_other_up(workload, other));
         if let Some(name) = workload.name.clone().filter(|_| !is_served()) {
-            let gap = Gap { at: self.now, claim: host.claim.clone(), workload: name, remedy: self.remedy(workload) };
+            let gap = WorkloadOutage { at: self.now, claim: host.claim.clone(), workload: name, remedy: self.remedy(workload) };
             self.pools[host.pool].gaps.push(gap);
         }
     }
@@ -41,7 +41,7 @@ impl World {
 
 /// Returns whether two workloads back each other up, like one StatefulSet per zone. They must have the same kind and
 /// identifying label, and share a PDB. The PDB alone proves nothing, because it may cover a whole namespace.
-fn are_one_service(one: &Workload, other: &Workload) -> bool {
+fn back_each_other_up(one: &Workload, other: &Workload) -> bool {
     let Some((name, other_name)) = one.name.as_ref().zip(other.name.as_ref()) else { return false };
     let shares_budget = one.template.budgets.iter().any(|budget| other.template.budgets.contains(budget));
     shares_budget && name.kind() == other_name.kind() && name.label().is_some() && name.label() == other_name.label()

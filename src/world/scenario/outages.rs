@@ -7,30 +7,30 @@ use serde::Serialize;
 use crate::{
     pods::workload::Workload,
     schedule::window::Occurrence,
-    world::history::{Gap, Gaps, Remedy},
+    world::history::{OutageCounts, Remedy, WorkloadOutage},
 };
 
 /// The outages of one workload, with and without noderotation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct WorkloadGaps {
+pub struct WorkloadOutages {
     pub kind: String,
     pub namespace: String,
     pub name: String,
-    pub with: Gaps,
-    pub without: Gaps,
+    pub with: OutageCounts,
+    pub without: OutageCounts,
     pub remedy: Remedy,
 }
 
 /// Counts the outages of each workload, sorted by namespace. Each NodePool is given as its windows, and its outages
 /// with and without noderotation.
-pub fn by_workload<'a>(pools: impl Iterator<Item = (&'a [Occurrence], [&'a [Gap]; 2])>) -> Vec<WorkloadGaps> {
-    let mut all: BTreeMap<&Workload, WorkloadGaps> = BTreeMap::new();
-    let none = |Gap { workload, remedy, .. }: &Gap| WorkloadGaps {
+pub fn by_workload<'a>(pools: impl Iterator<Item = (&'a [Occurrence], [&'a [WorkloadOutage]; 2])>) -> Vec<WorkloadOutages> {
+    let mut all: BTreeMap<&Workload, WorkloadOutages> = BTreeMap::new();
+    let none = |WorkloadOutage { workload, remedy, .. }: &WorkloadOutage| WorkloadOutages {
         kind: workload.kind().into(),
         namespace: workload.namespace().into(),
         name: workload.name().into(),
-        with: Gaps::default(),
-        without: Gaps::default(),
+        with: OutageCounts::default(),
+        without: OutageCounts::default(),
         remedy: *remedy,
     };
     for (windows, [with, without]) in pools {
@@ -43,3 +43,6 @@ pub fn by_workload<'a>(pools: impl Iterator<Item = (&'a [Occurrence], [&'a [Gap]
     }
     all.into_values().collect()
 }
+
+#[deprecated = "renamed to `WorkloadOutages`"]
+pub type WorkloadGaps = WorkloadOutages;

@@ -28,17 +28,17 @@ const RESIZE_PENDING: &str = "PodResizePending";
 
 /// Compacts the objects of one list. Most have the same labels, sizes and containers, so equal values are stored once.
 #[derive(Default)]
-pub struct Slimmer {
-    labels: Seen<StringMap>,
-    requirements: Seen<Vec<Requirement>>,
-    resources: Seen<RawResources>,
+pub struct Compactor {
+    labels: Interner<StringMap>,
+    requirements: Interner<Vec<Requirement>>,
+    resources: Interner<RawResources>,
     /// The spec of the previous Pod. Lists are sorted by name, so the Pods of one workload are adjacent.
     sibling: RefCell<PodSpec>,
 }
 
-impl Slimmer {
+impl Compactor {
     /// Returns the NodeClaim without unused metadata, sharing equal values with earlier objects.
-    pub fn claim(&self, mut claim: NodeClaim) -> NodeClaim {
+    pub fn compact_claim(&self, mut claim: NodeClaim) -> NodeClaim {
         // The hostname is unique, and would prevent sharing the labels.
         claim.metadata.labels.remove(keys::HOSTNAME_LABEL);
         (claim.metadata.finalizers, claim.metadata.owner_references) = Default::default();
@@ -53,26 +53,26 @@ impl Slimmer {
     }
 
     /// Returns the Node without unused annotations, sharing equal values with earlier objects.
-    pub fn node(&self, mut node: Node) -> Node {
-        annotations(&mut node.metadata);
+    pub fn compact_node(&self, mut node: Node) -> Node {
+        drop_unused_annotations(&mut node.metadata);
         self.labels.share(&mut node.metadata.annotations);
         self.resources.share(&mut node.status.allocatable);
         node
     }
 
     /// Returns the Pod without unused annotations, volumes and status, sharing equal values with earlier Pods.
-    pub fn pod(&self, mut pod: Pod) -> Pod {
-        annotations(&mut pod.metadata);
+    pub fn compact_pod(&self, mut pod: Pod) -> Pod {
+        drop_unused_annotations(&mut pod.metadata);
         self.labels.share(&mut pod.metadata.labels);
         self.labels.share(&mut pod.metadata.annotations);
         if let Some(spec) = &mut pod.spec {
-            pod.status.iter_mut().for_each(|of_pod| status(of_pod, spec));
-            keep(spec.volumes.as_mut(), |volume| *volume != Default::default());
+            pod.status.iter_mut().for_each(|of_pod| compact_status(of_pod, spec));
+            retain_and_shrink(spec.volumes.as_mut(), |volume| *volume != Default::default());
             let mut sibling = self.sibling.borrow_mut();
-            adopt(&mut spec.containers, &sibling.containers);
-            adopt(&mut spec.tolerations, &sibling.tolerations);
-            adopt(&mut spec.affinity, &sibling.affinity);
-            adopt(&mut spec.node_selector, &sibling.node_selector);
+            share_if_equal(&mut spec.containers, &sibling.containers);
+            share_if_equal(&mut spec.tolerations, &sibling.tolerations);
+            share_if_equal(&mut spec.affinity, &sibling.affinity);
+            share_if_equal(&mut spec.node_selector, &sibling.node_selector);
             sibling.clone_from(spec);
         }
         pod
@@ -81,9 +81,9 @@ impl Slimmer {
 
 /// A set of distinct values, used to deduplicate equal ones.
 #[derive(Default)]
-struct Seen<T>(RefCell<HashSet<Shared<T>>>);
+struct Interner<T>(RefCell<HashSet<Shared<T>>>);
 
-impl<T: Eq + Hash> Seen<T> {
+impl<T: Eq + Hash> Interner<T> {
     /// Replaces `value` with the stored copy of an equal value, or stores it if it is new.
     fn share(&self, value: &mut Shared<T>) {
         let mut seen = self.0.borrow_mut();
@@ -95,14 +95,14 @@ impl<T: Eq + Hash> Seen<T> {
 }
 
 /// Replaces `value` with a clone of `other` if they are equal, so that both share their memory.
-fn adopt<T: PartialEq + Clone>(value: &mut T, other: &T) {
+fn share_if_equal<T: PartialEq + Clone>(value: &mut T, other: &T) {
     if value == other {
         value.clone_from(other);
     }
 }
 
 /// Drops the annotations of a Pod or Node that no rule reads. Its owner may have set any number of them.
-fn annotations(metadata: &mut Meta) {
+fn drop_unused_annotations(metadata: &mut Meta) {
     keep_annotations(metadata, [keys::DO_NOT_DISRUPT, keys::MIRROR]);
 }
 
@@ -115,7 +115,7 @@ fn keep_annotations(metadata: &mut Meta, used: [&str; 2]) {
 }
 
 /// Removes the unused items of an optional list, and frees their memory.
-fn keep<T>(items: Option<&mut Vec<T>>, is_used: impl FnMut(&T) -> bool) {
+fn retain_and_shrink<T>(items: Option<&mut Vec<T>>, is_used: impl FnMut(&T) -> bool) {
     if let Some(items) = items {
         items.retain(is_used);
         items.shrink_to_fit();
@@ -124,13 +124,13 @@ fn keep<T>(items: Option<&mut Vec<T>>, is_used: impl FnMut(&T) -> bool) {
 
 /// Drops the Pod conditions and container statuses that no rule reads. A container's status only matters during a
 /// resize, when its resources differ from the spec.
-fn status(status: &mut PodStatus, spec: &PodSpec) {
-    keep(status.conditions.as_deref_mut(), |condition| POD_CONDITIONS.contains(&condition.type_.as_str()));
+fn compact_status(status: &mut PodStatus, spec: &PodSpec) {
+    retain_and_shrink(status.conditions.as_deref_mut(), |condition| POD_CONDITIONS.contains(&condition.type_.as_str()));
     let is_pending = status.conditions.iter().flatten().any(|condition| condition.type_ == RESIZE_PENDING);
     let containers = spec.containers.iter().chain(spec.init_containers.iter().flatten());
     let asked: BTreeMap<_, _> = containers.filter_map(|one| Some((&one.name, one.resources.as_ref()?.requests.as_ref()?))).collect();
     for statuses in [&mut status.container_statuses, &mut status.init_container_statuses] {
-        keep(statuses.as_mut(), |one| {
+        retain_and_shrink(statuses.as_mut(), |one| {
             let mut has = one.resources.iter().flat_map(|resources| &resources.requests).chain(&one.allocated_resources);
             is_pending || has.any(|has| asked.get(&one.name) != Some(&has))
         });
@@ -140,14 +140,14 @@ fn status(status: &mut PodStatus, spec: &PodSpec) {
 /// The fields of a PodDisruptionBudget that rules read.
 #[derive(Default, Deserialize)]
 #[serde(default)]
-pub struct Budget {
+pub struct PartialPdb {
     metadata: Meta,
     spec: Option<PodDisruptionBudgetSpec>,
     status: Option<PodDisruptionBudgetStatus>,
 }
 
-impl From<Budget> for PodDisruptionBudget {
-    fn from(Budget { metadata: Meta { name, namespace, generation, creation_timestamp, .. }, spec, status }: Budget) -> Self {
+impl From<PartialPdb> for PodDisruptionBudget {
+    fn from(PartialPdb { metadata: Meta { name, namespace, generation, creation_timestamp, .. }, spec, status }: PartialPdb) -> Self {
         let creation_timestamp = creation_timestamp.map(to_api);
         let metadata = ObjectMeta { name: Some(name), namespace: Some(namespace), generation, creation_timestamp, ..ObjectMeta::default() };
         Self { metadata, spec, status }
@@ -182,9 +182,10 @@ mod tests {
 
     #[test]
     fn a_claim_keeps_the_used_fields_and_shares_equal_ones_with_others() {
-        let slimmer = Slimmer::default();
+        let slimmer = Compactor::default();
         let annotations = json!({"annotations": {"noderotation.io/state": "pending", "karpenter.sh/nodepool-hash": "1"}});
-        let [a, b, c] = [("a", "8"), ("b", "8"), ("c", "16")].map(|(name, cpu)| slimmer.claim(claim(name, cpu, annotations.clone())));
+        let [a, b, c] =
+            [("a", "8"), ("b", "8"), ("c", "16")].map(|(name, cpu)| slimmer.compact_claim(claim(name, cpu, annotations.clone())));
         assert_eq!((a.pool(), a.metadata.labels.len()), (Some("web"), 2));
         assert_eq!(a.metadata.annotations.keys().collect::<Vec<_>>(), ["karpenter.sh/nodepool-hash", "noderotation.io/state"]);
         assert_eq!(a.status.conditions.len(), 5, "a rule may read any of them");
@@ -196,16 +197,16 @@ mod tests {
     fn a_pod_keeps_the_annotations_that_are_used() {
         let annotations = json!({keys::DO_NOT_DISRUPT: "1h", keys::SURGE_FOR: "a", keys::MIRROR: "x", "example.com/notes": "x"});
         let pod = serde_json::from_value(json!({"metadata": {"name": "p", "annotations": annotations}})).unwrap();
-        assert_eq!(Slimmer::default().pod(pod).metadata.annotations.len(), 3);
+        assert_eq!(Compactor::default().compact_pod(pod).metadata.annotations.len(), 3);
     }
 
     #[test]
     fn siblings_share_their_containers_and_a_resize_still_counts() {
-        let slimmer = Slimmer::default();
+        let slimmer = Compactor::default();
         let pod = |asked: &str, has: &str| {
             let container = |cpu| json!([{"name": "app", "resources": {"requests": {"cpu": cpu}}}]);
             let pod = json!({"spec": {"containers": container(asked)}, "status": {"containerStatuses": container(has)}});
-            let Pod { spec, status, .. } = slimmer.pod(serde_json::from_value(pod).unwrap());
+            let Pod { spec, status, .. } = slimmer.compact_pod(serde_json::from_value(pod).unwrap());
             (spec.unwrap().containers, status.unwrap().container_statuses.unwrap().len())
         };
         let [first, same, resized] = [pod("2", "2"), pod("2", "2"), pod("1", "2")];
@@ -219,7 +220,7 @@ mod tests {
         let claims = states.into_iter().filter_map(|(state, claim)| Some((state, claim?)));
         for (state, claim) in claims {
             let whole: NodeClaim = serde_json::from_value(claim).unwrap();
-            let slim = Slimmer::default().claim(whole.clone());
+            let slim = Compactor::default().compact_claim(whole.clone());
             let [whole, slim] = [whole, slim].map(|claim| Fresh::NodeClaim(claim.into()));
             for effect in &effects {
                 assert_eq!(apply(effect, Some(&slim), "p"), apply(effect, Some(&whole), "p"), "{effect} on one that is {state}");

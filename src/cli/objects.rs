@@ -21,7 +21,7 @@ use crate::{
         scale::{Controller, Scalable},
         time::format_duration,
     },
-    compact::{Budget, Slimmer},
+    compact::{Compactor, PartialPdb},
     policy::{Policy, Problem, Settings, drift::template_warning, read},
     view::Volume,
     world::scenario::objects::Objects,
@@ -59,7 +59,7 @@ pub struct Input {
     bindings: BTreeMap<(String, String), String>,
     /// The node affinity of each PersistentVolume.
     affinities: BTreeMap<String, Vec<NodeSelectorTerm>>,
-    slimmer: Slimmer,
+    slimmer: Compactor,
 }
 
 type Problems = Vec<Problem>;
@@ -156,10 +156,10 @@ impl Input {
                 let lifetimes = nodepool::lifetimes(&value["spec"], "spec");
                 let mut claim: NodeClaim = if lifetimes.is_empty() { typed(&value)? } else { return Err(lifetimes) };
                 claim.spec.fill_defaults();
-                fleet.claims.insert(stored_name(object)?, self.slimmer.claim(claim).into());
+                fleet.claims.insert(stored_name(object)?, self.slimmer.compact_claim(claim).into());
             }
-            ("", "Node") => drop(fleet.nodes.insert(stored_name(object)?, self.slimmer.node(typed(&object.node.json())?).into())),
-            ("", "Pod") => fleet.pods.push(self.slimmer.pod(typed(&in_namespace(object))?).into()),
+            ("", "Node") => drop(fleet.nodes.insert(stored_name(object)?, self.slimmer.compact_node(typed(&object.node.json())?).into())),
+            ("", "Pod") => fleet.pods.push(self.slimmer.compact_pod(typed(&in_namespace(object))?).into()),
             ("", "Namespace") if object.node.text(&["metadata", "labels", keys::MOVE]) == Some(keys::BY_ROLLOUT) => {
                 fleet.rollout_namespaces.extend(object.name().map(str::to_owned));
             }
@@ -250,7 +250,7 @@ fn in_namespace(object: &Object) -> Value {
 
 /// Parses a PDB, and validates its `maxUnavailable` and `minAvailable`.
 fn budget(value: &Value) -> Result<PodDisruptionBudget, Problems> {
-    let budget = PodDisruptionBudget::from(typed::<Budget>(value)?);
+    let budget = PodDisruptionBudget::from(typed::<PartialPdb>(value)?);
     let amounts = budget.spec.iter().flat_map(|spec| [("maxUnavailable", &spec.max_unavailable), ("minAvailable", &spec.min_available)]);
     for (field, amount) in amounts {
         let is_right = amount.as_ref().is_none_or(|amount| match amount {

@@ -31,7 +31,7 @@ use crate::{
         time::{Time, from_api, from_micro},
     },
     cluster::Failure,
-    compact::{Budget, Slimmer},
+    compact::{Compactor, PartialPdb},
     effect::{Fresh, Kind, Target},
     pods::workload::Workload,
     view::{Facts, NO_POOL, Need, PodEvent, Unread, View},
@@ -226,8 +226,8 @@ async fn pods_on(api: &Api, node: &str, view: &View) -> Result<Vec<Pod>, Unread>
     let pool = view.claims.values().find(|claim| claim.node() == Some(node)).and_then(|claim| claim.pool());
     let list = List::of("Pod", PODS).where_field(format!("spec.nodeName={node},status.phase!=Succeeded,status.phase!=Failed"));
     let list = list.limited(pool.map_or_else(|| "the Pods outside of NodePools".into(), |pool| format!("NodePool {pool}")), SMALL_PAGE);
-    let slimmer = Slimmer::default();
-    let read = |raw: &[u8]| json::direct(raw).map(|pod| slimmer.pod(pod));
+    let slimmer = Compactor::default();
+    let read = |raw: &[u8]| json::direct(raw).map(|pod| slimmer.compact_pod(pod));
     let listed = list.read_weighed(api, read, |pod| Some((&pod.metadata.namespace, weight(&(&pod.metadata, &pod.spec, &pod.status)))));
     all_of(&list, listed.await)
 }
@@ -235,7 +235,7 @@ async fn pods_on(api: &Api, node: &str, view: &View) -> Result<Vec<Pod>, Unread>
 /// Lists the PodDisruptionBudgets of a namespace, within the size limits.
 async fn budgets_in(api: &Api, namespace: &str) -> Result<Vec<PodDisruptionBudget>, Unread> {
     let list = List::of("PodDisruptionBudget", budgets(namespace)).limited(format!("namespace {namespace}"), SMALL_PAGE);
-    let read = |raw: &[u8]| json::direct::<Budget>(raw).map(PodDisruptionBudget::from);
+    let read = |raw: &[u8]| json::direct::<PartialPdb>(raw).map(PodDisruptionBudget::from);
     all_of(&list, list.read_weighed(api, read, |budget| Some((budget.metadata.namespace.as_deref()?, weight(budget)))).await)
 }
 

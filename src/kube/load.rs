@@ -16,7 +16,7 @@ use crate::{
         shared::Shared,
     },
     cluster::Failure,
-    compact::Slimmer,
+    compact::Compactor,
     policy::{Policy, read},
     view::{Unreadable, View},
 };
@@ -41,8 +41,8 @@ pub async fn load(api: &Api) -> Result<View, Failure> {
 
 /// Reads a View that has only the NodePools and NodeClaims.
 pub async fn karpenter(api: &Api) -> Result<View, Failure> {
-    let (pools, claims, slimmer) = (List::of("NodePool", NODEPOOLS), List::of("NodeClaim", NODECLAIMS), Slimmer::default());
-    let claim = |raw: &[u8]| json::direct::<NodeClaim>(raw).map(|claim| Shared::from(slimmer.claim(claim)));
+    let (pools, claims, slimmer) = (List::of("NodePool", NODEPOOLS), List::of("NodeClaim", NODECLAIMS), Compactor::default());
+    let claim = |raw: &[u8]| json::direct::<NodeClaim>(raw).map(|claim| Shared::from(slimmer.compact_claim(claim)));
     let (pools, claims) = futures::join!(pools.read(api, json::direct::<Shared<NodePool>>), claims.read(api, claim));
     let mut unreadable = Vec::new();
     Ok(View {

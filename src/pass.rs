@@ -24,7 +24,7 @@ use crate::{
 
 mod perform;
 
-use perform::Recorded;
+use perform::HistoryWrite;
 pub use perform::{Performed, alone, take_step};
 
 /// The result of one pass.
@@ -103,12 +103,12 @@ pub struct Look {
 pub async fn look(cluster: &impl Cluster, config: &Config) -> Result<Look, Failure> {
     let view = cluster.load().await?;
     let schedules = schedules(&view, cluster.now());
-    Ok(decided(cluster, view, config, &schedules).await)
+    Ok(decide_with_facts(cluster, view, config, &schedules).await)
 }
 
 /// Makes the decision for a View that is already loaded. Reads the facts that the rules request and decides again,
 /// until none is missing or [`ROUNDS`] is reached.
-pub async fn decided(cluster: &impl Cluster, mut view: View, config: &Config, schedules: &Schedules) -> Look {
+pub async fn decide_with_facts(cluster: &impl Cluster, mut view: View, config: &Config, schedules: &Schedules) -> Look {
     let records = records::read(&view);
     let mut rounds = 0;
     loop {
@@ -135,7 +135,7 @@ pub async fn pass_over(cluster: &impl Cluster, concurrency: usize, look: Result<
         Err(failure) => {
             tracing::error!(error = %failure, "failed to read the cluster");
             let mut report = PassReport::default();
-            report.count(Stage::Load);
+            report.count_error(Stage::Load);
             report.aborted = Some(failure);
             report
         }
@@ -148,13 +148,13 @@ pub async fn carry_out(cluster: &impl Cluster, concurrency: usize, look: Look) -
     let mut report = PassReport { had_view: true, ..PassReport::default() };
     for unreadable in &view.unreadable {
         tracing::error!(kind = unreadable.kind, name = unreadable.name, error = unreadable.why, "failed to parse an object");
-        report.count(Stage::Load);
+        report.count_error(Stage::Load);
     }
     let mut refusals = Vec::new();
     for planned in &decision.sweep {
         if report.aborted.is_none() {
             let performed = alone(cluster, planned).await;
-            report.note("", &performed);
+            report.record_errors("", &performed);
             refusals.extend(performed.conditions);
         }
     }
@@ -163,13 +163,13 @@ pub async fn carry_out(cluster: &impl Cluster, concurrency: usize, look: Look) -
     }
     for (pool, error) in &decision.errors {
         tracing::error!(nodepool = pool, error, "failed to evaluate the NodePool");
-        report.count(Stage::Decide);
+        report.count_error(Stage::Decide);
         report.pools.extend(view.pools.get(pool).map(|seen| (pool.clone(), PoolOutcome::unjudged(&seen.metadata))));
     }
     if report.aborted.is_none() {
         let outages: Vec<_> =
             decision.steps.values().flat_map(Step::events).filter(|event| event.is(Reason::WorkloadNotBack)).cloned().collect();
-        let closed = take_steps(cluster, decision.steps, concurrency, &mut report).await;
+        let closed = apply_steps(cluster, decision.steps, concurrency, &mut report).await;
         report.digests = digests(&view, &closed, &outages, now);
     }
     report.is_history_behind |= report.aborted.is_some();
@@ -179,27 +179,27 @@ pub async fn carry_out(cluster: &impl Cluster, concurrency: usize, look: Look) -
 
 /// Applies the steps of all NodePools concurrently, and adds their results to `report`. Returns the windows whose
 /// closing was recorded in a NodePool's history.
-async fn take_steps(cluster: &impl Cluster, steps: BTreeMap<String, Step>, concurrency: usize, report: &mut PassReport) -> Closed {
+async fn apply_steps(cluster: &impl Cluster, steps: BTreeMap<String, Step>, concurrency: usize, report: &mut PassReport) -> Closed {
     let work = steps.into_iter().map(async |(pool, step)| {
-        let (recorded, performed) = perform::record_and_take(cluster, &step).await;
+        let (recorded, performed) = perform::write_history_and_apply_step(cluster, &step).await;
         (pool, step, recorded, performed)
     });
     let mut closed = Closed::new();
     let mut done = stream::iter(work).buffer_unordered(concurrency.max(1));
     while let Some((pool, step, recorded, performed)) = done.next().await {
-        summarize(&pool, &step);
+        log_step(&pool, &step);
         if let Some(error) = &step.error {
             tracing::error!(nodepool = pool, error, "failed to decide the next step of the NodePool");
-            report.count(Stage::Decide);
+            report.count_error(Stage::Decide);
         }
-        report.note(&pool, &performed);
+        report.record_errors(&pool, &performed);
         report.wake_at = soonest(report.wake_at, step.wait.until);
         let failed = step.error.is_some() || performed.failed();
         let totals = performed.totals().unwrap_or_else(|| step.assessment.totals.clone());
         match recorded {
-            Recorded::Landed => closed.extend(step.history.and_then(|entry| Some((pool.clone(), (entry.closed?, entry.history))))),
-            Recorded::Nothing => {}
-            Recorded::Failed => report.is_history_behind = true,
+            HistoryWrite::Landed => closed.extend(step.history.and_then(|entry| Some((pool.clone(), (entry.closed?, entry.history))))),
+            HistoryWrite::Nothing => {}
+            HistoryWrite::Failed => report.is_history_behind = true,
         }
         let mut assessment = *step.assessment;
         if performed.conditions.iter().any(|refusal| refusal.is(Reason::DriftNotHeld)) {
@@ -215,7 +215,7 @@ async fn take_steps(cluster: &impl Cluster, steps: BTreeMap<String, Step>, concu
 }
 
 /// Logs one line with the NodePool's action and its NodeClaim counts.
-fn summarize(pool: &str, step: &Step) {
+fn log_step(pool: &str, step: &Step) {
     let assessment = &step.assessment;
     if !assessment.governed && assessment.flights().next().is_none() {
         tracing::debug!(nodepool = pool, "no RotationPolicy matches this NodePool");
@@ -254,7 +254,7 @@ async fn write_status(cluster: &impl Cluster, view: &View, now: Time, report: &m
         }
         if let Err(failure) = cluster.write_status(&policy.name, &policy.resource_version, &status).await {
             tracing::warn!(policy = policy.name, error = %failure, "failed to update the status of the RotationPolicy");
-            report.count(Stage::Status);
+            report.count_error(Stage::Status);
             report.abort(&failure);
         }
     }
@@ -278,18 +278,18 @@ impl PassReport {
     }
 
     /// Counts one error in this stage.
-    fn count(&mut self, stage: Stage) {
+    fn count_error(&mut self, stage: Stage) {
         *self.errors.entry(stage).or_default() += 1;
     }
 
     /// Logs and counts the errors of a NodePool's writes, and records a failure that aborts the pass.
-    fn note(&mut self, pool: &str, performed: &Performed) {
+    fn record_errors(&mut self, pool: &str, performed: &Performed) {
         for error in &performed.errors {
             tracing::error!(nodepool = pool, error, "a write failed");
-            self.count(Stage::Execute);
+            self.count_error(Stage::Execute);
         }
         if let Some(failure) = &performed.aborted {
-            self.count(if matches!(failure, Failure::LeaseLost(_)) { Stage::Lease } else { Stage::Execute });
+            self.count_error(if matches!(failure, Failure::LeaseLost(_)) { Stage::Lease } else { Stage::Execute });
             self.abort(failure);
         }
     }
@@ -301,4 +301,9 @@ impl PassReport {
             self.aborted = Some(failure.clone());
         }
     }
+}
+
+#[deprecated = "renamed to `decide_with_facts`"]
+pub async fn decided(cluster: &impl Cluster, view: View, config: &Config, schedules: &Schedules) -> Look {
+    decide_with_facts(cluster, view, config, schedules).await
 }

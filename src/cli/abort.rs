@@ -11,7 +11,7 @@ use crate::{
     cluster::Cluster,
     effect::{ClaimWrite, Effect, Kind},
     kube::session::Session,
-    pass::{decided, take_step},
+    pass::{decide_with_facts, take_step},
     rotation::{context::Config, decide::schedules, step::Step},
     view::View,
 };
@@ -157,7 +157,7 @@ async fn decide(session: &Session, mut view: View, config: &Config, name: &str) 
     // Apply the request to the local copy, so that the rules plan the rollback.
     view.pools.values_mut().for_each(|pool| drop(pool.metadata.annotations.insert(keys::ABORT.into(), claims.join(","))));
     let schedules = schedules(&view, session.now());
-    let mut decision = decided(session, view, config, &schedules).await.decision;
+    let mut decision = decide_with_facts(session, view, config, &schedules).await.decision;
     match decision.steps.remove(name) {
         Some(step) => Ok(InFlight { pool, claims, step }),
         None => Err(unchanged(&decision.errors.into_values().collect::<Vec<_>>().join("; "))),

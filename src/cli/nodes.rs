@@ -19,7 +19,7 @@ use crate::{
         fleet::fleet,
         lease::{Record, freezes::freeze_all},
     },
-    pass::decided,
+    pass::decide_with_facts,
     rotation::decide::schedules,
     view::View,
 };
@@ -103,7 +103,7 @@ async fn nodes(args: &NodesArgs, reached: &Reached) -> Result<ExitCode, Ended> {
     };
     let config = reached.config(&session).await;
     let schedules = schedules(&view, session.now());
-    let mut look = decided(&session, view, &config, &schedules).await;
+    let mut look = decide_with_facts(&session, view, &config, &schedules).await;
     look.decision.steps.retain(|pool, _| only.has_pool(Some(pool)));
     let depth = |_: &str| only.claim.as_deref().map_or(Depth::All, Depth::Only);
     let mut forecasts = forecast::read(reached, &mut look, &config, depth).await;

@@ -28,7 +28,7 @@ use crate::{
         session::{Session, Terms},
         stop::{Signal, Stop},
     },
-    pass::{Look, decided},
+    pass::{Look, decide_with_facts},
     report::log::{self, LogFormat},
     rotation::{
         context::{Config, LookAhead},
@@ -159,7 +159,7 @@ impl Reached {
         let view = view?;
         let config = adjust(Config { look_ahead: LookAhead::OnlyPace, ..self.config(&session).await });
         let schedules = schedules(&view, session.now());
-        let look = decided(&session, view, &config, &schedules).await;
+        let look = decide_with_facts(&session, view, &config, &schedules).await;
         Ok((only.select(look)?, session.lease().await, config))
     }
 

@@ -23,7 +23,7 @@ use crate::{
     },
     cluster::Cluster,
     effect::Kind,
-    pass::{Look, decided},
+    pass::{Look, decide_with_facts},
     rotation::{
         decide::schedules,
         report::estimate::{Fate, LastResort, Node, Obstacle},
@@ -87,7 +87,7 @@ pub async fn rotate(args: &RotateArgs, reached: &Reached) -> Result<String, Ende
         .and_modify(|claim| drop(claim.metadata.annotations.insert(keys::ROTATE_REQUESTED.into(), to_annotation(now))));
     let config = reached.config(&session).await;
     let schedules = schedules(&view, now);
-    let mut look = decided(&session, view, &config, &schedules).await;
+    let mut look = decide_with_facts(&session, view, &config, &schedules).await;
     look.decision.steps.retain(|pool, _| shown.pool() == Some(pool));
     let forecasts = forecast::read(reached, &mut look, &config, |_| Depth::Only(name)).await;
     let change = told(&look, &forecasts, &shown).map_err(unchanged)?;

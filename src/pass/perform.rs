@@ -40,7 +40,7 @@ impl Performed {
 }
 
 /// The result of writing a NodePool's history.
-pub enum Recorded {
+pub enum HistoryWrite {
     Landed,
     /// There was nothing to add, or the API server rejected the write.
     Nothing,
@@ -49,20 +49,20 @@ pub enum Recorded {
 
 /// Writes the history of a NodePool, then applies its step. In the opposite order, the step's outcomes would change the
 /// history that was read. A failure to write the history does not block rotations.
-pub async fn record_and_take(cluster: &impl Cluster, step: &Step) -> (Recorded, Performed) {
+pub async fn write_history_and_apply_step(cluster: &impl Cluster, step: &Step) -> (HistoryWrite, Performed) {
     let Some((entry, write)) = step.history.as_ref().and_then(|entry| Some((entry, entry.write.as_ref()?))) else {
-        return (Recorded::Nothing, take_step(cluster, step).await);
+        return (HistoryWrite::Nothing, take_step(cluster, step).await);
     };
     cluster.tell(&entry.events).await;
     let written = alone(cluster, write).await;
     if written.aborted.is_some() {
-        return (Recorded::Failed, written);
+        return (HistoryWrite::Failed, written);
     }
     cluster.tell(&written.conditions).await;
     let recorded = match written.anchors {
-        _ if written.failed() => Recorded::Failed,
-        None => Recorded::Nothing,
-        Some(_) => Recorded::Landed,
+        _ if written.failed() => HistoryWrite::Failed,
+        None => HistoryWrite::Nothing,
+        Some(_) => HistoryWrite::Landed,
     };
     (recorded, written.then(take_step(cluster, step).await))
 }
@@ -78,13 +78,13 @@ pub async fn take_step(cluster: &impl Cluster, step: &Step) -> Performed {
     let mut may_start = true;
     for writes in &step.running {
         if performed.aborted.is_none() {
-            let of_rotation = perform(cluster, writes).await;
+            let of_rotation = apply_in_order(cluster, writes).await;
             may_start &= !of_rotation.is_cut_short;
             performed = performed.then(of_rotation);
         }
     }
     if let Some(start) = step.start.as_ref().filter(|_| may_start && performed.aborted.is_none()) {
-        performed = performed.then(perform(cluster, &start.command.effects).await);
+        performed = performed.then(apply_in_order(cluster, &start.command.effects).await);
     }
     for planned in step.last_writes() {
         if !performed.failed() {
@@ -100,26 +100,26 @@ pub async fn take_step(cluster: &impl Cluster, step: &Step) -> Performed {
 
 /// Applies a single write on which no other write depends. If it fails, the next pass retries it.
 pub async fn alone(cluster: &impl Cluster, planned: &Planned) -> Performed {
-    perform(cluster, [planned]).await
+    apply_in_order(cluster, [planned]).await
 }
 
 /// Applies writes in order, and stops at the first that doesn't succeed. If that one was rejected, its fallback writes
 /// are applied.
-async fn perform<'a>(cluster: &impl Cluster, effects: impl IntoIterator<Item = &'a Planned>) -> Performed {
+async fn apply_in_order<'a>(cluster: &impl Cluster, effects: impl IntoIterator<Item = &'a Planned>) -> Performed {
     let mut performed = Performed::default();
     let mut instead: &[Planned] = &[];
     for planned in effects {
-        match one(cluster, planned, &mut performed).await {
-            After::Next => continue,
-            After::Stop => {}
-            After::Instead => instead = planned.instead(),
+        match apply_write(cluster, planned, &mut performed).await {
+            Continuation::Next => continue,
+            Continuation::Stop => {}
+            Continuation::Instead => instead = planned.instead(),
         }
         performed.is_cut_short = true;
         break;
     }
     // A rejected fallback write doesn't block the others, so the anchor is always removed.
     for planned in instead {
-        if matches!(one(cluster, planned, &mut performed).await, After::Stop) {
+        if matches!(apply_write(cluster, planned, &mut performed).await, Continuation::Stop) {
             break;
         }
     }
@@ -127,7 +127,7 @@ async fn perform<'a>(cluster: &impl Cluster, effects: impl IntoIterator<Item = &
 }
 
 /// How a sequence of writes continues after one of them.
-enum After {
+enum Continuation {
     Next,
     Stop,
     /// Stop, and apply the fallback writes of the rejected one.
@@ -135,19 +135,19 @@ enum After {
 }
 
 /// Applies one write, publishes its Events, and adds its result to `performed`. Returns how to continue.
-async fn one(cluster: &impl Cluster, planned: &Planned, performed: &mut Performed) -> After {
+async fn apply_write(cluster: &impl Cluster, planned: &Planned, performed: &mut Performed) -> Continuation {
     let outcome = match cluster.apply(&planned.effect).await {
         Ok(outcome) => outcome,
         Err(failure @ Failure::Call { .. }) => {
             performed.errors.push(failure.to_string());
-            return After::Stop;
+            return Continuation::Stop;
         }
         Err(failure) => {
             performed.aborted = Some(failure);
-            return After::Stop;
+            return Continuation::Stop;
         }
     };
-    performed.see(&outcome);
+    performed.record_outcome(&outcome);
     if let (Some(report), Outcome::Landed { before, .. }) = (&planned.on_landed, &outcome) {
         match report {
             OnLanded::Events(notices) => cluster.tell(notices).await,
@@ -156,16 +156,16 @@ async fn one(cluster: &impl Cluster, planned: &Planned, performed: &mut Performe
         }
     }
     match outcome {
-        Outcome::Landed { .. } | Outcome::Already => After::Next,
+        Outcome::Landed { .. } | Outcome::Already => Continuation::Next,
         Outcome::Gone => {
             tracing::debug!("{}: not written: the object no longer exists", planned.effect);
-            if planned.gone_is_fine { After::Next } else { After::Stop }
+            if planned.gone_is_fine { Continuation::Next } else { Continuation::Stop }
         }
         Outcome::Raced(why) => {
             tracing::debug!("{}: not written: {why}", planned.effect);
-            After::Stop
+            Continuation::Stop
         }
-        Outcome::Refused { status, words } => performed.refused(planned, status, &words),
+        Outcome::Refused { status, words } => performed.record_rejection(planned, status, &words),
     }
 }
 
@@ -181,7 +181,7 @@ impl Performed {
     }
 
     /// Records the totals and anchors of the NodePool that a successful write has returned.
-    fn see(&mut self, outcome: &Outcome) {
+    fn record_outcome(&mut self, outcome: &Outcome) {
         if let Outcome::Landed { before, after: Some(Fresh::NodePool(pool)) } = outcome {
             let counted = pool.metadata.annotation(keys::TOTALS);
             if before.as_ref().is_none_or(|before| before.metadata.annotation(keys::TOTALS) != counted) {
@@ -192,14 +192,14 @@ impl Performed {
     }
 
     /// Records the Event and the error for a write that the API server rejected. Returns how to continue.
-    fn refused(&mut self, planned: &Planned, status: u16, words: &str) -> After {
+    fn record_rejection(&mut self, planned: &Planned, status: u16, words: &str) -> Continuation {
         let (refusal, after) = match &planned.on_refused {
-            OnRefused::GoOn(refusal) => (Some(refusal), After::Next),
-            OnRefused::Instead(refusal, _) => (refusal.as_ref(), After::Instead),
+            OnRefused::GoOn(refusal) => (Some(refusal), Continuation::Next),
+            OnRefused::Instead(refusal, _) => (refusal.as_ref(), Continuation::Instead),
         };
         let with_words = |event: &Notice| Notice { message: format!("{} ({status}): {words}", event.message), ..event.clone() };
         self.conditions.extend(refusal.map(with_words));
-        if let After::Next = after {
+        if let Continuation::Next = after {
             return after;
         }
         self.errors.push(format!("{}: the API server rejected the write ({status}): {words}", planned.effect.target()));

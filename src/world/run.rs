@@ -12,7 +12,7 @@ use super::{
 use crate::{
     api::time::{Time, later},
     cluster::Cluster,
-    pass::{Look, alone, decided, take_step},
+    pass::{Look, alone, decide_with_facts, take_step},
     rotation::{
         context::{Config, LookAhead},
         decide::{Schedules, schedules},
@@ -54,7 +54,7 @@ async fn note_pace_limits(world: &RefCell<World>, config: &Config) {
     let Ok(view) = client.load().await else { return };
     let schedules = schedules(&view, client.now());
     let config = Config { look_ahead: LookAhead::OnlyPace, ..config.clone() };
-    let steps = decided(&client, view, &config, &schedules).await.decision.steps;
+    let steps = decide_with_facts(&client, view, &config, &schedules).await.decision.steps;
     for pool in &mut world.borrow_mut().pools {
         let limited =
             steps.get(&pool.name).map(|step| &step.assessment).filter(|seen| seen.derivation.is_some_and(|one| one.is_pace_limited));
@@ -115,7 +115,7 @@ impl Passes {
         }
         calendar.take_if(|(day, _)| *day != now.date_naive());
         let (_, schedules) = calendar.get_or_insert_with(|| (now.date_naive(), schedules(&view, now)));
-        let Look { view, decision, .. } = decided(client, view, &self.config, schedules).await;
+        let Look { view, decision, .. } = decide_with_facts(client, view, &self.config, schedules).await;
         match kept {
             Some(kept) => kept.keep(view, &decision),
             // The world would have to copy each object that it changes while the View shares it.

@@ -24,7 +24,7 @@ use noderotation::{
     },
     cluster::{Cluster, Failure},
     effect::{Effect, Fresh, Outcome, PlaceholderWrite, Verdict, apply, rehearse},
-    pass::{PassReport, carry_out, decided},
+    pass::{PassReport, carry_out, decide_with_facts},
     policy::Policy,
     rotation::{
         context::{Config, Recording},
@@ -206,7 +206,8 @@ impl FaultyCluster {
             let schedules = self.schedules.borrow().2.clone();
             let now = self.now();
             let history = self.config.history.map(|_| Recording { last_look: self.last_look.get() });
-            let report = carry_out(self, 1, decided(self, view, &Config { history, ..self.config.clone() }, &schedules).await).await;
+            let report =
+                carry_out(self, 1, decide_with_facts(self, view, &Config { history, ..self.config.clone() }, &schedules).await).await;
             if !report.is_history_behind {
                 self.last_look.set(Some(now));
             }

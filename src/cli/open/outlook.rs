@@ -9,7 +9,7 @@ use crate::{
         screen::counted,
     },
     kube::session::Session,
-    pass::decided,
+    pass::decide_with_facts,
     rotation::{
         blockers::table::{BlockerCode, Ends},
         decide::schedules,
@@ -41,7 +41,7 @@ pub async fn of(reached: &Reached, session: &Session, mut view: View, windows: &
     }
     let config = reached.config(session).await;
     let schedules = schedules(&view, session.clock().now());
-    let mut look = decided(session, view, &config, &schedules).await;
+    let mut look = decide_with_facts(session, view, &config, &schedules).await;
     look.decision.steps.retain(|pool, _| window_of(pool).is_some());
     let forecasts = forecast::read(reached, &mut look, &config, |_| Depth::First(CHECKED)).await;
     let mut outlook = Outlook::default();

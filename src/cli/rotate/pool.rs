@@ -16,7 +16,7 @@ use crate::{
     },
     cluster::Cluster,
     effect::Kind,
-    pass::{Look, decided},
+    pass::{Look, decide_with_facts},
     rotation::{
         blockers::table::BlockerCode,
         decide::schedules,
@@ -50,7 +50,7 @@ pub async fn restart(args: &RotateArgs, reached: &Reached, name: &str) -> Result
     pool.metadata.annotations.insert(keys::RESTART_REQUESTED.into(), to_annotation(now));
     view.pools.retain(|pool, _| pool == name);
     let schedules = schedules(&view, now);
-    let mut look = decided(&session, view, config, &schedules).await;
+    let mut look = decide_with_facts(&session, view, config, &schedules).await;
     let forecasts = forecast::read(reached, &mut look, config, |_| Depth::All).await;
     let mut change = told(&look, &forecasts, name).map_err(unchanged)?;
     change.extend(earlier.map(|earlier| {

@@ -21,7 +21,7 @@ use noderotation::{
     },
     cluster::{Cluster, Failure},
     effect::{Effect, Kind, Outcome},
-    pass::{carry_out, decided},
+    pass::{carry_out, decide_with_facts},
     rotation::{
         context::Config,
         decide::{Schedules, schedules},
@@ -68,7 +68,8 @@ impl Night {
     }
 
     pub fn pass(&self) -> Assessment {
-        let pass = async { carry_out(self, 1, decided(self, self.load().await.unwrap(), &self.config, &self.schedules).await).await };
+        let pass =
+            async { carry_out(self, 1, decide_with_facts(self, self.load().await.unwrap(), &self.config, &self.schedules).await).await };
         let seen = pass.now_or_never().unwrap().pools.remove("web").map(|pool| pool.assessment).unwrap_or_default();
         assert!(!seen.unjudged);
         self.pool().schedule();

@@ -25,7 +25,7 @@ use crate::{
         clock::{Clock, TRUSTED},
         connect::{ConnectError, Target, reach, reach_with_context},
         lease::Record,
-        session::{Session, Terms},
+        session::{Session, SessionSettings},
         stop::{Signal, Stop},
     },
     pass::{Look, decide_with_facts},
@@ -86,7 +86,7 @@ pub struct Reached {
     /// The kubeconfig context from which the client was built. `None` for a Pod's own ServiceAccount.
     context: Option<String>,
     /// The namespace, time limits and stop signal of each session.
-    pub terms: Terms,
+    pub terms: SessionSettings,
     pub setup: SetupArgs,
     /// The clock shared by all sessions from [`Self::unproven`].
     clock: Arc<Clock>,
@@ -123,9 +123,9 @@ impl ReachArgs {
     }
 
     /// Returns the session settings that the flags select, with the given time limit and stop signal.
-    pub fn terms(&self, deadline: Duration, stop: &Stop) -> Terms {
+    pub fn terms(&self, deadline: Duration, stop: &Stop) -> SessionSettings {
         let request_timeout = self.connection.request_timeout;
-        Terms { namespace: self.setup.namespace.clone(), deadline, request_timeout, apart: TRUSTED, stop: stop.clone() }
+        SessionSettings { namespace: self.setup.namespace.clone(), deadline, request_timeout, apart: TRUSTED, stop: stop.clone() }
     }
 }
 

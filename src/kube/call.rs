@@ -44,7 +44,7 @@ pub type Built = Result<Request<Vec<u8>>, kube::core::request::Error>;
 
 /// The settings of a session: its namespace, time limits and signal handler.
 #[derive(Debug, Clone)]
-pub struct Terms {
+pub struct SessionSettings {
     /// The namespace of the Lease and the placeholders.
     pub namespace: String,
     /// The maximum duration of the pass. Values above 2 minutes are capped.
@@ -73,7 +73,7 @@ pub struct Api {
     pub(super) kept: Ledger,
     /// Whether this pass has waited for a controller to create a Pod. It does so once.
     pub(super) has_waited: AtomicBool,
-    pub terms: Terms,
+    pub terms: SessionSettings,
 }
 
 /// The reason why one request failed.
@@ -130,7 +130,7 @@ impl CallError {
 
     /// Returns whether the error is transient, so that a read is worth retrying. A timeout is not: it has used up its
     /// time.
-    fn is_momentary(&self) -> bool {
+    fn is_transient(&self) -> bool {
         matches!(self, Self::Status { code: 429 | 500.., .. } | Self::Broken(_))
     }
 }
@@ -150,7 +150,7 @@ impl Api {
     }
 
     /// Creates the client for a pass that starts now and does not hold the Lease yet.
-    pub fn new(client: kube::Client, terms: Terms) -> Self {
+    pub fn new(client: kube::Client, terms: SessionSettings) -> Self {
         Self {
             client,
             clock: Arc::new(Clock::local()),
@@ -177,7 +177,7 @@ impl Api {
     ) -> Result<T, CallError> {
         let (request, mut tries) = (request?, 1);
         loop {
-            self.may_go_on()?;
+            self.check_signal_and_deadline()?;
             let body = tokio::select! {
                 biased;
                 () = self.terms.stop.wait() => Err(CallError::Interrupted),
@@ -185,7 +185,7 @@ impl Api {
                 answer = self.exchange(&request, self.terms.request_timeout.unwrap_or(READ_LIMIT), bytes) => answer,
             };
             match body.and_then(|body| parse(&body)) {
-                Err(error) if error.is_momentary() && self.may_repeat(&error, tries).await => tries += 1,
+                Err(error) if error.is_transient() && self.wait_before_retry(&error, tries).await => tries += 1,
                 answer => return answer,
             }
         }
@@ -202,7 +202,7 @@ impl Api {
                 Some(_) => {}
             }
             match self.write_without_lease(Ok(request.clone())).await {
-                Err(error) if error.code() == Some(429) && self.may_repeat(&error, tries).await => tries += 1,
+                Err(error) if error.code() == Some(429) && self.wait_before_retry(&error, tries).await => tries += 1,
                 answer => return answer,
             }
         }
@@ -211,8 +211,8 @@ impl Api {
     /// Sends a write request once, without checking the Lease. It is used for the Lease itself and for operator
     /// commands. A signal or the deadline does not cancel it, because the write may be stored.
     pub async fn write_without_lease(&self, request: Built) -> Result<Bytes, CallError> {
-        self.may_go_on()?;
-        let apart = self.clock.apart();
+        self.check_signal_and_deadline()?;
+        let apart = self.clock.skew();
         if apart > self.terms.apart {
             return Err(CallError::ClocksApart(apart));
         }
@@ -221,7 +221,7 @@ impl Api {
     }
 
     /// Fails if a signal was received or the deadline has passed.
-    fn may_go_on(&self) -> Result<(), CallError> {
+    fn check_signal_and_deadline(&self) -> Result<(), CallError> {
         if self.terms.stop.requested().is_some() {
             return Err(CallError::Interrupted);
         }
@@ -229,7 +229,7 @@ impl Api {
     }
 
     /// Sleeps before a retry. Returns `false` if no retry is allowed.
-    async fn may_repeat(&self, error: &CallError, tries: u32) -> bool {
+    async fn wait_before_retry(&self, error: &CallError, tries: u32) -> bool {
         let asked = if let CallError::Status { retry_after, .. } = error { *retry_after } else { None };
         tries < TRIES && self.pause(asked.unwrap_or(PAUSE * tries)).await
     }
@@ -242,15 +242,16 @@ impl Api {
     /// Sends a request once, updates the clock from the response, and returns a successful body of at most `bytes`.
     async fn exchange(&self, request: &Request<Vec<u8>>, limit: Duration, bytes: usize) -> Result<Bytes, CallError> {
         let answer = async {
-            let response = self.client.send(request.clone().map(kube::client::Body::from)).await.map_err(|error| broken(&error))?;
+            let response =
+                self.client.send(request.clone().map(kube::client::Body::from)).await.map_err(|error| transport_error(&error))?;
             let (head, body) = response.into_parts();
             // A 5xx response may come from a proxy, which has its own clock.
             let date = head.headers.get(header::DATE).filter(|_| !head.status.is_server_error());
             if let Some(date) = date.and_then(|date| date.to_str().ok()) {
-                self.clock.hear(date);
+                self.clock.update_from_date_header(date);
             }
             let body = collect(body, bytes).await?;
-            if head.status.is_success() { Ok(body) } else { Err(refusal(head.status.as_u16(), &head.headers, &body)) }
+            if head.status.is_success() { Ok(body) } else { Err(status_error(head.status.as_u16(), &head.headers, &body)) }
         };
         tokio::time::timeout(limit, answer).await.unwrap_or(Err(CallError::Hung(limit)))
     }
@@ -272,7 +273,7 @@ async fn collect(mut body: kube::client::Body, limit: usize) -> Result<Bytes, Ca
     const SMALL: usize = 64 << 10;
     let mut whole = Vec::new();
     while let Some(frame) = body.frame().await {
-        let data = frame.map_err(|error| broken(&error))?.into_data().unwrap_or_default();
+        let data = frame.map_err(|error| transport_error(&error))?.into_data().unwrap_or_default();
         if whole.len() + data.len() > limit {
             return Err(CallError::TooLarge(limit));
         }
@@ -298,7 +299,7 @@ pub fn after(span: Duration) -> Instant {
 }
 
 /// Converts a transport error into [`CallError::Broken`], with a hint if it concerns a certificate.
-fn broken(error: &kube::Error) -> CallError {
+fn transport_error(error: &kube::Error) -> CallError {
     let words = match error {
         // The wrapper only says that there is an error.
         kube::Error::Service(cause) => chain(cause.as_ref()),
@@ -313,10 +314,13 @@ fn broken(error: &kube::Error) -> CallError {
 }
 
 /// Converts an error response into [`CallError::Status`]. The body may be a `Status` object or any text.
-fn refusal(code: u16, headers: &HeaderMap, body: &[u8]) -> CallError {
+fn status_error(code: u16, headers: &HeaderMap, body: &[u8]) -> CallError {
     let status = serde_json::from_slice::<kube::core::Status>(body).ok();
     let words = status.map(|status| status.message).filter(|message| !message.is_empty());
     let words = words.unwrap_or_else(|| String::from_utf8_lossy(body).trim().chars().take(QUOTED).collect());
     let seconds = headers.get(header::RETRY_AFTER).and_then(|value| value.to_str().ok()?.trim().parse().ok());
     CallError::Status { code, words: one_line(&words).into_owned(), retry_after: seconds.map(Duration::from_secs) }
 }
+
+#[deprecated = "renamed to `SessionSettings`"]
+pub type Terms = SessionSettings;

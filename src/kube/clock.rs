@@ -59,7 +59,7 @@ impl Clock {
     }
 
     /// Returns the absolute skew between the server's clock and the local clock at the last update.
-    pub fn apart(&self) -> TimeDelta {
+    pub fn skew(&self) -> TimeDelta {
         let reading = self.reading();
         (reading.time - reading.local).abs()
     }
@@ -73,7 +73,7 @@ impl Clock {
 
     /// Updates the clock from a `Date` header. The first header sets the clock, and later ones only move it forward. A
     /// malformed header is ignored.
-    pub fn hear(&self, date: &str) {
+    pub fn update_from_date_header(&self, date: &str) {
         let Ok(heard) = DateTime::parse_from_rfc2822(date).map(Time::from) else { return };
         let mut reading = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let now = reading.now();
@@ -101,6 +101,18 @@ impl Clock {
     }
 }
 
+impl Clock {
+    #[deprecated = "renamed to `update_from_date_header`"]
+    pub fn hear(&self, date: &str) {
+        self.update_from_date_header(date)
+    }
+
+    #[deprecated = "renamed to `skew`"]
+    pub fn apart(&self) -> TimeDelta {
+        self.skew()
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -109,10 +121,10 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn the_first_date_sets_the_clock_and_later_ones_only_move_it_forward() {
         let clock = Clock::local();
-        clock.hear("yesterday");
+        clock.update_from_date_header("yesterday");
         assert!(!clock.is_of_server());
         for (heard, now) in [("07:00:00", "07:00:00"), ("06:59:58", "07:00:00"), ("08:00:00", "08:00:00")] {
-            clock.hear(&format!("Thu, 01 Jan 1998 {heard} GMT"));
+            clock.update_from_date_header(&format!("Thu, 01 Jan 1998 {heard} GMT"));
             assert_eq!((clock.now(), clock.is_of_server()), (at(&format!("1998-01-01T{now}Z")), true));
         }
     }

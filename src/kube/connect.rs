@@ -48,7 +48,7 @@ pub enum ConnectError {
     /// Further lines would quote the file, with its credentials.
     #[error("the kubeconfig can't be used: {}", chain(.0).lines().next().unwrap_or_default())]
     Kubeconfig(KubeconfigError),
-    #[error("{}", no_context(.name, .known))]
+    #[error("{}", context_error_message(.name, .known))]
     Context { name: String, known: Vec<String> },
     #[error("the server address {0} must start with https:// or http:// and include a host")]
     Server(Uri),
@@ -65,7 +65,7 @@ pub enum ConnectError {
 }
 
 /// Returns the error message for an unknown or unset context, which lists the `known` ones.
-fn no_context(name: &str, known: &[String]) -> String {
+fn context_error_message(name: &str, known: &[String]) -> String {
     let known = if known.is_empty() { "none".into() } else { known.join(", ") };
     match name {
         "" => format!("the kubeconfig has no current context: set --context; available contexts: {known}"),
@@ -103,13 +103,14 @@ pub async fn reach_with_context(target: &Target) -> Result<(Client, Uri, Option<
     if let Some(user) = &target.impersonate {
         config.auth_info.impersonate = Some(user.clone());
     }
-    check(&config)?;
+    validate_config(&config)?;
     // Only `call` knows which requests are safe to retry.
     config.default_retry = false;
     let agent = HeaderValue::from_static(concat!("noderotation/", env!("CARGO_PKG_VERSION")));
     config.headers.push((header::USER_AGENT, agent));
     let server = config.cluster_url.clone();
-    let client = if config.proxy_url.is_some() { ClientBuilder::try_from(config).map(ClientBuilder::build) } else { prompt(config) };
+    let client =
+        if config.proxy_url.is_some() { ClientBuilder::try_from(config).map(ClientBuilder::build) } else { client_with_nodelay(config) };
     match client {
         Ok(client) => Ok((client, server, context)),
         Err(cause) => Err(ConnectError::Client { server, cause: Box::new(cause) }),
@@ -118,7 +119,7 @@ pub async fn reach_with_context(target: &Target) -> Result<(Client, Uri, Option<
 
 /// Builds a client with `TCP_NODELAY`. The client library leaves Nagle's algorithm on, so the first request of every
 /// connection would wait for a delayed ACK, which takes 40 ms.
-fn prompt(config: Config) -> kube::Result<Client> {
+fn client_with_nodelay(config: Config) -> kube::Result<Client> {
     let mut connector = HttpConnector::new();
     connector.enforce_http(false);
     connector.set_nodelay(true);
@@ -141,7 +142,7 @@ pub fn of_own_pod(target: &Target) -> Option<Config> {
 
 /// Returns the name of the selected kubeconfig context, for messages, or "of this Pod" if there is none.
 pub fn cluster_name(target: &Target) -> String {
-    let current = || read(target.kubeconfig.as_deref()).ok()?.current_context;
+    let current = || read_kubeconfig(target.kubeconfig.as_deref()).ok()?.current_context;
     let context = target.context.clone().or_else(current).filter(|_| of_own_pod(target).is_none());
     context.unwrap_or_else(|| "of this Pod".into())
 }
@@ -159,10 +160,10 @@ async fn configure(target: &Target) -> Result<(Config, Option<String>), ConnectE
 }
 
 /// Reads the kubeconfig from `path`, or else from the files of `$KUBECONFIG`, or else from `~/.kube/config`.
-fn read(path: Option<&Path>) -> Result<Kubeconfig, ConnectError> {
+fn read_kubeconfig(path: Option<&Path>) -> Result<Kubeconfig, ConnectError> {
     match (path, std::env::var_os("KUBECONFIG").filter(|paths| !paths.is_empty())) {
         (Some(path), _) => Ok(Kubeconfig::read_from(path)?),
-        (None, Some(paths)) => merged(&paths),
+        (None, Some(paths)) => merge_kubeconfigs(&paths),
         (None, None) => Ok(Kubeconfig::read()?),
     }
 }
@@ -170,19 +171,19 @@ fn read(path: Option<&Path>) -> Result<Kubeconfig, ConnectError> {
 /// Returns the kubeconfig contexts that match the patterns in `names`, where `*` matches any text. Fails if a pattern
 /// matches no context.
 pub fn contexts(kubeconfig: Option<&Path>, names: &[String]) -> Result<BTreeSet<String>, ConnectError> {
-    let known = Vec::from_iter(read(kubeconfig)?.contexts.into_iter().map(|context| context.name));
+    let known = Vec::from_iter(read_kubeconfig(kubeconfig)?.contexts.into_iter().map(|context| context.name));
     let mut found = BTreeSet::new();
     for name in names {
-        if !known.iter().any(|context| fits(name, context)) {
+        if !known.iter().any(|context| matches_pattern(name, context)) {
             return Err(ConnectError::Context { name: name.clone(), known });
         }
-        found.extend(known.iter().filter(|context| fits(name, context)).cloned());
+        found.extend(known.iter().filter(|context| matches_pattern(name, context)).cloned());
     }
     Ok(found)
 }
 
 /// Returns whether `name` matches a pattern in which `*` stands for any text.
-fn fits(pattern: &str, name: &str) -> bool {
+fn matches_pattern(pattern: &str, name: &str) -> bool {
     let Some((head, tail)) = pattern.split_once('*') else { return pattern == name };
     let (middle, last) = tail.rsplit_once('*').unwrap_or(("", tail));
     let inner = name.strip_prefix(head).and_then(|rest| rest.strip_suffix(last));
@@ -192,7 +193,7 @@ fn fits(pattern: &str, name: &str) -> bool {
 /// Returns the configuration of the selected kubeconfig context, the `proxy-url` of its cluster, and the context's
 /// name.
 async fn from_kubeconfig(target: &Target) -> Result<(Config, Option<String>, String), ConnectError> {
-    let mut kubeconfig = read(target.kubeconfig.as_deref())?;
+    let mut kubeconfig = read_kubeconfig(target.kubeconfig.as_deref())?;
     let name = target.context.clone().or_else(|| kubeconfig.current_context.clone()).unwrap_or_default();
     let Some(context) = kubeconfig.contexts.iter().find(|context| context.name == name) else {
         let known = kubeconfig.contexts.into_iter().map(|context| context.name).collect();
@@ -205,7 +206,7 @@ async fn from_kubeconfig(target: &Target) -> Result<(Config, Option<String>, Str
     if let Some(NamedCluster { cluster: Some(cluster), .. }) = kubeconfig.clusters.iter_mut().find(|one| one.name == context.cluster) {
         let has_authority = cluster.certificate_authority.is_some() || cluster.certificate_authority_data.is_some();
         let has_tls = has_certificate || has_authority || cluster.insecure_skip_tls_verify == Some(true);
-        cluster.server = cluster.server.as_deref().map(|server| address(server, has_tls));
+        cluster.server = cluster.server.as_deref().map(|server| normalize_server_url(server, has_tls));
         proxy = cluster.proxy_url.clone().filter(|proxy| !proxy.is_empty());
     }
     let options = KubeConfigOptions { context: Some(name.clone()), ..KubeConfigOptions::default() };
@@ -216,7 +217,7 @@ async fn from_kubeconfig(target: &Target) -> Result<(Config, Option<String>, Str
 
 /// Returns the server's URL with the scheme that `kubectl` assumes. A user name and password are removed: they are
 /// never sent, and errors would show them.
-fn address(server: &str, has_tls: bool) -> String {
+fn normalize_server_url(server: &str, has_tls: bool) -> String {
     let (scheme, rest) = server.split_once("://").unwrap_or((if has_tls { "https" } else { "http" }, server));
     // A path may hold an @, and a password a slash.
     let first = rest.split('/').next().unwrap_or_default();
@@ -246,7 +247,7 @@ fn trimmed(token: &str) -> Option<SecretString> {
 
 /// Reads and merges the kubeconfig files of `$KUBECONFIG`. As in `kubectl`, missing files are skipped, unless all are
 /// missing.
-fn merged(paths: &OsStr) -> Result<Kubeconfig, ConnectError> {
+fn merge_kubeconfigs(paths: &OsStr) -> Result<Kubeconfig, ConnectError> {
     let (mut merged, mut missing) = (None, Vec::new());
     for path in std::env::split_paths(paths).filter(|path| !path.as_os_str().is_empty()) {
         match Kubeconfig::read_from(&path).map_err(ConnectError::from) {
@@ -276,7 +277,7 @@ fn env_proxy(server: &Uri, env: impl Fn(&str) -> Option<String>) -> Option<Strin
 
 /// Validates a client configuration. Rejects values on which the client library would panic or print a password, and
 /// credentials that would leave this machine without TLS.
-fn check(config: &Config) -> Result<(), ConnectError> {
+fn validate_config(config: &Config) -> Result<(), ConnectError> {
     let (server, AuthInfo { token, token_file, username, password, auth_provider, .. }) = (&config.cluster_url, &config.auth_info);
     let host = server.host().unwrap_or_default();
     if !matches!(server.scheme_str(), Some("http" | "https")) || host.is_empty() {
@@ -328,7 +329,7 @@ mod tests {
         let contexts = |names: [&str; 2]| names.map(|name| format!("{{name: {name}, context: {{cluster: c, user: u}}}}")).join(", ");
         std::fs::write(path("one"), format!("current-context: ''\ncontexts: [{}]", contexts(["blue", "green"]))).unwrap();
         std::fs::write(path("two"), format!("current-context: red\ncontexts: [{}]", contexts(["green", "red"]))).unwrap();
-        let read = |names: &[&str]| merged(&std::env::join_paths(names.iter().map(|name| path(name))).unwrap());
+        let read = |names: &[&str]| merge_kubeconfigs(&std::env::join_paths(names.iter().map(|name| path(name))).unwrap());
         let all = read(&["gone", "one", "two"]).unwrap();
         assert_eq!(all.contexts.iter().map(|context| context.name.as_str()).collect::<Vec<_>>(), ["blue", "green", "red"]);
         assert_eq!(all.current_context.as_deref(), Some("red"));
@@ -369,7 +370,7 @@ mod tests {
         let judged = |server, user, proxy: Option<_>| {
             let mut config = Config::new(Uri::from_static(server));
             (config.auth_info, config.proxy_url) = (serde_saphyr::from_str(user).unwrap(), proxy.map(Uri::from_static));
-            check(&config)
+            validate_config(&config)
         };
         let (token, oidc) = ("token: t", "auth-provider: {name: oidc, config: {id-token: t}}");
         for (server, user) in [("https://api", token), ("http://127.0.0.1:8001", token), ("http://api", "{}")] {
@@ -386,11 +387,11 @@ mod tests {
 
     #[test]
     fn an_address_gets_a_scheme_and_loses_its_password() {
-        assert_eq!(address("api:8080", false), "http://api:8080");
+        assert_eq!(normalize_server_url("api:8080", false), "http://api:8080");
         for server in ["api:6443", "https://me:secret@api:6443", "me:se/cr@et@api:6443"] {
-            assert_eq!(address(server, true), "https://api:6443");
+            assert_eq!(normalize_server_url(server, true), "https://api:6443");
         }
-        assert_eq!(address("https://api:6443/me@blue", false), "https://api:6443/me@blue");
+        assert_eq!(normalize_server_url("https://api:6443/me@blue", false), "https://api:6443/me@blue");
     }
 
     #[cfg(target_os = "linux")]
@@ -406,7 +407,7 @@ mod tests {
         tls::choose_provider();
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let server = listener.local_addr().unwrap();
-        let client = prompt(Config::new(format!("http://{server}").parse().unwrap())).unwrap();
+        let client = client_with_nodelay(Config::new(format!("http://{server}").parse().unwrap())).unwrap();
         // Nobody answers: the connection stays.
         let asked = tokio::spawn(async move { client.apiserver_version().await });
         let this = pidfd_open(getpid(), PidfdFlags::empty()).unwrap();

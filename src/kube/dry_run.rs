@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use super::{
     call::{Api, CallError},
-    execute::{Mode, fresh, read, request, without_label},
+    execute::{Mode, parse_object, read, request, without_label},
 };
 use crate::{
     effect::{Effect, Fresh, Target, Verdict, rehearse as judge},
@@ -42,9 +42,9 @@ pub async fn rehearse(api: &Api, pass: &str, effect: &Effect, mut known: Option<
             Verdict::Gone => return Answer::Unknown(format!("{target} does not exist")),
             write => write,
         };
-        let mut answer = ask(api, &target, &verdict).await;
+        let mut answer = send_dry_run(api, &target, &verdict).await;
         if let (Ok(Answer::Refused { .. }), Some(plain)) = (&answer, without_label(&verdict)) {
-            answer = ask(api, &target, &plain).await;
+            answer = send_dry_run(api, &target, &plain).await;
         }
         match answer {
             Ok(answer) => return answer,
@@ -55,16 +55,16 @@ pub async fn rehearse(api: &Api, pass: &str, effect: &Effect, mut known: Option<
 }
 
 /// Sends one dry run, and classifies the response. Returns `Err` on a conflict.
-async fn ask(api: &Api, target: &Target, verdict: &Verdict) -> Result<Answer, String> {
+async fn send_dry_run(api: &Api, target: &Target, verdict: &Verdict) -> Result<Answer, String> {
     let (verb, request) = request(target, verdict, Mode::DryRun);
     let attempted = format!("{verb} {target} (dry run)");
     let creates = matches!(verdict, Verdict::Create(_));
     match api.read(request).await {
         // A webhook may mutate a new object, so the result of a create is returned.
-        Ok(body) => Ok(Answer::Agreed { after: if creates { after(target, &body) } else { None } }),
+        Ok(body) => Ok(Answer::Agreed { after: if creates { parse_returned_object(target, &body) } else { None } }),
         Err(CallError::Status { code: 409, words, .. }) => Err(words),
         Err(CallError::Status { code: 404, words, .. }) if !creates => Ok(Answer::Unknown(format!("{attempted}: {words}"))),
-        Err(CallError::Status { code: status @ 400..=500, words, .. }) if is_about_the_write(status, &words) => {
+        Err(CallError::Status { code: status @ 400..=500, words, .. }) if would_reject_real_write(status, &words) => {
             Ok(Answer::Refused { status, words })
         }
         Err(error) => Ok(Answer::Unknown(error.failure(&attempted).to_string())),
@@ -72,18 +72,18 @@ async fn ask(api: &Api, target: &Target, verdict: &Verdict) -> Result<Answer, St
 }
 
 /// Parses the object that a dry run has returned; `None` if it is malformed, or a proxy returned a `Status` instead.
-fn after(target: &Target, body: &Bytes) -> Option<Box<Fresh>> {
+fn parse_returned_object(target: &Target, body: &Bytes) -> Option<Box<Fresh>> {
     let answer: Value = serde_json::from_slice(body).ok()?;
     if answer["kind"] == "Status" {
         return None;
     }
-    fresh(target.kind, body).ok().map(Box::new)
+    parse_object(target.kind, body).ok().map(Box::new)
 }
 
 /// Returns whether an error means that the real write would also be rejected. It doesn't if only the dry run is
 /// rejected, or the cause is the credentials (401) or the server's load (408, 429). It does for the 500 that the API
 /// server returns if a required webhook is unreachable.
-fn is_about_the_write(status: u16, words: &str) -> bool {
+fn would_reject_real_write(status: u16, words: &str) -> bool {
     let squeezed: String = words.to_lowercase().chars().filter(|character| character.is_alphanumeric()).collect();
     let is_of_a_webhook = squeezed.contains("failedcallingwebhook");
     !matches!(status, 401 | 408 | 429) && (status < 500 || is_of_a_webhook) && !squeezed.contains("dryrun")

@@ -39,7 +39,7 @@ const AT_ONCE: usize = 4;
 
 /// Publishes the Events of one pass.
 #[derive(Debug, Default)]
-pub struct Teller {
+pub struct EventPublisher {
     /// The `reportingInstance` of Events.
     instance: String,
     pass: String,
@@ -49,20 +49,20 @@ pub struct Teller {
     refusal: OnceCell<String>,
 }
 
-impl Teller {
+impl EventPublisher {
     pub fn new(instance: &str, pass: &str) -> Self {
         Self { instance: instance.into(), pass: pass.into(), ..Self::default() }
     }
 
     /// Logs all notices, then creates the Events that don't exist yet. The log must not depend on Events, because
     /// another client may have created one with the same name.
-    pub async fn tell(&self, api: &Api, notices: &[Notice]) {
+    pub async fn publish(&self, api: &Api, notices: &[Notice]) {
         let now = api.clock.now();
-        let named = notices.iter().enumerate().map(|(index, notice)| (name(notice, &self.pass, now, index), notice));
+        let named = notices.iter().enumerate().map(|(index, notice)| (event_name(notice, &self.pass, now, index), notice));
         let named: BTreeMap<String, &Notice> = named.collect();
         named.values().for_each(|notice| log(notice));
         let lasts = notices.iter().any(|notice| notice.lasting == Lasting::Condition);
-        let said = if lasts { self.names.get_or_init(|| already_said(api)).await.clone() } else { BTreeSet::new() };
+        let said = if lasts { self.names.get_or_init(|| existing_event_names(api)).await.clone() } else { BTreeSet::new() };
         let due = named.into_iter().filter(|(name, _)| !said.contains(name));
         stream::iter(due).for_each_concurrent(AT_ONCE, |(name, notice)| self.write(api, name, notice, now)).await;
     }
@@ -70,11 +70,11 @@ impl Teller {
     /// Creates the Event for a notice. An existing Event is not an error, and other failures are only logged.
     async fn write(&self, api: &Api, name: String, notice: &Notice, now: Time) {
         let attempted = format!("create Event {} for {} {}", notice.reason, notice.regarding.kind, notice.regarding.name);
-        match api.write(create(&events(namespace(notice)), &event(&name, notice, &self.instance, now))).await {
+        match api.write(create(&events(namespace(notice)), &build_event(&name, notice, &self.instance, now))).await {
             Err(error) if error.code() != Some(409) => {
                 // A rejection in a tenant's namespace may come from its admission policies rather than from RBAC.
                 if notice.regarding.namespace.is_none() {
-                    self.note(&error);
+                    self.remember_if_forbidden(&error);
                 }
                 tracing::warn!("{}", error.failure(&attempted));
             }
@@ -87,15 +87,15 @@ impl Teller {
     pub async fn refusal(&self, api: &Api, before: bool) -> Option<String> {
         if before && !self.refusal.initialized() {
             let request = Request::new(events(NAMESPACE)).create(&PostParams { dry_run: true, field_manager: None }, b"{}".into());
-            api.write(request).await.err().inspect(|error| self.note(error));
+            api.write(request).await.err().inspect(|error| self.remember_if_forbidden(error));
         }
         self.refusal.get().cloned()
     }
 
     /// Remembers the error if it is the first HTTP 403.
-    fn note(&self, error: &CallError) {
+    fn remember_if_forbidden(&self, error: &CallError) {
         if error.code() == Some(403) {
-            let _ = self.refusal.set(cut(&error.to_string(), NOTE));
+            let _ = self.refusal.set(truncate_with_ellipsis(&error.to_string(), NOTE));
         }
     }
 }
@@ -111,13 +111,13 @@ fn log(Notice { regarding, pool, reason, kind, message, .. }: &Notice) {
 /// Returns a size-limited list request for the Events in `default` that match a field selector. Tenants can create
 /// Events there, too.
 pub fn list(fields: String) -> List {
-    List::of("Event", events(NAMESPACE)).where_field(fields).limited(format!("namespace {NAMESPACE}"), PAGE)
+    List::new("Event", events(NAMESPACE)).with_field_selector(fields).limited(format!("namespace {NAMESPACE}"), PAGE)
 }
 
 /// Returns the names of noderotation's Events that still exist. It is empty if listing fails: duplicates are then
 /// rejected when they are created.
-async fn already_said(api: &Api) -> BTreeSet<String> {
-    let list = list(format!("reportingController={REPORTING_CONTROLLER}")).metadata();
+async fn existing_event_names(api: &Api) -> BTreeSet<String> {
+    let list = list(format!("reportingController={REPORTING_CONTROLLER}")).metadata_only();
     match list.read(api, |raw| json::direct::<Node>(raw).map(|event| event.metadata.name)).await {
         Ok(listed) => listed.items.into_iter().collect(),
         Err(failure) => {
@@ -133,14 +133,14 @@ fn namespace(notice: &Notice) -> &str {
 }
 
 /// Builds the Event object for a notice.
-fn event(name: &str, notice: &Notice, instance: &str, now: Time) -> Value {
+fn build_event(name: &str, notice: &Notice, instance: &str, now: Time) -> Value {
     let mut event = json!({
         "apiVersion": "events.k8s.io/v1",
         "kind": "Event",
         "metadata": {"name": name, "namespace": namespace(notice)},
         "eventTime": to_micro(now),
         "reportingController": REPORTING_CONTROLLER,
-        "reportingInstance": cut(instance, INSTANCE),
+        "reportingInstance": truncate_with_ellipsis(instance, INSTANCE),
         "action": match notice.lasting { Lasting::Transition => "Rotate", Lasting::Condition => "Assess" },
         "reason": notice.reason,
         "type": match notice.kind { Kind::Normal => "Normal", Kind::Warning => "Warning" },
@@ -150,7 +150,7 @@ fn event(name: &str, notice: &Notice, instance: &str, now: Time) -> Value {
             "name": notice.regarding.name,
             "uid": notice.regarding.uid,
         },
-        "note": cut(&notice.message, NOTE),
+        "note": truncate_with_ellipsis(&notice.message, NOTE),
     });
     if let Some(namespace) = &notice.regarding.namespace {
         event["regarding"]["apiVersion"] = json!("apps/v1");
@@ -161,7 +161,7 @@ fn event(name: &str, notice: &Notice, instance: &str, now: Time) -> Value {
 
 /// Returns the name of a notice's Event. It is stable for a condition, and unique for each transition. Expirations also
 /// have a stable name, because two passes may both observe one.
-fn name(notice: &Notice, pass: &str, now: Time, index: usize) -> String {
+fn event_name(notice: &Notice, pass: &str, now: Time, index: usize) -> String {
     let (regarding, reason) = (&notice.regarding, notice.reason);
     let identity = if regarding.uid.is_empty() { format!("{}/{}", regarding.kind, regarding.name) } else { regarding.uid.clone() };
     let parts = match notice.lasting {
@@ -173,18 +173,28 @@ fn name(notice: &Notice, pass: &str, now: Time, index: usize) -> String {
     };
     // The lengths distinguish ("a", "bc") from ("ab", "c").
     let digest = parts.iter().fold(Sha256::new(), |hash, part| hash.chain_update(part.len().to_be_bytes()).chain_update(part));
-    let stem = cut_at(&regarding.name, NAME).trim_end_matches(|last: char| !last.is_ascii_alphanumeric());
+    let stem = truncate_at_char_boundary(&regarding.name, NAME).trim_end_matches(|last: char| !last.is_ascii_alphanumeric());
     format!("{stem}.{:.16x}", digest.finalize())
 }
 
 /// Truncates the text to at most `bytes`, ending it with `…` if it is shortened.
-fn cut(text: &str, bytes: usize) -> String {
-    if text.len() <= bytes { text.to_owned() } else { format!("{}…", cut_at(text, bytes - '…'.len_utf8())) }
+fn truncate_with_ellipsis(text: &str, bytes: usize) -> String {
+    if text.len() <= bytes { text.to_owned() } else { format!("{}…", truncate_at_char_boundary(text, bytes - '…'.len_utf8())) }
 }
 
 /// Returns the longest prefix of at most `bytes` that ends at a character boundary.
-fn cut_at(text: &str, bytes: usize) -> &str {
+fn truncate_at_char_boundary(text: &str, bytes: usize) -> &str {
     &text[..text.floor_char_boundary(bytes)]
+}
+
+#[deprecated = "renamed to `EventPublisher`"]
+pub type Teller = EventPublisher;
+
+impl EventPublisher {
+    #[deprecated = "renamed to `publish`"]
+    pub async fn tell(&self, api: &Api, notices: &[Notice]) {
+        self.publish(api, notices).await
+    }
 }
 
 #[cfg(test)]

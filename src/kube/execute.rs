@@ -2,7 +2,7 @@
 //!
 //! Every write is conditional: a patch on the resource version, a delete on UID and version, a create on absence. So it
 //! can be resent if its response was lost. If the object is then in the desired state, either this pass or another
-//! client has written it. [`Doubt`] determines which.
+//! client has written it. [`UncertainWrite`] determines which.
 
 use bytes::Bytes;
 use kube::{
@@ -31,11 +31,11 @@ const UNCLEAR_PAUSE: std::time::Duration = std::time::Duration::from_millis(200)
 /// The result of sending one write: a definite outcome, or a conflict or lost response.
 enum Sent {
     Clear(Outcome),
-    Doubtful(Doubt),
+    Doubtful(UncertainWrite),
 }
 
 /// A write that may have been stored, although its response was a conflict or never arrived.
-struct Doubt {
+struct UncertainWrite {
     before: Option<Fresh>,
     /// The UID that it deletes.
     deletes: Option<String>,
@@ -49,14 +49,14 @@ struct Doubt {
 /// row count as a lost race, not as a failure.
 pub async fn perform(api: &Api, pass: &str, effect: &Effect) -> Result<Outcome, Failure> {
     let target = &effect.target();
-    let mut doubt: Option<Doubt> = None;
+    let mut doubt: Option<UncertainWrite> = None;
     for _ in 0..JUDGEMENTS {
         let fresh = read(api, target).await?;
-        if let Some(outcome) = doubt.as_ref().and_then(|doubt| doubt.deleted(fresh.as_ref())) {
+        if let Some(outcome) = doubt.as_ref().and_then(|doubt| doubt.outcome_if_deleted(fresh.as_ref())) {
             return Ok(outcome);
         }
         let verdict = match apply(effect, fresh.as_ref(), pass) {
-            Verdict::Already => return Ok(already(pass, fresh, doubt)),
+            Verdict::Already => return Ok(outcome_if_in_desired_state(pass, fresh, doubt)),
             Verdict::NotMine(why) => return Ok(Outcome::Raced(why)),
             Verdict::Gone => return Ok(Outcome::Gone),
             write => write,
@@ -64,9 +64,9 @@ pub async fn perform(api: &Api, pass: &str, effect: &Effect) -> Result<Outcome, 
         if let Some(doubt) = doubt.take_if(|doubt| doubt.lost >= UNCLEAR_TRIES) {
             return Err(doubt.failure());
         }
-        let new = match write_if_need_be_without_label(api, target, verdict, fresh).await? {
+        let new = match write_with_label_fallback(api, target, verdict, fresh).await? {
             Sent::Clear(outcome) => return Ok(outcome),
-            Sent::Doubtful(new) => new.after(doubt.take()),
+            Sent::Doubtful(new) => new.merge_with_earlier(doubt.take()),
         };
         api.pause(UNCLEAR_PAUSE * new.lost).await;
         doubt = Some(new);
@@ -83,7 +83,7 @@ pub async fn perform(api: &Api, pass: &str, effect: &Effect) -> Result<Outcome, 
 /// Returns the outcome for an object that is already in the desired state: `Landed` if this pass wrote it, else
 /// `Already`. A NodePool or NodeClaim records its writer. Other objects count as written by this pass if a response was
 /// lost, or if a Pod did not exist before.
-fn already(pass: &str, fresh: Option<Fresh>, doubt: Option<Doubt>) -> Outcome {
+fn outcome_if_in_desired_state(pass: &str, fresh: Option<Fresh>, doubt: Option<UncertainWrite>) -> Outcome {
     let (Some(found), Some(doubt)) = (&fresh, doubt) else { return Outcome::Already };
     let ours = match found {
         Fresh::NodePool(_) | Fresh::NodeClaim(_) => found.meta().is_signed(pass),
@@ -94,7 +94,7 @@ fn already(pass: &str, fresh: Option<Fresh>, doubt: Option<Doubt>) -> Outcome {
 }
 
 /// Sends a write. If the API server rejects a patch that includes a label, sends it again without the label.
-async fn write_if_need_be_without_label(api: &Api, target: &Target, verdict: Verdict, before: Option<Fresh>) -> Result<Sent, Failure> {
+async fn write_with_label_fallback(api: &Api, target: &Target, verdict: Verdict, before: Option<Fresh>) -> Result<Sent, Failure> {
     let Some(plain) = without_label(&verdict) else { return write(api, target, verdict, before).await };
     match write(api, target, verdict, before.clone()).await? {
         Sent::Clear(Outcome::Refused { .. }) if plain == Verdict::Already => Ok(Sent::Clear(Outcome::Already)),
@@ -116,7 +116,7 @@ async fn write(api: &Api, target: &Target, verdict: Verdict, before: Option<Fres
     let attempted = format!("{verb} {target}");
     let error = match api.write(request).await {
         Ok(body) => {
-            let after = after(target, deletes.is_some(), &body).map_err(|why| Failure::Call { attempted, why })?;
+            let after = parse_write_response(target, deletes.is_some(), &body).map_err(|why| Failure::Call { attempted, why })?;
             return Ok(Sent::Clear(Outcome::landed(before, after)));
         }
         Err(error) => error,
@@ -127,27 +127,27 @@ async fn write(api: &Api, target: &Target, verdict: Verdict, before: Option<Fres
         // Another client has deleted it, or a proxy delivered this request twice.
         CallError::Status { code: 404, .. } if deletes.is_some() => Ok(Sent::Clear(Outcome::landed(before, None))),
         CallError::Status { code: 404, .. } if !creates => Ok(Sent::Clear(Outcome::Gone)),
-        CallError::Status { code: 409, words, .. } => Ok(Sent::Doubtful(Doubt { before, deletes, lost, attempted, why: words })),
+        CallError::Status { code: 409, words, .. } => Ok(Sent::Doubtful(UncertainWrite { before, deletes, lost, attempted, why: words })),
         // The credentials or the server's load are the reason, not this write.
         CallError::Status { code: 401 | 429, .. } => Err(error.failure(&attempted)),
         CallError::Status { code: status @ 400..500, words, .. } if lost == 0 => Ok(Sent::Clear(Outcome::Refused { status, words })),
-        error if lost > 0 => Ok(Sent::Doubtful(Doubt { before, deletes, lost, attempted, why: error.to_string() })),
+        error if lost > 0 => Ok(Sent::Doubtful(UncertainWrite { before, deletes, lost, attempted, why: error.to_string() })),
         error => Err(error.failure(&attempted)),
     }
 }
 
 /// Parses the object in the response to a write. Returns `None` if a delete did not return the object.
-fn after(target: &Target, deleted: bool, body: &Bytes) -> Result<Option<Fresh>, String> {
+fn parse_write_response(target: &Target, deleted: bool, body: &Bytes) -> Result<Option<Fresh>, String> {
     if deleted {
         let answer: Value = serde_json::from_slice(body).unwrap_or_default();
         if answer["metadata"]["name"].as_str() != Some(&target.name) || answer["kind"] == "Status" {
             return Ok(None);
         }
     }
-    fresh(target.kind, body).map(Some).map_err(|why| format!("the write succeeded, but its response can't be parsed: {why}"))
+    parse_object(target.kind, body).map(Some).map_err(|why| format!("the write succeeded, but its response can't be parsed: {why}"))
 }
 
-impl Doubt {
+impl UncertainWrite {
     /// Converts the write's last error into a failure.
     fn failure(self) -> Failure {
         Failure::Call { attempted: self.attempted, why: self.why }
@@ -155,7 +155,7 @@ impl Doubt {
 
     /// Returns `Landed` if this write is a delete that took effect: the object is gone, has another UID, or is
     /// terminating.
-    fn deleted(&self, found: Option<&Fresh>) -> Option<Outcome> {
+    fn outcome_if_deleted(&self, found: Option<&Fresh>) -> Option<Outcome> {
         let uid = self.deletes.as_ref()?;
         let ours = found.map(Fresh::meta).filter(|meta| meta.uid == *uid);
         match ours {
@@ -167,7 +167,7 @@ impl Doubt {
 
     /// Merges this write with an earlier one whose response was lost. That one may have been stored, so its `before` is
     /// kept.
-    fn after(self, earlier: Option<Self>) -> Self {
+    fn merge_with_earlier(self, earlier: Option<Self>) -> Self {
         match earlier {
             Some(earlier) if earlier.lost > 0 => Self { lost: self.lost + earlier.lost, before: earlier.before, ..self },
             _ => self,
@@ -185,14 +185,14 @@ pub async fn read(api: &Api, target: &Target) -> Result<Option<Fresh>, Failure> 
     }
     let attempted = format!("get {target}");
     match api.read(get(&collection(target), &target.name)).await {
-        Ok(body) => fresh(target.kind, &body).map(Some).map_err(|why| Failure::Call { attempted, why: why.to_string() }),
+        Ok(body) => parse_object(target.kind, &body).map(Some).map_err(|why| Failure::Call { attempted, why: why.to_string() }),
         Err(error) if error.code() == Some(404) => Ok(None),
         Err(error) => Err(error.failure(&attempted)),
     }
 }
 
 /// Parses a response body as an object of this kind.
-pub fn fresh(kind: Kind, body: &Bytes) -> Result<Fresh, Unreadable> {
+pub fn parse_object(kind: Kind, body: &Bytes) -> Result<Fresh, Unreadable> {
     Ok(match kind {
         Kind::NodePool => Fresh::NodePool(json::direct(body)?),
         Kind::NodeClaim => Fresh::NodeClaim(json::direct(body)?),
@@ -232,7 +232,7 @@ pub fn request(target: &Target, verdict: &Verdict, mode: Mode) -> (&'static str,
                 ..DeleteParams::default()
             };
             let request = resource.delete(&target.name, &params);
-            ("delete", if dry_run { request.and_then(in_address) } else { request })
+            ("delete", if dry_run { request.and_then(add_dry_run_to_url) } else { request })
         }
         Verdict::Already | Verdict::NotMine(_) | Verdict::Gone => ("get", get(&collection(target), &target.name)),
     }
@@ -240,7 +240,7 @@ pub fn request(target: &Target, verdict: &Verdict, mode: Mode) -> (&'static str,
 
 /// Adds `dryRun=All` to the request's URL. Otherwise a proxy that drops the body of a DELETE would turn the dry run
 /// into a real deletion.
-fn in_address(mut request: http::Request<Vec<u8>>) -> Built {
+fn add_dry_run_to_url(mut request: http::Request<Vec<u8>>) -> Built {
     let address = format!("{}{}dryRun=All", request.uri(), if request.uri().query().is_none() { "?" } else { "&" });
     *request.uri_mut() = address.parse().map_err(|error: http::uri::InvalidUri| kube::core::request::Error::BuildRequest(error.into()))?;
     Ok(request)

@@ -14,10 +14,10 @@ use super::{
     call::Api,
     dry_run::rehearse,
     execute,
-    limits::weight,
+    limits::estimate_memory,
     list::{List, Listed},
-    resource::{NODES, PODS, budgets, events},
-    workloads::{self, Found},
+    resource::{NODES, PODS, events, pod_disruption_budgets},
+    workloads::{self, ListedPods},
 };
 use crate::{
     api::{
@@ -56,8 +56,8 @@ pub async fn read(api: &Api, pass: &str, view: &mut View, needs: &BTreeSet<Need>
     known.facts.volumes.keys().for_each(|(namespace, _)| *volumes.entry(namespace).or_default() += 1);
     let singles = needs.iter().filter(|need| !matches!(need, Need::PodsOf(_)));
     let answers = stream::iter(singles).map(|need| {
-        let allowed = allows(api, need, &mut volumes);
-        async move { (need, if let Err(why) = allowed { Err(why) } else { answer(api, pass, need, known).await }) }
+        let allowed = check_read_limits(api, need, &mut volumes);
+        async move { (need, if let Err(why) = allowed { Err(why) } else { read_fact(api, pass, need, known).await }) }
     });
     let answers: Vec<_> = answers.buffer_unordered(AT_ONCE).collect().await;
     for (need, answer) in answers {
@@ -82,7 +82,7 @@ async fn read_again_if_lacking(api: &Api, view: &mut View, mut read: Vec<&Worklo
     }
     tokio::time::sleep(SUCCESSOR).await;
     for (workload, found) in pods_of(api, &read).await {
-        if let Found::All(replicas) = found {
+        if let ListedPods::All(replicas) = found {
             view.facts.pods_of.insert(workload, replicas);
         }
     }
@@ -96,7 +96,7 @@ fn lacks_a_pod(view: &View, workload: &Workload) -> bool {
 }
 
 /// Lists the Pods of these workloads, in concurrent batches.
-async fn pods_of(api: &Api, wanted: &[&Workload]) -> Vec<(Workload, Found)> {
+async fn pods_of(api: &Api, wanted: &[&Workload]) -> Vec<(Workload, ListedPods)> {
     let batches = workloads::batches(wanted.iter().copied());
     stream::iter(batches).map(async |batch| workloads::read(api, &batch, SMALL_PAGE).await).buffer_unordered(AT_ONCE).concat().await
 }
@@ -105,8 +105,8 @@ async fn pods_of(api: &Api, wanted: &[&Workload]) -> Vec<(Workload, Found)> {
 async fn read_workloads(api: &Api, facts: &mut Facts, wanted: &[&Workload]) {
     for (workload, found) in pods_of(api, wanted).await {
         match found {
-            Found::All(replicas) => drop(facts.pods_of.insert(workload, replicas)),
-            Found::Some(replicas, why) => {
+            ListedPods::All(replicas) => drop(facts.pods_of.insert(workload, replicas)),
+            ListedPods::Some(replicas, why) => {
                 facts.some_pods_of.insert(workload.clone(), replicas);
                 facts.failed.insert(Need::PodsOf(workload), why);
             }
@@ -116,7 +116,7 @@ async fn read_workloads(api: &Api, facts: &mut Facts, wanted: &[&Workload]) {
 
 /// Fails if a limit forbids reading this fact: too many volumes in its namespace, or too little time left. `volumes`
 /// counts the volumes per namespace.
-fn allows<'n>(api: &Api, need: &'n Need, volumes: &mut BTreeMap<&'n str, usize>) -> Result<(), Unread> {
+fn check_read_limits<'n>(api: &Api, need: &'n Need, volumes: &mut BTreeMap<&'n str, usize>) -> Result<(), Unread> {
     if let Need::Volume(namespace, _) = need {
         let count = volumes.entry(namespace).or_default();
         *count += 1;
@@ -129,16 +129,16 @@ fn allows<'n>(api: &Api, need: &'n Need, volumes: &mut BTreeMap<&'n str, usize>)
 }
 
 /// Reads one fact from the API server, and returns the closure that stores it.
-async fn answer(api: &Api, pass: &str, need: &Need, view: &View) -> Result<Store, Unread> {
+async fn read_fact(api: &Api, pass: &str, need: &Need, view: &View) -> Result<Store, Unread> {
     Ok(match need.clone() {
         Need::NodesOfPool(pool) => {
             let nodes = nodes_of(api, &pool).await?;
             Box::new(|facts| drop(facts.nodes_of_pool.insert(pool, nodes.into())))
         }
         Need::UnreadyNodes(pool) => {
-            let list = List::of("Node", NODES).labelled(format!("{}={pool}", keys::NODEPOOL_LABEL));
+            let list = List::new("Node", NODES).with_label_selector(format!("{}={pool}", keys::NODEPOOL_LABEL));
             let unready = |node: Node| (!node.is_ready()).then_some(node.metadata.name);
-            let names = whole(api, &list, |raw| json::direct(raw).map(unready)).await?;
+            let names = read_all_items(api, &list, |raw| json::direct(raw).map(unready)).await?;
             Box::new(|facts| drop(facts.unready_nodes.insert(pool, names.into_iter().flatten().collect())))
         }
         Need::Node(name) => {
@@ -151,8 +151,8 @@ async fn answer(api: &Api, pass: &str, need: &Need, view: &View) -> Result<Store
             let pods = pods_on(api, &node, view).await?;
             Box::new(|facts| drop(facts.pods_on.insert(node, pods.into_iter().collect())))
         }
-        Need::Scale(workload) => scale(api, workload).await?,
-        Need::Scales(namespace, controller) => scales(api, namespace, controller).await?,
+        Need::Scale(workload) => read_scale(api, workload).await?,
+        Need::Scales(namespace, controller) => read_scales(api, namespace, controller).await?,
         Need::Deployment(namespace, name) => {
             let target = Target { kind: Kind::Deployment, namespace: namespace.clone(), name: name.clone() };
             let found = execute::read(api, &target).await?;
@@ -178,7 +178,7 @@ async fn answer(api: &Api, pass: &str, need: &Need, view: &View) -> Result<Store
         Need::ClaimEvents(reason) => {
             let list = super::events::list(format!("regarding.kind=NodeClaim,reason={reason}"));
             let said = |event: Event| Some((last_seen(&event), event.regarding?.uid?, one_line(&event.note?).into_owned()));
-            let mut said = whole(api, &list, |raw| json::from_slice(raw).map(said)).await?;
+            let mut said = read_all_items(api, &list, |raw| json::from_slice(raw).map(said)).await?;
             said.sort();
             Box::new(move |facts| {
                 drop(facts.claim_events.insert(reason, said.into_iter().flatten().map(|(_, uid, note)| (uid, note)).collect()))
@@ -188,15 +188,16 @@ async fn answer(api: &Api, pass: &str, need: &Need, view: &View) -> Result<Store
         Need::Query(_) | Need::PodsOf(_) => Box::new(|_| ()),
         Need::EventsAbout(pod) => {
             let uid = view.placeholders.get(&pod).map(|pod| format!(",regarding.uid={}", pod.metadata.uid)).unwrap_or_default();
-            let list = List::of("Event", events(&api.terms.namespace)).where_field(format!("regarding.kind=Pod,regarding.name={pod}{uid}"));
-            let newest = newest(whole(api, &list, json::from_slice).await?);
+            let list = List::new("Event", events(&api.terms.namespace))
+                .with_field_selector(format!("regarding.kind=Pod,regarding.name={pod}{uid}"));
+            let newest = newest_by_reporter(read_all_items(api, &list, json::from_slice).await?);
             Box::new(|facts| drop(facts.events.insert(pod, newest)))
         }
     })
 }
 
 /// Reads the desired replicas and `minReadySeconds` of one workload.
-async fn scale(api: &Api, workload: Workload) -> Result<Store, Unread> {
+async fn read_scale(api: &Api, workload: Workload) -> Result<Store, Unread> {
     let controller = workloads::controller(api, &workload).await?;
     Ok(Box::new(move |facts| {
         controller.iter().for_each(|controller| facts.min_ready.add(workload.kind(), controller));
@@ -205,7 +206,7 @@ async fn scale(api: &Api, workload: Workload) -> Result<Store, Unread> {
 }
 
 /// Reads the desired replicas and `minReadySeconds` of all workloads in a namespace that have this kind of controller.
-async fn scales(api: &Api, namespace: String, controller: Controller) -> Result<Store, Unread> {
+async fn read_scales(api: &Api, namespace: String, controller: Controller) -> Result<Store, Unread> {
     let (scales, min_ready) = workloads::scales(api, &namespace, controller, SMALL_PAGE).await?;
     Ok(Box::new(move |facts| {
         facts.scales.insert((namespace, controller), scales);
@@ -216,48 +217,52 @@ async fn scales(api: &Api, namespace: String, controller: Controller) -> Result<
 /// Lists the metadata of a NodePool's Nodes, by name. [`NO_POOL`] selects the Nodes of no NodePool.
 async fn nodes_of(api: &Api, pool: &str) -> Result<BTreeMap<String, Shared<Node>>, Unread> {
     let selector = if pool == NO_POOL { format!("!{}", keys::NODEPOOL_LABEL) } else { format!("{}={pool}", keys::NODEPOOL_LABEL) };
-    let list = List::of("Node", NODES).labelled(selector).metadata();
-    let nodes = whole(api, &list, json::direct::<Shared<Node>>).await?;
+    let list = List::new("Node", NODES).with_label_selector(selector).metadata_only();
+    let nodes = read_all_items(api, &list, json::direct::<Shared<Node>>).await?;
     Ok(nodes.into_iter().map(|node| (node.metadata.name.clone(), node)).collect())
 }
 
 /// Lists the Pods on a Node that have not succeeded or failed, within the size limits.
 async fn pods_on(api: &Api, node: &str, view: &View) -> Result<Vec<Pod>, Unread> {
     let pool = view.claims.values().find(|claim| claim.node() == Some(node)).and_then(|claim| claim.pool());
-    let list = List::of("Pod", PODS).where_field(format!("spec.nodeName={node},status.phase!=Succeeded,status.phase!=Failed"));
+    let list = List::new("Pod", PODS).with_field_selector(format!("spec.nodeName={node},status.phase!=Succeeded,status.phase!=Failed"));
     let list = list.limited(pool.map_or_else(|| "the Pods outside of NodePools".into(), |pool| format!("NodePool {pool}")), SMALL_PAGE);
     let slimmer = Compactor::default();
     let read = |raw: &[u8]| json::direct(raw).map(|pod| slimmer.compact_pod(pod));
-    let listed = list.read_weighed(api, read, |pod| Some((&pod.metadata.namespace, weight(&(&pod.metadata, &pod.spec, &pod.status)))));
-    all_of(&list, listed.await)
+    let listed =
+        list.read_weighed(api, read, |pod| Some((&pod.metadata.namespace, estimate_memory(&(&pod.metadata, &pod.spec, &pod.status)))));
+    require_all_items(&list, listed.await)
 }
 
 /// Lists the PodDisruptionBudgets of a namespace, within the size limits.
 async fn budgets_in(api: &Api, namespace: &str) -> Result<Vec<PodDisruptionBudget>, Unread> {
-    let list = List::of("PodDisruptionBudget", budgets(namespace)).limited(format!("namespace {namespace}"), SMALL_PAGE);
+    let list = List::new("PodDisruptionBudget", pod_disruption_budgets(namespace)).limited(format!("namespace {namespace}"), SMALL_PAGE);
     let read = |raw: &[u8]| json::direct::<PartialPdb>(raw).map(PodDisruptionBudget::from);
-    all_of(&list, list.read_weighed(api, read, |budget| Some((budget.metadata.namespace.as_deref()?, weight(budget)))).await)
+    require_all_items(
+        &list,
+        list.read_weighed(api, read, |budget| Some((budget.metadata.namespace.as_deref()?, estimate_memory(budget)))).await,
+    )
 }
 
 /// Reads all items of a list. Fails if any item can't be parsed.
-async fn whole<T>(api: &Api, list: &List, read: impl Fn(&[u8]) -> Result<T, Unreadable>) -> Result<Vec<T>, Unread> {
-    all_of(list, list.read(api, read).await)
+async fn read_all_items<T>(api: &Api, list: &List, read: impl Fn(&[u8]) -> Result<T, Unreadable>) -> Result<Vec<T>, Unread> {
+    require_all_items(list, list.read(api, read).await)
 }
 
 /// Returns the items of a list result. Fails if the request failed, or any item can't be parsed.
-fn all_of<T>(list: &List, listed: Result<Listed<T>, Failure>) -> Result<Vec<T>, Unread> {
+fn require_all_items<T>(list: &List, listed: Result<Listed<T>, Failure>) -> Result<Vec<T>, Unread> {
     let listed = listed?;
     match listed.unreadable.first() {
         None => Ok(listed.items),
         Some(broken) => {
-            Err(Unread::OverLimit(format!("{}: {} {} can't be read: {}", list.attempted(), broken.kind, broken.name, broken.why)))
+            Err(Unread::OverLimit(format!("{}: {} {} can't be read: {}", list.description(), broken.kind, broken.name, broken.why)))
         }
     }
 }
 
 /// Returns the newest Event of each reporting controller. Events from the core API have their reporter and times in the
 /// deprecated fields.
-fn newest(mut events: Vec<Event>) -> BTreeMap<String, PodEvent> {
+fn newest_by_reporter(mut events: Vec<Event>) -> BTreeMap<String, PodEvent> {
     events.sort_by_key(last_seen);
     let said = |event: Event| {
         let source = event.deprecated_source.and_then(|source| source.component);

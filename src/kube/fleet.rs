@@ -2,7 +2,7 @@
 
 use kube::{api::ListParams, core::Request as Resource};
 
-use super::{facts::SMALL_PAGE, load, resource::POLICIES, session::Session, workloads::apps};
+use super::{facts::SMALL_PAGE, load, resource::POLICIES, session::Session, workloads::list_of_apps_kind};
 use crate::{
     api::{deployment::Deployment, json},
     cluster::Failure,
@@ -24,6 +24,6 @@ pub async fn fleet(session: &Session) -> Result<View, Failure> {
 
 /// Lists the Deployments of a namespace. Returns none without the permission to list them.
 pub async fn deployments(session: &Session, namespace: &str) -> Result<Vec<Deployment>, Unread> {
-    let list = apps("Deployment", namespace).limited(format!("namespace {namespace}"), SMALL_PAGE);
+    let list = list_of_apps_kind("Deployment", namespace).limited(format!("namespace {namespace}"), SMALL_PAGE);
     Ok(list.read_if_allowed(&session.api, json::direct).await?)
 }

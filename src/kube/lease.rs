@@ -85,16 +85,16 @@ impl Lease {
                     }
                     api.pause(POLL).await;
                 }
-                None => match write(api, self.request(api, record.as_ref(), now, length)).await {
+                None => match write(api, self.acquire_request(api, record.as_ref(), now, length)).await {
                     Ok(written) => {
                         self.version = Some(written.version);
                         return Ok(Taken::Ours { until: stop(now), found: record.map(Box::new) });
                     }
-                    Err(error) if tries < TRIES && is_passing(&error, record.is_some()) => {
+                    Err(error) if tries < TRIES && is_retryable(&error, record.is_some()) => {
                         tries += 1;
                         api.pause(TAKE_AGAIN).await;
                     }
-                    Err(error) => return Err(error.failure(&words(api, "acquire"))),
+                    Err(error) => return Err(error.failure(&describe_request(api, "acquire"))),
                 },
             }
         }
@@ -105,22 +105,22 @@ impl Lease {
     pub async fn release(self, api: &Api, last: Option<LastPass>) {
         let Some(version) = &self.version else { return };
         let given = async {
-            match self.free(api, version, last.as_ref()).await {
+            match self.send_release(api, version, last.as_ref()).await {
                 // An annotation has changed its version, or another process has acquired it.
-                Err(error) if error.code() == Some(409) => match record(&api.send(&get(api)?, RELEASE_LIMIT).await?)? {
-                    stored if stored.holder == self.identity => self.free(api, &stored.version, last.as_ref()).await,
+                Err(error) if error.code() == Some(409) => match parse_lease(&api.send(&get(api)?, RELEASE_LIMIT).await?)? {
+                    stored if stored.holder == self.identity => self.send_release(api, &stored.version, last.as_ref()).await,
                     _ => Err(error),
                 },
                 answer => answer,
             }
         };
         if let Err(error) = tokio::time::timeout(RELEASE_LIMIT, given).await.unwrap_or(Err(CallError::Hung(RELEASE_LIMIT))) {
-            tracing::warn!("{}: {error}; it will expire automatically", words(api, "release"));
+            tracing::warn!("{}: {error}; it will expire automatically", describe_request(api, "release"));
         }
     }
 
     /// Sends the patch that clears the holder and stores `last`, conditional on `version`.
-    async fn free(&self, api: &Api, version: &str, last: Option<&LastPass>) -> Result<(), CallError> {
+    async fn send_release(&self, api: &Api, version: &str, last: Option<&LastPass>) -> Result<(), CallError> {
         let now = to_micro(api.clock.now());
         let mut metadata = json!({"resourceVersion": version});
         if let Some(last) = last {
@@ -132,7 +132,7 @@ impl Lease {
     }
 
     /// Builds the request that acquires the Lease: a patch of the `free` Lease, or a create if none exists.
-    fn request(&self, api: &Api, free: Option<&Record>, now: Time, length: Duration) -> Built {
+    fn acquire_request(&self, api: &Api, free: Option<&Record>, now: Time, length: Duration) -> Built {
         // In whole seconds, rounded up.
         let seconds = (length + WRITE_LIMIT + Duration::from_millis(999)).as_secs();
         let transitions = free.map_or(0, |record| record.transitions.saturating_add(1).clamp(0, i64::from(i32::MAX)));
@@ -151,9 +151,9 @@ impl Lease {
 
 /// Reads the Lease; `None` if it does not exist.
 pub async fn look(api: &Api) -> Result<Option<Record>, Failure> {
-    match api.read(get(api)).await.and_then(|body| record(&body)) {
+    match api.read(get(api)).await.and_then(|body| parse_lease(&body)) {
         Err(error) if error.code() == Some(404) => Ok(None),
-        answer => answer.map(Some).map_err(|error| error.failure(&words(api, "get"))),
+        answer => answer.map(Some).map_err(|error| error.failure(&describe_request(api, "get"))),
     }
 }
 
@@ -161,12 +161,12 @@ pub async fn look(api: &Api) -> Result<Option<Record>, Failure> {
 pub async fn annotate(api: &Api, key: &str, value: Option<&str>) -> Result<Record, Failure> {
     write(api, patch(api, &json!({"metadata": {"annotations": {key: value}}})))
         .await
-        .map_err(|error| error.failure(&words(api, "annotate")))
+        .map_err(|error| error.failure(&describe_request(api, "annotate")))
 }
 
 /// Sends a write to the Lease, and parses the updated Lease from the response.
 async fn write(api: &Api, request: Built) -> Result<Record, CallError> {
-    record(&api.write_without_lease(request).await?)
+    parse_lease(&api.write_without_lease(request).await?)
 }
 
 /// Builds the GET request for the Lease.
@@ -180,18 +180,18 @@ fn patch(api: &Api, patch: &Value) -> Built {
 }
 
 /// Describes a request for error messages, such as `get Lease NAMESPACE/noderotation`.
-fn words(api: &Api, verb: &str) -> String {
+fn describe_request(api: &Api, verb: &str) -> String {
     format!("{verb} Lease {}/{PROGRAM}", api.terms.namespace)
 }
 
 /// Returns whether acquiring the Lease should be retried: another process was faster, or the response was lost. A 404
 /// on create means that the namespace is missing, and is final.
-fn is_passing(error: &CallError, existed: bool) -> bool {
+fn is_retryable(error: &CallError, existed: bool) -> bool {
     error.is_unclear() || error.code() == Some(409) || existed && error.code() == Some(404)
 }
 
 /// Parses a Lease from a response body.
-fn record(body: &[u8]) -> Result<Record, CallError> {
+fn parse_lease(body: &[u8]) -> Result<Record, CallError> {
     let lease: Value = serde_json::from_slice(body).map_err(|error| CallError::Broken(format!("the response can't be parsed: {error}")))?;
     Ok(Record::read(&lease))
 }

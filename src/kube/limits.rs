@@ -14,7 +14,7 @@ const MIB: usize = 1 << 20;
 pub const PAGE_BYTES: usize = 4 * MIB;
 /// The limit on received bytes, which cost time.
 pub const RECEIVED: Limit = Limit { of: "API responses", list: 16 * MIB, pass: 384 * MIB };
-/// The limit on the memory of the retained fields, as estimated by [`weight`].
+/// The limit on the memory of the retained fields, as estimated by [`estimate_memory`].
 pub const KEPT: Limit = Limit { of: "retained object data", list: 4 * MIB, pass: 64 * MIB };
 
 /// A limit in bytes for one list and for a whole pass. `of` describes what is counted.
@@ -52,7 +52,7 @@ impl Ledger {
 }
 
 /// Estimates the memory that a value takes, in bytes. A short field or an empty object takes much more than its JSON.
-pub fn weight(value: &impl Serialize) -> usize {
+pub fn estimate_memory(value: &impl Serialize) -> usize {
     struct Scale(usize);
     impl io::Write for Scale {
         fn write(&mut self, json: &[u8]) -> io::Result<usize> {

@@ -63,7 +63,7 @@ struct PageMeta {
 
 impl<'a> Page<'a> {
     /// Parses one page of a list. A truncated body is an error, even if the connection was closed properly.
-    fn of(body: &'a [u8]) -> Result<Self, CallError> {
+    fn parse(body: &'a [u8]) -> Result<Self, CallError> {
         serde_json::from_slice(body).map_err(|error| {
             let begin: String = String::from_utf8_lossy(body).chars().take(QUOTED).collect();
             CallError::Broken(match error.is_eof() {
@@ -76,24 +76,24 @@ impl<'a> Page<'a> {
 
 impl List {
     /// Creates a request that lists all objects of `kind` at an API path.
-    pub fn of(kind: &'static str, path: impl Into<String>) -> Self {
+    pub fn new(kind: &'static str, path: impl Into<String>) -> Self {
         Self { kind, path: path.into(), params: ListParams::default().limit(PAGE), metadata_only: false, owner: None }
     }
 
     /// Sets the label selector.
-    pub fn labelled(mut self, selector: impl Into<String>) -> Self {
+    pub fn with_label_selector(mut self, selector: impl Into<String>) -> Self {
         self.params.label_selector = Some(selector.into());
         self
     }
 
     /// Sets the field selector.
-    pub fn where_field(mut self, selector: impl Into<String>) -> Self {
+    pub fn with_field_selector(mut self, selector: impl Into<String>) -> Self {
         self.params.field_selector = Some(selector.into());
         self
     }
 
     /// Requests only the metadata of the objects.
-    pub fn metadata(mut self) -> Self {
+    pub fn metadata_only(mut self) -> Self {
         self.metadata_only = true;
         self
     }
@@ -105,7 +105,7 @@ impl List {
     }
 
     /// Describes the request for error messages, such as `list Pods (SELECTOR)`.
-    pub fn attempted(&self) -> String {
+    pub fn description(&self) -> String {
         let selector = self.params.label_selector.as_ref().or(self.params.field_selector.as_ref());
         let list = format!("list {}s", self.kind).replace("Policys", "Policies");
         selector.map(|selector| format!("{list} ({selector})")).unwrap_or(list)
@@ -120,7 +120,7 @@ impl List {
     pub async fn read_if_allowed<T>(&self, api: &Api, parse: impl Fn(&[u8]) -> Result<T, json::Unreadable>) -> Result<Vec<T>, Failure> {
         match self.pages(api, &parse, |_| None).await {
             Err(CallError::Status { code: 403 | 404, .. }) => Ok(Vec::new()),
-            answer => answer.map(|listed| listed.items).map_err(|error| error.failure(&self.attempted())),
+            answer => answer.map(|listed| listed.items).map_err(|error| error.failure(&self.description())),
         }
     }
 
@@ -138,7 +138,7 @@ impl List {
                 Err(CallError::Status { code: 410, .. }) if starts < STARTS => starts += 1,
                 answer => {
                     return answer
-                        .map_err(|error| preflight::verdict(&self.path, &error).unwrap_or_else(|| error.failure(&self.attempted())));
+                        .map_err(|error| preflight::verdict(&self.path, &error).unwrap_or_else(|| error.failure(&self.description())));
                 }
             }
         }
@@ -195,7 +195,7 @@ impl List {
             let request = if self.metadata_only { resource.list_metadata(params) } else { resource.list(params) };
             let items = api.read_up_to(request, page_bytes, |body| {
                 charge(body.len())?;
-                let page = Page::of(body)?;
+                let page = Page::parse(body)?;
                 params.continue_token = page.metadata.next.filter(|next| !next.is_empty());
                 Ok(page.items.into_iter().flatten().map(|raw| body.slice_ref(raw.get().as_bytes())).collect())
             });

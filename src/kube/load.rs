@@ -24,8 +24,8 @@ use crate::{
 /// Reads the View. An object that can't be parsed is added to `view.unreadable`. If several lists fail, the error is
 /// that of the first in preflight order, so every pass reports the same problem with the same message.
 pub async fn load(api: &Api) -> Result<View, Failure> {
-    let placeholders = List::of("Pod", pods(&api.terms.namespace)).labelled(keys::SURGE_FOR);
-    let marked = List::of("Node", NODES).labelled(keys::MARKED).metadata();
+    let placeholders = List::new("Pod", pods(&api.terms.namespace)).with_label_selector(keys::SURGE_FOR);
+    let marked = List::new("Node", NODES).with_label_selector(keys::MARKED).metadata_only();
     let (policies, view, placeholders, marked) = futures::join!(
         policies(api),
         karpenter(api),
@@ -41,7 +41,7 @@ pub async fn load(api: &Api) -> Result<View, Failure> {
 
 /// Reads a View that has only the NodePools and NodeClaims.
 pub async fn karpenter(api: &Api) -> Result<View, Failure> {
-    let (pools, claims, slimmer) = (List::of("NodePool", NODEPOOLS), List::of("NodeClaim", NODECLAIMS), Compactor::default());
+    let (pools, claims, slimmer) = (List::new("NodePool", NODEPOOLS), List::new("NodeClaim", NODECLAIMS), Compactor::default());
     let claim = |raw: &[u8]| json::direct::<NodeClaim>(raw).map(|claim| Shared::from(slimmer.compact_claim(claim)));
     let (pools, claims) = futures::join!(pools.read(api, json::direct::<Shared<NodePool>>), claims.read(api, claim));
     let mut unreadable = Vec::new();
@@ -55,7 +55,7 @@ pub async fn karpenter(api: &Api) -> Result<View, Failure> {
 
 /// Lists and parses all RotationPolicies.
 pub async fn policies(api: &Api) -> Result<Listed<Policy>, Failure> {
-    List::of("RotationPolicy", POLICIES).read(api, |raw| json::direct(raw).map(|object| read::policy(&object))).await
+    List::new("RotationPolicy", POLICIES).read(api, |raw| json::direct(raw).map(|object| read::policy(&object))).await
 }
 
 pub fn add_policies(view: &mut View, policies: Listed<Policy>) {

@@ -18,7 +18,8 @@ struct Namespace {
 /// Lists the namespaces that are labeled to opt in to rollouts. Returns none without the permission to list namespaces,
 /// so opting in by annotation still works.
 pub async fn opted_in(api: &Api) -> Result<BTreeSet<String>, Failure> {
-    let list = List::of("Namespace", "/api/v1/namespaces").labelled(format!("{}={}", keys::MOVE, keys::BY_ROLLOUT)).metadata();
+    let list =
+        List::new("Namespace", "/api/v1/namespaces").with_label_selector(format!("{}={}", keys::MOVE, keys::BY_ROLLOUT)).metadata_only();
     let names = list.read_if_allowed(api, |raw| json::direct(raw).map(|namespace: Namespace| namespace.metadata.name)).await?;
     Ok(names.into_iter().collect())
 }

@@ -47,7 +47,7 @@ pub struct PluginError {
 }
 
 #[derive(Deserialize)]
-struct Answer {
+struct ExecCredential {
     status: Credentials,
 }
 
@@ -67,7 +67,7 @@ pub async fn resolve(user: &mut AuthInfo) -> Result<(), PluginError> {
         return Ok(());
     }
     let plugin = exec.command.clone().unwrap_or_default();
-    let credentials = in_turn(&exec, &plugin).await.map_err(|why| PluginError { plugin, why })?;
+    let credentials = run_sharing_terminal(&exec, &plugin).await.map_err(|why| PluginError { plugin, why })?;
     user.token = credentials.token;
     // A kubeconfig holds both in base64, a plugin's answer doesn't.
     user.client_certificate_data = credentials.client_certificate_data.map(|certificate| BASE64_STANDARD.encode(certificate));
@@ -83,7 +83,7 @@ pub fn has_certificate(user: &AuthInfo) -> bool {
 
 /// Runs a plugin, sharing the terminal with the plugins of other clusters. The first plugin gets the terminal. Its
 /// login usually serves the others, so they try without the terminal first.
-async fn in_turn(exec: &ExecConfig, plugin: &str) -> Result<Credentials, String> {
+async fn run_sharing_terminal(exec: &ExecConfig, plugin: &str) -> Result<Credentials, String> {
     let _place = AT_A_TIME.acquire().await;
     if exec.interactive_mode == Some(ExecInteractiveMode::Never) || !std::io::stdin().is_terminal() {
         return run(exec, plugin, Terminal::Absent).await;
@@ -122,7 +122,7 @@ async fn run(exec: &ExecConfig, plugin: &str, terminal: Terminal) -> Result<Cred
     if !output.status.success() {
         return Err(format!("{}: {}", output.status, String::from_utf8_lossy(&output.stderr).trim()));
     }
-    let answer = serde_saphyr::from_slice::<Answer>(&output.stdout).ok().map(|answer| answer.status);
+    let answer = serde_saphyr::from_slice::<ExecCredential>(&output.stdout).ok().map(|answer| answer.status);
     let usable = |given: &Credentials| given.token.is_some() || given.client_certificate_data.is_some() && given.client_key_data.is_some();
     answer.filter(usable).ok_or_else(|| "its output is not an ExecCredential with a token, or with a certificate and its key".to_owned())
 }

@@ -51,7 +51,7 @@ pub struct Credentials {
 
 #[derive(Deserialize)]
 #[serde(tag = "status", rename_all = "lowercase")]
-enum Answer {
+enum QueryResponse {
     Success {
         data: Data,
         #[serde(default)]
@@ -92,8 +92,8 @@ impl Prometheus {
         };
         let answer = tokio::time::timeout(limit, self.get(address, query, limit)).await;
         let answer = answer.unwrap_or_else(|_| Err(format!("timed out after {limit:.1?}")));
-        let result = answer.and_then(|(status, body)| read(status, &body));
-        result.unwrap_or_else(|why| QueryResult::Failed { why: format!("{address}: {}", quoted(&why)) })
+        let result = answer.and_then(|(status, body)| parse_response(status, &body));
+        result.unwrap_or_else(|why| QueryResult::Failed { why: format!("{address}: {}", excerpt(&why)) })
     }
 
     /// Sends the query with the credentials, and returns the status and body of the response.
@@ -144,14 +144,14 @@ fn header(line: &str) -> Option<(HeaderName, HeaderValue)> {
 }
 
 /// Parses a query response. Fails for errors, scalars, and empty results that may be partial.
-fn read(status: StatusCode, body: &[u8]) -> Result<QueryResult, String> {
+fn parse_response(status: StatusCode, body: &[u8]) -> Result<QueryResult, String> {
     let (data, warnings) = match serde_json::from_slice(body) {
-        Ok(Answer::Success { data, mut warnings, is_partial }) if status.is_success() => {
+        Ok(QueryResponse::Success { data, mut warnings, is_partial }) if status.is_success() => {
             warnings.extend(is_partial.then(|| "isPartial is true".into()));
             (data, warnings)
         }
-        Ok(Answer::Error { error }) => return Err(format!("HTTP {status}: {error}")),
-        Ok(Answer::Success { .. }) | Err(_) => {
+        Ok(QueryResponse::Error { error }) => return Err(format!("HTTP {status}: {error}")),
+        Ok(QueryResponse::Success { .. }) | Err(_) => {
             return Err(format!("HTTP {status}, and the response is not a query result: {}", String::from_utf8_lossy(body).trim()));
         }
     };
@@ -160,7 +160,7 @@ fn read(status: StatusCode, body: &[u8]) -> Result<QueryResult, String> {
     };
     if !series.is_empty() {
         let names: BTreeSet<&str> = series.iter().filter_map(Series::name).collect();
-        return Ok(QueryResult::Found { series: series.len(), names: quoted(&first_of(names, NAMED, [", "; 2])) });
+        return Ok(QueryResult::Found { series: series.len(), names: excerpt(&first_of(names, NAMED, [", "; 2])) });
     }
     // Thanos and remote reads return a warning if a store is down. Warnings about the PromQL itself don't mean missing
     // data.
@@ -179,7 +179,7 @@ impl Series {
 }
 
 /// Truncates the server's text and puts it on one line.
-fn quoted(words: &str) -> String {
+fn excerpt(words: &str) -> String {
     one_line(&words.chars().take(QUOTED).collect::<String>()).into_owned()
 }
 

@@ -30,7 +30,7 @@ pub fn leases(namespace: &str) -> String {
 }
 
 /// Returns the API path of the PodDisruptionBudgets in a namespace.
-pub fn budgets(namespace: &str) -> String {
+pub fn pod_disruption_budgets(namespace: &str) -> String {
     format!("/apis/policy/v1/namespaces/{namespace}/poddisruptionbudgets")
 }
 

@@ -11,7 +11,7 @@ use tokio::{sync::OnceCell, time::Instant};
 use super::{
     call::{Api, CallError, after},
     clock::Clock,
-    events::Teller,
+    events::EventPublisher,
     execute::perform,
     facts,
     lease::{
@@ -31,7 +31,7 @@ use crate::{
     view::{Need, View},
 };
 
-pub use super::call::Terms;
+pub use super::call::SessionSettings;
 
 /// The maximum duration of a pass. It is short because the Lease of a killed pass blocks all others.
 const LONGEST_PASS: Duration = Duration::from_secs(120);
@@ -44,14 +44,14 @@ pub struct Session {
     found: OnceCell<Result<Option<Record>, Failure>>,
     /// The ID that signs this pass's writes.
     pub pass: String,
-    teller: Teller,
+    teller: EventPublisher,
     /// `None` for interactive commands, which use the query results of the last pass.
     prometheus: Option<Prometheus>,
 }
 
 impl Session {
     /// Creates a session, and checks that all required resources can be listed. This also sets the clock.
-    pub async fn open(client: kube::Client, terms: Terms) -> Result<Self, Failure> {
+    pub async fn open(client: kube::Client, terms: SessionSettings) -> Result<Self, Failure> {
         let session = Self::begin(client, terms);
         session.preflight().await?;
         Ok(session)
@@ -63,7 +63,7 @@ impl Session {
     }
 
     /// Creates a session without sending a request. The first response sets the clock.
-    pub fn begin(client: kube::Client, mut terms: Terms) -> Self {
+    pub fn begin(client: kube::Client, mut terms: SessionSettings) -> Self {
         if terms.deadline > LONGEST_PASS {
             tracing::warn!("--deadline exceeds the maximum of 2 minutes: using 2m");
             terms.deadline = LONGEST_PASS;
@@ -71,7 +71,7 @@ impl Session {
         let (lease, pass) = (Lease::untaken(), format!("{:016x}", OsRng.unwrap_err().next_u64()));
         Self {
             api: Api::new(client, terms),
-            teller: Teller::new(&lease.identity, &pass),
+            teller: EventPublisher::new(&lease.identity, &pass),
             lease,
             found: OnceCell::new(),
             pass,
@@ -187,7 +187,7 @@ impl Cluster for Session {
     }
 
     async fn tell(&self, notices: &[Notice]) {
-        self.teller.tell(&self.api, notices).await;
+        self.teller.publish(&self.api, notices).await;
     }
 
     /// Updates the status with a merge patch, so a field that must be removed has to be `null` in `status`.

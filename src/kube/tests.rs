@@ -7,7 +7,7 @@ use control_plane::memory::{ApiServer, Fault};
 
 use super::{
     call::Api,
-    session::{Session, Terms},
+    session::{Session, SessionSettings},
     stop::Stop,
 };
 pub use crate::fixture::at;
@@ -27,8 +27,14 @@ pub async fn session(server: &ApiServer) -> Session {
     session
 }
 
-pub fn terms() -> Terms {
-    Terms { namespace: "ns".into(), deadline: Duration::from_secs(50), request_timeout: None, apart: TimeDelta::MAX, stop: Stop::never() }
+pub fn terms() -> SessionSettings {
+    SessionSettings {
+        namespace: "ns".into(),
+        deadline: Duration::from_secs(50),
+        request_timeout: None,
+        apart: TimeDelta::MAX,
+        stop: Stop::never(),
+    }
 }
 
 pub fn api(client: kube::Client) -> Api {

@@ -17,7 +17,7 @@ struct Object {
 /// Returns the volume that a PersistentVolumeClaim is bound to, with its node affinity. A missing permission or object
 /// is a result, not an error.
 pub async fn read(api: &Api, namespace: &str, claim: &str) -> Result<Volume, Unread> {
-    match follow(api, namespace, claim).await {
+    match read_bound_volume(api, namespace, claim).await {
         Ok(volume) => Ok(volume),
         Err(CallError::Status { code: 403, .. }) => Ok(Volume::Forbidden),
         Err(CallError::Status { code: 404, .. }) => Ok(Volume::Unbound),
@@ -26,10 +26,10 @@ pub async fn read(api: &Api, namespace: &str, claim: &str) -> Result<Volume, Unr
 }
 
 /// Reads a PersistentVolumeClaim, and then the node affinity of its PersistentVolume.
-async fn follow(api: &Api, namespace: &str, claim: &str) -> Result<Volume, CallError> {
-    let claim = spec(api, namespace, &format!("/api/v1/namespaces/{namespace}/persistentvolumeclaims"), claim).await?;
+async fn read_bound_volume(api: &Api, namespace: &str, claim: &str) -> Result<Volume, CallError> {
+    let claim = read_spec(api, namespace, &format!("/api/v1/namespaces/{namespace}/persistentvolumeclaims"), claim).await?;
     let Some(name) = claim["volumeName"].as_str() else { return Ok(Volume::Unbound) };
-    let volume = spec(api, namespace, "/api/v1/persistentvolumes", name).await?;
+    let volume = read_spec(api, namespace, "/api/v1/persistentvolumes", name).await?;
     Ok(Volume::Bound {
         name: name.into(),
         terms: Vec::deserialize(&volume["nodeAffinity"]["required"]["nodeSelectorTerms"]).unwrap_or_default(),
@@ -37,7 +37,7 @@ async fn follow(api: &Api, namespace: &str, claim: &str) -> Result<Volume, CallE
 }
 
 /// Reads the `spec` of one object, counted against the namespace's size limit. Returns `null` for an invalid name.
-async fn spec(api: &Api, namespace: &str, collection: &str, name: &str) -> Result<Value, CallError> {
+async fn read_spec(api: &Api, namespace: &str, collection: &str, name: &str) -> Result<Value, CallError> {
     // The API server doesn't validate these references, and they become part of the URL path.
     if !name.starts_with(char::is_alphanumeric) || !name.chars().all(|letter| letter.is_ascii_alphanumeric() || "-._".contains(letter)) {
         return Ok(Value::Null);

@@ -40,7 +40,7 @@ pub fn batches<'a>(workloads: impl Iterator<Item = &'a Workload>) -> Vec<Vec<&'a
 }
 
 /// The Pods of one workload.
-pub enum Found {
+pub enum ListedPods {
     All(Replicas),
     /// The Pods that were read before the list failed, and the error.
     Some(Replicas, Unread),
@@ -48,35 +48,35 @@ pub enum Found {
 
 /// Lists the Pods of a batch of workloads. If the shared list exceeds a limit, each workload is listed with its own
 /// selector, so that a large neighbor does not affect it.
-pub async fn read(api: &Api, batch: &[&Workload], page: u32) -> Vec<(Workload, Found)> {
+pub async fn read(api: &Api, batch: &[&Workload], page: u32) -> Vec<(Workload, ListedPods)> {
     let Some(first) = batch.first() else { return Vec::new() };
     let values: BTreeSet<&str> = batch.iter().filter_map(|workload| Some(workload.label()?.1)).collect();
     let selector = first.label().map(|(key, _)| format!("{key} in ({})", Vec::from_iter(values).join(",")));
-    let together = count(api, batch, selector, format!("namespace {}", first.namespace()), page).await;
+    let together = list_and_tally(api, batch, selector, format!("namespace {}", first.namespace()), page).await;
     let each = stream::iter(together).map(async |(workload, found)| {
-        let own = if matches!(found, Found::Some(_, Unread::OverLimit(_))) { read_alone(api, &workload, page).await } else { None };
+        let own = if matches!(found, ListedPods::Some(_, Unread::OverLimit(_))) { read_alone(api, &workload, page).await } else { None };
         own.unwrap_or((workload, found))
     });
     each.buffered(AT_ONCE).collect().await
 }
 
 /// Lists the Pods of one workload with its own selector; `None` if no selector is known for it.
-async fn read_alone(api: &Api, workload: &Workload, page: u32) -> Option<(Workload, Found)> {
+async fn read_alone(api: &Api, workload: &Workload, page: u32) -> Option<(Workload, ListedPods)> {
     let of_controller = match controller(api, workload).await {
         Ok(controller) => controller.and_then(|controller| Selector::try_from(controller.selector()?.clone()).ok()),
-        Err(why) => return Some((workload.clone(), Found::Some(Replicas::default(), why))),
+        Err(why) => return Some((workload.clone(), ListedPods::Some(Replicas::default(), why))),
     };
     let by_label = || workload.label().map(|(key, value)| format!("{key}={value}"));
     let selector = of_controller.map(|selector| selector.to_string()).or_else(by_label)?;
-    count(api, &[workload], Some(selector), own_share(workload), page).await.pop()
+    list_and_tally(api, &[workload], Some(selector), limit_owner(workload), page).await.pop()
 }
 
 /// Lists the Pods that match `selector`, and tallies them by workload. No Pod is retained, and one that can't be parsed
 /// is skipped.
-async fn count(api: &Api, batch: &[&Workload], selector: Option<String>, owner: String, page: u32) -> Vec<(Workload, Found)> {
+async fn list_and_tally(api: &Api, batch: &[&Workload], selector: Option<String>, owner: String, page: u32) -> Vec<(Workload, ListedPods)> {
     let Some(first) = batch.first() else { return Vec::new() };
-    let list = List::of("Pod", pods(first.namespace())).where_field("status.phase!=Succeeded,status.phase!=Failed");
-    let list = selector.into_iter().fold(list, List::labelled).limited(owner, page);
+    let list = List::new("Pod", pods(first.namespace())).with_field_selector("status.phase!=Succeeded,status.phase!=Failed");
+    let list = selector.into_iter().fold(list, List::with_label_selector).limited(owner, page);
     let found: BTreeMap<Workload, Replicas> = batch.iter().map(|workload| ((*workload).clone(), Replicas::default())).collect();
     let found = RefCell::new(found);
     // A list restarts if its continue token expires, so a Pod may be seen twice.
@@ -96,8 +96,8 @@ async fn count(api: &Api, batch: &[&Workload], selector: Option<String>, owner: 
     };
     let failure = listed.await.err();
     let with_end = |(workload, replicas)| match &failure {
-        None => (workload, Found::All(replicas)),
-        Some(why) => (workload, Found::Some(replicas, why.clone())),
+        None => (workload, ListedPods::All(replicas)),
+        Some(why) => (workload, ListedPods::Some(replicas, why.clone())),
     };
     found.into_inner().into_iter().map(with_end).collect()
 }
@@ -108,25 +108,25 @@ pub async fn controller(api: &Api, workload: &Workload) -> Result<Option<Scalabl
     let Some(kind) = ["Deployment", "ReplicaSet", "StatefulSet"].into_iter().find(|kind| *kind == workload.kind()) else { return Ok(None) };
     api.has_time_for_tenants()?;
     let name = workload.name().replace(',', "\\,").replace('=', "\\=");
-    let list = apps(kind, workload.namespace()).where_field(format!("metadata.name={name}"));
-    Ok(list.limited(own_share(workload), 1).read_if_allowed(api, json::direct).await?.pop())
+    let list = list_of_apps_kind(kind, workload.namespace()).with_field_selector(format!("metadata.name={name}"));
+    Ok(list.limited(limit_owner(workload), 1).read_if_allowed(api, json::direct).await?.pop())
 }
 
 /// Returns the owner against whose size limit single workloads count. It is separate from the namespace's, which the
 /// shared lists may have exhausted.
-fn own_share(workload: &Workload) -> String {
+fn limit_owner(workload: &Workload) -> String {
     format!("the workloads of namespace {}", workload.namespace())
 }
 
 /// Returns a request that lists the objects of an `apps/v1` kind in a namespace.
-pub fn apps(kind: &'static str, namespace: &str) -> List {
-    List::of(kind, format!("/apis/apps/v1/namespaces/{namespace}/{}s", kind.to_lowercase()))
+pub fn list_of_apps_kind(kind: &'static str, namespace: &str) -> List {
+    List::new(kind, format!("/apis/apps/v1/namespaces/{namespace}/{}s", kind.to_lowercase()))
 }
 
 /// Lists one kind of controller in a namespace, and returns the desired replicas and `minReadySeconds` of its
 /// workloads. No object is retained.
 pub async fn scales(api: &Api, namespace: &str, controller: Controller, page: u32) -> Result<(Scales, MinReady), Unread> {
-    let list = apps(controller.kind(), namespace);
+    let list = list_of_apps_kind(controller.kind(), namespace);
     let (scales, min_ready) = (RefCell::new(Scales::new()), RefCell::new(MinReady::default()));
     let add = |object: Scalable| {
         min_ready.borrow_mut().add(controller.kind(), &object);

@@ -66,12 +66,12 @@ impl Gateway {
         if status.is_success() {
             return Ok(());
         }
-        Err(Error::Refused { group: self.group.to_string(), status, words: beginning(response).await })
+        Err(Error::Refused { group: self.group.to_string(), status, words: body_excerpt(response).await })
     }
 }
 
 /// Returns the beginning of a response body, for an error message.
-async fn beginning(mut response: Response) -> String {
+async fn body_excerpt(mut response: Response) -> String {
     let mut words = Vec::new();
     while words.len() < QUOTED
         && let Ok(Some(piece)) = response.chunk().await
@@ -97,13 +97,13 @@ pub fn write(path: &Path, text: &str) -> Result<(), Error> {
         let mut stdout = io::stdout().lock();
         stdout.write_all(text.as_bytes()).and_then(|()| stdout.flush())
     } else {
-        replace(path, text)
+        replace_file(path, text)
     };
     written.map_err(|source| Error::Write { path: path.into(), source })
 }
 
 /// Replaces a file atomically, by writing a temporary file next to it and renaming that.
-fn replace(path: &Path, text: &str) -> io::Result<()> {
+fn replace_file(path: &Path, text: &str) -> io::Result<()> {
     let name = path.file_name().ok_or_else(|| io::Error::new(io::ErrorKind::InvalidInput, "the path has no file name"))?;
     let mut beside = std::ffi::OsString::from(".");
     beside.push(name);

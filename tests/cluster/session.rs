@@ -9,7 +9,7 @@ use noderotation::{
     effect::{Effect, PoolWrite},
     kube::{
         connect::{Target, connect},
-        session::{Session, Terms},
+        session::{Session, SessionSettings},
         stop::Stop,
     },
     rotation::notice::{Notice, Regarding},
@@ -19,7 +19,7 @@ use serde_json::{Value, json};
 use crate::passes::{NAMESPACE, Passes, assert_has};
 
 pub async fn open(client: Client) -> Session {
-    let terms = Terms {
+    let terms = SessionSettings {
         namespace: NAMESPACE.into(),
         deadline: Duration::from_secs(50),
         request_timeout: None,

@@ -19,14 +19,14 @@ use serde_json::{Value, json};
 use super::{
     prometheus::Prometheus,
     resource::{NODECLAIMS, POLICIES, collection},
-    session::{Session, Terms},
+    session::{Session, SessionSettings},
     tests::{server, terms},
 };
 use crate::{
     api::{keys, marks, time::later},
     effect::{Verdict, apply},
     fleet::{Fleet, Object, config, now},
-    kube::execute::{Mode, fresh, request},
+    kube::execute::{Mode, parse_object, request},
     pass,
     rotation::{context::Config, step::Planned},
 };
@@ -180,7 +180,7 @@ fn cluster_objects(store: &Store) -> Vec<Value> {
 
 /// Applies every planned effect by itself, and then runs the pass.
 async fn one_pass(fake: &ApiServer, config: &Config, seen: &mut Seen) {
-    let terms = Terms { namespace: config.placeholder.namespace.clone(), ..terms() };
+    let terms = SessionSettings { namespace: config.placeholder.namespace.clone(), ..terms() };
     let Ok(session) = Session::open(fake.client(), terms).await else { return };
     // Without an address, every query fails.
     let mut session = session.asking(Prometheus::default());
@@ -202,7 +202,7 @@ fn alone(fake: &ApiServer, planned: &Planned, pass: &str, seen: &mut Seen) {
     let target = planned.effect.target();
     let path = format!("{}/{}", collection(&target), target.name);
     let stored = fake.get(&path);
-    let copy = stored.map(|object| fresh(target.kind, &object.to_string().into_bytes().into()));
+    let copy = stored.map(|object| parse_object(target.kind, &object.to_string().into_bytes().into()));
     let Ok(copy) = copy.transpose() else { return };
     let verdict = apply(&planned.effect, copy.as_ref(), pass);
     if matches!(verdict, Verdict::Already | Verdict::NotMine(_) | Verdict::Gone) {

@@ -331,6 +331,7 @@ fn budgets(random: &mut StdRng) -> Vec<(String, Value)> {
             "selector": {"matchExpressions": [{"key": "app", "operator": "NotIn", "values": []}]}}}),
     ];
     let chosen = budgets.into_iter().filter(|_| random.random_bool(0.3));
-    let path = |budget: &Value| format!("{}/{}", resource::budgets("shop"), budget["metadata"]["name"].as_str().unwrap_or("x"));
+    let path =
+        |budget: &Value| format!("{}/{}", resource::pod_disruption_budgets("shop"), budget["metadata"]["name"].as_str().unwrap_or("x"));
     chosen.map(|budget| (path(&budget), budget)).collect()
 }

@@ -22,7 +22,7 @@ use noderotation::{
         time::{later, to_annotation},
     },
     kube::{
-        session::{Session, Terms},
+        session::{Session, SessionSettings},
         stop::Stop,
     },
     pass::{PassReport, pass},
@@ -43,7 +43,7 @@ pub struct TurningPoint {
 /// One pass, as `run` does it; `None` if it can't take the Lease.
 pub async fn run(client: kube::Client) -> Option<PassReport> {
     let config = Config { rehearse: true, ..config() };
-    let terms = Terms {
+    let terms = SessionSettings {
         namespace: config.placeholder.namespace.clone(),
         deadline: Duration::from_secs(45),
         request_timeout: None,

@@ -24,7 +24,7 @@ use crate::{
         clock::Clock,
         lease::{LastPass, Record, freezes::Seen},
         prometheus::Prometheus,
-        session::{Session, Terms},
+        session::{Session, SessionSettings},
         stop::Stop,
     },
     pass::{self, Look, PassReport, Stage},
@@ -145,7 +145,9 @@ async fn work(args: &RunArgs, prometheus: Prometheus, stop: &Stop, clock: &LogCl
         // missing permissions.
         Err(failure @ Failure::Call { .. }) if session.clock().is_of_server() => session.preflight().await.err().unwrap_or(failure),
         Err(failure @ Failure::ClocksApart(_)) => {
-            if let Err(failure) = go_on_in_flight(args, Session::begin(client, Terms { apart: TimeDelta::MAX, ..terms }), &failure).await {
+            if let Err(failure) =
+                go_on_in_flight(args, Session::begin(client, SessionSettings { apart: TimeDelta::MAX, ..terms }), &failure).await
+            {
                 tracing::error!(error = %failure, "rotations in flight can't continue");
             }
             failure

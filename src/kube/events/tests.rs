@@ -51,7 +51,7 @@ async fn a_condition_is_told_once_while_the_server_remembers_it_and_a_transition
 }
 
 fn named(notice: &Notice, pass: &str) -> String {
-    name(notice, pass, at("2026-11-30T07:00:00Z"), 0)
+    event_name(notice, pass, at("2026-11-30T07:00:00Z"), 0)
 }
 
 #[test]
@@ -89,9 +89,9 @@ async fn a_list_or_event_that_fails_costs_nothing_and_nothing_is_listed_for_tran
 
 #[test]
 fn long_texts_and_names_are_cut_to_what_the_api_takes() {
-    let note = cut(&"ä".repeat(1000), NOTE);
+    let note = truncate_with_ellipsis(&"ä".repeat(1000), NOTE);
     assert!(note.len() <= NOTE && note.ends_with('…'));
-    assert_eq!(cut("short", NOTE), "short");
+    assert_eq!(truncate_with_ellipsis("short", NOTE), "short");
     let long = notice(Reason::DrainBlocked, "NodePool", &format!("{}.{}", "a".repeat(199), "b".repeat(53)), "pool-1");
     assert_eq!(named(&long, "1").len(), 199 + 1 + 16);
 }

@@ -104,7 +104,7 @@ fn the_newest_message_of_each_reporter_is_told() {
             "deprecatedLastTimestamp": "2026-11-30T07:02:00Z", "note": "no instance type",
         })),
     ];
-    let newest = newest(events);
+    let newest = newest_by_reporter(events);
     let told: Vec<_> = newest.iter().map(|(reporter, said)| (reporter.as_str(), said.message.as_str())).collect();
     assert_eq!(told, [("default-scheduler", "0/3 nodes"), ("karpenter", "no instance type")]);
 }

@@ -15,7 +15,7 @@ fn five(faults: Vec<Fault>) -> ApiServer {
 
 /// The names of all NodeClaims in one word, or the failure.
 async fn listed(faults: Vec<Fault>) -> String {
-    match List::of("NodeClaim", NODECLAIMS).read(&api(five(faults).client()), json::direct::<NodeClaim>).await {
+    match List::new("NodeClaim", NODECLAIMS).read(&api(five(faults).client()), json::direct::<NodeClaim>).await {
         Ok(Listed { items, unreadable }) => {
             items.into_iter().map(|claim| claim.metadata.name).chain(unreadable.into_iter().map(|one| one.why)).collect()
         }
@@ -88,7 +88,7 @@ async fn a_list_that_fails_a_little_is_read_and_one_that_is_refused_is_named() {
         listed(vec![refuse(403, "no")]).await,
         "no permission to list nodeclaims.karpenter.sh/v1: check the RBAC rules of this user (API server: no)"
     );
-    let nodes = List::of("Node", NODES).read(&api(five(vec![refuse(403, "no")]).client()), json::direct::<Node>).await;
+    let nodes = List::new("Node", NODES).read(&api(five(vec![refuse(403, "no")]).client()), json::direct::<Node>).await;
     assert_eq!(nodes.unwrap_err().to_string(), "list Nodes: HTTP 403: no");
 }
 
@@ -110,6 +110,6 @@ async fn of_several_lists_that_are_refused_the_same_one_is_named_whichever_answe
 #[tokio::test(start_paused = true)]
 async fn the_next_page_is_asked_for_before_the_items_of_this_one_are_read() {
     let fake = five(Vec::new());
-    let asked = List::of("NodeClaim", NODECLAIMS).read(&api(fake.client()), |_| Ok(fake.log().len())).await;
+    let asked = List::new("NodeClaim", NODECLAIMS).read(&api(fake.client()), |_| Ok(fake.log().len())).await;
     assert_eq!(asked.unwrap().items, [2, 0, 1, 0, 0], "new requests before each item");
 }

@@ -60,7 +60,7 @@ pub const METRICS: &[Metric] = &[
     gauge(
         "noderotation_in_progress_since_timestamp",
         "Start time of the oldest rotation in progress, in Unix seconds; 0 if there is none, and in the pass that starts it.",
-        |pool| instant(pool.flights().filter_map(|flight| flight.begun).min()),
+        |pool| unix_seconds(pool.flights().filter_map(|flight| flight.begun).min()),
     ),
     gauge("noderotation_window_active", "1 while a maintenance window of the NodePool's policy is open.", |pool| {
         flag(pool.window.is_some())
@@ -82,12 +82,12 @@ pub const METRICS: &[Metric] = &[
     gauge(
         "noderotation_freeze_until_timestamp",
         "End time of the freeze that pauses new rotations, in Unix seconds; 0 if there is none.",
-        |pool| instant(pool.freeze_until),
+        |pool| unix_seconds(pool.freeze_until),
     ),
     gauge(
         "noderotation_age_threshold_seconds",
         "Age at which a NodeClaim from the NodePool's current template becomes due; 0 if it never does.",
-        |pool| span(pool, |derived| derived.age_threshold),
+        |pool| derived_seconds(pool, |derived| derived.age_threshold),
     ),
     gauge(
         "noderotation_rotation_chances",
@@ -98,17 +98,17 @@ pub const METRICS: &[Metric] = &[
         derivation(pool).map_or(0, |derived| derived.capacity) as f64
     }),
     gauge("noderotation_t_rot_estimate_seconds", "Estimated duration of one rotation; 0 if nodes never become due.", |pool| {
-        span(pool, |derived| Some(derived.t_rot_est))
+        derived_seconds(pool, |derived| Some(derived.t_rot_est))
     }),
     gauge(
         "noderotation_t_rot_bound_seconds",
         "Maximum duration of one rotation, as assumed when planning for expiration; 0 if nodes never become due.",
-        |pool| span(pool, |derived| Some(derived.t_rot)),
+        |pool| derived_seconds(pool, |derived| Some(derived.t_rot)),
     ),
     gauge(
         "noderotation_window_period_seconds",
         "Longest time between the starts of two consecutive windows; 0 if nodes never become due.",
-        |pool| span(pool, |derived| derived.period),
+        |pool| derived_seconds(pool, |derived| derived.period),
     ),
     gauge("noderotation_short_lead_nodes", "NodeClaims whose lifetime is no longer than their lead time.", |pool| count(pool.short_lead)),
     gauge("noderotation_drain_blocked", "1 while a drain takes longer than estimated.", |pool| flag(pool.drain >= Drain::Blocked)),
@@ -121,13 +121,13 @@ pub const METRICS: &[Metric] = &[
     gauge(
         "noderotation_next_deadline_timestamp",
         "Time at which the next NodeClaim of the NodePool expires, in Unix seconds; 0 if none expires.",
-        |pool| instant(pool.next_deadline),
+        |pool| unix_seconds(pool.next_deadline),
     ),
     gauge("noderotation_oldest_node_age_seconds", "Age of the NodePool's oldest NodeClaim; 0 if there is none.", |pool| {
         seconds(pool.oldest_age)
     }),
     gauge("noderotation_max_age_seconds", "maxAge of the NodePool's policy; 0 if it is not set.", |pool| {
-        span(pool, |derived| derived.max_age)
+        derived_seconds(pool, |derived| derived.max_age)
     }),
     Metric {
         name: "noderotation_nodes_expired_total",
@@ -171,7 +171,7 @@ pub const METRICS: &[Metric] = &[
         name: "noderotation_pass_timestamp_seconds",
         labels: &[],
         help: "End time of the last pass, in Unix seconds.",
-        source: Source::PassGauges(|pass| vec![("", instant(Some(pass.finished)))]),
+        source: Source::PassGauges(|pass| vec![("", unix_seconds(Some(pass.finished)))]),
     },
     Metric {
         name: "noderotation_pass_duration_seconds",
@@ -191,11 +191,9 @@ pub const METRICS: &[Metric] = &[
         name: "noderotation_pass_success_timestamp_seconds",
         labels: &[],
         help: "End time of the last fully successful pass, in Unix seconds.",
-        source: Source::PassGauges(
-            |pass| {
-                if pass.extent == Extent::Complete { vec![("", instant(Some(pass.finished)))] } else { Vec::new() }
-            },
-        ),
+        source: Source::PassGauges(|pass| {
+            if pass.extent == Extent::Complete { vec![("", unix_seconds(Some(pass.finished)))] } else { Vec::new() }
+        }),
     },
     Metric {
         name: "noderotation_build_info",
@@ -231,7 +229,7 @@ fn flag(holds: bool) -> f64 {
 }
 
 /// Returns the time in Unix seconds; 0 for `None`.
-fn instant(time: Option<Time>) -> f64 {
+fn unix_seconds(time: Option<Time>) -> f64 {
     time.map_or(0, |time| time.timestamp()) as f64
 }
 
@@ -241,7 +239,7 @@ fn derivation(pool: &Assessment) -> Option<&Derivation> {
 }
 
 /// Returns one duration from the NodePool's schedule figures, in seconds; 0 if there is none.
-fn span(pool: &Assessment, read: impl Fn(&Derivation) -> Option<TimeDelta>) -> f64 {
+fn derived_seconds(pool: &Assessment, read: impl Fn(&Derivation) -> Option<TimeDelta>) -> f64 {
     seconds(derivation(pool).and_then(read))
 }
 

@@ -34,7 +34,7 @@ impl Cluster for FakeClient<'_> {
     }
 
     async fn tell(&self, notices: &[Notice]) {
-        notices.iter().for_each(|notice| self.0.borrow_mut().hear(notice));
+        notices.iter().for_each(|notice| self.0.borrow_mut().record_notice(notice));
     }
 
     async fn write_status(&self, _policy: &str, _version: &str, _status: &Value) -> Result<(), Failure> {

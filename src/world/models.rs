@@ -51,7 +51,7 @@ mod shape;
 mod synthetic;
 mod wait;
 
-use budgets::Budgets;
+use budgets::Pdbs;
 use by_id::ById;
 use host::{Host, Hosts};
 use pods::{Pod, Workload};
@@ -76,7 +76,7 @@ pub struct World {
     pub workloads: Vec<Workload>,
     /// The index into `workloads` of each workload that passes recognize.
     workload_named: BTreeMap<workload::Workload, usize>,
-    budgets: Budgets,
+    budgets: Pdbs,
     /// The volumes, by namespace and name of the PersistentVolumeClaim.
     volumes: Arc<BTreeMap<(String, String), Volume>>,
     /// The zone of the first Node that has used each PersistentVolumeClaim.
@@ -90,7 +90,7 @@ pub struct World {
     pub shows_scales: bool,
     /// The namespaces whose label opts their Deployments in to rollouts.
     pub rollout_namespaces: BTreeSet<String>,
-    drift: drift::Drift,
+    drift: drift::DisruptionController,
     /// The Pod IDs of placeholders, by name.
     placeholders: BTreeMap<String, u32>,
     /// Whether a run of Karpenter's provisioner is scheduled.
@@ -100,13 +100,13 @@ pub struct World {
     /// Whether a pass could see something new since [`World::take_changed`].
     changed: bool,
     /// The scheduled events, the earliest first.
-    agenda: BinaryHeap<Reverse<(Time, u64, Due)>>,
+    agenda: BinaryHeap<Reverse<(Time, u64, ScheduledEvent)>>,
     serial: u64,
 }
 
 /// A scheduled event, with the ID of its host or Pod, or the index of its NodePool.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Due {
+enum ScheduledEvent {
     Launched(u32),
     Registered(u32),
     Initialized(u32),
@@ -140,14 +140,14 @@ impl World {
             unschedulable: Vec::new(),
             workloads: Vec::new(),
             workload_named: BTreeMap::new(),
-            budgets: Budgets::default(),
+            budgets: Pdbs::default(),
             volumes: Arc::clone(&given.volumes),
             volume_zones: BTreeMap::new(),
             other_nodes: Arc::default(),
             deployments: Arc::clone(&given.deployments),
             shows_scales: true,
             rollout_namespaces: given.rollout_namespaces.clone(),
-            drift: drift::Drift::default(),
+            drift: drift::DisruptionController::default(),
             placeholders: BTreeMap::new(),
             provisioning: false,
             room_changed: false,
@@ -155,7 +155,7 @@ impl World {
             agenda: BinaryHeap::new(),
             serial: 0,
         };
-        world.begin(given);
+        world.populate(given);
         world
     }
 
@@ -176,7 +176,7 @@ impl World {
 
     /// Gives an object a new resource version, and a UID and creation time if it lacks them.
     fn stamp(&mut self, meta: &mut Meta) {
-        let serial = self.next();
+        let serial = self.next_serial();
         meta.resource_version = serial.to_string();
         if meta.uid.is_empty() {
             meta.uid = format!("uid-{serial}");
@@ -192,24 +192,24 @@ impl World {
     }
 
     /// Increments and returns the serial number, which is used for versions, names and the order of events.
-    fn next(&mut self) -> u64 {
+    fn next_serial(&mut self) -> u64 {
         self.serial += 1;
         self.serial
     }
 
     /// Schedules an event `delay` seconds from now.
-    fn after(&mut self, delay: i64, due: Due) {
-        self.at(later(self.now, seconds(delay)), due);
+    fn schedule_after(&mut self, delay: i64, due: ScheduledEvent) {
+        self.schedule_at(later(self.now, seconds(delay)), due);
     }
 
     /// Schedules an event at `time`, or now if that is in the past.
-    fn at(&mut self, time: Time, due: Due) {
-        let serial = self.next();
+    fn schedule_at(&mut self, time: Time, due: ScheduledEvent) {
+        let serial = self.next_serial();
         self.agenda.push(Reverse((time.max(self.now), serial, due)));
     }
 
     /// Adds an event about a host's NodeClaim to the history.
-    pub fn tell(&mut self, host: u32, event: Event, detail: String) {
+    pub fn record_event(&mut self, host: u32, event: Event, detail: String) {
         let Some(host) = self.hosts.get(host) else { return };
         let pool = self.pools[host.pool].name.clone();
         self.history.push(Entry { at: self.now, pool, claim: host.claim.clone(), event, detail });
@@ -235,37 +235,37 @@ impl World {
         while self.next_due().is_some_and(|due| due <= until) {
             let Some(Reverse((time, _, due))) = self.agenda.pop() else { break };
             self.now = time;
-            self.happen(due);
+            self.handle_event(due);
             self.schedule();
         }
         self.now = self.now.max(until);
     }
 
     /// Passes one scheduled event to the model that handles it.
-    fn happen(&mut self, due: Due) {
+    fn handle_event(&mut self, due: ScheduledEvent) {
         match due {
-            Due::Launched(host) => self.launched(host),
-            Due::Registered(host) => self.registered(host),
-            Due::Initialized(host) => self.initialized(host),
-            Due::PodUp(pod) => self.pod_started(pod),
-            Due::PodGone(pod) => self.pod_gone(pod),
-            Due::CollectPod(pod) => self.end_pod(pod, true),
-            Due::JobDone(pod) => self.job_done(pod),
-            Due::Provision => self.provision(),
-            Due::Expire(host) => self.expire(host),
-            Due::Drain(host) => self.drain(host),
-            Due::ForcePod(pod) => self.force_pod(pod),
-            Due::Force(host) => self.force(host),
-            Due::Gone(host) => self.terminated(host),
-            Due::Consolidate(host) => self.consolidate(host),
-            Due::ChangeTemplate(pool) => self.change_template(pool),
-            Due::Disrupt(pool) => self.disrupt(pool),
+            ScheduledEvent::Launched(host) => self.launched(host),
+            ScheduledEvent::Registered(host) => self.registered(host),
+            ScheduledEvent::Initialized(host) => self.initialized(host),
+            ScheduledEvent::PodUp(pod) => self.pod_started(pod),
+            ScheduledEvent::PodGone(pod) => self.pod_gone(pod),
+            ScheduledEvent::CollectPod(pod) => self.end_pod(pod, true),
+            ScheduledEvent::JobDone(pod) => self.job_done(pod),
+            ScheduledEvent::Provision => self.provision(),
+            ScheduledEvent::Expire(host) => self.expire(host),
+            ScheduledEvent::Drain(host) => self.drain(host),
+            ScheduledEvent::ForcePod(pod) => self.force_pod(pod),
+            ScheduledEvent::Force(host) => self.force_drain(host),
+            ScheduledEvent::Gone(host) => self.terminated(host),
+            ScheduledEvent::Consolidate(host) => self.consolidate(host),
+            ScheduledEvent::ChangeTemplate(pool) => self.change_template(pool),
+            ScheduledEvent::Disrupt(pool) => self.poll_disruption(pool),
         }
     }
 
     /// Changes a Node, and updates its host and the View to match its mark, taints and cordon.
     fn with_node(&mut self, name: &str, change: impl FnOnce(&mut Node)) {
-        let serial = self.next();
+        let serial = self.next_serial();
         self.view.marked.remove(name);
         let Some((&id, pool)) = self.host_of.get(name).zip(self.pool_of(name)) else { return };
         let Some(node) = Arc::make_mut(&mut self.pools[pool].nodes).get_mut(name) else { return };
@@ -283,8 +283,8 @@ impl World {
                 None => drop(host.labels.remove(keys::MARKED)),
             }
         });
-        self.emptied(id);
-        self.look_for_room();
+        self.check_if_empty(id);
+        self.request_scheduling();
         self.note_change();
     }
 }
@@ -292,6 +292,13 @@ impl World {
 #[deprecated = "renamed to `pod_template`"]
 pub mod origin {
     pub use crate::world::models::pod_template::*;
+}
+
+impl World {
+    #[deprecated = "renamed to `record_event`"]
+    pub fn tell(&mut self, host: u32, event: Event, detail: String) {
+        self.record_event(host, event, detail)
+    }
 }
 
 #[cfg(test)]

@@ -131,7 +131,7 @@ impl Operator for World {
 
     fn delete_claim(&mut self, claim: &str) {
         if let Some(id) = self.host_of.get(claim).copied() {
-            self.tell(id, Event::Deleted, String::new());
+            self.record_event(id, Event::Deleted, String::new());
             self.delete(id);
         }
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 
-use super::{World, host::Host, merge, pod_template::status};
+use super::{World, host::Host, merge, pod_template::pod_status};
 use crate::{
     api::{events::Reason, meta::Meta, pod::Pod, query::QueryResult, shared::Shared},
     effect::{ClaimWrite, Effect, Fresh, Kind, Outcome, Patch, Target, Verdict, apply},
@@ -64,14 +64,14 @@ impl World {
         if let Effect::Claim(claim, ClaimWrite::Delete { .. }) = effect
             && let Some(&host) = self.host_of.get(claim)
         {
-            self.tell(host, Event::Draining, String::new());
+            self.record_event(host, Event::Draining, String::new());
         }
         Outcome::landed(before, self.fresh(&target))
     }
 
     /// Applies a merge patch to an object, and lets the affected controllers react.
     pub fn patch(&mut self, target: &Target, patch: Patch) {
-        let version = self.next().to_string();
+        let version = self.next_serial().to_string();
         let name = target.name.as_str();
         match target.kind {
             Kind::NodePool => {
@@ -92,7 +92,7 @@ impl World {
             Kind::Pod => {
                 if let Some(id) = self.pod_named(target) {
                     self.pods.get_mut(&id).into_iter().for_each(|pod| merge::metadata(&mut pod.object.metadata, patch.clone()));
-                    self.look_again_at(id);
+                    self.reset_eviction_backoff(id);
                 }
             }
         }
@@ -182,7 +182,7 @@ impl World {
             pod.metadata.name = format!("{owner}-{}", host.node);
             pod.spec.get_or_insert_default().node_name = Some(host.node.clone());
             if is_bad {
-                pod.status = Some(status("Running", false, self.now));
+                pod.status = Some(pod_status("Running", false, self.now));
             }
             pod
         };
@@ -193,7 +193,7 @@ impl World {
     }
 
     /// Records a pass's notice: in the history if it is about a transition, otherwise in the NodePool's conditions.
-    pub fn hear(&mut self, notice: &Notice) {
+    pub fn record_notice(&mut self, notice: &Notice) {
         // The model terminates an instance shortly after the estimated drain, which must not count as a blocked drain.
         let is_ending = || self.hosts.leaving().any(|host| host.ending && notice.subject.split(':').next() == Some(&host.claim));
         let Some(pool) = self.pool_named(&notice.pool) else { return };
@@ -211,5 +211,12 @@ impl World {
                 message: notice.message.clone(),
             });
         }
+    }
+}
+
+impl World {
+    #[deprecated = "renamed to `record_notice`"]
+    pub fn hear(&mut self, notice: &Notice) {
+        self.record_notice(notice)
     }
 }

@@ -24,13 +24,13 @@ use crate::{
 
 /// All PodDisruptionBudgets of the simulated cluster.
 #[derive(Clone, Default)]
-pub(super) struct Budgets {
+pub(super) struct Pdbs {
     all: Vec<Shared<PodDisruptionBudget>>,
     /// For each namespace, the selectors of its PDBs, and the index into `all` of each name.
     namespaces: BTreeMap<String, (InNamespace, BTreeMap<String, usize>)>,
 }
 
-impl Budgets {
+impl Pdbs {
     /// Adds a PDB, unless one with its name exists. PDBs must be added before their Pods. One without a status starts
     /// counting at 0.
     pub fn add(&mut self, mut budget: Shared<PodDisruptionBudget>) {
@@ -99,7 +99,7 @@ impl Budgets {
     }
 
     /// Returns whether the eviction API rejects the eviction of a Pod that these PDBs select.
-    pub fn refuse(&self, indices: &[usize], pod: &Pod) -> bool {
+    pub fn reject_eviction(&self, indices: &[usize], pod: &Pod) -> bool {
         match indices {
             _ if phase(pod) == "Pending" => false,
             [] => false,
@@ -110,7 +110,7 @@ impl Budgets {
 
     /// Returns whether Karpenter considers a Pod with these PDBs permanently blocked: it has several, or one that never
     /// allows a disruption (Karpenter's `pkg/utils/pdb/pdb.go`).
-    pub fn block_for_ever(&self, indices: &[usize]) -> bool {
+    pub fn block_permanently(&self, indices: &[usize]) -> bool {
         let [index] = indices else { return !indices.is_empty() };
         let Some(spec) = &self.all[*index].spec else { return false };
         let share = |text: &str| Some(IntOrString::String(text.into()));

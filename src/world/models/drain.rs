@@ -2,7 +2,7 @@
 //! terminates the instance.
 
 use super::{
-    Due, World,
+    ScheduledEvent, World,
     pods::{Phase, Pod},
 };
 use crate::{
@@ -34,7 +34,7 @@ impl World {
             (host.pool, host.claim.clone(), host.node.clone())
         });
         let Some((pool, name, node)) = changed else { return };
-        let serial = self.next();
+        let serial = self.next_serial();
         let mut end = None;
         if let Some(claim) = self.view.claims.get_mut(&name) {
             let since = *claim.metadata.deletion_timestamp.get_or_insert(now);
@@ -42,7 +42,7 @@ impl World {
             end = claim.spec.grace().map(|grace| later(since, grace));
         }
         if let Some(end) = end {
-            self.plan_force(id, end);
+            self.schedule_forced_deletions(id, end);
         }
         self.refresh_resources(pool);
         self.with_node(&node, |node| node.metadata.deletion_timestamp = Some(now));
@@ -50,7 +50,7 @@ impl World {
             self.ask_karpenter();
         }
         self.note_change();
-        self.after(1, Due::Drain(id));
+        self.schedule_after(1, ScheduledEvent::Drain(id));
     }
 
     /// Returns the Pods of a host that a drain evicts. The others terminate with the instance.
@@ -61,7 +61,7 @@ impl World {
 
     /// Returns whether a Pod's PDBs allow its eviction now.
     pub(super) fn may_evict(&self, id: u32) -> bool {
-        self.pods.get(&id).is_some_and(|pod| pod.phase == Phase::Ending || !self.budgets.refuse(&pod.origin.budgets, &pod.object))
+        self.pods.get(&id).is_some_and(|pod| pod.phase == Phase::Ending || !self.budgets.reject_eviction(&pod.origin.budgets, &pod.object))
     }
 
     /// Evicts those Pods of a deleted host that can be evicted now, and terminates its instance once none is left.
@@ -72,11 +72,11 @@ impl World {
             self.evicted_from(id).filter(|pod| host.refused.get(pod).is_none_or(|(_, again)| *again <= self.now)).collect();
         for pod in here {
             if let Some(protection) = self.protection(pod) {
-                self.come_back_to(id, pod, protection);
+                self.retry_after_protection(id, pod, protection);
             } else if self.may_evict(pod) {
                 self.end_pod(pod, false);
             } else {
-                self.refuse_eviction(id, pod);
+                self.schedule_eviction_retry(id, pod);
             }
         }
         let Some(host) = self.hosts.get(id) else { return };
@@ -85,7 +85,7 @@ impl World {
         }
         let earliest = later(since, seconds(self.pools[host.pool].model.drain.max(DRAIN)));
         if self.now < earliest {
-            self.at(earliest, Due::Drain(id));
+            self.schedule_at(earliest, ScheduledEvent::Drain(id));
             return;
         }
         self.end_instance(id);
@@ -93,7 +93,7 @@ impl World {
 
     /// Schedules the retry of a rejected eviction, with backoff. Karpenter is not notified when a PDB allows the
     /// eviction again.
-    fn refuse_eviction(&mut self, id: u32, pod: u32) {
+    fn schedule_eviction_retry(&mut self, id: u32, pod: u32) {
         let now = self.now;
         let again = self.hosts.change(id, |host| {
             let tries = host.refused.get(&pod).map_or(0, |(tries, _)| *tries);
@@ -104,7 +104,7 @@ impl World {
         });
         // All retries that fall into the same second share one event.
         if let Some(again) = again.flatten() {
-            self.at(again, Due::Drain(id));
+            self.schedule_at(again, ScheduledEvent::Drain(id));
         }
     }
 
@@ -112,24 +112,24 @@ impl World {
     fn end_instance(&mut self, id: u32) {
         let Some((false, pool)) = self.hosts.change(id, |host| (std::mem::replace(&mut host.ending, true), host.pool)) else { return };
         let delay = self.pools[pool].delay(|model| &model.terminate);
-        self.after(delay, Due::Gone(id));
+        self.schedule_after(delay, ScheduledEvent::Gone(id));
     }
 
     /// Schedules the forced deletion of a host's Pods. Karpenter deletes each Pod early enough that its own grace
     /// period is over at the `end` of the node's.
-    fn plan_force(&mut self, id: u32, end: Time) {
+    fn schedule_forced_deletions(&mut self, id: u32, end: Time) {
         let long = |pod: u32| Some((pod, self.pods.get(&pod)?.origin.grace_period())).filter(|(_, period)| *period > GRACE_PERIOD);
         let early: Vec<(u32, i64)> = self.evicted_from(id).filter_map(long).collect();
         for (pod, period) in early {
-            self.at(later(end, -seconds(period)), Due::ForcePod(pod));
+            self.schedule_at(later(end, -seconds(period)), ScheduledEvent::ForcePod(pod));
         }
-        self.at(later(end, -seconds(GRACE_PERIOD)), Due::Force(id));
+        self.schedule_at(later(end, -seconds(GRACE_PERIOD)), ScheduledEvent::Force(id));
     }
 
     /// Forcibly deletes a Pod with a long grace period, ignoring its PDB and `do-not-disrupt`.
     pub(super) fn force_pod(&mut self, id: u32) {
         let Some(&Pod { host: Some(host), phase: Phase::Starting | Phase::Ready, .. }) = self.pods.get(&id) else { return };
-        self.tell_forced(
+        self.record_forced_drain(
             host,
             "a Pod's terminationGracePeriodSeconds is at least as long as the remaining grace period of its node".into(),
         );
@@ -137,21 +137,21 @@ impl World {
     }
 
     /// Records in the history that a host's drain was forced, at most once per host.
-    fn tell_forced(&mut self, id: u32, detail: String) {
+    fn record_forced_drain(&mut self, id: u32, detail: String) {
         if self.hosts.change(id, |host| std::mem::replace(&mut host.forced, true)) == Some(false) {
-            self.tell(id, Event::Forced, detail);
+            self.record_event(id, Event::Forced, detail);
         }
     }
 
     /// Deletes the remaining Pods of a host at the end of its terminationGracePeriod, ignoring PDBs, and terminates the
     /// instance.
-    pub(super) fn force(&mut self, id: u32) {
+    pub(super) fn force_drain(&mut self, id: u32) {
         if self.hosts.get(id).is_none_or(|host| host.ending) {
             return;
         }
         let here: Vec<u32> = self.evicted_from(id).collect();
         if !here.is_empty() {
-            self.tell_forced(id, format!("{} Pods", here.len()));
+            self.record_forced_drain(id, format!("{} Pods", here.len()));
         }
         for pod in here {
             self.end_pod(pod, true);

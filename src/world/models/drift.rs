@@ -9,7 +9,7 @@ use std::{
 use chrono::TimeDelta;
 use k8s_openapi::api::core::v1::Taint;
 
-use super::{Due, World, host::Stage, provisioning::Planned};
+use super::{ScheduledEvent, World, host::LaunchStage, provisioning::PlannedNode};
 use crate::{
     api::{
         budget,
@@ -33,7 +33,7 @@ const UNINITIALIZED: &str = "a Pod would go to a node that is not initialized";
 
 /// The state of Karpenter's disruption controller.
 #[derive(Clone, Default)]
-pub(super) struct Drift {
+pub(super) struct DisruptionController {
     /// The drifted hosts, by the index of their NodePool.
     queues: BTreeMap<usize, Queue>,
     /// The commands in progress, by the ID of the host that they replace.
@@ -73,7 +73,7 @@ impl World {
             self.change_template(pool);
         }
         for at in changes {
-            self.at(at, Due::ChangeTemplate(pool));
+            self.schedule_at(at, ScheduledEvent::ChangeTemplate(pool));
         }
     }
 
@@ -101,13 +101,13 @@ impl World {
             self.set_condition(id, DRIFTED, is_drifted.then_some("NodePoolDrifted"));
         }
         if begins_to_poll {
-            self.after(POLL / 2, Due::Disrupt(pool));
+            self.schedule_after(POLL / 2, ScheduledEvent::Disrupt(pool));
         }
     }
 
     /// Sets a condition of a host's NodeClaim to `True` with this reason, or removes it for `None`.
     fn set_condition(&mut self, id: u32, kind: &'static str, reason: Option<&str>) {
-        let version = self.next().to_string();
+        let version = self.next_serial().to_string();
         let Some(claim) = self.hosts.get(id).and_then(|host| self.view.claims.get_mut(&host.claim)) else { return };
         let holds = Condition { kind: kind.into(), status: "True".into(), last_transition_time: Some(self.now), ..Condition::default() };
         claim.status.conditions.retain(|condition| condition.kind != kind);
@@ -118,7 +118,7 @@ impl World {
 
     /// Runs one poll of the disruption controller for a NodePool: starts at most one command, and schedules the next
     /// poll.
-    pub(super) fn disrupt(&mut self, pool: usize) {
+    pub(super) fn poll_disruption(&mut self, pool: usize) {
         self.follow_commands();
         let mut queue = self.drift.queues.remove(&pool).unwrap_or_default();
         let is_new = queue.looked != self.serial;
@@ -129,16 +129,16 @@ impl World {
         let object = self.view.pools.get(&self.pools[pool].name);
         let allowed = || object.map_or(0, |object| budget::allowed(budget::all(object), budgeted.nodes, self.now));
         // Karpenter waits until each of its NodeClaims has an instance.
-        let is_synced = self.hosts.iter().next_back().is_none_or(|(_, host)| host.stage > Stage::Claimed);
+        let is_synced = self.hosts.iter().next_back().is_none_or(|(_, host)| host.stage > LaunchStage::Claimed);
         // Protections and capacity shortages can also end without any event.
         let may_differ = is_new || self.now.timestamp() % 60 < POLL;
-        let has_begun = is_synced && may_differ && budgeted.unavailable < allowed() && self.command(pool, &queue);
+        let has_begun = is_synced && may_differ && budgeted.unavailable < allowed() && self.start_command(pool, &queue);
         queue.is_polling = !queue.hosts.is_empty() || self.drift.commands.values().any(|command| command.pool == pool);
         if queue.is_polling {
             // Don't increment the serial number: an idle poll must not look like a change to the next poll of any
             // NodePool.
             let next = self.now + TimeDelta::seconds(if has_begun || !is_synced { 1 } else { POLL });
-            self.agenda.push(Reverse((next, self.serial, Due::Disrupt(pool))));
+            self.agenda.push(Reverse((next, self.serial, ScheduledEvent::Disrupt(pool))));
         }
         queue.looked = if has_begun || !is_synced { 0 } else { self.serial };
         self.drift.queues.insert(pool, queue);
@@ -146,15 +146,15 @@ impl World {
 
     /// Starts a command for the first drifted host that can be replaced, empty ones first. Returns whether it started
     /// one.
-    fn command(&mut self, pool: usize, queue: &Queue) -> bool {
+    fn start_command(&mut self, pool: usize, queue: &Queue) -> bool {
         let waiting = queue.hosts.iter().filter_map(|(_, id)| Some((*id, self.hosts.get(*id)?)));
         let mut waiting: Vec<_> = waiting
-            .filter(|(_, host)| host.stage == Stage::Ready && !host.disrupted)
+            .filter(|(_, host)| host.stage == LaunchStage::Ready && !host.disrupted)
             .map(|(id, host)| (id, !host.pods.is_empty()))
             .collect();
         waiting.sort_by_key(|(_, has_pods)| *has_pods);
         self.drift.blocked.retain(|id, _| self.hosts.get(*id).is_some_and(|host| host.pool != pool));
-        let others: Vec<u32> = self.homeless().collect();
+        let others: Vec<u32> = self.pods_needing_nodes().collect();
         let (staying, count) = self.hosts.staying(pool);
         let is_above_limits = !self.is_within_limits(pool, staying, count);
         let mut queued = 0;
@@ -187,7 +187,7 @@ impl World {
 
     /// Returns the new nodes that a command needs for the Pods of a host and the pending `others`, or why the host
     /// can't be replaced. With a terminationGracePeriod, protected Pods don't block the command, and get no node.
-    fn replacements(&self, id: u32, others: &[u32]) -> Result<Vec<Planned>, &'static str> {
+    fn replacements(&self, id: u32, others: &[u32]) -> Result<Vec<PlannedNode>, &'static str> {
         let host = self.hosts.get(id).ok_or("it is gone")?;
         let has_grace = self.view.claims.get(&host.claim).is_some_and(|claim| claim.spec.grace().is_some());
         if self.node(&host.node).is_some_and(|node| node.metadata.annotation(keys::DO_NOT_DISRUPT) == Some("true"))
@@ -197,13 +197,13 @@ impl World {
         }
         let mut wanted: Vec<u32> = host.pods.iter().filter(|pod| self.is_rescheduled(**pod)).chain(others).copied().collect();
         wanted.sort_by_cached_key(|id| (Reverse(self.pods.get(id).map(|pod| (pod.origin.request.cpu, pod.origin.request.memory))), *id));
-        let (mut planned, placed) = self.plan(wanted);
+        let (mut planned, placed) = self.plan_nodes(wanted);
         // A Pod that waits for room in another NodePool doesn't block the command.
         let mut instances = self.instances_for(&planned).into_iter();
         planned.retain(|new| {
             instances.next().flatten().is_some() || new.pool == host.pool || new.pods.iter().any(|pod| host.pods.contains(pod))
         });
-        let is_ready = |place: &Option<u32>| place.and_then(|id| self.hosts.get(id)).is_some_and(|host| host.stage == Stage::Ready);
+        let is_ready = |place: &Option<u32>| place.and_then(|id| self.hosts.get(id)).is_some_and(|host| host.stage == LaunchStage::Ready);
         match placed.iter().find(|(pod, place)| host.pods.contains(pod) && !is_ready(place)) {
             Some((_, Some(_))) => Err(UNINITIALIZED),
             Some((_, None)) => Err("a Pod fits no node"),
@@ -213,7 +213,7 @@ impl World {
 
     /// Pairs each planned node of a command with an instance size, or fails if one exceeds the limits. The old node
     /// doesn't count against them, unless the NodePool is already above them.
-    fn with_instances(&self, planned: Vec<Planned>, is_above_limits: bool) -> Result<Vec<(Planned, Size)>, &'static str> {
+    fn with_instances(&self, planned: Vec<PlannedNode>, is_above_limits: bool) -> Result<Vec<(PlannedNode, Size)>, &'static str> {
         let instances = self.instances_for(&planned);
         let paired = planned.into_iter().zip(instances).map(|(new, instance)| Some((new, instance.filter(|_| !is_above_limits)?)));
         paired.collect::<Option<_>>().ok_or("no instance is to be had within the limits")
@@ -240,12 +240,18 @@ impl World {
     pub(super) fn follow_commands(&mut self) {
         for (id, command) in std::mem::take(&mut self.drift.commands) {
             let Some(host) = self.hosts.get(id).filter(|host| host.deleting.is_none()) else { continue };
-            match command.replacements.iter().map(|new| self.hosts.get(*new).map(|host| host.stage)).min().unwrap_or(Some(Stage::Ready)) {
-                Some(Stage::Ready) => {
+            match command
+                .replacements
+                .iter()
+                .map(|new| self.hosts.get(*new).map(|host| host.stage))
+                .min()
+                .unwrap_or(Some(LaunchStage::Ready))
+            {
+                Some(LaunchStage::Ready) => {
                     let claim = host.claim.clone();
                     self.drift.terminated.drain(..self.drift.terminated.partition_point(|(at, _)| self.now - *at >= KEPT));
                     self.drift.terminated.extend(self.view.claims.get(&claim).map(|claim| (self.now, claim.metadata.uid.clone())));
-                    self.tell(id, command.event, String::new());
+                    self.record_event(id, command.event, String::new());
                     self.delete(id);
                 }
                 Some(_) if self.now - command.begun <= PATIENCE => drop(self.drift.commands.insert(id, command)),
@@ -255,7 +261,7 @@ impl World {
     }
 
     /// Returns whether a host is the old node or a replacement node of a command in progress.
-    pub(super) fn is_commanded(&self, id: u32) -> bool {
+    pub(super) fn is_in_command(&self, id: u32) -> bool {
         self.drift.commands.iter().any(|(old, command)| *old == id || command.replacements.contains(&id))
     }
 

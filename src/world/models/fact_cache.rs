@@ -36,7 +36,7 @@ struct Place {
 
 impl Place {
     /// Returns the workload and the host that a Pod has now.
-    fn of(pod: &Pod) -> Self {
+    fn from_pod(pod: &Pod) -> Self {
         match pod.owner {
             Owner::Workload(index) => Self { workload: Some(index), host: pod.host },
             Owner::Placeholder(_) => Self { workload: None, host: pod.host },
@@ -47,7 +47,7 @@ impl Place {
 impl FactCache {
     /// Creates an empty cache for the current Pods and hosts of the world.
     pub fn new(world: &World) -> Self {
-        let places = world.pods.iter().map(|(id, pod)| (id, Place::of(pod))).collect();
+        let places = world.pods.iter().map(|(id, pod)| (id, Place::from_pod(pod))).collect();
         let nodes = world.hosts.iter().map(|(id, host)| (id, host.node.clone())).collect();
         Self { facts: Facts::default(), places, nodes, patched: BTreeSet::new() }
     }
@@ -105,7 +105,7 @@ impl FactCache {
 
     /// Updates the recorded place of a changed Pod, and returns its old and new place.
     fn follow_pod(&mut self, world: &World, id: u32) -> impl Iterator<Item = Place> + use<> {
-        let now = world.pods.get(&id).map(Place::of);
+        let now = world.pods.get(&id).map(Place::from_pod);
         let before = match now {
             Some(place) => self.places.insert(id, place),
             None => self.places.remove(&id),

@@ -1,12 +1,12 @@
 //! Injects failures of single nodes, and lets tests ask about their effects. Forecasts inject none of them.
 
-use super::{Due, World, host::Stage, pods::Phase};
+use super::{ScheduledEvent, World, host::LaunchStage, pods::Phase};
 
 impl World {
     /// Stops the kubelet of a Ready node. Its Pods are recreated elsewhere, and its NodeClaim stays `Ready`.
     pub fn lose_node(&mut self, name: &str) {
         let Some(&id) = self.host_of.get(name) else { return };
-        let Some(host) = self.hosts.get(id).filter(|host| host.stage == Stage::Ready) else { return };
+        let Some(host) = self.hosts.get(id).filter(|host| host.stage == LaunchStage::Ready) else { return };
         let node = host.node.clone();
         let pods = host.pods.clone();
         self.hosts.change(id, |host| host.lost = true);
@@ -18,7 +18,7 @@ impl World {
     pub fn hang_drain(&mut self, name: &str, hangs: bool) {
         let Some(&id) = self.host_of.get(name) else { return };
         if self.hosts.change(id, |host| std::mem::replace(&mut host.hangs, hangs)) == Some(true) {
-            self.after(0, Due::Drain(id));
+            self.schedule_after(0, ScheduledEvent::Drain(id));
         }
     }
 

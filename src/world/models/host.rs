@@ -15,7 +15,7 @@ use crate::{
 
 /// The stages of a node's launch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Stage {
+pub(super) enum LaunchStage {
     /// Karpenter has created the NodeClaim.
     Claimed,
     Launched,
@@ -23,9 +23,9 @@ pub(super) enum Stage {
     Ready,
 }
 
-impl Stage {
+impl LaunchStage {
     /// Returns the launch stage that a NodeClaim's status shows.
-    pub fn of(claim: &NodeClaim) -> Self {
+    pub fn from_claim(claim: &NodeClaim) -> Self {
         match claim.node() {
             Some(_) if claim.is("Initialized") => Self::Ready,
             Some(_) => Self::Registered,
@@ -51,7 +51,7 @@ pub(super) struct Host {
     /// The allocatable resources minus the requests of the DaemonSets.
     pub room: Size,
     pub used: Size,
-    pub stage: Stage,
+    pub stage: LaunchStage,
     pub cordoned: bool,
     /// Whether it has a `PreferNoSchedule` taint. Karpenter then plans no Pod for it.
     pub avoided: bool,
@@ -85,7 +85,7 @@ impl Host {
             room: usable - shape.reserved,
             shape,
             used: Size::default(),
-            stage: Stage::Claimed,
+            stage: LaunchStage::Claimed,
             cordoned: false,
             avoided: false,
             disrupted: false,
@@ -116,7 +116,7 @@ impl Host {
 
     /// Returns whether the scheduler can place Pods on it.
     pub fn takes_pods(&self) -> bool {
-        self.stage == Stage::Ready && self.is_open()
+        self.stage == LaunchStage::Ready && self.is_open()
     }
 }
 
@@ -131,7 +131,7 @@ pub(super) struct Hosts {
 #[derive(Debug, Clone, Default)]
 struct Sums {
     len: usize,
-    /// For each [`Offer`], the open hosts by their free CPU.
+    /// For each [`Availability`], the open hosts by their free CPU.
     open: [BTreeMap<i64, BTreeSet<u32>>; 3],
     leaving: BTreeSet<u32>,
     /// The capacity of those that are not leaving.
@@ -188,7 +188,7 @@ impl Hosts {
     /// Hosts with a `PreferNoSchedule` taint come last.
     pub fn open(&self, pool: usize, cpu: i64) -> impl Iterator<Item = (u32, &Host)> {
         let open = &self.pools[pool].open;
-        let rooms = [Offer::Ready, Offer::Avoided].into_iter().flat_map(move |offer| open[offer as usize].range(cpu..).rev());
+        let rooms = [Availability::Ready, Availability::Avoided].into_iter().flat_map(move |offer| open[offer as usize].range(cpu..).rev());
         rooms.flat_map(|(_, alike)| alike).filter_map(|id| Some((*id, self.by_id.get(id)?)))
     }
 
@@ -196,7 +196,9 @@ impl Hosts {
     /// `cpu` free and `fits`.
     pub fn oldest(&self, pool: usize, cpu: i64, first: u32, fits: impl Fn(u32, &Host) -> bool) -> Option<u32> {
         let mut oldest = None;
-        for (_, alike) in [Offer::Ready, Offer::Coming].into_iter().flat_map(|offer| self.pools[pool].open[offer as usize].range(cpu..)) {
+        for (_, alike) in
+            [Availability::Ready, Availability::Coming].into_iter().flat_map(|offer| self.pools[pool].open[offer as usize].range(cpu..))
+        {
             let mut older = alike.range(first..).copied().take_while(|id| oldest.is_none_or(|oldest| *id < oldest));
             oldest = older.find(|id| self.get(*id).is_some_and(|host| fits(*id, host))).or(oldest);
         }
@@ -205,13 +207,13 @@ impl Hosts {
 
     /// Adds a host, and returns its ID.
     pub fn push(&mut self, host: Host) -> u32 {
-        self.pools[host.pool].count(self.by_id.next_id(), Counted::of(&host));
+        self.pools[host.pool].add(self.by_id.next_id(), Counted::from_host(&host));
         self.by_id.push(host)
     }
 
     pub fn remove(&mut self, id: u32) -> Option<Box<Host>> {
         let host = self.by_id.remove(&id)?;
-        self.pools[host.pool].discount(id, Counted::of(&host));
+        self.pools[host.pool].remove(id, Counted::from_host(&host));
         Some(host)
     }
 
@@ -224,18 +226,18 @@ impl Hosts {
     /// exist.
     pub fn change<T>(&mut self, id: u32, change: impl FnOnce(&mut Host) -> T) -> Option<T> {
         let host = self.by_id.get_mut(&id)?;
-        let before = Counted::of(host);
+        let before = Counted::from_host(host);
         let changed = change(host);
-        let after = Counted::of(host);
+        let after = Counted::from_host(host);
         if before != after {
-            self.pools[host.pool].discount(id, before);
-            self.pools[host.pool].count(id, after);
+            self.pools[host.pool].remove(id, before);
+            self.pools[host.pool].add(id, after);
         }
         Some(changed)
     }
 
     /// Sets the launch stage of a host, and returns the host.
-    pub fn advance(&mut self, id: u32, stage: Stage) -> Option<&Host> {
+    pub fn advance(&mut self, id: u32, stage: LaunchStage) -> Option<&Host> {
         self.change(id, |host| host.stage = stage)?;
         self.get(id)
     }
@@ -243,7 +245,7 @@ impl Hosts {
 
 impl Sums {
     /// Adds a host to the totals and indexes.
-    fn count(&mut self, id: u32, host: Counted) {
+    fn add(&mut self, id: u32, host: Counted) {
         self.len += 1;
         self.budgeted.nodes += usize::from(host.budgeted);
         self.budgeted.unavailable += usize::from(host.uses_budget());
@@ -258,7 +260,7 @@ impl Sums {
     }
 
     /// Removes a host from the totals and indexes.
-    fn discount(&mut self, id: u32, host: Counted) {
+    fn remove(&mut self, id: u32, host: Counted) {
         self.len -= 1;
         self.budgeted.nodes -= usize::from(host.budgeted);
         self.budgeted.unavailable -= usize::from(host.uses_budget());
@@ -281,7 +283,7 @@ impl Sums {
 /// How a host is available for Pods. Karpenter plans with Ready and launching hosts. The scheduler uses Ready ones,
 /// then avoided ones.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Offer {
+enum Availability {
     Ready,
     Coming,
     Avoided,
@@ -294,23 +296,23 @@ struct Counted {
     leaving: bool,
     lost: bool,
     budgeted: bool,
-    offer: Offer,
+    offer: Availability,
     /// The free CPU, if the host is open.
     free: Option<i64>,
 }
 
 impl Counted {
     /// Extracts the counted properties of a host.
-    fn of(host: &Host) -> Self {
+    fn from_host(host: &Host) -> Self {
         Self {
             capacity: host.capacity,
             leaving: host.is_leaving(),
             lost: host.lost,
-            budgeted: host.stage == Stage::Ready && !host.ending,
+            budgeted: host.stage == LaunchStage::Ready && !host.ending,
             offer: match host {
-                Host { avoided: true, .. } => Offer::Avoided,
-                Host { stage: Stage::Ready, .. } => Offer::Ready,
-                _ => Offer::Coming,
+                Host { avoided: true, .. } => Availability::Avoided,
+                Host { stage: LaunchStage::Ready, .. } => Availability::Ready,
+                _ => Availability::Coming,
             },
             free: host.is_open().then(|| host.room.cpu - host.used.cpu),
         }

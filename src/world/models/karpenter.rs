@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use super::{
-    Due, World,
-    host::{Host, Stage},
+    ScheduledEvent, World,
+    host::{Host, LaunchStage},
     pods::Phase,
     shape::Shape,
 };
@@ -29,11 +29,15 @@ const UNAVAILABLE: i64 = 180;
 const ORPHANED: i64 = 60;
 
 /// A NodeClaim's conditions, each with the stage from which it is true.
-const STAGES: [(&str, Stage); 4] =
-    [("Launched", Stage::Launched), ("Registered", Stage::Registered), ("Initialized", Stage::Ready), ("Ready", Stage::Ready)];
+const STAGES: [(&str, LaunchStage); 4] = [
+    ("Launched", LaunchStage::Launched),
+    ("Registered", LaunchStage::Registered),
+    ("Initialized", LaunchStage::Ready),
+    ("Ready", LaunchStage::Ready),
+];
 
 /// Sets the status and transition time of a condition, and adds the condition if it is missing.
-fn set(conditions: &mut Vec<Condition>, kind: &'static str, status: &'static str, since: Option<Time>) {
+fn upsert_condition(conditions: &mut Vec<Condition>, kind: &'static str, status: &'static str, since: Option<Time>) {
     match conditions.iter_mut().find(|condition| condition.kind == kind) {
         Some(condition) => {
             condition.status = status.into();
@@ -47,7 +51,7 @@ fn set(conditions: &mut Vec<Condition>, kind: &'static str, status: &'static str
 
 impl World {
     /// Creates a NodeClaim and its host from the NodePool's template, and returns the host's ID.
-    pub(super) fn claim(&mut self, pool: usize, new: NodeSpec, mut shape: Shape) -> u32 {
+    pub(super) fn create_claim(&mut self, pool: usize, new: NodeSpec, mut shape: Shape) -> u32 {
         let NodeSpec { claim, node, created, expire_after, grace, capacity, .. } = new;
         let own = &mut self.pools[pool];
         let instance_type = own.instance_type(capacity);
@@ -77,7 +81,7 @@ impl World {
         let id = self.hosts.push(host);
         self.host_of.extend(names.map(|name| (name, id)));
         if let Some(deadline) = claim.deadline() {
-            self.at(deadline, Due::Expire(id));
+            self.schedule_at(deadline, ScheduledEvent::Expire(id));
         }
         self.view.claims.insert(claim.metadata.name.clone(), claim);
         self.note_change();
@@ -88,7 +92,7 @@ impl World {
     /// wake a pass.
     pub(super) fn refresh_resources(&mut self, pool: usize) {
         let (sum, count) = self.hosts.staying(pool);
-        let serial = self.next();
+        let serial = self.next_serial();
         let Some(pool) = self.view.pools.get_mut(&self.pools[pool].name) else { return };
         let resources = &mut pool.status.resources;
         resources.retain(|resource, _| !DEVICES.contains(&resource.as_str()));
@@ -98,8 +102,8 @@ impl World {
     }
 
     /// Advances a host to a launch stage, and updates its NodeClaim and Node. The Node is created when it registers.
-    pub(super) fn stage(&mut self, id: u32, stage: Stage) {
-        let version = self.next();
+    pub(super) fn advance_to_stage(&mut self, id: u32, stage: LaunchStage) {
+        let version = self.next_serial();
         let now = self.now;
         let Some(host) = self.hosts.advance(id, stage) else { return };
         let pool = &mut self.pools[host.pool];
@@ -107,16 +111,16 @@ impl World {
         if let Some(claim) = self.view.claims.get_mut(&host.claim) {
             let status = &mut *claim.status;
             for (kind, from) in STAGES {
-                set(&mut status.conditions, kind, if stage >= from { "True" } else { "Unknown" }, Some(now));
+                upsert_condition(&mut status.conditions, kind, if stage >= from { "True" } else { "Unknown" }, Some(now));
             }
-            status.node_name = (stage >= Stage::Registered).then(|| host.node.clone());
+            status.node_name = (stage >= LaunchStage::Registered).then(|| host.node.clone());
             if status.capacity.is_empty() {
                 status.capacity = instance_type.capacity;
                 status.allocatable = instance_type.allocatable.clone();
             }
             claim.metadata.resource_version = version.to_string();
         }
-        if stage >= Stage::Registered {
+        if stage >= LaunchStage::Registered {
             let node = Arc::make_mut(&mut pool.nodes).entry(host.node.clone()).or_insert_with_key(|name| {
                 let metadata = Meta {
                     name: name.clone(),
@@ -130,11 +134,11 @@ impl World {
                 let status = NodeStatus { allocatable: instance_type.allocatable, conditions: Vec::new() };
                 Node { metadata, spec, status: status.into() }.into()
             });
-            let ready = if stage == Stage::Ready { "True" } else { "False" };
-            set(&mut node.status.conditions, "Ready", ready, None);
+            let ready = if stage == LaunchStage::Ready { "True" } else { "False" };
+            upsert_condition(&mut node.status.conditions, "Ready", ready, None);
             node.metadata.resource_version = version.to_string();
         }
-        self.look_for_room();
+        self.request_scheduling();
         self.note_change();
     }
 
@@ -145,21 +149,21 @@ impl World {
         if pool.lacks_capacity(self.now) {
             let again = later(self.now, seconds(UNAVAILABLE));
             if pool.unavailable_until.replace(again) != Some(again) {
-                self.at(again, Due::Provision);
+                self.schedule_at(again, ScheduledEvent::Provision);
             }
-            self.tell(id, Event::LaunchFailed, "no instance was to be had".into());
-            self.forget(id);
+            self.record_event(id, Event::LaunchFailed, "no instance was to be had".into());
+            self.remove_host(id);
             return;
         }
         if pool.model.short_zone.is_some() && self.hosts.get(id).and_then(|host| host.shape.zone()) == pool.model.short_zone.as_ref() {
-            self.after(UNAVAILABLE, Due::Provision);
-            self.tell(id, Event::LaunchFailed, "no instance was to be had in its zone".into());
-            self.forget(id);
+            self.schedule_after(UNAVAILABLE, ScheduledEvent::Provision);
+            self.record_event(id, Event::LaunchFailed, "no instance was to be had in its zone".into());
+            self.remove_host(id);
             return;
         }
         if std::mem::take(&mut pool.fails_next_launch) || pool.fails(|model| model.one_in_launches_fail, self.now) {
-            self.tell(id, Event::LaunchFailed, "this kind of instance was not to be had".into());
-            self.forget(id);
+            self.record_event(id, Event::LaunchFailed, "this kind of instance was not to be had".into());
+            self.remove_host(id);
             self.ask_karpenter();
             return;
         }
@@ -167,20 +171,20 @@ impl World {
         if pool.unavailable_until.take().is_some() {
             self.ask_karpenter();
         }
-        self.stage(id, Stage::Launched);
+        self.advance_to_stage(id, LaunchStage::Launched);
         let delay = self.pools[index].delay(|model| &model.register);
-        self.after(delay, Due::Registered(id));
+        self.schedule_after(delay, ScheduledEvent::Registered(id));
     }
 
     /// Registers the Node of a host, and schedules its initialization unless it is to never become Ready.
     pub(super) fn registered(&mut self, id: u32) {
         let Some(pool) = self.hosts.get(id).filter(|host| !host.ending).map(|host| host.pool) else { return };
-        self.stage(id, Stage::Registered);
+        self.advance_to_stage(id, LaunchStage::Registered);
         if self.pools[pool].fails(|model| model.one_in_never_ready, self.now) {
             return;
         }
         let delay = self.pools[pool].delay(|model| &model.initialize);
-        self.after(delay, Due::Initialized(id));
+        self.schedule_after(delay, ScheduledEvent::Initialized(id));
     }
 
     /// Makes a host Ready, and continues the disruption commands that wait for it.
@@ -188,16 +192,16 @@ impl World {
         if self.hosts.get(id).is_none_or(|host| host.ending) {
             return;
         }
-        self.stage(id, Stage::Ready);
-        self.tell(id, Event::Ready, String::new());
+        self.advance_to_stage(id, LaunchStage::Ready);
+        self.record_event(id, Event::Ready, String::new());
         self.follow_commands();
-        self.emptied(id);
+        self.check_if_empty(id);
     }
 
     /// Deletes the NodeClaim of a host because it has expired, unless it is already being deleted.
     pub(super) fn expire(&mut self, id: u32) {
         if self.hosts.get(id).is_some_and(|host| host.deleting.is_none()) {
-            self.tell(id, Event::Expired, String::new());
+            self.record_event(id, Event::Expired, String::new());
             self.delete(id);
         }
     }
@@ -205,8 +209,8 @@ impl World {
     /// Removes a host whose instance has terminated. A static NodePool gets a new node in its place.
     pub(super) fn terminated(&mut self, id: u32) {
         let Some((pool, shape)) = self.hosts.get(id).map(|host| (host.pool, host.shape.clone())) else { return };
-        self.tell(id, Event::Gone, String::new());
-        self.forget(id);
+        self.record_event(id, Event::Gone, String::new());
+        self.remove_host(id);
         if !self.pending.is_empty() {
             self.ask_karpenter();
         }
@@ -220,11 +224,13 @@ impl World {
     }
 
     /// Removes a host with its NodeClaim and Node. Its running workload Pods are garbage collected later.
-    fn forget(&mut self, id: u32) {
+    fn remove_host(&mut self, id: u32) {
         let Some(host) = self.hosts.remove(id) else { return };
         for pod in host.pods {
             match self.pods.get(&pod).map(|pod| pod.phase) {
-                Some(Phase::Ready | Phase::Starting) if !self.pods[&pod].is_placeholder() => self.after(ORPHANED, Due::CollectPod(pod)),
+                Some(Phase::Ready | Phase::Starting) if !self.pods[&pod].is_placeholder() => {
+                    self.schedule_after(ORPHANED, ScheduledEvent::CollectPod(pod))
+                }
                 _ => self.end_pod(pod, true),
             }
         }
@@ -241,12 +247,12 @@ impl World {
 
     /// Checks whether a host has become empty. If so, schedules the end of its drain, or its consolidation if it is not
     /// draining.
-    pub(super) fn emptied(&mut self, id: u32) {
+    pub(super) fn check_if_empty(&mut self, id: u32) {
         let Some(host) = self.hosts.get(id).filter(|host| !host.ending) else { return };
         if host.deleting.is_some() && self.evicted_from(id).next().is_none() {
-            self.after(0, Due::Drain(id));
+            self.schedule_after(0, ScheduledEvent::Drain(id));
         } else if let Some(delay) = self.pools[host.pool].model.consolidate_after.filter(|_| host.pods.is_empty()) {
-            self.after(delay, Due::Consolidate(id));
+            self.schedule_after(delay, ScheduledEvent::Consolidate(id));
         }
     }
 
@@ -257,8 +263,8 @@ impl World {
         let is_static = self.pools[host.pool].spec.pool.spec.replicas.is_some();
         let mut pending = self.pending.iter().filter_map(|id| self.pods.get(id));
         if host.deleting.is_some()
-            || self.is_commanded(id)
-            || host.stage != Stage::Ready
+            || self.is_in_command(id)
+            || host.stage != LaunchStage::Ready
             || host.lost
             || !host.pods.is_empty()
             || pending.any(|pod| pod.origin.pools.contains(&host.pool) && pod.origin.request.fits(host.room))
@@ -267,7 +273,7 @@ impl World {
         {
             return;
         }
-        self.tell(id, Event::Consolidated, String::new());
+        self.record_event(id, Event::Consolidated, String::new());
         self.delete(id);
     }
 }

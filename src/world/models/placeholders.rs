@@ -2,7 +2,7 @@
 
 use super::{
     World,
-    pod_template::status,
+    pod_template::pod_status,
     pods::{Owner, Phase, Pod},
 };
 use crate::{
@@ -20,10 +20,10 @@ impl World {
     /// Creates a pending placeholder Pod, and triggers the scheduler and Karpenter.
     pub fn add_placeholder(&mut self, mut object: Shared<Object>) {
         let name = object.metadata.name.clone();
-        let serial = self.next();
+        let serial = self.next_serial();
         object.metadata.uid = format!("pod-{serial}");
         object.metadata.resource_version = serial.to_string();
-        object.status = Some(PodStatus { conditions: None, ..status("Pending", false, self.now) });
+        object.status = Some(PodStatus { conditions: None, ..pod_status("Pending", false, self.now) });
         let pool = &self.pools[object.metadata.label(keys::NODEPOOL_LABEL).and_then(|pool| self.pool_named(pool)).unwrap_or_default()];
         let affinity = object.spec.as_ref().and_then(|spec| spec.affinity.as_ref()?.node_affinity.as_ref());
         let is_repelled = untolerated(&pool.spec.pool.spec.template.spec.taints, Some(&object)).is_some();
@@ -37,7 +37,7 @@ impl World {
         let id = self.pods.push(pod);
         self.pending.push(id);
         self.placeholders.insert(name, id);
-        self.look_for_room();
+        self.request_scheduling();
         self.ask_karpenter();
         self.note_change();
     }
@@ -56,9 +56,9 @@ impl World {
         let Some(pod) = self.pods.get_mut(&id) else { return };
         let (Owner::Placeholder(name), Some((pool, _))) = (pod.owner.clone(), &pod.home) else { return };
         pod.phase = Phase::Ready;
-        let mut started = status("Running", true, self.now);
+        let mut started = pod_status("Running", true, self.now);
         if self.pools[*pool].fails(|model| model.one_in_refused, self.now) {
-            self.free(id);
+            self.release_from_host(id);
             started = PodStatus {
                 phase: Some("Failed".into()),
                 reason: Some("OutOfcpu".into()),
@@ -71,7 +71,7 @@ impl World {
 
     /// Applies `change` to the object of a placeholder, and gives it a new resource version.
     pub(super) fn with_placeholder(&mut self, name: &str, change: impl FnOnce(&mut Object)) {
-        let serial = self.next();
+        let serial = self.next_serial();
         let Some(object) = self.view.placeholders.get_mut(name) else { return };
         change(object);
         object.metadata.resource_version = serial.to_string();

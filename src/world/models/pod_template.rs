@@ -23,7 +23,7 @@ use crate::{
 
 /// A Pod as it was in the input, with its behavior and its scheduling constraints.
 #[derive(Debug)]
-pub struct Origin {
+pub struct PodTemplate {
     pub object: Shared<Pod>,
     pub habits: Habits,
     pub(super) request: Size,
@@ -37,7 +37,7 @@ pub struct Origin {
     pub(super) is_exclusive: bool,
 }
 
-impl Origin {
+impl PodTemplate {
     /// Creates a template whose PDBs, NodePools and volumes are not resolved yet.
     pub(super) fn new(object: Shared<Pod>, habits: Habits) -> Self {
         Self {
@@ -65,7 +65,7 @@ impl Origin {
     }
 
     /// Returns whether the Pod and its volumes can run on a node with these labels and taints.
-    pub(super) fn admits(&self, labels: &Labels, taints: &[Taint]) -> bool {
+    pub(super) fn can_run_on(&self, labels: &Labels, taints: &[Taint]) -> bool {
         let is_met = |term: &NodeSelectorTerm| {
             let mut wishes = term.match_expressions.iter().flatten();
             term.match_fields.is_none() && wishes.all(|wish| holds(wish, labels))
@@ -75,13 +75,13 @@ impl Origin {
     }
 
     /// Returns whether the Pod requires or prefers certain zones.
-    pub(super) fn has_wish_for_zone(&self) -> bool {
+    pub(super) fn has_zone_constraint(&self) -> bool {
         required(&self.object).chain(preferred(&self.object)).any(|wish| wish.key == keys::ZONE_LABEL)
     }
 
     /// Returns whether two Pods have the same requests and constraints, so that any node that rejects one rejects the
     /// other.
-    pub(super) fn is_like(&self, other: &Self) -> bool {
+    pub(super) fn has_same_constraints(&self, other: &Self) -> bool {
         let is_plain = |origin: &Self| !origin.is_exclusive && !has_volume(&origin.object);
         let have_same_terms = |(one, other): (&PodSpec, &PodSpec)| {
             one.node_selector == other.node_selector && one.affinity == other.affinity && one.tolerations == other.tolerations
@@ -94,7 +94,7 @@ impl Origin {
 }
 
 /// Builds a Pod status with this phase and `Ready` condition.
-pub(super) fn status(phase: &str, is_ready: bool, since: Time) -> PodStatus {
+pub(super) fn pod_status(phase: &str, is_ready: bool, since: Time) -> PodStatus {
     let ready = PodCondition {
         type_: "Ready".into(),
         status: if is_ready { "True" } else { "False" }.into(),
@@ -103,3 +103,6 @@ pub(super) fn status(phase: &str, is_ready: bool, since: Time) -> PodStatus {
     };
     PodStatus { phase: Some(phase.into()), conditions: Some(vec![ready].into()), ..PodStatus::default() }
 }
+
+#[deprecated = "renamed to `PodTemplate`"]
+pub type Origin = PodTemplate;

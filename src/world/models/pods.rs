@@ -4,8 +4,8 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use super::{
-    Due, World,
-    pod_template::{Origin, status},
+    ScheduledEvent, World,
+    pod_template::{PodTemplate, pod_status},
     shape::Shape,
 };
 use crate::{
@@ -31,7 +31,7 @@ pub struct Workload {
     pub ready: u32,
     pub pods: BTreeSet<u32>,
     /// The template of its first Pod.
-    pub template: Arc<Origin>,
+    pub template: Arc<PodTemplate>,
     /// Whether its new Pods are rejected, as by a quota. Only tests set it.
     pub is_refused: bool,
     /// The value of the annotation `noderotation.io/moved-at` in its Pod template.
@@ -60,7 +60,7 @@ pub enum Phase {
 pub struct Pod {
     /// The Pod's current object.
     pub object: Shared<Object>,
-    pub origin: Arc<Origin>,
+    pub origin: Arc<PodTemplate>,
     pub owner: Owner,
     /// The ID of its host; `None` if it is pending, or runs on a Node outside of NodePools.
     pub host: Option<u32>,
@@ -81,7 +81,7 @@ pub struct Pod {
 
 impl Pod {
     /// Creates a pending Pod from a template.
-    pub(super) fn new(owner: Owner, origin: &Arc<Origin>) -> Self {
+    pub(super) fn new(owner: Owner, origin: &Arc<PodTemplate>) -> Self {
         Self {
             object: origin.object.clone(),
             origin: Arc::clone(origin),
@@ -115,7 +115,7 @@ impl Pod {
 
 impl World {
     /// Creates the template for a Pod, with the PDBs, NodePools and volume affinities that apply to it.
-    pub fn origin(&self, object: Shared<Object>, habits: Habits) -> Arc<Origin> {
+    pub fn origin(&self, object: Shared<Object>, habits: Habits) -> Arc<PodTemplate> {
         let admits = |pool: &usize| {
             let name = &self.pools[*pool].name;
             placement_obstacle(&object, &[], |wish| wish.key != keys::NODEPOOL_LABEL || wish.admits(Some(name))).is_none()
@@ -128,11 +128,11 @@ impl World {
         };
         let volumes = volume_claims(&object).filter_map(terms).collect();
         let budgets = self.budgets.selecting(&object);
-        Arc::new(Origin { budgets, pools, volumes, ..Origin::new(object, habits) })
+        Arc::new(PodTemplate { budgets, pools, volumes, ..PodTemplate::new(object, habits) })
     }
 
     /// Returns the index of a Pod's workload, and adds the workload if it is new.
-    pub(super) fn workload_of(&mut self, origin: &Arc<Origin>) -> usize {
+    pub(super) fn workload_of(&mut self, origin: &Arc<PodTemplate>) -> usize {
         let name = workload::Workload::of(&origin.object);
         let next = self.workloads.len();
         let index = name.clone().map_or(next, |name| *self.workload_named.entry(name).or_insert(next));
@@ -153,38 +153,38 @@ impl World {
     }
 
     /// Changes the desired replicas of a workload by `change`, and the expected Pods of its PDBs.
-    pub(super) fn want(&mut self, workload: usize, origin: &Origin, change: i32) {
+    pub(super) fn change_desired_replicas(&mut self, workload: usize, origin: &PodTemplate, change: i32) {
         let wanted = &mut self.workloads[workload].wanted;
         *wanted = wanted.saturating_add_signed(change);
         self.budgets.count(&origin.budgets, change, 0, self.now);
     }
 
     /// Scales a workload up by one Pod, and returns the Pod's ID.
-    pub fn add_replica(&mut self, workload: usize, origin: &Arc<Origin>) -> u32 {
-        self.want(workload, origin, 1);
-        self.create(workload, origin)
+    pub fn add_replica(&mut self, workload: usize, origin: &Arc<PodTemplate>) -> u32 {
+        self.change_desired_replicas(workload, origin, 1);
+        self.create_pod(workload, origin)
     }
 
     /// Scales a workload down by terminating this Pod.
     pub fn remove_replica(&mut self, id: u32) {
         let Some(Pod { owner: Owner::Workload(workload), origin, is_replaced: true, .. }) = self.pods.get(&id).cloned() else { return };
-        self.want(workload, &origin, -1);
-        self.dismiss(id);
+        self.change_desired_replicas(workload, &origin, -1);
+        self.terminate_without_replacement(id);
     }
 
     /// Terminates a Pod without creating a replacement.
-    pub(super) fn dismiss(&mut self, id: u32) {
+    pub(super) fn terminate_without_replacement(&mut self, id: u32) {
         let Some(pod) = self.pods.get_mut(&id) else { return };
         pod.is_replaced = false;
         if let Some(pool) = pod.down_in.take() {
-            self.pools[pool].count_up();
+            self.pools[pool].count_recovered_pod();
         }
         self.end_pod(id, false);
     }
 
     /// Creates a pending Pod of a workload from a template, and returns its ID.
-    pub(super) fn create(&mut self, workload: usize, origin: &Arc<Origin>) -> u32 {
-        let serial = self.next();
+    pub(super) fn create_pod(&mut self, workload: usize, origin: &Arc<PodTemplate>) -> u32 {
+        let serial = self.next_serial();
         let mut pod = Pod::new(Owner::Workload(workload), origin);
         let object = &mut *pod.object;
         let meta = &mut object.metadata;
@@ -201,17 +201,17 @@ impl World {
             None => drop(meta.annotations.remove(keys::MOVED_AT)),
         }
         object.spec.get_or_insert_default().node_name = None;
-        object.status = Some(status("Pending", false, self.now));
+        object.status = Some(pod_status("Pending", false, self.now));
         pod.zone = pod.volume().and_then(|volume| self.volume_zones.get(&volume).cloned());
         let id = self.pods.push(pod);
         self.workloads[workload].pods.insert(id);
         self.pending.push(id);
-        self.look_for_room();
+        self.request_scheduling();
         id
     }
 
     /// Creates the replacement of a Pod, unless it needs none, already has one, or new Pods are rejected.
-    fn replace(&mut self, id: u32) {
+    fn create_replacement_pod(&mut self, id: u32) {
         let Some(pod) = self.pods.get_mut(&id).filter(|pod| pod.is_replaced) else { return };
         let Owner::Workload(workload) = pod.owner else { return };
         pod.is_replaced = false;
@@ -219,7 +219,7 @@ impl World {
             return;
         }
         let (origin, home, down_in) = (Arc::clone(&pod.origin), pod.home.clone(), pod.down_in.take());
-        let successor = self.create(workload, &origin);
+        let successor = self.create_pod(workload, &origin);
         if let Some(successor) = self.pods.get_mut(&successor) {
             successor.home = home;
             successor.down_in = down_in;
@@ -228,7 +228,7 @@ impl World {
     }
 
     /// Assigns a Pod to a host and reserves its resources there. Does not change the Pod's object.
-    pub(super) fn seat(&mut self, id: u32, host: u32) {
+    pub(super) fn assign_to_host(&mut self, id: u32, host: u32) {
         let Some(pod) = self.pods.get_mut(&id) else { return };
         pod.home = self.hosts.change(host, |host| {
             host.used += pod.origin.request;
@@ -244,21 +244,21 @@ impl World {
 
     /// Binds a pending Pod to a host, and schedules its startup.
     pub(super) fn bind(&mut self, id: u32, host: u32) {
-        self.seat(id, host);
+        self.assign_to_host(id, host);
         let Some((pod, host)) = self.pods.get_mut(&id).zip(self.hosts.get(host)) else { return };
         let (pool, node) = (&mut self.pools[host.pool], Some(host.node.clone()));
         if let Owner::Placeholder(name) = pod.owner.clone() {
             let delay = pool.delay(|model| &model.pause);
             self.with_placeholder(&name, |pod| pod.spec.get_or_insert_default().node_name = node);
-            self.after(delay, Due::PodUp(id));
+            self.schedule_after(delay, ScheduledEvent::PodUp(id));
             return;
         }
         pod.object.spec.get_or_insert_default().node_name = node;
         pod.object.status.get_or_insert_default().start_time = Some(to_api(self.now));
-        let (delay, work) = (pool.between(&pod.origin.habits.ready_after), pod.origin.habits.job);
-        self.after(delay, Due::PodUp(id));
+        let (delay, work) = (pool.draw(&pod.origin.habits.ready_after), pod.origin.habits.job);
+        self.schedule_after(delay, ScheduledEvent::PodUp(id));
         if let Some(work) = work {
-            self.after(work, Due::JobDone(id));
+            self.schedule_after(work, ScheduledEvent::JobDone(id));
         }
     }
 
@@ -280,9 +280,9 @@ impl World {
         let (before, after) = if is_ready { (Phase::Starting, Phase::Ready) } else { (Phase::Ready, Phase::Starting) };
         let Some(pod) = self.pods.get_mut(&id).filter(|pod| pod.phase == before) else { return };
         pod.phase = after;
-        pod.set_status(status("Running", is_ready, self.now));
+        pod.set_status(pod_status("Running", is_ready, self.now));
         if let Some(pool) = pod.down_in.take() {
-            self.pools[pool].count_up();
+            self.pools[pool].count_recovered_pod();
         }
         self.count_ready(id, if is_ready { 1 } else { -1 });
         if is_ready {
@@ -321,13 +321,13 @@ impl World {
         let origin = Arc::clone(&pod.origin);
         if was != Phase::Ending {
             pod.object.metadata.deletion_timestamp = Some(later(self.now, seconds(origin.habits.stop)));
-            pod.set_status(status("Running", false, self.now));
+            pod.set_status(pod_status("Running", false, self.now));
         }
         if let Some(pool) = pod.home.as_ref().map(|(pool, _)| *pool).filter(|_| matches!(was, Phase::Starting | Phase::Ready)) {
             self.pools[pool].count_move(self.now);
             if was == Phase::Ready && pod.is_replaced {
                 pod.down_in = Some(pool);
-                self.pools[pool].count_down(self.now);
+                self.pools[pool].count_unavailable_pod(self.now);
             }
         }
         if was == Phase::Ready {
@@ -335,19 +335,19 @@ impl World {
             self.record_outage(id);
         }
         if !origin.keeps_name() {
-            self.replace(id);
+            self.create_replacement_pod(id);
         }
         if at_once {
             self.pod_gone(id);
         } else {
-            self.after(origin.habits.stop, Due::PodGone(id));
+            self.schedule_after(origin.habits.stop, ScheduledEvent::PodGone(id));
         }
     }
 
     /// Removes a terminated Pod from the world, and creates its replacement if that is still missing.
     pub(super) fn pod_gone(&mut self, id: u32) {
-        self.free(id);
-        self.replace(id);
+        self.release_from_host(id);
+        self.create_replacement_pod(id);
         self.pending.retain(|pending| *pending != id);
         if let Some(Owner::Workload(workload)) = self.pods.remove(&id).map(|pod| pod.owner) {
             self.workloads[workload].pods.remove(&id);
@@ -355,7 +355,7 @@ impl World {
     }
 
     /// Removes a Pod from its host, and releases its resources there.
-    pub(super) fn free(&mut self, id: u32) {
+    pub(super) fn release_from_host(&mut self, id: u32) {
         let Some(pod) = self.pods.get_mut(&id) else { return };
         let Some(host) = pod.host.take() else { return };
         let takes_pods = self.hosts.change(host, |host| {
@@ -364,9 +364,9 @@ impl World {
             host.takes_pods()
         });
         if takes_pods == Some(true) {
-            self.look_for_room();
+            self.request_scheduling();
         }
-        self.emptied(host);
+        self.check_if_empty(host);
     }
 
     /// Returns whether this workload Pod runs on a node that was launched with the bad AMI.

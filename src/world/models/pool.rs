@@ -87,7 +87,7 @@ impl Pool {
     }
 
     /// Draws a random number from the range.
-    pub(super) fn between(&mut self, range: &RangeInclusive<i64>) -> i64 {
+    pub(super) fn draw(&mut self, range: &RangeInclusive<i64>) -> i64 {
         self.rng.random_range(range.clone())
     }
 
@@ -110,7 +110,7 @@ impl Pool {
 
     /// Returns the instance type with this capacity, and creates a synthetic one if none is known.
     pub(super) fn instance_type(&mut self, capacity: Size) -> &InstanceType {
-        self.instance_types.entry(capacity).or_insert_with(|| InstanceType::made_up(capacity))
+        self.instance_types.entry(capacity).or_insert_with(|| InstanceType::synthetic(capacity))
     }
 
     /// Returns whether Karpenter launches no node for a Pod with this affinity. A preferred term counts like a required
@@ -138,7 +138,7 @@ impl Pool {
     }
 
     /// Counts one more Pod as unavailable, and updates the peak for this part of the schedule.
-    pub(super) fn count_down(&mut self, now: Time) {
+    pub(super) fn count_unavailable_pod(&mut self, now: Time) {
         self.down += 1;
         let most = if is_open(&self.windows, now) {
             &mut self.most_down.inside
@@ -151,7 +151,7 @@ impl Pool {
     }
 
     /// Counts one unavailable Pod as available again.
-    pub(super) fn count_up(&mut self) {
+    pub(super) fn count_recovered_pod(&mut self) {
         self.down = self.down.saturating_sub(1);
     }
 }

@@ -2,7 +2,7 @@
 
 use chrono::TimeDelta;
 
-use super::{Due, World, pods::Phase};
+use super::{ScheduledEvent, World, pods::Phase};
 use crate::{
     api::{
         keys,
@@ -37,7 +37,7 @@ impl World {
     }
 
     /// Schedules another eviction attempt for when a Pod's protection ends, if it has an end.
-    pub(super) fn come_back_to(&mut self, host: u32, pod: u32, protection: Protection) {
+    pub(super) fn retry_after_protection(&mut self, host: u32, pod: u32, protection: Protection) {
         let Protection::Until(until) = protection else { return };
         let is_new = self.hosts.change(host, |host| {
             let is_new = host.refused.values().all(|(_, other)| *other != until);
@@ -45,7 +45,7 @@ impl World {
             is_new
         });
         if is_new == Some(true) {
-            self.at(until, Due::Drain(host));
+            self.schedule_at(until, ScheduledEvent::Drain(host));
         }
     }
 
@@ -56,17 +56,17 @@ impl World {
             Some(value) => drop(pod.object.metadata.annotations.insert(key.to_owned().into(), value.into())),
             None => drop(pod.object.metadata.annotations.remove(key)),
         }
-        self.look_again_at(id);
+        self.reset_eviction_backoff(id);
         self.note_change();
     }
 
     /// Resets the eviction backoff of a changed Pod. If its node is draining, schedules another attempt.
-    pub(super) fn look_again_at(&mut self, id: u32) {
+    pub(super) fn reset_eviction_backoff(&mut self, id: u32) {
         let Some(host) = self.pods.get(&id).and_then(|pod| pod.host) else { return };
         self.hosts.change(host, |host| host.refused.remove(&id));
         if self.hosts.get(host).is_some_and(|host| host.deleting.is_some()) {
             let next = later(self.now, seconds(1));
-            self.at(next, Due::Drain(host));
+            self.schedule_at(next, ScheduledEvent::Drain(host));
             self.ask_karpenter();
         }
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::{
-    Due, World,
+    ScheduledEvent, World,
     host::Host,
     pods::{Phase, Pod},
     shape::{Shape, preferred, required, wish},
@@ -17,7 +17,7 @@ use crate::{
 
 /// A node that Karpenter plans to launch, with the Pods that it is for.
 #[derive(Clone)]
-pub(super) struct Planned {
+pub(super) struct PlannedNode {
     pub pool: usize,
     shape: Shape,
     sum: Size,
@@ -31,7 +31,7 @@ impl World {
     /// Schedules a run of Karpenter's provisioner after its batching delay, unless one is already scheduled.
     pub fn ask_karpenter(&mut self) {
         if !std::mem::replace(&mut self.provisioning, true) {
-            self.after(self.pools.first().map_or(0, |pool| pool.model.batch), Due::Provision);
+            self.schedule_after(self.pools.first().map_or(0, |pool| pool.model.batch), ScheduledEvent::Provision);
         }
     }
 
@@ -40,7 +40,7 @@ impl World {
     pub(super) fn provision(&mut self) {
         self.provisioning = false;
         let may_get_a_node = |id: &u32| self.pods.get(id).is_some_and(|pod| pod.origin.pools.iter().any(|pool| self.can_launch(*pool)));
-        let (planned, mut answered) = self.plan(self.homeless().filter(may_get_a_node).collect());
+        let (planned, mut answered) = self.plan_nodes(self.pods_needing_nodes().filter(may_get_a_node).collect());
         let instances = self.instances_for(&planned);
         for (new, instance) in planned.into_iter().zip(instances) {
             let answer = instance.map(|instance| self.launch(&new, instance));
@@ -56,16 +56,16 @@ impl World {
     }
 
     /// Returns the Pods that need a node: pending ones, and reschedulable ones on leaving nodes.
-    pub(super) fn homeless(&self) -> impl Iterator<Item = u32> {
+    pub(super) fn pods_needing_nodes(&self) -> impl Iterator<Item = u32> {
         let leaving = self.hosts.leaving().flat_map(|host| host.pods.iter().copied());
         self.pending.iter().copied().chain(leaving.filter(|id| self.is_rescheduled(*id)))
     }
 
     /// Simulates scheduling these Pods. Returns the new nodes that they need, and the other Pods with their existing
     /// host, if any fits.
-    pub(super) fn plan(&self, wanted: Vec<u32>) -> (Vec<Planned>, Vec<Nomination>) {
+    pub(super) fn plan_nodes(&self, wanted: Vec<u32>) -> (Vec<PlannedNode>, Vec<Nomination>) {
         let mut taken: BTreeMap<u32, (Size, Vec<u32>)> = BTreeMap::new();
-        let mut planned: Vec<Planned> = Vec::new();
+        let mut planned: Vec<PlannedNode> = Vec::new();
         let mut answered = Vec::new();
         // Hosts that have rejected a Pod also reject the next Pod with the same constraints.
         let mut last: Option<(&Pod, u32)> = None;
@@ -76,7 +76,7 @@ impl World {
                 let (sum, others) = taken.get(&id).map_or((Size::default(), &[][..]), |(sum, others)| (*sum, others));
                 request.fits(host.free() - sum) && self.may_run(pod, host) && !self.conflicts(pod, others)
             };
-            let first = last.filter(|(last, _)| last.origin.is_like(&pod.origin)).map_or(0, |(_, host)| host);
+            let first = last.filter(|(last, _)| last.origin.has_same_constraints(&pod.origin)).map_or(0, |(_, host)| host);
             let fitting = pod.origin.pools.iter().filter_map(|pool| self.hosts.oldest(*pool, request.cpu, first, fits)).min();
             last = Some((pod, fitting.unwrap_or(u32::MAX)));
             if let Some(host) = fitting {
@@ -98,17 +98,17 @@ impl World {
 
     /// Tries to add a Pod to the planned node at `index`, and returns whether it did. A Pod that can choose among
     /// NodePools is not added if that would exceed the NodePool's limits.
-    fn join_within_limits(&self, planned: &mut [Planned], index: usize, id: u32, pod: &Pod) -> bool {
+    fn join_within_limits(&self, planned: &mut [PlannedNode], index: usize, id: u32, pod: &Pod) -> bool {
         let has_limits = self.pools[planned[index].pool].spec.pool.spec.limits.is_some();
         if !has_limits || pod.origin.pools.len() == 1 {
-            return self.join(&mut planned[index], id, pod);
+            return self.add_to_planned_node(&mut planned[index], id, pod);
         }
         let mut grown = planned[index].clone();
-        if !self.join(&mut grown, id, pod) {
+        if !self.add_to_planned_node(&mut grown, id, pod) {
             return false;
         }
         let smaller = std::mem::replace(&mut planned[index], grown);
-        let is_launched = |(new, instance): (&Planned, Option<Size>)| new.pool != smaller.pool || instance.is_some();
+        let is_launched = |(new, instance): (&PlannedNode, Option<Size>)| new.pool != smaller.pool || instance.is_some();
         let fits = planned.iter().zip(self.instances_for(planned)).all(is_launched);
         if !fits {
             planned[index] = smaller;
@@ -117,7 +117,7 @@ impl World {
     }
 
     /// Adds a Pod to a planned node if it fits there, and returns whether it did.
-    fn join(&self, new: &mut Planned, id: u32, pod: &Pod) -> bool {
+    fn add_to_planned_node(&self, new: &mut PlannedNode, id: u32, pod: &Pod) -> bool {
         let sum = new.sum + pod.origin.request;
         if !pod.origin.pools.contains(&new.pool) || !self.is_offered(new.pool, &new.shape, sum) || self.conflicts(pod, &new.pods) {
             return false;
@@ -139,12 +139,12 @@ impl World {
 
     /// Plans a new node for a Pod in the highest-weight NodePool that accepts it and has room beside the `planned`
     /// nodes. If none has room, returns one in the highest-weight NodePool, which will get no instance.
-    fn new_node_for(&self, id: u32, pod: &Pod, planned: &mut Vec<Planned>) -> Option<Planned> {
+    fn new_node_for(&self, id: u32, pod: &Pod, planned: &mut Vec<PlannedNode>) -> Option<PlannedNode> {
         let sum = pod.origin.request;
         let mut heaviest = None;
         for &pool in &pod.origin.pools {
             let Some(shape) = self.shape_for(pod, pool).filter(|shape| self.is_offered(pool, shape, sum)) else { continue };
-            planned.push(Planned { pool, shape, sum, pods: vec![id] });
+            planned.push(PlannedNode { pool, shape, sum, pods: vec![id] });
             let is_taken = pod.origin.pools.len() == 1 || self.instances_for(planned).last().is_some_and(Option::is_some);
             let new = planned.pop();
             if is_taken {
@@ -168,7 +168,7 @@ impl World {
         let terms = pod.origin.volumes.iter().filter_map(|terms| terms.first());
         let of_volumes = terms.flat_map(|term| term.match_expressions.iter().flatten()).map(wish);
         for wish in preferred(&pod.object).chain(required(&pod.object)).chain(of_volumes).chain(zone) {
-            shape.grant(&wish, &pool.spec.pool);
+            shape.satisfy(&wish, &pool.spec.pool);
         }
         self.suits(pod, index, &shape).then_some(shape)
     }
@@ -176,11 +176,11 @@ impl World {
     /// Returns whether a Pod can run on a new node of this NodePool and shape, by its labels, taints and zone.
     fn suits(&self, pod: &Pod, pool: usize, shape: &Shape) -> bool {
         pod.zone.as_ref().is_none_or(|zone| shape.zone() == Some(zone))
-            && pod.origin.admits(&shape.of_node, &self.pools[pool].spec.pool.spec.template.spec.taints)
+            && pod.origin.can_run_on(&shape.of_node, &self.pools[pool].spec.pool.spec.template.spec.taints)
     }
 
     /// Returns the instance sizes of a NodePool that fit the requests `sum` plus the DaemonSets, the smallest first.
-    fn holding(&self, pool: usize, shape: &Shape, sum: Size) -> impl Iterator<Item = Size> + Clone {
+    fn fitting_instances(&self, pool: usize, shape: &Shape, sum: Size) -> impl Iterator<Item = Size> + Clone {
         let (pool, sum) = (&self.pools[pool], sum + shape.reserved);
         pool.spec.instances.iter().copied().filter(move |size| pool.instance_types.get(size).is_some_and(|known| sum.fits(known.usable)))
     }
@@ -190,7 +190,7 @@ impl World {
     fn is_offered(&self, pool: usize, shape: &Shape, sum: Size) -> bool {
         let (used, count) = self.hosts.staying(pool);
         let is_allowed = |size: Size| self.is_within_limits(pool, used + size, count + 1);
-        let Some(smallest) = self.holding(pool, shape, sum).next() else { return false };
+        let Some(smallest) = self.fitting_instances(pool, shape, sum).next() else { return false };
         let instances = &self.pools[pool].spec.instances;
         instances.len() == 1 || is_allowed(smallest) || !instances.iter().copied().any(is_allowed)
     }
@@ -204,13 +204,13 @@ impl World {
     }
 
     /// Launches a planned node with this capacity, in a random zone if its Pods allow any, and returns the host's ID.
-    pub(super) fn launch(&mut self, new: &Planned, capacity: Size) -> u32 {
+    pub(super) fn launch(&mut self, new: &PlannedNode, capacity: Size) -> u32 {
         let mut shape = new.shape.clone();
-        let is_free = self.planned_pods(new).all(|pod| pod.zone.is_none() && !pod.origin.has_wish_for_zone());
+        let is_free = self.planned_pods(new).all(|pod| pod.zone.is_none() && !pod.origin.has_zone_constraint());
         let is_for_placeholder = self.planned_pods(new).any(|pod| required(&pod.object).any(|wish| wish.key == keys::SURGE_FOR));
         let pool = &mut self.pools[new.pool];
         if is_free && !pool.spec.zones.is_empty() {
-            let zone = pool.between(&(0..=i64::try_from(pool.spec.zones.len()).unwrap_or(1) - 1));
+            let zone = pool.draw(&(0..=i64::try_from(pool.spec.zones.len()).unwrap_or(1) - 1));
             shape.set(keys::ZONE_LABEL, &pool.spec.zones[zone as usize]);
         }
         let id = self.launch_instance(new.pool, capacity, shape);
@@ -224,23 +224,24 @@ impl World {
         id
     }
 
-    fn planned_pods(&self, new: &Planned) -> impl Iterator<Item = &Pod> {
+    fn planned_pods(&self, new: &PlannedNode) -> impl Iterator<Item = &Pod> {
         new.pods.iter().filter_map(|id| self.pods.get(id))
     }
 
     /// Chooses the instance size for each node of one batch; `None` if none fits, or its NodePool can't launch one.
     /// Karpenter counts whole instances against the limits, and excludes leaving nodes. It counts the nodes only once,
     /// so a batch can exceed the limit on `nodes`.
-    pub(super) fn instances_for(&self, batch: &[Planned]) -> Vec<Option<Size>> {
+    pub(super) fn instances_for(&self, batch: &[PlannedNode]) -> Vec<Option<Size>> {
         let mut staying: Vec<(Size, usize)> = (0..self.pools.len()).map(|pool| self.hosts.staying(pool)).collect();
-        let instance_for = |new: &Planned| {
+        let instance_for = |new: &PlannedNode| {
             let (used, count) = &mut staying[new.pool];
             let name = |size: &Size| self.pools[new.pool].instance_types.get(size).map(|known| &known.name);
             let admits = |wish: LabelRequirement<'_>, size: &Size| wish.key != keys::INSTANCE_TYPE_LABEL || wish.admits(name(size));
             let is_wanted = |size: &Size| self.planned_pods(new).flat_map(|pod| required(&pod.object)).all(|wish| admits(wish, size));
             let is_liked = |size: &Size| self.planned_pods(new).flat_map(|pod| preferred(&pod.object)).all(|wish| admits(wish, size));
-            let allowed =
-                self.holding(new.pool, &new.shape, new.sum).filter(|size| self.is_within_limits(new.pool, *used + *size, *count + 1));
+            let allowed = self
+                .fitting_instances(new.pool, &new.shape, new.sum)
+                .filter(|size| self.is_within_limits(new.pool, *used + *size, *count + 1));
             let mut allowed = allowed.filter(is_wanted);
             let instance = allowed.clone().find(is_liked).or_else(|| allowed.next()).filter(|_| self.can_launch(new.pool))?;
             *used += instance;
@@ -251,7 +252,7 @@ impl World {
 
     /// Creates a NodeClaim with this capacity and shape, schedules its launch, and returns the host's ID.
     pub(super) fn launch_instance(&mut self, pool: usize, capacity: Size, shape: Shape) -> u32 {
-        let serial = self.next();
+        let serial = self.next_serial();
         let own = &self.pools[pool];
         let template = &own.spec.pool.spec.template.spec;
         let spec = NodeSpec {
@@ -263,10 +264,10 @@ impl World {
             capacity,
             zone: 0,
         };
-        let id = self.claim(pool, spec, shape);
-        self.tell(id, Event::Launched, String::new());
+        let id = self.create_claim(pool, spec, shape);
+        self.record_event(id, Event::Launched, String::new());
         let delay = self.pools[pool].delay(|model| &model.launch);
-        self.after(delay, Due::Launched(id));
+        self.schedule_after(delay, ScheduledEvent::Launched(id));
         id
     }
 
@@ -285,7 +286,7 @@ impl World {
     pub(super) fn is_rescheduled(&self, id: u32) -> bool {
         let Some(pod) = self.pods.get(&id).filter(|pod| !pod.is_placeholder()) else { return false };
         matches!(pod.phase, Phase::Starting | Phase::Ready)
-            && !self.budgets.block_for_ever(&pod.origin.budgets)
+            && !self.budgets.block_permanently(&pod.origin.budgets)
             && self.protection(id).is_none()
     }
 }

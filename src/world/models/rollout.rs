@@ -28,11 +28,12 @@ impl World {
     pub(super) fn deployment(&self, namespace: &str, name: &str) -> Option<Deployment> {
         let index = self.deployment_named(namespace, name)?;
         let workload = &self.workloads[index];
-        let replicas = u32::try_from(self.living(index).len()).unwrap_or(u32::MAX);
+        let replicas = u32::try_from(self.active_pods(index).len()).unwrap_or(u32::MAX);
         let pod = &workload.template.object;
         let template = json!({"metadata": {"annotations": {keys::MOVE: pod.metadata.annotation(keys::MOVE)}}, "spec": pod.spec});
         let template = Template { moved_at: workload.moved_at.clone(), ..template.into() };
-        let mut deployment = self.deployments.get(&(namespace.into(), name.into())).cloned().unwrap_or_else(|| made_up(namespace, name));
+        let mut deployment =
+            self.deployments.get(&(namespace.into(), name.into())).cloned().unwrap_or_else(|| synthetic_deployment(namespace, name));
         // The status is computed from the simulated Pods, so it is always current.
         deployment.metadata.generation = None;
         deployment.spec.replicas = Some(workload.wanted);
@@ -51,7 +52,7 @@ impl World {
         let home = outdated.first().and_then(|id| self.pods[id].home.clone());
         let wanted = if self.workloads[index].is_refused { 0 } else { self.workloads[index].wanted as usize };
         for _ in present.len()..wanted {
-            let id = self.create(index, &Arc::clone(&self.workloads[index].template));
+            let id = self.create_pod(index, &Arc::clone(&self.workloads[index].template));
             self.pods.get_mut(&id).into_iter().for_each(|pod| pod.home.clone_from(&home));
             self.ask_karpenter();
         }
@@ -74,25 +75,25 @@ impl World {
         }
         let (present, outdated) = self.by_template(index);
         let awaited = wanted.saturating_sub(present.iter().filter(|id| self.pods[id].phase == Phase::Ready).count());
-        present.into_iter().skip(wanted).chain(outdated.into_iter().skip(awaited)).for_each(|id| self.dismiss(id));
+        present.into_iter().skip(wanted).chain(outdated.into_iter().skip(awaited)).for_each(|id| self.terminate_without_replacement(id));
     }
 
     /// Splits a workload's non-terminating Pods into up-to-date and outdated ones. In each list, Ready Pods come first.
     fn by_template(&self, index: usize) -> (Vec<u32>, Vec<u32>) {
-        let mut living = self.living(index);
+        let mut living = self.active_pods(index);
         living.sort_by_key(|id| self.pods[id].phase != Phase::Ready);
         let moved_at = self.workloads[index].moved_at.as_deref();
         living.into_iter().partition(|id| self.pods[id].object.metadata.annotation(keys::MOVED_AT) == moved_at)
     }
 
     /// Returns the Pods of a workload that are not terminating.
-    fn living(&self, index: usize) -> Vec<u32> {
+    fn active_pods(&self, index: usize) -> Vec<u32> {
         self.workloads[index].pods.iter().copied().filter(|id| self.pods.get(id).is_some_and(|pod| pod.phase != Phase::Ending)).collect()
     }
 }
 
 /// Builds a synthetic Deployment with `maxSurge: 100%` and `maxUnavailable: 0`.
-fn made_up(namespace: &str, name: &str) -> Deployment {
+fn synthetic_deployment(namespace: &str, name: &str) -> Deployment {
     let rolling_update = RollingUpdate { max_surge: Some(IntOrString::String("100%".into())), max_unavailable: Some(IntOrString::Int(0)) };
     Deployment {
         metadata: Meta { namespace: namespace.into(), name: name.into(), ..Meta::default() },

@@ -5,14 +5,14 @@ use std::{cmp::Reverse, sync::Arc};
 use super::{
     World,
     host::Host,
-    pod_template::Origin,
+    pod_template::PodTemplate,
     pods::{Phase, Pod},
 };
 use crate::pods::fit::conflict;
 
 impl World {
     /// Requests another run of the scheduler, because there is new room or a new Pod.
-    pub(super) fn look_for_room(&mut self) {
+    pub(super) fn request_scheduling(&mut self) {
         self.room_changed = true;
     }
 
@@ -21,10 +21,10 @@ impl World {
         while std::mem::take(&mut self.room_changed) && !self.pending.is_empty() {
             let mut pending = std::mem::take(&mut self.pending);
             pending.sort_unstable_by_key(|id| (self.pods.get(id).is_some_and(Pod::is_placeholder), *id));
-            let mut refused: Option<Arc<Origin>> = None;
+            let mut refused: Option<Arc<PodTemplate>> = None;
             pending.retain(|&id| {
                 let Some(pod) = self.pods.get(&id).filter(|pod| pod.phase == Phase::Pending) else { return false };
-                if refused.as_ref().is_some_and(|refused| refused.is_like(&pod.origin)) {
+                if refused.as_ref().is_some_and(|refused| refused.has_same_constraints(&pod.origin)) {
                     return true;
                 }
                 let (preempts, origin) = (!pod.is_placeholder(), Arc::clone(&pod.origin));
@@ -72,7 +72,7 @@ impl World {
     /// Returns whether a host's labels, taints, zone and Pods allow a Pod and its volumes. Resources are not checked.
     pub(super) fn may_run(&self, pod: &Pod, host: &Host) -> bool {
         pod.zone.as_ref().is_none_or(|zone| host.shape.zone() == Some(zone))
-            && pod.origin.admits(&host.labels, &host.taints)
+            && pod.origin.can_run_on(&host.labels, &host.taints)
             && !self.conflicts(pod, &host.pods)
     }
 

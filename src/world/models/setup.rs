@@ -3,11 +3,11 @@
 use std::{cmp::Reverse, sync::Arc};
 
 use super::{
-    Due, World,
-    host::{Host, Stage},
+    ScheduledEvent, World,
+    host::{Host, LaunchStage},
     pods::{Owner, Phase, Pod},
     shape::{InstanceType, Shape, WELL_KNOWN},
-    synthetic::agent,
+    synthetic::daemon_set_pod,
 };
 use crate::{
     api::{keys, shared::Shared, time::later},
@@ -20,7 +20,7 @@ use crate::{
 
 impl World {
     /// Adds all initial NodePools, nodes, PDBs and Pods, and schedules what is already in progress.
-    pub(super) fn begin(&mut self, given: &Given) {
+    pub(super) fn populate(&mut self, given: &Given) {
         for pool in 0..self.pools.len() {
             self.add_pool(pool);
         }
@@ -42,7 +42,7 @@ impl World {
             self.add_workloads(pool);
         }
         for pool in 0..self.pools.len() {
-            std::mem::take(&mut self.pools[pool].spec.given).iter().for_each(|given| self.take_up(given));
+            std::mem::take(&mut self.pools[pool].spec.given).iter().for_each(|given| self.resume_node(given));
         }
         if !self.pending.is_empty() {
             self.ask_karpenter();
@@ -61,7 +61,8 @@ impl World {
         }
         let own = &mut self.pools[pool];
         if own.shapes.is_empty() {
-            own.shapes = own.spec.zones.iter().map(|zone| with_agent(Shape::made_up(&own.spec.pool, zone), own.spec.daemons)).collect();
+            own.shapes =
+                own.spec.zones.iter().map(|zone| with_daemon_set_pod(Shape::synthetic(&own.spec.pool, zone), own.spec.daemons)).collect();
         }
         for capacity in own.spec.instances.clone() {
             own.instance_type(capacity);
@@ -76,9 +77,9 @@ impl World {
     fn add_made_up_node(&mut self, pool: usize, spec: NodeSpec) {
         let created = spec.created;
         let shape = self.pools[pool].shapes.get(spec.zone).cloned().unwrap_or_default();
-        let id = self.claim(pool, spec, shape);
+        let id = self.create_claim(pool, spec, shape);
         let now = std::mem::replace(&mut self.now, created);
-        self.stage(id, Stage::Ready);
+        self.advance_to_stage(id, LaunchStage::Ready);
         self.now = now;
     }
 
@@ -86,7 +87,7 @@ impl World {
     fn add_given_node(&mut self, pool: usize, given: GivenNode) {
         let GivenNode { mut claim, mut node, residents, capacity, usable } = given;
         // Karpenter sets these labels on every node, so only a manually written file lacks them.
-        for (key, value) in Shape::made_up(&self.pools[pool].spec.pool, "zone-a").of_node.iter() {
+        for (key, value) in Shape::synthetic(&self.pools[pool].spec.pool, "zone-a").of_node.iter() {
             if WELL_KNOWN.contains(&key.as_ref()) && node.metadata.label(key).is_none() {
                 let value = claim.metadata.labels.entry(key.clone()).or_insert_with(|| value.clone());
                 node.metadata.labels.insert(key.clone(), value.clone());
@@ -98,7 +99,7 @@ impl World {
         shape.of_node.remove(keys::HOSTNAME_LABEL);
         let own = &mut self.pools[pool];
         if shape.daemons.is_empty() {
-            shape = with_agent(shape, own.spec.daemons);
+            shape = with_daemon_set_pod(shape, own.spec.daemons);
         }
         if own.shapes.iter().all(|known| known.zone() != shape.zone()) {
             own.shapes.push(shape.clone());
@@ -116,31 +117,31 @@ impl World {
         }
         self.stamp(&mut claim.metadata);
         self.stamp(&mut node.metadata);
-        let stage = Stage::of(&claim);
+        let stage = LaunchStage::from_claim(&claim);
         let host = Host {
             stage,
-            lost: stage == Stage::Ready && !node.is_ready(),
+            lost: stage == LaunchStage::Ready && !node.is_ready(),
             cordoned: node.spec.unschedulable,
             labels: node.metadata.labels.clone(),
             taints: node.spec.taints.clone(),
             residents: Some(residents).filter(|residents| !residents.is_empty()),
             ..Host::new(pool, &claim.metadata.name, &node.metadata.name, shape, capacity, usable)
         };
-        if stage >= Stage::Registered {
+        if stage >= LaunchStage::Registered {
             Arc::make_mut(&mut self.pools[pool].nodes).insert(node.metadata.name.clone(), node);
         }
         self.add_host(host, claim);
     }
 
     /// Resumes Karpenter's work on a node from the input: its drift check, launch, drain or consolidation.
-    fn take_up(&mut self, given: &GivenNode) {
+    fn resume_node(&mut self, given: &GivenNode) {
         let name = &given.claim.metadata.name;
         let Some(&id) = self.host_of.get(name) else { return };
         self.compare_hash(name);
-        match Stage::of(&given.claim) {
+        match LaunchStage::from_claim(&given.claim) {
             _ if given.claim.metadata.is_deleting() => self.delete(id),
-            Stage::Ready => self.emptied(id),
-            _ if given.is_starting(self.now) => self.after(1, Due::Registered(id)),
+            LaunchStage::Ready => self.check_if_empty(id),
+            _ if given.is_starting(self.now) => self.schedule_after(1, ScheduledEvent::Registered(id)),
             _ => {}
         }
     }
@@ -153,19 +154,19 @@ impl World {
         let mut pod = Pod::new(Owner::Workload(workload), &origin);
         pod.is_replaced &= !object.metadata.is_deleting() || origin.keeps_name();
         if pod.is_replaced || !object.metadata.is_deleting() {
-            self.want(workload, &origin, 1);
+            self.change_desired_replicas(workload, &origin, 1);
         }
         let id = self.pods.push(pod);
         self.workloads[workload].pods.insert(id);
         let host = node_of(object).and_then(|node| self.host_of.get(node).copied());
         match (host, node_of(object)) {
-            (Some(host), _) => self.seat(id, host),
+            (Some(host), _) => self.assign_to_host(id, host),
             (None, Some(node)) => drop(Arc::make_mut(&mut self.other_nodes).entry(node.into()).or_default()),
             (None, None) => {}
         }
         let phase = match (object.metadata.deletion_timestamp, node_of(object), origin.habits.health) {
             (Some(end), ..) => {
-                self.at(end.max(later(self.now, seconds(1))), Due::PodGone(id));
+                self.schedule_at(end.max(later(self.now, seconds(1))), ScheduledEvent::PodGone(id));
                 Phase::Ending
             }
             (None, None, Health::Sound) => {
@@ -181,13 +182,13 @@ impl World {
                 Phase::Ready
             }
             (None, Some(_), _) => {
-                self.after(*origin.habits.ready_after.end(), Due::PodUp(id));
+                self.schedule_after(*origin.habits.ready_after.end(), ScheduledEvent::PodUp(id));
                 Phase::Starting
             }
         };
         self.pods.get_mut(&id).into_iter().for_each(|pod| pod.phase = phase);
         if let Some(left) = given.work_left.filter(|_| host.is_some()) {
-            self.after(left, Due::JobDone(id));
+            self.schedule_after(left, ScheduledEvent::JobDone(id));
         }
     }
 
@@ -203,7 +204,7 @@ impl World {
             self.add_workload(pool, &workload, &nodes, &hosts);
         }
         // These Pods are Ready already.
-        self.agenda.retain(|Reverse((.., due))| !matches!(due, Due::PodUp(pod) if *pod >= first));
+        self.agenda.retain(|Reverse((.., due))| !matches!(due, ScheduledEvent::PodUp(pod) if *pod >= first));
     }
 
     /// Adds a synthetic workload whose Pods are Ready immediately, as far as there is room. Its first Pods run on
@@ -217,7 +218,7 @@ impl World {
         let workload = self.workload_of(&origin);
         self.workloads[workload].min_ready = spec.min_ready;
         // Onto one host after another, as the scheduler's spreading would in the long run.
-        let mut turn = hosts.iter().copied().cycle().skip(usize::try_from(self.next()).unwrap_or_default() % hosts.len().max(1));
+        let mut turn = hosts.iter().copied().cycle().skip(usize::try_from(self.next_serial()).unwrap_or_default() % hosts.len().max(1));
         for ordinal in 0..spec.replicas {
             if spec.sticky {
                 origin = self.origin(spec.pod(&object, ordinal).into(), spec.habits());
@@ -241,7 +242,7 @@ impl World {
 }
 
 /// Returns the shape with one Pod that represents all DaemonSets, or with none if `requests` is zero.
-fn with_agent(shape: Shape, requests: Size) -> Shape {
-    let daemons = (requests != Size::default()).then(|| agent(requests).into());
+fn with_daemon_set_pod(shape: Shape, requests: Size) -> Shape {
+    let daemons = (requests != Size::default()).then(|| daemon_set_pod(requests).into());
     Shape { daemons: daemons.into_iter().collect(), reserved: requests, ..shape }
 }

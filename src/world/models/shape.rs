@@ -48,7 +48,7 @@ pub(super) struct InstanceType {
 
 impl InstanceType {
     /// Creates a synthetic instance type with this capacity.
-    pub fn made_up(capacity: Size) -> Self {
+    pub fn synthetic(capacity: Size) -> Self {
         let usable = capacity.allocatable();
         Self { name: capacity.type_name(), usable, capacity: capacity.raw().into(), allocatable: usable.raw().into() }
     }
@@ -57,7 +57,7 @@ impl InstanceType {
 impl Shape {
     /// Creates a synthetic shape for a NodePool of which no node is known. Karpenter prefers spot wherever a NodePool
     /// lists it.
-    pub fn made_up(pool: &NodePool, zone: &str) -> Self {
+    pub fn synthetic(pool: &NodePool, zone: &str) -> Self {
         let mut shape = Self::default();
         let names_spot = Rules::of(pool, keys::CAPACITY_TYPE_LABEL).choices().any(|value| value == keys::SPOT);
         shape.set(keys::ZONE_LABEL, zone);
@@ -97,7 +97,7 @@ impl Shape {
 
     /// Changes a label to satisfy a Pod's requirement, if Karpenter controls that label and the NodePool allows a
     /// matching value.
-    pub fn grant(&mut self, wish: &LabelRequirement<'_>, pool: &NodePool) {
+    pub fn satisfy(&mut self, wish: &LabelRequirement<'_>, pool: &NodePool) {
         let key = normalized_label(wish.key);
         if wish.admits(self.of_node.get(wish.key)) || key == keys::NODEPOOL_LABEL {
             return;

@@ -11,7 +11,7 @@ use k8s_openapi::{
 };
 use serde_json::json;
 
-use super::pod_template::status;
+use super::pod_template::pod_status;
 use crate::{
     api::{
         json,
@@ -81,7 +81,7 @@ impl WorkloadSpec {
 }
 
 /// Builds the Pod that represents all DaemonSets on a Node.
-pub(super) fn agent(requests: Size) -> Pod {
+pub(super) fn daemon_set_pod(requests: Size) -> Pod {
     ready_pod(("apps/v1", "DaemonSet"), ("kube-system", "agent"), requests, [None])
 }
 
@@ -101,6 +101,6 @@ fn ready_pod(
     Pod {
         metadata: Meta { namespace: namespace.into(), owner_references: vec![owner].into(), ..Meta::default() },
         spec: Some(PodSpec { containers, tolerations: Some(tolerations.collect()), ..PodSpec::default() }),
-        status: Some(status("Running", true, Time::UNIX_EPOCH)),
+        status: Some(pod_status("Running", true, Time::UNIX_EPOCH)),
     }
 }

@@ -274,7 +274,7 @@ fn karpenter_plans_each_pod_for_the_oldest_node_that_still_takes_it() {
         workloads.extend([app("fills", &[1], 7000), app("half", &[2], 4000)]);
         let mut world = world_of(running(spec(3), workloads), Model::default());
         world.delete(world.host_of["web-0"]);
-        let (new, placed) = world.plan(world.homeless().collect());
+        let (new, placed) = world.plan_nodes(world.pods_needing_nodes().collect());
         (Vec::from_iter(placed.into_iter().filter_map(|(_, host)| host)), new.len())
     };
     assert_eq!(plan(vec![app("large", &[0; 2], 3000), app("small", &[0; 2], 800)]), (vec![2, 1, 2], 1));

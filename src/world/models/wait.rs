@@ -16,12 +16,12 @@ impl World {
     /// last pass.
     pub fn is_waiting(&mut self, waits: &BTreeMap<String, Wait>) -> bool {
         let has_changed = self.take_changed();
-        self.pools.iter().all(|pool| waits.get(&pool.name).is_some_and(|wait| self.lasts(wait, has_changed)))
+        self.pools.iter().all(|pool| waits.get(&pool.name).is_some_and(|wait| self.is_still_waiting(wait, has_changed)))
     }
 
     /// Returns whether one step's wait is still in effect. `has_changed` says whether the cluster has changed since the
     /// last check.
-    fn lasts(&self, wait: &Wait, has_changed: bool) -> bool {
+    fn is_still_waiting(&self, wait: &Wait, has_changed: bool) -> bool {
         let is_in_time = wait.until.is_none_or(|until| self.now < until);
         match &wait.on {
             Awaited::Nothing => is_in_time,

@@ -151,14 +151,14 @@ impl GivenNode {
 #[derive(Debug, Clone)]
 pub struct GivenPod {
     pub object: Shared<Pod>,
-    pub habits: Habits,
+    pub habits: PodBehavior,
     /// The seconds until it finishes, if it runs to completion.
     pub work_left: Option<i64>,
 }
 
 /// The assumed behavior of a Pod and its replacements, which no object describes. Times are in seconds.
 #[derive(Debug, Clone)]
-pub struct Habits {
+pub struct PodBehavior {
     pub ready_after: RangeInclusive<i64>,
     /// The time from its eviction until it is gone.
     pub stop: i64,
@@ -167,7 +167,7 @@ pub struct Habits {
     pub health: Health,
 }
 
-impl Default for Habits {
+impl Default for PodBehavior {
     fn default() -> Self {
         Self { ready_after: POD_START, stop: 10, job: None, health: Health::Sound }
     }
@@ -266,7 +266,7 @@ pub struct Placed {
 }
 
 /// Builds a PodDisruptionBudget, without a status, that selects the Pods with one label.
-pub(super) fn budget_of(namespace: &str, name: &str, (key, value): (&str, &str), max_unavailable: u32) -> PodDisruptionBudget {
+pub(super) fn build_pdb(namespace: &str, name: &str, (key, value): (&str, &str), max_unavailable: u32) -> PodDisruptionBudget {
     PodDisruptionBudget {
         metadata: ObjectMeta { name: Some(name.into()), namespace: Some(namespace.into()), ..ObjectMeta::default() },
         spec: Some(PodDisruptionBudgetSpec {
@@ -280,7 +280,7 @@ pub(super) fn budget_of(namespace: &str, name: &str, (key, value): (&str, &str),
 
 /// Returns whether a PDB's status was computed by the disruption controller, rather than being the empty status of a
 /// manifest.
-pub(super) fn is_judged(budget: &PodDisruptionBudget) -> bool {
+pub(super) fn has_computed_status(budget: &PodDisruptionBudget) -> bool {
     let is_stored = budget.metadata.generation.is_some() || has_failed_to_sync(budget).is_some();
     budget.status.as_ref().is_some_and(|status| is_stored || status.expected_pods > 0)
 }
@@ -380,3 +380,6 @@ impl Model {
 pub(super) fn seconds(count: i64) -> TimeDelta {
     TimeDelta::seconds(count)
 }
+
+#[deprecated = "renamed to `PodBehavior`"]
+pub type Habits = PodBehavior;

@@ -92,7 +92,7 @@ pub struct Rule<'a> {
 
 impl Played {
     /// Splits the results of a finished simulation by NodePool.
-    fn of(world: World) -> Vec<Self> {
+    fn from_world(world: World) -> Vec<Self> {
         let mut histories: BTreeMap<String, Vec<Entry>> = BTreeMap::new();
         world.history.into_iter().for_each(|entry| histories.entry(entry.pool.clone()).or_default().push(entry));
         let played = |pool: Pool| Self {
@@ -150,7 +150,7 @@ impl Scenario {
             return None;
         }
         let (rules, played) = (daily.rules(), daily.play_with_passes(on_day));
-        let fates = played.iter().zip(&rules).map(|(played, rule)| Fate::of(played, &rule.open, self.from, 0));
+        let fates = played.iter().zip(&rules).map(|(played, rule)| Fate::from_run(played, &rule.open, self.from, 0));
         Some(fates.fold(Daily::default(), |sum, fate| Daily { ended: sum.ended + fate.ended, expired: sum.expired + fate.expired }))
     }
 
@@ -237,7 +237,7 @@ impl Scenario {
         tracing::subscriber::with_default(tracing::subscriber::NoSubscriber::default(), || {
             run_reporting(&world, passes, self.until, reached)
         });
-        Played::of(world.into_inner())
+        Played::from_world(world.into_inner())
     }
 
     /// Returns sentences that state the assumed launch and drain times. NodePools with the same times share one.

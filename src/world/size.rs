@@ -94,11 +94,11 @@ impl Size {
 
     /// Returns the larger amount of each resource.
     pub fn max(self, other: Self) -> Self {
-        self.with(other, i64::max)
+        self.combine(other, i64::max)
     }
 
     /// Combines two sizes by applying `amount` to each resource.
-    fn with(self, other: Self, amount: impl Fn(i64, i64) -> i64) -> Self {
+    fn combine(self, other: Self, amount: impl Fn(i64, i64) -> i64) -> Self {
         Self {
             cpu: amount(self.cpu, other.cpu),
             memory: amount(self.memory, other.memory),
@@ -134,7 +134,7 @@ impl Add for Size {
     type Output = Self;
 
     fn add(self, other: Self) -> Self {
-        self.with(other, i64::add)
+        self.combine(other, i64::add)
     }
 }
 
@@ -148,7 +148,7 @@ impl Sub for Size {
     type Output = Self;
 
     fn sub(self, other: Self) -> Self {
-        self.with(other, i64::sub)
+        self.combine(other, i64::sub)
     }
 }
 

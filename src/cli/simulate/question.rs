@@ -26,7 +26,7 @@ use crate::{
         fleet::{Given, Model, POD_START, POD_START_WITH_VOLUME},
         scenario::{
             Scenario, invent,
-            objects::{Fleet, Instead, Objects},
+            objects::{Fleet, LifetimeOverrides, Objects},
         },
     },
 };
@@ -183,7 +183,7 @@ fn fleet(
         );
         return Ok(Fleet { pools, given: Given::default(), assumed });
     }
-    let instead = Instead { expire_after: args.cluster.fleet.expire_after.clone(), grace: args.cluster.fleet.tgp.clone() };
+    let instead = LifetimeOverrides { expire_after: args.cluster.fleet.expire_after.clone(), grace: args.cluster.fleet.tgp.clone() };
     let known: BTreeSet<String> = objects.pools.keys().cloned().collect();
     let Fleet { mut pools, given, assumed: told } = objects.fleet(&numbers, &instead, from);
     // The fleet's assumptions come first, because they may limit the validity of the whole forecast.

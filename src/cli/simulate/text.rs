@@ -93,9 +93,9 @@ fn days(forecast: &Forecast, screen: Screen) -> String {
         let bad = if stretch.outside.is_empty() { Tone::Plain } else { Tone::Doubtful };
         vec![
             Styled(day(forecast, stretch.day), Tone::Strong),
-            Styled(stretch.inside.words(), Tone::Good),
-            Styled(stretch.outside.words(), bad),
-            Styled(stretch.without.words(), Tone::Bad),
+            Styled(stretch.inside.to_text(), Tone::Good),
+            Styled(stretch.outside.to_text(), bad),
+            Styled(stretch.without.to_text(), Tone::Bad),
         ]
     };
     let rows: Vec<Vec<Styled>> = forecast.stretches(None).iter().map(row).collect();

@@ -19,7 +19,7 @@ use crate::{
         eviction::{has_failed_to_sync, refusal},
         phase,
     },
-    world::fleet::{desired_healthy, is_judged},
+    world::fleet::{desired_healthy, has_computed_status},
 };
 
 /// All PodDisruptionBudgets of the simulated cluster.
@@ -39,7 +39,7 @@ impl Pdbs {
         if indices.contains_key(&name) {
             return;
         }
-        if !is_judged(&budget) {
+        if !has_computed_status(&budget) {
             budget.status = Some(PodDisruptionBudgetStatus { observed_generation: budget.metadata.generation, ..Default::default() });
         }
         indices.insert(name, self.all.len());

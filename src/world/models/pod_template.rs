@@ -16,7 +16,7 @@ use crate::{
         has_volume,
     },
     world::{
-        fleet::{GRACE_PERIOD, Habits},
+        fleet::{GRACE_PERIOD, PodBehavior},
         size::Size,
     },
 };
@@ -25,7 +25,7 @@ use crate::{
 #[derive(Debug)]
 pub struct PodTemplate {
     pub object: Shared<Pod>,
-    pub habits: Habits,
+    pub habits: PodBehavior,
     pub(super) request: Size,
     /// The indices of the PodDisruptionBudgets that select it.
     pub(super) budgets: Vec<usize>,
@@ -39,7 +39,7 @@ pub struct PodTemplate {
 
 impl PodTemplate {
     /// Creates a template whose PDBs, NodePools and volumes are not resolved yet.
-    pub(super) fn new(object: Shared<Pod>, habits: Habits) -> Self {
+    pub(super) fn new(object: Shared<Pod>, habits: PodBehavior) -> Self {
         Self {
             request: Size::requested_by(&object),
             is_exclusive: host_ports(&object).next().is_some() || !anti_affinity(&object).is_empty(),

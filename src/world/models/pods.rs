@@ -17,7 +17,7 @@ use crate::{
     },
     pods::{fit::placement_obstacle, is_ownerless, volume_claims, workload},
     view::{PodEvent, Volume},
-    world::fleet::{Habits, Health, seconds},
+    world::fleet::{Health, PodBehavior, seconds},
 };
 
 /// The Pods of one controller. A Pod that passes attribute to no workload gets an entry of its own.
@@ -115,7 +115,7 @@ impl Pod {
 
 impl World {
     /// Creates the template for a Pod, with the PDBs, NodePools and volume affinities that apply to it.
-    pub fn origin(&self, object: Shared<Object>, habits: Habits) -> Arc<PodTemplate> {
+    pub fn origin(&self, object: Shared<Object>, habits: PodBehavior) -> Arc<PodTemplate> {
         let admits = |pool: &usize| {
             let name = &self.pools[*pool].name;
             placement_obstacle(&object, &[], |wish| wish.key != keys::NODEPOOL_LABEL || wish.admits(Some(name))).is_none()

@@ -13,7 +13,7 @@ use crate::{
     api::{keys, shared::Shared, time::later},
     pods::{is_daemonset, is_ready, node_of, workload::Workload},
     world::{
-        fleet::{Given, GivenNode, GivenPod, Health, NodeSpec, Placed, WorkloadSpec, is_judged, seconds},
+        fleet::{Given, GivenNode, GivenPod, Health, NodeSpec, Placed, WorkloadSpec, has_computed_status, seconds},
         size::Size,
     },
 };
@@ -37,7 +37,7 @@ impl World {
             workload.wanted = workload.name.as_ref().and_then(scale).and_then(|pods| pods.try_into().ok()).unwrap_or(workload.wanted);
             workload.min_ready = workload.name.as_ref().map_or(0, |name| given.min_ready.get(name.namespace(), name.kind(), name.name()));
         }
-        given.budgets.iter().filter(|budget| is_judged(budget)).for_each(|budget| self.budgets.restore(budget));
+        given.budgets.iter().filter(|budget| has_computed_status(budget)).for_each(|budget| self.budgets.restore(budget));
         for pool in 0..self.pools.len() {
             self.add_workloads(pool);
         }

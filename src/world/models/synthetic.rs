@@ -22,7 +22,7 @@ use crate::{
         time::Time,
     },
     world::{
-        fleet::{Habits, Health, NAMESPACE, WorkloadSpec, budget_of},
+        fleet::{Health, NAMESPACE, PodBehavior, WorkloadSpec, build_pdb},
         size::Size,
     },
 };
@@ -70,13 +70,13 @@ impl WorkloadSpec {
     }
 
     /// Returns the simulated behavior of the workload's Pods.
-    pub fn habits(&self) -> Habits {
-        Habits { ready_after: self.ready_after.clone(), stop: self.grace, job: self.job, health: Health::Sound }
+    pub fn habits(&self) -> PodBehavior {
+        PodBehavior { ready_after: self.ready_after.clone(), stop: self.grace, job: self.job, health: Health::Sound }
     }
 
     /// Builds the workload's PodDisruptionBudget, if it has one.
     pub(super) fn budget(&self) -> Option<PodDisruptionBudget> {
-        Some(budget_of(NAMESPACE, &self.name, ("app", &self.name), self.max_unavailable?))
+        Some(build_pdb(NAMESPACE, &self.name, ("app", &self.name), self.max_unavailable?))
     }
 }
 

@@ -20,14 +20,16 @@ pub const UNDERUTILIZED: &str = "Underutilized";
 pub fn consolidates_outside(pool: &NodePool, windows: &[Occurrence], span: Range<Time>) -> bool {
     let disruption = &pool.spec.disruption;
     let is_on = disruption["consolidationPolicy"] != "WhenEmpty" && disruption["consolidateAfter"] != "Never";
-    is_on && pool.spec.replicas.is_none() && closed(windows, span).into_iter().any(|time| allows(pool, UNDERUTILIZED, time))
+    is_on
+        && pool.spec.replicas.is_none()
+        && periods_between_windows(windows, span).into_iter().any(|time| allows(pool, UNDERUTILIZED, time))
 }
 
 /// Returns whether the NodePool's own disruption budgets let Karpenter replace drifted nodes in the windows, and only
 /// then.
 pub fn keep_drift_in(pool: &NodePool, windows: &[Occurrence], span: Range<Time>) -> bool {
     let is_allowed_inside = windows.iter().any(|window| allows(pool, DRIFTED, window.start..window.end));
-    is_allowed_inside && !closed(windows, span).into_iter().any(|time| allows(pool, DRIFTED, time))
+    is_allowed_inside && !periods_between_windows(windows, span).into_iter().any(|time| allows(pool, DRIFTED, time))
 }
 
 /// Returns the NodePool's own disruption budgets, preceded by one that forbids disruption for drift.
@@ -50,7 +52,7 @@ fn allows(pool: &NodePool, reason: &str, time: Range<Time>) -> bool {
 }
 
 /// Returns the periods of `span` between the windows.
-fn closed(windows: &[Occurrence], span: Range<Time>) -> Vec<Range<Time>> {
+fn periods_between_windows(windows: &[Occurrence], span: Range<Time>) -> Vec<Range<Time>> {
     let starts = [span.start].into_iter().chain(windows.iter().map(|window| window.end));
     let ends = windows.iter().map(|window| window.start).chain([span.end]);
     starts.zip(ends).map(|(start, end)| start..end).collect()

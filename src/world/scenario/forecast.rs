@@ -240,7 +240,7 @@ impl PoolForecast {
         let max_age = policy.and_then(|policy| policy.settings.max_age);
         let has_new_image = scenario.model.drift_at.is_some() || scenario.model.bad_image.is_some();
         let nodes = pool.size();
-        let fate = |played: &Played| Fate::of(played, open, scenario.from, nodes);
+        let fate = |played: &Played| Fate::from_run(played, open, scenario.from, nodes);
         let without_fate = fate(&without);
         let limit = pool.pool.spec.limits.as_ref().and_then(|limits| limits.get("nodes"));
         let findings = |policy: &Policy| {
@@ -250,7 +250,7 @@ impl PoolForecast {
         };
         let mut findings = policy.map(findings).unwrap_or_default();
         let with_fate = fate(&with);
-        let verdict = verdict::of(scenario, rule, &with, &findings);
+        let verdict = verdict::evaluate(scenario, rule, &with, &findings);
         findings.retain(|finding| !verdict::disproves(scenario, rule, &verdict, finding.code.name()));
         if !with.pace.is_empty() {
             findings.retain(|finding| !finding.code.is_only_a_pace());
@@ -277,8 +277,9 @@ impl PoolForecast {
             max_age,
             drift_remedy: policy.filter(|_| has_new_image).and_then(|policy| drift::remedy(&pool.pool, &policy.settings)),
             held: with.held,
-            oldest: max_age
-                .and_then(|_| verdict::lives(rule, &with.history, scenario.until).into_values().map(|life| life.end - life.start).max()),
+            oldest: max_age.and_then(|_| {
+                verdict::lifetimes(rule, &with.history, scenario.until).into_values().map(|life| life.end - life.start).max()
+            }),
             conditions,
             gaps: with.gaps,
             gaps_without: without.gaps,
@@ -293,7 +294,7 @@ impl PoolForecast {
 
 impl Fate {
     /// Counts what happened in one run of a NodePool that starts at `from` with this number of `nodes`.
-    pub(super) fn of(played: &Played, open: &[Occurrence], from: Time, nodes: usize) -> Self {
+    pub(super) fn from_run(played: &Played, open: &[Occurrence], from: Time, nodes: usize) -> Self {
         let gaps = OutageCounts::of(&played.gaps, open);
         let mut fate = Self { moved: played.moved, gaps, most_down: played.most_down, most_nodes: nodes, ..Self::default() };
         let first = open.first().map(|first| first.start).filter(|first| *first > from);

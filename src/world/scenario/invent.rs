@@ -68,7 +68,7 @@ impl Numbers {
 
     /// Generates the NodePool with this index, with its nodes and workloads.
     fn pool(&self, index: usize, nodes: usize, from: Time) -> PoolSpec {
-        let name = &name(index);
+        let name = &pool_name(index);
         let object = json!({
             "metadata": {"name": name, "labels": {"workload": name}},
             "spec": {"template": {"spec": {"expireAfter": self.expire_after, "terminationGracePeriod": self.grace}}},
@@ -95,11 +95,11 @@ impl Numbers {
         let template = &pool.spec.template.spec;
         let lifetime = template.expire_after().unwrap_or(TimeDelta::days(14)).num_seconds();
         let name = &pool.metadata.name;
-        let parts = whole(count.max(1)).saturating_mul(whole(of.max(1)));
+        let parts = to_i64(count.max(1)).saturating_mul(to_i64(of.max(1)));
         (0..count)
             .map(|index| {
                 // NodePools take turns, so that they don't all lose a node at the same moment.
-                let part = whole(index * of + place);
+                let part = to_i64(index * of + place);
                 let age = lifetime.saturating_mul(2 * part + 1) / (2 * parts);
                 NodeSpec {
                     claim: format!("{name}-{index:03}"),
@@ -220,7 +220,7 @@ pub fn put_under<'a>(policies: &BTreeMap<String, Policy>, pools: impl IntoIterat
     if pools.is_empty() || !governing.contains(&None) && policies.keys().all(|name| governing.contains(&Some(name))) {
         return false;
     }
-    let selected: Vec<StringMap> = policies.values().filter_map(|policy| policy.selector.as_ref()).map(labels).collect();
+    let selected: Vec<StringMap> = policies.values().filter_map(|policy| policy.selector.as_ref()).map(labels_matching).collect();
     for (pool, labels) in pools.into_iter().zip(selected.iter().cycle()) {
         pool.pool.metadata.labels = labels.clone().into();
     }
@@ -240,7 +240,7 @@ pub fn forbid_drift(policies: &BTreeMap<String, Policy>, pools: &mut [PoolSpec])
 }
 
 /// Returns a set of labels that matches a selector.
-fn labels(selector: &LabelSelector) -> StringMap {
+fn labels_matching(selector: &LabelSelector) -> StringMap {
     let mut labels: StringMap = selector.match_labels.iter().flatten().map(|(key, value)| (key.clone().into(), value.clone())).collect();
     for LabelSelectorRequirement { key, operator, values } in selector.match_expressions.iter().flatten() {
         let values = match operator.as_str() {
@@ -260,11 +260,11 @@ fn labels(selector: &LabelSelector) -> StringMap {
 }
 
 /// Returns the name of the synthetic NodePool with this index.
-fn name(index: usize) -> String {
+fn pool_name(index: usize) -> String {
     NAMES.get(index).map_or_else(|| format!("pool-{:02}", index + 1), |name| (*name).to_owned())
 }
 
 /// Converts a count to `i64`, saturating at its maximum.
-fn whole(count: usize) -> i64 {
+fn to_i64(count: usize) -> i64 {
     i64::try_from(count).unwrap_or(i64::MAX)
 }

@@ -33,8 +33,8 @@ use crate::{
 mod nodes;
 mod workloads;
 
-use nodes::is_ours;
-use workloads::naming;
+use nodes::is_rotation_state;
+use workloads::assumption_about;
 
 /// The objects that were read from a cluster or from files.
 #[derive(Debug, Clone, Default)]
@@ -71,7 +71,7 @@ pub struct Fleet {
 
 /// What-if values that override `expireAfter` and `terminationGracePeriod` of all objects.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Instead {
+pub struct LifetimeOverrides {
     pub expire_after: Option<String>,
     pub grace: Option<String>,
 }
@@ -86,23 +86,23 @@ impl Objects {
 
     /// Converts the objects into the initial state of a forecast that starts at `from`. `numbers` fills in missing
     /// nodes and Pods.
-    pub fn fleet(mut self, numbers: &Numbers, instead: &Instead, from: Time) -> Fleet {
+    pub fn fleet(mut self, numbers: &Numbers, instead: &LifetimeOverrides, from: Time) -> Fleet {
         let mut assumed = Vec::new();
         self.normalize();
-        self.complete(&mut assumed);
+        self.synthesize_missing_objects(&mut assumed);
         // The current ages say nothing about a what-if lifetime.
         if instead.expire_after.is_none() {
-            assumed.splice(..0, self.pools.values().filter_map(|pool| self.stays_young(pool, from)));
+            assumed.splice(..0, self.pools.values().filter_map(|pool| self.young_nodes_caveat(pool, from)));
         }
-        if *instead != Instead::default() {
+        if *instead != LifetimeOverrides::default() {
             let templates = self.pools.values_mut().map(|pool| &mut pool.spec.template.spec);
             for spec in templates.chain(self.claims.values_mut().map(|claim| &mut claim.spec)) {
                 spec.expire_after = instead.expire_after.clone().or(spec.expire_after.take());
                 spec.termination_grace_period = instead.grace.clone().or(spec.termination_grace_period.take());
             }
         }
-        let mut pools: Vec<PoolSpec> = self.pools.values().map(|pool| self.pool(pool, from)).collect();
-        assumed.extend(self.on_hanging(from));
+        let mut pools: Vec<PoolSpec> = self.pools.values().map(|pool| self.pool_spec(pool, from)).collect();
+        assumed.extend(self.stuck_drain_assumption(from));
         let left_out = self.left_out.iter().cloned().map(LeftOut::Unread).chain(self.expired_claims(from)).collect();
         if self.claims.is_empty() {
             assumed.extend(self.make_up_nodes(&mut pools, numbers, from));
@@ -116,7 +116,7 @@ impl Objects {
             self.give_pods(&mut pools, numbers, from, &mut assumed)
         };
         let starting = pools.iter().flat_map(|pool| &pool.given).filter(|given| given.is_starting(from));
-        assumed.extend(naming(
+        assumed.extend(assumption_about(
             "NodeClaims that are still launching become Ready",
             starting.map(|given| given.claim.metadata.name.clone()).collect(),
         ));
@@ -134,13 +134,17 @@ impl Objects {
 
     /// Counts the NodeClaims that are left out because they expired before `from`; `None` if there are none.
     fn expired_claims(&self, from: Time) -> Option<LeftOut> {
-        let claims = self.claims.values().filter(|claim| claim.pool().is_some() && is_late(claim, from) && !hangs(claim, from)).count();
+        let claims = self
+            .claims
+            .values()
+            .filter(|claim| claim.pool().is_some() && has_expired(claim, from) && !is_stuck_after_expiration(claim, from))
+            .count();
         let newest = self.claims.values().filter_map(|claim| claim.metadata.creation_timestamp).max()?;
         (claims > 0).then_some(LeftOut::Expired { claims, newest })
     }
 
     /// Returns the assumption that lists the expired NodeClaims whose drain is stuck; `None` if there are none.
-    fn on_hanging(&self, from: Time) -> Option<String> {
+    fn stuck_drain_assumption(&self, from: Time) -> Option<String> {
         let words = |claim: &Shared<NodeClaim>| {
             let on_node = self.pods.iter().filter(|pod| node_of(pod).is_some() && node_of(pod) == claim.node());
             match on_node.filter(|pod| is_waited_for(pod, from)).map(|pod| pod_name(pod)).min() {
@@ -148,8 +152,8 @@ impl Objects {
                 None => claim.metadata.name.clone(),
             }
         };
-        let hanging = self.claims.values().filter(|claim| claim.pool().is_some() && hangs(claim, from));
-        naming("expired NodeClaims whose drain is stuck remain stuck", hanging.map(words).collect())
+        let hanging = self.claims.values().filter(|claim| claim.pool().is_some() && is_stuck_after_expiration(claim, from));
+        assumption_about("expired NodeClaims whose drain is stuck remain stuck", hanging.map(words).collect())
     }
 
     fn all_pools(&self) -> Vec<&NodePool> {
@@ -185,7 +189,7 @@ impl Objects {
     /// Returns a caveat if all nodes of a NodePool are much younger than `expireAfter`, although the NodePool is not
     /// new. Consolidation, drift or spot interruptions then replace them early, and the forecast simulates none of
     /// these.
-    fn stays_young(&self, pool: &NodePool, from: Time) -> Option<String> {
+    fn young_nodes_caveat(&self, pool: &NodePool, from: Time) -> Option<String> {
         let (name, life) = (&pool.metadata.name, pool.spec.template.spec.expire_after()?);
         let claims = self.claims.values().filter(|claim| claim.pool() == Some(name));
         let ages: Vec<TimeDelta> = claims.filter_map(|claim| Some(from - claim.metadata.creation_timestamp?)).collect();
@@ -209,11 +213,11 @@ impl Objects {
     }
 
     /// Synthesizes missing NodeClaims from Nodes and missing NodePools from NodeClaims, and adds these assumptions.
-    fn complete(&mut self, assumed: &mut Vec<String>) {
+    fn synthesize_missing_objects(&mut self, assumed: &mut Vec<String>) {
         if self.claims.is_empty() {
             let of_pools = self.nodes.values().filter(|node| node.metadata.label(keys::NODEPOOL_LABEL).is_some());
             let claims: BTreeMap<String, Shared<NodeClaim>> =
-                of_pools.map(|node| (node.metadata.name.clone(), self.claim_of(node).into())).collect();
+                of_pools.map(|node| (node.metadata.name.clone(), self.synthesize_claim(node).into())).collect();
             if !claims.is_empty() {
                 assumed.push(
                     "the input has no NodeClaims: assuming that they are as old as their Nodes, and have their NodePool's expireAfter"
@@ -235,7 +239,7 @@ impl Objects {
     }
 
     /// Synthesizes a NodeClaim for a Node, with the spec of its NodePool's template.
-    fn claim_of(&self, node: &Node) -> NodeClaim {
+    fn synthesize_claim(&self, node: &Node) -> NodeClaim {
         let mut claim = NodeClaim::default();
         claim.metadata.name.clone_from(&node.metadata.name);
         claim.metadata.creation_timestamp = node.metadata.creation_timestamp;
@@ -251,17 +255,18 @@ impl Objects {
 
     /// Builds the initial state of a NodePool from its object and its unexpired NodeClaims, without noderotation's own
     /// state.
-    fn pool(&self, given: &Shared<NodePool>, from: Time) -> PoolSpec {
+    fn pool_spec(&self, given: &Shared<NodePool>, from: Time) -> PoolSpec {
         let mut pool = given.clone();
         if budget::has_ours(&pool) {
             // Drift that is currently blocked stays blocked until the first pass.
             let budgets = budget::of_others(&pool).into_iter().chain([budget::for_drift(Nodes::Count(0))]).collect();
             pool.spec.disruption["budgets"] = budgets;
         }
-        pool.metadata.annotations.retain(|key, _| !is_ours(key));
+        pool.metadata.annotations.retain(|key, _| !is_rotation_state(key));
         let all: Vec<&Shared<NodeClaim>> = self.claims.values().filter(|claim| claim.pool() == Some(&pool.metadata.name)).collect();
-        let living = all.iter().filter(|claim| !is_late(claim, from));
-        let given: Vec<GivenNode> = living.map(|claim| nodes::given(claim, claim.node().and_then(|node| self.nodes.get(node)))).collect();
+        let living = all.iter().filter(|claim| !has_expired(claim, from));
+        let given: Vec<GivenNode> =
+            living.map(|claim| nodes::prepare_node(claim, claim.node().and_then(|node| self.nodes.get(node)))).collect();
         let mut instances: Vec<Size> = given.iter().map(|node| node.capacity).collect();
         instances.sort_unstable_by_key(|size| (size.cpu, size.memory, size.pods, size.devices));
         instances.dedup();
@@ -271,24 +276,24 @@ impl Objects {
             zones.extend(Rules::of(&pool, keys::ZONE_LABEL).choices().cloned());
             zones.extend(zones.is_empty().then(|| "zone-a".into()));
         }
-        let hanging = all.iter().filter(|claim| hangs(claim, from)).map(|claim| &claim.metadata);
+        let hanging = all.iter().filter(|claim| is_stuck_after_expiration(claim, from)).map(|claim| &claim.metadata);
         let hanging = hanging.map(|meta| (meta.name.clone(), meta.creation_timestamp.unwrap_or_default())).collect();
-        PoolSpec { pool, instances, zones, given, hanging, start: usual_start(&all), ..PoolSpec::default() }
+        PoolSpec { pool, instances, zones, given, hanging, start: median_launch_time(&all), ..PoolSpec::default() }
     }
 }
 
 /// Returns whether a NodeClaim has expired at `from`.
-fn is_late(claim: &NodeClaim, from: Time) -> bool {
+fn has_expired(claim: &NodeClaim, from: Time) -> bool {
     claim.deadline().is_some_and(|deadline| deadline <= from)
 }
 
 /// Returns whether a NodeClaim has expired, and has been terminating for more than an hour at `from`.
-fn hangs(claim: &NodeClaim, from: Time) -> bool {
-    is_late(claim, from) && claim.metadata.deletion_timestamp.is_some_and(|deleted| from - deleted > TimeDelta::hours(1))
+fn is_stuck_after_expiration(claim: &NodeClaim, from: Time) -> bool {
+    has_expired(claim, from) && claim.metadata.deletion_timestamp.is_some_and(|deleted| from - deleted > TimeDelta::hours(1))
 }
 
 /// Returns the median time from the creation of a NodeClaim to its initialization, rounded up to half minutes.
-fn usual_start(claims: &[&Shared<NodeClaim>]) -> Option<TimeDelta> {
+fn median_launch_time(claims: &[&Shared<NodeClaim>]) -> Option<TimeDelta> {
     let start = |claim: &&Shared<NodeClaim>| {
         let initialized = claim.condition("Initialized")?;
         Some((initialized.last_transition_time? - claim.metadata.creation_timestamp?).num_seconds()).filter(|seconds| *seconds > 0)
@@ -297,3 +302,6 @@ fn usual_start(claims: &[&Shared<NodeClaim>]) -> Option<TimeDelta> {
     starts.sort_unstable();
     starts.get(starts.len() / 2).map(|median| TimeDelta::seconds((median + 29) / 30 * 30))
 }
+
+#[deprecated = "renamed to `LifetimeOverrides`"]
+pub type Instead = LifetimeOverrides;

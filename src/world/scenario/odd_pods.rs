@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use super::{
     Scenario,
     invent::Numbers,
-    objects::{Fleet, Instead, Objects},
+    objects::{Fleet, LifetimeOverrides, Objects},
     tests::{day, scenario},
 };
 use crate::{
@@ -146,7 +146,7 @@ fn cluster(seed: u64) -> Objects {
 }
 
 fn world(objects: Objects) -> World {
-    let Fleet { pools, given, .. } = objects.fleet(&Numbers::default(), &Instead::default(), now());
+    let Fleet { pools, given, .. } = objects.fleet(&Numbers::default(), &LifetimeOverrides::default(), now());
     let scenario = Scenario { pools, given, from: now(), ..scenario() };
     scenario.world(&scenario.rules(), true)
 }
@@ -280,7 +280,7 @@ fn a_forecast_that_keeps_its_facts_has_the_history_of_one_that_reads_them_on_dem
         let has_min_ready = seed % 2 == 0;
         let objects = with_rollouts(cluster(seed));
         let objects = if has_min_ready { with_min_ready(objects) } else { objects };
-        let Fleet { pools, given, .. } = objects.fleet(&Numbers::default(), &Instead::default(), now());
+        let Fleet { pools, given, .. } = objects.fleet(&Numbers::default(), &LifetimeOverrides::default(), now());
         let mut scenario = Scenario { pools, given, from: now(), until: now() + TimeDelta::days(5), ..scenario() };
         scenario.config.rollouts = true;
         let settings = &mut scenario.policies.get_mut("weekly").unwrap().settings;

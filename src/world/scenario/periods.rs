@@ -53,7 +53,7 @@ impl Tally {
     }
 
     /// Formats the counts as text, such as `10 rotated, 1 failed`.
-    pub fn words(&self) -> String {
+    pub fn to_text(&self) -> String {
         let counted = COUNTED.iter().filter_map(|(event, word)| Some(format!("{} {word}", self.0.get(event)?)));
         counted.collect::<Vec<_>>().join(", ")
     }
@@ -106,5 +106,12 @@ impl Forecast {
         let day = self.zone.local(at).date_naive();
         let back = if self.step() == 7 { i64::from(day.weekday().num_days_from_monday()) } else { 0 };
         day.checked_sub_signed(TimeDelta::days(back)).unwrap_or(day)
+    }
+}
+
+impl Tally {
+    #[deprecated = "renamed to `to_text`"]
+    pub fn words(&self) -> String {
+        self.to_text()
     }
 }

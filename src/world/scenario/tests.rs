@@ -10,7 +10,7 @@ use super::{
     Scenario,
     forecast::{Forecast, PoolForecast},
     invent::Numbers,
-    objects::{Fleet, Instead, Objects},
+    objects::{Fleet, LifetimeOverrides, Objects},
 };
 use crate::{
     api::{
@@ -265,7 +265,7 @@ fn objects() -> Objects {
 }
 
 fn fleet_of(objects: Objects) -> Fleet {
-    objects.fleet(&numbers(), &Instead::default(), day(0))
+    objects.fleet(&numbers(), &LifetimeOverrides::default(), day(0))
 }
 
 fn forecast_of(objects: Objects, days: i64) -> Forecast {
@@ -312,7 +312,7 @@ fn missing_kinds_are_filled_in_and_told() {
     assert_eq!(pools[0].pool.spec.template.spec.expire_after.as_deref(), Some("336h"));
     assert_eq!(assumed.len(), 2, "{assumed:?}");
     let nodes_only = Objects { claims: BTreeMap::new(), ..objects() };
-    let instead = Instead { expire_after: Some("480h".into()), grace: None };
+    let instead = LifetimeOverrides { expire_after: Some("480h".into()), grace: None };
     let Fleet { pools, assumed, .. } = nodes_only.fleet(&numbers(), &instead, day(0));
     assert_eq!(pools[0].given[0].claim.spec.expire_after.as_deref(), Some("480h"));
     assert_eq!(assumed.len(), 1, "{assumed:?}");

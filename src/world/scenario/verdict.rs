@@ -92,8 +92,8 @@ impl Verdict {
 }
 
 /// Returns the verdict on a NodePool, from its findings and its run with noderotation.
-pub(super) fn of(scenario: &Scenario, rule: &Rule<'_>, played: &Played, findings: &[Finding]) -> Verdict {
-    let case = Case { scenario, rule, played, held: held(rule, played) };
+pub(super) fn evaluate(scenario: &Scenario, rule: &Rule<'_>, played: &Played, findings: &[Finding]) -> Verdict {
+    let case = Case { scenario, rule, played, held: held_claims(rule, played) };
     let trouble = case.trouble(findings);
     Verdict { trouble, exceptions: case.exceptions(trouble) }
 }
@@ -109,7 +109,7 @@ pub(super) fn disproves(scenario: &Scenario, rule: &Rule<'_>, verdict: &Verdict,
 }
 
 /// Returns the period in which each NodeClaim existed, up to the end of the forecast.
-pub(super) fn lives<'a>(rule: &Rule<'a>, history: &'a [Entry], until: Time) -> BTreeMap<&'a str, Range<Time>> {
+pub(super) fn lifetimes<'a>(rule: &Rule<'a>, history: &'a [Entry], until: Time) -> BTreeMap<&'a str, Range<Time>> {
     let mut lives: BTreeMap<&str, Range<Time>> = rule.pool.claims().map(|(claim, created)| (claim, created..until)).collect();
     lives.extend(rule.pool.hanging.iter().map(|(claim, created)| (claim.as_str(), *created..until)));
     for entry in history {
@@ -124,7 +124,7 @@ pub(super) fn lives<'a>(rule: &Rule<'a>, history: &'a [Entry], until: Time) -> B
 
 /// Returns the NodeClaims that no policy can get replaced: those that are held, opted out, not Ready, or stuck
 /// draining.
-fn held<'a>(rule: &Rule<'a>, played: &'a Played) -> BTreeSet<&'a str> {
+fn held_claims<'a>(rule: &Rule<'a>, played: &'a Played) -> BTreeSet<&'a str> {
     let is_unready = |claim: &NodeClaim| claim.is("Initialized") && !claim.is("Ready");
     let left_alone = rule.pool.given.iter().filter(|given| is_opted_out(&given.node) || is_unready(&given.claim));
     let hanging = rule.pool.hanging.iter().map(|(claim, _)| claim);
@@ -230,7 +230,7 @@ impl Case<'_> {
 
     /// Returns the creation time of each node that exceeds `maxAge` and is not held.
     fn too_old(&self) -> impl Iterator<Item = Time> {
-        let lives = self.rule.derivation.max_age.map(|most| (most, lives(self.rule, &self.played.history, self.scenario.until)));
+        let lives = self.rule.derivation.max_age.map(|most| (most, lifetimes(self.rule, &self.played.history, self.scenario.until)));
         let too_old = lives.into_iter().flat_map(|(most, lives)| lives.into_iter().filter(move |(_, life)| life.end - life.start > most));
         too_old.filter(|(claim, _)| !self.held.contains(claim)).map(|(_, life)| life.start)
     }

@@ -11,21 +11,21 @@ use crate::{
 
 /// Prepares a NodeClaim and its Node for the simulation: fills in a missing Node, conditions and sizes, and removes any
 /// rotation state.
-pub(super) fn given(claim: &Shared<NodeClaim>, node: Option<&Shared<Node>>) -> GivenNode {
+pub(super) fn prepare_node(claim: &Shared<NodeClaim>, node: Option<&Shared<Node>>) -> GivenNode {
     let mut claim = claim.clone();
-    let mut node = node.cloned().unwrap_or_else(|| node_of(&claim).into());
+    let mut node = node.cloned().unwrap_or_else(|| synthesize_node(&claim).into());
     // Conditions are missing only in a manually written file, or in a list of metadata.
     if claim.status.conditions.iter().all(|condition| condition.kind != "Initialized") {
         claim.status.node_name = Some(node.metadata.name.clone());
-        claim.status.conditions.extend(["Launched", "Registered", "Initialized", "Ready"].map(holding));
+        claim.status.conditions.extend(["Launched", "Registered", "Initialized", "Ready"].map(true_condition));
     }
     if node.status.conditions.is_empty() && claim.is("Initialized") {
-        node.status.conditions.push(holding("Ready"));
+        node.status.conditions.push(true_condition("Ready"));
         if node.spec.taints.is_empty() {
             node.spec.taints.clone_from(&claim.spec.taints);
         }
     }
-    end_rotation(&mut claim, &mut node);
+    remove_rotation_state(&mut claim, &mut node);
     let (capacity, usable) = sizes(&claim, &node);
     if claim.status.capacity.is_empty() {
         claim.status.capacity = capacity.raw().into();
@@ -40,12 +40,12 @@ pub(super) fn given(claim: &Shared<NodeClaim>, node: Option<&Shared<Node>>) -> G
 }
 
 /// Builds a condition of this type with the status `True`.
-fn holding(kind: &'static str) -> Condition {
+fn true_condition(kind: &'static str) -> Condition {
     Condition { kind: kind.into(), status: "True".into(), ..Condition::default() }
 }
 
 /// Synthesizes a Node for a NodeClaim, with its labels and creation time.
-fn node_of(claim: &NodeClaim) -> Node {
+fn synthesize_node(claim: &NodeClaim) -> Node {
     let mut node = Node::default();
     node.metadata.name = claim.node().unwrap_or(&claim.metadata.name).into();
     node.metadata.creation_timestamp = claim.metadata.creation_timestamp;
@@ -56,17 +56,17 @@ fn node_of(claim: &NodeClaim) -> Node {
 
 /// Removes the state that passes wrote, and that of Karpenter's disruption, from a NodeClaim and its Node. An
 /// operator's changes are kept.
-fn end_rotation(claim: &mut NodeClaim, node: &mut Node) {
+fn remove_rotation_state(claim: &mut NodeClaim, node: &mut Node) {
     let is_marked = claim.is_marked();
     claim.status.conditions.retain(|condition| condition.kind != "DisruptionReason" && !(is_marked && condition.kind == DRIFTED));
-    claim.metadata.annotations.retain(|key, _| !is_ours(key) && ![keys::HASH, keys::HASH_VERSION].contains(&key.as_ref()));
+    claim.metadata.annotations.retain(|key, _| !is_rotation_state(key) && ![keys::HASH, keys::HASH_VERSION].contains(&key.as_ref()));
     let meta = &mut node.metadata;
     node.spec.unschedulable &= !meta.annotations.contains_key(keys::CORDONED);
     node.spec.taints.retain(|taint| ![keys::DUE, keys::DISRUPTED_TAINT].contains(&taint.key.as_str()));
     let is_protected_by_us = meta.annotations.contains_key(keys::DO_NOT_DISRUPT_OWNED);
-    meta.annotations.retain(|key, _| !(is_ours(key) || (is_protected_by_us && key == keys::DO_NOT_DISRUPT)));
-    if meta.labels.keys().any(|key| is_ours(key)) {
-        meta.labels.retain(|key, _| !is_ours(key));
+    meta.annotations.retain(|key, _| !(is_rotation_state(key) || (is_protected_by_us && key == keys::DO_NOT_DISRUPT)));
+    if meta.labels.keys().any(|key| is_rotation_state(key)) {
+        meta.labels.retain(|key, _| !is_rotation_state(key));
     }
 }
 
@@ -82,6 +82,6 @@ fn sizes(claim: &NodeClaim, node: &Node) -> (Size, Size) {
 
 /// Returns whether a label or annotation key is noderotation's state, which a forecast removes. An operator's requests
 /// are kept, and so are rejected dry runs, which a forecast can't repeat.
-pub(super) fn is_ours(key: &str) -> bool {
+pub(super) fn is_rotation_state(key: &str) -> bool {
     key.starts_with(keys::PREFIX) && ![keys::FREEZE, keys::ROTATE_REQUESTED, keys::RESTART_REQUESTED, keys::REJECTIONS].contains(&key)
 }

@@ -25,8 +25,8 @@ use crate::{
     view::Volume,
     world::{
         fleet::{
-            GRACE_PERIOD, Given, GivenNode, GivenPod, Habits, Health, POD_START, POD_START_WITH_VOLUME, PoolSpec, STARTUP, budget_of,
-            desired_healthy, is_judged,
+            GRACE_PERIOD, Given, GivenNode, GivenPod, Health, POD_START, POD_START_WITH_VOLUME, PodBehavior, PoolSpec, STARTUP, build_pdb,
+            desired_healthy, has_computed_status,
         },
         size::Size,
     },
@@ -50,7 +50,7 @@ impl Objects {
         let mut nodes: BTreeMap<String, &mut GivenNode> =
             pools.iter_mut().flat_map(|pool| &mut pool.given).map(|given| (given.node.metadata.name.clone(), given)).collect();
         let unread = nodes.keys().filter(|node| self.sampled.as_ref().is_some_and(|known| !known.contains(*node)));
-        assumed.extend(naming("nodes whose Pods were left out are simulated as empty", unread.cloned().collect()));
+        assumed.extend(assumption_about("nodes whose Pods were left out are simulated as empty", unread.cloned().collect()));
         let mut pods = Vec::new();
         for pod in std::mem::take(&mut self.pods) {
             let stays = is_daemonset(&pod) || is_mirror(&pod) || is_stuck(&pod, from);
@@ -70,9 +70,9 @@ impl Objects {
             ));
             assume_budgets(&mut pods, most, is_unfit)
         });
-        assumed.extend(self.on_rollouts(&pods, in_pools));
-        assumed.extend(self.on_pods(&pods, in_pools, is_unfit));
-        assumed.extend(on_budgets(&pods, &budgets, in_pools));
+        assumed.extend(self.rollout_assumption(&pods, in_pools));
+        assumed.extend(self.pod_assumptions(&pods, in_pools, is_unfit));
+        assumed.extend(pdb_assumptions(&pods, &budgets, in_pools));
         Given {
             pods: Arc::new(pods),
             budgets: budgets.into_iter().map(Shared::from).collect(),
@@ -87,7 +87,7 @@ impl Objects {
 
     /// Returns the assumption about Deployments that have opted in to rollouts but are missing from the input, if there
     /// are any.
-    fn on_rollouts(&self, pods: &[GivenPod], in_pools: impl Fn(&Pod) -> bool) -> Option<String> {
+    fn rollout_assumption(&self, pods: &[GivenPod], in_pools: impl Fn(&Pod) -> bool) -> Option<String> {
         let has_opted_in = |pod: &Pod| match pod.metadata.annotation(keys::MOVE) {
             Some(way) => way == keys::BY_ROLLOUT,
             None => self.rollout_namespaces.contains(&pod.metadata.namespace),
@@ -96,13 +96,15 @@ impl Objects {
         let deployments = moving.filter_map(Workload::of).filter(|workload| workload.kind() == "Deployment");
         let unread = deployments.filter(|workload| !self.deployments.contains_key(&(workload.namespace().into(), workload.name().into())));
         let sentence = "Deployments missing from the input (deploy) are assumed to have a strategy that allows a rollout";
-        naming(sentence, unread.map(|workload| workload.to_string()).collect())
+        assumption_about(sentence, unread.map(|workload| workload.to_string()).collect())
     }
 
     /// Returns the assumptions about special Pods: protected ones, Jobs, unready ones, and those with unknown devices
     /// or volumes.
-    fn on_pods(&self, pods: &[GivenPod], in_pools: impl Fn(&Pod) -> bool, is_unfit: impl Fn(&Pod) -> bool) -> Vec<String> {
-        let named = |is_meant: &dyn Fn(&GivenPod) -> bool| pods.iter().filter(|pod| is_meant(pod)).map(|pod| name(&pod.object)).collect();
+    fn pod_assumptions(&self, pods: &[GivenPod], in_pools: impl Fn(&Pod) -> bool, is_unfit: impl Fn(&Pod) -> bool) -> Vec<String> {
+        let named = |is_meant: &dyn Fn(&GivenPod) -> bool| {
+            pods.iter().filter(|pod| is_meant(pod)).map(|pod| workload_or_pod_name(&pod.object)).collect()
+        };
         let is_waited_for = |pod: &GivenPod| !is_ready(&pod.object) && !pod.object.metadata.is_deleting();
         let has_unread_volume = |pod: &Pod| {
             let volume = |claim: &str| self.volumes.get(&(pod.metadata.namespace.clone(), claim.to_owned()));
@@ -120,19 +122,19 @@ impl Objects {
         let drained = "with --drains, protected Pods that have opted in are evicted in a window. If a PDB rejects the eviction, no operator is \
             assumed to react: the Pod is deleted at the end of the grace period, or the drain is stuck";
         let sentences = [
-            naming(drained, named(&|pod| eviction::has_opted_in(&pod.object) && in_pools(&pod.object))),
-            naming(&jobs, named(&|pod| pod.habits.job.is_some() && in_pools(&pod.object))),
-            naming(&starting, named(&|pod| is_waited_for(pod) && pod.habits.health == Health::Sound)),
-            naming(unready, named(&|pod| pod.habits.health == Health::Unready)),
-            naming(unfit, named(&|pod| is_unfit(&pod.object))),
-            naming(volumes, named(&|pod| has_unread_volume(&pod.object))),
+            assumption_about(drained, named(&|pod| eviction::has_opted_in(&pod.object) && in_pools(&pod.object))),
+            assumption_about(&jobs, named(&|pod| pod.habits.job.is_some() && in_pools(&pod.object))),
+            assumption_about(&starting, named(&|pod| is_waited_for(pod) && pod.habits.health == Health::Sound)),
+            assumption_about(unready, named(&|pod| pod.habits.health == Health::Unready)),
+            assumption_about(unfit, named(&|pod| is_unfit(&pod.object))),
+            assumption_about(volumes, named(&|pod| has_unread_volume(&pod.object))),
         ];
         sentences.into_iter().flatten().collect()
     }
 }
 
 /// Returns the assumptions about PDBs that allow no disruption at the current replica count, or that fail to sync.
-fn on_budgets(pods: &[GivenPod], budgets: &[PodDisruptionBudget], in_pools: impl Fn(&Pod) -> bool) -> impl Iterator<Item = String> {
+fn pdb_assumptions(pods: &[GivenPod], budgets: &[PodDisruptionBudget], in_pools: impl Fn(&Pod) -> bool) -> impl Iterator<Item = String> {
     let mut namespaces: BTreeMap<&str, Budgets> = BTreeMap::new();
     for budget in budgets {
         namespaces.entry(budget.metadata.namespace.as_deref().unwrap_or_default()).or_default().add(budget.clone().into());
@@ -148,7 +150,7 @@ fn on_budgets(pods: &[GivenPod], budgets: &[PodDisruptionBudget], in_pools: impl
     }
     let (mut tight, mut failed) = (BTreeSet::new(), BTreeSet::new());
     for (name, (budget, count, _)) in selected.into_iter().filter(|(_, (.., matters))| *matters) {
-        let expected = budget.status.as_ref().filter(|_| is_judged(budget)).map_or(count, |status| status.expected_pods);
+        let expected = budget.status.as_ref().filter(|_| has_computed_status(budget)).map_or(count, |status| status.expected_pods);
         let allows_one = |pods: i32| desired_healthy(budget, pods) < pods;
         if has_failed_to_sync(budget).is_some() {
             failed.insert(name);
@@ -157,7 +159,9 @@ fn on_budgets(pods: &[GivenPod], budgets: &[PodDisruptionBudget], in_pools: impl
         }
     }
     let stays_tight = "workloads are not scaled, so a PodDisruptionBudget that requires all their Pods blocks every drain; in a real cluster, more replicas would resolve that";
-    naming(stays_tight, tight).into_iter().chain(naming("a PodDisruptionBudget that fails to sync keeps failing", failed))
+    assumption_about(stays_tight, tight)
+        .into_iter()
+        .chain(assumption_about("a PodDisruptionBudget that fails to sync keeps failing", failed))
 }
 
 /// Makes a running Pod without conditions Ready. Only a manually written file has such a Pod.
@@ -179,7 +183,7 @@ fn given_pod(object: Shared<Pod>, from: Time) -> GivenPod {
     let age = started.map_or(0, |since| (from - since).num_seconds().max(0));
     let job = runs_to_completion(&object).then(|| (2 * age).clamp(JOB_HOURS.0 * 3600, JOB_HOURS.1 * 3600));
     let grace = object.spec.as_ref().and_then(|spec| spec.termination_grace_period_seconds).unwrap_or(GRACE_PERIOD);
-    let habits = Habits {
+    let habits = PodBehavior {
         ready_after: if has_volume(&object) { POD_START_WITH_VOLUME } else { POD_START },
         // Few Pods use all of a long grace period.
         stop: grace.clamp(0, GRACE_PERIOD),
@@ -202,17 +206,17 @@ fn assume_budgets(pods: &mut [GivenPod], max_unavailable: u32, is_unfit: impl Fn
     let budget = |(number, (workload, pods)): (usize, (Workload, Vec<&mut GivenPod>))| {
         let number = number.to_string();
         pods.into_iter().for_each(|pod| drop(pod.object.metadata.labels.insert(ASSUMED_BUDGET.into(), number.clone())));
-        budget_of(workload.namespace(), &format!("(assumed for {workload})"), (ASSUMED_BUDGET, &number), max_unavailable)
+        build_pdb(workload.namespace(), &format!("(assumed for {workload})"), (ASSUMED_BUDGET, &number), max_unavailable)
     };
     workloads.into_iter().enumerate().map(budget).collect()
 }
 
 /// Returns the name of a Pod's workload, or of the Pod if it has none.
-fn name(pod: &Pod) -> String {
+fn workload_or_pod_name(pod: &Pod) -> String {
     Workload::of(pod).map_or_else(|| format!("Pod {}", pod_name(pod)), |workload| workload.to_string())
 }
 
 /// Formats an assumption with the first few objects that it concerns; `None` if there are none.
-pub(super) fn naming(sentence: &str, names: BTreeSet<String>) -> Option<String> {
+pub(super) fn assumption_about(sentence: &str, names: BTreeSet<String>) -> Option<String> {
     (!names.is_empty()).then(|| format!("{sentence} ({})", first_of(names, NAMED, [", "; 2])))
 }

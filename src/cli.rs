@@ -10,21 +10,19 @@ mod calendar;
 mod check;
 mod completion;
 #[cfg(feature = "cluster")]
-mod consent;
+mod confirmation;
+#[cfg(feature = "cluster")]
+pub mod connection;
 mod exit;
 #[cfg(feature = "cluster")]
 mod forecast;
 #[cfg(feature = "cluster")]
 mod freeze;
-#[cfg(feature = "cluster")]
-mod hanging;
 mod init;
 mod lifetime;
 #[cfg(feature = "cluster")]
 mod nodes;
 mod objects;
-#[cfg(feature = "cluster")]
-mod only;
 #[cfg(feature = "cluster")]
 mod open;
 #[cfg(feature = "cluster")]
@@ -32,7 +30,9 @@ mod outcomes;
 #[cfg(feature = "cluster")]
 mod plan;
 #[cfg(feature = "cluster")]
-pub mod reach;
+mod pool_filter;
+#[cfg(feature = "cluster")]
+mod relative_time;
 #[cfg(feature = "cluster")]
 mod rotate;
 #[cfg(feature = "cluster")]
@@ -41,10 +41,10 @@ mod screen;
 pub mod setup;
 mod simulate;
 #[cfg(feature = "cluster")]
-mod status;
-mod typed;
+mod slow_drains;
 #[cfg(feature = "cluster")]
-mod when;
+mod status;
+mod value_parsers;
 
 pub use exit::ExitCode;
 use exit::print;
@@ -175,6 +175,12 @@ impl OnCluster {
             Self::Abort(args) => args.consent.run(async |reached| abort::abort(&args, reached).await),
         }
     }
+}
+
+#[cfg(feature = "cluster")]
+#[deprecated = "renamed to `connection`"]
+pub mod reach {
+    pub use crate::cli::connection::*;
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, time::Duration};
 use clap::Args;
 use tracing::{instrument::WithSubscriber, subscriber::NoSubscriber};
 
-use super::{consent::ConsentArgs, exit::Ended, reach::Reached};
+use super::{confirmation::ConsentArgs, connection::Reached, exit::Ended};
 use crate::{
     api::{anchors::Anchor, karpenter::NodeClaim, keys, marks::Marks, meta::Meta, state::State},
     cluster::Cluster,

@@ -10,19 +10,19 @@ use super::{
     exit::{fail, print, print_commands},
     objects::Input,
     screen::Screen,
-    typed,
+    value_parsers,
 };
 use crate::{
     api::{karpenter::NodePool, time::Time},
     clock::wall,
 };
 
-mod answer;
 mod ci;
-mod judge;
-mod show;
+mod details;
+mod summary;
+mod validate;
 
-use judge::{Terms, judge};
+use validate::{Terms, judge};
 
 /// Validate RotationPolicy files without a cluster
 ///
@@ -43,11 +43,11 @@ pub struct CheckArgs {
     filenames: Vec<PathBuf>,
 
     /// Check every policy against a NodePool with this expireAfter: a duration or Never
-    #[arg(long, value_name = "DURATION", value_parser = typed::expire_after)]
+    #[arg(long, value_name = "DURATION", value_parser = value_parsers::expire_after)]
     expire_after: Option<String>,
 
     /// The terminationGracePeriod of that NodePool [default: unset]
-    #[arg(long, value_name = "DURATION", value_parser = typed::tgp, requires = "expire_after")]
+    #[arg(long, value_name = "DURATION", value_parser = value_parsers::tgp, requires = "expire_after")]
     tgp: Option<String>,
 
     /// The number of nodes in each NodePool, to check whether the windows are long enough
@@ -55,11 +55,11 @@ pub struct CheckArgs {
     nodes: usize,
 
     /// How often the CronJob runs a pass. Deadlines include a margin of four passes
-    #[arg(long, value_name = "DURATION", default_value = "1m", value_parser = typed::span)]
+    #[arg(long, value_name = "DURATION", default_value = "1m", value_parser = value_parsers::span)]
     cadence: TimeDelta,
 
     /// Evaluate the windows as of this date or timestamp [default: now]
-    #[arg(long, value_name = "TIME", value_parser = typed::instant)]
+    #[arg(long, value_name = "TIME", value_parser = value_parsers::instant)]
     at: Option<Time>,
 
     /// Output format
@@ -108,9 +108,9 @@ pub fn run(args: CheckArgs) -> ExitCode {
     let terms = Terms { now: args.at.unwrap_or_else(wall), cadence: args.cadence, nodes: args.nodes, pool };
     let verdict = judge(input, &terms);
     let printed = match args.output {
-        Format::Text => print(&answer::text(&verdict, &terms, Screen::stdout(true))),
-        Format::Wide => print(&show::text(&verdict, &terms, Screen::stdout(true))),
-        Format::Json => print(&show::json(&verdict, &terms)),
+        Format::Text => print(&summary::text(&verdict, &terms, Screen::stdout(true))),
+        Format::Wide => print(&details::text(&verdict, &terms, Screen::stdout(true))),
+        Format::Json => print(&details::json(&verdict, &terms)),
         Format::Sarif => print(&ci::sarif(&verdict.diagnostics)),
         Format::Github => print_commands(&ci::github(&verdict.diagnostics)),
     };

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{calendar::Calendar, reach::Reached};
+use super::{calendar::Calendar, connection::Reached};
 use crate::{
     api::{karpenter::NodeClaim, time::Time},
     cluster::Cluster,
@@ -18,7 +18,7 @@ use crate::{
     view::Need,
 };
 
-pub mod words;
+pub mod describe;
 
 /// The number of nodes whose Pods are read in one session. A session has the request limits of a pass.
 const BATCH: usize = 32;

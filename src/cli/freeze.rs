@@ -7,12 +7,12 @@ use clap::Args;
 use super::{
     ExitCode,
     calendar::{Calendar, is_endless},
-    consent::ConsentArgs,
+    confirmation::ConsentArgs,
+    connection::Reached,
     exit::{Ended, fail},
-    only::exists,
-    reach::Reached,
+    pool_filter::exists,
     screen::counted,
-    typed,
+    value_parsers,
 };
 use crate::{
     api::{
@@ -64,11 +64,11 @@ pub struct FreezeArgs {
     all: bool,
 
     /// End the freeze at this time. A date alone means 00:00 UTC
-    #[arg(long, value_name = "TIME", value_parser = typed::instant, conflicts_with = "span")]
+    #[arg(long, value_name = "TIME", value_parser = value_parsers::instant, conflicts_with = "span")]
     until: Option<Time>,
 
     /// End the freeze after this duration, such as 2h or 3d
-    #[arg(long = "for", id = "span", value_name = "DURATION", value_parser = typed::span)]
+    #[arg(long = "for", id = "span", value_name = "DURATION", value_parser = value_parsers::span)]
     span: Option<TimeDelta>,
 
     #[command(flatten)]

@@ -15,12 +15,12 @@ use super::{
         command_line::CommandLine,
         files::{self, Found},
         html, progress,
-        question::{self, Question},
+        scenario_builder::{self, ScenarioArgs},
         text::{summary, wide},
         threads::side_by_side,
         whatif,
     },
-    typed,
+    value_parsers,
 };
 use crate::{
     api::time::Time,
@@ -31,13 +31,13 @@ use crate::{
 mod answer;
 mod changes;
 mod choice;
-mod kept;
 mod policies;
-mod prices;
+mod preserved_fields;
 mod rollouts;
 mod search;
 mod steps;
 mod text;
+mod tradeoffs;
 mod trial;
 mod windows;
 
@@ -59,11 +59,11 @@ pub struct InitArgs {
     windows: Vec<Value>,
 
     /// The maximum age of a node (sets maxAge)
-    #[arg(long, value_name = "DURATION", value_parser = typed::span)]
+    #[arg(long, value_name = "DURATION", value_parser = value_parsers::span)]
     max_age: Option<TimeDelta>,
 
     /// The date or timestamp at which the forecasts start [default: now; with -f, the next midnight in UTC]
-    #[arg(long, value_name = "TIME", value_parser = typed::instant)]
+    #[arg(long, value_name = "TIME", value_parser = value_parsers::instant)]
     from: Option<Time>,
 
     /// The seed for the random durations in the forecasts
@@ -145,7 +145,7 @@ fn answer(args: &InitArgs, found: Found, progress: trial::Progress<'_>) -> Resul
     let source = found.source.clone();
     let policy = PolicyArgs { windows: args.windows.clone(), max_age: args.max_age, ..PolicyArgs::default() };
     let trial = TrialArgs { from: args.from, seed: args.seed, ..TrialArgs::default() };
-    let mut fleet = question::scenario(&Question { cluster: &args.cluster, policy: &policy, trial: &trial }, found)?;
+    let mut fleet = scenario_builder::build(&ScenarioArgs { cluster: &args.cluster, policy: &policy, trial: &trial }, found)?;
     for spec in fleet.pools.iter_mut().filter(|spec| unknown_owners.contains(&spec.pool.metadata.name)) {
         changes::assume_owner(&mut spec.pool);
     }

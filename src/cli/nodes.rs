@@ -5,12 +5,11 @@ use clap::{Args, ValueEnum};
 
 use super::{
     ExitCode,
+    connection::{ReachArgs, Reached},
     exit::{Ended, print},
-    forecast::{self, Depth, words::without_passes},
-    hanging,
-    reach::{ReachArgs, Reached},
+    forecast::{self, Depth, describe::without_passes},
     screen::{Screen, structured},
-    typed,
+    slow_drains, value_parsers,
 };
 use crate::{
     api::karpenter::NodeClaim,
@@ -43,7 +42,7 @@ pub struct NodesArgs {
     name: Option<String>,
 
     /// Exit with code 1 if a node is older than this, such as 21d
-    #[arg(long, value_name = "DURATION", value_parser = typed::span)]
+    #[arg(long, value_name = "DURATION", value_parser = value_parsers::span)]
     max_age: Option<TimeDelta>,
 
     /// Output format
@@ -107,7 +106,7 @@ async fn nodes(args: &NodesArgs, reached: &Reached) -> Result<ExitCode, Ended> {
     look.decision.steps.retain(|pool, _| only.has_pool(Some(pool)));
     let depth = |_: &str| only.claim.as_deref().map_or(Depth::All, Depth::Only);
     let mut forecasts = forecast::read(reached, &mut look, &config, depth).await;
-    hanging::add(reached, &mut look, &config, &mut forecasts).await;
+    slow_drains::read_blocking_pods(reached, &mut look, &config, &mut forecasts).await;
     let mut nodes = Nodes::of(&look, forecasts, &only, args.max_age);
     nodes.replaced = replaced;
     let is_governed = look.decision.steps.values().any(|step| step.assessment.governed);

@@ -5,12 +5,12 @@ use clap::Args;
 
 use super::{
     calendar::Calendar,
-    consent::{ConsentArgs, unchanged, write_without_asking},
+    confirmation::{ConsentArgs, unchanged, write_without_asking},
+    connection::Reached,
     exit::Ended,
-    only::exists,
-    reach::Reached,
+    pool_filter::exists,
     screen::counted,
-    typed,
+    value_parsers,
 };
 use crate::{
     api::{
@@ -90,7 +90,7 @@ struct Pools {
 
 /// Parses the duration of a one-off window, and rejects one that is longer than 24 hours.
 fn span(text: &str) -> Result<TimeDelta, &'static str> {
-    Some(typed::span(text)?)
+    Some(value_parsers::span(text)?)
         .filter(|span| *span <= one_off_window::LONGEST)
         .ok_or("use 24h at most, or add a longer window to the RotationPolicy")
 }

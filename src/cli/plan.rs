@@ -6,23 +6,23 @@ use clap::Args;
 
 use super::{
     ExitCode,
+    connection::{ReachArgs, Reached},
     exit::Ended,
-    forecast::{Depth, read, words::without_passes},
-    only::OnlyArgs,
-    reach::{ReachArgs, Reached},
+    forecast::{Depth, describe::without_passes, read},
+    pool_filter::OnlyArgs,
+    relative_time::Reader,
     screen::{Format, OutputArgs, Screen, structured},
-    when::Reader,
 };
 use crate::{
     api::keys::SURGE_PRIORITY_CLASS,
     rotation::context::{Config, LookAhead},
 };
 
-mod answer;
-mod deep;
 mod forecast;
 mod model;
-mod table;
+mod pool_detail;
+mod summary;
+mod wide;
 
 use model::Plan;
 
@@ -114,15 +114,15 @@ async fn plan(reached: &Reached, adjust: impl FnOnce(Config) -> Config, only: &O
 
 /// Renders the plan in the requested output format. `deep` selects the detailed view of a single NodePool.
 pub fn render(plan: &Plan, deep: bool, format: Format, screen: Screen, reader: Reader) -> String {
-    let headline = if screen.headers { answer::headline(plan, screen) } else { String::new() };
+    let headline = if screen.headers { summary::headline(plan, screen) } else { String::new() };
     match format {
         Format::Json => structured(plan, false),
         Format::Yaml => structured(plan, true),
         Format::Name => plan.pools.iter().map(|pool| format!("nodepool.karpenter.sh/{}\n", pool.name)).collect(),
-        Format::Table if deep => headline + &answer::pool(plan, screen),
-        Format::Table => headline + &answer::pools(plan, screen),
-        Format::Wide if deep => headline + &deep::text(plan, screen, reader),
-        Format::Wide => headline + &table::text(plan, screen, reader),
+        Format::Table if deep => headline + &summary::pool(plan, screen),
+        Format::Table => headline + &summary::pools(plan, screen),
+        Format::Wide if deep => headline + &pool_detail::text(plan, screen, reader),
+        Format::Wide => headline + &wide::text(plan, screen, reader),
     }
 }
 

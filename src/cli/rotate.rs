@@ -9,10 +9,10 @@ use clap::Args;
 
 use super::{
     calendar::Calendar,
-    consent::{ConsentArgs, unchanged},
+    confirmation::{ConsentArgs, unchanged},
+    connection::Reached,
     exit::Ended,
-    forecast::{self, Depth, Forecasts, words},
-    reach::Reached,
+    forecast::{self, Depth, Forecasts, describe},
 };
 use crate::{
     api::{
@@ -143,9 +143,9 @@ fn told(look: &Look, forecasts: &Forecasts, claim: &NodeClaim) -> Result<String,
     let calendar = forecast::calendar(look);
     let mut nodes = forecasts.values().flat_map(|forecast| &forecast.nodes);
     let node = nodes.find(|node| node.claim == *name).ok_or_else(|| format!("NodeClaim {name} no longer exists"))?;
-    let mut lines = vec![format!("{} {}.", words::name(node), fate(node, calendar))];
+    let mut lines = vec![format!("{} {}.", describe::name(node), fate(node, calendar))];
     if let Some(Obstacle::Held(held)) = &node.obstacle {
-        lines.push(format!("It is {}.", words::why(node, calendar)));
+        lines.push(format!("It is {}.", describe::why(node, calendar)));
         lines.push(last_resort(held.last_resort));
     }
     lines.extend((!node.is_checked).then(|| "Its Pods can't be read. If they hold the node, this request overrides the hold.".into()));
@@ -162,7 +162,7 @@ fn told(look: &Look, forecasts: &Forecasts, claim: &NodeClaim) -> Result<String,
 
 /// Describes when the node will be replaced or why it can't be, as the rest of a sentence that starts with its name.
 fn fate(node: &Node, calendar: Calendar) -> String {
-    let why = if matches!(node.obstacle, Some(Obstacle::Held(_))) { String::new() } else { format!(": {}", words::why(node, calendar)) };
+    let why = if matches!(node.obstacle, Some(Obstacle::Held(_))) { String::new() } else { format!(": {}", describe::why(node, calendar)) };
     match node.fate {
         Fate::Replaced(at) | Fate::LastChance(at) if at <= calendar.now => "will be replaced now".into(),
         Fate::Replaced(at) | Fate::LastChance(at) => format!("will be replaced on {}", calendar.in_zone(at)),

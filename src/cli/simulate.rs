@@ -16,7 +16,7 @@ use super::{
     exit::fail,
     screen::{Screen, structured},
     setup::SetupArgs,
-    typed,
+    value_parsers,
 };
 use crate::{
     api::{budget::Nodes, time::Time},
@@ -24,7 +24,6 @@ use crate::{
 };
 
 pub(super) mod advice;
-mod answers;
 #[cfg(feature = "cluster")]
 pub(super) mod cluster;
 pub(super) mod command_line;
@@ -33,20 +32,21 @@ pub(super) mod files;
 pub(super) mod html;
 mod picture;
 pub(super) mod progress;
-pub(super) mod question;
 pub(super) mod report;
+pub(super) mod scenario_builder;
 pub(super) mod step;
 #[cfg(feature = "cluster")]
 mod target;
 pub(super) mod text;
 pub(super) mod threads;
+mod verdict_text;
 pub(super) mod warnings;
 pub(super) mod whatif;
 
 use command_line::CommandLine;
 use files::Found;
-use question::Question;
 use report::Report;
+use scenario_builder::ScenarioArgs;
 use threads::side_by_side;
 use whatif::When;
 
@@ -90,7 +90,7 @@ pub(super) struct ClusterArgs {
 
     #[cfg(feature = "cluster")]
     #[command(flatten)]
-    connection: super::reach::ConnectionArgs,
+    connection: super::connection::ConnectionArgs,
 }
 
 #[derive(Debug, Clone, Args)]
@@ -116,11 +116,11 @@ pub(super) struct FleetArgs {
     pools: Option<u32>,
 
     /// Override the expireAfter of all NodePools: a duration or Never [default for the example fleet: 336h]
-    #[arg(long, value_name = "DURATION", value_parser = typed::expire_after)]
+    #[arg(long, value_name = "DURATION", value_parser = value_parsers::expire_after)]
     expire_after: Option<String>,
 
     /// Override the terminationGracePeriod of all NodePools [default for the example fleet: 1h]
-    #[arg(long, value_name = "DURATION", value_parser = typed::tgp)]
+    #[arg(long, value_name = "DURATION", value_parser = value_parsers::tgp)]
     tgp: Option<String>,
 
     /// Number of Pods on each example node [default: 8]
@@ -144,7 +144,7 @@ pub(super) struct PolicyArgs {
     pub windows: Vec<Value>,
 
     /// The maximum age of a node (sets maxAge in all policies)
-    #[arg(long, value_name = "DURATION", value_parser = typed::span)]
+    #[arg(long, value_name = "DURATION", value_parser = value_parsers::span)]
     pub max_age: Option<TimeDelta>,
 
     /// Replace this number or percentage of nodes at a time (sets surge.maxSurge in all policies)
@@ -161,7 +161,7 @@ pub(super) struct PolicyArgs {
 #[command(next_help_heading = "Time and what-ifs")]
 pub(super) struct TrialArgs {
     /// The date or timestamp at which the forecast starts [default: the next midnight in UTC; with --from-cluster, now]
-    #[arg(long, value_name = "TIME", value_parser = typed::instant)]
+    #[arg(long, value_name = "TIME", value_parser = value_parsers::instant)]
     pub from: Option<Time>,
 
     /// The length of the forecast in days
@@ -174,17 +174,17 @@ pub(super) struct TrialArgs {
     pub fail_capacity: Vec<When>,
 
     /// Simulate a new node image (AMI): all nodes drift at this date or timestamp. Compares the settings for drift
-    #[arg(long, value_name = "DAY", value_parser = typed::instant)]
+    #[arg(long, value_name = "DAY", value_parser = value_parsers::instant)]
     pub drift_at: Option<Time>,
     /// Simulate a bad node image (AMI): no Pod becomes Ready on nodes launched in the 24 hours from this date or
     /// timestamp
-    #[arg(long, value_name = "DAY", value_parser = typed::instant)]
+    #[arg(long, value_name = "DAY", value_parser = value_parsers::instant)]
     pub bad_image_at: Option<Time>,
     /// The approximate time until a new node is Ready
-    #[arg(long, value_name = "DURATION", value_parser = typed::span)]
+    #[arg(long, value_name = "DURATION", value_parser = value_parsers::span)]
     pub provisioning: Option<TimeDelta>,
     /// The minimum duration of every drain
-    #[arg(long, value_name = "DURATION", value_parser = typed::span)]
+    #[arg(long, value_name = "DURATION", value_parser = value_parsers::span)]
     pub drain: Option<TimeDelta>,
 
     /// Simulate missed passes: no pass runs for this duration after the first window opens, or during FROM/TO
@@ -254,7 +254,7 @@ Exit codes:
 
 /// Parses the value of `--days`, such as `30` or `30d`.
 fn days(text: &str) -> Result<i64, &'static str> {
-    let of_span = || typed::span(text).ok().filter(|span| *span == TimeDelta::days(span.num_days())).map(|span| span.num_days());
+    let of_span = || value_parsers::span(text).ok().filter(|span| *span == TimeDelta::days(span.num_days())).map(|span| span.num_days());
     let days = text.parse().ok().or_else(of_span);
     days.filter(|days| (1..=366).contains(days)).ok_or("must be a number of days from 1 to 366, such as 30 or 30d")
 }
@@ -282,7 +282,7 @@ fn forecast(args: &SimulateArgs, found: Found, progress: &(dyn Fn(&str) + Sync))
     progress("Reading the objects");
     let found = files::or_else(&args.cluster.fleet.files, found)?;
     let (is_example, source) = (found.objects.is_empty(), found.source.clone());
-    let scenario = question::scenario(&Question { cluster: &args.cluster, policy: &args.policy, trial: &args.trial }, found)?;
+    let scenario = scenario_builder::build(&ScenarioArgs { cluster: &args.cluster, policy: &args.policy, trial: &args.trial }, found)?;
     let show = |variant: &str, day: usize| progress(&format!("Forecast {variant}: day {day} of {}", args.trial.days));
     // Two forecasts run concurrently and share the progress line: the second gets it when the first has finished.
     let is_played = AtomicBool::new(false);

@@ -6,13 +6,13 @@ use clap::{ArgAction, Args};
 
 use super::{
     ExitCode,
+    connection::{self, ReachArgs, Reached},
     exit::{Ended, fail, print},
     forecast::{self, Depth},
-    hanging,
-    only::OnlyArgs,
-    reach::{self, ReachArgs, Reached},
+    pool_filter::OnlyArgs,
+    relative_time::Reader,
     screen::{CLEAR, Format, OutputArgs, Screen, structured},
-    when::Reader,
+    slow_drains,
 };
 use crate::{
     cluster::Cluster,
@@ -21,12 +21,12 @@ use crate::{
     view::Need,
 };
 
-mod answer;
 mod clusters;
+mod history;
 mod model;
-mod needs;
-mod past;
-mod table;
+mod problems;
+mod summary;
+mod wide;
 
 use model::Status;
 
@@ -82,7 +82,7 @@ pub struct StatusArgs {
 pub fn run(args: StatusArgs) -> ExitCode {
     let contexts = &args.reach.connection.context;
     if contexts.len() > 1 || contexts.iter().any(|name| name.contains('*')) {
-        return reach::operate(async |stop| of_many(&args, stop).await);
+        return connection::operate(async |stop| of_many(&args, stop).await);
     }
     args.reach.run(async |reached| of_one(&args, reached).await)
 }
@@ -90,10 +90,10 @@ pub fn run(args: StatusArgs) -> ExitCode {
 /// Reads one cluster, and builds the status of the selected NodePools.
 async fn read(only: &OnlyArgs, reached: &Reached) -> Result<Status, Ended> {
     let (mut look, lease, config) = reached.look(only, |config| Config { look_ahead: LookAhead::Everywhere, ..config }).await?;
-    let rolling: Vec<String> = look.view.pools.keys().filter(|pool| past::has_rollout(&look.view, pool)).cloned().collect();
+    let rolling: Vec<String> = look.view.pools.keys().filter(|pool| history::has_rollout(&look.view, pool)).cloned().collect();
     let depth = |pool: &str| if rolling.iter().any(|name| name == pool) { Depth::First(CHECKED) } else { Depth::None };
     let mut forecasts = forecast::read(reached, &mut look, &config, depth).await;
-    hanging::add(reached, &mut look, &config, &mut forecasts).await;
+    slow_drains::read_blocking_pods(reached, &mut look, &config, &mut forecasts).await;
     if !config.rollouts {
         // No decision needs the Namespaces here, but `status` reports a label that has no effect.
         reached.unproven().read(&mut look.view, &[Need::RolloutNamespaces].into()).await;
@@ -169,9 +169,9 @@ pub fn render(status: &Status, format: Format, screen: Screen, reader: Reader) -
         Format::Json => structured(status, false),
         Format::Yaml => structured(status, true),
         Format::Name => status.in_flight.iter().map(|flight| format!("nodeclaim.karpenter.sh/{}\n", flight.claim)).collect(),
-        Format::Table => answer::text(status, screen),
-        Format::Wide if screen.headers => answer::headline(status, screen) + "\n" + &table::text(status, screen, reader),
-        Format::Wide => table::text(status, screen, reader),
+        Format::Table => summary::text(status, screen),
+        Format::Wide if screen.headers => summary::headline(status, screen) + "\n" + &wide::text(status, screen, reader),
+        Format::Wide => wide::text(status, screen, reader),
     }
 }
 

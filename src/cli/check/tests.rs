@@ -35,7 +35,7 @@ fn terms() -> Terms {
     Terms { now: parse_annotation("2026-11-30T07:00:00Z").unwrap(), cadence: TimeDelta::minutes(1), nodes: 0, pool: None }
 }
 
-fn judge(files: &[(&str, &str)], terms: &Terms) -> judge::Verdict {
+fn judge(files: &[(&str, &str)], terms: &Terms) -> validate::Verdict {
     let mut input = Input::default();
     for (name, text) in files {
         input.add(name, Text::new(text.as_bytes()).unwrap()).unwrap();
@@ -44,7 +44,7 @@ fn judge(files: &[(&str, &str)], terms: &Terms) -> judge::Verdict {
 }
 
 fn told(files: &[(&str, &str)]) -> String {
-    answer::text(&judge(files, &terms()), &terms(), PIPE)
+    summary::text(&judge(files, &terms()), &terms(), PIPE)
 }
 
 #[test]
@@ -73,9 +73,9 @@ fn conflicts_findings_and_doubles_are_told_where_they_are_to_be_mended() {
 
 #[test]
 fn json_has_the_documented_shape() {
-    insta::assert_snapshot!(show::json(&judge(&[("p.yaml", POLICY), ("n.yaml", POOL)], &terms()), &terms()));
+    insta::assert_snapshot!(details::json(&judge(&[("p.yaml", POLICY), ("n.yaml", POOL)], &terms()), &terms()));
     let broken = judge(&[("broken.yaml", &POLICY.replace("06:00", "6:00"))], &terms());
-    let told: serde_json::Value = serde_json::from_str(&show::json(&broken, &terms())).unwrap();
+    let told: serde_json::Value = serde_json::from_str(&details::json(&broken, &terms())).unwrap();
     let expected = serde_json::json!([{
         "file": "broken.yaml", "line": 11, "column": 12, "severity": "error", "code": "InvalidField", "object": "RotationPolicy nights",
         "path": "spec.maintenanceWindows[0].end", "message": "\"6:00\": must be \"HH:MM\" with two digits each, from \"00:00\" to \"24:00\"",
@@ -100,7 +100,7 @@ fn ci_systems_get_each_diagnostic_with_its_place() {
 fn a_lifetime_on_the_command_line_stands_for_a_pool() {
     let pool = serde_json::from_value(serde_json::json!({"spec": {"template": {"spec": {"expireAfter": "72h"}}}})).unwrap();
     let terms = Terms { pool: Some(pool), nodes: 500, ..terms() };
-    insta::assert_snapshot!(show::text(&judge(&[("policy.yaml", POLICY)], &terms), &terms, PIPE));
+    insta::assert_snapshot!(details::text(&judge(&[("policy.yaml", POLICY)], &terms), &terms, PIPE));
 }
 
 #[test]
@@ -177,6 +177,6 @@ proptest! {
         let text = format!("{POLICY}{POOL}");
         let damaged = format!("{}{insert}{}", &text[..at], &text[(at + remove).min(text.len())..]);
         let verdict = judge(&[("damaged.yaml", &damaged)], &terms());
-        show::text(&verdict, &terms(), PIPE);
+        details::text(&verdict, &terms(), PIPE);
     }
 }

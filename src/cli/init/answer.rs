@@ -7,8 +7,8 @@ use serde_json::Value;
 
 use super::{
     changes::{self, Change},
-    prices,
     rollouts::Rollouts,
+    tradeoffs,
     trial::{self, Tried},
 };
 use crate::{
@@ -111,8 +111,12 @@ impl Answer {
         existing: &BTreeMap<String, Policy>,
     ) -> Self {
         let pools = forecast.pools.iter();
-        let prices =
-            tried.scenario.rules().iter().filter_map(|rule| Some((rule.pool.pool.metadata.name.clone(), prices::of(rule)?))).collect();
+        let prices = tried
+            .scenario
+            .rules()
+            .iter()
+            .filter_map(|rule| Some((rule.pool.pool.metadata.name.clone(), tradeoffs::describe(rule)?)))
+            .collect();
         Self {
             is_safe: forecast.is_safe(),
             policies: tried.policies.iter().filter_map(|policy| trial::object(policy).ok()).collect(),

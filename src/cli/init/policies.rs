@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use super::{
     choice::{Choice, Chosen, Pace, Why},
-    kept::{self, Kept, in_days},
+    preserved_fields::{self, PreservedFields, format_days},
 };
 use crate::{
     api::{karpenter::NodePool, keys, safe_text::first_of},
@@ -66,8 +66,8 @@ pub fn write(pools: &[&NodePool], chosen: &[Chosen], wish: &Wish) -> Vec<Written
         };
         let reasons = group.iter().filter_map(|(_, chosen)| chosen.why).collect();
         let chances = shared_chances(&Vec::from_iter(group.iter().filter_map(|(_, chosen)| chosen.chances)));
-        let earlier = kept::earlier(&wish.existing, &name, &members);
-        let kept = earlier.map(|policy| Kept::of(&policy.settings, choice.way())).unwrap_or_default();
+        let earlier = preserved_fields::replaced_policy(&wish.existing, &name, &members);
+        let kept = earlier.map(|policy| PreservedFields::of(&policy.settings, choice.way())).unwrap_or_default();
         let yaml = [
             head(&name, &names, &selector, wish, &kept),
             more_chances(chances.filter(|_| choice.way() == ReplacementMethod::Placeholder), &kept),
@@ -99,7 +99,7 @@ fn selector(members: &[&NodePool], all: &[&NodePool]) -> Option<String> {
 }
 
 /// Renders the start of a policy: its metadata, selector, windows, `maxAge` and the preserved `spec` fields.
-fn head(name: &str, pools: &[String], selector: &str, wish: &Wish, kept: &Kept) -> String {
+fn head(name: &str, pools: &[String], selector: &str, wish: &Wish, kept: &PreservedFields) -> String {
     let pools = pools.iter().map(|pool| if is_subdomain(pool) { pool } else { "a NodePool without a valid name" });
     let pools = first_of(pools, NAMED, [", "; 2]);
     let mut text = format!(
@@ -112,7 +112,7 @@ fn head(name: &str, pools: &[String], selector: &str, wish: &Wish, kept: &Kept) 
         text += &format!("    - {{timezone: {zone}, days: [{days}], start: {}, end: {}}}\n", window["start"], window["end"]);
     }
     let max_age = wish.max_age.or(kept.max_age);
-    text.extend(max_age.map(|age| format!("  # Nodes are replaced before they reach this age.\n  maxAge: {}\n", in_days(age))));
+    text.extend(max_age.map(|age| format!("  # Nodes are replaced before they reach this age.\n  maxAge: {}\n", format_days(age))));
     text + &kept_lines(&kept.spec, "  ")
 }
 
@@ -124,7 +124,7 @@ fn shared_chances(pools: &[Chances]) -> Option<i64> {
 }
 
 /// Renders the `minRotationChances` field, or nothing for the default. An existing policy's value takes precedence.
-fn more_chances(chosen: Option<i64>, kept: &Kept) -> String {
+fn more_chances(chosen: Option<i64>, kept: &PreservedFields) -> String {
     match (kept.chances, chosen) {
         (Some(chances), _) => format!("  # Kept from your existing policy.\n  minRotationChances: {chances}\n"),
         (None, Some(chances)) => {
@@ -156,13 +156,13 @@ fn drift(setting: Setting) -> &'static str {
 }
 
 /// Renders the `surge` section of a policy.
-fn surge(Choice { drift, pace }: Choice, reasons: &BTreeSet<Why>, kept: &Kept) -> String {
+fn surge(Choice { drift, pace }: Choice, reasons: &BTreeSet<Why>, kept: &PreservedFields) -> String {
     let others = kept_lines(&kept.surge, "    ");
     // A static NodePool is never rotated, so it needs no `surge` section.
     if (drift, pace) == (Setting::DriftInWindows, Pace::MaxSurge(1)) && others.is_empty() {
         return String::new();
     }
-    let timeout = in_days(kept.ready_timeout.unwrap_or(READY_TIMEOUT));
+    let timeout = format_days(kept.ready_timeout.unwrap_or(READY_TIMEOUT));
     let way = match pace {
         Pace::MaxSurge(slots) => max_surge(slots, kept) + &by_placeholder(kept),
         Pace::AtOnce(share) => by_karpenter(share, reasons),
@@ -171,7 +171,7 @@ fn surge(Choice { drift, pace }: Choice, reasons: &BTreeSet<Why>, kept: &Kept) -
 }
 
 /// Renders the `maxSurge` field. An existing policy's value is kept if one node at a time is enough.
-fn max_surge(slots: u32, kept: &Kept) -> String {
+fn max_surge(slots: u32, kept: &PreservedFields) -> String {
     match (slots, kept.max_surge) {
         (1, None) => "    # One node is replaced at a time. A placeholder Pod launches its replacement first.\n".into(),
         (1, Some(slots)) => format!("    # Kept from your existing policy.\n    maxSurge: {slots}\n"),
@@ -180,7 +180,7 @@ fn max_surge(slots: u32, kept: &Kept) -> String {
 }
 
 /// Renders `matchNodeRequirements`, with the existing policy's labels or the recommended ones.
-fn by_placeholder(kept: &Kept) -> String {
+fn by_placeholder(kept: &PreservedFields) -> String {
     let ours = (Some(vec!["kubernetes.io/arch".to_owned()]), vec![keys::ZONE_LABEL.to_owned()]);
     let labels = kept.labels.as_ref().unwrap_or(&ours);
     let comment = if *labels == ours { "Karpenter chooses between spot and on-demand." } else { "Kept from your existing policy." };

@@ -14,7 +14,7 @@ use crate::{
     },
     cli::{
         calendar::Calendar,
-        forecast::{self, Forecasts, words},
+        forecast::{self, Forecasts, describe},
     },
     pass::Look,
     rotation::{
@@ -144,7 +144,7 @@ impl Row {
                 Obstacle::NoWindow => "no-window",
                 Obstacle::NoPlace => "no-place",
             }),
-            why: words::why(&node, calendar),
+            why: describe::why(&node, calendar),
             checked: node.is_checked,
             too_old_at: limit.filter(|limit| calendar.now <= *limit && end.is_none_or(|end| *limit < end)),
             forecast: node,

@@ -9,9 +9,9 @@ use super::model::{Nodes, Row};
 use crate::{
     api::time::duration_in_words,
     cli::{
-        forecast::words::{goes, name},
+        forecast::describe::{goes, name},
+        relative_time::short,
         screen::{Screen, Styled, Tone, counted, or_dash},
-        when::short,
     },
 };
 

@@ -4,7 +4,7 @@ use crate::{
         karpenter::{Condition, NodePool},
         keys,
     },
-    cli::{forecast::known, when::Reader},
+    cli::{forecast::known, relative_time::Reader},
     fixture,
     pass::Look,
     rotation::decide::{decide, schedules},

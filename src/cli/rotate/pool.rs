@@ -7,11 +7,11 @@ use crate::{
     api::{keys, time::to_annotation},
     cli::{
         calendar::Calendar,
-        consent::unchanged,
+        confirmation::unchanged,
+        connection::Reached,
         exit::Ended,
-        forecast::{self, Depth, Forecasts, words},
-        only::exists,
-        reach::Reached,
+        forecast::{self, Depth, Forecasts, describe},
+        pool_filter::exists,
         screen::{Styled, counted},
     },
     cluster::Cluster,
@@ -76,11 +76,11 @@ fn told(look: &Look, forecasts: &Forecasts, name: &str) -> Result<String, String
     let days: Vec<_> = starts.chunk_by(|one, other| calendar.day(*one) == calendar.day(*other)).collect();
     lines.extend(days.iter().take(LISTED).map(|day| format!("  {}: {}", calendar.in_zone(day[0]), counted(day.len(), "node", "nodes"))));
     lines.extend((days.len() > LISTED).then(|| format!("  and {} more days", days.len() - LISTED)));
-    lines.extend(words::troubles(nodes.iter().copied(), calendar).into_iter().map(|Styled(sentence, _)| sentence + "."));
+    lines.extend(describe::troubles(nodes.iter().copied(), calendar).into_iter().map(|Styled(sentence, _)| sentence + "."));
     if nodes.iter().any(|node| matches!(node.obstacle, Some(Obstacle::Held(_)))) {
         lines.push("A restart doesn't override holds. Fix the cause, or run `noderotation rotate NODE` for each held node.".into());
     }
-    if let unchecked @ 1.. = words::unchecked(forecasts.values()) {
+    if let unchecked @ 1.. = describe::unchecked(forecasts.values()) {
         lines.push(format!("The Pods of {} can't be read, and may block the drain.", counted(unchecked, "node", "nodes")));
     }
     if !starts.is_empty() {

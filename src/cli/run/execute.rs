@@ -8,7 +8,7 @@ use std::{
 use chrono::{SubsecRound, TimeDelta};
 use http::Uri;
 
-use super::{RunArgs, message};
+use super::{RunArgs, webhook_message};
 use crate::{
     api::{
         state::anchor,
@@ -16,7 +16,7 @@ use crate::{
     },
     cli::{
         ExitCode,
-        reach::{LogClock, start},
+        connection::{LogClock, start},
     },
     cluster::{Cluster, Failure},
     kube::{
@@ -49,7 +49,7 @@ pub fn execute(args: &RunArgs, gateway: Option<&Gateway>, prometheus: Prometheus
         report(args, gateway, &ended, finished, began.elapsed()).await;
         // Webhooks come last, after the Lease is released.
         if let Some(address) = &args.reporting.webhook {
-            message::send(address, &args.reporting, &ended.report.digests).await;
+            webhook_message::send(address, &args.reporting, &ended.report.digests).await;
         }
         ended.code
     })

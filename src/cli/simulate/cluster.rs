@@ -11,8 +11,8 @@ use crate::{
     api::{deployment::Deployment, pod::Pod, scale::Controller, shared::Shared},
     cli::{
         ExitCode,
+        connection::{ReachArgs, Reached},
         exit::{Ended, fail},
-        reach::{ReachArgs, Reached},
     },
     cluster::Cluster,
     kube::{

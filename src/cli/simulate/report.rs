@@ -3,10 +3,11 @@
 use chrono::NaiveDate;
 
 use super::{
-    advice, answers,
+    advice,
     command_line::CommandLine,
     comparison::{Comparison, compare},
     step::{Priority, Step},
+    verdict_text,
     warnings::{self, Warning},
 };
 use crate::{
@@ -56,7 +57,7 @@ impl<'a> Report<'a> {
         Self {
             forecast,
             with_rollouts,
-            verdict: answers::verdict(forecast),
+            verdict: verdict_text::verdict(forecast),
             comparison: compare(forecast, with_rollouts, calendar),
             steps,
             warnings: warnings::summary(forecast, calendar, warnings),
@@ -89,7 +90,7 @@ impl<'a> Report<'a> {
     /// Returns the verdict, the cost and the next steps, for the JSON field `answers`.
     pub fn three_answers(&self) -> [String; 3] {
         let steps = Vec::from_iter(self.steps.iter().map(Step::heading)).join(" ");
-        [self.verdict.0.clone(), answers::cost(self.forecast), if steps.is_empty() { "Nothing.".into() } else { steps }]
+        [self.verdict.0.clone(), verdict_text::cost(self.forecast), if steps.is_empty() { "Nothing.".into() } else { steps }]
     }
 
     pub fn all_findings(&self) -> Vec<String> {

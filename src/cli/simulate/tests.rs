@@ -119,9 +119,9 @@ fn windows_and_times_are_read_as_people_write_them() {
         assert_eq!(days(text).unwrap_err(), why);
     }
     assert!(days("Wedn 02:00-06:00").unwrap_err().starts_with("days[0]: \"Wedn\""));
-    assert_eq!(super::typed::instant("2026-12-01").map(to_annotation), Ok("2026-12-01T00:00:00Z".into()));
-    assert_eq!(super::typed::instant("2026-12-01T01:00:00.5+01:00").map(to_annotation), Ok("2026-12-01T00:00:00Z".into()));
-    assert!(super::typed::instant("tomorrow").is_err());
+    assert_eq!(super::value_parsers::instant("2026-12-01").map(to_annotation), Ok("2026-12-01T00:00:00Z".into()));
+    assert_eq!(super::value_parsers::instant("2026-12-01T01:00:00.5+01:00").map(to_annotation), Ok("2026-12-01T00:00:00Z".into()));
+    assert!(super::value_parsers::instant("tomorrow").is_err());
     assert!(whatif::outage("2026-12-02/2026-12-01").is_err());
     assert!(whatif::hours("02:00").is_err());
 }
@@ -348,7 +348,7 @@ fn an_empty_list_of_budgets_says_that_no_workload_has_one() {
 
 #[test]
 fn it_begins_at_the_next_midnight() {
-    let begin = question::next_midnight();
+    let begin = scenario_builder::next_midnight();
     let now = wall();
     assert_eq!(begin.duration_trunc(TimeDelta::days(1)), Ok(begin));
     assert!(begin > now - TimeDelta::seconds(10) && begin <= later(now, TimeDelta::days(1)));

@@ -5,12 +5,12 @@ use std::{cmp::Reverse, time::Duration};
 use futures::future::join_all;
 use serde::Serialize;
 
-use super::{answer, model::Status, needs::FROZEN};
+use super::{model::Status, problems::FROZEN, summary};
 use crate::{
     cli::{
         ExitCode,
+        connection::{ReachArgs, Reached},
         exit::{Ended, fail},
-        reach::{ReachArgs, Reached},
         screen::{Format, Screen, Styled, Tone, counted, or_dash, structured},
     },
     kube::{call::chain, connect::contexts, stop::Stop},
@@ -132,7 +132,7 @@ impl Cluster {
         let Some(status) = &self.status else {
             return vec![name, self.state.cell(), or_dash(None::<usize>), or_dash(self.error.as_ref())];
         };
-        let needs = answer::needs(status, screen);
+        let needs = summary::needs(status, screen);
         let more = if needs.len() > 1 { format!(" (and {} more)", needs.len() - 1) } else { String::new() };
         let frozen = || Some(format!("until {}", status.calendar.in_zone(status.freeze_of_all()?)));
         let why = needs.first().map(|first| format!("{first}{more}")).or_else(frozen);

@@ -6,8 +6,8 @@ use chrono::{SubsecRound, TimeDelta};
 use serde::Serialize;
 
 use super::{
-    needs::{self, Note},
-    past::{self, Past, Progress},
+    history::{self, Past, Progress},
+    problems::{self, Note},
 };
 use crate::{
     api::{
@@ -23,7 +23,7 @@ use crate::{
     candidates::Rules,
     cli::{
         calendar::Calendar,
-        forecast::{Forecasts, calendar, words::MISSED},
+        forecast::{Forecasts, calendar, describe::MISSED},
     },
     kube::lease::{LastPass, Record, freezes::Freeze},
     pass::Look,
@@ -212,7 +212,7 @@ impl Status {
         let notes = notes.map(Note::of).chain(label_without_effect(view, config).filter(|_| lease.is_ok())).collect();
         let outages = [Reason::NewNodesBad, Reason::WorkloadNotBack].into_iter();
         let outages = outages.flat_map(|reason| steps.values().flat_map(Step::events).filter(move |notice| notice.is(reason)));
-        let not_back = outages.map(Note::of).chain(needs::down_by_force(look)).collect();
+        let not_back = outages.map(Note::of).chain(problems::down_by_force(look)).collect();
         let mut failed = Vec::new();
         for (name, step) in steps {
             let policy = step.assessment.policy.as_ref().and_then(|policy| view.policies.get(policy));
@@ -227,7 +227,7 @@ impl Status {
         let outcomes = governed.map(|(name, step)| OfPool::of(view, name, &step.assessment)).collect();
         let freezes = lease.clone().ok().flatten().unwrap_or_default().freezes_seen.updated(view, now).0.into_iter();
         let freezes = freezes.filter(|(pool, _)| steps.contains_key(pool)).map(|(pool, freeze)| Frozen { pool, freeze }).collect();
-        let (history, rollouts) = past::of(look, forecasts);
+        let (history, rollouts) = history::of(look, forecasts);
         Self {
             now,
             passes: Passes::of(lease, now, config.cadence),
@@ -238,7 +238,7 @@ impl Status {
             notes,
             freezes,
             outcomes,
-            needs_you: needs::of(look, forecasts),
+            needs_you: problems::of(look, forecasts),
             rollouts,
             history,
             calendar: calendar(look),

@@ -7,8 +7,8 @@ use clap::Args;
 
 use super::{
     ExitCode,
+    connection::{ReachArgs, Reached},
     exit::{Ended, fail, print, say},
-    reach::{ReachArgs, Reached},
     screen::printable,
 };
 use crate::{

@@ -4,7 +4,7 @@ use std::fmt::Write;
 
 use super::{
     model::{Derived, Plan, Pool},
-    table,
+    wide,
 };
 use crate::{
     api::{
@@ -12,8 +12,8 @@ use crate::{
         time::{Time, format_duration},
     },
     cli::{
+        relative_time::{Reader, short},
         screen::{Screen, Styled, Tone},
-        when::{Reader, short},
     },
     policy::ReplacementMethod,
     rotation::step::Drift,
@@ -28,7 +28,7 @@ const LISTED: usize = 20;
 /// Renders the details of each NodePool in the plan, followed by errors and the Lease's holder.
 pub fn text(plan: &Plan, screen: Screen, reader: Reader) -> String {
     let mut text: String = plan.pools.iter().map(|pool| one(pool, screen, reader)).collect();
-    text.push_str(&table::errors(plan, screen));
+    text.push_str(&wide::errors(plan, screen));
     if let Some(lease) = &plan.lease_holder {
         let _ = writeln!(text, "\n{}", screen.paint(&screen.wrap(lease, 0), Tone::Faint));
     }
@@ -42,10 +42,10 @@ fn one(pool: &Pool, screen: Screen, reader: Reader) -> String {
         let name = screen.paint(&format!("{name:<10}"), Tone::Strong);
         let _ = writeln!(text, "{name} {}", screen.wrap(value, 11));
     };
-    let Styled(policy, _) = table::policy(pool);
+    let Styled(policy, _) = wide::policy(pool);
     field("NodePool", &pool.name);
     field("Policy", if pool.policy.is_some() { &policy } else { "none: this NodePool is not rotated" });
-    let Styled(open, tone) = table::window(pool, false, reader);
+    let Styled(open, tone) = wide::window(pool, false, reader);
     field("Window", &screen.paint(&open, tone));
     if let Some(derived) = &pool.derivation {
         field("Threshold", &derivation(derived));

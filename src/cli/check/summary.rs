@@ -3,8 +3,8 @@
 use chrono::{Weekday, WeekdaySet};
 
 use super::{
-    judge::{Judged, OnPool, Terms, Verdict},
-    show,
+    details,
+    validate::{Judged, OnPool, Terms, Verdict},
 };
 use crate::{
     api::{safe_text::first_of, time::duration_in_words},
@@ -22,7 +22,7 @@ const NAMED: usize = 3;
 
 /// Renders the diagnostics, then each policy's windows and when the nodes of its NodePools are replaced.
 pub fn text(verdict: &Verdict, terms: &Terms, screen: Screen) -> String {
-    let mut text = show::headline(verdict, screen);
+    let mut text = details::headline(verdict, screen);
     for judged in &verdict.policies {
         text += "\n";
         text += &screen.lines(&[Styled::plain(format!("{}: {}", judged.policy.name, windows(judged, terms)))]);
@@ -52,7 +52,7 @@ fn windows(judged: &Judged, terms: &Terms) -> String {
     let mut entries: Vec<String> = policy.settings.windows.iter().map(window).collect();
     entries.dedup();
     let mut text = if schedule.always_open { "always open".into() } else { first_of(entries, NAMED, ["; "; 2]) };
-    text += &match show::coming(judged, terms.now).next() {
+    text += &match details::coming(judged, terms.now).next() {
         Some(next) if next.start <= terms.now => format!(". Open until {}.", calendar.moment(next.end)),
         Some(next) => format!(". Next window: {}.", calendar.moment(next.start)),
         None => ".".into(),

@@ -13,10 +13,10 @@ use http::Uri;
 use super::{
     ExitCode,
     exit::{Ended, fail, wants_json},
-    only::OnlyArgs,
+    pool_filter::OnlyArgs,
     screen::has_colour,
     setup::SetupArgs,
-    typed,
+    value_parsers,
 };
 use crate::{
     cluster::{Cluster, Failure},
@@ -74,7 +74,7 @@ pub struct ConnectionArgs {
     impersonate: Option<String>,
 
     /// The timeout of each request to the API server [default: 15s for reads, 10s for writes]
-    #[arg(long, value_name = "DURATION", value_parser = typed::timeout, env = "NODEROTATION_REQUEST_TIMEOUT", help_heading = CONNECTION)]
+    #[arg(long, value_name = "DURATION", value_parser = value_parsers::timeout, env = "NODEROTATION_REQUEST_TIMEOUT", help_heading = CONNECTION)]
     pub request_timeout: Option<Duration>,
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{forecast::Forecasts, reach::Reached};
+use super::{connection::Reached, forecast::Forecasts};
 use crate::{
     cluster::Cluster,
     pass::Look,
@@ -14,7 +14,7 @@ use crate::{
 };
 
 /// Reads the Pods of the nodes whose drains are stuck, and records in `forecasts` which Pods block each drain.
-pub async fn add(reached: &Reached, Look { view, now, .. }: &mut Look, config: &Config, forecasts: &mut Forecasts) {
+pub async fn read_blocking_pods(reached: &Reached, Look { view, now, .. }: &mut Look, config: &Config, forecasts: &mut Forecasts) {
     let (session, schedules) = (reached.unproven(), schedules(view, *now));
     for _ in 0..ROUNDS {
         let basis = Basis { view, now: *now, config, schedules: &schedules };

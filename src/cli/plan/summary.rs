@@ -4,16 +4,16 @@ use std::{collections::BTreeMap, fmt::Write};
 
 use super::{
     model::{Plan, Pool},
-    table,
+    wide,
 };
 use crate::{
     api::{events::Reason, safe_text::first_of, time::Time},
     cli::{
         calendar::{Calendar, is_endless},
-        forecast::words,
+        forecast::describe,
         lifetime,
+        relative_time::short,
         screen::{Screen, Styled, Tone, counted, or_dash},
-        when::short,
     },
     rotation::{
         blockers::table::BlockerCode,
@@ -33,7 +33,7 @@ pub fn headline(plan: &Plan, screen: Screen) -> String {
     let mut lines = freezes(plan).into_iter().map(|line| Styled(line, Tone::Doubtful)).collect::<Vec<_>>();
     lines.extend(windows_for_once(plan).into_iter().map(|line| Styled(line, Tone::Doubtful)));
     let Styled(answer, tone) = match plan.errors.len() {
-        0 => words::expiries(plan.pools.iter().map(|pool| &pool.ends)),
+        0 => describe::expiries(plan.pools.iter().map(|pool| &pool.ends)),
         count => Styled(
             format!("It is unknown whether nodes will expire: {} be evaluated.", counted(count, "object can't", "objects can't")),
             Tone::Bad,
@@ -90,13 +90,13 @@ pub fn pools(plan: &Plan, screen: Screen) -> String {
     };
     let mut rows: Vec<Vec<Styled>> = plan.pools.iter().map(row).collect();
     rows.sort_by_key(|row| std::cmp::Reverse(row.last().map(|Styled(_, tone)| *tone).filter(|tone| *tone >= Tone::Doubtful)));
-    let text = screen.table_or_list(&["NODEPOOL", "NODES", "OLDEST", "NEXT"], rows, &[]) + &table::errors(plan, screen);
+    let text = screen.table_or_list(&["NODEPOOL", "NODES", "OLDEST", "NEXT"], rows, &[]) + &wide::errors(plan, screen);
     text + &unchecked(plan, screen)
 }
 
 /// Renders a footnote with the number of nodes whose Pods were not checked, or an empty string if there are none.
 fn unchecked(plan: &Plan, screen: Screen) -> String {
-    let count = words::unchecked(plan.pools.iter().map(|pool| &pool.ends));
+    let count = describe::unchecked(plan.pools.iter().map(|pool| &pool.ends));
     if count == 0 || !screen.headers {
         return String::new();
     }
@@ -127,7 +127,7 @@ fn next(pool: &Pool, calendar: Calendar) -> Vec<Styled> {
         };
         next.push(Styled::plain(format!("{} will be replaced {when}", counted(count, "node", "nodes"))));
     }
-    next.extend(words::troubles(nodes, calendar));
+    next.extend(describe::troubles(nodes, calendar));
     if next.is_empty() {
         next.push(Styled(
             if pool.policy.is_some() { "no replacement is scheduled" } else { "no policy selects the NodePool" }.into(),
@@ -150,7 +150,7 @@ fn findings(pool: &Pool) -> Option<Styled> {
 /// Renders the detailed view of a single NodePool: its policy, blockers and Events, then a table of its nodes.
 pub fn pool(plan: &Plan, screen: Screen) -> String {
     let one = |pool: &Pool| format!("{}\n{}", screen.lines(&about(pool, plan.calendar)), nodes(pool, plan.calendar, screen));
-    plan.pools.iter().map(one).collect::<String>() + &table::errors(plan, screen) + &unchecked(plan, screen)
+    plan.pools.iter().map(one).collect::<String>() + &wide::errors(plan, screen) + &unchecked(plan, screen)
 }
 
 /// Returns the lines that describe a NodePool: its policy, gates, findings, Events and next step.
@@ -187,8 +187,8 @@ fn about(pool: &Pool, calendar: Calendar) -> Vec<Styled> {
 fn nodes(pool: &Pool, calendar: Calendar, screen: Screen) -> String {
     let row = |node: &Node| {
         let [name, age, why] =
-            [words::name(node).into(), short(calendar.now - node.created), words::why(node, calendar)].map(Styled::plain);
-        vec![name, age, words::goes(node, calendar), why]
+            [describe::name(node).into(), short(calendar.now - node.created), describe::why(node, calendar)].map(Styled::plain);
+        vec![name, age, describe::goes(node, calendar), why]
     };
     let rows = pool.ends.nodes.iter().take(LISTED).map(row).collect();
     let mut text = screen.table_or_list(&["NODE", "AGE", "REPLACEMENT", "REASON"], rows, &[]);

@@ -10,7 +10,7 @@ use crate::{
     },
     cli::{
         calendar::Calendar,
-        reach::Lease,
+        connection::Lease,
         screen::{Styled, Tone, counted},
     },
     rotation::{

@@ -32,7 +32,7 @@ use crate::{
 };
 
 /// The command-line arguments that define a scenario.
-pub struct Question<'a> {
+pub struct ScenarioArgs<'a> {
     pub cluster: &'a ClusterArgs,
     pub policy: &'a PolicyArgs,
     pub trial: &'a TrialArgs,
@@ -40,7 +40,7 @@ pub struct Question<'a> {
 
 /// Builds the scenario to simulate from the arguments and the objects that were read. The error says which argument or
 /// file is invalid.
-pub fn scenario(args: &Question<'_>, found: Found) -> Result<Scenario, String> {
+pub fn build(args: &ScenarioArgs<'_>, found: Found) -> Result<Scenario, String> {
     let from = args.trial.from.or(found.now.map(|now| now.trunc_subsecs(0))).unwrap_or_else(next_midnight);
     let until = later(from, TimeDelta::days(args.trial.days));
     let is_read = found.now.is_some() || !args.cluster.fleet.files.is_empty();
@@ -107,7 +107,7 @@ pub fn scenario(args: &Question<'_>, found: Found) -> Result<Scenario, String> {
 ///
 /// They come from the first of: `--policy`, `--window`, the objects that were read, and an example policy.
 fn policies(
-    args: &Question<'_>,
+    args: &ScenarioArgs<'_>,
     read: BTreeMap<String, Policy>,
     is_read: bool,
     assumed: &mut Vec<String>,
@@ -156,7 +156,7 @@ fn policies(
 
 /// Builds the fleet from `objects`, or an example fleet if there are none, together with the assumptions made.
 fn fleet(
-    args: &Question<'_>,
+    args: &ScenarioArgs<'_>,
     objects: Objects,
     policies: &BTreeMap<String, Policy>,
     from: Time,
@@ -207,7 +207,7 @@ fn first_opening(scenario: &Scenario) -> Option<Time> {
 }
 
 /// Returns one line for each simulated what-if, such as insufficient capacity or missed passes.
-fn what_ifs(args: &Question<'_>, scenario: &Scenario) -> Vec<String> {
+fn what_ifs(args: &ScenarioArgs<'_>, scenario: &Scenario) -> Vec<String> {
     let calendar = Calendar { now: scenario.from, zone: scenario.zone() };
     let show = |&(from, to): &(Time, Time)| calendar.stretch(from, to);
     let mut told = Vec::new();

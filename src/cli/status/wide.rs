@@ -10,8 +10,8 @@ use crate::{
         time::{Time, parse_annotation, to_annotation},
     },
     cli::{
+        relative_time::{Reader, distance, short},
         screen::{Screen, Styled, Tone, or_dash},
-        when::{Reader, distance, short},
     },
     kube::lease::{LastPass, freezes::Freeze},
 };

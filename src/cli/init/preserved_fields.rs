@@ -13,7 +13,7 @@ use crate::{
 
 /// The non-default fields of an existing policy.
 #[derive(Default)]
-pub struct Kept {
+pub struct PreservedFields {
     pub max_age: Option<TimeDelta>,
     pub chances: Option<i64>,
     pub max_surge: Option<Nodes>,
@@ -28,13 +28,13 @@ pub struct Kept {
 
 /// Returns the existing policy that a new one replaces: the one with the same name, or else the only one that applies
 /// to any of `pools`.
-pub fn earlier<'a>(existing: &'a BTreeMap<String, Policy>, name: &str, pools: &[&NodePool]) -> Option<&'a Policy> {
+pub fn replaced_policy<'a>(existing: &'a BTreeMap<String, Policy>, name: &str, pools: &[&NodePool]) -> Option<&'a Policy> {
     let mut governing = Vec::from_iter(pools.iter().flat_map(|pool| governing(existing, &pool.metadata.labels)));
     governing.dedup_by_key(|policy| &policy.name);
     existing.get(name).or(governing.first().copied().filter(|_| governing.len() == 1))
 }
 
-impl Kept {
+impl PreservedFields {
     /// Collects the non-default fields of `settings` that are valid for `way`, the new policy's replacement method.
     pub fn of(settings: &Settings, way: ReplacementMethod) -> Self {
         // All fields are listed, so that a new one doesn't compile until it is handled here.
@@ -46,7 +46,7 @@ impl Kept {
             required, preferred, requires_default, forceful_fallback, whole_node_reservation,
         } = settings;
         let default = Settings::default();
-        let span = |field: &str, value: TimeDelta| format!("{field}: {}", in_days(value));
+        let span = |field: &str, value: TimeDelta| format!("{field}: {}", format_days(value));
         let changed = |field, value: &TimeDelta, default: TimeDelta| (*value != default).then(|| span(field, *value));
         let spec = [
             if let AgeThreshold::Override(age) = age_threshold { Some(span("ageThreshold", *age)) } else { None },
@@ -76,20 +76,20 @@ impl Kept {
             max_surge: Some(*max_surge).filter(|slots| *slots != default.max_surge),
             ready_timeout: Some(*ready_timeout).filter(|timeout| *timeout != default.ready_timeout),
             labels: has_labels.then(|| ((!requires_default).then(|| required.clone()), preferred.clone())),
-            spec: spec.into_iter().flatten().chain(blackouts.iter().map(blackout)).collect(),
+            spec: spec.into_iter().flatten().chain(blackouts.iter().map(blackout_yaml)).collect(),
             surge: surge.into_iter().flatten().collect(),
         }
     }
 }
 
 /// Renders a blackout as an item of a YAML list.
-fn blackout(Blackout { timezone, from, to, reason }: &Blackout) -> String {
+fn blackout_yaml(Blackout { timezone, from, to, reason }: &Blackout) -> String {
     let reason = if reason.is_empty() { String::new() } else { format!(", reason: {}", json!(reason)) };
     format!("  - {{timezone: {timezone}, from: \"{from}\", to: \"{to}\"{reason}}}")
 }
 
 /// Formats a duration as days (`21d`) if it is a whole number of them, and otherwise as hours, minutes and seconds.
-pub fn in_days(span: TimeDelta) -> String {
+pub fn format_days(span: TimeDelta) -> String {
     let is_whole = !span.is_zero() && span == TimeDelta::days(span.num_days());
     if is_whole { format!("{}d", span.num_days()) } else { format_duration(span) }
 }

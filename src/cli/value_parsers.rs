@@ -105,7 +105,7 @@ mod tests {
     use super::*;
     use crate::{
         api::time::duration_in_words,
-        cli::{calendar::Calendar, when::short},
+        cli::{calendar::Calendar, relative_time::short},
         fixture::{NOW, at},
     };
 

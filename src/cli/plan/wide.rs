@@ -6,8 +6,8 @@ use super::model::{Plan, Pool};
 use crate::{
     api::time::format_duration,
     cli::{
+        relative_time::{Reader, distance, short},
         screen::{Screen, Styled, Tone, or_dash},
-        when::{Reader, distance, short},
     },
     schedule::findings::Level,
 };

@@ -14,7 +14,7 @@ use crate::{
     },
     cli::{
         calendar::is_endless,
-        forecast::{self, Forecasts, words},
+        forecast::{self, Forecasts, describe},
         screen::Styled,
     },
     pass::Look,
@@ -99,7 +99,7 @@ pub fn of(look: &Look, forecasts: &Forecasts) -> Vec<Note> {
         let is_suspended = step.assessment.gates.iter().any(|gate| gate.code == BlockerCode::Suspended);
         let expires_soon = |node: &&Node| matches!(node.fate, Fate::Expires(at) if is_suspended || at < later(look.now, SOON));
         let expiring = forecasts.get(pool).into_iter().flat_map(|forecast| &forecast.nodes).filter(expires_soon);
-        words::troubles(expiring, forecast::calendar(look)).into_iter().for_each(|Styled(sentence, _)| add(pool, "Expiring", sentence));
+        describe::troubles(expiring, forecast::calendar(look)).into_iter().for_each(|Styled(sentence, _)| add(pool, "Expiring", sentence));
     }
     needs.extend(others.iter().flat_map(events));
     needs.extend(without_policy(look).map(|message| Note { pool: String::new(), reason: "Ungoverned", message }));

@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use chrono::TimeDelta;
 
 use super::{
+    history::{Past, Progress},
     model::{Flight, Status},
-    needs::Note,
-    past::{Past, Progress},
-    table,
+    problems::Note,
+    wide,
 };
 use crate::{
     api::{
@@ -36,9 +36,9 @@ pub fn text(status: &Status, screen: Screen) -> String {
     let mut text = headline(status, screen);
     let rows = in_pools(status).into_iter().map(|(pool, sentence)| vec![Styled(pool.into(), Tone::Strong), sentence]).collect();
     let work = Screen { headers: false, ..screen }.table_or_list(&["", ""], rows, &[]);
-    let passes = Some(table::passes(status, screen)).filter(|_| !status.passes.need_somebody());
+    let passes = Some(wide::passes(status, screen)).filter(|_| !status.passes.need_somebody());
     let passes = passes.map(|passes| screen.wrap(&passes, 0) + "\n").unwrap_or_default();
-    for part in [work, screen.lines(&past(status)), table::freezes(status, screen).trim_start().into(), passes] {
+    for part in [work, screen.lines(&past(status)), wide::freezes(status, screen).trim_start().into(), passes] {
         if !part.is_empty() {
             text += &format!("\n{part}");
         }
@@ -52,7 +52,7 @@ pub fn needs(status: &Status, screen: Screen) -> Vec<String> {
         "" => status.retell(&note.message),
         pool => format!("{pool}: {}", status.retell(&note.message)),
     };
-    let of_passes = status.passes.need_somebody().then(|| table::passes(status, Screen { colour: false, ..screen }));
+    let of_passes = status.passes.need_somebody().then(|| wide::passes(status, Screen { colour: false, ..screen }));
     status.needs_you.iter().map(sentence).chain(of_passes).collect()
 }
 

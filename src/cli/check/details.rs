@@ -4,7 +4,7 @@ use std::fmt::Write;
 
 use serde_json::{Value, json};
 
-use super::judge::{Judged, OnPool, Terms, Verdict};
+use super::validate::{Judged, OnPool, Terms, Verdict};
 use crate::{
     api::{
         history::stored,
